@@ -95,7 +95,7 @@ web: js/node_modules/.installed
 	cd js && $(NPM) run --silent web
 
 fresh: web
-	@if [ -n "$$(git status --porcelain -- demo/dist console/dist internal/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- demo/dist console/dist internal/adminui/dist; exit 1; fi
+	@if [ -n "$$(git status --porcelain -- demo/dist console/dist cmd/tidewire/internal/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- demo/dist console/dist cmd/tidewire/internal/adminui/dist; exit 1; fi
 
 # Real Chromium against the real binary.
 e2e: deps

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/journal"
+	"github.com/tidewire/tidewire/client/internal/journal"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/depend"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )

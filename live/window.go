@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidewire/tidewire/internal/nest"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tidewire/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
@@ -57,7 +57,7 @@ func TestJSONSchemaDescriptionsFollowTheReference(t *testing.T) {
 	for _, row := range rows.FindAllStringSubmatch(fileText("../../docs/reference/configuration.md"), -1) {
 		text += row[1] + "\t" + link.ReplaceAllString(row[2], "$1") + "\n"
 	}
-	testenv.Written(t, "../../internal/config/descriptions.tsv", []byte(text), *update)
+	testenv.Written(t, "internal/config/descriptions.tsv", []byte(text), *update)
 	if !*update {
 		wantInText(t, mustRun(t, "check", "--schema"), `"description": "SQL condition for readable rows."`)
 	}

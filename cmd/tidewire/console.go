@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/consolelink"
-	"github.com/tidewire/tidewire/internal/server"
 )
 
 // consoleCmd is `tidewire console`.

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/demo"
-	"github.com/tidewire/tidewire/internal/config"
 )
 
 // The nodes of `tidewire demo --cluster` are processes of their own, so that one can be killed. The

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 )
 
 // applyDevFlag implements the deprecated `serve --dev`: it admits anonymous clients and makes

@@ -25,10 +25,10 @@ import (
 
 	"github.com/mattn/go-isatty"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/adminui"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/console"
-	"github.com/tidewire/tidewire/internal/adminui"
-	"github.com/tidewire/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/scaffold"
-	"github.com/tidewire/tidewire/internal/server"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"

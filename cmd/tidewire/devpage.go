@@ -16,9 +16,9 @@ import (
 	"rsc.io/qr"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/console"
-	"github.com/tidewire/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/server"
 )
 
 // helloChannel is the channel of the start page and of the snippets.

@@ -3,9 +3,9 @@ package main
 import (
 	"io"
 
-	"github.com/tidewire/tidewire/internal/accesslint"
-	"github.com/tidewire/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/scaffold"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 )
 
 // warnOfAccess prints the mutations with which clients could widen their access, and counts them.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/rls"
 	"github.com/tidewire/tidewire/live/row"
 )

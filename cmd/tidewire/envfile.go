@@ -11,7 +11,7 @@ import (
 
 	"github.com/joho/godotenv"
 
-	"github.com/tidewire/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 )
 
 // withEnvFiles adds the variables of the files that exist to an environment, which takes

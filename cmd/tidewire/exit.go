@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/tidewire/tidewire/client"
-	"github.com/tidewire/tidewire/internal/server"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/wire"
 )
 

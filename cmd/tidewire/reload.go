@@ -7,8 +7,8 @@ import (
 
 	"github.com/knadh/koanf/parsers/yaml"
 
-	"github.com/tidewire/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/server"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 )
 
 // reloadOn reads the configuration again at each signal, at each request of the admin API, and with

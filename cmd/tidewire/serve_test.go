@@ -26,7 +26,7 @@ import (
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
-	"github.com/tidewire/tidewire/internal/server"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -13,10 +13,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/tidewire/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/dburl"
-	"github.com/tidewire/tidewire/internal/scaffold"
-	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/survey"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 )
 
 type tokenCmd struct {

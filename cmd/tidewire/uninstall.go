@@ -9,8 +9,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/server"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )

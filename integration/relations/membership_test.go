@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/depend"
+	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
@@ -123,7 +123,7 @@ func TestOnlyTheEndOfATransactionCounts(t *testing.T) {
 
 func TestTooManyInnerRowsFallBackToReads(t *testing.T) {
 	withTracker(t, func(_ *testing.T, db *database, e *engine, _ *live.Entry) {
-		db.exec(fmt.Sprintf("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO tasks SELECT -i, 1, '' FROM n", depend.MaxRows))
+		db.exec(fmt.Sprintf("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO tasks SELECT -i, 1, '' FROM n", sqlinfo.MaxWatchedRows))
 		comments := e.open("comments", "", 1)
 		db.exec("INSERT INTO comments VALUES (200, 20), (301, 30)")
 		e.want(comments, "100 200")

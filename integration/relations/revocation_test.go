@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/depend"
+	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -95,7 +95,7 @@ func TestRevocationReachesEveryKindOfQueryWithoutARead(t *testing.T) {
 }
 
 // manyTasks gives the projects 1 and 2 more tasks than a result keeps.
-var manyTasks = fmt.Sprintf("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO tasks SELECT -i, 1 + i %% 2, NULL FROM n", depend.MaxRows)
+var manyTasks = fmt.Sprintf("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO tasks SELECT -i, 1 + i %% 2, NULL FROM n", sqlinfo.MaxWatchedRows)
 
 func TestRevocationReachesAggregatesOfManyRows(t *testing.T) {
 	withTracker(t, func(t *testing.T, db *database, e *engine, _ *live.Entry) {

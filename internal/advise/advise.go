@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/depend"
 	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -104,12 +103,12 @@ func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []Finding, e
 
 // exceedsMemory reports whether a result may be unable to recognize its rows by their keys.
 func exceedsMemory(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
-	rows, most := p.Rows, depend.MaxRows
+	rows, most := p.Rows, sqlinfo.MaxWatchedRows
 	for _, c := range slices.Concat(l.Equal, l.Among, l.Fixed) {
 		rows = min(rows, p.Commonest[l.Table.Columns[c].Name])
 	}
 	if len(l.Equal)+len(l.Among) == 0 {
-		most = depend.MaxCommonRows
+		most = sqlinfo.MaxCommonRows
 	}
 	return l.Watched && rows > most || l.Totaled && rows > maxCounted
 }

@@ -49,8 +49,8 @@ await pages('console', { tidewire: `${console}tidewire.ts`, start: `${console}st
   external: ['./tidewire.js', './relay/open.js'],
 })
 
-const admin = path('internal/adminui/web/')
-await pages('internal/adminui', { app: `${admin}main.tsx`, style: `${admin}style.css` }, ['index.html'], {
+const admin = path('cmd/tidewire/internal/adminui/web/')
+await pages('cmd/tidewire/internal/adminui', { app: `${admin}main.tsx`, style: `${admin}style.css` }, ['index.html'], {
   tsconfigRaw: { compilerOptions: { jsx: 'react-jsx' } },
   nodePaths: [path('js/node_modules')],
   define: { 'process.env.NODE_ENV': '"production"' },

@@ -1,0 +1,228 @@
+// Package accesslint finds declared mutations with which clients could widen their own access.
+//
+// It needs no database, and judges conditions by the names in them. It finds rules that are
+// missing, and cannot prove that a rule is right. Mutations with sql or call are not examined.
+package accesslint
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+)
+
+const actorID = "$actor.id"
+
+var (
+	openGuard   = regexp.MustCompile(`^\s*(public|authenticated|true|actor\.id\s*!=\s*(""|''))\s*$`)
+	clientInput = regexp.MustCompile(`^\$\w+$`)
+	authority   = regexp.MustCompile(`own(er|s)|admin|role|manage|moderat|staff|superuser|permission|creator|created_?by|author`)
+	privilege   = regexp.MustCompile(`(?i)^(is_?)?(admin|superuser|staff|roles?|permissions)(_?id)?$`)
+	peopleTable = regexp.MustCompile(`(user|profile|member|membership)s?$`)
+)
+
+// Warning is a likely mistake in a mutation or its entity.
+type Warning struct{ Mutation, Problem, Fix string }
+
+type reference struct{ entity, column string }
+
+type linter struct {
+	entities map[string]config.Entity // by name in lower case
+	rules    map[string]condition
+	reads    map[string][]read    // by table
+	parents  map[reference]string // the entities that includes refer to
+}
+
+// Check returns warnings in the order of the mutations.
+func Check(cfg config.Config) (warnings []Warning) {
+	l := newLinter(cfg)
+	for _, m := range cfg.Mutations {
+		i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == m.Entity })
+		if i < 0 || !openGuard.MatchString(m.Guard) {
+			continue
+		}
+		w := newWrite(m, cfg.Entities[i])
+		if problem := l.escalation(w); problem != "" {
+			warnings = append(warnings, Warning{m.Name, problem, fmt.Sprintf(
+				"limit the %s rule of entity %q to owners or administrators, or restrict or remove what the mutation sets", w.operation, m.Entity)})
+			continue
+		}
+		for _, column := range w.inputs {
+			if parent := l.uncheckedParent(w, column); parent != "" {
+				warnings = append(warnings, Warning{
+					m.Name, fmt.Sprintf("clients can point %s at a row of %q that they cannot see", column, parent),
+					fmt.Sprintf("require %q IN VISIBLE %s in the write or %s rule of entity %q", column, parent, w.operation, m.Entity),
+				})
+			}
+		}
+	}
+	return warnings
+}
+
+func tableOf(e config.Entity) string {
+	return strings.ToLower(e.From[strings.Index(e.From, ".")+1:])
+}
+
+func newLinter(cfg config.Config) *linter {
+	l := &linter{map[string]config.Entity{}, map[string]condition{}, map[string][]read{}, map[reference]string{}}
+	for _, e := range cfg.Entities {
+		l.entities[strings.ToLower(e.Name)] = e
+	}
+	for _, r := range cfg.Rules {
+		l.rules[strings.ToLower(r.Name)] = tokenize(r.Where)
+		l.noteReads("rule", r.Name, r.Where)
+	}
+	for _, s := range cfg.Sets {
+		l.rules[strings.ToLower(s.Name)] = tokenize(s.SQL)
+		if strings.Contains(s.SQL, "$actor.") {
+			l.noteReads("set", s.Name, s.SQL)
+		}
+	}
+	for _, e := range cfg.Entities {
+		l.noteReads("entity", e.Name, e.Visible, e.Write, e.Insert, e.Update, e.Delete)
+	}
+	for _, q := range cfg.Queries {
+		l.noteReads("query", q.Name, q.Visible)
+		l.noteParents(q.Entity, q.Include)
+	}
+	return l
+}
+
+func (l *linter) noteReads(kind, name string, conditions ...string) {
+	for _, sql := range conditions {
+		for _, r := range tokenize(sql).reads() {
+			if r.reader = fmt.Sprintf("%s %q", kind, name); r.entity {
+				r.name = tableOf(l.entities[r.name])
+			}
+			l.reads[r.name] = append(l.reads[r.name], r)
+		}
+	}
+}
+
+func (l *linter) noteParents(entity string, includes map[string]config.Include) {
+	for _, include := range includes {
+		if column, _ := include.By.(string); include.One != "" {
+			l.parents[reference{entity, column}] = include.One
+		} else {
+			l.parents[reference{cmp.Or(include.Many, include.Count), column}] = entity
+		}
+		l.noteParents(cmp.Or(include.One, include.Many), include.Include)
+	}
+}
+
+// write is a mutation with the conditions that apply to it.
+type write struct {
+	entity    config.Entity
+	operation string
+	inputs    []string // columns that the client sets
+	claims    []string // columns set from a claim other than the id
+	condition condition
+}
+
+func newWrite(m config.Mutation, e config.Entity) write {
+	w := write{entity: e, operation: "delete"}
+	values, rule, visible := m.Update, e.Delete, e.Visible
+	if len(m.Insert) > 0 {
+		if w.operation, values, rule = "insert", m.Insert, e.Insert; rule != "" {
+			visible = ""
+		}
+	} else if len(m.Update) > 0 {
+		w.operation, rule = "update", e.Update
+	}
+	policy := strings.NewReplacer("actor.", "$actor.", "||", " OR ", "&&", " AND ").Replace(e.Policy)
+	w.condition = tokenize("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND (" + policy + ")")
+	for _, column := range slices.Sorted(maps.Keys(values)) {
+		if value, _ := values[column].(string); clientInput.MatchString(value) && value != "$now" {
+			w.inputs = append(w.inputs, column)
+		} else if isClaim(value) {
+			w.claims = append(w.claims, column)
+		}
+	}
+	return w
+}
+
+func isClaim(t string) bool { return strings.HasPrefix(t, "$actor.") && t != actorID }
+
+// expand appends the text of each rule and set that a test uses, once.
+func (l *linter) expand(test condition) condition {
+	all, seen := slices.Clone(test), map[string]bool{}
+	for i := 0; i < len(all); i++ {
+		if name := all[i]; !seen[name] && (all.at(i+1) == "(" || all.at(i-1) == "set") {
+			all, seen[name] = append(all, l.rules[name]...), true
+		}
+	}
+	return all
+}
+
+// privileged reports whether a test asks the token or another row for ownership or a role.
+func (l *linter) privileged(test condition) bool {
+	all := l.expand(test)
+	return (slices.Contains(all, "select") || slices.ContainsFunc(all, isClaim)) && slices.ContainsFunc(all, authority.MatchString)
+}
+
+// personal reports whether a test depends on the actor.
+func (l *linter) personal(test condition) bool {
+	return slices.ContainsFunc(l.expand(test), func(t string) bool { return t == "visible" || strings.HasPrefix(t, "$actor.") })
+}
+
+// free reports whether an ordinary client can give a column any value.
+func (l *linter) free(w write, column string) bool {
+	return !w.condition.requires(func(test condition) bool { return test.mentions(column) || l.privileged(test) })
+}
+
+// escalation describes how a write changes who has access, or returns "".
+func (l *linter) escalation(w write) string {
+	table := tableOf(w.entity)
+	holdsRoles := peopleTable.MatchString(table)
+	for _, r := range l.reads[table] {
+		if r.parent && (w.operation == "insert" || w.condition.requires(l.personal)) {
+			continue // users may create a resource, and share one that is theirs
+		}
+		holdsRoles = true
+		if action := l.unrestricted(w, r); action != "" {
+			return fmt.Sprintf("clients can %s %s, which %s reads to decide access", action, w.entity.From, r.reader)
+		}
+	}
+	for _, column := range w.inputs {
+		if holdsRoles && privilege.MatchString(column) && l.free(w, column) {
+			return fmt.Sprintf("clients can set any %s in %s, and so promote themselves", column, w.entity.From)
+		}
+	}
+	return ""
+}
+
+// unrestricted returns what a write lets any client do to the rows of a subquery, or "".
+func (l *linter) unrestricted(w write, r read) string {
+	for _, column := range w.inputs {
+		if r.columns.mentions(column) && l.free(w, column) {
+			return "set any " + column + " in"
+		}
+	}
+	switch {
+	case w.condition.requires(l.privileged):
+	case w.operation == "delete" && (r.negated || !w.condition.requires(l.personal)):
+		return "delete from"
+	case w.operation == "insert" && !r.negated && !r.columns.mentions("id") && !slices.ContainsFunc(slices.Concat(w.inputs, w.claims), r.columns.mentions):
+		return "add themselves to"
+	}
+	return ""
+}
+
+// uncheckedParent returns the entity that a column refers to, if some of its rows are private and
+// no rule tests the column.
+func (l *linter) uncheckedParent(w write, column string) string {
+	name := l.parents[reference{w.entity.Name, column}]
+	if stem, isID := strings.CutSuffix(strings.ToLower(strings.ReplaceAll(column, "_", "")), "id"); name == "" && isID && !strings.EqualFold(stem, w.entity.Name) {
+		name = stem
+	}
+	parent := l.entities[strings.ToLower(name)]
+	visible := tokenize(parent.Visible)
+	if (l.personal(visible) || slices.Equal(visible, condition{"false"})) && l.free(w, column) {
+		return parent.Name
+	}
+	return ""
+}

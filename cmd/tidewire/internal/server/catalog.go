@@ -1,0 +1,63 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/dburl"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// withClock is the Every of conditions that are compiled only to check them. It allows $now.
+const withClock = time.Hour
+
+// catalogOf has all rules and entities of a configuration, so that their order does not matter.
+func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.Catalog {
+	tables := map[row.Name]*row.Table{}
+	c := query.Catalog{Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}}
+	c.Schema = dburl.Schema(string(cfg.Database))
+	c.Table = func(name row.Name) (_ *row.Table, err error) {
+		if tables[name] == nil {
+			if tables[name], err = db.Table(ctx, name); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
+				err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+			}
+		}
+		return tables[name], err
+	}
+	for _, e := range cfg.Entities {
+		c.Entities[e.Name] = query.Visibility{From: e.From, Visible: e.Visible, Policy: e.Policy != "", Columns: config.NoneIsNil(e.Columns), Hide: e.Hide}
+	}
+	for _, r := range cfg.Rules {
+		c.Rules[r.Name] = query.Rule(r)
+	}
+	c.Sets, c.Analyze = map[string]query.Set{}, analyzer(ctx, db)
+	for _, s := range cfg.Sets {
+		c.Sets[s.Name] = query.Set(s)
+	}
+	return c
+}
+
+// checkWriteRules compiles an entity's write rules, also those that no mutation uses yet.
+func checkWriteRules(ctx context.Context, db feed.Database, catalog query.Catalog, e config.Entity, table *row.Table) error {
+	for _, rule := range [][2]string{{"write", e.Write}, {"insert", e.Insert}, {"update", e.Update}, {"delete", e.Delete}} {
+		if table == nil || rule[1] == "" {
+			continue
+		}
+		q, err := query.CompileWith(query.Definition{Name: e.Name, Visible: rule[1], Columns: []string{}, Every: withClock}, table, catalog)
+		if err == nil {
+			err = tryQuery(ctx, db, q)
+		}
+		if errors.Is(err, ErrUnreachable) {
+			return err
+		} else if err != nil {
+			return errors.New(strings.Replace(err.Error(), "visible at ", rule[0]+" at ", 1))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/storage/nats"
+	"github.com/tidewire/tidewire/storage/postgres"
+	"github.com/tidewire/tidewire/storage/postgres/pglog"
+	"github.com/tidewire/tidewire/storage/redis"
+	"github.com/tidewire/tidewire/storage/sqlite"
+)
+
+// OpenDatabase opens the database of a configuration. It returns nil if there is none.
+func OpenDatabase(ctx context.Context, cfg config.Config, log *slog.Logger) (db feed.Database, closeDB func(), err error) {
+	return openDatabase(ctx, cfg, false, log)
+}
+
+// InspectDatabase is [OpenDatabase] for commands that must not change the database.
+func InspectDatabase(ctx context.Context, cfg config.Config, log *slog.Logger) (db feed.Database, closeDB func(), err error) {
+	return openDatabase(ctx, cfg, true, log)
+}
+
+func openDatabase(ctx context.Context, cfg config.Config, inspect bool, log *slog.Logger) (db feed.Database, closeDB func(), err error) {
+	at, o := cfg.Database, cfg.Postgres
+	if at == "" {
+		return nil, func() {}, nil
+	}
+	if path, ok := strings.CutPrefix(string(at), "sqlite:"); ok {
+		if _, err := os.Stat(path); err != nil { // opening would create it
+			return nil, nil, config.Errorf("database: %v: create the file with your application", err)
+		}
+		db, err := sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Inspect: inspect, Logger: log})
+		if err != nil {
+			return nil, nil, config.Errorf("database: %v", err)
+		}
+		return db, func() { _ = db.Close() }, nil
+	}
+	pg, err := postgres.Open(ctx, postgres.Options{
+		URL: string(at), ReplicationURL: string(o.ReplicationURL), Slot: o.Slot, Publication: o.Publication,
+		Reads: o.ReadConnections, Writes: o.WriteConnections, MaxTransaction: o.TransactionBytes, Inspect: inspect, Logger: log,
+		TimestampsUTC: strings.EqualFold(o.Timestamps, "utc"),
+	})
+	if err == nil && !inspect && cfg.WritesDatabase() {
+		for _, f := range pg.CheckWrites(ctx, nil) {
+			if f.Fatal {
+				pg.Close()
+				return nil, nil, config.Errorf("database: %v", f)
+			}
+		}
+	}
+	switch {
+	case err == nil:
+		return pg, pg.Close, nil
+	case Away(err):
+		return nil, nil, fmt.Errorf("%w: database: %w", ErrUnreachable, err)
+	}
+	return nil, nil, config.Errorf("database: %v", err)
+}
+
+// ErrUnreachable means that PostgreSQL does not answer. As far as one can tell, the configuration
+// is right.
+var ErrUnreachable = errors.New(string(postgres.CodeUnreachable))
+
+// Away reports whether an error means that the server does not answer yet. It is false if the
+// server refuses a password, a database or a setting.
+func Away(err error) bool {
+	for _, other := range []error{postgres.ErrConfig, pglog.ErrConfig, redis.ErrConfig, nats.ErrConfig, errUnfit, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement, query.ErrDefinition} {
+		if errors.Is(err, other) {
+			return false
+		}
+	}
+	if _, fatal := errors.AsType[*postgres.Error](err); fatal {
+		return false
+	}
+	var refused interface{ SQLState() string }
+	if !errors.As(err, &refused) {
+		return true
+	}
+	switch class := refused.SQLState(); {
+	case strings.HasPrefix(class, "08"), strings.HasPrefix(class, "53"), strings.HasPrefix(class, "57"), strings.HasPrefix(class, "58"): // connection, resources, starting or stopping, its system
+		return true
+	}
+	return false
+}
+
+// AwaitDatabase is [OpenDatabase] for `tidewire serve`. PostgreSQL may start later than the server,
+// so it waits for it until ctx ends.
+func AwaitDatabase(ctx context.Context, cfg config.Config, log *slog.Logger) (feed.Database, func(), error) {
+	delay := backoff.Backoff{Max: 10 * time.Second}
+	for attempt := 1; ; attempt++ {
+		db, closeDB, err := OpenDatabase(ctx, cfg, log)
+		if !errors.Is(err, ErrUnreachable) {
+			return db, closeDB, err
+		}
+		wait := delay.Delay(attempt)
+		if ctx.Err() == nil {
+			log.Warn("database unreachable; retrying", "attempt", attempt, "in", wait, "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, nil, ctx.Err()
+		case <-time.After(wait):
+		}
+	}
+}

@@ -1,0 +1,353 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/node/app"
+	"github.com/tidewire/tidewire/storage/postgres"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// Declared are the queries and the writes of a configuration, as they were compiled.
+type Declared struct {
+	whole     map[string]*query.Query // a query for all of each entity
+	entities  map[string]tidewire.Entity
+	Queries   []*query.Query
+	Mutations []DeclaredMutation
+	// Plans are the Queries together with their entities' conditions.
+	Plans []*query.Query
+}
+
+// DeclaredMutation is a mutation with the write that it was compiled to, if it is one.
+type DeclaredMutation struct {
+	config.Mutation
+	Write *write.Write
+}
+
+// Rights returns what the mutations of entities need on their tables in PostgreSQL. A record that
+// is deleted is locked first, which takes UPDATE.
+func (d Declared) Rights() map[row.Name][]string {
+	rights := map[row.Name][]string{}
+	for _, m := range d.Mutations {
+		if m.Entity == "" {
+			continue
+		}
+		for _, inner := range m.Write.Locks() {
+			rights[inner] = append(rights[inner], "UPDATE")
+		}
+		table := row.ParseName(row.PostgreSQL, d.entities[m.Entity].From)
+		switch {
+		case m.Insert != nil:
+			rights[table] = append(rights[table], "INSERT")
+			for _, c := range d.whole[m.Entity].Table.Columns {
+				if _, set := m.Insert[c.Name]; !set && strings.HasPrefix(c.Default, "nextval(") {
+					rights[table] = append(rights[table], "USAGE")
+				}
+			}
+		case m.Delete:
+			rights[table] = append(rights[table], "UPDATE", "DELETE")
+		default:
+			rights[table] = append(rights[table], "UPDATE")
+		}
+	}
+	return rights
+}
+
+// DeclareAll declares the entities, the live queries and the mutations, and compiles them against
+// their tables. It returns an error for each declaration that was refused. Without a database it
+// declares nothing that needs one, and only checks what it can.
+func DeclareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config) (d Declared, refused []error) {
+	return declareAll(ctx, node, db, cfg, nil)
+}
+
+func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config, backend *app.Authorizer) (d Declared, refused []error) {
+	env, err := newGuards(backend)
+	if err != nil {
+		return d, []error{err}
+	}
+	refuse := func(err error, list string, i int, name string) {
+		place := fmt.Sprintf("%s[%d] %q", list, i, name)
+		if errors.Is(err, ErrUnreachable) {
+			refused = append(refused, fmt.Errorf("%s: %w", place, err))
+			return
+		}
+		refused = append(refused, config.Errorf("%s: %s", place, reason(err, name)))
+	}
+	ctx = prefetchTables(ctx, db, cfg)
+	catalog := catalogOf(ctx, db, cfg)
+	for i, r := range cfg.Rules {
+		err := query.Rule(r).Check()
+		if err == nil && db != nil {
+			err = node.Rule(query.Rule(r))
+		}
+		if err != nil {
+			refuse(err, "rules", i, r.Name)
+		}
+	}
+	for i, s := range cfg.Sets {
+		if err := declareSet(node, db, catalog, query.Set(s)); err != nil {
+			refuse(err, "sets", i, s.Name)
+		}
+	}
+	d.entities = map[string]tidewire.Entity{}
+	whole := map[string]*query.Query{} // a query for all of each entity; refused entities have none
+	d.whole = whole
+	for i, e := range cfg.Entities {
+		all, entity, err := declareEntity(ctx, node, db, catalog, e)
+		if err != nil {
+			refuse(err, "entities", i, e.Name)
+			continue
+		}
+		whole[e.Name], d.entities[e.Name] = all, entity
+	}
+	for i, q := range cfg.Queries {
+		all, known := whole[q.Entity]
+		if q.Entity != "" && !known {
+			continue // the entity was refused, not the query
+		}
+		compiled, plan, err := declareQuery(ctx, env, node, db, catalog, q, all, celrules.ClaimsRead(cfg.Policies(q)...))
+		if err != nil {
+			refuse(err, "queries", i, q.Name)
+		} else if compiled != nil {
+			d.Queries, d.Plans = append(d.Queries, compiled), append(d.Plans, plan)
+		}
+	}
+	var caller *app.Caller
+	if cfg.App.URL != "" {
+		if caller, err = app.New(appOptions(cfg)); err != nil {
+			return d, append(refused, err)
+		}
+	}
+	for i, m := range cfg.Mutations {
+		if _, known := d.entities[m.Entity]; m.Entity != "" && !known && slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == m.Entity }) {
+			continue // the entity was refused, not the mutation
+		}
+		w, err := declareMutation(ctx, env, node, db, catalog, m, d.entities[m.Entity], caller)
+		if err != nil {
+			refuse(err, "mutations", i, m.Name)
+		} else {
+			d.Mutations = append(d.Mutations, DeclaredMutation{m, w})
+		}
+	}
+	return d, refused
+}
+
+// declareMutation declares a mutation. It returns the write that it was compiled to, if it is one.
+func declareMutation(ctx context.Context, env guards, node *tidewire.Node, db feed.Database, catalog query.Catalog, m config.Mutation, e tidewire.Entity, caller *app.Caller) (*write.Write, error) {
+	guard, err := env.compile("mutate", m.Name, m.Guard, celrules.MutationActions)
+	if err != nil {
+		return nil, fmt.Errorf("guard: %w", err)
+	}
+	declared := tidewire.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard}
+	if m.Call != "" {
+		declared.Run = app.Mutation{Caller: caller, Path: m.Call}
+		return nil, node.Mutation(declared)
+	}
+	if db == nil {
+		return nil, nil
+	}
+	declared.Write = m.Definition()
+	if e.Policy == nil {
+		declared.Claims = claims.Read(m.Guard)
+	}
+	if err := node.Mutation(declared); err != nil {
+		return nil, err
+	}
+	w, err := write.New(m.Name, *declared.Write, e, db)
+	if err == nil {
+		w.UseCatalog(func(context.Context) query.Catalog { return catalog })
+		if err = w.Prepare(ctx); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
+			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+		}
+	}
+	return w, err
+}
+
+// reason returns the text of an error without the name, which the place contains already.
+func reason(err error, name string) string {
+	text := err.Error()
+	if e := (*wire.Error)(nil); errors.As(err, &e) {
+		text = e.Message
+	}
+	for _, kind := range []string{"query", "mutation", "set"} {
+		if _, rest, ok := strings.Cut(text, fmt.Sprintf("%s %q: ", kind, name)); ok {
+			text = rest
+		}
+	}
+	return strings.TrimPrefix(strings.TrimPrefix(text, fmt.Sprintf("entity %q: ", name)), "query: ")
+}
+
+// declareEntity declares an entity. It returns the query for all of it too.
+func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, catalog query.Catalog, e config.Entity) (*query.Query, tidewire.Entity, error) {
+	entity := tidewire.Entity{Name: e.Name, From: e.From, Visible: e.Visible, Writable: config.NoneIsNil(e.Writable), Write: e.Write, SkipDropped: len(e.Hide) > 0}
+	entity.Insert, entity.Update, entity.Delete, entity.Strict = e.Insert, e.Update, e.Delete, e.Strict
+	table, err := tableOf(ctx, db, e.From)
+	if err != nil {
+		return nil, entity, err
+	}
+	if entity.Columns, err = e.Shown(table); err != nil {
+		return nil, entity, err
+	}
+	if err := cmp.Or(e.CheckWrites(table), checkWriteRules(ctx, db, catalog, e, table)); err != nil {
+		return nil, entity, err
+	}
+	whole, policy, err := compile(query.Definition{Name: e.Name, Visible: e.Visible, Columns: entity.Columns, Every: withClock}, e.Policy, table, catalog)
+	entity.Policy = policy
+	if err == nil {
+		err = tryQuery(ctx, db, whole)
+	}
+	if err == nil && db != nil {
+		err = node.Entity(entity)
+	}
+	return whole, entity, err
+}
+
+// declareQuery declares a query. whole is the query for all of its entity, or nil.
+func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.Database, catalog query.Catalog, q config.Query, whole *query.Query, policyClaims []string) (compiled, full *query.Query, err error) {
+	guard, err := env.compile("query", q.Name, q.Guard, celrules.QueryActions)
+	if err != nil {
+		return nil, nil, fmt.Errorf("guard: %w", err)
+	}
+	var table *row.Table
+	if whole != nil {
+		table = whole.Table
+	} else if q.SQL != "" && db != nil {
+		table = &row.Table{Engine: db.Engine()}
+	} else if q.Entity == "" {
+		if table, err = tableOf(ctx, db, q.From); err != nil {
+			return nil, nil, err
+		}
+	}
+	d := q.Definition()
+	if whole != nil {
+		d.From, d.Entity = catalog.Entities[q.Entity].From, q.Entity
+	}
+	if whole != nil && d.Columns == nil {
+		d.Columns = whole.Definition.Columns
+	}
+	compiled, policy, err := compile(d, q.Policy, table, catalog)
+	if err == nil {
+		err = tryQuery(ctx, db, compiled)
+	}
+	if err == nil && db != nil {
+		err = node.Query(tidewire.Query{Definition: q.Definition(), Entity: q.Entity, Guard: guard, Policy: policy, PolicyClaims: policyClaims})
+	}
+	if err == nil && whole != nil { // the entity's condition is part of the query's
+		d.EntityVisible = whole.Definition.Visible
+		full, err = query.CompileWith(d, table, catalog)
+		if err != nil {
+			return nil, nil, err
+		}
+		compiled.Class, compiled.Reason = full.Class, full.Reason
+	}
+	return compiled, cmp.Or(full, compiled), err
+}
+
+// compile checks a definition against its table, and compiles its policy, if it has one. The table
+// is nil without a database.
+func compile(d query.Definition, policy string, table *row.Table, catalog query.Catalog) (compiled *query.Query, p live.Policy, err error) {
+	if table != nil {
+		if compiled, err = query.CompileWith(d, table, catalog); err != nil {
+			return nil, nil, err
+		}
+	}
+	if policy == "" {
+		return compiled, nil, nil
+	}
+	if table != nil && slices.ContainsFunc(table.Columns, func(c row.Column) bool { return c.Unreadable }) {
+		return nil, nil, fmt.Errorf("a policy needs SELECT on all columns of %s", table.Name)
+	}
+	if p, err = celrules.NewPolicy(table, policy); err != nil {
+		return nil, nil, fmt.Errorf("policy: %w", err)
+	}
+	return compiled, p, nil
+}
+
+// tableOf describes the table of a declaration. It reads the name as package live does.
+func tableOf(ctx context.Context, db feed.Database, from string) (*row.Table, error) {
+	if db == nil {
+		return nil, nil
+	}
+	table, err := db.Table(ctx, row.ParseName(db.Engine(), from))
+	if err != nil {
+		if db.Engine() == row.PostgreSQL && Away(err) {
+			return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+		}
+		return nil, fmt.Errorf("from: %w", err)
+	}
+	return table, nil
+}
+
+// declare declares the channels and the objects. In development it also opens all others.
+func declare(node *tidewire.Node, cfg config.Config, dev *Development, backend *app.Authorizer) error {
+	env, err := newGuards(backend)
+	if err != nil {
+		return fmt.Errorf("guards: %w", err)
+	}
+	if err := dev.declareOwn(node); err != nil {
+		return err
+	}
+	for i, c := range cfg.Channels {
+		guard, err := env.compile("subscribe", c.Pattern, c.Guard, celrules.ChannelActions)
+		if err != nil {
+			return config.Errorf("channels[%d] %q: guard: %v", i, c.Pattern, err)
+		}
+		if err := node.Channel(c.Pattern, env.hooked(c, tidewire.ChannelOptions{Guard: dev.guard(guard), Presence: c.Presence, Policy: tidewire.Policy(c.Policy), History: c.History.Options(), FlushInterval: c.FlushInterval})); err != nil {
+			return config.Errorf("channels[%d]: %s", i, wire.AsError(err).Message)
+		}
+	}
+	for i, c := range cfg.Objects {
+		guard, err := env.compile("object", c.Pattern, c.Guard, celrules.ObjectActions)
+		if err != nil {
+			return config.Errorf("objects[%d] %q: guard: %v", i, c.Pattern, err)
+		}
+		if err := node.Object(c.Pattern, tidewire.ObjectOptions{Guard: guard}); err != nil {
+			return config.Errorf("objects[%d]: %s", i, wire.AsError(err).Message)
+		}
+	}
+	return dev.declareRest(node, cfg)
+}
+
+// tryQuery has PostgreSQL prepare the statement of a query. That finds operators that a type
+// lacks, such as = for json.
+func tryQuery(ctx context.Context, db feed.Database, q *query.Query) error {
+	pg, ok := db.(*postgres.Database)
+	if !ok {
+		return nil
+	}
+	nulls := map[string]any{}
+	for _, p := range q.InputParams() {
+		nulls[p.Name] = nil
+	}
+	raw, err := json.Marshal(nulls)
+	if err != nil {
+		return err
+	}
+	in, err := q.Input(raw, nil)
+	if err != nil {
+		return err
+	}
+	bound, err := q.Bind(in)
+	if err != nil {
+		return err
+	}
+	if _, err = pg.CheckSQL(ctx, bound.SQL(query.Read{}).SQL); err != nil && Away(err) {
+		return fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	return err
+}

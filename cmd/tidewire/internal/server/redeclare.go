@@ -1,0 +1,80 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/dburl"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// withDeclarations returns a configuration with the reloadable declarations of another.
+func withDeclarations(c, of config.Config) config.Config {
+	c.Channels, c.Rules, c.Entities, c.Queries, c.Mutations = of.Channels, of.Rules, of.Entities, of.Queries, of.Mutations
+	c.Sets = of.Sets
+	return c
+}
+
+// redeclare applies all changed declarations, or none. Those that were written for another
+// database or application wait for the restart that these need.
+func (s *Server) redeclare(ctx context.Context, next config.Config) error {
+	now := s.Loaded
+	cfg := withDeclarations(now, next)
+	if reflect.DeepEqual(cfg, now) || next.Database != now.Database || !reflect.DeepEqual(next.App, now.App) {
+		return nil
+	}
+	if err := s.rehearse(ctx, cfg); err != nil {
+		return err
+	}
+	staged, err := s.stage(ctx, cfg, s.database)
+	if err != nil {
+		return err
+	}
+	s.Loaded = cfg
+	return s.Node.Redeclare(ctx, staged, unchangedQueries(now, cfg))
+}
+
+// rehearse finds errors without adding a table to the change feed.
+func (s *Server) rehearse(ctx context.Context, cfg config.Config) error {
+	if s.database == nil {
+		return nil
+	}
+	db, closeDB, err := InspectDatabase(ctx, cfg, s.Log)
+	if err != nil {
+		return err
+	}
+	defer closeDB()
+	_, err = s.stage(ctx, cfg, db)
+	return err
+}
+
+// stage returns a node that has only the declarations.
+func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database) (*tidewire.Node, error) {
+	node, err := tidewire.New(tidewire.Options{Database: db, SubquerySchema: dburl.Schema(string(cfg.Database)), Logger: s.Log})
+	if err == nil {
+		err = declare(node, cfg, nil, s.app)
+	}
+	if err != nil {
+		return nil, err
+	}
+	_, rejected := declareAll(ctx, node, db, cfg, s.app)
+	return node, errors.Join(rejected...)
+}
+
+// unchangedQueries returns nil if anything has changed that queries can share, such as an entity.
+func unchangedQueries(now, next config.Config) func(string) bool {
+	shared := next
+	if shared.Channels, shared.Queries, shared.Mutations = now.Channels, now.Queries, now.Mutations; !reflect.DeepEqual(shared, now) {
+		return nil
+	}
+	return func(name string) bool {
+		named := func(q config.Query) bool { return q.Name == name }
+		before, after := now.Queries[slices.IndexFunc(now.Queries, named)], next.Queries[slices.IndexFunc(next.Queries, named)]
+		after.Guard = before.Guard
+		return reflect.DeepEqual(before, after)
+	}
+}

@@ -1,0 +1,143 @@
+// Package server assembles a server from a configuration: its stores, database, authentication,
+// declarations and HTTP listener.
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/dburl"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/node/app"
+	"github.com/tidewire/tidewire/object"
+)
+
+func NewLogger(c config.Log, level *slog.LevelVar, w io.Writer) *slog.Logger {
+	_ = level.UnmarshalText([]byte(c.Level)) // checked by config.check
+	o := &slog.HandlerOptions{Level: level}
+	if c.Format == "json" {
+		return slog.New(slog.NewJSONHandler(w, o))
+	}
+	return slog.New(slog.NewTextHandler(w, o))
+}
+
+// Server is a node with its HTTP server.
+type Server struct {
+	cfg     config.Config
+	Log     *slog.Logger
+	streams *Streams
+	Node    *tidewire.Node
+	Issuers []*Issuer
+	Tokens  auth.Verifier   // all that verify the tokens of clients
+	app     *app.Authorizer // nil without app.url
+	pair    *keyPair        // nil without TLS
+	open    bool            // the configuration lets clients connect
+
+	apiKeys, backendKeys *keyring
+
+	// Owned by reload.
+	Loaded config.Config
+	Level  *slog.LevelVar
+
+	database feed.Database
+	pending  prometheus.Gauge
+	rejected prometheus.Gauge
+	reloads  chan chan<- error // never closed
+}
+
+// Check checks what a server checks at its start, except its stores and its database.
+func Check(ctx context.Context, cfg config.Config) error {
+	_, err := New(ctx, cfg, nil, &Streams{}, nil, slog.New(slog.DiscardHandler))
+	return err
+}
+
+// New makes a server. dev is nil except for `tidewire dev`.
+func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams, db feed.Database, logger *slog.Logger) (*Server, error) {
+	s := &Server{cfg: cfg, Log: logger, streams: kept, reloads: make(chan chan<- error)}
+	opts := cfg.NodeOptions()
+	opts.Logger = logger
+	opts.Streams, opts.Cluster = kept.channels, kept.Cluster
+	host, err := object.NewHost(object.Options{Log: kept.objects, EventTimeout: cfg.Timing.ObjectEvent})
+	if err != nil {
+		return nil, config.Errorf("objects: %v", err)
+	}
+	opts.Objects = host
+	opts.Database, opts.SubquerySchema = db, dburl.Schema(string(cfg.Database))
+	if err := s.authentication(&opts); err != nil {
+		return nil, err
+	}
+	dev.open(&opts, cfg.Auth)
+	if dev == nil { // dev watches its file
+		opts.Reload = s.requestReload
+	}
+	node, err := tidewire.New(opts)
+	if err != nil {
+		return nil, config.InKeys(err)
+	}
+	s.Node, s.database = node, db
+	s.pending = prometheus.NewGauge(prometheus.GaugeOpts{Name: "tidewire_config_pending", Help: "Changed settings that need a restart."})
+	s.rejected = prometheus.NewGauge(prometheus.GaugeOpts{Name: "tidewire_config_rejected", Help: "1 if the last reload failed."})
+	if err := errors.Join(node.RegisterMetrics(s.pending), node.RegisterMetrics(s.rejected)); err != nil {
+		return nil, err
+	}
+	if err := declare(node, cfg, dev, s.app); err != nil {
+		return nil, err
+	}
+	declared, refused := declareAll(ctx, node, db, cfg, s.app)
+	if len(refused) > 0 {
+		return nil, errors.Join(refused...)
+	}
+	for _, mismatch := range declared.TimeMismatches(ctx, db) {
+		s.Log.Warn("mutation may be declared incorrectly", "reason", mismatch)
+	}
+	if cfg.TLS.Cert != "" {
+		s.pair = &keyPair{log: logger}
+		if err := s.pair.open(cfg.TLS); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// WarnEnv warns of environment variables that have the prefix of Tidewire but set nothing. This is
+// not an error, unlike an unknown key in the file, because a variable may belong to another
+// program.
+func (s *Server) WarnEnv(environ func() []string, file []byte) {
+	if environ == nil {
+		return
+	}
+	for name, near := range config.UnknownEnv(environ(), s.cfg.Variables(file)) {
+		s.Log.Warn("ignoring unknown environment variable", "name", name, "nearest", near)
+	}
+}
+
+// Warn logs settings that the operator may not have intended.
+func (s *Server) Warn() {
+	if !s.open {
+		s.Log.Warn("no client can connect: auth is not configured. Set auth.jwt, app.ask, auth.api_keys or auth.anonymous in tidewire.yaml, or use `tidewire dev`; see docs/guides/auth.md")
+	}
+	if len(s.cfg.Channels) == 0 {
+		s.Log.Warn("no channels are declared. Add channels to tidewire.yaml, or use `tidewire dev`")
+	}
+	if !s.cfg.HasClaims() {
+		for _, c := range s.cfg.Channels {
+			if strings.Contains(c.Guard, "actor.claims") {
+				s.Log.Warn("a guard reads claims, but auth.jwt is not configured", "pattern", c.Pattern)
+			}
+		}
+	}
+	if s.cfg.Auth.Anonymous {
+		s.Log.Warn("anonymous clients may connect (auth.anonymous)")
+	}
+	if len(s.cfg.BackendKeys) == 0 {
+		s.Log.Info("no backend_keys: the backend HTTP API is disabled")
+	}
+}

@@ -1,0 +1,69 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/timeformat"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// TimeMismatches returns, with its fix, each SQLite column that a mutation would fill with times in
+// another format than the stored ones, so that rows would sort wrongly. The schema cannot show
+// this: Prisma stores milliseconds in DATETIME DEFAULT CURRENT_TIMESTAMP. A column that cannot be
+// read is skipped.
+func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found []string) {
+	for _, m := range d.Mutations {
+		whole := d.whole[m.Entity]
+		if db == nil || whole == nil || db.Engine() != row.SQLite {
+			continue
+		}
+		for _, c := range whole.Table.Columns {
+			written := impliedTimeFormat(m.Mutation, c)
+			if written == "" {
+				continue
+			}
+			if stored := storedTimeFormat(ctx, db, whole.Table, c); stored != "" && stored != written {
+				found = append(found, fmt.Sprintf("mutation %q: %s.%s holds times as %s, but would get %s: set %[3]s: %[4]s",
+					m.Name, whole.Table.Table, c.Name, stored, written))
+			}
+		}
+	}
+	return found
+}
+
+// impliedTimeFormat returns the format that a column gets from a plain $now or from its default, or
+// "". ISO 8601 counts as one format, with or without a zone.
+func impliedTimeFormat(m config.Mutation, c row.Column) (format string) {
+	value, set := m.Insert[c.Name]
+	switch {
+	case value == timeformat.Auto, m.Update[c.Name] == timeformat.Auto:
+		format = timeformat.Of(c)
+	case m.Insert != nil && !set:
+		format = timeformat.OfDefault(c)
+	}
+	if format == timeformat.Auto || format == timeformat.Local {
+		return timeformat.ISO
+	}
+	return format
+}
+
+// storedTimeFormat returns the format of a value among a table's first rows, or "".
+func storedTimeFormat(ctx context.Context, db feed.Database, t *row.Table, c row.Column) (format string) {
+	quote := func(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+	sample := feed.Select{
+		Table: &row.Table{Name: t.Name, Engine: t.Engine, Columns: []row.Column{{Name: "v", Type: row.Type{Engine: t.Engine, Kind: row.Dynamic}}}},
+		SQL:   `SELECT v FROM (SELECT ` + quote(c.Name) + ` AS v FROM main.` + quote(t.Table) + ` LIMIT 100) WHERE v IS NOT NULL LIMIT 1`,
+	}
+	_ = db.Read(ctx, func(s feed.Snapshot) error {
+		rows, err := s.Select(ctx, sample)
+		if len(rows) > 0 {
+			format = timeformat.OfValue(rows[0][0])
+		}
+		return err
+	})
+	return format
+}

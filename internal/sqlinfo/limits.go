@@ -1,0 +1,10 @@
+package sqlinfo
+
+const (
+	// MaxWatchedRows bounds the rows of one inner table that a live result keeps. With more, the
+	// database decides about each change.
+	MaxWatchedRows = 2000
+	// MaxCommonRows is the bound for rows that no input or actor narrows, as every result would
+	// keep the same.
+	MaxCommonRows = 64
+)

@@ -1,0 +1,176 @@
+package depend
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Tracker holds the inner rows of one result, as read in the result's snapshot. They are exact
+// until a change affects them. From then on it still applies changes, but lacks the rows that a new
+// row leads to: enough to revoke access, not to grant it.
+type Tracker struct {
+	// Owner is the caller's.
+	Owner any
+	// Altered means that a change did not fit the description of its table.
+	Altered bool
+
+	bound    *query.Bound
+	watchers []*watcher // its own, then those of includes
+	own      int
+	includes []*Tracker
+	changes  []Change
+	skip     uint64 // the watches that are not loaded, because they were too large lately
+	skipped  int    // loads since all were tried
+}
+
+type watcher struct {
+	*query.Watch
+	tracker  *Tracker
+	bound    *query.Bound
+	rows     map[row.Value]row.Row // nil if there are too many
+	shared   bool                  // rows must be copied before a change
+	postings []uint64
+	index    *index
+	include  *include
+}
+
+// retryLargeAfter is the number of loads that skip a watch that had too many rows.
+const retryLargeAfter = 20
+
+// New returns a tracker for [Load]. previous is that of the result's last read, or nil.
+func New(owner any, b *query.Bound, previous *Tracker) *Tracker {
+	t := &Tracker{Owner: owner, bound: b}
+	if previous != nil && previous.skipped < retryLargeAfter {
+		t.skip, t.skipped = previous.skip, previous.skipped+1
+	}
+	return t
+}
+
+// Sets returns the present rows. Later changes do not reach them.
+func (t *Tracker) Sets() *query.Sets {
+	sets := t.bound.NewSets()
+	for _, w := range t.watchers[:t.own] {
+		if w.shared = true; w.rows != nil {
+			sets.Load(w.Watch, w.rows)
+		}
+	}
+	return sets
+}
+
+// Apply applies a transaction that the router did not, and reports whether it affects the rows.
+func (t *Tracker) Apply(tx *feed.Tx) (affected bool) {
+	for _, ch := range tx.Changes {
+		for _, w := range t.watchers {
+			if table := w.Query.Table; ch.Table.Identity() == table.Identity() && w.apply(changeOf(ch, table)) {
+				affected = true
+			}
+		}
+	}
+	return affected
+}
+
+// change is a change in the columns of a watch's table. Without rows, it may concern any row.
+type change struct {
+	feed.Change
+	key     row.Value
+	altered bool
+}
+
+func changeOf(ch feed.Change, t *row.Table) change {
+	if ch.Table != t { // a partition, or another version
+		order := make([]int, len(t.Columns))
+		for i, c := range t.Columns {
+			if order[i] = ch.Table.Column(c.Name); order[i] < 0 || !reflect.DeepEqual(c.Type, ch.Table.Columns[order[i]].Type) {
+				return change{altered: true}
+			}
+		}
+		if len(ch.Table.Columns) > len(t.Columns) || !slices.EqualFunc(t.Key, ch.Table.Key, func(ours, theirs int) bool { return order[ours] == theirs }) {
+			return change{altered: true}
+		}
+		ch.Old, ch.New = reorder(ch.Old, order), reorder(ch.New, order)
+	}
+	c := change{Change: ch}
+	if ch.New != nil {
+		c.key = t.KeyOf(ch.New)
+	} else if ch.Old != nil {
+		c.key = t.KeyOf(ch.Old)
+	}
+	return c
+}
+
+func reorder(r row.Row, order []int) row.Row {
+	if r == nil {
+		return nil
+	}
+	out := make(row.Row, len(order))
+	for i, at := range order {
+		out[i] = r[at]
+	}
+	return out
+}
+
+// apply reports whether a change affects the watched rows.
+func (w *watcher) apply(c change) bool {
+	if c.Old == nil && c.New == nil {
+		if c.Op == feed.Truncate {
+			w.rows = map[row.Value]row.Row{}
+		}
+		w.tracker.Altered = w.tracker.Altered || c.altered
+		return true
+	}
+	if w.include != nil {
+		return w.forward(c)
+	}
+	reads, old := w.Query.Reads, c.Old
+	if w.rows != nil {
+		old = w.rows[c.key]
+	}
+	if w.Guarded && w.rows != nil && old != nil {
+		c.New = Filled(w.Query, c.New, old)
+	}
+	if old != nil && c.New != nil && old.Complete(reads) && !reads.Differs(old, c.New) {
+		return false
+	}
+	stays := w.Guarded && w.rows[c.key] != nil
+	enters := stays || w.mayMatch(c.New)
+	if !enters && !w.mayMatch(old) {
+		return false
+	}
+	if w.rows != nil {
+		if w.shared {
+			w.rows, w.shared = maps.Clone(w.rows), false
+		}
+		if !stays {
+			delete(w.rows, c.key)
+		}
+		if enters && c.New != nil && c.New.Complete(reads) && len(w.postings) < 8*sqlinfo.MaxWatchedRows {
+			w.rows[c.key] = c.New
+			w.post(posting(byKey, c.key))
+		}
+	}
+	return true
+}
+
+func (w *watcher) mayMatch(r row.Row) bool {
+	return r != nil && (!r.Complete(w.Query.Filter) || w.bound.Match(r) == query.True)
+}
+
+// Filled completes a row with the large values that an update has left unchanged.
+func Filled(q *query.Query, now, old row.Row) row.Row {
+	if now == nil || now.Complete(q.Reads) {
+		return now
+	}
+	now = slices.Clone(now)
+	for i := range now {
+		if now[i].Kind() == row.Absent && !q.Table.Columns[i].Computed {
+			now[i] = old[i]
+		}
+	}
+	return now
+}
