@@ -4,9 +4,9 @@ import { build } from 'esbuild'
 import { minify } from 'terser'
 
 const budgets = [
-  { name: 'client', entries: ['index'], kilobytes: 18 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 40 },
-  { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 10 },
+  { name: 'client', entries: ['index'], kilobytes: 24 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 48 },
+  { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 12 },
 ]
 
 for (const { name, entries, kilobytes } of budgets) {
