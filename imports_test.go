@@ -53,9 +53,11 @@ var rules = map[string][]string{
 	"live/query":                    {"internal/sqlinfo", "live/row", "internal/claimpath", "internal/timeformat"},
 	"internal/timeformat":           {"live/row"},
 	"internal/claimpath":            {},
-	"live/internal/nest":            {"live/internal/depend", "live/feed", "live/query", "live/row"},
-	"live/internal/depend":          {"internal/sqlinfo", "live/feed", "live/query", "live/row"},
-	"live":                          {"internal/sqlinfo", "live/internal/depend", "live/internal/nest", "live/feed", "live/query", "live/row"},
+	"live/internal/batch":           {"live/feed", "live/query", "live/row"},
+	"live/internal/layout":          {"live/row"},
+	"live/internal/nest":            {"live/internal/batch", "live/internal/depend", "live/feed", "live/query", "live/row"},
+	"live/internal/depend":          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/feed", "live/query", "live/row"},
+	"live":                          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/internal/depend", "live/internal/nest", "live/feed", "live/query", "live/row"},
 	"live/feed":                     {"live/row"},
 	"live/write":                    {"internal/rejection", "internal/claimpath", "internal/sqltx", "internal/timeformat", "live", "live/feed", "live/query", "live/row", "mutation", "wire"},
 	"storage/postgres":              {"internal/survey", "internal/sqlinfo", "internal/dburl", "internal/sqltx", "live/feed", "live/row", "internal/backoff", "internal/dial", "mutation", "stream"},
@@ -110,10 +112,15 @@ var rules = map[string][]string{
 	"internal/rls":                     {"internal/claimpath", "internal/survey", "live/query", "live/row"},
 	"cmd/tidewire/internal/accesslint": {"cmd/tidewire/internal/config"},
 	"cmd/tidewire/internal/scaffold":   {"internal/rls", "internal/survey", "internal/timeformat", "live/query", "live/row"},
-	"cmd/tidewire/internal/admintest":  {},
-	"console":                          {},
-	"console/snippets":                 {},
-	"demo":                             {"", "auth", "stream", "storage/sqlite", "live/query", "live/row", "internal/exact"},
+	"cmd/tidewire/internal/typegen":    {"cmd/tidewire/internal/config", "cmd/tidewire/internal/server", "internal/exposure", "live", "live/feed", "live/query", "live/row", "live/write", "storage/sqlite"},
+	"cmd/tidewire/internal/doctor": {
+		"cmd/tidewire/internal/accesslint", "cmd/tidewire/internal/config", "cmd/tidewire/internal/scaffold", "cmd/tidewire/internal/server",
+		"internal/advise", "internal/claimpath", "internal/rls", "internal/survey", "live/query", "live/row", "storage/postgres", "storage/sqlite",
+	},
+	"cmd/tidewire/internal/admintest": {},
+	"console":                         {},
+	"console/snippets":                {},
+	"demo":                            {"", "auth", "stream", "storage/sqlite", "live/query", "live/row", "internal/exact"},
 }
 
 // pure packages stay on the standard library.
@@ -125,7 +132,7 @@ var drivers = map[string][]string{
 	"github.com/knadh/koanf":        {"cmd/tidewire/internal/config"},
 	"cel.dev/cel-go":                {"cmd/tidewire/internal/celrules", "cmd/tidewire/internal/server"},
 	"github.com/ncruces/go-sqlite3": {"storage/sqlite"},
-	"github.com/jackc/pgx":          {"storage/postgres", "storage/postgres/pglog", "cmd/tidewire/internal/config"},
+	"github.com/jackc/pgx":          {"storage/postgres", "storage/postgres/pglog", "cmd/tidewire/internal/config", "cmd/tidewire/internal/doctor", "cmd/tidewire/internal/typegen"},
 	"github.com/redis/rueidis":      {"storage/redis", "ws/redisbridge"},
 	"github.com/nats-io/nats.go":    {"storage/nats", "ws/natsbridge"},
 }

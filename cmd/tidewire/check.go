@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -45,7 +46,7 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 	if err := errors.Join(server.Check(ctx, cfg), checkDeclarations(cfg)); err != nil {
 		return source.locate(p, err)
 	}
-	if warnOfAccess(p.stdout, cfg) > 0 && c.Strict {
+	if doctor.WarnOfAccess(p.stdout, cfg) > 0 && c.Strict {
 		return fmt.Errorf("check: %s has warnings", file)
 	}
 	fmt.Fprintf(p.stdout, "%s is valid.\n", file)

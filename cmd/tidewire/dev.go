@@ -27,6 +27,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/adminui"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/console"
 	"github.com/tidewire/tidewire/node/rest"
@@ -145,7 +146,7 @@ func (c *devCmd) Run(ctx context.Context, p *program) error {
 	}
 	defer func() { _ = d.http.Close() }()
 	d.greet(c, port)
-	warnOfAccess(p.stdout, cfg)
+	doctor.WarnOfAccess(p.stdout, cfg)
 	return d.follow(ctx, look{file: file, data: string(data)}, cfg)
 }
 
@@ -379,7 +380,7 @@ func (d *dev) follow(ctx context.Context, taken look, cfg config.Config) error {
 				file.Changes = changes("", reflect.ValueOf(cfg), reflect.ValueOf(next))
 				cfg = next
 				d.Log.Info("configuration reloaded", "changes", file.Changes)
-				warnOfAccess(d.p.stdout, cfg)
+				doctor.WarnOfAccess(d.p.stdout, cfg)
 			}
 		}
 		if file != nil && file.File == noFile && file.Error == "" && file.Changes == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/survey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -176,7 +177,7 @@ type schemaWatch struct {
 // schemaVersion returns "" if nothing depends on the schema, or if it cannot be read now.
 func (d *dev) schemaVersion(ctx context.Context, cfg config.Config) (version string) {
 	if db := d.databases[cfg.Database]; db != nil && (d.source.database != "" || d.types != "") {
-		if version, err := db.catalog.(surveyor).SchemaVersion(ctx); err == nil {
+		if version, err := db.catalog.(survey.Surveyor).SchemaVersion(ctx); err == nil {
 			return "v" + version
 		}
 	}

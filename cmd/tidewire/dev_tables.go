@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/survey"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/node/rest"
 )
@@ -48,7 +49,7 @@ func (d *dev) withPreviews(ctx context.Context, cfg config.Config) (config.Confi
 	if d.source.database == "" {
 		return cfg, page, nil
 	}
-	plan, err := propose(ctx, cfg, defaultRole, scaffold.Options{Preview: true}, d.p.stderr)
+	plan, err := propose(ctx, cfg, survey.DefaultRole, scaffold.Options{Preview: true}, d.p.stderr)
 	if err != nil {
 		return cfg, page, err
 	}

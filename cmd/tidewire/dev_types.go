@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
 )
 
 // writeTypes updates the file of --types. It leaves an unchanged file alone, so that bundlers do
@@ -19,7 +20,7 @@ func (d *dev) writeTypes(ctx context.Context, cfg config.Config) error {
 		return nil
 	}
 	cfg.TLS = config.TLS{}
-	text, err := generateTypes(ctx, cfg, d.local)
+	text, err := typegen.Generate(ctx, cfg, d.local)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 )
 
 func TestAFullDiskIsNotAWrongConfiguration(t *testing.T) {
@@ -54,7 +56,7 @@ func TestDoctorSaysWhatItMayNotLookAt(t *testing.T) {
 	p := startProcess(t, dir, command[0], command[1:]...)
 	<-p.ended
 	out := p.stdout.String() + p.stderr.String()
-	if p.ProcessState.ExitCode() != exitFailed || strings.Contains(out, "FAIL") || strings.Contains(out, errUnwell.Error()) ||
+	if p.ProcessState.ExitCode() != exitFailed || strings.Contains(out, "FAIL") || strings.Contains(out, doctor.ErrUnwell.Error()) ||
 		!strings.Contains(out, "streams.channels: cannot check: ") || !strings.Contains(out, "database: cannot check: ") {
 		t.Errorf("ended with %v: %s", p.ProcessState, out)
 	}

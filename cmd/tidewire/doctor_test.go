@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
@@ -44,8 +45,8 @@ queries:
   - {name: itself, from: cards, guard: public}
   - {name: wrong, entity: card, where: titel = 'x', guard: public}
 `)
-	if !errors.Is(err, errUnwell) {
-		t.Errorf("%v, want %v", err, errUnwell)
+	if !errors.Is(err, doctor.ErrUnwell) {
+		t.Errorf("%v, want %v", err, doctor.ErrUnwell)
 	}
 	for _, want := range []string{
 		`ok    query "all"`, `FAIL  CONFIG_INVALID: queries[2] "hidden": entity "card" does not show column "secret"`,
@@ -83,7 +84,7 @@ mutations:
   - {name: rename, entity: card, update: {title: $title}, guard: public}
   - {name: delete, entity: card, delete: true, guard: public}
 `)
-	if want := `fix: GRANT UPDATE, DELETE ON "public"."cards" TO "app"`; !errors.Is(err, errUnwell) || !strings.Contains(out, want) {
+	if want := `fix: GRANT UPDATE, DELETE ON "public"."cards" TO "app"`; !errors.Is(err, doctor.ErrUnwell) || !strings.Contains(out, want) {
 		t.Errorf("%v, no %q in\n%s", err, want, out)
 	}
 }
@@ -103,7 +104,7 @@ func TestServeWaitsForPostgreSQLAndDoctorSaysSo(t *testing.T) {
 	t.Parallel()
 	yaml := "database: postgres://app:hunter2@" + nobody(t) + "/app?sslmode=disable\n"
 	out, err := doctorSays(t, yaml)
-	if !errors.Is(err, errUnwell) || !strings.Contains(out, "FAIL  PG_UNREACHABLE: ") || strings.Contains(out, "CONFIG_INVALID") || strings.Contains(out, "hunter2") {
+	if !errors.Is(err, doctor.ErrUnwell) || !strings.Contains(out, "FAIL  PG_UNREACHABLE: ") || strings.Contains(out, "CONFIG_INVALID") || strings.Contains(out, "hunter2") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	s := start(t, nil, "serve", "-c", writeConfig(t, "addr: 127.0.0.1:0\n"+yaml))

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 )
 
 // A server in a container may have no folder to write to.
@@ -63,7 +65,7 @@ func TestDoctorDoesNoHarm(t *testing.T) {
 	dir := t.TempDir()
 	yaml := "limits: {connections: 10}\nstreams: {channels: 'sqlite:" + dir + "/channels.db', objects: 'sqlite:" + dir + "/objects.db'}\n" + objectsYAML
 	e := env{"TIDEWIRE_STREAMS_OBJECTS": ""}
-	doctor := func(when, yaml string) (string, error) {
+	examine := func(when, yaml string) (string, error) {
 		t.Helper()
 		before, _ := filepath.Glob(dir + "/*")
 		out, _, err := tw(t, e, "doctor", "-c", writeConfig(t, yaml))
@@ -72,22 +74,22 @@ func TestDoctorDoesNoHarm(t *testing.T) {
 		}
 		return out, err
 	}
-	if out, err := doctor("before the first start", yaml); err != nil {
+	if out, err := examine("before the first start", yaml); err != nil {
 		t.Errorf("before the first start: %v\n%s", err, out)
 	}
 	s := serve(t, yaml, e)
-	if out, err := doctor("beside the server", yaml); err != nil {
+	if out, err := examine("beside the server", yaml); err != nil {
 		t.Errorf("beside the server: %v\n%s", err, out)
 	}
 	if err := s.stop(); err != nil {
 		t.Error(err)
 	}
-	out, err := doctor("no database", yaml+"database: sqlite:"+dir+"/app.db\n")
-	if !errors.Is(err, errUnwell) || !strings.Contains(out, "FAIL  database: ") {
+	out, err := examine("no database", yaml+"database: sqlite:"+dir+"/app.db\n")
+	if !errors.Is(err, doctor.ErrUnwell) || !strings.Contains(out, "FAIL  database: ") {
 		t.Errorf("no database: %v\n%s", err, out)
 	}
-	out, err = doctor("no folder", strings.ReplaceAll(yaml, dir, dir+"/none"))
-	if !errors.Is(err, errUnwell) || strings.Count(out, "FAIL  streams.") != 2 {
+	out, err = examine("no folder", strings.ReplaceAll(yaml, dir, dir+"/none"))
+	if !errors.Is(err, doctor.ErrUnwell) || strings.Count(out, "FAIL  streams.") != 2 {
 		t.Errorf("no folder: %v\n%s", err, out)
 	}
 }

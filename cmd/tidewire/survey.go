@@ -20,15 +20,6 @@ import (
 	"github.com/tidewire/tidewire/internal/survey"
 )
 
-// defaultRole is Supabase's role for signed-in users.
-const defaultRole = "authenticated"
-
-// surveyor is a database of either engine.
-type surveyor interface {
-	Survey(ctx context.Context, role string, progress func(done, total int)) (*survey.Database, error)
-	SchemaVersion(ctx context.Context) (string, error)
-}
-
 // databaseURL validates the value of --database, which may also be the path of a SQLite file.
 func databaseURL(text string) (string, error) {
 	if info, err := os.Stat(text); err == nil && info.Mode().IsRegular() {
@@ -58,7 +49,7 @@ func propose(ctx context.Context, cfg config.Config, role string, o scaffold.Opt
 		return nil, err
 	}
 	defer closeDB()
-	found, err := db.(surveyor).Survey(ctx, role, func(done, total int) {
+	found, err := db.(survey.Surveyor).Survey(ctx, role, func(done, total int) {
 		if done%200 == 0 {
 			fmt.Fprintf(progress, "Read %d of %d tables\n", done, total)
 		}

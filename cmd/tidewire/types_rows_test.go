@@ -28,7 +28,7 @@ func hasType(value any, typ string) bool {
 	case float64:
 		return slices.Contains(alternatives, "number")
 	case string:
-		return slices.Contains(alternatives, "string") || slices.Contains(alternatives, quoted(v))
+		return slices.Contains(alternatives, "string") || slices.Contains(alternatives, "'"+v+"'")
 	}
 	return false
 }

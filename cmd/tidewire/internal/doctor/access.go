@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"io"
@@ -8,8 +8,8 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 )
 
-// warnOfAccess prints the mutations with which clients could widen their access, and counts them.
-func warnOfAccess(out io.Writer, cfg config.Config) int {
+// WarnOfAccess prints the mutations with which clients could widen their access, and counts them.
+func WarnOfAccess(out io.Writer, cfg config.Config) int {
 	d, warnings := doctor{out: out}, accesslint.Check(cfg)
 	for _, w := range warnings {
 		d.say("warn", "mutation %q: %s", w.Mutation, scaffold.Printable(w.Problem))

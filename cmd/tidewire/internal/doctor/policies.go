@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -6,15 +6,16 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/rls"
+	"github.com/tidewire/tidewire/internal/survey"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // policies reports row-level security that has changed since `tidewire init` imported it.
-func (d *doctor) policies(ctx context.Context, db surveyor, cfg config.Config) {
+func (d *doctor) policies(ctx context.Context, db survey.Surveyor, cfg config.Config) {
 	if !slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.ImportedPolicies != "" }) {
 		return
 	}
-	found, err := db.Survey(ctx, defaultRole, func(int, int) {})
+	found, err := db.Survey(ctx, survey.DefaultRole, func(int, int) {})
 	if err != nil {
 		d.failDatabase(err)
 		return

@@ -1,0 +1,320 @@
+// Package typegen generates the TypeScript module of `tidewire types` from a configuration and its
+// database.
+package typegen
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/storage/sqlite"
+)
+
+// typesTime bounds what `tidewire types` asks the database. Each declaration adds to it.
+const typesTime, typesTimeEach = 30 * time.Second, 20 * time.Millisecond
+
+// Generate compiles a configuration against its database, and returns the module.
+func Generate(ctx context.Context, cfg config.Config, local bool) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, typesTime+typesTimeEach*time.Duration(len(cfg.Queries)+len(cfg.Mutations)))
+	defer cancel()
+	log := slog.New(slog.DiscardHandler)
+	db, closeDB, err := server.InspectDatabase(ctx, cfg, log)
+	if err != nil {
+		return nil, err
+	}
+	defer closeDB()
+	if file, ok := db.(*sqlite.Database); ok {
+		db = &cachedTables{file, map[row.Name]*row.Table{}}
+	}
+	bare := cfg
+	bare.Sets = nil
+	bare.Rules, bare.Entities, bare.Queries, bare.Mutations = nil, nil, nil, nil // declared below, to have them compiled
+	s, err := server.New(ctx, bare, nil, &server.Streams{}, db, log)
+	if err != nil {
+		return nil, err
+	}
+	declared, refused := server.DeclareAll(ctx, s.Node, db, cfg)
+	if len(refused) > 0 {
+		return nil, errors.Join(refused...)
+	}
+	model, err := newTypeModel(ctx, db, declared, cfg)
+	if err != nil {
+		return nil, err
+	}
+	model.local = local
+	return typescript(model)
+}
+
+// typescript returns the module for these declarations, in their order.
+func typescript(d *typeModel) ([]byte, error) {
+	var b bytes.Buffer
+	b.WriteString("// Written by `tidewire types`. Do not edit.\n")
+	var imports []string
+	if len(d.entities) > 0 {
+		imports = append(imports, "defineEntity")
+	}
+	if len(d.Mutations) > 0 {
+		imports = append(imports, "defineMutation")
+	}
+	if len(d.Queries) > 0 {
+		imports = append(imports, "defineQuery")
+	}
+	if len(imports) > 0 {
+		fmt.Fprintf(&b, "import { %s } from 'tidewire'\n", strings.Join(imports, ", "))
+	} else {
+		b.WriteString("export {}\n")
+	}
+	names := map[string]string{}
+	take := func(of string, ids ...string) error {
+		for _, id := range ids {
+			if other, taken := names[id]; taken {
+				return config.Errorf("%q and %q have the same name in TypeScript, %s: rename one", other, of, id)
+			}
+			names[id] = of
+		}
+		return nil
+	}
+	d.writeEntities(&b)
+	for _, q := range d.Queries {
+		name := q.Definition.Name
+		id := identifier(name)
+		rows := capitalized(id[:1]+strings.TrimSuffix(id[1:], "_")) + "Row"
+		if err := take(name, id, rows); err != nil {
+			return nil, err
+		}
+		c, options := d.cfg.Queries[slices.IndexFunc(d.cfg.Queries, func(c config.Query) bool { return c.Name == name })], ""
+		if q.Definition.Derived() {
+			q, c.Entity = withoutKey(q), "" // its rows are no records
+		}
+		if d.local {
+			options = shapeOption(q, c)
+		}
+		fmt.Fprintf(&b, "\n/** A row of %s. */\n%s", name, d.rowInterface(rows, c.Entity, q.Table, q.Columns, q.Nested...))
+		fmt.Fprintf(&b, "export const %s = defineQuery<%s, %s>(%s%s)\n", id, inputOf(q, d.local), rows, quoted(name), options)
+	}
+	for _, m := range d.Mutations {
+		id := identifier(m.Name)
+		if err := take(m.Name, id); err != nil {
+			return nil, err
+		}
+		if m.Write == nil { // what the application takes is not known here
+			fmt.Fprintf(&b, "\nexport const %s = defineMutation(%s)\n", id, quoted(m.Name))
+			continue
+		}
+		fmt.Fprintf(&b, "\nexport const %s = defineMutation<%s, %s>(%s%s)\n", id, d.mutationInput(m), d.mutationResult(m), quoted(m.Name), predictionOf(m, d.writes[m.Name]))
+	}
+	return b.Bytes(), nil
+}
+
+// writeEntities defines each entity under a name that no query or mutation has.
+func (t *typeModel) writeEntities(b *bytes.Buffer) {
+	taken := map[string]bool{}
+	for _, q := range t.Queries {
+		taken[capitalized(identifier(q.Definition.Name))] = true
+	}
+	for _, m := range t.Mutations {
+		taken[capitalized(identifier(m.Name))] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.entities)) {
+		e, id := t.entities[name], identifier(name+"Record")
+		for taken[capitalized(id)] {
+			id += "_"
+		}
+		e.name, taken[capitalized(id)] = capitalized(id), true
+		fmt.Fprintf(b, "\n/** A record of %s. */\n%s", name, t.rowInterface(e.name, name, e.table, e.shown))
+		fmt.Fprintf(b, "export const %s = defineEntity<%s>(%s)\n", id, e.name, quoted(name))
+	}
+}
+
+func capitalized(id string) string {
+	first, size := utf8.DecodeRuneInString(id)
+	return string(unicode.ToUpper(first)) + id[size:]
+}
+
+// predictionOf returns the options of a mutation, by which a page knows what it will change.
+func predictionOf(m server.DeclaredMutation, w write.Description) string {
+	var options []string
+	if m.Entity != "" {
+		what := "delete: true"
+		switch {
+		case m.Insert != nil:
+			what = "insert: " + literal(w.Values)
+			if len(w.Defaults) > 0 {
+				what += ", defaults: " + literal(w.Defaults)
+			}
+		case m.Update != nil:
+			what = "update: " + literal(w.Values)
+		}
+		options = append(options, fmt.Sprintf("write: { of: %s, key: %s, %s }", quoted(m.Entity), literal(w.Key), what))
+	}
+	if m.Conflict == config.ServerWins {
+		options = append(options, "conflict: "+quoted(config.ServerWins))
+	}
+	if len(m.Aliases) > 0 {
+		options = append(options, "aliases: "+literal(m.Aliases))
+	}
+	if len(options) == 0 {
+		return ""
+	}
+	return ", { " + strings.Join(options, ", ") + " }"
+}
+
+// literal returns a value of the configuration as one of TypeScript.
+func literal(v any) string {
+	switch v := v.(type) {
+	case string:
+		return quoted(v)
+	case []string:
+		all := make([]string, len(v))
+		for i := range v {
+			all[i] = quoted(v[i])
+		}
+		return "[" + strings.Join(all, ", ") + "]"
+	case map[string]any:
+		var all []string
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			all = append(all, member(name)+": "+literal(v[name]))
+		}
+		if len(all) == 0 {
+			return "{}"
+		}
+		return "{ " + strings.Join(all, ", ") + " }"
+	}
+	text, err := json.Marshal(v)
+	if err != nil {
+		return "undefined"
+	}
+	return string(text)
+}
+
+// inputOf returns the type of what clients give a query.
+func inputOf(q *query.Query, local bool) string {
+	var members []string
+	for _, p := range q.InputParams() {
+		typ := typeOf(p.Type)
+		if local && p.Type.Kind == row.Int {
+			typ = orTemporary(typ)
+		}
+		if p.List {
+			typ = "readonly " + grouped(typ) + "[]"
+		}
+		members = append(members, field(p.Name, typ, p.Optional, p.Optional))
+	}
+	if orders := slices.Sorted(maps.Keys(q.Definition.Orders)); len(orders) > 0 {
+		members = append(members, "order?: "+typeOf(row.Type{Kind: row.Enum, Labels: orders}))
+	}
+	if q.Definition.Page != (query.Page{}) {
+		members = append(members, "limit?: number")
+	}
+	return objectOf(members)
+}
+
+// typeOf returns the TypeScript type of what clients get for a type of a column. A whole number
+// beyond 2^53 is a string on the wire; it is called a number, as nearly all of them are.
+func typeOf(t row.Type) string {
+	switch t.Kind {
+	case row.Bool:
+		return "boolean"
+	case row.Int, row.Float:
+		return "number"
+	case row.JSON, row.Null:
+		return "unknown"
+	case row.Array:
+		if t.Elem != nil {
+			return "readonly " + grouped(typeOf(*t.Elem)) + "[]"
+		}
+	case row.Enum:
+		labels := make([]string, len(t.Labels))
+		for i, l := range t.Labels {
+			labels[i] = quoted(l)
+		}
+		if len(labels) > 0 {
+			return strings.Join(labels, " | ")
+		}
+	case row.Dynamic:
+		if declared := strings.ToUpper(t.Name); strings.Contains(declared, "DATE") || strings.Contains(declared, "TIME") {
+			return "string | number" // SQLite has no type for times: programs store either
+		}
+		switch {
+		case t.Numbers():
+			return "number"
+		case t.Affinity == row.AffinityNone:
+			return "unknown"
+		}
+		return "string | number" // as STRING and UUID: SQLite makes numbers of texts that look so
+	}
+	return "string" // also decimals, which a number would round
+}
+
+func grouped(typ string) string {
+	if strings.Contains(typ, " ") {
+		return "(" + typ + ")"
+	}
+	return typ
+}
+
+var plainMember = regexp.MustCompile(`^[A-Za-z_$][A-Za-z0-9_$]*$`)
+
+// member returns a name as the name of a member.
+func member(name string) string {
+	if plainMember.MatchString(name) {
+		return name
+	}
+	return quoted(name)
+}
+
+// quoted returns a string literal.
+func quoted(s string) string {
+	q, _ := json.Marshal(s) // which every text can
+	return "'" + strings.NewReplacer(`\"`, `"`, "'", `\'`, `\\`, `\\`).Replace(string(q[1:len(q)-1])) + "'"
+}
+
+// reserved are words that cannot name a constant.
+var reserved = strings.Fields("arguments await break case catch class const continue debugger default delete do else enum eval export extends false finally for function if implements import in instanceof interface let new null package private protected public return static super switch this throw true try typeof var void while with yield defineEntity defineMutation defineQuery")
+
+// identifier returns a name as the name of a constant: open-cards becomes openCards.
+func identifier(name string) string {
+	var b strings.Builder
+	upper := false
+	for _, r := range name {
+		if r != '_' && r != '$' && !unicode.IsLetter(r) && !unicode.IsDigit(r) {
+			upper = b.Len() > 0
+			continue
+		}
+		if b.Len() == 0 && unicode.IsDigit(r) {
+			b.WriteByte('_')
+		}
+		if upper {
+			r = unicode.ToUpper(r)
+			upper = false
+		}
+		b.WriteRune(r)
+	}
+	id := b.String()
+	if id == "" || slices.Contains(reserved, id) {
+		return id + "_"
+	}
+	return id
+}
+
+// withoutKey copies a derived query for typing: its key, unlike a table's, may be NULL.
+func withoutKey(q *query.Query) *query.Query {
+	out, table := *q, *q.Table
+	out.Table, table.Key = &table, nil
+	return &out
+}
