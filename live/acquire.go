@@ -107,25 +107,14 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 			err = ErrStopped
 		}
 	}
-	if err == nil && en.dependent != nil && tp.def.SQL == "" {
-		err = en.awaitCurrent(ctx)
+	if err == nil {
+		err = p.strategy.awaitCurrent(ctx, en)
 	}
 	if err != nil {
 		en.Release()
 		return nil, err
 	}
 	return en, nil
-}
-
-// awaitCurrent waits until the entry shows what it has received. If the database is slow or
-// unavailable, the caller gets the last result, as earlier callers have it.
-func (en *Entry) awaitCurrent(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, en.e.opts.ReadTimeout/10)
-	defer cancel()
-	if _, _, err := en.Mark().Wait(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		return err
-	}
-	return nil
 }
 
 // sortedJSON returns a JSON object with sorted members. Numbers stay as they are written:
@@ -184,11 +173,9 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 		e.mu.Unlock()
 		return nil, nil, ErrRedeclared
 	}
-	en := &Entry{e: e, holders: &p.table.holders, ident: id, refs: 1, plan: p, bound: bound, place: -1, ready: make(chan struct{}), blocked: true}
+	en := &Entry{e: e, holders: &p.table.holders, ident: id, refs: 1, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
 	en.oweLocked() // nobody else has it yet
-	if len(p.q.InnerTables()) > 0 {
-		en.dependent = &dependent{}
-	}
+	p.strategy.open(en)
 	if !e.shares.take(en, client, e.opts.MaxEntries) {
 		e.mu.Unlock()
 		return nil, nil, e.errEntries()
@@ -386,7 +373,7 @@ func (en *Entry) bury(err error) {
 	}
 	en.mu.Unlock()
 	p.table.remove(en)
-	en.e.dependents.forget(en)
+	p.strategy.end(en)
 	en.logMu.Lock()
 	en.forgetLocked()
 	en.win.disown()

@@ -35,7 +35,7 @@ func (e *Engine) auditable() map[*template][]*Entry {
 	defer e.mu.Unlock()
 	all := map[*template][]*Entry{}
 	for id, en := range e.entries {
-		if p := id.t.plan.Load(); p != nil && en.dependent != nil && id.t.def.Every == 0 && p.q.Audited() {
+		if p := id.t.plan.Load(); p != nil && en.inner != nil && id.t.def.Every == 0 && p.q.Audited() {
 			all[id.t] = append(all[id.t], en)
 		}
 	}
@@ -47,7 +47,7 @@ func (e *Engine) audit(entries []*Entry) {
 	read := make(map[*Entry]int64, len(entries))
 	for _, en := range entries {
 		en.mu.Lock()
-		read[en] = en.lastRead
+		read[en] = en.read.began
 		en.mu.Unlock()
 	}
 	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(read[a], read[b]) })
@@ -55,8 +55,8 @@ func (e *Engine) audit(entries []*Entry) {
 	defer e.reads.hold(-1)
 	for _, en := range entries[:(len(entries)+auditRounds-1)/auditRounds] {
 		en.mu.Lock()
-		if en.read == readNone && !en.blocked && !en.scheduled {
-			en.dependent.audit = true
+		if en.read.phase == readNone && !en.read.blocked() && !en.scheduled {
+			en.inner.audit = true
 			e.reads.requestLocked(en, 0)
 		}
 		en.mu.Unlock()

@@ -449,7 +449,7 @@ func TestReadsAreGroupedByQuery(t *testing.T) {
 	names := map[*template]string{a: "a", b: "b", c: "c"}
 	request := func(tp *template, n, most int) {
 		for range n {
-			en := &Entry{e: e, ident: ident{t: tp}, readMost: most}
+			en := &Entry{e: e, ident: ident{t: tp}, read: readState{most: most}}
 			e.reads.requestLocked(en, 0)
 		}
 	}

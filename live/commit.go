@@ -57,12 +57,12 @@ func (t *table) match(e *Engine, tx *feed.Tx, ch *feed.Change, touched []*Entry)
 	}
 	old, now := ch.Old, ch.New
 	if ch.Table != t.def {
-		remap, ok := t.layout(ch.Table)
+		order, ok := t.orderOf(ch.Table)
 		if !ok {
 			e.breakLocked(t, "the table was altered")
 			return touched
 		}
-		old, now = remap(old), remap(now)
+		old, now = order.Apply(old), order.Apply(now)
 	}
 	t.recent.add(tx, ch.Op, old, now, e.opts.RecentBytes)
 	if len(t.entries) == 0 {

@@ -48,11 +48,8 @@ func (c *cut) keep(tx *feed.Tx) {
 	}
 }
 
-// loadInner reads the inner rows of a batch, if its query has subqueries.
-func (r *reads) loadInner(ctx context.Context, s feed.Snapshot, b *batch) error {
-	if b.questions[0].readings[0].tracker == nil {
-		return nil
-	}
+// loadInner reads the inner rows of a batch.
+func (r *reads) loadInner(ctx context.Context, s feed.Snapshot, b *readBatch) error {
 	var trackers []*depend.Tracker
 	for _, rd := range b.readings() {
 		trackers = append(trackers, rd.tracker)
@@ -64,7 +61,7 @@ func (r *reads) loadInner(ctx context.Context, s feed.Snapshot, b *batch) error 
 	return nil
 }
 
-func (b *batch) readings() (all []*reading) {
+func (b *readBatch) readings() (all []*reading) {
 	for _, q := range b.questions {
 		all = append(all, q.readings...)
 	}
@@ -161,49 +158,54 @@ func (c *cut) join(rd *reading) error {
 			m.after = en.taken + uint64(len(en.jobs)) + 1
 		}
 	}
-	if late && (en.stale || len(en.jobs) > 0) {
+	if late && (en.read.intake == dropping || len(en.jobs) > 0) {
 		rd.res.revoke = rd.tracker.AllSets()
 	}
 	return nil
 }
 
-// advance brings the window of a read up to date before anybody sees it, so that it neither lags
-// behind other entries nor brings back what was revoked since its snapshot. failed is that of
-// [Entry.touches].
-func (en *Entry) advance(w *window, res *result, bound *query.Bound) (_ *window, failed bool) {
+// advance applies the jobs that have waited for a read, so that its window neither lags behind
+// other entries nor brings back what was revoked since its snapshot.
+func (kind dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
+	var all gaps
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	for n := res.queued; n > 0 && len(en.jobs) > 0 && !en.blocked; n-- {
+	for n := res.queued; n > 0 && len(en.jobs) > 0 && !en.read.blocked(); n-- {
 		j := en.takeLocked()
 		en.mu.Unlock()
-		touches, f, ok := []touch(nil), false, true
+		res.audit = false
+		var touches []touch
+		needs := outcomeApply
 		if !res.fence.Includes(j.tx) {
-			touches, f, _, ok = en.decide(nil, w, j, bound)
+			var missing gaps
+			touches, missing = en.touches(nil, w, j, bound)
+			touches, needs = kind.decide(en, w, j, touches, missing)
+			all |= missing & gapPolicy // missing cells lead to a read of their own
 		}
-		if failed, res.audit = failed || f, false; ok {
+		if needs == outcomeApply {
 			w.apply(touches, nil)
 			en.releaseJobs(j)
 		} else {
-			en.postpone(j)
+			en.postpone(j, needs)
 		}
 		en.mu.Lock()
 	}
-	d := en.dependent
-	if !en.stale {
-		return w, failed
+	if en.read.intake != dropping {
+		return w, all
 	}
+	d := en.inner
 	if d.timer != nil { // the change may be as old as the read
-		d.timer.Reset(revokeAfter - time.Duration(en.e.now()-en.lastRead))
+		d.timer.Reset(revokeAfter - time.Duration(en.e.now()-en.read.began))
 	}
 	if d.revoke == nil {
 		d.revoke = res.revoke
 	}
-	next := en.revokeLocked(w)
+	next := en.withoutRevokedLocked(w)
 	if next != w {
 		w.disown()
 		res.audit = false
 	}
-	return next, failed
+	return next, all
 }
 
 // adopt replaces the entry's tracker by that of a read. late means that revocations were due
@@ -211,15 +213,20 @@ func (en *Entry) advance(w *window, res *result, bound *query.Bound) (_ *window,
 func (en *Entry) adopt(rd *reading, torn bool) (late, ok bool) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	d, router := en.dependent, &en.e.dependents.router
-	if d.torn++; en.dead.Load() || en.void || en.plan != rd.plan || en.place < 0 || torn && d.torn < maxTorn {
+	d, router := en.inner, &en.e.dependents.router
+	d.torn++
+	// A torn snapshot has a commit but lacks an earlier one. It is read again, up to maxTorn times.
+	retry := torn && d.torn < maxTorn
+	obsolete := en.dead.Load() || en.read.phase == readVoid || en.plan != rd.plan || en.place < 0
+	if retry || obsolete {
 		return false, false
 	}
-	late = d.revoked || en.e.now()-en.lastRead > int64(revokeAfter)
+	late = d.revoked || en.e.now()-en.read.began > int64(revokeAfter)
 	rd.res.audit = d.audit
 	router.Remove(d.tracker)
 	router.Add(rd.tracker)
-	*d, en.stale = dependent{pausing: d.pausing, tracker: rd.tracker}, false
+	*d = innerState{tracker: rd.tracker}
+	en.read.join()
 	return late, true
 }
 
@@ -231,12 +238,13 @@ func (t *table) replayLocked(en *Entry, tx *feed.Tx) {
 		}
 		en.e.seq++
 		m := matcher{t: t, op: ch.Op, seq: en.e.seq}
-		remap, fits := t.layout(ch.Table)
+		order, fits := t.orderOf(ch.Table)
 		if !fits || ch.Old == nil && ch.New == nil {
 			m.touch(en, hit{kind: hitReread})
 			break
 		}
-		if m.old, m.now = remap(ch.Old), remap(ch.New); m.now != nil {
+		m.old, m.now = order.Apply(ch.Old), order.Apply(ch.New)
+		if m.now != nil {
 			m.key = t.def.KeyOf(m.now)
 		} else {
 			m.key = t.def.KeyOf(m.old)

@@ -87,12 +87,13 @@ func (en *Entry) Delta(sum string) (f Frame, ok bool) {
 	}
 	en.mu.Lock()
 	t, bound := en.plan.table, en.bound
+	reversible := en.plan.strategy.reversible()
 	en.mu.Unlock()
 	en.snapMu.Lock() // callers with the same sum get the same frame
 	defer en.snapMu.Unlock()
 	en.logMu.Lock()
 	version, win := en.version, en.win
-	if win == nil || bound.Query != win.q || win.q.Class == query.Rerun || en.dependent != nil || !win.q.OrderShown() {
+	if win == nil || bound.Query != win.q || !reversible || !win.q.OrderShown() {
 		en.logMu.Unlock()
 		return f, false
 	}

@@ -1,6 +1,8 @@
 package live
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -10,15 +12,95 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// dependents connects the entries whose queries have subqueries or includes to the feed.
+// dependent is the strategy of a query that reads several tables: one with subqueries or includes,
+// and one whose rows are derived by sql, group or values.
 //
-// Such an entry is read together with the inner rows that it depends on. While these stay the same,
-// they decide in memory about changes of its own table. When they change, the entry is stale and is
-// read again, so that the whole transaction shows in one frame. If that takes longer than
-// revokeAfter, the rows that were revoked meanwhile leave first.
+// Its entry is read together with the inner rows that it depends on. While these stay the same,
+// they decide in memory about changes of its own table. When they change, the entry is read again,
+// so that the whole transaction shows in one frame. If that takes longer than revokeAfter, the rows
+// that were revoked meanwhile leave first.
+type dependent struct{}
+
+func (dependent) open(en *Entry) {
+	en.inner = &innerState{}
+	en.pausing = &pausing{}
+}
+
+func (dependent) end(en *Entry) {
+	all := &en.e.dependents
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	all.router.Remove(en.inner.tracker)
+	en.inner.tracker = nil
+}
+
+// fileLocked does nothing, because only a read says under which values the entry belongs.
+func (dependent) fileLocked(*table, *Entry) {}
+
+func (dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
+	ok := !missing.has(gapCells) && w.decides(touches)
+	if ok && w.tree != nil {
+		touches, ok = en.nest(w, j, touches)
+	}
+	if !ok {
+		return nil, outcomeReread
+	}
+	return touches, outcomeApply
+}
+
+func (dependent) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked() }
+
+func (dependent) revokeLocked(en *Entry) *window {
+	if en.inner.revoke == nil {
+		return nil
+	}
+	if next := en.withoutRevokedLocked(en.win); next != en.win {
+		return next
+	}
+	return nil
+}
+
+// beginLocked drops transactions until the read has joined the feed: see [cut].
+func (dependent) beginLocked(rd *reading) intake {
+	rd.tracker = depend.New(rd.en, rd.bound, rd.en.inner.tracker)
+	return dropping
+}
+
+// load leaves the readings to [Engine.closeCut], which gives the entries their results.
+func (dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error {
+	if err := r.loadInner(ctx, s, b); err != nil {
+		return err
+	}
+	withoutIncludes := b.plan().q.Nested == nil
+	if err := r.loadRows(ctx, s, b, func(rd *reading) { rd.done = withoutIncludes }); err != nil {
+		return err
+	}
+	return r.loadNested(ctx, s, b)
+}
+
+// awaitCurrent waits until the entry shows what it has received. If the database is slow or
+// unavailable, the caller gets the last result, as earlier callers have it. A query in SQL does not
+// wait, because its reads may take any time.
+func (dependent) awaitCurrent(ctx context.Context, en *Entry) error {
+	if en.ident.t.def.SQL != "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, en.e.opts.ReadTimeout/10)
+	defer cancel()
+	if _, _, err := en.Mark().Wait(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return nil
+}
+
+func (dependent) reversible() bool { return false }
+
+// dependents connects the entries of the [dependent] strategy to the feed.
 type dependents struct {
 	// mu is held for a whole commit, and while a read joins the feed. It guards below and the
-	// matcher's state, and is taken before all other locks.
+	// matcher's state.
 	mu      sync.Mutex
 	router  depend.Router
 	cuts    []*cut
@@ -28,16 +110,13 @@ type dependents struct {
 // maxMissed bounds the changed rows that a stale entry remembers, beyond its own.
 const maxMissed = 1024
 
-// dependent is the state of one such entry, guarded by its mu.
-type dependent struct {
-	pausing
-
+// innerState is what the [dependent] strategy keeps for one entry, guarded by the entry's mu.
+type innerState struct {
 	tracker *depend.Tracker // changed and used with dependents.mu
-	route   *query.Bound    // guarded by the table's mu instead
 	torn    int             // reads in a row whose snapshot was no point of the log
 	audit   bool            // it is being read although no change has reached it
 
-	// While the entry is stale.
+	// While the entry drops transactions.
 	missed  map[rowID]row.Row // the latest version of changed rows; nil if gone
 	timer   *time.Timer
 	revoke  []*query.Sets // for the worker: remove the rows that these do not allow
@@ -71,20 +150,20 @@ func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 func (en *Entry) outdate(t *depend.Tracker) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	en.dependent.audit = false
+	en.inner.audit = false
 	if t.Altered {
 		en.e.checkTable(en.plan.table)
 	}
-	if !en.stale {
+	if en.read.intake != dropping {
 		en.rereadLocked()
 	}
 	en.revokeSoonLocked()
 }
 
 // missLocked notes the changes that a dependent entry drops in favor of a read.
-func (en *Entry) missLocked(jobs ...job) {
-	d := en.dependent
-	if d == nil || len(jobs) == 0 || en.dead.Load() {
+func (dependent) missLocked(en *Entry, jobs ...job) {
+	d := en.inner
+	if len(jobs) == 0 || en.dead.Load() {
 		return
 	}
 	d.audit = false
@@ -115,26 +194,13 @@ func (t *table) rerouteLocked(en *Entry, route *query.Bound) {
 	}
 	t.index.remove(en)
 	t.index.add(en, access)
-	en.dependent.route = route
+	en.route = route
 }
 
 // mayMatch reports whether a row can be in the result. The caller holds the table's mu.
 func (en *Entry) mayMatch(r row.Row) bool {
-	if d := en.dependent; d != nil && d.route != nil && d.route.Query.Table == en.bound.Query.Table && d.route.Match(r) != query.True {
+	if route := en.route; route != nil && route.Query.Table == en.bound.Query.Table && route.Match(r) != query.True {
 		return false
 	}
 	return en.bound.Match(r) == query.True
-}
-
-// forget ends the tracking of an entry that has ended.
-func (d *dependents) forget(en *Entry) {
-	if en.dependent == nil {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	en.mu.Lock()
-	defer en.mu.Unlock()
-	d.router.Remove(en.dependent.tracker)
-	en.dependent.tracker = nil
 }

@@ -135,7 +135,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 		if !t.broken.Load() {
 			e.breakLocked(t, "the table was altered")
 		}
-		t.def, t.leaf, t.columns = def, nil, nil
+		t.def, t.leaf, t.order = def, nil, nil
 		old := t.entries
 		t.entries, t.index = nil, newIndex(def)
 		plans := t.plans
@@ -150,6 +150,11 @@ func (e *Engine) replan(t *table, def *row.Table) {
 			p := t.plans[en.ident.t]
 			if p == nil {
 				lost = append(lost, casualty{en, *en.ident.t.err.Load()})
+				continue
+			}
+			if _, is := p.strategy.(dependent); is != (en.inner != nil) {
+				// The entry was opened for another strategy, as when a view begins to read a table.
+				lost = append(lost, casualty{en, ErrRedeclared})
 				continue
 			}
 			bound, err := p.q.Bind(query.Input{Text: en.ident.text, Hash: en.bound.Input.Hash})

@@ -106,7 +106,8 @@
 // in order, and no entry waits for the read of another. When more than [Options.Pending]
 // transactions wait for workers, the feed waits. Everything that grows has a bound in [Options].
 //
-// Locks are taken in this order: the engine's, a table's, an entry's, those of the queues. No lock
-// is held during a call of the database, a policy or Publish, with one exception: callers of
-// [Entry.Delta] and [Entry.Snapshot] of one entry wait for each other.
+// Locks are taken in this order: that of the dependent entries, the engine's, a table's, an
+// entry's, those of the queues. No lock is held during a call of the database, a policy or Publish,
+// with one exception: callers of [Entry.Delta] and [Entry.Snapshot] of one entry wait for each
+// other.
 package live

@@ -150,7 +150,7 @@ func overflow(b *bed, en *Entry) {
 	en.rereadAfter(0)
 	synctest.Wait()
 	en.mu.Lock()
-	en.capturing = true // as when the read had its snapshot
+	en.read.capturing = true // as when the read had its snapshot
 	en.mu.Unlock()
 	for i := range int64(6) {
 		b.db.Commit(put(item(600+i, 0, 0, "t")))

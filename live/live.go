@@ -133,7 +133,7 @@ type Engine struct {
 
 	placeholders sync.Map // of derived queries: *row.Table by row.Name
 
-	mu        sync.Mutex // guards below; taken before all other locks, and never held during a wait
+	mu        sync.Mutex // guards below; never held during a wait
 	templates map[string]*template
 	entities  entities
 	names     query.Catalog // its maps are replaced, never changed

@@ -15,8 +15,8 @@ import (
 const maxParents = 4096
 
 // loadNested reads the includes of a batch whose rows have been read.
-func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *batch) error {
-	if b.questions[0].readings[0].plan.q.Nested == nil {
+func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *readBatch) error {
+	if b.plan().q.Nested == nil {
 		return nil
 	}
 	for rest := slices.DeleteFunc(b.readings(), func(rd *reading) bool { return rd.err != nil }); len(rest) > 0; {

@@ -15,7 +15,7 @@ func (e *Engine) Pause(ctx context.Context, entries ...*Entry) error {
 	var reached []chan struct{}
 	e.dependents.mu.Lock()
 	for _, en := range entries {
-		if en.dependent != nil {
+		if en.pausing != nil {
 			reached = append(reached, en.pause(ctx))
 		}
 	}
@@ -29,7 +29,7 @@ func (e *Engine) Pause(ctx context.Context, entries ...*Entry) error {
 	return ctx.Err()
 }
 
-// pausing is the part of a [dependent] that outlasts its reads.
+// pausing is what [Engine.Pause] keeps for an entry, guarded by the entry's mu.
 type pausing struct {
 	pauses    []*pause // by rising at
 	unsettled int      // published frames whose commit is not settled yet
@@ -44,7 +44,7 @@ func (en *Entry) pause(ctx context.Context) (reached chan struct{}) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	reached = make(chan struct{})
-	d, p := en.dependent, &pause{en.taken + uint64(len(en.jobs)), reached}
+	d, p := en.pausing, &pause{en.taken + uint64(len(en.jobs)), reached}
 	d.pauses = append(d.pauses, p)
 	en.reachPausesLocked()
 	context.AfterFunc(ctx, func() {
@@ -57,17 +57,17 @@ func (en *Entry) pause(ctx context.Context) (reached chan struct{}) {
 }
 
 func (en *Entry) pausedLocked() bool {
-	d := en.dependent
+	d := en.pausing
 	return d != nil && len(d.pauses) > 0 && d.pauses[0].at <= en.taken
 }
 
 func (en *Entry) reachPausesLocked() {
-	d := en.dependent
+	d := en.pausing
 	if d == nil || en.scheduled || d.unsettled > 0 {
 		return
 	}
 	for _, p := range d.pauses {
-		if p.reached != nil && (p.at <= en.taken || en.blocked || en.dead.Load()) {
+		if p.reached != nil && (p.at <= en.taken || en.read.blocked() || en.dead.Load()) {
 			close(p.reached)
 			p.reached = nil
 		}
@@ -75,10 +75,10 @@ func (en *Entry) reachPausesLocked() {
 }
 
 func (en *Entry) addUnsettled(n int) {
-	if en.dependent != nil {
+	if en.pausing != nil {
 		en.mu.Lock()
 		defer en.mu.Unlock()
-		en.dependent.unsettled += n
+		en.pausing.unsettled += n
 		en.reachPausesLocked()
 	}
 }

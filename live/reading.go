@@ -19,7 +19,7 @@ type reading struct {
 	res   *result
 
 	evaluation *evaluation     // nil if the table is read
-	tracker    *depend.Tracker // of a dependent entry
+	tracker    *depend.Tracker // of the dependent strategy
 
 	want   int     // the most rows that the window takes
 	page   int     // rows to ask for at once
@@ -46,13 +46,6 @@ func newReading(en *Entry) *reading {
 		rd.want = limit + slackOf(limit)
 	}
 	rd.page = rd.want
-	if en.dependent != nil {
-		rd.tracker = depend.New(en, en.bound, en.dependent.tracker)
-	}
-	if en.evaluable {
-		rd.evaluation = &evaluation{win: en.win, jobs: slices.Clone(en.jobs)}
-		rd.res.fence, rd.res.through = en.fence, en.taken+uint64(len(en.jobs))
-	}
 	return rd
 }
 

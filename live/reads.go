@@ -9,9 +9,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/internal/depend"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // reads are the entries that wait to be read. Those that are due stand in line by query, so that
@@ -62,25 +59,13 @@ func (h *waiting) Pop() any {
 // requestLocked asks for a read that sees everything that the entry has received so far. The read
 // begins no earlier than at, on the engine's clock. The caller holds the entry's mu.
 func (r *reads) requestLocked(en *Entry, at int64) {
-	if en.dead.Load() {
+	if en.dead.Load() || !en.read.request(at) {
 		return
-	}
-	en.evaluable = false
-	switch en.read {
-	case readRunning:
-		if !en.again || at < en.readAt {
-			en.again, en.readAt = true, at
-		}
-		return
-	case readQueued:
-		if at >= en.readAt {
-			return
-		}
 	}
 	r.mu.Lock()
 	r.seq++
-	en.read, en.readSeq, en.readAt = readQueued, r.seq, at
-	heap.Push(&r.later, wait{en, r.seq, at, en.readMost})
+	en.read.seq = r.seq
+	heap.Push(&r.later, wait{en, r.seq, at, en.read.most})
 	r.mu.Unlock()
 	r.rouse()
 }
@@ -186,25 +171,14 @@ func (r *reads) begin(w wait) *reading {
 	en := w.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	if en.dead.Load() || en.read != readQueued || en.readSeq != w.seq {
+	if en.dead.Load() || !en.read.queued() || en.read.seq != w.seq {
 		return nil
 	}
 	if en.plan.table.broken.Load() {
-		en.read = readNone // replan asks for it again
+		en.read.end() // replan asks for it again
 		return nil
 	}
-	en.read, en.lastRead = readRunning, r.e.now()
-	if en.dependent != nil { // it takes no transaction until the read has joined the feed
-		en.discardLocked()
-	}
-	en.reads++
-	en.void, en.again = false, false
-	if en.stale || en.plan.q.Class == query.Rerun {
-		en.blockLocked()
-	}
-	en.capturing, en.stale = !en.blocked, en.dependent != nil
-	en.holders.setReading(en, !en.evaluable)
-	return newReading(en)
+	return en.beginReadLocked()
 }
 
 var (
@@ -263,161 +237,6 @@ func (r *reads) read(ctx context.Context, group []wait) {
 	}
 }
 
-// question is what entries with the same input ask for. There are several such entries when a
-// policy tells actors apart.
-type question struct {
-	readings []*reading
-	args     []any // for batch.many
-}
-
-// batch is a set of questions that one statement can answer.
-type batch struct {
-	many      query.Many
-	questions []*question
-}
-
-// batchesOf sorts readings into batches.
-func batchesOf(all []*reading) (batches []*batch) {
-	type key struct {
-		plan *plan
-		text string // of the input, or of the statement
-	}
-	questions, byText := map[key]*question{}, map[key]*batch{}
-	for _, rd := range all {
-		k := key{rd.plan, rd.bound.Input.Text}
-		if q := questions[k]; q != nil {
-			q.readings = append(q.readings, rd)
-			continue
-		}
-		q := &question{readings: []*reading{rd}}
-		questions[k] = q
-		many, ok := rd.bound.Many(rd.page)
-		q.args = many.Args
-		k.text = many.SQL
-		if b := byText[k]; b != nil {
-			b.questions = append(b.questions, q)
-			continue
-		}
-		b := &batch{many, []*question{q}}
-		if batches = append(batches, b); ok {
-			byText[k] = b
-		}
-	}
-	return batches
-}
-
-// ask reads the results of a batch. Each entry is served as soon as its rows are there.
-func (r *reads) ask(ctx context.Context, s feed.Snapshot, b *batch) error {
-	defer r.e.timed(b, time.Now())
-	if err := r.loadInner(ctx, s, b); err != nil {
-		return err
-	}
-	many, ok := s.(feed.BatchSnapshot)
-	if ok && len(b.questions) > 1 {
-		if err := r.askTogether(ctx, many, b); err != nil {
-			return err
-		}
-	}
-	for _, q := range b.questions {
-		if q.readings[0].pages == 0 {
-			if err := r.page(ctx, s, q); err != nil {
-				return err
-			}
-		}
-		for _, rd := range q.readings { // a policy hid so many rows that this entry needs more
-			for !rd.paged && rd.err == nil {
-				if err := r.page(ctx, s, &question{readings: []*reading{rd}}); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return r.loadNested(ctx, s, b)
-}
-
-// page reads the next page for all readings of a question.
-func (r *reads) page(ctx context.Context, s feed.Snapshot, q *question) error {
-	rd := q.readings[0]
-	r.e.stats.selects.Add(1)
-	rows, err := selectRows(ctx, s, rd.bound, rd.page, rd.after)
-	if err != nil {
-		q.fail(err)
-		return err
-	}
-	for _, rw := range rows {
-		q.add(rw)
-	}
-	r.endPage(q, s.Fence())
-	return nil
-}
-
-// askTogether reads the first page of all questions with one statement.
-func (r *reads) askTogether(ctx context.Context, s feed.BatchSnapshot, b *batch) error {
-	fb := feed.Batch{Table: b.questions[0].readings[0].plan.q.Table, SQL: b.many.SQL, Shared: b.many.Shared}
-	entries := 0
-	for _, q := range b.questions {
-		fb.Args = append(fb.Args, q.args)
-		entries += len(q.readings)
-	}
-	r.e.stats.selects.Add(1)
-	rest, fence := b.questions, s.Fence()
-	at, copies := 0, depend.Copies{}
-	err := s.SelectMany(ctx, fb, func(i int, rw row.Row) {
-		for ; at < i; at++ {
-			r.endPage(rest[at], fence)
-		}
-		rest[i].add(copies.Share(fb.Table, rw))
-	})
-	for ; at < len(rest); at++ {
-		switch {
-		case err == nil:
-			r.endPage(rest[at], fence)
-		case errors.Is(err, feed.ErrAltered):
-			rest[at].fail(err)
-		default:
-			rest[at].fail(errTogether)
-			for _, rd := range rest[at].readings {
-				rd.most = max(1, entries/2)
-			}
-		}
-	}
-	return err
-}
-
-func (q *question) fail(err error) {
-	for _, rd := range q.readings {
-		rd.err = err
-	}
-}
-
-func (q *question) add(rw row.Row) {
-	first := q.readings[0]
-	first.en.e.stats.rowsRead.Add(1)
-	img := first.en.holders.image(rw, first.plan.q.Table.KeyOf(rw), first.plan.shape.projection)
-	for _, rd := range q.readings {
-		rd.add(img)
-	}
-}
-
-// endPage ends a page of a question, and serves the entries that need no other page.
-func (r *reads) endPage(q *question, fence feed.Fence) {
-	for _, rd := range q.readings {
-		if !rd.endPage() || rd.err != nil {
-			continue
-		}
-		if rd.failed {
-			rd.en.rereadAfter(r.e.opts.Retry)
-		}
-		rd.res.fence, rd.paged = fence, true
-		rd.done = rd.plan.q.Nested == nil // otherwise after loadNested
-		size := &rd.en.ident.t.size
-		size.Add((int64(rd.bytes) - size.Load()) / 8)
-		if rd.tracker == nil { // otherwise closeCut does
-			r.finish(rd, nil)
-		}
-	}
-}
-
 // finish gives the result to the entry, or plans the next attempt.
 func (r *reads) finish(rd *reading, err error) {
 	en, e := rd.en, r.e
@@ -426,26 +245,26 @@ func (r *reads) finish(rd *reading, err error) {
 		en.mu.Unlock()
 		return
 	}
-	if err != nil || en.void {
+	void := en.read.phase == readVoid
+	if err != nil || void {
 		en.holders.setReading(en, false)
 	}
-	if en.void || en.plan != rd.plan {
-		en.read, en.void = readNone, false
+	if void || en.plan != rd.plan {
+		en.read.end()
 		r.requestLocked(en, 0)
 		en.mu.Unlock()
 		return
 	}
-	if en.readMost = rd.most; err == nil {
+	en.read.most = rd.most
+	if err == nil {
 		en.result = rd.res
 		e.workers.scheduleLocked(en)
 		en.mu.Unlock()
 		return
 	}
 	// The captured transactions have been applied, and a later read sees them.
-	for i := range en.captured {
-		en.weight -= en.captured[i].weight()
-	}
-	en.captured, en.capturing, en.again, en.read = nil, false, false, readNone
+	en.takeCapturedLocked()
+	en.read.end()
 	// after ErrAltered it waits until the table is described again
 	cold := en.ready != nil && !errors.Is(err, feed.ErrAltered)
 	delay, own := int64(0), !errors.Is(err, errOthers) && !errors.Is(err, errTogether)

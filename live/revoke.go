@@ -11,7 +11,7 @@ import (
 const revokeAfter = 150 * time.Millisecond
 
 func (en *Entry) revokeSoonLocked() {
-	d := en.dependent
+	d := en.inner
 	if d.timer != nil {
 		return
 	}
@@ -30,7 +30,7 @@ func (en *Entry) revokeSoonLocked() {
 
 // revoker returns a function that gives what is left of a row after the revocations that are known
 // without a read. That is nil if the row has left.
-func (d *dependent) revoker(w *window, sets []*query.Sets) func(*image) *image {
+func (d *innerState) revoker(w *window, sets []*query.Sets) func(*image) *image {
 	if w.q.Definition.Derived() {
 		revocation := sets[0].RevokedSince(w.sets)
 		return func(img *image) *image {
@@ -63,10 +63,10 @@ func (d *dependent) revoker(w *window, sets []*query.Sets) func(*image) *image {
 	}
 }
 
-// revokeLocked returns a window without what the entry's pending sets no longer allow, or w if
-// there is no difference. Only the entry's worker calls it.
-func (en *Entry) revokeLocked(w *window) *window {
-	d := en.dependent
+// withoutRevokedLocked returns a window without what the entry's pending sets no longer allow, or w
+// if there is no difference. Only the entry's worker calls it.
+func (en *Entry) withoutRevokedLocked(w *window) *window {
+	d := en.inner
 	sets := d.revoke
 	if d.revoke = nil; w == nil || sets == nil || w.q != sets[0].Query() || w.q != en.plan.q {
 		return w
@@ -90,11 +90,8 @@ func (en *Entry) revokeLocked(w *window) *window {
 	return next
 }
 
-// publishRevoked shows a result of revokeLocked ahead of the read that the entry waits for.
+// publishRevoked shows a window without revoked rows, ahead of the read that the entry waits for.
 func (en *Entry) publishRevoked(next *window) {
-	if next == en.win {
-		return
-	}
 	en.logMu.Lock()
 	f, ok := en.patchLocked(en.replaceWindowLocked(next).succeed(next))
 	en.logMu.Unlock()

@@ -64,8 +64,8 @@ func (e *Engine) Stats() Stats {
 type readCost struct{ reads, time atomic.Uint64 }
 
 // timed accounts for a batch whose read began at a time.
-func (e *Engine) timed(b *batch, began time.Time) {
-	tp := b.questions[0].readings[0].plan.t
+func (e *Engine) timed(b *readBatch, began time.Time) {
+	tp := b.plan().t
 	tp.cost.reads.Add(uint64(len(b.questions)))
 	tp.cost.time.Add(uint64(time.Since(began)))
 	if e.opts.Timed != nil {

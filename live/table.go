@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/live/internal/layout"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -30,17 +31,18 @@ type table struct {
 	entries []*Entry
 	plans   map[*template]*plan
 	recent  recent
-	leaf    *row.Table // the last partition that had a change
-	columns []int      // where leaf has the table's columns; nil when the order is the same
+	leaf    *row.Table   // the last partition that had a change
+	order   layout.Order // where leaf has the table's columns
 }
 
 // plan is a compiled query. The fields after reads are the matcher's notes about the current
 // change, guarded by the table's mu.
 type plan struct {
-	t       *template
-	table   *table
-	q       *query.Query
-	catalog *resolved
+	t        *template
+	table    *table
+	q        *query.Query
+	catalog  *resolved
+	strategy strategy
 	// evaluateAt is when evaluations may be tried again after a failure, on the engine's clock.
 	evaluateAt atomic.Int64
 	reads      row.Mask // see [template.reads]
@@ -64,7 +66,7 @@ type shape struct {
 
 // newPlan makes a plan. The caller holds the table's mu.
 func newPlan(tp *template, t *table, q *query.Query) *plan {
-	p := &plan{t: tp, table: t, q: q, reads: tp.reads(q)}
+	p := &plan{t: tp, table: t, q: q, strategy: strategyOf(q), reads: tp.reads(q)}
 	for _, o := range t.plans {
 		if o.q.Table == q.Table && slices.Equal(o.shape.columns, q.Columns) {
 			p.shape = o.shape
@@ -90,54 +92,22 @@ func (e *Engine) tableOf(def *row.Table) *table {
 	return t
 }
 
-// layout returns a function that puts the rows of another description of the table into the order
-// of t's columns: a partition may have its columns in another order. ok is false when the table was
-// altered.
-func (t *table) layout(other *row.Table) (remap func(row.Row) row.Row, ok bool) {
+// orderOf is [layout.Of] for the table, and remembers the last answer.
+func (t *table) orderOf(other *row.Table) (layout.Order, bool) {
 	if other != t.leaf {
-		columns := make([]int, len(t.def.Columns))
-		straight := len(other.Columns) == len(t.def.Columns)
-		for i, c := range t.def.Columns {
-			at := other.Column(c.Name)
-			if at < 0 || !sameType(c.Type, other.Columns[at].Type) {
-				return nil, false
-			}
-			columns[i] = at
-			straight = straight && at == i
-		}
-		if other.Root == (row.Name{}) && !(straight && slices.Equal(other.Key, t.def.Key)) {
+		order, fits := layout.Of(t.def, other)
+		if !fits {
 			return nil, false
 		}
-		if straight {
-			columns = nil
-		}
-		t.leaf, t.columns = other, columns
+		t.leaf, t.order = other, order
 	}
-	if t.columns == nil {
-		return func(r row.Row) row.Row { return r }, true
-	}
-	return func(r row.Row) row.Row {
-		if r == nil {
-			return nil
-		}
-		out := make(row.Row, len(t.columns))
-		for i, at := range t.columns {
-			out[i] = r[at]
-		}
-		return out
-	}, true
-}
-
-func sameType(a, b row.Type) bool {
-	return a.Kind == b.Kind && a.Collation == b.Collation && a.Affinity == b.Affinity && a.Name == b.Name && slices.Equal(a.Labels, b.Labels)
+	return t.order, true
 }
 
 func (t *table) insertLocked(en *Entry) {
 	en.place = int32(len(t.entries))
 	t.entries = append(t.entries, en)
-	if en.dependent == nil { // otherwise its read says where
-		t.index.add(en, en.bound.Access())
-	}
+	en.plan.strategy.fileLocked(t, en)
 }
 
 // remove takes an entry out. Its cost depends on the entry's own postings alone.

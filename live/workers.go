@@ -54,6 +54,7 @@ func (w *workers) close() {
 
 // run is one worker.
 func (w *workers) run() {
+	scratch := make([]touch, 0, 4)
 	for {
 		w.mu.Lock()
 		for w.queue.len() == 0 && len(w.settled) == 0 && !w.closed {
@@ -78,7 +79,7 @@ func (w *workers) run() {
 		en := w.queue.pop()
 		w.wakeLocked()
 		w.mu.Unlock()
-		if en.work() {
+		if en.work(scratch) {
 			w.push(en)
 		}
 	}

@@ -2,11 +2,11 @@ package depend
 
 import (
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/layout"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -83,18 +83,11 @@ type change struct {
 }
 
 func changeOf(ch feed.Change, t *row.Table) change {
-	if ch.Table != t { // a partition, or another version
-		order := make([]int, len(t.Columns))
-		for i, c := range t.Columns {
-			if order[i] = ch.Table.Column(c.Name); order[i] < 0 || !reflect.DeepEqual(c.Type, ch.Table.Columns[order[i]].Type) {
-				return change{altered: true}
-			}
-		}
-		if len(ch.Table.Columns) > len(t.Columns) || !slices.EqualFunc(t.Key, ch.Table.Key, func(ours, theirs int) bool { return order[ours] == theirs }) {
-			return change{altered: true}
-		}
-		ch.Old, ch.New = reorder(ch.Old, order), reorder(ch.New, order)
+	order, fits := layout.Of(t, ch.Table)
+	if !fits {
+		return change{altered: true}
 	}
+	ch.Old, ch.New = order.Apply(ch.Old), order.Apply(ch.New)
 	c := change{Change: ch}
 	if ch.New != nil {
 		c.key = t.KeyOf(ch.New)
@@ -102,17 +95,6 @@ func changeOf(ch feed.Change, t *row.Table) change {
 		c.key = t.KeyOf(ch.Old)
 	}
 	return c
-}
-
-func reorder(r row.Row, order []int) row.Row {
-	if r == nil {
-		return nil
-	}
-	out := make(row.Row, len(order))
-	for i, at := range order {
-		out[i] = r[at]
-	}
-	return out
 }
 
 // apply reports whether a change affects the watched rows.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -120,7 +121,7 @@ func (l *loader) readRows(ctx context.Context, n *query.Nested, groups []wanted)
 		bounds[i] = g.bound
 	}
 	most := groups[0].request.Tree.capacity(groups[0].level)
-	return l.count(depend.Select(ctx, l.snapshot, n.Query.Table, bounds, most+1, func(i int, r row.Row) { groups[i].add(r, most) }))
+	return l.count(batch.Select(ctx, l.snapshot, n.Query.Table, bounds, most+1, func(i int, r row.Row) { groups[i].add(r, most) }))
 }
 
 func (g wanted) add(r row.Row, most int) {
@@ -156,7 +157,7 @@ func (l *loader) readTotals(ctx context.Context, n *query.Nested, groups []wante
 	for i, g := range groups {
 		bounds[i], table = n.Total(g.bound)
 	}
-	return l.count(depend.Select(ctx, l.snapshot, table, bounds, 1, func(i int, r row.Row) { groups[i].total = r[0] }))
+	return l.count(batch.Select(ctx, l.snapshot, table, bounds, 1, func(i int, r row.Row) { groups[i].total = r[0] }))
 }
 
 // track has the result's tracker follow a level, and returns the level's rows.

@@ -11,28 +11,30 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// rereadLocked drops the queued transactions, and those that follow, in favor of a read of the
-// whole result. A running read still counts, so constant writes cannot starve the entry.
-func (en *Entry) rereadLocked() {
-	en.discardLocked()
-	at := int64(0)
-	if en.plan.q.Class == query.Rerun || en.dependent != nil {
-		at = en.lastRead + int64(en.e.opts.Debounce)
+// evaluated is the strategy of a query over one table whose filter or order only the database can
+// decide. It applies the jobs that cannot move a row. For the others it has the database evaluate
+// the changed rows, or else read the result, at most once in [Options.Debounce].
+type evaluated struct{ plain }
+
+func (evaluated) decide(_ *Entry, w *window, _ job, touches []touch, missing gaps) ([]touch, outcome) {
+	if missing.has(gapCells) || !w.decides(touches) {
+		return nil, outcomeEvaluate
 	}
-	en.e.reads.requestLocked(en, at)
+	return touches, outcomeApply
 }
 
-// discardLocked makes the entry stale.
-func (en *Entry) discardLocked() {
-	en.blockLocked()
-	en.dropLocked()
-	for i := range en.jobs {
-		en.weight -= en.jobs[i].weight()
+func (evaluated) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked() }
+
+func (evaluated) beginLocked(rd *reading) intake {
+	if en := rd.en; en.read.phase == evaluationQueued {
+		rd.evaluation = &evaluation{win: en.win, jobs: slices.Clone(en.jobs)}
+		rd.res.fence = en.fence
+		rd.res.through = en.taken + uint64(len(en.jobs))
 	}
-	en.missLocked(en.jobs...)
-	en.releaseJobs(en.jobs...)
-	en.jobs, en.stale = nil, true
+	return holding
 }
+
+func (evaluated) reversible() bool { return false }
 
 // decides reports whether the window of a re-run query can apply touches without the database.
 func (w *window) decides(touches []touch) bool {
@@ -57,25 +59,21 @@ func (w *window) matches(held, img *image) bool {
 	return held != nil && !w.q.Filter.Differs(held.row, img.row) || w.q.ExactFilter() || w.sets != nil && w.sets.Match(img.row) == query.True
 }
 
-// postpone puts back a job that only the database can decide, and asks for an evaluation.
-func (en *Entry) postpone(j job) {
-	en.mu.Lock()
-	defer en.mu.Unlock()
-	if en.dependent != nil {
-		en.missLocked(j)
-		en.releaseJobs(j)
-		en.rereadLocked()
-		return
-	}
-	covered := en.blocked || en.read != readNone // by a read of the whole result
+// awaitEvaluationLocked puts back a job that only the database can decide, and asks for an
+// evaluation.
+func (en *Entry) awaitEvaluationLocked(j job) {
+	covered := en.read.blocked() || en.read.phase != readNone // by a read of the whole result
 	en.blockLocked()
 	j.group = nil
 	en.jobs = slices.Insert(en.jobs, 0, j)
 	en.taken--
 	en.weight += j.weight()
-	if !covered {
-		en.e.reads.requestLocked(en, en.lastRead+int64(en.e.opts.Debounce))
-		en.evaluable = en.e.evaluator != nil && en.plan.q.Evaluable() && en.e.now() >= en.plan.evaluateAt.Load()
+	if covered {
+		return
+	}
+	en.e.reads.requestLocked(en, en.debouncedLocked())
+	if en.e.evaluator != nil && en.plan.q.Evaluable() && en.e.now() >= en.plan.evaluateAt.Load() {
+		en.read.preferEvaluation()
 	}
 }
 
@@ -103,8 +101,8 @@ func (ev *evaluation) prepare(rd *reading) (rows []query.Candidate, ok bool) {
 		return nil, false
 	}
 	w := ev.win
-	touches, failed, unknown := rd.en.touches(nil, w, job{hit: hits[0], more: hits[1:]}, rd.bound)
-	if failed || unknown {
+	touches, missing := rd.en.touches(nil, w, job{hit: hits[0], more: hits[1:]}, rd.bound)
+	if missing != 0 {
 		return nil, false
 	}
 	if n := len(w.slots) + len(touches) + 1; w.q.Order == nil {

@@ -1,16 +1,16 @@
-package depend_test
+package batch_test
 
 import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 func TestCopiesShareOnlyEqualRowsAndStayBounded(t *testing.T) {
 	table := &row.Table{Key: []int{0}, Columns: make([]row.Column, 2)}
-	var copies depend.Copies
+	var copies batch.Copies
 	share := func(id int64, text string) *row.Value {
 		return &copies.Share(table, row.Row{row.IntValue(id), row.TextValue(text)})[1]
 	}

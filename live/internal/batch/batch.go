@@ -1,0 +1,97 @@
+// Package batch reads one query for many inputs in as few statements as the database allows.
+// Inputs share the equal rows that they receive.
+package batch
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Statement is one statement that reads for many inputs. The caller numbers the inputs.
+type Statement struct {
+	batch  feed.Batch
+	inputs [][]int // for each element of batch.Args, the inputs that have these arguments
+	byArgs map[string]int
+}
+
+// NewStatement returns a statement without inputs, whose rows are those of table.
+func NewStatement(table *row.Table, many query.Many) *Statement {
+	return &Statement{
+		batch:  feed.Batch{Table: table, SQL: many.SQL, Shared: many.Shared},
+		byArgs: map[string]int{},
+	}
+}
+
+// Add adds an input with its [query.Many.Args]. Equal arguments are read once.
+func (st *Statement) Add(input int, args []any) {
+	key := fmt.Sprintf("%q", args)
+	at, known := st.byArgs[key]
+	if !known {
+		at = len(st.batch.Args)
+		st.byArgs[key] = at
+		st.batch.Args = append(st.batch.Args, args)
+		st.inputs = append(st.inputs, nil)
+	}
+	st.inputs[at] = append(st.inputs[at], input)
+}
+
+// Run calls add with each row of an input, and complete as soon as an input has all its rows. After
+// an error, the inputs that are not complete may lack rows. complete may be nil.
+func (st *Statement) Run(ctx context.Context, s feed.BatchSnapshot, copies *Copies, add func(input int, r row.Row), complete func(input int)) error {
+	next := 0
+	completeBefore := func(end int) {
+		for ; next < end && complete != nil; next++ {
+			for _, input := range st.inputs[next] {
+				complete(input)
+			}
+		}
+	}
+	err := s.SelectMany(ctx, st.batch, func(at int, r row.Row) {
+		completeBefore(at)
+		r = copies.Share(st.batch.Table, r)
+		for _, input := range st.inputs[at] {
+			add(input, r)
+		}
+	})
+	if err == nil {
+		completeBefore(len(st.inputs))
+	}
+	return err
+}
+
+// Select reads at most limit rows for each bound, and returns the number of statements. It calls
+// add with each row, which is of the given table, and the index of its bound.
+func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*query.Bound, limit int, add func(int, row.Row)) (statements int, err error) {
+	var copies Copies
+	bySQL := map[string]*Statement{}
+	batcher, batching := s.(feed.BatchSnapshot)
+	for i, b := range bounds {
+		if many, ok := b.Many(limit); ok && batching && len(bounds) > 1 {
+			if bySQL[many.SQL] == nil {
+				bySQL[many.SQL] = NewStatement(table, many)
+			}
+			bySQL[many.SQL].Add(i, many.Args)
+			continue
+		}
+		statements++
+		one := b.SQL(query.Read{Limit: limit})
+		rows, err := s.Select(ctx, feed.Select{Table: table, SQL: one.SQL, Args: one.Args})
+		if err != nil {
+			return statements, err
+		}
+		for _, r := range rows {
+			add(i, copies.Share(table, r))
+		}
+	}
+	for _, st := range bySQL {
+		statements++
+		if err := st.Run(ctx, batcher, &copies, add, nil); err != nil {
+			return statements, err
+		}
+	}
+	return statements, nil
+}

@@ -1,0 +1,164 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/batch"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// question is what entries with the same input ask for. There are several such entries when a
+// policy tells actors apart.
+type question struct {
+	readings []*reading
+	args     []any // for readBatch.many
+}
+
+// readBatch is a set of questions that one statement can answer.
+type readBatch struct {
+	many      query.Many
+	questions []*question
+}
+
+// batchesOf sorts readings into batches.
+func batchesOf(all []*reading) (batches []*readBatch) {
+	type key struct {
+		plan *plan
+		text string // of the input, or of the statement
+	}
+	questions, byText := map[key]*question{}, map[key]*readBatch{}
+	for _, rd := range all {
+		k := key{rd.plan, rd.bound.Input.Text}
+		if q := questions[k]; q != nil {
+			q.readings = append(q.readings, rd)
+			continue
+		}
+		q := &question{readings: []*reading{rd}}
+		questions[k] = q
+		many, ok := rd.bound.Many(rd.page)
+		q.args = many.Args
+		k.text = many.SQL
+		if b := byText[k]; b != nil {
+			b.questions = append(b.questions, q)
+			continue
+		}
+		b := &readBatch{many, []*question{q}}
+		if batches = append(batches, b); ok {
+			byText[k] = b
+		}
+	}
+	return batches
+}
+
+// ask reads the results of a batch.
+func (r *reads) ask(ctx context.Context, s feed.Snapshot, b *readBatch) error {
+	defer r.e.timed(b, time.Now())
+	return b.plan().strategy.load(ctx, r, s, b)
+}
+
+func (b *readBatch) plan() *plan { return b.questions[0].readings[0].plan }
+
+// loadRows reads the rows of a batch. It calls paged for each reading as soon as its rows are
+// there.
+func (r *reads) loadRows(ctx context.Context, s feed.Snapshot, b *readBatch, paged func(*reading)) error {
+	many, ok := s.(feed.BatchSnapshot)
+	if ok && len(b.questions) > 1 {
+		if err := r.askTogether(ctx, many, b, paged); err != nil {
+			return err
+		}
+	}
+	for _, q := range b.questions {
+		if q.readings[0].pages == 0 {
+			if err := r.page(ctx, s, q, paged); err != nil {
+				return err
+			}
+		}
+		for _, rd := range q.readings { // a policy hid so many rows that this entry needs more
+			for !rd.paged && rd.err == nil {
+				if err := r.page(ctx, s, &question{readings: []*reading{rd}}, paged); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// page reads the next page for all readings of a question.
+func (r *reads) page(ctx context.Context, s feed.Snapshot, q *question, paged func(*reading)) error {
+	rd := q.readings[0]
+	r.e.stats.selects.Add(1)
+	rows, err := selectRows(ctx, s, rd.bound, rd.page, rd.after)
+	if err != nil {
+		q.fail(err)
+		return err
+	}
+	for _, rw := range rows {
+		q.add(rw)
+	}
+	r.endPage(q, s.Fence(), paged)
+	return nil
+}
+
+// askTogether reads the first page of all questions with one statement.
+func (r *reads) askTogether(ctx context.Context, s feed.BatchSnapshot, b *readBatch, paged func(*reading)) error {
+	statement := batch.NewStatement(b.plan().q.Table, b.many)
+	entries := 0
+	for i, q := range b.questions {
+		statement.Add(i, q.args)
+		entries += len(q.readings)
+	}
+	r.e.stats.selects.Add(1)
+	fence := s.Fence()
+	add := func(i int, rw row.Row) { b.questions[i].add(rw) }
+	complete := func(i int) { r.endPage(b.questions[i], fence, paged) }
+	err := statement.Run(ctx, s, &batch.Copies{}, add, complete)
+	for _, q := range b.questions {
+		switch {
+		case q.readings[0].pages > 0:
+		case errors.Is(err, feed.ErrAltered):
+			q.fail(err)
+		default:
+			q.fail(errTogether)
+			for _, rd := range q.readings {
+				rd.most = max(1, entries/2)
+			}
+		}
+	}
+	return err
+}
+
+func (q *question) fail(err error) {
+	for _, rd := range q.readings {
+		rd.err = err
+	}
+}
+
+func (q *question) add(rw row.Row) {
+	first := q.readings[0]
+	first.en.e.stats.rowsRead.Add(1)
+	img := first.en.holders.image(rw, first.plan.q.Table.KeyOf(rw), first.plan.shape.projection)
+	for _, rd := range q.readings {
+		rd.add(img)
+	}
+}
+
+// endPage ends a page of a question, and calls paged for the readings that need no other.
+func (r *reads) endPage(q *question, fence feed.Fence, paged func(*reading)) {
+	for _, rd := range q.readings {
+		if !rd.endPage() || rd.err != nil {
+			continue
+		}
+		if rd.failed {
+			rd.en.rereadAfter(r.e.opts.Retry)
+		}
+		rd.res.fence, rd.paged = fence, true
+		size := &rd.en.ident.t.size
+		size.Add((int64(rd.bytes) - size.Load()) / 8)
+		paged(rd)
+	}
+}
