@@ -43,14 +43,15 @@ var rules = map[string][]string{
 	"mutation":                      {"wire", "internal/exact"},
 	"mutation/mutationtest":         {"mutation", "wire"},
 	"internal/sqlinfo":              {"live/row"},
-	"internal/advise":               {"internal/sqlinfo", "live/feed", "live/query", "live/row"},
+	"internal/advise":               {"internal/sqltext", "internal/sqlinfo", "live/feed", "live/query", "live/row"},
 	"internal/sqltx":                {"live/feed", "live/row"},
 	"internal/exposure":             {"live/row"},
-	"storage/sqlite":                {"internal/survey", "internal/sqlinfo", "internal/sqltx", "stream", "live/feed", "live/row", "mutation"},
+	"storage/sqlite":                {"internal/sqltext", "internal/survey", "internal/sqlinfo", "internal/sqltx", "stream", "live/feed", "live/row", "mutation"},
 	"object":                        {"stream"},
 	"ackbus":                        {"wire"},
 	"live/row":                      {},
-	"live/query":                    {"internal/sqlinfo", "live/row", "internal/claimpath", "internal/timeformat"},
+	"live/query":                    {"internal/sqltext", "internal/sqlinfo", "live/row", "internal/claimpath", "internal/timeformat"},
+	"internal/sqltext":              {"internal/claimpath", "live/row"},
 	"internal/timeformat":           {"live/row"},
 	"internal/claimpath":            {},
 	"live/internal/batch":           {"live/feed", "live/query", "live/row"},
@@ -59,8 +60,8 @@ var rules = map[string][]string{
 	"live/internal/depend":          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/feed", "live/query", "live/row"},
 	"live":                          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/internal/depend", "live/internal/nest", "live/feed", "live/query", "live/row"},
 	"live/feed":                     {"live/row"},
-	"live/write":                    {"internal/rejection", "internal/claimpath", "internal/sqltx", "internal/timeformat", "live", "live/feed", "live/query", "live/row", "mutation", "wire"},
-	"storage/postgres":              {"internal/survey", "internal/sqlinfo", "internal/dburl", "internal/sqltx", "live/feed", "live/row", "internal/backoff", "internal/dial", "mutation", "stream"},
+	"live/write":                    {"internal/sqltext", "internal/rejection", "internal/claimpath", "internal/sqltx", "internal/timeformat", "live", "live/feed", "live/query", "live/row", "mutation", "wire"},
+	"storage/postgres":              {"internal/sqltext", "internal/survey", "internal/sqlinfo", "internal/dburl", "internal/sqltx", "live/feed", "live/row", "internal/backoff", "internal/dial", "mutation", "stream"},
 	"storage/postgres/pglog":        {"internal/dburl", "stream", "internal/backoff", "internal/dial"},
 	"storage/redis":                 {"stream", "internal/backoff", "internal/dial"},
 	"storage/nats":                  {"stream", "internal/backoff"},
@@ -103,14 +104,14 @@ var rules = map[string][]string{
 	"cmd/tidewire/internal/celrules": {"", "internal/claimpath", "internal/rejection", "wire", "auth", "live", "live/row", "node/access"},
 	"cmd/tidewire/internal/config":   {"internal/dburl", "internal/forwarded", "internal/units", "", "live/query", "live/row", "object", "storage/nats", "storage/postgres", "storage/postgres/pglog", "storage/redis", "stream", "wire"},
 	"cmd/tidewire/internal/server": {
-		"internal/admin", "cmd/tidewire/internal/adminui", "internal/consolelink",
+		"internal/sqltext", "internal/admin", "cmd/tidewire/internal/adminui", "internal/consolelink",
 		"internal/dburl", "internal/timeformat",
 		"internal/sqlinfo", "internal/claimpath", "internal/forwarded", "node/rest", "", "auth", "console", "hub", "internal/backoff", "cmd/tidewire/internal/celrules", "internal/claims", "cmd/tidewire/internal/config", "live", "live/feed", "live/query", "live/row", "live/write",
 		"node/access", "node/app", "object", "storage/nats", "storage/postgres", "storage/postgres/pglog", "storage/redis", "storage/sqlite", "stream", "wire",
 	},
 	"internal/survey":                  {"live/row"},
-	"internal/rls":                     {"internal/claimpath", "internal/survey", "live/query", "live/row"},
-	"cmd/tidewire/internal/accesslint": {"cmd/tidewire/internal/config"},
+	"internal/rls":                     {"internal/sqltext", "internal/claimpath", "internal/survey", "live/query", "live/row"},
+	"cmd/tidewire/internal/accesslint": {"internal/sqltext", "cmd/tidewire/internal/config"},
 	"cmd/tidewire/internal/scaffold":   {"internal/rls", "internal/survey", "internal/timeformat", "live/query", "live/row"},
 	"cmd/tidewire/internal/typegen":    {"cmd/tidewire/internal/config", "cmd/tidewire/internal/server", "internal/exposure", "live", "live/feed", "live/query", "live/row", "live/write", "storage/sqlite"},
 	"cmd/tidewire/internal/doctor": {
@@ -124,7 +125,7 @@ var rules = map[string][]string{
 }
 
 // pure packages stay on the standard library.
-var pure = []string{"internal/rejection", "internal/sqlinfo", "internal/sqltx", "internal/claimpath", "internal/exact", "wire", "presence", "stream", "mutation", "ackbus", "live/row", "live/query", "live/feed", "live/write", "live", "internal/backoff", "internal/budget", "internal/dial"}
+var pure = []string{"internal/sqltext", "internal/rejection", "internal/sqlinfo", "internal/sqltx", "internal/claimpath", "internal/exact", "wire", "presence", "stream", "mutation", "ackbus", "live/row", "live/query", "live/feed", "live/write", "live", "internal/backoff", "internal/budget", "internal/dial"}
 
 // drivers are known to cmd/tidewire, and to the packages that are about them.
 var drivers = map[string][]string{

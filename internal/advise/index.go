@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -62,12 +63,10 @@ func sorts(l sqlinfo.Lookup, index []row.OrderKey) bool {
 	return have.Column == want.Column && recollated(l.Table, have) == recollated(l.Table, want) && nulls
 }
 
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
 func keyList(t *row.Table, keys []row.OrderKey) string {
 	var all []string
 	for _, k := range keys {
-		text := quote(t.Columns[k.Column].Name)
+		text := sqltext.Quote(t.Columns[k.Column].Name)
 		if k.Bytes {
 			text += map[row.Engine]string{row.PostgreSQL: ` COLLATE "C"`, row.SQLite: " COLLATE BINARY"}[t.Engine]
 		}
@@ -84,13 +83,13 @@ func keyList(t *row.Table, keys []row.OrderKey) string {
 
 func createIndex(t *row.Table, keys []row.OrderKey, partitioned bool) string {
 	list := keyList(t, keys)
-	on := quote(t.Table) + " (" + list + ")"
+	on := sqltext.Quote(t.Table) + " (" + list + ")"
 	switch {
 	case t.Engine == row.SQLite:
 		name := t.Table + "_" + strings.NewReplacer(`"`, "", ",", "", " ", "_").Replace(strings.ToLower(list)) + "_idx"
-		return "CREATE INDEX " + quote(name) + " ON " + on
+		return "CREATE INDEX " + sqltext.Quote(name) + " ON " + on
 	case partitioned: // which cannot be indexed concurrently
-		return "CREATE INDEX ON " + quote(t.Schema) + "." + on
+		return "CREATE INDEX ON " + sqltext.Quote(t.Schema) + "." + on
 	}
-	return "CREATE INDEX CONCURRENTLY ON " + quote(t.Schema) + "." + on
+	return "CREATE INDEX CONCURRENTLY ON " + sqltext.Quote(t.Schema) + "." + on
 }

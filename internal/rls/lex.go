@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 // unsupported is the panic that ends a translation.
@@ -12,9 +14,8 @@ type unsupported struct{ error }
 func fail(format string, args ...any) { panic(unsupported{fmt.Errorf(format, args...)}) }
 
 var (
-	tokenPattern = regexp.MustCompile(`(?s)--[^\r\n]*|/\*.*?\*/|'(?:[^']|'')*'|"(?:[^"]|"")+"|\d+(?:\.\d+)?[\w.]*|\$\d+|[\pL_][\pL\pN_$]*|::|->>?|[<>=!~@#&|?]+\*?|\S`)
-	namePattern  = regexp.MustCompile(`^([\pL_]|"(?s:.))`)
-	number       = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
+	namePattern = regexp.MustCompile(`^([\pL_][^']*$|"(?s:.))`)
+	number      = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
 )
 
 // tokens is a position in SQL text. Quoted tokens keep their quotes, and the end is "".
@@ -24,12 +25,13 @@ type tokens struct {
 }
 
 func lex(text string) (t tokens) {
-	for _, token := range tokenPattern.FindAllString(text, -1) {
-		switch {
-		case strings.HasPrefix(token, "/*") && strings.Contains(token[2:], "/*"):
-			fail("nested comments are not supported")
-		case !strings.HasPrefix(token, "--") && !strings.HasPrefix(token, "/*"):
-			t.list = append(t.list, token)
+	all, err := sqltext.Lex(text, sqltext.PostgreSQL)
+	if err != nil {
+		fail("%v", err)
+	}
+	for _, token := range all {
+		if token.Kind != sqltext.Comment {
+			t.list = append(t.list, token.Raw)
 		}
 	}
 	return t

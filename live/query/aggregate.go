@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -55,7 +56,7 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("group and values: %s: %w", name, err)
 		}
-		result.Columns, list = append(result.Columns, col), append(list, sql+" AS "+quote(col.Name))
+		result.Columns, list = append(result.Columns, col), append(list, sql+" AS "+sqltext.Quote(col.Name))
 	}
 	if groups == nil {
 		c.q.emptyTotals = emptyTotals(result)
@@ -87,7 +88,7 @@ func (c *compiler) shownColumn(src *source, name string) (col row.Column, sql st
 		return col, "", fmt.Errorf("column %q is not shown", col.Name)
 	}
 	src.reads = src.reads.With(i)
-	return col, src.alias() + "." + quote(col.Name), nil
+	return col, src.alias() + "." + sqltext.Quote(col.Name), nil
 }
 
 func (c *compiler) aggregateValue(src *source, text string) (col row.Column, sql string, err error) {

@@ -3,6 +3,7 @@ package query
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -31,9 +32,9 @@ func (b *Bound) TestSQLite(r row.Row) Statement {
 		}
 		w.text(before)
 		w.value(r[i], c.Type, false)
-		w.text(after, map[row.Collation]string{row.NoCase: " COLLATE NOCASE", row.RTrim: " COLLATE RTRIM"}[c.Type.Collation], " AS ", quote(c.Name))
+		w.text(after, map[row.Collation]string{row.NoCase: " COLLATE NOCASE", row.RTrim: " COLLATE RTRIM"}[c.Type.Collation], " AS ", sqltext.Quote(c.Name))
 	}
-	w.text(") AS ", quote(b.Query.Table.Table), " WHERE ")
+	w.text(") AS ", sqltext.Quote(b.Query.Table.Table), " WHERE ")
 	w.node(b.Query.where)
 	return Statement{w.String(), w.args}
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -115,7 +116,7 @@ func (c *compiler) selectResult(result *row.Table) (from *derived, err error) {
 func (w *writer) table(s *source) {
 	if s.derived == nil {
 		name := s.table.Identity()
-		w.text(quote(name.Schema), ".", quote(name.Table))
+		w.text(sqltext.Quote(name.Schema), ".", sqltext.Quote(name.Table))
 		return
 	}
 	q, lock, single, placeholders := w.q, w.lock, w.single, map[*sqlParam]string{}

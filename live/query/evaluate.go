@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -59,7 +60,7 @@ func (b *Bound) Evaluate(rows []Candidate) Statement {
 	for i, col := range q.Table.Columns {
 		sorts := q.Order == nil && slices.ContainsFunc(q.order, func(k row.OrderKey) bool { return k.Column == i })
 		if sorts || filter && q.Filter.Has(i) {
-			array(quote(col.Name), cellCast(col.Type), func(c Candidate) row.Value {
+			array(sqltext.Quote(col.Name), cellCast(col.Type), func(c Candidate) row.Value {
 				if c.Matches && !sorts {
 					return row.Value{}
 				}
@@ -68,9 +69,9 @@ func (b *Bound) Evaluate(rows []Candidate) Statement {
 		}
 	}
 	// The empty branch of the union gives the values the collations of the table's columns.
-	table := quote(q.Table.Identity().Table)
+	table := sqltext.Quote(q.Table.Identity().Table)
 	w.text("SELECT ", number, " FROM (SELECT 0::bigint AS ", number, ", ", strings.Join(names, ", "),
-		" FROM ", quote(q.Table.Schema), ".", table, " WHERE FALSE UNION ALL SELECT n, ", strings.Join(casts, ", "),
+		" FROM ", sqltext.Quote(q.Table.Schema), ".", table, " WHERE FALSE UNION ALL SELECT n, ", strings.Join(casts, ", "),
 		" FROM unnest(", strings.Join(arrays, ", "), ") WITH ORDINALITY AS u(", strings.Join(aliases, ", "), ", n)) AS ", table)
 	if filter {
 		w.text(" WHERE ", matches, " OR ")
@@ -89,7 +90,7 @@ func (q *Query) unusedName(name string) string {
 	for q.Table.Column(name) >= 0 {
 		name += "_"
 	}
-	return quote(name)
+	return sqltext.Quote(name)
 }
 
 // cellCast returns the type as which a stored value behaves as it does in its column.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -126,7 +127,7 @@ func (n *Nested) show(def *Definition, entity Visibility, t *row.Table, columns 
 	case "one":
 		def.Limit = 1
 	case "min", "max":
-		def.Limit, def.Order = 1, quote(aggregated)+map[string]string{"max": " DESC"}[n.Kind]
+		def.Limit, def.Order = 1, sqltext.Quote(aggregated)+map[string]string{"max": " DESC"}[n.Kind]
 	case "count":
 		n.Type = row.Type{Kind: row.Int, Engine: t.Engine}
 	case "sum":
@@ -197,13 +198,13 @@ func (n *Nested) join(inc Include, child *row.Table, operator string) string {
 	param := func(col int) string { return " " + operator + " $" + parentPrefix + "_" + strconv.Itoa(col) }
 	var parts []string
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
-		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", quote(child.Columns[child.Key[0]].Name), m[3], m[1], m[2], param(n.parent.Table.Key[0])))
+		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[child.Key[0]].Name), m[3], m[1], m[2], param(n.parent.Table.Key[0])))
 	}
 	for _, l := range n.Links {
-		parts = append(parts, quote(child.Columns[l.Child].Name)+param(l.Parent))
+		parts = append(parts, sqltext.Quote(child.Columns[l.Child].Name)+param(l.Parent))
 	}
 	if n.Kind == "min" || n.Kind == "max" {
-		parts = append(parts, quote(child.Columns[n.Column].Name)+" IS NOT NULL")
+		parts = append(parts, sqltext.Quote(child.Columns[n.Column].Name)+" IS NOT NULL")
 	}
 	return strings.Join(parts, " AND ")
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -155,7 +156,7 @@ func sqliteNumber(s string) bool {
 	if s != "" && (s[0] == '-' || s[0] == '+') {
 		s = s[1:]
 	}
-	if s == "" || !digit(s[0]) && s[0] != '.' || number(s, 0) != len(s) {
+	if s == "" || !digit(s[0]) && s[0] != '.' || sqltext.NumberEnd(s, 0) != len(s) {
 		return false
 	}
 	mantissa, _, _ := strings.Cut(strings.ToLower(s), "e")

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -318,6 +319,6 @@ func truthy(v row.Value) bool {
 	}
 	s := strings.TrimLeft(v.Text(), " \t\n\v\f\r")
 	sign := len(s) > 0 && (s[0] == '-' || s[0] == '+')
-	f, _ := strconv.ParseFloat(s[bit(sign):number(s, bit(sign))], 64)
+	f, _ := strconv.ParseFloat(s[bit(sign):sqltext.NumberEnd(s, bit(sign))], 64)
 	return f != 0
 }

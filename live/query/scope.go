@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -107,7 +108,7 @@ func (c *compiler) lookup(o operand) int {
 }
 
 func noColumn(t *row.Table, name string) string {
-	text := "table " + t.Name.String() + " has no column " + quote(name)
+	text := "table " + t.Name.String() + " has no column " + sqltext.Quote(name)
 	for _, c := range t.Columns {
 		if strings.EqualFold(strings.ReplaceAll(c.Name, "_", ""), strings.ReplaceAll(name, "_", "")) {
 			return text + "; did you mean " + c.Name + "?"

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -187,7 +188,7 @@ func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 		if err != nil || as < 0 {
 			return nil, fmt.Errorf("the definition of view %s is too long or cannot be read", rel.Name)
 		}
-		ctes = append(ctes, slices.Concat([]any{quote(rel.Table)}, s.fragmentsOf(text[:as]), []any{" AS NOT MATERIALIZED ("}, s.fragmentsOf(unqualify(text[as+1:])), []any{") "}))
+		ctes = append(ctes, slices.Concat([]any{sqltext.Quote(rel.Table)}, s.fragmentsOf(text[:as]), []any{" AS NOT MATERIALIZED ("}, s.fragmentsOf(unqualify(text[as+1:])), []any{") "}))
 	}
 	return ctes, nil
 }
@@ -215,9 +216,9 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 		if !s.sqlite() {
 			constant += "::" + cellCast(c.Type)
 		}
-		names, constants = append(names, src.alias()+"."+quote(c.Name)), append(constants, constant+" AS "+quote(c.Name))
+		names, constants = append(names, src.alias()+"."+sqltext.Quote(c.Name)), append(constants, constant+" AS "+sqltext.Quote(c.Name))
 	}
-	head := quote(r.table.Table) + " AS NOT MATERIALIZED (SELECT "
+	head := sqltext.Quote(r.table.Table) + " AS NOT MATERIALIZED (SELECT "
 	filter = []any{src.alias() + "_rows AS NOT MATERIALIZED (SELECT " + strings.Join(names, ", ") + " FROM ", src, " WHERE ", visible, ") "}
 	return filter, []any{head + "* FROM " + src.alias() + "_rows) "}, []any{head + strings.Join(constants, ", ") + ") "}
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -167,8 +168,6 @@ func newWriter(b *Bound) *writer {
 	return &writer{q: b.Query, in: in}
 }
 
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
 func (w *writer) text(parts ...string) {
 	for _, p := range parts {
 		w.WriteString(p)
@@ -180,11 +179,11 @@ func (w *writer) column(i int) {
 	case t.source == nil:
 		w.fragments(t.sql)
 	case t.source.index > 0:
-		w.text(t.source.alias(), ".", quote(t.Name))
+		w.text(t.source.alias(), ".", sqltext.Quote(t.Name))
 	case w.nested > 0 && w.row == "":
-		w.text(quote(w.q.Table.Identity().Table), ".", quote(t.Name))
+		w.text(sqltext.Quote(w.q.Table.Identity().Table), ".", sqltext.Quote(t.Name))
 	default:
-		w.text(w.row, quote(t.Name))
+		w.text(w.row, sqltext.Quote(t.Name))
 	}
 }
 

@@ -1,10 +1,11 @@
 package query
 
 import (
-	"regexp"
+	"errors"
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -28,12 +29,6 @@ func (t token) isName() bool { return t.kind == tokWord || t.kind == tokQuoted }
 
 func (t token) names(name string) bool { return t.isName() && strings.EqualFold(t.text, name) }
 
-var (
-	dollarQuote  = regexp.MustCompile(`^\$([\pL_][\pL\d_]*)?\$`)
-	escapeString = regexp.MustCompile(`(?s)^[eE]'([^'\\]|\\.|'')*'`)
-	sqliteName   = regexp.MustCompile("^(\\[[^]]*]|(`[^`]*`)+)")
-)
-
 // lexStatement splits one statement with balanced parentheses, which is therefore safe to nest.
 func lexStatement(s string, engine row.Engine) (out sqlText, err error) {
 	defer catch(&err)
@@ -41,82 +36,34 @@ func lexStatement(s string, engine row.Engine) (out sqlText, err error) {
 	if len(s) > maxText || !row.Valid(s) {
 		p.fail(0, "a statement is valid text of at most %d bytes", maxText)
 	}
-	for i := 0; ; {
-		start := p.skipSpace(s, i, engine)
-		if start == len(s) {
-			break
+	tokens, err := sqltext.Lex(s, sqltext.DialectOf(engine))
+	if invalid, ok := errors.AsType[*sqltext.Error](err); ok {
+		p.fail(invalid.Pos, "%v", invalid)
+	}
+	tokens = slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment })
+	if last := len(tokens) - 1; last >= 0 && tokens[last].Is(";") {
+		tokens = tokens[:last]
+	}
+	end := 0
+	for _, t := range tokens {
+		if engine == row.SQLite && slices.ContainsFunc([]string{"?", ":", "@", "#"}, t.Is) {
+			p.fail(t.Pos, "a parameter is $name or $actor.name, and a cast is CAST(value AS type)")
 		}
-		t := sqlToken{token{pos: start}, " "[:bit(start > i)]}
-		i = p.scanStatement(s, engine, &t.token)
-		t.raw += s[start:i]
-		if t.is(";") && p.skipSpace(s, i, engine) == len(s) {
-			break
+		next := sqlToken{p.tokenOf(t), t.Raw}
+		if t.Pos > end {
+			next.raw = " " + t.Raw
 		}
-		if p.depth += bit(t.is("(")) - bit(t.is(")")); p.depth < 0 || t.is(";") {
-			p.fail(start, "unexpected %s: expected a single SELECT", t)
+		end = t.End()
+		p.depth += bit(t.Is("(")) - bit(t.Is(")"))
+		if p.depth < 0 || t.Is(";") {
+			p.fail(t.Pos, "unexpected %s: expected a single SELECT", next)
 		}
-		out = append(out, t)
+		out = append(out, next)
 	}
 	if p.depth > 0 {
 		p.fail(len(s), "expected )")
 	}
 	return out, nil
-}
-
-// skipSpace skips white space and comments, which nest in PostgreSQL.
-func (p *parser) skipSpace(s string, i int, engine row.Engine) int {
-	depth := 0
-	for ; i < len(s); i++ {
-		switch rest := s[i:]; {
-		case strings.HasPrefix(rest, "/*") && (depth == 0 || engine == row.PostgreSQL):
-			depth, i = depth+1, i+1
-		case depth > 0 && strings.HasPrefix(rest, "*/"):
-			depth, i = depth-1, i+1
-		case depth > 0:
-		case strings.HasPrefix(rest, "--"):
-			line, _, _ := strings.Cut(rest, "\n")
-			i += len(line) - 1
-		case strings.IndexByte(" \t\r\n\f", s[i]) < 0:
-			return i
-		}
-	}
-	if depth > 0 {
-		p.fail(i, "unterminated comment")
-	}
-	return i
-}
-
-// scanStatement reads the token at t.pos, and returns where it ends.
-func (p *parser) scanStatement(s string, engine row.Engine, t *token) int {
-	i, rest := t.pos, s[t.pos:]
-	if engine == row.SQLite {
-		if strings.IndexByte("?:@#", s[i]) >= 0 {
-			p.fail(i, "a parameter is $name or $actor.name, and a cast is CAST(value AS type)")
-		}
-		if name := sqliteName.FindString(rest); name != "" {
-			t.kind, t.text = tokQuoted, name[1:len(name)-1]
-			return i + len(name)
-		}
-	} else if tag := dollarQuote.FindString(rest); tag != "" {
-		text, _, closed := strings.Cut(rest[len(tag):], tag)
-		if t.kind = tokString; !closed {
-			p.fail(i, "unterminated %s", tag)
-		}
-		return i + len(text) + 2*len(tag)
-	} else if text := escapeString.FindString(rest); text != "" {
-		t.kind = tokString
-		return i + len(text)
-	}
-	if !wordByte(s[i]) {
-		return p.scan(s, i, t)
-	}
-	for i < len(s) && (wordByte(s[i]) || s[i] == '$') {
-		i++
-	}
-	if t.kind, t.text = tokWord, s[t.pos:i]; digit(rest[0]) {
-		t.kind = tokNumber
-	}
-	return i
 }
 
 // unqualify removes the schema from each mention of a relation.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/internal/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -36,13 +37,13 @@ func (r *run) withReferences(ctx context.Context, err error, old row.Row, column
 // dangling returns the columns of a foreign key if the record's parent is known to be missing.
 func (r *run) dangling(ctx context.Context, key []row.Row, record row.Row) (columns []sqltx.Column) {
 	s := &builder{t: r.table}
-	s.text("SELECT 1 FROM ", quote(key[0][1].Text()), " WHERE 1")
+	s.text("SELECT 1 FROM ", sqltext.Quote(key[0][1].Text()), " WHERE 1")
 	for _, part := range key {
 		i := r.table.Column(part[2].Text())
 		if i < 0 || record[i].IsNull() {
 			return nil
 		}
-		s.text(" AND ", quote(part[3].Text()), " = ")
+		s.text(" AND ", sqltext.Quote(part[3].Text()), " = ")
 		s.arg(record[i])
 		columns = append(columns, sqltx.Column{Table: r.table.Name, Origin: part[2].Text(), Key: slices.Contains(r.table.Key, i)})
 	}

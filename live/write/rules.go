@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/internal/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -64,7 +65,7 @@ func (w *Write) compileRules(ctx context.Context, p *plan) (err error) {
 	}
 	var key []string
 	for i, c := range p.table.Key {
-		key = append(key, quote(p.table.Columns[c].Name)+" = $k"+strconv.Itoa(i))
+		key = append(key, sqltext.Quote(p.table.Columns[c].Name)+" = $k"+strconv.Itoa(i))
 	}
 	byKey, required := strings.Join(key, " AND "), w.entity.Visible
 	if w.def.Insert != nil && strings.TrimSpace(w.entity.Insert) != "" {

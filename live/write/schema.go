@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
@@ -36,7 +37,7 @@ func (p *plan) schemaQuery() feed.Select {
 	// Under REPEATABLE READ the catalog rows may predate the lock. pg_typeof is always current.
 	for _, s := range p.sets {
 		if c := t.Columns[s.column]; !c.Unreadable {
-			parts = append(parts, "pg_typeof(t."+quote(c.Name)+")")
+			parts = append(parts, "pg_typeof(t."+sqltext.Quote(c.Name)+")")
 		}
 	}
 	name := (&builder{t: t}).table()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/internal/sqltx"
 	"github.com/tidewire/tidewire/internal/timeformat"
 	"github.com/tidewire/tidewire/live/feed"
@@ -23,106 +24,75 @@ type statement struct {
 	returning bool     // it has the keyword RETURNING
 }
 
-// parse finds the parameters of a statement. It leaves quotes and comments as they are, and
-// PostgreSQL's $tag$…$tag$ too.
+// parse numbers the parameters of a statement, and leaves the rest as it is written.
 func parse(text string, engine row.Engine) (statement, error) {
 	var s statement
-	var out strings.Builder
-	for i := 0; i < len(text); {
-		rest := text[i:]
-		end := quoted(rest, engine)
-		if engine == row.PostgreSQL && rest[0] == '\'' && i > 0 && text[i-1]|0x20 == 'e' && (i == 1 || !wordByte(text[i-2])) {
-			end = escaped(rest)
-		}
-		switch {
-		case end < 0:
-			return s, errors.New("the statement has a quote or a comment that does not end")
-		case end == 0 && rest[0] == '$':
-			name, size, err := scanParam(rest[1:])
-			if err != nil {
-				return s, err
-			}
-			end = 1 + size
-			n := slices.Index(s.params, name)
-			if n < 0 {
-				n = len(s.params)
-				s.params = append(s.params, name)
-			}
-			out.WriteString(placeholder(engine, n+1))
-			if name == now && engine == row.PostgreSQL { // also for a column without a zone
-				out.WriteString("::timestamptz")
-			}
-		case end == 0 && engine == row.SQLite && strings.IndexByte("?:@", rest[0]) >= 0:
-			// SQLite's own parameters would take the values of others.
-			return s, fmt.Errorf("%.32q is not a parameter: want $name or $actor.name", rest)
-		case end == 0 && wordByte(rest[0]):
-			for end < len(rest) && wordByte(rest[end]) {
-				end++
-			}
-			s.returning = s.returning || strings.EqualFold(rest[:end], "returning")
-			out.WriteString(rest[:end])
-		default:
-			end = max(end, 1)
-			out.WriteString(rest[:end])
-		}
-		i += end
-	}
-	s.sql = out.String()
-	if strings.TrimSpace(s.sql) == "" {
+	if strings.TrimSpace(text) == "" {
 		return s, errors.New("a statement is empty")
 	}
+	if engine == row.SQLite {
+		text = separateParams(text)
+	}
+	tokens, err := sqltext.Lex(text, sqltext.DialectOf(engine))
+	if invalid, ok := errors.AsType[*sqltext.Error](err); ok {
+		if strings.HasPrefix(text[invalid.Pos:], "$"+actorPrefix) {
+			return s, invalid
+		}
+		return s, errors.New("the statement has a quote or a comment that does not end")
+	}
+	var out strings.Builder
+	copied := 0
+	for _, t := range tokens {
+		switch {
+		case t.Kind == sqltext.Param:
+			if !strings.HasPrefix(t.Text, actorPrefix) && !isName(t.Text) && !timeformat.IsNow(t.Text) && !isNew(t.Text) {
+				return s, fmt.Errorf("%.32q is not a parameter: want $name, $actor.name, $new.uuid or $new.uuid7", text[t.Pos:])
+			}
+			out.WriteString(text[copied:t.Pos])
+			out.WriteString(s.bind(t.Text, engine))
+			copied = t.End()
+		case engine == row.SQLite && (t.Is("?") || t.Is(":") || t.Is("@")):
+			// SQLite's own parameters would take the values of others.
+			return s, fmt.Errorf("%.32q is not a parameter: want $name or $actor.name", text[t.Pos:])
+		case t.Is("returning"):
+			s.returning = true
+		}
+	}
+	s.sql = out.String() + text[copied:]
 	return s, nil
 }
 
-func wordByte(b byte) bool {
-	return b == '_' || b|0x20 >= 'a' && b|0x20 <= 'z' || b >= '0' && b <= '9'
+// bind returns the placeholder of a parameter. All mentions of a name share one number.
+func (s *statement) bind(name string, engine row.Engine) string {
+	if !slices.Contains(s.params, name) {
+		s.params = append(s.params, name)
+	}
+	sql := placeholder(engine, slices.Index(s.params, name)+1)
+	if name == now && engine == row.PostgreSQL { // also for a column without a zone
+		sql += "::timestamptz"
+	}
+	return sql
 }
 
-// escaped returns how long a text of PostgreSQL is that was written E'…', from its quote on. In it
-// a backslash takes the next character along.
-func escaped(text string) int {
-	for i := 1; i < len(text); i++ {
-		switch {
-		case text[i] == '\\':
-			i++
-		case text[i] == '\'':
-			return i + 1
-		}
-	}
-	return -1
-}
+// beforeValue lists SQLite's keywords that a value can follow.
+var beforeValue = strings.Fields(`all and between by case distinct else escape from glob groups having is like limit
+	match not offset on or range regexp returning rows select then when where`)
 
-// quoted returns how long the quote or comment is with which a text begins. It is 0 if there is
-// none, and -1 if it does not end.
-func quoted(text string, engine row.Engine) int {
-	open, end := text[:1], ""
-	switch {
-	case open == "'" || open == `"` || open == "`" && engine == row.SQLite:
-		end = open
-	case open == "[" && engine == row.SQLite:
-		end = "]"
-	case strings.HasPrefix(text, "--"):
-		if n := strings.IndexByte(text, '\n'); n >= 0 {
-			return n + 1
+// separateParams turns LIMIT$n into LIMIT $n. SQLite would read one name there, as in price$usd,
+// but existing mutations may rely on a parameter that directly follows a keyword.
+func separateParams(text string) string {
+	for {
+		tokens, _ := sqltext.Lex(text, sqltext.SQLite) // parse reports the error
+		i := slices.IndexFunc(tokens, func(t sqltext.Token) bool {
+			keyword, _, joined := strings.Cut(t.Raw, "$")
+			return t.Kind == sqltext.Word && joined && slices.Contains(beforeValue, strings.ToLower(keyword))
+		})
+		if i < 0 {
+			return text
 		}
-		return len(text)
-	case strings.HasPrefix(text, "/*"):
-		open, end = "/*", "*/"
-	case open == "$" && engine == row.PostgreSQL:
-		tag, _, found := strings.Cut(text[1:], "$")
-		if !found || tag != "" && !isName(tag) {
-			return 0
-		}
-		open = "$" + tag + "$"
-		end = open
-	default:
-		return 0
+		at := tokens[i].Pos + strings.IndexByte(tokens[i].Raw, '$')
+		text = text[:at] + " " + text[at:]
 	}
-	n := strings.Index(text[len(open):], end)
-	if n < 0 {
-		return -1
-	}
-	return len(open) + n + len(end)
 }
 
 // runSQL runs the statements of the write, and returns their RETURNING rows.

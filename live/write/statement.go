@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/internal/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -26,7 +27,7 @@ func (p *plan) insertSQL(columns []int, values []row.Value) *builder {
 		s.text(" DEFAULT VALUES")
 	} else {
 		for i, c := range columns {
-			s.text([]string{" (", ", "}[min(i, 1)], quote(p.table.Columns[c].Name))
+			s.text([]string{" (", ", "}[min(i, 1)], sqltext.Quote(p.table.Columns[c].Name))
 		}
 		s.text(") VALUES ")
 		for i, v := range values {
@@ -40,7 +41,7 @@ func (p *plan) insertSQL(columns []int, values []row.Value) *builder {
 
 func (b *builder) returning() *builder {
 	for i, c := range b.t.Columns {
-		name := quote(c.Name)
+		name := sqltext.Quote(c.Name)
 		if c.Unreadable {
 			name = "NULL"
 		}
@@ -56,7 +57,7 @@ func (p *plan) updateSQL(columns []int, values []row.Value, old row.Row) *builde
 		if i > 0 {
 			s.text(", ")
 		}
-		s.text(quote(p.table.Columns[c].Name), " = ")
+		s.text(sqltext.Quote(p.table.Columns[c].Name), " = ")
 		s.arg(values[i])
 	}
 	s.where(p.table, old)
@@ -81,8 +82,6 @@ func (b *builder) query() feed.Select { return feed.Select{Table: b.t, SQL: b.St
 
 func (b *builder) command() sqltx.Statement { return sqltx.Statement{Select: b.query(), Exec: true} }
 
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
 func (b *builder) text(parts ...string) {
 	for _, p := range parts {
 		b.WriteString(p)
@@ -91,7 +90,7 @@ func (b *builder) text(parts ...string) {
 
 func (b *builder) table() string {
 	name := b.t.Identity()
-	return quote(name.Schema) + "." + quote(name.Table)
+	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
 }
 
 func (b *builder) arg(v row.Value) {
@@ -112,7 +111,7 @@ func placeholder(e row.Engine, n int) string {
 // where names the record by its key.
 func (b *builder) where(t *row.Table, record row.Row) {
 	for i, c := range t.Key {
-		b.text([]string{" WHERE ", " AND "}[min(i, 1)], quote(t.Columns[c].Name), " = ")
+		b.text([]string{" WHERE ", " AND "}[min(i, 1)], sqltext.Quote(t.Columns[c].Name), " = ")
 		b.arg(record[c])
 	}
 }

@@ -294,11 +294,12 @@ func sourceOf(v any) (source, error) {
 			case strings.HasPrefix(name, "$"):
 				v = name
 			case strings.HasPrefix(name, actorPrefix):
-				param, n, err := scanParam(name)
-				if err == nil && n < len(name) {
+				claim := name[len(actorPrefix):]
+				path, n, err := claimpath.Scan(claim)
+				if err == nil && n < len(claim) {
 					err = fmt.Errorf("%q is not a parameter: put a claim with special characters in double quotes", text)
 				}
-				return source{param: param}, err
+				return source{param: actorPrefix + claimpath.String(path)}, err
 			case !isName(name) && !isNew(name):
 				return source{}, fmt.Errorf("%q is not a parameter: want $name, $actor.name, $new.uuid or $new.uuid7, or $$ for a string that begins with $", text)
 			default:
@@ -321,22 +322,6 @@ func isName(name string) bool {
 	return name != "" && len(name) <= 64 && (name[0] < '0' || name[0] > '9') && strings.IndexFunc(name, func(r rune) bool {
 		return r != '_' && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9')
 	}) < 0
-}
-
-// scanParam reads the name that follows a $. It returns the canonical spelling and the length read.
-func scanParam(text string) (name string, n int, err error) {
-	if rest, ok := strings.CutPrefix(text, actorPrefix); ok {
-		path, n, err := claimpath.Scan(rest)
-		return actorPrefix + claimpath.String(path), len(actorPrefix) + n, err
-	}
-	for n < len(text) && (text[n] == '.' || wordByte(text[n])) {
-		n++
-	}
-	name = strings.TrimRight(text[:n], ".")
-	if !isName(name) && !timeformat.IsNow(name) && !isNew(name) {
-		err = fmt.Errorf("%.32q is not a parameter: want $name, $actor.name, $new.uuid or $new.uuid7", "$"+text)
-	}
-	return name, len(name), err
 }
 
 // isInput reports whether the client supplies a parameter.

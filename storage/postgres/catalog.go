@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -300,9 +301,9 @@ func (x *description) unfit() string {
 	case x.policyProblem() != "":
 		return x.policyProblem()
 	case !x.Select:
-		return "this role may not read it: GRANT SELECT ON " + q + " TO " + quote(x.Role)
+		return "this role may not read it: GRANT SELECT ON " + q + " TO " + sqltext.Quote(x.Role)
 	case x.NoUsage:
-		return "this role may not use its schema: GRANT USAGE ON SCHEMA " + quote(x.Schema) + " TO " + quote(x.Role)
+		return "this role may not use its schema: GRANT USAGE ON SCHEMA " + sqltext.Quote(x.Schema) + " TO " + sqltext.Quote(x.Role)
 	case x.blocksWrites() != "":
 		return x.blocksWrites()
 	case x.generatedKey() && x.version < 180000:
@@ -478,10 +479,7 @@ func (d *Database) find(ctx context.Context, name row.Name) (*description, *layo
 	return x, d.tables.put(x), nil
 }
 
-// quote returns a name as an SQL identifier.
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
-func quoteName(n row.Name) string { return quote(n.Schema) + "." + quote(n.Table) }
+func quoteName(n row.Name) string { return sqltext.Quote(n.Schema) + "." + sqltext.Quote(n.Table) }
 
 // literal returns a text as an SQL literal.
 func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -90,9 +91,9 @@ func (d *Database) CheckWrites(ctx context.Context, rights map[row.Name][]string
 		return c.found
 	}
 	role := rows[0][0]
-	to := " TO " + quote(role)
+	to := " TO " + sqltext.Quote(role)
 	if rows[0][1] == "t" {
-		c.add(CodeMutations, true, "transactions of the role "+role+" are read-only", "ALTER ROLE "+quote(role)+" SET default_transaction_read_only = off")
+		c.add(CodeMutations, true, "transactions of the role "+role+" are read-only", "ALTER ROLE "+sqltext.Quote(role)+" SET default_transaction_read_only = off")
 	}
 	c.keys(ctx, role)
 	for _, table := range slices.SortedFunc(maps.Keys(rights), func(a, b row.Name) int { return strings.Compare(a.String(), b.String()) }) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 // blocksWrites returns why the server rejects the application's UPDATE and DELETE while the table
@@ -36,7 +38,7 @@ func (x *description) blocksWrites() string {
 // could block them.
 func (x *description) keylessIdentity() string {
 	if x.version >= 180000 && x.hasGenerated() {
-		return "USING INDEX " + quote(x.UniqueIndex)
+		return "USING INDEX " + sqltext.Quote(x.UniqueIndex)
 	}
 	return "FULL"
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -79,7 +80,7 @@ func createKeys(ctx context.Context, conn *pgx.Conn) (err error) {
 			return away(ctx, err)
 		}
 	}
-	return fmt.Errorf("postgres: the role may not create the table of idempotency keys; run CREATE SCHEMA %s AUTHORIZATION %s: %w", keySchema, quote(conn.Config().User), err)
+	return fmt.Errorf("postgres: the role may not create the table of idempotency keys; run CREATE SCHEMA %s AUTHORIZATION %s: %w", keySchema, sqltext.Quote(conn.Config().User), err)
 }
 
 // Forget implements [mutation.Store].
@@ -142,7 +143,7 @@ func (c *check) keys(ctx context.Context, role string) {
 	if c.stop {
 		return
 	}
-	schema := createKeySchema + "GRANT USAGE, CREATE ON SCHEMA " + keySchema + " TO " + quote(role)
+	schema := createKeySchema + "GRANT USAGE, CREATE ON SCHEMA " + keySchema + " TO " + sqltext.Quote(role)
 	if len(tables) == 0 && may[0][0] != "t" {
 		c.add(CodeMutations, may[0][1] != "t", "the role "+role+" may not create "+ownKeys+" for idempotency keys", schema)
 	}
@@ -151,7 +152,7 @@ func (c *check) keys(ctx context.Context, role string) {
 		switch {
 		case t[1] != "t":
 			c.add(CodeMutations, true, "the role "+role+" may not use the table "+table,
-				"GRANT USAGE ON SCHEMA "+t[0]+" TO "+quote(role)+"; GRANT SELECT, INSERT, UPDATE, DELETE ON "+table+" TO "+quote(role))
+				"GRANT USAGE ON SCHEMA "+t[0]+" TO "+sqltext.Quote(role)+"; GRANT SELECT, INSERT, UPDATE, DELETE ON "+table+" TO "+sqltext.Quote(role))
 		case table == publicKeys:
 			move := schema + "; ALTER TABLE " + publicKeys + " SET SCHEMA " + keySchema
 			if len(tables) > 1 {

@@ -16,6 +16,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 // link is a replication connection. Its server process holds the lock and the slot, which are
@@ -91,7 +93,7 @@ func (c *link) create(ctx context.Context, kind string) (lsn, error) {
 		c.d.log.Warn("creating the slot waits for open transactions", "fix", "SELECT pid, xact_start, query FROM pg_stat_activity WHERE backend_xid IS NOT NULL ORDER BY xact_start")
 	})
 	defer slow.Stop()
-	rows, err := script(ctx, c.pg, "CREATE_REPLICATION_SLOT "+quote(c.slot)+kind+" LOGICAL pgoutput NOEXPORT_SNAPSHOT")
+	rows, err := script(ctx, c.pg, "CREATE_REPLICATION_SLOT "+sqltext.Quote(c.slot)+kind+" LOGICAL pgoutput NOEXPORT_SNAPSHOT")
 	if err != nil {
 		return 0, fmt.Errorf("postgres: create slot: %w", err)
 	}
@@ -125,7 +127,7 @@ func (c *link) begin(ctx context.Context, at lsn, options string) error {
 	c.free = interrupt(ctx, c.conn)
 	in := &watched{conn: c.conn, ctx: ctx, timeout: c.d.opts.Timeout}
 	c.in = pgproto3.NewFrontend(bufio.NewReaderSize(in, 64<<10), c.conn)
-	c.in.SendQuery(&pgproto3.Query{String: "START_REPLICATION SLOT " + quote(c.slot) + " LOGICAL " + at.String() + " (proto_version '1', publication_names '" + c.d.opts.Publication + "'" + options + ")"})
+	c.in.SendQuery(&pgproto3.Query{String: "START_REPLICATION SLOT " + sqltext.Quote(c.slot) + " LOGICAL " + at.String() + " (proto_version '1', publication_names '" + c.d.opts.Publication + "'" + options + ")"})
 	if err := c.in.Flush(); err != nil {
 		return err
 	}

@@ -3,6 +3,8 @@ package postgres
 import (
 	"maps"
 	"slices"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 // Replication ignores row security, so reads and writes agree with the stream only if the policies
@@ -47,14 +49,14 @@ type policyLimit struct {
 
 // policyProblem returns why row security keeps the table out of the feed, with the fix, or "".
 func (x *description) policyProblem() string {
-	limit, table, role := x.RowSecurity.Limit, quoteName(x.name()), quote(x.Role)
+	limit, table, role := x.RowSecurity.Limit, quoteName(x.name()), sqltext.Quote(x.Role)
 	if limit.Command == "" {
 		return ""
 	}
 	cause := "row security limits this role's " + limit.Command + ", and replication ignores it: for a role that only Tidewire uses, "
 	bypass := "ALTER ROLE " + role + " BYPASSRLS"
 	if limit.Restrictive != "" {
-		return cause + bypass + ", or exempt the role from the restrictive policy " + quote(limit.Restrictive)
+		return cause + bypass + ", or exempt the role from the restrictive policy " + sqltext.Quote(limit.Restrictive)
 	}
 	return cause + bypass + ", or CREATE POLICY tidewire ON " + table + " TO " + role + " USING (true)"
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/dburl"
 	"github.com/tidewire/tidewire/internal/dial"
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 const applicationName = "tidewire"
@@ -54,7 +55,7 @@ func (d *Database) timeZone() string {
 func (d *Database) addTypeSchema(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if name = quote(name); !slices.Contains(d.typeSchemas, name) {
+	if name = sqltext.Quote(name); !slices.Contains(d.typeSchemas, name) {
 		d.typeSchemas = append(d.typeSchemas, name)
 	}
 }

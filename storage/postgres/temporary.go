@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -46,7 +47,7 @@ func (d *Database) CheckPublishing(ctx context.Context, tables []row.Name) []Fin
 // publications of processes that were killed.
 func (d *Database) TemporaryPublication(ctx context.Context) (name string, drop func(context.Context) error, err error) {
 	remove := func(ctx context.Context, name string) error {
-		if _, err := d.script(ctx, "BEGIN; SET LOCAL lock_timeout = '5s'; DROP PUBLICATION IF EXISTS "+quote(name)+"; COMMIT"); err != nil {
+		if _, err := d.script(ctx, "BEGIN; SET LOCAL lock_timeout = '5s'; DROP PUBLICATION IF EXISTS "+sqltext.Quote(name)+"; COMMIT"); err != nil {
 			return fmt.Errorf("postgres: DROP PUBLICATION %s: %w", name, err)
 		}
 		return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/ext/fts5"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -467,7 +468,7 @@ func (d *Database) Uninstall(ctx context.Context) error {
 				return err
 			}
 			for _, r := range found {
-				if err := d.writer.Exec("DROP " + r[0].Text() + " main." + quote(r[1].Text())); err != nil {
+				if err := d.writer.Exec("DROP " + r[0].Text() + " main." + sqltext.Quote(r[1].Text())); err != nil {
 					return err
 				}
 			}

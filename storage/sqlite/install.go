@@ -8,6 +8,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -182,7 +183,7 @@ func (c *conn) mend() (cut bool, err error) {
 		return false, err
 	}
 	for _, trigger := range stray {
-		if err := c.Exec("DROP TRIGGER main." + quote(trigger)); err != nil {
+		if err := c.Exec("DROP TRIGGER main." + sqltext.Quote(trigger)); err != nil {
 			return false, err
 		}
 	}

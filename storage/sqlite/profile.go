@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -11,7 +12,7 @@ import (
 func (d *Database) ProfileTable(ctx context.Context, t *row.Table) (*sqlinfo.Profile, error) {
 	p := &sqlinfo.Profile{}
 	return p, d.read(ctx, func(r *feedReader) error {
-		rows, err := r.number("SELECT count(*) FROM (SELECT 1 FROM main." + quote(t.Table) + " LIMIT 100000)")
+		rows, err := r.number("SELECT count(*) FROM (SELECT 1 FROM main." + sqltext.Quote(t.Table) + " LIMIT 100000)")
 		if p.Rows = int(rows); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -95,7 +96,7 @@ func (c *conn) nullKey(s *shape) error {
 		if column.NotNull {
 			continue
 		}
-		null, err := c.all(fmt.Sprintf(`SELECT 1 FROM main.%s WHERE %s IS NULL LIMIT 1`, quote(name), quote(column.Name)))
+		null, err := c.all(fmt.Sprintf(`SELECT 1 FROM main.%s WHERE %s IS NULL LIMIT 1`, sqltext.Quote(name), sqltext.Quote(column.Name)))
 		if err != nil {
 			return err
 		}
@@ -228,111 +229,50 @@ func ours(name string) bool {
 	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
 }
 
-// quote returns a name as an SQL identifier.
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+// schemaTokens returns the tokens of a statement in the schema, without comments. SQLite has
+// accepted the statement, so the only possible error is a last comment that does not end.
+func schemaTokens(sql string) []sqltext.Token {
+	tokens, _ := sqltext.Lex(sql, sqltext.SQLite)
+	return slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment })
+}
 
-// parseIndex returns the operands and the condition of a CREATE INDEX statement as they were
-// written.
+// parseIndex returns the operands, without ASC or DESC, and the condition of a CREATE INDEX
+// statement as they were written.
 func parseIndex(sql string) (operands []string, where string, err error) {
+	tokens := schemaTokens(sql)
 	depth, from := 0, 0
-	for i := 0; i < len(sql); {
-		n := token(sql[i:])
-		if n == 0 {
-			return nil, "", errors.New("it ends early")
+	for i, t := range tokens {
+		if depth == 1 && (t.Is(",") || t.Is(")")) {
+			end := t.Pos
+			if last := tokens[i-1]; last.Is("asc") || last.Is("desc") {
+				end = last.Pos
+			}
+			operands = append(operands, strings.TrimSpace(sql[from:end]))
+			from = t.End()
 		}
-		switch sql[i] {
-		case '(':
-			if depth++; depth == 1 {
-				from = i + 1
+		switch {
+		case t.Is("("):
+			if depth == 0 {
+				from = t.End()
 			}
-		case ')', ',':
-			if depth == 1 {
-				operands = append(operands, bare(sql[from:i]))
-				from = i + 1
+			depth++
+		case t.Is(")") && depth > 1:
+			depth--
+		case t.Is(")"):
+			if rest := tokens[i+1:]; len(rest) > 0 && rest[0].Is("where") {
+				where = strings.TrimSpace(sql[rest[0].End():])
 			}
-			if sql[i] == ',' {
-				break
-			}
-			if depth--; depth == 0 {
-				return operands, condition(sql[i+1:]), nil
-			}
+			return operands, where, nil
 		}
-		i += n
 	}
 	return nil, "", errors.New("it ends early")
 }
 
-// token returns the length of the first token: a quoted name or string, a comment, or one
-// character. It returns 0 if the token does not end.
-func token(s string) int {
-	end, quoted := "", 1
-	switch s[0] {
-	case '\'', '"', '`':
-		end = s[:1]
-	case '[':
-		end = "]"
-	case '-':
-		if strings.HasPrefix(s, "--") {
-			end = "\n"
-		}
-	case '/':
-		if strings.HasPrefix(s, "/*") {
-			end, quoted = "*/", 2
-		}
-	}
-	if end == "" {
-		return 1
-	}
-	i := strings.Index(s[quoted:], end) // a doubled quote is two strings side by side
-	if i < 0 {
-		if end == "\n" {
-			return len(s)
-		}
-		return 0
-	}
-	return quoted + i + len(end)
-}
-
-// bare removes ASC or DESC from an operand.
-func bare(operand string) string {
-	operand = strings.TrimSpace(operand)
-	for _, direction := range []string{"ASC", "DESC"} {
-		if n := len(operand) - len(direction); n > 0 && strings.EqualFold(operand[n:], direction) && strings.ContainsAny(operand[n-1:n], " \t\r\n)\"]`'") {
-			return strings.TrimSpace(operand[:n])
-		}
-	}
-	return operand
-}
-
-// condition returns the text behind WHERE.
-func condition(rest string) string {
-	for i := 0; i < len(rest); {
-		if len(rest)-i > 5 && strings.EqualFold(rest[i:i+5], "WHERE") {
-			return strings.TrimSpace(rest[i+5:])
-		}
-		n := token(rest[i:])
-		if n == 0 {
-			break
-		}
-		i += n
-	}
-	return ""
-}
-
 // isAfter reports whether a CREATE TRIGGER statement creates a trigger that fires after the change.
 func isAfter(sql string) bool {
-	for i := 0; i < len(sql); {
-		if n := len("AFTER"); len(sql)-i > n && strings.ContainsAny(sql[i:i+1], " \t\r\n/") && strings.EqualFold(sql[i+1:i+1+n], "AFTER") {
-			return true
-		}
-		if len(sql)-i > 4 && strings.EqualFold(sql[i+1:i+3], "ON") && strings.TrimSpace(sql[i:i+1]+sql[i+3:i+4]) == "" {
-			return false
-		}
-		n := token(sql[i:])
-		if n == 0 {
-			return false
-		}
-		i += n
-	}
-	return false
+	tokens := schemaTokens(sql)
+	event := slices.IndexFunc(tokens, func(t sqltext.Token) bool { return t.Is("insert") || t.Is("update") || t.Is("delete") })
+	// The schema stores CREATE TRIGGER and then the name, which may itself be "after".
+	const name = 2
+	return event-1 > name && tokens[event-1].Is("after")
 }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/internal/survey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -48,7 +49,7 @@ func (c *conn) survey(t *survey.Table) error {
 	for _, column := range s.table.Columns {
 		found := survey.Column{Type: column.Type.Name}
 		if timeColumn.MatchString(column.Name) && !column.Computed {
-			sample, err := c.all(fmt.Sprintf(`SELECT v FROM (SELECT %s AS v FROM main.%s LIMIT 100) WHERE v IS NOT NULL LIMIT 1`, quote(column.Name), quote(t.Table)))
+			sample, err := c.all(fmt.Sprintf(`SELECT v FROM (SELECT %s AS v FROM main.%s LIMIT 100) WHERE v IS NOT NULL LIMIT 1`, sqltext.Quote(column.Name), sqltext.Quote(t.Table)))
 			if err == nil && len(sample) > 0 {
 				found.Sample = sample[0][0]
 			}

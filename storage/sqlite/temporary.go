@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 // temporaryMark is a table that holds the original journal mode. It outlives a killed process.
@@ -52,7 +54,7 @@ func (c *conn) removeCapture() error {
 				n, err := c.number(`SELECT count(*) FROM ` + temporaryMark + ` WHERE journal_mode <> 'wal'`)
 				restore = err == nil && n > 0
 			}
-			if err := c.Exec("DROP " + r[0].Text() + " " + quote(r[1].Text())); err != nil {
+			if err := c.Exec("DROP " + r[0].Text() + " " + sqltext.Quote(r[1].Text())); err != nil {
 				return err
 			}
 		}

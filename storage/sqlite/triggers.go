@@ -3,6 +3,8 @@ package sqlite
 import (
 	"fmt"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 // The tables of the feed in the file. They are plain SQL for every version of SQLite of the last
@@ -59,7 +61,7 @@ const (
 // longer has the column x, the name refers to that source. The triggers are made anew as soon as
 // the feed sees the change, and entries that were logged in between are not used.
 func (s *shape) triggers(def int64) map[string]string {
-	b := triggerBuilder{s, def, quote(s.table.Table)}
+	b := triggerBuilder{s, def, sqltext.Quote(s.table.Table)}
 	out := map[string]string{}
 	add := func(name, when, guard string, body ...string) {
 		name = fmt.Sprintf("%s%d_%s", prefix, def, name)
@@ -91,7 +93,7 @@ type triggerBuilder struct {
 	name string // the quoted name of the table
 }
 
-func (b triggerBuilder) column(i int) string { return quote(b.table.Columns[i].Name) }
+func (b triggerBuilder) column(i int) string { return sqltext.Quote(b.table.Columns[i].Name) }
 
 // each calls f for every column and joins the results.
 func (b triggerBuilder) each(f func(i int, column string) string) string {
@@ -135,7 +137,7 @@ func (b triggerBuilder) same(a, other string) string {
 		if other == aside {
 			right = fmt.Sprintf("%s.v%d", aside, o.column)
 		}
-		parts = append(parts, fmt.Sprintf("%s.%s = %s COLLATE %s", a, b.column(o.column), right, quote(o.collation)))
+		parts = append(parts, fmt.Sprintf("%s.%s = %s COLLATE %s", a, b.column(o.column), right, sqltext.Quote(o.collation)))
 	}
 	return "(" + strings.Join(parts, " AND ") + ")"
 }
@@ -157,7 +159,7 @@ func (b triggerBuilder) conflicts() (out []string) {
 					right = fmt.Sprintf("coalesce(%s, %s)", right, d) // REPLACE takes the default for a NULL
 				}
 			}
-			parts = append(parts, fmt.Sprintf("%s = %s COLLATE %s", left, right, quote(o.collation)))
+			parts = append(parts, fmt.Sprintf("%s = %s COLLATE %s", left, right, sqltext.Quote(o.collation)))
 		}
 		if u.where != "" {
 			parts = append(parts, "("+u.where+"\n)")

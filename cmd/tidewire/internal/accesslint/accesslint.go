@@ -73,33 +73,35 @@ func newLinter(cfg config.Config) *linter {
 		l.entities[strings.ToLower(e.Name)] = e
 	}
 	for _, r := range cfg.Rules {
-		l.rules[strings.ToLower(r.Name)] = tokenize(r.Where)
-		l.noteReads("rule", r.Name, r.Where)
+		l.rules[strings.ToLower(r.Name)] = conditionOf(r.Where)
+		l.noteReads("rule", r.Name, conditionOf(r.Where))
 	}
 	for _, s := range cfg.Sets {
-		l.rules[strings.ToLower(s.Name)] = tokenize(s.SQL)
-		if strings.Contains(s.SQL, "$actor.") {
-			l.noteReads("set", s.Name, s.SQL)
+		statement := statementOf(s.SQL)
+		l.rules[strings.ToLower(s.Name)] = statement
+		if slices.ContainsFunc(statement, isActor) {
+			l.noteReads("set", s.Name, statement)
 		}
 	}
 	for _, e := range cfg.Entities {
-		l.noteReads("entity", e.Name, e.Visible, e.Write, e.Insert, e.Update, e.Delete)
+		for _, sql := range []string{e.Visible, e.Write, e.Insert, e.Update, e.Delete} {
+			l.noteReads("entity", e.Name, conditionOf(sql))
+		}
 	}
 	for _, q := range cfg.Queries {
-		l.noteReads("query", q.Name, q.Visible)
+		l.noteReads("query", q.Name, conditionOf(q.Visible))
 		l.noteParents(q.Entity, q.Include)
 	}
 	return l
 }
 
-func (l *linter) noteReads(kind, name string, conditions ...string) {
-	for _, sql := range conditions {
-		for _, r := range tokenize(sql).reads() {
-			if r.reader = fmt.Sprintf("%s %q", kind, name); r.entity {
-				r.name = tableOf(l.entities[r.name])
-			}
-			l.reads[r.name] = append(l.reads[r.name], r)
+func (l *linter) noteReads(kind, name string, c condition) {
+	for _, r := range c.reads() {
+		r.reader = fmt.Sprintf("%s %q", kind, name)
+		if r.entity {
+			r.name = tableOf(l.entities[r.name])
 		}
+		l.reads[r.name] = append(l.reads[r.name], r)
 	}
 }
 
@@ -134,7 +136,7 @@ func newWrite(m config.Mutation, e config.Entity) write {
 		w.operation, rule = "update", e.Update
 	}
 	policy := strings.NewReplacer("actor.", "$actor.", "||", " OR ", "&&", " AND ").Replace(e.Policy)
-	w.condition = tokenize("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND (" + policy + ")")
+	w.condition = conditionOf("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND (" + policy + ")")
 	for _, column := range slices.Sorted(maps.Keys(values)) {
 		if value, _ := values[column].(string); clientInput.MatchString(value) && value != "$now" {
 			w.inputs = append(w.inputs, column)
@@ -145,7 +147,9 @@ func newWrite(m config.Mutation, e config.Entity) write {
 	return w
 }
 
-func isClaim(t string) bool { return strings.HasPrefix(t, "$actor.") && t != actorID }
+func isActor(t string) bool { return strings.HasPrefix(t, "$actor.") }
+
+func isClaim(t string) bool { return isActor(t) && t != actorID }
 
 // expand appends the text of each rule and set that a test uses, once.
 func (l *linter) expand(test condition) condition {
@@ -166,7 +170,7 @@ func (l *linter) privileged(test condition) bool {
 
 // personal reports whether a test depends on the actor.
 func (l *linter) personal(test condition) bool {
-	return slices.ContainsFunc(l.expand(test), func(t string) bool { return t == "visible" || strings.HasPrefix(t, "$actor.") })
+	return slices.ContainsFunc(l.expand(test), func(t string) bool { return t == "visible" || isActor(t) })
 }
 
 // free reports whether an ordinary client can give a column any value.
@@ -220,7 +224,7 @@ func (l *linter) uncheckedParent(w write, column string) string {
 		name = stem
 	}
 	parent := l.entities[strings.ToLower(name)]
-	visible := tokenize(parent.Visible)
+	visible := conditionOf(parent.Visible)
 	if (l.personal(visible) || slices.Equal(visible, condition{"false"})) && l.free(w, column) {
 		return parent.Name
 	}

@@ -1,17 +1,44 @@
 package accesslint
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
 )
 
 // condition is SQL as tokens in lower case. Quoted names keep their quotes.
 type condition []string
 
-var token = regexp.MustCompile(`'(?:[^']|'')*'|"(?:[^"]|"")*"|\$[\w.:]+|[\pL\w]+|\S`)
+// tokenize drops comments, and what follows an error: the compiler reports that.
+func tokenize(sql string, dialect sqltext.Dialect) (c condition) {
+	tokens, _ := sqltext.Lex(strings.ToLower(sql), dialect)
+	for _, t := range tokens {
+		switch t.Kind {
+		case sqltext.Comment:
+		case sqltext.QuotedName:
+			c = append(c, sqltext.Quote(t.Text))
+		case sqltext.Param:
+			c = append(c, "$"+t.Text)
+		default:
+			c = append(c, t.Raw)
+		}
+	}
+	return c
+}
 
-func tokenize(sql string) condition { return token.FindAllString(strings.ToLower(sql), -1) }
+// conditionOf tokenizes an access rule.
+func conditionOf(sql string) condition { return tokenize(sql, sqltext.Condition) }
+
+// statementOf tokenizes the SELECT of a set. The linter has no database, so it reads the text as
+// PostgreSQL unless that finds a backtick, which only SQLite has.
+func statementOf(sql string) condition {
+	c := tokenize(sql, sqltext.PostgreSQL)
+	if slices.Contains(c, "`") {
+		return tokenize(sql, sqltext.SQLite)
+	}
+	return c
+}
 
 func unquote(name string) string { return strings.ReplaceAll(strings.Trim(name, `"`), `""`, `"`) }
 

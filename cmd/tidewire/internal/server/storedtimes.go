@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/internal/timeformat"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -53,10 +53,9 @@ func impliedTimeFormat(m config.Mutation, c row.Column) (format string) {
 
 // storedTimeFormat returns the format of a value among a table's first rows, or "".
 func storedTimeFormat(ctx context.Context, db feed.Database, t *row.Table, c row.Column) (format string) {
-	quote := func(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 	sample := feed.Select{
 		Table: &row.Table{Name: t.Name, Engine: t.Engine, Columns: []row.Column{{Name: "v", Type: row.Type{Engine: t.Engine, Kind: row.Dynamic}}}},
-		SQL:   `SELECT v FROM (SELECT ` + quote(c.Name) + ` AS v FROM main.` + quote(t.Table) + ` LIMIT 100) WHERE v IS NOT NULL LIMIT 1`,
+		SQL:   `SELECT v FROM (SELECT ` + sqltext.Quote(c.Name) + ` AS v FROM main.` + sqltext.Quote(t.Table) + ` LIMIT 100) WHERE v IS NOT NULL LIMIT 1`,
 	}
 	_ = db.Read(ctx, func(s feed.Snapshot) error {
 		rows, err := s.Select(ctx, sample)

@@ -1,0 +1,82 @@
+// Package sqltext splits SQL into tokens and quotes names. It is the only code that knows where a
+// string, a comment or a parameter ends, so a text means the same wherever Tidewire reads it.
+package sqltext
+
+import (
+	"strings"
+
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Dialect selects the lexical rules.
+type Dialect uint8
+
+const (
+	// PostgreSQL has nested comments, E'…' and $tag$…$tag$ strings, and operators of any length.
+	PostgreSQL Dialect = iota
+	// SQLite has names in brackets and in backticks.
+	SQLite
+	// Condition is Tidewire's own language of where, order and access rules, which is the same for
+	// both databases. It has none of their additions, and $ is not part of a word.
+	Condition
+)
+
+// DialectOf returns the dialect of a database's statements.
+func DialectOf(engine row.Engine) Dialect {
+	if engine == row.SQLite {
+		return SQLite
+	}
+	return PostgreSQL
+}
+
+// Kind classifies a token.
+type Kind uint8
+
+const (
+	// Word is a keyword or a name without quotes.
+	Word Kind = iota + 1
+	// QuotedName is a name in quotes.
+	QuotedName
+	// String is a string constant.
+	String
+	// Number begins like a number and includes any letters that follow, as in 0x1F.
+	Number
+	// Param is $ and what follows it: a name, a claim path, digits or nothing.
+	Param
+	// Symbol is an operator, punctuation or any other byte.
+	Symbol
+	// Comment is a line comment without its line break, or a block comment.
+	Comment
+)
+
+// Token is a piece of SQL. Only white space lies between two tokens.
+type Token struct {
+	Kind Kind
+	// Pos is the offset of the first byte, from 0.
+	Pos int
+	// Raw is the token as written.
+	Raw string
+	// Text is a name or a string without its quotes, or a parameter without its $ and with a claim
+	// path in canonical spelling. For E'…' strings and all other kinds it equals Raw.
+	Text string
+}
+
+// End returns the offset after the token's last byte.
+func (t Token) End() int { return t.Pos + len(t.Raw) }
+
+// Is reports whether the token is the given symbol, or the given keyword in any case.
+func (t Token) Is(text string) bool {
+	return t.Kind == Symbol && t.Raw == text || t.Kind == Word && strings.EqualFold(t.Raw, text)
+}
+
+// Error describes text that is not a token.
+type Error struct {
+	// Pos is the offset at which the token begins, from 0.
+	Pos     int
+	Message string
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// Quote returns a name as an identifier that is valid in every dialect.
+func Quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
