@@ -24,7 +24,7 @@ import {
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
 import type { Standing } from './held/hold.js'
 import type { OutboxView, RecordState } from './local/types.js'
-import type { RecordRef } from './local/tx.js'
+import type { RecordRef } from './write/tx.js'
 import type { MutationDefinition } from './mutation.js'
 import type { PagedState } from './paginate.js'
 import type { QueryState } from './query/state.js'

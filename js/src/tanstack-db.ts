@@ -19,7 +19,7 @@
 import type { CollectionConfig } from '@tanstack/db'
 import { type Client, theClient } from './client.js'
 import type { QueryRef } from './held/definitions.js'
-import { isTemporary } from './local/temporary.js'
+import { isTemporary } from './write/temporary.js'
 import type { MutationDefinition, MutationRef } from './mutation.js'
 
 /** A mutation; or a function that gives a write, for a mutation with another input. */

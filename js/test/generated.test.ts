@@ -3,8 +3,8 @@ import { addCard, board, type CardRecord } from '../../cmd/tidewire/testdata/typ
 import * as local from '../../cmd/tidewire/testdata/types-local.gen.js'
 import type { Client, RecordRef } from '../src/index.js'
 import { guessMatch } from '../src/local/guess.js'
-import { temporary } from '../src/local/keys.js'
 import type { Shape } from '../src/socket/frames.js'
+import { temporary } from '../src/write/keys.js'
 
 // Checked by the compiler, never called.
 expectTypeOf(async (client: Client) => {

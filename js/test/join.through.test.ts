@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { temporary } from '../src/local/keys.js'
 import { type Listed, Store } from '../src/local/store.js'
-import type { Tx } from '../src/local/tx.js'
 import { fromSnapshot } from '../src/query/list.js'
 import type { RelatedShape, Shape, WireRow } from '../src/socket/frames.js'
+import { temporary } from '../src/write/keys.js'
+import type { Tx } from '../src/write/tx.js'
 
 const key = ['id']
 const engine = 'postgresql'

@@ -1,7 +1,7 @@
 import { type Client, type LinkedClient, theClient } from '../client.js'
 import type { Status } from '../held/hold.js'
 import { createStore, type Observable } from '../held/observable.js'
-import type { Columns } from '../local/tx.js'
+import type { Columns } from '../write/tx.js'
 import type { FailedWrite, Write } from '../local/write.js'
 import { canonical } from '../query/checksum.js'
 import type { SharedQuery } from '../query/query.js'

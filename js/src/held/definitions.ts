@@ -1,4 +1,4 @@
-import type { RecordId, RecordRef } from '../local/tx.js'
+import type { RecordId, RecordRef } from '../write/tx.js'
 import type { Shape } from '../socket/frames.js'
 
 /** What a channel carries. A member left out is `unknown`. */

@@ -1,10 +1,11 @@
 import { comparedColumns, pick } from '../write/conflict.js'
+import { nameOf, parseName, renamed } from '../write/keys.js'
 import type { Answer } from '../write/request.js'
+import type { Columns, Tx } from '../write/tx.js'
 import type { AnyOptions } from '../write/types.js'
-import { named, nameOf, parseName, renamed } from './keys.js'
+import { named } from './named.js'
 import type { Overlay } from './overlay.js'
 import type { Touch } from './store.js'
-import type { Columns, Tx } from './tx.js'
 import type { Update } from './types.js'
 import type { Write } from './write.js'
 

@@ -1,8 +1,8 @@
 /** Best guesses where only the database can decide whether a row matches, or where it sorts. */
 import { compareRows, match, type Order, type PredicateNode, type Truth } from '../match/index.js'
 import type { Shape } from '../socket/frames.js'
-import { isTemporary } from './temporary.js'
-import type { Columns } from './tx.js'
+import { isTemporary } from '../write/temporary.js'
+import type { Columns } from '../write/tx.js'
 
 function relax(node: PredicateNode, params: Columns, row: Columns): PredicateNode {
   const [text, part] = [row[node.column ?? ''], params[node.param ?? '']]

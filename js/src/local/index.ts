@@ -22,15 +22,15 @@
 import { type Client, theClient } from '../client.js'
 import type { Observable } from '../held/observable.js'
 import type { LocalOption } from '../link.js'
-import { keyOf, newId, temporary } from './keys.js'
+import { keyOf, newId, temporary } from '../write/keys.js'
 import { createLocal } from './local.js'
 import { createOutbox } from './outbox.js'
-import type { Columns, RecordRef } from './tx.js'
+import type { Columns, RecordRef } from '../write/tx.js'
 import type { Local, LocalOptions, OutboxView, RecordState } from './types.js'
 
-export type { DeclaredWrite } from './declared.js'
+export type { DeclaredWrite } from '../write/declared.js'
 export type { FailedItem, LocalOptions, OutboxView, PendingItem, RecordState } from './types.js'
-export type { Before, Columns, Conflict, RecordId, RecordRef, Tx } from './tx.js'
+export type { Before, Columns, Conflict, RecordId, RecordRef, Tx } from '../write/tx.js'
 export type { FailedWrite, OutboxStorage, Write } from './write.js'
 
 /** Makes the option `local` of `createClient`. */

@@ -3,11 +3,11 @@ import { match } from '../match/index.js'
 import { canonical } from '../query/checksum.js'
 import { idOf, rowsIn } from '../query/included.js'
 import type { RelatedShape, Shape, WireRow } from '../socket/frames.js'
+import { firstKeys, isTemporary, nameOf } from '../write/keys.js'
+import type { Columns, RecordId } from '../write/tx.js'
 import { guessOrder, search } from './guess.js'
-import { firstKeys, isTemporary, nameOf } from './keys.js'
 import { type LinkRecords, linksOf } from './links.js'
 import { cached, keyedRow, type RecordSet, type Shown } from './record-set.js'
-import type { Columns, RecordId } from './tx.js'
 
 export type Level = Omit<Shape, 'params'>
 type Compare = ReturnType<typeof guessOrder>

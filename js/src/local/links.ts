@@ -1,8 +1,8 @@
 /** Predicts which rows a junction table links to a parent. */
 import { idOf, rowsIn } from '../query/included.js'
 import type { RelatedShape, Shape, WireRow } from '../socket/frames.js'
+import type { Columns, RecordId } from '../write/tx.js'
 import { cached, keyedRow, RecordSet } from './record-set.js'
-import type { Columns, RecordId } from './tx.js'
 
 /** What predicting links needs of the store. */
 export interface LinkRecords {

@@ -6,9 +6,9 @@ import type { Answer } from '../write/request.js'
 import { giveUp, stalled } from '../write/retry.js'
 import { detached, SHARE_ABOVE, type Sharing, shared } from './baseline.js'
 import type { Shelf } from './disk.js'
-import { nameOf } from './keys.js'
+import { nameOf } from '../write/keys.js'
 import { rebaseSources } from './rebase.js'
-import { TEMPORARY } from './temporary.js'
+import { TEMPORARY } from '../write/temporary.js'
 import type { FailedWrite, Retry, Write } from './write.js'
 
 /** A write as it lies on disk, with all that is known of it: it waits, has failed, or is done. */

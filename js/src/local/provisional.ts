@@ -1,9 +1,9 @@
 import type { SharedQuery } from '../query/query.js'
 import type { Shape } from '../socket/frames.js'
 import { pick } from '../write/conflict.js'
+import type { Columns } from '../write/tx.js'
 import { guessMatch, guessOrder } from './guess.js'
 import { equal, type Store } from './store.js'
-import type { Columns } from './tx.js'
 
 /** The inputs that choose another order or page, and with that another shape. */
 const windowOf = ({ _input }: SharedQuery) => JSON.stringify(_input, ['order', 'reverse'])

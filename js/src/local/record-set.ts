@@ -1,4 +1,4 @@
-import type { Columns, RecordId } from './tx.js'
+import type { Columns, RecordId } from '../write/tx.js'
 
 /** A record with its shown columns; null if there is none. */
 export interface Shown {

@@ -1,10 +1,10 @@
 import type { LinkedClient } from '../client.js'
 import { createListeners, type Observable } from '../held/observable.js'
 import type { MessageFrame } from '../socket/frames.js'
-import { nameOf, renamed } from './keys.js'
+import { nameOf, renamed } from '../write/keys.js'
+import type { RecordRef } from '../write/tx.js'
 import type { Overlay } from './overlay.js'
 import { equal } from './store.js'
-import type { RecordRef } from './tx.js'
 import type { RecordState } from './types.js'
 
 /** Single records: their observers, and those that a backend publishes on channels. */

@@ -6,10 +6,10 @@ import type { List } from '../query/list.js'
 import type { Shape, WireRow } from '../socket/frames.js'
 import { guessMatch, guessOrder, search } from './guess.js'
 import { entitiesOf, join, type Level, type Records, same, sameRows } from './join.js'
-import { firstKeys, isTemporary, keep, nameOf, nameOfKey } from './keys.js'
+import { firstKeys, isTemporary, keep, nameOf, nameOfKey } from '../write/keys.js'
 import { collectLinks } from './links.js'
 import { cached, keyColumns, keyedRow, RecordSet, type Shown } from './record-set.js'
-import type { Columns, RecordId, Tx } from './tx.js'
+import type { Columns, RecordId, Tx } from '../write/tx.js'
 
 export type { Shown }
 

@@ -2,8 +2,8 @@ import type { QueryRef } from '../held/definitions.js'
 import type { Observable } from '../held/observable.js'
 import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
 import type { ServerFrame } from '../socket/frames.js'
+import type { Columns, RecordRef } from '../write/tx.js'
 import type { Prediction, Store } from './store.js'
-import type { Columns, RecordRef } from './tx.js'
 import type { FailedWrite, OutboxState, OutboxStorage, Write } from './write.js'
 
 /** Options of `local`. */

@@ -1,10 +1,10 @@
 import { pick } from '../write/conflict.js'
+import { reverse } from '../write/declared.js'
+import type { Columns } from '../write/tx.js'
 import type { AnyOptions } from '../write/types.js'
-import { reverse } from './declared.js'
 import type { Queue } from './queue.js'
 import { equal, type Store, type Touch } from './store.js'
 import type { Ticket } from './ticket.js'
-import type { Columns } from './tx.js'
 import type { Update } from './types.js'
 
 const MAX_ENTRIES = 100

@@ -1,8 +1,8 @@
 /** Conflict rules that hold with and without an outbox. */
 import { attempt } from '../held/observable.js'
-import { isSupplied } from '../local/declared.js'
-import type { Columns } from '../local/tx.js'
+import { isSupplied } from './declared.js'
 import type { Attempt } from './request.js'
+import type { Columns } from './tx.js'
 import type { AnyOptions } from './types.js'
 import { copyInput } from './writing.js'
 

@@ -1,9 +1,9 @@
 /** One attempt at a write over HTTP, and what its response means. */
 import { TidewireError } from '../error.js'
-import type { Columns, RecordId } from '../local/tx.js'
 import type { Connection } from '../socket/connection.js'
 import type { Fingerprint } from '../socket/identity.js'
 import { isUndeployed, REQUEST_TIMEOUT_MS } from './retry.js'
+import type { Columns, RecordId } from './tx.js'
 
 /** A record in a response. `row` is null if it was deleted, and absent in a repeated response. */
 export interface AnsweredRecord {

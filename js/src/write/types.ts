@@ -1,5 +1,5 @@
-import type { DeclaredWrite } from '../local/declared.js'
-import type { Before, Conflict, Tx } from '../local/tx.js'
+import type { DeclaredWrite } from './declared.js'
+import type { Before, Conflict, Tx } from './tx.js'
 
 /** What a `send` function gets beside the input. */
 export interface SendContext {

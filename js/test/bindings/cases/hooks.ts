@@ -3,7 +3,7 @@ import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, Mess
 import { type ChannelRef, type ConnectionState, defineChannel, defineMutation, defineQuery, type InitialRows, type QueryRef, type QueryState, type Standing } from '../../../src/index.js'
 import { createLocal } from '../../../src/local/local.js'
 import type { OutboxView, RecordState } from '../../../src/local/types.js'
-import type { RecordRef } from '../../../src/local/tx.js'
+import type { RecordRef } from '../../../src/write/tx.js'
 import { type FakeSocket, settle, snapshot, World } from '../../fake.js'
 import { memoryOutbox } from '../../outbox.js'
 import { type Card, Table } from '../../table.js'

@@ -1,9 +1,7 @@
 import { canonical } from '../query/checksum.js'
 import { randomId } from '../socket/id.js'
-import type { AnsweredRecord } from '../write/request.js'
 import { isTemporary, TEMPORARY } from './temporary.js'
 import type { Columns, RecordId, RecordRef } from './tx.js'
-import type { Write } from './write.js'
 import { pageWide } from '../held/page.js'
 
 export { isTemporary }
@@ -50,36 +48,12 @@ export const firstKeys = /* @__PURE__ */ pageWide('firstKeys', () => new WeakMap
 /** The key of a row's view: the same while the row has a temporary key and after. */
 export const keyOf = (row: object): string | number => firstKeys.get(row) ?? ((row as Columns)['id'] as string | number)
 
-/** Which records a write has made that had temporary keys, by these. */
-export function named({ creates = [], needs = [] }: Write, answer: unknown): ReadonlyMap<string, RecordRef> {
-  const names = new Map<string, RecordRef>()
-  if (!creates.some((name) => name.includes(TEMPORARY))) return names
-  const { records = [], result } = (answer ?? {}) as { readonly records?: readonly AnsweredRecord[]; readonly result?: { readonly key?: RecordId } | null }
-  const free = records.filter(({ of, id, row }) => row !== null && ![...creates, ...needs].includes(nameOf(of, id)))
-  for (const name of creates) {
-    const { of, id } = parseName(name)
-    if (!isTemporary(id)) continue
-    const record = free.find((one) => one.of === of)
-    // A function may say it itself.
-    const key = result?.key ?? record?.id ?? returnedKey(Array.isArray(result) ? result[names.size] : undefined)
-    if (record) free.splice(free.indexOf(record), 1)
-    if (key !== undefined) names.set(id, { of, id: key })
-  }
-  return names
-}
-
 /** The same JSON with other texts in the place of some. */
 export function renamed<T>(value: T, name: (text: string) => unknown): T {
   if (typeof value === 'string') return name(value) as T
   if (!value || typeof value !== 'object') return value
   if (Array.isArray(value)) return value.map((item) => renamed(item, name)) as T
   return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, renamed(member, name)])) as T
-}
-
-/** The key in a row of RETURNING: its column `id`, or its only column. */
-function returnedKey(row: Columns | undefined): RecordId | undefined {
-  const values = Object.values(row ?? {})
-  return (values.length === 1 ? values[0] : row?.['id']) as RecordId | undefined
 }
 
 /** The temporary keys in an input. */

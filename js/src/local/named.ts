@@ -1,0 +1,32 @@
+import { nameOf, parseName } from '../write/keys.js'
+import type { AnsweredRecord } from '../write/request.js'
+import { isTemporary, TEMPORARY } from '../write/temporary.js'
+import type { Columns, RecordId, RecordRef } from '../write/tx.js'
+import type { Write } from './write.js'
+
+/** Which records a write has made that had temporary keys, by these. */
+export function named({ creates = [], needs = [] }: Write, answer: unknown): ReadonlyMap<string, RecordRef> {
+  const names = new Map<string, RecordRef>()
+  if (!creates.some((name) => name.includes(TEMPORARY))) return names
+  const { records = [], result } = (answer ?? {}) as {
+    readonly records?: readonly AnsweredRecord[]
+    readonly result?: { readonly key?: RecordId } | null
+  }
+  const free = records.filter(({ of, id, row }) => row !== null && ![...creates, ...needs].includes(nameOf(of, id)))
+  for (const name of creates) {
+    const { of, id } = parseName(name)
+    if (!isTemporary(id)) continue
+    const record = free.find((one) => one.of === of)
+    // A function may say it itself.
+    const key = result?.key ?? record?.id ?? returnedKey(Array.isArray(result) ? result[names.size] : undefined)
+    if (record) free.splice(free.indexOf(record), 1)
+    if (key !== undefined) names.set(id, { of, id: key })
+  }
+  return names
+}
+
+/** The key in a row of RETURNING: its column `id`, or its only column. */
+function returnedKey(row: Columns | undefined): RecordId | undefined {
+  const values = Object.values(row ?? {})
+  return (values.length === 1 ? values[0] : row?.['id']) as RecordId | undefined
+}
