@@ -192,13 +192,22 @@ type witness struct {
 // that was acknowledged reaches every subscriber once and in one order, whichever nodes it was
 // connected to. Without history all see parts of one order. In the end all rosters are the
 // connected clients. TIDEWIRE_TEST_MINUTES is how long they fail at least. Shows C01 and C08.
-func TestNodesThatFailLoseNothing(t *testing.T) { failingNodes(t, postgresEngine(t)) }
+func TestNodesThatFailLoseNothing(t *testing.T) {
+	t.Parallel()
+	failingNodes(t, postgresEngine(t))
+}
 
 // Shows C01, C08 and S40.
-func TestNodesThatFailLoseNothingWithRedis(t *testing.T) { failingNodes(t, redisEngine(t)) }
+func TestNodesThatFailLoseNothingWithRedis(t *testing.T) {
+	t.Parallel()
+	failingNodes(t, redisEngine(t))
+}
 
 // Shows C01, C08 and S40.
-func TestNodesThatFailLoseNothingWithNATS(t *testing.T) { failingNodes(t, natsEngine(t)) }
+func TestNodesThatFailLoseNothingWithNATS(t *testing.T) {
+	t.Parallel()
+	failingNodes(t, natsEngine(t))
+}
 
 func failingNodes(t *testing.T, shared engine) {
 	f := newFleet(t, shared)
@@ -312,7 +321,7 @@ func failingNodes(t *testing.T, shared engine) {
 		})
 	}
 	for r := range witnesses {
-		eventually(t, 30*time.Second, fmt.Sprintf("reader %d has all messages without history, or was told", r), func() bool {
+		eventually(t, time.Minute, fmt.Sprintf("reader %d has all messages without history, or was told", r), func() bool {
 			for i := range witnesses {
 				witnesses[i].mu.Lock()
 				defer witnesses[i].mu.Unlock()
@@ -333,7 +342,7 @@ func failingNodes(t *testing.T, shared engine) {
 	}
 	sameOrder(t, witnesses[:])
 	for _, m := range f.nodes {
-		eventually(t, 30*time.Second, m.addr+" lists the connected clients", func() bool {
+		eventually(t, time.Minute, m.addr+" lists the connected clients", func() bool {
 			var roster struct{ Total int }
 			return m.get("/v1/channels/live.a/presence", &roster) == nil && roster.Total == readers
 		})
@@ -395,15 +404,24 @@ func sameOrder(t *testing.T, witnesses []witness) {
 // unlogged tables. Clients are told that messages may be missing, and go on with one order; rosters
 // are right again. Nothing has to be restarted.
 // Shows C13.
-func TestClusterSurvivesACrashOfPostgreSQL(t *testing.T) { crashedEngine(t, postgresEngine(t)) }
+func TestClusterSurvivesACrashOfPostgreSQL(t *testing.T) {
+	t.Parallel()
+	crashedEngine(t, postgresEngine(t))
+}
 
 // A Redis that keeps nothing comes back empty.
 // Shows C13 and S40.
-func TestClusterSurvivesACrashOfRedis(t *testing.T) { crashedEngine(t, redisEngine(t)) }
+func TestClusterSurvivesACrashOfRedis(t *testing.T) {
+	t.Parallel()
+	crashedEngine(t, redisEngine(t))
+}
 
 // A NATS comes back without its disk.
 // Shows C13 and S40.
-func TestClusterSurvivesACrashOfNATS(t *testing.T) { crashedEngine(t, natsEngine(t)) }
+func TestClusterSurvivesACrashOfNATS(t *testing.T) {
+	t.Parallel()
+	crashedEngine(t, natsEngine(t))
+}
 
 func crashedEngine(t *testing.T, shared engine) {
 	f := newFleet(t, shared)
@@ -412,7 +430,8 @@ func crashedEngine(t *testing.T, shared engine) {
 	defer running.Wait()
 	defer cancel()
 	const clients = 6
-	var lost, live atomic.Int64
+	var lost atomic.Int64
+	var confirmed [clients]atomic.Bool
 	var mu sync.Mutex
 	after := make([][]string, clients)
 	subscribed := make([]*client.Client, clients)
@@ -424,6 +443,7 @@ func crashedEngine(t *testing.T, shared engine) {
 		subscribed[i] = c
 		running.Go(func() { _ = c.Run(ctx) })
 		if _, err := c.Subscribe("log.a", client.SubscribeOptions{
+			OnSubscribed: func(client.Subscribed) { confirmed[i].Store(true) },
 			OnMessage: func(m client.Message) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -438,9 +458,7 @@ func crashedEngine(t *testing.T, shared engine) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Subscribe("live.a", client.SubscribeOptions{
-			Presence: &client.Presence{Data: i}, OnSubscribed: func(client.Subscribed) { live.Add(1) },
-		}); err != nil {
+		if _, err := c.Subscribe("live.a", client.SubscribeOptions{Presence: &client.Presence{Data: i}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -454,6 +472,10 @@ func crashedEngine(t *testing.T, shared engine) {
 		}
 	}
 	everybody("at first")
+	// The roster is that of another channel, and says nothing about these subscriptions.
+	for i := range confirmed {
+		eventually(t, time.Minute, "the log is subscribed", confirmed[i].Load)
+	}
 	publish := func(from, to int) {
 		for n := from; n < to; n++ {
 			for { // the answer may be lost, or the store away
@@ -466,6 +488,12 @@ func crashedEngine(t *testing.T, shared engine) {
 		}
 	}
 	publish(0, 100)
+	// An acknowledgement only says that the message is stored, not that the other nodes have it.
+	eventually(t, time.Minute, "everybody has the first messages", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return !slices.ContainsFunc(after, func(seen []string) bool { return len(seen) < 100 })
+	})
 	shared.server.Kill()
 	shared.server.Start()
 	publish(100, 200)
@@ -498,6 +526,7 @@ func crashedEngine(t *testing.T, shared engine) {
 // is away for much longer than its slot and one dial.
 // Shows C15.
 func TestRollingDeployLosesNothing(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t, postgresEngine(t))
 	clients := 100
 	if os.Getenv("TIDEWIRE_TEST_LONG") != "" {
@@ -751,7 +780,7 @@ func TestDemoOfThreeNodes(t *testing.T) {
 		_ = cmd.Wait()
 	})
 	t.Cleanup(stop)
-	eventually(t, 30*time.Second, "three nodes are there", func() bool {
+	eventually(t, time.Minute, "three nodes are there", func() bool {
 		return at("node-1") > 0 && at("node-2") > 0 && at("node-3") > 0
 	})
 
@@ -774,7 +803,7 @@ func TestDemoOfThreeNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	bothMove(t, people)
-	eventually(t, 30*time.Second, name+" is there again", func() bool { return at(name) != old })
+	eventually(t, time.Minute, name+" is there again", func() bool { return at(name) != old })
 	bothMove(t, people)
 	partNow(people)
 	for _, p := range people {

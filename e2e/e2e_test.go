@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -40,12 +41,16 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	binary = filepath.Join(dir, "tidewire")
-	build := exec.Command("go", "build", "-o", binary, "../cmd/tidewire")
-	build.Stderr = os.Stderr
-	if err := build.Run(); err != nil {
-		fmt.Fprintln(os.Stderr, "build:", err)
-		os.Exit(1)
+	// make test has built the server for all its stages.
+	built := os.Getenv("TIDEWIRE_TEST_RUN_DIR")
+	binary = filepath.Join(cmp.Or(built, dir), "tidewire")
+	if built == "" {
+		build := exec.Command("go", "build", "-o", binary, "../cmd/tidewire")
+		build.Stderr = os.Stderr
+		if err := build.Run(); err != nil {
+			fmt.Fprintln(os.Stderr, "build:", err)
+			os.Exit(1)
+		}
 	}
 	code := m.Run()
 	_ = os.RemoveAll(dir)
@@ -108,7 +113,7 @@ func (s *server) start() {
 			}
 		}
 	}()
-	eventually(s.t, 20*time.Second, "the server is ready", func() bool {
+	eventually(s.t, time.Minute, "the server is ready", func() bool {
 		resp, err := http.Get("http://" + s.addr + "/readyz")
 		if err != nil {
 			return false
@@ -175,10 +180,10 @@ func eventually(t *testing.T, patience time.Duration, what string, f func() bool
 
 // herd is many clients, each subscribed to one channel.
 type herd struct {
-	got     atomic.Int64 // messages
-	live    atomic.Int64 // connected
-	cancel  context.CancelFunc
-	clients sync.WaitGroup
+	got        atomic.Int64 // messages
+	subscribed atomic.Int64 // clients whose subscription is confirmed on their current connection
+	cancel     context.CancelFunc
+	clients    sync.WaitGroup
 }
 
 func newHerd(t *testing.T, s *server, n int, channel func(i int) string) *herd {
@@ -187,30 +192,39 @@ func newHerd(t *testing.T, s *server, n int, channel func(i int) string) *herd {
 	h := &herd{cancel: cancel}
 	t.Cleanup(h.stop)
 	for i := range n {
-		connected := false // state changes of one client come one at a time
+		var confirmed atomic.Bool
 		c, err := client.New(client.Options{
 			URL: "ws://" + s.addr, Logger: slog.New(slog.DiscardHandler), HTTPClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}},
 			OnState: func(st client.State) {
-				now := st.Status == client.Connected
-				if now != connected {
-					connected = now
-					if now {
-						h.live.Add(1)
-					} else {
-						h.live.Add(-1)
-					}
+				if st.Status != client.Connected && confirmed.Swap(false) {
+					h.subscribed.Add(-1)
 				}
 			},
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Subscribe(channel(i), client.SubscribeOptions{OnMessage: func(client.Message) { h.got.Add(1) }}); err != nil {
+		_, err = c.Subscribe(channel(i), client.SubscribeOptions{
+			OnSubscribed: func(client.Subscribed) {
+				if !confirmed.Swap(true) {
+					h.subscribed.Add(1)
+				}
+			},
+			OnMessage: func(client.Message) { h.got.Add(1) },
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 		h.clients.Go(func() { _ = c.Run(ctx) })
 	}
 	return h
+}
+
+// awaitSubscribed waits until exactly n clients have a confirmed subscription. The server's count
+// of connections cannot tell that, because a client subscribes after it has connected.
+func (h *herd) awaitSubscribed(t *testing.T, n int) {
+	t.Helper()
+	eventually(t, 3*time.Minute, fmt.Sprint(n, " clients are subscribed"), func() bool { return h.subscribed.Load() == int64(n) })
 }
 
 func (h *herd) stop() {
@@ -229,6 +243,7 @@ type stats struct {
 // never takes more of them in than its accept budget.
 // Shows S31 and P27.
 func TestClientsComeBackPacedAfterTheServerIsKilled(t *testing.T) {
+	t.Parallel()
 	clients, rate := 300, 100
 	if os.Getenv("TIDEWIRE_TEST_LONG") != "" {
 		clients, rate = 5000, 500
@@ -237,14 +252,12 @@ func TestClientsComeBackPacedAfterTheServerIsKilled(t *testing.T) {
 	s.start()
 	defer func() { s.signal(syscall.SIGKILL) }()
 	h := newHerd(t, s, clients, func(i int) string { return fmt.Sprintf("room.%d", i%50) })
-	eventually(t, 3*time.Minute, "all have come", func() bool {
-		var st stats
-		return s.get("/v1/stats", &st) == nil && st.Connections == clients && st.Channels == 50
-	})
+	h.awaitSubscribed(t, clients)
 	s.publish("room.7", `1`)
 	eventually(t, time.Minute, "a room has its message", func() bool { return h.got.Load() == int64(clients/50) })
 
 	s.signal(syscall.SIGKILL)
+	h.awaitSubscribed(t, 0)
 	began := time.Now()
 	s.start()
 	type sample struct {
@@ -271,6 +284,7 @@ func TestClientsComeBackPacedAfterTheServerIsKilled(t *testing.T) {
 		}
 	}
 	t.Logf("%d clients back after %s, %d dials shed", clients, took.Round(time.Millisecond), st.Shed)
+	h.awaitSubscribed(t, clients)
 	h.got.Store(0)
 	s.publish("room.7", `2`)
 	eventually(t, time.Minute, "a room has its message again", func() bool { return h.got.Load() == int64(clients/50) })
@@ -281,13 +295,11 @@ func TestClientsComeBackPacedAfterTheServerIsKilled(t *testing.T) {
 // Shows S30 and P28.
 func TestSIGTERMMovesClientsThenEnds(t *testing.T) {
 	const clients = 100
-	s := newServer(t, "timing: {drain_window: 1s}\n")
+	// Readiness can only be seen to fail during the window, so this test runs alone.
+	s := newServer(t, "timing: {drain_window: 4s}\n")
 	s.start()
 	h := newHerd(t, s, clients, func(int) string { return "room.1" })
-	eventually(t, time.Minute, "all have come", func() bool {
-		var st stats
-		return s.get("/v1/stats", &st) == nil && st.Connections == clients
-	})
+	h.awaitSubscribed(t, clients)
 	began := time.Now()
 	ended := make(chan error, 1)
 	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -313,15 +325,13 @@ func TestSIGTERMMovesClientsThenEnds(t *testing.T) {
 	}
 	if took := time.Since(began); took < 500*time.Millisecond {
 		t.Fatalf("all were cut within %s", took)
-	} else if took > 8*time.Second {
+	} else if took > 11*time.Second {
 		testenv.TooSlow(t, "the server stopped after %s", took)
 	}
+	h.awaitSubscribed(t, 0)
 	s.start() // a new server, the same address
 	defer func() { s.signal(syscall.SIGKILL) }()
-	eventually(t, time.Minute, "all are back", func() bool {
-		var st stats
-		return s.get("/v1/stats", &st) == nil && st.Connections == clients
-	})
+	h.awaitSubscribed(t, clients)
 	s.publish("room.1", `1`)
 	eventually(t, time.Minute, "all get a message", func() bool { return h.got.Load() == clients })
 }

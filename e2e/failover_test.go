@@ -19,6 +19,7 @@ import (
 // seen.
 // Shows S27 and R09.
 func TestListsSurviveAFailoverThatLosesCommits(t *testing.T) {
+	t.Parallel()
 	w, primary := postgresWorld(t)
 	standby := testenv.NewServer(t, "timezone=UTC", "deadlock_timeout=20ms")
 	standby.Stop()
@@ -48,6 +49,8 @@ func TestListsSurviveAFailoverThatLosesCommits(t *testing.T) {
 			return promoted.QueryRow("SELECT count(*) FROM pg_stat_wal_receiver").Scan(&n) == nil && n == 0
 		})
 		before := w.commits.Load()
+		// Each of the eight writers may still count a commit that the standby has received.
+		eventually(t, time.Minute, "commits that the standby lacks", func() bool { return w.commits.Load() > before+8 })
 		w.pass(300*time.Millisecond, 500*time.Millisecond)
 		primary.Kill()
 		lost := w.commits.Load() - before
@@ -56,9 +59,6 @@ func TestListsSurviveAFailoverThatLosesCommits(t *testing.T) {
 		w.db = promoted
 		w.gate.Unlock()
 		w.back.lead(u.Host)
-		if lost == 0 {
-			t.Error("no commit was lost, so the test shows little")
-		}
 		t.Logf("some %d commits were lost", lost)
 	})
 	w.server.signal(syscall.SIGTERM)
@@ -69,6 +69,7 @@ func TestListsSurviveAFailoverThatLosesCommits(t *testing.T) {
 // meanwhile, publishing is refused, and all is well when it is back.
 // Shows S42.
 func TestListsGoOnWithoutTheSharedEngine(t *testing.T) {
+	t.Parallel()
 	shared, data := testenv.NewServer(t), testenv.NewServer(t)
 	db, err := sql.Open("pgx", data.URL)
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 // whatever it had seen.
 // Shows S10 and P10.
 func TestHistoryIsExactWhenTheServerIsKilled(t *testing.T) {
+	t.Parallel()
 	rnd := testenv.Rand(t)
 	kills := testenv.Size(3, 8)
 	addr := fmt.Sprintf("127.0.0.1:%d", freePort(t))

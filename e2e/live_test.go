@@ -400,7 +400,7 @@ func (w *liveWorld) connect() *liveClient {
 // settle waits until every client shows what the database says. The writers rest.
 func (w *liveWorld) settle(when string) bool {
 	rest := &atRest{w: w, ids: map[string]string{}}
-	deadline := time.Now().Add(30 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; i < len(w.fleet); {
@@ -515,6 +515,7 @@ var worlds = map[string]func(*testing.T) *liveWorld{
 // The server is killed under writers and clients.
 // Shows S14 and S28.
 func TestListsConvergeWhenTheServerIsKilled(t *testing.T) {
+	t.Parallel()
 	for name, world := range worlds {
 		t.Run(name, func(t *testing.T) {
 			w := world(t)
@@ -537,6 +538,7 @@ func TestListsConvergeWhenTheServerIsKilled(t *testing.T) {
 // immediate shutdown.
 // Shows S14 and S24.
 func TestListsConvergeWhenPostgreSQLIsKilled(t *testing.T) {
+	t.Parallel()
 	w, pg := postgresWorld(t)
 	round := 0
 	w.run(testenv.Size(2, 4), 10, func() {
@@ -557,6 +559,7 @@ func TestListsConvergeWhenPostgreSQLIsKilled(t *testing.T) {
 // both.
 // Shows S14, S20 and S28.
 func TestListsConvergeWhenConnectionsAreCut(t *testing.T) {
+	t.Parallel()
 	for name, sides := range map[string][2]bool{"clients": {true, false}, "database": {false, true}, "both": {true, true}} {
 		t.Run(name, func(t *testing.T) {
 			w, _ := postgresWorld(t)
@@ -582,6 +585,7 @@ func TestListsConvergeWhenConnectionsAreCut(t *testing.T) {
 // told to move.
 // Shows S30 and R44.
 func TestNewServerIsReadyBeforeClientsMove(t *testing.T) {
+	t.Parallel()
 	for name, world := range worlds {
 		t.Run(name, func(t *testing.T) {
 			w := world(t)
@@ -603,6 +607,7 @@ func TestNewServerIsReadyBeforeClientsMove(t *testing.T) {
 // The clients' node gets its changes from another node, which is killed. Then it loses its own
 // connections, and then PostgreSQL is killed.
 func TestListsConvergeOnNodesThatShareAFeed(t *testing.T) {
+	t.Parallel()
 	w, pg := postgresWorld(t)
 	text, err := os.ReadFile(w.server.conf)
 	if err != nil {
@@ -627,7 +632,7 @@ func TestListsConvergeOnNodesThatShareAFeed(t *testing.T) {
 // noSlots waits until the replication slots of a process that has ended are gone.
 func (w *liveWorld) noSlots() {
 	w.t.Helper()
-	eventually(w.t, 10*time.Second, "no replication slot is left", func() bool { return w.value("SELECT count(*) FROM pg_replication_slots") == "0" })
+	eventually(w.t, time.Minute, "no replication slot is left", func() bool { return w.value("SELECT count(*) FROM pg_replication_slots") == "0" })
 }
 
 // While only tables are written that no live query reads, the database lets go of its log,
@@ -635,7 +640,7 @@ func (w *liveWorld) noSlots() {
 // slot.
 // Shows S24 and R01.
 func TestPostgreSQLKeepsNoLogForAnIdleServer(t *testing.T) {
-	w, _ := postgresWorld(t, "wal_sender_timeout=1500ms", "max_wal_size=64MB", "min_wal_size=32MB")
+	w, _ := postgresWorld(t, "wal_sender_timeout=1500ms", "max_wal_size=64MB", "min_wal_size=32MB", "autovacuum=off") // autovacuum would write to the idle log
 	w.exec("CREATE TABLE other (id int, pad text)")
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -656,7 +661,7 @@ func TestPostgreSQLKeepsNoLogForAnIdleServer(t *testing.T) {
 		end := w.value("pg_current_wal_insert_lsn()")
 		eventually(t, time.Minute, "the log is confirmed and let go", func() bool {
 			w.exec("CHECKPOINT")
-			return w.value("SELECT confirmed_flush_lsn >= '"+end+"' AND restart_lsn >= '"+end+"' FROM pg_replication_slots") == "true"
+			return w.value("SELECT count(*) = 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= '"+end+"' AND restart_lsn >= '"+end+"'") == "true"
 		})
 		w.exec("CHECKPOINT")
 		n, err := strconv.Atoi(w.value("SELECT sum(size) FROM pg_ls_waldir()"))

@@ -61,7 +61,7 @@ mutations:
 	front.mu.Unlock()
 
 	const writers, writes = 4, 250
-	var all sync.WaitGroup
+	var all, enqueuing sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	boxes := make([]*client.Outbox, writers)
@@ -76,7 +76,7 @@ mutations:
 			t.Fatal(err)
 		}
 		all.Go(func() { _ = c.Run(ctx) })
-		all.Go(func() {
+		enqueuing.Go(func() {
 			for n := range writes {
 				if _, err := c.Enqueue("write", map[string]any{"writer": fmt.Sprint(w), "number": n, "ms": rnd.IntN(3)}); err != nil {
 					t.Error(err)
@@ -106,7 +106,8 @@ mutations:
 			front.cut()
 		}
 	}
-	eventually(t, time.Minute, "empty outboxes", func() bool { return waiting() == 0 })
+	enqueuing.Wait() // an outbox is also empty when its writer is slower than the server
+	eventually(t, 3*time.Minute, "empty outboxes", func() bool { return waiting() == 0 })
 	cancel()
 	all.Wait()
 	for w, b := range boxes {

@@ -40,6 +40,14 @@ func TestAFullDiskIsNotAWrongConfiguration(t *testing.T) {
 	}
 }
 
+// needUserNamespaces skips a test where a container forbids them.
+func needUserNamespaces(t *testing.T) {
+	t.Helper()
+	if out, err := exec.Command("unshare", "-U", "true").CombinedOutput(); err != nil {
+		t.Skipf("this system allows no user namespace: %v: %s", err, out)
+	}
+}
+
 // Beside a healthy server, another user may not open its files.
 func TestDoctorSaysWhatItMayNotLookAt(t *testing.T) {
 	t.Parallel()
@@ -51,6 +59,7 @@ func TestDoctorSaysWhatItMayNotLookAt(t *testing.T) {
 		}
 	}
 	if os.Getuid() == 0 { // without the right to open everything
+		needUserNamespaces(t)
 		command = append([]string{"unshare", "-U"}, command...)
 	}
 	p := startProcess(t, dir, command[0], command[1:]...)
@@ -68,6 +77,7 @@ func TestDevNeedsNoPlaceToWrite(t *testing.T) {
 	t.Cleanup(func() { _ = os.Chmod(dir, 0o700) })
 	program := "./tidewire dev --port 0"
 	if os.Getuid() == 0 { // without the right to write everywhere
+		needUserNamespaces(t)
 		program = "unshare -U " + program
 	}
 	p := startProcess(t, dir, "sh", "-c", "chmod 500 . && exec "+program)

@@ -70,18 +70,27 @@ func TestDeferredMigrationsAreNotInterrupted(t *testing.T) {
 	o.must(t, `CREATE TABLE t (id INTEGER PRIMARY KEY)`)
 	tableOf(t, db, "t")
 	r, _ := start(t, db)
+	// The feed may repair its triggers once the schema has not changed for a second. A step that a
+	// stalled machine delays for that long shows nothing, and the count starts again.
 	previous := time.Now()
-	for i := range 5 {
+	for i, inARow := 0, 0; inARow < 5; i++ {
+		if i == 200 {
+			t.Fatal("no five steps in a row were committed")
+		}
 		began := time.Now()
 		o.must(t, `BEGIN; SELECT * FROM t`)
 		time.Sleep(50 * time.Millisecond) // the feed sees the previous step meanwhile
-		if err := o.Exec(fmt.Sprintf(`ALTER TABLE t ADD COLUMN c%d; COMMIT`, i)); err != nil {
-			if time.Since(previous) >= time.Second {
-				t.Skip("the machine stalled for longer than the feed waits")
-			}
+		err := o.Exec(fmt.Sprintf(`ALTER TABLE t ADD COLUMN c%d; COMMIT`, i))
+		switch {
+		case err == nil:
+			inARow++
+			previous = began
+		case time.Since(previous) < time.Second:
 			t.Fatal(err)
+		default:
+			o.must(t, `ROLLBACK`)
+			inARow = 0
 		}
-		previous = began
 	}
 	untilReset(t, r, 2, "t was altered")
 }
