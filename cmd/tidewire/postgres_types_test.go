@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -125,6 +126,9 @@ func decoded(text string) (v any) {
 func TestPostgresIsTheOracleForEveryType(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
+	if _, err := os.Stat("/usr/share/i18n/locales/de_DE"); err != nil {
+		testenv.Missing(t, "the source of the locale de_DE")
+	}
 	pg := testenv.NewServer(t)
 	pg.Exec("localedef", "-i", "de_DE", "-f", "UTF-8", "./de_DE.utf8")
 	(&appDB{t: t}).as(pg.URL, "CREATE DATABASE app TEMPLATE template0 LOCALE 'de_DE.utf8'")

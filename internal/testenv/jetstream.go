@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,18 +11,24 @@ import (
 	"testing"
 )
 
-// jetStreamVersion is that of the NATS server with JetStream. Debian's is too old for the cluster.
-const jetStreamVersion = "v2.15.3"
-
-// buildNATS builds the server from its module, once for each version and machine, and returns its
-// path.
+// buildNATS builds the server that scripts/tools/nats.mod locks, once for each version and machine,
+// and returns its path. Debian's is too old for the cluster.
 var buildNATS = sync.OnceValues(func() (string, error) {
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/tidewire/tidewire").Output()
+	if err != nil {
+		return "", fmt.Errorf("finding the repository: %w", err)
+	}
+	modFile := filepath.Join(strings.TrimSpace(string(root)), "scripts/tools/nats.mod")
+	versions, err := os.ReadFile(modFile)
+	if err != nil {
+		return "", err
+	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
 	dir := filepath.Join(cache, "tidewire-tests")
-	path := filepath.Join(dir, "nats-server-"+jetStreamVersion)
+	path := filepath.Join(dir, fmt.Sprintf("nats-server-%.8x", sha256.Sum256(versions)))
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
@@ -33,8 +40,7 @@ var buildNATS = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	defer func() { _ = os.RemoveAll(bin) }()
-	cmd := exec.Command("go", "install", "github.com/nats-io/nats-server/v2@"+jetStreamVersion)
-	cmd.Env = append(os.Environ(), "GOBIN="+bin)
+	cmd := exec.Command("go", "build", "-modfile", modFile, "-o", filepath.Join(bin, "nats-server"), "github.com/nats-io/nats-server/v2")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%s: %w\n%s", cmd, err, out)
 	}
@@ -55,7 +61,7 @@ func JetStreamFrom(t testing.TB, args ...string) *Service {
 	if err != nil {
 		t.Fatal("testenv: ", err)
 	}
-	return newService(t, path, "nats-server", func(port string) []string {
+	return newService(t, path, func(port string) []string {
 		return append([]string{"--port", port, "--addr", "127.0.0.1"}, args...)
 	})
 }

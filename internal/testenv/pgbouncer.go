@@ -21,14 +21,7 @@ func PgBouncer(t testing.TB, database, mode string) string {
 			t.Fatal("testenv: PgBouncer: ", err)
 		}
 	}
-	bin, err := exec.LookPath("pgbouncer")
-	if err != nil {
-		bin, err = exec.LookPath("/usr/sbin/pgbouncer")
-	}
-	if err != nil && os.Getenv("CI") != "true" {
-		t.Skip("testenv: PgBouncer is not installed (Debian: apt-get install pgbouncer)")
-	}
-	must(err)
+	bin := Program(t, "pgbouncer")
 	u, err := url.Parse(database)
 	must(err)
 	port, err := freePort()

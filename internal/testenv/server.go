@@ -67,15 +67,7 @@ func (s *Server) init() (err error) {
 		return err
 	}
 	s.URL = fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", s.port)
-	cmd := exec.Command(filepath.Join(s.bin, "initdb"), "-D", filepath.Join(s.dir, "data"), "-U", "postgres", "--auth=trust", "-E", "UTF8", "--locale=C", "-N")
-	cmd.Dir = s.dir
-	if err := unprivileged(cmd, s.dir); err != nil {
-		return err
-	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb: %w: %s", err, out)
-	}
-	return nil
+	return s.createData()
 }
 
 // Start starts the server after a Kill.

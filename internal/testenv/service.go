@@ -35,7 +35,7 @@ func redisProgram() string { return cmp.Or(os.Getenv("TIDEWIRE_TEST_REDIS"), "re
 // Redis starts a Redis that keeps nothing, with more arguments such as --requirepass.
 func Redis(t testing.TB, args ...string) *Service {
 	t.Helper()
-	return newService(t, redisProgram(), "redis-server", func(port string) []string {
+	return newService(t, redisProgram(), func(port string) []string {
 		return append([]string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"}, args...)
 	})
 }
@@ -67,7 +67,7 @@ func RedisCluster(t testing.TB, do func(s *Service, words ...string) string) []*
 // NATS starts a NATS server, with more arguments such as --user.
 func NATS(t testing.TB, args ...string) *Service {
 	t.Helper()
-	return newService(t, "nats-server", "nats-server", func(port string) []string {
+	return newService(t, "nats-server", func(port string) []string {
 		return append([]string{"--port", port, "--addr", "127.0.0.1"}, args...)
 	})
 }
@@ -75,24 +75,15 @@ func NATS(t testing.TB, args ...string) *Service {
 // Sentinel starts a Redis Sentinel with a configuration file, which it writes to.
 func Sentinel(t testing.TB, file string) *Service {
 	t.Helper()
-	return newService(t, redisProgram(), "redis-server", func(port string) []string {
+	return newService(t, redisProgram(), func(port string) []string {
 		return []string{file, "--port", port, "--bind", "127.0.0.1", "--sentinel"}
 	})
 }
 
-// newService starts a program of a Debian package. args returns its arguments.
-func newService(t testing.TB, program, pkg string, args func(port string) []string) *Service {
+// newService starts a program. args returns its arguments.
+func newService(t testing.TB, program string, args func(port string) []string) *Service {
 	t.Helper()
-	path, err := exec.LookPath(program)
-	if err != nil {
-		if _, err := os.Stat("/usr/sbin/" + program); err != nil {
-			if os.Getenv("CI") != "true" {
-				t.Skipf("testenv: %s is not installed (Debian: apt-get install %s)", program, pkg)
-			}
-			t.Fatalf("testenv: %s is not installed", program)
-		}
-		path = "/usr/sbin/" + program
-	}
+	path := Program(t, program)
 	port := FreePort(t)
 	s := &Service{t: t, Addr: "127.0.0.1:" + port, Dir: t.TempDir(), command: append([]string{path}, args(port)...)}
 	t.Cleanup(s.Kill)
