@@ -23,6 +23,8 @@ func (d *Database) AnalyzeSelect(ctx context.Context, sql string) (*sqlinfo.Sele
 	statement, err := a.run(ctx, d, sql)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && slices.Contains([]string{"0A", "22", "3F", "42", "54"}, e.Code[:2]) {
 		return nil, fmt.Errorf("%w: %s%s", sqlinfo.ErrRejected, e.Message, analysisHints[e.Code])
+	} else if errors.Is(err, sqlinfo.ErrRejected) {
+		return nil, err
 	} else if err != nil {
 		return nil, fmt.Errorf("postgres: analyze: %w", err)
 	}
@@ -69,6 +71,9 @@ func (a *analysis) run(ctx context.Context, d *Database, sql string) (*pgconn.St
 	if _, err := script(ctx, a.conn, "BEGIN READ WRITE; "+d.settings()); err != nil {
 		return nil, err
 	}
+	if err := a.checkVersion(ctx); err != nil {
+		return nil, err
+	}
 	statement, err := a.conn.Prepare(ctx, "", sqlinfo.Fill(sql, func(i int) string { return "$" + strconv.Itoa(i+1) }), nil)
 	if err != nil {
 		return nil, err
@@ -85,6 +90,28 @@ func (a *analysis) run(ctx context.Context, d *Database, sql string) (*pgconn.St
 		return nil, err
 	}
 	return statement, a.functions(ctx)
+}
+
+// newestAnalyzedVersion is the newest major version on which the tests of the analysis run. The
+// format of parse trees is not documented, and a field that a later version renames would let a
+// statement bypass an entity unnoticed. Raise it together with the version in scripts/test-matrix.
+const newestAnalyzedVersion = 18
+
+// checkVersion asks the server each time, because it can be upgraded under a running node.
+func (a *analysis) checkVersion(ctx context.Context) error {
+	rows, err := script(ctx, a.conn, `SELECT current_setting('server_version_num')::int / 10000`)
+	if err != nil {
+		return err
+	}
+	major, err := strconv.Atoi(rows[0][0])
+	if err != nil {
+		return err
+	}
+	if major > newestAnalyzedVersion {
+		return fmt.Errorf("%w: PostgreSQL %d is newer than %d, the last version on which this Tidewire can check what a statement reads; upgrade Tidewire",
+			sqlinfo.ErrRejected, major, newestAnalyzedVersion)
+	}
+	return nil
 }
 
 // viewSQL selects the parse tree of a view and the relations in it. pg_depend has their columns,
