@@ -49,25 +49,26 @@ func TestBackendsDoAWriteOnce(t *testing.T) {
 	if os.Getenv("TIDEWIRE_TEST_LONG") != "1" {
 		t.Skip("installs four frameworks: TIDEWIRE_TEST_LONG=1")
 	}
-	for _, c := range []struct{ name, install, run string }{
+	for _, c := range []struct{ name, installer, install, run string }{
 		{
-			"rails",
+			"rails", "bundle",
 			"bundle install --local || { bundle config set --local path vendor && bundle install; }",
 			"bundle exec puma --bind tcp://127.0.0.1:$PORT",
 		},
 		{
-			"django",
+			"django", "python3",
 			"python3 -m venv env && env/bin/pip install --retries 0 -r requirements.txt || { rm -rf env && micromamba create -y -p ./env -c conda-forge django psycopg; }",
 			"env/bin/python app.py runserver $PORT",
 		},
 		{
-			"laravel",
+			"laravel", "composer",
 			`composer install --no-interaction || { mkdir -p vendor && echo '<?php require "Illuminate/autoload.php";' >vendor/autoload.php && php vendor/autoload.php; }`,
 			"php -S 127.0.0.1:$PORT index.php",
 		},
-		{"node", "npm install", "npm start"},
+		{"node", "npm", "npm ci", "npm start"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			testenv.Program(t, c.installer)
 			b := newBackend(t, c.name, c.install, c.run)
 			t.Run("at once", b.testAtOnce)
 			t.Run("cut", b.testCut)
@@ -89,10 +90,7 @@ func newBackend(t *testing.T, name, install, run string) *backend {
 	}
 	b.env = append(os.Environ(), "COMPOSER_ALLOW_SUPERUSER=1")
 	if out, err := b.shell(install).CombinedOutput(); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("%v: %s", err, out)
-		}
-		t.Skipf("%s cannot be installed: %v: %s", name, err, out)
+		t.Fatalf("%s cannot be installed: %v: %s", name, err, out)
 	}
 
 	config, err := pgx.ParseConfig(database)

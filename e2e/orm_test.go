@@ -137,14 +137,15 @@ func TestORMDrizzlePush(t *testing.T) {
 		t.Skip("part of make long")
 	}
 	onORMDatabases(t, func(p ormProject) {
-		dialect, driver := "pg", "pg@8.23.1"
+		dialect := "pg"
 		if strings.HasPrefix(p.url, "sqlite:") {
-			dialect, driver = "sqlite", "@libsql/client@0.18.0"
+			dialect = "sqlite"
 		}
-		p.file("package.json", "{}")
+		if err := os.CopyFS(p.dir, os.DirFS("testdata/drizzle")); err != nil {
+			p.Fatal(err)
+		}
 		p.file("drizzle.config.ts", drizzleConfig)
-		p.run("npm", "install", "--ignore-scripts", "--no-audit", "--prefer-offline",
-			"drizzle-kit@0.31.11", "drizzle-orm@0.45.4", driver)
+		p.run("npm", "ci", "--ignore-scripts", "--no-audit", "--prefer-offline")
 		push := func(columns, want string) {
 			p.Helper()
 			p.file("schema.ts", fmt.Sprintf(drizzleSchema, dialect, columns))

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } fro
 import { launch } from './browser.js'
 import type { Figures } from './figures/page.js'
 import { Fixture } from './fixture.js'
+import { installLocked } from './locked.js'
 import { DemoServer } from './server.js'
 import { expectFast, SPEED } from '../test/settings.js'
 
@@ -39,7 +40,7 @@ describe.runIf(SPEED)('a list of 1,000 rows in the browser', { timeout: 300_000 
   const table: string[] = []
   beforeAll(async () => {
     folder = mkdtempSync(join(inject('folder'), 'figures-'))
-    execFileSync('npm', ['install', '--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund', 'replicache@15.3.0'], { stdio: 'pipe' })
+    installLocked('replicache', folder, '--ignore-scripts')
     const database = join(folder, 'cards.db')
     execFileSync('sqlite3', [database, `CREATE TABLE cards (id INTEGER PRIMARY KEY, title TEXT NOT NULL, position REAL NOT NULL);
       WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < 1000) INSERT INTO cards SELECT id, 'Card ' || id, id FROM n`])

@@ -1,6 +1,8 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { installLocked } from './locked.js'
 
 /** How a runtime is called with a script. */
 export type Runtime = readonly [program: string, ...args: string[]]
@@ -17,15 +19,16 @@ export function runtimes(folder: string): Record<'Node 22' | 'Bun' | 'Deno', Run
   const packaged = (name: string) => {
     const own = inPath(name)
     if (own) return own
-    execFileSync('npm', ['install', '--prefix', folder, '--no-audit', '--no-fund', name], { stdio: 'pipe' })
+    if (!existsSync(join(folder, 'node_modules'))) installLocked('runtimes', folder)
     return join(folder, 'node_modules/.bin', name)
   }
   const node = () => {
     const own = inPath('node')
     if (own && major(own) >= 22) return own
-    if (!inPath('micromamba')) return undefined
-    execFileSync('micromamba', ['create', '-y', '-p', join(folder, 'node'), '-c', 'conda-forge', 'nodejs=22'], { stdio: 'pipe' })
-    return join(folder, 'node/bin/node')
+    const { status, stdout, stderr } = spawnSync(fileURLToPath(new URL('../../scripts/install-conda', import.meta.url)), ['node-22'], { encoding: 'utf8' })
+    if (status === 3) return undefined
+    if (status !== 0) throw new Error(`installing Node 22 failed: ${stderr}`)
+    return join(stdout.trim(), 'node')
   }
   const found = node()
   return { 'Node 22': found ? [found] : undefined, Bun: [packaged('bun'), '--bun'], Deno: [packaged('deno'), 'run', '--allow-all', '--no-lock'] }

@@ -4,12 +4,13 @@ import { createServer, type Server } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inject } from 'vitest'
+import { installApplication } from './locked.js'
 import { DemoServer, freePort, until } from './server.js'
 
 const KEY = 'e2e-key-of-the-backend'
 const repository = fileURLToPath(new URL('../..', import.meta.url))
 
-/** An application of `examples/starters`, installed and built as its reader does it. */
+/** An application of `examples/starters`, installed from its lock file and built. */
 export class Starter {
   readonly url: string
   /** What happens while the application reads rows for a page. */
@@ -60,9 +61,8 @@ export class Starter {
       TIDEWIRE_URL: `http://127.0.0.1:${readsPort}`,
       PORT: String(port),
     }
-    const npm = (...args: string[]) => execFileSync('npm', args, { cwd, env, stdio: 'pipe' })
-    npm('install', '--include=dev', '--no-audit', '--no-fund', packed)
-    npm('run', 'build')
+    installApplication(cwd, packed)
+    execFileSync('npm', ['run', 'build'], { cwd, env, stdio: 'pipe' })
     // In a group of its own, which ends as a whole.
     const application = spawn('npm', ['start'], { cwd, env, stdio: 'ignore', detached: true })
     starter = new Starter(url, database, server, reads, application)

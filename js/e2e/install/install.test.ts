@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { matrix } from '../../test/settings.js'
 import webpack from 'webpack'
 import { allowSlowWorker, launch, troubles } from '../browser.js'
+import { installLocked, unpackTidewire } from '../locked.js'
 import { type DemoServer, freePort, until } from '../server.js'
 import { Site } from '../tabs/site.js'
 import { LONG, publish, startServer } from '../tabs/world.js'
@@ -134,7 +135,8 @@ describe.runIf(LONG)('the package tidewire in Jest', () => {
   it('is imported where Jest runs modules', async () => {
     const project = packages.project()
     const [tarball] = readdirSync(packages.packed).filter((file) => /^tidewire-\d/.test(file))
-    execFileSync('npm', ['install', '--silent', '--no-audit', '--no-fund', 'jest@30', join(packages.packed, tarball ?? '')], { cwd: project })
+    installLocked('jest', project)
+    unpackTidewire(project, join(packages.packed, tarball ?? ''))
     writeFileSync(join(project, 'a.test.js'), "import { createClient } from 'tidewire'\ntest('a', () => expect(createClient({ url: '/v1/socket' }).channel('a').state.getSnapshot().status).toBe('idle'))\n")
     expect(await packages.run(project, process.execPath, ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js'])).toMatchObject({ code: 0, stderr: expect.stringContaining('1 passed') })
   }, 300_000)
