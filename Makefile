@@ -1,6 +1,7 @@
 # make check  for every day: format, vet, types, and the fast tests of what has changed
 # make test   installs what the tests need and runs all of them, as continuous integration does
-# make long   all tests with random seeds and full-length soaks, then make matrix
+# make long   all tests with random seeds, full-length soaks, Firefox and the starters, then make matrix
+# make fuzz   runs every fuzz target for FUZZTIME
 # make matrix runs the storage tests on PostgreSQL 14 and 18 and on Valkey (needs micromamba)
 # make compat checks the released API, flags, config keys, routes and stored data (part of make test)
 # make demo   runs the demo
@@ -11,14 +12,27 @@
 
 GO        ?= go
 NPM       ?= npm
-GOFUMPT   = $(GO) run mvdan.cc/gofumpt@v0.12.0
-STATIC    = $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
-ERRCHECK  = $(GO) run github.com/kisielk/errcheck@v1.30.0
-INEFF     = $(GO) run github.com/gordonklaus/ineffassign@v0.2.0
-RELEASER  = $(GO) run github.com/goreleaser/goreleaser/v2@v2.17.0
+# Each scripts/tools/*.mod locks some tools and their dependencies.
+TOOL      = $(GO) tool -modfile=scripts/tools/$(1).mod
+GOFUMPT   = $(call TOOL,lint) gofumpt
+STATIC    = $(call TOOL,lint) staticcheck
+ERRCHECK  = $(call TOOL,lint) errcheck
+INEFF     = $(call TOOL,lint) ineffassign
+GOTESTSUM = $(call TOOL,test) gotestsum
+RELEASER  = $(call TOOL,release) goreleaser
 GOFILES   = $(shell git ls-files -co --exclude-standard '*.go')
 
-.PHONY: check format test demo tracker bench speed compare compat go-api web lint go-lint js-lint go-test js-test e2e fresh deps fuzz long matrix vuln release release-test clean
+# SQLite is 222,000 lines of generated Go, which the race detector slows down most. make long
+# instruments it too. The detector needs a C compiler, whose absence scripts/install-deps reports.
+RACE      = $(if $(or $(filter true,$(CI)),$(shell command -v $$($(GO) env CC))),-race)
+TESTFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false -vet=off
+
+# In make test, scripts/gate names a folder for the server's binary and the runners' reports. Its
+# stages then use what the stage build has made.
+RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
+VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
+
+.PHONY: build js-build postgres-newest check format test demo tracker bench speed compare compat go-api web lint go-lint js-lint go-test js-test e2e fresh deps fuzz long matrix vuln release release-test clean
 
 # Go keeps the results of tests, and runs those anew that a change can reach. So does Vitest for what
 # differs from BASE.
@@ -30,16 +44,20 @@ check: js/node_modules/.installed format
 	$(GO) test -short ./...
 	cd js && $(NPM) run --silent typecheck && npx vitest run --changed $(BASE) --passWithNoTests --reporter=dot
 
-test: deps go-lint go-api go-test js-lint js-test fresh e2e
-	@echo "all tests passed"
+test:
+	@scripts/gate
+
+build: js-build
+	$(GO) build -o $(or $(RUN_DIR),.)/tidewire ./cmd/tidewire
+
+js-build: js/node_modules/.installed
+	cd js && $(NPM) run --silent build
 
 demo:
 	$(GO) run ./cmd/tidewire demo
 
-tracker: js/node_modules/.installed
-	$(GO) build -o tidewire ./cmd/tidewire
-	cd js && $(NPM) run --silent build
-	cd examples/tracker && $(NPM) install --no-audit --no-fund && PATH="$(CURDIR):$$PATH" $(NPM) start
+tracker: build
+	cd examples/tracker && $(NPM) ci --no-audit --no-fund && PATH="$(CURDIR):$$PATH" $(NPM) start
 
 # Debian packages and npm modules; nothing is downloaded that is there already.
 deps: js/node_modules/.installed
@@ -81,14 +99,21 @@ compat: go-api
 	$(GO) test -run '^TestReleased' . ./cmd/tidewire
 	$(GO) test ./compat
 
+# By default, a program with the race detector sleeps for a second before it exits.
+go-test postgres-newest: export GORACE = atexit_sleep_ms=0
 go-test:
-	$(GO) test -race -timeout 25m ./...
+	$(GOTESTSUM) --format standard-quiet --hide-summary skipped $(if $(RUN_DIR),--jsonfile $(RUN_DIR)/$@.json) -- $(TESTFLAGS) -count=1 -timeout 25m ./...
 
-js-lint: js/node_modules/.installed
-	cd js && $(NPM) run --silent lint
+postgres-newest:
+	GO="$(GO)" GO_TEST_FLAGS="$(TESTFLAGS)" scripts/test-matrix analysis
+
+js-test e2e: export NO_COLOR = 1
+
+js-lint: $(if $(RUN_DIR),,js-build)
+	cd js && $(NPM) run --silent lint:built
 
 js-test: js/node_modules/.installed
-	cd js && $(NPM) test --silent
+	cd js && $(NPM) test --silent $(VITEST_REPORT)
 
 # The committed web files are what the sources build to.
 web: js/node_modules/.installed
@@ -98,38 +123,22 @@ fresh: web
 	@if [ -n "$$(git status --porcelain -- demo/dist console/dist cmd/tidewire/internal/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- demo/dist console/dist cmd/tidewire/internal/adminui/dist; exit 1; fi
 
 # Real Chromium against the real binary.
-e2e: deps
-	cd js && $(NPM) run --silent e2e
+e2e: $(if $(RUN_DIR),,deps)
+	cd js && $(NPM) run --silent e2e $(VITEST_REPORT)
 
 # Each fuzz target for a while; the corpora in testdata run in every go test.
 FUZZTIME ?= 30s
 fuzz:
-	$(GO) test ./hub -run '^$$' -fuzz FuzzFeed -fuzztime $(FUZZTIME)
-	$(GO) test ./internal/exact -run '^$$' -fuzz FuzzNames -fuzztime $(FUZZTIME)
-	$(GO) test ./internal/claimpath -run '^$$' -fuzz FuzzScan -fuzztime $(FUZZTIME)
-	$(GO) test ./internal/consolelink -run '^$$' -fuzz FuzzVerify -fuzztime $(FUZZTIME)
-	$(GO) test ./internal/sse -run '^$$' -fuzz FuzzParseID -fuzztime $(FUZZTIME)
-	$(GO) test ./wire -run '^$$' -fuzz FuzzDecode -fuzztime $(FUZZTIME)
-	$(GO) test ./wire -run '^$$' -fuzz FuzzEnvelope -fuzztime $(FUZZTIME)
-	$(GO) test ./ackbus -run '^$$' -fuzz FuzzMessage -fuzztime $(FUZZTIME)
-	$(GO) test ./storage/postgres -run '^$$' -fuzz FuzzStream -fuzztime $(FUZZTIME)
-	$(GO) test ./live/query -run '^$$' -fuzz FuzzCompile -fuzztime $(FUZZTIME)
-	$(GO) test ./internal/rls -run '^$$' -fuzz FuzzImport -fuzztime $(FUZZTIME)
-	$(GO) test ./live/query -run '^$$' -fuzz FuzzLexStatement -fuzztime $(FUZZTIME)
-	$(GO) test ./live/row -run '^$$' -fuzz FuzzParseText -fuzztime $(FUZZTIME)
-	$(GO) test ./live/row -run '^$$' -fuzz FuzzParseJSON -fuzztime $(FUZZTIME)
-	$(GO) test ./object -run '^$$' -fuzz FuzzNamesAndTexts -fuzztime $(FUZZTIME)
-	$(GO) test ./auth -run '^$$' -fuzz FuzzToken -fuzztime $(FUZZTIME)
-	$(GO) test ./storage/nats -run '^$$' -fuzz FuzzDecode -fuzztime $(FUZZTIME)
-	$(GO) test ./cmd/tidewire -run '^$$' -fuzz FuzzConfig -fuzztime $(FUZZTIME)
+	GO="$(GO)" FUZZTIME=$(FUZZTIME) scripts/fuzz
 
 # The tests that take minutes: churn of a million connections, thousands of stalled readers, a client
-# that runs for a thousand months.
+# that runs for a thousand months. The short forms run first, with the race detector in all code.
 long: export TIDEWIRE_TEST_LONG = 1
 long: export TIDEWIRE_TEST_SEED ?= random
 long: export TIDEWIRE_TEST_CONVERGENCE ?= 20
 long: deps
-	scripts/install-deps python3-django python3-psycopg2
+	scripts/install-deps firefox-esr python3-django python3-psycopg2
+	env -u TIDEWIRE_TEST_LONG -u TIDEWIRE_TEST_CONVERGENCE $(GO) test -race -count=1 -timeout 1h ./...
 	$(GO) test -count=1 -timeout 4h ./...
 	cd js && $(NPM) run --silent long
 	$(MAKE) matrix
@@ -143,6 +152,7 @@ bench: speed
 # Needs an idle machine, and runs one package at a time.
 speed: export TIDEWIRE_TEST_SPEED = 1
 speed: deps
+	scripts/install-deps firefox-esr
 	$(GO) test -count=1 -p 1 -timeout 30m ./...
 	cd js && $(NPM) run --silent bench
 
@@ -164,7 +174,7 @@ release-test: js/node_modules/.installed
 
 # Needs the vulnerability database from the network.
 vuln:
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@latest ./...
+	$(call TOOL,vuln) govulncheck ./...
 
 clean:
 	rm -rf dist js/dist js/node_modules bench/bin tidewire

@@ -1,8 +1,16 @@
-import { defineConfig } from 'vitest/config'
+import { configDefaults, defineConfig } from 'vitest/config'
+import { filesWithoutTheirPrograms } from './e2e/programs.js'
+
+/** These files install and build frameworks, or need Firefox. */
+const LONG_ONLY = ['e2e/starters.test.ts', 'e2e/firefox/**']
+const everything = process.env.TIDEWIRE_TEST_LONG === '1' || process.env.TIDEWIRE_TEST_SPEED === '1'
+const skipped = filesWithoutTheirPrograms()
 
 export const config = defineConfig({
   test: {
     include: ['e2e/**/*.test.ts'],
+    exclude: [...configDefaults.exclude, ...(everything ? [] : LONG_ONLY), ...skipped],
+    passWithNoTests: skipped.length > 0,
     globalSetup: ['test/seed.ts', 'e2e/setup.ts'],
     // A browser and a server are enough for one machine at a time.
     fileParallelism: false,

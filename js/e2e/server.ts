@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createHmac } from 'node:crypto'
+import { createSocket } from 'node:dgram'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
@@ -88,13 +89,23 @@ function accepts(port: number): Promise<boolean> {
   })
 }
 
+/** Binds a UDP port until this process ends, as `internal/testenv` does. */
+function reserve(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4').unref()
+    socket.once('error', () => socket.close(() => resolve(false)))
+    socket.bind(port, '127.0.0.1', () => resolve(true))
+  })
+}
+
 /**
  * Below the ports that systems give to outgoing connections: one of those could take it while the
- * server is away.
+ * server is away. The UDP port of the same number keeps other test processes from choosing it.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = 20_000 + Math.floor(Math.random() * 12_000)
+    if (!(await reserve(port))) continue
     const free = await new Promise<boolean>((resolve) => {
       const server = createServer()
       server.once('error', () => resolve(false))

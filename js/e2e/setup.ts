@@ -13,15 +13,18 @@ declare module 'vitest' {
   }
 }
 
-/** Builds the server and the package once for all files. */
+/** Builds the server and the package once for all files, unless `make test` has done so. */
 export async function setup(project: TestProject): Promise<() => Promise<void>> {
   const folder = mkdtempSync(join(tmpdir(), 'tidewire-e2e-'))
-  const binary = join(folder, 'tidewire')
+  const built = process.env.TIDEWIRE_TEST_RUN_DIR
+  const binary = join(built ?? folder, 'tidewire')
   // A browser's child processes may still be writing. Unlike rmSync, rm lists the files again.
   const remove = () => rm(folder, { recursive: true, force: true, maxRetries: 10 })
   try {
-    execFileSync('go', ['build', '-o', binary, './cmd/tidewire'], { cwd: fileURLToPath(new URL('../..', import.meta.url)), stdio: 'inherit' })
-    execFileSync('npm', ['run', '--silent', 'build'], { cwd: fileURLToPath(new URL('..', import.meta.url)), stdio: 'inherit' })
+    if (!built) {
+      execFileSync('go', ['build', '-o', binary, './cmd/tidewire'], { cwd: fileURLToPath(new URL('../..', import.meta.url)), stdio: 'inherit' })
+      execFileSync('npm', ['run', '--silent', 'build'], { cwd: fileURLToPath(new URL('..', import.meta.url)), stdio: 'inherit' })
+    }
   } catch (error) {
     await remove()
     throw error

@@ -8,7 +8,7 @@ import { pack, Starter } from './starter.js'
 const items = (page: Page, list: 'ul' | 'ol') => page.locator(`${list} li`).allInnerTexts()
 
 // Each is installed and built, which takes half a minute or more.
-const starters = process.env['TIDEWIRE_TEST_LONG'] === '1' ? ['next', 'nuxt', 'sveltekit', 'solidstart', 'react-router'] : ['next']
+const starters = ['next', 'nuxt', 'sveltekit', 'solidstart', 'react-router']
 
 describe('the starters, with the package as it is published', () => {
   let browser: Browser

@@ -1,0 +1,41 @@
+import { existsSync, readdirSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+
+function inPath(name: string): boolean {
+  // Debian keeps servers in /usr/sbin, which is only in the PATH of root.
+  const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin']
+  return folders.some((folder) => existsSync(join(folder, name)))
+}
+
+function hasPostgres(): boolean {
+  const versions = '/usr/lib/postgresql'
+  return existsSync(versions) && readdirSync(versions).some((name) => existsSync(join(versions, name, 'bin/initdb')))
+}
+
+/** The programs that the browser tests start, and the test files that need each. */
+const PROGRAMS = [
+  {
+    name: 'Chromium',
+    installed: Boolean(process.env.TIDEWIRE_CHROMIUM) || inPath('chromium') || inPath('google-chrome'),
+    files: ['**/*'],
+  },
+  { name: 'sqlite3', installed: inPath('sqlite3'), files: ['**/*'] },
+  { name: 'PostgreSQL', installed: hasPostgres(), files: ['predictions', 'quickstart', 'stack', 'tracker'] },
+  { name: 'nginx', installed: inPath('nginx'), files: ['sessions', 'stack'] },
+  { name: 'php', installed: inPath('php'), files: ['dev'] },
+  { name: 'python3', installed: inPath('python3'), files: ['dev'] },
+  { name: 'curl', installed: inPath('curl'), files: ['dev'] },
+]
+
+/** Lists and returns the test files that lack a program. With CI=true that is an error. */
+export function filesWithoutTheirPrograms(): string[] {
+  const excluded: string[] = []
+  for (const { name, installed, files } of PROGRAMS) {
+    if (installed) continue
+    if (process.env.CI === 'true') throw new Error(`${name} is not installed`)
+    const patterns = files.map((file) => `e2e/${file}.test.ts`)
+    console.log(`skipped: ${patterns.join(', ')}: ${name} is not installed`)
+    excluded.push(...patterns)
+  }
+  return excluded
+}
