@@ -50,17 +50,16 @@ var rules = map[string][]string{
 	"object":                        {"stream"},
 	"ackbus":                        {"wire"},
 	"live/row":                      {},
-	"live/query":                    {"internal/sqltext", "internal/sqlinfo", "live/row", "internal/claimpath", "internal/timeformat"},
-	"internal/sqltext":              {"internal/claimpath", "live/row"},
+	"live/query":                    {"internal/sqltext", "internal/sqlinfo", "live/row", "internal/claims", "internal/timeformat"},
+	"internal/sqltext":              {"internal/claims", "live/row"},
 	"internal/timeformat":           {"live/row"},
-	"internal/claimpath":            {},
 	"live/internal/batch":           {"live/feed", "live/query", "live/row"},
 	"live/internal/layout":          {"live/row"},
 	"live/internal/nest":            {"live/internal/batch", "live/internal/depend", "live/feed", "live/query", "live/row"},
 	"live/internal/depend":          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/feed", "live/query", "live/row"},
 	"live":                          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/internal/depend", "live/internal/nest", "live/feed", "live/query", "live/row"},
 	"live/feed":                     {"live/row"},
-	"live/write":                    {"internal/sqltext", "internal/rejection", "internal/claimpath", "internal/sqltx", "internal/timeformat", "live", "live/feed", "live/query", "live/row", "mutation", "wire"},
+	"live/write":                    {"internal/sqltext", "internal/rejection", "internal/claims", "internal/sqltx", "internal/timeformat", "live", "live/feed", "live/query", "live/row", "mutation", "wire"},
 	"storage/postgres":              {"internal/sqltext", "internal/survey", "internal/sqlinfo", "internal/dburl", "internal/sqltx", "live/feed", "live/row", "internal/backoff", "internal/dial", "mutation", "stream"},
 	"storage/postgres/pglog":        {"internal/dburl", "stream", "internal/backoff", "internal/dial"},
 	"storage/redis":                 {"stream", "internal/backoff", "internal/dial"},
@@ -80,10 +79,10 @@ var rules = map[string][]string{
 	"node/gows":                     {"node/dialect", "wire", "ws", "internal/exact"},
 	"node/source":                   {"node/access", "node/dialect", "hub", "wire"},
 	"node/channels":                 {"internal/latency", "node/source", "node/access", "node/dialect", "node/rest", "hub", "wire", "stream", "presence", "internal/budget"},
-	"node/queries":                  {"internal/latency", "internal/claimpath", "node/source", "node/access", "node/dialect", "node/rest", "hub", "wire", "live", "live/feed", "live/query"},
+	"node/queries":                  {"internal/latency", "internal/claims", "node/source", "node/access", "node/dialect", "node/rest", "hub", "wire", "live", "live/feed", "live/query"},
 	"node/objects":                  {"node/access", "node/rest", "auth", "wire", "stream", "object", "internal/budget"},
-	"node/mutations":                {"internal/latency", "internal/exposure", "internal/claims", "internal/fault", "internal/nested", "node/access", "node/rest", "wire", "mutation", "live", "live/feed", "live/query", "live/write", "internal/budget"},
-	"internal/claims":               {"internal/claimpath"},
+	"node/mutations":                {"internal/sqlinfo", "internal/sqltext", "internal/latency", "internal/exposure", "internal/claims", "internal/fault", "internal/nested", "node/access", "node/rest", "wire", "mutation", "live", "live/feed", "live/query", "live/write", "internal/budget"},
+	"internal/claims":               {},
 	"internal/nested":               {},
 	"internal/fault":                {},
 	"node/app":                      {"auth", "internal/ratelog", "internal/units", "node/access", "node/channels", "internal/fault", "mutation", "wire"},
@@ -101,22 +100,22 @@ var rules = map[string][]string{
 		"internal/claims", "internal/forwarded", "internal/ratelog", "node/session", "node/channels", "node/queries", "node/objects", "node/mutations", "node/native", "node/gows", "node/source", "node/dialect", "node/rest",
 		"node/access", "node/cluster", "internal/budget", "hub", "wire", "auth", "stream", "object", "live", "live/feed", "live/query", "live/write",
 	},
-	"cmd/tidewire/internal/celrules": {"", "internal/claimpath", "internal/rejection", "wire", "auth", "live", "live/row", "node/access"},
+	"cmd/tidewire/internal/celrules": {"internal/sqltext", "", "internal/claims", "internal/rejection", "wire", "auth", "live", "live/row", "node/access"},
 	"cmd/tidewire/internal/config":   {"internal/dburl", "internal/forwarded", "internal/units", "", "live/query", "live/row", "object", "storage/nats", "storage/postgres", "storage/postgres/pglog", "storage/redis", "stream", "wire"},
 	"cmd/tidewire/internal/server": {
 		"internal/sqltext", "internal/admin", "cmd/tidewire/internal/adminui", "internal/consolelink",
 		"internal/dburl", "internal/timeformat",
-		"internal/sqlinfo", "internal/claimpath", "internal/forwarded", "node/rest", "", "auth", "console", "hub", "internal/backoff", "cmd/tidewire/internal/celrules", "internal/claims", "cmd/tidewire/internal/config", "live", "live/feed", "live/query", "live/row", "live/write",
+		"internal/sqlinfo", "internal/forwarded", "node/rest", "", "auth", "console", "hub", "internal/backoff", "cmd/tidewire/internal/celrules", "internal/claims", "cmd/tidewire/internal/config", "live", "live/feed", "live/query", "live/row", "live/write",
 		"node/access", "node/app", "object", "storage/nats", "storage/postgres", "storage/postgres/pglog", "storage/redis", "storage/sqlite", "stream", "wire",
 	},
 	"internal/survey":                  {"live/row"},
-	"internal/rls":                     {"internal/sqltext", "internal/claimpath", "internal/survey", "live/query", "live/row"},
-	"cmd/tidewire/internal/accesslint": {"internal/sqltext", "cmd/tidewire/internal/config"},
+	"internal/rls":                     {"internal/sqltext", "internal/claims", "internal/survey", "live/query", "live/row"},
+	"cmd/tidewire/internal/accesslint": {"cmd/tidewire/internal/celrules", "internal/sqltext", "cmd/tidewire/internal/config"},
 	"cmd/tidewire/internal/scaffold":   {"internal/rls", "internal/survey", "internal/timeformat", "live/query", "live/row"},
 	"cmd/tidewire/internal/typegen":    {"cmd/tidewire/internal/config", "cmd/tidewire/internal/server", "internal/exposure", "live", "live/feed", "live/query", "live/row", "live/write", "storage/sqlite"},
 	"cmd/tidewire/internal/doctor": {
 		"cmd/tidewire/internal/accesslint", "cmd/tidewire/internal/config", "cmd/tidewire/internal/scaffold", "cmd/tidewire/internal/server",
-		"internal/advise", "internal/claimpath", "internal/rls", "internal/survey", "live/query", "live/row", "storage/postgres", "storage/sqlite",
+		"internal/advise", "internal/claims", "internal/rls", "internal/survey", "live/query", "live/row", "storage/postgres", "storage/sqlite",
 	},
 	"cmd/tidewire/internal/admintest": {},
 	"console":                         {},
@@ -125,7 +124,7 @@ var rules = map[string][]string{
 }
 
 // pure packages stay on the standard library.
-var pure = []string{"internal/sqltext", "internal/rejection", "internal/sqlinfo", "internal/sqltx", "internal/claimpath", "internal/exact", "wire", "presence", "stream", "mutation", "ackbus", "live/row", "live/query", "live/feed", "live/write", "live", "internal/backoff", "internal/budget", "internal/dial"}
+var pure = []string{"internal/sqltext", "internal/rejection", "internal/sqlinfo", "internal/sqltx", "internal/claims", "internal/exact", "wire", "presence", "stream", "mutation", "ackbus", "live/row", "live/query", "live/feed", "live/write", "live", "internal/backoff", "internal/budget", "internal/dial"}
 
 // drivers are known to cmd/tidewire, and to the packages that are about them.
 var drivers = map[string][]string{

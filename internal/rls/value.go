@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/survey"
 )
 
@@ -115,7 +115,7 @@ func claim(path ...string) value {
 	if path[0] == "sub" {
 		path = []string{"id"}
 	}
-	return value{kind: isClaim, sql: "$actor." + claimpath.String(path), path: path, typ: "text"}
+	return value{kind: isClaim, sql: "$actor." + claims.FormatPath(path), path: path, typ: "text"}
 }
 
 // ambiguous matches text that Tidewire, unlike PostgreSQL, finds equal to a number or a boolean of

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 )
 
 const actorPrefix = "actor."
@@ -189,9 +189,9 @@ func dollarString(s string) (Token, error) {
 // param leaves it to the caller to decide which names are valid.
 func param(s string) (Token, error) {
 	if rest, ok := strings.CutPrefix(s[1:], actorPrefix); ok {
-		path, size, err := claimpath.Scan(rest)
+		path, size, err := claims.ScanPath(rest)
 		raw := s[:1+len(actorPrefix)+size]
-		return Token{Kind: Param, Raw: raw, Text: actorPrefix + claimpath.String(path)}, err
+		return Token{Kind: Param, Raw: raw, Text: actorPrefix + claims.FormatPath(path)}, err
 	}
 	end := skip(s, 1, isDigit)
 	if end == 1 {

@@ -7,13 +7,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // claim returns the value of a parameter of the actor, or nil.
 func (in values) claim(name string) json.RawMessage {
-	path, _, err := claimpath.Scan(strings.TrimPrefix(name, actorPrefix))
+	path, _, err := claims.ScanPath(strings.TrimPrefix(name, actorPrefix))
 	if err != nil {
 		return nil
 	}

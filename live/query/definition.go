@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -172,7 +173,11 @@ func Compile(def Definition, table *row.Table) (*Query, error) {
 // CompileWith is [Compile] for a definition that may have subqueries and call rules.
 func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, error) {
 	q := &Query{Definition: def, Table: table}
-	if err := (&compiler{q: q, catalog: catalog}).compile(); err != nil {
+	compile := (&compiler{q: q, catalog: catalog}).compile
+	if sqlinfo.IsUndescribed(table) {
+		compile = (&linker{q: q, catalog: catalog, linked: map[string]bool{}}).link
+	}
+	if err := compile(); err != nil {
 		var at *SyntaxError
 		if errors.As(err, &at) || errors.As(err, new(tableError)) || errors.Is(err, ErrDefinition) {
 			return nil, fmt.Errorf("query %q: %w", def.Name, err)

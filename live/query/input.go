@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -350,8 +350,8 @@ func (c *compiler) declare() error {
 		spec := c.q.Definition.Input[name]
 		p := param{name: name, spec: spec, list: spec.List}
 		rest, actor := strings.CutPrefix(name, actorPrefix)
-		if path, n, err := claimpath.Scan(rest); actor && err == nil && n == len(rest) {
-			p.name = actorPrefix + claimpath.String(path)
+		if path, n, err := claims.ScanPath(rest); actor && err == nil && n == len(rest) {
+			p.name = actorPrefix + claims.FormatPath(path)
 		} else if name == "" || len(name) > 64 || strings.Contains(strings.TrimPrefix(name, actorPrefix), ".") || digit(name[0]) ||
 			strings.IndexFunc(name, func(r rune) bool { return r >= 0x80 || !wordByte(byte(r)) && r != '.' }) >= 0 {
 			return fmt.Errorf("parameter %.64q: a name is letters, digits and _", name)

@@ -30,9 +30,7 @@ func parse(text string, engine row.Engine) (statement, error) {
 	if strings.TrimSpace(text) == "" {
 		return s, errors.New("a statement is empty")
 	}
-	if engine == row.SQLite {
-		text = separateParams(text)
-	}
+	text = sqltext.SeparateParams(text, sqltext.DialectOf(engine))
 	tokens, err := sqltext.Lex(text, sqltext.DialectOf(engine))
 	if invalid, ok := errors.AsType[*sqltext.Error](err); ok {
 		if strings.HasPrefix(text[invalid.Pos:], "$"+actorPrefix) {
@@ -72,27 +70,6 @@ func (s *statement) bind(name string, engine row.Engine) string {
 		sql += "::timestamptz"
 	}
 	return sql
-}
-
-// beforeValue lists SQLite's keywords that a value can follow.
-var beforeValue = strings.Fields(`all and between by case distinct else escape from glob groups having is like limit
-	match not offset on or range regexp returning rows select then when where`)
-
-// separateParams turns LIMIT$n into LIMIT $n. SQLite would read one name there, as in price$usd,
-// but existing mutations may rely on a parameter that directly follows a keyword.
-func separateParams(text string) string {
-	for {
-		tokens, _ := sqltext.Lex(text, sqltext.SQLite) // parse reports the error
-		i := slices.IndexFunc(tokens, func(t sqltext.Token) bool {
-			keyword, _, joined := strings.Cut(t.Raw, "$")
-			return t.Kind == sqltext.Word && joined && slices.Contains(beforeValue, strings.ToLower(keyword))
-		})
-		if i < 0 {
-			return text
-		}
-		at := tokens[i].Pos + strings.IndexByte(tokens[i].Raw, '$')
-		text = text[:at] + " " + text[at:]
-	}
 }
 
 // runSQL runs the statements of the write, and returns their RETURNING rows.

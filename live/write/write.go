@@ -47,7 +47,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/timeformat"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
@@ -249,7 +249,7 @@ func (in *input) read(raw json.RawMessage) (err error) {
 
 // attribute returns an attribute of the actor, or null.
 func (in *input) attribute(name string) (json.RawMessage, error) {
-	path, _, err := claimpath.Scan(name)
+	path, _, err := claims.ScanPath(name)
 	raw := in.actor
 	for _, step := range path { // on raw JSON, so that large numbers stay exact
 		var object map[string]json.RawMessage
@@ -295,11 +295,11 @@ func sourceOf(v any) (source, error) {
 				v = name
 			case strings.HasPrefix(name, actorPrefix):
 				claim := name[len(actorPrefix):]
-				path, n, err := claimpath.Scan(claim)
+				path, n, err := claims.ScanPath(claim)
 				if err == nil && n < len(claim) {
 					err = fmt.Errorf("%q is not a parameter: put a claim with special characters in double quotes", text)
 				}
-				return source{param: actorPrefix + claimpath.String(path)}, err
+				return source{param: actorPrefix + claims.FormatPath(path)}, err
 			case !isName(name) && !isNew(name):
 				return source{}, fmt.Errorf("%q is not a parameter: want $name, $actor.name, $new.uuid or $new.uuid7, or $$ for a string that begins with $", text)
 			default:

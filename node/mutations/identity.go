@@ -2,11 +2,15 @@ package mutations
 
 import (
 	"context"
-	"fmt"
 	"reflect"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/node/access"
 )
 
@@ -17,55 +21,75 @@ func (ms *Mutations) Fingerprint(actor access.Actor) string {
 		return ""
 	}
 	ms.mu.RLock()
-	names := ms.claims
+	keys := ms.claims
 	ms.mu.RUnlock()
-	return claims.Fingerprint(names, actor.Claims)
+	return claims.FingerprintKeys(keys, actor.Claims)
 }
 
-// claimsOf returns the claims that a mutation reads. A function may read any, unless the
-// declaration lists them.
+// claimsOf returns the keys of the claims that a mutation reads. A function may read any, unless
+// the declaration lists them.
 func (ms *Mutations) claimsOf(m Mutation) []string {
-	var names []string
+	var keys []string
 	opaque := m.Write == nil || m.Guard != nil && reflect.ValueOf(m.Guard).Pointer() != reflect.ValueOf(access.Public).Pointer()
-	if w := m.Write; w != nil {
-		entity, _ := ms.Entity(w.Entity)
-		names = claims.Read(fmt.Sprintln(w.Insert, w.Update, w.SQL, ms.expand(fmt.Sprintln(entity.Visible, entity.Write, entity.Insert, entity.Update, entity.Delete))))
+	if m.Write != nil {
+		entity, _ := ms.Entity(m.Write.Entity)
+		keys = append(ms.ruleClaims(entity), ms.valueClaims(m.Write)...)
 		opaque = opaque || entity.Policy != nil
 	}
 	if opaque && m.Claims == nil {
-		return append(names, claims.All)
+		return append(keys, claims.All)
 	}
-	return append(names, m.Claims...)
+	return append(keys, m.Claims...)
 }
 
-// expand appends the text of every rule, set and entity whose name occurs in conditions.
-func (ms *Mutations) expand(conditions string) string {
-	if ms.Catalog == nil {
-		return conditions
+// ruleClaims returns the claims that an entity's conditions read. They are compiled without their
+// table, because clients need the same fingerprint whether or not the database is available.
+func (ms *Mutations) ruleClaims(entity live.Entity) (keys []string) {
+	var catalog query.Catalog
+	if ms.Catalog != nil {
+		catalog = ms.Catalog(context.Background())
 	}
-	catalog, texts := ms.Catalog(context.Background()), map[string]string{}
-	for name, r := range catalog.Rules {
-		texts[name] = r.Where
+	table := sqlinfo.Undescribed(ms.Database.Engine())
+	for _, condition := range []string{entity.Visible, entity.Write, entity.Insert, entity.Update, entity.Delete} {
+		q, err := query.CompileWith(query.Definition{Visible: condition}, table, catalog)
+		if err != nil { // a rule that is declared after the mutation may read any claim
+			keys = append(keys, claims.All)
+			continue
+		}
+		for _, param := range q.ActorParams() {
+			keys = appendClaim(keys, "$"+param)
+		}
 	}
-	for name, e := range catalog.Entities {
-		texts[name] += "\n" + e.Visible
+	return keys
+}
+
+// valueClaims returns the claims that a write stores in columns or passes to its statements.
+func (ms *Mutations) valueClaims(w *write.Definition) (keys []string) {
+	for _, values := range []map[string]any{w.Insert, w.Update} {
+		for _, value := range values {
+			text, _ := value.(string)
+			keys = appendClaim(keys, text)
+		}
 	}
-	for name, s := range catalog.Sets {
-		texts[name] += "\n" + s.SQL
-		for entity := range catalog.Entities {
-			if !s.Unfiltered { // any of them may filter its tables
-				texts[name] += "\n" + entity
+	dialect := sqltext.DialectOf(ms.Database.Engine())
+	for _, statement := range w.SQL {
+		tokens, _ := sqltext.Lex(sqltext.SeparateParams(statement, dialect), dialect) // write.New reports errors
+		for _, t := range tokens {
+			if t.Kind == sqltext.Param {
+				keys = appendClaim(keys, t.Raw)
 			}
 		}
 	}
-	for size := 0; size != len(conditions); {
-		size = len(conditions)
-		for name, text := range texts {
-			if strings.Contains(conditions, name) {
-				conditions += "\n" + text
-				delete(texts, name)
-			}
-		}
+	return keys
+}
+
+// appendClaim appends the key of a parameter that is a claim. $actor.id is none: clients compare
+// the user separately.
+func appendClaim(keys []string, param string) []string {
+	rest, isActor := strings.CutPrefix(param, "$actor.")
+	path, _, err := claims.ScanPath(rest)
+	if !isActor || err != nil || path[0] == "id" {
+		return keys
 	}
-	return conditions
+	return append(keys, claims.Key(path))
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/node/access"
 )
 
@@ -18,11 +18,11 @@ func (qs *Queries) MissingClaims(ctx context.Context, name string, actor access.
 	}
 	paths := r.paths
 	if q, err := qs.Compiled(ctx, name); err == nil { // adds those of named rules
-		paths = slices.Concat(paths, claimpath.Find("$"+strings.Join(q.ActorParams(), " $")))
+		paths = slices.Concat(paths, claims.FindPaths("$"+strings.Join(q.ActorParams(), " $")))
 	}
 	for _, path := range paths {
-		if _, found := claimpath.Lookup(actor.Claims, path); !found {
-			missing = append(missing, claimpath.String(path))
+		if _, found := claims.Lookup(actor.Claims, path); !found {
+			missing = append(missing, claims.FormatPath(path))
 		}
 	}
 	slices.Sort(missing)

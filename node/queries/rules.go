@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -25,7 +25,7 @@ func (qs *Queries) newRules(q Query) *rules {
 	if q.Policy == nil && entity.Policy == nil {
 		r.policyClaims = []string{}
 	}
-	r.paths = claimpath.Find(entity.Visible + " " + q.Visible + " " + q.Where + " " + q.SQL)
+	r.paths = claims.FindPaths(entity.Visible + " " + q.Visible + " " + q.Where + " " + q.SQL)
 	r.warned = make([]atomic.Bool, len(r.paths))
 	return r
 }
@@ -39,8 +39,8 @@ func (qs *Queries) rulesOf(name string) *rules {
 // warnMissing explains an unexpectedly empty result, once for each query and claim.
 func (qs *Queries) warnMissing(name string, r *rules, actor access.Actor) {
 	for i, path := range r.paths {
-		if _, found := claimpath.Lookup(actor.Claims, path); !found && actor.ID != "" && !r.warned[i].Swap(true) {
-			qs.Logger.Warn("an actor lacks a claim that a query reads; it counts as NULL", "query", name, "claim", claimpath.String(path), "actor", actor.ID)
+		if _, found := claims.Lookup(actor.Claims, path); !found && actor.ID != "" && !r.warned[i].Swap(true) {
+			qs.Logger.Warn("an actor lacks a claim that a query reads; it counts as NULL", "query", name, "claim", claims.FormatPath(path), "actor", actor.ID)
 		}
 	}
 }

@@ -11,12 +11,18 @@ const parse = (fingerprint: string) =>
 
 /**
  * Whether two fingerprints agree on every claim that both have. A deployment that makes a rule read
- * another claim therefore strands no pending write.
+ * another claim therefore strands no pending write. If rules read only members of a claim, each has
+ * a pair named `claim%00member%00hash`, and the claim may differ as long as these are the same.
  */
 export function sameIdentity(a: Fingerprint, b: Fingerprint): boolean {
   if (!a || !b || a === b) return true
   const other = parse(b)
-  return [...parse(a)].every(([name, hash]) => (other.get(name) ?? hash) === hash)
+  const pairs = [...parse(a)]
+  return pairs.every(([name, hash]) => {
+    if ((other.get(name) ?? hash) === hash) return true
+    const members = pairs.filter(([member]) => member.startsWith(`${name}%00`))
+    return members.length > 0 && members.every(([member]) => other.has(member))
+  })
 }
 
 // Claims that describe the token or the login rather than the user.

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 )
 
@@ -135,8 +136,10 @@ func newWrite(m config.Mutation, e config.Entity) write {
 	} else if len(m.Update) > 0 {
 		w.operation, rule = "update", e.Update
 	}
-	policy := strings.NewReplacer("actor.", "$actor.", "||", " OR ", "&&", " AND ").Replace(e.Policy)
-	w.condition = conditionOf("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND (" + policy + ")")
+	w.condition = conditionOf("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND")
+	for _, token := range celrules.Outline(e.Policy) {
+		w.condition = append(w.condition, strings.ToLower(token))
+	}
 	for _, column := range slices.Sorted(maps.Keys(values)) {
 		if value, _ := values[column].(string); clientInput.MatchString(value) && value != "$now" {
 			w.inputs = append(w.inputs, column)

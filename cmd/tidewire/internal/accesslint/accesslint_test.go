@@ -68,6 +68,22 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+func TestAPolicyCountsAsARule(t *testing.T) {
+	for policy, want := range map[string]int{
+		`actor.claims.?role.orValue("") == "admin"`:             0,
+		`actor.claims.role == "admin" || row.id == actor.id`:    1,
+		`row.id == actor.id && row.note != "actor.claims.role"`: 1,
+	} {
+		warnings := accesslint.Check(config.Config{
+			Entities:  []config.Entity{{Name: "user", From: "users", Policy: policy}},
+			Mutations: []config.Mutation{{Entity: "user", Guard: "public", Update: map[string]any{"is_admin": "$v"}}},
+		})
+		if len(warnings) != want {
+			t.Errorf("%s: got %v, want %d warnings", policy, warnings, want)
+		}
+	}
+}
+
 func FuzzClosedEntityHasNoWarning(f *testing.F) {
 	for _, seed := range []string{"(SELECT FROM", ") select . from seats as", "a IN (SELECT a FROM seats, VISIBLE"} {
 		f.Add(seed)

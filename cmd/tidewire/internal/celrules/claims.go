@@ -4,8 +4,11 @@ import (
 	"slices"
 	"strings"
 
+	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
+
+	"github.com/tidewire/tidewire/internal/claims"
 )
 
 // ClaimsRead returns the top-level claims that expressions read, or nil if they may read any.
@@ -38,6 +41,44 @@ func ClaimsRead(expressions ...string) []string {
 		}
 	}
 	return names
+}
+
+// GuardClaims returns the keys of the claims that a mutation's guard reads, with [claims.All] if it
+// may read any. The result is never nil.
+func GuardClaims(env *cel.Env, text string) []string {
+	keys := []string{}
+	if word := strings.TrimSpace(text); word == "public" || word == "authenticated" {
+		return keys
+	}
+	checked, issues := env.Compile(text)
+	if issues.Err() != nil {
+		return []string{claims.All}
+	}
+	for _, e := range ast.MatchDescendants(ast.NavigateAST(checked.NativeRep()), ast.KindMatcher(ast.IdentKind)) {
+		if strings.TrimPrefix(e.AsIdent(), ".") != "actor" {
+			continue
+		}
+		switch path := membersOf(e); {
+		case len(path) > 0 && path[0] == "id":
+		case len(path) > 1 && path[0] == "claims":
+			keys = append(keys, claims.Key(path[1:]))
+		default:
+			keys = append(keys, claims.All)
+		}
+	}
+	return keys
+}
+
+// membersOf returns the longest constant path that is read from e.
+func membersOf(e ast.NavigableExpr) (path []string) {
+	for {
+		parent, name := memberOf(e)
+		if name == "" {
+			return path
+		}
+		path = append(path, name)
+		e = parent
+	}
 }
 
 // memberOf returns the expression that reads a constant member of e, and that member's name. The

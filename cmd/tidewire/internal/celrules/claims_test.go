@@ -1,11 +1,13 @@
 package celrules_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
+	"github.com/tidewire/tidewire/internal/claims"
 )
 
 func TestClaimsRead(t *testing.T) {
@@ -20,6 +22,31 @@ func TestClaimsRead(t *testing.T) {
 	} {
 		if d := cmp.Diff(want, celrules.ClaimsRead(text)); d != "" {
 			t.Errorf("%s: %s", text, d)
+		}
+	}
+}
+
+func TestGuardClaims(t *testing.T) {
+	env, err := celrules.GuardEnv()
+	if err != nil {
+		t.Fatal(err)
+	}
+	orgID := claims.Key([]string{"o", "id"})
+	for guard, want := range map[string][]string{
+		`authenticated`: {},
+		`actor.id != "actor" // actor.claims.role`:      {},
+		`actor.claims.role == "admin"`:                  {"role"},
+		`actor.claims["a.b"] == 1`:                      {"a.b"},
+		`actor.claims.?o.id.orValue("") != ""`:          {orgID},
+		`has(actor.claims.o) && has(actor.claims.o.id)`: {"o", orgID},
+		`actor.claims.o[actor.claims.key].id == 1`:      {"o", "key"},
+		`actor.claims.orgs[0].id == 1`:                  {"orgs"},
+		`actor.claims.orgs.exists(o, o.id == 1)`:        {"orgs"},
+		`actor.claims.exists(name, name == "x")`:        {claims.All},
+		`[actor].exists(a, a.claims.role == "admin")`:   {claims.All},
+	} {
+		if got := celrules.GuardClaims(env, guard); got == nil || !slices.Equal(got, want) {
+			t.Errorf("GuardClaims(%q) = %q, want %q", guard, got, want)
 		}
 	}
 }

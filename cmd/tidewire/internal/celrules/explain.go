@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
@@ -39,8 +39,8 @@ func operands(a tidewire.Access, paths [][]string) (all []access.Operand) {
 		if path[0] == "input" && variables["input"] == nil {
 			variables["input"], _ = auth.ParseClaims(a.Input) // malformed input has no members
 		}
-		value, found := claimpath.Lookup(variables, path)
-		o := access.Operand{Name: claimpath.String(path), Missing: !found}
+		value, found := claims.Lookup(variables, path)
+		o := access.Operand{Name: claims.FormatPath(path), Missing: !found}
 		if text, err := wire.Marshal(value); found && err == nil {
 			o = rejection.NewOperand(o.Name, text)
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 )
 
 // issuers fetches the key set of each issuer.
@@ -68,11 +68,11 @@ func (d *doctor) token(ctx context.Context, s *server.Server, cfg config.Config,
 	for _, m := range cfg.Mutations {
 		rules = append(rules, fmt.Sprint(m.Insert, m.Update, m.SQL))
 	}
-	for _, path := range claimpath.Find(strings.Join(rules, " ")) {
-		if value, found := claimpath.Lookup(id.Claims, path); found {
-			d.say("ok", "token: $actor.%s is %s", claimpath.String(path), claimText(value))
+	for _, path := range claims.FindPaths(strings.Join(rules, " ")) {
+		if value, found := claims.Lookup(id.Claims, path); found {
+			d.say("ok", "token: $actor.%s is %s", claims.FormatPath(path), claimText(value))
 		} else {
-			d.say("warn", "token: $actor.%s is missing and counts as NULL", claimpath.String(path))
+			d.say("warn", "token: $actor.%s is missing and counts as NULL", claims.FormatPath(path))
 		}
 	}
 }

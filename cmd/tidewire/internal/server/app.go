@@ -98,6 +98,14 @@ func (g guards) compile(question, pattern, text string, actions []tidewire.Actio
 	return celrules.NewGuard(g.env, pattern, text, actions)
 }
 
+// claims returns the keys of the claims that a mutation's guard reads on this server.
+func (g guards) claims(text string) []string {
+	if strings.TrimSpace(text) == config.ByApp {
+		return []string{}
+	}
+	return celrules.GuardClaims(g.env, text)
+}
+
 // hooked adds the hooks that a channel leaves to the backend.
 func (g guards) hooked(c config.Channel, o tidewire.ChannelOptions) tidewire.ChannelOptions {
 	if c.Publish == config.ByApp {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/claimpath"
+	"github.com/tidewire/tidewire/internal/claims"
 )
 
 // authentication sets who may connect and who may publish over HTTP.
@@ -59,10 +59,10 @@ func (s *Server) authentication(opts *tidewire.Options) error {
 }
 
 // claimAt returns the claim with exactly this name, or else the one at this path.
-func claimAt(claims map[string]any, name string) any {
-	value, found := claims[name]
-	if path, n, err := claimpath.Scan(name); !found && err == nil && n == len(name) {
-		value, _ = claimpath.Lookup(claims, path)
+func claimAt(all map[string]any, name string) any {
+	value, found := all[name]
+	if path, n, err := claims.ScanPath(name); !found && err == nil && n == len(name) {
+		value, _ = claims.Lookup(all, path)
 	}
 	return value
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -163,7 +162,7 @@ func declareMutation(ctx context.Context, env guards, node *tidewire.Node, db fe
 	}
 	declared.Write = m.Definition()
 	if e.Policy == nil {
-		declared.Claims = claims.Read(m.Guard)
+		declared.Claims = env.claims(m.Guard)
 	}
 	if err := node.Mutation(declared); err != nil {
 		return nil, err

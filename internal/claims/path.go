@@ -1,6 +1,7 @@
-// Package claimpath parses the path that follows "$actor.", such as o.id or
-// "https://example.com/org", and finds its value in a token's claims.
-package claimpath
+// Package claims parses the paths of a token's claims, such as o.id after "$actor.", and finds
+// their values. It fingerprints the claims that access rules read, so that a write runs only with
+// the claims that it was made with.
+package claims
 
 import (
 	"errors"
@@ -14,9 +15,10 @@ const (
 	maxBytes = 512
 )
 
-// Scan parses the path at the start of s and returns its length in bytes. A path is names joined by
-// dots. A name is a word, words joined by single colons (custom:org), or text in double quotes.
-func Scan(s string) (path []string, n int, err error) {
+// ScanPath parses the path at the start of s and returns its length in bytes. A path is names
+// joined by dots. A name is a word, words joined by single colons (custom:org), or text in double
+// quotes.
+func ScanPath(s string) (path []string, n int, err error) {
 	for {
 		name, size := s[n:n+bare(s[n:])], bare(s[n:])
 		if strings.HasPrefix(s[n:], `"`) {
@@ -61,8 +63,8 @@ func quoted(s string) (name string, size int) {
 	return "", 0
 }
 
-// String returns the canonical spelling of a path, with quotes only where they are needed.
-func String(path []string) string {
+// FormatPath returns the canonical spelling of a path, with quotes only where they are needed.
+func FormatPath(path []string) string {
 	names := make([]string, len(path))
 	for i, name := range path {
 		if names[i] = name; bare(name) < len(name) {

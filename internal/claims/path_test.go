@@ -1,4 +1,4 @@
-package claimpath
+package claims
 
 import (
 	"slices"
@@ -14,13 +14,13 @@ func TestScan(t *testing.T) {
 		`"https://example.com/a.b".id`: `https://example.com/a.b|id|`,
 		`"a""b"`:                       `a"b|`,
 	} {
-		path, n, err := Scan(text)
+		path, n, err := ScanPath(text)
 		if got := strings.Join(append(path, text[n:]), "|"); err != nil || got != want {
 			t.Errorf("%s: got %s, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{``, `a.`, `.a`, `"a`, `""`, `a.b.c.d.e.f.g.h.i`, strings.Repeat("a", 513)} {
-		if path, _, err := Scan(text); err == nil {
+		if path, _, err := ScanPath(text); err == nil {
 			t.Errorf("%s: accepted as %q", text, path)
 		}
 	}
@@ -29,11 +29,11 @@ func TestScan(t *testing.T) {
 func FuzzScan(f *testing.F) {
 	f.Add(`a."b.""c".d:e`)
 	f.Fuzz(func(t *testing.T, text string) {
-		path, _, err := Scan(text)
+		path, _, err := ScanPath(text)
 		if err != nil {
 			return
 		}
-		if again, _, err := Scan(String(path)); err != nil || !slices.Equal(again, path) {
+		if again, _, err := ScanPath(FormatPath(path)); err != nil || !slices.Equal(again, path) {
 			t.Errorf("%q became %q, %v", path, again, err)
 		}
 	})

@@ -1,0 +1,140 @@
+package query
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// linker compiles conditions as far as that needs no database. It follows their syntax trees into
+// the rules, entities and sets that they use, and gives the query the attributes of the actor that
+// it finds there. Like the compiler, it reports errors by panicking.
+type linker struct {
+	q       *Query
+	catalog Catalog
+	linked  map[string]bool // the declarations that were visited, which also ends cycles
+}
+
+func (l *linker) link() (err error) {
+	defer catch(&err)
+	def := l.q.Definition
+	l.condition("where", def.Where)
+	l.condition("visible", def.Visible)
+	l.condition("entity", def.EntityVisible)
+	return nil
+}
+
+// first reports whether a declaration is met for the first time.
+func (l *linker) first(label string) bool {
+	visited := l.linked[label]
+	l.linked[label] = true
+	return !visited
+}
+
+func (l *linker) require(declared bool, label string) {
+	if !declared {
+		panic(&SyntaxError{"visible", 1, fmt.Sprintf("%s is not declared", label)})
+	}
+}
+
+func (l *linker) condition(label, text string) {
+	if strings.TrimSpace(text) == "" || !l.first(label) {
+		return
+	}
+	tree, err := parseWhere(label, text)
+	if err != nil {
+		panic(err)
+	}
+	l.expr(tree)
+}
+
+func (l *linker) expr(e expr) {
+	switch e := e.(type) {
+	case logical:
+		for _, arg := range e.args {
+			l.expr(arg)
+		}
+	case test:
+		l.operand(e.left)
+		for _, arg := range e.args {
+			l.operand(arg)
+		}
+		for _, s := range e.selects {
+			l.selection(s)
+		}
+		if e.op == "set" {
+			l.set(e.set)
+		}
+	}
+}
+
+func (l *linker) operand(o operand) {
+	if o.kind == isParam {
+		l.param(o.text)
+	}
+	if o.call == nil {
+		return
+	}
+	for _, arg := range o.call.args {
+		l.operand(arg)
+	}
+	if o.call.scalar != nil {
+		l.selection(o.call.scalar)
+	}
+	name := o.call.name
+	if slices.Contains(slices.Concat(functionNames, binaryOperators, []string{"::", "array", "select"}), name) {
+		return
+	}
+	rule, declared := l.catalog.Rules[name]
+	l.require(declared, "rule "+name)
+	l.condition("rule "+name, rule.Where)
+}
+
+func (l *linker) param(name string) {
+	if strings.HasPrefix(name, actorPrefix) {
+		l.q.params = append(l.q.params, param{name: name})
+	}
+}
+
+func (l *linker) selection(s *selection) {
+	if s.result != nil {
+		l.operand(*s.result)
+	}
+	for _, item := range s.from {
+		if item.visible {
+			l.entity(item.name.text)
+		}
+		l.expr(item.on)
+	}
+	l.expr(s.where)
+}
+
+func (l *linker) entity(name string) {
+	entity, declared := l.catalog.Entities[name]
+	l.require(declared, "entity "+name)
+	l.condition("entity "+name, entity.Visible)
+}
+
+func (l *linker) set(name string) {
+	set, declared := l.catalog.Sets[name]
+	l.require(declared, "set "+name)
+	if !l.first("set " + name) {
+		return
+	}
+	text, err := lexStatement(set.SQL, l.q.Table.Engine)
+	if err != nil {
+		panic(err)
+	}
+	for _, t := range text {
+		if t.kind == tokParam {
+			l.param(t.text)
+		}
+	}
+	if set.Unfiltered {
+		return
+	}
+	// Only the database knows which tables are behind a statement's views, so any entity may apply.
+	for entity := range l.catalog.Entities {
+		l.entity(entity)
+	}
+}
