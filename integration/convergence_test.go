@@ -182,7 +182,7 @@ func converge(t *testing.T, db *sql.DB, followed feed.Database, empty string) {
 	fleet := make([]*liveFleet, clients)
 	for i := range fleet {
 		fleet[i] = newLiveFleet(t, s, secret, testenv.NewRand(seed, uint64(1000+i)), perClient)
-		work.Go(func() { fleet[i].run(ctx) })
+		work.Go(func() { fleet[i].run(ctx, &gate) })
 	}
 	defer work.Wait()
 	defer cancel()
@@ -303,8 +303,9 @@ func (f *liveFleet) token() string {
 	return tok
 }
 
-// run connects, drops and connects again, sometimes as somebody else.
-func (f *liveFleet) run(ctx context.Context) {
+// run connects, drops and connects again, sometimes as somebody else. It keeps its connection while
+// the gate is closed: on a slow machine no connection would otherwise last until its snapshots.
+func (f *liveFleet) run(ctx context.Context, gate *sync.RWMutex) {
 	for ctx.Err() == nil {
 		f.mu.Lock()
 		if f.rnd.IntN(4) == 0 {
@@ -323,8 +324,14 @@ func (f *liveFleet) run(ctx context.Context) {
 			}
 			return
 		}
-		live, stop := context.WithTimeout(ctx, life)
+		live, stop := context.WithCancel(ctx)
+		drop := time.AfterFunc(life, func() {
+			gate.RLock()
+			defer gate.RUnlock()
+			stop()
+		})
 		f.serve(live, &client{t: f.t, conn: conn})
+		drop.Stop()
 		stop()
 		_ = conn.CloseNow()
 	}
