@@ -24,4 +24,5 @@ func TestReleasedRoutesExist(t *testing.T) {
 		}
 	}
 	testenv.Released(t, "compat/testdata/routes.txt", routes)
+	testenv.Released(t, "compat/testdata/e2545df/routes.txt", routes)
 }

@@ -35,9 +35,11 @@ func execSQLite(t *testing.T, db *sqlite.Database, sql string) {
 	}))
 }
 
-func TestSQLiteChangeLogOpens(t *testing.T) {
+func TestSQLiteChangeLogOpens(t *testing.T) { eachRelease(t, checkSQLiteChangeLog) }
+
+func checkSQLiteChangeLog(t *testing.T, prefix string) {
 	items := row.Name{Schema: "main", Table: "items"}
-	dir := fixture(t, "sqlite-changes", func(t *testing.T, dir string) {
+	dir := fixture(t, prefix+"sqlite-changes", func(t *testing.T, dir string) {
 		db := openSQLite(t, dir)
 		execSQLite(t, db, `CREATE TABLE items (id INTEGER PRIMARY KEY, title TEXT, price REAL, image BLOB)`)
 		_, err := db.Table(t.Context(), items)
@@ -77,19 +79,24 @@ func TestSQLiteChangeLogOpens(t *testing.T) {
 	}
 }
 
-func TestSQLiteIdempotencyTableOpens(t *testing.T) {
-	dir := fixture(t, "sqlite-idempotency", func(t *testing.T, dir string) { mutate(t, sqlite.Writes(openSQLite(t, dir)), false) })
+func TestSQLiteIdempotencyTableOpens(t *testing.T) { eachRelease(t, checkSQLiteIdempotency) }
+
+func checkSQLiteIdempotency(t *testing.T, prefix string) {
+	dir := fixture(t, prefix+"sqlite-idempotency", func(t *testing.T, dir string) { mutate(t, sqlite.Writes(openSQLite(t, dir)), false) })
 	mutate(t, sqlite.Writes(openSQLite(t, dir)), true)
 }
 
-func TestPostgresIdempotencyTableOpens(t *testing.T) {
+// The table of c5631c8 is in the schema public, and that of e2545df in tidewire_meta.
+func TestPostgresIdempotencyTableOpens(t *testing.T) { eachRelease(t, checkPostgresIdempotency) }
+
+func checkPostgresIdempotency(t *testing.T, prefix string) {
 	open := func(t *testing.T, url string) mutation.Store {
 		pool, err := pgxpool.New(t.Context(), url)
 		check(t, err)
 		t.Cleanup(pool.Close)
 		return postgres.Writes(pool)
 	}
-	dir := fixture(t, "postgres-idempotency", func(t *testing.T, dir string) {
+	dir := fixture(t, prefix+"postgres-idempotency", func(t *testing.T, dir string) {
 		url := testenv.Postgres(t)
 		mutate(t, open(t, url), false)
 		dumpPostgres(t, url, dir)

@@ -33,13 +33,15 @@ func startEngine(t *testing.T, e engine) stream.Store {
 	return e
 }
 
+func openPostgresLogs(t *testing.T, url string, durable bool) stream.Store {
+	s, err := pglog.New(pglog.Options{URL: url, Durable: durable, Timeout: time.Minute, Logger: quiet})
+	check(t, err)
+	return startEngine(t, s)
+}
+
 func TestPostgresLogsOpen(t *testing.T) {
 	for name, durable := range map[string]bool{"unlogged": false, "durable": true} {
-		open := func(t *testing.T, url string) stream.Store {
-			s, err := pglog.New(pglog.Options{URL: url, Durable: durable, Timeout: time.Minute, Logger: quiet})
-			check(t, err)
-			return startEngine(t, s)
-		}
+		open := func(t *testing.T, url string) stream.Store { return openPostgresLogs(t, url, durable) }
 		t.Run(name, func(t *testing.T) {
 			dir := fixture(t, "postgres-logs-"+name, func(t *testing.T, dir string) {
 				url := testenv.Postgres(t)
@@ -51,14 +53,16 @@ func TestPostgresLogsOpen(t *testing.T) {
 	}
 }
 
-func TestRedisLogsOpen(t *testing.T) {
+func TestRedisLogsOpen(t *testing.T) { eachRelease(t, checkRedisLogs) }
+
+func checkRedisLogs(t *testing.T, prefix string) {
 	open := func(t *testing.T, dir string) (stream.Store, string) {
 		url := fmt.Sprint("redis://", testenv.Redis(t, "--dir", dir).Addr)
 		s, err := redis.New(redis.Options{URL: url, Timeout: time.Minute, Logger: quiet})
 		check(t, err)
 		return startEngine(t, s), url
 	}
-	dir := fixture(t, "redis-logs", func(t *testing.T, dir string) {
+	dir := fixture(t, prefix+"redis-logs", func(t *testing.T, dir string) {
 		s, url := open(t, dir)
 		writeLogs(t, s, dir)
 		command(t, "redis-cli", "-u", url, "SAVE")
@@ -68,7 +72,9 @@ func TestRedisLogsOpen(t *testing.T) {
 	checkLogs(t, s, dir, cmpopts.IgnoreFields(stream.Position{}, "Epoch"))
 }
 
-func TestNATSLogsOpen(t *testing.T) {
+func TestNATSLogsOpen(t *testing.T) { eachRelease(t, checkNATSLogs) }
+
+func checkNATSLogs(t *testing.T, prefix string) {
 	testenv.Slow(t)
 	open := func(t *testing.T, dir string) stream.Store {
 		server := testenv.JetStreamFrom(t, "--jetstream", "--store_dir", dir)
@@ -76,7 +82,7 @@ func TestNATSLogsOpen(t *testing.T) {
 		check(t, err)
 		return startEngine(t, s)
 	}
-	dir := fixture(t, "nats-logs", func(t *testing.T, dir string) { writeLogs(t, open(t, dir), dir) })
+	dir := fixture(t, prefix+"nats-logs", func(t *testing.T, dir string) { writeLogs(t, open(t, dir), dir) })
 	checkLogs(t, open(t, dir), dir)
 }
 

@@ -1,8 +1,5 @@
-// Package compat_test checks that data written by released versions still opens.
-//
-// Each archive in testdata was written by the released code: copy these tests into a checkout of
-// the release and run them with -record. Never record an existing archive again; a new format gets
-// a new one. sqlite-stream-v1 is from commit 6ed1903, and all others are from c5631c8.
+// Package compat_test checks that data written by released versions still opens, and that the
+// server still responds as they did. README.md lists the baselines and says how to record them.
 package compat_test
 
 import (
@@ -18,11 +15,21 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-var record = flag.Bool("record", false, "write the archives that are missing from testdata")
+var record = flag.Bool("record", false, "write the archives and recordings that are missing from testdata")
 
 var quiet = slog.New(slog.DiscardHandler)
 
-func TestMain(m *testing.M) { os.Exit(testenv.M{M: m}.Run()) }
+func TestMain(m *testing.M) {
+	code := testenv.M{M: m}.Run()
+	removeBuild()
+	os.Exit(code)
+}
+
+// eachRelease runs a test for each release. prefix starts the names of the release's archives.
+func eachRelease(t *testing.T, test func(t *testing.T, prefix string)) {
+	t.Run("c5631c8", func(t *testing.T) { test(t, "") })
+	t.Run("e2545df", func(t *testing.T) { test(t, "e2545df/") })
+}
 
 // fixture unpacks an archive into a temporary directory. write shows how its files were made, and
 // runs only with -record.

@@ -2,7 +2,9 @@ package compat_test
 
 import (
 	"context"
+	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"path/filepath"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/mutation"
@@ -21,7 +24,36 @@ type outboxState struct {
 }
 
 func TestGoOutboxOpens(t *testing.T) {
-	dir := fixture(t, "go-outbox", writeOutbox)
+	dir := fixture(t, "go-outbox", func(t *testing.T, dir string) { writeOutbox(t, dir, nil) })
+	checkOutbox(t, dir)
+}
+
+// The outbox of e2545df binds each write to a fingerprint of its author's claims. The current
+// server must compute the same one, or it would reject every stored write.
+func TestGoOutboxWithAuthorsOpens(t *testing.T) {
+	dir := fixture(t, "e2545df/go-outbox", func(t *testing.T, dir string) { writeOutbox(t, dir, bearer("ann")) })
+	outbox := checkOutbox(t, dir)
+	server := startOutboxServer(t, func(context.Context, mutation.Tx, *mutation.Call) (any, []mutation.Record, error) {
+		return nil, nil, nil
+	})
+	for _, write := range outbox.Waiting {
+		author := write.Author
+		if !author.Confirmed || author.Actor != "ann" || author.Identity == "" {
+			t.Fatalf("author = %+v, want ann with a fingerprint", author)
+		}
+		path := "/v1/mutations/add?identity=" + url.QueryEscape(author.Identity)
+		for user, want := range map[string]int{"ann": http.StatusOK, "ann-elsewhere": http.StatusConflict} {
+			header := bearer(user)
+			header.Set("Idempotency-Key", write.Key)
+			response := send(t, http.MethodPost, server.URL+path, header, `{"input":`+string(write.Input)+`}`)
+			if response.StatusCode != want {
+				t.Errorf("%s sent by %s: status %d, want %d", write.Input, user, response.StatusCode, want)
+			}
+		}
+	}
+}
+
+func checkOutbox(t *testing.T, dir string) outboxState {
 	o := openOutbox(t, dir)
 	got := outboxState{o.Waiting(), o.Failed()}
 	if len(got.Waiting) != 2 || len(got.Failed) != 1 || got.Waiting[0].Sent.IsZero() {
@@ -30,6 +62,7 @@ func TestGoOutboxOpens(t *testing.T) {
 	if diff := cmp.Diff(loadWant[outboxState](t, dir), got); diff != "" {
 		t.Errorf("outbox (-released +current):\n%s", diff)
 	}
+	return got
 }
 
 func openOutbox(t *testing.T, dir string) *client.Outbox {
@@ -39,10 +72,27 @@ func openOutbox(t *testing.T, dir string) *client.Outbox {
 	return o
 }
 
-// writeOutbox leaves a mutation in each state: done, rejected, sent without a response, and unsent.
-func writeOutbox(t *testing.T, dir string) {
-	n, err := tidewire.New(tidewire.Options{Logger: quiet})
+// startOutboxServer starts a node with the mutation "add".
+func startOutboxServer(t *testing.T, run func(context.Context, mutation.Tx, *mutation.Call) (any, []mutation.Record, error)) *httptest.Server {
+	verifier, err := auth.NewJWT(auth.JWTOptions{Secret: []byte(jwtSecret)})
 	check(t, err)
+	authenticate := func(r *http.Request) (*tidewire.Grant, error) {
+		if _, ok := auth.Token(r); !ok {
+			return &tidewire.Grant{}, nil
+		}
+		return tidewire.AuthenticateWith(verifier)(r)
+	}
+	n, err := tidewire.New(tidewire.Options{Authenticate: authenticate, Logger: quiet})
+	check(t, err)
+	check(t, n.Mutation(tidewire.Mutation{Name: "add", Guard: tidewire.Public, Run: mutation.Mutation{Store: mutation.NewMemory(), Run: run}}))
+	background(t, n.Run)
+	server := httptest.NewServer(n)
+	t.Cleanup(server.Close)
+	return server
+}
+
+// writeOutbox leaves a mutation in each state: done, rejected, sent without a response, and unsent.
+func writeOutbox(t *testing.T, dir string, credential http.Header) {
 	received := make(chan struct{})
 	run := func(_ context.Context, _ mutation.Tx, c *mutation.Call) (any, []mutation.Record, error) {
 		switch string(c.Input) {
@@ -54,12 +104,9 @@ func writeOutbox(t *testing.T, dir string) {
 		}
 		return nil, nil, nil
 	}
-	check(t, n.Mutation(tidewire.Mutation{Name: "add", Guard: tidewire.Public, Run: mutation.Mutation{Store: mutation.NewMemory(), Run: run}}))
-	background(t, n.Run)
-	server := httptest.NewServer(n)
-	t.Cleanup(server.Close)
+	server := startOutboxServer(t, run)
 	o := openOutbox(t, dir)
-	c, err := client.New(client.Options{URL: "ws://" + server.Listener.Addr().String(), Outbox: o, Logger: quiet})
+	c, err := client.New(client.Options{URL: "ws://" + server.Listener.Addr().String(), Header: credential, Outbox: o, Logger: quiet})
 	check(t, err)
 	t.Cleanup(func() { saveWant(t, dir, outboxState{o.Waiting(), o.Failed()}) }) // after Run
 	background(t, c.Run)

@@ -17,17 +17,18 @@ import (
 	"github.com/tidewire/tidewire/stream"
 )
 
+func openStreamFile(t *testing.T, dir string) stream.Store {
+	s, err := sqlite.OpenStream(filepath.Join(dir, "streams.db"), sqlite.StreamOptions{Logger: quiet})
+	check(t, err)
+	t.Cleanup(func() { check(t, s.Close()) })
+	return s
+}
+
 func TestSQLiteStreamFilesOpen(t *testing.T) {
-	open := func(t *testing.T, dir string) stream.Store {
-		s, err := sqlite.OpenStream(filepath.Join(dir, "streams.db"), sqlite.StreamOptions{Logger: quiet})
-		check(t, err)
-		t.Cleanup(func() { check(t, s.Close()) })
-		return s
-	}
 	for _, version := range []string{"v1", "v2"} {
 		t.Run(version, func(t *testing.T) {
-			dir := fixture(t, "sqlite-stream-"+version, func(t *testing.T, dir string) { writeLogs(t, open(t, dir), dir) })
-			checkLogs(t, open(t, dir), dir)
+			dir := fixture(t, "sqlite-stream-"+version, func(t *testing.T, dir string) { writeLogs(t, openStreamFile(t, dir), dir) })
+			checkLogs(t, openStreamFile(t, dir), dir)
 		})
 	}
 }

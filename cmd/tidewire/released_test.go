@@ -17,7 +17,9 @@ func TestReleasedFlagsExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testenv.Released(t, "../../compat/testdata/flags.txt", commandSurface("tidewire", parser.Model.Node))
+	flags := commandSurface("tidewire", parser.Model.Node)
+	testenv.Released(t, "../../compat/testdata/flags.txt", flags)
+	testenv.Released(t, "../../compat/testdata/e2545df/flags.txt", flags)
 }
 
 // commandSurface lists a command, its arguments and flags, and those of its subcommands.
@@ -42,7 +44,9 @@ func commandSurface(path string, n *kong.Node) []string {
 func TestReleasedConfigKeysExist(t *testing.T) {
 	t.Parallel()
 	loaded := reflect.TypeOf((*serveCmd).load).Out(0) // the configuration that serve reads
-	testenv.Released(t, "../../compat/testdata/config-keys.txt", configSurface("", loaded))
+	keys := configSurface("", loaded)
+	testenv.Released(t, "../../compat/testdata/config-keys.txt", keys)
+	testenv.Released(t, "../../compat/testdata/e2545df/config-keys.txt", keys)
 }
 
 func configSurface(prefix string, t reflect.Type) (keys []string) {

@@ -1,7 +1,9 @@
-// Checks that the built package still offers what was released. testdata/api.txt has one fact a
-// line: an entry, an export, a member, an accepted argument count, or a primitive or literal type.
-// Facts may be added, never removed. At a release: node scripts/api.mjs --print > testdata/api.txt
-import { existsSync, readFileSync } from 'node:fs'
+// Checks that the built package still offers what was released. Each api.txt under testdata has one
+// fact a line: an entry, an export, a member, an accepted argument count, or a primitive or literal
+// type. Facts may be added, never removed. At a release:
+//
+//   node scripts/api.mjs --print > testdata/COMMIT/api.txt
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import ts from 'typescript'
 
 const { SymbolFlags, TypeFlags } = ts
@@ -26,7 +28,13 @@ function exportsOf(file) {
 }
 
 const exported = new Set(entries.flatMap(([, to]) => exportsOf(to.types).map(resolve)))
-const released = process.argv.includes('--print') ? [] : readFileSync('testdata/api.txt', 'utf8').trim().split('\n')
+const released = process.argv.includes('--print') ? [] : releasedFacts()
+
+function releasedFacts() {
+  const later = readdirSync('testdata').map((folder) => `testdata/${folder}/api.txt`)
+  const baselines = ['testdata/api.txt', ...later.filter((file) => existsSync(file))]
+  return [...new Set(baselines.flatMap((file) => readFileSync(file, 'utf8').trim().split('\n')))]
+}
 
 function describeSignature(path, signature, depth) {
   for (let n = signature.minArgumentCount; n <= signature.parameters.length; n++) facts.add(`${path} takes ${n}`)

@@ -2,6 +2,9 @@
 //
 //	apicheck [-record] MODULE_DIR BASELINE
 //
+// Each release after the first has a folder beside BASELINE, with a file of the same name. All of
+// them are checked.
+//
 // The comparison is apidiff's. Unlike the apidiff command, it stores the baseline compressed and
 // without source positions or internal packages, so the file can be committed.
 package main
@@ -17,6 +20,7 @@ import (
 	"go/types"
 	"log"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -36,7 +40,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	action := check
+	action := checkAll
 	if *recording {
 		action = record
 	}
@@ -122,6 +126,19 @@ func pruneType(t *types.Named, opaque bool) {
 	*t = *types.NewNamed(name, underlying, methods) // in place: other types point to it
 }
 
+// checkAll checks the first baseline and those of later releases.
+func checkAll(current *apidiff.Module, first string) error {
+	later, err := filepath.Glob(filepath.Join(filepath.Dir(first), "*", filepath.Base(first)))
+	if err != nil {
+		return err
+	}
+	var problems []error
+	for _, path := range append([]string{first}, later...) {
+		problems = append(problems, check(current, path))
+	}
+	return errors.Join(problems...)
+}
+
 func check(current *apidiff.Module, path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -150,7 +167,7 @@ func check(current *apidiff.Module, path string) error {
 		}
 	}
 	if len(broken) > 0 {
-		return fmt.Errorf("incompatible changes to the released API:\n%s", strings.Join(broken, "\n"))
+		return fmt.Errorf("incompatible changes to the released API in %s:\n%s", path, strings.Join(broken, "\n"))
 	}
 	return nil
 }
