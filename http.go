@@ -130,9 +130,10 @@ func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 		n.problems.Write(w, &wire.Error{Code: wire.CodeTimeout, Message: "a probe through the hub did not come back", Retry: wire.RetryLater})
 		return
 	}
-	if n.queries != nil {
+	blocked := n.queries != nil && n.queries.Stats().Outage && n.feedBlocked(ctx)
+	if n.queries != nil && !blocked {
 		err := n.queries.CatchUp(ctx)
-		if errors.Is(err, context.DeadlineExceeded) && n.feedAdvances(r.Context()) {
+		if errors.Is(err, context.DeadlineExceeded) && (n.feedAdvances(r.Context()) || n.feedBlocked(r.Context())) {
 			err = nil
 		}
 		if was := n.stale.Swap(err != nil); err != nil && !was { // balancers and other nodes ask all the time
@@ -148,6 +149,19 @@ func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	rest.Answer(w, map[string]string{"status": "ready"})
+}
+
+// feedBlocked reports whether the database answers, but keeps the feed from beginning. No other
+// node would fare better, so this one stays ready: it serves channels, and queries by rereading.
+func (n *Node) feedBlocked(ctx context.Context) bool {
+	diagnoser, ok := feed.As[feed.Diagnoser](n.opts.Database)
+	if !ok {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 750*time.Millisecond)
+	defer cancel()
+	obstacles, err := diagnoser.Obstacles(ctx)
+	return err == nil && len(obstacles) > 0
 }
 
 // feedAdvances reports whether a late probe is only queued behind other changes. All nodes read the

@@ -88,7 +88,7 @@ var rules = map[string][]string{
 	"node/app":                      {"auth", "internal/ratelog", "internal/units", "node/access", "node/channels", "internal/fault", "mutation", "wire"},
 	"internal/sse":                  {"auth", "hub", "node/access", "node/dialect", "node/native", "node/rest", "node/session", "wire"},
 	"internal/consolelink":          {},
-	"internal/admin":                {"internal/consolelink", "stream", "internal/rejection", "auth", "hub", "internal/advise", "mutation", "node/access", "node/cluster", "node/dialect", "node/mutations", "node/queries", "node/rest", "node/session", "wire"},
+	"internal/admin":                {"live/feed", "internal/consolelink", "stream", "internal/rejection", "auth", "hub", "internal/advise", "mutation", "node/access", "node/cluster", "node/dialect", "node/mutations", "node/queries", "node/rest", "node/session", "wire"},
 	"internal/rejection":            {},
 	"cmd/tidewire/internal/adminui": {},
 	"node/cluster":                  {"stream", "wire"},

@@ -225,6 +225,13 @@ var objectMetrics = []metric[object.Stats]{
 
 var queryMetrics = []metric[live.Stats]{
 	{"tidewire_live_entries", "Live query results that are kept up to date.", func(s live.Stats) float64 { return float64(s.Entries) }},
+	{"tidewire_live_stale", "1 while the change feed is down or behind, so that live queries are stale.", func(s live.Stats) float64 {
+		if s.Outage {
+			return 1
+		}
+		return 0
+	}},
+	{"tidewire_live_outages_total", "Times that live queries became stale.", func(s live.Stats) float64 { return float64(s.Outages) }},
 	{"tidewire_live_retained_bytes", "Bytes of retained patches and snapshots.", func(s live.Stats) float64 { return float64(s.Retained) }},
 	{"tidewire_live_transactions_total", "Transactions from the database.", func(s live.Stats) float64 { return float64(s.Transactions) }},
 	{"tidewire_live_changes_total", "Changes in tables that are queried.", func(s live.Stats) float64 { return float64(s.Changes) }},

@@ -51,6 +51,7 @@ type incoming struct {
 	// Of live queries.
 	QID    string                      `json:"qid"`
 	Shape  json.RawMessage             `json:"shape"`
+	Stale  bool                        `json:"stale"`
 	Commit uint64                      `json:"commit"`
 	Rows   []json.RawMessage           `json:"rows"`
 	Sum    string                      `json:"sum"`

@@ -12,7 +12,8 @@ import (
 // QueryOptions configures a [LiveQuery]. The package comment says how callbacks are called.
 type QueryOptions struct {
 	// OnChange is called with the first rows, after each commit that changes them, and when the
-	// query is live again on a later connection.
+	// query is live again on a later connection. It is also called when the server loses or regains
+	// its change feed, which changes [Result.Live].
 	OnChange func(Result)
 	// OnRefused is called when the server refuses the query or ends it. The rows stay, and the
 	// client asks again: see the package comment. Nil logs the refusal.
@@ -27,7 +28,7 @@ type Result struct {
 	// Version counts the commits that changed the rows.
 	Version uint64
 	// Live means that the rows follow the database. Without a connection they are the last ones
-	// that came.
+	// that came. While the server has no change feed, it rereads them every few seconds.
 	Live bool
 	// Ops are the steps from the rows before to these. They are nil if all rows were replaced, or
 	// none has changed.
@@ -119,7 +120,7 @@ func (q *LiveQuery) Result() Result {
 func (q *LiveQuery) Live() bool {
 	q.c.mu.Lock()
 	defer q.c.mu.Unlock()
-	return q.rows.liveLocked()
+	return q.rows.currentLocked()
 }
 
 // Drifts returns how many times the rows did not have the server's checksum, and were read anew.

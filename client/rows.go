@@ -22,6 +22,7 @@ type rows struct {
 	list      list
 	afresh    bool // the next subscribe asks for all rows, not for what changed
 	distrust  bool // the snapshot did not have its own checksum: asking again would not help
+	stale     bool // the server has said that it cannot follow the database
 	drifts    uint64
 	page      pageShape
 }
@@ -95,8 +96,11 @@ func (r *rows) tellAll(e *wire.Error) {
 	}
 }
 
+// currentLocked reports whether the rows follow the database.
+func (r *rows) currentLocked() bool { return r.liveLocked() && !r.stale }
+
 func (r *rows) resultLocked(ops []Op) Result {
-	return Result{Rows: slices.Clone(r.list.rows), Version: r.list.version, Live: r.liveLocked(), Ops: ops}
+	return Result{Rows: slices.Clone(r.list.rows), Version: r.list.version, Live: r.currentLocked(), Ops: ops}
 }
 
 // changedLocked returns the calls of OnChange.
@@ -131,6 +135,7 @@ func (r *rows) requestLocked() outgoing {
 // from here on.
 func (r *rows) subscribedLocked(m *incoming, first bool) func() {
 	r.qid, r.page = m.QID, pageShape{}
+	r.stale = m.Stale
 	_ = json.Unmarshal(m.Shape, &r.page)           // a query without an entity has none
 	r.behind = m.Recovered == nil || !*m.Recovered // a snapshot follows
 	if r.behind {
@@ -173,6 +178,20 @@ func (c *Client) showLocked(m *incoming) func() {
 			return r.snapshotLocked(m)
 		default:
 			return r.patchLocked(m)
+		}
+	}
+	return nil
+}
+
+// statusLocked notes that the server has lost or regained the database's changes for a query.
+func (c *Client) statusLocked(m *incoming) func() {
+	for r := range c.liveRowsLocked() {
+		if r.qid != m.QID || r.stale == m.Stale {
+			continue
+		}
+		r.stale = m.Stale
+		if !r.behind { // otherwise the rows that are on their way tell the followers
+			return r.changedLocked(nil)
 		}
 	}
 	return nil

@@ -84,6 +84,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		_, _ = h.Write(canonical)
 		in.Hash ^= h.Sum64()
 	}
+	e.noticeOutage()
 	en, ready, err := e.hold(id, client)
 	if err != nil {
 		return nil, err
@@ -107,7 +108,11 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 			err = ErrStopped
 		}
 	}
-	if err == nil {
+	switch {
+	case err != nil:
+	case ready == nil && en.needsRead():
+		err = en.awaitRead(ctx)
+	default:
 		err = p.strategy.awaitCurrent(ctx, en)
 	}
 	if err != nil {
@@ -176,6 +181,7 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 	en := &Entry{e: e, holders: &p.table.holders, ident: id, refs: 1, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
 	en.oweLocked() // nobody else has it yet
 	p.strategy.open(en)
+	en.stale.Store(e.outage.active.Load())
 	if !e.shares.take(en, client, e.opts.MaxEntries) {
 		e.mu.Unlock()
 		return nil, nil, e.errEntries()

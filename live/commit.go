@@ -222,4 +222,7 @@ func (e *Engine) reset(at feed.Position, reason string) {
 		e.breakLocked(t, reason)
 		t.mu.Unlock()
 	}
+	if e.began.Load() {
+		e.outage.reset.Store(true)
+	}
 }

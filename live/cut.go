@@ -88,7 +88,7 @@ func (e *Engine) closeCut(ctx context.Context, c *cut) {
 	d.waiting.Go(func() {
 		var behind error
 		if len(done) > 0 {
-			behind = e.CatchUp(ctx)
+			behind = e.catchUpOrOutage(ctx)
 		}
 		for _, rd := range done {
 			err := behind

@@ -83,6 +83,15 @@
 // read again. A failed read is tried again, and the window stays as it was. If the first read of an
 // entry fails, the entry ends with the error.
 //
+// # Outages
+//
+// With [Options.StaleAfter], the engine probes its feed. When nothing confirms it for that long,
+// every entry becomes stale ([Entry.Stale]). [Engine.Acquire] then returns an entry only after a
+// read, and fails if the database does not answer. Entries in use are read again in rounds, so that
+// they follow the database without the feed: each at most twice in StaleAfter, and at most 2,000 of
+// them in that time. An entry is current again once the feed has caught up, and the entry shows
+// what it has received.
+//
 // # Catching up
 //
 // A caller that has written to the database can wait until entries show it, without knowing what
@@ -106,8 +115,8 @@
 // in order, and no entry waits for the read of another. When more than [Options.Pending]
 // transactions wait for workers, the feed waits. Everything that grows has a bound in [Options].
 //
-// Locks are taken in this order: that of the dependent entries, the engine's, a table's, an
-// entry's, those of the queues. No lock is held during a call of the database, a policy or Publish,
-// with one exception: callers of [Entry.Delta] and [Entry.Snapshot] of one entry wait for each
-// other.
+// Locks are taken in this order: that of the outage, that of the dependent entries, the engine's, a
+// table's, an entry's, those of the queues. No lock is held during a call of the database, a policy
+// or Publish, with one exception: callers of [Entry.Delta] and [Entry.Snapshot] of one entry wait
+// for each other.
 package live

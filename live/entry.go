@@ -35,6 +35,7 @@ type Entry struct {
 	holders *holders    // of the table
 	inner   *innerState // of the dependent strategy
 	pausing *pausing    // nil if [Engine.Pause] ignores the entry
+	stale   atomic.Bool // see [Entry.Stale]
 	id      string
 	ident   ident
 

@@ -69,6 +69,13 @@ type Options struct {
 	// table can no longer serve it. The entry publishes no more, and the next [Engine.Acquire]
 	// makes a new one. Its holders still release it.
 	Failed func(e *Entry, err error)
+	// StaleAfter is how long the feed may be silent or behind before entries are stale: see
+	// [Entry.Stale] and the package comment. The engine probes the feed four times in that period.
+	// Zero means that entries are never stale.
+	StaleAfter time.Duration
+	// StaleChanged is called after [Entry.Stale] has changed. It must not wait, or acquire an
+	// entry. It may be nil.
+	StaleChanged func(e *Entry)
 	// Timed is called after each batch of results of a query was read. It may be nil.
 	Timed func(query string, began time.Time)
 
@@ -169,6 +176,7 @@ type Engine struct {
 	probes     probes
 	dependents dependents
 	checks     checks
+	outage     outage
 	stats      counters
 }
 
@@ -213,6 +221,7 @@ func New(o Options) *Engine {
 	e.room.L, e.workers.cond.L = &sync.Mutex{}, &e.workers.mu
 	e.reads.e, e.reads.due, e.reads.wake = e, map[*template][]wait{}, make(chan struct{}, 1)
 	e.checks.wake, e.probes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
+	e.outage.begun = make(chan struct{})
 	return e
 }
 
@@ -252,6 +261,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	if len(refused) > 0 {
 		return errors.Join(refused...)
 	}
+	e.outage.confirmed.Store(e.now()) // the feed gets the usual time to begin
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	for range e.opts.Workers {
@@ -263,6 +273,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	all.Go(func() { e.runLinger(ctx) })
 	all.Go(func() { e.runTicks(ctx) })
 	all.Go(func() { e.runAudits(ctx) })
+	all.Go(func() { e.runWatchdog(ctx) })
 	all.Go(func() {
 		<-ctx.Done()
 		e.room.L.Lock()

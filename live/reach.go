@@ -79,6 +79,7 @@ func (e *Engine) runProbes(ctx context.Context) {
 		e.probes.mu.Unlock()
 		began := time.Now()
 		if p.err = e.probe(ctx); p.err == nil {
+			e.outage.confirmed.Store(int64(began.Sub(e.start)))
 			e.probes.mu.Lock()
 			e.probes.asked, e.probes.lag = time.Time{}, time.Since(began)
 			e.probes.mu.Unlock()
@@ -118,7 +119,9 @@ type progress struct {
 	reads uint64 // the reads that have begun
 	shown uint64 // the state of the window
 	owed  uint64 // the state in which the window shows everything that has left jobs
-	marks []*Mark
+	// afterLoss is the first state that includes the changes which the feed has last lost.
+	afterLoss uint64
+	marks     []*Mark
 }
 
 // oweLocked notes that only a read that begins later shows what the entry has received.

@@ -86,6 +86,16 @@ func (r *reads) hold(by int) {
 	r.rouse()
 }
 
+// backlog returns the number of entries that are due and wait for a reader.
+func (r *reads) backlog() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.later) > 0 && r.later[0].at <= r.e.now() {
+		return r.ready + 1 // at least: only readers move entries that are due
+	}
+	return r.ready
+}
+
 // maxGroupBytes bounds how much is read at once, estimated from earlier reads of the queries.
 const maxGroupBytes = 8 << 20
 
@@ -138,6 +148,7 @@ func (r *reads) take() (group []wait, next time.Duration) {
 func (r *reads) run(ctx context.Context) {
 	select {
 	case <-r.e.following: // a read before the feed begins could miss a change
+	case <-r.e.outageBegun(): // results are stale then, and are read again when it begins
 	case <-ctx.Done():
 		return
 	}

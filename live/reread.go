@@ -62,6 +62,7 @@ func (en *Entry) invalidateLocked() {
 	en.jobs = nil
 	en.captured = nil
 	en.weight = 0
+	en.afterLoss = en.owed
 	en.read.lost = true
 	en.read.void()
 	if en.result != nil { // no worker has taken it yet

@@ -11,6 +11,8 @@ type Stats struct {
 	Lingering int   // now: about how many of Entries linger
 	Pending   int   // now: transactions that wait for a worker, counted once for each entry
 	Retained  int64 // now: bytes of patches and encoded snapshots
+	// Outage says that the feed is down or behind now: see [Options.StaleAfter].
+	Outage bool
 
 	Transactions uint64
 	Changes      uint64 // of tables that queries read
@@ -28,6 +30,7 @@ type Stats struct {
 	ReadErrors  uint64
 	Overflows   uint64 // entries read again because too many transactions came during a read
 	Resets      uint64
+	Outages     uint64
 	Probes      uint64 // of the feed, for [Engine.CatchUp]
 	Refused     uint64 // calls of Acquire beyond MaxEntries
 	Failed      uint64 // entries that ended with an error
@@ -38,7 +41,7 @@ type Stats struct {
 }
 
 type counters struct {
-	rowsRead, evaluations, watchMisses atomic.Uint64
+	rowsRead, evaluations, watchMisses, outages atomic.Uint64
 
 	transactions, changes, candidates, affected, patches, partialRows, partial, held             atomic.Uint64
 	reads, selects, readErrors, overflows, resets, refused, failed, denied, policyErrors, probes atomic.Uint64
@@ -52,6 +55,7 @@ func (e *Engine) Stats() Stats {
 	e.mu.Unlock()
 	return Stats{
 		Entries: entries, Lingering: lingering, Pending: int(e.pending.Load()), Retained: e.retained.Load(),
+		Outage: e.outage.active.Load(), Outages: c.outages.Load(),
 		Transactions: c.transactions.Load(), Changes: c.changes.Load(), Candidates: c.candidates.Load(), Affected: c.affected.Load(), Patches: c.patches.Load(),
 		PartialRows: c.partialRows.Load(), Partial: c.partial.Load(), Held: c.held.Load(),
 		Reads: c.reads.Load(), Selects: c.selects.Load(), Probes: c.probes.Load(), ReadErrors: c.readErrors.Load(), Overflows: c.overflows.Load(), Resets: c.resets.Load(),

@@ -43,6 +43,11 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations: {summary: Messages wait over a second for their sockets at p99.}
+      - alert: TidewireQueriesStale
+        expr: tidewire_live_stale > 0
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: The database or its change feed is unavailable.}
       - alert: TidewireReplicationLag
         expr: tidewire_live_lag_seconds > 10
         for: 2m

@@ -18,6 +18,7 @@ const (
 	TypeSnapshot        = "snapshot" // of a live query, written by package live
 	TypePatch           = "patch"
 	TypeSettled         = "settled"
+	TypeStatus          = "status" // of a live query: see [Reply.Stale]
 	TypeReached         = "reached"
 	TypeSkipped         = "skipped"
 	TypeRefused         = "refused"
@@ -93,6 +94,8 @@ type Reply struct {
 	Recovered *bool   `json:"recovered,omitempty"`
 	// Shape is that of a live query, for a client that asked for it.
 	Shape json.RawMessage `json:"shape,omitempty"`
+	// Stale says that the node cannot follow the database, so a live query may lack changes.
+	Stale *bool `json:"stale,omitempty"`
 	// Reason is the application's own code for a rejection.
 	Reason string `json:"reason,omitempty"`
 	// Data is the state of a channel for a new subscriber.

@@ -33,7 +33,7 @@ type Finding struct {
 }
 
 func (a *API) listFindings(r *http.Request) (any, error) {
-	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.configFindings(r)))
+	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
 	if l.Partial {
 		l.Items = append(l.Items, Finding{
 			Code: "NODE_UNREACHABLE", Severity: critical,

@@ -171,7 +171,8 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
   return (query, { keepPrevious, initial, live = true, client } = {}) => {
     const from = theClient(client)
     const { _connection } = from._link
-    return views(from, query && from.query(query), live, ({ getSnapshot, subscribe }, first) => {
+    return views(from, query && from.query(query), live, (shared, first) => {
+      const { getSnapshot, subscribe } = shared
       let read: QueryState<unknown> | undefined // once, when it is not live
       return {
         getSnapshot: () => read ?? getSnapshot(),
@@ -187,7 +188,7 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
             person = _connection._person
             stop()
             const end = (subscribe as SharedQuery['subscribe'])((now) => {
-              if (now.status === 'live') {
+              if ((shared as unknown as SharedQuery)._arrived(now)) {
                 read = now
                 setTimeout(() => end())
               }

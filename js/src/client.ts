@@ -198,8 +198,10 @@ export function createClient(options: ClientOptions): Client & Disposes {
           reject(signal?.reason) // if it is not settled
           queueMicrotask(() => stop()) // subscribe may not have returned yet
         }, signal)
-        stop = (self.query(query) as unknown as SharedQuery).subscribe(({ status, rows, error, retryAt }) => {
-          if (status === 'live') resolve(rows as never)
+        const shared = self.query(query) as unknown as SharedQuery
+        stop = shared.subscribe((state) => {
+          const { status, rows, error, retryAt } = state
+          if (shared._arrived(state)) resolve(rows as never)
           else if (error && !retryAt) reject(error)
           else if (status === 'idle') reject(connection._stopped)
           else return

@@ -98,8 +98,9 @@ export function paginate<Row = AnyRow>(client: Client, query: QueryRef<Row> | st
 
   /** Takes the requested window if it has arrived or failed, and says whether it has. */
   function advance(arrived: SharedQuery): boolean {
-    const { status, error, retryAt } = arrived.getSnapshot()
-    if (status !== 'live' && (status !== 'refused' || retryAt)) return false
+    const state = arrived.getSnapshot()
+    const { status, error, retryAt } = state
+    if (!arrived._arrived(state) && (status !== 'refused' || retryAt)) return false
     next = undefined
     if (status === 'refused') failure = error
     else if (!positionOf(arrived).reverse || continues(arrived, true)) shown = arrived

@@ -24,6 +24,7 @@ const required: { readonly [T in ServerFrame['type']]: Readonly<Record<string, s
   snapshot: { qid: 'string', version: 'number', epoch: 'string', key: 'object', rows: 'object', sum: 'string' },
   patch: { qid: 'string', version: 'number', ops: 'object', sum: 'string' },
   settled: { commit: 'number' },
+  status: { qid: 'string', stale: 'boolean' },
   reached: { id: 'string', lists: 'object' },
   published: { id: 'string' },
   skipped: { channel: 'string', count: 'number' },

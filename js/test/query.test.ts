@@ -49,6 +49,29 @@ describe('live query', () => {
     ])
   })
 
+  it('is stale while the server has no change feed, and still takes what the server rereads', async () => {
+    const { world, table, socket, state, holds } = await live()
+    socket.reply({ type: 'status', qid: 'another', stale: true })
+    holds()
+    socket.reply({ type: 'status', qid: table.qid, stale: true })
+    socket.reply(table.commit(table.put(2, 'b', 0)))
+    expect(state()).toEqual({ status: 'stale', rows: table.rows })
+    expect(await world.client.read({ query: 'board', input: { list: '7' } })).toEqual(table.rows)
+    socket.reply({ type: 'status', qid: table.qid, stale: false })
+    holds()
+  })
+
+  it('is never live if the server accepts it as stale', async () => {
+    const world = new World()
+    const table = new Table()
+    const statuses = new Set<string>()
+    world.client.query('board').subscribe(({ status }) => statuses.add(status))
+    const socket = await world.connect()
+    socket.reply({ type: 'subscribed', sid: '1', qid: table.qid, stale: true })
+    socket.reply(table.snapshot)
+    expect([...statuses]).toEqual(['loading', 'stale'])
+  })
+
   // Shows S47.
   it('an empty result is live', async () => {
     const { holds } = await live([])

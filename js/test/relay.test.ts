@@ -473,6 +473,23 @@ describe('pages that share a connection', () => {
     expect(tabs.map(({ client }) => client.connection.getSnapshot().status)).toEqual(Array(4).fill('connected'))
   })
 
+  it('every page learns that a live query is stale, also one that joins later', async () => {
+    const world = new World()
+    const open = () => {
+      const list = world.open().client.query('board')
+      list.subscribe(() => {})
+      return list
+    }
+    const lists = [open()]
+    await world.pass(100)
+    for (const stale of [true, false]) {
+      world.server.sockets[0]?.reply({ type: 'status', qid: 'q-board', stale })
+      lists.push(open())
+      await world.pass(100)
+      for (const list of lists) expect(list.getSnapshot().status).toBe(stale ? 'stale' : 'live')
+    }
+  })
+
   it('a live query is one subscription, and every page has the rows', async () => {
     const world = new World()
     world.server.commit('board', (table) => [table.put(1, 'a', 0)])

@@ -60,3 +60,16 @@ type InvalidatingSink interface {
 	// AcceptsInvalidate marks the sink. It is never called.
 	AcceptsInvalidate()
 }
+
+// Obstacle is something in the database that keeps a feed from beginning.
+type Obstacle struct {
+	Cause string // one line that names it
+	Fix   string
+}
+
+// Diagnoser is a [Database] that can say why its feed does not begin.
+type Diagnoser interface {
+	// Obstacles returns what the feed is waiting for now. An obstacle holds up every process that
+	// begins to follow the database. The error means that the database does not answer.
+	Obstacles(ctx context.Context) ([]Obstacle, error)
+}

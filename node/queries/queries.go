@@ -94,6 +94,8 @@ func New(c Config) *Queries {
 		MaxEntries: c.Entries,
 		Logger:     c.Logger,
 
+		StaleAfter:     staleAfter,
+		StaleChanged:   qs.staleChanged,
 		SubquerySchema: c.SubquerySchema,
 		Timed:          func(query string, began time.Time) { qs.Latency.Since(query, began) },
 	})

@@ -31,6 +31,7 @@ type subscription struct {
 	shape bool            // the client wants to know the shape
 	rules *rules          // whose guard has allowed it
 	ended bool
+	stale bool // the client was last told that the entry is stale
 	said  bool // the client was told that it has subscribed
 
 	// Guarded by lists.mu.
@@ -190,6 +191,7 @@ func (s *subscription) enter(e *live.Entry, err error) {
 	s.lists.mu.Lock()
 	s.entry = e
 	s.lists.mu.Unlock()
+	s.stale = e.Stale()
 	if err := s.place(s.since); err != nil {
 		s.fail(err)
 		return
@@ -199,6 +201,7 @@ func (s *subscription) enter(e *live.Entry, err error) {
 	s.lists.changeLocked()
 	s.lists.mu.Unlock()
 	s.since, s.said = nil, true
+	s.tellStatus()                  // a change before the join reached only earlier subscribers
 	if err := e.Err(); err != nil { // those that had joined when the entry ended were told then
 		s.over(e, toldOf(err))
 	}
@@ -230,6 +233,9 @@ func (s *subscription) place(since *wire.Since) error {
 	e := s.held()
 	o := hub.LogOptions{Offset: fresh}
 	r := wire.Reply{Type: wire.TypeSubscribed, SID: s.sid, QID: e.ID(), Shape: s.shapeOf(e)}
+	if s.stale {
+		r.Stale = new(true)
+	}
 	var delta *live.Frame
 	if since != nil {
 		epoch := e.Epoch()

@@ -41,6 +41,8 @@ const (
 	CodeBlocksWrites    Code = "PG_BLOCKS_WRITES"      // the publication makes writes to a table fail
 	CodeConnections     Code = "PG_CONNECTIONS"        // the pools exceed a connection limit
 	CodePooler          Code = "PG_POOLER"             // the replication URL leads through a pooler
+	CodeSlotBlocked     Code = "PG_SLOT_BLOCKED"       // a node's slot waits for an open transaction
+	CodeLongTransaction Code = "PG_LONG_TRANSACTION"   // an open transaction would block a new slot
 	// CodeRetained means that the slot keeps much of the log, or that nothing bounds what it may
 	// keep.
 	CodeRetained Code = "PG_RETAINED"
@@ -74,6 +76,7 @@ func (d *Database) Check(ctx context.Context) []Finding {
 	if d.opts.Inspect {
 		c.blocked(ctx)
 		c.connections(ctx)
+		c.transactions(ctx)
 	}
 	if d.opts.Slot != "" {
 		c.slot(ctx)

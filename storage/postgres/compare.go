@@ -134,13 +134,16 @@ func (d *Database) refresh(ctx context.Context, oid uint32) (what string, err er
 }
 
 // Probe implements [feed.Database]. It writes to the server's log and waits until everything before
-// that place has been delivered. It consumes a transaction id.
+// that place has been delivered. That consumes a transaction id, so it writes nothing if the
+// stream is at the end of the log: an idle database stays idle.
 func (d *Database) Probe(ctx context.Context) error {
 	conn, err := acquire(ctx, d.pool)
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)
 	}
-	rows, err := script(ctx, conn.Conn().PgConn(), "BEGIN; SET LOCAL synchronous_commit = local; SELECT pg_logical_emit_message(true, 'tidewire', ''); COMMIT")
+	delivered := "'" + lsn(d.delivered.Load()).String() + "'::pg_lsn"
+	rows, err := script(ctx, conn.Conn().PgConn(), `BEGIN; SET LOCAL synchronous_commit = local;
+		SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+` ELSE pg_logical_emit_message(true, 'tidewire', '') END; COMMIT`)
 	conn.Release()
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)

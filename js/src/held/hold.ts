@@ -8,7 +8,8 @@ import { createTimer } from '../socket/timer.js'
  *   known.
  * - `loading`: asked for, or will be when the connection is there. There is nothing to show yet.
  * - `live`: it follows the server.
- * - `stale`: it did. The connection is gone, or something is missing and on its way.
+ * - `stale`: it did. The connection is gone, something is missing and on its way, or the server has
+ *   lost its change feed.
  * - `refused`: the server said no, or ended it.
  */
 export type Status = 'idle' | 'loading' | 'live' | 'stale' | 'refused'

@@ -24,6 +24,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   let list: List | undefined
   let followed = false
   let waiting = true // patches are ignored until an answer or a snapshot
+  let stale = false // the server cannot follow the database, and rereads the rows instead
   let afresh: boolean | undefined // the next subscribe asks for a snapshot
   let leaving = 0 // as many answers to an unsubscribe are on their way; what comes before them is old
   let distrusted = false // the snapshot already had another sum: asking again would not help
@@ -55,7 +56,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
 
   function show(): void {
     if (list) self._provisional = NONE
-    const standing = hold._standing(!waiting, followed)
+    const standing = hold._standing(!waiting && !stale, followed)
     if (self._provisional.length && standing.status === 'loading') store._set({ status: 'stale', rows: self._provisional, provisional: true })
     else store._set({ ...standing, rows: list ? (self._shown ?? list._rows) : NONE })
   }
@@ -142,6 +143,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     get _waiting(): boolean {
       return waiting
     },
+    /** Whether a state has the rows that the server has, even if the server calls them stale. */
+    _arrived: ({ status }: QueryState<AnyRow>): boolean => status === 'live' || (status === 'stale' && !waiting),
     getSnapshot(): QueryState<AnyRow> {
       link._local?._flush()
       self._catchUp?.()
@@ -204,6 +207,10 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     _take(frame: ServerFrame): void {
       if ('sum' in frame) {
         if (frame.qid === self._qid) take(frame)
+      } else if (frame.type === 'status') {
+        if (frame.qid !== self._qid) return
+        stale = frame.stale
+        show()
       } else if ('sid' in frame && frame.sid === sid) {
         const no = 're' in frame ? frame.re : 'code' in frame && 'subscribe'
         if (leaving) {
@@ -214,6 +221,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
         } else if (frame.type === 'subscribed') {
           self._qid = frame.qid
           self._shape = frame.shape
+          stale = !!frame.stale
           waiting = !list || !frame.recovered // then a snapshot follows
           followed ||= !waiting
           // Another node may count otherwise.

@@ -56,6 +56,8 @@ export class Subscription {
   _awaits = false
   _acks = false
   _qid: string | undefined
+  /** The server cannot follow the database for this live query. */
+  _stale: boolean | undefined
   /** What the server has said of a live query's rows, if a page has asked. */
   _shape: unknown
   /** The channel's state from the application, as of the start of the subscription. */

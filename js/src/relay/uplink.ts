@@ -231,7 +231,7 @@ export class Uplink {
       if (since) {
         want._lacks = !this.#place(sub, page, want, since)
         if (want._lacks) return
-      } else page._tell({ type: 'subscribed', sid, channel: sub._channel, qid: sub._qid, shape: sub._shape, ...(want._at !== undefined && { offset: want._at, epoch: sub._ring._epoch }) })
+      } else page._tell({ type: 'subscribed', sid, channel: sub._channel, qid: sub._qid, shape: sub._shape, stale: sub._stale, ...(want._at !== undefined && { offset: want._at, epoch: sub._ring._epoch }) })
       asks.shift()
     }
   }
@@ -250,7 +250,7 @@ export class Uplink {
   #place(sub: Subscription, page: Page, want: Want, since: Since): boolean {
     const { _ring: ring, _channel: channel, _qid: qid } = sub
     const { _head: head, _epoch: epoch } = ring
-    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, data: want._placed ? undefined : sub._initial }
+    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, stale: sub._stale, data: want._placed ? undefined : sub._initial }
     let frames: readonly Numbered[] | undefined = []
     let recovered: boolean | undefined
     if (channel !== undefined && head === undefined) {
@@ -452,6 +452,10 @@ export class Uplink {
       case 'patch':
         this.#rows(frame, text)
         return
+      case 'status':
+        // Pages that join later learn it from their answer.
+        for (const sub of this.#subs.values()) if (sub._qid === frame['qid']) sub._stale = frame['stale'] as boolean
+        break
       case 'presence':
       case 'state':
         this.#presence(frame, text)
@@ -527,6 +531,7 @@ export class Uplink {
     const moved = qid !== undefined && qid !== sub._qid
     const shaped = !sub._shape && frame['shape']
     sub._qid = qid
+    sub._stale = frame['stale'] as boolean | undefined
     if ('data' in frame) sub._initial = frame['data']
     sub._shape = frame['shape'] ?? sub._shape
     if (why === READ) {

@@ -182,6 +182,15 @@ export interface SubscribedFrame {
   readonly data?: unknown
   /** Of a live query over an entity, if it was asked for. */
   readonly shape?: Shape
+  /** Of a live query: see {@link StatusFrame}. */
+  readonly stale?: boolean
+}
+
+/** The server has lost or regained the database's changes for a live query. */
+export interface StatusFrame {
+  readonly type: 'status'
+  readonly qid: string
+  readonly stale: boolean
 }
 
 /**
@@ -265,6 +274,7 @@ export type ServerFrame =
   | SnapshotFrame
   | PatchFrame
   | SettledFrame
+  | StatusFrame
   | ReachedFrame
   | Welcome
   | MessageFrame

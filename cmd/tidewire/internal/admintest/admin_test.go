@@ -73,7 +73,7 @@ func TestFindingsAppearAndDisappear(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		findings().want("CLAIM_MISSING", "GUARD_FAILING", "stuck read too slowly from open.a", "missed: 3", "!quick", "!disconnected")
 		time.Sleep(15 * time.Second)
-		findings().want("REPLICATION_LAG", "missed: 3) and is disconnected")
+		findings().want("FEED_DOWN", "REPLICATION_LAG", "missed: 3) and is disconnected")
 		n.call("key-view", "GET /connections?slow=true").want(`"actor":"stuck"`, `"closed":true`, "!quick")
 		n.db.down.Store(false)
 		findings()

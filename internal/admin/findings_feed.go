@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// diagnoseTime bounds the question to the database about a feed that is down.
+const diagnoseTime = time.Second
+
+// feedFindings names the cause while this node's live queries are stale.
+func (a *API) feedFindings(ctx context.Context) []Finding {
+	if a.Queries == nil || !a.Queries.Stats().Outage {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, diagnoseTime)
+	defer cancel()
+	finding := func(code, cause, fix string) Finding {
+		message := fmt.Sprintf("Live queries on node %s are stale: %s.", a.node(), cause)
+		return Finding{Code: code, Severity: critical, Subject: a.node(), Message: message, Fix: fix}
+	}
+	obstacles, err := feedObstacles(ctx, a.Queries.Database)
+	if err != nil {
+		return []Finding{finding("DATABASE_UNREACHABLE", "the database does not answer", "Check the database and the network. The server log has the error.")}
+	}
+	var found []Finding
+	for _, o := range obstacles {
+		found = append(found, finding("FEED_BLOCKED", o.Cause, "To unblock it, "+o.Fix+"."))
+	}
+	if len(found) == 0 {
+		found = append(found, finding("FEED_DOWN", "its change feed is down or behind", "Run tidewire doctor. The server log says why the feed has stopped."))
+	}
+	return found
+}
+
+func feedObstacles(ctx context.Context, db feed.Database) ([]feed.Obstacle, error) {
+	if diagnoser, ok := feed.As[feed.Diagnoser](db); ok {
+		return diagnoser.Obstacles(ctx)
+	}
+	return nil, nil
+}
