@@ -154,9 +154,10 @@ func TestConnectionLimitIsAReservation(t *testing.T) {
 // Shows S31 and P27.
 func TestAcceptBudgetShedsWithSpreadDelays(t *testing.T) {
 	t.Parallel()
-	s := start(t, tidewire.Options{Limits: tidewire.Limits{AcceptsPerSecond: 5, AcceptBurst: 10}})
+	s := start(t, tidewire.Options{Limits: tidewire.Limits{AcceptsPerSecond: 1, AcceptBurst: 10}})
 	var delays []int
 	in := 0
+	began := time.Now()
 	for range 60 {
 		_, resp, err := s.dialRaw(dialOptions{})
 		if err == nil {
@@ -169,12 +170,12 @@ func TestAcceptBudgetShedsWithSpreadDelays(t *testing.T) {
 		}
 		delays = append(delays, ms)
 	}
-	if in < 5 || in > 40 {
+	if refilled := int(time.Since(began).Seconds()); in < 5 || in > 11+refilled {
 		t.Fatalf("%d from one address accepted at once with a burst of 10", in)
 	}
 	first, last := delays[0], delays[len(delays)-1]
 	if last < first+1000 {
-		t.Fatalf("delays from %d to %d ms do not spread %d clients at 5 a second", first, last, len(delays))
+		t.Fatalf("delays from %d to %d ms do not spread %d clients at one a second", first, last, len(delays))
 	}
 	if s.Stats().Shed != uint64(len(delays)) {
 		t.Fatalf("Shed = %d, want %d", s.Stats().Shed, len(delays))

@@ -271,9 +271,17 @@ func reachAmongWriters(t *testing.T, db *sql.DB, followed feed.Database, again, 
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer cancel()
+	// Each write takes a permit. Writers that are faster than the feed would otherwise make each
+	// round wait for a longer backlog than the one before.
+	permits := make(chan struct{}, 60)
 	for w := range writers {
 		work.Go(func() {
 			for n := int64(1); ctx.Err() == nil; n++ {
+				select {
+				case <-permits:
+				case <-ctx.Done():
+					return
+				}
 				id := w*each + rnd.IntN(each)
 				exec(ctx, fmt.Sprintf("UPDATE items SET score = %d, note = 'n%d' WHERE id = %d", n, rnd.IntN(100), id))
 				if ctx.Err() == nil {
@@ -288,12 +296,16 @@ func reachAmongWriters(t *testing.T, db *sql.DB, followed feed.Database, again, 
 		}
 	}
 	for i := range rounds {
+		for range cap(permits) - len(permits) {
+			permits <- struct{}{}
+		}
 		switch {
 		case i%25 == 12:
 			exec(ctx, fmt.Sprintf("ALTER TABLE items ADD COLUMN c%d text", i))
 		case i%25 == 24 && lose != "":
 			exec(ctx, lose)
 		}
+		eventually(t, "new commits", func() bool { return len(permits) <= cap(permits)-3*writers })
 		var want [len(committed)]int64
 		for id := range want {
 			want[id] = committed[id].Load()

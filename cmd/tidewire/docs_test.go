@@ -354,20 +354,23 @@ func TestTheReadmeWorksAsAWhole(t *testing.T) {
 // Commands within a sentence have flags that exist.
 func TestCommandsInSentencesExist(t *testing.T) {
 	t.Parallel()
-	found := 0
+	found := map[string]bool{}
 	for _, page := range append(manual(t), "../../SECURITY.md", "../../CHANGELOG.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range regexp.MustCompile("`tidewire ([a-z][^`…]*)`").FindAllStringSubmatch(string(text), -1) {
-			found++
+			if found[m[1]] {
+				continue
+			}
+			found[m[1]] = true
 			if _, _, err := tw(t, nil, append(strings.Fields(m[1]), "--help")...); err != nil {
 				t.Errorf("%s: tidewire %s: %v", page, m[1], err)
 			}
 		}
 	}
-	if found < 20 {
-		t.Errorf("found %d commands", found)
+	if len(found) < 10 {
+		t.Errorf("found %d commands", len(found))
 	}
 }

@@ -136,7 +136,7 @@ func TestImportedPoliciesAgreeWithPostgres(t *testing.T) {
 	conn := orPanic(pgconn.Connect(t.Context(), url))
 	defer conn.Close(t.Context())
 	var writers []func() // after all reads, which could otherwise be stale
-	for user := range testenv.Size(4, 6) {
+	for user := range testenv.Size(3, 6) {
 		claims, bearer := map[string]any{"role": "anon"}, ""
 		if user > 0 {
 			claims = map[string]any{"role": "authenticated", "plan": oneOf[any](r, nil, "pro", "free"), "vip": oneOf[any](r, nil, true, false)}

@@ -85,7 +85,7 @@ func TestAServerDrainsAndEndsInTime(t *testing.T) {
 	}{
 		{"docker stop", "5s", []os.Signal{syscall.SIGTERM}, nil},
 		{"systemctl stop", "1s", []os.Signal{syscall.SIGTERM, syscall.SIGCONT}, nil},
-		{"timeout", "1s", nil, []string{"timeout", "8"}},
+		{"timeout", "1s", nil, []string{"timeout", "10m"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -95,6 +95,7 @@ func TestAServerDrainsAndEndsInTime(t *testing.T) {
 			p := startProcess(t, dir, command[0], command[1:]...)
 			stubborn(t, p.listening(t))
 			if c.signals == nil {
+				_ = p.Process.Signal(syscall.SIGALRM) // timeout takes this for the end of its time
 				eventually(t, "draining", func() bool { return strings.Contains(p.stderr.String(), "draining") })
 			}
 			begin := time.Now()

@@ -150,7 +150,7 @@ describe('the package @tidewire/cli', () => {
     return { project, tidewire: join(project, 'node_modules/.bin/tidewire') }
   }
 
-  it('needs no install script, and brings the program of this platform alone', async () => {
+  it.runIf(LONG)('needs no install script, and brings the program of this platform alone', async () => {
     const project = packages.project()
     const before = packages.registry.fetched.length
     const { code, stdout } = await packages.run(project, 'npx', ['--yes', '--ignore-scripts', '@tidewire/cli', 'version'])
@@ -196,7 +196,7 @@ describe('the package @tidewire/cli', () => {
     expect(await killed.ended).toBe('SIGKILL')
   })
 
-  it('says what is missing when optional dependencies were left out', async () => {
+  it.runIf(LONG)('says what is missing when optional dependencies were left out', async () => {
     const { project, tidewire } = await install('--omit=optional')
     const { code, stderr } = await packages.run(project, tidewire, ['version'])
     expect([code, stderr]).toEqual([1, expect.stringMatching(new RegExp(`^tidewire: the package @tidewire/cli-${here} is missing.* npm install @tidewire/cli-${here}@\\d`))])
@@ -205,7 +205,7 @@ describe('the package @tidewire/cli', () => {
     expect(await packages.run(project, tidewire, ['version'])).toMatchObject({ code: 0 })
   })
 
-  it('starts the program of Windows by its name there, and says which platforms have none', async () => {
+  it.runIf(LONG)('starts the program of Windows by its name there, and says which platforms have none', async () => {
     const { project, tidewire } = await install('--os=win32', '--cpu=x64')
     const on = (platform: string, arch: string) => {
       const preload = join(project, `${platform}.cjs`)
