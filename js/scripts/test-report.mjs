@@ -11,25 +11,24 @@ const read = (name) => (existsSync(join(folder, name)) ? readFileSync(join(folde
 const goName = (event) => `${event.Package.replace(MODULE, '.')} ${event.Test}`
 
 /**
- * The time of each top-level Go test. The time that Go reports for a test leaves out its parallel
- * subtests, so it is replaced by the sum of the subtests where that is larger.
+ * The time of each top-level Go test. Go's own figure for a test with parallel subtests either
+ * leaves them out or includes their wait for a free slot, so such a test gets the sum of its
+ * innermost subtests.
  */
 function goTests(events) {
+  const topName = (event) => goName({ ...event, Test: event.Test.split('/')[0] })
+  const isSubtest = (event) => event.Test.includes('/')
+  const parallel = new Set(events.filter((event) => event.Action === 'pause' && isSubtest(event)).map(topName))
   const ended = events.filter(({ Action }) => Action === 'pass' || Action === 'fail')
-  const tests = []
-  const subtestSeconds = new Map()
-  // A subtest ends before its parent.
-  for (const event of ended) {
-    const name = goName(event)
-    const seconds = Math.max(event.Elapsed, subtestSeconds.get(name) ?? 0)
-    if (event.Test.includes('/')) {
-      const parent = name.slice(0, name.lastIndexOf('/'))
-      subtestSeconds.set(parent, (subtestSeconds.get(parent) ?? 0) + seconds)
-    } else {
-      tests.push({ name, seconds })
-    }
-  }
-  return tests
+  return ended
+    .filter((event) => !isSubtest(event))
+    .map((event) => {
+      const name = goName(event)
+      if (!parallel.has(name)) return { name, seconds: event.Elapsed }
+      const family = ended.filter((other) => other.Test.startsWith(`${event.Test}/`) && other.Package === event.Package)
+      const innermost = family.filter((test) => !family.some((other) => other.Test.startsWith(`${test.Test}/`)))
+      return { name, seconds: innermost.reduce((sum, test) => sum + test.Elapsed, 0) }
+    })
 }
 
 function vitestTests(report) {
