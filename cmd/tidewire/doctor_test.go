@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -92,12 +91,7 @@ mutations:
 // nobody returns a loopback address on which nothing listens.
 func nobody(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
+	return "127.0.0.1:" + testenv.FreePort(t)
 }
 
 func TestServeWaitsForPostgreSQLAndDoctorSaysSo(t *testing.T) {
