@@ -121,6 +121,12 @@ func (d *Database) catalog(ctx context.Context, sql string, args ...string) ([][
 	}
 }
 
+// untouchedColumnSQL is true for a partition l that still has a column as CREATE TABLE wrote it,
+// together with its system column a. ATTACH PARTITION rewrites them all, so this tells a table that
+// was created as a partition from one that was created, filled and attached in one transaction.
+const untouchedColumnSQL = `EXISTS (SELECT FROM pg_attribute u
+	WHERE u.attrelid = l.oid AND u.attnum > 0 AND NOT u.attisdropped AND u.xmin = a.xmin AND u.cmin = a.cmin)`
+
 // describe returns what the catalog says about the tables that meet a condition over c (pg_class)
 // and n (pg_namespace). The parameters of the condition begin with $2.
 func (d *Database) describe(ctx context.Context, condition string, args ...string) ([]*description, error) {
@@ -156,7 +162,7 @@ SELECT json_build_object(
 			SELECT i.inhrelid AS oid, i.xmin AS attached FROM pg_inherits i WHERE i.inhparent = c.oid AND ` + attached + `
 			UNION ALL SELECT i.inhrelid, i.xmin FROM tree JOIN pg_inherits i ON i.inhparent = tree.oid AND ` + attached + `)
 		SELECT json_agg(json_build_object('oid', l.oid::int8, 'name', l.oid::regclass::text, 'leaf', l.relkind <> 'p', 'identity', l.relreplident, 'file', l.relfilenode::text,
-			'created', a.xmin = tree.attached, 'attached', tree.attached::text) ORDER BY l.oid)
+			'created', a.xmin = tree.attached AND ` + untouchedColumnSQL + `, 'attached', tree.attached::text) ORDER BY l.oid)
 		FROM tree JOIN pg_class l USING (oid) JOIN pg_attribute a ON a.attrelid = l.oid AND a.attnum = -1) END,
 	'published', coalesce((SELECT 'all' FROM pub WHERE puballtables), (SELECT 'table ' || r.oid FROM pg_publication_rel r, pub WHERE r.prpubid = pub.oid AND r.prrelid = c.oid)` + namespace + `),
 	'filtered', EXISTS (SELECT FROM pg_publication_rel r, pub WHERE r.prpubid = pub.oid AND r.prrelid = c.oid AND coalesce(to_jsonb(r)->>'prqual', to_jsonb(r)->>'prattrs') IS NOT NULL),

@@ -82,6 +82,7 @@ func TestAttachingAndDetachingPartitionsIsAReset(t *testing.T) {
 				{`TRUNCATE was`, "truncated"},
 				{`ALTER TABLE t DETACH PARTITION was`, "has lost its partition"},
 				{`DROP TABLE t3`, "has lost its partition"},
+				{`CREATE TABLE filled (LIKE t INCLUDING ALL); INSERT INTO filled VALUES (6, 65, 'x'); ALTER TABLE t ATTACH PARTITION filled FOR VALUES FROM (60) TO (70)`, "has a new partition"},
 			} {
 				e.exec(step.sql)
 				if r := e.sink.reset(t); !strings.Contains(r.reason, step.reason) {
