@@ -33,7 +33,7 @@ type Finding struct {
 }
 
 func (a *API) listFindings(r *http.Request) (any, error) {
-	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
+	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
 	if l.Partial {
 		l.Items = append(l.Items, Finding{
 			Code: "NODE_UNREACHABLE", Severity: critical,
@@ -65,10 +65,10 @@ func (a *API) rejectionFindings() (found []Finding) {
 		case e.Code == wire.CodeRecordGone: // the row may simply not exist
 		case e.Actor != "": // anonymous clients have no claims
 			for _, o := range e.Operands {
-				if claim, ok := strings.CutPrefix(o.Name, "actor.claims."); ok && o.Missing {
+				if claim, ok := strings.CutPrefix(o.Name, "actor.claims."); ok && (o.Missing || o.Value == "null") {
 					f.Code, f.Severity, f.Subject = "CLAIM_MISSING", warning, claim
-					f.Message = fmt.Sprintf("%s was denied %s: a rule reads the claim %s, which the token lacks.", e.Actor, e.Name, claim)
-					f.Fix = "Add the claim to the token, or correct its name in the rule."
+					f.Message = fmt.Sprintf("%s was denied %s: a rule reads the claim %s, which is missing or null.", e.Actor, e.Name, claim)
+					f.Fix = fixMissingClaim
 					found = append(found, f)
 				}
 			}

@@ -9,8 +9,8 @@ import (
 	"github.com/tidewire/tidewire/node/access"
 )
 
-// MissingClaims returns the claims that a query's SQL reads and an actor lacks. They count as NULL,
-// so the actor may get an empty result and no error.
+// MissingClaims returns the claims that a query's SQL reads and that are missing or null for an
+// actor. They count as NULL, so the actor may get an empty result and no error.
 func (qs *Queries) MissingClaims(ctx context.Context, name string, actor access.Actor) (missing []string) {
 	r := qs.rulesOf(name)
 	if r == nil {
@@ -21,7 +21,7 @@ func (qs *Queries) MissingClaims(ctx context.Context, name string, actor access.
 		paths = slices.Concat(paths, claims.FindPaths("$"+strings.Join(q.ActorParams(), " $")))
 	}
 	for _, path := range paths {
-		if _, found := claims.Lookup(actor.Claims, path); !found {
+		if lacks(actor, path) {
 			missing = append(missing, claims.FormatPath(path))
 		}
 	}

@@ -36,10 +36,16 @@ func (qs *Queries) rulesOf(name string) *rules {
 	return qs.guards[name]
 }
 
+// lacks reports whether a claim is missing or null. Rules cannot tell the two apart.
+func lacks(actor access.Actor, path []string) bool {
+	value, _ := claims.Lookup(actor.Claims, path)
+	return value == nil
+}
+
 // warnMissing explains an unexpectedly empty result, once for each query and claim.
 func (qs *Queries) warnMissing(name string, r *rules, actor access.Actor) {
 	for i, path := range r.paths {
-		if _, found := claims.Lookup(actor.Claims, path); !found && actor.ID != "" && !r.warned[i].Swap(true) {
+		if lacks(actor, path) && actor.ID != "" && !r.warned[i].Swap(true) {
 			qs.Logger.Warn("an actor lacks a claim that a query reads; it counts as NULL", "query", name, "claim", claims.FormatPath(path), "actor", actor.ID)
 		}
 	}

@@ -26,6 +26,19 @@ func TestRejectionNamesRuleAndValues(t *testing.T) {
 	})
 }
 
+func TestClaimThatAQueryReadsAsNullIsAFinding(t *testing.T) {
+	withNode(t, func(n *node) {
+		stream := n.call("unassigned", "GET /queries/cards/events")
+		stream.want(`"rows":[]`)
+		n.call("key-view", "GET /findings").want("CLAIM_MISSING", "Query cards reads the claim org, which is missing or null for unassigned")
+		stream.close()
+		time.Sleep(time.Second)
+		n.call("key-view", "GET /findings").want(noItems)
+		n.call("unassigned", "GET /channels/org.7/events").want("TOPIC_FORBIDDEN")
+		n.call("key-view", "GET /findings").want("a rule reads the claim org")
+	})
+}
+
 // Shows F18.
 func TestDataNeedsTheReadRoleAndIsAudited(t *testing.T) {
 	withNode(t, func(n *node) {

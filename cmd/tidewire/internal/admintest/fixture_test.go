@@ -56,6 +56,9 @@ func (n *node) Verify(_ context.Context, token string) (auth.Identity, error) {
 func authenticate(r *http.Request) (*tidewire.Grant, error) {
 	id, _ := auth.Token(r)
 	claims := map[string]any{"plan": "free", "tidewire.trusted": map[string]any{}}
+	if id == "unassigned" {
+		claims["org"] = nil
+	}
 	return &tidewire.Grant{Actor: tidewire.Actor{ID: id, Claims: claims}, ExpiresAt: time.Now().Add(time.Hour)}, nil
 }
 
