@@ -46,6 +46,7 @@ func (e *Engine) Catalog(ctx context.Context) query.Catalog {
 	c.Table = func(name row.Name) (*row.Table, error) { return e.opts.Database.Table(ctx, name) }
 	if db, ok := feed.As[sqlinfo.Analyzer](e.opts.Database); ok {
 		c.Analyze = func(sql string) (*sqlinfo.Select, error) { return db.AnalyzeSelect(ctx, sql) }
+		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) { return foreignKeys(ctx, e.opts.Database, name) }
 	}
 	return c
 }
@@ -53,14 +54,20 @@ func (e *Engine) Catalog(ctx context.Context) query.Catalog {
 // resolved is a catalog that needs no database, so that a query can be compiled under a lock.
 type resolved struct {
 	query.Catalog
-	tables   map[row.Name]*row.Table
-	analyses map[string]analysis
+	tables      map[row.Name]*row.Table
+	analyses    map[string]analysis
+	foreignKeys map[row.Name][]sqlinfo.ForeignKey
+}
+
+func (r *resolved) equal(o *resolved) bool {
+	return maps.Equal(r.tables, o.tables) && reflect.DeepEqual(r.analyses, o.analyses) && reflect.DeepEqual(r.foreignKeys, o.foreignKeys)
 }
 
 // resolve describes the inner tables of templates over one table. A template gets a new catalog
 // only if a description has changed. The error is temporary: others show when it is compiled.
 func (e *Engine) resolve(ctx context.Context, def *row.Table, templates ...*template) (unavailable error) {
 	tables, errs := map[row.Name]*row.Table{}, map[row.Name]error{}
+	keys := map[row.Name][]sqlinfo.ForeignKey{}
 	for _, tp := range templates {
 		r, failures := &resolved{Catalog: e.Catalog(ctx), tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
 		r.Table = func(name row.Name) (*row.Table, error) {
@@ -73,18 +80,21 @@ func (e *Engine) resolve(ctx context.Context, def *row.Table, templates ...*temp
 			r.tables[name], failures[name] = tables[name], errs[name]
 			return tables[name], errs[name]
 		}
+		r.foreignKeys = map[row.Name][]sqlinfo.ForeignKey{}
+		stopKeys := r.recordForeignKeys(keys, &unavailable)
 		stop := r.recordAnalyses(&unavailable)
 		if _, _ = query.CompileWith(tp.def, def, r.Catalog); unavailable != nil {
 			return unavailable
 		}
 		stop()
+		stopKeys()
 		r.Table = func(name row.Name) (*row.Table, error) {
 			if t, asked := r.tables[name]; asked {
 				return t, failures[name]
 			}
 			return nil, feed.ErrAltered
 		}
-		if old := tp.catalog.Load(); old == nil || tp.plan.Load() == nil || !maps.Equal(old.tables, r.tables) || !reflect.DeepEqual(old.analyses, r.analyses) {
+		if old := tp.catalog.Load(); old == nil || tp.plan.Load() == nil || !old.equal(r) {
 			tp.catalog.Store(r)
 		}
 	}

@@ -184,7 +184,7 @@ func (m *matcher) consider(en *Entry, v verdict) {
 		m.touch(en, hit{kind: kind, unmoved: p.unmoved, img: m.image(p)})
 	case v == left, m.old != nil && (!p.oldComplete || en.mayMatch(m.old)):
 		if m.gone == nil {
-			m.gone = &image{key: m.key}
+			m.gone = &image{key: m.key, row: m.now}
 		}
 		m.touch(en, hit{kind: hitGone, img: m.gone})
 	}

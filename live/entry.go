@@ -44,6 +44,7 @@ type Entry struct {
 	room      [1]job // memory for jobs, which seldom has more than one
 	weight    int    // of jobs and captured
 	scheduled bool   // the entry is in the queue of the workers, or a worker has it
+	guarded   bool   // a read has failed on its rows, so the next ones use [query.Bound.Guarded]
 	through   uint64 // of the last result
 	read      readState
 	result    *result

@@ -24,7 +24,7 @@ type hit struct {
 	unmoved  bool   // the change cannot bring the row into the window
 	inserted bool   // of hitNested
 	level    uint8  // of hitNested: the index of the include, plus one
-	img      *image // for hitGone, with the key alone
+	img      *image // for hitGone, the key with the new row, which is nil after a delete
 }
 
 func (h hit) mayAdd() bool { return h.kind == hitPut || h.kind == hitPartial }

@@ -27,12 +27,13 @@ type readBatch struct {
 // batchesOf sorts readings into batches.
 func batchesOf(all []*reading) (batches []*readBatch) {
 	type key struct {
-		plan *plan
-		text string // of the input, or of the statement
+		plan    *plan
+		text    string // of the input, or of the statement
+		guarded bool
 	}
 	questions, byText := map[key]*question{}, map[key]*readBatch{}
 	for _, rd := range all {
-		k := key{rd.plan, rd.bound.Input.Text}
+		k := key{rd.plan, rd.bound.Input.Text, rd.guarded}
 		if q := questions[k]; q != nil {
 			q.readings = append(q.readings, rd)
 			continue

@@ -35,12 +35,17 @@ type reading struct {
 	most int // after errTogether: how many entries may share the next statement
 	done bool
 
-	paged bool // the last page was read
+	guarded bool // bound is
+	paged   bool // the last page was read
 }
 
 // newReading plans the read of an entry. The caller holds the entry's mu.
 func newReading(en *Entry) *reading {
 	rd := &reading{en: en, plan: en.plan, bound: en.bound, res: &result{plan: en.plan}}
+	if en.guarded {
+		rd.guarded = true
+		rd.bound = en.bound.Guarded()
+	}
 	rd.want = en.e.opts.MaxRows + 1
 	if limit := en.plan.q.Definition.Limit; limit > 0 {
 		rd.want = limit + slackOf(limit)

@@ -276,6 +276,10 @@ func (r *reads) finish(rd *reading, err error) {
 	// The captured transactions have been applied, and a later read sees them.
 	en.takeCapturedLocked()
 	en.read.end()
+	if !rd.guarded && rd.failsOnData() { // perhaps on a row that the actor may not see
+		en.guarded = true
+		err = errOthers
+	}
 	// after ErrAltered it waits until the table is described again
 	cold := en.ready != nil && !errors.Is(err, feed.ErrAltered)
 	delay, own := int64(0), !errors.Is(err, errOthers) && !errors.Is(err, errTogether)

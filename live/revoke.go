@@ -3,6 +3,8 @@ package live
 import (
 	"time"
 
+	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -43,8 +45,12 @@ func (d *innerState) revoker(w *window, sets []*query.Sets) func(*image) *image 
 			return nil
 		}
 	}
+	revocation := sets[0].RevokedSince(w.sets)
 	latest := func(level int, key row.Value, r row.Row) row.Row {
-		if now, changed := d.missed[rowID{uint8(level), key}]; changed && now.Complete(sets[level].Query().Filter) {
+		q := sets[level].Query()
+		now, changed := d.missed[rowID{uint8(level), key}]
+		now = depend.Filled(q, now, r)
+		if changed && now.Complete(q.Filter) {
 			return now
 		}
 		return r
@@ -53,7 +59,7 @@ func (d *innerState) revoker(w *window, sets []*query.Sets) func(*image) *image 
 		w.tree.Revoke(sets[1:], func(index int, key row.Value, r row.Row) row.Row { return latest(index+1, key, r) })
 	}
 	return func(img *image) *image {
-		if r := latest(0, img.key, img.row); r == nil || sets[0].Match(r) == query.False {
+		if nest.Denied(revocation, sets[0], img.row, latest(0, img.key, img.row)) {
 			return nil
 		}
 		if w.tree != nil && w.tree.Changed(img.row) {

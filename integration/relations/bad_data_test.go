@@ -38,3 +38,47 @@ func TestUnreadableValueEndsOnlyItsResults(t *testing.T) {
 		e.want(plain, "1 2")
 	})
 }
+
+func TestValueOfAHiddenRowEndsNoResult(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		typ, bad := "jsonb", `{"w":12.5}`
+		if db.Engine() == row.SQLite {
+			typ, bad = "text", "no JSON"
+		}
+		db.exec(`CREATE TABLE orgs (id integer PRIMARY KEY); INSERT INTO orgs VALUES (1), (2);
+			CREATE TABLE members (who integer, org integer, PRIMARY KEY (who, org)); INSERT INTO members VALUES (1, 1), (2, 2);
+			CREATE TABLE docs (id integer PRIMARY KEY, org integer, meta ` + typ + `); INSERT INTO docs VALUES (1, 1, '{"w":5}')`)
+		e := start(db)
+		const wide = "(meta->>'w')::int > 1"
+		const visible = "org IN (SELECT org FROM members WHERE who = $actor.id) OR org < 0"
+		check(t, e.DeclareEntity(live.Entity{Name: "doc", From: "docs", Visible: visible}),
+			e.DeclareEntity(live.Entity{Name: "wide", From: "docs", Visible: wide + " AND org IN (SELECT org FROM members WHERE who = $actor.id)"}))
+		cases := []struct {
+			def        query.Definition
+			one, three string // the rows with one document, and after two more
+		}{
+			{query.Definition{Entity: "doc", Columns: keyOnly, Where: wide}, "[{id:1}]", "[{id:1},{id:3}]"},
+			{query.Definition{Entity: "wide", Columns: keyOnly}, "[{id:1}]", "[{id:1},{id:3}]"},
+			{query.Definition{Entity: "doc", Columns: keyOnly, Where: wide + " OR id < 0", Page: query.Page{Size: 5}}, "[{id:1}]", "[{id:1},{id:3}]"},
+			{query.Definition{Entity: "doc", Where: wide, Values: map[string]string{"n": "count(*)"}}, "[{n:1}]", "[{n:2}]"},
+			{query.Definition{From: "orgs", Where: "id IN (SELECT org FROM VISIBLE doc WHERE " + wide + ")"}, "[{id:1}]", "[{id:1}]"},
+			{query.Definition{From: "orgs", Where: "id IN (SELECT (meta->>'w')::int FROM VISIBLE doc)"}, "[]", "[{id:2}]"},
+			{query.Definition{From: "orgs", Include: map[string]query.Include{"n": {Count: "doc", By: "org", Where: wide}}}, "[{id:1,n:1},{id:2,n:0}]", "[{id:1,n:2},{id:2,n:0}]"},
+			{query.Definition{SQL: "SELECT id FROM docs WHERE CAST(meta->>'w' AS integer) > 1 ORDER BY id", Entities: []string{"doc"}}, "[{id:1}]", "[{id:1},{id:3}]"},
+		}
+		var open []*live.Entry
+		for _, c := range cases {
+			open = append(open, must(e.try(c.def, "")))
+			e.wantRows(open[len(open)-1], c.one)
+		}
+		db.exec("INSERT INTO docs VALUES (2, 2, '" + bad + `'), (3, 1, '{"w":2}')`)
+		for i, c := range cases {
+			e.wantRows(open[i], c.three)
+			fresh, err := e.try(c.def, "")
+			if err != nil {
+				t.Fatalf("case %d: %v", i, err)
+			}
+			e.wantRows(fresh, c.three)
+		}
+	})
+}

@@ -205,3 +205,43 @@ func TestLateReadBringsNothingBack(t *testing.T) {
 		}
 	})
 }
+
+// Deleting, unlinking or filtering out a row revokes nothing, so it waits for the rest.
+func TestASlowReadRemovesOnlyRevokedRowsEarly(t *testing.T) {
+	withTracker(t, func(t *testing.T, db *database, e *engine, _ *live.Entry) {
+		check(t, e.DeclareEntity(listing))
+		db.exec("INSERT INTO tasks VALUES (11, 1, 'a'), (12, 1, 'a'), (13, 1, 'a'); INSERT INTO members VALUES (9, 2, 1)")
+		lines := query.Definition{Entity: "listing", Where: "id < 3", Include: map[string]query.Include{
+			"t": {Many: "task", By: "project_id", Where: "title = 'a'", Columns: keyOnly},
+			"n": {Count: "task", By: "project_id"}, "s": {Sum: "task.id", By: "project_id"}, "top": {Max: "task.id", By: "project_id"},
+		}}
+		list := query.Definition{Entity: "task", Where: "title = 'a'", Columns: keyOnly, Include: map[string]query.Include{"n": {Count: "comment", By: "task_id"}}}
+		entries := []*live.Entry{must(e.try(lines, "")), must(e.try(list, ""))}
+		other := e.open("tasks", "", 2)
+		e.settle(append(entries, other)...)
+		release := e.holdReads()
+		db.exec(`DELETE FROM tasks WHERE id = 13; UPDATE tasks SET title = 'b' WHERE id = 12; UPDATE tasks SET project_id = 2 WHERE id = 11;
+			INSERT INTO tasks VALUES (5, 1, 'a')`)
+		e.awaitHeldRead()
+		db.exec("DELETE FROM members WHERE user_id = 2")
+		e.await(other, "") // so the first reads are overdue
+		for i, en := range entries {
+			if len(e.frames(en)) > 0 {
+				t.Errorf("case %d showed %s without a read", i, brief(en))
+			}
+		}
+		release()
+		e.wantRows(entries[0], "[{id:1,n:3,s:27,t:[{id:5}],top:12},{id:2,n:2,s:31,t:[{id:11}],top:20}]")
+		e.wantRows(entries[1], "[{id:5,n:0},{id:11,n:0}]")
+	})
+}
+
+// The include has no rule of its own, because the visibility of its parent implies it.
+func TestRowThatMovesToAHiddenParentLeavesWithoutARead(t *testing.T) {
+	withTracker(t, func(t *testing.T, db *database, e *engine, _ *live.Entry) {
+		def := query.Definition{Entity: "task", Columns: keyOnly, Include: map[string]query.Include{"c": {Many: "comment", By: "task_id", Columns: keyOnly}}}
+		e.revoke(db, "UPDATE comments SET task_id = 30 WHERE id = 100; INSERT INTO tasks VALUES (11, 1, '')", []revocationCase{
+			{def: def, held: "[{c:[],id:10},{c:[],id:20}]", read: "[{c:[],id:10},{c:[],id:11},{c:[],id:20}]"},
+		})
+	})
+}

@@ -26,18 +26,23 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 	}
 	c.part = "from"
 	src := c.q.addSource(c.table(def.From, false, 0))
-	var parts []*node
+	var parts, access, rest []*node
 	for _, p := range [][2]string{{"where", def.Where}, {"visible", def.Visible}, {"entity", def.EntityVisible}} {
 		if c.part, c.scope = p[0], scopeOf(src); strings.TrimSpace(p[1]) != "" {
 			n, err := c.condition(p[1], false)
 			if err != nil {
 				return nil, err
 			}
-			if parts = append(parts, n); p[0] != "where" {
-				c.q.accessRules = append(c.q.accessRules, accessRule{src, n})
+			parts = append(parts, n)
+			if p[0] == "where" {
+				rest = append(rest, n)
+				continue
 			}
+			access = append(access, n)
+			c.q.accessRules = append(c.q.accessRules, accessRule{src, n})
 		}
 	}
+	c.q.guard(access, rest)
 	var list, groups []string
 	for i, name := range slices.Concat(def.Group, slices.Sorted(maps.Keys(def.Values))) {
 		var col row.Column

@@ -21,6 +21,8 @@ type Catalog struct {
 	Sets     map[string]Set
 	// Analyze describes a SELECT. It is nil if the database cannot.
 	Analyze func(sql string) (*sqlinfo.Select, error)
+	// ForeignKeys returns those that a table declares, for includes. Nil means that none has any.
+	ForeignKeys func(row.Name) ([]sqlinfo.ForeignKey, error)
 }
 
 // Visibility says which rows and columns an entity shows.

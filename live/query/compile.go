@@ -111,8 +111,9 @@ type node struct {
 	bare     bool // SQLite: the column is on the right side of an IN, where affinity and collation do not apply
 	collate  row.Collation
 	sub      *subquery
-	optional bool // a list that is NULL allows every row
-	bytes    bool // text is compared by its bytes, as in [row.OrderKey]
+	guard    *node // in a guarded statement, the node is evaluated only where this holds
+	optional bool  // a list that is NULL allows every row
+	bytes    bool  // text is compared by its bytes, as in [row.OrderKey]
 }
 
 // arg is a constant or a parameter, to be compared with a column of the type.

@@ -212,7 +212,7 @@ func (c *compiler) compile() error {
 	if err := c.declare(); err != nil {
 		return err
 	}
-	var parts []*node
+	var parts, access, rest []*node
 	for _, p := range []struct{ part, text string }{{"by", c.join}, {"where", def.Where}, {"visible", def.Visible}, {"entity", def.EntityVisible}} {
 		if strings.TrimSpace(p.text) == "" {
 			continue
@@ -221,10 +221,17 @@ func (c *compiler) compile() error {
 		if err != nil {
 			return err
 		}
-		if parts = append(parts, n); p.part == "visible" || p.part == "entity" {
+		parts = append(parts, n)
+		if p.part == "where" {
+			rest = append(rest, n)
+			continue
+		}
+		access = append(access, n)
+		if p.part != "by" || c.nested.inherited {
 			q.accessRules = append(q.accessRules, accessRule{q.sources[0], n})
 		}
 	}
+	q.guard(access, rest)
 	q.where = conjunction(parts)
 	if err := c.includes(def.Include); err != nil {
 		return err
@@ -236,6 +243,9 @@ func (c *compiler) compile() error {
 		return err
 	}
 	if err := c.orderBy(); err != nil {
+		return err
+	}
+	if err := c.shadowColumns(); err != nil {
 		return err
 	}
 	if err := c.paginate(); err != nil {
@@ -341,10 +351,22 @@ func (c *compiler) orderBy() (err error) {
 	if q.Order, err = row.NewOrder(t, q.order...); err != nil {
 		q.Class, q.Reason = Rerun, "order: "+err.Error()
 		if t.Engine == row.PostgreSQL && strings.Contains(err.Error(), "collation") {
-			q.Reason += ` (COLLATE "C" in the order would make it one)`
+			q.Reason += " (" + q.collationAdvice() + ")"
 		}
 	}
 	return nil
+}
+
+// collationAdvice says how an order that needs the database's collation could do without it.
+func (q *Query) collationAdvice() string {
+	rest := q.order
+	for len(rest) > 0 && slices.Contains(q.Table.Key, rest[len(rest)-1].Column) {
+		rest = rest[:len(rest)-1]
+	}
+	if _, err := row.NewOrder(q.Table, rest...); err == nil && len(rest) > 0 {
+		return "leave the key out of the order: it then breaks ties by its bytes"
+	}
+	return `COLLATE "C" in the order would make it one`
 }
 
 // OrderShown reports whether clients see all columns that decide the order. Lists with equal rows

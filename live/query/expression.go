@@ -295,6 +295,8 @@ func (w *writer) fragments(sql []any) {
 			w.array(arg(part))
 		case clock:
 			w.clock(part)
+		case fence:
+			w.fence()
 		case *subquery:
 			w.subquery(part)
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,8 +80,8 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 	switch {
 	case n.Index == maxIncludes || c.level == maxIncludeDepth:
 		return nil, fmt.Errorf("a query has at most %d includes, on %d levels", maxIncludes, maxIncludeDepth)
-	case name == "" || c.q.Table.Column(name) >= 0:
-		return nil, errors.New("choose a name that no column has")
+	case name == "":
+		return nil, errors.New("an include needs a name")
 	case n.Kind == "":
 		return nil, errors.New("name an entity in exactly one of one, many, count, sum, min and max")
 	case !known:
@@ -95,10 +94,11 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 	c.part = n.Kind
 	table := c.table(entity.From, false, 0)
 	def := Definition{Name: root.Definition.Name, Entity: n.Entity, Where: inc.Where, EntityVisible: entity.Visible, Order: inc.Order, Limit: inc.Limit, Every: root.Definition.Every}
-	if err := cmp.Or(n.show(&def, entity, table, inc.Columns, column), n.relate(inc, table)); err != nil {
+	if err := cmp.Or(n.show(&def, entity, table, inc.Columns, column), c.relate(n, inc, table)); err != nil {
 		return nil, err
 	}
 	if n.inherits(entity.Visible, table) {
+		n.inherited = true
 		def.EntityVisible = ""
 	}
 	return n, c.compileNested(n, def, inc, table)
@@ -142,46 +142,6 @@ func (n *Nested) show(def *Definition, entity Visibility, t *row.Table, columns 
 	return nil
 }
 
-var throughSyntax = regexp.MustCompile(`^([\pL\pN_." ]+?)\s*\(\s*([\pL\pN_"]+)\s*,\s*([\pL\pN_"]+)\s*\)$`)
-
-// relate finds the columns that join the related table to the parent.
-func (n *Nested) relate(inc Include, child *row.Table) error {
-	parent, on := n.parent.Table, inc.On
-	key := func(t *row.Table) string {
-		if len(t.Key) != 1 {
-			return ""
-		}
-		return t.Columns[t.Key[0]].Name
-	}
-	switch {
-	case bit(inc.By != "")+bit(len(on) > 0)+bit(n.Through) != 1:
-		return errors.New("give either by or through")
-	case n.Through && (!throughSyntax.MatchString(inc.Through) || key(child) == "" || key(parent) == ""):
-		return errors.New(`through is "table (parent_column, related_column)", between tables whose keys have one column`)
-	case n.Through:
-		return nil
-	case n.Kind == "one" && parent.Column(inc.By) >= 0:
-		on = map[string]string{key(child): inc.By}
-	case inc.By != "":
-		on = map[string]string{inc.By: key(parent)}
-	}
-	for _, name := range slices.Sorted(maps.Keys(on)) {
-		switch l := (Link{child.Column(name), parent.Column(on[name])}); {
-		case name == "" || on[name] == "":
-			return errors.New("the key has several columns: write by: {related_column: parent_column}")
-		case l.Child < 0:
-			return errors.New(noColumn(child, name))
-		case l.Parent < 0:
-			return errors.New(noColumn(parent, on[name]))
-		case child.Columns[l.Child].Type.Kind != parent.Columns[l.Parent].Type.Kind:
-			return fmt.Errorf("columns %s and %s have different types", name, on[name])
-		default:
-			n.Links = append(n.Links, l)
-		}
-	}
-	return nil
-}
-
 // inherits reports whether an entity's rule says no more than that the parent row is visible.
 func (n *Nested) inherits(visible string, child *row.Table) bool {
 	e, _ := parseWhere("", visible)
@@ -198,7 +158,7 @@ func (n *Nested) join(inc Include, child *row.Table, operator string) string {
 	param := func(col int) string { return " " + operator + " $" + parentPrefix + "_" + strconv.Itoa(col) }
 	var parts []string
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
-		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[child.Key[0]].Name), m[3], m[1], m[2], param(n.parent.Table.Key[0])))
+		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[n.junctionLink.Child].Name), m[3], m[1], m[2], param(n.junctionLink.Parent)))
 	}
 	for _, l := range n.Links {
 		parts = append(parts, sqltext.Quote(child.Columns[l.Child].Name)+param(l.Parent))
@@ -225,7 +185,8 @@ func (c *compiler) compileNested(n *Nested, def Definition, inc Include, table *
 	if err != nil {
 		return err
 	}
-	if n.Through { // the join is compiled first, so its table follows the related one
+	byKeys := n.Through && n.junctionLink == Link{Child: table.Key[0], Parent: n.parent.Table.Key[0]}
+	if byKeys { // the join is compiled first, so its table follows the related one
 		n.Junctions = c.catalog.junctions(inc.Through, each.q.sources[1].table)
 	}
 	if each.whereReadsParent {
@@ -237,6 +198,35 @@ func (c *compiler) compileNested(n *Nested, def Definition, inc Include, table *
 	}
 	n.Query, n.all, n.Exact = each.q, all.q, len(each.inexact) == 0 && !n.Through
 	return err
+}
+
+// shadowColumns takes the columns out of the result that have the name of an include, so that a
+// migration which adds one does not end the query. Clients need the columns that the query uses.
+func (c *compiler) shadowColumns() error {
+	q := c.q
+	for _, n := range q.Nested {
+		i := q.Table.Column(n.Name)
+		if i < 0 {
+			continue
+		}
+		sorts := slices.ContainsFunc(q.order, func(k row.OrderKey) bool { return k.Column == i })
+		joins := slices.ContainsFunc(q.Nested, func(o *Nested) bool { return slices.Contains(o.Parent, i) })
+		if sorts || joins || q.Filter.Has(i) {
+			return fmt.Errorf("include %s: the query uses the column of this name: choose another", n.Name)
+		}
+		q.Columns = slices.DeleteFunc(q.Columns, func(col int) bool { return col == i })
+		q.Projection = row.NewProjection(q.Table, q.Columns)
+	}
+	return nil
+}
+
+// asStored returns the type with which a parent's value passes through an input unchanged. SQLite
+// stores JSON as text, and compares that text.
+func asStored(t row.Type) row.Type {
+	if t.Engine == row.SQLite && t.Kind == row.JSON {
+		t.Kind = row.Dynamic
+	}
+	return t
 }
 
 // parentParam compiles a column of the parent row, which is a parameter of an include's query.
@@ -254,5 +244,5 @@ func (c *compiler) parentParam(o operand, t row.Type) arg {
 	if !slices.Contains(c.nested.Parent, col) {
 		c.nested.Parent = append(c.nested.Parent, col)
 	}
-	return arg{param: parentPrefix + parent.Columns[col].Name, typ: wide(t)}
+	return arg{param: parentPrefix + parent.Columns[col].Name, typ: asStored(wide(t))}
 }

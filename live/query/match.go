@@ -34,7 +34,8 @@ type Bound struct {
 	Query *Query
 	Input Input
 
-	where *bound
+	where   *bound
+	guarded bool // see [Bound.Guarded]
 }
 
 // bound is a node with its values.

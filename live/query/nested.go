@@ -33,7 +33,13 @@ type Nested struct {
 	// [Nested.BindAll].
 	Exact bool
 
-	parent, all *Query
+	// Ambiguous means that both tables have the column that [Include.By] names, and no foreign key
+	// says which refers to the other. The parent's column was taken.
+	Ambiguous bool
+
+	parent, all  *Query
+	junctionLink Link // the columns whose values the junction table of Through holds
+	inherited    bool // the join takes the place of the entity's rule, which says no more
 }
 
 // Link is a column of the related table and the parent's column that it equals.
@@ -60,18 +66,20 @@ func (q *Query) InnerTables() (tables []*row.Table) {
 
 // Bind returns the query for the related rows of one parent.
 func (n *Nested) Bind(root *Bound, parent row.Row) (*Bound, error) {
-	return n.Query.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte { return row.AppendJSON(text, t, parent[col]) }))
+	b, err := n.Query.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte { return row.AppendJSON(text, t, parent[col]) }))
+	return b.guardedIf(root.guarded), err
 }
 
 // BindAll returns a query that the related rows of all the parents match.
 func (n *Nested) BindAll(root *Bound, parents []row.Row) (*Bound, error) {
-	return n.all.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
+	b, err := n.all.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
 		text = append(text, '[')
 		for i, parent := range parents {
 			text = row.AppendJSON(append(text, ","[:min(i, 1)]...), t, parent[col])
 		}
 		return append(text, ']')
 	}))
+	return b.guardedIf(root.guarded), err
 }
 
 // input adds the parent's columns to the root's input.
@@ -80,7 +88,7 @@ func (n *Nested) input(root *Bound, appendValue func(text []byte, col int, t row
 	for _, col := range n.Parent {
 		c := n.parent.Table.Columns[col]
 		name, _ := json.Marshal(parentPrefix + c.Name) // a string always encodes
-		text = appendValue(slices.Concat(text, []byte(","[:bit(len(text) > 1)]), name, []byte(":")), col, c.Type)
+		text = appendValue(slices.Concat(text, []byte(","[:bit(len(text) > 1)]), name, []byte(":")), col, asStored(c.Type))
 	}
 	return Input{Text: string(text) + "}"}
 }

@@ -43,7 +43,7 @@ func (s *Sets) Route() (*Bound, error) {
 // Bind binds the query of a watch. Earlier watches that are not loaded do not narrow it.
 func (s *Sets) Bind(w *Watch) (*Bound, error) {
 	if len(w.sets) == 0 {
-		return w.Query.Bind(s.bound.Input)
+		return s.bindLike(w, s.bound.Input)
 	}
 	in, err := s.bound.Input.values()
 	if err != nil {
@@ -56,7 +56,13 @@ func (s *Sets) Bind(w *Watch) (*Bound, error) {
 	if err != nil {
 		return nil, err
 	}
-	return w.Query.Bind(Input{Text: string(text)})
+	return s.bindLike(w, Input{Text: string(text)})
+}
+
+// bindLike binds a watch, guarded if the result is.
+func (s *Sets) bindLike(w *Watch, in Input) (*Bound, error) {
+	b, err := w.Query.Bind(in)
+	return b.guardedIf(s.bound.guarded), err
 }
 
 // list returns the values of a column as JSON. It is nil if they are unknown, or if JSON cannot

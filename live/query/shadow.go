@@ -209,6 +209,7 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 			s.q.accessRules = append(s.q.accessRules, accessRule{src, visible})
 		}
 	}
+	s.q.guard([]*node{visible}, nil)
 	s.watchTable(src, r.watch, visible)
 	var names, constants []string
 	for _, i := range columns {
@@ -219,7 +220,7 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 		names, constants = append(names, src.alias()+"."+sqltext.Quote(c.Name)), append(constants, constant+" AS "+sqltext.Quote(c.Name))
 	}
 	head := sqltext.Quote(r.table.Table) + " AS NOT MATERIALIZED (SELECT "
-	filter = []any{src.alias() + "_rows AS NOT MATERIALIZED (SELECT " + strings.Join(names, ", ") + " FROM ", src, " WHERE ", visible, ") "}
+	filter = []any{src.alias() + "_rows AS NOT MATERIALIZED (SELECT " + strings.Join(names, ", ") + " FROM ", src, " WHERE ", visible, fence{}, ") "}
 	return filter, []any{head + "* FROM " + src.alias() + "_rows) "}, []any{head + strings.Join(constants, ", ") + ") "}
 }
 

@@ -148,13 +148,14 @@ func (w *writer) order() {
 // writer builds a statement.
 type writer struct {
 	strings.Builder
-	q      *Query
-	in     values
-	row    string // the prefix of a column
-	args   []any
-	nested int // within a subquery or an expression, where every column needs its table
-	lock   bool
-	single bool // the condition is asked about one row
+	q       *Query
+	in      values
+	row     string // the prefix of a column
+	args    []any
+	nested  int // within a subquery or an expression, where every column needs its table
+	lock    bool
+	guarded bool // see [Bound.Guarded]
+	single  bool // the condition is asked about one row
 
 	// Used for [Bound.Many].
 	many    bool
@@ -165,7 +166,7 @@ type writer struct {
 
 func newWriter(b *Bound) *writer {
 	in, _ := b.Input.values() // Bind has checked them
-	return &writer{q: b.Query, in: in}
+	return &writer{q: b.Query, in: in, guarded: b.guarded}
 }
 
 func (w *writer) text(parts ...string) {
@@ -299,7 +300,9 @@ func castName(t row.Type) string {
 	return t.Name
 }
 
-func (w *writer) node(n *node) {
+func (w *writer) node(n *node) { w.guardedBy(n.guard, func() { w.unguarded(n) }) }
+
+func (w *writer) unguarded(n *node) {
 	if !n.leaf() {
 		sep := " AND "
 		if n.op == opOr {

@@ -56,8 +56,10 @@ func (c *compiler) statement(spec Set, shadowed bool) (_ *derived, _ []row.Colum
 	return s.out, s.typed(columns), nil
 }
 
-func (s *statement) body() []any {
-	return slices.Concat([]any{"SELECT * FROM ("}, s.fragmentsOf(s.text), []any{") AS _q"})
+func (s *statement) body() []any { return s.bodyOf(s.text) }
+
+func (s *statement) bodyOf(text sqlText) []any {
+	return slices.Concat([]any{"SELECT * FROM ("}, s.fragmentsOf(text), []any{") AS _q"})
 }
 
 // fragmentsOf turns text into fragments. It rewrites IN $list for the database.
@@ -121,11 +123,15 @@ func (s *statement) analyze(sql []any) (*sqlinfo.Select, error) {
 }
 
 func (s *statement) checkFunctions() error {
+	clock := s.info.Clock
+	if clock == "" && s.q.Definition.Every == 0 {
+		clock = s.clockLiteral()
+	}
 	switch info := s.info; {
 	case info.Volatile != "":
 		return fmt.Errorf("%s is volatile: a live result may depend only on tables and parameters", info.Volatile)
-	case info.Clock != "" && s.q.Definition.Every == 0:
-		return fmt.Errorf("%s depends on the clock: declare every on the query, such as every: 1m", info.Clock)
+	case clock != "" && s.q.Definition.Every == 0:
+		return fmt.Errorf("%s depends on the clock: declare every on the query, such as every: 1m", clock)
 	case info.Opaque != "" && (!s.spec.Unfiltered || len(s.spec.Watch) == 0):
 		return fmt.Errorf("%s may read tables that no entity filters: list them in watch, and set unfiltered: true", info.Opaque)
 	}

@@ -15,6 +15,7 @@ type subquery struct {
 	result    int   // the selected term, or -1
 	aggregate string
 	link      *node // of IN: the left side equals result
+	visible   *node // the rules of its VISIBLE tables, or nil
 	presumed  bool  // part of an access rule, which optimistic updates presume to hold
 }
 
@@ -24,14 +25,24 @@ func (c *compiler) subquery(s *selection, wanted bool) (*subquery, operand) {
 		c.fail(s.pos, "more than %d levels of subqueries", maxSubqueries)
 	}
 	c.scope = &scope{outer: c.scope, args: c.scope.args}
-	var parts []*node
+	var parts, access []*node
 	for _, item := range s.from {
-		parts = append(parts, c.from(item)...)
+		if visible := c.from(item); visible != nil {
+			parts = append(parts, visible)
+			access = append(access, visible)
+		}
+		if item.on != nil {
+			parts = append(parts, c.node(item.on, false))
+		}
 	}
 	if s.where != nil {
 		parts = append(parts, c.node(s.where, false))
 	}
 	sub := &subquery{sources: c.scope.sources, where: conjunction(parts), result: -1, aggregate: s.aggregate, presumed: c.part != "where" && c.part != "by"}
+	c.q.guard(access, slices.DeleteFunc(slices.Clone(parts), func(n *node) bool { return slices.Contains(access, n) }))
+	if len(access) > 0 {
+		sub.visible = conjunction(access)
+	}
 	var result operand
 	if wanted {
 		result = c.selected(s)
@@ -42,8 +53,8 @@ func (c *compiler) subquery(s *selection, wanted bool) (*subquery, operand) {
 	return sub, result
 }
 
-// from adds a table to the scope, and returns the conditions that come with it.
-func (c *compiler) from(item fromItem) (parts []*node) {
+// from adds a table to the scope, and returns the rule of its entity, or nil.
+func (c *compiler) from(item fromItem) *node {
 	name, pos := item.name.text, item.name.pos
 	if len(c.q.sources) > maxSources {
 		c.fail(pos, "more than %d tables in subqueries", maxSources)
@@ -69,12 +80,9 @@ func (c *compiler) from(item fromItem) (parts []*node) {
 	if item.visible && strings.TrimSpace(entity.Visible) != "" {
 		in := scopeOf(s)
 		in.args = map[string]operand{}
-		parts = append(parts, c.expand("entity "+item.name.text, entity.Visible, in, false, pos))
+		return c.expand("entity "+item.name.text, entity.Visible, in, false, pos)
 	}
-	if item.on != nil {
-		parts = append(parts, c.node(item.on, false))
-	}
-	return parts
+	return nil
 }
 
 // selected resolves the result of a subquery. SQL would also accept a column of the outer table,
@@ -174,9 +182,12 @@ func (w *writer) looksUp(n *node) bool {
 func (w *writer) subquery(sub *subquery) {
 	w.nested++
 	w.text("(SELECT ", sub.aggregate, "(")
-	if sub.result < 0 {
+	switch {
+	case sub.result < 0:
 		w.text("1")
-	} else {
+	case w.q.terms[sub.result].source == nil: // an expression
+		w.guardedBy(sub.visible, func() { w.column(sub.result) })
+	default:
 		w.column(sub.result)
 	}
 	w.text(") FROM ")

@@ -176,6 +176,7 @@ func (q *Query) restrict(w *Watch, facts []*node, known map[int]int) *node {
 // localLeaf rewrites a leaf for the table of a source. It returns nil if that is not possible.
 func (q *Query) localLeaf(s *source, f *node, known map[int]int) *node {
 	n := *f
+	n.guard = nil // it names the terms of the outer query
 	if f.sub != nil {
 		return nil
 	}

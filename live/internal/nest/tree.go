@@ -184,13 +184,23 @@ func (t *Tree) Revoke(sets []*query.Sets, latest func(index int, key row.Value, 
 				g.total = none.total
 			case l.Kind != "sum":
 				for i, m := range slices.Backward(g.rows) {
-					if r := latest(index, m.key, m.row); r == nil || sets[index].Match(r) == query.False {
+					if Denied(revocation, sets[index], m.row, latest(index, m.key, m.row)) {
 						t.remove(l, g, i)
 					}
 				}
 			}
 		}
 	}
+}
+
+// Denied reports whether a shown row has to leave ahead of a read: an access rule may have revoked
+// it, and it is certain not to be in the result. A row that was only deleted, unlinked or filtered
+// out stays, so that its transaction shows whole. latest is its new version, or nil.
+func Denied(revocation *query.Revocation, sets *query.Sets, shown, latest row.Row) bool {
+	if !revocation.Row(shown, latest) {
+		return false
+	}
+	return latest == nil || sets.Match(latest) == query.False
 }
 
 // Changed reports whether the nested data of a result row has changed since [Tree.Settle].

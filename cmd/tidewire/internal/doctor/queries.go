@@ -22,6 +22,12 @@ func (d *doctor) plan(ctx context.Context, advisor *advise.Advisor, q *query.Que
 	for _, line := range advise.Plan(q) {
 		d.say("", "%s", line)
 	}
+	for _, n := range q.AllNested() {
+		if n.Ambiguous {
+			d.say("warn", "query %q: include %s: both tables have the column that by names, and no foreign key says which refers to the other; the parent's is used", name, n.Name)
+			d.say("", "fix: write by: {related_column: parent_column}, or declare the foreign key")
+		}
+	}
 	found, err := advisor.Check(ctx, q)
 	if err != nil {
 		d.say("?", "query %q: cannot check indexes: %v", name, err)

@@ -1,0 +1,131 @@
+package relations_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+func declareTables(t *testing.T, e *engine, names ...string) {
+	for _, name := range names {
+		check(t, e.DeclareEntity(live.Entity{Name: name, From: name}))
+	}
+}
+
+func including(entity string, inc query.Include) query.Definition {
+	if inc.Count == "" {
+		inc.Columns = keyOnly
+	}
+	return query.Definition{Entity: entity, Columns: keyOnly, Include: map[string]query.Include{"x": inc}}
+}
+
+func TestShortFormsFollowForeignKeys(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		db.exec(`CREATE TABLE customer (customer_id integer PRIMARY KEY, code integer UNIQUE, boss integer REFERENCES customer);
+			CREATE TABLE rental (rental_id integer PRIMARY KEY, customer_id integer REFERENCES customer, day integer);
+			CREATE TABLE coupon (id integer PRIMARY KEY, owner integer REFERENCES customer (code));
+			CREATE TABLE profile (id integer PRIMARY KEY REFERENCES customer);
+			CREATE TABLE visit (id integer PRIMARY KEY, customer_id integer);
+			CREATE TABLE gift (code integer REFERENCES customer (code), coupon integer REFERENCES coupon, PRIMARY KEY (code, coupon));
+			INSERT INTO customer VALUES (1, 2, NULL), (2, 1, 1); INSERT INTO rental VALUES (1, 2, 1), (2, 1, 1), (3, 1, 2);
+			INSERT INTO coupon VALUES (7, 2); INSERT INTO profile VALUES (1); INSERT INTO visit VALUES (1, 2); INSERT INTO gift VALUES (1, 7)`)
+		e := start(db)
+		declareTables(t, e, "customer", "rental", "coupon", "profile", "visit")
+		for _, c := range []struct {
+			parent    string
+			inc       query.Include
+			want      string // the rows, or a part of the error
+			ambiguous bool
+		}{
+			{"customer", query.Include{One: "rental", By: "customer_id", Order: "day DESC"}, "[{customer_id:1,x:{rental_id:3}},{customer_id:2,x:{rental_id:1}}]", false},
+			{"rental", query.Include{One: "customer", By: "customer_id"}, "[{rental_id:1,x:{customer_id:2}},{rental_id:2,x:{customer_id:1}},{rental_id:3,x:{customer_id:1}}]", false},
+			{"customer", query.Include{One: "customer", By: "boss"}, "[{customer_id:1,x:null},{customer_id:2,x:{customer_id:1}}]", false},
+			{"customer", query.Include{Many: "customer", By: "boss"}, "[{customer_id:1,x:[{customer_id:2}]},{customer_id:2,x:[]}]", false},
+			{"customer", query.Include{Count: "coupon", By: "owner"}, "[{customer_id:1,x:1},{customer_id:2,x:0}]", false},
+			{"coupon", query.Include{One: "customer", By: "owner"}, "[{id:7,x:{customer_id:1}}]", false},
+			{"profile", query.Include{Count: "rental", By: "customer_id"}, "[{id:1,x:2}]", false},
+			{"customer", query.Include{Many: "coupon", Through: "gift (code, coupon)"}, "[{customer_id:1,x:[]},{customer_id:2,x:[{id:7}]}]", false},
+			{"customer", query.Include{One: "visit", By: "customer_id"}, "[{customer_id:1,x:{id:1}},{customer_id:2,x:null}]", true},
+			{"coupon", query.Include{Many: "rental", On: map[string]string{"customer_id": "owner"}}, "[{id:7,x:[{rental_id:1}]}]", false},
+			{"coupon", query.Include{Many: "rental", By: "customer_id"}, "rental.customer_id refers to customer, not to coupon; write by: {", false},
+			{"rental", query.Include{One: "coupon", By: "customer_id"}, "rental.customer_id refers to customer, not to coupon", false},
+			{"customer", query.Include{Many: "coupon", Through: "gift (coupon, code)"}, "the parent's column first: gift.coupon refers to coupon, not to customer", false},
+		} {
+			en, err := e.try(including(c.parent, c.inc), "")
+			switch {
+			case err != nil && (c.want[0] == '[' || !strings.Contains(err.Error(), c.want)):
+				t.Errorf("%s with %+v: %v, want %s", c.parent, c.inc, err, c.want)
+			case err == nil && (brief(en) != c.want || en.Query().Nested[0].Ambiguous != c.ambiguous):
+				t.Errorf("%s with %+v: %s, ambiguous: %t; want %s, %t", c.parent, c.inc, brief(en), en.Query().Nested[0].Ambiguous, c.want, c.ambiguous)
+			}
+		}
+	})
+}
+
+func TestShortFormFollowsACompositeForeignKey(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		db.exec(`CREATE TABLE board (org integer, n integer, PRIMARY KEY (org, n));
+			CREATE TABLE card (id integer PRIMARY KEY, org integer, board integer, FOREIGN KEY (org, board) REFERENCES board);
+			INSERT INTO board VALUES (1, 1), (2, 1); INSERT INTO card VALUES (1, 2, 1)`)
+		e := start(db)
+		declareTables(t, e, "board", "card")
+		e.wantRows(must(e.try(including("board", query.Include{Count: "card", By: "board"}), "")), "[{n:1,org:1,x:0},{n:1,org:2,x:1}]")
+	})
+}
+
+func TestIncludeShadowsAColumnThatAMigrationAdds(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		db.exec(`CREATE TABLE cart (id integer PRIMARY KEY); CREATE TABLE line (id integer PRIMARY KEY, cart integer);
+			INSERT INTO cart VALUES (1); INSERT INTO line VALUES (1, 1)`)
+		e := start(db)
+		declareTables(t, e, "cart", "line")
+		def := query.Definition{Entity: "cart", Include: map[string]query.Include{"total": {Count: "line", By: "cart"}}}
+		en := must(e.try(def, ""))
+		db.exec("ALTER TABLE cart ADD COLUMN total integer DEFAULT 99")
+		db.exec("INSERT INTO cart (id) VALUES (2)")
+		e.await(en, "1 2")
+		if got := string(en.Snapshot().Payload); strings.Count(got, `"total"`) != 2 {
+			t.Errorf("snapshot %s, want one total in each row", got)
+		}
+		e.wantRows(en, "[{id:1,total:1},{id:2,total:0}]")
+		def.Order = "total"
+		if _, err := e.try(def, ""); err == nil || !strings.Contains(err.Error(), "uses the column of this name") {
+			t.Errorf("an order by the shadowed column: %v", err)
+		}
+	})
+}
+
+func TestIncludeByAJSONColumnOfSQLite(t *testing.T) {
+	db := openSQLite(t)
+	db.exec(`CREATE TABLE a (id integer PRIMARY KEY, tag json); CREATE TABLE b (id integer PRIMARY KEY, tag json);
+		INSERT INTO a VALUES (1, '"x"'), (2, 'x'), (3, '{"k": 1}'), (4, 5); INSERT INTO b SELECT id + 10, tag FROM a`)
+	e := start(db)
+	declareTables(t, e, "a", "b")
+	en := must(e.try(including("a", query.Include{Many: "b", On: map[string]string{"tag": "tag"}}), ""))
+	e.wantRows(en, "[{id:1,x:[{id:11}]},{id:2,x:[{id:12}]},{id:3,x:[{id:13}]},{id:4,x:[{id:14}]}]")
+	db.exec(`INSERT INTO b VALUES (15, '"x"'); DELETE FROM b WHERE id = 12`)
+	e.wantRows(en, "[{id:1,x:[{id:11},{id:15}]},{id:2,x:[]},{id:3,x:[{id:13}]},{id:4,x:[{id:14}]}]")
+}
+
+func TestRelativeTimeLiteralsNeedEvery(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		if db.Engine() != row.PostgreSQL {
+			return
+		}
+		db.exec(`CREATE TYPE due AS ENUM ('today', 'later'); CREATE TABLE todo (id integer PRIMARY KEY, day date, at timestamptz, label text, due due)`)
+		e := start(db)
+		for where, clock := range map[string]bool{
+			"day = 'today'::date": true, "day = 'Tomorrow'": true, "day > date 'yesterday'": true, "at < 'now'": true,
+			"at > 'today 10:00'": true, "day <@ '[today,)'::daterange": true,
+			"label = 'today'": false, "due = 'today'": false, "day = '2020-01-01'": false,
+		} {
+			_, err := e.try(query.Definition{SQL: "SELECT id FROM todo WHERE " + where}, "")
+			if rejected := err != nil && strings.Contains(err.Error(), "depends on the clock"); rejected != clock || !clock && err != nil {
+				t.Errorf("%s: %v, want a rejection: %t", where, err, clock)
+			}
+		}
+	})
+}
