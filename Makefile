@@ -32,7 +32,7 @@ TESTFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false 
 RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
-.PHONY: build js-build postgres-newest check format test demo tracker bench speed compare compat go-api web lint go-lint js-lint go-test js-test e2e fresh deps fuzz long matrix vuln release release-test clean
+.PHONY: build peers js-build postgres-newest check format test demo tracker bench speed compare compat go-api web lint go-lint js-lint go-test js-test e2e fresh deps fuzz long matrix vuln release release-test clean
 
 # Go keeps the results of tests, and runs those anew that a change can reach. So does Vitest for what
 # differs from BASE.
@@ -49,6 +49,11 @@ test:
 
 build: js-build
 	$(GO) build -o $(or $(RUN_DIR),.)/tidewire ./cmd/tidewire
+
+# The browser tests build these within a timeout, which an empty build cache can exceed.
+peers:
+	$(GO) build -o /dev/null ./e2e/ackbus
+	cd e2e/centrifuge && $(GO) build -o /dev/null .
 
 js-build: js/node_modules/.installed
 	cd js && $(NPM) run --silent build
