@@ -3,6 +3,7 @@ package sqltx
 
 import (
 	"context"
+	"errors"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -27,6 +28,15 @@ type Batcher interface {
 	// rows: it is sent before the idempotency key is known to be new.
 	Batch(ctx context.Context, statements []Statement) ([]Result, error)
 }
+
+// Classifier is a transaction that can tell an outage from an error that a statement caused.
+type Classifier interface {
+	// Temporary reports whether the same write may succeed later, as after a deadlock.
+	Temporary(err error) bool
+}
+
+// ErrNotSerializable asks the store to run the function again in a SERIALIZABLE transaction.
+var ErrNotSerializable = errors.New("the write needs a serializable transaction")
 
 // Column is a column of a result or of a constraint.
 type Column struct {

@@ -3,19 +3,24 @@ package write
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/tidewire/tidewire/internal/sqltx"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/mutation"
 )
 
 // exec runs statements in order, in one round trip if the database can. The first call also checks
-// the schema, and must not change rows.
+// the schema and takes the plan's locks, and must not change rows.
 func (r *run) exec(ctx context.Context, statements ...sqltx.Statement) ([]sqltx.Result, error) {
+	if r.checked && len(statements) == 0 {
+		return nil, nil
+	}
 	if r.checked {
 		return batch(ctx, r.tx, statements)
 	}
 	r.checked = true
-	results, err := batch(ctx, r.tx, append([]sqltx.Statement{{Select: r.fingerprint}}, statements...))
+	results, err := batch(ctx, r.tx, slices.Concat([]sqltx.Statement{{Select: r.fingerprint}}, r.locks, statements))
 	if len(results) == 0 {
 		return nil, err
 	}
@@ -23,7 +28,20 @@ func (r *run) exec(ctx context.Context, statements ...sqltx.Statement) ([]sqltx.
 		r.w.schema.Store(schema)
 		return nil, fmt.Errorf("%w: the definition of %s changed", mutation.ErrAgain, r.w.table)
 	}
-	return results[1:], err
+	own := 1 + len(r.locks)
+	if len(results) < own {
+		return nil, err
+	}
+	if err := checkIsolation(results[1:own]); err != nil {
+		return nil, err
+	}
+	r.current = true
+	return results[own:], err
+}
+
+// command is a statement without arguments or rows.
+func command(sql string) sqltx.Statement {
+	return sqltx.Statement{Select: feed.Select{SQL: sql}, Exec: true}
 }
 
 // checkSchema restarts the transaction unless the plan was compiled for the current schema.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/sqltx"
@@ -33,7 +34,11 @@ type plan struct {
 	// Set if the rules have subqueries, or allow inserts that the actor cannot see. stored finds
 	// any record, and allows is ours without the key.
 	stored, allows *query.Query
-	withVerdict    row.Table // the table and one boolean
+	// proposed is ours without the key, for a row that is not stored yet.
+	proposed    *query.Query
+	withVerdict row.Table               // the table and one boolean
+	origins     atomic.Pointer[origins] // nil until the first write has read them
+	locks       []sqltx.Statement       // see serialLocks
 	// schema is the table's fingerprint from before it was described. See schemaQuery.
 	schema      string
 	fingerprint feed.Select
@@ -106,7 +111,11 @@ func (w *Write) compile(ctx context.Context, t *row.Table) (*plan, error) {
 		p.params = append(p.params, p.keys...)
 	}
 	p.fingerprint = p.schemaQuery()
-	return p, w.compileRules(ctx, p)
+	if err := w.compileRules(ctx, p); err != nil {
+		return nil, err
+	}
+	p.locks = w.serialLocks(p)
+	return p, nil
 }
 
 // timeText is a time of the configuration, where YAML reads dates and times, as a column has it.
@@ -129,6 +138,7 @@ type run struct {
 	before  json.RawMessage
 	shown   []int // the columns that the response may have
 	checked bool  // the schema query was sent
+	current bool  // it and the plan's locks succeeded
 }
 
 func (r *run) do(ctx context.Context) (mutation.Record, error) {
@@ -146,7 +156,16 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 	if err != nil {
 		return mutation.Record{}, invalid(r.w.name, err)
 	}
-	old, err := r.lock(ctx, key)
+	check, err := r.propose(ctx, r.keyValues(), columns, values)
+	if err != nil {
+		return mutation.Record{}, err
+	}
+	lock, err := r.lockStatements(key)
+	if err != nil {
+		return mutation.Record{}, err
+	}
+	results, failure := r.exec(ctx, append(lock, check.statements...)...)
+	old, err := r.oldRow(results, len(lock), failure)
 	if err != nil {
 		return mutation.Record{}, err
 	}
@@ -165,6 +184,13 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 	if err := r.unchanged(columns, old); err != nil {
 		return mutation.Record{}, err
 	}
+	return r.guarded(ctx, check, results[len(lock):], failure, func() (mutation.Record, error) {
+		return r.update(ctx, key, old, columns, values)
+	})
+}
+
+// update changes a locked row, and checks what was stored.
+func (r *run) update(ctx context.Context, key json.RawMessage, old row.Row, columns []int, values []row.Value) (mutation.Record, error) {
 	if r.allows != nil {
 		return r.writeUnderRules(ctx, r.updateSQL(columns, values, old).returning(), old, columns, values)
 	}
@@ -287,9 +313,9 @@ func first(rows []row.Row) row.Row {
 	return rows[0]
 }
 
-// lock returns the record as it is, if the actor may change it. Nobody else changes it until the
-// end of the transaction.
-func (r *run) lock(ctx context.Context, key json.RawMessage) (row.Row, error) {
+// lockStatements returns the statements whose results [run.oldRow] reads. Nobody else changes the
+// record until the end of the transaction.
+func (r *run) lockStatements(key json.RawMessage) ([]sqltx.Statement, error) {
 	lock, err := r.lookup(r.seen, key)
 	if err != nil {
 		return nil, err
@@ -305,9 +331,15 @@ func (r *run) lock(ctx context.Context, key json.RawMessage) (row.Row, error) {
 		}
 		statements = append(statements, check)
 	}
-	found, err := r.exec(ctx, statements...)
-	if err != nil {
-		return nil, err
+	return statements, nil
+}
+
+// oldRow returns the record as it is, if the actor may change it. found begins with the results of
+// n lock statements, unless failure ended the batch earlier. A hidden row is reported as missing
+// even then, since its values may be what made a later statement fail.
+func (r *run) oldRow(found []sqltx.Result, n int, failure error) (_ row.Row, err error) {
+	if len(found) == 0 {
+		return nil, failure
 	}
 	old := first(found[0].Rows)
 	seen := old != nil
@@ -323,7 +355,10 @@ func (r *run) lock(ctx context.Context, key json.RawMessage) (row.Row, error) {
 		}
 		return nil, r.notFound(gone)
 	}
-	if len(found[len(found)-1].Rows) == 0 {
+	if len(found) < n {
+		return nil, failure
+	}
+	if len(found[n-1].Rows) == 0 {
 		return nil, r.oldRowFails(forbidden("the record may not be changed"), old)
 	}
 	return old, nil
@@ -383,9 +418,21 @@ func (r *run) unchanged(columns []int, old row.Row) error {
 }
 
 func (r *run) insert(ctx context.Context, columns []int, values []row.Value) (mutation.Record, error) {
-	if err := r.checkSchema(ctx); err != nil {
+	check, err := r.propose(ctx, nil, columns, values)
+	if err != nil {
 		return mutation.Record{}, err
 	}
+	results, failure := r.exec(ctx, check.statements...)
+	if failure != nil && !r.current {
+		return mutation.Record{}, failure
+	}
+	return r.guarded(ctx, check, results, failure, func() (mutation.Record, error) {
+		return r.insertRow(ctx, columns, values)
+	})
+}
+
+// insertRow adds a row, and checks what was stored.
+func (r *run) insertRow(ctx context.Context, columns []int, values []row.Value) (mutation.Record, error) {
 	if r.allows != nil {
 		return r.writeUnderRules(ctx, r.insertSQL(columns, values), nil, columns, values)
 	}
@@ -414,7 +461,7 @@ func (r *run) written(now, attempted row.Row, was []byte) (_ mutation.Record, er
 		return mutation.Record{}, err
 	}
 	if !ok {
-		err = forbidden("the rules do not allow the new values of the record")
+		err = forbidden(newValuesForbidden)
 		if now != nil {
 			return mutation.Record{}, r.policyFails(err, now)
 		}

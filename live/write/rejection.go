@@ -66,11 +66,13 @@ func (r *run) rowFails(err error, cause, rule string, record row.Row) error {
 	return &rejection.Write{Err: err, Cause: cause, Rule: rule, Operands: operands}
 }
 
-// policyFails explains a denial by the policy. That is a function, which may read any column.
+// policyFails explains a denial by the policy. That is a function, which may read any column
+// unless the entity lists them.
 func (r *run) policyFails(err error, record row.Row) error {
+	read := r.w.policyColumns(r.plan)
 	return &rejection.Write{
 		Err: err, Cause: "The entity's policy denies the row.", Rule: r.w.entity.Name + ".policy",
-		Operands: r.rowOperands(record, func(c int) bool { return slices.Contains(r.seen.Columns, c) }),
+		Operands: r.rowOperands(record, func(c int) bool { return slices.Contains(r.seen.Columns, c) && slices.Contains(read, c) }),
 	}
 }
 

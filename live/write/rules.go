@@ -72,11 +72,12 @@ func (w *Write) compileRules(ctx context.Context, p *plan) (err error) {
 		required = ""
 	}
 	p.seen, p.ours = compile(byKey, "", w.entity.Visible), compile(byKey, w.rule(), required)
+	p.proposed = compile("", w.rule(), required)
 	if err == nil && (len(p.ours.Watches()) > 0 || required != w.entity.Visible) {
-		p.stored, p.allows = compile(byKey, "", ""), compile("", w.rule(), required)
-		p.withVerdict = *p.table
-		p.withVerdict.Columns = append(slices.Clone(p.table.Columns), row.Column{Name: "allowed", Type: row.Type{Kind: row.Bool}})
+		p.stored, p.allows = compile(byKey, "", ""), p.proposed
 	}
+	p.withVerdict = *p.table
+	p.withVerdict.Columns = append(slices.Clone(p.table.Columns), row.Column{Name: "allowed", Type: row.Type{Kind: row.Bool}})
 	return err
 }
 
@@ -94,7 +95,7 @@ func (r *run) writeChecked(ctx context.Context, s *builder) (row.Row, error) {
 	}
 	written, ok, err := write(ctx, s, b)
 	if err == nil && written != nil && !ok {
-		err = r.newRowFails(forbidden("the rules do not allow this write"), written)
+		err = r.newRowFails(forbidden(writeForbidden), written)
 	}
 	return written, err
 }
@@ -112,7 +113,6 @@ func (r *run) checkInReturning(ctx context.Context, s *builder, b *query.Bound) 
 
 // checkAfterRollback writes once to learn the row, undoes that, checks the row and writes again.
 func (r *run) checkAfterRollback(ctx context.Context, s *builder, b *query.Bound) (row.Row, bool, error) {
-	command := func(sql string) sqltx.Statement { return sqltx.Statement{Select: feed.Select{SQL: sql}, Exec: true} }
 	trial, err := r.exec(ctx, command("SAVEPOINT rules"), sqltx.Statement{Select: s.query()}, command("ROLLBACK TO rules"), command("RELEASE rules"))
 	if err != nil || len(trial[1].Rows) == 0 {
 		return nil, false, err

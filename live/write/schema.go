@@ -14,8 +14,8 @@ import (
 	"github.com/tidewire/tidewire/mutation"
 )
 
-// schemaQuery returns the query for a fingerprint of the table's definition. On SQLite that is the
-// DDL. On PostgreSQL the query also locks the table against ALTER TABLE until the commit.
+// schemaQuery returns the query for a fingerprint of the table's definition and triggers. On SQLite
+// that is the DDL. On PostgreSQL the query also locks the table against ALTER TABLE until the commit.
 func (p *plan) schemaQuery() feed.Select {
 	t := p.table
 	q := feed.Select{Table: &row.Table{
@@ -24,12 +24,15 @@ func (p *plan) schemaQuery() feed.Select {
 	}}
 	if t.Engine == row.SQLite {
 		q.SQL = `SELECT group_concat(sql, ';') FROM main.sqlite_schema
-			WHERE tbl_name = ?1 COLLATE NOCASE AND type IN ('table', 'index')`
+			WHERE tbl_name = ?1 COLLATE NOCASE AND (type IN ('table', 'index') OR ` + sqliteOwnTrigger + `)`
 		q.Args = []any{t.Table}
 		return q
 	}
 	parts := []string{
 		`(SELECT sum(xmin::text::int8) FROM pg_catalog.pg_attribute WHERE attrelid = $1::regclass)`,
+		`(SELECT sum(t.xmin::text::int8 + f.xmin::text::int8) FROM pg_catalog.pg_trigger t
+			JOIN pg_catalog.pg_proc f ON f.oid = tgfoid WHERE NOT tgisinternal AND tgrelid = ANY (` + tableFamily + `))`,
+		`(SELECT sum(xmin::text::int8) FROM pg_catalog.pg_rewrite WHERE ev_class = $1::regclass)`,
 	}
 	if slices.ContainsFunc(t.Columns, hasLabels) {
 		parts = append(parts, `(SELECT sum(xmin::text::int8) FROM pg_catalog.pg_enum)`)

@@ -93,12 +93,16 @@ func (b *builder) table() string {
 	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
 }
 
-func (b *builder) arg(v row.Value) {
+func (b *builder) arg(v row.Value) { b.text(b.bind(v)) }
+
+// bind adds an argument, and returns its placeholder.
+func (b *builder) bind(v row.Value) string {
 	b.args = append(b.args, query.Arg(b.t.Engine, v))
-	b.text(placeholder(b.t.Engine, len(b.args)))
+	sql := placeholder(b.t.Engine, len(b.args))
 	if v.Kind() == row.TimestampTZ { // also for a column without a zone
-		b.text("::timestamptz")
+		sql += "::timestamptz"
 	}
+	return sql
 }
 
 func placeholder(e row.Engine, n int) string {

@@ -48,8 +48,13 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 	}
 	p := w.plan.Load()
 	out := w.Lint()
-	if p == nil || p.table.Engine != row.SQLite {
+	if p == nil {
 		return out, nil
+	}
+	late, err := w.lateCheckWarnings(ctx, p)
+	out = append(out, late...)
+	if err != nil || p.table.Engine != row.SQLite {
+		return out, err
 	}
 	for _, s := range p.sets {
 		if c := p.table.Columns[s.column]; s.now == timeformat.Auto && timeformat.OfDefault(c) == "" {
@@ -61,7 +66,7 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 	if !w.def.Delete || p.table.Columns[p.table.Key[0]].Default != "rowid" {
 		return out, nil
 	}
-	err := w.db.Read(ctx, func(s feed.Snapshot) error {
+	err = w.db.Read(ctx, func(s feed.Snapshot) error {
 		ddl, err := s.Select(ctx, p.schemaQuery())
 		if err == nil && !strings.Contains(strings.ToUpper(ddl[0][0].Text()), "AUTOINCREMENT") {
 			out = append(out, p.table.Table+" reuses the ids of deleted rows, so a delayed write can "+

@@ -4,8 +4,11 @@
 // # Rights
 //
 // A write changes a row only if its actor may see it (Visible and Policy of the entity) and write
-// it (Write), both as it was and as it becomes. The row is read again after the write, so what
-// triggers made of it counts. If one of these does not hold, the whole transaction is rolled back.
+// it (Write), both as it was and as it becomes. The old and the proposed row are checked before the
+// statement runs, so a forbidden write meets no constraint and fires no trigger. The row is read again
+// after the write, so what triggers made of it counts. Where a trigger or a generated value may supply
+// a column that the rules read, a proposed row that fails is still written: the stored row decides,
+// and every error is reported as WRITE_FORBIDDEN.
 //
 // # Columns
 //

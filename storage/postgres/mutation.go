@@ -12,9 +12,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // Mutate makes a mutation of a function that writes through pgx. pool is the application's own, so
@@ -66,7 +68,10 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 		}
 	}
 	if errors.Is(err, errUnbatched) {
-		err = w.transact(ctx, pooled.Conn(), tables, f)
+		err = w.transact(ctx, pooled.Conn(), "BEGIN", tables, f)
+	}
+	if errors.Is(err, sqltx.ErrNotSerializable) {
+		err = w.transact(ctx, pooled.Conn(), "BEGIN ISOLATION LEVEL SERIALIZABLE", tables, f)
 	}
 	switch {
 	case err == nil:
@@ -87,12 +92,11 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 }
 
 // transact runs f in an ordinary transaction.
-func (w writes) transact(ctx context.Context, conn *pgx.Conn, tables []string, f func(mutation.Tx) error) error {
-	var begin pgx.TxOptions
+func (w writes) transact(ctx context.Context, conn *pgx.Conn, begin string, tables []string, f func(mutation.Tx) error) error {
 	if w.d != nil {
-		begin.BeginQuery = "BEGIN; " + w.d.settings()
+		begin += "; " + w.d.settings()
 	}
-	tx, err := conn.BeginTx(ctx, begin)
+	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: begin})
 	if err != nil {
 		return away(ctx, err)
 	}
@@ -162,6 +166,16 @@ func explain(err error) error {
 	}
 	return err
 }
+
+// temporary reports whether a statement failed for a reason that passes.
+func temporary(conn *pgconn.PgConn, err error) bool {
+	err = explain(err)
+	_, unavailable := errors.AsType[*wire.Error](err)
+	return unavailable || conn.IsClosed() || errors.Is(err, errUnbatched) || errors.Is(err, mutation.ErrAgain)
+}
+
+// Temporary implements [sqltx.Classifier].
+func (tx *writeTx) Temporary(err error) bool { return temporary(tx.Conn().PgConn(), err) }
 
 // writeTx is a transaction of a write.
 type writeTx struct {

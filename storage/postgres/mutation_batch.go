@@ -94,6 +94,9 @@ func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]s
 	return results[n:], misfit(err)
 }
 
+// Temporary implements [sqltx.Classifier].
+func (tx *batchTx) Temporary(err error) bool { return temporary(tx.pipe.conn, err) }
+
 // Select is a batch of one statement that returns rows.
 func (tx *batchTx) Select(ctx context.Context, q feed.Select) ([]row.Row, error) {
 	results, err := tx.Batch(ctx, []sqltx.Statement{{Select: q}})

@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // Mutate makes a mutation of a function that writes to a database. The input is decoded into an In,
@@ -169,6 +170,12 @@ func (tx *writeTx) Claim(_ context.Context, actor, key string, hash []byte) (*mu
 	}
 	tx.actor, tx.key, tx.hash = actor, key, hash
 	return nil, nil
+}
+
+// Temporary implements [sqltx.Classifier].
+func (tx *writeTx) Temporary(err error) bool {
+	_, unavailable := errors.AsType[*wire.Error](explain(err))
+	return unavailable
 }
 
 // Keep implements [mutation.Tx].

@@ -207,6 +207,9 @@ func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, c
 	}
 	whole, policy, err := compile(query.Definition{Name: e.Name, Visible: e.Visible, Columns: entity.Columns, Every: withClock}, e.Policy, table, catalog)
 	entity.Policy = policy
+	if policy != nil {
+		entity.PolicyColumns = celrules.ColumnsRead(e.Policy)
+	}
 	if err == nil {
 		err = tryQuery(ctx, db, whole)
 	}
