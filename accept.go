@@ -30,6 +30,7 @@ func (n *Node) serveSocket(f hub.Form) http.HandlerFunc {
 		grant, err := n.admit(r)
 		n.stats.connects.Since(map[bool]string{true: "accepted", false: "rejected"}[err == nil], began)
 		if err != nil {
+			n.recordOverload(r, err)
 			if !n.tellsPage(r, err) || n.sessions.Refuse(w, r, f, err) != nil {
 				n.problems.Write(w, err)
 			}
@@ -76,6 +77,15 @@ func (n *Node) admit(r *http.Request) (*access.Grant, error) {
 		return nil, wire.Draining()
 	}
 	return grant, err
+}
+
+// recordOverload lists a connection among the rejections if the node could not take or identify it.
+// Rejected origins and credentials are recorded where they are checked.
+func (n *Node) recordOverload(r *http.Request, err error) {
+	switch wire.AsError(err).Code {
+	case wire.CodeAcceptBudget, wire.CodeConnectionLimit, wire.CodeSocketAuthUnavailable:
+		n.admin.NotAdmitted(r, err)
+	}
 }
 
 // tellsPage reports whether a page is told on a connection that its credential is wrong: all that a

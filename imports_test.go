@@ -92,7 +92,7 @@ var rules = map[string][]string{
 	"internal/rejection":            {},
 	"cmd/tidewire/internal/adminui": {},
 	"node/cluster":                  {"stream", "wire"},
-	"node/session":                  {"node/source", "node/access", "node/dialect", "hub", "wire", "internal/budget"},
+	"node/session":                  {"internal/claims", "node/source", "node/access", "node/dialect", "hub", "wire", "internal/budget"},
 	"internal/latency":              {},
 	"": {
 		"internal/admin", "internal/rejection", "internal/sse",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tidewire/tidewire/internal/admin"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/node/queries"
 )
@@ -39,4 +40,13 @@ func (n *Node) observeDelivery(channel string, waited time.Duration) {
 }
 
 // RegisterMetrics adds collectors to [Node.Metrics] and /metrics.
-func (n *Node) RegisterMetrics(c prometheus.Collector) error { return n.registry.Register(c) }
+func (n *Node) RegisterMetrics(c prometheus.Collector) error {
+	if err := n.registry.Register(c); err != nil {
+		return err
+	}
+	// The binary's collectors also explain in the console what their metrics say.
+	if source, ok := c.(admin.FindingSource); ok {
+		n.admin.AddSource(source)
+	}
+	return nil
+}

@@ -66,6 +66,9 @@ type Welcome struct {
 	Ordered bool `json:"ordered,omitempty"`
 	// Cookies says that the server identifies clients without a token by their cookies.
 	Cookies bool `json:"cookies,omitempty"`
+	// Claims is a fingerprint of all claims, if Cookies is set. Tabs share a connection only while
+	// theirs are equal.
+	Claims string `json:"claims,omitempty"`
 	// Data is what the application has for this connection.
 	Data *json.RawMessage `json:"data,omitempty"`
 }
@@ -102,6 +105,8 @@ type Reply struct {
 	Data json.RawMessage `json:"data,omitempty"`
 	// Identity replaces [Welcome.Identity] when a token was accepted.
 	Identity string `json:"identity,omitempty"`
+	// Claims replaces [Welcome.Claims] likewise.
+	Claims string `json:"claims,omitempty"`
 }
 
 // At returns the reply with a position.

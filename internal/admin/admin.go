@@ -49,6 +49,7 @@ type API struct {
 	rejections, failedWrites, audit eventLog
 	rejectedTokens                  eventLog // separate, so that strangers cannot evict other events
 
+	sources sources
 	links   usedLinks
 	traces  traces
 	slow    slowConsumers
@@ -64,6 +65,7 @@ func New(c Config) *API {
 	a.config.Store(&NodeConfig{LoadedAt: time.Now().UTC()})
 	c.Sessions.Observe(observer{a})
 	c.Mutations.Observe = a.mutated
+	c.Door.OriginRejected = a.NotAdmitted
 	c.Door.Audit = func(r *http.Request, id auth.Identity) { a.record(r, newKey(id)) }
 	return a
 }

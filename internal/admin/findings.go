@@ -33,7 +33,7 @@ type Finding struct {
 }
 
 func (a *API) listFindings(r *http.Request) (any, error) {
-	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
+	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
 	if l.Partial {
 		l.Items = append(l.Items, Finding{
 			Code: "NODE_UNREACHABLE", Severity: critical,
@@ -56,6 +56,8 @@ func (a *API) rejectionFindings() (found []Finding) {
 	for _, e := range a.findRejections(func(e *Event) bool { return time.Since(e.Time) < findingWindow }) {
 		f := Finding{Severity: critical, Subject: e.Name, Actor: e.Actor, Connection: e.Connection, Fix: "See the trace or the server log for the cause."}
 		switch {
+		case e.Code == wire.CodeOriginForbidden:
+			found = append(found, originFinding(e))
 		case e.Code == wire.CodeGuardFailed:
 			f.Code, f.Message = "GUARD_FAILING", fmt.Sprintf("The guard of %s could not be evaluated.", e.Name)
 			found = append(found, f)

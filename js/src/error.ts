@@ -5,7 +5,7 @@ const EXPLANATIONS: Partial<Record<Code, string>> = {
   ANSWER_TIMEOUT: 'the server did not respond in time; the message may have been published',
   CANCELLED: 'the write was cancelled',
   CLOSED: 'the client is closed or was not started',
-  CONNECTION_FAILED: 'could not connect; check the network, and that the URL ends in /v1/socket',
+  CONNECTION_FAILED: 'could not connect; check the network, that the URL ends in /v1/socket, and that allowed_origins lists this page',
   CONNECTION_LOST: 'the connection was lost; a message in flight may have been published',
   DRAINING: 'the server is shutting down; the client will reconnect',
   IDENTITY_CHANGED: 'the token has other claims than when the write was made',

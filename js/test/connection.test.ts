@@ -19,7 +19,7 @@ describe('connecting', () => {
     world.client.connect()
     await settle()
     expect(world.state).toEqual({ status: 'connecting', attempt: 1 })
-    expect(world.socket.protocols).toEqual(['tidewire.1'])
+    expect(world.socket.protocols).toEqual(['tidewire.1', expect.stringMatching(/^tidewire\.login\./)])
     world.socket.open()
     expect(world.socket.sent).toEqual([{ type: 'hello', protocol: 1, client: expect.stringMatching(/^[\d-]{16,64}$/), build: 'b1' }])
     world.socket.welcome({ actor: 'alice' })

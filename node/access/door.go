@@ -31,6 +31,8 @@ type Door struct {
 	Logger  *slog.Logger
 	// Audit, if not nil, gets the requests that [Door.Key] accepts.
 	Audit func(*http.Request, auth.Identity)
+	// OriginRejected, if not nil, gets the requests that [Door.Origin] rejects, with the error.
+	OriginRejected func(*http.Request, error)
 
 	told atomic.Int64 // the second in which a failure was last logged: strangers can cause many
 }
@@ -41,7 +43,11 @@ func (d *Door) Origin(r *http.Request) error {
 		return nil
 	}
 	d.Logger.Warn("origin rejected; add it to the allowed origins to accept it", "origin", r.Header.Get("Origin"), "host", r.Host, "setting", "allowed_origins")
-	return wire.Errorf(wire.CodeOriginForbidden, "this origin is not allowed to connect")
+	err := wire.Errorf(wire.CodeOriginForbidden, "this origin is not allowed to connect")
+	if d.OriginRejected != nil {
+		d.OriginRejected(r, err)
+	}
+	return err
 }
 
 // Check finds out who makes a request that is answered over HTTP, by Key or Client. A good

@@ -116,7 +116,11 @@ func (c *Caller) post(ctx context.Context, path, id string, body any, header htt
 			err = fault.Mark(err)
 		}
 	}()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base.JoinPath(path).String(), bytes.NewReader(text))
+	target := c.base // as written: some frameworks redirect a path that lacks its trailing slash
+	if path != "" {
+		target = c.base.JoinPath(path)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(text))
 	if err != nil {
 		return 0, nil, err
 	}

@@ -46,10 +46,9 @@ func NewAuthorizer(o Options, log *slog.Logger) (*Authorizer, error) {
 	// The idle timeout is below the 5 s after which Node.js closes a connection.
 	caller.client.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 2 * maxRequests, IdleConnTimeout: 4 * time.Second}
 	life, stop := context.WithCancel(context.Background())
-	shared := &breaker{}
 	return &Authorizer{
-		connects: &queue{caller: caller, breaker: shared, life: life},
-		others:   &queue{caller: caller, breaker: shared, life: life},
+		connects: &queue{caller: caller, life: life},
+		others:   &queue{caller: caller, life: life},
 		cache:    newCache(), log: ratelog.New(log), stop: stop,
 	}, nil
 }
@@ -66,7 +65,14 @@ func (z *Authorizer) Invalidate(actor string) { z.cache.invalidate(actor) }
 // Authenticate asks whose credentials these are. They are sent as the request's own headers, where
 // session middleware expects them. A rejection is a [*wire.Error] with SOCKET_UNAUTHENTICATED.
 func (z *Authorizer) Authenticate(ctx context.Context, credentials http.Header) (*access.Grant, error) {
-	a, err := z.cached(ctx, question{Type: typeConnect}, credentials)
+	return z.AuthenticateLogin(ctx, credentials, "")
+}
+
+// AuthenticateLogin is [Authorizer.Authenticate] for a client that names its login, and chooses a
+// new name when the session behind its credentials may have changed. A cached answer counts only if
+// it was asked for after the name was first seen. The empty name takes any cached answer.
+func (z *Authorizer) AuthenticateLogin(ctx context.Context, credentials http.Header, login string) (*access.Grant, error) {
+	a, err := z.cached(ctx, question{Type: typeConnect}, credentials, login)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +97,7 @@ func (z *Authorizer) Authenticate(ctx context.Context, credentials http.Header) 
 // Guard returns a guard that sends questions of a type: subscribe, query, mutate or object.
 func (z *Authorizer) Guard(kind string) access.Guard {
 	return func(ctx context.Context, what access.Access) error {
-		a, err := z.cached(ctx, questionAbout(kind, what), nil)
+		a, err := z.cached(ctx, questionAbout(kind, what), nil, "")
 		if err != nil {
 			return err
 		}
@@ -133,19 +139,19 @@ func (z *Authorizer) Incoming(ctx context.Context, m *channels.Incoming) error {
 	return a.permits(access.Publish)
 }
 
-func (z *Authorizer) cached(ctx context.Context, q question, credentials http.Header) (*answer, error) {
+func (z *Authorizer) cached(ctx context.Context, q question, credentials http.Header, login string) (*answer, error) {
 	text, err := json.Marshal([]any{q, fmt.Sprintf("%q", credentials)}) // headers need not be UTF-8
 	if err != nil {
 		return nil, err
 	}
 	key := sha256.Sum256(text)
 	for range 3 {
-		a, flight := z.cache.begin(key)
+		a, flight := z.cache.begin(key, login)
 		if a != nil {
 			return a, nil
 		}
 		a, err := z.ask(ctx, q, credentials)
-		if void := z.cache.end(flight, key, a); !void {
+		if void := z.cache.end(flight, a); !void {
 			return a, err
 		}
 	}
@@ -157,11 +163,20 @@ func (z *Authorizer) ask(ctx context.Context, q question, credentials http.Heade
 	if q.Type == typeConnect {
 		queue = z.connects
 	}
+	var a *answer
 	raw, err := queue.ask(ctx, q, credentials)
-	if err != nil {
-		return nil, z.failed(q, err)
+	_, reached := errors.AsType[*responseError](err)
+	if err == nil {
+		reached = true
+		a, err = parseAnswer(q, raw)
 	}
-	a, err := parseAnswer(q, raw)
+	switch {
+	case errors.Is(ctx.Err(), context.Canceled), errors.Is(err, errCircuitOpen), errors.Is(err, errQueueFull): // nothing was learned
+	case reached && q.Type != typeConnect: // one client's question may be the cause
+		queue.health.record(nil)
+	default:
+		queue.health.record(err)
+	}
 	if err != nil {
 		return nil, z.failed(q, err)
 	}

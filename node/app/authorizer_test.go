@@ -142,13 +142,19 @@ func TestFailingBackendIsProbedOnceASecond(t *testing.T) {
 			}
 			synctest.Wait()
 		}
+		probes := 0
+		z.others.caller.client.Transport = roundTripper(func(*http.Request) (*http.Response, error) {
+			probes++
+			return nil, errors.New("connection refused")
+		})
 		for range 300 {
-			_ = subscribe(z, "not JSON")
+			_ = subscribe(z, allowed)
 			time.Sleep(10 * time.Millisecond)
 		}
-		if got := b.requests.Load() - maxFailures; got != 3 {
-			t.Errorf("%d probes in 3 s, want 3", got)
+		if probes != 3 {
+			t.Errorf("%d probes in 3 s, want 3", probes)
 		}
+		z.others.caller.client.Transport = b
 		if err := errors.Join(subscribe(z, allowed), subscribe(z, allowed)); err != nil {
 			t.Errorf("after recovery: %v", err)
 		}

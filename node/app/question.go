@@ -59,6 +59,7 @@ type answer struct {
 	actor   access.Actor // whom it is about
 	expires time.Time    // zero if it is not cached
 	size    int
+	logins  []uint64 // see [flight]; guarded by the cache's mu
 }
 
 func parseAnswer(q question, raw json.RawMessage) (_ *answer, err error) {

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,47 +20,22 @@ const (
 	maxBatch      = 64       // questions in a request
 	maxBatchBytes = 64 << 10 // below the default body limit of common frameworks
 	maxResponse   = 4 << 20
-	// After maxFailures in a row, one request is sent per probeInterval.
-	maxFailures   = 10
-	probeInterval = time.Second
 )
 
 var (
 	errQueueFull   = errors.New("too many authorization requests are waiting")
 	errCircuitOpen = errors.New("the backend keeps failing; probing once a second")
+	errNoAnswer    = errors.New("the response has no answer with the question's id")
 	errTooLarge    = errors.New("the request is too large for the backend")
 )
 
-// breaker is a circuit breaker.
-type breaker struct {
-	mu       sync.Mutex // guards below
-	failures int
-	probeAt  time.Time
-}
-
-func (b *breaker) allow() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.failures >= maxFailures && time.Now().Before(b.probeAt) {
-		return false
-	}
-	b.probeAt = time.Now().Add(probeInterval)
-	return true
-}
-
-func (b *breaker) record(ok bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.failures++; ok {
-		b.failures = 0
-	}
-}
-
 // pending is a question whose asker waits.
 type pending struct {
-	id     string
-	body   json.RawMessage
-	header http.Header // the client's credentials; such a question is sent alone
+	id       string
+	asker    string    // the actor, or the credentials of a connect
+	deadline time.Time // when the asker stops waiting
+	body     json.RawMessage
+	header   http.Header // the client's credentials; such a question is sent alone
 
 	done   chan struct{} // closed by the sender, after it has set the rest
 	answer json.RawMessage
@@ -68,9 +44,11 @@ type pending struct {
 
 // queue sends questions at once while there is a free request, and in batches otherwise.
 type queue struct {
-	caller  *Caller
-	breaker *breaker
-	life    context.Context // ends the requests in flight
+	caller *Caller
+	life   context.Context // ends the requests in flight
+
+	breaker breaker
+	health  health
 
 	mu      sync.Mutex // guards below
 	waiting []*pending
@@ -84,7 +62,11 @@ func (q *queue) ask(ctx context.Context, what question, header http.Header) (jso
 	if err != nil {
 		return nil, err
 	}
-	p := &pending{id: what.ID, body: body, header: header, done: make(chan struct{})}
+	p := &pending{id: what.ID, asker: askerOf(what, header), body: body, header: header, done: make(chan struct{})}
+	p.deadline = time.Now().Add(q.caller.timeout)
+	if !q.breaker.allowAsker(p.asker) {
+		return nil, errCircuitOpen
+	}
 	if !q.add(p) {
 		return nil, errQueueFull
 	}
@@ -99,6 +81,14 @@ func (q *queue) ask(ctx context.Context, what question, header http.Header) (jso
 		q.waiting = slices.DeleteFunc(q.waiting, func(other *pending) bool { return other == p })
 		return nil, fmt.Errorf("no response within app.timeout: %w", ctx.Err())
 	}
+}
+
+func askerOf(what question, header http.Header) string {
+	if what.Actor != nil {
+		return what.Actor.ID
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", header))
+	return string(sum[:])
 }
 
 func (q *queue) add(p *pending) bool {
@@ -117,15 +107,33 @@ func (q *queue) add(p *pending) bool {
 
 func (q *queue) drain() {
 	for batch := q.take(); batch != nil; batch = q.take() {
-		answers, err := q.send(batch)
-		for _, p := range batch {
-			if p.answer, p.err = answers[p.id], err; err == nil && p.answer == nil {
-				p.err = errors.New("the response has no answer with the question's id")
-			}
-			close(p.done)
-		}
+		q.answer(batch)
 	}
 }
+
+// answer gives each question of a batch its answer or an error. If the backend is up but fails on
+// the batch, one question may be the cause, so each half is sent again.
+func (q *queue) answer(batch []*pending) {
+	answers, err := q.send(batch)
+	_, failedOnIt := errors.AsType[*responseError](err)
+	if failedOnIt && len(batch) > 1 && time.Now().Before(batch[len(batch)-1].deadline) {
+		q.answer(batch[:len(batch)/2])
+		q.answer(batch[len(batch)/2:])
+		return
+	}
+	for _, p := range batch {
+		p.answer, p.err = answers[p.id], err
+		if err == nil && p.answer == nil {
+			p.err = errNoAnswer
+		}
+		close(p.done)
+	}
+}
+
+// responseError is a failure of a backend that is up. It may concern only the questions sent.
+type responseError struct{ error }
+
+func (e *responseError) Unwrap() error { return e.error }
 
 // take returns the next batch, or nil if the sender is to stop.
 func (q *queue) take() (batch []*pending) {
@@ -145,7 +153,7 @@ func (q *queue) take() (batch []*pending) {
 }
 
 func (q *queue) send(batch []*pending) (answers map[string]json.RawMessage, err error) {
-	if !q.breaker.allow() {
+	if !q.breaker.allowRequest() {
 		return nil, errCircuitOpen
 	}
 	var questions []json.RawMessage
@@ -155,20 +163,24 @@ func (q *queue) send(batch []*pending) (answers map[string]json.RawMessage, err 
 	header := http.Header{}
 	maps.Copy(header, batch[0].header)
 	status, body, err := q.caller.post(q.life, "", "ask_"+batch[0].id, map[string]any{"ask": questions}, header)
+	if status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout { // from a proxy
+		err = fmt.Errorf("status %d", status)
+	}
+	q.breaker.record(batch, err == nil)
 	switch {
 	case err != nil:
-	// One client can cause the next two with a large message or cookie, so they trip no breaker.
+		return nil, err
 	case len(batch) == 1 && status == http.StatusRequestEntityTooLarge:
-		return nil, errTooLarge
-	case batch[0].header != nil && (status == http.StatusBadRequest || status == http.StatusRequestHeaderFieldsTooLarge):
-		return nil, fmt.Errorf("status %d", status)
+		err = errTooLarge
 	case status/100 != 2:
 		err = fmt.Errorf("status %d", status)
 	default:
 		answers, err = splitAnswers(body)
 	}
-	q.breaker.record(err == nil)
-	return answers, err
+	if err != nil {
+		return nil, &responseError{err}
+	}
+	return answers, nil
 }
 
 // splitAnswers returns the answers by ID, still encoded, so that a malformed one fails alone.

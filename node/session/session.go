@@ -304,6 +304,7 @@ func (s *Session) welcome(first bool) {
 		Limits:      sv.Limits,
 		Identity:    s.fingerprint(),
 		Cookies:     sv.Cookies,
+		Claims:      s.claimsDigest(),
 		Ordered:     true,
 	}
 	w.Session, _ = s.Identity()
@@ -379,7 +380,7 @@ func (s *Session) reauthenticate(c wire.Command) error {
 		return wire.Errorf(wire.CodeAuthRefreshRefused, "the token belongs to another actor")
 	}
 	s.replaceGrant(g)
-	s.say(wire.Reply{Type: wire.TypeAuthenticated, ExpiresInMs: expiresIn(g), Identity: s.fingerprint()})
+	s.say(wire.Reply{Type: wire.TypeAuthenticated, ExpiresInMs: expiresIn(g), Identity: s.fingerprint(), Claims: s.claimsDigest()})
 	return nil
 }
 
@@ -407,10 +408,11 @@ func (s *Session) redecide(ctx context.Context, g *access.Grant) bool {
 	case next == nil || next.Actor.ID != g.Actor.ID:
 		s.banish("grant withdrawn")
 	default:
-		before := s.fingerprint()
+		identityBefore, claimsBefore := s.fingerprint(), s.claimsDigest()
 		s.replaceGrant(next)
-		if identity := s.fingerprint(); next.Session && identity != before && s.known() {
-			s.say(wire.Reply{Type: wire.TypeAuthenticated, Identity: identity})
+		identity, claims := s.fingerprint(), s.claimsDigest()
+		if next.Session && (identity != identityBefore || claims != claimsBefore) && s.known() {
+			s.say(wire.Reply{Type: wire.TypeAuthenticated, Identity: identity, Claims: claims})
 		}
 	}
 	return true

@@ -74,6 +74,7 @@ export class Sender {
     const { done, no, later, fault, unsent } = await post(this.#connection, this.#url, {
       body,
       identity: first.identity,
+      sameClaims: () => this.#identity._hasClaimsOf(first.identity),
       signal,
     })
     const supported = done && 'canRebase' in done

@@ -16,7 +16,7 @@ export function identify(socket: WebSocket): Promise<string | undefined> {
     socket.onclose = () => end()
     socket.onmessage = ({ data }) => {
       const frame = decode(data)
-      end(frame?.type === 'welcome' ? frame.identity : undefined)
+      end(frame?.type === 'welcome' ? (frame.claims ?? frame.identity) : undefined)
     }
   })
 }

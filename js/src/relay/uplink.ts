@@ -64,7 +64,7 @@ export class Uplink {
 
   /** Whose cookie opened the connection, if the server uses cookies. */
   get _cookieIdentity(): string | undefined {
-    return this.#welcome?.cookies ? this.#welcome.identity : undefined
+    return this.#welcome?.cookies ? (this.#welcome.claims ?? this.#welcome.identity) : undefined
   }
 
   // Pages.
@@ -437,7 +437,7 @@ export class Uplink {
       case 'authenticated':
         // One page has changed its tenant. Each reconnects with its own token.
         if (this.#pages.size > 1 && frame['identity'] !== this.#welcome?.identity) return this.#close(4004, 'identity changed')
-        if (frame['identity'] !== this.#welcome?.identity) this._open = false
+        if (frame['identity'] !== this.#welcome?.identity || frame['claims'] !== this.#welcome?.claims) this._open = false
         this.#renewing.length = 0
         this.#grant(frame['expiresInMs'] as number | undefined)
         break

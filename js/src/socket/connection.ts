@@ -6,6 +6,7 @@ import { createStore } from '../held/observable.js'
 import { type ClientFrame, decode, PROTOCOL, type ServerFrame, type Welcome } from './frames.js'
 import { createHeartbeat } from './heartbeat.js'
 import { randomId } from './id.js'
+import { createLogin } from './login.js'
 import { createQueue } from './queue.js'
 import type { ConnectionState } from './state.js'
 import { createTimer } from './timer.js'
@@ -64,6 +65,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
   const queue = createQueue(options.queueSize)
   let secret = randomId() // the server derives the public session id from it
   const tokens = createTokens(options.token)
+  const login = createLogin(!!options.cookies)
   const { random = Math.random } = options
   const backoff = createBackoff(random, options.backoff)
   const refreshBackoff = createBackoff(random, options.backoff)
@@ -125,6 +127,20 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     return { type: 'hello', protocol: PROTOCOL, client: secret, build: options.build }
   }
 
+  function open(token: string | undefined, shared?: WebSocketLike): WebSocket {
+    const { url, WebSocket = globalThis.WebSocket } = options
+    // Not every browser resolves the address by itself, and not every URL leaves one as it is.
+    const address = /^\w+:/.test(url as string) ? url : new URL(url, globalThis.location?.href)
+    return new (shared ?? WebSocket)(String(address).replace(/^http/, 'ws'), [...subprotocols(token), ...login._protocols(token)])
+  }
+
+  /** Has the server replace its cached answer about the session. A handshake is enough. */
+  function recheckSession(): void {
+    const socket = open(grantToken)
+    socket.onopen = () => socket.close(1000)
+    socket.onerror = () => {} // a session that has ended is rejected
+  }
+
   async function dial(): Promise<void> {
     release()
     const mine = epoch
@@ -145,10 +161,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
 
     let socket: WebSocket
     try {
-      const { url, WebSocket = globalThis.WebSocket } = options
-      // Not every browser resolves the address by itself, and not every URL leaves one as it is.
-      const address = /^\w+:/.test(url as string) ? url : new URL(url, globalThis.location?.href)
-      socket = new (shared ?? WebSocket)(String(address).replace(/^http/, 'ws'), subprotocols(token))
+      socket = open(token, shared)
     } catch (error) {
       // The browser will not even try, and would not the next time: an address that is none, or is
       // forbidden.
@@ -237,6 +250,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     leave(same ? 4004 : 1000)
     welcomed = person
     identity = frame.identity
+    login._welcomed(frame.cookies)
     self._ordered = !!frame.ordered
     me = defined<NonNullable<typeof me>>({ session, actor })
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
@@ -425,6 +439,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     /** Asks who the user is, with another token and on another connection. */
     _signIn(): void {
       if (asked) person = {}
+      login._renew()
       tokens._forget()
       if (store.getSnapshot().status === 'idle' || stopped) {
         self._begin()
@@ -441,7 +456,10 @@ export function createConnection(options: ConnectionOptions, handler: Connection
 
     /** Nobody is there any more. */
     _signOut(): void {
+      const running = !stopped
+      login._renew()
       stop('signed-out', new TidewireError('SIGNED_OUT'))
+      if (running && login._cached) recheckSession()
     },
 
     /** Dials if nothing has dialled yet. After a stop only the application does. */

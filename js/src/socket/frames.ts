@@ -121,6 +121,8 @@ export interface Welcome {
   readonly ordered?: boolean
   /** The server identifies clients without a token by their cookies. */
   readonly cookies?: boolean
+  /** With `cookies`: a fingerprint of all claims. */
+  readonly claims?: string
   readonly data?: unknown
   readonly node?: string
   readonly build?: string

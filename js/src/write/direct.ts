@@ -30,6 +30,8 @@ interface Entry {
   /** The values of the connection's `_cleared` under which its user is still signed in. */
   readonly _people: readonly unknown[]
   _identity: Fingerprint
+  /** The values behind `_identity` in the token of that time, if it was a JWT. */
+  _identityClaims?: string | undefined
   /** Stands in for the identity when no connection has named one. */
   _claims?: string | undefined
   _progress: Progress
@@ -64,14 +66,14 @@ class DirectQueue {
     this.#url = client._options.url
     this.#seen = new Seen(client)
     client.connection.subscribe(({ status }) => {
-      if (status === 'connected') for (const entry of this.#entries) entry._identity ??= this.#connection._identity
+      if (status === 'connected') for (const entry of this.#entries) this.#bindIdentity(entry)
       if (status === 'connected' || status === 'signed-out') for (const entry of this.#entries) entry._wake?.()
     })
   }
 
   _add(name: string, input: unknown, options: AnyOptions): Writing {
     if (this.#entries.size >= MAX_WRITES) throw new TidewireError('OUTBOX_FULL')
-    const { _person, _cleared, _identity } = this.#connection
+    const { _person, _cleared } = this.#connection
     const entry: Entry = {
       name,
       options,
@@ -82,9 +84,10 @@ class DirectQueue {
       _result: new Deferred(),
       _cancelled: new AbortController(),
       _people: [_person, _cleared],
-      _identity,
+      _identity: undefined,
       _progress: {},
     }
+    this.#bindIdentity(entry)
     if (this.#callers.size && new Error().stack?.includes('tidewireSend')) {
       this.#entries = new Set(
         [...this.#entries].flatMap((other) => (this.#callers.has(other) ? [entry, other] : other)),
@@ -208,6 +211,7 @@ class DirectQueue {
       body,
       key,
       identity: entry._identity,
+      sameClaims: (token) => claimsOf(token, entry._identity) === entry._identityClaims,
       signal,
       check,
     })
@@ -221,6 +225,14 @@ class DirectQueue {
   /** Marks stack traces: a public name survives minification, and `await` keeps the frame. */
   async tidewireSend<A extends unknown[]>(send: (...args: A) => unknown, ...args: A): Promise<unknown> {
     return await send(...args)
+  }
+
+  /** Binds a write to the identity that the server has named, unless it is bound already. */
+  #bindIdentity(entry: Entry): void {
+    if (entry._identity) return
+    const { _identity, _tokens: tokens } = this.#connection
+    entry._identity = _identity
+    entry._identityClaims = _identity && claimsOf(tokens._taken ?? tokens._peek(), _identity)
   }
 
   /** Without a connection, writes are bound to the claims of the first token used after them. */

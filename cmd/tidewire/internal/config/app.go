@@ -19,6 +19,16 @@ var (
 	reservedHeader = regexp.MustCompile(`(?i)^(host|connection|upgrade|transfer-encoding|accept(-encoding)?|(content|webhook)-.*)$`)
 )
 
+// AsksApp reports whether the backend makes any decision, as opposed to only running mutations.
+func (c *Config) AsksApp() bool {
+	byApp := func(value string) bool { return strings.TrimSpace(value) == ByApp }
+	return c.App.Authenticates() ||
+		slices.ContainsFunc(c.Channels, func(ch Channel) bool { return byApp(ch.Guard) || byApp(ch.Publish) || byApp(ch.State) }) ||
+		slices.ContainsFunc(c.Objects, func(o Object) bool { return byApp(o.Guard) }) ||
+		slices.ContainsFunc(c.Queries, func(q Query) bool { return byApp(q.Guard) }) ||
+		slices.ContainsFunc(c.Mutations, func(m Mutation) bool { return byApp(m.Guard) })
+}
+
 func (c *Config) checkApp() error {
 	for _, ask := range c.App.Ask {
 		if ask != "connect" {

@@ -87,6 +87,8 @@ func Run(ctx context.Context, o Options) error {
 	}
 	d.say("ok", "configuration: %s", o.File)
 	WarnOfAccess(d.out, cfg)
+	d.origins(cfg)
+	d.app(ctx, s, cfg)
 	d.issuers(ctx, s, cfg)
 	if o.Token != "" {
 		d.token(ctx, s, cfg, o.Token, o.Stdin)

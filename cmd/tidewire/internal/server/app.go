@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/rand"
 	"errors"
 	"net/http"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/node/app"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -44,7 +46,7 @@ func (s *Server) useApp(opts *tidewire.Options) (err error) {
 		if _, err := s.Tokens.Verify(r.Context(), token); err == nil {
 			return byToken(r)
 		}
-		grant, err := s.app.Authenticate(r.Context(), credentials)
+		grant, err := s.askSession(r, credentials)
 		switch {
 		case err == nil && s.apiKeys.has(grant.Actor.ID):
 			return nil, wire.Errorf(wire.CodeSocketUnauthenticated, "the user's id is the name of an API key")
@@ -54,6 +56,30 @@ func (s *Server) useApp(opts *tidewire.Options) (err error) {
 		return grant, err
 	}
 	return nil
+}
+
+// askSession asks the backend whose session a request has, unless the cached answer is known to be
+// good enough for this client.
+func (s *Server) askSession(r *http.Request, credentials http.Header) (*tidewire.Grant, error) {
+	grant, err := s.app.AuthenticateLogin(r.Context(), credentials, loginOf(r))
+	if err == nil && !claims.Match(r.URL.Query().Get("identity"), grant.Actor.Claims) {
+		// The write is bound to claims that the client's connection has, perhaps from another node
+		// with a newer answer.
+		return s.app.AuthenticateLogin(r.Context(), credentials, rand.Text())
+	}
+	return grant, err
+}
+
+// loginOf returns the name that a client's handshake gives its present login, or "".
+func loginOf(r *http.Request) string {
+	for _, line := range r.Header.Values("Sec-WebSocket-Protocol") {
+		for entry := range strings.SplitSeq(line, ",") {
+			if login, ok := strings.CutPrefix(strings.TrimSpace(entry), "tidewire.login."); ok {
+				return login
+			}
+		}
+	}
+	return ""
 }
 
 // credentialsOf returns the headers that identify a client to the backend.

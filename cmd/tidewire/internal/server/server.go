@@ -88,6 +88,9 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 	if err := errors.Join(node.RegisterMetrics(s.pending), node.RegisterMetrics(s.rejected)); err != nil {
 		return nil, err
 	}
+	if err := node.RegisterMetrics(newAppHealth(s.app)); err != nil {
+		return nil, err
+	}
 	if err := declare(node, cfg, dev, s.app); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+)
+
+// app tries the endpoint that decides for the server. A backend that is down is only a warning,
+// because a deployment may well run doctor before it starts the backend.
+func (d *doctor) app(ctx context.Context, s *server.Server, cfg config.Config) {
+	if !cfg.AsksApp() {
+		return
+	}
+	switch status, err := s.CheckApp(ctx); {
+	case err == nil:
+		d.say("ok", "app.url: the backend answers a signed request with status %d and valid answers", status)
+	case status == 0, status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+		d.say("warn", "app.url: the backend cannot be reached: %v", err)
+		d.say("", "fix: start the backend, or correct app.url; until then, clients that need its decision are rejected")
+	default:
+		d.fail(fixApp(status), "app.url: the backend fails on a signed request: %v", err)
+	}
+}
+
+func fixApp(status int) string {
+	switch {
+	case status == http.StatusUnauthorized, status == http.StatusForbidden:
+		return "give both sides the same app.secret, and exempt the route from login and CSRF middleware"
+	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed:
+		return "correct the path in app.url, which must accept POST"
+	case status/100 == 3:
+		return "name the final address in app.url, with or without its trailing slash: redirects are not followed"
+	}
+	return `respond with status 200 and {"answers": […]}, also to a request without cookies`
+}
+
+// origins says which pages may connect, because a browser cannot tell a page that it was rejected.
+func (d *doctor) origins(cfg config.Config) {
+	if len(cfg.AllowedOrigins) == 0 {
+		d.say("ok", "origins: only pages of the server's own host; list others in allowed_origins")
+		return
+	}
+	d.say("ok", "origins: pages of the server's own host, and %s", strings.Join(cfg.AllowedOrigins, ", "))
+}
