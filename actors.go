@@ -3,6 +3,7 @@ package tidewire
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/cluster"
@@ -47,6 +48,7 @@ func (n *Node) reauthorize(ctx context.Context, actor string) {
 //
 // In a cluster the other nodes do the same, as with [Node.Reauthorize].
 func (n *Node) Disconnect(ctx context.Context, actor string) (closed int, err error) {
+	n.flushEarlier(ctx)
 	closed = n.disconnect(actor)
 	return closed, n.order(ctx, cluster.Order{Do: orderDisconnect, Actor: actor})
 }
@@ -72,6 +74,7 @@ func (n *Node) DisconnectRevoked() {
 // this node. The client is told TOPIC_FORBIDDEN; if it asks again, the channel's guard decides. In
 // a cluster the other nodes do the same, as with [Node.Reauthorize].
 func (n *Node) Unsubscribe(ctx context.Context, actor, channel string) (ended int, err error) {
+	n.flushEarlier(ctx)
 	n.opts.Invalidate(actor)
 	ended = n.sessions.Unsubscribe(actor, channel)
 	return ended, n.order(ctx, cluster.Order{Do: orderUnsubscribe, Actor: actor, Channel: channel})
@@ -89,8 +92,7 @@ func (n *Node) order(ctx context.Context, o cluster.Order) error {
 func (n *Node) obey(o cluster.Order) {
 	switch o.Do {
 	case orderReauthorize:
-		// It waits for guards, and other orders must not.
-		n.ordered.Go(func() { n.reauthorize(context.Background(), o.Actor) })
+		n.startReauthorize(o.Actor)
 	case orderDisconnect:
 		n.disconnect(o.Actor)
 	case orderUnsubscribe:
@@ -98,8 +100,47 @@ func (n *Node) obey(o cluster.Order) {
 		n.sessions.Unsubscribe(o.Actor, o.Channel)
 	default:
 		n.log.Error("unknown control command from another node; reconnecting all clients", "order", o.Do)
-		n.spread()
+		n.missedOrders()
 	}
+}
+
+// startReauthorize asks the guards in the background, so that other orders and other actors do not
+// wait for them. The actor gets nothing new until they have answered.
+func (n *Node) startReauthorize(actor string) {
+	n.opts.Invalidate(actor)
+	releaseSessions := n.sessions.Hold(actor)
+	releaseObjects := n.objects.Hold(actor)
+	n.ordered.Go(func() {
+		defer releaseSessions()
+		n.sessions.Reauthorize(context.Background(), actor)
+	})
+	n.ordered.Go(func() {
+		defer releaseObjects()
+		n.objects.Reauthorize(context.Background(), actor)
+	})
+}
+
+// missedOrders is called when any actor may have been revoked without this node's knowledge. No
+// client gets anything more before it has been authorized again.
+func (n *Node) missedOrders() {
+	n.opts.Invalidate("")
+	n.sessions.HoldAll()
+	n.objects.DisconnectAll()
+	n.sessions.Spread(n.opts.DrainWindow)
+}
+
+// flushTimeout bounds how long a revocation waits for earlier messages.
+const flushTimeout = time.Second
+
+// flushEarlier lets the messages that were published before a revocation pass the barrier, so that
+// the application can tell an actor why it is revoked.
+func (n *Node) flushEarlier(ctx context.Context) {
+	if n.cluster == nil || !n.cluster.Ready() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	_ = n.barrier.Wait(ctx, n.barrier.Take()) // The revocation matters more than those messages.
 }
 
 // spread has every client connect again, each in its own slot, so that whatever was ordered holds

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/admin"
+	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/sse"
 	"github.com/tidewire/tidewire/live"
@@ -63,6 +64,7 @@ type Node struct {
 	writes   *mutations.Mutations
 	sessions *session.Server
 	cluster  *cluster.Cluster // nil if the node is alone
+	barrier  *barrier.Barrier // nil if the node is alone
 	ordered  sync.WaitGroup   // what other nodes have ordered and takes time
 	accepts  *budget.Accepts
 	tellings *budget.Accepts // of pages that have a wrong credential
@@ -103,6 +105,9 @@ func New(opts Options) (*Node, error) {
 		formGoWS:   gows.Dialect{},
 		formEvents: &sse.Dialect{},
 	}
+	if opts.Cluster != nil {
+		n.barrier = barrier.New()
+	}
 	n.hub = n.newHub(table)
 	n.initSources(table)
 	if err := n.initObjects(); err != nil {
@@ -139,6 +144,7 @@ func (n *Node) newHub(table dialect.Table) *hub.Hub {
 		ReadLog: func(c *hub.Conn, channel string, after hub.Position, limit int) ([]hub.Replayed, bool, error) {
 			return n.sessions.ReadLog(c, channel, after, limit)
 		},
+		Barrier:    n.barrier,
 		AckTimeout: o.AckTimeout,
 		OnDrop:     n.stats.drop,
 		OnDelivery: n.observeDelivery,
@@ -220,6 +226,7 @@ func (n *Node) initObjects() error {
 		Writes:       budget.NewClients(n.opts.Limits.FramesPerSecond, n.opts.Limits.FrameBurst),
 		Offices:      n.accepts.Twin(),
 		WriteTimeout: n.opts.WriteTimeout, HeartbeatInterval: n.opts.HeartbeatInterval, Nodes: nodes,
+		Barrier: n.barrier,
 	})
 	return nil
 }

@@ -77,6 +77,7 @@ type Conn struct {
 	inflight  int32  // bytes that the worker has taken and the kernel has not
 	inflightN int32  // the same in frames
 	waitSince int64  // when the kernel last took something while blocked, or when closing began
+	withheld  withheld
 	queue     queue
 	rest      *remainder
 	self      Sub // membership in Hub.everyone
@@ -162,6 +163,10 @@ func (c *Conn) sendFrame(f *frame) error {
 	if c.closing != nil {
 		c.mu.Unlock()
 		return ErrClosed
+	}
+	if c.withheld.stalled && !f.urgent {
+		// The frame waits for the end of the stall, even if those before it are dropped.
+		f.ticket = c.hub.opts.Barrier.Take()
 	}
 	full := !c.makeRoomLocked(len(f.data))
 	if full {
@@ -252,7 +257,7 @@ func (c *Conn) missLocked(s *Sub, f *frame) {
 			}
 		}
 		if s.marker == nil {
-			s.marker = &frame{skip: s}
+			s.marker = &frame{skip: s, ticket: f.ticket}
 			c.queue.push(s.marker)
 		}
 		s.marker.missed++
@@ -298,6 +303,7 @@ func (c *Conn) shut(reason Reason, sendClose bool) {
 	closing := c.closing
 	closing.answered = closing.answered || reason.Remote
 	c.waitSince = c.hub.now()
+	c.discardWithheldLocked()
 	if last := c.framing().Close; !sendClose {
 		c.queue.clear()
 	} else if last != nil {
@@ -374,7 +380,7 @@ func (c *Conn) join(name string, mask Mask, reply []byte, log *LogOptions) (repl
 		c.overflowLocked()
 		wake = c.wantsFlushLocked()
 	case data != nil:
-		c.queue.push(&frame{data: data})
+		c.queue.push(&frame{data: data, joined: s, ticket: c.hub.opts.Barrier.Take()})
 		wake = c.wantsFlushLocked()
 	}
 	c.mu.Unlock()

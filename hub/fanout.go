@@ -3,6 +3,8 @@ package hub
 import (
 	"math/bits"
 	"sync"
+
+	"github.com/tidewire/tidewire/internal/barrier"
 )
 
 // Publish queues a message for the members of a channel and returns the number of members for which
@@ -59,7 +61,7 @@ func (h *Hub) queueAll(ch *channel, m *Message, st *fanStats) error {
 	ch.order.Lock()
 	defer ch.order.Unlock() // Encode may panic
 	seq := ch.seq.Add(1)
-	enc := encodings{at: h.now()}
+	enc := encodings{at: h.now(), ticket: h.opts.Barrier.Take()}
 	ch.meter.add(enc.at)
 	if err := h.encodeAll(ch, m, &enc); err != nil {
 		return err
@@ -126,6 +128,7 @@ type encodings struct {
 	plain, deflated [MaxForms]*frame
 	strict, yields  *frame // see yielding
 	at              int64  // see frame.at
+	ticket          barrier.Ticket
 }
 
 // encodeAll encodes a publication for every form that a member has. This comes before the first
@@ -143,6 +146,7 @@ func (h *Hub) encodeAll(ch *channel, m *Message, enc *encodings) error {
 		}
 		h.stats.encoded.Add(1)
 		enc.plain[form] = &frame{data: data, ch: ch, key: m.Key, mask: m.Mask, policy: m.Policy, untold: m.Untold, offset: m.Offset, at: enc.at}
+		enc.plain[form].ticket = enc.ticket
 	}
 	return nil
 }

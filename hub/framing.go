@@ -38,7 +38,7 @@ func newFramings(given map[Form]Framing) (all [MaxForms]framing) {
 		}
 		all[form].Framing = f
 		if f.Ping != nil {
-			all[form].ping = &frame{data: f.Ping}
+			all[form].ping = &frame{data: f.Ping, urgent: true}
 		}
 	}
 	return all

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/barrier"
 )
 
 // Options configures a [Hub]. The zero value is ready to use.
@@ -72,6 +74,9 @@ type Options struct {
 	// OnDelivery gets the time from Publish to the socket, for a sample of the writes. It must not
 	// block.
 	OnDelivery func(channel string, waited time.Duration)
+	// Barrier, if not nil, must let publications and the replies of joins pass before they are
+	// written. A node of a cluster sets it.
+	Barrier *barrier.Barrier
 	// Logger receives diagnostics. Nil means [slog.Default].
 	Logger *slog.Logger
 }
@@ -128,6 +133,7 @@ type Hub struct {
 	channels channelMap
 	everyone channel // all connections, for Broadcast
 	left     channel // has no member: see Conn.disownLocked
+	parked   parkedConns
 	pool     pool
 	stats    counters
 	round    time.Duration
@@ -157,6 +163,9 @@ func New(opts Options) *Hub {
 	// second at most.
 	h.round = min(h.opts.HeartbeatInterval/4, h.opts.PongTimeout/4, h.opts.WriteTimeout/4, h.opts.AckTimeout/4, lingerTime)
 	h.round = max(h.round, 10*time.Millisecond)
+	if h.opts.Barrier != nil {
+		h.opts.Barrier.OnPass(h.flushParked)
+	}
 	return h
 }
 

@@ -1,6 +1,10 @@
 package hub
 
-import "time"
+import (
+	"time"
+
+	"github.com/tidewire/tidewire/internal/barrier"
+)
 
 // Form is a protocol together with its [Framing]: connections of one form get the same bytes. A
 // message is encoded at most once for each form in use.
@@ -95,7 +99,11 @@ type frame struct {
 	mask   Mask
 	policy Policy
 	untold bool
+	urgent bool   // it may overtake the frames of a stalled connection
 	missed uint32 // of a mark
+
+	ticket barrier.Ticket // must pass before the frame is written
+	joined *Sub           // the membership that the frame is the reply of, or nil
 
 	// skip is set for a mark, which stands in a queue where a member misses publications. A mark is
 	// in one queue only and is guarded by the lock of that connection. Its bytes are made when it

@@ -335,8 +335,9 @@ func (c *Conn) catchUp(s *Sub) {
 // replayPage queues publications from the log while there is room. It reports whether to read on.
 func (c *Conn) replayPage(s *Sub, next []Replayed, end bool, generation uint32) (more bool) {
 	frames := make([]*frame, len(next))
+	ticket := c.hub.opts.Barrier.Take()
 	for i, r := range next {
-		frames[i] = &frame{ch: s.ch, policy: CatchUp}
+		frames[i] = &frame{ch: s.ch, policy: CatchUp, ticket: ticket}
 		if r.Payload != nil {
 			data, err := c.hub.frameMessage(c.form, r.Payload)
 			if err != nil { // ReadLog must not return this, and would do so again

@@ -20,7 +20,7 @@ func (h *Hub) Probe(ctx context.Context) error {
 	arrived := make(chan struct{}, len(h.workers)+1)
 	ch := channel{name: "probe"}
 	for _, w := range h.workers {
-		c := &Conn{hub: h, worker: w, slot: -1}
+		c := &Conn{hub: h, worker: w, slot: -1, withheld: withheld{exempt: true}}
 		c.link = &probeLink{arrived: arrived}
 		s := &Sub{conn: c, ch: &ch, mask: Everyone}
 		ch.add(s)

@@ -183,7 +183,7 @@ func (c *Conn) takeOutLocked(i int32, s *Sub, missed uint32) {
 	case behind >= 0:
 		(*c.queue.at(behind)).missed += missed
 	case missed > 0:
-		c.queue.set(i, &frame{skip: s, missed: missed})
+		c.queue.set(i, &frame{skip: s, missed: missed, ticket: (*c.queue.at(i)).ticket})
 		return
 	}
 	c.queue.remove(i)

@@ -156,7 +156,7 @@ func readFrames(c *Conn, data []byte) (taken int, end *Reason) {
 func (c *Conn) readFrame(h header, payload []byte) (end *Reason) {
 	switch h.op {
 	case ws.OpPing:
-		_ = c.sendFrame(&frame{data: appendFrame(nil, ws.OpPong, payload)})
+		_ = c.sendFrame(&frame{data: appendFrame(nil, ws.OpPong, payload), urgent: true})
 		return nil
 	case ws.OpPong:
 		return nil

@@ -169,7 +169,7 @@ func (c *Conn) drain(b *batch) (more bool) {
 		rest := c.rest
 		c.rest = nil
 		if rest == nil {
-			b.frames = c.queue.take(b.frames, flushBytes)
+			b.frames = c.takeLocked(b.frames)
 			if len(b.frames) == 0 {
 				c.inflight, c.inflightN = 0, 0
 				c.emptied()
@@ -382,6 +382,7 @@ func (c *Conn) check(now int64) {
 	if state != stateOpen {
 		return
 	}
+	c.checkStall(now)
 	if h, ok := c.handler.(SlowHandler); slow && ok {
 		h.Slow(c)
 	}

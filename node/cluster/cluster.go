@@ -15,7 +15,10 @@
 // An order is an entry of the log "cluster/orders", in a store that keeps it through a crash. Every
 // node obeys each order once, also one that was cut off meanwhile: it reads the orders before
 // [Cluster.Ready] is true again. A node that has missed orders which the log no longer has calls
-// [Config.Spread].
+// [Config.Missed].
+//
+// Orders come before later data: a ticket of [Config.Barrier] passes only when [Config.Obey] has
+// returned for every order that was confirmed before the ticket was taken.
 //
 // # Without the store
 //
@@ -41,6 +44,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -82,6 +86,9 @@ type Order struct {
 	Actor string `json:"actor,omitempty"`
 	// Channel is for orders about one subscription.
 	Channel string `json:"channel,omitempty"`
+	// Reload identifies a request to reload the configuration. Do is empty then, so that older
+	// nodes ignore the order: they reconnect all their clients for a name that they do not know.
+	Reload string `json:"reload,omitempty"`
 }
 
 // Config is what a [Cluster] needs.
@@ -92,8 +99,15 @@ type Config struct {
 	Name, Address, Build string
 	Logger               *slog.Logger
 
-	// Obey does an order of another node.
+	// Barrier is advanced as orders are applied. Nil means that nothing waits for them.
+	Barrier *barrier.Barrier
+
+	// Obey does an order of another node. All delivery waits for it, so it must not block.
 	Obey func(Order)
+	// Reload applies an order to reload the configuration, and may block. Nil ignores such orders.
+	Reload func(ctx context.Context, id string)
+	// Missed is Spread for orders that are known to be lost or unreadable. Nil means Spread.
+	Missed func()
 	// Spread has every client connect again: orders may have been missed for good, or clients are
 	// better off on another node.
 	Spread func()
@@ -122,11 +136,11 @@ type Cluster struct {
 	parting    map[string]time.Time // when others have stopped: see Alive
 	confirmed  time.Time            // when the node's own entry last came back, by this node's clock
 	at         stream.Position
-	old        uint64          // up to this offset entries may be of long ago
-	ordered    stream.Position // the last order that was obeyed; without an epoch before the first look
-	again      uint64          // up to this offset orders are read once more, after a loss of their log
-	obeyed     bool            // all orders, since the store was last away
-	signs      []byte          // see secret
+	old        uint64         // up to this offset entries may be of long ago
+	needed     barrier.Ticket // the first round since the store was last away
+	settled    barrier.Ticket // the last round after which no order was still being applied
+	reloading  int            // orders to reload that are being applied
+	signs      []byte         // see secret
 	signsSince time.Time
 	lost       *time.Timer // calls Config.Lost
 }
@@ -143,9 +157,16 @@ type entry struct {
 
 // New returns a cluster that knows nobody yet. It starts nothing: see [Cluster.Run].
 func New(c Config) *Cluster {
+	if c.Barrier == nil {
+		c.Barrier = barrier.New()
+	}
+	if c.Missed == nil {
+		c.Missed = c.Spread
+	}
 	cl := &Cluster{Config: c, back: make(chan struct{}, 1), there: make(chan struct{}), nodes: map[string]*Node{}, parting: map[string]time.Time{}, confirmed: time.Now()}
 	cl.http.Transport = &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
 	cl.name = cl.newName()
+	cl.needed = c.Barrier.Take()
 	cl.lost = time.AfterFunc(hold, c.Lost)
 	cl.lost.Stop() // until the node is there
 	return cl
@@ -254,7 +275,7 @@ func (c *Cluster) Away() time.Duration {
 func (c *Cluster) Ready() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.obeyed && c.nodes[c.name] != nil && time.Since(c.confirmed) < silence
+	return c.settled >= c.needed && c.nodes[c.name] != nil && time.Since(c.confirmed) < silence
 }
 
 // Give gives an order to all other nodes. It returns when the order is kept, so every node obeys
@@ -284,7 +305,7 @@ func (c *Cluster) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { c.follow(ctx) })
-	tasks.Go(func() { c.obey(ctx) })
+	tasks.Go(func() { c.followOrders(ctx, &tasks) })
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
 	for name := c.Name(); ; {
@@ -301,9 +322,8 @@ func (c *Cluster) Run(ctx context.Context) {
 					break
 				}
 				c.bury(ctx)
-				c.review(ctx)
+				c.Barrier.Take() // Notifications of orders may have been lost.
 			case <-tick.C:
-				c.doubt()
 				c.part()
 				c.moveAway(ctx)
 				waiting = false
@@ -348,14 +368,6 @@ func (c *Cluster) bury(ctx context.Context) {
 	}
 }
 
-// doubt notes that there may be orders that this node does not know, when the store was away.
-func (c *Cluster) doubt() {
-	away := c.Away() > 0
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.obeyed = c.obeyed && !away
-}
-
 // moveAway sends the clients away if the store has been away for long and another node is ready.
 // Those that come back are sent away again.
 func (c *Cluster) moveAway(ctx context.Context) {
@@ -394,16 +406,6 @@ func (c *Cluster) othersReady(ctx context.Context) bool {
 	}
 	asking.Wait()
 	return ready.Load()
-}
-
-// review finds out whether all orders were obeyed. Those of a log that was lost may never have
-// come.
-func (c *Cluster) review(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	if _, err := c.resume(ctx); err != nil && ctx.Err() == nil {
-		c.Logger.Debug("reading cluster control commands failed", "error", err)
-	}
 }
 
 // each calls f for the entries of a log behind a position, and again after failures, until ctx
@@ -483,6 +485,9 @@ func (c *Cluster) heard(e stream.Entry) {
 			n.heard = time.Now()
 		}
 		if said.Node == c.name {
+			if time.Since(c.confirmed) > beat+patience {
+				c.needed = c.Barrier.Take() // There may be orders that this node does not know.
+			}
 			c.confirmed = time.Now()
 			c.lost.Reset(hold)
 			back = true
@@ -519,93 +524,11 @@ func (c *Cluster) heard(e stream.Entry) {
 	}
 }
 
-// overlap is how much of the log of orders is obeyed once more after a loss: the clock of an engine
-// that has taken over may be behind.
-const overlap = time.Minute
-
-// obey does the orders of others, from the start of this node on.
-func (c *Cluster) obey(ctx context.Context) {
-	at, ok := c.first(ctx, func() (stream.Position, error) {
-		h, err := c.orders(ctx)
-		if err == nil {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.ordered, c.obeyed = h.Position, true
-		}
-		return h.Position, err
-	})
-	if !ok {
-		return
-	}
-	latest := time.Time{}
-	c.each(ctx, c.Orders, logOfOrders, at, func(e stream.Entry) {
-		c.mu.Lock()
-		again := e.Offset <= c.again
-		c.mu.Unlock()
-		if !again || e.Time.After(latest.Add(-overlap)) { // others were obeyed before the loss
-			latest = e.Time
-			c.take(e)
-		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.ordered.Offset = e.Offset
-	}, func() (stream.Position, error) { return c.resume(ctx) })
-}
-
 func earlier(a, b time.Time) time.Time {
 	if a.Before(b) {
 		return a
 	}
 	return b
-}
-
-func (c *Cluster) take(e stream.Entry) {
-	var o given
-	if err := json.Unmarshal(e.Data, &o); err != nil {
-		c.Logger.Error("invalid cluster control command", "error", err)
-		c.Spread()
-	} else if o.By != c.Name() && o.Do != "" {
-		c.Obey(o.Order)
-	}
-}
-
-// orders returns the head of the log of orders. If there is no such log, it is begun with an order
-// to do nothing: the epoch of a name without a log may change although nothing was lost.
-func (c *Cluster) orders(ctx context.Context) (stream.Head, error) {
-	h, err := c.Orders.Head(ctx, logOfOrders)
-	if err != nil || h.Offset > 0 {
-		return h, err
-	}
-	if err := c.Give(ctx, Order{}); err != nil {
-		return h, err
-	}
-	return c.Orders.Head(ctx, logOfOrders)
-}
-
-// resume returns where to go on with the orders. If the log does not continue what was obeyed, some
-// may be missing for good, and the rest is obeyed from the beginning.
-func (c *Cluster) resume(ctx context.Context) (at stream.Position, err error) {
-	c.mu.Lock()
-	had := c.ordered
-	c.mu.Unlock()
-	h, err := c.orders(ctx)
-	if err != nil {
-		return at, err
-	}
-	c.mu.Lock()
-	at = c.ordered
-	lost := at == had && at.Epoch != "" && !h.Continues(at) // otherwise it is newer than the answer
-	if lost {
-		at = stream.Position{Offset: h.First - 1, Epoch: h.Epoch}
-		c.ordered, c.again = at, h.Offset
-	}
-	c.obeyed = c.obeyed || at == h.Position
-	c.mu.Unlock()
-	if lost {
-		c.Logger.Warn("cluster control commands may have been missed; reconnecting all clients")
-		c.Spread()
-	}
-	return at, nil
 }
 
 // first returns the position at which a log is read, and tries until the store answers or ctx ends.

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"
@@ -105,6 +106,9 @@ func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c 
 		if err != nil {
 			return err
 		}
+		if err := o.clearPage(r.Context(), id, c); err != nil {
+			return err
+		}
 		o.answering(w)
 		_ = writePage(w, page, from) // the client has gone
 		return nil
@@ -184,6 +188,8 @@ type followed struct {
 	epoch string // of the entry
 	gap   bool
 	head  stream.Head
+
+	ticket barrier.Ticket
 }
 
 // streamLog sends the entries behind a position, and those to come, as server-sent events, until
@@ -209,7 +215,7 @@ func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c
 	from.Epoch = page.Head.Epoch // of its ids
 	ahead := newReadAhead()
 	if err != nil {
-		_ = ahead.put(e.Context(), followed{gap: true, head: page.Head})
+		_ = ahead.put(e.Context(), followed{gap: true, head: page.Head, ticket: o.Barrier.Take()})
 		from.Offset = page.Head.First - 1
 	}
 	var following sync.WaitGroup
@@ -217,11 +223,11 @@ func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c
 	defer e.End() // which ends the following
 	following.Go(func() {
 		defer close(ahead.entries)
-		if err := follow(e, from, ahead); err != nil && e.Context().Err() == nil {
+		if err := o.follow(e, from, ahead); err != nil && e.Context().Err() == nil {
 			o.Logger.Error("tailing an object log failed", "object", id, "error", err)
 		}
 	})
-	o.sendStream(w, e, ahead)
+	o.sendStream(ctx, w, e, ahead)
 	return nil
 }
 
@@ -258,8 +264,11 @@ func (a readAhead) taken(f followed) {
 }
 
 // follow puts what follows a position into ahead until the event ends or the log fails.
-func follow(e *object.Event, from stream.Position, ahead readAhead) error {
-	put := func(f followed) error { return ahead.put(e.Context(), f) }
+func (o *Objects) follow(e *object.Event, from stream.Position, ahead readAhead) error {
+	put := func(f followed) error {
+		f.ticket = o.Barrier.Take()
+		return ahead.put(e.Context(), f)
+	}
 	for {
 		var failed error
 		for entry, err := range e.Follow(e.Context(), from) {
@@ -286,7 +295,7 @@ func follow(e *object.Event, from stream.Position, ahead readAhead) error {
 }
 
 // sendStream writes what comes, and a comment where nothing does.
-func (o *Objects) sendStream(w http.ResponseWriter, e *object.Event, ahead readAhead) {
+func (o *Objects) sendStream(ctx context.Context, w http.ResponseWriter, e *object.Event, ahead readAhead) {
 	rc := http.NewResponseController(w)
 	h := w.Header()
 	h.Set("Content-Type", eventStream)
@@ -307,6 +316,12 @@ func (o *Objects) sendStream(w http.ResponseWriter, e *object.Event, ahead readA
 		case f, open := <-ahead.entries:
 			if !open || e.Context().Err() != nil { // the client may not have what came
 				return
+			}
+			if f.ticket > o.Barrier.Passed() {
+				_ = rc.Flush() // A failure shows at the next write.
+			}
+			if o.awaitOrders(ctx, f.ticket) != nil {
+				return // The client resumes from its last event.
 			}
 			ahead.taken(f)
 			o.answering(w)

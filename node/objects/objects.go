@@ -16,11 +16,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
@@ -38,7 +40,7 @@ type Options struct {
 	Guard access.Guard
 }
 
-// Config is what [Objects] need. All of it is required, but for Nodes.
+// Config is what [Objects] need. All of it is required, but for Nodes and Barrier.
 type Config struct {
 	Host       *object.Host
 	Door       *access.Door
@@ -57,6 +59,8 @@ type Config struct {
 	HeartbeatInterval time.Duration
 
 	Nodes Nodes // of the cluster; nil if this one is alone
+	// Barrier must let messages and log entries pass before a client gets them. It may be nil.
+	Barrier *barrier.Barrier
 }
 
 // Objects are the durable objects of a node over HTTP. Their methods may be called from any
@@ -67,7 +71,8 @@ type Objects struct {
 	ctx   context.Context // ends when the node drains
 	stop  context.CancelFunc
 
-	places places
+	places   places
+	rechecks atomic.Uint64 // counts the times that access may have changed
 
 	mu        sync.Mutex      // guards below
 	tenure    context.Context // see here
@@ -122,6 +127,7 @@ type caller struct {
 	revoked func() bool   // nil: never
 
 	admission *access.Admission
+	rechecks  uint64  // Objects.rechecks before the guard was asked
 	pays      spender // for a request that changes something; nil for a backend
 }
 
@@ -159,8 +165,10 @@ func (o *Objects) about(action access.Action, handle handler) http.HandlerFunc {
 		}
 		admission := o.Admissions.Begin()
 		defer admission.End()
+		rechecks := o.rechecks.Load()
 		c, err := o.caller(r, id, action)
 		c.admission = admission
+		c.rechecks = rechecks
 		if err == nil && action == access.Publish && !c.backend {
 			c.pays, err = o.charge(c)
 		}

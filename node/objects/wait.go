@@ -21,10 +21,18 @@ type poller struct {
 }
 
 // answerPoll confirms the messages up to after, and answers with those that follow, at once or when
-// one comes.
-func (o *Objects) answerPoll(ctx context.Context, w http.ResponseWriter, p *poller, after uint64, wait time.Duration) error {
+// one comes. allowed is the context that within has returned for the request.
+func (o *Objects) answerPoll(ctx, allowed context.Context, w http.ResponseWriter, p *poller, after uint64, wait time.Duration) error {
 	here := o.here()
 	got, err := p.event.Peek(ctx, p.handle, after, wait)
+	if err == nil && got.Status != object.TimedOut && o.Barrier != nil {
+		failure := o.awaitOrders(allowed, o.Barrier.Take())
+		if allowed.Err() != nil {
+			got = object.Peeked{Status: object.TimedOut}
+		} else if failure != nil {
+			return failure
+		}
+	}
 	switch over := p.event.Context().Err() != nil; {
 	case got.Status == object.Message && (ctx.Err() != nil || over), // the client may not have what came
 		got.Status == object.Ended && p.once && over:
@@ -80,7 +88,7 @@ func (o *Objects) serveWait(w http.ResponseWriter, r *http.Request, id string, c
 	if err != nil {
 		return err
 	}
-	return o.answerPoll(r.Context(), w, &poller{event: e, handle: handle, once: true}, 0, wait)
+	return o.answerPoll(r.Context(), ctx, w, &poller{event: e, handle: handle, once: true}, 0, wait)
 }
 
 // pollQuery reads the parameters of a poll.
@@ -179,7 +187,7 @@ func (o *Objects) servePoll(w http.ResponseWriter, r *http.Request, id string, c
 		return errSuperseded(r)
 	}
 	defer func() { h.turn <- struct{}{} }()
-	err = o.answerPoll(ctx, w, &h.poller, after, wait)
+	err = o.answerPoll(ctx, ctx, w, &h.poller, after, wait)
 	switch {
 	case errors.Is(err, context.Canceled):
 		return errSuperseded(r)

@@ -15,6 +15,7 @@ type waiting struct {
 	grant   *access.Grant // nil for a backend
 	revoked func() bool   // nil: never
 	end     context.CancelFunc
+	holds   []chan struct{} // each is closed when its hold ends; guarded by Objects.mu
 }
 
 func (w *waiting) endIfRevoked() {
@@ -33,16 +34,22 @@ func (o *Objects) within(ctx context.Context, object string, c caller) (context.
 		ctx, end = context.WithDeadline(ctx, c.expires)
 	}
 	draining := context.AfterFunc(o.here(), end)
-	w := &waiting{object, c.grant, c.revoked, end}
+	w := &waiting{object: object, grant: c.grant, revoked: c.revoked, end: end}
 	o.mu.Lock()
 	o.waiting[w] = true
 	o.mu.Unlock()
 	if !c.backend && c.admission.Disconnected(c.actor) { // before it was to be found here
 		end()
 	}
+	if !c.backend && o.rechecks.Load() != c.rechecks {
+		// A reauthorization since the guard was asked has not found this request.
+		if err := o.allow(access.Again(ctx), c.grant, object, access.Subscribe); err != nil {
+			end()
+		}
+	}
 	w.endIfRevoked()
 	c.admission.End() // it would note everybody who is disconnected, for as long as this lasts
-	return ctx, func() {
+	return context.WithValue(ctx, waitingKey{}, w), func() {
 		o.mu.Lock()
 		delete(o.waiting, w)
 		o.mu.Unlock()
@@ -83,6 +90,7 @@ func (o *Objects) DisconnectRevoked() {
 // those that are denied, and those about which no guard has decided in twice the time of a
 // question.
 func (o *Objects) Reauthorize(ctx context.Context, actor string) {
+	o.rechecks.Add(1)
 	ctx, cancel := context.WithTimeout(access.Again(ctx), 2*o.Gate.Timeout)
 	defer cancel()
 	slots := make(chan struct{}, 64)

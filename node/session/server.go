@@ -318,11 +318,14 @@ func (sv *Server) DisconnectRevoked() { sv.Each((*Session).closeIfRevoked) }
 func (sv *Server) Unsubscribe(actor, channel string) (ended int) {
 	why := wire.Errorf(wire.CodeTopicForbidden, "the application has ended the subscription")
 	for _, s := range sv.sessions.of(actor) {
+		// A subscription ends in its lane, which may be busy. Nothing new is delivered meanwhile.
+		release := s.conn.Hold()
 		for _, p := range s.all() {
 			if p.name() == channel && s.Later(p.sub, func() { s.End(p.sub, why) }) {
 				ended++
 			}
 		}
+		s.conn.Must(s.lane(channel), release) // A connection that is closing needs no release.
 	}
 	return ended
 }

@@ -95,10 +95,17 @@ func (s *Session) Say(said dialect.Said) { s.say(said) }
 
 // say reports whether the protocol has a word for it.
 func (s *Session) say(said dialect.Said) bool {
+	if isUrgent(said) {
+		return s.sayWith(s.conn.SendUrgent, said)
+	}
+	return s.sayWith(s.conn.Send, said)
+}
+
+func (s *Session) sayWith(send func([]byte) error, said dialect.Said) bool {
 	s.server.observer.Sent(s, said)
 	payloads := s.talk.Say(said)
 	for _, p := range payloads {
-		_ = s.conn.Send(p) // a full queue closes the connection
+		_ = send(p) // a full queue closes the connection
 	}
 	return len(payloads) > 0
 }

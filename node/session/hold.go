@@ -1,0 +1,65 @@
+package session
+
+import (
+	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/node/dialect"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// Hold withholds new data from the connections of an actor until release is called, as
+// [hub.Conn.Hold] does. Data of subscriptions that have ended by then is never delivered.
+func (sv *Server) Hold(actor string) (release func()) {
+	var releases []func()
+	for _, s := range sv.sessions.of(actor) {
+		releases = append(releases, s.conn.Hold())
+	}
+	return func() {
+		for _, release := range releases {
+			release()
+		}
+	}
+}
+
+// HoldAll withholds new data from all present connections for good. The caller has them reconnect.
+func (sv *Server) HoldAll() {
+	sv.Each(func(s *Session) { s.conn.Hold() })
+}
+
+// stallable is a subscription whose client shows whether it is current.
+type stallable interface {
+	// StallStatus returns the messages that say that the subscription is stale, and that restore
+	// its present status. ok is false if the client has nothing of it yet. It runs in the lane.
+	StallStatus() (stale, restored dialect.Said, ok bool)
+}
+
+// Stalled implements [hub.StallHandler]. The client learns at once that its live queries are stale.
+// The message that takes this back waits in the queue, behind the data that is withheld.
+func (s *Session) Stalled(*hub.Conn) {
+	for _, p := range s.all() {
+		sub, ok := p.sub.(stallable)
+		if !ok {
+			continue
+		}
+		s.Later(p.sub, func() {
+			if stale, restored, ok := sub.StallStatus(); ok {
+				s.sayWith(s.conn.SendUrgent, stale)
+				s.say(restored)
+			}
+		})
+	}
+}
+
+// isUrgent reports whether a message is about the connection itself or rejects a command. A client
+// needs those also while its data is withheld.
+func isUrgent(said dialect.Said) bool {
+	switch said := said.(type) {
+	case wire.Welcome:
+		return true
+	case wire.Reply:
+		switch said.Type {
+		case wire.TypeRefused, wire.TypeReconnect, wire.TypeAuthenticated, dialect.TypePong:
+			return true
+		}
+	}
+	return false
+}
