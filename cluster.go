@@ -33,6 +33,7 @@ func (n *Node) newCluster() *cluster.Cluster {
 	return cluster.New(cluster.Config{
 		Store: o.Store, Orders: orders, Name: n.opts.Name, Address: o.Address, Build: n.opts.Build, Logger: n.log,
 		Barrier: n.barrier, Obey: n.obey, Spread: n.spread, Missed: n.missedOrders,
+		Reload:    func(ctx context.Context, id string) { n.admin.ReloadOrdered(ctx, id) },
 		Changed:   func() { n.channels.NodesChanged() },
 		Forgotten: func() { n.channels.TellAgain() },
 		Lost:      func() { n.objects.Interrupt() },

@@ -36,6 +36,10 @@ type ReloadResult struct {
 	Err error
 }
 
+// ReportConfigDigest sets the text that identifies the configuration in force. The admin API shows
+// it, and reports a finding if it differs between nodes. It must not reveal a secret.
+func (n *Node) ReportConfigDigest(digest string) { n.admin.ReportDigest(digest) }
+
 // ReportReload shows the outcome of a reload in the admin API and the console. Calls must not
 // overlap.
 func (n *Node) ReportReload(r ReloadResult) { n.admin.ReportReload(r.Applied, r.Pending, r.Err) }

@@ -1198,6 +1198,7 @@ components:
       properties:
         node: {type: string}
         loadedAt: {type: string, format: date-time, description: "The start, or the last successful reload."}
+        digest: {type: string, description: "Identifies the settings in force that all nodes should share."}
         applied: {type: array, items: {type: string}, description: "Keys that this reload changed."}
         pending: {type: array, items: {type: string}, description: "Changed keys that need a restart."}
         rejected: {type: boolean, description: "A later reload failed."}

@@ -4,8 +4,8 @@
 // # Clusters
 //
 // Each node keeps its own records, in bounded memory. The node that gets a request forwards it to
-// the others and merges their responses. If one does not reply within a second, the result is
-// marked partial.
+// the others and merges their responses. If one does not reply within a second, or has lately
+// fallen silent, the result is marked partial.
 package admin
 
 import (
@@ -57,6 +57,8 @@ type API struct {
 	samples samples
 	advice  adviceCache
 	config  atomic.Pointer[NodeConfig]
+	digest  atomic.Value // a string
+	reloads reloads
 }
 
 // New returns an API that observes the sessions and mutations. It starts nothing: see [API.Run].

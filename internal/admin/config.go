@@ -15,6 +15,7 @@ import (
 type NodeConfig struct {
 	Node     string    `json:"node"`
 	LoadedAt time.Time `json:"loadedAt"`
+	Digest   string    `json:"digest,omitempty"`  // of the settings in force that all nodes share
 	Applied  []string  `json:"applied,omitempty"` // keys that the last successful reload changed
 	Pending  []string  `json:"pending,omitempty"` // changed keys that need a restart
 	Rejected bool      `json:"rejected"`          // the last reload failed
@@ -30,6 +31,9 @@ func (a *API) ReportReload(applied, pending []string, err error) {
 	}
 	a.config.Store(&next)
 }
+
+// ReportDigest records the digest of the settings in force.
+func (a *API) ReportDigest(digest string) { a.digest.Store(digest) }
 
 func (c NodeConfig) rejectedWith(err error) NodeConfig {
 	c.Rejected, c.Code = true, wire.CodeConfigInvalid
@@ -51,6 +55,7 @@ func (c NodeConfig) failure(outcome string) error {
 // localConfig omits the error unless the key is an admin's, because it can quote the file.
 func (a *API) localConfig(r *http.Request) NodeConfig {
 	c := *a.config.Load()
+	c.Digest, _ = a.digest.Load().(string)
 	if c.Node = a.node(); keyOf(r).Role != access.RoleAdmin {
 		c.Error = ""
 	}
@@ -72,7 +77,7 @@ func (a *API) reload(r *http.Request) (any, error) {
 	if a.Reload == nil {
 		return nil, wire.Errorf(wire.CodeNotFound, "this server does not reload its configuration on request")
 	}
-	err := a.Reload(r.Context())
+	err := a.reloadLocal(r)
 	local := a.localConfig(r)
 	if err != nil {
 		local = local.rejectedWith(err)
@@ -85,7 +90,9 @@ func (a *API) reload(r *http.Request) (any, error) {
 	case err != nil:
 		return nil, local.failure("nothing was changed")
 	}
-	l := a.gatherConfig(r, local)
+	forward, ordered := a.orderReload(r)
+	l := a.gatherConfig(forward, local)
+	l.Partial = l.Partial || !ordered
 	for _, c := range l.Items {
 		if c.Rejected {
 			return nil, c.failure(fmt.Sprintf("node %s reloaded, but node %s keeps its previous configuration", local.Node, c.Node))

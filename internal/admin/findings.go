@@ -33,14 +33,8 @@ type Finding struct {
 }
 
 func (a *API) listFindings(r *http.Request) (any, error) {
-	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
-	if l.Partial {
-		l.Items = append(l.Items, Finding{
-			Code: "NODE_UNREACHABLE", Severity: critical,
-			Message: fmt.Sprintf("%d of %d nodes did not reply.", l.Nodes.Asked-l.Nodes.Answered, l.Nodes.Asked),
-			Fix:     "Check that every node is running, is reachable at its cluster address and has this key.",
-		})
-	}
+	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.engineFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
+	l.Items = append(l.Items, a.clusterFindings(r, l.Nodes.Asked, l.Nodes.Asked-l.Nodes.Answered)...)
 	l.Items = merge(l.Items, func(f Finding) string { return f.Severity + f.Code + f.Subject + f.Fix }, func(*Finding, Finding) {})
 	counts := map[string]int{}
 	l.Items = slices.DeleteFunc(l.Items, func(f Finding) bool {

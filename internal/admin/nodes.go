@@ -1,6 +1,9 @@
 package admin
 
-import "net/http"
+import (
+	"net/http"
+	"slices"
+)
 
 // Node describes a node of the cluster.
 type Node struct {
@@ -21,7 +24,7 @@ func (a *API) listNodes(r *http.Request) (any, error) {
 	}
 	l := gather(a, r, []Node{local})
 	if l.Partial {
-		for _, n := range a.Cluster.Nodes() {
+		for _, n := range slices.Concat(a.Cluster.Nodes(), a.Cluster.Absent()) {
 			l.Items = append(l.Items, Node{Name: n.Name, Build: n.Build})
 		}
 	}

@@ -15,7 +15,8 @@ const (
 
 // Ask asks all other nodes what a backend has asked this one. Each answers for itself alone: see
 // [Cluster.Asked]. It waits a second at most, and returns the answers, with how many nodes there
-// are besides this one. A node that was started again at its address counts once.
+// are besides this one. A node that was started again at its address counts once. Those
+// that are [Cluster.Absent] count, but are not asked: their addresses may be somebody else's now.
 func (c *Cluster) Ask(r *http.Request) (answers [][]byte, others int) {
 	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
 	defer cancel()
@@ -40,7 +41,7 @@ func (c *Cluster) Ask(r *http.Request) (answers [][]byte, others int) {
 		})
 	}
 	asking.Wait()
-	return answers, others
+	return answers, others + len(c.Absent())
 }
 
 // Asked reports whether another node asks, by [Cluster.Ask]. It gives no rights.

@@ -133,6 +133,7 @@ type Cluster struct {
 	mu         sync.Mutex // guards below
 	name       string
 	nodes      map[string]*Node
+	absent     map[string]Node      // see Absent
 	parting    map[string]time.Time // when others have stopped: see Alive
 	confirmed  time.Time            // when the node's own entry last came back, by this node's clock
 	at         stream.Position
@@ -165,6 +166,7 @@ func New(c Config) *Cluster {
 	}
 	cl := &Cluster{Config: c, back: make(chan struct{}, 1), there: make(chan struct{}), nodes: map[string]*Node{}, parting: map[string]time.Time{}, confirmed: time.Now()}
 	cl.http.Transport = &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
+	cl.absent = map[string]Node{}
 	cl.name = cl.newName()
 	cl.needed = c.Barrier.Take()
 	cl.lost = time.AfterFunc(hold, c.Lost)
@@ -466,6 +468,7 @@ func (c *Cluster) heard(e stream.Entry) {
 	for _, n := range c.nodes {
 		n.Seen = earlier(n.Seen, e.Time) // the clock of the store may go back
 	}
+	c.noteAbsenceLocked(said, e.Time)
 	n, changed, back := c.nodes[said.Node], false, false
 	switch {
 	case said.Type == "here" && n == nil:

@@ -19,22 +19,49 @@ func withDeclarations(c, of config.Config) config.Config {
 	return c
 }
 
-// redeclare applies all changed declarations, or none. Those that were written for another
-// database or application wait for the restart that these need.
+// withAppSecrets returns a configuration with the secrets that another has for the backend.
+func withAppSecrets(c, of config.Config) config.Config {
+	c.App.Secret = of.App.Secret
+	c.App.SecretEnv = of.App.SecretEnv
+	c.App.PreviousSecret = of.App.PreviousSecret
+	return c
+}
+
+// redeclare applies all changed declarations and the secrets of the backend, or none of them. Those
+// that were written for another database or backend wait for the restart that these need.
 func (s *Server) redeclare(ctx context.Context, next config.Config) error {
 	now := s.Loaded
-	cfg := withDeclarations(now, next)
-	if reflect.DeepEqual(cfg, now) || next.Database != now.Database || !reflect.DeepEqual(next.App, now.App) {
+	if next.App.URL != now.App.URL {
 		return nil
 	}
-	if err := s.rehearse(ctx, cfg); err != nil {
-		return err
+	cfg := withAppSecrets(now, next)
+	rotated := !reflect.DeepEqual(cfg.App, now.App)
+	if next.Database == now.Database {
+		cfg = withDeclarations(cfg, next)
 	}
-	staged, err := s.stage(ctx, cfg, s.database)
-	if err != nil {
-		return err
+	changed := !reflect.DeepEqual(withDeclarations(now, cfg), now)
+	// A mutation that calls the backend gets its secrets when it is declared.
+	calls := slices.ContainsFunc(cfg.Mutations, func(m config.Mutation) bool { return m.Call != "" })
+
+	var staged *tidewire.Node
+	if changed || rotated && calls {
+		err := s.rehearse(ctx, cfg)
+		if err == nil {
+			staged, err = s.stage(ctx, cfg, s.database)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if rotated && s.rotateAppSecret != nil {
+		if err := s.rotateAppSecret(appOptions(cfg)); err != nil {
+			return err
+		}
 	}
 	s.Loaded = cfg
+	if staged == nil {
+		return nil
+	}
 	return s.Node.Redeclare(ctx, staged, unchangedQueries(now, cfg))
 }
 
@@ -67,7 +94,7 @@ func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database)
 
 // unchangedQueries returns nil if anything has changed that queries can share, such as an entity.
 func unchangedQueries(now, next config.Config) func(string) bool {
-	shared := next
+	shared := withAppSecrets(next, now)
 	if shared.Channels, shared.Queries, shared.Mutations = now.Channels, now.Queries, now.Mutations; !reflect.DeepEqual(shared, now) {
 		return nil
 	}

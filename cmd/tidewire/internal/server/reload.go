@@ -53,6 +53,7 @@ func (s *Server) Reload(ctx context.Context, next config.Config) (err error) {
 	_ = s.Level.UnmarshalText([]byte(next.Log.Level)) // checked by config.check
 	now.Log.Level = next.Log.Level
 	waiting := config.Differing("", reflect.ValueOf(*now), reflect.ValueOf(next))
+	s.reportDigest(*now)
 	s.rejected.Set(0)
 	s.pending.Set(float64(len(waiting)))
 	applied := slices.DeleteFunc(changed, func(key string) bool { return slices.Contains(waiting, key) })

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -42,12 +43,14 @@ type Server struct {
 	open    bool            // the configuration lets clients connect
 
 	apiKeys, backendKeys *keyring
+	rotateAppSecret      func(app.Options) error // nil without app.url
 
 	// Owned by reload.
 	Loaded config.Config
 	Level  *slog.LevelVar
 
 	database feed.Database
+	digest   atomic.Pointer[string] // of the settings in force
 	pending  prometheus.Gauge
 	rejected prometheus.Gauge
 	reloads  chan chan<- error // never closed
@@ -85,7 +88,8 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 	s.Node, s.database = node, db
 	s.pending = prometheus.NewGauge(prometheus.GaugeOpts{Name: "tidewire_config_pending", Help: "Changed settings that need a restart."})
 	s.rejected = prometheus.NewGauge(prometheus.GaugeOpts{Name: "tidewire_config_rejected", Help: "1 if the last reload failed."})
-	if err := errors.Join(node.RegisterMetrics(s.pending), node.RegisterMetrics(s.rejected)); err != nil {
+	s.reportDigest(cfg)
+	if err := errors.Join(node.RegisterMetrics(digestMetric{s}), node.RegisterMetrics(s.pending), node.RegisterMetrics(s.rejected)); err != nil {
 		return nil, err
 	}
 	if err := node.RegisterMetrics(newAppHealth(s.app)); err != nil {
