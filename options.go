@@ -101,7 +101,7 @@ type Options struct {
 	// Reload serves POST /v1/config/reload: it applies the application's configuration again,
 	// usually with [Node.Redeclare] and [Node.ReportReload]. If it returns an error, it must have
 	// changed nothing. Calls can overlap. Nil rejects such requests. In a cluster it is also
-	// called for a request that another node received, at the latest before this one is ready again.
+	// called for a request that another node received, at the latest before this one is ready.
 	Reload func(ctx context.Context) error
 
 	// Name is this node's name in welcome and logs. Zero makes one.
