@@ -74,7 +74,9 @@ func TestReloadRotatesTheSecretOfTheBackend(t *testing.T) {
 		if r.Header.Get("Webhook-Signature") != "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)) {
 			t.Errorf("%s is not signed with %s alone", r.URL.Path, accepted.Load())
 		}
-		var request struct{ Ask []struct{ ID json.RawMessage } }
+		var request struct {
+			Ask []struct{ ID json.RawMessage }
+		}
 		_ = json.Unmarshal(body, &request) // A mutation has no questions.
 		answers := []any{}
 		for _, question := range request.Ask {
