@@ -41,6 +41,9 @@ type keySet struct {
 	fetch                                   func(ctx context.Context) (io.ReadCloser, error)
 	timeout, refresh, minRefresh, staleness time.Duration
 	onError                                 func(error)
+	onWithdrawn                             func()
+	mayBeEmpty                              bool          // the set is a file, which its owner may empty on purpose
+	failed                                  chan struct{} // tells run that a fetch failed; never closed
 
 	mu      sync.Mutex    // guards below
 	ended   chan struct{} // closed when the fetch in progress ends; nil without one
@@ -64,7 +67,13 @@ func newKeySet(o JWTOptions) (*keySet, error) {
 		minRefresh: def(o.MinRefresh, 5*time.Second),
 		staleness:  def(o.MaxStale, 24*time.Hour),
 	}
+	k.failed = make(chan struct{}, 1)
+	k.onWithdrawn = o.OnKeysWithdrawn
+	if k.onWithdrawn == nil {
+		k.onWithdrawn = func() {}
+	}
 	if o.JWKSFile != "" {
+		k.mayBeEmpty = true
 		k.fetch = func(context.Context) (io.ReadCloser, error) { return os.Open(o.JWKSFile) }
 		return k, nil
 	}
@@ -154,15 +163,32 @@ func (k *keySet) fetchLocked() <-chan struct{} {
 	go func() { // ends after k.timeout at the latest
 		keys, err := k.load(context.Background())
 		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.tried, k.err = time.Now(), err
-		if err == nil {
-			k.keys, k.fetched = keys, k.tried
-		}
+		k.tried = time.Now()
+		withdrawn := k.recordLocked(keys, err)
 		k.ended = nil
 		close(ended)
+		k.mu.Unlock()
+		if withdrawn {
+			k.onWithdrawn()
+		}
 	}()
 	return ended
+}
+
+// recordLocked stores the outcome of a fetch, and reports whether the set has lost a key.
+func (k *keySet) recordLocked(keys keyfunc.Keyfunc, err error) (withdrawn bool) {
+	k.err = err
+	if err != nil {
+		select {
+		case k.failed <- struct{}{}:
+		default:
+		}
+		return false
+	}
+	before, now := keysIn(k.keys), keysIn(keys)
+	k.keys = keys
+	k.fetched = time.Now()
+	return slices.ContainsFunc(before, func(key jwkset.JWK) bool { return !Signer{key.Key()}.isIn(now) })
 }
 
 // last returns the result of the last fetches.
@@ -195,7 +221,11 @@ func (k *keySet) load(ctx context.Context) (keyfunc.Keyfunc, error) {
 	if len(data) > maxKeySet {
 		return nil, fmt.Errorf("more than %d bytes", maxKeySet)
 	}
-	return parseKeySet(ctx, data)
+	keys, err := parseKeySet(ctx, data)
+	if err == nil && !k.mayBeEmpty && len(keysIn(keys)) == 0 {
+		return nil, ErrNoKeys
+	}
+	return keys, err
 }
 
 // parseKeySet reads the keys that this package can use. It ignores others, as RFC 7517 demands.
@@ -250,12 +280,16 @@ func parseKeySet(ctx context.Context, data []byte) (keyfunc.Keyfunc, error) {
 	return keyfunc.New(keyfunc.Options{Storage: store})
 }
 
-// run fetches the set at once and then whenever it becomes old, with growing delays while that
-// fails.
+// maxRetryDelay bounds the time between failed fetches while cached keys still serve.
+const maxRetryDelay = time.Minute
+
+// run fetches the set at once and then whenever it becomes old. Failed fetches are retried with
+// growing delays while there are usable keys. Without any, the delay stays at its minimum: an
+// unready server gets no token that would cause a fetch.
 func (k *keySet) run(ctx context.Context) {
-	retry := backoff.Backoff{Initial: k.minRefresh, Max: k.refresh}
+	retry := backoff.Backoff{Initial: k.minRefresh, Max: min(k.refresh, max(k.minRefresh, maxRetryDelay))}
 	failures := 0
-	for {
+	for ctx.Err() == nil {
 		k.mu.Lock()
 		ended := k.fetchLocked()
 		k.mu.Unlock()
@@ -264,25 +298,41 @@ func (k *keySet) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		k.mu.Lock()
-		err := k.err
-		k.mu.Unlock()
-		wait := k.refresh
-		if err != nil {
-			if k.onError != nil {
-				k.onError(err)
-			}
-			failures++
-			wait = retry.Delay(failures)
-		} else {
-			failures = 0
-		}
-		timer := time.NewTimer(wait)
 		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return
+		case <-k.failed: // The status below includes this failure.
+		default:
 		}
+		status := k.status()
+		if status.Err == nil {
+			failures = 0
+			k.awaitRefresh(ctx)
+			continue
+		}
+		if k.onError != nil {
+			k.onError(status.Err)
+		}
+		failures++
+		if status.Usable {
+			sleep(ctx, retry.Delay(failures))
+		} else {
+			sleep(ctx, retry.Delay(1))
+		}
+	}
+}
+
+// awaitRefresh returns when the set is old, or shortly after another caller's fetch has failed.
+func (k *keySet) awaitRefresh(ctx context.Context) {
+	select {
+	case <-time.After(k.refresh):
+	case <-k.failed:
+		sleep(ctx, k.minRefresh)
+	case <-ctx.Done():
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
 	}
 }

@@ -44,6 +44,9 @@ type JWTOptions struct {
 	Discover bool
 	// OnFetchError, if not nil, is called for each failed fetch of [JWT.Run].
 	OnFetchError func(error)
+	// OnKeysWithdrawn, if not nil, is called after each fetch that removes a key from the set.
+	// [JWT.Trusts] then tells which tokens are affected. Calls may be concurrent.
+	OnKeysWithdrawn func()
 
 	// Issuer is the required "iss". Empty accepts any.
 	Issuer string
@@ -196,13 +199,16 @@ func (j *JWT) Load(ctx context.Context) error {
 		return nil
 	}
 	keys, err := j.keys.load(ctx)
-	if err != nil {
-		return err
+	if err != nil && ctx.Err() != nil {
+		return err // The caller gave up, which says nothing about the provider.
 	}
 	j.keys.mu.Lock()
-	defer j.keys.mu.Unlock()
-	j.keys.keys, j.keys.fetched, j.keys.err = keys, time.Now(), nil
-	return nil
+	withdrawn := j.keys.recordLocked(keys, err)
+	j.keys.mu.Unlock()
+	if withdrawn {
+		j.keys.onWithdrawn()
+	}
+	return err
 }
 
 // Loaded reports whether the verifier has ever had keys.

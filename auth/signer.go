@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/MicahParks/jwkset"
+	"github.com/MicahParks/keyfunc/v3"
 	"github.com/golang-jwt/jwt/v5"
 )
 
@@ -66,9 +67,18 @@ func (k *keySet) has(s Signer) bool {
 	k.mu.Lock()
 	keys := k.keys
 	k.mu.Unlock()
-	if keys == nil {
-		return false
+	return s.isIn(keysIn(keys))
+}
+
+func (s Signer) isIn(keys []jwkset.JWK) bool {
+	return slices.ContainsFunc(keys, func(key jwkset.JWK) bool { return s.is(key.Key()) })
+}
+
+// keysIn lists the keys of a set, which may be nil.
+func keysIn(set keyfunc.Keyfunc) []jwkset.JWK {
+	if set == nil {
+		return nil
 	}
-	all, _ := keys.Storage().KeyReadAll(context.Background()) // in memory
-	return slices.ContainsFunc(all, func(key jwkset.JWK) bool { return s.is(key.Key()) })
+	all, _ := set.Storage().KeyReadAll(context.Background()) // in memory
+	return all
 }

@@ -46,7 +46,7 @@ type provider struct {
 	url, issuer string
 	key         crypto.Signer
 	alg         string
-	down        atomic.Bool
+	down, empty atomic.Bool
 }
 
 func newProvider(t *testing.T, path, alg string) *provider {
@@ -69,6 +69,9 @@ func newProvider(t *testing.T, path, alg string) *provider {
 			known + "jwks.json":            map[string]any{"keys": []any{key}},
 			"/certificates":                map[string]string{"k": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))},
 		}[r.URL.Path]
+		if p.empty.Load() && r.URL.Path == known+"jwks.json" {
+			body = map[string]any{"keys": []any{}}
+		}
 		if body == nil || p.down.Load() {
 			w.WriteHeader(http.StatusNotFound)
 		}

@@ -22,8 +22,12 @@ func (d *doctor) issuers(ctx context.Context, s *server.Server, cfg config.Confi
 		if v.Secret != "" {
 			continue
 		}
-		if err := s.Issuers[i].Load(ctx); err != nil {
-			d.fail("correct issuer or jwks_url, or make the provider reachable", "%s: cannot load the keys: %v", v.Key, err)
+		err := s.Issuers[i].Load(ctx)
+		if err == nil {
+			err = s.Issuers[i].KeyStatus().Err // An empty file loads, but verifies nothing.
+		}
+		if err != nil {
+			d.fail(server.FixForKeys(err), "%s: cannot load the keys: %v", v.Key, err)
 			continue
 		}
 		d.say("ok", "%s: keys loaded", v.Key)

@@ -2,10 +2,11 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
@@ -17,12 +18,14 @@ type Issuer struct {
 	Key    string
 	prefix string
 	jwt    atomic.Pointer[auth.JWT] // replaced when secrets are reloaded
+
+	onKeysWithdrawn func()
 }
 
 func (i *Issuer) configure(c *config.JWT, log *slog.Logger) error {
 	o := auth.JWTOptions{
 		JWKSURL: c.JWKSURL, JWKSFile: c.JWKSFile, Discover: c.Discovers(), Issuer: c.Issuer, Audience: c.Audience, Leeway: c.Leeway,
-		OnFetchError: func(err error) { log.Error("JWKS fetch failed; retrying", "setting", i.Key, "error", err) },
+		OnFetchError: i.fetchErrorLogger(log), OnKeysWithdrawn: i.onKeysWithdrawn,
 	}
 	if c.Secret != "" {
 		o.Secret = []byte(c.Secret)
@@ -44,6 +47,23 @@ func (i *Issuer) configure(c *config.JWT, log *slog.Logger) error {
 	i.jwt.Store(jwt)
 	return nil
 }
+
+// fetchErrorLogger logs a failed fetch, and repeats the same error once a minute at most.
+func (i *Issuer) fetchErrorLogger(log *slog.Logger) func(error) {
+	var last string
+	var logged time.Time
+	return func(err error) {
+		if err.Error() == last && time.Since(logged) < time.Minute {
+			return
+		}
+		last = err.Error()
+		logged = time.Now()
+		log.Error("JWKS fetch failed; retrying", "setting", i.Key, "error", err, "fix", FixForKeys(err))
+	}
+}
+
+// KeyStatus returns the state of the issuer's keys.
+func (i *Issuer) KeyStatus() auth.KeyStatus { return i.jwt.Load().KeyStatus() }
 
 // Load fetches the issuer's key set, if it has one.
 func (i *Issuer) Load(ctx context.Context) error { return i.jwt.Load().Load(ctx) }
@@ -67,8 +87,22 @@ func (s *Server) RunAuth(ctx context.Context) {
 	all.Wait()
 }
 
+// keysLoaded reports whether every issuer has had keys. An empty key set may stay so for good, so
+// it keeps the node unready only if no client can connect in another way.
 func (s *Server) keysLoaded() bool {
-	return !slices.ContainsFunc(s.Issuers, func(i *Issuer) bool { return !i.jwt.Load().Loaded() })
+	othersConnect := s.apiKeys != nil || s.cfg.Auth.Anonymous || s.cfg.App.Authenticates()
+	anyEmpty := false
+	for _, issuer := range s.Issuers {
+		switch {
+		case issuer.jwt.Load().Loaded():
+			othersConnect = true
+		case errors.Is(issuer.KeyStatus().Err, auth.ErrNoKeys):
+			anyEmpty = true
+		default:
+			return false
+		}
+	}
+	return othersConnect || !anyEmpty
 }
 
 // reloadIssuers fetches the key sets again and applies changed secrets.

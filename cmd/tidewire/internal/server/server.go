@@ -95,6 +95,9 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 	if err := node.RegisterMetrics(newAppHealth(s.app)); err != nil {
 		return nil, err
 	}
+	if err := node.RegisterMetrics(newKeyHealth(s)); err != nil {
+		return nil, err
+	}
 	if err := declare(node, cfg, dev, s.app); err != nil {
 		return nil, err
 	}
