@@ -106,7 +106,7 @@ var rules = map[string][]string{
 	"cmd/tidewire/internal/server": {
 		"internal/sqltext", "internal/admin", "cmd/tidewire/internal/adminui", "internal/consolelink",
 		"internal/dburl", "internal/timeformat",
-		"internal/sqlinfo", "internal/forwarded", "node/rest", "", "auth", "console", "hub", "internal/backoff", "cmd/tidewire/internal/celrules", "internal/claims", "cmd/tidewire/internal/config", "live", "live/feed", "live/query", "live/row", "live/write",
+		"internal/sqlinfo", "internal/forwarded", "node/rest", "", "auth", "console", "hub", "internal/backoff", "cmd/tidewire/internal/accesslint", "cmd/tidewire/internal/celrules", "internal/claims", "cmd/tidewire/internal/config", "live", "live/feed", "live/query", "live/row", "live/write",
 		"node/access", "node/app", "object", "storage/nats", "storage/postgres", "storage/postgres/pglog", "storage/redis", "storage/sqlite", "stream", "wire",
 	},
 	"internal/survey":                  {"live/row"},

@@ -145,6 +145,7 @@ mutations: []
 #  - {name: renameCard, aliases: [retitleCard], entity: card, update: {title: $title}, conflict: server-wins, guard: public}
 #  - {name: deleteCard, entity: card, delete: true, guard: public}
 #  - {name: like, sql: ["INSERT INTO likes (post, member) VALUES ($post, $actor.id) ON CONFLICT DO NOTHING"], guard: public}
+#  - {name: invite, sql: ["INSERT INTO invites (email) VALUES ($email) RETURNING *"], withhold_rows: true, guard: public}
 #  - {name: checkout, call: /checkout, guard: public} # the application does it
 
 # The application's backend, for mutations with call.

@@ -23,9 +23,10 @@ type Entity struct {
 	Visible string
 	// Policy decides as well as Visible. Nil allows all rows.
 	Policy Policy
-	// PolicyColumns lists the columns that Policy reads. Nil means all. A declared write asks Policy
-	// about a row before storing it; other columns are NULL in that row, and so are values that the
-	// database has yet to generate. A denial is final only if none of these columns is generated.
+	// PolicyColumns lists the columns that Policy reads. Nil means all. A declared write asks
+	// Policy about a row before storing it; other columns are NULL in that row, and so are values
+	// that the database has yet to generate. A denial is final only if none of these columns is
+	// generated.
 	PolicyColumns []string
 	// Columns are the columns that a query may show. A query that chooses none shows all of them.
 	// The primary key is always shown. Nil means all columns of the table. A query may filter and

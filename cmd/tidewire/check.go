@@ -18,7 +18,7 @@ import (
 type checkCmd struct {
 	Config string `short:"c" help:"Configuration file (default: tidewire.yaml)." placeholder:"FILE"`
 	Schema bool   `help:"Print the JSON Schema of the configuration instead."`
-	Strict bool   `help:"Exit with 1 if there are warnings."`
+	Strict bool   `help:"Exit with 1 if clients could widen their access or read hidden data."`
 }
 
 // Run validates the configuration.

@@ -250,7 +250,8 @@ func containsAny(text string, parts []string) bool {
 	return false
 }
 
-// The proposed row must get the verdict of the stored one, however the database converts its values.
+// The proposed row must get the verdict of the stored one, however the database converts its
+// values.
 func TestAllowedWritesStayAllowed(t *testing.T) {
 	const setOrg = `CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN %s; RETURN NEW; END $$;
 		CREATE TRIGGER fill %s INSERT ON TABLE_NAME FOR EACH ROW EXECUTE FUNCTION f();`

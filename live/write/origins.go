@@ -78,9 +78,9 @@ const postgresColumns = `SELECT a.attname::text,
 	LATERAL (SELECT coalesce(d.adbin, t.typdefaultbin)) AS e (tree)
 	WHERE a.attrelid = $1::regclass AND a.attnum > 0 AND NOT a.attisdropped`
 
-// postgresTriggers selects the name and the source of each trigger and rule for an event. The source
-// is NULL for those that replace the row: BEFORE ... FOR EACH ROW triggers, and rules. An update
-// that moves a row to another partition also fires the insert triggers there.
+// postgresTriggers selects the name and the source of each trigger and rule for an event. The
+// source is NULL for those that replace the row: BEFORE ... FOR EACH ROW triggers, and rules. An
+// update that moves a row to another partition also fires the insert triggers there.
 const postgresTriggers = `SELECT DISTINCT tgname::text, CASE WHEN tgtype & 3 <> 3 THEN prosrc END
 	FROM pg_catalog.pg_trigger JOIN pg_catalog.pg_proc f ON f.oid = tgfoid
 	WHERE tgrelid = ANY (` + tableFamily + `) AND NOT tgisinternal AND tgenabled <> 'D'
@@ -117,9 +117,9 @@ func (w *Write) postgresOrigins(ctx context.Context, db selector, p *plan) (*ori
 	return o, err
 }
 
-// mayUpdate reports whether the source of a PostgreSQL function updates a table or runs dynamic SQL.
-// The catalog has no compiled form to ask. A wrong false rejects a row that the function would have
-// repaired, and never allows one.
+// mayUpdate reports whether the source of a PostgreSQL function updates a table or runs dynamic
+// SQL. The catalog has no compiled form to ask. A wrong false rejects a row that the function would
+// have repaired, and never allows one.
 func mayUpdate(source, table string) bool {
 	tokens := significant(source, sqltext.PostgreSQL)
 	for i, t := range tokens {
@@ -168,8 +168,8 @@ func (w *Write) sqliteOrigins(ctx context.Context, db selector, p *plan) (*origi
 	return o, nil
 }
 
-// changesRowsOn reports whether a SQLite trigger fires on an event and writes to any table, whose own
-// triggers may write back. SQLite's triggers cannot assign to NEW.
+// changesRowsOn reports whether a SQLite trigger fires on an event and writes to any table, whose
+// own triggers may write back. SQLite's triggers cannot assign to NEW.
 func changesRowsOn(trigger, event string) bool {
 	tokens := significant(trigger, sqltext.SQLite)
 	first := slices.IndexFunc(tokens, func(t sqltext.Token) bool { return t.Is("insert") || t.Is("update") || t.Is("delete") })

@@ -8,9 +8,9 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// proposal is the row that an insert or an update would store if no trigger changed it. The database
-// computes it with a SELECT, so that values are converted and compared as those of the table are.
-// It has only the columns that were asked for, and those that they are generated from.
+// proposal is the row that an insert or an update would store if no trigger changed it. The
+// database computes it with a SELECT, so that values are converted and compared as those of the
+// table are. It has only the columns that were asked for, and those that they are generated from.
 type proposal struct {
 	*plan
 	origins *origins
@@ -152,7 +152,8 @@ func (p *proposal) stored(s *builder, column int, sql string) string {
 	return "COALESCE(" + sql + ", " + null + ")"
 }
 
-// withAffinity applies a SQLite column's affinity. Unlike CAST, that leaves other values as they are.
+// withAffinity applies a SQLite column's affinity. Unlike CAST, that leaves other values as they
+// are.
 func withAffinity(sql string, affinity row.Affinity) string {
 	if sql == "" {
 		return "NULL"

@@ -15,7 +15,8 @@ import (
 )
 
 // schemaQuery returns the query for a fingerprint of the table's definition and triggers. On SQLite
-// that is the DDL. On PostgreSQL the query also locks the table against ALTER TABLE until the commit.
+// that is the DDL. On PostgreSQL the query also locks the table against ALTER TABLE until the
+// commit.
 func (p *plan) schemaQuery() feed.Select {
 	t := p.table
 	q := feed.Select{Table: &row.Table{

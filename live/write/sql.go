@@ -21,7 +21,7 @@ import (
 type statement struct {
 	sql       string
 	params    []string // by number, beginning with 1
-	returning bool     // it has the keyword RETURNING
+	returning bool     // it has the keyword RETURNING, and clients get its rows
 }
 
 // parse numbers the parameters of a statement, and leaves the rest as it is written.

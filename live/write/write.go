@@ -5,10 +5,10 @@
 //
 // A write changes a row only if its actor may see it (Visible and Policy of the entity) and write
 // it (Write), both as it was and as it becomes. The old and the proposed row are checked before the
-// statement runs, so a forbidden write meets no constraint and fires no trigger. The row is read again
-// after the write, so what triggers made of it counts. Where a trigger or a generated value may supply
-// a column that the rules read, a proposed row that fails is still written: the stored row decides,
-// and every error is reported as WRITE_FORBIDDEN.
+// statement runs, so a forbidden write meets no constraint and fires no trigger. The row is read
+// again after the write, so what triggers made of it counts. Where a trigger or a generated value
+// may supply a column that the rules read, a proposed row that fails is still written: the stored
+// row decides, and every error is reported as WRITE_FORBIDDEN.
 //
 // # Columns
 //
@@ -75,6 +75,8 @@ type Definition struct {
 	SQL []string
 	// Conflict makes an Update end with CONFLICT if somebody else has changed the same columns.
 	Conflict bool
+	// WithholdRows keeps the RETURNING rows of SQL from the client, whose result is then null.
+	WithholdRows bool
 }
 
 // Tx is what a write needs of a transaction, beside its key.
@@ -128,6 +130,8 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		return refuse("it has one of insert, update, delete and sql")
 	case def.Conflict && def.Update == nil:
 		return refuse("only an update can have a conflict")
+	case def.WithholdRows && def.SQL == nil:
+		return refuse("only a sql mutation can withhold its rows")
 	case def.SQL != nil && def.Entity != "":
 		return refuse("a sql mutation cannot have an entity")
 	case def.SQL == nil && def.Entity == "":
@@ -140,6 +144,7 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		if err != nil {
 			return refuse("%v", err)
 		}
+		s.returning = s.returning && !def.WithholdRows
 		w.sql = append(w.sql, s)
 	}
 	w.table = row.ParseName(db.Engine(), entity.From)

@@ -1,7 +1,9 @@
-// Package accesslint finds declared mutations with which clients could widen their own access.
+// Package accesslint finds declarations with which clients could widen their own access, or learn
+// what an entity hides.
 //
 // It needs no database, and judges conditions by the names in them. It finds rules that are
-// missing, and cannot prove that a rule is right. Mutations with sql or call are not examined.
+// missing, and cannot prove that a rule is right. Mutations with call are not examined, and
+// those with sql only for what they return.
 package accesslint
 
 import (

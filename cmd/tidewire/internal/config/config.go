@@ -155,6 +155,8 @@ type Mutation struct {
 	Call     string         `koanf:"call" yaml:"call"`
 	Conflict string         `koanf:"conflict" yaml:"conflict"`
 	Guard    string         `koanf:"guard" yaml:"guard"`
+
+	WithholdRows bool `koanf:"withhold_rows" yaml:"withhold_rows,omitempty"`
 }
 
 // The values of mutationConfig.Conflict.
@@ -164,7 +166,10 @@ const (
 )
 
 func (m Mutation) Definition() *tidewire.Write {
-	return &tidewire.Write{Entity: m.Entity, Insert: m.Insert, Update: m.Update, Delete: m.Delete, SQL: NoneIsNil(m.SQL), Conflict: m.Conflict == ServerWins}
+	return &tidewire.Write{
+		Entity: m.Entity, Insert: m.Insert, Update: m.Update, Delete: m.Delete, SQL: NoneIsNil(m.SQL),
+		Conflict: m.Conflict == ServerWins, WithholdRows: m.WithholdRows,
+	}
 }
 
 // appConfig says how to reach the application's backend.

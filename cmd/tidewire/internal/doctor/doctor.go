@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -237,7 +238,7 @@ func (d *doctor) database(ctx context.Context, cfg config.Config, log *slog.Logg
 		d.plan(ctx, advisor, q)
 	}
 	d.times(cfg, declared.Queries)
-	for _, mismatch := range declared.TimeMismatches(ctx, db) {
+	for _, mismatch := range slices.Concat(declared.TimeMismatches(ctx, db), declared.MixedTimes(ctx, db)) {
 		d.say("warn", "%s", mismatch)
 	}
 	for _, m := range declared.Mutations {

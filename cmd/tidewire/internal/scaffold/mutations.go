@@ -30,7 +30,15 @@ func (p *Plan) proposeMutations(e *Entity) {
 		access.Insert.Condition = rls.Closed
 		e.Notes = append(e.Notes, "no insert mutation: create a row and its first membership in one sql mutation")
 	}
-	insert, update, missing := p.assignments(e, access)
+	var chat speaker
+	if !e.translated() {
+		chat = speakerOf(t)
+	}
+	if chat.column != "" {
+		access.Update.Condition = rls.Closed
+		e.Notes = append(e.Notes, "it seems to hold an assistant's replies: clients cannot choose "+chat.column+", or update rows")
+	}
+	insert, update, missing := p.assignments(e, access, chat)
 	add := func(verb, operation string, values mapping, rule rls.Access, granted bool) {
 		switch {
 		case rule.Condition == rls.Closed:
@@ -91,7 +99,7 @@ func (p *Plan) mayGrantAccess(e *Entity, column string) bool {
 
 // assignments decides where each column's value comes from, and notes the writable columns. missing
 // are the required columns that an insert cannot set.
-func (p *Plan) assignments(e *Entity, access *rls.Table) (insert, update mapping, missing []string) {
+func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, update mapping, missing []string) {
 	t, taken, editable := e.Table, namespace{}, false
 	owner := p.shapes[t.Name].owner
 	if e.translated() && !strings.Contains(" "+access.Insert.Condition, " "+survey.Quote(owner)+" = $actor.id") &&
@@ -106,6 +114,8 @@ func (p *Plan) assignments(e *Entity, access *rls.Table) (insert, update mapping
 		name, key, now := snake(c.Name), slices.Contains(t.Def.Key, i), p.now(t, c)
 		switch {
 		case c.Computed:
+		case c.Name == chat.column && chat.human != "":
+			insert.set(c.Name, chat.human)
 		case c.Name == owner, c.Default == "auth.uid()": // that default is NULL on Tidewire's connections
 			insert.set(c.Name, "$actor.id")
 		case !e.translated() && p.shapes[t.Name].attributes(c.Name):
@@ -127,7 +137,7 @@ func (p *Plan) assignments(e *Entity, access *rls.Table) (insert, update mapping
 			if !key {
 				inputs[i] = parameter(c.Name, taken)
 			}
-			protected := c.Unreadable || slices.Contains(e.Hide, c.Name) || p.keptByRails(t, c.Name)
+			protected := c.Unreadable || slices.Contains(e.Hide, c.Name) || p.keptByRails(t, c.Name) || chat.reserves(c.Name)
 			if !protected && p.mayGrantAccess(e, c.Name) {
 				protected, e.withheld = true, append(e.withheld, c.Name)
 			}

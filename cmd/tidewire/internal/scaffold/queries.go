@@ -2,6 +2,7 @@ package scaffold
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,22 +29,24 @@ func (p *Plan) compiles(e *Entity, d query.Definition) bool {
 	return err == nil
 }
 
-// proposeQueries adds a list with related rows, and a list for each foreign key.
+// proposeQueries adds a list and one for each foreign key, all with related rows.
 func (p *Plan) proposeQueries(e *Entity) {
 	list := query.Definition{Name: e.list, Order: e.order(), Page: query.Page{Size: pageSize}}
 	if !p.compiles(e, list) {
 		list = query.Definition{Name: e.list, Limit: pageSize}
 	}
+	list.Include = p.includes(e, list)
 	e.Queries = []query.Definition{list}
 	for _, k := range e.Table.ForeignKeys {
 		by := list
+		by.Include = maps.Clone(list.Include) // without the parent, which is the same for all rows
+		maps.DeleteFunc(by.Include, func(_ string, include query.Include) bool { return include.By == k.Columns[0] })
 		by.Where = survey.Quote(k.Columns[0]) + " = $" + parameter(k.Columns[0], namespace{"order": true, "limit": true, "from": true, "reverse": true})
 		if len(k.Columns) == 1 && e.shows(k.Columns) && !e.isKey(k.Columns) && p.compiles(e, by) {
 			by.Name = p.names.take(camel(e.list + "_by_" + relationName(k)))
 			e.Queries = append(e.Queries, by)
 		}
 	}
-	e.Queries[0].Include = p.includes(e, list)
 }
 
 func (p *Plan) includes(e *Entity, list query.Definition) map[string]query.Include {

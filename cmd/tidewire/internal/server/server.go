@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/dburl"
 	"github.com/tidewire/tidewire/live/feed"
@@ -107,6 +108,9 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 	}
 	for _, mismatch := range declared.TimeMismatches(ctx, db) {
 		s.Log.Warn("mutation may be declared incorrectly", "reason", mismatch)
+	}
+	for _, a := range accesslint.Returned(cfg) {
+		s.Log.Warn("mutation may return private data", "reason", a.Subject+": "+a.Problem, "fix", a.Fix)
 	}
 	if cfg.TLS.Cert != "" {
 		s.pair = &keyPair{log: logger}

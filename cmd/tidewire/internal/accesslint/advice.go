@@ -1,0 +1,78 @@
+package accesslint
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+)
+
+// Advice is a risk that may be intended.
+type Advice struct {
+	// Subject names the declaration, as in query "board".
+	Subject, Problem, Fix string
+	// Leak means that any client can read hidden data this way.
+	Leak bool
+}
+
+// Advise returns the advice for queries, then that for mutations.
+func Advise(cfg config.Config) (all []Advice) {
+	for _, q := range cfg.Queries {
+		p := &prober{cfg: cfg, subject: fmt.Sprintf("query %q", q.Name), open: openGuard.MatchString(q.Guard)}
+		p.query(q)
+		all = append(all, p.found...)
+		all = append(all, ambiguousIncludes(cfg, p.subject, q.Entity, q.Include)...)
+	}
+	for _, m := range cfg.Mutations {
+		all = append(all, probingWrite(cfg, m)...)
+	}
+	return append(all, Returned(cfg)...)
+}
+
+// entityNamed returns the zero value if there is no such entity.
+func entityNamed(cfg config.Config, name string) config.Entity {
+	if i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return strings.EqualFold(e.Name, name) }); i >= 0 {
+		return cfg.Entities[i]
+	}
+	return config.Entity{}
+}
+
+// entitiesOver returns the entities of a table, which is named in lower case without its schema.
+func entitiesOver(cfg config.Config, table string) []config.Entity {
+	return slices.DeleteFunc(slices.Clone(cfg.Entities), func(e config.Entity) bool { return tableOf(e) != table })
+}
+
+// includedEntity returns the name of the entity that an include reads. An aggregate names it
+// together with a column.
+func includedEntity(include config.Include) string {
+	name, _, _ := strings.Cut(cmp.Or(include.One, include.Many, include.Count, include.Sum, include.Min, include.Max), ".")
+	return name
+}
+
+func hasName(list []string, name string) bool {
+	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, name) })
+}
+
+// ambiguousIncludes finds each one include whose short by could name a column of either side. An
+// include of the same table always has the column on both, and means the parent's.
+func ambiguousIncludes(cfg config.Config, subject, entity string, includes map[string]config.Include) (found []Advice) {
+	parent := entityNamed(cfg, entity)
+	for _, name := range slices.Sorted(maps.Keys(includes)) {
+		include := includes[name]
+		related := entityNamed(cfg, include.One)
+		column, _ := include.By.(string)
+		has := func(e config.Entity) bool { return hasName(slices.Concat(e.Columns, e.Hide, e.Writable), column) }
+		if has(parent) && has(related) && !strings.EqualFold(parent.From, related.From) {
+			found = append(found, Advice{
+				Subject: subject,
+				Problem: fmt.Sprintf("include %q: both %q and %q have the column %s, so by can be read in two ways", name, parent.Name, related.Name, column),
+				Fix:     "declare a foreign key, which then decides, or name both columns: by: {RELATED_COLUMN: PARENT_COLUMN}",
+			})
+		}
+		found = append(found, ambiguousIncludes(cfg, subject, includedEntity(include), include.Include)...)
+	}
+	return found
+}

@@ -1,0 +1,116 @@
+package accesslint_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+)
+
+// advise returns the problems, each followed by "!" if it is a leak.
+func advise(q config.Query, m config.Mutation) (problems string) {
+	for _, a := range accesslint.Advise(config.Config{
+		Rules: []config.Rule{
+			{Name: "earns", Args: []string{"n"}, Where: "salary > $n"},
+			{Name: "member", Args: []string{"o"}, Where: "$o IN (SELECT org FROM staff WHERE name = $actor.id)"},
+			{Name: "loop", Args: []string{"o"}, Where: "loop($o)"},
+		},
+		Entities: []config.Entity{
+			{Name: "person", From: "public.staff", Visible: "org = $actor.org", Hide: []string{"salary"}, Writable: []string{"team", "bonus"}, Write: "bonus <= salary"},
+			{Name: "team", From: "teams", Columns: []string{"name", "team"}},
+			{Name: "tag", From: "tags"},
+		},
+		Queries: []config.Query{q}, Mutations: []config.Mutation{m},
+	}) {
+		problems += a.Problem
+		if a.Leak {
+			problems += "!"
+		}
+	}
+	return problems
+}
+
+func wantSuffix(t *testing.T, what, got, want string) {
+	t.Helper()
+	if !strings.HasSuffix(got, want) || want == "" && got != "" {
+		t.Errorf("%s: got %q, want it to end in %q", what, got, want)
+	}
+}
+
+func TestInputsThatProbeHiddenData(t *testing.T) {
+	for _, c := range []struct{ entity, where, want string }{
+		{"person", "salary > $n", "staff.salary with $n!"},
+		{"person", `NOT (name = 'a' OR "salary" BETWEEN $a AND 9)`, "staff.salary with $a!"},
+		{"person", "salary = $n", "staff.salary with $n"},
+		{"person", "earns($n)", "staff.salary with $n!"},
+		{"person", "salary > 5 AND name = $name", ""},
+		{"person", "salary > $actor.level AND salary < $now", ""},
+		{"person", "member($org)", ""},
+		{"person", "loop($org)", ""},
+		{"person", "name = 'salary > $n' -- salary > $n", ""},
+		{"team", "budget > $n", "teams.budget with $n"},
+		{"team", "id = $id AND lower(name) LIKE $p::text", ""},
+		{"tag", "EXISTS (SELECT 1 FROM staff s WHERE s.name LIKE $p)", `"person" hides!`},
+		{"tag", "EXISTS (SELECT 1 FROM staff s WHERE s.id = tags.owner AND s.name LIKE $p)", `"person" hides`},
+		{"tag", "$p IN (SELECT name FROM public.staff)", `"person" hides`},
+		{"tag", "(SELECT max(salary) FROM VISIBLE person) > $n", "staff.salary with $n!"},
+		{"tag", "EXISTS (SELECT 1 FROM teams t JOIN staff AS s ON s.name = $p)", `"person" hides`},
+		{"tag", "EXISTS (SELECT 1 FROM VISIBLE person s WHERE s.name LIKE $p)", ""},
+		{"tag", "EXISTS (SELECT 1 FROM staff s WHERE s.org = $actor.org AND s.name LIKE $p)", ""},
+		{"tag", "EXISTS (SELECT 1 FROM staff s WHERE s.id = owner AND tags.name = $p)", ""},
+		{"tag", "owner IN (SELECT id FROM staff) AND name = $p", ""},
+		{"tag", "EXISTS (SELECT", ""},
+	} {
+		wantSuffix(t, c.where, advise(config.Query{Entity: c.entity, Where: c.where, Guard: "public"}, config.Mutation{}), c.want)
+	}
+	include := map[string]config.Include{"rich": {Many: "person", Where: "salary > $n"}}
+	for name, c := range map[string]struct {
+		query config.Query
+		want  string
+	}{
+		"include":    {config.Query{Entity: "team", Include: include, Guard: "public"}, "with $n!"},
+		"guarded":    {config.Query{Entity: "person", Where: "salary > $n", Guard: "actor.claims.hr"}, "with $n"},
+		"unfiltered": {config.Query{SQL: "SELECT 1 FROM public.staff WHERE name = $p", Unfiltered: true}, "around its entity"},
+		"filtered":   {config.Query{SQL: "SELECT 1 FROM staff WHERE name = $p"}, ""},
+	} {
+		wantSuffix(t, name, advise(c.query, config.Mutation{}), c.want)
+	}
+	for column, want := range map[string]string{"bonus": "staff.salary with $bonus", "team": ""} {
+		wantSuffix(t, column, advise(config.Query{}, config.Mutation{Entity: "person", Update: map[string]any{column: "$v"}}), want)
+	}
+}
+
+func TestShortByThatBothEntitiesHave(t *testing.T) {
+	for name, c := range map[string]struct {
+		include config.Include
+		want    string
+	}{
+		"both":       {config.Include{One: "team", By: "team"}, "two ways"},
+		"nested":     {config.Include{Many: "team", Include: map[string]config.Include{"lead": {One: "person", By: "team"}}}, "two ways"},
+		"parent":     {config.Include{One: "tag", By: "team"}, ""},
+		"long form":  {config.Include{One: "team", By: map[string]any{"team": "team"}}, ""},
+		"many":       {config.Include{Many: "team", By: "team"}, ""},
+		"same table": {config.Include{One: "person", By: "team"}, ""},
+	} {
+		wantSuffix(t, name, advise(config.Query{Entity: "person", Include: map[string]config.Include{"x": c.include}}, config.Mutation{}), c.want)
+	}
+}
+
+func TestReturnedRows(t *testing.T) {
+	for sql, want := range map[string]string{
+		"INSERT INTO invites (email) VALUES ($e) RETURNING *":                          "returns *",
+		"DELETE FROM invites i RETURNING id, i.*":                                      "returns *",
+		"WITH w AS (DELETE FROM invites RETURNING *) SELECT * FROM w":                  "returns *",
+		"UPDATE staff SET name = $n RETURNING id, salary + 0 AS s":                     "hidden column salary",
+		"UPDATE tags SET n = 1 FROM staff s RETURNING s.salary":                        "hidden column salary",
+		"UPDATE OR ABORT main.teams SET name = $n RETURNING budget":                    "hidden column budget",
+		"INSERT INTO teams VALUES (1) ON CONFLICT DO UPDATE SET n = 1 RETURNING n":     "hidden column n",
+		"UPDATE staff AS s SET name = $n RETURNING to_jsonb(s)":                        "whole row of staff",
+		"UPDATE teams SET budget = 1 RETURNING id, name::text, 2 * 3 AS n, count(*)":   "",
+		"UPDATE staff SET salary = salary * 2 WHERE name = 'RETURNING *' RETURNING id": "",
+	} {
+		wantSuffix(t, sql, advise(config.Query{}, config.Mutation{SQL: []string{sql}}), want)
+		wantSuffix(t, sql, advise(config.Query{}, config.Mutation{SQL: []string{sql}, WithholdRows: true}), "")
+	}
+}
