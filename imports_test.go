@@ -58,7 +58,7 @@ var rules = map[string][]string{
 	"live/internal/layout":          {"live/row"},
 	"live/internal/nest":            {"live/internal/batch", "live/internal/depend", "live/feed", "live/query", "live/row"},
 	"live/internal/depend":          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/feed", "live/query", "live/row"},
-	"live":                          {"live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/internal/depend", "live/internal/nest", "live/feed", "live/query", "live/row"},
+	"live":                          {"internal/sqltext", "live/internal/batch", "live/internal/layout", "internal/sqlinfo", "live/internal/depend", "live/internal/nest", "live/feed", "live/query", "live/row"},
 	"live/feed":                     {"live/row"},
 	"live/write":                    {"internal/sqltext", "internal/rejection", "internal/claims", "internal/sqltx", "internal/timeformat", "live", "live/feed", "live/query", "live/row", "mutation", "wire"},
 	"storage/postgres":              {"internal/sqltext", "internal/survey", "internal/sqlinfo", "internal/dburl", "internal/sqltx", "live/feed", "live/row", "internal/backoff", "internal/dial", "mutation", "wire", "stream"},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -106,7 +107,7 @@ func (e *Engine) readRow(ctx context.Context, t *row.Table, key json.RawMessage,
 	for i, c := range t.Key {
 		name := fmt.Sprint("k", i)
 		in[name] = parts[i]
-		where = append(where, fmt.Sprintf(`"%s" = $%s`, strings.ReplaceAll(t.Columns[c].Name, `"`, `""`), name))
+		where = append(where, sqltext.Quote(t.Columns[c].Name)+" = $"+name)
 	}
 	q, err := query.Compile(query.Definition{Name: "explain", Columns: []string{}, From: t.Identity().String(), Where: strings.Join(where, " AND ")}, t)
 	if err != nil {

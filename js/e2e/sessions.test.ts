@@ -145,6 +145,35 @@ it('an open page follows its session to another tenant', async () => {
   expect(sql("SELECT org FROM notes WHERE author = '8'")).toBe('new')
 })
 
+it.each([
+  ['plain', 10],
+  ['share', 11],
+])('signIn, a new page and signOut get the session as it is now, not the cached one: %s', async (mode, user) => {
+  const [first, second, third] = ['first', 'second', 'third'].map((org) => `${mode}-${org}`)
+  sql(`INSERT INTO notes (org, author) VALUES ('${second}', 'seed'), ('${third}', 'seed')`)
+  const context = await login(`${user}/${first}`)
+  const { client } = await open(context, mode)
+  await open(context, mode) // it keeps a shared connection open
+
+  await context.request.post(`${site.url}/move/${user}/${second}`)
+  await client.evaluate((client) => client.signIn())
+  await expect.poll(() => client.evaluate((client) => client.read('notes'))).toMatchObject([{ org: second }])
+  await client.evaluate((client) => client.mutate(tw.defineMutation('add')({})).accepted)
+  expect(sql(`SELECT org FROM notes WHERE author = '${user}'`)).toBe(second)
+
+  await context.request.post(`${site.url}/move/${user}/${third}`)
+  const page = await open(context, mode)
+  expect(await page.client.evaluate((client) => client.read('notes'))).toMatchObject([{ org: third }])
+
+  await context.request.post(`${site.url}/logout`)
+  await page.client.evaluate((client) => client.signOut())
+  const write = async () => {
+    const headers = { 'Idempotency-Key': crypto.randomUUID(), Origin: site.url }
+    return (await context.request.post(`${nginx.url}/v1/mutations/add`, { data: {}, headers })).status()
+  }
+  await expect.poll(write).toBe(401)
+})
+
 it('each tab gets the current state of a channel', async () => {
   let data = 0
   site.app.post('/state', json(), (req, res) => {

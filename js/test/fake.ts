@@ -72,7 +72,7 @@ export class World {
   readonly sockets: FakeSocket[] = []
   readonly client: Client
 
-  constructor(options: Partial<ClientOptions> = {}) {
+  constructor(options: Partial<ClientOptions> = {}, create = createClient) {
     const { sockets } = this
     class Socket extends FakeSocket {
       constructor(url: string, protocols: string[]) {
@@ -80,7 +80,7 @@ export class World {
         sockets.push(this)
       }
     }
-    this.client = createClient({
+    this.client = create({
       url: 'ws://server.test/v1/socket',
       WebSocket: Socket as unknown as WebSocketLike,
       random: () => 0.5,
