@@ -58,6 +58,10 @@ type JWTOptions struct {
 	// Leeway is how far clocks may differ when "exp" and "nbf" are checked. The identity is valid
 	// for this much longer. Zero means none.
 	Leeway time.Duration
+	// Require, if not nil, is called for each token that is otherwise valid, perhaps concurrently.
+	// An error denies the token, unless it is [ErrUnavailable]. Its text becomes part of Verify's
+	// error, so it should not quote claims.
+	Require func(Identity) error
 
 	// Client fetches JWKSURL. Nil means [http.DefaultClient].
 	Client *http.Client
@@ -80,14 +84,15 @@ type JWT struct {
 	validator *jwt.Validator
 	leeway    time.Duration
 	expected  *expectations
-	key       any     // secrets or a public key; nil if keys is used
-	keys      *keySet // nil if key is used
+	require   func(Identity) error // may be nil
+	key       any                  // secrets or a public key; nil if keys is used
+	keys      *keySet              // nil if key is used
 }
 
 // NewJWT returns a verifier, or an error if the options contradict each other or the key is too
 // weak. It fetches nothing.
 func NewJWT(o JWTOptions) (*JWT, error) {
-	j := &JWT{leeway: o.Leeway}
+	j := &JWT{leeway: o.Leeway, require: o.Require}
 	registerEd25519()
 	sources := 0
 	var methods []string
@@ -257,7 +262,21 @@ func (j *JWT) verify(token string, keyOf jwt.Keyfunc) (Identity, *jwt.Token, err
 			return Identity{}, nil, deny("bad claims: sub is neither a string nor an integer")
 		}
 	}
+	if err := j.checkRequire(id); err != nil {
+		return Identity{}, nil, err
+	}
 	return id, parsed, nil
+}
+
+func (j *JWT) checkRequire(id Identity) error {
+	if j.require == nil {
+		return nil
+	}
+	err := j.require(id)
+	if err == nil || errors.Is(err, ErrDenied) || errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrDenied, err)
 }
 
 // keyOf returns the key for a token whose method is valid. It first denies what can be denied

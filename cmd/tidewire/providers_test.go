@@ -92,6 +92,11 @@ func (p *provider) sign(more string) string {
 	return orPanic(token.SignedString(p.key))
 }
 
+// localize points the URLs of a recipe at the provider.
+func (p *provider) localize(recipe string) string {
+	return regexp.MustCompile(`"https://[^/"]+`).ReplaceAllString(recipe, `"`+p.url)
+}
+
 func tenantRows(t *testing.T) string {
 	t.Helper()
 	path, _ := sqliteFile(t, `CREATE TABLE things (n INTEGER PRIMARY KEY, org TEXT); INSERT INTO things VALUES (1, 'acme'), (2, 'other')`)
@@ -109,7 +114,7 @@ func TestDocumentedProviderRecipes(t *testing.T) {
 	t.Parallel()
 	guide := string(orPanic(os.ReadFile("../../docs/guides/auth.md")))
 	for name, c := range map[string]struct{ path, alg, claims string }{
-		"Clerk":    {"", "RS256", `"v":2,"fva":[7,-1],"azp":"https://example.com","o":{"id":"acme","rol":"admin"}`},
+		"Clerk":    {"", "RS256", `"v":2,"fva":[7,-1],"azp":"https://app.example.com","o":{"id":"acme","rol":"admin"}`},
 		"Auth0":    {"/", "RS256", `"sub":"auth0|1","aud":["API_ID","userinfo"],"https://example.com/org":"acme"`},
 		"Supabase": {"/auth/v1", "ES256", `"aud":"authenticated","app_metadata":{"org":"acme"},"user_metadata":{"org":"other"}`},
 		"Firebase": {"/PROJECT", "RS256", `"aud":"PROJECT","firebase":{"sign_in_provider":"password"},"org":"acme"`},
@@ -119,7 +124,7 @@ func TestDocumentedProviderRecipes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			recipe := regexp.MustCompile(`\| ` + name + " \\| `(.*)` \\| `(.*)`").FindStringSubmatch(guide)
 			p := newProvider(t, c.path, c.alg)
-			local := regexp.MustCompile(`https://[^/"]+`).ReplaceAllString(recipe[1], p.url)
+			local := p.localize(recipe[1])
 			s := serve(t, "auth:\n  jwt: "+local+tenantRows(t)+"queries:\n- name: all\n  from: things\n  guard: authenticated\n  visible: "+recipe[2], nil)
 			if got := greeted(t, s.url, p.sign(c.claims)).rowsOf("all"); got != "1" {
 				t.Errorf("rows = %q, want 1", got)

@@ -21,6 +21,7 @@ type JWT struct {
 	Audience        []string      `koanf:"audience" yaml:"audience"`
 	Leeway          time.Duration `koanf:"leeway" yaml:"leeway"`
 	ActorPrefix     string        `koanf:"actor_prefix" yaml:"actor_prefix"`
+	Require         string        `koanf:"require" yaml:"require"`
 }
 
 func (j JWT) sources() int {
@@ -43,7 +44,7 @@ type Verifier struct {
 
 // Verifiers returns auth.jwt, if it is set, and auth.issuers.
 func (a *Auth) Verifiers() (all []Verifier) {
-	if j := &a.JWT; j.sources()+len(j.SecretEnv)+len(j.Issuer)+len(j.Audience)+len(j.PreviousSecrets) > 0 {
+	if j := &a.JWT; j.sources()+len(j.SecretEnv)+len(j.Issuer)+len(j.Audience)+len(j.PreviousSecrets)+len(j.Require) > 0 {
 		all = append(all, Verifier{"auth.jwt", j})
 	}
 	for i := range a.Issuers {

@@ -77,11 +77,17 @@ func rejectTags(n *yaml.Node, lines [][]rune) error {
 
 // rejectEmptyRules rejects access rules that are present but empty, which would allow everything.
 func rejectEmptyRules(root *yaml.Node) error {
-	var lists struct{ Entities, Queries []map[string]yaml.Node }
+	var lists struct {
+		Entities, Queries []map[string]yaml.Node
+		Auth              struct {
+			JWT     map[string]yaml.Node
+			Issuers []map[string]yaml.Node
+		}
+	}
 	_ = root.Decode(&lists) // checkKeys reports other shapes
 	var errs []error
-	for _, declaration := range slices.Concat(lists.Entities, lists.Queries) {
-		for _, key := range []string{"visible", "policy", "write", "insert", "update", "delete", "columns", "hide"} {
+	for _, declaration := range slices.Concat(lists.Entities, lists.Queries, append(lists.Auth.Issuers, lists.Auth.JWT)) {
+		for _, key := range []string{"visible", "policy", "write", "insert", "update", "delete", "columns", "hide", "require"} {
 			n, present := declaration[key]
 			line := n.Line
 			if n.Alias != nil {

@@ -31,8 +31,9 @@ func (d *doctor) issuers(ctx context.Context, s *server.Server, cfg config.Confi
 			continue
 		}
 		d.say("ok", "%s: keys loaded", v.Key)
-		if len(v.Audience) == 0 {
+		if len(v.Audience) == 0 && !s.Issuers[i].RequiresRecipient() {
 			d.say("warn", "%s: no audience, so tokens that these keys sign for other applications are accepted", v.Key)
+			d.say("", "fix: set audience, or if the tokens have no aud, test azp or client_id in require")
 		}
 	}
 }

@@ -22,6 +22,9 @@ func (s *Server) authentication(opts *tidewire.Options) error {
 	for _, v := range c.Verifiers() {
 		issuer := &Issuer{Key: v.Key, prefix: v.ActorPrefix}
 		issuer.onKeysWithdrawn = func() { s.Node.DisconnectRevoked() }
+		if err := issuer.setRequire(v.Require); err != nil {
+			return err
+		}
 		if err := issuer.configure(v.JWT, s.Log); err != nil {
 			return err
 		}

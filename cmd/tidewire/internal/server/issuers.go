@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 )
 
@@ -19,13 +20,14 @@ type Issuer struct {
 	prefix string
 	jwt    atomic.Pointer[auth.JWT] // replaced when secrets are reloaded
 
+	require         atomic.Pointer[celrules.Condition] // nil without one; replaced by a reload
 	onKeysWithdrawn func()
 }
 
 func (i *Issuer) configure(c *config.JWT, log *slog.Logger) error {
 	o := auth.JWTOptions{
 		JWKSURL: c.JWKSURL, JWKSFile: c.JWKSFile, Discover: c.Discovers(), Issuer: c.Issuer, Audience: c.Audience, Leeway: c.Leeway,
-		OnFetchError: i.fetchErrorLogger(log), OnKeysWithdrawn: i.onKeysWithdrawn,
+		OnFetchError: i.fetchErrorLogger(log), OnKeysWithdrawn: i.onKeysWithdrawn, Require: i.checkRequire,
 	}
 	if c.Secret != "" {
 		o.Secret = []byte(c.Secret)
@@ -70,10 +72,15 @@ func (i *Issuer) Load(ctx context.Context) error { return i.jwt.Load().Load(ctx)
 
 // Verify implements [auth.Verifier].
 func (i *Issuer) Verify(ctx context.Context, token string) (auth.Identity, error) {
+	met := i.require.Load() // It is read first, so that a reload during the call counts as a change.
 	id, signer, err := i.jwt.Load().VerifySigner(ctx, token)
 	if id.Subject != "" {
+		unprefixed := id
 		id.Subject = i.prefix + id.Subject
-		id.Revoked = func() bool { return !i.jwt.Load().Trusts(signer) }
+		id.Revoked = func() bool {
+			changed := i.require.Load() != met
+			return !i.jwt.Load().Trusts(signer) || changed && i.checkRequire(unprefixed) != nil
+		}
 	}
 	return id, err
 }
@@ -105,8 +112,9 @@ func (s *Server) keysLoaded() bool {
 	return othersConnect || !anyEmpty
 }
 
-// reloadIssuers fetches the key sets again and applies changed secrets.
+// reloadIssuers fetches the key sets again and applies changed secrets and conditions.
 func (s *Server) reloadIssuers(ctx context.Context, next *config.Auth) {
+	s.reloadRequire(next)
 	for _, issuer := range s.Issuers {
 		if err := issuer.Load(ctx); err != nil {
 			s.Log.Error("JWKS reload failed; keeping the previous keys", "error", err)
