@@ -141,6 +141,9 @@ func (n *Node) initMetrics() {
 		register(reg, n.cluster.Nodes, []metric[[]cluster.Node]{
 			{"tidewire_cluster_nodes", "Live nodes in the cluster.", func(nodes []cluster.Node) float64 { return float64(len(nodes)) }},
 		})
+		register(reg, n.cluster.Absent, []metric[[]cluster.Node]{
+			{"tidewire_cluster_absent_nodes", "Nodes that fell silent in the last five minutes and have not returned.", func(nodes []cluster.Node) float64 { return float64(len(nodes)) }},
+		})
 		register(reg, n.cluster.Away, []metric[time.Duration]{
 			{"tidewire_cluster_away_seconds", "How long the cluster engine has been unreachable.", time.Duration.Seconds},
 		})

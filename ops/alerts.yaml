@@ -8,11 +8,36 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations: {summary: A node does not answer.}
+      - alert: TidewireMissing
+        expr: absent(up{job="tidewire"})
+        for: 2m
+        labels: {severity: page}
+        annotations: {summary: Prometheus has no node to scrape.}
       - alert: TidewireClusterEngineUnavailable
         expr: tidewire_cluster_away_seconds > 10
         for: 1m
         labels: {severity: page}
         annotations: {summary: The cluster engine is unreachable.}
+      - alert: TidewireNodeAway
+        expr: tidewire_cluster_absent_nodes > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations: {summary: A node has crashed or is cut off from the engine.}
+      - alert: TidewireAppUnavailable
+        expr: tidewire_app_unavailable > 0
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: The authorization backend is unavailable.}
+      - alert: TidewireKeysUnavailable
+        expr: tidewire_auth_keys_unavailable > 0
+        for: 5m
+        labels: {severity: page}
+        annotations: {summary: An identity provider's keys cannot be fetched.}
+      - alert: TidewireKeysOld
+        expr: tidewire_auth_keys_age_seconds > 21600
+        for: 10m
+        labels: {severity: ticket}
+        annotations: {summary: A key set is over six hours old.}
       - alert: TidewireGuardsFailing
         expr: rate(tidewire_guard_failures_total[5m]) > 0
         for: 10m
@@ -78,6 +103,11 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations: {summary: The last reload was rejected.}
+      - alert: TidewireConfigDiffers
+        expr: count by (job) (count by (job, digest) (tidewire_config_info and on (job, instance) tidewire_cluster_nodes)) > 1
+        for: 15m
+        labels: {severity: page}
+        annotations: {summary: Nodes of a cluster apply different configurations.}
       - alert: TidewirePanic
         expr: rate(tidewire_panics_total[5m]) > 0
         for: 0m

@@ -87,7 +87,12 @@ func TestPrometheusHasDataForEveryPanelAndAlert(t *testing.T) {
 	expressions := matchesIn("ops/alerts.yaml", `expr: (.*) [<>] `) // without their thresholds
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
-			expressions = append(expressions, target.Expr)
+			for _, selector := range regexp.MustCompile(`(tidewire|process)_\w+(\{[^}]*\})?`).FindAllString(target.Expr, -1) {
+				if !strings.Contains(selector, `job="$job"`) {
+					t.Errorf("%s adds up all jobs", selector)
+				}
+			}
+			expressions = append(expressions, strings.ReplaceAll(target.Expr, "$job", "tidewire"))
 		}
 	}
 	for _, expr := range expressions {

@@ -10,6 +10,14 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireDown"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="other"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireMissing"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_cluster_away_seconds', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -17,6 +25,39 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireClusterEngineUnavailable"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_cluster_absent_nodes', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireNodeAway"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_app_unavailable', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireAppUnavailable"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_auth_keys_unavailable', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireKeysUnavailable"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_auth_keys_age_seconds', values: 30000+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireKeysOld"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_guard_failures_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -24,6 +65,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireGuardsFailing"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_history_failures_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -31,6 +73,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireHistoryFailing"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_mutations_failed_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -38,6 +81,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireMutationsFailing"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_live_read_errors_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -45,6 +89,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireReadsFailing"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_publish_seconds_bucket{le="0.5"}', values: 0x30}
       - {series: 'tidewire_publish_seconds_bucket{le="5"}', values: 0+60x30}
       - {series: 'tidewire_publish_seconds_bucket{le="+Inf"}', values: 0+60x30}
@@ -54,6 +99,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewirePublishSlow"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_delivery_seconds_bucket{le="0.5"}', values: 0x30}
       - {series: 'tidewire_delivery_seconds_bucket{le="5"}', values: 0+60x30}
       - {series: 'tidewire_delivery_seconds_bucket{le="+Inf"}', values: 0+60x30}
@@ -63,6 +109,15 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireDeliverySlow"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_live_stale', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireQueriesStale"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_live_lag_seconds', values: 30x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -70,6 +125,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireReplicationLag"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_slow_closes_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -77,6 +133,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireSlowConsumers"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_connections_shed_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -84,6 +141,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireConnectionsRejected"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'process_open_fds{job="tidewire"}', values: 90x30}
       - {series: 'process_max_fds{job="tidewire"}', values: 100x30}
     promql_expr_test:
@@ -92,6 +150,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireFileDescriptors"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_config_pending', values: 1x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -99,6 +158,7 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireRestartNeeded"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_config_rejected', values: 1x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -106,6 +166,18 @@ tests:
         exp_samples: [{labels: '{alertname="TidewireReloadFailed"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_config_info{instance="a",digest="1"}', values: 1x30}
+      - {series: 'tidewire_config_info{instance="b",digest="2"}', values: 1x30}
+      - {series: 'tidewire_cluster_nodes{instance="a"}', values: 2x30}
+      - {series: 'tidewire_cluster_nodes{instance="b"}', values: 2x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireConfigDiffers"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_panics_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -125,6 +197,7 @@ tests:
       - {series: 'tidewire_delivery_seconds_bucket{le="0.5"}', values: 0+60x30}
       - {series: 'tidewire_delivery_seconds_bucket{le="5"}', values: 0+60x30}
       - {series: 'tidewire_delivery_seconds_bucket{le="+Inf"}', values: 0+60x30}
+      - {series: 'tidewire_live_stale', values: 0x30}
       - {series: 'tidewire_live_lag_seconds', values: 0.01x30}
       - {series: 'tidewire_slow_closes_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_connections_shed_total{instance="a"}', values: 5x30}
@@ -133,6 +206,14 @@ tests:
       - {series: 'tidewire_config_pending', values: 0x30}
       - {series: 'tidewire_config_rejected', values: 0x30}
       - {series: 'tidewire_panics_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_cluster_absent_nodes', values: 0x30}
+      - {series: 'tidewire_app_unavailable', values: 0x30}
+      - {series: 'tidewire_auth_keys_unavailable', values: 0x30}
+      - {series: 'tidewire_auth_keys_age_seconds', values: 900x30}
+      - {series: 'tidewire_config_info{job="staging",digest="1"}', values: 1x30}
+      - {series: 'tidewire_config_info{job="tidewire",digest="2"}', values: 1x30}
+      - {series: 'tidewire_cluster_nodes{job="staging"}', values: 1x30}
+      - {series: 'tidewire_cluster_nodes{job="tidewire"}', values: 1x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
