@@ -367,3 +367,23 @@ func TestStrictWritesNeverExceedWhatTheirRuleCounts(t *testing.T) {
 		})
 	}
 }
+
+// The database may evaluate a rule's cast before the test that hides the row.
+func TestHiddenValueDoesNotFailTheRuleOfAWrite(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, engine string) {
+		document, invalid := "JSON", "no JSON"
+		if engine == "postgres" {
+			document, invalid = "jsonb", `{"n":"text"}`
+		}
+		b := newWriteBed(t, engine, `CREATE TABLE staff (id integer PRIMARY KEY, who text, org integer);
+			CREATE TABLE cards (id integer PRIMARY KEY, org integer, meta `+document+`);
+			INSERT INTO staff VALUES (1, 'user1', 1); INSERT INTO cards VALUES (1, 1, '{"n":1}'), (2, 2, '`+invalid+`')`)
+		b.node = serve(t, b.config+`entities:
+  - {name: card, from: cards, visible: "(meta->>'n')::int > 0 AND org IN (SELECT org FROM staff WHERE who = $actor.id)"}
+mutations: [{name: drop, entity: card, delete: true, guard: public}]`, nil)
+		if hidden, missing := b.write(1, "drop", `{"id":2}`), b.write(1, "drop", `{"id":3}`); hidden != missing {
+			t.Errorf("a hidden row gives %s, and a missing one %s", hidden, missing)
+		}
+		wantInText(t, b.write(1, "drop", `{"id":1}`), `"records"`)
+	})
+}

@@ -76,6 +76,18 @@ func (w *writer) guardedBy(guard *node, f func()) {
 	w.text(" END")
 }
 
+// operands returns the parts of AND or OR in the order in which they are written. SQLite uses a
+// test such as org = ?1 to replace the column in the rest of the conjunction, which makes a guard
+// on it always true. It evaluates such tests from left to right, so guarded parts must come last.
+func (w *writer) operands(n *node) []*node {
+	if !w.guarded || n.op != opAnd || w.q.Table.Engine != row.SQLite {
+		return n.kids
+	}
+	parts := conjuncts(n)
+	slices.SortStableFunc(parts, func(a, b *node) int { return bit(a.guard != nil) - bit(b.guard != nil) })
+	return parts
+}
+
 // fence is the end of the subquery that filters a table for handwritten SQL. In a guarded statement
 // it keeps the database from moving outer conditions inside.
 type fence struct{}

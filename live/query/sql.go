@@ -308,7 +308,7 @@ func (w *writer) unguarded(n *node) {
 		if n.op == opOr {
 			sep = " OR "
 		}
-		for i, kid := range n.kids {
+		for i, kid := range w.operands(n) {
 			if i > 0 {
 				w.text(sep)
 			} else {

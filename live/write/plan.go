@@ -38,6 +38,7 @@ type plan struct {
 	proposed    *query.Query
 	withVerdict row.Table               // the table and one boolean
 	origins     atomic.Pointer[origins] // nil until the first write has read them
+	fenced      atomic.Bool             // see run.fence
 	locks       []sqltx.Statement       // see serialLocks
 	// schema is the table's fingerprint from before it was described. See schemaQuery.
 	schema      string
@@ -138,6 +139,7 @@ type run struct {
 	before  json.RawMessage
 	shown   []int // the columns that the response may have
 	checked bool  // the schema query was sent
+	fenced  bool  // the plan was when the write began
 	current bool  // it and the plan's locks succeeded
 }
 
@@ -165,6 +167,11 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 		return mutation.Record{}, err
 	}
 	results, failure := r.exec(ctx, append(lock, check.statements...)...)
+	if len(results) < len(lock) {
+		if err := r.fence(ctx, failure); err != nil {
+			return mutation.Record{}, err
+		}
+	}
 	old, err := r.oldRow(results, len(lock), failure)
 	if err != nil {
 		return mutation.Record{}, err

@@ -173,6 +173,9 @@ func (r *run) judge(ctx context.Context, c *precheck, results []sqltx.Result, fa
 		record, ok, failure = r.verdict(ctx, c, results)
 	}
 	if failure != nil {
+		if err := r.fence(ctx, failure); err != nil {
+			return nil, err
+		}
 		if c.ruleCertain && c.policyCertain || r.temporary(ctx, failure) {
 			return nil, failure
 		}

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -208,7 +209,21 @@ func (r *run) bind(q *query.Query, input json.RawMessage) (b *query.Bound, err e
 	if err != nil {
 		return nil, invalid(r.w.name, err)
 	}
+	if r.fenced {
+		return b.Guarded(), nil
+	}
 	return b, nil
+}
+
+// fence restarts a write whose rules failed on a stored value, which may be that of a hidden row.
+// From then on the plan evaluates expressions only for rows that pass the other tests. That is not
+// the default, because it can keep the database from using an index.
+func (r *run) fence(ctx context.Context, failure error) error {
+	if !r.current || r.fenced || !r.ours.Computes() && !r.seen.Computes() || r.temporary(ctx, failure) {
+		return nil
+	}
+	r.plan.fenced.Store(true)
+	return fmt.Errorf("%w: a rule could not be evaluated", mutation.ErrAgain)
 }
 
 // Locks returns the inner tables in which a prepared write of a strict entity locks rows.

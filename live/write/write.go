@@ -216,7 +216,7 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 	if p == nil {
 		return nil, nil, mutation.ErrAgain
 	}
-	r := run{plan: p, w: w, tx: tx.(Tx), in: in, before: c.Before, shown: w.shownColumns(p)}
+	r := run{plan: p, w: w, tx: tx.(Tx), in: in, before: c.Before, shown: w.shownColumns(p), fenced: p.fenced.Load()}
 	record, err := r.do(ctx)
 	err = cmp.Or(r.checkSchema(ctx), err) // the input may be invalid only for an outdated plan
 	if errors.Is(err, feed.ErrAltered) {

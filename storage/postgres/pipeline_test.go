@@ -81,6 +81,36 @@ func TestDeclaredUpdateTakesThreeRoundTrips(t *testing.T) {
 	}
 }
 
+// The check of the proposed row and the locks of a strict rule travel with the first batch.
+func TestDeclaredInsertTakesFourRoundTrips(t *testing.T) {
+	t.Parallel()
+	store, _ := batchedUpdate(t, false, 1)
+	entity := live.Entity{Name: "thing", From: "things", Write: "id > 0 AND (SELECT count(*) FROM things t) < 9", Strict: true}
+	w, err := write.New("add", write.Definition{Entity: "thing", Insert: map[string]any{"id": "$id"}}, entity, store.d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := mutation.Mutation{Store: store.Batched(), Run: w.Run, Prepare: w.Prepare}
+	insert := func(id int) {
+		if _, err := m.Do(t.Context(), &mutation.Call{Name: "add", Key: fmt.Sprint(id), Input: fmt.Appendf(nil, `{"id":%d}`, id)}, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	insert(2)
+	conn, err := store.pool.Acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var trace strings.Builder
+	conn.Conn().PgConn().Frontend().Trace(&trace, pgproto3.TracerOptions{SuppressTimestamps: true})
+	conn.Release()
+	insert(3)
+	count := func(message string) int { return strings.Count(trace.String(), message) }
+	if trips := count("\tReadyForQuery") + count("\tFlush") - count("-- ping"); trips != 4 {
+		t.Errorf("%d round trips, want 4:\n%s", trips, &trace)
+	}
+}
+
 func TestBatchedRetriesHaveOneEffect(t *testing.T) {
 	t.Parallel()
 	store, update := batchedUpdate(t, false, 4)

@@ -96,6 +96,10 @@ func (p *prober) query(q config.Query) {
 	p.condition(p.inline(conditionOf(q.Where)), [][]source{{sourceOf(own)}}, false)
 	p.condition(p.inline(conditionOf(q.Visible)), [][]source{{sourceOf(own)}}, false)
 	p.includes(q.Include)
+	if where := conditionOf(q.Where); own.Policy+q.Policy != "" && (slices.Contains(where, "::") || slices.Contains(where, "cast")) {
+		p.report("a row that the policy hides can make the cast in where fail, because the database runs first",
+			"move the policy's condition to visible", false)
+	}
 	statement := statementOf(q.SQL)
 	if !q.Unfiltered || !slices.ContainsFunc(statement, isInput) {
 		return
