@@ -20,14 +20,29 @@ const keyRecheck = 2 * time.Second
 // eventRoutes stream channels and live queries as server-sent events.
 func (n *Node) eventRoutes() (routes []rest.Route) {
 	for path, parameters := range map[string][]string{
-		"/v1/channels/{channel}/events": {"last"},
-		"/v1/queries/{name}/events":     {"input", "actor"},
+		"/v1/channels/{channel}/events": {"last", "since"},
+		"/v1/queries/{name}/events":     {"input", "actor", "since"},
 	} {
 		for _, method := range []string{http.MethodGet, http.MethodOptions} {
-			routes = append(routes, rest.ForClients(method, path, n.serveEvents, parameters...))
+			routes = append(routes, rest.ForClients(method, path, n.keepReconnecting(n.serveEvents), parameters...))
 		}
 	}
 	return routes
+}
+
+// objectRoutes are the routes of objects, whose logs can be event streams too.
+func (n *Node) objectRoutes() []rest.Route {
+	routes := n.objects.Routes()
+	for i, route := range routes {
+		if route.Method == http.MethodGet && route.Path == "/v1/objects/{object}/log" {
+			routes[i].Handle = n.keepReconnecting(route.Handle)
+		}
+	}
+	return routes
+}
+
+func (n *Node) keepReconnecting(handle http.HandlerFunc) http.HandlerFunc {
+	return sse.Reconnects{Draining: n.draining.Load, DrainWindow: n.opts.DrainWindow, WriteTimeout: n.opts.WriteTimeout}.Wrap(handle)
 }
 
 func (n *Node) serveEvents(w http.ResponseWriter, r *http.Request) {

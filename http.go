@@ -42,7 +42,7 @@ func (n *Node) initRoutes() {
 		Sessions: n.sessions, Mutations: n.writes, Queries: n.queries, Cluster: n.cluster, Reload: n.opts.Reload,
 		Protocols: []string{formNative: "websocket", formGoWS: "go-ws", formEvents: "sse"},
 	})
-	n.routes = slices.Concat(n.routes, n.admin.Routes(), n.eventRoutes(), n.actorRoutes(), ofChannels.Routes(), n.objects.Routes(), n.writes.Routes())
+	n.routes = slices.Concat(n.routes, n.admin.Routes(), n.eventRoutes(), n.actorRoutes(), ofChannels.Routes(), n.objectRoutes(), n.writes.Routes())
 	byPath := map[string][]rest.Route{}
 	for _, r := range n.routes {
 		byPath[r.Path] = append(byPath[r.Path], r)

@@ -619,6 +619,7 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/Channel"}
         - {name: last, in: query, schema: {type: integer, minimum: 0, maximum: 1000}, description: "Start with this many messages of the history."}
+        - {name: since, in: query, schema: {type: string}, description: "Resumes after the event with this id, unless Last-Event-ID is sent."}
         - {name: Last-Event-ID, in: header, schema: {type: string}, description: Resumes after this event.}
       responses:
         "200":
@@ -632,6 +633,7 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/Channel"}
         - {name: last, in: query, schema: {type: integer, minimum: 0, maximum: 1000}, description: "Start with this many messages of the history."}
+        - {name: since, in: query, schema: {type: string}, description: "Resumes after the event with this id, unless Last-Event-ID is sent."}
       responses:
         "204": {description: The origin is allowed.}
         default: {$ref: "#/components/responses/Problem"}
@@ -645,6 +647,7 @@ paths:
         - {name: name, in: path, required: true, schema: {type: string}}
         - {name: input, in: query, schema: {type: string}, description: "The parameters as a JSON object."}
         - {name: actor, in: query, schema: {type: string}, description: "The actor's id and claims as a JSON object. Needs a key."}
+        - {name: since, in: query, schema: {type: string}, description: "Resumes after the event with this id, unless Last-Event-ID is sent."}
         - {name: Last-Event-ID, in: header, schema: {type: string}, description: Resumes after this event.}
       responses:
         "200":
@@ -659,6 +662,7 @@ paths:
         - {name: name, in: path, required: true, schema: {type: string}}
         - {name: input, in: query, schema: {type: string}, description: "The parameters as a JSON object."}
         - {name: actor, in: query, schema: {type: string}, description: "The actor's id and claims as a JSON object. Needs a key."}
+        - {name: since, in: query, schema: {type: string}, description: "Resumes after the event with this id, unless Last-Event-ID is sent."}
       responses:
         "204": {description: The origin is allowed.}
         default: {$ref: "#/components/responses/Problem"}

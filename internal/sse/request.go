@@ -32,10 +32,15 @@ func Command(r *http.Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if id := r.Header.Get("Last-Event-ID"); id != "" {
+	// The header wins, because a browser reconnects to the same URL with a newer position.
+	source, id := "Last-Event-ID", r.Header.Get("Last-Event-ID")
+	if id == "" {
+		source, id = "since", q.Get("since")
+	}
+	if id != "" {
 		offset, epoch, err := parseID(id)
 		if err != nil {
-			return nil, err
+			return nil, wire.Errorf(wire.CodeQueryInvalid, "%s must be the id of an event, OFFSET@EPOCH", source)
 		}
 		c["since"] = map[string]any{"offset": offset, "epoch": epoch}
 	} else if last > 0 {

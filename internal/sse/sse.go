@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -98,7 +99,7 @@ func (s *Stream) Serve(ctx context.Context, w http.ResponseWriter, subscribe []b
 		}
 		return &wire.Error{Code: f.Code, Message: f.Cause, Reason: f.Reason, Retry: time.Duration(f.RetryAfterMs) * time.Millisecond}
 	}
-	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx
 	_ = control.SetReadDeadline(time.Time{})
@@ -145,7 +146,7 @@ func (s *Stream) event(f frame, data []byte) []byte {
 func parseID(id string) (offset uint64, epoch string, err error) {
 	number, epoch, _ := strings.Cut(id, "@")
 	if offset, err = strconv.ParseUint(number, 10, 64); err != nil || epoch == "" {
-		return 0, "", wire.Errorf(wire.CodeQueryInvalid, "Last-Event-ID must be the id of an event, OFFSET@EPOCH")
+		return 0, "", errors.New("not OFFSET@EPOCH")
 	}
 	return offset, epoch, nil
 }

@@ -122,6 +122,10 @@ func (p *Problems) Describe(err error) Problem {
 
 // Write answers with the problem.
 func (d Problem) Write(w http.ResponseWriter) {
+	// The response to a browser's EventSource has its own form for some problems.
+	if stream, ok := w.(interface{ WriteProblem(Problem) bool }); ok && stream.WriteProblem(d) {
+		return
+	}
 	if d.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="tidewire"`)
 	}
