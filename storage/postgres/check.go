@@ -135,7 +135,7 @@ func (d *Database) CheckFollowers(ctx context.Context, n int) []Finding {
 		if r[0] == "max_wal_senders" {
 			code = CodeSenders
 		}
-		c.add(code, false, fmt.Sprintf("%s is %s, and up to %d processes replicate from the server at a time", r[0], r[1], n), fmt.Sprintf("ALTER SYSTEM SET %s = %d, and restart the server", r[0], max(n, 10)))
+		c.add(code, false, fmt.Sprintf("%s is %s, and up to %d processes replicate from the server at a time", r[0], r[1], n), fmt.Sprintf("ALTER SYSTEM SET %s = %d, and restart the server", r[0], max(n, 10))+seeHosted)
 	}
 	return c.found
 }
@@ -160,6 +160,9 @@ func (c *check) ask(ctx context.Context, sql string, args ...string) [][]string 
 	}
 	return rows
 }
+
+// seeHosted ends the fixes that need a superuser, which hosted services do not offer.
+const seeHosted = "; on a hosted service, see docs/operations/postgres.md#hosted-services"
 
 func unreachable(which string, err error) Finding {
 	if sqlState(err) == "42501" {
@@ -195,7 +198,7 @@ func (c *check) server(ctx context.Context) {
 		c.add(CodeStandby, true, "the server is a standby", "name the primary in the URL, for example with target_session_attrs=read-write")
 	}
 	if r[4] != "logical" {
-		c.add(CodeWALLevel, true, "wal_level is "+r[4], "ALTER SYSTEM SET wal_level = 'logical', and restart the server")
+		c.add(CodeWALLevel, true, "wal_level is "+r[4], "ALTER SYSTEM SET wal_level = 'logical', and restart the server"+seeHosted)
 	}
 	if matchesTidewire.MatchString(r[10]) {
 		c.found = append(c.found, synchronous(r[10]))
@@ -249,7 +252,7 @@ var otherDatabase = Finding{CodeOtherDatabase, true, "the replication URL leads 
 func replicationRefused(err error) Finding {
 	switch sqlState(err) {
 	case "42501", "28000":
-		return Finding{CodePrivileges, true, oneLine(err), "ALTER ROLE … REPLICATION, and a line in pg_hba.conf that lets the role connect to the database"}
+		return Finding{CodePrivileges, true, oneLine(err), "ALTER ROLE … REPLICATION, and a line in pg_hba.conf that lets the role connect to the database" + seeHosted}
 	case "08P01":
 		if strings.Contains(err.Error(), "startup parameter") {
 			return Finding{CodePooler, true, "replication cannot go through this pooler: " + oneLine(err), "set postgres.replication_url to the server itself"}
@@ -365,7 +368,7 @@ func (c *check) slot(ctx context.Context) {
 	if s.retained >= retainedMuch {
 		c.add(CodeRetained, false, fmt.Sprintf("slot %s retains %d MiB of WAL (%s)", s.name, s.retained>>20, s.status), "start a node that reads it, or SELECT pg_drop_replication_slot("+literal(s.name)+")")
 	} else if s.unlimited {
-		c.add(CodeRetained, false, "an inactive slot can retain unlimited WAL", "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB', and reload the server")
+		c.add(CodeRetained, false, "an inactive slot can retain unlimited WAL", "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB', and reload the server"+seeHosted)
 	}
 }
 

@@ -80,7 +80,7 @@ func createKeys(ctx context.Context, conn *pgx.Conn) (err error) {
 			return away(ctx, err)
 		}
 	}
-	return fmt.Errorf("postgres: the role may not create the table of idempotency keys; run CREATE SCHEMA %s AUTHORIZATION %s: %w", keySchema, sqltext.Quote(conn.Config().User), err)
+	return fmt.Errorf("postgres: the role may not create the table of idempotency keys; run %sGRANT USAGE, CREATE ON SCHEMA %s TO %s: %w", createKeySchema, keySchema, sqltext.Quote(conn.Config().User), err)
 }
 
 // Forget implements [mutation.Store].

@@ -271,7 +271,7 @@ func TestARoleThatMayNotMakeTheTableIsToldWhatToDo(t *testing.T) {
 	}
 	defer pool.Close()
 	_, err = addTo(pool).Do(t.Context(), writeOf(1), time.Hour)
-	if err == nil || !strings.Contains(err.Error(), "CREATE SCHEMA tidewire_meta AUTHORIZATION") {
+	if err == nil || !strings.Contains(err.Error(), "GRANT USAGE, CREATE ON SCHEMA tidewire_meta TO") {
 		t.Errorf("it says %v", err)
 	}
 }
