@@ -24,7 +24,12 @@ func (c *consoleCmd) Run(p *program) error {
 	if err != nil {
 		return err
 	}
-	address := cmp.Or(c.URL, p.getenv("TIDEWIRE_URL"), (&healthCmd{Config: c.Config}).local(p))
+	address := cmp.Or(c.URL, p.getenv("TIDEWIRE_URL"))
+	if address == "" {
+		if address, err = (&healthCmd{Config: c.Config}).local(p); err != nil {
+			return err
+		}
+	}
 	base, err := (&remote{URL: address}).base()
 	if err != nil {
 		return err

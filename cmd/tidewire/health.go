@@ -8,11 +8,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"time"
-
-	"github.com/knadh/koanf/parsers/yaml"
-	"github.com/knadh/koanf/providers/confmap"
-	"github.com/knadh/koanf/v2"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/wire"
@@ -42,7 +39,10 @@ func (c *healthCmd) Run(ctx context.Context, p *program) error {
 		}
 		base, transport.Proxy = u.String(), http.ProxyFromEnvironment
 	} else {
-		base = c.local(p)
+		var err error
+		if base, err = c.local(p); err != nil {
+			return err
+		}
 		// The certificate has the name by which clients know the server.
 		transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
 	}
@@ -57,42 +57,60 @@ func (c *healthCmd) Run(ctx context.Context, p *program) error {
 	defer func() { _ = resp.Body.Close() }()
 	answer := "the server delivers"
 	if resp.StatusCode != http.StatusOK {
-		switch err := problem(resp); {
-		case errors.Is(err, &wire.Error{Code: wire.CodeDatabaseUnavailable}):
-			answer += ", but its database is unavailable"
-		case errors.Is(err, &wire.Error{Code: wire.CodeHistoryUnavailable}):
-			answer += ", but its cluster engine is unavailable"
-		default:
+		err := problem(resp)
+		outage := outageOf(resp.StatusCode, err)
+		if outage == "" {
 			return err
 		}
+		answer += ", but " + outage
 	}
 	_, err = fmt.Fprintln(p.stdout, answer)
 	return err
 }
 
 // local returns the address on this machine of the server with the configuration. Mistakes in the
-// file do not matter: a server that runs has not taken them.
-func (c *healthCmd) local(p *program) string {
-	k := koanf.New(".")
-	_ = k.Load(confmap.Provider(map[string]any{"addr": config.Defaults().Addr}, "."), nil)
-	if _, data, err := (&serveCmd{Config: c.Config}).read(p); err == nil {
-		if settings, err := yaml.Parser().Unmarshal(data); err == nil {
-			_ = k.Load(confmap.Provider(settings, ""), nil)
-		}
+// files do not matter, except in that address: a server that runs has not taken them.
+func (c *healthCmd) local(p *program) (string, error) {
+	path, data, _ := (&serveCmd{Config: c.Config}).read(p)
+	getenv := p.getenv
+	if files, err := readEnvFiles(p.getenv, filepath.Dir(path), config.EnvFiles(data, p.getenv)); err == nil {
+		getenv = files.get
 	}
-	if env, err := config.EnvValues(p.getenv); err == nil {
-		_ = k.Load(confmap.Provider(env, "."), nil)
+	addr, secure, err := config.Listener(data, getenv)
+	if err != nil {
+		return "", err
 	}
 	scheme := "http://"
-	if k.String("tls.cert") != "" {
+	if secure {
 		scheme = "https://"
 	}
-	host, port, err := net.SplitHostPort(k.String("addr"))
+	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return scheme + k.String("addr")
+		return "", config.Errorf("addr: %v", err)
 	}
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
 		host = "127.0.0.1"
 	}
-	return scheme + net.JoinHostPort(host, port)
+	return scheme + net.JoinHostPort(host, port), nil
+}
+
+// outageOf names what an unready server waits for. It returns "" if the trouble is the server's
+// own: it is draining, or its probe timed out. Every other 503 is about something that it depends
+// on, also with a code that this version does not know.
+func outageOf(status int, err error) string {
+	unready, ok := errors.AsType[*wire.Error](err)
+	if !ok || status != http.StatusServiceUnavailable {
+		return ""
+	}
+	switch unready.Code {
+	case wire.CodeDraining, wire.CodeTimeout:
+		return ""
+	case wire.CodeDatabaseUnavailable:
+		return "its database is unavailable"
+	case wire.CodeHistoryUnavailable:
+		return "its cluster engine is unavailable"
+	case wire.CodeSocketAuthUnavailable:
+		return "an identity provider is unavailable"
+	}
+	return "it is not ready: " + string(unready.Code)
 }

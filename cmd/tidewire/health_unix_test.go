@@ -75,7 +75,7 @@ func TestHealthAsksTheServerOfTheConfiguration(t *testing.T) {
 // it.
 func TestHealthForgivesADatabaseThatIsAway(t *testing.T) {
 	t.Parallel()
-	for code, want := range map[wire.Code]int{wire.CodeDatabaseUnavailable: 0, wire.CodeHistoryUnavailable: 0, wire.CodeTimeout: exitAway, wire.CodeDraining: exitAway} {
+	for code, want := range map[wire.Code]int{wire.CodeDatabaseUnavailable: 0, wire.CodeHistoryUnavailable: 0, "A_NEW_OUTAGE": 0, wire.CodeTimeout: exitAway, wire.CodeDraining: exitAway} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			_, _ = w.Write([]byte(`{"code": "` + string(code) + `", "retryAfterMs": 1000}`))

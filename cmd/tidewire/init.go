@@ -51,15 +51,18 @@ func (c *initCmd) Run(ctx context.Context, p *program) error {
 			envFiles = append(envFiles, name)
 		}
 	}
-	getenv, err := withEnvFiles(p.getenv, dir, envFiles)
+	env, err := readEnvFiles(p.getenv, dir, envFiles)
 	if err != nil {
 		return err
 	}
 	secrets := map[string]string{}
-	if getenv(scaffold.SecretVariable) == "" {
+	if env.get(scaffold.SecretVariable) == "" {
 		secrets[scaffold.SecretVariable] = rand.Text() + rand.Text()
 	}
-	plan, database, err := c.plan(ctx, p, getenv, secrets)
+	plan, database, err := c.plan(ctx, p, env.get, secrets)
+	if env.err != nil && c.Database == "" { // With the flag, init connects to no URL from the files.
+		return env.err
+	}
 	if err != nil {
 		return err
 	}

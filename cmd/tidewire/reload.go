@@ -58,7 +58,7 @@ func (c *serveCmd) reload(ctx context.Context, p *program, s *server.Server, fil
 	if err != nil {
 		return err
 	}
-	if settings, err := yaml.Parser().Unmarshal(data); err == nil && len(settings) == 0 && file != noFile {
+	if hasNoSettings(data) && file != noFile {
 		return config.Errorf("%s has no settings", file)
 	}
 	next, err := again.decode(p, path, data)
@@ -72,4 +72,10 @@ func (c *serveCmd) reload(ctx context.Context, p *program, s *server.Server, fil
 		return config.Locate(err, data, p.getenv, nil)
 	}
 	return nil
+}
+
+// hasNoSettings reports whether a file is empty, apart from comments.
+func hasNoSettings(data []byte) bool {
+	settings, err := yaml.Parser().Unmarshal(data)
+	return err == nil && len(settings) == 0
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime/debug"
 	"sync"
 	"syscall"
@@ -120,6 +122,10 @@ func (c *serveCmd) load(p *program) (config.Config, string, error) {
 		return config.Config{}, "", err
 	}
 	c.source = data
+	examining := c.mayBeUnset != nil // as check does, in contrast to a server
+	if examining && path != noFile && hasNoSettings(data) {
+		fmt.Fprintf(p.stderr, "warning: %s has no settings: a server starts with the defaults, and a reload rejects the file\n", path)
+	}
 	cfg, err := c.decode(p, path, data)
 	return cfg, path, err
 }
@@ -157,11 +163,14 @@ func (c *serveCmd) decode(p *program, path string, data []byte) (config.Config, 
 			flags[key] = value
 		}
 	}
-	getenv, err := c.environment(p, path, data)
+	env, err := readEnvFiles(p.getenv, filepath.Dir(path), config.EnvFiles(data, p.getenv))
 	if err != nil {
 		return config.Config{}, err
 	}
-	cfg, err := config.Decode(data, getenv, flags)
+	cfg, err := config.Decode(data, c.withPlaceholders(env.get, data), flags)
+	if env.err != nil {
+		return config.Config{}, env.err
+	}
 	if err != nil && path != noFile {
 		e := wire.AsError(err)
 		err = &wire.Error{Code: e.Code, Message: path + ": " + e.Message, Err: e.Err}

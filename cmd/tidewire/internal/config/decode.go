@@ -40,6 +40,12 @@ func ReadFile(path string) ([]byte, error) {
 // environment, and the flags by key.
 func Decode(file []byte, getenv func(string) string, flags map[string]any) (Config, error) {
 	c, err := decode(file, getenv, flags)
+	if err != nil && len(file) <= maxConfigBytes {
+		err = explainWhitespace(file, err, func(file []byte) error {
+			_, err := decode(file, getenv, flags)
+			return err
+		})
+	}
 	return c, Locate(err, file, getenv, flags)
 }
 

@@ -61,6 +61,9 @@ func checkValue(at string, value any, t reflect.Type) error {
 		}
 	case nil: // a key without a value changes nothing
 	default:
+		if _, ok := value.(string); !ok && t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.String {
+			t = t.Elem() // A single string would stand for the list.
+		}
 		if t.Kind() == reflect.Struct || t.Kind() == reflect.Slice && t != reflect.TypeFor[nameList]() || t.Kind() == reflect.Map {
 			return Errorf("%s is a single value, want %s", at, kindName(t))
 		}

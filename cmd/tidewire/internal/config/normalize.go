@@ -98,7 +98,16 @@ func (c *Config) normalize() {
 			c.AllowedOrigins[i] = "https://" + origin
 		}
 	}
+	// Browsers omit a default port from Origin. Other clients may send it, so both forms count.
+	for _, origin := range c.AllowedOrigins {
+		short := defaultPort.ReplaceAllString(origin, "$1$2")
+		if !slices.Contains(c.AllowedOrigins, short) {
+			c.AllowedOrigins = append(c.AllowedOrigins, short)
+		}
+	}
 }
+
+var defaultPort = regexp.MustCompile(`(?i)^(?:(https://.+):443|(http://.+):80)/?$`)
 
 // resolveDatabase falls back to DATABASE_URL, and translates the URLs of other tools.
 func (c *Config) resolveDatabase(getenv func(string) string) error {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"sync"
@@ -101,8 +102,7 @@ func NewHTTPServer(cfg config.Config, handler http.Handler, logger *slog.Logger)
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Path == "/readyz" && !s.keysLoaded(): // a rolling deploy must not count on this node
-		problems := rest.Problems{Refused: func(wire.Code) {}, Logger: s.Log}
-		problems.Write(w, wire.Busy(wire.CodeSocketAuthUnavailable, "a JWKS has not been fetched yet"))
+		s.serveWithoutKeys(w, r)
 	case adminui.Handles(r) && s.backendKeys.opensConsole():
 		adminui.Serve(w, r)
 	case r.URL.Path != console.ClientPath:
@@ -114,6 +114,32 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		console.ServeClient(w, r)
 	}
+}
+
+// serveWithoutKeys answers /readyz before the keys are there. The node's own failure comes first,
+// because `tidewire health` ignores missing keys, but must still see a node that does not deliver.
+func (s *Server) serveWithoutKeys(w http.ResponseWriter, r *http.Request) {
+	own := &recording{Status: Status{Headers: http.Header{}}}
+	s.Node.ServeHTTP(own, r)
+	if own.Code == http.StatusOK {
+		problems := rest.Problems{Refused: func(wire.Code) {}, Logger: s.Log}
+		problems.Write(w, wire.Busy(wire.CodeSocketAuthUnavailable, "a JWKS has not been fetched yet"))
+		return
+	}
+	maps.Copy(w.Header(), own.Header())
+	w.WriteHeader(own.Code)
+	_, _ = own.body.WriteTo(w) // The client may have gone.
+}
+
+// recording is a response writer that keeps the whole response.
+type recording struct {
+	Status
+	body bytes.Buffer
+}
+
+func (r *recording) Write(p []byte) (int, error) {
+	r.WriteHeader(http.StatusOK)
+	return r.body.Write(p)
 }
 
 // httpErrors logs the errors of net/http, most of which clients cause.
