@@ -38,6 +38,7 @@ auth:
     leeway: 0s
     previous_secrets: [] # also accepted during a rotation
     actor_prefix: "" # put before sub
+    # require: actor.claims.azp == 'https://app.example.com'   # a condition that every token must meet
   issuers: [] # more entries like jwt; an issuer URL alone uses OpenID Connect discovery
   tenant_claim: "" # for limits.subscriptions_per_tenant
 

@@ -283,7 +283,7 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 			text = shortDuration(d)
 		}
 		switch text {
-		case "", "[]":
+		case "", "[]", "<nil>": // A rule that may not be empty is omitted.
 			text = "none"
 		}
 		if doc := strings.NewReplacer("`", "", ",", "").Replace(documented[l.Path]); doc != text {

@@ -21,7 +21,7 @@ type JWT struct {
 	Audience        []string      `koanf:"audience" yaml:"audience"`
 	Leeway          time.Duration `koanf:"leeway" yaml:"leeway"`
 	ActorPrefix     string        `koanf:"actor_prefix" yaml:"actor_prefix"`
-	Require         string        `koanf:"require" yaml:"require"`
+	Require         string        `koanf:"require" yaml:"require,omitempty"`
 }
 
 func (j JWT) sources() int {
