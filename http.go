@@ -112,7 +112,10 @@ func (n *Node) serveQuery(serve func(queries.HTTP, http.ResponseWriter, *http.Re
 func (n *Node) serveStats(w http.ResponseWriter, _ *http.Request) { rest.Answer(w, n.Stats()) }
 
 // serveHealth is GET /healthz: the process answers.
-func (n *Node) serveHealth(w http.ResponseWriter, _ *http.Request) {
+func (n *Node) serveHealth(w http.ResponseWriter, r *http.Request) {
+	if n.cluster != nil {
+		n.cluster.AnswerPeer(w, r)
+	}
 	rest.Answer(w, map[string]string{"status": "ok"})
 }
 

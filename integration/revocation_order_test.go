@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +23,7 @@ import (
 	"github.com/tidewire/tidewire/storage/postgres/pglog"
 	"github.com/tidewire/tidewire/storage/redis"
 	"github.com/tidewire/tidewire/stream"
+	"github.com/tidewire/tidewire/stream/streamtest"
 )
 
 const controlLog = "cluster/orders"
@@ -340,6 +342,7 @@ func TestNodeThatMissedCommandsDeliversNothingBeforeClientsReconnect(t *testing.
 	late := &lateControl{Store: shared}
 	a := start(t, tidewire.Options{Cluster: &tidewire.Cluster{Store: shared}})
 	b := start(t, tidewire.Options{Authenticate: bearer, Cluster: &tidewire.Cluster{Store: late}})
+	eventually(t, "both nodes are there", func() bool { return len(b.Nodes()) == 2 })
 	c := b.connectAs("ok-ann")
 	c.subscribe("s", "open.a")
 	ann := c.transcribe("ann")
@@ -362,6 +365,58 @@ func TestNodeThatMissedCommandsDeliversNothingBeforeClientsReconnect(t *testing.
 		t.Fatal(err)
 	}
 	endDelay()
+	ann.await(endOfTranscript)
+	ann.lacks("secret")
+}
+
+// Without the engine, a node delivers only while no other node can confirm a revocation.
+// Shows C11 and S42.
+func TestQueriesGoOnOnlyWhileNoNodeHasTheEngine(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	db := cardsDB(t)
+	shared := stream.NewMemory(stream.MemoryOptions{})
+	var nodes [2]*server
+	var links [2]*streamtest.Link
+	for i := range nodes {
+		face := httptest.NewUnstartedServer(nil)
+		t.Cleanup(face.Close)
+		links[i] = streamtest.NewLink(t, shared, streamtest.Lossy)
+		o := tidewire.Options{Authenticate: bearer, Cluster: &tidewire.Cluster{Store: links[i], Address: "http://" + face.Listener.Addr().String()}}
+		if i == 0 {
+			nodes[i] = startBoard(t, o, db, board(tidewire.Public))
+		} else {
+			nodes[i] = start(t, o)
+		}
+		face.Config.Handler = nodes[i]
+		face.Start()
+	}
+	for _, s := range nodes {
+		eventually(t, "both nodes are there", func() bool { return len(s.Nodes()) == 2 })
+		s.connect().subscribe("s", "open.a") // The reply shows that it has read the control log.
+	}
+	watch := func(actor string) *transcript {
+		c := nodes[0].connectAs("ok-" + actor)
+		c.query("q", "board", `{"list":"7"}`, "")
+		tr := c.transcribe(actor)
+		tr.await("snapshot")
+		return tr
+	}
+	ann, bob := watch("ann"), watch("bob")
+	links[0].Cut(true)
+	links[1].Cut(true)
+	db.Commit(card(1, "7", "during the outage", ""))
+	ann.await("during the outage")
+
+	links[1].Cut(false)
+	if _, err := nodes[1].Disconnect(t.Context(), "ann"); err != nil {
+		t.Fatal(err)
+	}
+	links[1].Cut(true)
+	db.Commit(card(2, "7", "secret", ""))
+	bob.await(`"stale":true`)
+	links[0].Cut(false)
+	bob.await("secret")
 	ann.await(endOfTranscript)
 	ann.lacks("secret")
 }

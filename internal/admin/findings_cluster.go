@@ -21,7 +21,7 @@ func (a *API) engineFindings() []Finding {
 	}
 	return []Finding{{
 		Code: "ENGINE_UNREACHABLE", Severity: critical, Subject: a.node(),
-		Message: fmt.Sprintf("Node %s has not reached the cluster engine for %s, and delivers nothing.", a.node(), away.Round(time.Second)),
+		Message: fmt.Sprintf("Node %s has not reached the cluster engine for %s, so it cannot publish and may withhold data.", a.node(), away.Round(time.Second)),
 		Fix:     "Check the engine and the network to it. The node reconnects by itself.",
 	}}
 }

@@ -137,11 +137,14 @@ type Cluster struct {
 	parting    map[string]time.Time // when others have stopped: see Alive
 	confirmed  time.Time            // when the node's own entry last came back, by this node's clock
 	at         stream.Position
-	old        uint64         // up to this offset entries may be of long ago
-	needed     barrier.Ticket // the first round since the store was last away
-	settled    barrier.Ticket // the last round after which no order was still being applied
-	reloading  int            // orders to reload that are being applied
-	signs      []byte         // see secret
+	old        uint64          // up to this offset entries may be of long ago
+	needed     barrier.Ticket  // the first round since the store was last away
+	settled    barrier.Ticket  // the last round after which no order was still being applied
+	read       barrier.Ticket  // the last round that read the control log to its end
+	unread     barrier.Ticket  // the first round since this node gave an order or another node left
+	failedAt   stream.Position // where this node stands while it cannot read the control log
+	reloading  int             // orders to reload that are being applied
+	signs      []byte          // see secret
 	signsSince time.Time
 	lost       *time.Timer // calls Config.Lost
 }
@@ -291,6 +294,9 @@ func (c *Cluster) Give(ctx context.Context, o Order) error {
 	if _, err := c.Orders.Append(ctx, logOfOrders, data, stream.AppendOptions{Retain: stream.Retention{Count: kept.Count}, Lasting: true}); err != nil {
 		return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the other nodes could not be notified", Retry: wire.RetryLater, Err: err}
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unread = c.Barrier.Take()
 	return nil
 }
 
@@ -502,6 +508,7 @@ func (c *Cluster) heard(e stream.Entry) {
 		}
 	case n != nil && (said.Type == "out" || said.Type == "gone"): // newer nodes may say more
 		delete(c.nodes, said.Node)
+		c.unread = c.Barrier.Take()                                  // It may have given an order, and can no longer be asked.
 		if changed = true; said.Type == "gone" && e.Offset > c.old { // otherwise it may be long ago
 			c.parting[said.Node] = time.Now()
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -138,6 +139,7 @@ func (r *orderReader) round(ctx context.Context) error {
 	for {
 		done, err := r.readPage(ctx)
 		if err != nil {
+			r.passIfOutageIsShared(ctx, ticket)
 			return err
 		}
 		if done {
@@ -145,12 +147,24 @@ func (r *orderReader) round(ctx context.Context) error {
 		}
 	}
 	r.mu.Lock()
+	r.read = ticket
+	r.failedAt = stream.Position{}
 	if r.reloading == 0 {
 		r.settled = ticket
 	}
 	r.mu.Unlock()
 	r.Barrier.Pass(ticket)
 	return nil
+}
+
+// passIfOutageIsShared ends a round that could not read the log: see outage.go.
+func (r *orderReader) passIfOutageIsShared(ctx context.Context, ticket barrier.Ticket) {
+	r.mu.Lock()
+	r.failedAt = r.at
+	r.mu.Unlock()
+	if ctx.Err() == nil && r.outageIsShared(ctx) {
+		r.Barrier.Pass(ticket)
+	}
 }
 
 // readPage applies the next orders, and reports whether they reach the end of the log.

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
+)
+
+// While the engine is down for all nodes, nobody can confirm an order, and live queries should go
+// on. While it is unreachable from some nodes only, those must deliver nothing. A node that fails
+// to read the control log tells the two apart by asking every node that it knows. Its round passes
+// if each of them fails too, has read back every order that it gave, and stands at the same
+// position. An order that one of them confirmed before the round is then applied here.
+//
+// A node that joined after all of these lost the engine is not known, and so is not asked.
+
+// outageHeader carries a node's outage position in its response to GET /healthz.
+const outageHeader = "Tidewire-Control-Position"
+
+// outagePosition returns where this node stands in a control log that it cannot read. It is empty
+// if the node can read the log, or knows of a reason why the log may be longer.
+func (c *Cluster) outagePosition() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failedAt.Epoch == "" || c.read < c.unread || c.nodes[c.name] == nil {
+		return ""
+	}
+	return fmt.Sprintf("%d %s", c.failedAt.Offset, c.failedAt.Epoch)
+}
+
+// AnswerPeer adds to the response of a health check what another node needs to know during an
+// outage of the engine.
+func (c *Cluster) AnswerPeer(w http.ResponseWriter, r *http.Request) {
+	if c.Asked(r) {
+		c.Barrier.Take() // An idle node finds out only now that it cannot read the log.
+		w.Header().Set(outageHeader, c.outagePosition())
+	}
+}
+
+// outageIsShared reports whether no known node can have confirmed an order that this one lacks.
+func (c *Cluster) outageIsShared(ctx context.Context) bool {
+	nodes := c.Nodes() // A node that leaves after this line is either asked or makes mine empty.
+	mine := c.outagePosition()
+	if mine == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var differs atomic.Bool
+	var asking sync.WaitGroup
+	me := c.Name()
+	for _, n := range nodes {
+		if n.Name == me {
+			continue
+		}
+		asking.Go(func() {
+			if c.outagePositionOf(ctx, n) != mine {
+				differs.Store(true)
+				cancel()
+			}
+		})
+	}
+	asking.Wait()
+	return !differs.Load()
+}
+
+// outagePositionOf asks another node. The result is empty if that does not answer.
+func (c *Cluster) outagePositionOf(ctx context.Context, n Node) string {
+	if n.Address == "" || n.Address == c.Address {
+		return ""
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Address+"/healthz", nil)
+	if err != nil {
+		return ""
+	}
+	r.Header.Set(forwarded, "asked")
+	r.Close = true
+	answer, err := c.http.Do(r)
+	if err != nil {
+		return ""
+	}
+	_ = answer.Body.Close() // Only the header matters.
+	return answer.Header.Get(outageHeader)
+}
