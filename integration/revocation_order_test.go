@@ -393,7 +393,7 @@ func TestQueriesGoOnOnlyWhileNoNodeHasTheEngine(t *testing.T) {
 	}
 	for _, s := range nodes {
 		eventually(t, "both nodes are there", func() bool { return len(s.Nodes()) == 2 })
-		s.connect().subscribe("s", "open.a") // The reply shows that it has read the control log.
+		s.connectAs("ok-eve").subscribe("s", "open.a") // The reply shows that it has read the control log.
 	}
 	watch := func(actor string) *transcript {
 		c := nodes[0].connectAs("ok-" + actor)
