@@ -22,6 +22,7 @@ var notRun = map[string]string{
 	"docs/benchmarks.md: npm install --prefix DIR --ignore-scripts @rocicorp/zero@1.11.3   # with Node.js 24":                               "a benchmark",
 	"docs/operations/install.md: docker build --tag tidewire --file packaging/Dockerfile dist/image":                                        "packaging/container_test.go does the same",
 	"docs/operations/install.md: kubectl create secret generic tidewire --from-literal=JWT_SECRET=… --from-literal=SHOP_KEY=…":              "packaging/kubernetes_test.go reads the manifests",
+	`docs/operations/deploy.md: kubectl create secret generic tidewire --from-literal=JWT_SECRET=… --from-literal=SHOP_KEY=… \`:             "packaging/kubernetes_test.go reads the manifests",
 	"docs/operations/cluster.md: INSERT INTO orders …;":                                                                                     "storage/postgres/pglog/store_test.go publishes in a transaction",
 	`docs/guides/quickstart.md: tidewire dev --database postgres://user:password@localhost/shop    # or: --database app.db`:                 "js/e2e/quickstart.test.ts does the same",
 	`docs/guides/quickstart.md: tidewire init --database postgres://user:password@localhost/shop`:                                           "js/e2e/quickstart.test.ts does the same",

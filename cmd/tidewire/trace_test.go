@@ -115,3 +115,19 @@ func TestTraceExplainsRejectedTokens(t *testing.T) {
 		}
 	}
 }
+
+func TestConsoleNamesTheNullClaimOfAFailedInsert(t *testing.T) {
+	onBothDatabases(t, "CREATE TABLE notes (id integer PRIMARY KEY, org text NOT NULL)", func(t *testing.T, config string, _ func(string)) {
+		s := serve(t, strings.Replace(config, "backend_keys: [", "backend_keys: ["+operatorKeys+", ", 1)+`
+entities: [{name: note, from: notes}]
+mutations: [{name: add, entity: note, insert: {id: $id, org: $actor.org}, guard: public}]
+`, nil)
+		_, body := callAPI(t, "POST", s.url+"/v1/mutations/add", token(t, "ann", map[string]any{"org": nil}), "1", `{"input":{"id":1}}`)
+		if !strings.Contains(body, "NOT_NULL") {
+			t.Errorf("the response is %s, want NOT_NULL", body)
+		}
+		if _, findings := callAPI(t, "GET", s.url+"/v1/findings", viewKey, "", ""); !strings.Contains(findings, "claim org, which is missing or null") {
+			t.Errorf("the findings are %s, want the claim org", findings)
+		}
+	})
+}

@@ -93,7 +93,7 @@ func (r *run) propose(ctx context.Context, key []row.Value, columns []int, value
 		return c, nil
 	}
 	c.ruleCertain, c.policyCertain = c.certain(forRule), c.certain(forPolicy)
-	c.include(read)
+	c.include(slices.Concat(read, c.knownKey()))
 	selection, err := r.selectProposed(c)
 	c.statements = []sqltx.Statement{{Select: selection}}
 	if c.usesSavepoint() {
@@ -101,6 +101,15 @@ func (r *run) propose(ctx context.Context, key []row.Value, columns []int, value
 		c.selectAt = 1
 	}
 	return c, err
+}
+
+// knownKey returns the key columns whose values the write names. The explanation of a rejection
+// shows them to operators.
+func (c *precheck) knownKey() []int {
+	return slices.DeleteFunc(slices.Clone(c.table.Key), func(column int) bool {
+		_, given := c.given[column]
+		return c.origins.columns[column].generated || !given && c.key == nil
+	})
 }
 
 // usesSavepoint reports whether the transaction must survive an error of the check. A trigger may

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -26,6 +27,30 @@ func refusalOutermost(err error) error {
 	outer := *refusal
 	outer.Err = why
 	return &outer
+}
+
+// explainNullClaim explains an error of the database if a required column takes its value from a
+// claim that is missing or null.
+func (r *run) explainNullClaim(ctx context.Context, err error) error {
+	_, refused := errors.AsType[*mutation.Refusal](err)
+	if refused || r.temporary(ctx, err) {
+		return err
+	}
+	for _, s := range r.sets {
+		path, isClaim := strings.CutPrefix(s.param, actorPrefix)
+		column := r.table.Columns[s.column]
+		if !isClaim || !column.NotNull || path == "id" {
+			continue
+		}
+		if value, _ := r.in.attribute(path); string(value) == "null" {
+			return &rejection.Write{
+				Err: err, Cause: "A required column is set from a claim that is missing or null.",
+				Rule:     column.Name + ": $" + s.param,
+				Operands: []rejection.Operand{rejection.NewOperand("actor.claims."+path, nil)},
+			}
+		}
+	}
+	return err
 }
 
 // notFound explains that the visible rule selected no row for the key.
@@ -69,7 +94,7 @@ func (r *run) rowFails(err error, cause, rule string, record row.Row) error {
 // policyFails explains a denial by the policy. That is a function, which may read any column
 // unless the entity lists them.
 func (r *run) policyFails(err error, record row.Row) error {
-	read := r.w.policyColumns(r.plan)
+	read := slices.Concat(r.table.Key, r.w.policyColumns(r.plan))
 	return &rejection.Write{
 		Err: err, Cause: "The entity's policy denies the row.", Rule: r.w.entity.Name + ".policy",
 		Operands: r.rowOperands(record, func(c int) bool { return slices.Contains(r.seen.Columns, c) && slices.Contains(read, c) }),

@@ -228,7 +228,7 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 		return nil, nil, err
 	}
 	if err != nil {
-		return nil, nil, refusalOutermost(err)
+		return nil, nil, refusalOutermost(r.explainNullClaim(ctx, err))
 	}
 	w.misfit.Store(nil)
 	return nil, []mutation.Record{record}, nil
