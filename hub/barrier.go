@@ -71,7 +71,8 @@ func (c *Conn) takeLocked(dst []*frame) []*frame {
 			return dst[:len(c.queue.take(dst[:0:ready], flushBytes))]
 		}
 		if c.withheld.stalled {
-			if dst = c.takeUrgentLocked(dst); len(dst) > 0 {
+			dst = c.takeUrgentLocked(dst)
+			if len(dst) > 0 {
 				return dst
 			}
 		}

@@ -57,10 +57,12 @@ type Options struct {
 // Caller asks one backend. Its methods may be called from any goroutine.
 type Caller struct {
 	base    *url.URL
-	secrets [][]byte
+	secrets atomic.Pointer[[][]byte]
 	limit   int64 // of a response, in bytes
 	timeout time.Duration
 	client  http.Client
+	// bare means that the backend takes questions only without the trailing slash of base.
+	bare atomic.Bool
 }
 
 // New returns a caller. The error is a [*wire.Error] with CONFIG_INVALID.
@@ -91,17 +93,39 @@ func New(o Options) (*Caller, error) {
 	if o.Timeout <= 0 {
 		o.Timeout = 5 * time.Second
 	}
-	return &Caller{base: base, secrets: secrets, limit: maxAnswer, timeout: o.Timeout, client: http.Client{
+	c := &Caller{base: base, limit: maxAnswer, timeout: o.Timeout, client: http.Client{
 		// A redirect would take the signed request elsewhere.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}}, nil
+	}}
+	c.secrets.Store(&secrets)
+	return c, nil
 }
 
 // Close closes connections that are idle.
 func (c *Caller) Close() { c.client.CloseIdleConnections() }
 
-// post sends a signed request to a path below the backend's address.
-func (c *Caller) post(ctx context.Context, path, id string, body any, header http.Header) (status int, answer []byte, err error) {
+// ask sends questions to the backend's address as it is written, because some frameworks redirect a
+// path that lacks its trailing slash. Others redirect one that has it, so if nothing is there, the
+// other spelling is tried, and kept if it works.
+func (c *Caller) ask(ctx context.Context, id string, questions any, header http.Header) (status int, answer []byte, err error) {
+	body := map[string]any{"ask": questions}
+	spellings := map[bool]*url.URL{false: c.base, true: c.base.JoinPath("")}
+	bare := c.bare.Load()
+	status, answer, err = c.post(ctx, spellings[bare], id, body, header)
+	nothingThere := status/100 == 3 || status == http.StatusNotFound || status == http.StatusMethodNotAllowed
+	if !nothingThere || len(c.base.Path) < 2 || !strings.HasSuffix(c.base.Path, "/") {
+		return status, answer, err
+	}
+	otherStatus, otherAnswer, otherErr := c.post(ctx, spellings[!bare], id, body, header)
+	if otherStatus/100 != 2 {
+		return status, answer, err
+	}
+	c.bare.Store(!bare)
+	return otherStatus, otherAnswer, otherErr
+}
+
+// post sends a signed request.
+func (c *Caller) post(ctx context.Context, target *url.URL, id string, body any, header http.Header) (status int, answer []byte, err error) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return 0, nil, err
@@ -116,10 +140,6 @@ func (c *Caller) post(ctx context.Context, path, id string, body any, header htt
 			err = fault.Mark(err)
 		}
 	}()
-	target := c.base // as written: some frameworks redirect a path that lacks its trailing slash
-	if path != "" {
-		target = c.base.JoinPath(path)
-	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(text))
 	if err != nil {
 		return 0, nil, err
@@ -131,7 +151,7 @@ func (c *Caller) post(ctx context.Context, path, id string, body any, header htt
 	req.Header.Set("Webhook-Id", id)
 	req.Header.Set("Webhook-Timestamp", at)
 	var signatures []string
-	for _, secret := range c.secrets {
+	for _, secret := range *c.secrets.Load() {
 		signatures = append(signatures, "v1,"+sign(secret, id, at, text))
 	}
 	req.Header.Set("Webhook-Signature", strings.Join(signatures, " "))
@@ -190,7 +210,7 @@ func (m Mutation) Do(ctx context.Context, c *mutation.Call, _ time.Duration) (mu
 	whose := sha256.Sum256([]byte(c.Actor.ID))
 	key := hex.EncodeToString(whose[:8]) + "/" + c.Key
 	id := sha256.Sum256([]byte(key)) // the same for each retry, so that a receiver can deduplicate
-	status, body, err := m.Caller.post(ctx, m.Path, "msg_"+hex.EncodeToString(id[:16]), call{key, c.Name, c.Input, c.Before, actor(c.Actor)}, http.Header{"Idempotency-Key": {`"` + key + `"`}})
+	status, body, err := m.Caller.post(ctx, m.Caller.base.JoinPath(m.Path), "msg_"+hex.EncodeToString(id[:16]), call{key, c.Name, c.Input, c.Before, actor(c.Actor)}, http.Header{"Idempotency-Key": {`"` + key + `"`}})
 	if err != nil {
 		return mutation.Answer{}, unavailable(err)
 	}

@@ -59,6 +59,17 @@ func (z *Authorizer) Close() {
 	z.others.caller.Close()
 }
 
+// Rotate replaces the secrets with which questions are signed, also those about sessions that are
+// already open. Its errors are those of [New], and it ignores the other options.
+func (z *Authorizer) Rotate(o Options) error {
+	rotated, err := New(o)
+	if err != nil {
+		return err
+	}
+	z.others.caller.secrets.Store(rotated.secrets.Load())
+	return nil
+}
+
 // Invalidate drops the cached answers about an actor, or all if actor is empty.
 func (z *Authorizer) Invalidate(actor string) { z.cache.invalidate(actor) }
 

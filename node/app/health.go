@@ -63,7 +63,7 @@ func (z *Authorizer) Check(ctx context.Context, connect bool) (status int, err e
 	if connect {
 		questions = append(questions, question{ID: id, Type: typeConnect})
 	}
-	status, body, err := z.others.caller.post(ctx, "", "ask_"+id, map[string]any{"ask": questions}, http.Header{})
+	status, body, err := z.others.caller.ask(ctx, "ask_"+id, questions, http.Header{})
 	if err != nil {
 		return status, err
 	}

@@ -2,8 +2,10 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -164,4 +166,27 @@ func TestLateAnswerDoesNotReplaceThatOfANewerLogin(t *testing.T) {
 			t.Errorf("Authenticate = %v, %v, want the newer answer", grant, err)
 		}
 	})
+}
+
+func TestAddressWithATrailingSlashReachesEitherRoute(t *testing.T) {
+	t.Parallel()
+	for route, want := range map[string]string{"/ask/": "/ask/ /ask/", "/ask": "/ask/ /ask /ask"} {
+		z, err := NewAuthorizer(Options{URL: "http://127.0.0.1/ask/", Secret: "secret-0123456789", Timeout: time.Hour}, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := &fakeBackend{answer: func(*http.Request, question) string { return allowed }}
+		var paths []string
+		z.others.caller.client.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+			paths = append(paths, r.URL.Path)
+			if r.URL.Path != route {
+				return &http.Response{StatusCode: http.StatusPermanentRedirect, Header: http.Header{"Location": {route}}, Body: http.NoBody}, nil
+			}
+			return b.RoundTrip(r)
+		})
+		if err := errors.Join(subscribe(z, "a"), subscribe(z, "b")); err != nil || strings.Join(paths, " ") != want {
+			t.Errorf("route %s: %v after requests to %s, want them to %s", route, err, paths, want)
+		}
+		z.Close()
+	}
 }

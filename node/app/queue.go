@@ -162,7 +162,7 @@ func (q *queue) send(batch []*pending) (answers map[string]json.RawMessage, err 
 	}
 	header := http.Header{}
 	maps.Copy(header, batch[0].header)
-	status, body, err := q.caller.post(q.life, "", "ask_"+batch[0].id, map[string]any{"ask": questions}, header)
+	status, body, err := q.caller.ask(q.life, "ask_"+batch[0].id, questions, header)
 	if status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout { // from a proxy
 		err = fmt.Errorf("status %d", status)
 	}

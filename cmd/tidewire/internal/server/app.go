@@ -32,7 +32,6 @@ func (s *Server) useApp(opts *tidewire.Options) (err error) {
 		return err
 	}
 	opts.Invalidate = s.app.Invalidate
-	s.rotateAppSecret = s.app.Rotator()
 	if !s.cfg.App.Authenticates() {
 		return nil
 	}

@@ -53,8 +53,8 @@ func (s *Server) redeclare(ctx context.Context, next config.Config) error {
 			return err
 		}
 	}
-	if rotated && s.rotateAppSecret != nil {
-		if err := s.rotateAppSecret(appOptions(cfg)); err != nil {
+	if rotated && s.app != nil {
+		if err := s.app.Rotate(appOptions(cfg)); err != nil {
 			return err
 		}
 	}

@@ -44,7 +44,6 @@ type Server struct {
 	open    bool            // the configuration lets clients connect
 
 	apiKeys, backendKeys *keyring
-	rotateAppSecret      func(app.Options) error // nil without app.url
 
 	// Owned by reload.
 	Loaded config.Config
