@@ -1,24 +1,21 @@
 import { execFile } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { launch, record } from './browser.js'
+import { launch, record, screenshotFolder } from './browser.js'
 import { Proxy } from './proxy.js'
 import { DemoServer } from './server.js'
 import { Window } from './window.js'
 import { deadline } from '../test/settings.js'
 
-const pictures = join(tmpdir(), 'tidewire-demo-pictures')
+const pictures = screenshotFolder('demo')
 
 let browser: Browser
 let server: DemoServer
 let proxy: Proxy
 
 beforeAll(async () => {
-  mkdirSync(pictures, { recursive: true })
   browser = await launch()
 })
 afterAll(async () => {

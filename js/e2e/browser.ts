@@ -1,10 +1,18 @@
-import { existsSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { type Browser, type BrowserContext, chromium, type LaunchOptions, type Locator, type Page } from 'playwright-core'
 
 /** Starts Chromium: that of TIDEWIRE_CHROMIUM, or one in the PATH. Fails where there is none. */
 export function launch(options: LaunchOptions = {}): Promise<Browser> {
   return chromium.launch({ executablePath: chromiumPath(), args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage'], ...options })
+}
+
+/** Creates a folder that outlives the test. Each user has their own, since another's is not writable. */
+export function screenshotFolder(name: string): string {
+  const folder = join(tmpdir(), `tidewire-${name}-pictures-${process.getuid?.() ?? 0}`)
+  mkdirSync(folder, { recursive: true })
+  return folder
 }
 
 /** The Chromium of TIDEWIRE_CHROMIUM, or one in the PATH. */

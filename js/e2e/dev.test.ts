@@ -1,15 +1,14 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
-import { launch, troubles } from './browser.js'
+import { launch, screenshotFolder, troubles } from './browser.js'
 import { freePort } from './server.js'
 import { deadline, expectFast } from '../test/settings.js'
 
@@ -27,12 +26,11 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.mi
 const run = promisify(execFile)
 const poll = (read: () => unknown, timeout = 20_000) => expect.poll(read, { timeout, interval: 20 })
 // Kept after the tests, for people to look at.
-const pictures = join(tmpdir(), 'tidewire-dev-pictures')
+const pictures = screenshotFolder('dev')
 
 let browser: Browser
 
 beforeAll(async () => {
-  mkdirSync(pictures, { recursive: true })
   browser = await launch()
 })
 afterAll(() => browser?.close())

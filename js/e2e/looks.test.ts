@@ -1,9 +1,7 @@
-import { mkdirSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import { launch } from './browser.js'
+import { launch, screenshotFolder } from './browser.js'
 import { Fixture } from './fixture.js'
 import { DemoServer } from './server.js'
 import { Window } from './window.js'
@@ -14,10 +12,9 @@ let server: DemoServer
 let room = ''
 let rooms = 0
 // Kept after the tests, for people to look at.
-const pictures = join(tmpdir(), 'tidewire-demo-pictures')
+const pictures = screenshotFolder('demo')
 
 beforeAll(async () => {
-  mkdirSync(pictures, { recursive: true })
   console.log(`pictures of the demo: ${pictures}`)
   ;[browser, server] = await Promise.all([launch(), DemoServer.start()])
 })

@@ -1,16 +1,15 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFailed, onTestFinished } from 'vitest'
-import { launch } from './browser.js'
+import { launch, screenshotFolder } from './browser.js'
 import { startPostgres } from './postgres.js'
 
 declare const axe: { run(): Promise<{ violations: { id: string }[] }> }
@@ -20,7 +19,7 @@ const guide = readFileSync(path('../../docs/guides/quickstart.md'), 'utf8')
 const block = (language: string) => guide.split(`\`\`\`${language}\n`)[1]?.split('```')[0] ?? ''
 const shows = (page: Page, selector: string) =>
   expect.poll(() => page.locator(selector).textContent(), { timeout: 30_000 })
-const pictures = join(tmpdir(), 'tidewire-dev-pictures')
+const pictures = screenshotFolder('dev')
 
 const SCHEMA = `
 CREATE TABLE users (id SERIAL PRIMARY KEY, name text, password_hash text);
@@ -33,7 +32,6 @@ INSERT INTO todos (user_id, title, done) VALUES (1, 'Mend the nets', false), (2,
 
 let browser: Browser
 beforeAll(async () => {
-  mkdirSync(pictures, { recursive: true })
   browser = await launch()
 })
 afterAll(() => browser?.close())

@@ -1,15 +1,13 @@
-import { mkdirSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { launch, troubles } from './browser.js'
+import { launch, screenshotFolder, troubles } from './browser.js'
 import { TodoExample } from './todo.js'
 import { matrix } from '../test/settings.js'
 
 // Kept after the tests, for people to look at.
-const pictures = join(tmpdir(), 'tidewire-todo-pictures')
+const pictures = screenshotFolder('todo')
 
 let browser: Browser
 let example: TodoExample
@@ -138,7 +136,6 @@ describe('TodoMVC, written with generated definitions', () => {
     ['light', 390],
     ['dark', 1280],
   ] as const, 2))('looks as it should: %s, %i pixels', async (colorScheme, width) => {
-    mkdirSync(pictures, { recursive: true })
     example.write("DELETE FROM todos; INSERT INTO todos (title, done) VALUES ('Buy rope', 1), ('Mend the nets, all of them, before the next tide comes in', 0), ('Averyveryveryverylongwordthathasnoplacetobreak', 0)")
     const context = await person({ colorScheme, viewport: { width, height: 760 }, hasTouch: width < 500 })
     const page = await open(context)
