@@ -8,7 +8,7 @@ export function launch(options: LaunchOptions = {}): Promise<Browser> {
   return chromium.launch({ executablePath: chromiumPath(), args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage'], ...options })
 }
 
-/** Creates a folder that outlives the test. Each user has their own, since another's is not writable. */
+/** Creates a folder that outlives the test. It is per user, since another's is not writable. */
 export function screenshotFolder(name: string): string {
   const folder = join(tmpdir(), `tidewire-${name}-pictures-${process.getuid?.() ?? 0}`)
   mkdirSync(folder, { recursive: true })
