@@ -124,7 +124,7 @@ func (n *Node) startReauthorize(actor string) {
 // client gets anything more before it has been authorized again.
 func (n *Node) missedOrders() {
 	n.opts.Invalidate("")
-	n.sessions.HoldAll()
+	n.sessions.HoldAll() // The hold lasts until each client reconnects.
 	n.objects.DisconnectAll()
 	n.sessions.Spread(n.opts.DrainWindow)
 }

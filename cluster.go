@@ -34,6 +34,7 @@ func (n *Node) newCluster() *cluster.Cluster {
 		Store: o.Store, Orders: orders, Name: n.opts.Name, Address: o.Address, Build: n.opts.Build, Logger: n.log,
 		Barrier: n.barrier, Obey: n.obey, Spread: n.spread, Missed: n.missedOrders,
 		Reload:    func(ctx context.Context, id string) { n.admin.ReloadOrdered(ctx, id) },
+		Hold:      func() (release func()) { return n.sessions.HoldAll() },
 		Changed:   func() { n.channels.NodesChanged() },
 		Forgotten: func() { n.channels.TellAgain() },
 		Lost:      func() { n.objects.Interrupt() },

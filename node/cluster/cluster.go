@@ -106,6 +106,9 @@ type Config struct {
 	Obey func(Order)
 	// Reload applies an order to reload the configuration, and may block. Nil ignores such orders.
 	Reload func(ctx context.Context, id string)
+	// Hold withholds new data from all clients until release is called. It is used for a reload
+	// that this node has learned of late. Nil means that nothing is withheld.
+	Hold func() (release func())
 	// Missed is Spread for orders that are known to be lost or unreadable. Nil means Spread.
 	Missed func()
 	// Spread has every client connect again: orders may have been missed for good, or clients are

@@ -23,6 +23,8 @@ const (
 	// overlap is how much of a replaced control log is applied again, because the clock of an
 	// engine that has taken over may be behind.
 	overlap = time.Minute
+	// lateReload is the age from which an order to reload may have been answered without this node.
+	lateReload = 500 * time.Millisecond
 )
 
 // orderReader applies the control log. It is owned by one goroutine.
@@ -229,21 +231,29 @@ func (r *orderReader) apply(ctx context.Context, e stream.Entry) {
 	case o.Do != "":
 		r.Obey(o.Order)
 	case o.Reload != "":
-		r.startReload(ctx, o.Reload)
+		r.startReload(ctx, o.Reload, time.Since(e.Time) > lateReload)
 	}
 }
 
 // startReload reloads in the background, because that may take long and other orders must not wait.
 // A node that is not ready stays so until the reload has ended.
-func (r *orderReader) startReload(ctx context.Context, id string) {
+//
+// If the order is late, data that the new rules forbid may already wait at the barrier, so clients
+// get nothing until those rules apply. A punctual node goes on delivering: the caller waits for it.
+func (r *orderReader) startReload(ctx context.Context, id string, late bool) {
 	if r.Reload == nil {
 		return
+	}
+	release := func() {}
+	if late && r.Hold != nil {
+		release = r.Hold()
 	}
 	r.mu.Lock()
 	r.reloading++
 	r.mu.Unlock()
 	r.tasks.Go(func() {
 		r.Reload(ctx, id)
+		release()
 		r.mu.Lock()
 		r.reloading--
 		r.mu.Unlock()

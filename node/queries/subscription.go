@@ -38,6 +38,8 @@ type subscription struct {
 	entry *live.Entry
 	told  bool        // the client was told of the entry
 	delta *live.Frame // leads from what the client had to the entry's version, and is sent first
+
+	formerIDs []string // of the entries that it has left, oldest first; guarded by lists.mu
 }
 
 // lists are the subscriptions of one client. Two of them may meet on one entry for a moment, when
@@ -309,6 +311,9 @@ func (s *subscription) leave() {
 	l := s.lists
 	l.mu.Lock()
 	e := s.entry
+	if e != nil && s.told {
+		s.rememberLocked(e.ID())
+	}
 	s.entry, s.delta, s.told = nil, nil, false
 	if e != nil && !slices.ContainsFunc(l.subs, func(o *subscription) bool { return o.entry == e }) {
 		s.client.Conn().Leave(Prefix + e.ID())

@@ -20,16 +20,22 @@ func (sv *Server) Hold(actor string) (release func()) {
 	}
 }
 
-// HoldAll withholds new data from all present connections for good. The caller has them reconnect.
-func (sv *Server) HoldAll() {
-	sv.Each(func(s *Session) { s.conn.Hold() })
+// HoldAll is [Server.Hold] for all present connections.
+func (sv *Server) HoldAll() (release func()) {
+	var releases []func()
+	sv.Each(func(s *Session) { releases = append(releases, s.conn.Hold()) })
+	return func() {
+		for _, release := range releases {
+			release()
+		}
+	}
 }
 
 // stallable is a subscription whose client shows whether it is current.
 type stallable interface {
 	// StallStatus returns the messages that say that the subscription is stale, and that restore
-	// its present status. ok is false if the client has nothing of it yet. It runs in the lane.
-	StallStatus() (stale, restored dialect.Said, ok bool)
+	// its present status. There are none if the client has nothing of it yet. It runs in the lane.
+	StallStatus() (stale, restored []dialect.Said)
 }
 
 // Stalled implements [hub.StallHandler]. The client learns at once that its live queries are stale.
@@ -41,9 +47,12 @@ func (s *Session) Stalled(*hub.Conn) {
 			continue
 		}
 		s.Later(p.sub, func() {
-			if stale, restored, ok := sub.StallStatus(); ok {
-				s.sayWith(s.conn.SendUrgent, stale)
-				s.say(restored)
+			stale, restored := sub.StallStatus()
+			for _, said := range stale {
+				s.sayWith(s.conn.SendUrgent, said)
+			}
+			for _, said := range restored {
+				s.say(said)
 			}
 		})
 	}
