@@ -2,7 +2,9 @@ package session
 
 import (
 	"slices"
+	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/source"
 	"github.com/tidewire/tidewire/wire"
@@ -18,6 +20,10 @@ type place struct {
 	asking  chan struct{} // closed when the pending recheck is done; guarded by Session.mu
 	of      uint8         // the place of the source among those of the server
 	channel bool          // the key is the name of a channel
+
+	// Guarded by Session.mu.
+	failures uint8 // rechecks in a row in which the guard did not decide
+	retrying bool  // a timer will start the next one
 }
 
 // end gives back what the place and its subscription hold. It runs in the lane of the subscription.
@@ -245,13 +251,44 @@ func (s *Session) recheck(p *place) <-chan struct{} {
 		if s.find(func(o *place) bool { return o == p }) == nil {
 			return // it has ended
 		}
-		if err := p.sub.Recheck(); access.Denied(err) {
+		err := p.sub.Recheck()
+		if access.Denied(err) {
 			s.End(p.sub, err)
+			return
 		}
+		s.retryIfUndecided(p, err)
 	}) {
 		close(done) // the connection is closing
 	}
 	return done
+}
+
+// recheckBackoff spaces the questions to a guard that keeps failing.
+var recheckBackoff = backoff.Backoff{Initial: 2 * time.Second, Max: 30 * time.Second, Jitter: true}
+
+// retryIfUndecided repeats a recheck until the guard decides. The subscription stays meanwhile, and
+// without a retry it would outlast a revocation that came during an outage of the guard.
+func (s *Session) retryIfUndecided(p *place, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		p.failures = 0
+		return
+	}
+	if p.retrying {
+		return
+	}
+	p.retrying = true
+	p.failures = min(p.failures+1, 8)
+	time.AfterFunc(recheckBackoff.Delay(int(p.failures)), func() {
+		s.mu.Lock()
+		p.retrying = false
+		undecided := p.failures > 0
+		s.mu.Unlock()
+		if undecided {
+			s.recheck(p)
+		}
+	})
 }
 
 // Holds implements [source.Client].
