@@ -30,7 +30,7 @@ interface Entry {
   /** The values of the connection's `_cleared` under which its user is still signed in. */
   readonly _people: readonly unknown[]
   _identity: Fingerprint
-  /** The values behind `_identity` in the token of that time, if it was a JWT. */
+  /** The claims behind `_identity`, from the token of that time, if it was a JWT. */
   _identityClaims?: string | undefined
   /** Stands in for the identity when no connection has named one. */
   _claims?: string | undefined
