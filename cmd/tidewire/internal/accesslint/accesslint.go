@@ -58,7 +58,9 @@ func Check(cfg config.Config) (warnings []Warning) {
 			if parent := l.uncheckedParent(w, column); parent != "" {
 				warnings = append(warnings, Warning{
 					m.Name, fmt.Sprintf("clients can point %s at a row of %q that they cannot see", column, parent),
-					fmt.Sprintf("require %q IN VISIBLE %s in the write or %s rule of entity %q", column, parent, w.operation, m.Entity),
+					fmt.Sprintf("require %q IN VISIBLE %s in the write or %s rule of entity %q; "+
+						"if the reference is optional, require (%[1]q IS NULL OR %[1]q IN VISIBLE %[2]s)",
+						column, parent, w.operation, m.Entity),
 				})
 			}
 		}

@@ -96,3 +96,24 @@ func FuzzClosedEntityHasNoWarning(f *testing.F) {
 		}
 	})
 }
+
+func TestAdviceAllowsAnOptionalReference(t *testing.T) {
+	const rule = `"doc_id" IS NULL OR "doc_id" IN VISIBLE doc`
+	lint := func(write string) []accesslint.Warning {
+		return accesslint.Check(config.Config{
+			Entities: []config.Entity{
+				{Name: "doc", From: "docs", Visible: own},
+				{Name: "seat", From: "seats", Visible: own, Write: write},
+			},
+			Mutations: []config.Mutation{
+				{Entity: "seat", Guard: "authenticated", Update: map[string]any{"doc_id": "$v"}},
+			},
+		})
+	}
+	if got := lint(own); len(got) != 1 || !strings.Contains(got[0].Fix, "("+rule+")") {
+		t.Errorf("got %v, want the advice %s", got, rule)
+	}
+	if got := lint(own + " AND (" + rule + ")"); len(got) != 0 {
+		t.Errorf("after following the advice: %v", got)
+	}
+}
