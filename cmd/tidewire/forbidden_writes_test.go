@@ -309,6 +309,10 @@ func TestAllowedWritesStayAllowed(t *testing.T) {
 			if (warning == "") != (c.named == "") || !strings.Contains(warning, c.named) {
 				t.Errorf("%s: doctor says %q, want %q", c.columns, warning, c.named)
 			}
+			harmless := strings.Contains(warning, "nothing needs doing")
+			if harmless != strings.HasPrefix(c.named, "trigger") {
+				t.Errorf("%s: only a trigger may be harmless, but doctor says %q", c.columns, warning)
+			}
 		}
 	})
 }

@@ -299,7 +299,11 @@ func (w *Write) lateCheckWarnings(ctx context.Context, p *plan) (warnings []stri
 	for _, column := range c.uncertain(read) {
 		sources = append(sources, "the generated value of "+p.table.Columns[column].Name)
 	}
+	advice := "set such columns in the mutation, and keep effects that outlive a rollback out of triggers"
+	if len(sources) == len(c.origins.triggers) {
+		advice = "Tidewire cannot see what a trigger sets, and nothing needs doing if it sets no such " +
+			"column and has no effect that outlives a rollback; otherwise " + advice
+	}
 	return []string{fmt.Sprintf("in table %s, %s may supply a column that the rules read, so a forbidden write runs "+
-		"before it is rolled back: set such columns in the mutation, and keep effects that outlive a rollback out of triggers",
-		p.table.Table, strings.Join(sources, " or "))}, nil
+		"before it is rolled back: %s", p.table.Table, strings.Join(sources, " or "), advice)}, nil
 }
