@@ -9,6 +9,8 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/dburl"
+	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -36,11 +38,30 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 	for _, r := range cfg.Rules {
 		c.Rules[r.Name] = query.Rule(r)
 	}
+	c.ForeignKeys = foreignKeyReader(ctx, db)
 	c.Sets, c.Analyze = map[string]query.Set{}, analyzer(ctx, db)
 	for _, s := range cfg.Sets {
 		c.Sets[s.Name] = query.Set(s)
 	}
 	return c
+}
+
+// foreignKeyReader reads foreign keys as the engine does, so that an include is checked with the
+// columns by which it is served. The engine that it makes is never run.
+func foreignKeyReader(
+	ctx context.Context, db feed.Database,
+) func(row.Name) ([]sqlinfo.ForeignKey, error) {
+	read := live.New(live.Options{Database: db}).Catalog(ctx).ForeignKeys
+	if read == nil {
+		return nil
+	}
+	return func(table row.Name) ([]sqlinfo.ForeignKey, error) {
+		keys, err := read(table)
+		if err != nil && db.Engine() == row.PostgreSQL && Away(err) {
+			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+		}
+		return keys, err
+	}
 }
 
 // checkWriteRules compiles an entity's write rules, also those that no mutation uses yet.
