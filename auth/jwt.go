@@ -84,15 +84,18 @@ type JWT struct {
 	validator *jwt.Validator
 	leeway    time.Duration
 	expected  *expectations
-	require   func(Identity) error // may be nil
-	key       any                  // secrets or a public key; nil if keys is used
-	keys      *keySet              // nil if key is used
+	require   *func(Identity) error // may be nil; a pointer keeps JWT comparable
+	key       any                   // secrets or a public key; nil if keys is used
+	keys      *keySet               // nil if key is used
 }
 
 // NewJWT returns a verifier, or an error if the options contradict each other or the key is too
 // weak. It fetches nothing.
 func NewJWT(o JWTOptions) (*JWT, error) {
-	j := &JWT{leeway: o.Leeway, require: o.Require}
+	j := &JWT{leeway: o.Leeway}
+	if o.Require != nil {
+		j.require = &o.Require
+	}
 	registerEd25519()
 	sources := 0
 	var methods []string
@@ -272,7 +275,7 @@ func (j *JWT) checkRequire(id Identity) error {
 	if j.require == nil {
 		return nil
 	}
-	err := j.require(id)
+	err := (*j.require)(id)
 	if err == nil || errors.Is(err, ErrDenied) || errors.Is(err, ErrUnavailable) {
 		return err
 	}
