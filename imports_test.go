@@ -93,7 +93,7 @@ var rules = map[string][]string{
 	"internal/rejection":            {},
 	"cmd/tidewire/internal/adminui": {},
 	"node/cluster":                  {"internal/barrier", "stream", "wire"},
-	"node/session":                  {"internal/claims", "node/source", "node/access", "node/dialect", "hub", "wire", "internal/budget"},
+	"node/session":                  {"internal/backoff", "internal/claims", "node/source", "node/access", "node/dialect", "hub", "wire", "internal/budget"},
 	"internal/latency":              {},
 	"": {
 		"internal/admin", "internal/barrier", "internal/rejection", "internal/sse",
