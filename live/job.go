@@ -96,7 +96,8 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 				set(key, nil)
 				return
 			}
-			if h.img = fill(w.q, en.ident.t.reads(w.q), h.img, held); h.img == nil {
+			h.img = fill(w.q, en.ident.t.reads(w.q), h.img, held)
+			if h.img == nil {
 				missing |= gapCells
 				return
 			}

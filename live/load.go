@@ -48,7 +48,8 @@ func batchesOf(all []*reading) (batches []*readBatch) {
 			continue
 		}
 		b := &readBatch{many, []*question{q}}
-		if batches = append(batches, b); ok {
+		batches = append(batches, b)
+		if ok {
 			byText[k] = b
 		}
 	}

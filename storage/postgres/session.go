@@ -55,7 +55,8 @@ func (d *Database) timeZone() string {
 func (d *Database) addTypeSchema(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if name = sqltext.Quote(name); !slices.Contains(d.typeSchemas, name) {
+	name = sqltext.Quote(name)
+	if !slices.Contains(d.typeSchemas, name) {
 		d.typeSchemas = append(d.typeSchemas, name)
 	}
 }

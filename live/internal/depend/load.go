@@ -27,7 +27,8 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 			}
 			t.watchers, t.own = append(t.watchers, w), i+1
 			if none := len(w.bound.Access()) == 0; none || t.skip>>i&1 == 0 {
-				if w.rows = map[row.Value]row.Row{}; !none {
+				w.rows = map[row.Value]row.Row{}
+				if !none {
 					wanted, bounds = append(wanted, w), append(bounds, w.bound)
 				}
 			}
@@ -39,7 +40,8 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 				w.tracker.skip |= 1 << i
 			}
 		})
-		if statements += n; err != nil {
+		statements += n
+		if err != nil {
 			return statements, err
 		}
 	}
