@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/load"
 )
@@ -116,17 +114,4 @@ func takeTurns(ctx context.Context, versions []target, conns int, messages uint6
 		}
 	}
 	return costs, nil
-}
-
-// cpuOf is what the threads of a process have used, to the nanosecond.
-func cpuOf(pid int) (used time.Duration) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
-	for _, name := range threads {
-		var n time.Duration
-		if b, err := os.ReadFile(name); err == nil { // it may have ended
-			_, _ = fmt.Sscan(string(b), &n)
-		}
-		used += n
-	}
-	return used
 }

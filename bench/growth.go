@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,7 +19,10 @@ func answersOK(url string) bool {
 
 // imports measures what one large INSERT does to the clients of another table.
 func imports(ctx context.Context, _ []target) error {
-	t, err := startTracker(ctx, trackerSchema)
+	if err := buildCurrent(ctx); err != nil {
+		return err
+	}
+	t, err := startTracker(ctx, issuesSchema)
 	if err != nil {
 		return err
 	}
@@ -40,14 +41,14 @@ func (t *tracker) importRows(ctx context.Context, rows, queries int) error {
 	if err := t.exec(ctx, "TRUNCATE imports"); err != nil {
 		return err
 	}
-	s, err := t.tidewire(ctx, "issues.yaml")
+	s, err := startTidewire(ctx, currentBinary(), t.url, configOf("issues"))
 	if err != nil {
 		return err
 	}
 	defer s.stop()
-	others, err := s.view(ctx, "newest", projects, false)
+	others, err := s.view(ctx, projects, byProject("newest"))
 	defer others.close()
-	own, ownErr := s.view(ctx, "imported", queries, false)
+	own, ownErr := s.view(ctx, queries, byProject("imported"))
 	defer own.close()
 	importer, connErr := pgx.Connect(ctx, t.url)
 	if err := errors.Join(err, ownErr, connErr); err != nil {
@@ -71,7 +72,7 @@ func (t *tracker) importRows(ctx context.Context, rows, queries int) error {
 		})
 	}
 	poll(func() {
-		if !answersOK(tidewireAddr + "/readyz") {
+		if !answersOK(s.addr + "/readyz") {
 			unready++
 		}
 	})
@@ -79,36 +80,35 @@ func (t *tracker) importRows(ctx context.Context, rows, queries int) error {
 		_, rss := treeUsage(s.pid)
 		peak = max(peak, rss)
 	})
-	err = t.update(ctx, others, false, func(int) bool { return !imported.Load() })
+	err = t.update(ctx, others, func(int) bool { return !imported.Load() })
 	done.Store(true)
 	tasks.Wait()
-	fmt.Printf("| %d | %d | %.2f | %d | %d | %d |\n", rows, queries, others.latency.Quantile(0.999999).Seconds(), others.loads.Load()-projects, unready, peak/1e6)
+	fmt.Printf("| %d | %d | %.2f | %d | %d | %d |\n", rows, queries, others.latencies().Quantile(0.999999).Seconds(), others.loads.Load()-projects, unready, peak/1e6)
 	return errors.Join(err, importErr)
 }
 
 // tables measures the start of a server with one query on each of 1,000 tables.
 func tables(ctx context.Context, _ []target) error {
+	if err := buildCurrent(ctx); err != nil {
+		return err
+	}
 	t, err := startTracker(ctx, "SELECT")
 	if err != nil {
 		return err
 	}
 	defer t.stop()
-	config := []byte("auth: {anonymous: true}\nlog: {level: error}\nstreams: {objects: memory}\nqueries:\n")
+	config := []byte(configOf() + "queries:\n")
 	for i := range 1000 {
 		if err := t.exec(ctx, fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, project int, title text, done boolean, at timestamptz DEFAULT now())", i)); err != nil {
 			return err
 		}
 		config = fmt.Appendf(config, "  - {name: q%d, from: t%[1]d, where: project = $project, limit: 50, guard: public}\n", i)
 	}
-	file := filepath.Join(*bin, "tables.yaml")
-	if err := errors.Join(os.MkdirAll(*bin, 0o755), os.WriteFile(file, config, 0o644)); err != nil {
-		return err
-	}
 	fmt.Print("## Start with 1,000 tables\n\n| start | seconds until ready | server CPU s | database CPU s |\n|---|---|---|---|\n")
 	defer fmt.Println()
 	for _, which := range []string{"first, which publishes the tables", "restart"} {
 		start, db := time.Now(), t.cpu()
-		s, err := t.tidewire(ctx, file)
+		s, err := startTidewire(ctx, currentBinary(), t.url, string(config))
 		if err != nil {
 			return err
 		}

@@ -2,87 +2,28 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"math/rand/v2"
 	"time"
 )
 
-const issueColumns = "| server | query | clients | per user | title changes | server CPU ms | database CPU ms | p50 / p99 ms | RSS MB loaded / at the end |\n|---|---|---|---|---|---|---|---|---|\n"
+// issuesSchema is one table of issues without relations, 1,000 for each project.
+const issuesSchema = `CREATE TABLE issues (id int PRIMARY KEY, project int NOT NULL, title text NOT NULL, body text NOT NULL, stamp bigint NOT NULL);
+	INSERT INTO issues SELECT i, i % 200, md5(i::text), repeat(md5(i::text), 4), 0 FROM generate_series(0, 199999) i;
+	CREATE INDEX ON issues (project, id DESC);
+	CREATE TABLE imports (id int PRIMARY KEY, body text)`
 
-type issueCase struct {
-	query           string
-	clients         int
-	perUser, rename bool
-}
+// shownIssue returns one of four issues among a project's newest 50.
+func shownIssue(project int) int { return (999-10*rand.IntN(4))*projects + project }
 
-// issues measures top-50 queries under 200 updates a second, beside Zero if -zero is given.
-func issues(ctx context.Context, _ []target) error {
-	t, err := startTracker(ctx, trackerSchema)
-	if err != nil {
-		return err
-	}
-	defer t.stop()
-	fmt.Print("## Top 50 of 200,000 issues, 200 updates/s\n\n", issueColumns)
-	defer fmt.Println()
-	small := []issueCase{{"newest", 200, false, false}, {"title", 200, false, false}, {"title", 200, false, true}, {"ilike", 200, false, false}, {"ilike", 200, false, true}}
-	large := []issueCase{{"newest", 2000, false, false}, {"newest", 2000, true, false}, {"title", 2000, true, false}, {"title", 2000, true, true}}
-	for _, run := range []struct {
-		identity string
-		cases    []issueCase
-	}{{"FULL", large[1:]}, {"DEFAULT", append(small, large...)}} {
-		if err := t.exec(ctx, "ALTER TABLE issues REPLICA IDENTITY "+run.identity); err != nil {
-			return err
-		}
-		if err := t.measure(ctx, "tidewire, "+run.identity, run.cases, func() (*syncServer, error) { return t.tidewire(ctx, "issues.yaml") }); err != nil {
+// update commits 200 updates a second while more is true, and waits until all viewers are current.
+func (t *tracker) update(ctx context.Context, a *audience, more func(n int) bool) error {
+	start := time.Now()
+	for n := 0; more(n); n++ {
+		time.Sleep(time.Until(start.Add(time.Duration(n) * 5 * time.Millisecond)))
+		p := rand.IntN(projects)
+		if err := t.exec(ctx, `UPDATE issues SET stamp = $2 WHERE id = $1`, shownIssue(p), a.stamp(p)); err != nil {
 			return err
 		}
 	}
-	if *zeroDir == "" {
-		return nil
-	}
-	z, err := t.zero(ctx)
-	if err != nil {
-		return err
-	}
-	defer z.stop()
-	// Zero takes long to start, so it keeps running. It drops a client's queries after 5 s.
-	kept := *z
-	kept.stop = func() { time.Sleep(7 * time.Second) }
-	return t.measure(ctx, "zero, DEFAULT", small, func() (*syncServer, error) { return &kept, nil })
-}
-
-func (t *tracker) measure(ctx context.Context, name string, cases []issueCase, start func() (*syncServer, error)) error {
-	for _, c := range cases {
-		s, err := start()
-		if err != nil {
-			return err
-		}
-		err = c.measure(ctx, t, s, name)
-		s.stop()
-		if err != nil {
-			return fmt.Errorf("%s %+v: %w", name, c, err)
-		}
-	}
-	return nil
-}
-
-func (c issueCase) measure(ctx context.Context, t *tracker, s *syncServer, name string) error {
-	v, err := s.view(ctx, c.query, c.clients, c.perUser)
-	defer v.close()
-	if err != nil {
-		return err
-	}
-	updates := 4000
-	if *quick {
-		updates = 800
-	}
-	time.Sleep(300 * time.Millisecond)
-	cpu, loaded := treeUsage(s.pid)
-	db := t.cpu()
-	if err := t.update(ctx, v, c.rename, func(n int) bool { return n < updates }); err != nil {
-		return err
-	}
-	after, rss := treeUsage(s.pid)
-	fmt.Printf("| %s | %s | %d | %t | %t | %.2f | %.2f | %.1f / %.1f | %d / %d |\n", name, c.query, c.clients, c.perUser, c.rename,
-		ms(after-cpu)/float64(updates), ms(t.cpu()-db)/float64(updates), ms(v.latency.Quantile(0.5)), ms(v.latency.Quantile(0.99)), loaded/1e6, rss/1e6)
-	return nil
+	return a.awaitStamps(ctx)
 }

@@ -9,8 +9,25 @@
 // The last six need PostgreSQL installed, of which they start a private server. All but cluster are
 // live queries or writes, and know no rivals. Writes fail where they are far from their target.
 //
-// The scenarios issues, joins, imports, tables and pgbench run the shipped binary over an en-US
-// database, beside Zero and pgbench. They need Linux and PostgreSQL 15 or newer with ICU.
+// # Applications
+//
+// These scenarios run the shipped binary over an en-US database. They need Linux and PostgreSQL 15
+// or newer with ICU. Select them with -rivals none -only NAME.
+//
+//	mix      an issue tracker's writes, with -clients boards open and -rate writes a second
+//	kinds    each kind of those writes on its own
+//	viewers  1,000 viewers of one board, with and without access rules
+//	open     opening 10,000 boards
+//	totals   a count and a sum over 1,000,000 rows
+//	search   500 full-text searches under the mix, with both replica identities
+//	storm    2,000 first reads of 100 ms each
+//	imports  one large INSERT beside the clients of another table
+//	tables   starting with 1,000 tables
+//	pgbench  a declared update beside the same UPDATE from pgbench
+//
+// The first four also run with -database sqlite, and the first two beside Zero with -zero. The
+// first six fail unless every client ends with the rows that the database has. -baseline adds an
+// older binary to the run.
 package main
 
 import (
@@ -40,14 +57,20 @@ const (
 )
 
 var (
-	quick       = flag.Bool("quick", false, "shorter runs, for a look")
-	only        = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,issues,joins,imports,tables,pgbench", "scenarios")
-	which       = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
-	rounds      = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
-	profile     = flag.String("profile", "", "write CPU profiles of the backlog with queries to files of this name and a number")
-	zeroDir     = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios issues and joins")
-	otherBinary = flag.String("tidewire", "", "another binary to measure in issues, joins, imports, tables and pgbench")
-	bin         = flag.String("bin", "bin", "folder for built servers")
+	quick        = flag.Bool("quick", false, "shorter runs, for a look")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench", "scenarios")
+	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
+	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
+	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
+	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix and kinds")
+	otherBinary  = flag.String("tidewire", "", "a binary that the application scenarios measure instead of this checkout")
+	baseline     = flag.String("baseline", "", "a second binary that the application scenarios measure")
+	databaseKind = flag.String("database", "postgres", "postgres or sqlite, for the scenarios mix, kinds, viewers and open")
+	clientCount  = flag.Int("clients", 0, "clients of an application scenario; zero means its default")
+	writeRate    = flag.Float64("rate", 20, "writes a second in mix, kinds, totals and search")
+	seconds      = flag.Int("seconds", 0, "length of each measurement of an application scenario; zero means its default")
+	kindNames    = flag.String("kinds", "edit,issue,label,delete", "writes of the scenario kinds; also comment, reassign, close, member and rename")
+	bin          = flag.String("bin", "bin", "folder for built servers")
 )
 
 func main() {
@@ -89,8 +112,13 @@ func run(ctx context.Context) error {
 		{"before", before},
 		{"engines", engines},
 		{"writes", writes},
-		{"issues", issues},
-		{"joins", joins},
+		{"mix", boardMix},
+		{"kinds", kinds},
+		{"viewers", manyViewers},
+		{"open", openBoards},
+		{"totals", totals},
+		{"search", search},
+		{"storm", readStorm},
 		{"imports", imports},
 		{"tables", tables},
 		{"pgbench", pgbench},

@@ -14,82 +14,139 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/golang-jwt/jwt/v5"
-
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 const updaters = 8
 
-// pgbench compares a declared update with the same UPDATE from pgbench. 200 queries follow both.
+// The parts of pgbench's scripts. The key table is the one that Tidewire has created.
+const (
+	pgbenchValues = `\set id (999 - 10 * random(0, 3)) * 200 + random(0, 199)
+\set points random(1, 1000000000)
+\set key random(1, 1000000000000000000)
+`
+	pgbenchUpdate = "UPDATE issue SET points = :points WHERE id = :id"
+	pgbenchKeys   = "tidewire_meta.tidewire_mutations"
+	pgbenchAnswer = `'{"result": null, "records": [{"of": "issue", "id": 199999}]}'`
+)
+
+// pgbenchScripts are the least that a write can do. Only the last one finds a repeated key before
+// it changes the row, as Tidewire does.
+var pgbenchScripts = []struct{ name, script string }{
+	{"pgbench, bare UPDATE", pgbenchUpdate},
+	{"pgbench, two round trips, key last", roundTrip("BEGIN", pgbenchUpdate+" RETURNING *") +
+		roundTrip("INSERT INTO "+pgbenchKeys+" VALUES ('bench', :key, 'sixteen bytes ..', "+pgbenchAnswer+")", "COMMIT")},
+	{"pgbench, two round trips, key first", roundTrip("BEGIN",
+		"INSERT INTO "+pgbenchKeys+" VALUES ('bench', :key, 'sixteen bytes ..') ON CONFLICT DO NOTHING", pgbenchUpdate+" RETURNING *") +
+		roundTrip("UPDATE "+pgbenchKeys+" SET answer = "+pgbenchAnswer+" WHERE actor = 'bench' AND key = :key", "COMMIT")},
+}
+
+func roundTrip(statements ...string) string {
+	return "\\startpipeline\n" + strings.Join(statements, ";\n") + ";\n\\endpipeline\n"
+}
+
+// pgbench compares a declared update with the same UPDATE from pgbench. 200 lists follow both, so
+// the database's CPU time always includes the change feed.
 func pgbench(ctx context.Context, _ []target) error {
-	t, err := startTracker(ctx, trackerSchema)
+	db, err := startPostgresStore(ctx)
 	if err != nil {
 		return err
 	}
-	defer t.stop()
-	s, err := t.tidewire(ctx, "issues.yaml")
-	if err != nil {
-		return err
-	}
-	defer s.stop()
-	v, err := s.view(ctx, "newest", projects, false)
-	defer v.close()
-	if err != nil {
-		return err
-	}
-	seconds := 10
-	if *quick {
-		seconds = 3
-	}
-	fmt.Printf("## Updates a second, %d at once\n\n| pgbench, prepared | declared update over HTTP | ratio |\n|---|---|---|\n", updaters)
+	defer db.stop()
+	printHeading(fmt.Sprintf("Updates, %d at once, with %d lists following", updaters, projects), "server | rules | writer | "+sampleColumns)
 	defer fmt.Println()
-	for range *rounds {
-		cmd := exec.CommandContext(ctx, testenv.PostgresBin(t.lab, "pgbench"), "-n", "-M", "prepared", "-c", strconv.Itoa(updaters), "-T", strconv.Itoa(seconds), "-f", "-", t.url)
-		cmd.Stdin = strings.NewReader("\\set id (999 - 10 * random(0, 3)) * 200 + random(0, 199)\n\\set stamp random(1, 1000000000)\nUPDATE issues SET stamp = :stamp WHERE id = :id\n")
-		out, err := cmd.CombinedOutput()
-		_, tps, _ := strings.Cut(string(out), "tps = ")
-		var direct float64
-		if _, scanErr := fmt.Sscan(tps, &direct); err != nil || scanErr != nil {
-			return fmt.Errorf("%w: %s", errors.Join(err, scanErr), out)
-		}
-		if err := t.update(ctx, v, false, func(n int) bool { return n < 1 }); err != nil { // drains the feed
-			return err
-		}
-		declared, err := declaredUpdates(ctx, time.Duration(seconds)*time.Second)
+	length := lengthOr(4 * time.Second)
+	for _, rules := range withAndWithoutRules(configOf("updates")) {
+		err := eachTrial(ctx, db, setup{config: rules.config}, func(t *trial) error {
+			a, err := t.server.view(ctx, projects, byProject("newest"))
+			defer a.close()
+			if err != nil {
+				return err
+			}
+			if _, err := declaredUpdates(ctx, t.server.addr, length/4); err != nil { // warms up
+				return err
+			}
+			measure := func(writer string, write func() (int, error)) error {
+				c, err := t.measure(ctx, rules.name+" rules "+writer, func() (int, error) { return t.drained(ctx, a, write) })
+				if err == nil {
+					fmt.Printf("| %s | %s | %s | %s |\n", t.name, rules.name, writer, c)
+				}
+				return err
+			}
+			err = measure("declared update", func() (int, error) { return declaredUpdates(ctx, t.server.addr, length) })
+			if err != nil || rules.name == "with" || t.name == "baseline" { // pgbench needs to run only once
+				return err
+			}
+			for _, s := range pgbenchScripts {
+				if err := measure(s.name, func() (int, error) { return db.pgbench(ctx, s.script, length) }); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %.0f | %.0f | %.2f |\n", direct, declared, declared/direct)
 	}
 	return nil
 }
 
-func declaredUpdates(ctx context.Context, d time.Duration) (perSecond float64, err error) {
-	claims := jwt.MapClaims{"sub": "bench", "exp": time.Now().Add(time.Hour).Unix()}
-	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte("bench-secret-of-at-least-32-bytes")) // as in issues.yaml
+// drained calls write, and waits until the change feed has delivered all that it wrote.
+func (t *trial) drained(ctx context.Context, a *audience, write func() (int, error)) (int, error) {
+	n, err := write()
 	if err != nil {
-		return 0, err
+		return n, err
+	}
+	if err := t.db.commit(ctx, setStamp(shownIssue(0), a.stamp(0))); err != nil {
+		return n, err
+	}
+	return n, a.awaitStamps(ctx)
+}
+
+// pgbench runs a script with prepared statements, and returns the number of transactions.
+func (p *postgresStore) pgbench(ctx context.Context, script string, length time.Duration) (n int, err error) {
+	cmd := exec.CommandContext(ctx, testenv.PostgresBin(p.lab, "pgbench"), "-n", "-M", "prepared",
+		"-c", strconv.Itoa(updaters), "-T", strconv.Itoa(max(1, int(length.Seconds()))), "-f", "-", p.url)
+	cmd.Stdin = strings.NewReader(pgbenchValues + script + "\n")
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		_, count, _ := strings.Cut(string(out), "transactions actually processed: ")
+		_, err = fmt.Sscan(count, &n)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%w: %s", err, out)
+	}
+	return n, nil
+}
+
+// declaredUpdates makes a member of each project update its issues, and returns how many were done.
+func declaredUpdates(ctx context.Context, addr string, length time.Duration) (int, error) {
+	var tokens []string
+	for user := range projects {
+		tokens = append(tokens, tokenOf(user))
 	}
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: updaters}}
 	defer client.CloseIdleConnections()
 	var all sync.WaitGroup
 	var done atomic.Int64
-	errs, start := make([]error, updaters), time.Now()
+	errs := make([]error, updaters)
+	end := time.Now().Add(length)
 	for i := range updaters {
 		all.Go(func() {
-			for ; errs[i] == nil && time.Since(start) < d; done.Add(1) {
-				errs[i] = declaredUpdate(ctx, client, token)
+			for errs[i] == nil && time.Now().Before(end) {
+				project := rand.IntN(projects)
+				errs[i] = declaredUpdate(ctx, client, addr, tokens[project], shownIssue(project))
+				done.Add(1)
 			}
 		})
 	}
 	all.Wait()
-	return float64(done.Load()) / time.Since(start).Seconds(), errors.Join(errs...)
+	return int(done.Load()), errors.Join(errs...)
 }
 
-func declaredUpdate(ctx context.Context, client *http.Client, token string) error {
-	body := fmt.Sprintf(`{"input":{"id":%d,"stamp":%d}}`, shownIssue(rand.IntN(projects)), rand.IntN(1e9))
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+tidewireAddr+"/v1/mutations/stamp", strings.NewReader(body))
+func declaredUpdate(ctx context.Context, client *http.Client, addr, token string, issue int) error {
+	body := fmt.Sprintf(`{"input":{"id":%d,"points":%d}}`, issue, rand.IntN(1e9))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/v1/mutations/estimate", strings.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ type lab struct {
 }
 
 func (*lab) Helper()                      {}
+func (*lab) Name() string                 { return "bench" }
 func (*lab) Skip(args ...any)             { log.Fatal(args...) }
 func (*lab) Fatal(args ...any)            { log.Fatal(args...) }
 func (*lab) Fatalf(f string, args ...any) { log.Fatalf(f, args...) }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // treeUsage returns the CPU time and resident bytes of a process and its descendants, on Linux.
@@ -25,9 +27,20 @@ func treeUsage(root int) (cpu time.Duration, rss int) {
 	}
 	for todo := []int{root}; len(todo) > 0 && stats[todo[0]] != nil; {
 		pid := todo[0]
-		cpu += time.Duration(field(pid, 14)+field(pid, 15)+field(pid, 16)+field(pid, 17)) * 10 * time.Millisecond
+		exitedChildren := time.Duration(field(pid, 16)+field(pid, 17)) * 10 * time.Millisecond
+		cpu += cpuOf(pid) + exitedChildren
 		rss += field(pid, 24) * os.Getpagesize()
 		todo = append(todo[1:], children[pid]...)
 	}
 	return cpu, rss
+}
+
+// cpuOf returns the CPU time of a process to the nanosecond, or zero if it has exited.
+func cpuOf(pid int) time.Duration {
+	clock := int32(^pid<<3 | 2) // as clock_getcpuclockid(3) computes it
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		return 0
+	}
+	return time.Duration(used.Nano())
 }

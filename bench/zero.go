@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,57 +25,161 @@ Server.prototype.listen = function (first, ...rest) {
   return listen.call(this, first?.port === undefined ? first : { ...first, host: '127.0.0.1' }, ...rest)
 }`
 
-const zeroSchema = `"issues":{"primaryKey":["id"],"columns":{"id":{"type":"number"},"project":{"type":"number"},
-	"hidden_from":{"type":"number"},"title":{"type":"string"},"body":{"type":"string"},"stamp":{"type":"number"}}}`
+// zeroTables is the client's schema. The first columns of a table are its key.
+var zeroTables = map[string]struct {
+	keyColumns       int
+	numbers, strings []string
+}{
+	"issue":       {1, []string{"id", "project_id", "points", "assignee_id", "creator_id", "stamp"}, []string{"title", "body", "state"}},
+	"person":      {1, []string{"id"}, []string{"name"}},
+	"label":       {1, []string{"id"}, []string{"name"}},
+	"comment":     {1, []string{"id", "issue_id"}, []string{"body"}},
+	"member":      {2, []string{"person_id", "project_id"}, nil},
+	"issue_label": {2, []string{"issue_id", "label_id"}, nil},
+}
 
-const zeroJoinsSchema = `,"users":{"primaryKey":["id"],"columns":{"id":{"type":"number"},"name":{"type":"string"}}},
-	"labels":{"primaryKey":["id"],"columns":{"id":{"type":"number"},"name":{"type":"string"}}},
-	"members":{"primaryKey":["project_id","user_id"],"columns":{"project_id":{"type":"number"},"user_id":{"type":"number"}}},
-	"issue_labels":{"primaryKey":["issue_id","label_id"],"columns":{"issue_id":{"type":"number"},"label_id":{"type":"number"}}}`
+func zeroKey(table string) []string {
+	t := zeroTables[table]
+	return t.numbers[:t.keyColumns]
+}
 
-// zero starts zero-cache with an empty environment and without telemetry.
-func (t *tracker) zero(ctx context.Context) (*syncServer, error) {
+func zeroSchema() []byte {
+	tables := record{}
+	for name, t := range zeroTables {
+		columns := record{}
+		for _, column := range t.numbers {
+			columns[column] = record{"type": "number"}
+		}
+		for _, column := range t.strings {
+			columns[column] = record{"type": "string"}
+		}
+		tables[name] = record{"primaryKey": zeroKey(name), "columns": columns}
+	}
+	schema, _ := json.Marshal(record{"tables": tables}) // maps of strings always encode
+	return schema
+}
+
+// startZero starts zero-cache with an empty environment and without telemetry.
+func startZero(ctx context.Context, databaseURL string) (*syncServer, error) {
 	dir, err := os.MkdirTemp("", "bench-zero-")
 	if err != nil {
 		return nil, err
 	}
 	api := httptest.NewServer(http.HandlerFunc(zeroQueries))
-	t.Cleanup(func() {
+	cleanUp := func() {
 		api.Close()
 		_ = os.RemoveAll(dir)
-	})
+	}
 	if err := os.WriteFile(dir+"/loopback.cjs", []byte(loopbackOnly), 0o644); err != nil {
+		cleanUp()
 		return nil, err
 	}
 	cmd := exec.Command("node", filepath.Join(*zeroDir, "node_modules/@rocicorp/zero/out/zero/src/cli.js"))
 	cmd.Stderr = os.Stderr
 	cmd.Env = []string{
 		"NODE_ENV=production", "NODE_OPTIONS=--require " + dir + "/loopback.cjs", "DO_NOT_TRACK=1", "ZERO_ENABLE_TELEMETRY=false",
-		"ZERO_UPSTREAM_DB=" + t.url, "ZERO_REPLICA_FILE=" + dir + "/replica.db", "ZERO_PORT=18090", "ZERO_CHANGE_STREAMER_ADDRESS=127.0.0.1:18091",
+		"ZERO_UPSTREAM_DB=" + databaseURL, "ZERO_REPLICA_FILE=" + dir + "/replica.db", "ZERO_PORT=18090", "ZERO_CHANGE_STREAMER_ADDRESS=127.0.0.1:18091",
 		"ZERO_QUERY_URL=" + api.URL, "ZERO_MUTATE_URL=" + api.URL, "ZERO_ADMIN_PASSWORD=bench", "ZERO_LOG_LEVEL=error",
 	}
 	if err := cmd.Start(); err != nil {
+		cleanUp()
 		return nil, err
 	}
-	s := &syncServer{pid: cmd.Process.Pid, loaded: `"gotQueriesPatch"`, subscribe: zeroSubscribe, stop: func() {
+	s := &syncServer{protocol: zeroProtocol{}, addr: zeroAddr, pid: cmd.Process.Pid, stop: func() {
 		_ = cmd.Process.Signal(syscall.SIGQUIT) // which it passes on to its workers
 		_ = cmd.Wait()
+		cleanUp()
 	}}
-	return s, s.await(ctx, zeroAddr+"/")
+	return s, s.await(ctx, "/")
 }
 
-// zeroSubscribe speaks version 53 of Zero's protocol. The subprotocol is "{}" in base64.
-func zeroSubscribe(query string, project, user int) (url, protocol string, say []string) {
-	url = fmt.Sprintf("ws://%s/sync/v53/connect?clientID=c%[2]x&clientGroupID=g%[2]x&baseCookie=&ts=1&lmid=0&wsid=w%[2]x", zeroAddr, rand.Uint64())
-	schema := zeroSchema
-	if query == "joined" {
-		schema += zeroJoinsSchema
+// zeroProtocol is version 53 of Zero's protocol. Its only query is the board.
+type zeroProtocol struct{}
+
+func (zeroProtocol) connect(addr string, s subscription) (url string, subprotocols, say []string) {
+	url = fmt.Sprintf("ws://%s/sync/v53/connect?clientID=c%[2]x&clientGroupID=g%[2]x&baseCookie=&ts=1&lmid=0&wsid=w%[2]x", addr, rand.Uint64())
+	const noCredentials = "e30%3D" // "{}" in base64
+	return url, []string{noCredentials}, []string{fmt.Sprintf(
+		`["initConnection",{"clientSchema":%s,"desiredQueriesPatch":[{"op":"put","hash":"%[2]s-%[3]d-%[4]d","name":%[2]q,"args":[%[3]d,%[4]d],"ttl":0}]}]`,
+		zeroSchema(), s.query, s.project, s.user)}
+}
+
+func (zeroProtocol) heartbeat() string { return `["ping",{}]` }
+
+func (zeroProtocol) completes(frame []byte) bool {
+	return bytes.Contains(frame, []byte(`"gotQueriesPatch"`))
+}
+
+// result joins the rows that Zero has synced, as its client does.
+func (zeroProtocol) result(s subscription, frames [][]byte) ([]record, error) {
+	type rowKey struct{ table, key string }
+	keyOf := func(table string, r record) rowKey {
+		k := rowKey{table: table}
+		for _, column := range zeroKey(table) {
+			k.key += fmt.Sprint(r[column], " ")
+		}
+		return k
 	}
-	return url, "e30%3D", []string{fmt.Sprintf(
-		`["initConnection",{"clientSchema":{"tables":{%s}},"desiredQueriesPatch":[{"op":"put","hash":"%[2]s-%[3]d-%[4]d","name":%[2]q,"args":[%[3]d,%[4]d],"ttl":0}]}]`, schema, query, project, user)}
+	changes, err := zeroChanges(frames)
+	if err != nil {
+		return nil, err
+	}
+	synced := map[rowKey]record{}
+	for _, change := range changes {
+		switch change.Op {
+		case "put":
+			synced[keyOf(change.TableName, change.Value)] = change.Value
+		case "del":
+			delete(synced, keyOf(change.TableName, change.ID))
+		default:
+			return nil, fmt.Errorf("unknown operation %q in a poke", change.Op)
+		}
+	}
+	rows := tableRows{}
+	for k, r := range synced {
+		rows[k.table] = append(rows[k.table], r)
+	}
+	return rows.board(s.project), nil
 }
 
-// zeroQueries is the application's endpoint, which defines the queries for Zero.
+type zeroChange struct {
+	Op, TableName string
+	ID, Value     record
+}
+
+// zeroChanges returns the row changes of all completed pokes. A poke is a JSON array, split over
+// binary frames that each start with a zero byte.
+func zeroChanges(frames [][]byte) (changes []zeroChange, err error) {
+	var poke []byte
+	for _, frame := range frames {
+		if chunk, ok := bytes.CutPrefix(frame, []byte{0}); ok {
+			poke = append(poke, chunk...)
+			continue
+		}
+		var kind string
+		var end struct{ Cancel bool }
+		if err := json.Unmarshal(frame, &[]any{&kind, &end}); err != nil {
+			return nil, err
+		}
+		if kind != "pokeEnd" {
+			continue
+		}
+		if len(poke) > 0 && !end.Cancel {
+			var parts []struct{ RowsPatch []zeroChange }
+			if err := json.Unmarshal(poke, &parts); err != nil {
+				return nil, err
+			}
+			for _, part := range parts {
+				changes = append(changes, part.RowsPatch...)
+			}
+		}
+		poke = nil
+	}
+	return changes, nil
+}
+
+// zeroQueries is the application's endpoint, which defines the board for Zero. The three access
+// rules come down to one test of membership. Zero has no counts, so it syncs the comments.
 func zeroQueries(w http.ResponseWriter, r *http.Request) {
 	var asked []struct {
 		ID, Name string
@@ -84,28 +189,26 @@ func zeroQueries(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	test := func(column, op string, value any) string {
-		return fmt.Sprintf(`{"type":"simple","left":{"type":"column","name":%q},"op":%q,"right":{"type":"literal","value":%#v}}`, column, op, value)
+	equals := func(column string, value int) string {
+		return fmt.Sprintf(`{"type":"simple","left":{"type":"column","name":%q},"op":"=","right":{"type":"literal","value":%d}}`, column, value)
 	}
-	related := func(parentField, table, childField, more string) string {
-		return fmt.Sprintf(`{"correlation":{"parentField":[%q],"childField":[%q]},"subquery":{"table":%[3]q,"alias":%[3]q%s}}`, parentField, childField, table, more)
+	related := func(alias, parentField, table, childField, more string) string {
+		return fmt.Sprintf(`{"correlation":{"parentField":[%q],"childField":[%q]},"subquery":{"table":%q,"alias":%q%s}}`, parentField, childField, table, alias, more)
 	}
 	var queries []string
 	for _, q := range asked {
-		where, order := test("project", "=", q.Args[0])+","+test("hidden_from", "!=", q.Args[1]), `["id","desc"]`
-		include := ""
-		switch q.Name {
-		case "joined":
-			where = test("project", "=", q.Args[0]) + `,{"type":"correlatedSubquery","op":"EXISTS","related":` +
-				related("project", "members", "project_id", `,"where":`+test("user_id", "=", q.Args[1])) + "}"
-			include = related("assignee_id", "users", "id", "") + "," +
-				related("id", "issue_labels", "issue_id", `,"related":[`+related("label_id", "labels", "id", "")+"]")
-		case "title":
-			order = `["title","asc"],["id","asc"]`
-		case "ilike":
-			where += "," + test("title", "ILIKE", "%crash%")
-		}
-		queries = append(queries, fmt.Sprintf(`{"id":%q,"name":%q,"ast":{"table":"issues","where":{"type":"and","conditions":[%s]},"orderBy":[%s],"related":[%s],"limit":50}}`, q.ID, q.Name, where, order, include))
+		project, user := q.Args[0], q.Args[1]
+		membership := related("members", "project_id", "member", "project_id", `,"where":`+equals("person_id", user))
+		where := equals("project_id", project) + `,{"type":"correlatedSubquery","op":"EXISTS","related":` + membership + "}"
+		include := strings.Join([]string{
+			related("assignee", "assignee_id", "person", "id", ""),
+			related("creator", "creator_id", "person", "id", ""),
+			related("labels", "id", "issue_label", "issue_id", `,"related":[`+related("label", "label_id", "label", "id", "")+"]"),
+			related("comments", "id", "comment", "issue_id", ""),
+		}, ",")
+		queries = append(queries, fmt.Sprintf(
+			`{"id":%q,"name":%q,"ast":{"table":"issue","where":{"type":"and","conditions":[%s]},"orderBy":[["id","desc"]],"related":[%s],"limit":%d}}`,
+			q.ID, q.Name, where, include, boardLimit))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = fmt.Fprintf(w, `["transformed",[%s]]`, strings.Join(queries, ","))

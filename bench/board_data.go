@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// The sizes of the issue tracker. boardSchema has the same numbers.
+const (
+	projects         = 200
+	issuesPerProject = 1000
+	people           = 12_000
+	assignees        = 30 // of each project
+	labels           = 20
+	searchTerms      = 500
+	boardLimit       = 50
+)
+
+// boardSchema creates the issue tracker, in SQL that PostgreSQL and SQLite both accept.
+//
+// Issue i and person i belong to project i % 200. Each person is a member of two more projects, and
+// the first 30 people of a project are its assignees and creators. Each issue has two consecutive
+// labels, and the newest 100 of each project have three comments.
+//
+// PostgreSQL loads much faster if the foreign keys come last, and SQLite cannot add them later. So
+// they are in foreignKeys, and a comment marks where each table's go for SQLite.
+const boardSchema = `
+CREATE TABLE project (id integer PRIMARY KEY, name text NOT NULL);
+CREATE TABLE person (id integer PRIMARY KEY, name text NOT NULL);
+CREATE TABLE label (id integer PRIMARY KEY, name text NOT NULL);
+CREATE TABLE member (person_id integer NOT NULL, project_id integer NOT NULL, PRIMARY KEY (person_id, project_id) /*member*/);
+CREATE TABLE issue (id integer PRIMARY KEY, project_id integer NOT NULL, title text NOT NULL, body text NOT NULL, state text NOT NULL,
+	points integer NOT NULL, assignee_id integer, creator_id integer NOT NULL, stamp bigint NOT NULL /*issue*/);
+CREATE TABLE issue_label (issue_id integer NOT NULL, label_id integer NOT NULL, PRIMARY KEY (issue_id, label_id) /*issue_label*/);
+CREATE TABLE comment (id integer PRIMARY KEY, issue_id integer NOT NULL, body text NOT NULL /*comment*/);
+
+CREATE TEMPORARY TABLE numbers AS WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 199999) SELECT i FROM n;
+INSERT INTO project SELECT i, 'Project ' || i FROM numbers WHERE i < 200;
+INSERT INTO person SELECT i, 'Person ' || i FROM numbers WHERE i < 12000;
+INSERT INTO label SELECT i, 'Label ' || i FROM numbers WHERE i < 20;
+INSERT INTO member SELECT id, (id + i * (1 + id / 200)) % 200 FROM person, (SELECT i FROM numbers WHERE i < 3) k;
+INSERT INTO issue SELECT i, i % 200, 'Fix topic' || (i / 200 * 7 + i % 200) % 500, '` + issueBody + `', 'open',
+	1 + i / 200 % 8, i % 200 + 200 * (i / 200 % 30), i % 200 + 200 * (i / 200 * 7 % 30), 0 FROM numbers;
+INSERT INTO issue_label SELECT i, (i / 200 + k) % 20 FROM numbers, (SELECT 0 AS k UNION ALL SELECT 1) two ORDER BY 1, 2;
+INSERT INTO comment SELECT i, 180000 + i / 3, 'A comment of a few words' FROM numbers WHERE i < 60000;
+DROP TABLE numbers;
+
+CREATE INDEX member_project ON member (project_id, person_id);
+CREATE INDEX issue_project ON issue (project_id, id);
+CREATE INDEX comment_issue ON comment (issue_id)`
+
+// issueBody has 96 bytes.
+const issueBody = "Steps to reproduce: open the board, drag a card to another column, reload. The card is back now."
+
+// foreignKeys has the references of each table.
+var foreignKeys = map[string][]string{
+	"member":      {"(person_id) REFERENCES person (id)", "(project_id) REFERENCES project (id)"},
+	"issue":       {"(project_id) REFERENCES project (id)", "(assignee_id) REFERENCES person (id)", "(creator_id) REFERENCES person (id)"},
+	"issue_label": {"(issue_id) REFERENCES issue (id)", "(label_id) REFERENCES label (id)"},
+	"comment":     {"(issue_id) REFERENCES issue (id)"},
+}
+
+func postgresBoardSchema() string {
+	schema := boardSchema
+	for table, keys := range foreignKeys {
+		schema += "; ALTER TABLE " + table + " ADD FOREIGN KEY " + strings.Join(keys, ", ADD FOREIGN KEY ")
+	}
+	return schema
+}
+
+func sqliteBoardSchema() string {
+	schema := boardSchema
+	for table, keys := range foreignKeys {
+		schema = strings.Replace(schema, "/*"+table+"*/", ", FOREIGN KEY "+strings.Join(keys, ", FOREIGN KEY "), 1)
+	}
+	return schema
+}
+
+// tableRows has rows of the issue tracker by table: what the database has, or a client of Zero.
+type tableRows map[string][]record
+
+// board computes the query "board" of config/board.yaml from rows that include all that it shows.
+func (t tableRows) board(project int) []record {
+	var issues []record
+	for _, issue := range t["issue"] {
+		if issue["project_id"] == float64(project) {
+			issues = append(issues, maps.Clone(issue))
+		}
+	}
+	slices.SortFunc(issues, by("id"))
+	slices.Reverse(issues)
+	issues = issues[:min(len(issues), boardLimit)]
+	for _, issue := range issues {
+		issue["assignee"] = t.find("person", issue["assignee_id"])
+		issue["creator"] = t.find("person", issue["creator_id"])
+		issue["comments"] = float64(len(t.where("comment", "issue_id", issue["id"])))
+		links := t.where("issue_label", "issue_id", issue["id"])
+		slices.SortFunc(links, by("label_id"))
+		labels := []any{}
+		for _, link := range links {
+			labels = append(labels, t.find("label", link["label_id"]))
+		}
+		issue["labels"] = labels
+	}
+	return issues
+}
+
+// by orders rows by a numeric column.
+func by(column string) func(a, b record) int {
+	return func(a, b record) int { return cmp.Compare(a[column].(float64), b[column].(float64)) }
+}
+
+func (t tableRows) where(table, column string, value any) (rows []record) {
+	for _, r := range t[table] {
+		if r[column] == value {
+			rows = append(rows, r)
+		}
+	}
+	return rows
+}
+
+func (t tableRows) find(table string, id any) any {
+	rows := t.where(table, "id", id)
+	if len(rows) == 0 {
+		return nil
+	}
+	return rows[0]
+}
+
+// boardsOf returns a function that reads a subscription's board from the database, with plain
+// statements that share no code with a server. It reads each project once.
+func boardsOf(ctx context.Context, db store) func(subscription) ([]record, error) {
+	boards := map[int][]record{}
+	return func(s subscription) ([]record, error) {
+		if board, ok := boards[s.project]; ok {
+			return board, nil
+		}
+		shown := fmt.Sprintf("WITH shown AS (SELECT * FROM issue WHERE project_id = %d ORDER BY id DESC LIMIT %d) ", s.project, boardLimit)
+		rows := tableRows{}
+		for table, sql := range map[string]string{
+			"issue":       "SELECT * FROM shown",
+			"person":      "SELECT * FROM person WHERE id IN (SELECT assignee_id FROM shown UNION SELECT creator_id FROM shown)",
+			"label":       "SELECT * FROM label",
+			"issue_label": "SELECT * FROM issue_label WHERE issue_id IN (SELECT id FROM shown)",
+			"comment":     "SELECT * FROM comment WHERE issue_id IN (SELECT id FROM shown)",
+		} {
+			found, err := db.query(ctx, shown+sql)
+			if err != nil {
+				return nil, err
+			}
+			rows[table] = found
+		}
+		boards[s.project] = rows.board(s.project)
+		return boards[s.project], nil
+	}
+}

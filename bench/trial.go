@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// trial is one server on a fresh copy of the issue tracker.
+type trial struct {
+	name   string
+	db     store
+	server *syncServer
+}
+
+// setup says what a scenario needs of each trial.
+type setup struct {
+	config   string      // for Tidewire
+	prepare  []statement // run before the server starts
+	withZero bool        // whether Zero takes part if -zero is given
+}
+
+// eachTrial calls run with each server in turn.
+func eachTrial(ctx context.Context, db store, s setup, run func(*trial) error) error {
+	try := func(name string, start func(url string) (*syncServer, error)) error {
+		url, err := db.reset(ctx)
+		if err != nil {
+			return err
+		}
+		for _, st := range s.prepare {
+			if err := db.commit(ctx, st); err != nil {
+				return err
+			}
+		}
+		server, err := start(url)
+		if err != nil {
+			return fmt.Errorf("start %s: %w", name, err)
+		}
+		defer server.stop()
+		if err := run(&trial{name, db, server}); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		return nil
+	}
+	for _, b := range binaries() {
+		err := try(b.name, func(url string) (*syncServer, error) { return startTidewire(ctx, b, url, s.config) })
+		if err != nil {
+			return err
+		}
+	}
+	if !s.withZero || *zeroDir == "" || *databaseKind != "postgres" {
+		return nil
+	}
+	return try("zero", func(url string) (*syncServer, error) { return startZero(ctx, url) })
+}
+
+// sample is what some operations took.
+type sample struct {
+	databaseWork
+	operations int
+	elapsed    time.Duration
+	serverMs   float64
+	rss        int // of the server, at the end
+}
+
+// measure returns the cost of work, which returns its number of operations. The label names the
+// profiles.
+func (t *trial) measure(ctx context.Context, label string, work func() (int, error)) (c sample, err error) {
+	err = t.server.profiled(label, func() error {
+		dbBefore, err := t.db.work(ctx)
+		if err != nil {
+			return err
+		}
+		cpuBefore, _ := treeUsage(t.server.pid)
+		start := time.Now()
+		c.operations, err = work()
+		if err != nil {
+			return err
+		}
+		c.elapsed = time.Since(start)
+		// A server may finish a write after its frames: it may refill a window or store a cursor.
+		time.Sleep(200 * time.Millisecond)
+		cpu, rss := treeUsage(t.server.pid)
+		c.serverMs = ms(cpu - cpuBefore)
+		c.rss = rss
+		db, err := t.db.work(ctx)
+		c.databaseWork = databaseWork{db.cpuMs - dbBefore.cpuMs, db.statements - dbBefore.statements, db.rows - dbBefore.rows}
+		return err
+	})
+	return c, err
+}
+
+// sampleColumns are the headings of [sample.String].
+const sampleColumns = "count | a second | server CPU ms | database CPU ms | statements | rows | RSS MB"
+
+// String returns table cells. CPU, statements and rows are for each operation.
+func (c sample) String() string {
+	n := float64(c.operations)
+	return strings.Join([]string{
+		strconv.Itoa(c.operations), figure(n / c.elapsed.Seconds()), figure(c.serverMs / n), figure(c.cpuMs / n),
+		figure(c.statements / n), figure(c.rows / n), strconv.Itoa(c.rss / 1e6),
+	}, " | ")
+}
+
+// figure formats a number with about three digits, and NaN as a dash.
+func figure(v float64) string {
+	switch {
+	case math.IsNaN(v):
+		return "–"
+	case v >= 100:
+		return fmt.Sprintf("%.0f", v)
+	case v >= 10:
+		return fmt.Sprintf("%.1f", v)
+	default:
+		return fmt.Sprintf("%.2f", v)
+	}
+}
+
+// printHeading starts a Markdown table. The columns are separated by " | ".
+func printHeading(title, columns string) {
+	fmt.Printf("## %s\n\n| %s |\n|%s\n", title, columns, strings.Repeat("---|", strings.Count(columns, "|")+1))
+}
+
+// lengthOr returns -seconds, or a scenario's default, of which -quick takes a quarter.
+func lengthOr(standard time.Duration) time.Duration {
+	if *quick {
+		standard /= 4
+	}
+	return cmp.Or(time.Duration(*seconds)*time.Second, standard)
+}
+
+// paced calls write -rate times a second for a while, and returns how often. It catches up after a
+// slow call.
+func paced(length time.Duration, write func() error) (int, error) {
+	count := max(1, int(length.Seconds()**writeRate))
+	start := time.Now()
+	for n := range count {
+		if err := write(); err != nil {
+			return n, err
+		}
+		time.Sleep(time.Until(start.Add(length * time.Duration(n+1) / time.Duration(count))))
+	}
+	return count, nil
+}
