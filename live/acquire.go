@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"slices"
+	"sort"
 	"strconv"
 	"time"
 
@@ -22,6 +24,9 @@ import (
 // An entry with subqueries, includes or aggregates also shows the transactions that reached it
 // before the call or during its first read. If that takes another read, Acquire waits for it, up to
 // a tenth of [Options.ReadTimeout].
+//
+// If the call times out, the entry keeps its place among the reads for [Options.Linger], so that
+// the next call continues to wait where this one stopped.
 func (e *Engine) Acquire(ctx context.Context, name string, input, actor json.RawMessage) (*Entry, error) {
 	return e.AcquireFor(ctx, "", name, input, actor)
 }
@@ -113,10 +118,13 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	case ready == nil && en.needsRead():
 		err = en.awaitRead(ctx)
 	default:
-		err = p.strategy.awaitCurrent(ctx, en)
+		err = en.awaitWoken(ctx)
+		if err == nil {
+			err = p.strategy.awaitCurrent(ctx, en)
+		}
 	}
 	if err != nil {
-		en.Release()
+		en.release(errors.Is(err, context.DeadlineExceeded))
 		return nil, err
 	}
 	return en, nil
@@ -153,6 +161,10 @@ func (e *Engine) holdLocked(id ident, client string) (en *Entry, ready chan stru
 	en.refs++
 	en.mu.Lock()
 	defer en.mu.Unlock()
+	if !en.inUseLocked() {
+		en.wakeLocked()
+	}
+	en.read.released = false
 	return en, en.ready, nil
 }
 
@@ -225,7 +237,11 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 
 // Release gives the entry back. After the last release the entry lingers ([Options.Linger]) and
 // then ends. Releases beyond those are ignored.
-func (en *Entry) Release() {
+func (en *Entry) Release() { en.release(false) }
+
+// release is Release. An entry that has not been read yet lingers only if the caller has timed out,
+// and so will probably try again.
+func (en *Entry) release(timedOut bool) {
 	e := en.e
 	e.mu.Lock()
 	if en.refs == 0 {
@@ -239,19 +255,27 @@ func (en *Entry) Release() {
 	}
 	e.shares.free(en)
 	en.mu.Lock()
+	en.read.released = true
 	cold := en.ready != nil
 	en.mu.Unlock()
-	if cold || e.opts.Linger < 0 {
+	if cold && !timedOut || e.opts.Linger < 0 {
 		e.forgetLocked(en)
 		e.mu.Unlock()
 		en.bury(nil)
 		return
 	}
+	en.expires = e.now() + int64(e.opts.Linger)
 	if !en.lingering {
-		en.lingering = true
-		e.lingerers = append(e.lingerers, lingerer{en, e.now() + int64(e.opts.Linger)})
+		e.lingerLocked(en)
 	}
 	e.mu.Unlock()
+}
+
+// lingerLocked adds an entry to the lingerers, in the order in which they expire.
+func (e *Engine) lingerLocked(en *Entry) {
+	place := sort.Search(len(e.lingerers), func(i int) bool { return e.lingerers[i].at > en.expires })
+	e.lingerers = slices.Insert(e.lingerers, place, lingerer{en, en.expires})
+	en.lingering = true
 }
 
 // lingerer is an entry that was released for the last time. It may have been acquired again since.
@@ -292,7 +316,11 @@ func (e *Engine) expire(all bool) {
 			e.lingerers[0] = lingerer{}
 			e.lingerers = e.lingerers[1:]
 			l.en.lingering = false
-			if l.en.refs == 0 && !l.en.dead.Load() {
+			switch {
+			case l.en.refs > 0 || l.en.dead.Load():
+			case !all && l.en.expires > now: // it was acquired and released again
+				e.lingerLocked(l.en)
+			default:
 				e.forgetLocked(l.en)
 				gone = append(gone, l.en)
 			}

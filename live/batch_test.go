@@ -75,6 +75,7 @@ func (s *server) engine(d *spy, o Options, defs ...query.Definition) *Engine {
 	d.Database = db
 	o.Database, o.Logger = d, slog.New(slog.DiscardHandler)
 	e := New(o)
+	e.reads.groupTime = time.Hour // so that the number of statements does not depend on the machine
 	for _, def := range defs {
 		if err := e.Declare(def); err != nil {
 			s.t.Fatal(err)
@@ -417,18 +418,26 @@ func TestAnIdleReaderWakesForTheNextRead(t *testing.T) {
 	request := func(in time.Duration) {
 		r.requestLocked(&Entry{e: e, ident: ident{t: &template{}}}, e.now()+int64(in))
 	}
+	take := func() (taken int, next time.Duration) {
+		group, next := r.take()
+		if group == nil {
+			return 0, next
+		}
+		r.release(group, 0, 0)
+		return len(group.waits), next
+	}
 	request(time.Minute)
-	if group, next := r.take(); len(group) > 0 || next > time.Minute || !woken() || woken() {
-		t.Errorf("%d are taken, the next in %v", len(group), next)
+	if n, next := take(); n > 0 || next > time.Minute || !woken() || woken() {
+		t.Errorf("%d are taken, the next in %v", n, next)
 	}
 	request(0)
 	woken()
-	if group, _ := r.take(); len(group) != 1 || !woken() {
-		t.Errorf("%d are taken, and nobody is told of the other", len(group))
+	if n, _ := take(); n != 1 || !woken() {
+		t.Errorf("%d are taken, and nobody is told of the other", n)
 	}
 	r.hold(1)
 	request(0)
-	if group, _ := r.take(); len(group) > 0 {
+	if n, _ := take(); n > 0 {
 		t.Error("one is taken in between")
 	}
 	woken()
@@ -436,8 +445,8 @@ func TestAnIdleReaderWakesForTheNextRead(t *testing.T) {
 	if !woken() {
 		t.Error("nobody is told when all are there")
 	}
-	if group, _ := r.take(); len(group) != 1 {
-		t.Errorf("%d are taken", len(group))
+	if n, _ := take(); n != 1 {
+		t.Errorf("%d are taken", n)
 	}
 }
 
@@ -445,6 +454,7 @@ func TestAnIdleReaderWakesForTheNextRead(t *testing.T) {
 func TestReadsAreGroupedByQuery(t *testing.T) {
 	t.Parallel()
 	e := New(Options{Database: feed.NewMemory(), Reads: 1, ReadGroup: 10})
+	e.reads.groupTime = time.Hour
 	a, b, c := &template{}, &template{}, &template{}
 	names := map[*template]string{a: "a", b: "b", c: "c"}
 	request := func(tp *template, n, most int) {
@@ -453,44 +463,32 @@ func TestReadsAreGroupedByQuery(t *testing.T) {
 			e.reads.requestLocked(en, 0)
 		}
 	}
-	take := func() (out string) {
-		group, _ := e.reads.take()
-		for i, w := range group {
-			if name := names[w.en.ident.t]; i == 0 || !strings.HasSuffix(out, name) {
-				out += name
-			}
-		}
-		return fmt.Sprint(out, len(group))
-	}
 	expect := func(what string, want ...string) {
 		t.Helper()
-		for i, w := range want {
-			if got := take(); got != w {
-				t.Errorf("%s: group %d is %s, want %s", what, i, got, w)
-			}
+		var got []string
+		for group, _ := e.reads.take(); group != nil; group, _ = e.reads.take() {
+			got = append(got, fmt.Sprint(names[group.t], len(group.waits)))
+			e.reads.release(group, 0, 0)
 		}
-		if got := take(); got != "0" || len(e.reads.due)+len(e.reads.order)+e.reads.ready != 0 {
-			t.Errorf("%s: %s is left", what, got)
+		if !slices.Equal(got, want) || len(e.reads.lines)+len(e.reads.order)+e.reads.ready != 0 {
+			t.Errorf("%s: groups %v with %d entries left, want %v", what, got, e.reads.ready, want)
 		}
 	}
 	for range 12 {
 		request(a, 1, 0)
 		request(b, 1, 0)
 	}
-	expect("two queries", "a10", "b10", "ab4")
+	expect("two queries", "a10", "b10", "a2", "b2")
 	request(a, 5, 2)
 	request(b, 1, 0)
-	expect("few at once", "ab3", "a2", "a1")
+	expect("few at once", "a2", "b1", "a2", "a1")
 	c.size.Store(maxGroupBytes / 4)
 	request(c, 9, 0)
 	request(a, 1, 0)
-	expect("large results", "c4", "ac5", "c1")
-	e.opts.Reads = 4
-	for range 6 {
-		request(a, 1, 0)
-		request(b, 1, 0)
-	}
-	expect("several readers", "a6", "b6")
+	expect("large results", "c4", "a1", "c4", "c1")
+	request(a, 12, 0)
+	e.reads.resumeLocked(&Entry{e: e, ident: ident{t: a}, read: readState{most: 1}})
+	expect("an interrupted read goes first", "a1", "a10", "a2")
 }
 
 // Each node has its own replication slot and its own process.

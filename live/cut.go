@@ -143,6 +143,7 @@ func (c *cut) join(rd *reading) error {
 		if !rd.res.fence.Includes(tx) {
 			if rd.tracker.Apply(tx) {
 				en.outdate(rd.tracker)
+				en.hurryForAccess(tx)
 			}
 			en.touchNested(rd.tracker.Take())
 			t.replayLocked(en, tx)

@@ -25,6 +25,7 @@ type template struct {
 	compiling chan struct{} // a lock that a context can give up waiting for
 	err       atomic.Pointer[error]
 	size      atomic.Int64 // about the bytes of one result
+	pace      pace         // guarded by the mu of [reads]
 
 	failures atomic.Uint64 // how often the policy could not decide
 	warned   atomic.Int64  // when this was logged last

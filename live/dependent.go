@@ -139,6 +139,7 @@ func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 		en := t.Owner.(*Entry)
 		if outdated {
 			en.outdate(t)
+			en.hurryForAccess(tx)
 		}
 		if en.touchNested(t.Take()); en.touched {
 			touched = append(touched, en)

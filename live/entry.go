@@ -61,6 +61,7 @@ type Entry struct {
 	refs      int             // guarded by e.mu
 	client    string          // that it counts for while it is in use; guarded by e.mu
 	lingering bool            // guarded by e.mu: the entry is in e.lingerers
+	expires   int64           // guarded by e.mu: when it ends unless it is acquired again
 }
 
 // ident identifies an entry.

@@ -71,10 +71,11 @@ func (en *Entry) awaitEvaluationLocked(j job) {
 	if covered {
 		return
 	}
-	en.e.reads.requestLocked(en, en.debouncedLocked())
 	if en.e.evaluator != nil && en.plan.q.Evaluable() && en.e.now() >= en.plan.evaluateAt.Load() {
-		en.read.preferEvaluation()
+		en.e.reads.requestEvaluationLocked(en, en.debounceEndLocked())
+		return
 	}
+	en.e.reads.requestLocked(en, en.debouncedLocked())
 }
 
 // evaluation replaces a read. It derives the next window from the present one and the queued

@@ -95,19 +95,22 @@ type Options struct {
 	// RecentBytes bounds the last changes that are kept of each table for [Entry.Delta]. Zero means
 	// 4 MiB, negative keeps none.
 	RecentBytes int
-	// Linger is how long an entry is kept up to date after its last release. Zero means 30 s,
+	// Linger is how long an entry is kept after its last release. It follows the changes that need
+	// no read; after any other, the next [Engine.Acquire] waits for a read. Zero means 30 s,
 	// negative ends it at once.
 	Linger time.Duration
 
 	// ReadTimeout bounds a read of the database. Zero means 30 s.
 	ReadTimeout time.Duration
-	// Reads bounds the snapshots of the database that are open at the same time. ReadGroup bounds
-	// the entries that share a snapshot. It also bounds those that share a statement, where they
-	// belong to one query and the database can ([feed.BatchSnapshot]). Zero means 4 and 1,000.
+	// Reads bounds the snapshots of the database that are open at the same time. If it is above
+	// one, neither rereads nor the reads of one query use all of them. ReadGroup bounds the entries
+	// that share a snapshot, and a statement where the database can ([feed.BatchSnapshot]). They
+	// belong to one query, and are as many as it reads in about 200 ms. Zero means 4 and 1,000.
 	Reads     int
 	ReadGroup int
 	// Debounce is the least time between two reads or evaluations of an entry of the class rerun.
-	// Zero means 100 ms.
+	// An entry whose reads are slow also rests ten times as long as they take, at most 10 s. Zero
+	// means 100 ms.
 	Debounce time.Duration
 	// Retry is the delay before an entry is read again after a failure. Zero means 1 s.
 	Retry time.Duration
@@ -219,7 +222,7 @@ func New(o Options) *Engine {
 	e.entities = entities{map[string]Entity{}, map[string]string{}}
 	e.following, e.stopped = make(chan struct{}), make(chan struct{})
 	e.room.L, e.workers.cond.L = &sync.Mutex{}, &e.workers.mu
-	e.reads.e, e.reads.due, e.reads.wake = e, map[*template][]wait{}, make(chan struct{}, 1)
+	e.reads.init(e)
 	e.checks.wake, e.probes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
 	return e

@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
@@ -56,10 +57,31 @@ func batchesOf(all []*reading) (batches []*readBatch) {
 	return batches
 }
 
-// ask reads the results of a batch.
-func (r *reads) ask(ctx context.Context, s feed.Snapshot, b *readBatch) error {
-	defer r.e.timed(b, time.Now())
-	return b.plan().strategy.load(ctx, r, s, b)
+// dropEnded removes the questions whose entries have all ended, and reports whether any is left.
+func (b *readBatch) dropEnded() bool {
+	b.questions = slices.DeleteFunc(b.questions, (*question).ended)
+	return len(b.questions) > 0
+}
+
+func (q *question) ended() bool {
+	return !slices.ContainsFunc(q.readings, func(rd *reading) bool { return !rd.en.dead.Load() })
+}
+
+// ask reads the results of a batch, and returns how long that took.
+func (r *reads) ask(ctx context.Context, s feed.Snapshot, b *readBatch) (time.Duration, error) {
+	began := time.Now()
+	err := b.plan().strategy.load(ctx, r, s, b)
+	took := time.Since(began)
+	r.e.timed(b, began)
+	for _, rd := range b.readings() {
+		rd.cost = b.share(took)
+	}
+	return took, err
+}
+
+// share returns the part of a time that falls to each question.
+func (b *readBatch) share(took time.Duration) time.Duration {
+	return took / time.Duration(len(b.questions))
 }
 
 func (b *readBatch) plan() *plan { return b.questions[0].readings[0].plan }
@@ -92,9 +114,15 @@ func (r *reads) loadRows(ctx context.Context, s feed.Snapshot, b *readBatch, pag
 
 // page reads the next page for all readings of a question.
 func (r *reads) page(ctx context.Context, s feed.Snapshot, q *question, paged func(*reading)) error {
+	if q.ended() {
+		q.fail(errEnded)
+		return nil
+	}
 	rd := q.readings[0]
 	r.e.stats.selects.Add(1)
+	began := time.Now()
 	rows, err := selectRows(ctx, s, rd.bound, rd.page, rd.after)
+	q.charge(time.Since(began))
 	if err != nil {
 		q.fail(err)
 		return err
@@ -117,7 +145,11 @@ func (r *reads) askTogether(ctx context.Context, s feed.BatchSnapshot, b *readBa
 	r.e.stats.selects.Add(1)
 	fence := s.Fence()
 	add := func(i int, rw row.Row) { b.questions[i].add(rw) }
-	complete := func(i int) { r.endPage(b.questions[i], fence, paged) }
+	began := time.Now()
+	complete := func(i int) {
+		b.questions[i].charge(b.share(time.Since(began)))
+		r.endPage(b.questions[i], fence, paged)
+	}
 	err := statement.Run(ctx, s, &batch.Copies{}, add, complete)
 	for _, q := range b.questions {
 		switch {
@@ -132,6 +164,13 @@ func (r *reads) askTogether(ctx context.Context, s feed.BatchSnapshot, b *readBa
 		}
 	}
 	return err
+}
+
+// charge adds to the cost of the readings, which may be finished before their batch is.
+func (q *question) charge(took time.Duration) {
+	for _, rd := range q.readings {
+		rd.cost += took
+	}
 }
 
 func (q *question) fail(err error) {

@@ -169,11 +169,12 @@ func (e *Engine) rereadSomeLocked() {
 	o.round = o.round[n:]
 }
 
-// refresh asks for a read that begins after the call, at most once in [Options.Debounce].
+// refresh asks for an urgent read that begins after the call, at most once in [Options.Debounce].
 func (en *Entry) refresh() {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	en.oweLocked()
+	en.read.duty.urgent = true // without the feed, only reads revoke access
 	en.e.reads.requestLocked(en, en.debouncedLocked())
 }
 

@@ -148,7 +148,8 @@ type Mark struct {
 var errEnded = errors.New("live: the entry has ended")
 
 // Mark sets a mark behind everything that the entry has received. Calls with nothing between them
-// share a mark, so an entry has no more marks than transactions that wait for it.
+// share a mark, so an entry has no more marks than transactions that wait for it. A read that
+// the mark needs is made sooner than usual ([Options.Debounce]).
 func (en *Entry) Mark() *Mark {
 	en.mu.Lock()
 	defer en.mu.Unlock()
@@ -166,6 +167,7 @@ func (en *Entry) Mark() *Mark {
 		return en.marks[n-1]
 	default:
 		en.marks = append(en.marks, m)
+		en.rescheduleLocked()
 	}
 	return m
 }
@@ -183,6 +185,11 @@ func (m *Mark) Wait(ctx context.Context) (version uint64, epoch string, err erro
 	case <-m.en.e.stopped:
 		return 0, "", ErrStopped
 	}
+}
+
+// markWaitsLocked reports whether the entry has a mark that its window has not reached.
+func (en *Entry) markWaitsLocked() bool {
+	return slices.ContainsFunc(en.marks, func(m *Mark) bool { return m.after > 0 || m.state > en.shown })
 }
 
 // passLocked ends the marks that the entry has passed. No transaction may be on its way from jobs

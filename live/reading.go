@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
@@ -29,7 +30,8 @@ type reading struct {
 	beyond bool    // the page had rows behind those that were taken
 	after  row.Row // the last row that was taken or hidden
 	bytes  int
-	failed bool // the policy could not decide about a row
+	failed bool          // the policy could not decide about a row
+	cost   time.Duration // its share of the time that the statements took
 
 	err  error
 	most int // after errTogether: how many entries may share the next statement

@@ -9,6 +9,8 @@ package live
 //	readNone          request → readQueued
 //	readQueued        preferEvaluation → evaluationQueued;  begin → readRunning
 //	evaluationQueued  request, void → readQueued;           begin → readRunning
+//	either of these   deferRead → readDeferred
+//	readDeferred      request → readQueued
 //	readRunning       void → readVoid;                      end → readNone
 //	readVoid          end → readNone
 //
@@ -26,11 +28,17 @@ type readState struct {
 	repeat bool
 	// lost means that changes may be missing, so the next result begins a new epoch if it differs.
 	lost bool
+	// released means that all callers of Acquire have released the entry.
+	released bool
 
 	seq   uint64 // names the entry's place among the reads that wait
 	due   int64  // when the next read may begin, on the engine's clock
 	began int64  // when the last read began
 	most  int    // how many entries may share the statement of the next read; zero means any number
+	// wokenState is the first state of the window ([progress]) that a new user may see after the
+	// entry was stale for lack of users.
+	wokenState uint64
+	duty       duty
 }
 
 type readPhase uint8
@@ -41,6 +49,7 @@ const (
 	evaluationQueued           // likewise, and an evaluation can replace the read
 	readRunning                // it lasts until a worker has installed the result
 	readVoid                   // a read runs, but its result must not be used
+	readDeferred               // a read is needed, but waits until somebody uses the entry
 )
 
 // intake is what an entry does with the transactions that reach it.
@@ -84,11 +93,15 @@ func (s *readState) preferEvaluation() {
 	}
 }
 
+// deferRead gives up the entry's place in the queue, but remembers that it needs a read.
+func (s *readState) deferRead() { s.phase = readDeferred }
+
 // begin starts the queued read. during is the least strict intake that the strategy allows.
 func (s *readState) begin(now int64, during intake) {
 	s.phase = readRunning
 	s.began = now
 	s.repeat = false
+	s.duty.urgent = false
 	s.join() // this read includes what was dropped
 	s.intake = max(s.intake, during)
 	s.capturing = s.intake == applying

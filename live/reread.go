@@ -50,9 +50,6 @@ func (en *Entry) rereadLocked() {
 	en.e.reads.requestLocked(en, en.plan.strategy.rereadAtLocked(en))
 }
 
-// debouncedLocked returns the time before which a read would follow the last one too closely.
-func (en *Entry) debouncedLocked() int64 { return en.read.began + int64(en.e.opts.Debounce) }
-
 // invalidateLocked drops what the entry keeps for a read, after a loss of changes. Only a read that
 // begins later can serve the entry, and its result may begin a new epoch.
 func (en *Entry) invalidateLocked() {
@@ -170,8 +167,10 @@ func (en *Entry) endReadLocked(short, low bool, missing gaps) {
 	switch {
 	case short || low || missing.has(gapCells):
 		en.e.reads.requestLocked(en, 0)
-	case repeat:
-		en.e.reads.requestLocked(en, en.read.due)
+	case repeat && en.read.due == 0:
+		en.e.reads.requestLocked(en, 0)
+	case repeat: // the cost of this read was unknown when the next was requested
+		en.e.reads.requestLocked(en, max(en.read.due, en.plan.strategy.rereadAtLocked(en)))
 	case missing.has(gapPolicy):
 		en.e.reads.requestLocked(en, en.e.now()+int64(en.e.opts.Retry))
 	}

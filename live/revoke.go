@@ -104,4 +104,5 @@ func (en *Entry) publishRevoked(next *window) {
 	if ok {
 		en.publish(f)
 	}
+	en.hurry() // the window may show too little until the read
 }
