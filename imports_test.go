@@ -51,7 +51,7 @@ var rules = map[string][]string{
 	"object":                        {"stream"},
 	"ackbus":                        {"wire"},
 	"live/row":                      {},
-	"live/query":                    {"internal/sqltext", "internal/sqlinfo", "live/row", "internal/claims", "internal/timeformat"},
+	"live/query":                    {"live/internal/tally", "internal/sqltext", "internal/sqlinfo", "live/row", "internal/claims", "internal/timeformat"},
 	"internal/sqltext":              {"internal/claims", "live/row"},
 	"internal/timeformat":           {"live/row"},
 	"live/internal/batch":           {"live/feed", "live/query", "live/row"},

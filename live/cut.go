@@ -145,6 +145,7 @@ func (c *cut) join(rd *reading) error {
 				en.outdate(rd.tracker)
 				en.hurryForAccess(tx)
 			}
+			en.touchDeltas(rd.tracker.TakeDeltas())
 			en.touchNested(rd.tracker.Take())
 			t.replayLocked(en, tx)
 		}
@@ -167,7 +168,7 @@ func (c *cut) join(rd *reading) error {
 
 // advance applies the jobs that have waited for a read, so that its window neither lags behind
 // other entries nor brings back what was revoked since its snapshot.
-func (kind dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
+func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
 	var all gaps
 	en.mu.Lock()
 	defer en.mu.Unlock()
@@ -180,7 +181,7 @@ func (kind dependent) advance(en *Entry, w *window, res *result, bound *query.Bo
 		if !res.fence.Includes(j.tx) {
 			var missing gaps
 			touches, missing = en.touches(nil, w, j, bound)
-			touches, needs = kind.decide(en, w, j, touches, missing)
+			touches, needs = res.plan.strategy.decide(en, w, j, touches, missing)
 			all |= missing & gapPolicy // missing cells lead to a read of their own
 		}
 		if needs == outcomeApply {

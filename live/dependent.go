@@ -141,6 +141,7 @@ func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 			en.outdate(t)
 			en.hurryForAccess(tx)
 		}
+		en.touchDeltas(t.TakeDeltas())
 		if en.touchNested(t.Take()); en.touched {
 			touched = append(touched, en)
 		}

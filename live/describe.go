@@ -152,7 +152,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 				lost = append(lost, casualty{en, *en.ident.t.err.Load()})
 				continue
 			}
-			if _, is := p.strategy.(dependent); is != (en.inner != nil) {
+			if hasInner := len(p.q.InnerTables()) > 0; hasInner != (en.inner != nil) {
 				// The entry was opened for another strategy, as when a view begins to read a table.
 				lost = append(lost, casualty{en, ErrRedeclared})
 				continue

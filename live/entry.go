@@ -80,6 +80,7 @@ type result struct {
 	boundary row.Row
 	sets     *query.Sets
 	tree     *nest.Tree
+	totals   *groupTotals
 	audit    bool   // it must equal the present window
 	through  uint64 // of an evaluation: it includes the jobs up to this value of taken
 

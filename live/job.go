@@ -38,6 +38,8 @@ const (
 	hitClear                  // the table was emptied
 	hitReread                 // the result has to be read; it is the only hit of its job
 	hitNested                 // a row of an include's table has changed
+	hitAdded                  // a row has entered the source of an aggregate
+	hitRemoved                // a row has left it; an update is both
 )
 
 // touches appends what a transaction does to the rows of a window, once for each key. missing
@@ -74,7 +76,7 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 			return
 		}
 		switch h.kind {
-		case hitNested:
+		case hitNested, hitAdded, hitRemoved:
 			return
 		case hitClear:
 			for i := range out {

@@ -9,7 +9,7 @@ import (
 
 // strategy is how the results of one plan are kept up to date. An [Entry] owns the queue, the
 // window and the frames, and asks its plan's strategy for everything that depends on the kind of
-// query. There are three: [plain], [evaluated] and [dependent].
+// query. There are four: [plain], [evaluated], [dependent] and [aggregated].
 //
 // Every strategy keeps two invariants. A job is applied whole or not at all, so a window is always
 // a state of the database. A job that is not applied is covered by a read that begins later.
@@ -50,6 +50,8 @@ type strategy interface {
 // strategyOf chooses the strategy of a compiled query.
 func strategyOf(q *query.Query) strategy {
 	switch {
+	case q.Aggregation() != nil:
+		return aggregated{}
 	case len(q.InnerTables()) > 0:
 		return dependent{}
 	case q.Class == query.Rerun:

@@ -66,6 +66,8 @@ type window struct {
 	sets *query.Sets // the inner rows of a dependent entry; used by its worker alone
 	tree *nest.Tree  // its includes, likewise
 
+	totals *groupTotals // of an aggregated entry; nil once it needs a read
+
 	q     *query.Query
 	owner *Entry // holds the keys of the rows; nil for a copy
 	limit int    // zero means none

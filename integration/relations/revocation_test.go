@@ -86,11 +86,17 @@ func TestRevocationReachesEveryKindOfQueryWithoutARead(t *testing.T) {
 		for _, step := range [][2]string{
 			{"DELETE FROM members WHERE id = 2", "INSERT INTO members VALUES (2, 1, 2)"},
 			{"UPDATE projects SET archived = TRUE WHERE id = 2", "UPDATE projects SET archived = FALSE"},
-			{"UPDATE tasks SET project_id = 3 WHERE id = 20", "UPDATE tasks SET project_id = 2 WHERE id = 20"},
+			{"UPDATE tasks SET project_id = 3 WHERE id = 20; INSERT INTO members VALUES (4, 1, 1)", "UPDATE tasks SET project_id = 2 WHERE id = 20; DELETE FROM members WHERE id = 4"},
 		} {
 			e.revoke(db, step[0], cases)
 			db.exec(step[1])
 		}
+		for i, c := range cases { // While the memberships stay the same, aggregates need no read.
+			if len(c.def.Values) > 0 {
+				cases[i].held = c.read
+			}
+		}
+		e.revoke(db, "UPDATE tasks SET project_id = 3 WHERE id = 20", cases)
 	})
 }
 

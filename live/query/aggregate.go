@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/live/internal/tally"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -16,6 +17,9 @@ import (
 const maxAggregates = 64
 
 var aggregateSyntax = regexp.MustCompile(`^\s*(?i:(count|sum|min|max))\s*\(\s*(\*|[\pL\pN_]+|"[^"]+")\s*\)\s*$`)
+
+// aggregateNames are the names of the functions of a column, by [tally.Function].
+var aggregateNames = []string{tally.Count: "count", tally.Sum: "sum", tally.Min: "min", tally.Max: "max"}
 
 // aggregate compiles Group and Values, and describes their result.
 func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
@@ -44,6 +48,7 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 	}
 	c.q.guard(access, rest)
 	var list, groups []string
+	plan := &tally.Plan{Source: src.table, Result: result}
 	for i, name := range slices.Concat(def.Group, slices.Sorted(maps.Keys(def.Values))) {
 		var col row.Column
 		var sql string
@@ -52,8 +57,11 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 			groups, result.Key = append(groups, sql), append(result.Key, i)
 			c.q.groupBy = append(c.q.groupBy, src.table.Column(col.Name))
 		} else {
-			col, sql, err = c.aggregateValue(src, def.Values[name])
+			var a tally.Aggregate
+			col, a, err = c.aggregateValue(src, def.Values[name])
 			col.Name = name
+			sql = aggregateSQL(src, a)
+			plan.Aggregates = append(plan.Aggregates, a)
 		}
 		if err == nil && (name == "" || findColumn(result, operand{text: col.Name}) >= 0) {
 			err = errors.New("each needs a name of its own")
@@ -69,7 +77,24 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 	where := conjunction(parts)
 	c.dependOn(&subquery{sources: []*source{src}, where: where, result: -1})
 	groupBy := strings.Repeat(" GROUP BY ", bit(groups != nil)) + strings.Join(groups, ", ")
-	return &derived{c.q, []any{"SELECT " + strings.Join(list, ", ") + " FROM ", src, " WHERE ", where, groupBy}}, nil
+	from := &derived{owner: c.q, sql: []any{"SELECT " + strings.Join(list, ", "), " FROM ", src, " WHERE ", where, groupBy}}
+	plan.GroupBy = c.q.groupBy
+	if plan.Feasible() {
+		from.aggregation = &Aggregation{Plan: plan, source: src, where: where}
+	}
+	return from, nil
+}
+
+// aggregateSQL writes an aggregate of a source.
+func aggregateSQL(src *source, a tally.Aggregate) string {
+	column := src.alias() + "." + sqltext.Quote(src.table.Columns[a.Column].Name)
+	switch a.Function {
+	case tally.CountRows:
+		return "count(*)"
+	case tally.MinScale:
+		return "min(scale(" + column + "))"
+	}
+	return aggregateNames[a.Function] + "(" + column + ")"
 }
 
 // emptyTotals returns the aggregates of no rows. Only a count cannot be NULL.
@@ -96,17 +121,20 @@ func (c *compiler) shownColumn(src *source, name string) (col row.Column, sql st
 	return col, src.alias() + "." + sqltext.Quote(col.Name), nil
 }
 
-func (c *compiler) aggregateValue(src *source, text string) (col row.Column, sql string, err error) {
+func (c *compiler) aggregateValue(src *source, text string) (col row.Column, a tally.Aggregate, err error) {
 	m := aggregateSyntax.FindStringSubmatch(text)
 	if m == nil || m[2] == "*" && !strings.EqualFold(m[1], "count") {
-		return col, "", errors.New("expected count(*), or count, sum, min or max of a column; use sql for anything else")
+		return col, a, errors.New("expected count(*), or count, sum, min or max of a column; use sql for anything else")
 	}
-	if sql = m[2]; sql != "*" {
-		if col, sql, err = c.shownColumn(src, sql); err != nil {
-			return col, "", err
+	function := strings.ToLower(m[1])
+	if m[2] != "*" {
+		col, _, err = c.shownColumn(src, m[2])
+		if err != nil {
+			return col, a, err
 		}
+		a = tally.Aggregate{Function: tally.Function(slices.Index(aggregateNames, function)), Column: src.table.Column(col.Name)}
 	}
-	function, typ := strings.ToLower(m[1]), col.Type
+	typ := col.Type
 	switch k := typ.Kind; {
 	case function == "count":
 		typ = c.kind(row.Int)
@@ -122,5 +150,5 @@ func (c *compiler) aggregateValue(src *source, text string) (col row.Column, sql
 		typ = row.Type{Kind: row.Numeric}
 	}
 	notNull := function == "count" || col.NotNull && len(c.q.Definition.Group) > 0
-	return row.Column{Type: wide(typ), NotNull: notNull}, function + "(" + sql + ")", err
+	return row.Column{Type: wide(typ), NotNull: notNull}, a, err
 }

@@ -17,6 +17,8 @@ import (
 type derived struct {
 	owner *Query // whose terms the fragments name
 	sql   []any  // as for [writer.fragments], and also sources, conditions and *sqlParam
+
+	aggregation *Aggregation // nil unless memory can keep the aggregates
 }
 
 // Derived reports whether the database computes the rows, from SQL or from Group and Values. Such
@@ -74,6 +76,7 @@ func (c *compiler) compileDerived() (err error) {
 	if def.SQL == "" {
 		err = cmp.Or(c.orderBy(), c.paginate())
 	}
+	q.planCounted()
 	q.Class, q.Reason = Rerun, reason
 	return err
 }

@@ -14,6 +14,8 @@ type Sets struct {
 	bound *Bound
 	sets  []*set  // by source; nil where the rows are unknown
 	terms row.Row // the current row of each source, side by side
+
+	filter *sourceFilter // of an aggregation, made on first use
 }
 
 type set struct {

@@ -104,7 +104,7 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 		own[s.base+i] = i
 	}
 	where := q.restrict(w, facts, own)
-	inner := &Query{Definition: Definition{Name: q.Definition.Name}, Table: s.table, where: where, dnf: disjunctiveForm(where), Filter: s.reads, Reads: s.reads, sparse: true}
+	inner := &Query{Definition: Definition{Name: q.Definition.Name}, Table: s.table, where: where, dnf: disjunctiveForm(where), Filter: columnsOf(where, nil), Reads: s.reads, sparse: true}
 	inner.addSource(s.table).derived = s.derived
 	keyed := true
 	for _, k := range s.table.Key {
@@ -114,6 +114,19 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	}
 	w.Query, w.Selective = inner, pinned(where, -1, false) || s.derived != nil
 	return w, bit(keyed) + bit(pinned(where, -1, true)) + bit(w.Selective)
+}
+
+// columnsOf adds the columns that a condition without subqueries tests to a mask.
+func columnsOf(n *node, mask row.Mask) row.Mask {
+	for _, kid := range n.kids {
+		mask = columnsOf(kid, mask)
+	}
+	for _, column := range []int{n.col, n.col2} {
+		if n.leaf() && column >= 0 {
+			mask = mask.With(column)
+		}
+	}
+	return mask
 }
 
 // pinned reports whether a column (any, for -1) equals a parameter in all branches, or in some.

@@ -5,6 +5,7 @@ package depend
 
 import (
 	"hash/maphash"
+	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -88,6 +89,11 @@ func (w *watcher) post(p uint64) {
 	w.postings = append(w.postings, p)
 }
 
+func (w *watcher) unpost(p uint64) {
+	w.index.postings.remove(p, w)
+	w.postings = slices.DeleteFunc(w.postings, func(other uint64) bool { return other == p })
+}
+
 func (r *Router) index(t *row.Table) *index {
 	if r.tables == nil {
 		r.tables = map[row.Name]map[*row.Table]*index{}
@@ -119,7 +125,8 @@ func (r *Router) Remove(t *Tracker) {
 }
 
 // Commit applies a transaction to the trackers, and returns those that it concerns: true if
-// it affects their inner rows, and false if they only have changes for [Tracker.Take].
+// it affects their inner rows, and false if they only have changes for [Tracker.Take] or
+// [Tracker.TakeDeltas].
 func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 	if len(r.tables) == 0 {
 		return nil
@@ -130,7 +137,7 @@ func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 			c := changeOf(ch, x.table)
 			x.candidates(c, candidates)
 			for w := range candidates {
-				if outdated := w.apply(c); outdated || len(w.tracker.changes) > 0 {
+				if outdated := w.apply(c); outdated || len(w.tracker.changes)+len(w.tracker.deltas) > 0 {
 					affected[w.tracker] = affected[w.tracker] || outdated
 				}
 			}

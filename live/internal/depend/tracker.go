@@ -25,6 +25,7 @@ type Tracker struct {
 	own      int
 	includes []*Tracker
 	changes  []Change
+	deltas   []Delta
 	skip     uint64 // the watches that are not loaded, because they were too large lately
 	skipped  int    // loads since all were tried
 }
@@ -109,6 +110,9 @@ func (w *watcher) apply(c change) bool {
 	if w.include != nil {
 		return w.forward(c)
 	}
+	if w.aggregated() {
+		return w.keepDelta(c)
+	}
 	reads, old := w.Query.Reads, c.Old
 	if w.rows != nil {
 		old = w.rows[c.key]
@@ -116,7 +120,7 @@ func (w *watcher) apply(c change) bool {
 	if w.Guarded && w.rows != nil && old != nil {
 		c.New = Filled(w.Query, c.New, old)
 	}
-	if old != nil && c.New != nil && old.Complete(reads) && !reads.Differs(old, c.New) {
+	if w.unchanged(old, c.New, c.Op) {
 		return false
 	}
 	stays := w.Guarded && w.rows[c.key] != nil
@@ -125,15 +129,41 @@ func (w *watcher) apply(c change) bool {
 		return false
 	}
 	if w.rows != nil {
-		if w.shared {
-			w.rows, w.shared = maps.Clone(w.rows), false
-		}
+		w.ownRows()
 		if !stays {
 			delete(w.rows, c.key)
 		}
 		if enters && c.New != nil && c.New.Complete(reads) && len(w.postings) < 8*sqlinfo.MaxWatchedRows {
 			w.rows[c.key] = c.New
 			w.post(posting(byKey, c.key))
+		}
+	}
+	return true
+}
+
+// ownRows copies the rows if sets share them.
+func (w *watcher) ownRows() {
+	if w.shared {
+		w.rows = maps.Clone(w.rows)
+		w.shared = false
+	}
+}
+
+// unchanged reports whether a change is known to leave the columns that the watcher reads as they
+// are. An update omits a large value only if it is unchanged, but a generated one in any case.
+func (w *watcher) unchanged(old, now row.Row, op feed.Op) bool {
+	if old == nil || now == nil {
+		return false
+	}
+	for i, v := range now {
+		switch {
+		case !w.Query.Reads.Has(i):
+		case v.Kind() == row.Absent:
+			if op != feed.Update || w.Query.Table.Columns[i].Computed {
+				return false
+			}
+		case v != old[i]:
+			return false
 		}
 	}
 	return true

@@ -1,0 +1,187 @@
+package live
+
+import (
+	"context"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/batch"
+	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/tally"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// aggregated is the strategy of a query with group or values whose aggregates memory can keep. It
+// is [dependent] in everything but the changes of the aggregated table: these reach the entry as
+// rows to add and to remove, and change the totals of their groups.
+//
+// The result is read again when an inner row of a subquery changes, when the old version of a row
+// is unknown, and when [tally.Totals.Apply] or the window cannot decide.
+type aggregated struct{ dependent }
+
+// spareGroups is the number of groups that a result with a limit keeps beyond its window. Any group
+// may enter a window that is ordered by an aggregate, so its totals have to be known.
+const spareGroups = 1000
+
+// groupTotals is what the [aggregated] strategy keeps with a window. Only the entry's worker uses
+// it.
+type groupTotals struct {
+	*tally.Totals
+	partial bool // the result has further groups, which were behind the window when it was read
+}
+
+// load reads the groups together with their counters, in the place of the query's own statement.
+func (aggregated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error {
+	if err := r.loadInner(ctx, s, b); err != nil {
+		return err
+	}
+	q := b.plan().q
+	aggregation := q.Aggregation()
+	bounds := make([]*query.Bound, len(b.questions))
+	for i, question := range b.questions {
+		rd := question.readings[0]
+		bound, err := aggregation.Counted.Bind(rd.bound.Input)
+		if err != nil {
+			return failTogether(b.readings(), err)
+		}
+		if rd.guarded {
+			bound = bound.Guarded()
+		}
+		bounds[i] = bound
+		for _, rd := range question.readings {
+			rd.res.totals = &groupTotals{Totals: tally.New(aggregation.Plan)}
+		}
+	}
+	limit := b.questions[0].readings[0].want
+	if q.Definition.Limit > 0 && !aggregation.Plan.OrdersByGroup(q.Order) {
+		limit += spareGroups
+	}
+	statements, err := batch.Select(ctx, s, aggregation.Counted.Table, bounds, limit, func(i int, counted row.Row) {
+		b.questions[i].addGroup(counted, limit)
+	})
+	r.e.stats.selects.Add(uint64(statements))
+	if err != nil {
+		return failTogether(b.readings(), err)
+	}
+	for _, question := range b.questions {
+		r.endPage(question, s.Fence(), func(rd *reading) { rd.done = true })
+	}
+	return nil
+}
+
+// addGroup handles a row of [query.Aggregation.Counted], of which at most limit are read.
+func (q *question) addGroup(counted row.Row, limit int) {
+	for _, rd := range q.readings {
+		totals := rd.res.totals
+		if rd.full() && totals.Bytes() > rd.en.e.opts.MaxEntryBytes {
+			totals.partial = true
+			continue
+		}
+		totals.Load(counted)
+		totals.partial = totals.Len() == limit
+	}
+	columns := len(q.readings[0].plan.q.Table.Columns)
+	q.add(counted[:columns:columns])
+}
+
+func (kind aggregated) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
+	w.totals = res.totals
+	return kind.dependent.advance(en, w, res, bound)
+}
+
+// touchDeltas starts or continues the entry's job for a transaction with the changes of its source.
+func (en *Entry) touchDeltas(deltas []depend.Delta) {
+	touch := func(kind hitKind, key row.Value, r row.Row) {
+		h := hit{kind: kind, img: &image{key: key, row: r}}
+		switch {
+		case r == nil:
+		case en.touched:
+			en.more = append(en.more, h)
+		default:
+			en.touched = true
+			en.hit = h
+		}
+	}
+	for _, d := range deltas {
+		touch(hitRemoved, d.Key, d.Old)
+		touch(hitAdded, d.Key, d.New)
+	}
+}
+
+func (aggregated) decide(en *Entry, w *window, j job, touches []touch, _ gaps) ([]touch, outcome) {
+	hits := append([]hit{j.hit}, j.more...)
+	touches, ok := w.applyToTotals(hits, touches)
+	if !ok || !w.decides(touches) || w.keepsTooManyGroups(en.e.opts.MaxEntryBytes) {
+		w.totals = nil // They may have taken a part of the job.
+		return nil, outcomeReread
+	}
+	for _, h := range hits {
+		if h.kind == hitAdded {
+			w.sets.UpdateSource(h.img.key, h.img.row)
+		} else {
+			w.sets.UpdateSource(h.img.key, nil)
+		}
+	}
+	return touches, outcomeApply
+}
+
+// applyToTotals applies the hits of a job to the totals, and appends the groups that have changed.
+// ok is false if the result has to be read.
+func (w *window) applyToTotals(hits []hit, touches []touch) (_ []touch, ok bool) {
+	if w.totals == nil {
+		return nil, false
+	}
+	var added, removed []row.Row
+	for _, h := range hits {
+		switch counts := w.counts(h.img.row); {
+		case counts == query.Unknown:
+			return nil, false
+		case counts == query.False:
+		case h.kind == hitAdded:
+			added = append(added, h.img.row)
+		default:
+			removed = append(removed, h.img.row)
+		}
+	}
+	changes, ok := w.totals.Apply(added, removed)
+	for _, c := range changes {
+		var now *image
+		if c.New != nil {
+			now = newImage(w.q, c.New)
+			touches = append(touches, touch{now.key, now})
+		}
+		if c.Old == nil {
+			continue
+		}
+		// Without groups, all columns are the key, so a new total replaces the row.
+		if key := w.q.Table.KeyOf(c.Old); now == nil || key != now.key {
+			touches = append(touches, touch{key: key})
+		}
+	}
+	return touches, ok
+}
+
+// counts says whether a row of the source is part of the totals that the window keeps.
+func (w *window) counts(source row.Row) query.Truth {
+	matches := w.sets.MatchSource(source)
+	if matches == query.False || !w.totals.partial {
+		return matches
+	}
+	plan := w.q.Aggregation().Plan
+	group := plan.GroupOf(source)
+	switch {
+	case w.totals.Has(group):
+		return matches
+	case !plan.OrdersByGroup(w.q.Order):
+		return query.Unknown // The group may exist, with totals that were not read.
+	case w.knows(group):
+		return matches // The group would have been read, so it is new.
+	}
+	return query.False
+}
+
+// keepsTooManyGroups reports whether a read has to trim the groups behind the window. A result
+// without a limit has none, and is bounded by its window.
+func (w *window) keepsTooManyGroups(maxBytes int) bool {
+	return w.limit > 0 && (w.totals.Len() > w.limit+w.slack+2*spareGroups || w.totals.Bytes() > 2*maxBytes)
+}
