@@ -17,7 +17,10 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-const updaters = 8
+const (
+	updaters         = 8
+	commonUpdateRate = 600 // a second, which every writer sustains
+)
 
 // The parts of pgbench's scripts. The key table is the one that Tidewire has created.
 const (
@@ -55,37 +58,52 @@ func pgbench(ctx context.Context, _ []target) error {
 	defer db.stop()
 	printHeading(fmt.Sprintf("Updates, %d at once, with %d lists following", updaters, projects), "server | rules | writer | "+sampleColumns)
 	defer fmt.Println()
-	length := lengthOr(4 * time.Second)
 	for _, rules := range withAndWithoutRules(configOf("updates")) {
-		err := eachTrial(ctx, db, setup{config: rules.config}, func(t *trial) error {
-			a, err := t.server.view(ctx, projects, byProject("newest"))
-			defer a.close()
+		err := eachTrial(ctx, db, setup{config: rules.config}, func(t *trial) error { return t.compareUpdates(ctx, db, rules.name) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// updateLoad is how long updaters write, and how often a second together. A rate of zero means as
+// fast as they can.
+type updateLoad struct {
+	length time.Duration
+	rate   int
+}
+
+// compareUpdates measures at a common rate, and then at each writer's highest. A transaction costs
+// less at a higher rate, because processes sleep less often and the feed sends several together.
+func (t *trial) compareUpdates(ctx context.Context, db *postgresStore, rules string) error {
+	a, err := t.server.view(ctx, projects, byProject("newest"))
+	defer a.close()
+	if err != nil {
+		return err
+	}
+	if _, err := declaredUpdates(ctx, t.server.addr, updateLoad{length: time.Second}); err != nil { // warms up
+		return err
+	}
+	type writer struct {
+		name  string
+		write func(updateLoad) (int, error)
+	}
+	writers := []writer{{"declared update", func(l updateLoad) (int, error) { return declaredUpdates(ctx, t.server.addr, l) }}}
+	if rules == "without" && t.name != "baseline" { // pgbench needs to run only once
+		for _, s := range pgbenchScripts {
+			writers = append(writers, writer{s.name, func(l updateLoad) (int, error) { return db.pgbench(ctx, s.script, l) }})
+		}
+	}
+	for _, rate := range []int{commonUpdateRate, 0} {
+		for _, w := range writers {
+			c, err := t.measure(ctx, fmt.Sprintf("%s rules %s %d", rules, w.name, rate), func() (int, error) {
+				return t.drained(ctx, a, func() (int, error) { return w.write(updateLoad{lengthOr(4 * time.Second), rate}) })
+			})
 			if err != nil {
 				return err
 			}
-			if _, err := declaredUpdates(ctx, t.server.addr, length/4); err != nil { // warms up
-				return err
-			}
-			measure := func(writer string, write func() (int, error)) error {
-				c, err := t.measure(ctx, rules.name+" rules "+writer, func() (int, error) { return t.drained(ctx, a, write) })
-				if err == nil {
-					fmt.Printf("| %s | %s | %s | %s |\n", t.name, rules.name, writer, c)
-				}
-				return err
-			}
-			err = measure("declared update", func() (int, error) { return declaredUpdates(ctx, t.server.addr, length) })
-			if err != nil || rules.name == "with" || t.name == "baseline" { // pgbench needs to run only once
-				return err
-			}
-			for _, s := range pgbenchScripts {
-				if err := measure(s.name, func() (int, error) { return db.pgbench(ctx, s.script, length) }); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return err
+			fmt.Printf("| %s | %s | %s | %s |\n", t.name, rules, w.name, c)
 		}
 	}
 	return nil
@@ -104,9 +122,13 @@ func (t *trial) drained(ctx context.Context, a *audience, write func() (int, err
 }
 
 // pgbench runs a script with prepared statements, and returns the number of transactions.
-func (p *postgresStore) pgbench(ctx context.Context, script string, length time.Duration) (n int, err error) {
+func (p *postgresStore) pgbench(ctx context.Context, script string, l updateLoad) (n int, err error) {
 	cmd := exec.CommandContext(ctx, testenv.PostgresBin(p.lab, "pgbench"), "-n", "-M", "prepared",
-		"-c", strconv.Itoa(updaters), "-T", strconv.Itoa(max(1, int(length.Seconds()))), "-f", "-", p.url)
+		"-c", strconv.Itoa(updaters), "-T", strconv.Itoa(max(1, int(l.length.Seconds()))), "-f", "-")
+	if l.rate > 0 {
+		cmd.Args = append(cmd.Args, "--rate", strconv.Itoa(l.rate))
+	}
+	cmd.Args = append(cmd.Args, p.url)
 	cmd.Stdin = strings.NewReader(pgbenchValues + script + "\n")
 	out, err := cmd.CombinedOutput()
 	if err == nil {
@@ -120,7 +142,7 @@ func (p *postgresStore) pgbench(ctx context.Context, script string, length time.
 }
 
 // declaredUpdates makes a member of each project update its issues, and returns how many were done.
-func declaredUpdates(ctx context.Context, addr string, length time.Duration) (int, error) {
+func declaredUpdates(ctx context.Context, addr string, l updateLoad) (int, error) {
 	var tokens []string
 	for user := range projects {
 		tokens = append(tokens, tokenOf(user))
@@ -130,10 +152,15 @@ func declaredUpdates(ctx context.Context, addr string, length time.Duration) (in
 	var all sync.WaitGroup
 	var done atomic.Int64
 	errs := make([]error, updaters)
-	end := time.Now().Add(length)
+	end := time.Now().Add(l.length)
 	for i := range updaters {
 		all.Go(func() {
+			due := time.Now()
 			for errs[i] == nil && time.Now().Before(end) {
+				if l.rate > 0 { // with the random gaps of pgbench --rate
+					due = due.Add(time.Duration(rand.ExpFloat64() * updaters * float64(time.Second) / float64(l.rate)))
+					time.Sleep(time.Until(due))
+				}
 				project := rand.IntN(projects)
 				errs[i] = declaredUpdate(ctx, client, addr, tokens[project], shownIssue(project))
 				done.Add(1)
