@@ -24,10 +24,18 @@ type Result struct {
 
 // Batcher is a transaction that runs several statements in one round trip.
 type Batcher interface {
-	// Batch returns the results up to the first error. A transaction's first batch must not change
-	// rows: it is sent before the idempotency key is known to be new.
+	// Batch returns the results up to the first error. A transaction's first batch follows the
+	// claim of the idempotency key, and the database runs it only if the key is new. Any failure of
+	// that batch but contention or an outage is reported as [ErrUnbatched].
 	Batch(ctx context.Context, statements []Statement) ([]Result, error)
+	// Expect names the answer that the write will probably keep, before the first batch. It is
+	// stored with the claim, which saves a statement if it is right.
+	Expect(answer []byte)
 }
+
+// ErrUnbatched asks the store to roll back, and to run the function again in a transaction that is
+// no [Batcher].
+var ErrUnbatched = errors.New("the write cannot be batched")
 
 // Classifier is a transaction that can tell an outage from an error that a statement caused.
 type Classifier interface {

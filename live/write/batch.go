@@ -2,16 +2,19 @@ package write
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
 
 // exec runs statements in order, in one round trip if the database can. The first call also checks
-// the schema and takes the plan's locks, and must not change rows.
+// the schema and takes the plan's locks. It must not change rows, because the database runs it
+// whatever the schema is.
 func (r *run) exec(ctx context.Context, statements ...sqltx.Statement) ([]sqltx.Result, error) {
 	if r.checked && len(statements) == 0 {
 		return nil, nil
@@ -37,6 +40,20 @@ func (r *run) exec(ctx context.Context, statements ...sqltx.Statement) ([]sqltx.
 	}
 	r.current = true
 	return results[own:], err
+}
+
+// expectAnswer tells the transaction what package mutation will keep if the update or the delete of
+// a row succeeds. A wrong guess, as for a key that is stored in another case, costs one statement.
+func (r *run) expectAnswer(key []row.Value) {
+	tx, ok := r.tx.(sqltx.Batcher)
+	if !ok {
+		return
+	}
+	id := r.table.AppendKey(nil, updated(make(row.Row, len(r.table.Columns)), r.table.Key, key))
+	record, err := json.Marshal(mutation.Record{Of: r.w.entity.Name, ID: id})
+	if err == nil {
+		tx.Expect(fmt.Appendf(nil, `{"result":null,"records":[%s]}`, record))
+	}
 }
 
 // command is a statement without arguments or rows.

@@ -116,6 +116,9 @@ func checkStored(before, after json.RawMessage, inputBytes int) error {
 	if growth := len(after) - len(before); growth > 2*inputBytes+mutation.MaxResult {
 		return fmt.Errorf("%d bytes of input would grow the row by %d bytes", inputBytes, growth)
 	}
+	if bytes.Count(after, []byte("{"))+bytes.Count(after, []byte("[")) <= maxDepth { // faster than parsing
+		return nil
+	}
 	if depth, _ := measure(after); depth > maxDepth {
 		if was, _ := measure(before); depth > was {
 			return errTooDeep

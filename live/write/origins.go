@@ -16,6 +16,8 @@ type origins struct {
 	columns []origin // in the order of the table
 	// triggers names the triggers and rewrite rules that may change the row before it is checked.
 	triggers []string
+	// perStatement means that an UPDATE fires a trigger or a rewrite rule even if it finds no row.
+	perStatement bool
 }
 
 // origin describes the value that the database gives a column.
@@ -88,6 +90,11 @@ const postgresTriggers = `SELECT DISTINCT tgname::text, CASE WHEN tgtype & 3 <> 
 	UNION SELECT rulename::text, NULL FROM pg_catalog.pg_rewrite WHERE ev_class = $1::regclass AND ev_type = '%d'
 	ORDER BY 1`
 
+// postgresStatementTriggers selects the FOR EACH STATEMENT triggers and the rules of an UPDATE.
+const postgresStatementTriggers = `SELECT tgname::text FROM pg_catalog.pg_trigger
+	WHERE tgrelid = $1::regclass AND tgtype & 17 = 16 AND tgenabled <> 'D'
+	UNION ALL SELECT rulename::text FROM pg_catalog.pg_rewrite WHERE ev_class = $1::regclass AND ev_type = '2'`
+
 func (w *Write) postgresOrigins(ctx context.Context, db selector, p *plan) (*origins, error) {
 	columns, err := p.textRows(ctx, db, 5, postgresColumns)
 	if err != nil {
@@ -107,6 +114,11 @@ func (w *Write) postgresOrigins(ctx context.Context, db selector, p *plan) (*ori
 	triggerEvent, ruleEvent := 4, 3 // the catalog's codes for INSERT
 	if w.def.Update != nil {
 		triggerEvent, ruleEvent = 16, 2
+		perStatement, err := p.textRows(ctx, db, 1, postgresStatementTriggers)
+		if err != nil {
+			return nil, err
+		}
+		o.perStatement = len(perStatement) > 0
 	}
 	triggers, err := p.textRows(ctx, db, 2, fmt.Sprintf(postgresTriggers, triggerEvent, ruleEvent))
 	for _, t := range triggers {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -158,9 +159,15 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 	if err != nil {
 		return mutation.Record{}, invalid(r.w.name, err)
 	}
-	check, err := r.propose(ctx, r.keyValues(), columns, values)
+	keyValues := r.keyValues()
+	r.expectAnswer(keyValues)
+	check, err := r.propose(ctx, keyValues, columns, values)
 	if err != nil {
 		return mutation.Record{}, err
+	}
+	record, err := r.updateConditionally(ctx, check, key, columns, values)
+	if !errors.Is(err, errStepwise) {
+		return record, err
 	}
 	lock, err := r.lockStatements(key)
 	if err != nil {
@@ -299,8 +306,12 @@ func (r *run) lookup(q *query.Query, key json.RawMessage) (sqltx.Statement, erro
 	if err != nil {
 		return sqltx.Statement{}, err
 	}
-	s := b.SQL(query.Read{Lock: r.w.entity.Strict && q == r.ours})
-	return sqltx.Statement{Select: feed.Select{Table: r.table, SQL: s.SQL, Args: s.Args}}, nil
+	return r.selection(b), nil
+}
+
+func (r *run) selection(b *query.Bound) sqltx.Statement {
+	s := b.SQL(query.Read{Lock: r.w.entity.Strict && b.Query == r.ours})
+	return sqltx.Statement{Select: feed.Select{Table: r.table, SQL: s.SQL, Args: s.Args}}
 }
 
 // find runs the statement of lookup.
@@ -320,15 +331,21 @@ func first(rows []row.Row) row.Row {
 	return rows[0]
 }
 
-// lockStatements returns the statements whose results [run.oldRow] reads. Nobody else changes the
-// record until the end of the transaction.
-func (r *run) lockStatements(key json.RawMessage) ([]sqltx.Statement, error) {
+// lockStatement selects the record if the actor may see it. Nobody else changes the record until
+// the end of the transaction.
+func (r *run) lockStatement(key json.RawMessage) (sqltx.Statement, error) {
 	lock, err := r.lookup(r.seen, key)
-	if err != nil {
-		return nil, err
-	}
 	if r.table.Engine == row.PostgreSQL { // SQLite has one writer
 		lock.SQL += " FOR NO KEY UPDATE" // does not wait for inserts of rows that refer to this one
+	}
+	return lock, err
+}
+
+// lockStatements returns the statements whose results [run.oldRow] reads.
+func (r *run) lockStatements(key json.RawMessage) ([]sqltx.Statement, error) {
+	lock, err := r.lockStatement(key)
+	if err != nil {
+		return nil, err
 	}
 	statements := []sqltx.Statement{lock}
 	if r.w.rule() != "" || r.allows != nil { // a second statement sees what committed while the first one waited

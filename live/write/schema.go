@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/internal/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
@@ -49,6 +50,17 @@ func (p *plan) schemaQuery() feed.Select {
 		strings.Join(parts, ", "), name)
 	q.Args = []any{name}
 	return q
+}
+
+// schemaAssertion is the query of the fingerprint as a PostgreSQL statement that fails unless the
+// fingerprint is the plan's. The database then skips the rest of the batch, and logs the text.
+func (p *plan) schemaAssertion() sqltx.Statement {
+	return sqltx.Statement{Exec: true, Select: feed.Select{
+		Table: p.fingerprint.Table,
+		SQL: "SELECT (CASE (" + p.fingerprint.SQL + ") WHEN $2 THEN '1' " +
+			"ELSE 'the table was altered, so Tidewire repeats this write' END)::int",
+		Args: []any{p.fingerprint.Args[0], p.schema},
+	}}
 }
 
 func hasLabels(c row.Column) bool {

@@ -51,6 +51,13 @@ func (b *builder) returning() *builder {
 }
 
 func (p *plan) updateSQL(columns []int, values []row.Value, old row.Row) *builder {
+	s := p.setSQL(columns, values)
+	s.where(p.table, old)
+	return s
+}
+
+// setSQL returns an UPDATE without its WHERE.
+func (p *plan) setSQL(columns []int, values []row.Value) *builder {
 	s := &builder{t: p.table}
 	s.text("UPDATE ", p.orAbort(), s.table(), " SET ")
 	for i, c := range columns {
@@ -60,7 +67,6 @@ func (p *plan) updateSQL(columns []int, values []row.Value, old row.Row) *builde
 		s.text(sqltext.Quote(p.table.Columns[c].Name), " = ")
 		s.arg(values[i])
 	}
-	s.where(p.table, old)
 	return s
 }
 

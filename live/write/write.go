@@ -10,6 +10,9 @@
 // may supply a column that the rules read, a proposed row that fails is still written: the stored
 // row decides, and every error is reported as WRITE_FORBIDDEN.
 //
+// On PostgreSQL an update that sets no column that the rules read usually has them as its
+// WHERE. It then takes two round trips, the second of which is the commit.
+//
 // # Columns
 //
 // A client sets only the columns that the entity names in Writable, and the primary key of a new

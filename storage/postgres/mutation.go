@@ -57,7 +57,7 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 		return err
 	}
 	conn := pooled.Conn().PgConn()
-	err = errUnbatched
+	err = sqltx.ErrUnbatched
 	if w.batched && len(tables) == 1 {
 		err = w.writeBatched(ctx, pipelineOf(conn, w.d.pooled), tables[0], f)
 		if conn.TxStatus() != 'I' {
@@ -67,7 +67,7 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 			return away(ctx, err)
 		}
 	}
-	if errors.Is(err, errUnbatched) {
+	if errors.Is(err, sqltx.ErrUnbatched) {
 		err = w.transact(ctx, pooled.Conn(), "BEGIN", tables, f)
 	}
 	if errors.Is(err, sqltx.ErrNotSerializable) {
@@ -95,6 +95,8 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 func (w writes) transact(ctx context.Context, conn *pgx.Conn, begin string, tables []string, f func(mutation.Tx) error) error {
 	if w.d != nil {
 		begin += "; " + w.d.settings()
+		// The statements of a sql mutation may change the session's settings.
+		pipelineOf(conn.PgConn(), w.d.pooled).configured = false
 	}
 	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: begin})
 	if err != nil {
@@ -171,7 +173,7 @@ func explain(err error) error {
 func temporary(conn *pgconn.PgConn, err error) bool {
 	err = explain(err)
 	_, unavailable := errors.AsType[*wire.Error](err)
-	return unavailable || conn.IsClosed() || errors.Is(err, errUnbatched) || errors.Is(err, mutation.ErrAgain)
+	return unavailable || conn.IsClosed() || errors.Is(err, sqltx.ErrUnbatched) || errors.Is(err, mutation.ErrAgain)
 }
 
 // Temporary implements [sqltx.Classifier].

@@ -1,9 +1,9 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
-	"errors"
 	"slices"
 	"strings"
 
@@ -13,12 +13,9 @@ import (
 	"github.com/tidewire/tidewire/mutation"
 )
 
-// errUnbatched restarts a write in an ordinary transaction.
-var errUnbatched = errors.New("postgres: the write cannot be batched")
-
-// Batched returns the store for declared inserts, updates and deletes. It assumes that a key is
-// new, and sends BEGIN and the claim together with the first batch. If the key was used before, or
-// a prepared statement is outdated, it calls the function again in an ordinary transaction.
+// Batched returns the store for declared inserts, updates and deletes. It sends BEGIN and the claim
+// together with the first batch. If the key was used before, or that batch fails, it calls the
+// function again in an ordinary transaction.
 func (w writes) Batched() mutation.Store {
 	w.batched = w.d != nil
 	return w
@@ -26,10 +23,14 @@ func (w writes) Batched() mutation.Store {
 
 // batchTx is a transaction that begins with its first batch.
 type batchTx struct {
-	pipe       *pipeline
-	keys       string            // the table of idempotency keys
-	pending    []sqltx.Statement // from BEGIN to the claim; nil once they were sent
+	pipe     *pipeline
+	keys     string // the table of idempotency keys
+	settings []sqltx.Statement
+	begun    bool
+
 	actor, key string
+	hash       []byte
+	expected   []byte // the answer that is stored with the claim
 	answer     []byte
 }
 
@@ -39,34 +40,71 @@ func command(sql string, args ...any) sqltx.Statement {
 
 // writeBatched leaves the transaction open after an error.
 func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f func(mutation.Tx) error) error {
-	tx := &batchTx{pipe: pipe, keys: keys, pending: []sqltx.Statement{command("BEGIN")}}
-	fixed, path, hasPath := strings.Cut(w.d.settings(), " SELECT ") // names in the path may have semicolons
-	for sql := range strings.SplitSeq(strings.TrimSuffix(fixed, ";"), ";") {
-		tx.pending = append(tx.pending, command(sql))
-	}
-	if hasPath {
-		tx.pending = append(tx.pending, command("SELECT "+path))
-	}
+	tx := &batchTx{pipe: pipe, keys: keys, settings: w.d.batchSettings(pipe)}
 	err := f(tx)
-	if tx.pending != nil { // f decided without knowing whether the key is new
-		return errUnbatched
+	if !tx.begun { // f decided without knowing whether the key is new
+		return sqltx.ErrUnbatched
 	}
-	if err == nil {
-		_, err = pipe.run(ctx, []sqltx.Statement{
-			command(`UPDATE `+keys+` SET answer = $3 WHERE actor = $1 AND key = $2`, tx.actor, tx.key, string(tx.answer)),
-			command("COMMIT"),
-		})
+	if err != nil {
+		return err
+	}
+	var last []sqltx.Statement
+	if !bytes.Equal(tx.answer, tx.expected) {
+		last = append(last, command(`UPDATE `+keys+` SET answer = $3 WHERE actor = $1 AND key = $2`, tx.actor, tx.key, string(tx.answer)))
+	}
+	_, err = pipe.run(ctx, append(last, command("COMMIT")))
+	if err == nil && !w.d.pooled {
+		pipe.configured = true
 	}
 	return err
 }
 
-// Claim implements [mutation.Tx]. It inserts nothing if the key tables have moved.
+// batchSettings returns [Database.settings] as separate statements. A connection that is not shared
+// through a pooler keeps the fixed ones after its first commit, and then needs them no more.
+func (d *Database) batchSettings(pipe *pipeline) (statements []sqltx.Statement) {
+	fixed, path, hasPath := strings.Cut(d.settings(), " SELECT ") // names in the path may have semicolons
+	if !d.pooled {
+		fixed = strings.ReplaceAll(fixed, "SET LOCAL", "SET")
+	}
+	if !pipe.configured {
+		for sql := range strings.SplitSeq(strings.TrimSuffix(fixed, ";"), ";") {
+			statements = append(statements, command(sql))
+		}
+	}
+	if hasPath {
+		statements = append(statements, command("SELECT "+path))
+	}
+	return statements
+}
+
+// Claim implements [mutation.Tx]. The first batch does the work.
 func (tx *batchTx) Claim(_ context.Context, actor, key string, hash []byte) (*mutation.Kept, error) {
-	tx.actor, tx.key = actor, key
-	tx.pending = append(tx.pending, command(`INSERT INTO `+tx.keys+` (actor, key, hash) SELECT $1, $2, $3
-		WHERE (`+locateKeys+`) = '{`+tx.keys+`}' ON CONFLICT DO NOTHING`, actor, key, `\x`+hex.EncodeToString(hash)))
+	tx.actor = actor
+	tx.key = key
+	tx.hash = hash
 	return nil, nil
 }
+
+// claim returns the statement that takes the key. It fails, and so keeps the rest of its batch from
+// running, if the key is not new or if there is a second table of keys: the hash is then NULL.
+func (tx *batchTx) claim() sqltx.Statement {
+	otherSchema := "public"
+	if tx.keys == publicKeys {
+		otherSchema = keySchema
+	}
+	var answer any
+	if tx.expected != nil {
+		answer = string(tx.expected)
+	}
+	// to_regclass is much faster than a query of pg_class, but fails in a schema without USAGE.
+	other := `CASE WHEN has_schema_privilege(to_regnamespace('` + otherSchema + `'), 'USAGE')
+		THEN to_regclass('` + otherSchema + `.tidewire_mutations') END`
+	return command(`INSERT INTO `+tx.keys+` (actor, key, answer, hash) VALUES ($1, $2, $3, CASE WHEN `+other+` IS NULL THEN $4::bytea END)`,
+		tx.actor, tx.key, answer, `\x`+hex.EncodeToString(tx.hash))
+}
+
+// Expect implements [sqltx.Batcher].
+func (tx *batchTx) Expect(answer []byte) { tx.expected = answer }
 
 // Keep implements [mutation.Tx].
 func (tx *batchTx) Keep(_ context.Context, answer []byte) error {
@@ -76,22 +114,28 @@ func (tx *batchTx) Keep(_ context.Context, answer []byte) error {
 
 // Batch implements [sqltx.Batcher].
 func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error) {
-	n := len(tx.pending)
-	results, err := tx.pipe.run(ctx, append(tx.pending, statements...))
-	tx.pending = nil
-	// Until the first batch has checked the schema, any error but contention may come from a
-	// statement that was prepared before a migration.
-	state := sqlState(err)
-	switch {
-	case state == "0A000", state == "26000", n > 0 && state != "" && !slices.Contains([]string{"40", "55", "57"}, state[:2]):
-		tx.pipe.stale = true
-		return nil, errUnbatched
-	case len(results) < n:
-		return nil, err
-	case n > 0 && results[n-1].Changed == 0:
-		return nil, errUnbatched
+	first := !tx.begun
+	tx.begun = true
+	var opening []sqltx.Statement
+	if first {
+		opening = slices.Concat([]sqltx.Statement{command("BEGIN")}, tx.settings, []sqltx.Statement{tx.claim()})
 	}
-	return results[n:], misfit(err)
+	results, err := tx.pipe.run(ctx, slices.Concat(opening, statements))
+	state := sqlState(err)
+	class := state[:min(len(state), 2)]
+	contention := class == "40" || class == "55" || class == "57"
+	switch {
+	case first && (class == "23" || class == "P0"): // a repeated key, a constraint or a trigger
+		return nil, sqltx.ErrUnbatched
+	case state == "0A000", state == "26000", first && state != "" && !contention:
+		// Until the first batch has checked the schema, the error may come from a statement that
+		// was prepared before a migration.
+		tx.pipe.stale = true
+		return nil, sqltx.ErrUnbatched
+	case len(results) < len(opening):
+		return nil, err
+	}
+	return results[len(opening):], misfit(err)
 }
 
 // Temporary implements [sqltx.Classifier].
@@ -107,4 +151,4 @@ func (tx *batchTx) Select(ctx context.Context, q feed.Select) ([]row.Row, error)
 }
 
 // Run falls back to an ordinary transaction: a statement without its table cannot stay prepared.
-func (tx *batchTx) Run(context.Context, string, []any) (int64, error) { return 0, errUnbatched }
+func (tx *batchTx) Run(context.Context, string, []any) (int64, error) { return 0, sqltx.ErrUnbatched }

@@ -21,6 +21,8 @@ type pipeline struct {
 	names   map[preparedKey]string
 	last    int
 	stale   bool // empty the cache with the next batch
+	// configured means that the session has the settings of a write: see Database.batchSettings.
+	configured bool
 }
 
 // preparedKey includes the table's description, because parameter types are fixed when a statement

@@ -53,7 +53,8 @@ func batchedUpdate(t *testing.T, pooled bool, connections int) (writes, func(key
 	}
 }
 
-func TestDeclaredUpdateTakesThreeRoundTrips(t *testing.T) {
+// The update sets a column that its rule reads, so it cannot be conditional.
+func TestStepwiseUpdateTakesThreeRoundTrips(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"direct", "pooled"} {
 		store, update := batchedUpdate(t, name == "pooled", 1)

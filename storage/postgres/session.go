@@ -21,8 +21,8 @@ import (
 const applicationName = "tidewire"
 
 // formats fixes the output formats that package row parses. Settings that change what a value
-// means, such as TimeZone, lc_monetary or the order of day and month, stay the database's. All
-// settings are local to a transaction, so none leaks to the application through a pooler.
+// means, such as TimeZone, lc_monetary or the order of day and month, stay the database's.
+// Behind a pooler all settings are local to a transaction, so none leaks to the application.
 const formats = `SET LOCAL DateStyle = ISO; SET LOCAL bytea_output = hex; SET LOCAL extra_float_digits = 3;`
 
 // catalogSettings precedes each catalog query, so that names come schema-qualified.
