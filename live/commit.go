@@ -216,6 +216,7 @@ func (e *Engine) reset(at feed.Position, reason string) {
 		tables = append(tables, t)
 	}
 	e.mu.Unlock()
+	e.dependents.router.OldRows.Reset()
 	e.expire(true)
 	for _, t := range tables {
 		t.mu.Lock()

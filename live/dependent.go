@@ -84,6 +84,7 @@ func (dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBat
 // unavailable, the caller gets the last result, as earlier callers have it. A query in SQL does not
 // wait, because its reads may take any time.
 func (dependent) awaitCurrent(ctx context.Context, en *Entry) error {
+	en.awaitOldRows(ctx)
 	if en.ident.t.def.SQL != "" {
 		return nil
 	}
@@ -132,6 +133,7 @@ type rowID struct {
 // commitLocked makes the entries stale whose inner rows a transaction changes, and appends those
 // whose includes it changes.
 func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
+	tx = d.router.OldRows.Complete(tx)
 	for _, c := range d.cuts {
 		c.keep(tx)
 	}

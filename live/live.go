@@ -225,6 +225,7 @@ func New(o Options) *Engine {
 	e.reads.init(e)
 	e.checks.wake, e.probes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
+	e.dependents.router.OldRows = e.newOldRows()
 	return e
 }
 
@@ -276,6 +277,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	all.Go(func() { e.runLinger(ctx) })
 	all.Go(func() { e.runTicks(ctx) })
 	all.Go(func() { e.runAudits(ctx) })
+	all.Go(func() { e.dependents.router.OldRows.Run(ctx) })
 	all.Go(func() { e.runWatchdog(ctx) })
 	all.Go(func() {
 		<-ctx.Done()

@@ -109,6 +109,8 @@ func TestCountsAndSumsNeedNoStatement(t *testing.T) {
 		for _, rows := range []int{0, testenv.Size(2*sqlinfo.MaxWatchedRows, 1_000_000)} {
 			if rows > 0 {
 				db.addEntries(rows, "1, i % 5, i")
+			}
+			if rows > sqlinfo.MaxOldRowBytes/(2*sqlinfo.OldRowOverhead) {
 				db.sendOldRows()
 			}
 			e.runSteps(db, query.Definition{Values: sums}, steps...)

@@ -95,5 +95,5 @@ func (w *watcher) forgetRows() {
 	}
 	w.postings = slices.Clone(slices.DeleteFunc(w.postings, func(p uint64) bool { return byKeys[p] }))
 	w.rows = nil
-	w.post(withoutRows)
+	w.postWithoutRows()
 }

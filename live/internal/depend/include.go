@@ -57,7 +57,7 @@ func (t *Tracker) Take() (changes []Change) {
 // forward keeps a change for [Tracker.Take]. It reports whether the result has to be read instead,
 // which also bounds the keys that accumulate.
 func (w *watcher) forward(c change) bool {
-	if reads := w.Query.Reads; c.Old != nil && c.New != nil && c.Old.Complete(reads) && !reads.Differs(c.Old, c.New) {
+	if w.unchanged(c.Old, c.New, c.Op) {
 		return false
 	}
 	held := w.index.postings.has(posting(byKey, c.key), w) // a collision only forwards a change too many

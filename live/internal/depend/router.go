@@ -8,18 +8,24 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/oldrows"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // Router finds the trackers that a change affects. The zero value is ready. A router and its
 // trackers are not safe for concurrent use.
 type Router struct {
+	// OldRows is asked for the old rows that watchers without rows rely on. It may be nil. The
+	// caller passes transactions through it before [Router.Commit].
+	OldRows *oldrows.Store
+
 	tables map[row.Name]map[*row.Table]*index // by the description that queries were compiled for
 }
 
 // index holds the watchers of one table by hashes. A collision only adds a candidate.
 type index struct {
 	table    *row.Table
+	oldRows  *oldrows.Store
 	postings postings
 	layouts  map[columns]struct{} // that postings were made for
 }
@@ -80,7 +86,17 @@ func (w *watcher) postKeys() {
 		w.include.keys, unknown = nil, w.include.totals
 	}
 	if unknown {
-		w.post(withoutRows)
+		w.postWithoutRows()
+	}
+}
+
+// postWithoutRows files a watcher that can recognize a row only by its old values.
+func (w *watcher) postWithoutRows() {
+	w.post(withoutRows)
+	x := w.index
+	stored := x.table.Schema != "" // The table of a named set has no schema, and no changes.
+	if x.oldRows != nil && stored {
+		w.release = x.oldRows.Need(x.table, w.Query.Reads)
 	}
 }
 
@@ -103,7 +119,7 @@ func (r *Router) index(t *row.Table) *index {
 	}
 	versions := r.tables[t.Identity()]
 	if versions[t] == nil {
-		versions[t] = &index{t, postings{}, map[columns]struct{}{}}
+		versions[t] = &index{t, r.OldRows, postings{}, map[columns]struct{}{}}
 	}
 	return versions[t]
 }
@@ -114,6 +130,10 @@ func (r *Router) Remove(t *Tracker) {
 		return
 	}
 	for _, w := range t.watchers {
+		if w.release != nil {
+			w.release()
+			w.release = nil
+		}
 		x := w.index
 		for _, p := range w.postings {
 			x.postings.remove(p, w)

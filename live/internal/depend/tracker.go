@@ -39,6 +39,7 @@ type watcher struct {
 	postings []uint64
 	index    *index
 	include  *include
+	release  func() // ends its need for old rows; nil if it has none
 }
 
 // retryLargeAfter is the number of loads that skip a watch that had too many rows.

@@ -1,0 +1,99 @@
+package relations_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+// identityUsers is the number of users, each with a project of more issues than a result keeps.
+const identityUsers = 4
+
+// identityCost is what a transaction makes the engine read.
+type identityCost struct{ statements, rows uint64 }
+
+var identityWrites = []string{
+	"UPDATE issues SET body = 'x' WHERE id = 5",
+	"UPDATE issues SET body = (SELECT string_agg(md5(i::text), '') FROM generate_series(1, 200) i) WHERE id = 6",
+	"UPDATE issues SET title = 'crash', points = 9 WHERE id = 6",
+	"UPDATE issues SET title = repeat('crash ', 20) WHERE id = 7",
+	"UPDATE issues SET body = 'y' WHERE id = 7",
+	"UPDATE issues SET open = FALSE WHERE id = 9",
+	"UPDATE issues SET project_id = 2 WHERE id = 13",
+	"INSERT INTO issues VALUES (-1, 1, 1, 'crash', '', TRUE, 1)",
+	"DELETE FROM issues WHERE id = -1",
+	"DELETE FROM issues WHERE id = 7",
+	"UPDATE people SET email = 'x' WHERE id = 1",
+}
+
+// measureIdentity opens a query for each user, and returns what each of identityWrites costs and
+// leads to.
+func measureIdentity(t *testing.T, identity string, def query.Definition) (costs []identityCost, results []string) {
+	db := openPostgres(t, testenv.Postgres(t))
+	db.exec(fmt.Sprintf(`CREATE TABLE projects (id integer PRIMARY KEY); CREATE TABLE members (id integer PRIMARY KEY, user_id integer, project_id integer);
+		CREATE TABLE people (id integer PRIMARY KEY, name text, email text);
+		CREATE TABLE issues (id integer PRIMARY KEY, project_id integer, person_id integer, title text, body text, open boolean, points integer);
+		INSERT INTO projects SELECT generate_series(0, %[1]d - 1); INSERT INTO members SELECT id, id, id FROM projects;
+		INSERT INTO people SELECT i, 'p' || i FROM generate_series(0, %[3]d) i;
+		INSERT INTO issues SELECT i, i %% %[1]d, i %% 3, CASE WHEN i < 20 THEN 'crash' END, '', TRUE, 1 FROM generate_series(0, %[1]d * %[2]d) i;
+		ALTER TABLE issues REPLICA IDENTITY %[4]s; ALTER TABLE people REPLICA IDENTITY %[4]s; ANALYZE`,
+		identityUsers, sqlinfo.MaxWatchedRows+10, sqlinfo.MaxCommonRows, identity))
+	for _, name := range []string{"projects", "members", "people", "issues"} {
+		db.table(name)
+	}
+	e := start(db)
+	check(t,
+		e.DeclareEntity(live.Entity{Name: "project", From: "projects", Visible: "id IN (SELECT project_id FROM members WHERE user_id = $actor.id)"}),
+		e.DeclareEntity(live.Entity{Name: "issue", From: "issues", Visible: "project_id IN VISIBLE project"}))
+	entries := []*live.Entry{must(e.try(def, ""))}
+	for user := range identityUsers {
+		entries = append(entries, e.open(entries[0].Query().Definition.Name, "", user))
+	}
+	e.settle(entries...)
+	for _, sql := range identityWrites {
+		before := e.Stats()
+		db.exec(sql)
+		e.settle(entries...)
+		after := e.Stats()
+		costs = append(costs, identityCost{after.Selects - before.Selects, after.RowsRead - before.RowsRead})
+		shown := ""
+		for _, en := range entries {
+			shown += brief(en)
+		}
+		results = append(results, shown)
+	}
+	return costs, results
+}
+
+func TestDefaultIdentityRereadsNoMoreThanFull(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	for name, def := range map[string]query.Definition{
+		"search":  {SQL: "SELECT id, title FROM issues WHERE to_tsvector('english', title) @@ websearch_to_tsquery('english', 'crash') ORDER BY id DESC LIMIT 20"},
+		"leaders": {SQL: "SELECT p.id, p.name, sum(i.points) AS points FROM people p JOIN issues i ON i.person_id = p.id GROUP BY p.id, p.name ORDER BY p.id"},
+		"groups":  {Entity: "issue", Where: "open", Group: []string{"person_id"}, Values: sums},
+		"counts":  {Entity: "project", Include: map[string]query.Include{"open": {Count: "issue", By: "project_id", Where: "open"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			fullCosts, fullResults := measureIdentity(t, "FULL", def)
+			costs, results := measureIdentity(t, "DEFAULT", def)
+			for i, sql := range identityWrites {
+				// Two results that are read at once may or may not share their statements.
+				if costs[i].rows > fullCosts[i].rows || costs[i].statements > 2*fullCosts[i].statements {
+					t.Errorf("%s: DEFAULT costs %+v, and FULL %+v", sql, costs[i], fullCosts[i])
+				}
+				if results[i] != fullResults[i] {
+					t.Errorf("%s: DEFAULT shows %s, and FULL %s", sql, results[i], fullResults[i])
+				}
+			}
+			if costs[0].statements > 0 {
+				t.Errorf("an update of an unread column caused %d statements", costs[0].statements)
+			}
+		})
+	}
+}
