@@ -86,6 +86,8 @@ func (l *lagging) Run(ctx context.Context, sink feed.Sink) error {
 	return l.Database.Run(ctx, l)
 }
 
+func (l *lagging) Unwrap() feed.Database { return l.Database }
+
 func (l *lagging) Commit(tx *feed.Tx) {
 	l.gate.RLock()
 	defer l.gate.RUnlock()

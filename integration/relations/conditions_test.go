@@ -82,6 +82,17 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 					oracles[must(e.try(query.Definition{From: def.From, Visible: def.Where}, ""))] = w.oracle(def, 1)
 				}
 			}
+			for len(oracles) < 18 { // two actors of each of these can share a result
+				def, plain := w.pinnedQuery(fmt.Sprint("p", len(e.Queries())))
+				negates := strings.Contains(def.Visible, "NOT ") || strings.Contains(def.Visible, "VISIBLE")
+				if negates || must(query.CompileWith(def, w.tables[def.From], w.catalog)).Class != query.Dependent {
+					continue
+				}
+				check(t, e.Declare(def))
+				for actor := range 2 {
+					oracles[e.open(def.Name, pinnedInput, actor)] = w.oracle(plain, actor)
+				}
+			}
 			for range 6 {
 				e.settle(slices.Collect(maps.Keys(oracles))...)
 				release, sql := e.holdReads(), w.transaction(r)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -76,6 +77,23 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 			entries, oracles[en], actors[en] = append(entries, en), w.oracle(def, actor), actor
 		}
 	}
+	var pinned []*live.Entry
+	for i := range 3 {
+		def, plain := w.pinnedQuery(fmt.Sprint(w.names[0], "p", i))
+		if i > 0 {
+			def.Include = w.includes(i)
+		}
+		def.From = ""
+		check(t, e.DeclareOver("all "+plain.From, def, nil))
+		for actor := range 3 {
+			en := e.open(def.Name, pinnedInput, actor)
+			defer en.Release()
+			pinned = append(pinned, en)
+			oracles[en] = w.oracle(plain, actor)
+			actors[en] = actor
+		}
+	}
+	entries = append(entries, pinned...)
 	for round := range 12 {
 		release := func() {}
 		if round%5 == 3 {
@@ -104,7 +122,7 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 		compareTwins(t, db, e, twins)
 		o := &oracle{w, db, map[string][]row.Row{}}
 		for _, en := range entries {
-			if round == 0 {
+			if round == 0 && !slices.Contains(pinned, en) {
 				compareExplanations(t, db, e, w, en, actors[en])
 			}
 			q := en.Query()

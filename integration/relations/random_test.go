@@ -138,6 +138,26 @@ func (w *world) query(name string) *query.Query {
 	}
 }
 
+// pinnedQuery returns a random query whose rule reads only the column a, which its input pins. Its
+// actors can therefore share one result. plain is the same query for [world.oracle], with '1' as
+// the input.
+func (w *world) pinnedQuery(name string) (def, plain query.Definition) {
+	for {
+		def = w.query(name).Definition
+		own := func(column string) string { return def.From + "." + column }
+		def.Visible = strings.NewReplacer(own("id"), own("a"), own("u"), own("a"), own("b"), own("a"), own("n < 60"), own("a <> '0'")).Replace(def.Where)
+		def.Where = "a = $a"
+		if _, err := query.CompileWith(def, w.tables[def.From], w.catalog); err == nil {
+			plain = def
+			plain.Where = "a = '1' AND (" + def.Visible + ")"
+			return def, plain
+		}
+	}
+}
+
+// pinnedInput is the input for which [world.pinnedQuery] returns the plain query.
+const pinnedInput = `{"a":"1"}`
+
 // oracle returns a definition as plain SQL.
 func (w *world) oracle(def query.Definition, actor int) query.Statement {
 	sql := "SELECT * FROM " + def.From + " WHERE " + w.expand(def.Where) + " ORDER BY n DESC, id, u"

@@ -1,0 +1,314 @@
+package relations_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Each query of a workspace is open for every pair of these ids of people and values of $p.
+var (
+	workspaceActors = []int{1, 2, 3}
+	workspaceInputs = []int{1, 2}
+)
+
+// root returns an entity and a condition. Most conditions pin the column that the entity's rule
+// reads; some only seem to.
+func (w *workspace) root() (entity, where string) {
+	const pinned = "project_id = $p"
+	choice := pick(w.Rand, [][2]string{
+		{"issue", pinned},
+		{"issue", pinned},
+		{"issue", pinned},
+		{"issue", pinned},
+		{"issue", pinned + " AND points < 4"},
+		{"issue", pinned + " AND coalesce(points, 0) < 4"},
+		{"issue", pinned + " AND person_id = $actor.id"},
+		{"issue", pinned + " AND id IN (SELECT issue_id FROM issue_label WHERE label_id < 3)"},
+		{"issue", pinned + " OR points = 1"},
+		{"issue", "project_id IN ($p, 3)"},
+		{"issue", "id = $p"},
+		{"issue", "person_id = $actor.id"},
+		{"issue", ""},
+		{"comment", "issue_id = $p"},
+		{"comment", "issue_id = $p"},
+		{"label", pinned},
+		{"project", "id = $p"},
+		{"project", ""},
+		{"person", ""},
+	}...)
+	return choice[0], choice[1]
+}
+
+func (w *workspace) order() string {
+	return pick(w.Rand, "id", "id DESC", "id DESC", "v DESC", "points DESC", "title", "amount, big DESC")
+}
+
+func (w *workspace) columns() []string {
+	return pick(w.Rand, nil, []string{"v"}, []string{"v", "title", "amount"})
+}
+
+// list returns a query for rows. It always reads several tables, because only then is each of its
+// frames promised to be a state of the database.
+func (w *workspace) list(name string) query.Definition {
+	def := query.Definition{Name: name, Order: w.order(), Limit: pick(w.Rand, 0, 2, 4), Columns: w.columns()}
+	def.Entity, def.Where = w.root()
+	if def.Entity == w.large {
+		def.Limit = 3
+	}
+	if w.rules[def.Entity] == "" || w.IntN(5) > 0 {
+		def.Include = w.includes(def.Entity, pick(w.Rand, 1, 2, 3), strings.Contains(def.Where, "$p"))
+	}
+	return def
+}
+
+// includes returns includes of up to so many levels for the rows of a table.
+func (w *workspace) includes(parent string, levels int, hasInput bool) map[string]query.Include {
+	all := map[string]query.Include{}
+	for i := range 1 + w.IntN(pick(w.Rand, 2, 3)) {
+		inc, table, toOne := w.relation(parent)
+		inc.Where = w.includeWhere(table, hasInput)
+		kind := pick(w.Rand, "one", "many", "many", "many", "count", "count", "sum", "sum", "min", "max")
+		if toOne {
+			kind = "one"
+		}
+		if kind == "one" && inc.By != "" && !toOne { // for one, By would name the parent's column
+			inc.On = map[string]string{inc.By: "id"}
+			inc.By = ""
+		}
+		number := table + "." + pick(w.Rand, "points", "big", "amount")
+		switch kind {
+		case "one":
+			inc.One = table
+		case "many":
+			inc.Many = table
+			inc.Limit = pick(w.Rand, 0, 1, 2)
+			if table == w.large {
+				inc.Limit = 2
+			}
+		case "count":
+			inc.Count = table
+		case "sum":
+			inc.Sum = number
+		case "min":
+			inc.Min = pick(w.Rand, number, table+".title")
+		case "max":
+			inc.Max = number
+		}
+		if kind == "one" || kind == "many" {
+			inc.Columns = w.columns()
+			if !toOne {
+				inc.Order = w.order()
+			}
+			if levels > 1 && w.IntN(2) == 0 {
+				inc.Include = w.includes(table, levels-1, hasInput)
+			}
+		}
+		all[fmt.Sprint("i", i)] = inc
+	}
+	return all
+}
+
+// junctions are the values of [query.Include.Through], by parent and related table.
+var junctions = map[[2]string][3]string{
+	{"issue", "label"}:    {"issue_label", "issue_id", "label_id"},
+	{"label", "issue"}:    {"issue_label", "label_id", "issue_id"},
+	{"project", "person"}: {"member", "project_id", "person_id"},
+	{"person", "project"}: {"member", "person_id", "project_id"},
+}
+
+// relation returns an include that only says how a random table is joined to the parent. toOne
+// means that the parent refers to it.
+func (w *workspace) relation(parent string) (inc query.Include, table string, toOne bool) {
+	for {
+		table = pick(w.Rand, entityTables...)
+		ref := pick(w.Rand, references...)
+		j, linked := junctions[[2]string{parent, table}]
+		switch {
+		case linked && w.IntN(8) == 0:
+			return query.Include{Through: fmt.Sprintf("%s (%s, %s)", j[0], j[1], j[2])}, table, false
+		case ref.table == parent && ref.target == table && w.IntN(2) == 0:
+			return query.Include{By: ref.column}, table, true
+		case ref.table == table && ref.target == parent:
+			return query.Include{By: ref.column}, table, false
+		}
+	}
+}
+
+func (w *workspace) includeWhere(table string, hasInput bool) string {
+	if w.IntN(2) == 0 {
+		return ""
+	}
+	conditions := []string{"points < 3", "points < 3", "points >= parent.points", "coalesce(points, 0) < 3", "points <> $actor.id"}
+	if hasInput {
+		conditions = append(conditions, "id <> $p")
+	}
+	if slices.Contains(columnsOf(table), "person_id") {
+		conditions = append(conditions, "person_id = $actor.id", "person_id IN (SELECT person_id FROM member WHERE project_id = 1)")
+	}
+	return pick(w.Rand, conditions...)
+}
+
+// totals returns a query with values, and perhaps groups.
+func (w *workspace) totals(name string) query.Definition {
+	def := query.Definition{Name: name, Values: map[string]string{}}
+	for def.Entity != "issue" && def.Entity != "comment" {
+		def.Entity, def.Where = w.root()
+	}
+	functions := []string{"count(*)", "count(points)", "sum(points)", "sum(big)", "sum(amount)", "sum(amount)"}
+	if w.IntN(3) == 0 {
+		functions = append(functions, "min(points)", "max(big)", "max(amount)", "min(title)")
+	}
+	for i := range 1 + w.IntN(4) {
+		def.Values[fmt.Sprint("x", i)] = pick(w.Rand, functions...)
+	}
+	def.Group = pick(w.Rand, nil, nil, []string{"person_id"}, []string{"points", "person_id"}, []string{"amount"}, []string{"title"})
+	if def.Group != nil {
+		def.Order = pick(w.Rand, "", "x0", "x0 DESC", def.Group[0]+" DESC")
+		def.Limit = pick(w.Rand, 0, 0, 2)
+	}
+	return def
+}
+
+// oracleSQL writes queries as plain SQL that returns JSON, independently of the compiler. All
+// scalars are cast to text, so that they are compared to the digit.
+type oracleSQL struct {
+	*workspace
+	aliases int
+}
+
+// forAll returns a statement with a row for each actor and input, in the order of [askIndex].
+func (o *oracleSQL) forAll(expression string) string {
+	var asks []string
+	for _, actor := range workspaceActors {
+		for _, input := range workspaceInputs {
+			asks = append(asks, fmt.Sprintf("SELECT %d AS actor, %d AS p", actor, input))
+		}
+	}
+	expression = strings.NewReplacer("$actor.id", "ask.actor", "$p", "ask.p").Replace(expression)
+	return "SELECT CAST(" + expression + " AS text) FROM (" + strings.Join(asks, " UNION ALL ") + ") ask ORDER BY ask.actor, ask.p"
+}
+
+func askIndex(actor, input int) int {
+	return slices.Index(workspaceActors, actor)*len(workspaceInputs) + slices.Index(workspaceInputs, input)
+}
+
+// visible returns a FROM and a WHERE for the rows of an entity that the actor may see.
+func (o *oracleSQL) visible(entity string) string {
+	rule := visibleCall.ReplaceAllStringFunc(o.rules[entity], func(call string) string {
+		return "(SELECT id" + o.visible(strings.TrimPrefix(call, "VISIBLE ")) + ")"
+	})
+	return " FROM " + entity + " WHERE (" + cmp.Or(rule, "TRUE") + ")"
+}
+
+func (o *oracleSQL) alias() string {
+	o.aliases++
+	return fmt.Sprint("t", o.aliases)
+}
+
+// object returns a JSON object of columns and includes.
+func (o *oracleSQL) object(alias, table string, columns []string, includes map[string]query.Include) string {
+	var members []string
+	for _, column := range columns {
+		members = append(members, fmt.Sprintf("'%s', CAST(%s.%[1]s AS text)", column, alias))
+	}
+	for _, name := range slices.Sorted(maps.Keys(includes)) {
+		members = append(members, "'"+name+"', "+o.include(alias, table, includes[name]))
+	}
+	if o.engine == row.SQLite {
+		return "json_object(" + strings.Join(members, ", ") + ")"
+	}
+	return "json_build_object(" + strings.Join(members, ", ") + ")"
+}
+
+// array returns a JSON array with an object for each row of a SELECT.
+func (o *oracleSQL) array(object, rows, alias string) string {
+	if o.engine == row.SQLite {
+		return "json((SELECT json_group_array(" + object + ") FROM (" + rows + ") " + alias + "))"
+	}
+	return "(SELECT coalesce(json_agg(" + object + "), '[]') FROM (" + rows + ") " + alias + ")"
+}
+
+func orderAndLimit(order string, key []string, limit int) string {
+	terms := slices.DeleteFunc(append([]string{order}, key...), func(term string) bool { return term == "" })
+	if len(terms) == 0 {
+		return ""
+	}
+	// Without a limit, SQLite may ignore the order of a subquery.
+	return fmt.Sprint(" ORDER BY ", strings.Join(terms, ", "), " LIMIT ", cmp.Or(limit, 1_000_000))
+}
+
+func shownColumns(table string, chosen []string) []string {
+	if chosen == nil {
+		return columnsOf(table)
+	}
+	return append([]string{"id"}, chosen...)
+}
+
+func (o *oracleSQL) include(parent, parentTable string, inc query.Include) string {
+	kind, table, column := inc.Target()
+	var link string
+	switch {
+	case inc.Through != "":
+		j := junctions[[2]string{parentTable, table}]
+		link = fmt.Sprintf("id IN (SELECT j.%s FROM %s j WHERE j.%s = parent.id)", j[2], j[0], j[1])
+	case inc.On != nil:
+		link = slices.Collect(maps.Keys(inc.On))[0] + " = parent.id"
+	case kind == "one":
+		link = "id = parent." + inc.By
+	default:
+		link = inc.By + " = parent.id"
+	}
+	from := o.visible(table) + strings.ReplaceAll(" AND "+link+" AND ("+cmp.Or(inc.Where, "TRUE")+")", "parent.", parent+".")
+	if kind != "one" && kind != "many" {
+		return "(SELECT CAST(" + kind + "(" + cmp.Or(column, "*") + ") AS text)" + from + ")"
+	}
+	alias := o.alias()
+	object := o.object(alias, table, shownColumns(table, inc.Columns), inc.Include)
+	if kind == "many" {
+		return o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, []string{"id"}, inc.Limit), alias)
+	}
+	return "(" + o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, []string{"id"}, 1), alias) + " -> 0)"
+}
+
+// result returns a statement for the results of a query.
+func (o *oracleSQL) result(def query.Definition) string {
+	alias := o.alias()
+	from := o.visible(def.Entity) + " AND (" + cmp.Or(def.Where, "TRUE") + ")"
+	if !def.Derived() {
+		object := o.object(alias, def.Entity, shownColumns(def.Entity, def.Columns), def.Include)
+		return o.forAll(o.array(object, "SELECT *"+from+orderAndLimit(def.Order, []string{"id"}, def.Limit), alias))
+	}
+	names, list := slices.Clone(def.Group), slices.Clone(def.Group)
+	for _, name := range slices.Sorted(maps.Keys(def.Values)) {
+		names = append(names, name)
+		list = append(list, def.Values[name]+" AS "+name)
+	}
+	if def.Group != nil {
+		key := def.Group
+		if o.engine == row.PostgreSQL && key[0] == "title" { // a key breaks ties by its bytes
+			key = []string{`title COLLATE "C"`}
+		}
+		from += " GROUP BY " + strings.Join(def.Group, ", ") + orderAndLimit(def.Order, key, def.Limit)
+	}
+	return o.forAll(o.array(o.object(alias, "", names, nil), "SELECT "+strings.Join(list, ", ")+from, alias))
+}
+
+// versions returns a statement for the versions of rows that each actor may see, as in [versionOf].
+// It leaves out the bulk of a large table.
+func (o *oracleSQL) versions() string {
+	var selects []string
+	for _, table := range entityTables {
+		selects = append(selects, fmt.Sprintf("SELECT '%s ' || id || ' ' || v AS version%s AND id < %d", table, o.visible(table), firstBulkID))
+	}
+	return o.forAll(o.array("version", strings.Join(selects, " UNION ALL "), o.alias()))
+}
+
+func versionOf(table string, object map[string]any) string {
+	return fmt.Sprint(table, " ", object["id"], " ", object["v"])
+}

@@ -1,0 +1,336 @@
+package relations_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// workspace is an issue tracker with random constraints, replica identities and rules. Unlike a
+// [world], it has the shapes that the engine shares and maintains without reading: rules that an
+// input pins, foreign keys, junction tables and exact sums.
+type workspace struct {
+	*rand.Rand
+	engine row.Engine
+	setup  []string          // creates and fills the tables
+	rules  map[string]string // by entity
+	// large names the table that also has rows with the ids from firstBulkID on, if any.
+	large string
+	// stamp counts the statements that write. Each stores it in the column v of its rows.
+	stamp int
+}
+
+// reference is a column that holds the id of another row, with or without a foreign key.
+type reference struct{ table, column, target string }
+
+var (
+	// entityTables are in an order in which they can be filled.
+	entityTables   = []string{"person", "project", "label", "issue", "comment"}
+	junctionTables = []string{"member", "issue_label"}
+	// idRange is the highest id of each table. A quarter of the ids is free at first.
+	idRange    = map[string]int{"person": 5, "project": 4, "label": 5, "issue": 16, "comment": 32, "member": 12, "issue_label": 32}
+	references = []reference{
+		{"label", "project_id", "project"},
+		{"issue", "project_id", "project"},
+		{"issue", "person_id", "person"},
+		{"issue", "parent_id", "issue"},
+		{"comment", "issue_id", "issue"},
+		{"comment", "person_id", "person"},
+		{"member", "project_id", "project"},
+		{"member", "person_id", "person"},
+		{"issue_label", "issue_id", "issue"},
+		{"issue_label", "label_id", "label"},
+	}
+	// dataColumns are in every table, beside id, v and its references.
+	dataColumns = []string{"title", "points", "big", "amount"}
+)
+
+const firstBulkID = 1000
+
+func referencesOf(table string) []reference {
+	return slices.DeleteFunc(slices.Clone(references), func(ref reference) bool { return ref.table != table })
+}
+
+func columnsOf(table string) []string {
+	columns := append([]string{"id", "v"}, dataColumns...)
+	for _, ref := range referencesOf(table) {
+		columns = append(columns, ref.column)
+	}
+	return columns
+}
+
+func initialRows(table string) int { return idRange[table] * 3 / 4 }
+
+func newWorkspace(r *rand.Rand, engine row.Engine) *workspace {
+	w := &workspace{Rand: r, engine: engine}
+	w.chooseRules()
+	constrained := pick(r, 0, 50, 100) // the percentage of references that have a foreign key
+	full := pick(r, 0, 50, 100)
+	tables := slices.Concat(entityTables, junctionTables)
+	var afterwards []string
+	for _, table := range tables {
+		afterwards = append(afterwards, w.createTable(table, constrained)...)
+		if engine == row.PostgreSQL && r.IntN(100) < full {
+			w.setup = append(w.setup, "ALTER TABLE "+table+" REPLICA IDENTITY FULL")
+		}
+	}
+	for _, table := range tables {
+		for id := 1; id <= initialRows(table); id++ {
+			existing := map[string]string{}
+			for _, ref := range referencesOf(table) {
+				most := initialRows(ref.target)
+				if ref.target == table {
+					most = id
+				}
+				existing[ref.column] = fmt.Sprint(w.lowID(most))
+			}
+			w.setup = append(w.setup, w.insert(table, id, existing))
+		}
+	}
+	w.addBulk()
+	if engine == row.PostgreSQL { // a table with pending checks cannot be altered
+		w.setup = append(w.setup, "SET CONSTRAINTS ALL IMMEDIATE")
+	}
+	w.setup = append(w.setup, afterwards...)
+	return w
+}
+
+func (w *workspace) chooseRules() {
+	const memberships = "(SELECT project_id FROM member WHERE person_id = $actor.id"
+	const inProject = "project_id IN VISIBLE project"
+	w.rules = map[string]string{
+		"project": pick(w.Rand,
+			"id IN "+memberships+")",
+			"id IN "+memberships+")",
+			"id IN "+memberships+" AND points > 0)",
+			"EXISTS (SELECT 1 FROM member m WHERE m.project_id = project.id AND m.person_id = $actor.id)",
+			"points = 1 OR id IN "+memberships+")",
+			"id IN "+memberships+") AND NOT EXISTS (SELECT 1 FROM label l WHERE l.project_id = project.id AND l.points = $actor.id)",
+			"id IN "+memberships+" AND coalesce(points, 1) > 0)",
+		),
+		"issue": pick(w.Rand,
+			inProject, inProject, inProject,
+			"project_id IN "+memberships+")",
+			inProject+" AND (points < 4 OR points IS NULL)",
+			inProject+" AND (points < 3 OR person_id = $actor.id)",
+			inProject+" OR person_id = $actor.id",
+		),
+		"comment": pick(w.Rand, "", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue AND (points < 3 OR person_id = $actor.id)"),
+		"label":   pick(w.Rand, "", "", inProject),
+		"person":  pick(w.Rand, "", "", "", "id IN (SELECT person_id FROM member WHERE "+inProject+")"),
+	}
+}
+
+// createTable adds a table to the setup, and returns the statements that follow its rows.
+func (w *workspace) createTable(table string, constrained int) (afterwards []string) {
+	collation := "NOCASE"
+	if w.engine == row.PostgreSQL {
+		collation = `"und-x-icu"` // only the database knows this order
+	}
+	parts := []string{"id integer NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric"}
+	key := "id"
+	refs := referencesOf(table)
+	junction := slices.Contains(junctionTables, table)
+	if junction && w.IntN(3) > 0 { // otherwise a link can exist twice
+		key = refs[0].column + ", " + refs[1].column
+	}
+	for _, ref := range refs {
+		column := ref.column + " integer"
+		actions := []string{"", "ON DELETE CASCADE ON UPDATE CASCADE", "ON DELETE CASCADE ON UPDATE CASCADE"}
+		if junction {
+			column += " NOT NULL"
+		} else {
+			actions = append(actions, "ON DELETE SET NULL")
+		}
+		target := " REFERENCES " + ref.target + " (id) " + pick(w.Rand, actions...) + pick(w.Rand, "", " DEFERRABLE INITIALLY DEFERRED")
+		switch {
+		case w.IntN(100) >= constrained:
+		case w.engine == row.PostgreSQL && w.IntN(6) == 0:
+			// A constraint that is not validated leaves children whose parent can come later.
+			orphan := w.insert(table, idRange[table], referencesTo(table, ref.column, idRange[ref.target]))
+			afterwards = slices.Insert(afterwards, 0, orphan)
+			afterwards = append(afterwards, "ALTER TABLE "+table+" ADD FOREIGN KEY ("+ref.column+")"+target+" NOT VALID")
+		default:
+			column += target
+		}
+		parts = append(parts, column)
+		afterwards = append(afterwards, fmt.Sprintf("CREATE INDEX %s_%s ON %[1]s (%[2]s)", table, ref.column))
+	}
+	w.setup = append(w.setup, fmt.Sprintf("CREATE TABLE %s (%s, PRIMARY KEY (%s))", table, strings.Join(parts, ", "), key))
+	return afterwards
+}
+
+// referencesTo returns values for a table's references: id for one column, and 1 for the others.
+func referencesTo(table, column string, id int) map[string]string {
+	values := map[string]string{}
+	for _, ref := range referencesOf(table) {
+		values[ref.column] = "1"
+	}
+	values[column] = fmt.Sprint(id)
+	return values
+}
+
+// addBulk may give one parent about as many children as the engine keeps in memory for an
+// aggregate (200) or a watch (2,000), so that writes cross these bounds in both directions.
+func (w *workspace) addBulk() {
+	rows := 196
+	switch n := w.IntN(16); {
+	case n < 4:
+		w.large = "comment"
+	case n < 6:
+		w.large = "issue"
+	case n < 7:
+		w.large = "issue"
+		rows = 1996
+	default:
+		return
+	}
+	w.setup = append(w.setup, w.insertBulk(firstBulkID, firstBulkID+rows))
+}
+
+func (w *workspace) insertBulk(from, to int) string {
+	w.stamp++
+	return fmt.Sprintf(`WITH RECURSIVE n(i) AS (SELECT %d UNION ALL SELECT i + 1 FROM n WHERE i < %d)
+		INSERT INTO %s (id, v, title, points, big, amount, %s, person_id) SELECT i, %d, 'c', i %% 5, i, 0.25, 1, 1 + i %% 3 FROM n WHERE TRUE ON CONFLICT DO NOTHING`,
+		from, to, w.large, referencesOf(w.large)[0].column, w.stamp)
+}
+
+// lowID returns an id up to most. Low ones are likelier, because the inputs name them.
+func (w *workspace) lowID(most int) int { return 1 + w.IntN(min(most, pick(w.Rand, 2, most, most))) }
+
+// value returns a random literal for a column.
+func (w *workspace) value(table, column string) string {
+	for _, ref := range referencesOf(table) {
+		if ref.column == column && (slices.Contains(junctionTables, table) || w.IntN(10) > 0) {
+			return fmt.Sprint(w.lowID(idRange[ref.target]))
+		}
+	}
+	if !slices.Contains(dataColumns, column) || w.IntN(7) == 0 {
+		return "NULL"
+	}
+	switch column {
+	case "title":
+		return pick(w.Rand, "'a'", "'B'", "'c'", "'D'", "'é'", "'_f'")
+	case "points":
+		return fmt.Sprint(w.IntN(5))
+	case "big":
+		if w.engine == row.PostgreSQL && w.IntN(4) == 0 {
+			return "9223372036854775807" // two of them overflow 64 bits
+		}
+		return pick(w.Rand, "1", "-7", "4294967296", "9007199254740993", "-9007199254740993")
+	}
+	if w.engine == row.PostgreSQL && w.IntN(8) == 0 {
+		return pick(w.Rand, "'NaN'", "0.1", "0.00000000000000000000001", "123456789012345678901234567890")
+	}
+	// No two are equal, so min and max have one spelling. SQLite adds them exactly as floats.
+	return pick(w.Rand, "3", "1.5", "-1.50", "0.25", "7.000", "-0.125", "0.00")
+}
+
+// insert returns a statement that inserts a row with the given values, and random ones otherwise.
+func (w *workspace) insert(table string, id int, given map[string]string) string {
+	w.stamp++
+	columns := columnsOf(table)
+	values := []string{fmt.Sprint(id), fmt.Sprint(w.stamp)}
+	for _, column := range columns[2:] {
+		value, ok := given[column]
+		if !ok {
+			value = w.value(table, column)
+		}
+		values = append(values, value)
+	}
+	return fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s) ON CONFLICT DO NOTHING", table, strings.Join(columns, ", "), strings.Join(values, ", "))
+}
+
+func (w *workspace) update(table, column, value, where string) string {
+	w.stamp++
+	return fmt.Sprintf("UPDATE %s SET v = %d, %s = %s WHERE %s", table, w.stamp, column, value, where)
+}
+
+// id returns an id that a table may or may not have.
+func (w *workspace) id(table string) int {
+	if table == w.large && w.IntN(3) == 0 {
+		return firstBulkID + w.IntN(210)
+	}
+	return 1 + w.IntN(idRange[table])
+}
+
+// transaction returns random writes. They may violate a constraint.
+func (w *workspace) transaction() string {
+	var statements []string
+	for range pick(w.Rand, 1, 1, 1, 2, 4) {
+		statements = append(statements, w.change()...)
+	}
+	if w.IntN(4) == 0 {
+		statements = slices.Insert(statements, w.IntN(len(statements)+1), w.changeMembership())
+	}
+	return strings.Join(statements, "; ")
+}
+
+// changeMembership grants or revokes a project that an input names, for one of the actors.
+func (w *workspace) changeMembership() string {
+	project, person := fmt.Sprint(pick(w.Rand, workspaceInputs...)), fmt.Sprint(pick(w.Rand, workspaceActors...))
+	where := "project_id = " + project + " AND person_id = " + person
+	switch w.IntN(8) {
+	case 0, 1:
+		return "DELETE FROM member WHERE " + where
+	case 2:
+		column := pick(w.Rand, "points", "project_id", "person_id")
+		return w.update("member", column, w.value("member", column), where)
+	}
+	return w.insert("member", w.id("member"), map[string]string{"project_id": project, "person_id": person})
+}
+
+// change returns the statements of one random change.
+func (w *workspace) change() []string {
+	table := pick(w.Rand, "issue", "issue", "issue", "issue", "comment", "comment", "comment", "issue_label", "issue_label", "label", "person", "project")
+	id := w.id(table)
+	byID := fmt.Sprint("id = ", id)
+	column := pick(w.Rand, columnsOf(table)[2:]...)
+	switch n := w.IntN(32); {
+	case n < 7:
+		return []string{w.insert(table, id, nil)}
+	case n < 16:
+		return []string{w.update(table, column, w.value(table, column), byID)}
+	case n < 18:
+		return []string{"DELETE FROM " + table + " WHERE " + byID}
+	case n < 20:
+		return append(w.deleteChildren(table, id), "DELETE FROM "+table+" WHERE "+byID)
+	case n < 22: // the children stay, unless a foreign key removes them
+		return []string{"DELETE FROM " + table + " WHERE " + byID, w.insert(table, id, nil)}
+	case n < 25:
+		return append([]string{w.insert(table, id, nil)}, w.insertChildren(table, id)...)
+	case n < 27:
+		return append(w.insertChildren(table, id), w.insert(table, id, nil))
+	case n < 28:
+		return []string{w.update(table, "id", fmt.Sprint(w.id(table)), byID)}
+	case n < 29:
+		return []string{w.update(table, column, w.value(table, column), fmt.Sprint("id < 100 AND points = ", w.IntN(5)))}
+	case n < 30 && w.large != "":
+		from := firstBulkID + w.IntN(210)
+		return []string{pick(w.Rand, w.insertBulk(from, from+8), fmt.Sprintf("DELETE FROM %s WHERE id BETWEEN %d AND %d", w.large, from, from+8))}
+	case n < 31:
+		return []string{"SAVEPOINT s; " + w.update(table, column, w.value(table, column), byID) + "; ROLLBACK TO s; RELEASE s"}
+	}
+	return []string{w.changeMembership()}
+}
+
+func (w *workspace) deleteChildren(table string, id int) (statements []string) {
+	for _, ref := range references {
+		if ref.target == table && table != "project" { // that would empty the results for long
+			statements = append(statements, fmt.Sprintf("DELETE FROM %s WHERE %s = %d AND id < %d", ref.table, ref.column, id, firstBulkID))
+		}
+	}
+	return statements
+}
+
+func (w *workspace) insertChildren(table string, id int) (statements []string) {
+	for _, ref := range references {
+		if ref.target == table && w.IntN(3) > 0 {
+			statements = append(statements, w.insert(ref.table, w.id(ref.table), map[string]string{ref.column: fmt.Sprint(id)}))
+		}
+	}
+	return statements
+}

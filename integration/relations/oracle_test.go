@@ -1,0 +1,393 @@
+package relations_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Several actors follow the same random lists, includes and totals, while rows and memberships
+// change. Each frame that an actor receives is the result for that actor after some commit, and
+// never an earlier one than before. When the writes pause, the maintained result equals a fresh
+// read and the database's own answer.
+//
+// TIDEWIRE_TEST_CONVERGENCE is the minutes of a longer run. Each schema is named by its seed, with
+// which TIDEWIRE_TEST_SEED makes it the first.
+func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	minutes, _ := strconv.ParseFloat(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"), 64)
+	for name, open := range map[string]func(testing.TB) *database{
+		"postgres": openTemporaryPostgres,
+		"sqlite":   openSQLite,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var total trialCounts
+			first := testenv.Seed(t)
+			end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
+			for seed := first; !t.Failed() && (seed < first+testenv.Size[uint64](2, 20) || time.Now().Before(end)); seed++ {
+				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, open, &total).run() })
+			}
+			t.Logf("%+v", total)
+		})
+	}
+}
+
+// openTemporaryPostgres drops its database after the test, because a long run makes hundreds.
+func openTemporaryPostgres(t testing.TB) *database {
+	url := testenv.Postgres(t)
+	t.Cleanup(func() {
+		ctx := context.Background()
+		config := must(pgx.ParseConfig(url))
+		drop := "DROP DATABASE " + config.Database + " WITH (FORCE)"
+		config.Database = "postgres"
+		conn := must(pgx.ConnectConfig(ctx, config))
+		defer func() { _ = conn.Close(ctx) }()
+		testenv.Eventually(t, patience, "the end of the replication slot", func() bool {
+			_, err := conn.Exec(ctx, drop)
+			return err == nil
+		})
+	})
+	return openPostgres(t, url)
+}
+
+// trialCounts says how much the trials have checked.
+type trialCounts struct {
+	Schemas, Commits int
+	Frames           int // that equal a state of the database
+	EarlyRevocations int // frames that do not, and could only be checked for hidden rows
+	Resumes          int
+	Comparisons      int // of a maintained result, a fresh read and the database
+	NonEmpty         int // comparisons with rows
+}
+
+// trial follows the queries of one workspace through rounds of transactions.
+//
+// Asking the database for all results after each commit would give the engine time to catch up, and
+// so hide its races. Each round therefore runs first on a rehearsal database, which tells the
+// states, and then at full speed on the one that the engine follows.
+type trial struct {
+	*workspace
+	t             *testing.T
+	counts        *trialCounts
+	db, rehearsal *database
+	e, fresh      *engine
+	feed          *lagging
+	lingers       bool
+	queries       []query.Definition
+	statements    []string // the oracle of each query
+	versionsSQL   string
+	viewers       []*viewer
+
+	transactions []string     // transactions[n] leads from state n to n+1
+	states       [][][]string // the expected rows, by state, query and [askIndex]
+	// seen has the versions of rows that an actor could see in any state, by [askIndex].
+	seen map[int]map[string]bool
+
+	mu       sync.Mutex // guards below
+	received map[*live.Entry][]receipt
+	begun    int       // the number of transactions that have begun on db
+	calm     time.Time // when the present round began, with all results current
+}
+
+// receipt is a frame with what was known when it came.
+type receipt struct {
+	live.Frame
+	latest int // the last state that it can show
+	// late means that a read may have taken so long that revoked rows left ahead of it.
+	late bool
+}
+
+// earlyRevocationAfter is how long revoked rows wait for a read.
+const earlyRevocationAfter = 150 * time.Millisecond
+
+// viewer is one actor's subscription.
+type viewer struct {
+	query, actor, input int
+
+	entry  *live.Entry // nil while the viewer is away
+	joined *receipt    // the first snapshot, until it is checked
+	copies []replica   // after each frame since then
+	state  int         // the earliest state that the last frame can show
+}
+
+// withoutFeed is a database whose changes never arrive, for an engine that only reads.
+type withoutFeed struct{ feed.Database }
+
+func (withoutFeed) Probe(context.Context) error { return nil }
+
+func (withoutFeed) Run(ctx context.Context, sink feed.Sink) error {
+	sink.Reset("", "start")
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func newTrial(t *testing.T, seed uint64, open func(testing.TB) *database, counts *trialCounts) *trial {
+	tr := &trial{t: t, counts: counts, db: open(t), rehearsal: open(t), seen: map[int]map[string]bool{}, received: map[*live.Entry][]receipt{}}
+	tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine())
+	tr.db.exec(strings.Join(tr.setup, ";\n"))
+	tr.rehearsal.exec(strings.Join(tr.setup, ";\n"))
+	if tr.engine == row.PostgreSQL { // without statistics, the oracle's plans are costly enough for JIT
+		tr.db.exec("ANALYZE " + strings.Join(slices.Concat(entityTables, junctionTables), ", "))
+		tr.rehearsal.exec("ANALYZE " + strings.Join(slices.Concat(entityTables, junctionTables), ", "))
+	}
+	for _, table := range slices.Concat(entityTables, junctionTables) {
+		tr.db.table(table) // on SQLite, this begins to capture its changes
+	}
+	oracle := &oracleSQL{workspace: tr.workspace}
+	tr.versionsSQL = oracle.versions()
+	for i := range 7 {
+		def := tr.list(fmt.Sprint("q", i))
+		if i >= 5 {
+			def = tr.totals(def.Name)
+		}
+		tr.queries = append(tr.queries, def)
+		tr.statements = append(tr.statements, oracle.result(def))
+		for _, actor := range workspaceActors {
+			for _, input := range workspaceInputs {
+				if input == workspaceInputs[0] || strings.Contains(def.Where, "$p") {
+					tr.viewers = append(tr.viewers, &viewer{query: i, actor: actor, input: input})
+				}
+			}
+		}
+	}
+	tr.startEngines()
+	return tr
+}
+
+func (tr *trial) startEngines() {
+	t := tr.t
+	tr.feed = &lagging{Database: tr.db.Database}
+	tr.e = &engine{t: t}
+	tr.lingers = tr.IntN(2) == 0
+	options := live.Options{
+		Database: gated{tr.feed, &tr.e.gate, &tr.e.held}, Debounce: pick[time.Duration](tr.Rand, 1, 1, 20) * time.Millisecond, Retry: 20 * time.Millisecond, Linger: -1,
+		Settled: func(uint64, []*live.Entry) {},
+		Publish: func(en *live.Entry, f live.Frame) {
+			tr.mu.Lock()
+			defer tr.mu.Unlock()
+			tr.received[en] = append(tr.received[en], tr.receiptLocked(f))
+		},
+	}
+	if tr.lingers {
+		options.Linger = time.Hour
+	}
+	tr.e.Engine = run(t, options)
+	tr.fresh = &engine{t: t, Engine: run(t, live.Options{Database: withoutFeed{tr.db.Database}, Linger: -1})}
+	for _, e := range []*engine{tr.e, tr.fresh} {
+		for _, table := range entityTables {
+			check(t, e.DeclareEntity(live.Entity{Name: table, From: table, Visible: tr.rules[table]}))
+		}
+		for _, def := range tr.queries {
+			check(t, e.DeclareOver(def.Entity, def, nil))
+		}
+	}
+}
+
+func (tr *trial) receiptLocked(f live.Frame) receipt {
+	return receipt{f, tr.begun, time.Since(tr.calm) >= earlyRevocationAfter}
+}
+
+func (tr *trial) run() {
+	tr.counts.Schemas++
+	tr.recordState(tr.rehearsal)
+	tr.joinAll(tr.viewers)
+	for range testenv.Size(8, 24) {
+		tr.round()
+	}
+	for range testenv.Size(1, 3) {
+		tr.concurrentRound()
+	}
+}
+
+// recordState appends the results of all queries to the states.
+func (tr *trial) recordState(db *database) {
+	text := &row.Table{Engine: tr.engine, Columns: []row.Column{{Name: "json", Type: row.Type{Kind: row.Text, Engine: tr.engine}}}}
+	state := make([][]string, len(tr.statements))
+	for i, sql := range tr.statements {
+		for _, r := range db.rows(text, query.Statement{SQL: sql}) {
+			state[i] = append(state[i], comparableJSON(tr.engine, []byte(r[0].Text())))
+		}
+	}
+	tr.states = append(tr.states, state)
+	for ask, r := range db.rows(text, query.Statement{SQL: tr.versionsSQL}) {
+		var versions []string
+		must(0, json.Unmarshal([]byte(r[0].Text()), &versions))
+		if tr.seen[ask] == nil {
+			tr.seen[ask] = map[string]bool{}
+		}
+		for _, version := range versions {
+			tr.seen[ask][version] = true
+		}
+	}
+}
+
+func (tr *trial) acquire(e *engine, v *viewer) (*live.Entry, error) {
+	def := tr.queries[v.query]
+	var input json.RawMessage
+	if strings.Contains(def.Where, "$p") {
+		input = fmt.Appendf(nil, `{"p":%d}`, v.input)
+	}
+	return e.Acquire(tr.t.Context(), def.Name, input, fmt.Appendf(nil, `{"id":%d}`, v.actor))
+}
+
+// joinAll subscribes viewers at the same time.
+func (tr *trial) joinAll(viewers []*viewer) {
+	var joining sync.WaitGroup
+	for _, v := range viewers {
+		joining.Go(func() { tr.join(v) })
+	}
+	joining.Wait()
+	if tr.t.Failed() {
+		tr.t.FailNow()
+	}
+}
+
+func (tr *trial) join(v *viewer) {
+	en, err := tr.acquire(tr.e, v)
+	if err != nil {
+		tr.t.Errorf("%s: %v", tr.describe(v), err)
+		return
+	}
+	snapshot := en.Snapshot()
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	first := tr.receiptLocked(snapshot)
+	v.entry = en
+	v.joined = &first
+	v.copies = nil
+}
+
+// round commits a few transactions one after the other, while some viewers leave and others join.
+func (tr *trial) round() {
+	start := len(tr.transactions)
+	for wanted := start + pick(tr.Rand, 1, 3, 6); len(tr.transactions) < wanted; {
+		sql := pick(tr.Rand, tr.transaction(), tr.transaction(), tr.transaction(), tr.changeMembership())
+		if tr.rehearsal.try(sql) == nil { // otherwise it violates a constraint
+			tr.transactions = append(tr.transactions, sql)
+			tr.recordState(tr.rehearsal)
+		}
+	}
+	tr.mu.Lock()
+	tr.calm = time.Now()
+	tr.mu.Unlock()
+	joining := tr.changeViewers(start)
+	release := tr.obstruct()
+	joinBefore := start + tr.IntN(len(tr.transactions)-start)
+	var joins sync.WaitGroup
+	for n := start; n < len(tr.transactions); n++ {
+		if n == joinBefore {
+			for _, v := range joining {
+				joins.Go(func() { tr.join(v) })
+			}
+		}
+		tr.mu.Lock()
+		tr.begun++
+		tr.mu.Unlock()
+		tr.db.exec(tr.transactions[n])
+		tr.counts.Commits++
+		time.Sleep(pick[time.Duration](tr.Rand, 0, 0, 1, 4) * time.Millisecond) // varies what the next commit meets
+	}
+	release()
+	joins.Wait()
+	if tr.t.Failed() {
+		tr.t.FailNow()
+	}
+	tr.settle()
+	for _, v := range tr.present() {
+		// A result that has lingered may have been waiting for a read since an earlier round.
+		tr.checkFrames(v, tr.lingers && v.joined != nil)
+		tr.checkResume(v)
+	}
+	tr.compare(tr.IntN(3) == 0)
+}
+
+// changeViewers lets some viewers leave, at times all of a query, and returns those who come back.
+func (tr *trial) changeViewers(state int) (joining []*viewer) {
+	abandoned := tr.IntN(3 * len(tr.queries))
+	for _, v := range tr.viewers {
+		leaves := tr.IntN(12) == 0 || v.query == abandoned
+		returns := tr.IntN(2) == 0
+		if v.entry != nil && leaves {
+			v.entry.Release()
+			v.entry = nil
+		}
+		if v.entry == nil && returns {
+			v.state = state
+			joining = append(joining, v)
+		}
+	}
+	return joining
+}
+
+// obstruct may hold back the reads or the feed, until release is called.
+func (tr *trial) obstruct() (release func()) {
+	switch tr.IntN(10) {
+	case 0, 1:
+		return tr.e.holdReads()
+	case 2:
+		releaseReads := tr.e.holdReads()
+		return func() {
+			time.Sleep(earlyRevocationAfter + 30*time.Millisecond)
+			releaseReads()
+		}
+	case 3, 4:
+		tr.feed.gate.Lock()
+		release = sync.OnceFunc(tr.feed.gate.Unlock)
+		tr.t.Cleanup(release)
+		return release
+	}
+	return func() {}
+}
+
+// concurrentRound has several writers. The order of their commits is unknown, so of the frames it
+// only checks that they lead to the final state.
+func (tr *trial) concurrentRound() {
+	var writers sync.WaitGroup
+	for range 4 {
+		own := []string{tr.transaction(), tr.changeMembership(), tr.transaction(), tr.transaction()}
+		tr.transactions = append(tr.transactions, "-- concurrently, and may have failed: "+strings.Join(own, "; COMMIT; "))
+		writers.Go(func() {
+			for _, sql := range own {
+				_ = tr.db.try(sql) // may violate a constraint, or deadlock
+			}
+		})
+	}
+	writers.Wait()
+	tr.settle()
+	tr.recordState(tr.db)
+	for _, v := range tr.present() {
+		for _, r := range tr.unread(v) {
+			tr.applyFrame(v, r.Frame)
+		}
+	}
+	tr.compare(true)
+}
+
+func (tr *trial) present() []*viewer {
+	return slices.DeleteFunc(slices.Clone(tr.viewers), func(v *viewer) bool { return v.entry == nil })
+}
+
+func (tr *trial) settle() {
+	var entries []*live.Entry
+	for _, v := range tr.present() {
+		entries = append(entries, v.entry)
+	}
+	tr.e.settle(entries...)
+}
