@@ -91,6 +91,11 @@ func TestDoctorAdvisesOnCollationAndIdentityAndChangesNothing(t *testing.T) {
 		t.Skip("this PostgreSQL was built without ICU")
 	}
 	db.sql(`ALTER TABLE tasks ALTER id TYPE text COLLATE "en-x-icu"`)
+	if out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, db.config(reports))); strings.Contains(out, "IDENTITY FULL") {
+		t.Errorf("with a table that the server can index:\n%s", out)
+	}
+	const manyComments = "UPDATE pg_class SET reltuples = 1e8 WHERE oid = 'comments'::regclass"
+	db.super(manyComments)
 	before := db.dump()
 	db.doctor(reports, true, `order id: tasks has no index on ("id" COLLATE "C")`)
 	wantParts(t, db.doctor(reports, true, "more rows than a result keeps"), nil, `ALTER TABLE "public"."comments" REPLICA IDENTITY FULL`)
@@ -100,6 +105,7 @@ func TestDoctorAdvisesOnCollationAndIdentityAndChangesNothing(t *testing.T) {
 	}
 	db.want("SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg_temp%'", "0")
 	db.sql("ALTER TABLE comments ADD twice integer GENERATED ALWAYS AS (2 * id) STORED")
+	db.super(manyComments)
 	if out, _, _ := tw(t, nil, "doctor", "-c", file); strings.Contains(out, "IDENTITY FULL") != (db.sql("SHOW server_version_num") < "18") {
 		t.Errorf("with a generated column:\n%s", out)
 	}

@@ -110,9 +110,6 @@ func TestCountsAndSumsNeedNoStatement(t *testing.T) {
 			if rows > 0 {
 				db.addEntries(rows, "1, i % 5, i")
 			}
-			if rows > sqlinfo.MaxOldRowBytes/(2*sqlinfo.OldRowOverhead) {
-				db.sendOldRows()
-			}
 			e.runSteps(db, query.Definition{Values: sums}, steps...)
 			e.runSteps(db, query.Definition{Values: sums, Group: []string{"person_id"}, Order: "points DESC", Limit: 2}, steps...)
 		}

@@ -94,17 +94,23 @@ func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []Finding, e
 			proposed[t.Name] = append(proposed[t.Name], index)
 			add(fmt.Sprintf("%s: %s has no index on (%s)", l.For, t.Table, keyList(t, index)), createIndex(t, index, p.Partitioned))
 		}
-		if p.FullIdentity != "" && exceedsMemory(l, p) {
-			add(t.Table+" has more rows than a result keeps, so unrelated updates and deletes cause reads", p.FullIdentity)
+		if p.FullIdentity != "" && exceedsResult(l, p) && exceedsIndex(l, p) {
+			add(t.Table+" has more rows than a result keeps and than the server can index, so unrelated updates and deletes cause reads", p.FullIdentity)
 		}
 	}
 	return found, nil
 }
 
-// exceedsMemory reports whether a result may be unable to recognize its rows by their keys.
-func exceedsMemory(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
+// exceedsIndex reports whether a table is too large for the index that restores its old rows.
+func exceedsIndex(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
+	return p.Rows > sqlinfo.MaxOldRowBytes/sqlinfo.OldRowBytes(l.Table, l.Reads)
+}
+
+// exceedsResult reports whether a result may be unable to recognize its rows by their keys. A list
+// of values, such as the projects of an actor, has any length and so does not bound the rows.
+func exceedsResult(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
 	rows, most := p.Rows, sqlinfo.MaxWatchedRows
-	for _, c := range slices.Concat(l.Equal, l.Among, l.Fixed) {
+	for _, c := range slices.Concat(l.Equal, l.Fixed) {
 		rows = min(rows, p.Commonest[l.Table.Columns[c].Name])
 	}
 	if len(l.Equal)+len(l.Among) == 0 {

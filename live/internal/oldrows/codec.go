@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 
+	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -22,9 +23,18 @@ type codec struct {
 	columns []int // those that are kept besides the key
 }
 
-// key encodes the key of a row. No key is a prefix of another.
+// rowBytes estimates the size of an encoded row.
+func (c codec) rowBytes() int {
+	var kept row.Mask
+	for _, column := range c.columns {
+		kept = kept.With(column)
+	}
+	return sqlinfo.OldRowBytes(c.table, kept)
+}
+
+// key encodes the key of a row.
 func (c codec) key(r row.Row) string {
-	var key, text []byte
+	key, text := make([]byte, 0, maxLiteral), make([]byte, 0, maxLiteral)
 	for _, column := range c.table.Key {
 		text = row.AppendText(text[:0], r[column])
 		key = binary.AppendUvarint(key, uint64(len(text)))

@@ -147,15 +147,15 @@ func hasOldRow(ch feed.Change) bool {
 func (x *index) replace(old, now row.Row) (cells string) {
 	if old != nil {
 		key := x.codec.key(old)
-		cells = x.rows.get(key)
-		if x.state == loading {
-			x.rows.markDeleted(key)
-		} else {
-			x.rows.delete(key)
+		cells = x.rows.take(key)
+		if x.state == loading { // The mark removes the row from the snapshot.
+			x.rows.add(key, "")
 		}
 	}
 	if now != nil {
-		x.rows.put(x.codec.key(now), x.codec.encode(now, cells))
+		key := x.codec.key(now)
+		x.rows.take(key)
+		x.rows.add(key, x.codec.encode(now, cells))
 	}
 	x.enforceBound()
 	return cells

@@ -105,7 +105,7 @@ func (s *Store) read(ctx context.Context, l *load) (next state, err error) {
 		}
 	}
 	l.fix = profile.FullIdentity
-	maxRows := s.opts.MaxBytes / sqlinfo.OldRowOverhead
+	maxRows := s.opts.MaxBytes / l.codec.rowBytes()
 	switch {
 	case profile.FullIdentity == "" && !l.wanted: // Most likely the identity is FULL already.
 		return idle, nil
@@ -113,13 +113,15 @@ func (s *Store) read(ctx context.Context, l *load) (next state, err error) {
 		return partial, nil
 	}
 	next = complete
+	limit, scanned := 2*maxRows, 0 // The rows may be smaller than estimated.
 	err = s.opts.Database.Read(ctx, func(snapshot feed.Snapshot) error {
-		return scan(ctx, snapshot, l.codec, maxRows, func(r row.Row) {
-			if l.rows.bytes > s.opts.MaxBytes {
+		return scan(ctx, snapshot, l.codec, limit, func(r row.Row) {
+			scanned++
+			if scanned == limit || l.rows.bytes > s.opts.MaxBytes {
 				next = partial
 				return
 			}
-			l.rows.put(l.codec.key(r), l.codec.encode(r, ""))
+			l.rows.add(l.codec.key(r), l.codec.encode(r, ""))
 		})
 	})
 	if err != nil {

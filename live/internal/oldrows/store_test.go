@@ -155,6 +155,22 @@ func TestLongValuesAreKnownOnlyWhileUnchanged(t *testing.T) {
 	})
 }
 
+func TestManyRowsShareBuckets(t *testing.T) {
+	withStore(t, 0, func(f *fixture) {
+		const rows = 10_000
+		for id := range int64(rows) {
+			f.rows[id] = row.TextValue(fmt.Sprint(id))
+		}
+		f.need()
+		for id, v := range f.rows {
+			f.wantOld(feed.Update, id, a, v)
+		}
+		for id := range f.rows {
+			f.wantOld(feed.Delete, id, absent, a)
+		}
+	})
+}
+
 func TestLoadMeetsTheFeed(t *testing.T) {
 	withStore(t, 0, func(f *fixture) {
 		f.rows = map[int64]row.Value{1: a, 2: a, 3: b, 4: a}
@@ -248,10 +264,10 @@ func TestUnusedIndexIsDropped(t *testing.T) {
 }
 
 func TestIndexBeyondItsBoundIsNeverWrongAndWarns(t *testing.T) {
-	const maxRows = 20
+	const maxRows, rowBytes = 20, 55
 	for _, estimate := range []int{0, 100} {
 		t.Run(fmt.Sprint("estimate ", estimate), func(t *testing.T) {
-			withStore(t, maxRows*sqlinfo.OldRowOverhead, func(f *fixture) {
+			withStore(t, maxRows*rowBytes, func(f *fixture) {
 				for id := range int64(100) {
 					f.rows[id] = a
 				}
@@ -271,8 +287,8 @@ func TestIndexBeyondItsBoundIsNeverWrongAndWarns(t *testing.T) {
 						known++
 					}
 				}
-				if known == 0 || known > maxRows {
-					f.t.Errorf("the index had %d rows, want 1 to %d", known, maxRows)
+				if known == 0 || known > 2*maxRows { // Rows that share a bucket take less.
+					f.t.Errorf("the index had %d rows, want about %d", known, maxRows)
 				}
 				if n := strings.Count(f.log.String(), fullIdentity); n != 1 {
 					f.t.Errorf("%d warnings, want 1: %s", n, &f.log)
