@@ -47,8 +47,10 @@ func openPostgres(t testing.TB, url string) *database {
 	}}
 }
 
-func openSQLite(t testing.TB) *database {
-	db := must(sqlite.OpenDatabase(filepath.Join(t.TempDir(), "app.db"), sqlite.DatabaseOptions{Logger: quiet}))
+func openSQLite(t testing.TB) *database { return openSQLiteAt(t, filepath.Join(t.TempDir(), "app.db")) }
+
+func openSQLiteAt(t testing.TB, path string) *database {
+	db := must(sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Logger: quiet}))
 	t.Cleanup(func() { _ = db.Close() })
 	return &database{db, t, func(sql string) error {
 		return db.Write(context.Background(), func(tx *sqlite.Tx) error {

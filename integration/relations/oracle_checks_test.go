@@ -66,7 +66,7 @@ func (tr *trial) checkFrames(v *viewer, allLate bool) {
 			v.state = state
 			tr.counts.Frames++
 		case r.late || allLate:
-			tr.checkNothingHidden(v, rows)
+			tr.checkNothingHidden(v, rows, r.latest)
 			tr.counts.EarlyRevocations++
 		default:
 			tr.fail(v, "version %d is none of the states %d to %d\nframe: %s\nrows:  %s", r.Version, v.state, r.latest, r.Payload, rows)
@@ -75,53 +75,55 @@ func (tr *trial) checkFrames(v *viewer, allLate bool) {
 }
 
 // checkNothingHidden checks rows from which revoked ones may have left early. They can be less than
-// any state, but must not have anything that the actor was never allowed to see.
-func (tr *trial) checkNothingHidden(v *viewer, rows string) {
+// any state, but have only what the actor could see in some state from the viewer's up to latest.
+func (tr *trial) checkNothingHidden(v *viewer, rows string, latest int) {
 	var objects []any
 	must(0, json.Unmarshal([]byte(rows), &objects))
 	def := tr.queries[v.query]
 	for _, object := range objects {
 		switch {
 		case !def.Derived():
-			tr.checkVisible(v, def.Entity, def.Include, object)
+			tr.checkVisible(v, def.Entity, def.Include, object, latest)
 		case def.Limit == 0: // otherwise a spare group may have moved up
-			tr.checkTotals(v, object.(map[string]any))
+			tr.checkTotals(v, object.(map[string]any), latest)
 		}
 	}
 }
 
 // checkVisible checks a row or an array of rows of a table, with their includes.
-func (tr *trial) checkVisible(v *viewer, table string, includes map[string]query.Include, value any) {
+func (tr *trial) checkVisible(v *viewer, table string, includes map[string]query.Include, value any, latest int) {
 	switch value := value.(type) {
 	case []any:
 		for _, element := range value {
-			tr.checkVisible(v, table, includes, element)
+			tr.checkVisible(v, table, includes, element, latest)
 		}
 	case map[string]any:
 		id := must(strconv.Atoi(value["id"].(string)))
-		if version := versionOf(table, value); id < firstBulkID && !tr.seen[askIndex(v.actor, v.input)][version] {
-			tr.fail(v, "version %d shows %q (table, id, v), which the actor could never see", v.last().version, version)
+		version := versionOf(table, value)
+		states := tr.seen[sighting{askIndex(v.actor, v.input), version}]
+		if id < firstBulkID && !slices.ContainsFunc(states, func(n int) bool { return n >= v.state && n <= latest }) {
+			tr.fail(v, "version %d shows %q (table, id, v), which the actor could see only in the states %v", v.last().version, version, states)
 		}
 		for name, inc := range includes {
 			_, related, _ := inc.Target()
-			tr.checkVisible(v, related, inc.Include, value[name])
+			tr.checkVisible(v, related, inc.Include, value[name], latest)
 		}
 	}
 }
 
 // checkTotals checks that a group or a total is that of some state, or that of no rows.
-func (tr *trial) checkTotals(v *viewer, object map[string]any) {
+func (tr *trial) checkTotals(v *viewer, object map[string]any, latest int) {
 	empty := tr.queries[v.query].Group == nil
 	for _, value := range object {
 		empty = empty && (value == nil || value == "0")
 	}
 	text := string(must(json.Marshal(object)))
-	for state := range tr.states {
+	for state := v.state; state <= latest; state++ {
 		if empty || strings.Contains(tr.expected(v, state), text) {
 			return
 		}
 	}
-	tr.fail(v, "version %d shows %s, which is in no state", v.last().version, text)
+	tr.fail(v, "version %d shows %s, which is in none of the states that it may show", v.last().version, text)
 }
 
 // checkResume resumes from an earlier version. If the entry still has the frames, they must lead
@@ -234,5 +236,5 @@ func (tr *trial) fail(v *viewer, format string, args ...any) {
 			fmt.Fprintf(&report, "commit %d: %s\n", n+1, tr.transactions[n])
 		}
 	}
-	tr.t.Fatal(report.String())
+	tr.t.Fatal(strings.ReplaceAll(report.String(), longBody, "<long>"))
 }

@@ -18,7 +18,8 @@ type workspace struct {
 	setup  []string          // creates and fills the tables
 	rules  map[string]string // by entity
 	// large names the table that also has rows with the ids from firstBulkID on, if any.
-	large string
+	large      string
+	longBodies bool
 	// stamp counts the statements that write. Each stores it in the column v of its rows.
 	stamp int
 }
@@ -45,7 +46,9 @@ var (
 		{"issue_label", "label_id", "label"},
 	}
 	// dataColumns are in every table, beside id, v and its references.
-	dataColumns = []string{"title", "points", "big", "amount"}
+	dataColumns = []string{"title", "points", "big", "amount", "body"}
+	// longBody is stored apart from its row by PostgreSQL, whose feed then omits it from updates.
+	longBody = strings.Repeat("x", 2100)
 )
 
 const firstBulkID = 1000
@@ -65,7 +68,7 @@ func columnsOf(table string) []string {
 func initialRows(table string) int { return idRange[table] * 3 / 4 }
 
 func newWorkspace(r *rand.Rand, engine row.Engine) *workspace {
-	w := &workspace{Rand: r, engine: engine}
+	w := &workspace{Rand: r, engine: engine, longBodies: r.IntN(5) == 0}
 	w.chooseRules()
 	constrained := pick(r, 0, 50, 100) // the percentage of references that have a foreign key
 	full := pick(r, 0, 50, 100)
@@ -73,6 +76,9 @@ func newWorkspace(r *rand.Rand, engine row.Engine) *workspace {
 	var afterwards []string
 	for _, table := range tables {
 		afterwards = append(afterwards, w.createTable(table, constrained)...)
+		if engine == row.PostgreSQL && w.longBodies {
+			w.setup = append(w.setup, "ALTER TABLE "+table+" ALTER body SET STORAGE EXTERNAL")
+		}
 		if engine == row.PostgreSQL && r.IntN(100) < full {
 			w.setup = append(w.setup, "ALTER TABLE "+table+" REPLICA IDENTITY FULL")
 		}
@@ -130,7 +136,7 @@ func (w *workspace) createTable(table string, constrained int) (afterwards []str
 	if w.engine == row.PostgreSQL {
 		collation = `"und-x-icu"` // only the database knows this order
 	}
-	parts := []string{"id integer NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric"}
+	parts := []string{"id integer NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric, body text"}
 	key := "id"
 	refs := referencesOf(table)
 	junction := slices.Contains(junctionTables, table)
@@ -214,6 +220,11 @@ func (w *workspace) value(table, column string) string {
 	switch column {
 	case "title":
 		return pick(w.Rand, "'a'", "'B'", "'c'", "'D'", "'é'", "'_f'")
+	case "body":
+		if w.longBodies && w.IntN(2) == 0 {
+			return "'" + longBody + "'"
+		}
+		return "''"
 	case "points":
 		return fmt.Sprint(w.IntN(5))
 	case "big":

@@ -1,7 +1,6 @@
 package relations_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -12,11 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -32,10 +28,7 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	minutes, _ := strconv.ParseFloat(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"), 64)
-	for name, open := range map[string]func(testing.TB) *database{
-		"postgres": openTemporaryPostgres,
-		"sqlite":   openSQLite,
-	} {
+	for name, open := range map[string]opener{"postgres": openTemporaryPostgres, "sqlite": openSQLiteForSeed} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var total trialCounts
@@ -47,24 +40,6 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 			t.Logf("%+v", total)
 		})
 	}
-}
-
-// openTemporaryPostgres drops its database after the test, because a long run makes hundreds.
-func openTemporaryPostgres(t testing.TB) *database {
-	url := testenv.Postgres(t)
-	t.Cleanup(func() {
-		ctx := context.Background()
-		config := must(pgx.ParseConfig(url))
-		drop := "DROP DATABASE " + config.Database + " WITH (FORCE)"
-		config.Database = "postgres"
-		conn := must(pgx.ConnectConfig(ctx, config))
-		defer func() { _ = conn.Close(ctx) }()
-		testenv.Eventually(t, patience, "the end of the replication slot", func() bool {
-			_, err := conn.Exec(ctx, drop)
-			return err == nil
-		})
-	})
-	return openPostgres(t, url)
 }
 
 // trialCounts says how much the trials have checked.
@@ -95,15 +70,19 @@ type trial struct {
 	versionsSQL   string
 	viewers       []*viewer
 
-	transactions []string     // transactions[n] leads from state n to n+1
-	states       [][][]string // the expected rows, by state, query and [askIndex]
-	// seen has the versions of rows that an actor could see in any state, by [askIndex].
-	seen map[int]map[string]bool
+	transactions []string           // transactions[n] leads from state n to n+1
+	states       [][][]string       // the expected rows, by state, query and [askIndex]
+	seen         map[sighting][]int // the states in which an actor could see a version of a row
 
 	mu       sync.Mutex // guards below
 	received map[*live.Entry][]receipt
 	begun    int       // the number of transactions that have begun on db
 	calm     time.Time // when the present round began, with all results current
+}
+
+type sighting struct {
+	ask     int    // see [askIndex]
+	version string // see [versionOf]
 }
 
 // receipt is a frame with what was known when it came.
@@ -127,19 +106,8 @@ type viewer struct {
 	state  int         // the earliest state that the last frame can show
 }
 
-// withoutFeed is a database whose changes never arrive, for an engine that only reads.
-type withoutFeed struct{ feed.Database }
-
-func (withoutFeed) Probe(context.Context) error { return nil }
-
-func (withoutFeed) Run(ctx context.Context, sink feed.Sink) error {
-	sink.Reset("", "start")
-	<-ctx.Done()
-	return ctx.Err()
-}
-
-func newTrial(t *testing.T, seed uint64, open func(testing.TB) *database, counts *trialCounts) *trial {
-	tr := &trial{t: t, counts: counts, db: open(t), rehearsal: open(t), seen: map[int]map[string]bool{}, received: map[*live.Entry][]receipt{}}
+func newTrial(t *testing.T, seed uint64, open opener, counts *trialCounts) *trial {
+	tr := &trial{t: t, counts: counts, db: open(t, seed), rehearsal: open(t, seed), seen: map[sighting][]int{}, received: map[*live.Entry][]receipt{}}
 	tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine())
 	tr.db.exec(strings.Join(tr.setup, ";\n"))
 	tr.rehearsal.exec(strings.Join(tr.setup, ";\n"))
@@ -229,11 +197,9 @@ func (tr *trial) recordState(db *database) {
 	for ask, r := range db.rows(text, query.Statement{SQL: tr.versionsSQL}) {
 		var versions []string
 		must(0, json.Unmarshal([]byte(r[0].Text()), &versions))
-		if tr.seen[ask] == nil {
-			tr.seen[ask] = map[string]bool{}
-		}
 		for _, version := range versions {
-			tr.seen[ask][version] = true
+			s := sighting{ask, version}
+			tr.seen[s] = append(tr.seen[s], len(tr.states)-1)
 		}
 	}
 }

@@ -1,0 +1,71 @@
+package relations_test
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/ncruces/go-sqlite3"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// opener opens an empty database for the [trial] with a seed.
+type opener func(t testing.TB, seed uint64) *database
+
+// openTemporaryPostgres drops its database after the test, because a long run makes hundreds.
+func openTemporaryPostgres(t testing.TB, _ uint64) *database {
+	url := testenv.Postgres(t)
+	t.Cleanup(func() {
+		ctx := context.Background()
+		config := must(pgx.ParseConfig(url))
+		drop := "DROP DATABASE " + config.Database + " WITH (FORCE)"
+		config.Database = "postgres"
+		conn := must(pgx.ConnectConfig(ctx, config))
+		defer func() { _ = conn.Close(ctx) }()
+		testenv.Eventually(t, patience, "the end of the replication slot", func() bool {
+			_, err := conn.Exec(ctx, drop)
+			return err == nil
+		})
+	})
+	return openPostgres(t, url)
+}
+
+// openSQLiteForSeed has every third seed write as another program does that leaves foreign keys
+// off, which is SQLite's default. A declared key then says nothing about the rows.
+func openSQLiteForSeed(t testing.TB, seed uint64) *database {
+	path := filepath.Join(t.TempDir(), "app.db")
+	db := openSQLiteAt(t, path)
+	if seed%3 != 2 {
+		return db
+	}
+	conn := must(sqlite3.Open(path))
+	t.Cleanup(func() { _ = conn.Close() })
+	check(t, conn.BusyTimeout(patience), conn.Exec("PRAGMA foreign_keys = OFF; PRAGMA synchronous = OFF"))
+	var mu sync.Mutex
+	db.try = func(sql string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		err := conn.Exec("BEGIN IMMEDIATE; " + sql + "; COMMIT")
+		if err != nil {
+			return errors.Join(err, conn.Exec("ROLLBACK"))
+		}
+		return nil
+	}
+	return db
+}
+
+// withoutFeed is a database whose changes never arrive, for an engine that only reads.
+type withoutFeed struct{ feed.Database }
+
+func (withoutFeed) Probe(context.Context) error { return nil }
+
+func (withoutFeed) Run(ctx context.Context, sink feed.Sink) error {
+	sink.Reset("", "start")
+	<-ctx.Done()
+	return ctx.Err()
+}
