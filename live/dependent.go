@@ -65,6 +65,7 @@ func (dependent) revokeLocked(en *Entry) *window {
 // beginLocked drops transactions until the read has joined the feed: see [cut].
 func (dependent) beginLocked(rd *reading) intake {
 	rd.tracker = depend.New(rd.en, rd.bound, rd.en.inner.tracker)
+	rd.tracker.OldRows = rd.en.e.dependents.router.OldRows
 	return dropping
 }
 

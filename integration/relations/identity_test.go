@@ -1,13 +1,17 @@
 package relations_test
 
 import (
+	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // identityUsers is the number of users, each with a project of more issues than a result keeps.
@@ -96,4 +100,72 @@ func TestDefaultIdentityRereadsNoMoreThanFull(t *testing.T) {
 			}
 		})
 	}
+}
+
+// selecting counts the rows that statements for a single result return.
+type selecting struct {
+	feed.Database
+	rows *atomic.Int64
+}
+
+type selectingSnapshot struct {
+	feed.Snapshot
+	rows *atomic.Int64
+}
+
+type selectingBatchSnapshot struct {
+	selectingSnapshot
+	batch feed.BatchSnapshot
+}
+
+func (d selecting) Unwrap() feed.Database { return d.Database }
+
+func (d selecting) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	return d.Database.Read(ctx, func(s feed.Snapshot) error {
+		if batch, ok := s.(feed.BatchSnapshot); ok {
+			return f(selectingBatchSnapshot{selectingSnapshot{s, d.rows}, batch})
+		}
+		return f(selectingSnapshot{s, d.rows})
+	})
+}
+
+func (s selectingSnapshot) Select(ctx context.Context, q feed.Select) ([]row.Row, error) {
+	rows, err := s.Snapshot.Select(ctx, q)
+	s.rows.Add(int64(len(rows)))
+	return rows, err
+}
+
+func (s selectingBatchSnapshot) SelectMany(ctx context.Context, b feed.Batch, f func(int, row.Row)) error {
+	return s.batch.SelectMany(ctx, b, f)
+}
+
+// Each result could keep the rows that it watches, but together they would keep many copies.
+func TestOldRowsReplaceTheCopiesOfWatchedRows(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		db.createLedger()
+		db.addEntries(sqlinfo.MaxWatchedRows-10, "1, 1, 1")
+		var rows atomic.Int64
+		e := start(&database{selecting{db.Database, &rows}, t, db.try})
+		check(t, e.DeclareEntity(live.Entity{Name: "entry", From: "entries", Visible: ledgerRule}),
+			e.Declare(query.Definition{Name: "sum", SQL: "SELECT count(*) + $n AS n FROM entries WHERE points = 1"}))
+		for n := range 11 {
+			defer e.open("sum", fmt.Sprintf(`{"n":%d}`, n+1), 1).Release()
+		}
+		rows.Store(0)
+		en := e.open("sum", `{"n":0}`, 1)
+		if n := rows.Load(); n > sqlinfo.MaxWatchedRows/2 {
+			t.Errorf("a further result read %d rows", n)
+		}
+		before := e.Stats().Selects
+		db.exec("UPDATE entries SET note = 'x' WHERE id = 1001")
+		e.settle(en)
+		if n := e.Stats().Selects - before; n > 0 {
+			t.Errorf("an update of an unread column caused %d statements", n)
+		}
+		db.exec("DELETE FROM entries WHERE id = 1001")
+		e.wantRows(en, "[{n:1989}]")
+		e.holdReads()
+		db.exec("UPDATE entries SET project_id = 3 WHERE id = 1002")
+		testenv.Eventually(t, patience, "the revocation", func() bool { return brief(en) == "[]" })
+	})
 }

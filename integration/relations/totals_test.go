@@ -15,24 +15,30 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
+const ledgerRule = "project_id IN (SELECT project_id FROM members WHERE user_id = $actor.id)"
+
 // withLedger runs a test in which user 1 sees the entries of the projects 1 and 2.
 func withLedger(t *testing.T, test func(t *testing.T, db *database, e *engine)) {
 	onBoth(t, func(t *testing.T, db *database) {
-		kind := "text"
-		if db.Engine() == row.SQLite {
-			kind = "text COLLATE NOCASE"
-		}
-		db.exec(`CREATE TABLE members (id integer PRIMARY KEY, user_id integer, project_id integer);
-			CREATE TABLE people (id integer PRIMARY KEY, active boolean);
-			CREATE TABLE entries (id integer PRIMARY KEY, project_id integer, person_id integer, points bigint, amount numeric, kind ` + kind + `, note text);
-			INSERT INTO members VALUES (1, 1, 1), (2, 1, 2), (3, 2, 3); INSERT INTO people VALUES (1, TRUE), (2, FALSE), (3, TRUE)`)
-		for _, name := range []string{"members", "people", "entries"} {
-			db.table(name)
-		}
+		db.createLedger()
 		e := start(db)
-		check(t, e.DeclareEntity(live.Entity{Name: "entry", From: "entries", Visible: "project_id IN (SELECT project_id FROM members WHERE user_id = $actor.id)"}))
+		check(t, e.DeclareEntity(live.Entity{Name: "entry", From: "entries", Visible: ledgerRule}))
 		test(t, db, e)
 	})
+}
+
+func (db *database) createLedger() {
+	kind := "text"
+	if db.Engine() == row.SQLite {
+		kind = "text COLLATE NOCASE"
+	}
+	db.exec(`CREATE TABLE members (id integer PRIMARY KEY, user_id integer, project_id integer);
+		CREATE TABLE people (id integer PRIMARY KEY, active boolean);
+		CREATE TABLE entries (id integer PRIMARY KEY, project_id integer, person_id integer, points bigint, amount numeric, kind ` + kind + `, note text);
+		INSERT INTO members VALUES (1, 1, 1), (2, 1, 2), (3, 2, 3); INSERT INTO people VALUES (1, TRUE), (2, FALSE), (3, TRUE)`)
+	for _, name := range []string{"members", "people", "entries"} {
+		db.table(name)
+	}
 }
 
 // addEntries inserts n entries with ids from 1,001 on. values are the project, the person and the

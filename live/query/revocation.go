@@ -52,6 +52,7 @@ func (s *Sets) RevokedSince(before *Sets) *Revocation {
 		v.inspect(&rule, where, false)
 		if v.rules = append(v.rules, rule); q.Definition.Derived() {
 			v.findGroups(rule)
+			v.all = v.all || slices.ContainsFunc(s.updates, func(u update) bool { return v.hidesUpdated(rule, u) })
 		}
 	}
 	return v
@@ -116,6 +117,18 @@ func (v *Revocation) findGroups(rule boundRule) {
 			v.groups[keyer.KeyOf(r)], v.all = true, !keyed
 		}
 	}
+}
+
+// hidesUpdated reports whether an update may have taken a row from the actor. An old version that
+// is known only in part counts as visible.
+func (v *Revocation) hidesUpdated(rule boundRule, u update) bool {
+	switch {
+	case u.source != rule.source:
+		return false
+	case u.old.Complete(rule.reads):
+		return v.hides(rule, u.old, u.latest)
+	}
+	return u.latest.Complete(rule.reads) && v.now.match(rule.source, rule.where, u.latest) != True
 }
 
 func (v *Revocation) hides(rule boundRule, old, latest row.Row) bool {

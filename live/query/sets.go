@@ -15,7 +15,8 @@ type Sets struct {
 	sets  []*set  // by source; nil where the rows are unknown
 	terms row.Row // the current row of each source, side by side
 
-	filter *sourceFilter // of an aggregation, made on first use
+	filter  *sourceFilter // of an aggregation, made on first use
+	updates []update      // of rows that sets lacks
 }
 
 type set struct {
@@ -29,6 +30,18 @@ func (b *Bound) NewSets() *Sets { return &Sets{bound: b, sets: make([]*set, len(
 // Load sets all rows of a watch, by key. It keeps the map and does not change it.
 func (s *Sets) Load(w *Watch, rows map[row.Value]row.Row) {
 	s.sets[w.source.index] = &set{rows: rows}
+}
+
+// update is two versions of a row of a source.
+type update struct {
+	source      *source
+	old, latest row.Row
+}
+
+// LoadUpdate adds a row that has changed since the result was read, of a [Watch.Statement] whose
+// rows are not loaded. It serves [Sets.RevokedSince].
+func (s *Sets) LoadUpdate(w *Watch, old, latest row.Row) {
+	s.updates = append(s.updates, update{w.source, old, latest})
 }
 
 // Query returns the query whose subqueries the sets serve.

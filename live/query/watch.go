@@ -18,6 +18,9 @@ type Watch struct {
 	// Guarded means that the result is computed from these rows, under an access rule. For
 	// [Sets.RevokedSince], a row that leaves such a watch stays in its set, in its last version.
 	Guarded bool
+	// Statement means that only handwritten SQL reads these rows: no subquery or later watch needs
+	// them in [Sets].
+	Statement bool
 
 	source *source
 	sets   []setParam
@@ -54,7 +57,36 @@ func (q *Query) planWatches() {
 		q.watches = append(q.watches, best)
 		rest = slices.DeleteFunc(rest, func(s *source) bool { return s == best.source })
 	}
+	for i, w := range q.watches {
+		w.Statement = q.inStatement(w.source) && !q.narrowsLater(i)
+	}
 	q.route, _ = q.watch(q.sources[0], implied(q.where, nil))
+}
+
+// inStatement reports whether a source is a table of handwritten SQL. Such a table is registered
+// as a subquery that selects nothing, and so is the source of an aggregate.
+func (q *Query) inStatement(s *source) bool {
+	if def := q.Definition; s.index == 1 && def.Derived() && def.SQL == "" {
+		return false
+	}
+	for _, t := range q.terms {
+		for _, part := range t.sql {
+			if sub, ok := part.(*subquery); ok && sub.sources[0] == s {
+				return sub.result < 0 && sub.aggregate == ""
+			}
+		}
+	}
+	return false
+}
+
+// narrowsLater reports whether the values of a watch are a parameter of another.
+func (q *Query) narrowsLater(watch int) bool {
+	for _, w := range q.watches {
+		if slices.ContainsFunc(w.sets, func(p setParam) bool { return p.watch == watch }) {
+			return true
+		}
+	}
+	return false
 }
 
 // implied appends conditions that are true, for some rows of the subqueries, whenever n is.

@@ -14,10 +14,7 @@ import (
 // database allows it, one statement reads a table for all trackers.
 func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements int, err error) {
 	for i, watch := range trackers[0].bound.Query.Watches() {
-		most := sqlinfo.MaxCommonRows
-		if watch.Selective {
-			most = sqlinfo.MaxWatchedRows
-		}
+		most := trackers[0].maxRows(watch)
 		var wanted []*watcher
 		var bounds []*query.Bound
 		for _, t := range trackers {
@@ -46,4 +43,15 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 		}
 	}
 	return statements, nil
+}
+
+// maxRows returns the most rows that the tracker keeps for a watch.
+func (t *Tracker) maxRows(w *query.Watch) int {
+	switch {
+	case !w.Selective:
+		return sqlinfo.MaxCommonRows
+	case w.Statement && t.OldRows != nil && t.OldRows.Covers(w.Query.Table, w.Query.Reads):
+		return fewRows
+	}
+	return sqlinfo.MaxWatchedRows
 }

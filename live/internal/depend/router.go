@@ -28,6 +28,7 @@ type index struct {
 	oldRows  *oldrows.Store
 	postings postings
 	layouts  map[columns]struct{} // that postings were made for
+	copies   int                  // of its watchers together
 }
 
 // columns are those of a [query.Access], each plus one. Negative values name other postings.
@@ -88,11 +89,16 @@ func (w *watcher) postKeys() {
 	if unknown {
 		w.postWithoutRows()
 	}
+	w.replaceCopies()
 }
 
 // postWithoutRows files a watcher that can recognize a row only by its old values.
 func (w *watcher) postWithoutRows() {
 	w.post(withoutRows)
+	w.needOldRows()
+}
+
+func (w *watcher) needOldRows() {
 	x := w.index
 	stored := x.table.Schema != "" // The table of a named set has no schema, and no changes.
 	if x.oldRows != nil && stored {
@@ -119,7 +125,7 @@ func (r *Router) index(t *row.Table) *index {
 	}
 	versions := r.tables[t.Identity()]
 	if versions[t] == nil {
-		versions[t] = &index{t, r.OldRows, postings{}, map[columns]struct{}{}}
+		versions[t] = &index{table: t, oldRows: r.OldRows, postings: postings{}, layouts: map[columns]struct{}{}}
 	}
 	return versions[t]
 }
@@ -135,6 +141,8 @@ func (r *Router) Remove(t *Tracker) {
 			w.release = nil
 		}
 		x := w.index
+		x.copies -= w.copies
+		w.copies = 0
 		for _, p := range w.postings {
 			x.postings.remove(p, w)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/layout"
+	"github.com/tidewire/tidewire/live/internal/oldrows"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -19,6 +20,9 @@ type Tracker struct {
 	Owner any
 	// Altered means that a change did not fit the description of its table.
 	Altered bool
+	// OldRows is that of the router which the tracker will join, or nil. With it, [Load] keeps fewer
+	// rows.
+	OldRows *oldrows.Store
 
 	bound    *query.Bound
 	watchers []*watcher // its own, then those of includes
@@ -40,6 +44,8 @@ type watcher struct {
 	index    *index
 	include  *include
 	release  func() // ends its need for old rows; nil if it has none
+	copies   int    // the rows that old rows could replace, when it was added
+	moved    map[row.Value]movedRow
 }
 
 // retryLargeAfter is the number of loads that skip a watch that had too many rows.
@@ -60,6 +66,9 @@ func (t *Tracker) Sets() *query.Sets {
 	for _, w := range t.watchers[:t.own] {
 		if w.shared = true; w.rows != nil {
 			sets.Load(w.Watch, w.rows)
+		}
+		for _, m := range w.moved {
+			sets.LoadUpdate(w.Watch, m.old, m.latest)
 		}
 	}
 	return sets
@@ -123,6 +132,9 @@ func (w *watcher) apply(c change) bool {
 	}
 	if w.unchanged(old, c.New, c.Op) {
 		return false
+	}
+	if w.rows == nil {
+		w.noteMoved(c)
 	}
 	stays := w.Guarded && w.rows[c.key] != nil
 	enters := stays || w.mayMatch(c.New)

@@ -89,6 +89,24 @@ func (s *Store) Need(t *row.Table, columns row.Mask) (release func()) {
 	}
 }
 
+// Covers reports whether the old rows of a table are expected to have some columns from now on,
+// because the feed sends them or because an index has all rows.
+func (s *Store) Covers(t *row.Table, columns row.Mask) bool {
+	kept := nonKeyColumns(t, columns)
+	if t.Engine != row.PostgreSQL || len(kept) == 0 {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x := s.findLocked(t)
+	if x == nil {
+		return false
+	}
+	lacks := func(column int) bool { return !slices.Contains(x.codec.columns, column) }
+	sent := x.state == idle && !x.wanted && x.retryAt.IsZero()
+	return sent || x.state == complete && !slices.ContainsFunc(kept, lacks)
+}
+
 func nonKeyColumns(t *row.Table, mask row.Mask) (columns []int) {
 	for i := range t.Columns {
 		if mask.Has(i) && !slices.Contains(t.Key, i) {
