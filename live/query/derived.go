@@ -77,6 +77,9 @@ func (c *compiler) compileDerived() (err error) {
 		err = cmp.Or(c.orderBy(), c.paginate())
 	}
 	q.planCounted()
+	if from.aggregation != nil {
+		reason = "the database computes the aggregates, and most changes are then applied in memory"
+	}
 	q.Class, q.Reason = Rerun, reason
 	return err
 }
