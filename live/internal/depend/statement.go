@@ -12,8 +12,8 @@ import (
 const (
 	// fewRows bounds the rows of a statement's watcher while old rows are available.
 	fewRows = 200
-	// maxCopies is the number of rows of one table that larger watchers may keep together before old
-	// rows are requested in their place.
+	// maxCopies is the number of rows of one table that larger watchers may keep together before
+	// old rows are requested in their place.
 	maxCopies = 20_000
 )
 

@@ -20,8 +20,8 @@ type Tracker struct {
 	Owner any
 	// Altered means that a change did not fit the description of its table.
 	Altered bool
-	// OldRows is that of the router which the tracker will join, or nil. With it, [Load] keeps fewer
-	// rows.
+	// OldRows is that of the router which the tracker will join, or nil. With it, [Load] keeps
+	// fewer rows.
 	OldRows *oldrows.Store
 
 	bound    *query.Bound
