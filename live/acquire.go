@@ -164,7 +164,7 @@ func (e *Engine) holdLocked(id ident, client string) (en *Entry, ready chan stru
 	if !en.inUseLocked() {
 		en.wakeLocked()
 	}
-	en.read.released = false
+	en.setReleasedLocked(false)
 	return en, en.ready, nil
 }
 
@@ -190,9 +190,8 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 		e.mu.Unlock()
 		return nil, nil, ErrRedeclared
 	}
-	en := &Entry{e: e, holders: &p.table.holders, ident: id, refs: 1, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
-	en.oweLocked() // nobody else has it yet
-	p.strategy.open(en)
+	en := e.newEntry(id, p, bound)
+	en.refs = 1
 	en.stale.Store(e.outage.active.Load())
 	if !e.shares.take(en, client, e.opts.MaxEntries) {
 		e.mu.Unlock()
@@ -216,10 +215,23 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 	if evicted != nil {
 		evicted.bury(nil)
 	}
+	e.file(en, func(t *table) bool { return t.plans[id.t] == p })
+	return en, ready, nil
+}
 
-	t := p.table
+func (e *Engine) newEntry(id ident, p *plan, bound *query.Bound) *Entry {
+	en := &Entry{e: e, holders: &p.table.holders, ident: id, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
+	en.oweLocked() // nobody else has it yet
+	p.strategy.open(en)
+	return en
+}
+
+// file adds a new entry to its table and asks for its first read. The entry fails if planned, which
+// is called with the table's mu held, says that its plan has been replaced.
+func (e *Engine) file(en *Entry, planned func(*table) bool) {
+	t := en.plan.table
 	t.mu.Lock()
-	current := t.plans[id.t] == p
+	current := planned(t)
 	if current && !en.dead.Load() {
 		t.insertLocked(en)
 		if !t.broken.Load() { // otherwise replan asks for the read
@@ -232,7 +244,6 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 	if !current {
 		e.fail(en, errReplanned)
 	}
-	return en, ready, nil
 }
 
 // Release gives the entry back. After the last release the entry lingers ([Options.Linger]) and
@@ -255,7 +266,7 @@ func (en *Entry) release(timedOut bool) {
 	}
 	e.shares.free(en)
 	en.mu.Lock()
-	en.read.released = true
+	en.setReleasedLocked(true)
 	cold := en.ready != nil
 	en.mu.Unlock()
 	if cold && !timedOut || e.opts.Linger < 0 {
@@ -361,6 +372,11 @@ func (e *Engine) fail(en *Entry, err error) {
 	en.mu.Lock()
 	cold := en.ready != nil
 	en.mu.Unlock()
+	if en.audience != nil {
+		en.dismissViewers(err) // before its marks end, so that those of the viewers wait for their reads
+		en.bury(err)
+		return
+	}
 	en.bury(err)
 	e.stats.failed.Add(1)
 	if !cold && e.opts.Failed != nil {
@@ -373,6 +389,9 @@ func (e *Engine) fail(en *Entry, err error) {
 func (e *Engine) forgetLocked(en *Entry) {
 	if e.entries[en.ident] == en {
 		delete(e.entries, en.ident)
+	}
+	if e.shared[en.ident] == en {
+		delete(e.shared, en.ident)
 	}
 	if e.ids[en.id] == en {
 		delete(e.ids, en.id)

@@ -5,6 +5,9 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
 )
 
 // auditRounds is the number of audits within which every result is read.
@@ -27,6 +30,20 @@ func (e *Engine) runAudits(ctx context.Context) {
 		for _, entries := range e.auditable() {
 			e.audit(entries)
 		}
+		e.checkForeignKeys()
+	}
+}
+
+// checkForeignKeys has the tables described again whose includes rely on a foreign key. The feed
+// does not report that one was dropped.
+func (e *Engine) checkForeignKeys() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, tp := range e.templates {
+		p := tp.plan.Load()
+		if p != nil && slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return plans.Of(n).Owned }) {
+			e.checkTable(p.table)
+		}
 	}
 }
 
@@ -34,9 +51,9 @@ func (e *Engine) auditable() map[*template][]*Entry {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	all := map[*template][]*Entry{}
-	for id, en := range e.entries {
-		if p := id.t.plan.Load(); p != nil && en.inner != nil && id.t.def.Every == 0 && p.q.Audited() {
-			all[id.t] = append(all[id.t], en)
+	for _, en := range e.everyEntryLocked() {
+		if tp := en.ident.t; en.inner != nil && tp.def.Every == 0 && en.Query().Audited() {
+			all[tp] = append(all[tp], en)
 		}
 	}
 	return all
@@ -64,6 +81,7 @@ func (e *Engine) audit(entries []*Entry) {
 }
 
 func (e *Engine) reportMiss(tp *template) {
+	tp = cmp.Or(tp.whole, tp)
 	e.stats.watchMisses.Add(1)
 	tp.watchMisses.Add(1)
 	e.log.Warn("a result changed without a watched change; widen the watch, or make the order unique", "query", tp.def.Name)

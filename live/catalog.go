@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -83,7 +84,10 @@ func (e *Engine) resolve(ctx context.Context, def *row.Table, templates ...*temp
 		r.foreignKeys = map[row.Name][]sqlinfo.ForeignKey{}
 		stopKeys := r.recordForeignKeys(keys, &unavailable)
 		stop := r.recordAnalyses(&unavailable)
-		if _, _ = query.CompileWith(tp.def, def, r.Catalog); unavailable != nil {
+		if q, err := query.CompileWith(tp.def, def, r.Catalog); err == nil {
+			plans.Of(q).Split() // the parts may ask the database about other statements
+		}
+		if unavailable != nil {
 			return unavailable
 		}
 		stop()
@@ -134,7 +138,12 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 		return nil, fmt.Errorf("%w: a policy needs SELECT on all columns of %s", query.ErrDefinition, t.name)
 	}
 	p := newPlan(tp, t, q)
-	p.catalog, t.plans[tp] = catalog, p
+	p.catalog = catalog
+	p.sharing = newSharing(p)
+	if p.sharing != nil {
+		p.strategy = gated{p.strategy}
+	}
+	t.plans[tp] = p
 	tp.plan.Store(p)
 	return p, nil
 }

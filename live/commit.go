@@ -15,13 +15,27 @@ func (e *Engine) commit(tx *feed.Tx) {
 	e.dependents.mu.Lock()
 	defer e.dependents.mu.Unlock()
 	e.stats.transactions.Add(1)
-	touched := e.dependents.commitLocked(tx, e.touched[:0])
+	completed := e.dependents.router.OldRows.Complete(tx)
+	touched := e.dependents.commitLocked(completed, e.touched[:0])
 	for i := range tx.Changes {
 		if t := e.tableOf(tx.Changes[i].Table); t != nil {
 			touched = t.match(e, tx, &tx.Changes[i], touched)
 		}
 	}
-	g := e.newGroup(len(touched))
+	touched = e.dependents.commitIncludesLocked(completed, touched)
+	e.stats.affected.Add(uint64(len(touched)))
+	e.dispatchLocked(tx, touched)
+	clear(touched)
+	e.touched = touched[:0]
+}
+
+// dispatchLocked queues the jobs of the touched entries. tx is nil if they come from a read. The
+// caller holds the lock of the dependents.
+func (e *Engine) dispatchLocked(tx *feed.Tx, touched []*Entry) {
+	var g *group
+	if tx != nil {
+		g = e.newGroup(len(touched))
+	}
 	e.pending.Add(int64(len(touched)))
 	ready, aside := e.ready[:0], 0
 	for _, en := range touched {
@@ -38,10 +52,8 @@ func (e *Engine) commit(tx *feed.Tx) {
 	}
 	e.unpend(aside)
 	e.workers.push(ready...)
-	e.stats.affected.Add(uint64(len(touched)))
-	clear(touched)
 	clear(ready)
-	e.touched, e.ready = touched[:0], ready[:0]
+	e.ready = ready[:0]
 }
 
 // match finds the entries that a change concerns. It appends to touched those that the transaction
@@ -129,6 +141,9 @@ func (en *Entry) maxHits(p *plan) int {
 }
 
 func (m *matcher) touch(en *Entry, h hit) {
+	if en.gateOnly {
+		return
+	}
 	if en.touched && (h.kind == hitReread || en.hit.kind == hitReread || len(en.more) >= en.maxHits(en.plan)) {
 		en.releaseJobs(job{hit: en.hit, more: en.more})
 		en.hit, en.more = hit{kind: hitReread}, nil
@@ -181,7 +196,7 @@ func (m *matcher) consider(en *Entry, v verdict) {
 		if !p.newComplete {
 			kind = hitPartial
 		}
-		m.touch(en, hit{kind: kind, unmoved: p.unmoved, img: m.image(p)})
+		m.touch(en, hit{kind: kind, unmoved: p.unmoved, inserted: m.op == feed.Insert, img: m.image(p)})
 	case v == left, m.old != nil && (!p.oldComplete || en.mayMatch(m.old)):
 		if m.gone == nil {
 			m.gone = &image{key: m.key, row: m.now}
@@ -218,11 +233,14 @@ func (e *Engine) reset(at feed.Position, reason string) {
 	e.mu.Unlock()
 	e.dependents.router.OldRows.Reset()
 	e.expire(true)
+	e.dependents.mu.Lock()
+	e.dependents.resetLocked()
 	for _, t := range tables {
 		t.mu.Lock()
 		e.breakLocked(t, reason)
 		t.mu.Unlock()
 	}
+	e.dependents.mu.Unlock()
 	if e.began.Load() {
 		e.outage.reset.Store(true)
 	}

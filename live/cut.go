@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -21,6 +22,14 @@ type cut struct {
 	// Guarded by dependents.mu.
 	kept    []*feed.Tx
 	changes int
+	lost    bool // the feed was reset
+}
+
+// complete reports whether the cut has kept every transaction since it was opened.
+func (c *cut) complete() bool { return !c.lost && c.changes <= maxKept }
+
+func (d *dependents) removeCutLocked(c *cut) {
+	d.cuts = slices.DeleteFunc(d.cuts, func(o *cut) bool { return o == c })
 }
 
 const (
@@ -84,29 +93,78 @@ func (e *Engine) closeCut(ctx context.Context, c *cut) {
 		return
 	}
 	d := &e.dependents
-	done := slices.DeleteFunc(c.readings, func(rd *reading) bool { return !rd.done })
+	done := slices.DeleteFunc(slices.Clone(c.readings), func(rd *reading) bool { return !rd.done })
 	d.waiting.Go(func() {
-		var behind error
 		if len(done) > 0 {
-			behind = e.catchUpOrOutage(ctx)
-		}
-		for _, rd := range done {
-			err := behind
-			if err == nil {
-				err = c.join(rd)
-			}
-			e.reads.finish(rd, err)
+			c.finish(ctx, done)
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.cuts = slices.DeleteFunc(d.cuts, func(o *cut) bool { return o == c })
+		d.removeCutLocked(c)
+		for _, rd := range c.readings {
+			if rd.includes != nil {
+				rd.includes.Lease.Close() // unless its entry has taken it
+			}
+		}
 	})
+}
+
+// finish joins readings of one query to the feed. During an outage they are shown without it,
+// except for gates and shared entries, whose safety depends on the order of the feed.
+func (c *cut) finish(ctx context.Context, done []*reading) {
+	e := done[0].en.e
+	catchUp := e.catchUpOrOutage
+	if done[0].en.audience != nil {
+		catchUp = e.CatchUp
+	}
+	behind := catchUp(ctx)
+	if behind == nil {
+		c.adoptDrafts(e, done)
+	}
+	unconfirmed := errors.Is(behind, errUnconfirmed)
+	for _, rd := range done {
+		err := behind
+		switch {
+		case unconfirmed && rd.gate != nil:
+			err = errOthers
+		case unconfirmed || behind == nil:
+			rd.detached = unconfirmed && (rd.includes != nil || rd.en.viewer != nil)
+			err = c.join(rd)
+		}
+		if err == nil && rd.gate != nil {
+			e.finishGate(ctx, rd)
+		} else {
+			e.reads.finish(rd, err)
+		}
+	}
+}
+
+// adoptDrafts gives the store the includes that were read, and each reading its lease.
+func (c *cut) adoptDrafts(e *Engine, done []*reading) {
+	adopted := map[*nest.Draft]bool{}
+	for _, rd := range done {
+		if rd.draft == nil || adopted[rd.draft] {
+			continue
+		}
+		adopted[rd.draft] = true
+		e.dependents.mu.Lock()
+		if c.complete() {
+			e.adoptLocked(rd.draft, c.kept)
+		}
+		e.dependents.mu.Unlock()
+	}
 }
 
 // torn reports whether a snapshot has a transaction of the query's tables and lacks an earlier one.
 // PostgreSQL can make commits visible in another order than it logs them.
 func (c *cut) torn(rd *reading) bool {
+	if len(c.kept) == 0 {
+		return false
+	}
 	tables := append(rd.plan.q.InnerTables(), rd.plan.q.Table)
+	if rd.gate != nil {
+		tables = rd.plan.sharing.split.Gate.InnerTables()
+	}
 	concerns := func(ch feed.Change) bool {
 		return slices.ContainsFunc(tables, func(t *row.Table) bool { return t.Identity() == ch.Table.Identity() })
 	}
@@ -125,10 +183,14 @@ func (c *cut) torn(rd *reading) bool {
 // join routes the feed to an entry by the inner rows of a read, and queues what the read lacks.
 func (c *cut) join(rd *reading) error {
 	en, t := rd.en, rd.plan.table
-	rd.res.sets = rd.tracker.Sets()
-	route, err := rd.res.sets.Route()
-	if err != nil {
-		return err
+	var route *query.Bound
+	if rd.gate == nil {
+		var err error
+		rd.res.sets = rd.tracker.Sets()
+		route, err = rd.res.sets.Route()
+		if err != nil {
+			return err
+		}
 	}
 	en.e.dependents.mu.Lock()
 	defer en.e.dependents.mu.Unlock()
@@ -139,19 +201,10 @@ func (c *cut) join(rd *reading) error {
 		return errOthers
 	}
 	t.rerouteLocked(en, route)
-	for _, tx := range c.kept {
-		if !rd.res.fence.Includes(tx) {
-			if rd.tracker.Apply(tx) {
-				en.outdate(rd.tracker)
-				en.hurryForAccess(tx)
-			}
-			en.touchDeltas(rd.tracker.TakeDeltas())
-			en.touchNested(rd.tracker.Take())
-			t.replayLocked(en, tx)
-		}
-	}
-	if c.changes > maxKept {
-		en.outdate(rd.tracker)
+	c.replay(rd)
+	outageEnded := rd.detached && !en.e.outage.active.Load()
+	if !c.complete() || outageEnded {
+		en.outdate(rd.tracker.Altered)
 	}
 	en.mu.Lock()
 	defer en.mu.Unlock()
@@ -161,9 +214,49 @@ func (c *cut) join(rd *reading) error {
 		}
 	}
 	if late && (en.read.intake == dropping || len(en.jobs) > 0) {
-		rd.res.revoke = rd.tracker.AllSets()
+		rd.res.revoke = en.accessLocked()
 	}
 	return nil
+}
+
+// replay queues the transactions that a reading lacks. The includes are in their present state
+// already, so an entry that has some gets all of them as one job.
+func (c *cut) replay(rd *reading) {
+	en, lease := rd.en, rd.en.inner.lease
+	for _, tx := range c.kept {
+		if rd.res.fence.Includes(tx) {
+			continue
+		}
+		if rd.tracker.Apply(tx) {
+			en.outdate(rd.tracker.Altered)
+			en.hurryForAccess(tx)
+		}
+		en.touchDeltas(rd.tracker.TakeDeltas())
+		rd.plan.table.replayLocked(en, tx)
+		if lease == nil {
+			en.enqueueReplayed(tx)
+		}
+	}
+	if lease == nil {
+		return
+	}
+	var entering []row.Row
+	for _, h := range append([]hit{en.hit}, en.more...) {
+		if en.touched && h.mayAdd() {
+			entering = append(entering, h.img.row)
+		}
+	}
+	lease.HoldLate(entering)
+	en.takeUpdate(nil)
+	en.enqueueReplayed(nil)
+}
+
+// enqueueReplayed queues the job that a replay has made, if any. The entry is blocked.
+func (en *Entry) enqueueReplayed(tx *feed.Tx) {
+	if en.touched {
+		en.enqueue(job{tx: tx, hit: en.hit, more: en.more})
+		en.touched, en.hit, en.more = false, hit{}, nil
+	}
 }
 
 // advance applies the jobs that have waited for a read, so that its window neither lags behind
@@ -178,11 +271,14 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 		res.audit = false
 		var touches []touch
 		needs := outcomeApply
-		if !res.fence.Includes(j.tx) {
+		if !j.coveredBy(res.fence) {
 			var missing gaps
 			touches, missing = en.touches(nil, w, j, bound)
 			touches, needs = res.plan.strategy.decide(en, w, j, touches, missing)
 			all |= missing & gapPolicy // missing cells lead to a read of their own
+		}
+		if needs == outcomeFetch && mayRevoke(w.q, w.get, j) { // the window would be shown meanwhile
+			needs = outcomeReread
 		}
 		if needs == outcomeApply {
 			w.apply(touches, nil)
@@ -227,12 +323,23 @@ func (en *Entry) adopt(rd *reading, torn bool) (late, ok bool) {
 	rd.res.audit = d.audit
 	router.Remove(d.tracker)
 	router.Add(rd.tracker)
-	*d = innerState{tracker: rd.tracker}
-	en.read.join()
+	d.lease.Close()
+	d.joined = joined{tracker: rd.tracker, detached: rd.detached}
+	if rd.includes != nil && rd.includes.Lease != nil {
+		d.lease = rd.includes.Lease
+		d.lease.Owner = en
+		rd.includes.Lease = nil
+	}
+	if en.viewer != nil {
+		en.viewer.gate = rd.gate
+	}
+	if !rd.detached {
+		en.read.join()
+	}
 	return late, true
 }
 
-// replayLocked gives one blocked entry the changes of its table in an earlier transaction.
+// replayLocked adds the changes of the table in an earlier transaction to the next job of an entry.
 func (t *table) replayLocked(en *Entry, tx *feed.Tx) {
 	for _, ch := range tx.Changes {
 		if ch.Table.Identity() != t.name {
@@ -252,9 +359,5 @@ func (t *table) replayLocked(en *Entry, tx *feed.Tx) {
 			m.key = t.def.KeyOf(m.old)
 		}
 		m.consider(en, unknown)
-	}
-	if en.touched {
-		en.enqueue(job{tx: tx, hit: en.hit, more: en.more})
-		en.touched, en.hit, en.more = false, hit{}, nil
 	}
 }

@@ -34,6 +34,9 @@ type template struct {
 
 	windows map[query.Window]*template // guarded by the engine's mu
 
+	// whole is set in the template of shared entries, to that of their viewers.
+	whole *template
+
 	generation uint64    // of the engine, when it came into force
 	cost       *readCost // shared with its windows
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -18,7 +19,7 @@ import (
 // Its entry is read together with the inner rows that it depends on. While these stay the same,
 // they decide in memory about changes of its own table. When they change, the entry is read again,
 // so that the whole transaction shows in one frame. If that takes longer than revokeAfter, the rows
-// that were revoked meanwhile leave first.
+// that were revoked meanwhile leave first. Its includes come from a store that all entries share.
 type dependent struct{}
 
 func (dependent) open(en *Entry) {
@@ -34,18 +35,19 @@ func (dependent) end(en *Entry) {
 	defer en.mu.Unlock()
 	all.router.Remove(en.inner.tracker)
 	en.inner.tracker = nil
+	en.inner.lease.Close()
+	en.inner.lease = nil
 }
 
 // fileLocked does nothing, because only a read says under which values the entry belongs.
 func (dependent) fileLocked(*table, *Entry) {}
 
 func (dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
-	ok := !missing.has(gapCells) && w.decides(touches)
-	if ok && w.tree != nil {
-		touches, ok = en.nest(w, j, touches)
-	}
-	if !ok {
+	switch {
+	case missing.has(gapCells) || !w.decides(touches):
 		return nil, outcomeReread
+	case w.tree != nil:
+		return en.nest(w, j, touches)
 	}
 	return touches, outcomeApply
 }
@@ -62,12 +64,23 @@ func (dependent) revokeLocked(en *Entry) *window {
 	return nil
 }
 
-// beginLocked drops transactions until the read has joined the feed: see [cut].
+// beginLocked drops transactions until the read has joined the feed: see [cut]. A fetch keeps them.
 func (dependent) beginLocked(rd *reading) intake {
-	rd.tracker = depend.New(rd.en, rd.bound, rd.en.inner.tracker)
-	rd.tracker.OldRows = rd.en.e.dependents.router.OldRows
+	en := rd.en
+	if en.read.phase == evaluationQueued {
+		rd.wanted = en.wantedLocked()
+		return holding
+	}
+	previous := en.inner.tracker
+	if en.viewer != nil && en.viewer.gate != nil { // its tracker has other watches
+		previous = nil
+	}
+	rd.tracker = depend.New(en, rd.bound, previous)
+	rd.tracker.OldRows = en.e.dependents.router.OldRows
 	return dropping
 }
+
+func (dependent) install(en *Entry, res *result) { en.renew(res) }
 
 // load leaves the readings to [Engine.closeCut], which gives the entries their results.
 func (dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error {
@@ -103,60 +116,81 @@ func (dependent) reversible() bool { return false }
 type dependents struct {
 	// mu is held for a whole commit, and while a read joins the feed. It guards below and the
 	// matcher's state.
-	mu      sync.Mutex
-	router  depend.Router
-	cuts    []*cut
-	waiting sync.WaitGroup // cuts that wait for the feed
+	mu       sync.Mutex
+	router   depend.Router
+	includes *nest.Store
+	cuts     []*cut
+	waiting  sync.WaitGroup // cuts that wait for the feed
 }
 
 // maxMissed bounds the changed rows that a stale entry remembers, beyond its own.
 const maxMissed = 1024
 
-// innerState is what the [dependent] strategy keeps for one entry, guarded by the entry's mu.
+// innerState is what the [dependent] strategy keeps for one entry.
 type innerState struct {
+	joined
+	fetch fetching
+}
+
+// joined is the state that begins anew when a read joins the feed. The entry's mu guards it.
+type joined struct {
 	tracker *depend.Tracker // changed and used with dependents.mu
+	lease   *nest.Lease     // likewise; nil without includes
 	torn    int             // reads in a row whose snapshot was no point of the log
 	audit   bool            // it is being read although no change has reached it
+	// detached means that the read was shown during an outage, and that the entry cannot follow the
+	// feed from there. It drops transactions, and is read again for each [Mark]. The end of the
+	// outage sets one.
+	detached bool
 
-	// While the entry drops transactions.
-	missed  map[rowID]row.Row // the latest version of changed rows; nil if gone
+	// While the entry drops transactions. Included rows are missed under their include, and the
+	// entry's own under nil.
+	missed  map[nest.RowID]row.Row // the latest version of changed rows; nil if gone
 	timer   *time.Timer
-	revoke  []*query.Sets // for the worker: remove the rows that these do not allow
+	revoke  *access // for the worker: remove the rows that this does not allow
 	revoked bool
 }
 
-// rowID names a row of the entry's table (level 0) or of an include.
-type rowID struct {
-	level uint8
-	key   row.Value
+// resetLocked discards what is shared between entries, because the feed has lost changes. The
+// caller has all entries read again.
+func (d *dependents) resetLocked() {
+	for _, c := range d.cuts {
+		c.lost = true
+	}
+	for _, lease := range d.includes.Reset() {
+		if lease.Owner != nil {
+			lease.Take()
+		}
+	}
 }
 
 // commitLocked makes the entries stale whose inner rows a transaction changes, and appends those
-// whose includes it changes.
+// whose aggregates it changes.
 func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
-	tx = d.router.OldRows.Complete(tx)
 	for _, c := range d.cuts {
 		c.keep(tx)
 	}
 	for t, outdated := range d.router.Commit(tx) {
 		en := t.Owner.(*Entry)
 		if outdated {
-			en.outdate(t)
+			en.outdate(t.Altered)
 			en.hurryForAccess(tx)
 		}
 		en.touchDeltas(t.TakeDeltas())
-		if en.touchNested(t.Take()); en.touched {
+		if en.touched {
 			touched = append(touched, en)
 		}
 	}
 	return touched
 }
 
-func (en *Entry) outdate(t *depend.Tracker) {
+// outdate has the entry read again because its inner rows have changed. altered means that a
+// change did not fit the description of its table.
+func (en *Entry) outdate(altered bool) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	en.inner.audit = false
-	if t.Altered {
+	if altered {
 		en.e.checkTable(en.plan.table)
 	}
 	if en.read.intake != dropping {
@@ -168,18 +202,24 @@ func (en *Entry) outdate(t *depend.Tracker) {
 // missLocked notes the changes that a dependent entry drops in favor of a read.
 func (dependent) missLocked(en *Entry, jobs ...job) {
 	d := en.inner
+	d.fetch.needed = nil
 	if len(jobs) == 0 || en.dead.Load() {
 		return
 	}
 	d.audit = false
 	if d.missed == nil {
-		d.missed = map[rowID]row.Row{}
+		d.missed = map[nest.RowID]row.Row{}
 	}
 	for _, j := range jobs {
 		for _, h := range append([]hit{j.hit}, j.more...) {
-			if h.img != nil && (len(d.missed) < maxMissed || h.level > 0 || en.held(h.img.key) != nil) {
-				d.missed[rowID{h.level, h.img.key}] = h.img.row
+			if h.img != nil && (len(d.missed) < maxMissed || en.held(h.img.key) != nil) {
+				d.missed[nest.RowID{Key: h.img.key}] = h.img.row
 			}
+		}
+	}
+	for _, u := range updates(jobs...) {
+		for _, c := range u.Changes {
+			d.missed[c.Row] = c.Latest
 		}
 	}
 	en.revokeSoonLocked()
@@ -191,15 +231,19 @@ func (w *window) denies(img *image) bool {
 	return (held == nil || w.q.Filter.Differs(held.row, img.row)) && w.sets.Match(img.row) == query.False
 }
 
-// rerouteLocked files an entry under the values that its inner rows allow.
+// rerouteLocked files an entry under the values that its inner rows allow. A gate has no route.
 func (t *table) rerouteLocked(en *Entry, route *query.Bound) {
+	t.index.remove(en)
+	en.route = route
+	en.gateOnly = route == nil
+	if en.gateOnly {
+		return
+	}
 	access := route.Access()
 	for i := range access {
 		access[i].Whole = false
 	}
-	t.index.remove(en)
 	t.index.add(en, access)
-	en.route = route
 }
 
 // mayMatch reports whether a row can be in the result. The caller holds the table's mu.

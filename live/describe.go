@@ -147,12 +147,17 @@ func (e *Engine) replan(t *table, def *row.Table) {
 		}
 		for _, en := range old {
 			en.place, en.first, en.others = -1, posting{}, nil
+			if en.audience != nil { // its viewers make a new one under their new plan
+				lost = append(lost, casualty{en, errReplanned})
+				continue
+			}
 			p := t.plans[en.ident.t]
 			if p == nil {
 				lost = append(lost, casualty{en, *en.ident.t.err.Load()})
 				continue
 			}
-			if hasInner := len(p.q.InnerTables()) > 0; hasInner != (en.inner != nil) {
+			hasInner, hasGate := len(p.q.InnerTables()) > 0, p.sharing != nil
+			if hasInner != (en.inner != nil) || hasGate != (en.viewer != nil) {
 				// The entry was opened for another strategy, as when a view begins to read a table.
 				lost = append(lost, casualty{en, ErrRedeclared})
 				continue

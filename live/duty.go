@@ -80,7 +80,8 @@ func (en *Entry) hurryLocked() {
 // rescheduleLocked moves the next read forward after it has become urgent.
 func (en *Entry) rescheduleLocked() {
 	s := &en.read
-	resting := s.phase == readQueued && s.due > en.e.now()
+	fetching := s.phase == evaluationQueued && en.inner != nil
+	resting := (s.phase == readQueued || fetching) && s.due > en.e.now()
 	if resting || s.phase == readDeferred && en.markWaitsLocked() {
 		en.e.reads.requestLocked(en, max(en.debouncedLocked(), s.duty.failedUntil))
 	}

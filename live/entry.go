@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -20,24 +21,27 @@ type Entry struct {
 	// Guarded by the table's mu. plan and bound are only changed with the entry's mu held too.
 	// These fields stand first and together, because matching spends most of its time waiting for
 	// memory.
-	plan    *plan
-	bound   *query.Bound
-	seq     uint64 // the last change that was matched with the entry
-	place   int32  // in table.entries, or -1
-	touched bool   // the transaction that is being matched concerns the entry
-	dead    atomic.Bool
-	first   posting // in the index; most entries have one posting, others has the rest
-	hit     hit     // the first hit of that transaction; more has the rest
-	more    []hit
-	route   *query.Bound // a narrower condition under which the entry is filed, or nil
+	plan     *plan
+	bound    *query.Bound
+	seq      uint64 // the last change that was matched with the entry
+	place    int32  // in table.entries, or -1
+	touched  bool   // the transaction that is being matched concerns the entry
+	gateOnly bool   // it is a viewer that reads no rows, so no change of the table concerns it
+	dead     atomic.Bool
+	first    posting // in the index; most entries have one posting, others has the rest
+	hit      hit     // the first hit of that transaction; more has the rest
+	more     []hit
+	route    *query.Bound // a narrower condition under which the entry is filed, or nil
 
-	e       *Engine
-	holders *holders    // of the table
-	inner   *innerState // of the dependent strategy
-	pausing *pausing    // nil if [Engine.Pause] ignores the entry
-	stale   atomic.Bool // see [Entry.Stale]
-	id      string
-	ident   ident
+	e        *Engine
+	holders  *holders    // of the table
+	inner    *innerState // of the dependent strategy
+	viewer   *viewer     // of the gated strategy
+	audience *audience   // of a shared entry
+	pausing  *pausing    // nil if [Engine.Pause] ignores the entry
+	stale    atomic.Bool // see [Entry.Stale]
+	id       string
+	ident    ident
 
 	mu        sync.Mutex // guards below; taken after the table's mu
 	jobs      []job
@@ -81,14 +85,16 @@ type result struct {
 	sets     *query.Sets
 	tree     *nest.Tree
 	totals   *groupTotals
-	audit    bool   // it must equal the present window
-	through  uint64 // of an evaluation: it includes the jobs up to this value of taken
+	verdict  *gate.Verdict // nil unless a gate was read in place of the rows
+	audit    bool          // it must equal the present window
+	through  uint64        // of an evaluation: it includes the jobs up to this value of taken
 
 	// Set for [Entry.renew].
-	newEpoch bool          // it begins a new epoch, unless it shows the same as the window
-	captured []job         // the jobs that were applied since the read began
-	queued   int           // the jobs that have waited for it
-	revoke   []*query.Sets // the inner rows when it joined the feed, if it came late
+	newEpoch bool  // it begins a new epoch, unless it shows the same as the window
+	captured []job // the jobs that were applied since the read began
+	queued   int   // the jobs that have waited for it
+	bound    *query.Bound
+	revoke   *access // the inner rows when it joined the feed, if it came late
 }
 
 // ID identifies the entry on the wire (qid). It is the hash of name and input in 16 hex digits,
@@ -153,8 +159,9 @@ func (en *Entry) work(scratch []touch) (more bool) {
 		}
 		if en.result != nil {
 			res := en.takeResultLocked()
+			res.bound = bound
 			en.mu.Unlock()
-			en.renew(res, bound)
+			kind.install(en, res)
 			continue
 		}
 		if next := kind.revokeLocked(en); next != nil {
@@ -172,7 +179,7 @@ func (en *Entry) work(scratch []touch) (more bool) {
 		evaluated := en.taken <= en.through
 		en.mu.Unlock()
 		needs := outcomeApply
-		if !evaluated && !en.fence.Includes(j.tx) {
+		if !evaluated && !j.coveredBy(en.fence) {
 			needs = en.apply(kind, j, bound, scratch)
 		}
 		if needs == outcomeApply {
@@ -243,9 +250,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	short, low := w.short(), w.low()
 	en.logMu.Unlock()
 	if ok {
-		f.Commit = j.group.number()
-		en.publish(f)
-		j.group.published(en)
+		en.publish(f, j.group)
 	}
 	switch {
 	case err != nil:
@@ -259,10 +264,15 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 }
 
 // renew replaces the window by the result of a read.
-func (en *Entry) renew(res *result, bound *query.Bound) {
+func (en *Entry) renew(res *result) {
 	next := newOwnedWindow(en, res.plan.q, res.images, res.complete, res.boundary)
 	next.sets, next.tree = res.sets, res.tree
-	next, missing := res.plan.strategy.advance(en, next, res, bound)
+	next, missing := res.plan.strategy.advance(en, next, res, res.bound)
+	en.replace(next, res, missing)
+}
+
+// replace shows the window that a read has led to, and ends the read.
+func (en *Entry) replace(next *window, res *result, missing gaps) {
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next)
 	newEpoch := res.newEpoch && (old == nil || !old.showsSame(next))
@@ -282,15 +292,17 @@ func (en *Entry) renew(res *result, bound *query.Bound) {
 	err := en.boundsLocked()
 	short, low := next.short(), next.low()
 	en.logMu.Unlock()
-	if old != nil && newEpoch {
-		f, ok = en.Snapshot(), true
-	}
-	if ok && err == nil {
-		en.publish(f)
-	}
 	if err != nil {
 		en.e.fail(en, err)
 		return
+	}
+	switch {
+	case en.audience != nil && (old == nil || newEpoch): // each viewer works out its own frame
+		en.forward(Frame{}, nil)
+	case old != nil && newEpoch:
+		en.publish(en.Snapshot(), nil)
+	case ok:
+		en.publish(f, nil)
 	}
 	en.mu.Lock()
 	en.endReadLocked(short, low, missing)
@@ -326,9 +338,15 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 		f = Frame{Version: en.version, Payload: appendSnapshot(nil, en.id, en.version, en.epoch, w.q.Table, rows, w.sum), Snapshot: true}
 	} else {
 		f = Frame{Version: en.version, Payload: appendPatch(make([]byte, 0, patchSize(en.id, w.q.Table, ops)), en.id, en.version, w.q.Table, ops, w.sum)}
+		en.relayed = relayed{}
 		en.retainLocked(f)
 	}
-	en.e.stats.patches.Add(1)
+	if en.audience == nil {
+		en.e.stats.patches.Add(1)
+	}
+	if w.borrowed { // no client may resume from before a decision of the gate
+		en.forgetLocked()
+	}
 	return f, true
 }
 
@@ -345,8 +363,14 @@ func (en *Entry) boundsLocked() error {
 	return nil
 }
 
-func (en *Entry) publish(f Frame) {
-	if en.e.opts.Publish != nil {
+// publish passes a frame on. g is the group of its transaction, or nil.
+func (en *Entry) publish(f Frame, g *group) {
+	f.Commit = g.number()
+	switch {
+	case en.audience != nil:
+		en.forward(f, g)
+	case en.e.opts.Publish != nil:
 		en.e.opts.Publish(en, f)
 	}
+	g.published(en)
 }

@@ -63,11 +63,7 @@ func (w *window) matches(held, img *image) bool {
 // evaluation.
 func (en *Entry) awaitEvaluationLocked(j job) {
 	covered := en.read.blocked() || en.read.phase != readNone // by a read of the whole result
-	en.blockLocked()
-	j.group = nil
-	en.jobs = slices.Insert(en.jobs, 0, j)
-	en.taken--
-	en.weight += j.weight()
+	en.putBackLocked(j)
 	if covered {
 		return
 	}

@@ -10,10 +10,11 @@ import (
 )
 
 // foreignKeysSQL selects a row for each column of each foreign key of a table: the key's id, the
-// column, and the schema, table and column that it refers to.
+// column, the schema, table and column that it refers to, and whether the key is enforced.
 var foreignKeysSQL = map[row.Engine]string{
 	// A reference to a partitioned table has a child constraint for each partition.
-	row.PostgreSQL: `SELECT k.oid, a.attname, fn.nspname, f.relname, fa.attname
+	row.PostgreSQL: `SELECT k.oid, a.attname, fn.nspname, f.relname, fa.attname,
+			(k.convalidated AND NOT EXISTS (SELECT 1 FROM pg_trigger g WHERE g.tgconstraint = k.oid AND g.tgenabled = 'D'))::text
 		FROM pg_constraint k
 		JOIN pg_class c ON c.oid = k.conrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 		JOIN pg_class f ON f.oid = k.confrelid JOIN pg_namespace fn ON fn.oid = f.relnamespace
@@ -23,7 +24,7 @@ var foreignKeysSQL = map[row.Engine]string{
 		WHERE k.contype = 'f' AND k.conparentid = 0 AND n.nspname = $1 AND c.relname = $2
 		ORDER BY k.conname, pair.position`,
 	// A reference may spell names in another case, or omit the columns of the primary key.
-	row.SQLite: `SELECT CAST(k.id AS TEXT), k."from", ?1, f.name, fa.name
+	row.SQLite: `SELECT CAST(k.id AS TEXT), k."from", ?1, f.name, fa.name, 'false'
 		FROM pragma_foreign_key_list(?2) k, pragma_table_list(k."table") f, pragma_table_info(k."table") fa
 		WHERE coalesce(fa.name = k."to" COLLATE NOCASE, fa.pk = k.seq + 1)
 		ORDER BY k.id, k.seq`,
@@ -33,7 +34,7 @@ var foreignKeysSQL = map[row.Engine]string{
 func foreignKeys(ctx context.Context, db feed.Database, table row.Name) ([]sqlinfo.ForeignKey, error) {
 	text := row.Column{Type: row.Type{Kind: row.Text, Engine: db.Engine()}}
 	read := feed.Select{
-		Table: &row.Table{Name: table, Engine: db.Engine(), Columns: []row.Column{text, text, text, text, text}},
+		Table: &row.Table{Name: table, Engine: db.Engine(), Columns: []row.Column{text, text, text, text, text, text}},
 		SQL:   foreignKeysSQL[db.Engine()],
 		Args:  []any{table.Schema, table.Table},
 	}
@@ -48,7 +49,8 @@ func foreignKeys(ctx context.Context, db feed.Database, table row.Name) ([]sqlin
 	var keys []sqlinfo.ForeignKey
 	for i, r := range rows {
 		if i == 0 || r[0] != rows[i-1][0] {
-			keys = append(keys, sqlinfo.ForeignKey{Target: row.Name{Schema: r[2].Text(), Table: r[3].Text()}})
+			target := row.Name{Schema: r[2].Text(), Table: r[3].Text()}
+			keys = append(keys, sqlinfo.ForeignKey{Target: target, Enforced: r[5].Text() == "true"})
 		}
 		key := &keys[len(keys)-1]
 		key.Columns = append(key.Columns, r[1].Text())

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -58,7 +59,11 @@ func (g *group) leave() {
 }
 
 func (g *group) tell() {
-	g.e.opts.Settled(g.commit, g.entries)
+	// The frames of a shared entry are those of its viewers.
+	published := slices.DeleteFunc(slices.Clone(g.entries), func(en *Entry) bool { return en.audience != nil })
+	if len(published) > 0 {
+		g.e.opts.Settled(g.commit, published)
+	}
 	for _, en := range g.entries {
 		en.addUnsettled(-1)
 	}

@@ -173,7 +173,7 @@ func (w *window) release(key row.Value) {
 
 // disown releases the keys of a window that is no longer maintained. w may be nil.
 func (w *window) disown() {
-	if w == nil {
+	if w == nil || w.owner == nil {
 		return
 	}
 	for _, s := range w.slots {

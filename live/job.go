@@ -4,27 +4,31 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // job is what one transaction means for an entry.
 type job struct {
-	tx    *feed.Tx
-	hit   hit // the first; more has the rest, if any
+	tx    *feed.Tx // nil if the job comes from a read
+	hit   hit      // the first; more has the rest, if any
 	more  []hit
 	group *group // nil if there is none, or the entry has left it
 }
 
 func (j *job) weight() int { return 1 + len(j.more)>>4 }
 
+// coveredBy reports whether a read has included the job already.
+func (j *job) coveredBy(fence feed.Fence) bool { return j.tx != nil && fence.Includes(j.tx) }
+
 // hit is what one change means for an entry.
 type hit struct {
 	kind     hitKind
-	unmoved  bool   // the change cannot bring the row into the window
-	inserted bool   // of hitNested
-	level    uint8  // of hitNested: the index of the include, plus one
-	img      *image // for hitGone, the key with the new row, which is nil after a delete
+	unmoved  bool         // the change cannot bring the row into the window
+	inserted bool         // the change is an insert
+	img      *image       // for hitGone, the key with the new row, which is nil after a delete
+	includes *nest.Update // of hitIncludes
 }
 
 func (h hit) mayAdd() bool { return h.kind == hitPut || h.kind == hitPartial }
@@ -32,14 +36,15 @@ func (h hit) mayAdd() bool { return h.kind == hitPut || h.kind == hitPartial }
 type hitKind uint8
 
 const (
-	hitPut     hitKind = iota // the row matches
-	hitGone                   // the row does not match, or is deleted
-	hitPartial                // the row may match: img has unknown cells
-	hitClear                  // the table was emptied
-	hitReread                 // the result has to be read; it is the only hit of its job
-	hitNested                 // a row of an include's table has changed
-	hitAdded                  // a row has entered the source of an aggregate
-	hitRemoved                // a row has left it; an update is both
+	hitPut      hitKind = iota // the row matches
+	hitGone                    // the row does not match, or is deleted
+	hitPartial                 // the row may match: img has unknown cells
+	hitClear                   // the table was emptied
+	hitReread                  // the result has to be read; it is the only hit of its job
+	hitIncludes                // groups of includes have changed, or are needed by a row of the job
+	hitNone                    // an earlier job has taken the hits
+	hitAdded                   // a row has entered the source of an aggregate
+	hitRemoved                 // a row has left it; an update is both
 )
 
 // touches appends what a transaction does to the rows of a window, once for each key. missing
@@ -76,7 +81,7 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 			return
 		}
 		switch h.kind {
-		case hitNested, hitAdded, hitRemoved:
+		case hitIncludes, hitNone, hitAdded, hitRemoved:
 			return
 		case hitClear:
 			for i := range out {

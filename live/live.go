@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -150,13 +151,14 @@ type Engine struct {
 	tables    map[row.Name]*table
 	entries   map[ident]*Entry
 	ids       map[string]*Entry
-	lingerers []lingerer // the one that ends first stands first
+	shared    map[ident]*Entry // the shared entries, which are not among the others
+	lingerers []lingerer       // the one that ends first stands first
 	shares    shares
 	running   bool
 
 	generation uint64 // the number of calls of Redeclare
 
-	// Used by the feed's goroutine alone.
+	// Guarded by the mu of dependents, which the feed's goroutine holds during a commit.
 	seq       uint64
 	commits   uint64 // the number of the last group
 	touched   []*Entry
@@ -226,6 +228,8 @@ func New(o Options) *Engine {
 	e.checks.wake, e.probes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
+	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows)
+	e.shared = map[ident]*Entry{}
 	return e
 }
 

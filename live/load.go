@@ -31,17 +31,21 @@ func batchesOf(all []*reading) (batches []*readBatch) {
 		plan    *plan
 		text    string // of the input, or of the statement
 		guarded bool
+		gates   bool
 	}
 	questions, byText := map[key]*question{}, map[key]*readBatch{}
 	for _, rd := range all {
-		k := key{rd.plan, rd.bound.Input.Text, rd.guarded}
+		k := key{rd.plan, rd.bound.Input.Text, rd.guarded, rd.gate != nil}
 		if q := questions[k]; q != nil {
 			q.readings = append(q.readings, rd)
 			continue
 		}
 		q := &question{readings: []*reading{rd}}
 		questions[k] = q
-		many, ok := rd.bound.Many(rd.page)
+		many, ok := query.Many{}, true // all gates of a plan are one batch
+		if rd.gate == nil {
+			many, ok = rd.bound.Many(rd.page)
+		}
 		q.args = many.Args
 		k.text = many.SQL
 		if b := byText[k]; b != nil {

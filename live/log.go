@@ -20,6 +20,7 @@ type history struct {
 	delta                      []byte
 	snapAt, deltaAt, deltaFrom uint64
 	epoch                      string
+	relayed                    relayed
 	// The checksums from which a delta can lead here, once one was asked for that is not among
 	// them. So false ones cost nothing more.
 	sums map[uint64]struct{}
@@ -27,6 +28,50 @@ type history struct {
 	// snapMu is held while a snapshot or a delta is made, so that callers share it. It is taken
 	// before the table's mu and logMu.
 	snapMu sync.Mutex
+}
+
+// relayed says that the last frames of a viewer are those of a shared entry, which retains them.
+type relayed struct {
+	from    *Entry
+	version uint64 // of the last one, in the shared entry
+	frames  uint64
+}
+
+// relayLocked makes a viewer's next version from a patch of its shared entry.
+func (en *Entry) relayLocked(from *Entry, f Frame) Frame {
+	frames := en.relayed.frames + 1
+	en.forgetLocked()
+	en.relayed = relayed{from: from, version: f.Version, frames: frames}
+	en.version++
+	en.e.stats.patches.Add(1)
+	return en.readdress(f, en.version)
+}
+
+// forgetRelayed is called when a viewer skips versions of its shared entry.
+func (en *Entry) forgetRelayed() {
+	en.logMu.Lock()
+	defer en.logMu.Unlock()
+	en.relayed = relayed{}
+}
+
+// readdress returns a patch of a shared entry with the id and a version of a viewer.
+func (en *Entry) readdress(f Frame, version uint64) Frame {
+	var head [64]byte
+	body := f.Payload[len(appendHead(head[:0], "patch", sharedID, f.Version)):]
+	payload := appendHead(make([]byte, 0, len(body)+len(en.id)+len(head)), "patch", en.id, version)
+	return Frame{Version: version, Payload: append(payload, body...)}
+}
+
+// since is [Entry.Since] for the last frames of a viewer, of which it lacks some.
+func (r relayed) since(viewer *Entry, after, lacks uint64, limit int) ([]Frame, bool) {
+	if limit <= 0 || uint64(limit) > lacks {
+		limit = int(lacks) // the shared entry may have frames that the gate has not decided
+	}
+	frames, ok := r.from.Since(r.version-lacks, limit)
+	for i, f := range frames {
+		frames[i] = viewer.readdress(f, after+uint64(i)+1)
+	}
+	return frames, ok
 }
 
 // sentSnapshot finds the last snapshot for as long as something else keeps it in memory. A per-user
@@ -81,12 +126,17 @@ func (en *Entry) dropSnapLocked() {
 func (en *Entry) forgetLocked() {
 	en.chargeLocked(-en.retained)
 	en.frames, en.snap, en.delta, en.sums = fifo[Frame]{}, nil, nil, nil
+	en.relayed = relayed{}
 }
 
 // Since returns the frames behind a version, at most limit of them; zero means all. It returns
 // false if the entry no longer has them all. The caller then needs [Entry.Snapshot].
 func (en *Entry) Since(after uint64, limit int) ([]Frame, bool) {
 	en.logMu.Lock()
+	if r, lacks := en.relayed, en.version-after; after < en.version && lacks <= r.frames {
+		en.logMu.Unlock()
+		return r.since(en, after, lacks, limit)
+	}
 	defer en.logMu.Unlock()
 	n := uint64(en.frames.len())
 	if after > en.version || en.version-after > n {

@@ -6,102 +6,209 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/row"
 )
 
+// This file connects entries to the store of includes, which package nest describes.
+
 // maxParents bounds the rows whose includes share statements.
 const maxParents = 4096
+
+func (e *Engine) nestLimits() nest.Limits {
+	return nest.Limits{Rows: e.opts.MaxRows, Bytes: e.opts.MaxEntryBytes}
+}
 
 // loadNested reads the includes of a batch whose rows have been read.
 func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *readBatch) error {
 	if b.plan().q.Nested == nil {
 		return nil
 	}
-	for rest := slices.DeleteFunc(b.readings(), func(rd *reading) bool { return rd.err != nil }); len(rest) > 0; {
+	rest := slices.DeleteFunc(b.readings(), func(rd *reading) bool { return rd.err != nil })
+	for len(rest) > 0 {
 		var requests []*nest.Request
 		for rows := 0; len(requests) < len(rest) && rows < maxParents; {
 			rd := rest[len(requests)]
-			request := &nest.Request{Bound: rd.bound, Tracker: rd.tracker}
-			for _, img := range rd.res.images {
-				request.Rows = append(request.Rows, img.row)
-			}
-			requests, rows = append(requests, request), rows+len(request.Rows)
+			rd.includes = &nest.Request{Bound: rd.bound, Rows: rowsOfImages(rd.res.images)}
+			requests = append(requests, rd.includes)
+			rows += len(rd.res.images)
 		}
-		statements, err := nest.Load(ctx, s, requests, nest.Limits{Rows: r.e.opts.MaxRows, Bytes: r.e.opts.MaxEntryBytes})
-		if r.e.stats.selects.Add(uint64(statements)); err != nil {
-			return failTogether(rest[:len(requests)], err)
-		}
-		for i, request := range requests {
-			rest[i].nest(request)
-		}
+		together := rest[:len(requests)]
 		rest = rest[len(requests):]
+		draft := nest.NewDraft(r.e.nestLimits())
+		err := draft.Load(ctx, s, requests)
+		r.e.countDraft(draft)
+		if err != nil {
+			return failTogether(together, err)
+		}
+		for _, rd := range together {
+			rd.draft = draft
+			rd.nest()
+		}
 	}
 	return nil
 }
 
+func (e *Engine) countDraft(d *nest.Draft) {
+	e.stats.selects.Add(uint64(d.Statements))
+	e.stats.rowsRead.Add(uint64(d.Rows))
+}
+
+func rowsOfImages(images []*image) []row.Row {
+	rows := make([]row.Row, len(images))
+	for i, img := range images {
+		rows[i] = img.row
+	}
+	return rows
+}
+
 // nest writes the includes into the rows of a reading, and completes it.
-func (rd *reading) nest(request *nest.Request) {
-	exceeded, most, bytes := request.Exceeded, rd.en.e.opts.MaxEntryBytes, 0
+func (rd *reading) nest() {
+	exceeded, most, bytes := rd.includes.Exceeded, rd.en.e.opts.MaxEntryBytes, 0
 	for i := 0; i < len(rd.res.images) && exceeded == ""; i++ {
-		rd.res.images[i], _ = nestedImage(request.Tree, rd.res.images[i])
-		if bytes += rd.res.images[i].size; bytes > most {
+		rd.res.images[i] = nestedImage(rd.includes.Tree, rd.res.images[i])
+		bytes += rd.res.images[i].size
+		if bytes > most {
 			exceeded = fmt.Sprintf("more than %d bytes", most)
 		}
 	}
-	if rd.res.tree, rd.done = request.Tree, exceeded == ""; !rd.done {
+	if exceeded != "" {
 		rd.err = fmt.Errorf("%w: %s: %s", ErrRows, rd.plan.t.def.Name, exceeded)
+		return
 	}
+	rd.res.tree = rd.includes.Tree
+	rd.done = true
 }
 
 // nestedImage returns a row with its includes. It has no projection, and is shared only where the
-// JSON is equal. exact is that of [nest.Tree.Render].
-func nestedImage(tree *nest.Tree, plain *image) (img *image, exact bool) {
-	img = imageOf(plain.row, plain.key, nil)
-	img.once.Do(func() {
-		img.json, exact = tree.Render(img.row)
-		img.sum = row.Checksum(row.CanonicalRow(img.json))
-	})
+// JSON is equal.
+func nestedImage(tree *nest.Tree, plain *image) *image {
+	img := imageOf(plain.row, plain.key, nil)
+	img.json = tree.Render(img.row)
 	img.size += len(img.json)
-	return img, exact
+	return img
 }
 
-// touchNested starts the entry's job for a transaction with the changes of its includes.
-func (en *Entry) touchNested(changes []depend.Change) {
-	for _, c := range changes {
-		h := hit{kind: hitNested, level: uint8(c.Index + 1), inserted: c.Inserted, img: &image{key: c.Key, row: c.Row}}
-		if en.touched {
-			en.more = append(en.more, h)
-		} else {
-			en.touched, en.hit = true, h
+// commitIncludesLocked applies a transaction to the store, after it was matched with the rows of
+// the touched entries. It appends the entries that only their includes concern.
+func (d *dependents) commitIncludesLocked(tx *feed.Tx, touched []*Entry) []*Entry {
+	d.includes.Begin(tx)
+	for _, en := range touched {
+		if en.inner == nil || en.inner.lease == nil || en.isDropping() {
+			continue
+		}
+		for _, h := range append([]hit{en.hit}, en.more...) {
+			if h.mayAdd() {
+				en.inner.lease.Hold(h.img.row, h.inserted)
+			}
 		}
 	}
+	return takeUpdates(d.includes.Commit(), tx, touched)
+}
+
+func (en *Entry) isDropping() bool {
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	return en.read.intake == dropping
+}
+
+// takeUpdates adds the updates of leases to the jobs of their entries, and appends the entries that
+// had no job. tx is nil if the updates come from a read.
+func takeUpdates(leases []*nest.Lease, tx *feed.Tx, touched []*Entry) []*Entry {
+	for _, lease := range leases {
+		en, joined := lease.Owner.(*Entry)
+		if !joined { // the lease keeps its update until the entry joins the feed
+			continue
+		}
+		hadJob := en.touched
+		en.takeUpdate(tx)
+		if en.touched && !hadJob {
+			touched = append(touched, en)
+		}
+	}
+	return touched
+}
+
+// takeUpdate adds what has happened to the entry's includes to its next job.
+func (en *Entry) takeUpdate(tx *feed.Tx) {
+	u := en.inner.lease.Take()
+	if u.Outdated {
+		en.outdate(u.Altered)
+	}
+	if u.Outdated && tx != nil {
+		en.hurryForAccess(tx)
+	}
+	h := hit{kind: hitIncludes, includes: u}
+	switch {
+	case u.Empty() || en.hit.kind == hitReread:
+	case en.touched:
+		en.more = append(en.more, h)
+	default:
+		en.touched = true
+		en.hit = h
+	}
+}
+
+// adoptLocked moves the cells of a draft into the store, and sends the changes to the entries that
+// hold them.
+func (e *Engine) adoptLocked(draft *nest.Draft, since []*feed.Tx) {
+	e.dispatchLocked(nil, takeUpdates(e.dependents.includes.Adopt(draft, since), nil, nil))
+}
+
+// updates returns the updates of includes in some jobs.
+func updates(jobs ...job) (all []*nest.Update) {
+	for _, j := range jobs {
+		for _, h := range append([]hit{j.hit}, j.more...) {
+			if h.kind == hitIncludes {
+				all = append(all, h.includes)
+			}
+		}
+	}
+	return all
 }
 
 // nest applies a job to the includes, and returns the touches with the rows that change through
-// them. ok is false, and the includes are unchanged, if the result has to be read.
-func (en *Entry) nest(w *window, j job, touches []touch) (_ []touch, ok bool) {
+// them. With another outcome than outcomeApply, the includes are unchanged.
+func (en *Entry) nest(w *window, j job, touches []touch) ([]touch, outcome) {
+	if w.tree.NeedsTrim() {
+		en.trimIncludes(w, j)
+	}
 	defer w.tree.Rollback() // a revocation ahead of the read would show a part of the transaction
-	most := en.e.opts.MaxEntryBytes
-	for _, h := range append([]hit{j.hit}, j.more...) {
-		if h.kind == hitNested && !w.tree.Apply(int(h.level)-1, h.img.key, h.img.row, h.inserted) {
-			return nil, false
-		}
+	for _, u := range updates(j) {
+		w.tree.Stage(u)
 	}
 	touches = w.withChanged(touches)
-	for i, t := range touches {
-		if t.img != nil && w.knows(t.img.row) {
-			touches[i].img, ok = nestedImage(w.tree, t.img)
-			if most -= touches[i].img.size; !ok || most < 0 {
-				return nil, false
-			}
-			touches[i].img = en.holders.add(en, touches[i].img) // shares it with other results
-			en.holders.remove(en, t.key)
+	enters := func(t touch) bool { return t.img != nil && w.knows(t.img.row) }
+	var unready []*nest.Group
+	for _, t := range touches {
+		known := true
+		if enters(t) {
+			unready, known = w.tree.Unready(unready, t.img.row)
+		}
+		if !known {
+			return nil, outcomeReread
 		}
 	}
+	if len(unready) > 0 {
+		en.inner.fetch.found = unready
+		return nil, outcomeFetch
+	}
+	room := en.e.opts.MaxEntryBytes
+	for i, t := range touches {
+		if !enters(t) {
+			continue
+		}
+		img := nestedImage(w.tree, t.img)
+		room -= img.size
+		if room < 0 {
+			return nil, outcomeReread
+		}
+		touches[i].img = en.holders.add(en, img) // shares it with other results
+		en.holders.remove(en, t.key)
+	}
 	w.tree.Settle()
-	return touches, true
+	en.inner.fetch.rounds = 0
+	return touches, outcomeApply
 }
 
 // withChanged appends the untouched rows whose includes have changed.
@@ -113,4 +220,18 @@ func (w *window) withChanged(touches []touch) []touch {
 		}
 	}
 	return touches
+}
+
+// trimIncludes releases the groups of the rows that have left a window. The worker is about to
+// apply a job to it.
+func (en *Entry) trimIncludes(w *window, next job) {
+	rows := make([]row.Row, len(w.slots))
+	for i, s := range w.slots {
+		rows[i] = s.img.row
+	}
+	en.e.dependents.mu.Lock()
+	defer en.e.dependents.mu.Unlock()
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	en.inner.lease.Trim(w.tree, rows, append(updates(next), updates(en.jobs...)...))
 }

@@ -178,6 +178,7 @@ func (en *Entry) refresh() {
 	en.e.reads.requestLocked(en, en.debouncedLocked())
 }
 
+// allEntries leaves out the shared entries, whose viewers are read in their place.
 func (e *Engine) allEntries() []*Entry {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -214,16 +215,16 @@ func (e *Engine) outageBegun() <-chan struct{} {
 	return e.outage.begun
 }
 
-// catchUpOrOutage is [Engine.CatchUp] for a read that has to be shown also without a feed. Such a
-// result may later receive transactions that it includes, which at worst cause another read.
+// catchUpOrOutage is [Engine.CatchUp] for a read that should not wait for a feed that is down. It
+// returns errUnconfirmed then.
 func (e *Engine) catchUpOrOutage(ctx context.Context) error {
 	next, _ := e.probes.ask()
 	select {
 	case <-e.outageBegun():
-		return nil
+		return errUnconfirmed
 	case <-next.done:
-		if e.outage.active.Load() {
-			return nil
+		if next.err != nil && e.outage.active.Load() {
+			return errUnconfirmed
 		}
 		return next.err
 	case <-ctx.Done():

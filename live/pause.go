@@ -18,6 +18,9 @@ func (e *Engine) Pause(ctx context.Context, entries ...*Entry) error {
 		if en.pausing != nil {
 			reached = append(reached, en.pause(ctx))
 		}
+		if shared := en.sharedEntry(); shared != nil {
+			reached = append(reached, shared.pause(ctx))
+		}
 	}
 	e.dependents.mu.Unlock()
 	for _, done := range reached {

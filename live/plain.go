@@ -52,4 +52,6 @@ func (plain) advance(en *Entry, w *window, res *result, bound *query.Bound) (*wi
 
 func (plain) awaitCurrent(context.Context, *Entry) error { return nil }
 
+func (plain) install(en *Entry, res *result) { en.renew(res) }
+
 func (plain) reversible() bool { return true }

@@ -151,8 +151,20 @@ var errEnded = errors.New("live: the entry has ended")
 // share a mark, so an entry has no more marks than transactions that wait for it. A read that
 // the mark needs is made sooner than usual ([Options.Debounce]).
 func (en *Entry) Mark() *Mark {
+	if shared := en.sharedEntry(); shared != nil {
+		return en.markBehind(shared.markOwn())
+	}
+	return en.markOwn()
+}
+
+// markOwn is Mark without regard to a shared entry.
+func (en *Entry) markOwn() *Mark {
 	en.mu.Lock()
 	defer en.mu.Unlock()
+	if en.inner != nil && en.inner.detached { // only a read brings it up to date
+		en.oweLocked()
+		en.e.reads.requestLocked(en, en.debounceEndLocked())
+	}
 	m := &Mark{en: en, done: make(chan struct{}), state: en.owed, reads: en.reads}
 	// A worker that has the entry may be applying something.
 	if en.scheduled || len(en.jobs) > 0 {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/gate"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -21,6 +23,11 @@ type reading struct {
 
 	evaluation *evaluation     // nil if the table is read
 	tracker    *depend.Tracker // of the dependent strategy
+	gate       *gate.Gate      // nil unless a viewer reads its gate alone
+	wanted     []*nest.Group   // nil unless it is a fetch
+	includes   *nest.Request   // once they are being read
+	draft      *nest.Draft     // that has read them
+	detached   bool            // see [joined]
 
 	want   int     // the most rows that the window takes
 	page   int     // rows to ask for at once

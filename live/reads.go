@@ -73,17 +73,20 @@ var (
 // database, and how long their statements ran.
 func (r *reads) read(ctx context.Context, group []wait) (results int, took time.Duration) {
 	e := r.e
-	var all, evaluations []*reading
+	var all, evaluations, fetches []*reading
 	for _, w := range group {
 		switch rd := r.begin(w); {
 		case rd == nil:
 		case rd.evaluation != nil:
 			evaluations = append(evaluations, rd)
+		case rd.wanted != nil:
+			fetches = append(fetches, rd)
 		default:
 			all = append(all, rd)
 		}
 	}
 	r.evaluate(ctx, evaluations)
+	r.fetch(ctx, fetches)
 	if len(all) == 0 {
 		return 0, 0
 	}

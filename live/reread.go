@@ -1,6 +1,9 @@
 package live
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // This file has the ways in which an entry asks for a read. Each changes the [readState] and moves
 // the entry's jobs to match.
@@ -57,6 +60,7 @@ func (en *Entry) invalidateLocked() {
 	en.dropLocked()
 	en.releaseJobs(en.jobs...)
 	en.jobs = nil
+	en.plan.strategy.missLocked(en)
 	en.captured = nil
 	en.weight = 0
 	en.afterLoss = en.owed
@@ -95,12 +99,24 @@ func (en *Entry) rereadAfter(d time.Duration) {
 	}
 }
 
+// putBackLocked returns a job that a worker has taken to the head of the queue, and makes it wait.
+func (en *Entry) putBackLocked(j job) {
+	en.blockLocked()
+	j.group = nil
+	en.jobs = slices.Insert(en.jobs, 0, j)
+	en.taken--
+	en.weight += j.weight()
+}
+
 // postpone handles a job that a worker has taken, and that only the database can decide.
 func (en *Entry) postpone(j job, needs outcome) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	if needs == outcomeEvaluate {
 		en.awaitEvaluationLocked(j)
+		return
+	}
+	if needs == outcomeFetch && en.awaitFetchLocked(j) {
 		return
 	}
 	en.plan.strategy.missLocked(en, j)
@@ -118,10 +134,21 @@ func (en *Entry) beginReadLocked() *reading {
 	case dropping:
 		en.discardLocked()
 	}
+	if rd.wanted != nil { // a fetch makes no new window, and does not delay a read that does
+		en.read.begin(en.read.began, during)
+		return rd
+	}
 	en.reads++
 	en.read.begin(en.e.now(), during)
-	en.holders.setReading(en, rd.evaluation == nil)
+	en.holders.setReading(en, rd.evaluation == nil && rd.gate == nil)
 	return rd
+}
+
+// abortReadLocked ends a read whose result a worker has taken but cannot show, and asks for another.
+func (en *Entry) abortReadLocked(res *result) {
+	en.read.lost = en.read.lost || res.newEpoch
+	en.read.end()
+	en.rereadLocked()
 }
 
 // takeResultLocked removes the result of a read from the entry, for a worker to install it. The
@@ -174,4 +201,5 @@ func (en *Entry) endReadLocked(short, low bool, missing gaps) {
 	case missing.has(gapPolicy):
 		en.e.reads.requestLocked(en, en.e.now()+int64(en.e.opts.Retry))
 	}
+	en.requestFetchLocked()
 }

@@ -1,94 +1,110 @@
 package live
 
 import (
+	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // revokeAfter is how long revoked rows wait for the read that would remove them.
 const revokeAfter = 150 * time.Millisecond
 
+// access is what memory knows of an actor's permissions at one moment, ahead of a read.
+type access struct {
+	sets     *query.Sets  // nil for a gate
+	includes *nest.Access // nil if the entry has none that follow the feed
+	// closesGate means that the entry's gate is known to be closed.
+	closesGate bool
+}
+
+// accessLocked returns the present state of the entry's inner rows. The caller also holds the lock
+// of the dependents.
+func (en *Entry) accessLocked() *access {
+	if v := en.viewer; v != nil && v.gate != nil {
+		return &access{closesGate: v.gate.Revoked()}
+	}
+	a := &access{sets: en.inner.tracker.Sets()}
+	if lease := en.inner.lease; lease != nil {
+		a.includes = lease.Access()
+	}
+	return a
+}
+
 func (en *Entry) revokeSoonLocked() {
+	if en.inner.timer == nil {
+		en.revokeInLocked(revokeAfter)
+	}
+}
+
+// revokeInLocked has the worker remove what is revoked, unless a read arrives within the delay.
+func (en *Entry) revokeInLocked(delay time.Duration) {
 	d := en.inner
 	if d.timer != nil {
+		d.timer.Reset(delay)
 		return
 	}
 	tracker := d.tracker
-	d.timer = time.AfterFunc(revokeAfter, func() {
+	d.timer = time.AfterFunc(delay, func() {
 		en.e.dependents.mu.Lock()
 		defer en.e.dependents.mu.Unlock()
 		en.mu.Lock()
 		defer en.mu.Unlock()
-		if d.tracker == tracker && tracker != nil { // otherwise a read has arrived
-			d.timer, d.revoke, d.revoked = nil, tracker.AllSets(), true
-			en.e.workers.scheduleLocked(en)
+		if d.tracker != tracker || tracker == nil { // a read has arrived
+			return
 		}
+		d.timer = nil
+		d.revoke = en.accessLocked()
+		d.revoked = true
+		en.e.workers.scheduleLocked(en)
 	})
 }
 
-// revoker returns a function that gives what is left of a row after the revocations that are known
-// without a read. That is nil if the row has left.
-func (d *innerState) revoker(w *window, sets []*query.Sets) func(*image) *image {
-	if w.q.Definition.Derived() {
-		revocation := sets[0].RevokedSince(w.sets)
-		return func(img *image) *image {
+// allowed returns what is left of a window's rows after the revocations that are known without a
+// read.
+func (d *innerState) allowed(w *window, now *access) (images []*image) {
+	revocation := now.sets.RevokedSince(w.sets)
+	for _, s := range w.slots {
+		img := s.img
+		if w.q.Definition.Derived() {
 			switch instead, revoked := revocation.Result(img.row); {
 			case !revoked:
-				return img
+				images = append(images, img)
 			case instead != nil:
-				return newImage(w.q, instead)
+				images = append(images, newImage(w.q, instead))
 			}
-			return nil
+			continue
 		}
-	}
-	revocation := sets[0].RevokedSince(w.sets)
-	latest := func(level int, key row.Value, r row.Row) row.Row {
-		q := sets[level].Query()
-		now, changed := d.missed[rowID{uint8(level), key}]
-		now = depend.Filled(q, now, r)
-		if changed && now.Complete(q.Filter) {
-			return now
-		}
-		return r
-	}
-	if w.tree != nil {
-		w.tree.Revoke(sets[1:], func(index int, key row.Value, r row.Row) row.Row { return latest(index+1, key, r) })
-	}
-	return func(img *image) *image {
-		if nest.Denied(revocation, sets[0], img.row, latest(0, img.key, img.row)) {
-			return nil
-		}
-		if w.tree != nil && w.tree.Changed(img.row) {
-			img, _ = nestedImage(w.tree, img)
-		}
-		return img
-	}
-}
-
-// withoutRevokedLocked returns a window without what the entry's pending sets no longer allow, or w
-// if there is no difference. Only the entry's worker calls it.
-func (en *Entry) withoutRevokedLocked(w *window) *window {
-	d := en.inner
-	sets := d.revoke
-	if d.revoke = nil; w == nil || sets == nil || w.q != sets[0].Query() || w.q != en.plan.q {
-		return w
-	}
-	allowed, changed := d.revoker(w, sets), false
-	if w.tree != nil {
-		defer w.tree.Settle()
-	}
-	images := make([]*image, 0, len(w.slots))
-	for _, s := range w.slots {
-		img := allowed(s.img)
-		if changed = changed || img != s.img; img != nil {
+		latest, changed := d.missed[nest.RowID{Key: img.key}]
+		if !nest.Denied(revocation, now.sets, img.row, nest.Latest(w.q, img.row, latest, changed)) {
 			images = append(images, img)
 		}
 	}
-	if !changed {
+	if w.tree == nil || now.includes == nil {
+		return images
+	}
+	w.tree.Revoke(rowsOfImages(images), now.includes, d.missed)
+	defer w.tree.Settle()
+	for i, img := range images {
+		if w.tree.Changed(img.row) {
+			images[i] = nestedImage(w.tree, img)
+		}
+	}
+	return images
+}
+
+// withoutRevokedLocked returns a window without what the entry's pending access no longer allows,
+// or w if there is no difference. Only the entry's worker calls it.
+func (en *Entry) withoutRevokedLocked(w *window) *window {
+	d := en.inner
+	now := d.revoke
+	d.revoke = nil
+	if w == nil || now == nil || now.sets == nil || w.q != now.sets.Query() || w.q != en.plan.q {
+		return w
+	}
+	images := d.allowed(w, now)
+	if slices.EqualFunc(images, w.slots, func(img *image, s slot) bool { return img == s.img }) {
 		return w
 	}
 	next := newOwnedWindow(en, w.q, images, w.complete, w.boundary)
@@ -98,11 +114,16 @@ func (en *Entry) withoutRevokedLocked(w *window) *window {
 
 // publishRevoked shows a window without revoked rows, ahead of the read that the entry waits for.
 func (en *Entry) publishRevoked(next *window) {
+	if v := en.viewer; v != nil {
+		v.publishing.Lock()
+		defer v.publishing.Unlock()
+		v.shows = nil
+	}
 	en.logMu.Lock()
 	f, ok := en.patchLocked(en.replaceWindowLocked(next).succeed(next))
 	en.logMu.Unlock()
 	if ok {
-		en.publish(f)
+		en.publish(f, nil)
 	}
 	en.hurry() // the window may show too little until the read
 }

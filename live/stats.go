@@ -8,6 +8,7 @@ import (
 // Stats are counted since the engine was made, except for those that say now.
 type Stats struct {
 	Entries   int   // now: all entries
+	Shared    int   // now: results that entries share behind their gates, not counted in Entries
 	Lingering int   // now: about how many of Entries linger
 	Pending   int   // now: transactions that wait for a worker, counted once for each entry
 	Retained  int64 // now: bytes of patches and encoded snapshots
@@ -51,10 +52,10 @@ type counters struct {
 func (e *Engine) Stats() Stats {
 	c := &e.stats
 	e.mu.Lock()
-	entries, lingering := len(e.entries), len(e.lingerers)
+	entries, shared, lingering := len(e.entries), len(e.shared), len(e.lingerers)
 	e.mu.Unlock()
 	return Stats{
-		Entries: entries, Lingering: lingering, Pending: int(e.pending.Load()), Retained: e.retained.Load(),
+		Entries: entries, Shared: shared, Lingering: lingering, Pending: int(e.pending.Load()), Retained: e.retained.Load(),
 		Outage: e.outage.active.Load(), Outages: c.outages.Load(),
 		Transactions: c.transactions.Load(), Changes: c.changes.Load(), Candidates: c.candidates.Load(), Affected: c.affected.Load(), Patches: c.patches.Load(),
 		PartialRows: c.partialRows.Load(), Partial: c.partial.Load(), Held: c.held.Load(),

@@ -9,7 +9,7 @@ import (
 
 // strategy is how the results of one plan are kept up to date. An [Entry] owns the queue, the
 // window and the frames, and asks its plan's strategy for everything that depends on the kind of
-// query. There are four: [plain], [evaluated], [dependent] and [aggregated].
+// query. There are five: [plain], [evaluated], [dependent], [aggregated] and [gated].
 //
 // Every strategy keeps two invariants. A job is applied whole or not at all, so a window is always
 // a state of the database. A job that is not applied is covered by a read that begins later.
@@ -37,6 +37,8 @@ type strategy interface {
 	beginLocked(rd *reading) intake
 	// load reads a batch of the plan's results in a snapshot.
 	load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error
+	// install replaces the window by the result of a read, and ends the read.
+	install(en *Entry, res *result)
 	// advance brings the window of a finished read up to the feed, before anybody sees it.
 	advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps)
 	// awaitCurrent returns when a new holder may be given the entry.
@@ -66,6 +68,7 @@ type outcome uint8
 const (
 	outcomeApply    outcome = iota // memory has decided it
 	outcomeEvaluate                // the database has to filter or sort the changed rows
+	outcomeFetch                   // some groups of includes have to be read
 	outcomeReread                  // the whole result has to be read
 )
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/internal/layout"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -43,6 +44,9 @@ type plan struct {
 	q        *query.Query
 	catalog  *resolved
 	strategy strategy
+	sharing  *sharing // nil unless the strategy is gated
+	// restricted means that an access rule applies to its rows, or to those of an include.
+	restricted bool
 	// evaluateAt is when evaluations may be tried again after a failure, on the engine's clock.
 	evaluateAt atomic.Int64
 	reads      row.Mask // see [template.reads]
@@ -67,6 +71,9 @@ type shape struct {
 // newPlan makes a plan. The caller holds the table's mu.
 func newPlan(tp *template, t *table, q *query.Query) *plan {
 	p := &plan{t: tp, table: t, q: q, strategy: strategyOf(q), reads: tp.reads(q)}
+	p.restricted = plans.Of(q).Restricted || slices.ContainsFunc(q.AllNested(), func(n *query.Nested) bool {
+		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited
+	})
 	for _, o := range t.plans {
 		if o.q.Table == q.Table && slices.Equal(o.shape.columns, q.Columns) {
 			p.shape = o.shape

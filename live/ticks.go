@@ -36,8 +36,8 @@ func (e *Engine) dueAt(seconds int64) (due []*Entry) {
 	defer e.mu.Unlock()
 	for _, tp := range e.templates {
 		if isDue(tp) {
-			for id, en := range e.entries {
-				if isDue(id.t) {
+			for _, en := range e.everyEntryLocked() {
+				if isDue(en.ident.t) {
 					due = append(due, en)
 				}
 			}

@@ -8,7 +8,14 @@ import "context"
 // revoked meanwhile.
 
 // inUseLocked reports whether anybody would see what the entry reads.
-func (en *Entry) inUseLocked() bool { return !en.read.released }
+func (en *Entry) inUseLocked() bool {
+	return !en.read.released || en.audience != nil && en.audience.inUse.Load() > 0
+}
+
+func (en *Entry) setReleasedLocked(released bool) {
+	en.read.released = released
+	en.countViewerLocked()
+}
 
 // awaitedLocked reports whether the entry lacks the read without which Acquire does not return it.
 // That read is never deferred: a caller that has timed out finds its result when it tries again.

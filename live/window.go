@@ -39,6 +39,10 @@ func imageOf(r row.Row, key row.Value, p *row.Projection) *image {
 // object returns the row as JSON.
 func (i *image) object() []byte {
 	i.once.Do(func() {
+		if i.projection == nil { // a row with includes, whose JSON is set when it is made
+			i.sum = row.Checksum(row.CanonicalRow(i.json))
+			return
+		}
 		i.json = i.projection.AppendJSON(nil, i.row)
 		i.sum = i.projection.Checksum(i.json)
 	})
@@ -68,12 +72,14 @@ type window struct {
 
 	totals *groupTotals // of an aggregated entry; nil once it needs a read
 
-	q     *query.Query
-	owner *Entry // holds the keys of the rows; nil for a copy
-	limit int    // zero means none
-	slack int
-	slots []slot
-	byKey map[row.Value]*image // nil while there are few rows
+	q *query.Query
+	// borrowed means that the window is immutable, and that the viewers of a shared entry show it.
+	borrowed bool
+	owner    *Entry // holds the keys of the rows; nil for a copy
+	limit    int    // zero means none
+	slack    int
+	slots    []slot
+	byKey    map[row.Value]*image // nil while there are few rows
 	// complete means that the result has no other rows. Otherwise the window has all rows up to
 	// boundary, and the rows behind it are unknown.
 	complete bool
@@ -124,7 +130,7 @@ func (w *window) short() bool {
 
 // low reports whether the slack should be filled by a read.
 func (w *window) low() bool {
-	return w.limit > 0 && !w.complete && len(w.slots)-w.limit < w.slack/4
+	return w.limit > 0 && !w.complete && !w.borrowed && len(w.slots)-w.limit < w.slack/4
 }
 
 // fewRows is the number of rows up to which find searches the slots. A map would take more memory

@@ -122,20 +122,23 @@ func TestRevocationReachesAggregatesOfManyRows(t *testing.T) {
 	})
 }
 
+// needsRead adds a project to the overview. No foreign key says that it has no tasks.
+const needsRead = "INSERT INTO projects (id) VALUES (0)"
+
 func TestAggregatesKeepTheirValuesIfNothingIsRevoked(t *testing.T) {
 	withTracker(t, func(t *testing.T, db *database, e *engine, _ *live.Entry) {
 		check(t, e.DeclareEntity(listing))
 		untitled, sums := total, overview
 		untitled.Where = "title IS NULL"
 		sums.Include = map[string]query.Include{"s": {Sum: "task.id", By: "project_id", Where: "title IS NULL"}}
-		for _, prepare := range []string{"SELECT 1", manyTasks + "; DELETE FROM members WHERE id = 4; INSERT INTO members VALUES (3, 2, 3); INSERT INTO tasks VALUES (20, 2, NULL)"} {
+		for _, prepare := range []string{"SELECT 1", manyTasks + "; DELETE FROM projects WHERE id = 0; DELETE FROM members WHERE id = 4; INSERT INTO members VALUES (3, 2, 3); INSERT INTO tasks VALUES (20, 2, NULL)"} {
 			db.exec(prepare)
 			var entries []*live.Entry
 			for _, def := range []query.Definition{byProject, byTitle, untitled, taskSQL, sums} {
 				entries = append(entries, must(e.try(def, "")))
 			}
 			other, release := e.open("tasks", "", 2), e.holdReads()
-			db.exec("INSERT INTO members VALUES (4, 1, 3); DELETE FROM tasks WHERE id = 20; UPDATE tasks SET title = 'x' WHERE id = 10")
+			db.exec("INSERT INTO members VALUES (4, 1, 3); DELETE FROM tasks WHERE id = 20; UPDATE tasks SET title = 'x' WHERE id = 10; " + needsRead)
 			db.exec("DELETE FROM members WHERE id = 3")
 			e.await(other, "") // so the reads of the first transaction are overdue
 			for i, en := range entries {
@@ -162,7 +165,7 @@ func TestASlowReadShowsNoPartOfATransaction(t *testing.T) {
 			def       query.Definition
 			sql, want string
 		}{
-			{overview, "INSERT INTO tasks VALUES (5, 1, '')", "{id:1,n:7,s:80,top:15}"},
+			{overview, "INSERT INTO tasks VALUES (5, 1, ''); INSERT INTO projects (id) VALUES (-3)", "{id:1,n:7,s:80,top:15}"},
 			{newest, "INSERT INTO tasks VALUES (16, 1, 'f'); INSERT INTO projects (id) VALUES (0)", "title:f"},
 			{newest, "UPDATE tasks SET title = 'g' WHERE id = 16; INSERT INTO projects (id) VALUES (-1)", "title:g"},
 			{newest, "UPDATE tasks SET project_id = 2 WHERE id = 15; INSERT INTO projects (id) VALUES (-2)", "n:7"},
@@ -227,7 +230,7 @@ func TestASlowReadRemovesOnlyRevokedRowsEarly(t *testing.T) {
 		e.settle(append(entries, other)...)
 		release := e.holdReads()
 		db.exec(`DELETE FROM tasks WHERE id = 13; UPDATE tasks SET title = 'b' WHERE id = 12; UPDATE tasks SET project_id = 2 WHERE id = 11;
-			INSERT INTO tasks VALUES (5, 1, 'a')`)
+			INSERT INTO tasks VALUES (5, 1, 'a'); ` + needsRead)
 		e.awaitHeldRead()
 		db.exec("DELETE FROM members WHERE user_id = 2")
 		e.await(other, "") // so the first reads are overdue
@@ -237,7 +240,7 @@ func TestASlowReadRemovesOnlyRevokedRowsEarly(t *testing.T) {
 			}
 		}
 		release()
-		e.wantRows(entries[0], "[{id:1,n:3,s:27,t:[{id:5}],top:12},{id:2,n:2,s:31,t:[{id:11}],top:20}]")
+		e.wantRows(entries[0], "[{id:0,n:0,s:null,t:[],top:null},{id:1,n:3,s:27,t:[{id:5}],top:12},{id:2,n:2,s:31,t:[{id:11}],top:20}]")
 		e.wantRows(entries[1], "[{id:5,n:0},{id:11,n:0}]")
 	})
 }

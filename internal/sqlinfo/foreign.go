@@ -7,4 +7,7 @@ type ForeignKey struct {
 	Columns []string
 	Target  row.Name
 	Targets []string
+	// Enforced means that every row is known to meet the key. In SQLite none is, because each
+	// connection chooses whether keys are checked.
+	Enforced bool
 }

@@ -49,10 +49,25 @@ func (c *compiler) valueTest(left operand, o op, right operand) *node {
 			p.hint = map[operandKind]row.Kind{isNumber: row.Numeric, isTrue: row.Bool, isFalse: row.Bool}[[]operand{right, left}[i].kind]
 		}
 	}
-	c.q.tests = append(c.q.tests, t)
 	n := c.leaf(opParam)
-	n.arg = arg{param: t.name, typ: row.Type{Kind: row.Bool}}
+	n.arg = arg{param: c.addTest(t), typ: row.Type{Kind: row.Bool}}
+	c.noteRead(n.arg.param)
 	return n
+}
+
+// addTest returns the name of a test in the input. Conditions that are compiled again find their
+// tests among those of the first time.
+func (c *compiler) addTest(t valueTest) string {
+	if c.repeats || c.excerpt() != nil {
+		same := func(a, b operand) bool { return a.kind == b.kind && a.text == b.text }
+		for _, known := range c.q.tests {
+			if known.op == t.op && same(known.left, t.left) && same(known.right, t.right) {
+				return known.name
+			}
+		}
+	}
+	c.q.tests = append(c.q.tests, t)
+	return t.name
 }
 
 // decide returns the outcome as JSON.

@@ -165,6 +165,7 @@ type compiler struct {
 	level            int
 	join             string // relates its rows to the parent
 	whereReadsParent bool
+	repeats          bool // the conditions were compiled before, so their value tests have names
 }
 
 func (c *compiler) fail(pos int, format string, args ...any) {
@@ -182,6 +183,9 @@ func (c *compiler) condition(text string, not bool) (n *node, err error) {
 		return nil, err
 	}
 	defer catch(&err)
+	if own := c.nested == nil && len(c.expanding) == 0; own && c.excerpt() != nil {
+		return c.excerptOf(e), nil
+	}
 	return c.node(e, not), nil
 }
 

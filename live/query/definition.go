@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -84,7 +85,8 @@ type Definition struct {
 	// Unfiltered allows SQL to bypass entities, through functions or schema-qualified names.
 	Unfiltered bool
 
-	window Window
+	window  Window
+	excerpt *excerpt
 }
 
 // Param declares a parameter.
@@ -161,7 +163,11 @@ type Query struct {
 	audited   bool
 	allNested []*Nested
 	total     *Nested // statements select its count or sum
+
+	queryPlan
 }
+
+type queryPlan = plans.Attachment[plans.Query[Query]]
 
 // Compile checks a definition against its table. It refuses a wrong definition with an error that
 // wraps [ErrDefinition]. A correct definition that cannot be matched in memory gets the class
@@ -184,6 +190,7 @@ func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, err
 		}
 		return nil, fmt.Errorf("%w: query %q: %w", ErrDefinition, def.Name, err)
 	}
+	plans.Of(q).Split = splitter{whole: q, def: def, table: table, catalog: catalog}.split
 	return q, nil
 }
 
@@ -227,6 +234,9 @@ func (c *compiler) compile() error {
 			continue
 		}
 		access = append(access, n)
+		if p.part != "by" && n.op != opConst {
+			plans.Of(q).Restricted = true
+		}
 		if p.part != "by" || c.nested.inherited {
 			q.accessRules = append(q.accessRules, accessRule{q.sources[0], n})
 		}

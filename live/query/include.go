@@ -154,14 +154,18 @@ func (n *Nested) inherits(visible string, child *row.Table) bool {
 }
 
 // join returns the condition that relates a row to one parent (=), or to any of several (IN).
+// Without an operator, it is what a row needs to be related to a parent at all.
 func (n *Nested) join(inc Include, child *row.Table, operator string) string {
 	param := func(col int) string { return " " + operator + " $" + parentPrefix + "_" + strconv.Itoa(col) }
 	var parts []string
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
-		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[n.junctionLink.Child].Name), m[3], m[1], m[2], param(n.junctionLink.Parent)))
+		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[n.junctionLink.Child].Name), m[3], n.junctionFrom, m[2], param(n.junctionLink.Parent)))
 	}
 	for _, l := range n.Links {
 		parts = append(parts, sqltext.Quote(child.Columns[l.Child].Name)+param(l.Parent))
+	}
+	if operator == "" {
+		parts = nil
 	}
 	if n.Kind == "min" || n.Kind == "max" {
 		parts = append(parts, sqltext.Quote(child.Columns[n.Column].Name)+" IS NOT NULL")
@@ -175,6 +179,7 @@ func (c *compiler) compileNested(n *Nested, def Definition, inc Include, table *
 		def.Input = c.q.Definition.Input
 		q := &Query{Definition: def, Table: table, params: c.q.params, tests: c.q.tests, sparse: true}
 		inner := &compiler{q: q, catalog: c.catalog, root: cmp.Or(c.root, c.q), nested: n, level: c.level + 1, join: n.join(inc, table, operator)}
+		inner.repeats = operator == ""
 		err := inner.compile()
 		c.q.params, c.q.tests = q.params, q.tests
 		return inner, err
@@ -193,11 +198,19 @@ func (c *compiler) compileNested(n *Nested, def Definition, inc Include, table *
 		def.Where = ""
 	}
 	all, err := compile(def, "IN")
-	if err == nil && len(all.q.sources) != len(each.q.sources) {
-		err = errors.New("a where that reads parent.column cannot have subqueries")
+	if err != nil {
+		return err
+	}
+	if len(all.q.sources) != len(each.q.sources) {
+		return errors.New("a where that reads parent.column cannot have subqueries")
 	}
 	n.Query, n.all, n.Exact = each.q, all.q, len(each.inexact) == 0 && !n.Through
-	return err
+	unjoined, err := compile(def, "")
+	if err != nil {
+		return err
+	}
+	c.planUpkeep(n, inc, each, unjoined.q)
+	return nil
 }
 
 // shadowColumns takes the columns out of the result that have the name of an include, so that a

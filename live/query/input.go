@@ -343,6 +343,11 @@ func (c *compiler) declare() error {
 	if c.root != nil {
 		return nil
 	}
+	if x := c.excerpt(); x != nil {
+		c.q.params = slices.Clone(x.whole.params)
+		c.q.tests = slices.Clone(x.whole.tests)
+		return nil
+	}
 	if len(c.q.Definition.Input) > MaxParams {
 		return fmt.Errorf("more than %d parameters", MaxParams)
 	}
@@ -411,6 +416,7 @@ func (c *compiler) param(o operand, t row.Type, list bool) arg {
 	}
 	p.used = true
 	c.q.params = params
+	c.noteRead(name)
 	return arg{param: name, typ: wide(t)}
 }
 

@@ -18,13 +18,24 @@ type Junction struct {
 	Related string `json:"related"`
 }
 
+// junctionColumn finds a column as [Include].Through spells it.
+func junctionColumn(t *row.Table, text string) int {
+	name := strings.Trim(text, `"`)
+	return findColumn(t, operand{text: name, bare: name == text})
+}
+
+// junctionEntity returns the entity that the table of [Include].Through names with VISIBLE.
+func junctionEntity(from string) (name string, visible bool) {
+	word, name, ok := strings.Cut(from, " ")
+	return strings.Trim(name, `" `), ok && strings.EqualFold(word, "visible")
+}
+
 // junctions returns the entities over the junction table of a compiled [Include].Through that show
 // both of its columns. With VISIBLE, only the named entity counts.
 func (catalog Catalog) junctions(through string, t *row.Table) (all []Junction) {
 	m := throughSyntax.FindStringSubmatch(through)
 	column := func(text string) string {
-		name := strings.Trim(text, `"`)
-		if i := findColumn(t, operand{text: name, bare: name == text}); i >= 0 {
+		if i := junctionColumn(t, text); i >= 0 {
 			return t.Columns[i].Name
 		}
 		return ""
@@ -34,8 +45,8 @@ func (catalog Catalog) junctions(through string, t *row.Table) (all []Junction) 
 		j.Key = append(j.Key, t.Columns[k].Name)
 	}
 	names := slices.Sorted(maps.Keys(catalog.Entities))
-	if word, name, ok := strings.Cut(m[1], " "); ok && strings.EqualFold(word, "visible") {
-		names = []string{strings.Trim(name, `" `)}
+	if name, visible := junctionEntity(m[1]); visible {
+		names = []string{name}
 	}
 	for _, j.Of = range names {
 		entity := catalog.Entities[j.Of]

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -38,9 +39,14 @@ type Nested struct {
 	Ambiguous bool
 
 	parent, all  *Query
-	junctionLink Link // the columns whose values the junction table of Through holds
-	inherited    bool // the join takes the place of the entity's rule, which says no more
+	junctionLink Link   // the columns whose values the junction table of Through holds
+	junctionFrom string // that table, as the join names it
+	inherited    bool   // the join takes the place of the entity's rule, which says no more
+
+	includePlan
 }
+
+type includePlan = plans.Attachment[plans.Include[Nested]]
 
 // Link is a column of the related table and the parent's column that it equals.
 type Link struct{ Child, Parent int }

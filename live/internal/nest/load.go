@@ -3,7 +3,6 @@ package nest
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
@@ -13,162 +12,284 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Request asks for the nested data of one result.
+// Request asks for the includes of one result.
 type Request struct {
 	Bound *query.Bound
 	Rows  []row.Row
-	// Tracker is that of the result. It gains the tables of the includes.
-	Tracker *depend.Tracker
 
+	// Tree is set by [Draft.Load].
 	Tree *Tree
 	// Exceeded names the limit that this result has passed, if any. Its tree is unusable then.
 	Exceeded string
+	// Lease is set by [Store.Adopt], unless a limit was exceeded. The caller closes it.
+	Lease *Lease
+
+	inputs inputs
+	bytes  int
 }
 
-// Load reads the trees of results of one query, and returns the number of statements. Where the
-// database allows it, one statement reads an include for all parents of all results.
-func Load(ctx context.Context, s feed.Snapshot, requests []*Request, limits Limits) (statements int, err error) {
-	parents := make([][]row.Row, len(requests))
-	for i, r := range requests {
-		r.Tree, parents[i] = &Tree{root: r.Bound, limits: limits, changed: map[*group]bool{}}, r.Rows
+// Load reads the includes of results of one query. Where the database allows it, one statement
+// reads an include for all parents of all results. A group that several results have is read once.
+func (d *Draft) Load(ctx context.Context, s feed.Snapshot, requests []*Request) error {
+	d.requests = requests
+	d.fence = s.Fence()
+	q := requests[0].Bound.Query
+	var parents []parentsOf
+	for _, r := range requests {
+		in, err := inputsOf(r.Bound.Input.Text, q.Nested)
+		if err != nil {
+			return err
+		}
+		r.inputs = in
+		parents = append(parents, parentsOf{r, r.Rows})
 	}
-	l := &loader{snapshot: s, requests: requests}
-	err = l.below(ctx, requests[0].Bound.Query, parents)
-	return l.statements, err
-}
-
-type loader struct {
-	snapshot   feed.Snapshot
-	requests   []*Request
-	statements int
-}
-
-// wanted is a group that is being read.
-type wanted struct {
-	*group
-	request *Request
-	level   *level
-	bound   *query.Bound
-}
-
-// below reads the includes of a query for the parents of each request.
-func (l *loader) below(ctx context.Context, q *query.Query, parents [][]row.Row) error {
 	for _, n := range q.Nested {
-		var groups []wanted
-		trackers := make([]*depend.Tracker, len(l.requests))
-		for i, r := range l.requests {
-			own, all, err := r.addLevel(q, n, parents[i])
-			if err != nil {
-				return err
-			}
-			groups, trackers[i] = append(groups, own...), depend.New(nil, all, nil)
-		}
-		if err := l.count(depend.Load(ctx, l.snapshot, trackers)); err != nil {
+		if err := d.load(ctx, s, n, 0, parents); err != nil {
 			return err
 		}
-		if err := l.readRows(ctx, n, groups); err != nil {
-			return err
-		}
-		if err := l.readTotals(ctx, n, groups); err != nil {
-			return err
-		}
-		children := make([][]row.Row, len(l.requests))
-		for i, r := range l.requests {
-			var err error
-			if children[i], err = r.track(n, trackers[i]); err != nil {
-				return err
+	}
+	d.store.endStep()
+	for _, r := range requests {
+		r.Tree = d.treeOf(r)
+	}
+	return nil
+}
+
+func (d *Draft) treeOf(r *Request) *Tree {
+	t := &Tree{query: r.Bound.Query, limits: d.store.limits, groups: map[groupID]*Group{}}
+	for i := 0; i < len(r.Rows) && r.Exceeded == ""; i++ {
+		for _, n := range t.query.Nested {
+			if c := d.store.cellOf(n, 0, r.inputs, r.Rows[i], false); c != nil {
+				t.groups[c.id()] = c.group
 			}
 		}
-		if err := l.below(ctx, n.Query, children); err != nil {
+	}
+	t.kept = len(t.groups)
+	return t
+}
+
+// parentsOf are rows whose includes a request needs.
+type parentsOf struct {
+	request *Request
+	rows    []row.Row
+}
+
+// wanted is a cell that is being read.
+type wanted struct {
+	*cell
+	requests []*Request
+	bound    *query.Bound
+}
+
+// load reads one include, and those below it.
+func (d *Draft) load(ctx context.Context, s feed.Snapshot, n *nested, depth int, parents []parentsOf) error {
+	cells, err := d.want(n, depth, parents)
+	if err != nil || len(cells) == 0 {
+		return err
+	}
+	for _, step := range []func(context.Context, feed.Snapshot, []*wanted) error{d.readScopes, d.readRows, d.readTotals, d.readRecords} {
+		if err := step(ctx, s, cells); err != nil {
+			return err
+		}
+	}
+	if len(n.Query.Nested) == 0 {
+		return nil
+	}
+	var children []parentsOf
+	for _, w := range cells {
+		rows := make([]row.Row, len(w.group.rows))
+		for i, m := range w.group.rows {
+			rows[i] = m.row
+		}
+		for _, r := range w.requests {
+			children = append(children, parentsOf{r, rows})
+		}
+	}
+	for _, lower := range n.Query.Nested {
+		if err := d.load(ctx, s, lower, depth+1, children); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *loader) count(statements int, err error) error {
-	l.statements += statements
+// want returns a cell for each distinct parent.
+func (d *Draft) want(n *nested, depth int, parents []parentsOf) (cells []*wanted, err error) {
+	type need struct {
+		cell    *cell
+		request *Request
+	}
+	byCell, needs := map[*cell]*wanted{}, map[need]bool{}
+	for _, p := range parents {
+		for i := 0; i < len(p.rows) && p.request.Exceeded == ""; i++ {
+			c := d.store.cellOf(n, depth, p.request.inputs, p.rows[i], false)
+			if c == nil || c.scope != nil && byCell[c] == nil || needs[need{c, p.request}] {
+				continue // a cell that has a scope was read by an earlier step of a fetch
+			}
+			needs[need{c, p.request}] = true
+			if byCell[c] == nil {
+				b, err := n.Bind(p.request.Bound, c.parent)
+				if err != nil {
+					return nil, err
+				}
+				byCell[c] = &wanted{cell: c, bound: b}
+				cells = append(cells, byCell[c])
+			}
+			byCell[c].requests = append(byCell[c].requests, p.request)
+		}
+	}
+	return cells, nil
+}
+
+// readScopes gives the cells of each level a scope.
+func (d *Draft) readScopes(ctx context.Context, s feed.Snapshot, cells []*wanted) error {
+	inc := cells[0].level.include
+	var firsts []*wanted // one for each level
+	parents := map[*level][]row.Row{}
+	for _, w := range cells {
+		if parents[w.level] == nil {
+			firsts = append(firsts, w)
+		}
+		parents[w.level] = append(parents[w.level], w.parent)
+	}
+	trackers := make([]*depend.Tracker, len(firsts))
+	for i, w := range firsts {
+		n, rows := inc.nested, parents[w.level]
+		if inc.plan.Unjoined != nil {
+			n, rows = inc.plan.Unjoined, nil
+		}
+		b, err := n.BindAll(w.requests[0].Bound, rows)
+		if err != nil {
+			return err
+		}
+		trackers[i] = depend.New(nil, b, nil)
+	}
+	if err := d.count(depend.Load(ctx, s, trackers)); err != nil {
+		return err
+	}
+	scopes := map[*level]*scope{}
+	for i, w := range firsts {
+		scopes[w.level] = newScope(w.level, trackers[i])
+		if inc.plan.Unjoined != nil {
+			d.store.replaceScope(&w.level.scope, scopes[w.level])
+		}
+	}
+	for _, w := range cells {
+		d.store.setScope(w.cell, scopes[w.level])
+		w.group.stale = false
+	}
+	return nil
+}
+
+func (d *Draft) count(statements int, err error) error {
+	d.Statements += statements
 	return err
 }
 
-// addLevel makes an empty group for each distinct parent.
-func (r *Request) addLevel(q *query.Query, n *query.Nested, parents []row.Row) (groups []wanted, all *query.Bound, err error) {
-	l := &level{Nested: n, groups: map[row.Value]*group{}, keyer: row.Table{Key: n.Parent, Columns: make([]row.Column, len(q.Table.Columns))}}
-	r.Tree.levels = append(r.Tree.levels, l)
-	var distinct []row.Row
-	for _, parent := range parents {
-		if r.Exceeded != "" || l.groupOf(parent) != nil {
-			continue
-		}
-		b, err := n.Bind(r.Bound, parent)
-		if err != nil {
-			return nil, nil, err
-		}
-		g := &group{parent: parent, complete: true}
-		l.groups[l.keyer.KeyOf(parent)] = g
-		groups, distinct = append(groups, wanted{g, r, l, b}), append(distinct, parent)
+func (d *Draft) readRows(ctx context.Context, s feed.Snapshot, cells []*wanted) error {
+	n := cells[0].nested()
+	bounds := make([]*query.Bound, len(cells))
+	for i, w := range cells {
+		bounds[i] = w.bound
 	}
-	all, err = n.BindAll(r.Bound, distinct)
-	return groups, all, err
+	most := d.store.capacity(n)
+	return d.count(batch.Select(ctx, s, n.Query.Table, bounds, most+1, func(i int, r row.Row) {
+		d.Rows++
+		d.addRow(cells[i], r, most)
+	}))
 }
 
-func (l *loader) readRows(ctx context.Context, n *query.Nested, groups []wanted) error {
-	if len(groups) == 0 {
+func (d *Draft) addRow(w *wanted, r row.Row, most int) {
+	n, g, limits := w.nested(), w.group, d.store.limits
+	largest := slices.MaxFunc(w.requests, func(a, b *Request) int { return a.bytes - b.bytes })
+	switch {
+	case !g.complete || g.stale:
+	case folded(n) && (len(g.rows) == most || largest.bytes > limits.Bytes/4):
+		d.store.deleteMembers(w.cell)
+		d.store.setComplete(w.cell, false)
+	case len(g.rows) < most:
+		d.store.insertMember(w.cell, len(g.rows), d.store.newMember(w.cell, r, false))
+		w.charge(r, limits)
+	case n.Query.Definition.Limit > 0:
+		d.store.setComplete(w.cell, false)
+	default:
+		for _, request := range w.requests {
+			request.exceed("include %s: more than %d rows for one parent; give it a limit", n.Name, most)
+		}
+		g.stale = true
+	}
+}
+
+// charge counts a row against the results that have it. The cell is given up once all of them have
+// exceeded a limit.
+func (w *wanted) charge(r row.Row, limits Limits) {
+	size := 0
+	for _, v := range r {
+		size += 32 + len(v.Text())
+	}
+	for _, request := range w.requests {
+		request.bytes += size
+		if request.bytes > limits.Bytes {
+			request.exceed("include %s: more than %d bytes", w.nested().Name, limits.Bytes)
+		}
+	}
+	w.group.stale = !slices.ContainsFunc(w.requests, func(r *Request) bool { return r.Exceeded == "" })
+}
+
+func (r *Request) exceed(format string, args ...any) {
+	if r.Exceeded == "" {
+		r.Exceeded = fmt.Sprintf(format, args...)
+	}
+}
+
+// readTotals has the database compute the totals that memory cannot.
+func (d *Draft) readTotals(ctx context.Context, s feed.Snapshot, cells []*wanted) error {
+	n := cells[0].nested()
+	if !folded(n) {
 		return nil
 	}
-	bounds := make([]*query.Bound, len(groups))
-	for i, g := range groups {
-		bounds[i] = g.bound
-	}
-	most := groups[0].request.Tree.capacity(groups[0].level)
-	return l.count(batch.Select(ctx, l.snapshot, n.Query.Table, bounds, most+1, func(i int, r row.Row) { groups[i].add(r, most) }))
-}
-
-func (g wanted) add(r row.Row, most int) {
-	t, q := g.request.Tree, g.level.Query
-	switch {
-	case !g.complete, g.request.Exceeded != "":
-	case g.level.folded() && (len(g.rows) == most || t.bytes > t.limits.Bytes/4):
-		g.rows, g.complete, g.level.totals = nil, false, true
-	case t.bytes > t.limits.Bytes:
-		g.request.Exceeded = fmt.Sprintf("include %s: more than %d bytes", g.level.Name, t.limits.Bytes)
-	case len(g.rows) < most:
-		g.rows = append(g.rows, member{q.Table.KeyOf(r), r})
-		for _, v := range r {
-			t.bytes += 32 + len(v.Text())
-		}
-	case q.Definition.Limit == 0:
-		g.request.Exceeded = fmt.Sprintf("include %s: more than %d rows for one parent; give it a limit", g.level.Name, most)
-	default:
-		g.complete = false
-	}
-}
-
-// readTotals has the database compute sums, and the counts of groups that keep no rows.
-func (l *loader) readTotals(ctx context.Context, n *query.Nested, groups []wanted) error {
-	groups = slices.DeleteFunc(groups, func(g wanted) bool {
-		if n.Kind == "count" {
-			g.total = row.IntValue(int64(len(g.rows)))
-		}
-		return !g.level.folded() || g.complete && (n.Kind == "count" || len(g.rows) == 0)
-	})
 	var table *row.Table
-	bounds := make([]*query.Bound, len(groups))
-	for i, g := range groups {
-		bounds[i], table = n.Total(g.bound)
+	var asked []*Group
+	var bounds []*query.Bound
+	for _, w := range cells {
+		total, exact := totalOf(n, w.group.rows)
+		if exact && w.group.complete {
+			w.group.total = total
+			continue
+		}
+		var b *query.Bound
+		b, table = n.Total(w.bound)
+		asked = append(asked, w.group)
+		bounds = append(bounds, b)
 	}
-	return l.count(batch.Select(ctx, l.snapshot, table, bounds, 1, func(i int, r row.Row) { groups[i].total = r[0] }))
+	return d.count(batch.Select(ctx, s, table, bounds, 1, func(i int, r row.Row) {
+		d.Rows++
+		asked[i].total = r[0]
+	}))
 }
 
-// track has the result's tracker follow a level, and returns the level's rows.
-func (r *Request) track(n *query.Nested, inner *depend.Tracker) (rows []row.Row, err error) {
-	l := r.Tree.levels[n.Index]
-	l.sets = inner.Sets()
-	keys := map[row.Value]bool{}
-	for _, g := range l.groups {
-		for _, m := range g.rows {
-			keys[m.key], rows = true, append(rows, m.row)
-		}
+// readRecords reads the junction rows of a through.
+func (d *Draft) readRecords(ctx context.Context, s feed.Snapshot, cells []*wanted) error {
+	inc := cells[0].level.include
+	if inc.plan.Junction == nil {
+		return nil
 	}
-	return rows, r.Tracker.Include(n, inner, slices.Collect(maps.Keys(keys)), l.totals)
+	rows := inc.plan.Junction.Rows
+	bounds := make([]*query.Bound, len(cells))
+	for i, w := range cells {
+		b, err := rows.Bind(&query.Bound{Input: query.Input{Text: "{}"}}, w.parent)
+		if err != nil {
+			return err
+		}
+		bounds[i] = b
+	}
+	records := make([][]record, len(cells))
+	err := d.count(batch.Select(ctx, s, rows.Query.Table, bounds, maxRecords+1, func(i int, r row.Row) {
+		d.Rows++
+		records[i] = append(records[i], inc.recordOf(r))
+	}))
+	for i, w := range cells {
+		w.setRecords(records[i], len(records[i]) <= maxRecords)
+	}
+	return err
 }

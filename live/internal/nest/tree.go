@@ -1,214 +1,173 @@
-// Package nest keeps the included rows and aggregates of one live result, and writes them into its
-// rows. [Load] reads them in the result's snapshot. [Tree.Apply] then applies what it can decide in
-// memory; for anything else, the result is read again.
 package nest
 
 import (
+	"bytes"
+	"maps"
 	"slices"
+	"strconv"
 
-	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Tree is the nested data of one result. It is not safe for concurrent use.
+// Tree has the groups of one result's rows, at the point of the log where the result stands.
 type Tree struct {
-	root    *query.Bound
-	levels  []*level // by [query.Nested.Index]
-	limits  Limits
-	bytes   int
-	changed map[*group]bool
-	edits   []edit // since Settle
+	query  *query.Query
+	limits Limits
+	groups map[groupID]*Group
+	kept   int // the number of groups after the last trim
+
+	staged  map[groupID]*Group // the changes since Settle
+	changed []*nested          // the includes of those that replace a group
 }
 
-// Limits bound a tree: the rows of a many without a limit, and the bytes of all rows.
-type Limits struct{ Rows, Bytes int }
-
-// level is one include.
-type level struct {
-	*query.Nested
-	keyer  row.Table // its key is the parent's columns that name a group
-	groups map[row.Value]*group
-	sets   *query.Sets
-	totals bool // a group has a total in place of its rows
+// groupID identifies a group within one result.
+type groupID struct {
+	include *nested
+	parent  row.Value
 }
 
-// group is the related rows of all parents that have the same values.
-type group struct {
-	parent   row.Row
-	rows     []member
-	complete bool      // otherwise unknown rows follow the last
-	total    row.Value // of count and sum
-}
+func (c *cell) id() groupID { return groupID{c.nested(), c.key} }
 
-type member struct {
-	key row.Value
-	row row.Row
-}
+func (g *Group) id() groupID { return g.cell.id() }
 
-const (
-	// spare rows behind a limit replace those that leave.
-	spare = 4
-	// maxCounted bounds the rows of which a count or a sum keeps the keys. With them, a delete that
-	// has only a key finds its group.
-	maxCounted = 200
-)
-
-func (l *level) folded() bool { return l.Kind == "count" || l.Kind == "sum" }
-
-// capacity returns the most rows that a group keeps.
-func (t *Tree) capacity(l *level) int {
-	switch limit := l.Query.Definition.Limit; {
-	case l.folded():
-		return maxCounted
-	case limit > 0:
-		return limit + spare
+// Stage puts the groups of an update into the tree, until [Tree.Settle] or [Tree.Rollback].
+func (t *Tree) Stage(u *Update) {
+	for _, g := range u.groups {
+		t.stage(g)
 	}
-	return t.limits.Rows
 }
 
-// none is the group of a parent whose foreign key is NULL.
-var none = &group{complete: true}
-
-// groupOf returns nil if the parent's related rows were not read.
-func (l *level) groupOf(parent row.Row) *group {
-	if slices.ContainsFunc(l.Links, func(link query.Link) bool { return parent[link.Parent].IsNull() }) {
-		return none
+func (t *Tree) stage(g *Group) {
+	id := g.id()
+	previous := t.lookup(id)
+	if previous == g {
+		return
 	}
-	return l.groups[l.keyer.KeyOf(parent)]
+	if t.staged == nil {
+		t.staged = map[groupID]*Group{}
+	}
+	t.staged[id] = g
+	if previous != nil && !slices.Contains(t.changed, id.include) {
+		t.changed = append(t.changed, id.include)
+	}
 }
 
-// Apply applies a change of an include's table. now is nil after a delete. It returns false if the
-// result has to be read again; call [Tree.Rollback] then.
-func (t *Tree) Apply(index int, key row.Value, now row.Row, inserted bool) bool {
-	l := t.levels[index]
-	q := l.Query
-	held, placed := false, false
-	for _, g := range l.groups {
-		i := slices.IndexFunc(g.rows, func(m member) bool { return m.key == key })
-		if i < 0 {
-			continue
+func (t *Tree) lookup(id groupID) *Group {
+	if g := t.staged[id]; g != nil {
+		return g
+	}
+	return t.groups[id]
+}
+
+// Settle keeps the staged groups.
+func (t *Tree) Settle() {
+	maps.Copy(t.groups, t.staged)
+	t.Rollback()
+}
+
+// Rollback drops the staged groups.
+func (t *Tree) Rollback() {
+	t.staged = nil
+	t.changed = nil
+}
+
+// Changed reports whether a staged group replaces one of a row.
+func (t *Tree) Changed(r row.Row) bool {
+	for _, n := range t.changed {
+		key, linked := parentKey(n, r)
+		if linked && t.staged[groupID{n, key}] != nil {
+			return true
 		}
-		old := g.rows[i].row
-		held, now = true, depend.Filled(q, now, old)
+	}
+	return false
+}
+
+// minTrim is the number of groups that a tree gains, at least, between two trims.
+const minTrim = 32
+
+// NeedsTrim reports whether the tree has grown enough for [Lease.Trim] to pay.
+func (t *Tree) NeedsTrim() bool { return len(t.groups) > t.kept+t.kept/4+minTrim }
+
+func (t *Tree) keepOnly(needed map[groupID]bool) {
+	maps.DeleteFunc(t.groups, func(id groupID, _ *Group) bool { return !needed[id] })
+	t.kept = len(t.groups)
+}
+
+// Unready appends the groups of a row that are not ready. known is false if the tree lacks a group,
+// so that only a read of the whole result helps.
+func (t *Tree) Unready(unready []*Group, r row.Row) (_ []*Group, known bool) {
+	for _, n := range t.query.Nested {
+		key, linked := parentKey(n, r)
+		g := t.lookup(groupID{n, key})
 		switch {
-		case now != nil && !now.Complete(q.Reads):
-			return false
-		case now != nil && !q.Reads.Differs(old, now):
-			placed = true
-		case l.Kind == "sum":
-			return false
-		case now != nil && !q.Filter.Differs(old, now) && q.SameOrder(old, now):
-			t.splice(g, i, i+1, member{key, now})
-			placed = true
-		default:
-			t.remove(l, g, i)
+		case !linked:
+		case g == nil:
+			return unready, false
+		case !g.ready:
+			unready = append(unready, g)
 		}
 	}
+	return unready, true
+}
+
+// Render returns a result row as JSON, with its includes, which must be ready. If they exceed the
+// limit of bytes, so does the object, but it may lack some of them.
+func (t *Tree) Render(r row.Row) []byte {
+	groups := make([]*Group, len(t.query.Nested))
+	for i, n := range t.query.Nested {
+		if key, linked := parentKey(n, r); linked {
+			groups[i] = t.lookup(groupID{n, key})
+		}
+	}
+	w := renderer{out: make([]byte, 0, 1024), most: t.limits.Bytes}
+	w.object(t.query, r, groups)
+	return bytes.Clone(w.out) // without spare capacity, as results keep it
+}
+
+type renderer struct {
+	out  []byte
+	most int
+}
+
+// none is the group of a parent whose link is NULL.
+var none = &Group{complete: true, ready: true}
+
+func (w *renderer) object(q *query.Query, r row.Row, groups []*Group) {
+	w.out = q.Projection.AppendJSON(w.out, r)
+	for i, n := range q.Nested {
+		w.out[len(w.out)-1] = ','
+		w.out = append(row.AppendJSON(w.out, row.Type{Kind: row.Text}, row.TextValue(n.Name)), ':')
+		g := groups[i]
+		if g == nil || len(w.out) > w.most {
+			g = none
+		}
+		w.value(n, g)
+		w.out = append(w.out, '}')
+	}
+}
+
+func (w *renderer) value(n *nested, g *Group) {
+	rows := g.shown(n)
 	switch {
-	case placed:
-		return true
-	case l.totals && !inserted && (!held || l.Through || len(l.Parent) > len(l.Links)): // it may be part of a total
-		return false
-	}
-	return now == nil || now.Complete(q.Reads) && t.place(l, member{key, now})
-}
-
-func (t *Tree) remove(l *level, g *group, i int) {
-	t.splice(g, i, i+1)
-	if l.Kind == "count" {
-		g.total = row.IntValue(g.total.Int() - 1)
-	}
-}
-
-// place adds a row to the groups that it belongs to.
-func (t *Tree) place(l *level, m member) bool {
-	visible := l.sets.Match(m.row)
-	for _, g := range l.groups {
-		if visible == query.False || l.unrelated(g.parent, m.row) {
-			continue
-		}
-		b, err := l.Bind(t.root, g.parent)
-		if err == nil && b.Match(m.row) != query.True {
-			continue
-		}
-		if err != nil || visible != query.True || !l.Exact || l.Kind == "sum" || !t.insert(l, g, m) {
-			return false
-		}
-	}
-	return true
-}
-
-// unrelated is a quick test that saves binding the query for most groups.
-func (l *level) unrelated(parent, child row.Row) bool {
-	return slices.ContainsFunc(l.Links, func(link query.Link) bool {
-		a, b, typ := parent[link.Parent], child[link.Child], l.Query.Table.Columns[link.Child].Type
-		return a.Kind() == b.Kind() && typ.Equatable() == nil && row.Compare(a, b, typ.Collation) != 0
-	})
-}
-
-func (t *Tree) insert(l *level, g *group, m member) bool {
-	at := len(g.rows)
-	switch order := l.Query.Order; {
-	case l.Kind == "count":
-		t.splice(g, at, at)
-		g.total = row.IntValue(g.total.Int() + 1)
-	case order != nil:
-		at, _ = slices.BinarySearchFunc(g.rows, m, func(a, b member) int { return order.Compare(a.row, b.row) })
-	case at > 0:
-		return false
-	}
-	if at == len(g.rows) && !g.complete {
-		return true
-	}
-	t.splice(g, at, at, m)
-	if most := t.capacity(l); len(g.rows) > most {
-		t.splice(g, most, len(g.rows))
-		g.complete = false
-		return l.Query.Definition.Limit > 0
-	}
-	return true
-}
-
-// Revoke removes, ahead of a read, the rows that newer sets of the includes deny. latest returns
-// the last known version of a row, or nil if it is deleted. A total that only the database can
-// correct becomes that of no rows.
-func (t *Tree) Revoke(sets []*query.Sets, latest func(index int, key row.Value, r row.Row) row.Row) {
-	for index, l := range t.levels {
-		revocation := sets[index].RevokedSince(l.sets)
-		revoked := func(m member) bool { return revocation.Row(m.row, latest(index, m.key, m.row)) }
-		for _, g := range l.groups {
-			switch {
-			case l.folded() && !g.complete && revocation.Related(l.Links, g.parent), l.Kind == "sum" && slices.ContainsFunc(g.rows, revoked):
-				t.splice(g, 0, len(g.rows))
-				g.total = none.total
-			case l.Kind != "sum":
-				for i, m := range slices.Backward(g.rows) {
-					if Denied(revocation, sets[index], m.row, latest(index, m.key, m.row)) {
-						t.remove(l, g, i)
-					}
-				}
+	case n.Kind == "count":
+		w.out = strconv.AppendInt(w.out, g.total.Int(), 10)
+	case n.Kind == "sum":
+		w.out = row.AppendJSON(w.out, n.Type, g.total)
+	case n.Kind == "many":
+		w.out = append(w.out, '[')
+		for i, m := range rows {
+			if i > 0 {
+				w.out = append(w.out, ',')
 			}
+			w.object(n.Query, m.row, m.below)
 		}
+		w.out = append(w.out, ']')
+	case len(rows) == 0:
+		w.out = append(w.out, "null"...)
+	case n.Kind == "one":
+		w.object(n.Query, rows[0].row, rows[0].below)
+	default:
+		w.out = row.AppendJSON(w.out, n.Type, rows[0].row[n.Column])
 	}
-}
-
-// Denied reports whether a shown row has to leave ahead of a read: an access rule may have revoked
-// it, and it is certain not to be in the result. A row that was only deleted, unlinked or filtered
-// out stays, so that its transaction shows whole. latest is its new version, or nil.
-func Denied(revocation *query.Revocation, sets *query.Sets, shown, latest row.Row) bool {
-	if !revocation.Row(shown, latest) {
-		return false
-	}
-	return latest == nil || sets.Match(latest) == query.False
-}
-
-// Changed reports whether the nested data of a result row has changed since [Tree.Settle].
-func (t *Tree) Changed(r row.Row) bool { return len(t.changed) > 0 && t.changedBelow(t.root.Query, r) }
-
-func (t *Tree) changedBelow(q *query.Query, r row.Row) bool {
-	return slices.ContainsFunc(q.Nested, func(n *query.Nested) bool {
-		g := t.levels[n.Index].groupOf(r)
-		return g == nil || t.changed[g] || n.Query.Nested != nil && slices.ContainsFunc(g.shown(n), func(m member) bool { return t.changedBelow(n.Query, m.row) })
-	})
 }

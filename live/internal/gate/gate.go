@@ -1,0 +1,82 @@
+// Package gate decides whether one actor may see something that many actors share.
+//
+// A gate is an access rule that reads no column of the shared rows, apart from columns whose values
+// the input pins. For example, "the actor is a member of the row's project" is one truth value for
+// all issues of one project. A gate holds the few inner rows that decide this value, such as the
+// one membership, and a [depend.Tracker] notices when they change.
+//
+// # Ordering
+//
+// A gate has decided a commit if the commit has not outdated its tracker. After one that has, only
+// a new gate can open again, and its owner must hold back everything that is shared until then.
+//
+// A gate is not safe for concurrent use.
+package gate
+
+import (
+	"context"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Verdict is the value of a gate.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Closed Verdict = iota
+	Open
+	// Undecidable means that the rule has too many inner rows to be decided in memory.
+	Undecidable
+)
+
+// Gate is the rule of one actor and one input, as one read found it.
+type Gate struct {
+	// Tracker follows the inner rows. The caller routes the feed to it.
+	Tracker *depend.Tracker
+
+	pinned     row.Row
+	restricted bool
+}
+
+// New returns a gate for [Load]. owner becomes that of its tracker.
+func New(owner any, split *plans.Split[query.Query], in query.Input) (*Gate, error) {
+	bound, err := split.Gate.Bind(in)
+	if err != nil {
+		return nil, err
+	}
+	pinned, err := split.Pinned(in.Text)
+	if err != nil {
+		return nil, err
+	}
+	return &Gate{Tracker: depend.New(owner, bound, nil), pinned: pinned, restricted: plans.Of(split.Gate).Restricted}, nil
+}
+
+// Load reads the inner rows of new gates of one query, and returns the number of statements. Where
+// the database allows it, one statement reads a table for all gates.
+func Load(ctx context.Context, s feed.Snapshot, gates []*Gate) (statements int, err error) {
+	trackers := make([]*depend.Tracker, len(gates))
+	for i, g := range gates {
+		trackers[i] = g.Tracker
+	}
+	return depend.Load(ctx, s, trackers)
+}
+
+// Verdict evaluates the rule. It is exact until the tracker is outdated.
+func (g *Gate) Verdict() Verdict {
+	switch g.Tracker.Sets().Match(g.pinned) {
+	case query.True:
+		return Open
+	case query.False:
+		return Closed
+	}
+	return Undecidable
+}
+
+// Revoked reports whether an access rule closes the gate by the inner rows that are known. An
+// outdated tracker lacks the rows that a new row leads to, so the next read may open it again.
+func (g *Gate) Revoked() bool { return g.restricted && g.Verdict() == Closed }

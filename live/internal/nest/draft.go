@@ -1,0 +1,189 @@
+package nest
+
+import (
+	"slices"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Draft is the cells that one read has filled. Until [Store.Adopt], it needs no lock.
+type Draft struct {
+	// Statements and Rows count what was read.
+	Statements, Rows int
+
+	store    *Store
+	fence    feed.Fence
+	requests []*Request
+	changes  []Change // of the transactions that the snapshot lacked
+}
+
+// NewDraft returns an empty draft.
+func NewDraft(limits Limits) *Draft {
+	d := &Draft{store: NewStore(limits, nil)}
+	d.store.draft = d
+	return d
+}
+
+// Adopt takes over the cells of a draft, and gives each of its requests a lease. since are all
+// transactions that the store has applied since before the draft's snapshot, which the feed has
+// passed. It returns the leases that have something to [Lease.Take].
+//
+// The tree of a request stays in the state of the snapshot. The first update of its lease leads
+// from there to the present.
+func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
+	for _, tx := range since {
+		if !d.fence.Includes(tx) {
+			d.store.Begin(tx)
+			d.store.Commit()
+		}
+	}
+	a := adoption{store: s, draft: d, cells: map[*cell]*cell{}, levels: map[*level]*level{}, scopes: map[*scope]*scope{}}
+	for _, inc := range d.store.includes {
+		for _, c := range inc.allCells() {
+			a.adopt(c)
+		}
+	}
+	// New leases are made once the groups are published, and nothing is freed before that.
+	released := s.released
+	s.released = nil
+	touched := s.endStep()
+	for _, r := range d.requests {
+		if r.Exceeded == "" {
+			r.Lease = a.lease(r)
+		}
+	}
+	s.released = released
+	s.freeReleased()
+	return touched
+}
+
+// adoption maps what a draft has to its counterparts in the store.
+type adoption struct {
+	store  *Store
+	draft  *Draft
+	cells  map[*cell]*cell
+	levels map[*level]*level
+	scopes map[*scope]*scope
+}
+
+func (a *adoption) lease(r *Request) *Lease {
+	l := &Lease{store: a.store, query: r.Bound.Query, tree: r.Tree, inputs: r.inputs, cells: make(map[*cell]struct{}, len(r.Tree.groups))}
+	for id, g := range r.Tree.groups {
+		c := a.cells[g.cell]
+		l.add(c)
+		l.pending.Outdated = l.pending.Outdated || c.level.retired
+		if unchanged := g == g.cell.group; unchanged {
+			r.Tree.groups[id] = c.group
+		} else {
+			l.changed = append(l.changed, c)
+		}
+	}
+	if len(l.changed) > 0 {
+		l.pending.Changes = slices.Clip(a.draft.changes)
+	}
+	return l
+}
+
+// adopt returns the store's cell for one of the draft. What was read replaces what the store had,
+// because only a read notices the passing of time, or a change that no watch has reported.
+func (a *adoption) adopt(from *cell) *cell {
+	if c := a.cells[from]; c != nil {
+		return c
+	}
+	s, l := a.store, a.level(from.level)
+	c := l.cells[from.key]
+	if c == nil {
+		c = s.newCell(l, from.key, from.parent)
+	}
+	a.cells[from] = c
+	g := from.group
+	if g.stale && !c.group.stale {
+		return c
+	}
+	rows := make([]member, len(g.rows))
+	for i, m := range g.rows {
+		rows[i] = a.member(l.include, m)
+	}
+	if sc := a.scope(from.scope, l); sc != c.scope {
+		s.setScope(c, sc)
+	}
+	linked := !from.level.include.unlinked[from]
+	if !slices.Equal(from.records, c.records) || linked == l.include.unlinked[c] {
+		c.setRecords(from.records, linked)
+	}
+	if old := c.group; old.stale == g.stale && old.complete == g.complete && old.total == g.total && slices.EqualFunc(old.rows, rows, sameMember) {
+		return c
+	}
+	s.deleteMembers(c)
+	c.group.rows = make([]member, 0, len(rows))
+	for i, m := range rows {
+		s.insertMember(c, i, m)
+	}
+	s.setComplete(c, g.complete)
+	c.group.total = g.total
+	c.group.stale = g.stale
+	return c
+}
+
+// member returns a row of the draft with the store's cells. It shares the row's memory with the
+// cells that have it already.
+func (a *adoption) member(inc *include, m member) member {
+	for holder := range inc.byMember[m.key].all() {
+		if held := holder.group.rows[holder.indexOf(m.key)].row; sameCells(inc, held, m.row) {
+			m.row = held
+		}
+		break
+	}
+	m.below = slices.Clone(m.below)
+	for i, lower := range m.below {
+		if lower != nil {
+			m.below[i] = a.adopt(lower.cell).group
+		}
+	}
+	return m
+}
+
+// sameCells compares the columns that an include reads. A row from the feed has others too.
+func sameCells(inc *include, a, b row.Row) bool { return !inc.Query.Reads.Differs(a, b) }
+
+// sameMember reports whether two members share their row and have the same cells below.
+func sameMember(a, b member) bool {
+	sameCell := func(x, y *Group) bool { return x == y || x != nil && y != nil && x.cell == y.cell }
+	return &a.row[0] == &b.row[0] && slices.EqualFunc(a.below, b.below, sameCell)
+}
+
+func (a *adoption) level(from *level) *level {
+	if l := a.levels[from]; l != nil {
+		return l
+	}
+	var l *level
+	if inc := from.include; from.retired {
+		l = a.store.includeOf(inc.nested, inc.depth).newLevel(from.inputs)
+		l.retired = true
+	} else {
+		l = a.store.levelOf(inc.nested, inc.depth, from.inputs)
+	}
+	a.levels[from] = l
+	if from.scope != nil {
+		a.store.replaceScope(&l.scope, a.scope(from.scope, l))
+	}
+	return l
+}
+
+// scope moves a scope from the draft to a level of the store. One without inner rows is the same as
+// the level's own.
+func (a *adoption) scope(from *scope, l *level) *scope {
+	switch {
+	case from == nil:
+		return nil
+	case l.scope != nil && !from.hasInnerRows():
+		return l.scope
+	case a.scopes[from] == nil:
+		a.draft.store.router.Remove(from.tracker)
+		sc := &scope{level: l, tracker: from.tracker, sets: from.sets, loaded: from.loaded}
+		sc.tracker.Owner = sc
+		a.scopes[from] = sc
+	}
+	return a.scopes[from]
+}

@@ -1,0 +1,100 @@
+// Package plans carries what the query compiler tells the engine and nobody else. Package query is
+// public, so its types embed an [Attachment] instead of exporting these facts. The types here take
+// those of package query as parameters, because that package imports this one.
+package plans
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Attachment holds a value that only [Of] can reach.
+type Attachment[T any] struct{ value T }
+
+func (a *Attachment[T]) attached() *T { return &a.value }
+
+// Of returns the attachment that a compiled query or include embeds.
+func Of[T any](holder interface{ attached() *T }) *T { return holder.attached() }
+
+// Query is the attachment of a compiled query Q.
+type Query[Q any] struct {
+	// Restricted means that an access rule applies to the query's own rows.
+	Restricted bool
+	// Split divides the query. It returns nil if no two actors could share more by that. It
+	// compiles the query several times, with the catalog that the query was compiled with.
+	Split func() *Split[Q]
+}
+
+// Split divides a query whose inputs pin every column that some of its rules read. Those rules are
+// then one truth value for each actor. If it is true, the query's result is that of Shared;
+// otherwise the query selects no row.
+type Split[Q any] struct {
+	// Gate has those rules, and the conditions that pin the columns. It takes the query's input.
+	Gate *Q
+	// Pinned returns a row of Gate's table with the values that an input pins.
+	Pinned func(input string) (row.Row, error)
+	// Shared is the query without those rules. It reads only SharedParams of the input.
+	Shared       *Q
+	SharedParams []string
+	// Empty is the one row that the query returns if it selects none, or nil. Only totals have one.
+	Empty row.Row
+}
+
+// Include is the attachment of a compiled include N.
+type Include[N any] struct {
+	// Params names what the include and those below it read of the query's input.
+	Params []string
+	// Unjoined is the include with a BindAll that ignores the parents. It is nil if the parents
+	// narrow the inner rows of the include's subqueries.
+	Unjoined *N
+	// Junction is nil unless the include has a through whose rows can be followed one by one.
+	Junction *Junction[N]
+	// Comparable are the links whose equality memory can decide by the values alone.
+	Comparable []Link
+
+	// Decided means that memory can decide every condition, given the inner rows.
+	Decided bool
+	// ReadsParent means that the include's where reads a column of the parent.
+	ReadsParent bool
+	// Owned means that a foreign key rules out related rows that are older than their parent.
+	Owned bool
+	// Inherited means that the join takes the place of the entity's rule, which says no more.
+	Inherited bool
+}
+
+// Link is a column of the related table and the parent's column that it equals.
+type Link struct{ Child, Parent int }
+
+// Junction describes the junction table of an include.
+type Junction[N any] struct {
+	// Rows selects the junction rows of one parent. Its one link leads to the parent.
+	Rows *N
+	// Related is the junction's column that holds values of Target, a column of the related table.
+	Related, Target int
+}
+
+// Only returns the canonical text of an input with the named parameters alone.
+func Only(input string, names []string) (string, error) {
+	if len(names) == 0 {
+		return "{}", nil
+	}
+	var all map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(input), &all); err != nil {
+		return "", fmt.Errorf("plans: reading an input: %w", err)
+	}
+	text := []byte{'{'}
+	for i, name := range names {
+		if all[name] == nil {
+			return "", fmt.Errorf("plans: the input lacks parameter %s", name)
+		}
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = row.AppendJSON(text, row.Type{Kind: row.Text}, row.TextValue(name))
+		text = append(text, ':')
+		text = append(text, all[name]...)
+	}
+	return string(append(text, '}')), nil
+}
