@@ -22,7 +22,7 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 			if w.bound, err = t.Sets().Bind(watch); err != nil {
 				return statements, err
 			}
-			t.watchers, t.own = append(t.watchers, w), i+1
+			t.watchers = append(t.watchers, w)
 			if none := len(w.bound.Access()) == 0; none || t.skip>>i&1 == 0 {
 				w.rows = map[row.Value]row.Row{}
 				if !none {

@@ -76,17 +76,10 @@ func (r *Router) Add(t *Tracker) {
 
 // postKeys files a watcher under the keys of its rows.
 func (w *watcher) postKeys() {
-	unknown := w.rows == nil
 	for key := range w.rows {
 		w.post(posting(byKey, key))
 	}
-	if w.include != nil {
-		for _, key := range w.include.keys {
-			w.post(posting(byKey, key))
-		}
-		w.include.keys, unknown = nil, w.include.totals
-	}
-	if unknown {
+	if w.rows == nil {
 		w.postWithoutRows()
 	}
 	w.replaceCopies()
@@ -153,8 +146,7 @@ func (r *Router) Remove(t *Tracker) {
 }
 
 // Commit applies a transaction to the trackers, and returns those that it concerns: true if
-// it affects their inner rows, and false if they only have changes for [Tracker.Take] or
-// [Tracker.TakeDeltas].
+// it affects their inner rows, and false if they only have changes for [Tracker.TakeDeltas].
 func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 	if len(r.tables) == 0 {
 		return nil
@@ -165,7 +157,7 @@ func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 			c := changeOf(ch, x.table)
 			x.candidates(c, candidates)
 			for w := range candidates {
-				if outdated := w.apply(c); outdated || len(w.tracker.changes)+len(w.tracker.deltas) > 0 {
+				if outdated := w.apply(c); outdated || len(w.tracker.deltas) > 0 {
 					affected[w.tracker] = affected[w.tracker] || outdated
 				}
 			}

@@ -25,10 +25,7 @@ type Tracker struct {
 	OldRows *oldrows.Store
 
 	bound    *query.Bound
-	watchers []*watcher // its own, then those of includes
-	own      int
-	includes []*Tracker
-	changes  []Change
+	watchers []*watcher
 	deltas   []Delta
 	skip     uint64 // the watches that are not loaded, because they were too large lately
 	skipped  int    // loads since all were tried
@@ -42,7 +39,6 @@ type watcher struct {
 	shared   bool                  // rows must be copied before a change
 	postings []uint64
 	index    *index
-	include  *include
 	release  func() // ends its need for old rows; nil if it has none
 	copies   int    // the rows that old rows could replace, when it was added
 	moved    map[row.Value]movedRow
@@ -63,8 +59,9 @@ func New(owner any, b *query.Bound, previous *Tracker) *Tracker {
 // Sets returns the present rows. Later changes do not reach them.
 func (t *Tracker) Sets() *query.Sets {
 	sets := t.bound.NewSets()
-	for _, w := range t.watchers[:t.own] {
-		if w.shared = true; w.rows != nil {
+	for _, w := range t.watchers {
+		w.shared = true
+		if w.rows != nil {
 			sets.Load(w.Watch, w.rows)
 		}
 		for _, m := range w.moved {
@@ -116,9 +113,6 @@ func (w *watcher) apply(c change) bool {
 		}
 		w.tracker.Altered = w.tracker.Altered || c.altered
 		return true
-	}
-	if w.include != nil {
-		return w.forward(c)
 	}
 	if w.aggregated() {
 		return w.keepDelta(c)
