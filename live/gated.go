@@ -33,7 +33,7 @@ const (
 // viewer is what the [gated] strategy keeps for an entry.
 type viewer struct {
 	// publishing is held from a change of the window until its frame is published, because the
-	// workers of the viewer and of the shared entry both do that. It is taken before all other locks.
+	// workers of the viewer and of the shared entry both do that. It is the outermost lock.
 	publishing sync.Mutex
 	shows      *sharedVersion // nil if the window is another; guarded by publishing
 

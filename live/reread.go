@@ -144,7 +144,7 @@ func (en *Entry) beginReadLocked() *reading {
 	return rd
 }
 
-// abortReadLocked ends a read whose result a worker has taken but cannot show, and asks for another.
+// abortReadLocked ends a read whose result a worker cannot show, and asks for another.
 func (en *Entry) abortReadLocked(res *result) {
 	en.read.lost = en.read.lost || res.newEpoch
 	en.read.end()

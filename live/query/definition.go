@@ -234,7 +234,7 @@ func (c *compiler) compile() error {
 			continue
 		}
 		access = append(access, n)
-		if p.part != "by" && n.op != opConst {
+		if p.part != "by" {
 			plans.Of(q).Restricted = true
 		}
 		if p.part != "by" || c.nested.inherited {

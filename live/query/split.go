@@ -25,6 +25,16 @@ type clause struct {
 	index int
 }
 
+// ownCondition is one of the three conditions of a definition.
+type ownCondition struct {
+	part string
+	text *string
+}
+
+func (d *Definition) conditions() []ownCondition {
+	return []ownCondition{{"where", &d.Where}, {"visible", &d.Visible}, {"entity", &d.EntityVisible}}
+}
+
 // excerpt makes the compiler leave out clauses of a definition. The result takes the input of the
 // whole query, so it has that query's parameters and names for value tests.
 type excerpt struct {
@@ -97,6 +107,11 @@ type splitter struct {
 // query is simply not split.
 func (s splitter) compile(def Definition, table *row.Table, clauses, rules []clause) *Query {
 	def.excerpt = &excerpt{whole: s.whole, clauses: clauses, rules: rules, reads: map[string]bool{}}
+	for _, condition := range def.conditions() {
+		if !slices.ContainsFunc(clauses, func(cl clause) bool { return cl.part == condition.part }) {
+			*condition.text = ""
+		}
+	}
 	q, err := CompileWith(def, table, s.catalog)
 	if err != nil {
 		return nil
@@ -117,8 +132,8 @@ func (s splitter) filter(clauses ...clause) *Query {
 }
 
 func (s splitter) clauses() (all []clause) {
-	for _, condition := range [][2]string{{"where", s.def.Where}, {"visible", s.def.Visible}, {"entity", s.def.EntityVisible}} {
-		part, text := condition[0], condition[1]
+	for _, condition := range s.def.conditions() {
+		part, text := condition.part, *condition.text
 		if strings.TrimSpace(text) == "" {
 			continue
 		}

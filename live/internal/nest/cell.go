@@ -15,8 +15,8 @@ type Group struct {
 	// complete means that there are no other rows. Otherwise unknown rows follow the last, or a
 	// total stands in place of all rows.
 	complete bool
-	// stale means that rows may be missing, or that the total may be wrong. The rows that it has are
-	// current all the same.
+	// stale means that rows may be missing, or that the total may be wrong. The rows that it has
+	// are current all the same.
 	stale bool
 	// ready means that neither the group nor one of a row that it shows is stale.
 	ready bool

@@ -33,7 +33,7 @@ type include struct {
 	uncounted map[*cell]bool          // those with a total in place of their rows
 	unlinked  map[*cell]bool          // those with too many junction rows to keep
 
-	// releaseOldRows is set once a cell is uncounted, which can follow changes only by their old rows.
+	// releaseOldRows is set once a cell is uncounted, and so needs the old rows of changes.
 	releaseOldRows func()
 }
 
@@ -44,8 +44,8 @@ type level struct {
 	inputs  inputs // for the includes below
 	cells   map[row.Value]*cell
 	scope   *scope // serves any parent; nil if there is none
-	// targets are the rows of a through by the value that junction rows refer to. A new junction row
-	// finds its target here if any cell of the level has it.
+	// targets are the rows of a through by the value that junction rows refer to. A new junction
+	// row finds its target here if any cell of the level has it.
 	targets map[row.Value]target
 	retired bool
 }

@@ -1,0 +1,96 @@
+package query
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+func splitCatalog() Catalog {
+	table := func(name string, columns ...string) *row.Table {
+		t := &row.Table{Name: row.Name{Schema: "main", Table: name}, Engine: row.SQLite, Key: []int{0}}
+		for _, c := range columns {
+			parts := append(strings.Fields(c), "INTEGER", "")
+			if len(parts) > 3 {
+				parts = append(parts[:len(parts)-2], "")
+			}
+			t.Columns = append(t.Columns, row.Column{Name: parts[0], Type: row.SQLiteType(parts[1], parts[2], false)})
+		}
+		return t
+	}
+	tables := []*row.Table{
+		table("issue", "id", "project", "owner", "org", "team TEXT NOCASE", "title TEXT"),
+		table("member", "id", "person", "project", "team TEXT NOCASE"),
+		table("note", "id", "issue", "reader"),
+		table("issue_note", "id", "issue", "note"),
+	}
+	return Catalog{
+		Table: func(name row.Name) (*row.Table, error) {
+			i := slices.IndexFunc(tables, func(t *row.Table) bool { return t.Name == name })
+			if i < 0 {
+				return nil, fmt.Errorf("no table %s", name)
+			}
+			return tables[i], nil
+		},
+		Entities: map[string]Visibility{
+			"issue":   {From: "issue", Visible: memberRule},
+			"note":    {From: "note", Visible: "issue IN VISIBLE issue"},
+			"public":  {From: "note"},
+			"private": {From: "note", Visible: "reader = $actor.id"},
+			"link":    {From: "issue_note", Visible: "issue IN VISIBLE issue"},
+		},
+	}
+}
+
+const memberRule = "project IN (SELECT project FROM member WHERE person = $actor.id)"
+
+func TestSplitFindsWhatActorsShare(t *testing.T) {
+	const unsplit = "not split"
+	notes := func(inc Include) map[string]Include { return map[string]Include{"notes": inc} }
+	for name, c := range map[string]struct {
+		def  Definition
+		want string // what the shared query reads of the input
+	}{
+		"pinned":                     {Definition{Where: "project = $p"}, "p"},
+		"pinned among others":        {Definition{Where: "title <> $t AND (owner > 1 AND $p = project)"}, "p t"},
+		"pinned by a constant":       {Definition{Where: "project = 7"}, ""},
+		"pinned by a claim":          {Definition{Visible: "project = $actor.home"}, "actor.home"},
+		"with an exception":          {Definition{Where: "project = $p", EntityVisible: "$actor.admin = TRUE OR " + memberRule}, "p"},
+		"with a rule on each row":    {Definition{Where: "project = $p", Visible: "org = $actor.org AND owner > 0"}, "actor.org p"},
+		"a rule without columns":     {Definition{Visible: "EXISTS (SELECT 1 FROM member WHERE person = $actor.id)", EntityVisible: "TRUE"}, ""},
+		"totals":                     {Definition{Where: "project = $p", Values: map[string]string{"n": "count(*)"}}, "p"},
+		"an include that inherits":   {Definition{Where: "project = $p", Include: notes(Include{Many: "note", By: "issue"})}, "p"},
+		"a junction that inherits":   {Definition{Where: "project = $p", Include: notes(Include{Many: "public", Through: "VISIBLE link (issue, note)"})}, "p"},
+		"an include of the actor":    {Definition{Where: "project = $p", Include: notes(Include{Many: "private", By: "issue"})}, unsplit},
+		"not pinned":                 {Definition{Where: "owner = $p"}, unsplit},
+		"pinned in one branch":       {Definition{Where: "project = $p OR owner = 1"}, unsplit},
+		"pinned to a list":           {Definition{Where: "project IN $ps"}, unsplit},
+		"the rule reads another":     {Definition{Where: "project = $p", EntityVisible: "owner = $actor.id OR " + memberRule}, unsplit},
+		"the filter reads the actor": {Definition{Where: "project = $p AND owner = $actor.id"}, unsplit},
+		"equal values differ":        {Definition{Where: "team = $t", EntityVisible: "team IN (SELECT team FROM member WHERE person = $actor.id)"}, unsplit},
+		"the database decides":       {Definition{Where: "project = $p", EntityVisible: "coalesce(project, 0) IN (SELECT project FROM member WHERE person = $actor.id)"}, unsplit},
+	} {
+		def, catalog := c.def, splitCatalog()
+		def.Name, def.From, def.Entity = "q", "issue", "issue"
+		if def.EntityVisible == "" {
+			def.EntityVisible = memberRule
+		}
+		table, _ := catalog.Table(row.Name{Schema: "main", Table: "issue"})
+		q, err := CompileWith(def, table, catalog)
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		got := unsplit
+		if split := plans.Of(q).Split(); split != nil {
+			got = strings.Join(split.SharedParams, " ")
+		}
+		if got != c.want {
+			t.Errorf("%s: the shared query reads %q, want %q", name, got, c.want)
+		}
+	}
+}
