@@ -12,6 +12,18 @@ import (
 	"github.com/tidewire/tidewire/live/query"
 )
 
+// checkSharing makes sure that the trial tests gates where the rules allow them.
+func (tr *trial) checkSharing() {
+	shared := tr.e.Stats().Shared
+	tr.counts.SharedResults += shared
+	for _, v := range tr.viewers {
+		seesBoard := tr.queries[v.query].Name == "board" && tr.expected(v, 0) != "[]"
+		if tr.shareable && seesBoard && shared == 0 {
+			tr.fail(v, "no result is shared")
+		}
+	}
+}
+
 // unread returns the frames that a viewer has received and not applied yet.
 func (tr *trial) unread(v *viewer) (receipts []receipt) {
 	var version uint64

@@ -67,6 +67,45 @@ func (w *workspace) list(name string) query.Definition {
 	return def
 }
 
+// board returns the list that most applications have: the issues of one project. Whether its actors
+// share a result depends only on the rules.
+func (w *workspace) board(name string) query.Definition {
+	def := query.Definition{Name: name, Entity: "issue", Where: "project_id = $p", Order: w.order(), Limit: pick(w.Rand, 2, 5), Columns: w.columns()}
+	def.Include = map[string]query.Include{
+		"assignee": {One: "person", By: "person_id"},
+		"labels":   {Many: "label", Through: "issue_label (issue_id, label_id)", Order: w.order()},
+		"comments": {Count: "comment", By: "issue_id"},
+	}
+	return def
+}
+
+// overLarge returns a list whose includes aggregate the children that [workspace.addBulk] has made.
+func (w *workspace) overLarge(name string) query.Definition {
+	parent := referencesOf(w.large)[0]
+	def := query.Definition{Name: name, Entity: parent.target, Where: "id = $p", Order: "id"}
+	join := query.Include{By: parent.column}
+	if w.large == "issue" && w.IntN(2) == 0 {
+		def.Entity = "label"
+		join = query.Include{Through: "issue_label (label_id, issue_id)"}
+	}
+	count, sum, highest := join, join, join
+	count.Count = w.large
+	count.Where = w.includeWhere(w.large, true)
+	sum.Sum = w.large + "." + pick(w.Rand, "points", "big", "amount")
+	highest.Max = w.large + ".big"
+	def.Include = map[string]query.Include{"count": count, "sum": sum, "max": highest}
+	return def
+}
+
+// randomQueries returns the queries that a [trial] follows.
+func (w *workspace) randomQueries() []query.Definition {
+	all := []query.Definition{w.board("board"), w.list("l1"), w.list("l2"), w.list("l3"), w.list("l4"), w.totals("t1"), w.totals("t2")}
+	if w.large != "" {
+		all = append(all, w.overLarge("large"))
+	}
+	return all
+}
+
 // includes returns includes of up to so many levels for the rows of a table.
 func (w *workspace) includes(parent string, levels int, hasInput bool) map[string]query.Include {
 	all := map[string]query.Include{}
@@ -130,8 +169,9 @@ func (w *workspace) relation(parent string) (inc query.Include, table string, to
 		ref := pick(w.Rand, references...)
 		j, linked := junctions[[2]string{parent, table}]
 		switch {
-		case linked && w.IntN(8) == 0:
-			return query.Include{Through: fmt.Sprintf("%s (%s, %s)", j[0], j[1], j[2])}, table, false
+		case linked && w.IntN(6) == 0:
+			visible := pick(w.Rand, "", "", "VISIBLE ")
+			return query.Include{Through: fmt.Sprintf("%s%s (%s, %s)", visible, j[0], j[1], j[2])}, table, false
 		case ref.table == parent && ref.target == table && w.IntN(2) == 0:
 			return query.Include{By: ref.column}, table, true
 		case ref.table == table && ref.target == parent:
@@ -144,12 +184,15 @@ func (w *workspace) includeWhere(table string, hasInput bool) string {
 	if w.IntN(2) == 0 {
 		return ""
 	}
-	conditions := []string{"points < 3", "points < 3", "points >= parent.points", "coalesce(points, 0) < 3", "points <> $actor.id"}
+	conditions := []string{"points < 3", "points < 3", "points >= parent.points", "coalesce(points, 0) < 3"}
 	if hasInput {
 		conditions = append(conditions, "id <> $p")
 	}
 	if slices.Contains(columnsOf(table), "person_id") {
-		conditions = append(conditions, "person_id = $actor.id", "person_id IN (SELECT person_id FROM member WHERE project_id = 1)")
+		conditions = append(conditions, "person_id IN (SELECT person_id FROM member WHERE project_id = 1)")
+	}
+	if !w.shareable || w.IntN(4) == 0 {
+		conditions = append(conditions, "points <> $actor.id", "points = $actor.id")
 	}
 	return pick(w.Rand, conditions...)
 }
@@ -256,7 +299,11 @@ func (o *oracleSQL) include(parent, parentTable string, inc query.Include) strin
 	switch {
 	case inc.Through != "":
 		j := junctions[[2]string{parentTable, table}]
-		link = fmt.Sprintf("id IN (SELECT j.%s FROM %s j WHERE j.%s = parent.id)", j[2], j[0], j[1])
+		links := " FROM " + j[0] + " WHERE TRUE"
+		if strings.HasPrefix(inc.Through, "VISIBLE ") {
+			links = o.visible(j[0])
+		}
+		link = "id IN (SELECT " + j[2] + links + " AND " + j[1] + " = parent.id)"
 	case inc.On != nil:
 		link = slices.Collect(maps.Keys(inc.On))[0] + " = parent.id"
 	case kind == "one":

@@ -17,6 +17,8 @@ type workspace struct {
 	engine row.Engine
 	setup  []string          // creates and fills the tables
 	rules  map[string]string // by entity
+	// shareable means that the actor matters only through memberships, so that gates often apply.
+	shareable bool
 	// large names the table that also has rows with the ids from firstBulkID on, if any.
 	large      string
 	longBodies bool
@@ -67,8 +69,8 @@ func columnsOf(table string) []string {
 
 func initialRows(table string) int { return idRange[table] * 3 / 4 }
 
-func newWorkspace(r *rand.Rand, engine row.Engine) *workspace {
-	w := &workspace{Rand: r, engine: engine, longBodies: r.IntN(5) == 0}
+func newWorkspace(r *rand.Rand, engine row.Engine, shareable bool) *workspace {
+	w := &workspace{Rand: r, engine: engine, shareable: shareable, longBodies: r.IntN(5) == 0}
 	w.chooseRules()
 	constrained := pick(r, 0, 50, 100) // the percentage of references that have a foreign key
 	full := pick(r, 0, 50, 100)
@@ -115,7 +117,6 @@ func (w *workspace) chooseRules() {
 			"EXISTS (SELECT 1 FROM member m WHERE m.project_id = project.id AND m.person_id = $actor.id)",
 			"points = 1 OR id IN "+memberships+")",
 			"id IN "+memberships+") AND NOT EXISTS (SELECT 1 FROM label l WHERE l.project_id = project.id AND l.points = $actor.id)",
-			"id IN "+memberships+" AND coalesce(points, 1) > 0)",
 		),
 		"issue": pick(w.Rand,
 			inProject, inProject, inProject,
@@ -124,9 +125,21 @@ func (w *workspace) chooseRules() {
 			inProject+" AND (points < 3 OR person_id = $actor.id)",
 			inProject+" OR person_id = $actor.id",
 		),
-		"comment": pick(w.Rand, "", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue AND (points < 3 OR person_id = $actor.id)"),
-		"label":   pick(w.Rand, "", "", inProject),
-		"person":  pick(w.Rand, "", "", "", "id IN (SELECT person_id FROM member WHERE "+inProject+")"),
+		"comment":     pick(w.Rand, "", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue AND (points < 3 OR person_id = $actor.id)"),
+		"issue_label": pick(w.Rand, "", "issue_id IN VISIBLE issue", "points < 3", "label_id IN VISIBLE label"),
+		"member":      pick(w.Rand, inProject, "person_id = $actor.id"),
+		"label":       pick(w.Rand, "", "", inProject),
+		"person":      pick(w.Rand, "", "", "", "id IN (SELECT person_id FROM member WHERE "+inProject+")"),
+	}
+	if !w.shareable && w.IntN(4) == 0 { // only the database can decide this rule
+		w.rules["project"] = "id IN " + memberships + " AND coalesce(points, 1) > 0)"
+	}
+	if w.shareable {
+		w.rules["issue"] = pick(w.Rand, inProject, "project_id IN "+memberships+")", inProject+" AND (points < 4 OR points IS NULL)")
+		w.rules["comment"] = pick(w.Rand, "", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue")
+		w.rules["issue_label"] = pick(w.Rand, "", "issue_id IN VISIBLE issue", "points < 3")
+		w.rules["label"] = ""
+		w.rules["person"] = pick(w.Rand, "", "", "points < 4")
 	}
 }
 
@@ -182,19 +195,22 @@ func referencesTo(table, column string, id int) map[string]string {
 // addBulk may give one parent about as many children as the engine keeps in memory for an
 // aggregate (200) or a watch (2,000), so that writes cross these bounds in both directions.
 func (w *workspace) addBulk() {
-	rows := 196
-	switch n := w.IntN(16); {
-	case n < 4:
-		w.large = "comment"
-	case n < 6:
-		w.large = "issue"
+	rows := pick(w.Rand, 192, 196, 400)
+	switch n := w.IntN(32); {
 	case n < 7:
+		w.large = "comment"
+	case n < 12:
+		w.large = "issue"
+	case n < 13:
 		w.large = "issue"
 		rows = 1996
 	default:
 		return
 	}
 	w.setup = append(w.setup, w.insertBulk(firstBulkID, firstBulkID+rows))
+	if w.large == "issue" && w.IntN(2) == 0 {
+		w.setup = append(w.setup, fmt.Sprint("INSERT INTO issue_label (id, v, issue_id, label_id) SELECT id, v, id, 1 FROM issue WHERE id >= ", firstBulkID))
+	}
 }
 
 func (w *workspace) insertBulk(from, to int) string {
@@ -262,7 +278,8 @@ func (w *workspace) update(table, column, value, where string) string {
 
 // id returns an id that a table may or may not have.
 func (w *workspace) id(table string) int {
-	if table == w.large && w.IntN(3) == 0 {
+	linked := table == "issue_label" && w.large == "issue"
+	if (table == w.large || linked) && w.IntN(2) == 0 {
 		return firstBulkID + w.IntN(210)
 	}
 	return 1 + w.IntN(idRange[table])
@@ -297,6 +314,9 @@ func (w *workspace) changeMembership() string {
 // change returns the statements of one random change.
 func (w *workspace) change() []string {
 	table := pick(w.Rand, "issue", "issue", "issue", "issue", "comment", "comment", "comment", "issue_label", "issue_label", "label", "person", "project")
+	if w.large != "" && w.IntN(4) == 0 {
+		table = w.large
+	}
 	id := w.id(table)
 	byID := fmt.Sprint("id = ", id)
 	column := pick(w.Rand, columnsOf(table)[2:]...)

@@ -35,7 +35,11 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 			first := testenv.Seed(t)
 			end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
 			for seed := first; !t.Failed() && (seed < first+testenv.Size[uint64](2, 20) || time.Now().Before(end)); seed++ {
-				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, open, &total).run() })
+				rounds := 8
+				if seed%4 == 3 {
+					rounds = 40
+				}
+				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, open, &total).run(rounds) })
 			}
 			t.Logf("%+v", total)
 		})
@@ -45,6 +49,7 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 // trialCounts says how much the trials have checked.
 type trialCounts struct {
 	Schemas, Commits int
+	SharedResults    int // that actors saw through gates when they had all joined
 	Frames           int // that equal a state of the database
 	EarlyRevocations int // frames that do not, and could only be checked for hidden rows
 	Resumes          int
@@ -108,7 +113,7 @@ type viewer struct {
 
 func newTrial(t *testing.T, seed uint64, open opener, counts *trialCounts) *trial {
 	tr := &trial{t: t, counts: counts, db: open(t, seed), rehearsal: open(t, seed), seen: map[sighting][]int{}, received: map[*live.Entry][]receipt{}}
-	tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine())
+	tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine(), seed%3 != 0)
 	tr.db.exec(strings.Join(tr.setup, ";\n"))
 	tr.rehearsal.exec(strings.Join(tr.setup, ";\n"))
 	if tr.engine == row.PostgreSQL { // without statistics, the oracle's plans are costly enough for JIT
@@ -120,12 +125,8 @@ func newTrial(t *testing.T, seed uint64, open opener, counts *trialCounts) *tria
 	}
 	oracle := &oracleSQL{workspace: tr.workspace}
 	tr.versionsSQL = oracle.versions()
-	for i := range 7 {
-		def := tr.list(fmt.Sprint("q", i))
-		if i >= 5 {
-			def = tr.totals(def.Name)
-		}
-		tr.queries = append(tr.queries, def)
+	tr.queries = tr.randomQueries()
+	for i, def := range tr.queries {
 		tr.statements = append(tr.statements, oracle.result(def))
 		for _, actor := range workspaceActors {
 			for _, input := range workspaceInputs {
@@ -153,13 +154,18 @@ func (tr *trial) startEngines() {
 			tr.received[en] = append(tr.received[en], tr.receiptLocked(f))
 		},
 	}
+	if tr.IntN(4) == 0 { // low bounds bring out the fallbacks
+		options.Buffer = pick(tr.Rand, 0, 2)
+		options.Reads = pick(tr.Rand, 0, 1, 2)
+		options.RingFrames = pick(tr.Rand, 0, 2)
+	}
 	if tr.lingers {
 		options.Linger = time.Hour
 	}
 	tr.e.Engine = run(t, options)
 	tr.fresh = &engine{t: t, Engine: run(t, live.Options{Database: withoutFeed{tr.db.Database}, Linger: -1})}
 	for _, e := range []*engine{tr.e, tr.fresh} {
-		for _, table := range entityTables {
+		for _, table := range slices.Concat(entityTables, junctionTables) {
 			check(t, e.DeclareEntity(live.Entity{Name: table, From: table, Visible: tr.rules[table]}))
 		}
 		for _, def := range tr.queries {
@@ -172,14 +178,15 @@ func (tr *trial) receiptLocked(f live.Frame) receipt {
 	return receipt{f, tr.begun, time.Since(tr.calm) >= earlyRevocationAfter}
 }
 
-func (tr *trial) run() {
+func (tr *trial) run(rounds int) {
 	tr.counts.Schemas++
 	tr.recordState(tr.rehearsal)
 	tr.joinAll(tr.viewers)
-	for range testenv.Size(8, 24) {
+	tr.checkSharing()
+	for range rounds {
 		tr.round()
 	}
-	for range testenv.Size(1, 3) {
+	for range rounds / 8 {
 		tr.concurrentRound()
 	}
 }
