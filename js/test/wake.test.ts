@@ -115,6 +115,19 @@ describe('waking', () => {
     world.client.close()
   })
 
+  it('offline probes the connection, and one that does not respond is given up within 2 s', async () => {
+    const world = new World()
+    const socket = await world.connect()
+    window.dispatchEvent(new Event('offline'))
+    expect(socket.of('hello')).toHaveLength(2)
+    await vi.advanceTimersByTimeAsync(2000)
+    expect(world.state.status).toBe('waiting')
+    window.dispatchEvent(new Event('offline'))
+    await settle()
+    expect(world.sockets).toHaveLength(1)
+    world.client.close()
+  })
+
   // Shows P27.
   it("the server's slot stands, whatever wakes", async () => {
     const world = new World()

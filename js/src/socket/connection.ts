@@ -377,6 +377,8 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     // Somebody else may have signed in while the page was kept.
     if (wake === 'restored' && (tokens._renewable || (options.cookies && !stopped))) self._signIn()
     else if (state.status === 'connected') heartbeat._ask(wake === 'visible')
+    // Losing the network is no reason to dial sooner.
+    else if (wake === 'offline') return
     // The server's slot spreads its clients: it stands.
     else if (state.status === 'waiting' ? state.error?.retryAfterMs === undefined : state.status === 'connecting' && socket && Date.now() - dialledAt > STALE_DIAL_MS) {
       void dial()
