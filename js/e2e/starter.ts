@@ -1,7 +1,7 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inject } from 'vitest'
 import { installApplication } from './locked.js'
@@ -28,8 +28,8 @@ export class Starter {
     this.#application = application
   }
 
-  /** Installs it with a package of this repository that was packed before. */
-  static async start(name: string, packed: string): Promise<Starter> {
+  /** Installs it with a packed copy of this package, and with additional files by their path. */
+  static async start(name: string, packed: string, files: Readonly<Record<string, string>> = {}): Promise<Starter> {
     const folder = mkdtempSync(join(inject('folder'), 'starter-'))
     cpSync(join(repository, 'examples/starters'), folder, { recursive: true, filter: (file) => !/node_modules|\/\.\w+$/.test(file) })
     const port = await freePort()
@@ -60,6 +60,10 @@ export class Starter {
       VITE_TIDEWIRE_URL: socket,
       TIDEWIRE_URL: `http://127.0.0.1:${readsPort}`,
       PORT: String(port),
+    }
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(cwd, path)), { recursive: true })
+      writeFileSync(join(cwd, path), text)
     }
     installApplication(cwd, packed)
     execFileSync('npm', ['run', 'build'], { cwd, env, stdio: 'pipe' })

@@ -3,7 +3,8 @@ import { TidewireError } from '../error.js'
 import type { Connection } from '../socket/connection.js'
 import { mergeConflict } from '../write/conflict.js'
 import { isTemporary, parseName, temporaries } from '../write/keys.js'
-import { callEndpoint, classify, type Problem, post } from '../write/request.js'
+import { classify, type Problem, post } from '../write/request.js'
+import { callSend } from '../write/send.js'
 import type { Definitions } from './definitions.js'
 import type { Identity } from './identity.js'
 import { rebaseSources } from './rebase.js'
@@ -95,11 +96,25 @@ export class Sender {
 
   async #call(write: Write, signal: AbortSignal): Promise<Outcome> {
     const { input, options } = this.#definitions._resolve(write)
-    const { send } = options
-    if (send)
-      return (await callEndpoint(this.#connection, signal, (signal) =>
-        send(withoutKeys(input), { key: write.key, signal }),
-      )) as Outcome
+    if (options.send) {
+      const { identity, sentAt } = write
+      return (await callSend({
+        _connection: this.#connection,
+        _options: options,
+        _input: withoutKeys(input),
+        _key: write.key,
+        _signal: signal,
+        _post: (name, input, key, signal) =>
+          post(this.#connection, this.#url, {
+            path: `/${encodeURIComponent(name)}`,
+            body: { input, ...(sentAt && { sentAgoMs: Math.max(0, Date.now() - sentAt) }) },
+            key,
+            identity,
+            sameClaims: () => this.#identity._hasClaimsOf(identity),
+            signal,
+          }),
+      })) as Outcome
+    }
     const cause = `mutation "${write.name}" needs its send function, which is not loaded; import its definition`
     return { later: new TidewireError('APP_UNAVAILABLE', { cause }), fault: true, unsent: true }
   }

@@ -6,9 +6,10 @@ import type { Connection } from '../socket/connection.js'
 import { randomId } from '../socket/id.js'
 import { claimsOf, type Fingerprint, sameIdentity } from '../socket/identity.js'
 import { mergeConflict, pick } from './conflict.js'
-import { type Answer, type Attempt, callEndpoint, post } from './request.js'
+import { type Answer, type Attempt, post } from './request.js'
 import { faultDelay, giveUp, MAX_DELAY_MS, stalled } from './retry.js'
 import { type Changes, Seen } from './seen.js'
+import { callSend } from './send.js'
 import type { Columns } from './tx.js'
 import type { AnyOptions, Progress, Writing } from './types.js'
 import { copyInput, Deferred, resultOf, underway } from './writing.js'
@@ -49,9 +50,10 @@ interface Entry {
 /**
  * The writes of a client without `tidewire/local`: in memory, sent one at a time, in order.
  *
- * A `send` function may await another write, which must then go first. Browsers have no async
- * context, so the stack trace identifies such a write. Where the trace is incomplete, a timeout
- * resolves the deadlock.
+ * A `send` function makes inner writes with the `mutate` of its context, which bypasses this queue.
+ * Awaiting `client.mutate` there is deprecated, but released programs do it, and such a write must
+ * go first. The stack trace identifies it; where the trace is incomplete, a timeout resolves the
+ * deadlock. The timeout alone would not do, because it never reorders the writes of one mutation.
  */
 class DirectQueue {
   readonly #connection: Connection
@@ -178,11 +180,11 @@ class DirectQueue {
       throw new TidewireError('SIGNED_OUT')
     if (!sameIdentity(entry._identity, connection._identity)) throw new TidewireError('IDENTITY_CHANGED')
     const { name, key, input, before, _sentAt: sentAt } = entry
-    const { send } = entry.options
     const { signal } = entry._cancelled
     const sentAgoMs = sentAt ? Date.now() - sentAt : 0
+    const age = sentAgoMs > 0 && { sentAgoMs }
     entry._sentAt ??= Date.now()
-    if (send) {
+    if (entry.options.send) {
       const timer = setTimeout(() => {
         entry._slow = true
         this.#advance()
@@ -191,7 +193,14 @@ class DirectQueue {
       // Between its first `await` and the next microtask, only the code that queued it can run.
       queueMicrotask(enter)
       enter()
-      const attempt = callEndpoint(connection, signal, (signal) => this.tidewireSend(send, input, { key, signal }))
+      const attempt = callSend({
+        _connection: connection,
+        _options: entry.options,
+        _input: input,
+        _key: key,
+        _signal: signal,
+        _post: (name, input, key, signal) => this.#post(entry, name, { input, ...age }, key, signal),
+      })
       this.#callers.delete(entry)
       return attempt.finally(() => {
         this.#callers.delete(entry)
@@ -200,13 +209,19 @@ class DirectQueue {
       })
     }
 
+    const attempt = await this.#post(entry, name, { input, before, ...age }, key, signal)
+    if (attempt.unsent) entry._sentAt = sentAt
+    return attempt
+  }
+
+  /** Posts a write as the author of an entry. It is rejected if no retry could be theirs. */
+  async #post(entry: Entry, name: string, body: object, key: string, signal: AbortSignal): Promise<Attempt> {
     let hasToken = false
     const check = (token: string | undefined) => {
       hasToken = true
       this.#bindClaims(entry, token)
     }
-    const body = { input, before, ...(sentAgoMs > 0 && { sentAgoMs }) }
-    const attempt = await post(connection, this.#url, {
+    const attempt = await post(this.#connection, this.#url, {
       path: `/${encodeURIComponent(name)}`,
       body,
       key,
@@ -215,16 +230,11 @@ class DirectQueue {
       signal,
       check,
     })
-    if (attempt.unsent) entry._sentAt = sentAt
-    const code = attempt.later?.code
-    const renewable = hasToken && connection._tokens._renewable
-    if (code === 'IDENTITY_CHANGED' || (code === 'SOCKET_UNAUTHENTICATED' && !renewable)) throw attempt.later
-    return attempt
-  }
-
-  /** Marks stack traces: a public name survives minification, and `await` keeps the frame. */
-  async tidewireSend<A extends unknown[]>(send: (...args: A) => unknown, ...args: A): Promise<unknown> {
-    return await send(...args)
+    const { later, unsent = false } = attempt
+    const code = later?.code
+    const renewable = hasToken && this.#connection._tokens._renewable
+    const final = code === 'IDENTITY_CHANGED' || (code === 'SOCKET_UNAUTHENTICATED' && !renewable)
+    return later && final ? { no: later, unsent } : attempt
   }
 
   /** Binds a write to the identity that the server has named, unless it is bound already. */

@@ -51,7 +51,8 @@ export interface Attempt {
   readonly unsent?: boolean
 }
 
-const isOutage = (status: unknown) => status === 429 || status === 502 || status === 503 || status === 504
+/** Whether an HTTP status means that the request is retried without end. */
+export const isOutage = (status: unknown) => status === 429 || status === 502 || status === 503 || status === 504
 
 const errorOf = ({ code = 'MUTATION_REFUSED', message, detail = message, ...problem }: Problem) =>
   new TidewireError(code, { ...problem, cause: detail ?? `the response has status ${problem.status}` })
@@ -68,7 +69,7 @@ export function classify(problem: Problem): Attempt {
 }
 
 /** Rejects after the timeout or when `outer` aborts, even if `run` ignores its signal. */
-function bounded<T>(outer: AbortSignal, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+export function bounded<T>(outer: AbortSignal, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController()
   const abort = () => controller.abort()
   const timer = setTimeout(abort, REQUEST_TIMEOUT_MS)
@@ -84,7 +85,7 @@ function bounded<T>(outer: AbortSignal, run: (signal: AbortSignal) => Promise<T>
 }
 
 /** Throws while the next token may be another user's: only a connection tells whose it is. */
-function requireUser(connection: Connection): void {
+export function requireUser(connection: Connection): void {
   if (connection._tokens._taken !== null) return
   if (connection._connected) connection._signIn()
   connection._use()
@@ -158,7 +159,8 @@ export async function post(connection: Connection, url: string | URL, request: R
   }).catch((error) => ({ later: new TidewireError('CONNECTION_FAILED', { cause: String(error) }) }))
 }
 
-async function readEndpoint(response: Response): Promise<Attempt> {
+/** Classifies the response of an application's endpoint. */
+export async function readEndpoint(response: Response): Promise<Attempt> {
   const { ok, status, redirected } = response
   const text = response.bodyUsed ? '' : await response.text()
   let json: object | undefined
@@ -177,29 +179,4 @@ async function readEndpoint(response: Response): Promise<Attempt> {
     return { later: errorOf({ code: 'APP_UNAVAILABLE', ...problem }), fault: !isOutage(status) }
   }
   return { no: errorOf(problem) }
-}
-
-/** Calls a mutation's `send` function. Never rejects. */
-export async function callEndpoint(
-  connection: Connection,
-  signal: AbortSignal,
-  send: (signal: AbortSignal) => unknown,
-): Promise<Attempt> {
-  try {
-    requireUser(connection)
-  } catch (error) {
-    return { later: error as TidewireError, unsent: true }
-  }
-  return bounded<Attempt>(signal, async (signal) => {
-    const result = await send(signal)
-    return result instanceof Response ? readEndpoint(result) : { done: { result } }
-  }).catch((error) => {
-    // Browsers and HTTP libraries tell a network failure only by its message.
-    const network = /failed to fetch|fetch failed|load failed|network/i.test(String(error))
-    const offline = globalThis.navigator?.onLine === false || (network && !connection._connected)
-    return {
-      later: error instanceof TidewireError ? error : new TidewireError('APP_UNAVAILABLE', { cause: String(error) }),
-      fault: !offline && !isOutage(error?.response?.status ?? error?.status),
-    }
-  })
 }

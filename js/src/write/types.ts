@@ -1,3 +1,4 @@
+import type { MutationRef } from '../mutation.js'
 import type { DeclaredWrite } from './declared.js'
 import type { Before, Conflict, Tx } from './tx.js'
 
@@ -9,6 +10,15 @@ export interface SendContext {
   readonly signal?: AbortSignal
 }
 
+/** The part of a `send` function's context with which it makes other writes. */
+export interface InnerMutate {
+  /**
+   * Makes a write as a part of this one. It is sent at once, after earlier inner writes, and has no
+   * optimistic update. When `send` is retried, the same mutation and input take effect only once.
+   */
+  readonly mutate: <Result>(write: MutationRef<Result>) => Writing<Result>
+}
+
 /**
  * What a page knows of a mutation beside its name. `merge`, `undo`, `aliases` and
  * optimistic updates need `tidewire/local`.
@@ -17,10 +27,17 @@ export interface MutationOptions<Input, Result> {
   /**
    * Sends the write to an endpoint of the application instead of the Tidewire server. The endpoint
    * answers after its commit, and honours the key. Gives the result, or the response: a status of
-   * 400 to 499 refuses the write, but for 401, 408 and 429; after any other failure it is sent
-   * again: without end during an outage, otherwise for two minutes.
+   * 400 to 499 rejects the write, except 401, 408 and 429. So does a thrown `TidewireError` with
+   * the code `MUTATION_REFUSED`. After any other failure it is sent again: without end during an
+   * outage, otherwise for two minutes.
    */
-  readonly send?: ((input: Input, context: SendContext) => Promise<Result | Response>) | undefined
+  readonly send?: ((input: Input, context: SendContext & InnerMutate) => Promise<Result | Response>) | undefined
+  /**
+   * `success`: if `send` calls a Next.js server action that redirects, the write has succeeded, and
+   * its result is undefined. Default: it fails with `MUTATION_STALLED` and the reason `REDIRECTED`,
+   * because the redirect may lead to a login page. It is not retried in either case.
+   */
+  readonly redirect?: 'success' | undefined
   /**
    * The prediction: what the write will change, as far as the page can tell. It is replayed over
    * each change from the server, so it gives the same when applied to its own result.

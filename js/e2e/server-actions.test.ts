@@ -1,0 +1,85 @@
+import type { Browser } from 'playwright-core'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { launch } from './browser.js'
+import { pack, Starter } from './starter.js'
+
+const actions = `'use server'
+import { redirect } from 'next/navigation'
+
+export async function askAction(text: string) {
+  if (text === 'leave') redirect('/elsewhere')
+  return text ? { text } : { error: 'EMPTY' }
+}
+`
+
+// The page makes a write and a second one behind it, and stores their outcomes.
+const page = `'use client'
+import { createClient, defineMutation, TidewireError } from 'tidewire'
+import { local } from 'tidewire/local'
+import { askAction } from './actions'
+
+let calls = 0
+async function send({ text }: { text: string }) {
+  calls++
+  const result = await askAction(text)
+  if (result.error) throw new TidewireError('MUTATION_REFUSED', { reason: result.error })
+  return result.text
+}
+const ask = defineMutation('ask', { send })
+const askAndLeave = defineMutation('askAndLeave', { send, redirect: 'success' })
+
+async function run() {
+  const query = new URLSearchParams(location.search)
+  const withLocal = query.get('local') === 'true'
+  const url = process.env.NEXT_PUBLIC_TIDEWIRE_URL ?? ''
+  const client = createClient({ url, local: withLocal ? local() : undefined })
+  const mutation = query.get('success') === 'true' ? askAndLeave : ask
+  const writes = [mutation({ text: query.get('text') ?? '' }), ask({ text: 'next' })]
+  const outcomes = await Promise.all(
+    writes.map((write) => client.mutate(write).accepted.catch((error) => error.code + ' ' + error.reason)),
+  )
+  const failed = withLocal ? local.outbox(client).getSnapshot().failed.map(({ input }) => input) : []
+  sessionStorage.setItem('report', JSON.stringify({ outcomes, calls, failed }))
+}
+
+export default function Page() {
+  return <button onClick={run} ref={(button) => button?.setAttribute('id', 'hydrated')}>Ask</button>
+}
+`
+
+let browser: Browser
+let starter: Starter
+
+beforeAll(async () => {
+  starter = await Starter.start('next', pack(), {
+    'app/ask/actions.ts': actions,
+    'app/ask/page.tsx': page,
+    'app/elsewhere/page.tsx': 'export default function Page() { return <h1>Elsewhere</h1> }',
+  })
+  browser = await launch()
+}, 600_000)
+
+afterAll(async () => {
+  await browser?.close()
+  await starter?.stop()
+})
+
+describe.each([false, true])('a Next.js server action in send (local: %s)', (local) => {
+  it.each([
+    { name: 'rejects a write', text: '', success: false, outcome: 'MUTATION_REFUSED EMPTY' },
+    { name: 'redirects, which fails it', text: 'leave', success: false, outcome: 'MUTATION_STALLED REDIRECTED' },
+    { name: 'redirects, which is success', text: 'leave', success: true, outcome: null },
+  ])('$name', async ({ text, success, outcome }) => {
+    const tab = await browser.newPage()
+    await tab.goto(`${starter.url}/ask?local=${local}&success=${success}&text=${text}`)
+    await tab.click('#hydrated')
+    const report = async () => JSON.parse(await tab.evaluate(() => sessionStorage.getItem('report') ?? 'null'))
+    await expect.poll(report).toEqual({
+      outcomes: [outcome, 'next'],
+      calls: 2,
+      failed: local && outcome ? [{ text }] : [],
+    })
+    await expect.poll(() => new URL(tab.url()).pathname).toBe(text ? '/elsewhere' : '/ask')
+    await tab.close()
+  })
+})
