@@ -215,7 +215,11 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 	if evicted != nil {
 		evicted.bury(nil)
 	}
-	e.file(en, func(t *table) bool { return t.plans[id.t] == p })
+	var due int64
+	if p.sharing != nil {
+		due = p.sharing.firstReadAt(e.now(), ready)
+	}
+	e.file(en, due, func(t *table) bool { return t.plans[id.t] == p })
 	return en, ready, nil
 }
 
@@ -226,9 +230,9 @@ func (e *Engine) newEntry(id ident, p *plan, bound *query.Bound) *Entry {
 	return en
 }
 
-// file adds a new entry to its table and asks for its first read. The entry fails if planned, which
-// is called with the table's mu held, says that its plan has been replaced.
-func (e *Engine) file(en *Entry, planned func(*table) bool) {
+// file adds a new entry to its table and asks for its first read at a time. The entry fails if
+// planned, which is called with the table's mu held, says that its plan has been replaced.
+func (e *Engine) file(en *Entry, due int64, planned func(*table) bool) {
 	t := en.plan.table
 	t.mu.Lock()
 	current := planned(t)
@@ -236,7 +240,7 @@ func (e *Engine) file(en *Entry, planned func(*table) bool) {
 		t.insertLocked(en)
 		if !t.broken.Load() { // otherwise replan asks for the read
 			en.mu.Lock()
-			e.reads.requestLocked(en, 0)
+			e.reads.requestLocked(en, due)
 			en.mu.Unlock()
 		}
 	}

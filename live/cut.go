@@ -125,7 +125,7 @@ func (c *cut) finish(ctx context.Context, done []*reading) {
 	for _, rd := range done {
 		err := behind
 		switch {
-		case unconfirmed && rd.gate != nil:
+		case unconfirmed && (rd.gate != nil || rd.res.borrowsGroups):
 			err = errOthers
 		case unconfirmed || behind == nil:
 			rd.detached = unconfirmed && (rd.includes != nil || rd.en.viewer != nil)
@@ -237,17 +237,7 @@ func (c *cut) replay(rd *reading) {
 			en.enqueueReplayed(tx)
 		}
 	}
-	if lease == nil {
-		return
-	}
-	var entering []row.Row
-	for _, h := range append([]hit{en.hit}, en.more...) {
-		if en.touched && h.mayAdd() {
-			entering = append(entering, h.img.row)
-		}
-	}
-	lease.HoldLate(entering)
-	en.takeUpdate(nil)
+	en.holdReplayed()
 	en.enqueueReplayed(nil)
 }
 
@@ -265,6 +255,8 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 	var all gaps
 	en.mu.Lock()
 	defer en.mu.Unlock()
+	// Borrowed groups and the rows agree only after the first job, which the replay has made.
+	mixed := res.borrowsGroups && (res.queued > 0 || en.read.blocked())
 	for n := res.queued; n > 0 && len(en.jobs) > 0 && !en.read.blocked(); n-- {
 		j := en.takeLocked()
 		en.mu.Unlock()
@@ -281,12 +273,19 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 			needs = outcomeReread
 		}
 		if needs == outcomeApply {
+			mixed = false
 			w.apply(touches, nil)
 			en.releaseJobs(j)
 		} else {
 			en.postpone(j, needs)
 		}
 		en.mu.Lock()
+	}
+	if mixed {
+		en.inner.readsAllGroups = true
+		en.abortReadLocked(res)
+		w.disown()
+		return nil, 0
 	}
 	if en.read.intake != dropping {
 		return w, all

@@ -64,13 +64,22 @@ func (dependent) revokeLocked(en *Entry) *window {
 	return nil
 }
 
-// beginLocked drops transactions until the read has joined the feed: see [cut]. A fetch keeps them.
+// beginLocked drops transactions until the read has joined the feed: see [cut]. A fetch and a
+// refill keep them.
 func (dependent) beginLocked(rd *reading) intake {
 	en := rd.en
-	if en.read.phase == evaluationQueued {
+	switch partial := en.read.phase == evaluationQueued; {
+	case partial && en.inner.fetch.needed != nil:
 		rd.wanted = en.wantedLocked()
 		return holding
+	case partial:
+		rd.refill = en.newRefillLocked()
+		return applying
 	}
+	// The store knows nothing of the clock, of changes that a watch misses, or of an outage.
+	q := rd.plan.q
+	rd.mayBorrow = !en.inner.readsAllGroups && q.Definition.Every == 0 && !q.Audited() && !en.e.outage.active.Load()
+	en.inner.readsAllGroups = false
 	previous := en.inner.tracker
 	if en.viewer != nil && en.viewer.gate != nil { // its tracker has other watches
 		previous = nil
@@ -130,6 +139,9 @@ const maxMissed = 1024
 type innerState struct {
 	joined
 	fetch fetching
+	// readsAllGroups means that the next read borrows nothing, because the last could not be shown
+	// for that reason. The entry's mu guards it.
+	readsAllGroups bool
 }
 
 // joined is the state that begins anew when a read joins the feed. The entry's mu guards it.

@@ -84,6 +84,35 @@ func TestResultsShareEqualRowsWithIncludes(t *testing.T) {
 	}
 }
 
+func TestIncludesOfRowsThatHaveLeftAreFreed(t *testing.T) {
+	testenv.Slow(t)
+	e, exec := overTasks(t, Options{Linger: -1}, "INSERT INTO members VALUES (1, 1)")
+	cells := func() int {
+		e.dependents.mu.Lock()
+		defer e.dependents.mu.Unlock()
+		return e.dependents.includes.Cells()
+	}
+	en, err := e.Acquire(t.Context(), "board", nil, []byte(`{"id":1}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const rounds, tasks = 10, 50
+	for round := range rounds {
+		exec(fmt.Sprintf("DELETE FROM tasks; INSERT INTO tasks SELECT %d + i, 1, '' FROM generate_series(1, %d) i", round*tasks, tasks))
+		if err := e.CatchUp(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := en.Mark().Wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := cells(); n < tasks || n > 3*tasks {
+		t.Errorf("%d cells for %d rows", n, tasks)
+	}
+	en.Release()
+	testenv.Eventually(t, time.Minute, "an empty store", func() bool { return cells() == 0 })
+}
+
 // Each of 100,000 users is in 5 of 10,000 projects of 10 tasks, so 50 results show each task.
 // Changes are handed to the engine directly, and nobody receives the frames. Run with
 // -benchtime=20000x.

@@ -85,9 +85,11 @@ type result struct {
 	sets     *query.Sets
 	tree     *nest.Tree
 	totals   *groupTotals
-	verdict  *gate.Verdict // nil unless a gate was read in place of the rows
-	audit    bool          // it must equal the present window
-	through  uint64        // of an evaluation: it includes the jobs up to this value of taken
+	// borrowsGroups means that some of its includes come from the store, and were not read.
+	borrowsGroups bool
+	verdict       *gate.Verdict // nil unless a gate was read in place of the rows
+	audit         bool          // it must equal the present window
+	through       uint64        // of an evaluation: it includes the jobs up to this value of taken
 
 	// Set for [Entry.renew].
 	newEpoch bool  // it begins a new epoch, unless it shows the same as the window
@@ -258,7 +260,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	case short:
 		en.stall(true)
 	case low:
-		en.rereadAfter(0)
+		kind.refill(en)
 	}
 	return outcomeApply
 }
@@ -268,7 +270,9 @@ func (en *Entry) renew(res *result) {
 	next := newOwnedWindow(en, res.plan.q, res.images, res.complete, res.boundary)
 	next.sets, next.tree = res.sets, res.tree
 	next, missing := res.plan.strategy.advance(en, next, res, res.bound)
-	en.replace(next, res, missing)
+	if next != nil {
+		en.replace(next, res, missing)
+	}
 }
 
 // replace shows the window that a read has led to, and ends the read.

@@ -192,19 +192,10 @@ func (e *Engine) joinFetch(ctx context.Context, f *nest.Fetch, c *cut, draft *ne
 func (r *reads) finishFetch(en *Entry, cost time.Duration, err error) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	if en.dead.Load() {
-		return
-	}
-	void := en.read.phase == readVoid
-	repeat := en.read.end()
 	f := &en.inner.fetch
 	f.duty.record(r.e.now(), cost)
-	switch {
-	case void:
-		r.requestLocked(en, 0)
+	if !r.endPartialLocked(en) {
 		return
-	case repeat:
-		r.requestLocked(en, en.read.due)
 	}
 	if err != nil {
 		en.rereadLocked()
@@ -217,6 +208,20 @@ func (r *reads) finishFetch(en *Entry, cost time.Duration, err error) {
 	en.read.resume()
 	r.e.pending.Add(int64(len(en.jobs)))
 	r.e.workers.scheduleLocked(en)
+}
+
+// endPartialLocked ends a fetch or a refill, and queues the read that was asked for meanwhile. It
+// returns false if the entry has ended or has lost its jobs.
+func (r *reads) endPartialLocked(en *Entry) bool {
+	void := en.read.phase == readVoid
+	repeat := en.read.end()
+	switch {
+	case void:
+		r.requestLocked(en, 0)
+	case repeat:
+		r.requestLocked(en, en.read.due)
+	}
+	return !void && !en.dead.Load()
 }
 
 // mergeJobsLocked moves the hits of all queued jobs into the first. The others stay without hits,

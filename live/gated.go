@@ -205,10 +205,9 @@ func (e *Engine) finishGate(ctx context.Context, rd *reading) {
 		}
 		e.reads.finish(rd, errOthers)
 	}
-	select {
-	case <-mark.done:
+	if isClosed(mark.done) {
 		await()
-	default:
+	} else {
 		e.dependents.waiting.Go(await)
 	}
 }
@@ -311,10 +310,8 @@ func (kind gated) awaitCurrent(ctx context.Context, en *Entry) error {
 // have held back what the shared entry published until then, so the viewer's own mark is set only
 // afterwards.
 func (en *Entry) markBehind(shared *Mark) *Mark {
-	select {
-	case <-shared.done:
+	if isClosed(shared.done) {
 		return en.markOwn()
-	default:
 	}
 	v := en.viewer
 	en.mu.Lock()

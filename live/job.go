@@ -29,6 +29,7 @@ type hit struct {
 	inserted bool         // the change is an insert
 	img      *image       // for hitGone, the key with the new row, which is nil after a delete
 	includes *nest.Update // of hitIncludes
+	refill   *refill      // of hitRefill
 }
 
 func (h hit) mayAdd() bool { return h.kind == hitPut || h.kind == hitPartial }
@@ -42,6 +43,7 @@ const (
 	hitClear                   // the table was emptied
 	hitReread                  // the result has to be read; it is the only hit of its job
 	hitIncludes                // groups of includes have changed, or are needed by a row of the job
+	hitRefill                  // the window ends behind the rows that follow in the job
 	hitNone                    // an earlier job has taken the hits
 	hitAdded                   // a row has entered the source of an aggregate
 	hitRemoved                 // a row has left it; an update is both
@@ -82,6 +84,9 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 		}
 		switch h.kind {
 		case hitIncludes, hitNone, hitAdded, hitRemoved:
+			return
+		case hitRefill:
+			en.extend(w, h.refill)
 			return
 		case hitClear:
 			for i := range out {

@@ -29,7 +29,9 @@ func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *readBatch) e
 		var requests []*nest.Request
 		for rows := 0; len(requests) < len(rest) && rows < maxParents; {
 			rd := rest[len(requests)]
-			rd.includes = &nest.Request{Bound: rd.bound, Rows: rowsOfImages(rd.res.images)}
+			if err := rd.requestIncludes(); err != nil {
+				return failTogether(rest, err)
+			}
 			requests = append(requests, rd.includes)
 			rows += len(rd.res.images)
 		}
@@ -46,6 +48,19 @@ func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *readBatch) e
 			rd.nest()
 		}
 	}
+	return nil
+}
+
+// requestIncludes prepares the read of the includes, and borrows what the store has of them.
+func (rd *reading) requestIncludes() (err error) {
+	rd.includes, err = nest.NewRequest(rd.bound, rowsOfImages(rd.res.images))
+	if err != nil || !rd.mayBorrow {
+		return err
+	}
+	d := &rd.en.e.dependents
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	rd.res.borrowsGroups = d.includes.Lend(rd.includes)
 	return nil
 }
 
@@ -147,6 +162,21 @@ func (en *Entry) takeUpdate(tx *feed.Tx) {
 		en.touched = true
 		en.hit = h
 	}
+}
+
+// holdReplayed completes the job that a replay is making with the groups of its rows.
+func (en *Entry) holdReplayed() {
+	if en.inner.lease == nil {
+		return
+	}
+	var entering []row.Row
+	for _, h := range append([]hit{en.hit}, en.more...) {
+		if en.touched && h.mayAdd() {
+			entering = append(entering, h.img.row)
+		}
+	}
+	en.inner.lease.HoldLate(entering)
+	en.takeUpdate(nil)
 }
 
 // adoptLocked moves the cells of a draft into the store, and sends the changes to the entries that

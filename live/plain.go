@@ -26,6 +26,8 @@ func (plain) missLocked(*Entry, ...job) {}
 
 func (plain) rereadAtLocked(*Entry) int64 { return 0 }
 
+func (plain) refill(en *Entry) { en.rereadAfter(0) }
+
 func (plain) revokeLocked(*Entry) *window { return nil }
 
 func (plain) beginLocked(*reading) intake { return applying }

@@ -25,6 +25,8 @@ type reading struct {
 	tracker    *depend.Tracker // of the dependent strategy
 	gate       *gate.Gate      // nil unless a viewer reads its gate alone
 	wanted     []*nest.Group   // nil unless it is a fetch
+	refill     *refill         // nil unless it is one
+	mayBorrow  bool            // it need not read the groups that the store of includes has
 	includes   *nest.Request   // once they are being read
 	draft      *nest.Draft     // that has read them
 	detached   bool            // see [joined]

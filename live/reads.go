@@ -73,7 +73,7 @@ var (
 // database, and how long their statements ran.
 func (r *reads) read(ctx context.Context, group []wait) (results int, took time.Duration) {
 	e := r.e
-	var all, evaluations, fetches []*reading
+	var all, evaluations, fetches, refills []*reading
 	for _, w := range group {
 		switch rd := r.begin(w); {
 		case rd == nil:
@@ -81,12 +81,15 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 			evaluations = append(evaluations, rd)
 		case rd.wanted != nil:
 			fetches = append(fetches, rd)
+		case rd.refill != nil:
+			refills = append(refills, rd)
 		default:
 			all = append(all, rd)
 		}
 	}
 	r.evaluate(ctx, evaluations)
 	r.fetch(ctx, fetches)
+	r.refill(ctx, refills)
 	if len(all) == 0 {
 		return 0, 0
 	}

@@ -134,8 +134,9 @@ func (en *Entry) beginReadLocked() *reading {
 	case dropping:
 		en.discardLocked()
 	}
-	if rd.wanted != nil { // a fetch makes no new window, and does not delay a read that does
+	if rd.wanted != nil || rd.refill != nil { // these make no new window, and delay no read that does
 		en.read.begin(en.read.began, during)
+		en.read.capturing = false
 		return rd
 	}
 	en.reads++
@@ -148,7 +149,9 @@ func (en *Entry) beginReadLocked() *reading {
 func (en *Entry) abortReadLocked(res *result) {
 	en.read.lost = en.read.lost || res.newEpoch
 	en.read.end()
-	en.rereadLocked()
+	en.holders.setReading(en, false)
+	en.discardLocked()
+	en.e.reads.resumeLocked(en)
 }
 
 // takeResultLocked removes the result of a read from the entry, for a worker to install it. The

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -28,6 +29,39 @@ type sharing struct {
 	plan  *plan // of the shared entries
 	// closed is what a closed gate shows.
 	closed *window
+
+	mu        sync.Mutex    // guards below
+	lastReady chan struct{} // of the viewer that was made last
+	nextGates int64         // when the last group of first reads is due, on the engine's clock
+}
+
+// gatherTime is the least time between two groups of first reads while viewers crowd in. A snapshot
+// costs many times more than a gate, so reading each gate at once would take most of the CPU.
+const gatherTime = 20 * time.Millisecond
+
+// firstReadAt returns when a new viewer's gate is read. That is now, unless the viewer before it is
+// still waiting too.
+func (s *sharing) firstReadAt(now int64, ready chan struct{}) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	previous := s.lastReady
+	s.lastReady = ready
+	switch {
+	case previous == nil || isClosed(previous):
+		s.nextGates = now
+	case s.nextGates <= now:
+		s.nextGates = max(now, s.nextGates+int64(gatherTime))
+	}
+	return s.nextGates
+}
+
+func isClosed(c chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // newSharing returns nil if actors gain nothing by gates. The caller holds the table's mu.
@@ -100,7 +134,7 @@ func (e *Engine) joinShared(viewer *Entry, p *plan) (*Entry, error) {
 	}
 	e.mu.Unlock()
 	if err == nil && !existed {
-		e.file(en, func(t *table) bool { return t.plans[p.t] == p })
+		e.file(en, 0, func(t *table) bool { return t.plans[p.t] == p })
 	}
 	return en, err
 }

@@ -30,6 +30,8 @@ type strategy interface {
 	missLocked(en *Entry, jobs ...job)
 	// rereadAtLocked returns the earliest time for that read, on the engine's clock.
 	rereadAtLocked(en *Entry) int64
+	// refill is called when few rows are left behind the end of the window.
+	refill(en *Entry)
 	// revokeLocked returns a window to publish ahead of that read, or nil.
 	revokeLocked(en *Entry) *window
 
@@ -39,7 +41,8 @@ type strategy interface {
 	load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error
 	// install replaces the window by the result of a read, and ends the read.
 	install(en *Entry, res *result)
-	// advance brings the window of a finished read up to the feed, before anybody sees it.
+	// advance brings the window of a finished read up to the feed, before anybody sees it. If it
+	// cannot be shown, advance returns nil, and has ended the read and asked for another.
 	advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps)
 	// awaitCurrent returns when a new holder may be given the entry.
 	awaitCurrent(ctx context.Context, en *Entry) error

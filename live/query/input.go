@@ -43,7 +43,11 @@ type Input struct {
 type values map[string]json.RawMessage
 
 func (in Input) values() (values, error) {
-	v, err := object([]byte(in.Text), math.MaxInt)
+	text := []byte(in.Text)
+	if members, ok := plainMembers(text); ok {
+		return members, nil
+	}
+	v, err := object(text, math.MaxInt)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInput, err)
 	}

@@ -123,15 +123,16 @@ func (s *Store) applyHeld(c *cell, ch change, unmoved bool) {
 	}
 	s.recount(c)
 	if mayRevoke := inc.plan.Inherited || plans.Of(inc.Query).Restricted; mayRevoke && !ch.leaves(inc.Query.Filter) {
-		s.noteChange(c, Change{Row: RowID{inc.nested, ch.key}, Latest: ch.now})
+		s.noteChanges(c, Change{Row: RowID{inc.nested, ch.key}, Latest: ch.now})
 	}
 }
 
-func (s *Store) noteChange(c *cell, ch Change) {
-	if s.draft != nil {
-		s.draft.changes = append(s.draft.changes, ch)
-	} else {
-		c.changes = append(c.changes, ch)
+func (s *Store) noteChanges(c *cell, changes ...Change) {
+	switch {
+	case s.draft != nil:
+		s.draft.changes = append(s.draft.changes, changes...)
+	case len(changes) > 0:
+		s.changes[c] = append(s.changes[c], changes...)
 	}
 }
 

@@ -5,9 +5,14 @@ import (
 	"slices"
 )
 
-// bag is a multiset. Most bags have one element, for which a map would take many times the memory.
-// The zero value is empty.
+// bag is a multiset of pointers. Most bags have one element, which takes no allocation. The zero
+// value is empty.
 type bag[T comparable] struct {
+	first T // the zero value if the place is free
+	rest  *overflow[T]
+}
+
+type overflow[T comparable] struct {
 	few  []T
 	many map[T]int32 // the elements beyond fewElements
 }
@@ -15,40 +20,58 @@ type bag[T comparable] struct {
 const fewElements = 16
 
 func (b *bag[T]) add(v T) {
+	var free T
 	switch {
-	case len(b.few) < fewElements:
-		b.few = append(b.few, v)
-	case b.many == nil:
-		b.many = map[T]int32{v: 1}
+	case b.first == free:
+		b.first = v
+	case b.rest == nil:
+		b.rest = &overflow[T]{few: []T{v}}
+	case len(b.rest.few) < fewElements:
+		b.rest.few = append(b.rest.few, v)
+	case b.rest.many == nil:
+		b.rest.many = map[T]int32{v: 1}
 	default:
-		b.many[v]++
+		b.rest.many[v]++
 	}
 }
 
 // remove undoes one add.
 func (b *bag[T]) remove(v T) {
-	switch b.many[v] {
+	if b.first == v {
+		var free T
+		b.first = free
+		return
+	}
+	rest := b.rest
+	switch rest.many[v] {
 	case 0:
-		i := slices.Index(b.few, v)
-		b.few = slices.Delete(b.few, i, i+1)
+		i := slices.Index(rest.few, v)
+		rest.few = slices.Delete(rest.few, i, i+1)
 	case 1:
-		delete(b.many, v)
+		delete(rest.many, v)
 	default:
-		b.many[v]--
+		rest.many[v]--
+	}
+	if len(rest.few)+len(rest.many) == 0 {
+		b.rest = nil
 	}
 }
 
-func (b bag[T]) empty() bool { return len(b.few)+len(b.many) == 0 }
+func (b bag[T]) empty() bool { return b == bag[T]{} }
 
 // all yields each element at least once. The bag must not change meanwhile.
 func (b bag[T]) all() iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for _, v := range b.few {
+		var free T
+		if b.first != free && !yield(b.first) || b.rest == nil {
+			return
+		}
+		for _, v := range b.rest.few {
 			if !yield(v) {
 				return
 			}
 		}
-		for v := range b.many {
+		for v := range b.rest.many {
 			if !yield(v) {
 				return
 			}

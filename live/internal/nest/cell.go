@@ -44,7 +44,6 @@ type cell struct {
 
 	group   *Group
 	editing bool     // group is a copy that nobody else has seen
-	changes []Change // of the present step, in this cell and below
 	records []record // the junction rows, unless the cell is among the unlinked
 	scope   *scope
 	fetch   *Fetch // that is reading it
@@ -211,16 +210,17 @@ func (s *Store) publish(c *cell) {
 		g.rows[i].below = latest(g.rows[i].below)
 	}
 	g.ready = !g.stale && !slices.ContainsFunc(g.shown(n), func(m member) bool { return !allReady(m.below) })
+	changes := s.changes[c]
+	delete(s.changes, c)
 	for upper := range c.uppers.all() {
 		s.edit(upper)
-		upper.changes = append(upper.changes, c.changes...)
+		s.noteChanges(upper, changes...)
 	}
 	for l := range c.leases.all() {
 		l.changed = append(l.changed, c)
-		l.pending.Changes = append(l.pending.Changes, c.changes...)
+		l.pending.Changes = append(l.pending.Changes, changes...)
 		s.touch(l)
 	}
-	c.changes = nil
 }
 
 // latest returns the present groups of the same cells. It does not change the slice, which earlier

@@ -50,7 +50,7 @@ func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
 	touched := s.endStep()
 	for _, r := range d.requests {
 		if r.Exceeded == "" {
-			r.Lease = a.lease(r)
+			a.lease(r)
 		}
 	}
 	s.released = released
@@ -67,9 +67,17 @@ type adoption struct {
 	scopes map[*scope]*scope
 }
 
-func (a *adoption) lease(r *Request) *Lease {
-	l := &Lease{store: a.store, query: r.Bound.Query, tree: r.Tree, inputs: r.inputs, cells: make(map[*cell]struct{}, len(r.Tree.groups))}
+// lease makes the lease of a request hold the cells that were read for it.
+func (a *adoption) lease(r *Request) {
+	if r.Lease == nil {
+		r.Lease = a.store.newLease(r)
+	}
+	l := r.Lease
+	l.tree = r.Tree
 	for id, g := range r.Tree.groups {
+		if r.lent[id] != nil {
+			continue
+		}
 		c := a.cells[g.cell]
 		l.add(c)
 		l.pending.Outdated = l.pending.Outdated || c.level.retired
@@ -80,9 +88,8 @@ func (a *adoption) lease(r *Request) *Lease {
 		}
 	}
 	if len(l.changed) > 0 {
-		l.pending.Changes = slices.Clip(a.draft.changes)
+		l.pending.Changes = append(l.pending.Changes, a.draft.changes...)
 	}
-	return l
 }
 
 // adopt returns the store's cell for one of the draft. What was read replaces what the store had,

@@ -66,7 +66,7 @@ func (f *Fetch) Load(ctx context.Context, s feed.Snapshot, d *Draft) error {
 		l := c.level
 		if requests[l] == nil {
 			// The level's input also has what the includes below it read.
-			requests[l] = &Request{Bound: &query.Bound{Input: query.Input{Text: l.input}}, inputs: l.inputs}
+			requests[l] = &Request{bound: &query.Bound{Input: query.Input{Text: l.input}}, inputs: l.inputs}
 		}
 		byInclude[l.include] = append(byInclude[l.include], parentsOf{requests[l], []row.Row{c.parent}})
 	}

@@ -23,6 +23,10 @@ type Lease struct {
 	pending Update
 }
 
+func (s *Store) newLease(r *Request) *Lease {
+	return &Lease{store: s, query: r.bound.Query, inputs: r.inputs, cells: map[*cell]struct{}{}}
+}
+
 // Update is what has happened to the includes of a result.
 type Update struct {
 	// Outdated means that the result has to be read whole.

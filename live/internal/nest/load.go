@@ -3,6 +3,7 @@ package nest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
@@ -14,18 +15,55 @@ import (
 
 // Request asks for the includes of one result.
 type Request struct {
-	Bound *query.Bound
-	Rows  []row.Row
-
 	// Tree is set by [Draft.Load].
 	Tree *Tree
 	// Exceeded names the limit that this result has passed, if any. Its tree is unusable then.
 	Exceeded string
-	// Lease is set by [Store.Adopt], unless a limit was exceeded. The caller closes it.
+	// Lease is set by [Store.Lend] or [Store.Adopt]. The caller closes it.
 	Lease *Lease
 
+	bound  *query.Bound
+	rows   []row.Row
 	inputs inputs
+	lent   map[groupID]*Group
 	bytes  int
+}
+
+// NewRequest returns a request for the includes of a result's rows.
+func NewRequest(b *query.Bound, rows []row.Row) (*Request, error) {
+	in, err := inputsOf(b.Input.Text, b.Query.Nested)
+	return &Request{bound: b, rows: rows, inputs: in}, err
+}
+
+// Lend gives a request the groups that the store has, so that they are not read. It reports whether
+// there are any. They are not in the state of the read's snapshot, so the result is a state of the
+// database only once the first update of its lease has been applied.
+func (s *Store) Lend(r *Request) bool {
+	r.lent = map[groupID]*Group{}
+	r.Lease = s.newLease(r)
+	for _, n := range r.bound.Query.Nested {
+		inc := s.includes[n]
+		if inc == nil || inc.levels[r.inputs[n]] == nil {
+			continue
+		}
+		cells := inc.levels[r.inputs[n]].cells
+		for _, parent := range r.rows {
+			key, linked := parentKey(n, parent)
+			if c := cells[key]; linked && c != nil && c.group.ready {
+				r.Lease.add(c)
+				r.lent[c.id()] = c.group
+			}
+		}
+	}
+	return len(r.lent) > 0
+}
+
+// cellOf returns the draft's cell for a parent of a request, or nil if there is nothing to read.
+func (d *Draft) cellOf(r *Request, n *nested, depth int, parent row.Row) *cell {
+	if key, _ := parentKey(n, parent); r.lent[groupID{n, key}] != nil {
+		return nil
+	}
+	return d.store.cellOf(n, depth, r.inputs, parent, false)
 }
 
 // Load reads the includes of results of one query. Where the database allows it, one statement
@@ -33,15 +71,10 @@ type Request struct {
 func (d *Draft) Load(ctx context.Context, s feed.Snapshot, requests []*Request) error {
 	d.requests = requests
 	d.fence = s.Fence()
-	q := requests[0].Bound.Query
+	q := requests[0].bound.Query
 	var parents []parentsOf
 	for _, r := range requests {
-		in, err := inputsOf(r.Bound.Input.Text, q.Nested)
-		if err != nil {
-			return err
-		}
-		r.inputs = in
-		parents = append(parents, parentsOf{r, r.Rows})
+		parents = append(parents, parentsOf{r, r.rows})
 	}
 	for _, n := range q.Nested {
 		if err := d.load(ctx, s, n, 0, parents); err != nil {
@@ -56,10 +89,11 @@ func (d *Draft) Load(ctx context.Context, s feed.Snapshot, requests []*Request) 
 }
 
 func (d *Draft) treeOf(r *Request) *Tree {
-	t := &Tree{query: r.Bound.Query, limits: d.store.limits, groups: map[groupID]*Group{}}
-	for i := 0; i < len(r.Rows) && r.Exceeded == ""; i++ {
+	t := &Tree{query: r.bound.Query, limits: d.store.limits, groups: map[groupID]*Group{}}
+	maps.Copy(t.groups, r.lent)
+	for i := 0; i < len(r.rows) && r.Exceeded == ""; i++ {
 		for _, n := range t.query.Nested {
-			if c := d.store.cellOf(n, 0, r.inputs, r.Rows[i], false); c != nil {
+			if c := d.cellOf(r, n, 0, r.rows[i]); c != nil {
 				t.groups[c.id()] = c.group
 			}
 		}
@@ -122,13 +156,13 @@ func (d *Draft) want(n *nested, depth int, parents []parentsOf) (cells []*wanted
 	byCell, needs := map[*cell]*wanted{}, map[need]bool{}
 	for _, p := range parents {
 		for i := 0; i < len(p.rows) && p.request.Exceeded == ""; i++ {
-			c := d.store.cellOf(n, depth, p.request.inputs, p.rows[i], false)
+			c := d.cellOf(p.request, n, depth, p.rows[i])
 			if c == nil || c.scope != nil && byCell[c] == nil || needs[need{c, p.request}] {
 				continue // a cell that has a scope was read by an earlier step of a fetch
 			}
 			needs[need{c, p.request}] = true
 			if byCell[c] == nil {
-				b, err := n.Bind(p.request.Bound, c.parent)
+				b, err := n.Bind(p.request.bound, c.parent)
 				if err != nil {
 					return nil, err
 				}
@@ -158,7 +192,7 @@ func (d *Draft) readScopes(ctx context.Context, s feed.Snapshot, cells []*wanted
 		if inc.plan.Unjoined != nil {
 			n, rows = inc.plan.Unjoined, nil
 		}
-		b, err := n.BindAll(w.requests[0].Bound, rows)
+		b, err := n.BindAll(w.requests[0].bound, rows)
 		if err != nil {
 			return err
 		}

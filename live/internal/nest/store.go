@@ -24,7 +24,7 @@
 //
 // A read fills a [Draft], which is a private store in the state of the read's snapshot. Once the
 // feed has passed that snapshot, the draft applies the transactions that it lacks, and its cells
-// replace those of the store.
+// replace those of the store. A read need not repeat what the store has: see [Store.Lend].
 //
 // # Concurrency
 //
@@ -60,8 +60,9 @@ type Store struct {
 
 	// Of the present step, which is a transaction or the adoption of a draft.
 	tx       *feed.Tx
-	removals map[row.Name]bool // the tables in which tx removes rows; nil until it is needed
-	edited   [][]*cell         // by depth
+	removals map[row.Name]bool  // the tables in which tx removes rows; nil until it is needed
+	edited   [][]*cell          // by depth
+	changes  map[*cell][]Change // in a cell and below it
 	released []*cell
 	touched  []*Lease
 
@@ -73,6 +74,7 @@ type Store struct {
 // nil, before it gives them to the store.
 func NewStore(limits Limits, oldRows *oldrows.Store) *Store {
 	s := &Store{limits: limits, oldRows: oldRows, includes: map[*nested]*include{}, tables: index[row.Name, *include]{}}
+	s.changes = map[*cell][]Change{}
 	s.router.OldRows = oldRows
 	return s
 }
