@@ -88,6 +88,13 @@ func (l *lagging) Run(ctx context.Context, sink feed.Sink) error {
 
 func (l *lagging) Unwrap() feed.Database { return l.Database }
 
+// reset tells the engine that changes may have been lost, as the feed does between two commits.
+func (l *lagging) reset() {
+	l.gate.Lock()
+	defer l.gate.Unlock()
+	l.Reset("", "a test")
+}
+
 func (l *lagging) Commit(tx *feed.Tx) {
 	l.gate.RLock()
 	defer l.gate.RUnlock()

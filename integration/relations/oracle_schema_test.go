@@ -23,7 +23,8 @@ type workspace struct {
 	large      string
 	longBodies bool
 	// stamp counts the statements that write. Each stores it in the column v of its rows.
-	stamp int
+	stamp  int
+	issues int // that newIssue has made
 }
 
 // reference is a column that holds the id of another row, with or without a foreign key.
@@ -295,6 +296,15 @@ func (w *workspace) transaction() string {
 		statements = slices.Insert(statements, w.IntN(len(statements)+1), w.changeMembership())
 	}
 	return strings.Join(statements, "; ")
+}
+
+// newIssue inserts an issue with children and an id that was never used. Many of them move a window
+// on, so that it has to let go of the includes of the rows that leave.
+func (w *workspace) newIssue() string {
+	id := 100 + w.issues
+	w.issues++
+	statements := []string{w.insert("issue", id, map[string]string{"project_id": "1"})}
+	return strings.Join(append(statements, w.insertChildren("issue", id)...), "; ")
 }
 
 // changeMembership grants or revokes a project that an input names, for one of the actors.

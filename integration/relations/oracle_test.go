@@ -70,6 +70,7 @@ type trial struct {
 	e, fresh      *engine
 	feed          *lagging
 	lingers       bool
+	staleAfter    time.Duration
 	queries       []query.Definition
 	statements    []string // the oracle of each query
 	versionsSQL   string
@@ -159,6 +160,10 @@ func (tr *trial) startEngines() {
 		options.Reads = pick(tr.Rand, 0, 1, 2)
 		options.RingFrames = pick(tr.Rand, 0, 2)
 	}
+	if tr.IntN(6) == 0 {
+		tr.staleAfter = 400 * time.Millisecond
+		options.StaleAfter = tr.staleAfter
+	}
 	if tr.lingers {
 		options.Linger = time.Hour
 	}
@@ -183,8 +188,11 @@ func (tr *trial) run(rounds int) {
 	tr.recordState(tr.rehearsal)
 	tr.joinAll(tr.viewers)
 	tr.checkSharing()
-	for range rounds {
-		tr.round()
+	for i := range rounds {
+		if i == 20 {
+			tr.round(40, tr.newIssue)
+		}
+		tr.round(pick(tr.Rand, 1, 3, 6), tr.transaction)
 	}
 	for range rounds / 8 {
 		tr.concurrentRound()
@@ -247,11 +255,12 @@ func (tr *trial) join(v *viewer) {
 	v.copies = nil
 }
 
-// round commits a few transactions one after the other, while some viewers leave and others join.
-func (tr *trial) round() {
+// round commits transactions one after the other, while some viewers leave and others join. A
+// quarter of them change a membership, and next returns the others.
+func (tr *trial) round(commits int, next func() string) {
 	start := len(tr.transactions)
-	for wanted := start + pick(tr.Rand, 1, 3, 6); len(tr.transactions) < wanted; {
-		sql := pick(tr.Rand, tr.transaction(), tr.transaction(), tr.transaction(), tr.changeMembership())
+	for len(tr.transactions) < start+commits {
+		sql := pick(tr.Rand, next, next, next, tr.changeMembership)()
 		if tr.rehearsal.try(sql) == nil { // otherwise it violates a constraint
 			tr.transactions = append(tr.transactions, sql)
 			tr.recordState(tr.rehearsal)
@@ -263,12 +272,16 @@ func (tr *trial) round() {
 	joining := tr.changeViewers(start)
 	release := tr.obstruct()
 	joinBefore := start + tr.IntN(len(tr.transactions)-start)
+	resetBefore := start + tr.IntN(12*(len(tr.transactions)-start)) // so in one round of twelve
 	var joins sync.WaitGroup
 	for n := start; n < len(tr.transactions); n++ {
 		if n == joinBefore {
 			for _, v := range joining {
 				joins.Go(func() { tr.join(v) })
 			}
+		}
+		if n == resetBefore {
+			joins.Go(tr.feed.reset)
 		}
 		tr.mu.Lock()
 		tr.begun++
@@ -322,9 +335,13 @@ func (tr *trial) obstruct() (release func()) {
 		}
 	case 3, 4:
 		tr.feed.gate.Lock()
-		release = sync.OnceFunc(tr.feed.gate.Unlock)
-		tr.t.Cleanup(release)
-		return release
+		releaseFeed := sync.OnceFunc(tr.feed.gate.Unlock)
+		tr.t.Cleanup(releaseFeed)
+		silence := pick(tr.Rand, 0, 2*tr.staleAfter) // long enough for an outage, and its rereads
+		return func() {
+			time.Sleep(silence)
+			releaseFeed()
+		}
 	}
 	return func() {}
 }
@@ -342,6 +359,7 @@ func (tr *trial) concurrentRound() {
 			}
 		})
 	}
+	tr.disrupt()
 	writers.Wait()
 	tr.settle()
 	tr.recordState(tr.db)
@@ -351,6 +369,21 @@ func (tr *trial) concurrentRound() {
 		}
 	}
 	tr.compare(true)
+}
+
+// disrupt may do something after which the engine cannot trust what it holds.
+func (tr *trial) disrupt() {
+	table := pick(tr.Rand, slices.Concat(entityTables, junctionTables)...)
+	choices := []string{"SELECT 1", "ALTER TABLE " + table + " ADD extra integer; ALTER TABLE " + table + " DROP extra"}
+	if tr.engine == row.PostgreSQL {
+		choices = append(choices,
+			"TRUNCATE "+pick(tr.Rand, "comment", "issue_label", "member"),
+			"ALTER TABLE "+table+" REPLICA IDENTITY "+pick(tr.Rand, "FULL", "DEFAULT"),
+		)
+	}
+	sql := pick(tr.Rand, choices...)
+	tr.transactions = append(tr.transactions, "-- concurrently, and may have failed: "+sql)
+	_ = tr.db.try(sql) // may deadlock
 }
 
 func (tr *trial) present() []*viewer {
