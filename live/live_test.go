@@ -664,10 +664,10 @@ func TestAReadWithoutAnAnswerTimesOut(t *testing.T) {
 			t.Errorf("a caller's own deadline: %v", err)
 		}
 		wg.Wait()
+		synctest.Wait() // the read times out together with its callers
 		if n := b.e.Stats().Entries; n != 0 {
 			t.Errorf("%d entries", n)
 		}
-		synctest.Wait()
 		b.db.before = nil
 		b.acquire("all", "").Release()
 	})

@@ -172,7 +172,7 @@ func TestGateWithTooManyRowsIsDecidedByTheDatabase(t *testing.T) {
 	})
 }
 
-// The shared result has no rule, but a row that leaves its project may be hidden by the gates' rule.
+// The shared result has no rule, but the gates' rule may hide a row that leaves its project.
 func TestRowThatLeavesTheGatesProjectLeavesWithoutARead(t *testing.T) {
 	withBoard(t, live.Options{}, func(t *testing.T, b *board) {
 		member := b.open("board", project1, 1)

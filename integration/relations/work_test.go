@@ -27,7 +27,7 @@ func TestWorkFollowsTheChange(t *testing.T) {
 			id, person := 401+i, 100+i
 			for _, step := range []struct {
 				sql, want string
-				// free means that it needs no statement. Only PostgreSQL's foreign keys are trusted.
+				// free means no statement. Only PostgreSQL's foreign keys are trusted.
 				free bool
 			}{
 				{"INSERT INTO issue VALUES (%d, 1, '', 1); INSERT INTO issue_label VALUES (%[1]d, 1), (%[1]d, 3)", fmt.Sprintf(labels, 1, 3), b.db.Engine() == row.PostgreSQL},

@@ -40,8 +40,9 @@ type Definition struct {
 	Visible string
 	// EntityVisible is the Visible of the query's entity, if it has one. Both conditions must hold.
 	EntityVisible string
-	// Order is a list of columns: "created_at DESC NULLS LAST, title COLLATE \"C\"". The primary
-	// key is always added at the end.
+	// Order is a list of columns: "created_at DESC NULLS LAST, title COLLATE \"C\"". It may also
+	// name an include that is an aggregate, or a column of a one: "comments DESC, author.name". The
+	// primary key is always added at the end.
 	Order string
 	// Limit bounds the result. Zero means no limit.
 	Limit int
@@ -148,13 +149,15 @@ type Query struct {
 	order  []row.OrderKey
 	params []param // by name
 
-	orders  map[string][]row.OrderKey // by name; the default has none
-	tests   []valueTest
-	terms   []term
-	sources []*source
-	watches []*Watch
-	route   *Watch // of the query's own table, if it has watches
-	sparse  bool   // statements select NULL for columns outside Reads
+	orders map[string][]row.OrderKey // by name; the default has none
+	// includeKeys are the terms of those orders that name includes.
+	includeKeys map[int]includeKey
+	tests       []valueTest
+	terms       []term
+	sources     []*source
+	watches     []*Watch
+	route       *Watch // of the query's own table, if it has watches
+	sparse      bool   // statements select NULL for columns outside Reads
 
 	accessRules []accessRule
 	groupBy     []int   // of an aggregate: the columns of its source that name a group
@@ -320,19 +323,22 @@ func (c *compiler) orderKeys(text string) (keys []row.OrderKey, err error) {
 	}
 	seen := map[int]bool{}
 	for _, it := range items {
-		i, err := c.column(it.column, "order")
+		i, err := c.orderTerm(it.column)
+		if i < 0 && err == nil {
+			i, err = c.column(it.column, "order")
+		}
 		if err != nil {
 			return nil, err
 		}
 		if seen[i] {
-			return nil, &SyntaxError{"order", it.pos + 1, fmt.Sprintf("column %s is named twice", t.Columns[i].Name)}
+			return nil, &SyntaxError{"order", it.pos + 1, fmt.Sprintf("column %s is named twice", c.q.terms[i].Name)}
 		}
 		seen[i] = true
 		k := row.OrderKey{Column: i, Desc: it.desc, Bytes: it.bytes, NullsFirst: it.nulls == "first"}
 		if it.nulls == "" { // NULL is the largest value for PostgreSQL and the smallest for SQLite
 			k.NullsFirst = it.desc == (t.Engine == row.PostgreSQL)
 		}
-		if k.Bytes && t.Engine == row.PostgreSQL && t.Columns[i].Type.Kind != row.Text {
+		if k.Bytes && t.Engine == row.PostgreSQL && c.typ(i).Kind != row.Text {
 			return nil, &SyntaxError{"order", it.pos + 1, "COLLATE is for columns of text"}
 		}
 		keys = append(keys, k)
@@ -353,10 +359,16 @@ func (c *compiler) orderBy() (err error) {
 		return err
 	}
 	for i, k := range q.order {
-		q.Reads = q.Reads.With(k.Column)
+		if k.Column < len(t.Columns) {
+			q.Reads = q.Reads.With(k.Column)
+		}
 		if q.Definition.window.reverse {
 			q.order[i].Desc, q.order[i].NullsFirst = !k.Desc, !k.NullsFirst
 		}
+	}
+	if q.sortsByInclude(q.order) {
+		q.Class, q.Reason = Rerun, "order: the database sorts by an include"
+		return c.compileOrderTerms()
 	}
 	if q.Order, err = row.NewOrder(t, q.order...); err != nil {
 		q.Class, q.Reason = Rerun, "order: "+err.Error()
@@ -383,6 +395,7 @@ func (q *Query) collationAdvice() string {
 // are then equal.
 func (q *Query) OrderShown() bool {
 	return !slices.ContainsFunc(q.order, func(k row.OrderKey) bool {
-		return !slices.Contains(q.Columns, k.Column) && !slices.Contains(q.Table.Key, k.Column)
+		_, included := q.includeKeys[k.Column]
+		return !included && !slices.Contains(q.Columns, k.Column) && !slices.Contains(q.Table.Key, k.Column)
 	})
 }

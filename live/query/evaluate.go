@@ -24,6 +24,9 @@ func (q *Query) ExactFilter() bool {
 // SameOrder reports whether two rows have known, identical values in all columns of the order.
 func (q *Query) SameOrder(a, b row.Row) bool {
 	return !slices.ContainsFunc(q.order, func(k row.OrderKey) bool {
+		if _, included := q.includeKeys[k.Column]; included { // its subquery reads columns of Filter
+			return !a.Complete(q.Filter) || q.Filter.Differs(a, b)
+		}
 		return a[k.Column] != b[k.Column] || a[k.Column].Kind() == row.Absent
 	})
 }

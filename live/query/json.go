@@ -119,14 +119,19 @@ type OrderingKey struct {
 	Desc   bool   `json:"desc"`
 	Nulls  string `json:"nulls"`           // first or last
 	Bytes  bool   `json:"bytes,omitempty"` // text is compared by its bytes, whatever its collation
+	// Include is set if the value is a column of an included row. Column is then "include.column".
+	Include string `json:"include,omitempty"`
 }
 
 // Ordering returns the order for clients, also if only the database knows it.
 func (q *Query) Ordering() *Ordering {
 	o := &Ordering{Engine: q.Table.Engine.String()}
 	for _, k := range q.order {
-		c := q.Table.Columns[k.Column]
+		c := q.terms[k.Column].Column
 		key := OrderingKey{Column: c.Name, Desc: k.Desc, Bytes: k.Bytes, Nulls: "last"}
+		if by, included := q.includeKeys[k.Column]; included && by.nested.Kind == "one" {
+			key.Include = by.nested.Name
+		}
 		if k.NullsFirst {
 			key.Nulls = "first"
 		}

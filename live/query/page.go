@@ -101,8 +101,9 @@ func (q *Query) checkCursor(keys []row.OrderKey) error {
 		return fmt.Errorf("an order has at most %d columns, with the primary key", maxCursorKeys)
 	}
 	for _, k := range keys {
-		switch c := q.Table.Columns[k.Column]; {
-		case !slices.Contains(q.Columns, k.Column):
+		_, included := q.includeKeys[k.Column]
+		switch c := q.terms[k.Column].Column; {
+		case !included && !slices.Contains(q.Columns, k.Column):
 			return fmt.Errorf("column %s is hidden, and a cursor would reveal it: show it, or order by another", c.Name)
 		case c.Type.Kind == row.JSON || c.Type.Kind == row.Array:
 			return fmt.Errorf("column %s is %s, which cannot be in a cursor", c.Name, c.Type.Kind)
@@ -120,7 +121,7 @@ func (c *compiler) cursor() (parts []*node) {
 	c.part = "page"
 	for i, k := range slices.Backward(c.q.order) {
 		null := c.q.Definition.window.nulls>>i&1 == 1
-		if col := c.q.Table.Columns[k.Column]; !null {
+		if col := c.q.terms[k.Column].Column; !null {
 			typ := wide(col.Type)
 			c.q.params = append(c.q.params, param{name: cursorParam(col), typ: typ, known: true, used: true, stored: true, spec: Param{Max: MaxInput}})
 		}
@@ -134,11 +135,11 @@ func (c *compiler) cursor() (parts []*node) {
 
 // past compares one key with the cursor's, in the direction of the order.
 func (c *compiler) past(k row.OrderKey, o op, null bool) *node {
-	col := c.q.Table.Columns[k.Column]
+	col := c.q.terms[k.Column].Column
 	leaf := func(o op) *node {
 		n := c.leaf(o)
 		n.col = c.use(operand{term: k.Column})
-		return n
+		return c.markExpressions(n)
 	}
 	switch {
 	case null && k.NullsFirst == (o == opGe):
@@ -214,7 +215,7 @@ func (q *Query) takeWindow(given values) (w Window, err error) {
 		return w, nil
 	}
 	for i, k := range q.orders[w.order] {
-		switch c := q.Table.Columns[k.Column]; {
+		switch c := q.terms[k.Column].Column; {
 		case from[c.Name] == nil, string(from[c.Name]) == "null" && c.NotNull:
 			return w, fmt.Errorf("from needs a value for %s", c.Name)
 		case string(from[c.Name]) == "null":

@@ -59,7 +59,7 @@ type Many struct {
 // database uses an index for such a LIKE only if it knows the pattern when it plans the statement.
 func (b *Bound) Many(limit int) (m Many, ok bool) {
 	q := b.Query
-	if q.Table.Engine != row.PostgreSQL {
+	if q.Table.Engine != row.PostgreSQL || q.sortsByInclude(q.order) {
 		return m, false
 	}
 	w := newWriter(b)
@@ -128,11 +128,15 @@ func (w *writer) read(r Read) {
 	}
 }
 
-func (w *writer) order() {
-	for i, k := range w.q.order {
+func (w *writer) order() { w.orderKeys(w.q.order, 0) }
+
+// orderKeys writes an order of the source whose terms begin at base.
+func (w *writer) orderKeys(keys []row.OrderKey, base int) {
+	for i, k := range keys {
 		if i > 0 {
 			w.text(", ")
 		}
+		k.Column += base
 		w.key(k)
 		if k.Desc {
 			w.text(" DESC")

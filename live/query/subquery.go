@@ -14,9 +14,10 @@ type subquery struct {
 	where     *node // with the conditions of joins and entities
 	result    int   // the selected term, or -1
 	aggregate string
-	link      *node // of IN: the left side equals result
-	visible   *node // the rules of its VISIBLE tables, or nil
-	presumed  bool  // part of an access rule, which optimistic updates presume to hold
+	link      *node          // of IN: the left side equals result
+	visible   *node          // the rules of its VISIBLE tables, or nil
+	first     []row.OrderKey // if not nil, it gives only the first row of its first source in this order
+	presumed  bool           // part of an access rule, which optimistic updates presume to hold
 }
 
 // subquery compiles a SELECT. The result is compiled only if it is wanted.
@@ -198,6 +199,11 @@ func (w *writer) subquery(sub *subquery) {
 	}
 	w.text(" WHERE ")
 	w.node(sub.where)
+	if sub.first != nil {
+		w.text(" ORDER BY ")
+		w.orderKeys(sub.first, sub.sources[0].base)
+		w.text(" LIMIT 1")
+	}
 	if w.lock && sub.sources[0].derived == nil && sub.aggregate == "" && w.q.Table.Engine == row.PostgreSQL {
 		w.text(" FOR SHARE")
 	}

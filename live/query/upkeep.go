@@ -92,12 +92,12 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 // the parent is visible is replaced by its table, so that the join does not read the actor.
 func (c *compiler) junctionFrom(n *Nested, from string, table *row.Table, toParent Link) string {
 	entity, visible := junctionEntity(from)
-	name := table.Identity()
+	name, ok := qualified(table)
 	rows := Nested{Links: []Link{toParent}, parent: n.parent}
-	if !visible || strings.Contains(name.Schema+name.Table, ".") || !rows.inherits(c.catalog.Entities[entity].Visible, table) {
+	if !visible || !ok || !rows.inherits(c.catalog.Entities[entity].Visible, table) {
 		return from
 	}
-	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
+	return name
 }
 
 // comparesAlike reports whether memory can decide the equality of two columns by their values.

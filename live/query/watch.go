@@ -41,12 +41,24 @@ func (q *Query) planWatches() {
 	collectFacts(q.where, nil, facts)
 	for i := range q.terms {
 		for _, part := range q.terms[i].sql {
-			if sub, ok := part.(*subquery); ok {
-				collectFacts(&node{op: opExists, sub: sub}, nil, facts)
+			sub, ok := part.(*subquery)
+			if !ok {
+				continue
 			}
+			var known []*node
+			if _, sorts := q.includeKeys[i]; sorts { // it matters only for rows that meet the predicate
+				known = implied(q.where, nil)
+			}
+			collectFacts(&node{op: opExists, sub: sub}, known, facts)
 		}
 	}
-	for rest := slices.Clone(q.sources[1:]); len(rest) > 0; {
+	rest := slices.Clone(q.sources[1:])
+	if own := q.sources[0]; q.sortsByInclude(q.order) && pinned(q.where, -1, false) {
+		// The keys of the query's own rows narrow the related rows that the order reads.
+		facts[own] = implied(q.where, nil)
+		rest = append(rest, own)
+	}
+	for len(rest) > 0 {
 		var best *Watch
 		most := -1
 		for _, s := range rest {
@@ -130,7 +142,7 @@ func collectFacts(n *node, known []*node, facts map[*source][]*node) {
 // watch plans the watch of a source, after those that are planned already. A higher score means
 // fewer rows.
 func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
-	w = &Watch{source: s, Guarded: slices.ContainsFunc(q.accessRules, func(a accessRule) bool { return a.source == s })}
+	w = &Watch{source: s, Guarded: s.index > 0 && slices.ContainsFunc(q.accessRules, func(a accessRule) bool { return a.source == s })}
 	own := map[int]int{}
 	for i := range s.table.Columns {
 		own[s.base+i] = i

@@ -1,0 +1,158 @@
+package query
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// An order may name an include: an aggregate by its name, or a column of a one as name.column. The
+// key is then a term of the query, a correlated subquery with the include's own conditions:
+//
+//	ORDER BY (SELECT count(*) FROM comment WHERE comment.post_id = post.id) DESC, id
+//
+// Only the database knows such an order, so the query is re-run. Its watches cover the related rows
+// of all parents, not only of those that are shown.
+
+// includeKey is the part of an include by which rows are sorted.
+type includeKey struct {
+	nested *Nested
+	column int // of a one
+}
+
+// orderTerm returns the term for an item of an order that names an include, or -1 for any other.
+// The term has no SQL until [compiler.compileOrderTerms], so an unused order costs nothing.
+func (c *compiler) orderTerm(o operand) (int, error) {
+	q, name := c.q, cmp.Or(o.table, o.text)
+	at := slices.IndexFunc(q.Nested, func(n *Nested) bool { return n.Name == name })
+	ownColumn := o.table == "" && findColumn(q.Table, o) >= 0 ||
+		strings.EqualFold(o.table, q.Table.Identity().Table) && findColumn(q.Table, o) >= 0
+	if at < 0 || ownColumn {
+		return -1, nil
+	}
+	key := includeKey{nested: q.Nested[at]}
+	column, problem := key.describe(o)
+	if c.nested != nil {
+		problem = "only the order of a query can name an include"
+	}
+	if problem != "" {
+		return -1, &SyntaxError{"order", o.pos + 1, problem}
+	}
+	for term, known := range q.includeKeys {
+		if known == key {
+			return term, nil
+		}
+	}
+	term := c.addTerm(column.Name, column.Type)
+	q.terms[term].NotNull = column.NotNull
+	if q.includeKeys == nil {
+		q.includeKeys = map[int]includeKey{}
+	}
+	q.includeKeys[term] = key
+	return term, nil
+}
+
+// describe finds the value that an operand names, or says why rows cannot be sorted by it.
+func (k *includeKey) describe(o operand) (column row.Column, problem string) {
+	n := k.nested
+	switch {
+	case n.Kind == "many":
+		return column, fmt.Sprintf("include %s has several rows: sort by an include with one, count, min or max", n.Name)
+	case n.Kind == "sum":
+		return column, fmt.Sprintf("include %s is a sum: sort by an include with one, count, min or max", n.Name)
+	case n.Aggregate() && o.table != "":
+		return column, fmt.Sprintf("include %s is a value: write %[1]s", n.Name)
+	case n.Aggregate():
+		return row.Column{Name: n.Name, Type: n.Type, NotNull: n.Kind == "count"}, ""
+	case o.table == "":
+		return column, fmt.Sprintf("include %s is a row: write %[1]s.column", n.Name)
+	}
+	related := n.Query.Table
+	k.column = findColumn(related, o)
+	switch {
+	case k.column < 0:
+		return column, noColumn(related, o.text)
+	case !slices.Contains(n.Query.Columns, k.column):
+		return column, fmt.Sprintf("include %s does not show column %q, which the order would reveal", n.Name, o.text)
+	}
+	return row.Column{Name: n.Name + "." + related.Columns[k.column].Name, Type: related.Columns[k.column].Type}, ""
+}
+
+// sortsByInclude reports whether an order has a key that is no column of the query's table.
+func (q *Query) sortsByInclude(order []row.OrderKey) bool {
+	return slices.ContainsFunc(order, func(k row.OrderKey) bool { return k.Column >= len(q.Table.Columns) })
+}
+
+// compileOrderTerms gives the terms of the query's order their subqueries.
+func (c *compiler) compileOrderTerms() (err error) {
+	defer catch(&err)
+	q := c.q
+	c.part = "where" // an include's conditions may read the input
+	c.repeats = true
+	for _, k := range q.order {
+		key, ok := q.includeKeys[k.Column]
+		if !ok {
+			continue
+		}
+		c.scope = &scope{aliases: []string{"parent"}, sources: q.sources[:1]}
+		e, err := parseWhere("order", "EXISTS ("+c.correlated(key)+")")
+		if err != nil {
+			return err
+		}
+		n := key.nested
+		sub, _ := c.subquery(e.(test).selects[0], n.Kind != "count")
+		if n.Kind == "one" {
+			sub.first = n.Query.order
+			for _, k := range sub.first {
+				c.use(operand{term: sub.sources[0].base + k.Column})
+			}
+		}
+		q.terms[k.Column].sql = []any{sub}
+	}
+	return nil
+}
+
+// correlated returns a SELECT of an include's value for the row that is called parent.
+func (c *compiler) correlated(key includeKey) string {
+	n, related := key.nested, key.nested.Query.Table
+	inc := c.q.Definition.Include[n.Name]
+	alias := sqltext.Quote(related.Identity().Table)
+	own := func(column int) string { return alias + "." + sqltext.Quote(related.Columns[column].Name) }
+	ofParent := func(column int) string { return "parent." + sqltext.Quote(c.q.Table.Columns[column].Name) }
+
+	value := map[string]string{"count": "count(*)", "one": own(key.column)}[n.Kind]
+	if value == "" {
+		value = n.Kind + "(" + own(n.Column) + ")"
+	}
+	var conditions []string
+	for _, l := range n.Links {
+		conditions = append(conditions, own(l.Child)+" = "+ofParent(l.Parent))
+	}
+	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
+		conditions = append(conditions, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s = %s)",
+			own(n.junctionLink.Child), m[3], n.junctionFrom, m[2], ofParent(n.junctionLink.Parent)))
+	}
+	if strings.TrimSpace(inc.Where) != "" {
+		conditions = append(conditions, "("+inc.Where+"\n)") // it may end in a comment
+	}
+	return fmt.Sprintf("SELECT %s FROM %s %s WHERE %s", value, relatedFrom(n), alias, strings.Join(conditions, " AND "))
+}
+
+// relatedFrom names the rows of an include that the actor may see. A rule that only says that the
+// parent is visible is left out, because it would keep actors from sharing the result.
+func relatedFrom(n *Nested) string {
+	if table, ok := qualified(n.Query.Table); ok && n.inherited {
+		return table
+	}
+	return "VISIBLE " + sqltext.Quote(n.Entity)
+}
+
+// qualified returns the name of a table for FROM. ok is false if the parser would misread it.
+func qualified(t *row.Table) (_ string, ok bool) {
+	name := t.Identity()
+	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table), !strings.Contains(name.Schema+name.Table, ".")
+}
