@@ -21,6 +21,7 @@ import (
 //   - in, not in: column with values, a list of {"value"} or {"param"}; or with list, the name of a parameter that is a list.
 //   - contains, not contains: column (an array) with value or param; never exact.
 //   - set, not set: a subquery, with the column before its IN; never exact. In an access rule it is const true instead.
+//     A simple subquery over an entity's table has inner, which spec/protocol.md describes.
 //   - substring, not substring: column contains the text of param, in any case; never exact.
 //   - expression: any other test; never exact.
 //   - like, not like: column with value or param (the pattern), escape (absent: none), fold (the case of ASCII letters does not count).
@@ -59,6 +60,8 @@ type PredicateNode struct {
 	Escape string           `json:"escape,omitempty"`
 	Fold   bool             `json:"fold,omitempty"`
 	Exact  *bool            `json:"exact,omitempty"` // absent means true
+	// Inner describes a simple subquery, once for each entity over its table.
+	Inner []InnerRows `json:"inner,omitempty"`
 }
 
 // PredicateValue is a value or the name of a parameter.
@@ -156,7 +159,7 @@ func (q *Query) tree(n *node) *PredicateNode {
 		out.Op, exact = strings.Replace(out.Op, "like", "substring", 1), false
 	}
 	if n.col >= 0 {
-		c := q.Table.Columns[n.col]
+		c := q.terms[n.col].Column
 		out.Column = c.Name
 		// In the JSON of such a cell, a text cannot be told from the value that it spells.
 		exact = exact && (c.Type.Kind != row.JSON || n.op == opIsNull || n.op == opNotNull)
@@ -186,7 +189,8 @@ func (q *Query) tree(n *node) *PredicateNode {
 	return out
 }
 
-// opaque describes a subquery or an expression, without the tables and values in it.
+// opaque describes a subquery or an expression, without its values and without any table that is
+// not an entity.
 func (q *Query) opaque(n *node) *PredicateNode {
 	switch {
 	case n.sub == nil:
@@ -194,7 +198,7 @@ func (q *Query) opaque(n *node) *PredicateNode {
 	case n.sub.presumed:
 		return &PredicateNode{Op: opNames[opConst], Value: json.RawMessage("true")}
 	}
-	out := &PredicateNode{Op: opNames[n.op], Exact: new(false)}
+	out := &PredicateNode{Op: opNames[n.op], Exact: new(false), Inner: n.sub.described}
 	if link := n.sub.link; link != nil && link.col < len(q.Table.Columns) {
 		out.Column = q.terms[link.col].Name
 	}

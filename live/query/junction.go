@@ -30,6 +30,12 @@ func junctionEntity(from string) (name string, visible bool) {
 	return strings.Trim(name, `" `), ok && strings.EqualFold(word, "visible")
 }
 
+// isOver reports whether t is the entity's table.
+func (v Visibility) isOver(t *row.Table) bool {
+	from := row.ParseName(t.Engine, v.From)
+	return from == t.Name || t.Engine == row.SQLite && strings.EqualFold(from.String(), t.String())
+}
+
 // junctions returns the entities over the junction table of a compiled [Include].Through that show
 // both of its columns. With VISIBLE, only the named entity counts.
 func (catalog Catalog) junctions(through string, t *row.Table) (all []Junction) {
@@ -50,8 +56,7 @@ func (catalog Catalog) junctions(through string, t *row.Table) (all []Junction) 
 	}
 	for _, j.Of = range names {
 		entity := catalog.Entities[j.Of]
-		from := row.ParseName(t.Engine, entity.From)
-		if from != t.Name && (t.Engine != row.SQLite || !strings.EqualFold(from.String(), t.String())) {
+		if !entity.isOver(t) {
 			continue
 		}
 		if shown := entity.Shown(t); j.Key != nil && slices.Contains(shown, j.Parent) && slices.Contains(shown, j.Related) {

@@ -18,6 +18,7 @@ type subquery struct {
 	visible   *node          // the rules of its VISIBLE tables, or nil
 	first     []row.OrderKey // if not nil, it gives only the first row of its first source in this order
 	presumed  bool           // part of an access rule, which optimistic updates presume to hold
+	described []InnerRows    // what clients are told of it, or nil
 }
 
 // subquery compiles a SELECT. The result is compiled only if it is wanted.
@@ -124,6 +125,13 @@ func (c *compiler) quantified(t test, not bool) *node {
 				c.fail(t.left.pos, "compare $now inside the subquery")
 			}
 			n.sub.link = c.markExpressions(c.compare(t.left, opEq, result))
+		}
+		if c.part == "where" && c.depth == 0 && len(s.from) == 1 {
+			var entity string
+			if s.from[0].visible {
+				entity = s.from[0].name.text
+			}
+			n.sub.described = c.describe(n.sub, entity)
 		}
 		n.exact = false
 		c.q.planLookups(n)
