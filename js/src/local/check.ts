@@ -22,7 +22,7 @@ export function checked(name: string, store: Store, prediction: Prediction): voi
     try {
       const again = new Map<string, Shown>()
       store._preview(prediction, again)
-      const text = () => canonical([...again.values()] as readonly Shown[])
+      const text = () => canonical([...again].map(([name, { row }]) => [name, row]))
       const first = text()
       store._preview(prediction, again)
       if (text() !== first) say('gives something else when it is applied to its own result')

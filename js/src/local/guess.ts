@@ -1,6 +1,5 @@
 /** Best guesses where only the database can decide whether a row matches, or where it sorts. */
-import { compareRows, match, type Order, type PredicateNode, type Truth } from '../match/index.js'
-import type { Shape } from '../socket/frames.js'
+import { compareRows, match, type Order, type Predicate, type PredicateNode, type Truth } from '../match/index.js'
 import { isTemporary } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
 
@@ -14,7 +13,7 @@ function relax(node: PredicateNode, params: Columns, row: Columns): PredicateNod
 }
 
 /** Like `match`, but also evaluates tests that depend on the locale, such as ILIKE. */
-export function guessMatch({ where, params }: Shape, row: Columns): Truth {
+export function guessMatch({ where, params }: { where?: Predicate | undefined; params: Columns }, row: Columns): Truth {
   if (!where) return true
   const exact = match(where, params, row)
   if (exact !== undefined) return exact

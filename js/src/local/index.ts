@@ -25,6 +25,7 @@ import type { LocalOption } from '../link.js'
 import { keyOf, newId, temporary } from '../write/keys.js'
 import { createLocal } from './local.js'
 import { createOutbox } from './outbox.js'
+import { isPending } from './pending-rows.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { Local, LocalOptions, OutboxView, RecordState } from './types.js'
 
@@ -44,6 +45,11 @@ export const local = /* @__PURE__ */ Object.assign((options: LocalOptions = {}):
   temporary,
   /** The key of a row for lists of a framework: it stays when the database names the row. */
   keyOf,
+  /**
+   * Whether a row of a query, or a row that it includes, has a write that waits for its response.
+   * It needs the option `markPending`, and the row itself: a copy is never pending.
+   */
+  isPending,
   /** What waits to be sent, and what was refused: of the client given, or of the newest. */
   outbox: (client?: Client): Observable<OutboxView> => localOf(client)._outbox,
   /**

@@ -1,19 +1,9 @@
 /** Predicts which rows a junction table links to a parent. */
 import { idOf, rowsIn } from '../query/included.js'
 import type { RelatedShape, Shape, WireRow } from '../socket/frames.js'
-import type { Columns, RecordId } from '../write/tx.js'
-import { cached, keyedRow, RecordSet } from './record-set.js'
-
-/** What predicting links needs of the store. */
-export interface LinkRecords {
-  /** The records that pending writes change. */
-  _changed(of: string): RecordSet
-  /** The records that any query or write has. */
-  _known(of: string): RecordSet
-  /** The links that any query's included rows imply. They have no primary key. */
-  _implied(of: string): RecordSet
-  _server(of: string, id: RecordId): Columns | undefined
-}
+import { isTemporary } from '../write/temporary.js'
+import type { Context } from './context.js'
+import { cached, hasWritten, keyedRow, RecordSet, type Shown } from './record-set.js'
 
 /** Adds the links of a junction entity that rows imply, on any level. */
 export function collectLinks(links: RecordSet, of: string, shape: Omit<Shape, 'params'>, rows: readonly WireRow[]) {
@@ -35,10 +25,10 @@ export function collectLinks(links: RecordSet, of: string, shape: Omit<Shape, 'p
 const originals = /* @__PURE__ */ new WeakMap<RecordSet, RecordSet>()
 
 /** Changed records as they were. Of one that no query holds, only the primary key is known. */
-function originalsOf(records: LinkRecords, changed: RecordSet): RecordSet {
+export function originalsOf(context: Context, changed: RecordSet): RecordSet {
   return cached(originals, changed, () => {
     const before = new RecordSet()
-    for (const [name, { of, id }] of changed) before.set(name, { of, id, row: records._server(of, id) ?? {} })
+    for (const [name, { of, id }] of changed) before.set(name, { of, id, row: context._server(of, id) ?? {} })
     return before
   })
 }
@@ -48,26 +38,40 @@ function originalsOf(records: LinkRecords, changed: RecordSet): RecordSet {
  * concerns are left out, unless the parent is `unread`: the server has not sent its related rows.
  */
 export function linksOf(
-  records: LinkRecords,
+  context: Context,
   { through = [] }: RelatedShape,
   id: unknown,
   unread: boolean,
 ): Map<string, boolean> {
   const [existing, written] = [new Map<string, boolean>(), new Map<string, boolean>()]
   for (const { of, key, parent, related } of through) {
-    const targets = (set: RecordSet, key: readonly string[], except?: RecordSet) =>
-      set._joining(key, { [parent]: 'id' }, { id }).flatMap((name) => {
-        const record = except?.has(name) ? undefined : set.get(name)
-        const target = (record && keyedRow(key, record)?.[related]) ?? null
+    const on = { [parent]: 'id' }
+    const changed = context._changed(of)
+    const isRewritten = (name: string) => changed.has(name) && hasWritten(changed.get(name) as Shown, [parent, related])
+    const targets = (records: ReadonlyMap<string, Shown>, names: readonly string[], key: readonly string[]) =>
+      names.flatMap((name) => {
+        const target = keyedRow(key, records.get(name) as Shown)?.[related] ?? null
         return target === null ? [] : [String(target)]
       })
-    const changed = records._changed(of)
-    const removed = targets(originalsOf(records, changed), key)
+    const rewritten = (set: RecordSet) => targets(set, set._joining(key, on, { id }).filter(isRewritten), key)
+
+    const removed = rewritten(originalsOf(context, changed))
+    // The server has no links of a parent whose key it has yet to assign.
+    const seeks = unread && !isTemporary(id)
+    const known = seeks || removed.length ? context._joining(of, on, { id }) : new Map<string, Shown>()
     // Several records may link the same pair.
-    const others = unread || removed.length ? targets(records._known(of), key, changed) : []
-    if (unread) for (const target of [...targets(records._implied(of), []), ...others]) existing.set(target, true)
+    const others = targets(
+      known,
+      [...known.keys()].filter((name) => !isRewritten(name)),
+      key,
+    )
+    if (seeks) {
+      const implied = context._implied(of)
+      for (const target of [...targets(implied, implied._joining([], on, { id }), []), ...others])
+        existing.set(target, true)
+    }
     for (const target of removed) if (!others.includes(target) && !written.has(target)) written.set(target, false)
-    for (const target of targets(changed, key)) written.set(target, true)
+    for (const target of rewritten(changed)) written.set(target, true)
   }
   return new Map([...existing, ...written])
 }

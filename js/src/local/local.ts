@@ -63,7 +63,7 @@ class LocalClient implements Local {
     })
     this.#identity = new Identity(client, options, () => this.#restore())
     this.#persistence = new Persistence(client, options)
-    this.#overlay = new Overlay(client, this.#definitions)
+    this.#overlay = new Overlay(client, this.#definitions, !!options.markPending)
     this._store = this.#overlay._store
     this._shown = this.#overlay._updates
     this.#conflicts = new Conflicts(this.#overlay)

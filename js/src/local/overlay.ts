@@ -7,9 +7,11 @@ import { isTemporary, nameOf, renamed } from '../write/keys.js'
 import { createReach, type Reach } from '../write/reach.js'
 import type { Answer, AnsweredRecord } from '../write/request.js'
 import type { Columns, Tx } from '../write/tx.js'
+import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
 import { named } from './named.js'
-import { type Listed, Store, type Touch, type Unnamed } from './store.js'
+import { NewRows } from './new-rows.js'
+import { type Listed, Store, type Touch } from './store.js'
 import type { Update } from './types.js'
 import type { Write } from './write.js'
 
@@ -26,6 +28,8 @@ export class Overlay {
   _user: string | undefined
   readonly #client: LinkedClient
   readonly #definitions: Definitions
+  readonly #marksPending: boolean
+  readonly #newRows: NewRows
   readonly #reach: Reach
   readonly #throttle = createTimer()
   /** The updates of pending writes, by the names of the records that they touch. */
@@ -34,13 +38,15 @@ export class Overlay {
   /** The barrier after which resubscribed queries have the writes that they missed. */
   #catchUp: number | undefined
 
-  constructor(client: LinkedClient, definitions: Definitions) {
+  constructor(client: LinkedClient, definitions: Definitions, marksPending: boolean) {
     this.#client = client
     this.#definitions = definitions
     this._store = new Store(
       (call) => client._each((one) => call(one as Listed)),
       () => this._refresh(),
     )
+    this.#marksPending = marksPending
+    this.#newRows = new NewRows(this._store)
     this.#reach = createReach(client, () => this._refresh())
   }
 
@@ -58,6 +64,7 @@ export class Overlay {
       _write: write,
       _at: write.at,
       _touched: new Map(),
+      _marks: this.#marksPending,
       _run: (tx) => {
         const current = renamed(input, store._keyOf)
         if (options.local) options.local(tx, current)
@@ -126,6 +133,7 @@ export class Overlay {
       }
       for (const record of records) this.#adopt(tx, record, predicted.get(nameOf(record.of, record.id)))
     }
+    update._marks = false
     update._question = this.#reach._ask()
   }
 
@@ -137,13 +145,17 @@ export class Overlay {
     this.#retire(settled)
     const updates = [...this._updates.values()]
     const pending = updates.filter(({ _question }) => _question === undefined)
-    this._store._replay(updates, pending.filter(inserts).flatMap(unnamedRecords))
+    this._store._replay(
+      [...this.#newRows._neededBy(updates), ...updates],
+      pending.filter(inserts).flatMap(unnamedRecords),
+    )
     this.#byRecord.clear()
     for (const update of pending) this.#index(update)
   }
 
   _clear(): void {
     this._updates.clear()
+    this.#newRows._clear()
     this._store._clear()
   }
 
@@ -169,6 +181,7 @@ export class Overlay {
       if (update._question === undefined) continue
       if (this.#reach._has(update._question)) {
         this._store._over(update)
+        this.#newRows._add(update)
         this._updates.delete(key)
         settled(key)
       } else waiting = true

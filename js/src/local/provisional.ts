@@ -3,7 +3,8 @@ import type { Shape } from '../socket/frames.js'
 import { pick } from '../write/conflict.js'
 import type { Columns } from '../write/tx.js'
 import { guessMatch, guessOrder } from './guess.js'
-import { equal, type Store } from './store.js'
+import { sameJoined } from './join.js'
+import type { Store } from './store.js'
 
 /** The inputs that choose another order or page, and with that another shape. */
 const windowOf = ({ _input }: SharedQuery) => JSON.stringify(_input, ['order', 'reverse'])
@@ -21,7 +22,7 @@ function shapeOf(query: SharedQuery, queries: readonly SharedQuery[]): Shape | u
   return { ...shape, params: { ...Object.fromEntries(params), ...(query._input as Columns) } }
 }
 
-function select(store: Store, shape: Shape): readonly Columns[] {
+function select(store: Store, query: SharedQuery, shape: Shape): readonly Columns[] {
   const columns = shape.columns.filter((column) => !shape.include?.[column])
   const rows = store
     ._all(shape)
@@ -29,7 +30,7 @@ function select(store: Store, shape: Shape): readonly Columns[] {
     .sort(guessOrder(shape.order))
     .slice(0, shape.limit || undefined)
     .map((row) => Object.freeze(pick(row, columns)))
-  return shape.include ? store._join({}, shape, rows) : rows
+  return store._join({ name: query.name }, shape, rows)
 }
 
 /** Offline, answers the queries that have no result from the records that other queries hold. */
@@ -38,8 +39,9 @@ export function answerProvisionally(store: Store, queries: readonly SharedQuery[
     const previous = query._provisional
     if (query._list || !(offline || previous.length)) continue
     const shape = shapeOf(query, queries)
-    const rows = shape ? select(store, shape) : []
-    if (rows.length === previous.length && rows.every((row, i) => equal(row, previous[i] ?? {}))) continue
+    const rows = shape ? select(store, query, shape) : []
+    if (rows.length === previous.length && rows.every((row, i) => shape && sameJoined(shape, row, previous[i] ?? {})))
+      continue
     query._provisional = Object.freeze(rows)
     query._show()
   }

@@ -4,7 +4,7 @@ import type { MessageFrame } from '../socket/frames.js'
 import { nameOf, renamed } from '../write/keys.js'
 import type { RecordRef } from '../write/tx.js'
 import type { Overlay } from './overlay.js'
-import { equal } from './store.js'
+import { equal } from './record-set.js'
 import type { RecordState } from './types.js'
 
 /** Single records: their observers, and those that a backend publishes on channels. */

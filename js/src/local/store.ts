@@ -1,34 +1,18 @@
 import { freeze } from '../held/freeze.js'
-import { match, type Order } from '../match/index.js'
-import { canonical } from '../query/checksum.js'
-import { includedIn } from '../query/included.js'
 import type { List } from '../query/list.js'
 import type { Shape, WireRow } from '../socket/frames.js'
-import { guessMatch, guessOrder, search } from './guess.js'
-import { entitiesOf, join, type Level, type Records, same, sameRows } from './join.js'
-import { firstKeys, isTemporary, keep, nameOf, nameOfKey } from '../write/keys.js'
-import { collectLinks } from './links.js'
-import { cached, keyColumns, keyedRow, RecordSet, type Shown } from './record-set.js'
+import { firstKeys, keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId, Tx } from '../write/tx.js'
+import { Arrivals, type Unnamed } from './arrivals.js'
+import { entitiesOf, hasOpaqueSubquery } from './conditions.js'
+import { join } from './join.js'
+import type { Level, LevelIndex } from './level-index.js'
+import { ListRows } from './list-rows.js'
+import { afterWrite, cached, keyedRow, RecordSet, type Shown, sameRows, unchanged } from './record-set.js'
+import { type Listed, Results } from './results.js'
+import { type Records, View } from './view.js'
 
-export type { Shown }
-
-/** A live query, as far as predictions need it. */
-export interface Listed {
-  readonly _shape?: Shape | undefined
-  /** What the server says. */
-  readonly _list?: List | undefined
-  /** It does not follow the server now. */
-  readonly _waiting?: boolean
-  /** What is shown instead of the server's rows. */
-  _shown?: readonly WireRow[] | undefined
-  /** It shows something else now. */
-  _show?(): void
-  /** It has no listeners, and does not follow the server. */
-  _unused?(): boolean
-  /** Set while `_shown` is out of date because the query is not in use. */
-  _catchUp?: (() => void) | undefined
-}
+export type { Listed, Shown }
 
 /** A write whose effect is shown before the lists have it. */
 export interface Prediction {
@@ -38,6 +22,8 @@ export interface Prediction {
   readonly _at: number
   /** What it changed when it was run last: for each record the columns. */
   _touched: Map<string, Touch>
+  /** Whether the rows that it touches are marked as having a pending write. */
+  _marks?: boolean
   /** What that depended on. */
   _saw?: Saw
 }
@@ -57,50 +43,25 @@ export interface Touch extends Shown {
   readonly _before: Columns | undefined
 }
 
-/** A new record that waits for its key. */
-export interface Unnamed {
-  readonly of: string
-  /** Once its write was sent: the supplied values, by which its row is recognized. */
-  readonly _sent?: readonly (readonly [column: string, value: unknown])[]
-}
-
 /** What is derived from the records of an entity. It is replaced when any of them changes. */
 interface Entity {
   /** The results and optimistic rows that it was derived from. */
   _inputs?: readonly unknown[]
   _changed?: RecordSet
   _known?: RecordSet
-  _implied?: RecordSet
-  /** The server's rows that have been looked up, by name. */
-  _stored?: Map<string, Columns | null>
-}
-
-/** Finds a record's row in one result. */
-type Lookup = (name: string, key: string) => Columns | null | undefined
-
-// As long as a new row may wait for the answer that says whether it is one of this page.
-const NAMING_MS = 250
-
-export const equal = (a: Columns, b: Columns) => {
-  const columns = Object.keys(a)
-  return columns.length === Object.keys(b).length && columns.every((column) => column in b && same(a[column], b[column]))
 }
 
 /**
  * The records that a page shows: the server's rows, and the predictions replayed over them.
  *
- * # What is shown
- * For each record that a prediction touches, each list of its entity decides anew whether it shows
- * it, and where, as the database would. What cannot be decided here is guessed until the server
- * responds. All other rows are those of the server.
- *
- * # The end of a full list
- * Behind its last row there may be others that the page does not know. A row that would stand there
- * is left out, so the list may lack its last row until the server sends it.
+ * A write changes only what it touches. `membership.ts` decides which lists and includes show a
+ * written record, and `view.ts` which other results may supply rows for that. All other rows are
+ * those of the server.
  */
-export class Store {
+export class Store implements Records {
+  readonly _results: Results
+  readonly #arrivals: Arrivals
   readonly #each: (call: (query: Listed) => void) => void
-  readonly #refresh: () => void
   /** Milliseconds by which the server's clock is ahead. */
   _ahead = 0
   /** Another object when shapes, names or the clock are others. */
@@ -108,35 +69,23 @@ export class Store {
   /** The real keys of the newest records, by the temporary ones, and these by name. */
   readonly #real = new Map<string, RecordId>()
   readonly #first = new Map<string, string>()
-  /**
-   * New rows that may be what this page has just made, by name: they are not shown before that is
-   * known, or until a time.
-   */
-  readonly #unsure = new Map<string, { readonly _until: number } & Shown>()
-  /** The newest records that this page is known to have written: they are never held back. */
-  readonly #own = new Map<string, true>()
-  readonly #seen = new WeakMap<Listed, ReadonlyMap<string, number>>()
-  readonly #seenIncluded = new WeakMap<Listed, ReadonlyMap<string, unknown> | undefined>()
   /** Records that came without a list. */
   readonly #loose = new Map<string, Shown>()
   #touched = new Map<string, Shown>()
   /** What lists that do not follow the server show of writes that are over. */
   readonly #kept = new WeakMap<Listed, Map<string, Shown>>()
-  /** The rows of each list that are not the server's, by the text of their key. */
-  readonly #made = new WeakMap<Listed, Map<string, WireRow>>()
-  readonly #indices = new WeakMap<List, ReadonlyMap<string, number>>()
+  readonly #lists = new WeakMap<Listed, ListRows>()
   readonly #entities = new Map<string, Entity>()
   /** The temporary key that was replaced last, by entity. */
   readonly #lastNamed = new Map<string, string>()
-  /** By entity. Only set during a replay, when no result changes. */
-  #lookups: Map<string, Lookup[]> | undefined
   /** What each query's rows were computed from. */
   readonly #inputs = new WeakMap<Listed, readonly unknown[]>()
 
   /** `refresh` is called when something has to be shown that was left out. */
   constructor(each: (call: (query: Listed) => void) => void, refresh = () => {}) {
     this.#each = each
-    this.#refresh = refresh
+    this._results = new Results(each)
+    this.#arrivals = new Arrivals(this._results, refresh)
   }
 
   /** The record as it is shown. */
@@ -151,45 +100,36 @@ export class Store {
 
   /** The record as the server has it: the columns of all lists that have it. */
   _server(of: string, id: RecordId): Columns | undefined {
-    const key = canonical(id)
-    const name = nameOfKey(of, key)
+    const name = nameOf(of, id)
     const rows: Columns[] = []
-    const lookups = this.#lookups ? cached(this.#lookups, of, () => this.#lookupsOf(of)) : this.#lookupsOf(of)
-    for (const lookup of lookups) {
-      const row = lookup(name, key)
-      if (row) rows.push(row)
+    for (const { _query: query, _indexes: indexes } of this._results._sources(of)) {
+      const kept = this.#kept.get(query)?.get(name)
+      if (kept?.row && entitiesOf(query._shape as Shape).includes(of)) rows.push(kept.row)
+      if (kept) continue
+      for (const index of indexes) {
+        const row = index._get(name)
+        if (row) rows.push(row)
+      }
     }
     return rows.length > 1 ? Object.freeze(Object.assign({}, ...rows)) : (rows[0] ?? this.#loose.get(name)?.row ?? undefined)
   }
 
-  /** One for each result that may have records of an entity. Later ones take precedence. */
-  #lookupsOf(of: string): Lookup[] {
-    const lookups: Lookup[] = []
-    this.#each((query) => {
-      const { _shape: shape, _list: list, _waiting: waiting } = query
-      if (!list || !shape || !entitiesOf(shape).includes(of)) return
-      const kept = this.#kept.get(query)
-      const index = shape.of === of ? this.#index(list) : undefined
-      const included = includedIn(list, shape)
-      // What follows the server counts more.
-      lookups[waiting ? 'unshift' : 'push']((name, key) => {
-        const own = kept?.get(name)
-        if (own) return own.row
-        const at = index?.get(key)
-        return at === undefined ? included?.get(name)?.row : list._rows[at]
-      })
-    })
-    return lookups
-  }
-
   /** The shown records of an entity: those with all of a shape's columns, and new ones. */
   _all(shape: Level): Columns[] {
-    return [...this.#known(shape.of).values()].map((record) => this.#complete(shape, record)).filter((row) => row !== null)
+    return [...this.#known(shape.of).values()].map((record) => this._complete(shape, record)).filter((row) => row !== null)
   }
 
-  #complete({ key, columns, include }: Level, record: Shown): Columns | null {
+  _complete({ key, columns, include }: Level, record: Shown): Columns | null {
     const { of, id, row } = record
     return row && (columns.every((column) => column in row || include?.[column]) || !this._server(of, id)) ? keyedRow(key, record) : null
+  }
+
+  _written(): Iterable<Shown> {
+    return this.#touched.values()
+  }
+
+  _first(name: string): string | undefined {
+    return this.#first.get(name)
   }
 
   #entity(of: string): Entity {
@@ -200,33 +140,26 @@ export class Store {
   #known(of: string): RecordSet {
     const entity = this.#entity(of)
     if (entity._known) return entity._known
-    const known = (entity._known = new RecordSet())
-    const add = (name: string, id: RecordId) => cached(known, name, () => ({ of, id, row: this._get(of, id) ?? null }))
-    this.#each(({ _shape, _list }) => {
-      if (!_list || !_shape || !entitiesOf(_shape).includes(of)) return
-      if (_shape.of === of) for (const { _key } of _list._entries) add(nameOfKey(of, _key), JSON.parse(_key) as RecordId)
-      for (const [name, record] of includedIn(_list, _shape) ?? []) if (record.of === of) add(name, record.id as RecordId)
-    })
-    for (const [name, record] of this.#changed({}, of)) known.set(name, record)
+    const known = new RecordSet()
+    for (const index of this._results._sources(of).flatMap(({ _indexes }) => _indexes)) {
+      for (const name of index._names()) {
+        const { id } = parseName(name)
+        cached(known, name, () => ({ of, id, row: this._get(of, id) ?? null }))
+      }
+    }
+    for (const [name, record] of this._changed({}, of)) known.set(name, record)
+    entity._known = known
     return known
   }
 
-  #implied(of: string): RecordSet {
+  _changed(query: Listed, of: string): RecordSet {
+    const select = (records: Iterable<[string, Shown]> = []) => new RecordSet([...records].filter(([, record]) => record.of === of))
     const entity = this.#entity(of)
-    if (entity._implied) return entity._implied
-    const links = (entity._implied = new RecordSet())
-    this.#each(({ _shape, _list }) => {
-      if (_list && _shape && entitiesOf(_shape).includes(of)) collectLinks(links, of, _shape, _list._rows)
-    })
-    return links
-  }
-
-  /** The records of an entity that a query shows in place of the server's. */
-  #changed(query: Listed, of: string): RecordSet {
-    const select = (records: Iterable<[string, Shown]> = []) => [...records].filter(([, record]) => record.of === of)
-    const changed = (this.#entity(of)._changed ??= new RecordSet(select(this.#touched)))
+    entity._changed ??= select(this.#touched)
     const kept = select(this.#kept.get(query))
-    return kept.length ? new RecordSet([...kept, ...changed]) : changed
+    if (!kept.size) return entity._changed
+    for (const [name, record] of entity._changed) kept.set(name, afterWrite(kept.get(name), record))
+    return kept
   }
 
   /** Replaces the entities whose results or optimistic rows differ from the last replay's. */
@@ -236,7 +169,7 @@ export class Store {
     this.#each(({ _shape, _list, _waiting }) => {
       if (_shape && _list) for (const of of entitiesOf(_shape)) add(of, _shape, _list, _waiting)
     })
-    for (const [name, { of, row }] of this.#touched) add(of, name, row)
+    for (const [name, { of, row, _written, _pending }] of this.#touched) add(of, name, row, _written?.size, _pending)
     for (const [of, _inputs] of inputs) {
       const before = this.#entities.get(of)?._inputs
       if (!before || !sameRows(before, _inputs)) this.#entities.set(of, { _inputs })
@@ -247,8 +180,10 @@ export class Store {
   #outdated(query: Listed, shape: Shape): boolean {
     const entities = entitiesOf(shape)
     // Only optimistic rows are completed from the results of other queries.
-    const optimistic = this.#kept.has(query) || entities.some((of) => this.#changed(query, of).size)
-    const inputs = [query._list, shape, !this.#touched.size, ...entities.flatMap((of) => [this.#lastNamed.get(of), optimistic && this.#entity(of)])]
+    const optimistic = this.#kept.has(query) || entities.some((of) => this._changed(query, of).size)
+    // A subquery that the server does not describe may read any entity.
+    const others = optimistic && hasOpaqueSubquery(shape) && this.#touched
+    const inputs = [query._list, shape, !this.#touched.size, others, ...entities.flatMap((of) => [this.#lastNamed.get(of), optimistic && this.#entity(of)])]
     const before = this.#inputs.get(query) ?? []
     this.#inputs.set(query, inputs)
     return !sameRows(before, inputs)
@@ -286,6 +221,7 @@ export class Store {
         id,
         row: freeze(row),
         _columns: whole ? undefined : new Set([...(known?._columns ?? []), ...(columns ?? [])]),
+        _written: whole || (known && !known._written) ? undefined : new Set([...(known?._written ?? []), ...(columns ?? [])]),
         _before: whole ? undefined : { ...before, ...known?._before },
       })
     }
@@ -299,8 +235,13 @@ export class Store {
         saw?.push({ of, id, row })
         return row as never
       },
-      // One that is there already keeps what it has.
-      insert: (of, id, row) => (tx.get(of, id) ? tx.update(of, id, row) : put(of, id, row)),
+      insert(of, id, row) {
+        if (!tx.get(of, id)) return put(of, id, row)
+        // One that is there already keeps what it has, but other lists may still lack it.
+        tx.update(of, id, row)
+        const name = nameOf(of, id)
+        mine.set(name, { ...(mine.get(name) as Touch), _written: undefined })
+      },
       update(of, id, change) {
         const row = tx.get(of, id)
         if (!row) return
@@ -310,7 +251,7 @@ export class Store {
       delete: (of, id) => put(of, id, null),
     }
     prediction._run(tx)
-    for (const [name, { of, id, row }] of mine) touched.set(name, { of, id, row })
+    addWrites(touched, mine, !!prediction._marks)
     return mine
   }
 
@@ -322,7 +263,7 @@ export class Store {
   /** Applies what a prediction changed to records at once. Lists follow with the next replay. */
   _append({ _touched: touched }: Prediction): void {
     for (const [name, touch] of touched) {
-      this.#touched.set(name, touch)
+      this.#touched.set(name, afterWrite(this.#touched.get(name), touch))
       this.#entities.delete(touch.of)
     }
   }
@@ -343,12 +284,7 @@ export class Store {
    * records that this page has made and the database has not named yet.
    */
   _replay(predictions: readonly Prediction[], unnamed: readonly Unnamed[] = []): void {
-    this.#lookups = new Map()
-    try {
-      this.#replay(predictions, unnamed)
-    } finally {
-      this.#lookups = undefined
-    }
+    this._results._unchanging(() => this.#replay(predictions, unnamed))
   }
 
   #replay(predictions: readonly Prediction[], unnamed: readonly Unnamed[]): void {
@@ -359,7 +295,7 @@ export class Store {
     for (const prediction of predictions) {
       const { _run, _saw: saw } = prediction
       if (saw?._run === _run && saw._world === this.#world && saw._records.every(({ of, id, row }) => unchanged(this.#read(touched, of, id), row))) {
-        for (const [name, touch] of prediction._touched) touched.set(name, touch)
+        addWrites(touched, prediction._touched, !!prediction._marks)
         continue
       }
       const records: Saw['_records'][number][] = []
@@ -370,8 +306,7 @@ export class Store {
         prediction._touched = new Map()
       }
     }
-    this.#doubt(new Set(unnamed.map(({ of }) => of)))
-    this.#holdBack(touched, unnamed)
+    this.#arrivals._hide(touched, unnamed, (of, id) => this._server(of, id))
     this.#touched = touched
     this.#invalidate()
     this.#each((query) => {
@@ -383,30 +318,46 @@ export class Store {
 
   #render(query: Listed): void {
     query._catchUp = undefined
-    if (!query._show || !query._list || !query._shape || !this.#outdated(query, query._shape)) return
-    // Not what comes before the next replay.
-    let rows = this.#over(query, query._list, query._shape) ?? (this.#touched.size ? query._list._rows : undefined)
-    if (query._shape.include && (rows || this.#first.size || this.#kept.has(query))) {
-      const joined = this._join(query, query._shape, rows ?? query._list._rows)
-      if (!sameRows(joined, rows ?? query._list._rows)) rows = query._shown && sameRows(joined, query._shown) ? query._shown : Object.freeze(joined)
+    const { _list: list, _shape: shape, _shown: shown } = query
+    if (!query._show || !list || !shape || !this.#outdated(query, shape)) return
+    let rows = this.#rowsOf(query, list, shape)
+    if (shown && sameRows(rows, shown)) rows = shown
+    if (sameRows(rows, list._rows)) {
+      // The array stays the same object when the server confirms what it showed.
+      if (rows === shown) list._rows = shown
+      rows = list._rows
     }
-    if (rows === query._shown) return
-    query._shown = rows
+    // While there are writes, newer rows of the server must wait for the next replay.
+    const next = rows === list._rows && !this.#touched.size ? undefined : Object.freeze(rows)
+    if (next === shown) return
+    query._shown = next
     query._show()
   }
 
-  /** Rows with the predictions in their includes. */
-  _join(query: Listed, shape: Shape, rows: readonly WireRow[]): WireRow[] {
-    const changed = new Map<string, RecordSet>()
-    const records: Records = {
-      _changed: (of) => cached(changed, of, () => this.#changed(query, of)),
-      _known: (of) => this.#known(of),
-      _implied: (of) => this.#implied(of),
-      _server: (of, id) => this._server(of, id),
-      _complete: (level, record) => this.#complete(level, record),
-      _first: (name) => this.#first.get(name),
+  #rowsOf(query: Listed, list: List, shape: Shape): readonly WireRow[] {
+    const view = new View(this, query, shape)
+    const lists = cached(this.#lists, query, () => new ListRows())
+    const top = () => this._results._indexesOf(query, shape.of)[0] as LevelIndex
+    const rows = lists._over(view, shape, list, top)
+    const entities = entitiesOf(shape)
+    const names = entities.map((of) => this.#lastNamed.get(of))
+    const joins = shape.include
+      ? names.some(Boolean) || entities.some((of) => view._changed(of).size)
+      : [...view._changed(shape.of).values()].some(({ _pending }) => _pending)
+    if (this.#lastNamed.has(shape.of)) {
+      const index = top()
+      for (const [name, temporary] of this.#first) {
+        const row = index._get(name)
+        if (row) firstKeys.set(row, temporary)
+      }
     }
-    return rows.map((row) => join(records, shape, shape.params, row))
+    return joins ? lists._join(view, shape, rows, top(), names) : rows
+  }
+
+  /** Rows that no query has as its result, with their includes. */
+  _join(query: Listed, shape: Shape, rows: readonly WireRow[]): WireRow[] {
+    const view = new View(this, query, shape)
+    return rows.map((row) => join(view, shape, row, undefined))
   }
 
   /** Whether all lists show what the last replay has made, whatever has come since. */
@@ -422,14 +373,14 @@ export class Store {
   _over({ _touched: touched }: Prediction): void {
     if (!touched.size) return
     for (const [name, { of }] of touched) {
-      keep(this.#own, name, true)
+      this.#arrivals._own(name)
       this.#entities.delete(of)
     }
     this.#each((query) => {
       if (!query._list) return
       const kept = this.#kept.get(query) ?? new Map<string, Shown>()
       for (const [name, touch] of touched) {
-        if (query._waiting) keep(kept, name, touch)
+        if (query._waiting) keep(kept, name, afterWrite(kept.get(name), touch))
         // Its own row is newer.
         else kept.delete(name)
       }
@@ -455,166 +406,20 @@ export class Store {
   /** Another user has come. */
   _clear(): void {
     this.#touched = new Map()
-    this.#unsure.clear()
+    this.#arrivals._clear()
+    this._results._clear()
     this.#loose.clear()
     this.#entities.clear()
     this.#each((query) => {
       this.#kept.delete(query)
-      this.#made.delete(query)
+      this.#lists.delete(query)
       this.#inputs.delete(query)
       // Channels are among them.
       if ('drifts' in query) query._shown = undefined
     })
   }
-
-  /**
-   * Hides new rows that may be duplicates of optimistic ones: all for a moment, and one with the
-   * same values until the response comes.
-   */
-  #holdBack(touched: Map<string, Shown>, unnamed: readonly Unnamed[]): void {
-    const sent = unnamed.filter(({ _sent }) => _sent)
-    for (const [name, { of, id, _until }] of this.#unsure) {
-      if (touched.has(name) || this.#own.has(name)) continue
-      const row = this._server(of, id) ?? {}
-      const twin = sent.findIndex((one) => one.of === of && one._sent?.every(([column, value]) => !(column in row) || row[column] === value))
-      if (twin >= 0) sent.splice(twin, 1)
-      if (twin >= 0 || Date.now() < _until) touched.set(name, { of, id, row: null })
-    }
-  }
-
-  /** Notes the rows that have come since the page has made a record without a key. */
-  #doubt(naming: ReadonlySet<string>): void {
-    for (const [name, { of }] of this.#unsure) if (!naming.has(of)) this.#unsure.delete(name)
-    const { size } = this.#unsure
-    this.#each((query) => {
-      const { _shape: { of = '', key: columns = [] } = {}, _list: list } = query
-      const included = naming.size ? includedIn(list, query._shape) : undefined
-      const known = included && (this.#seenIncluded.get(query) ?? included)
-      this.#seenIncluded.set(query, known)
-      for (const [name, { of, id }] of (known !== included && included) || []) {
-        if (naming.has(of) && !known?.has(name) && !this.#unsure.has(name)) this.#unsure.set(name, { of, id: id as RecordId, row: null, _until: Date.now() + NAMING_MS })
-      }
-      if (!list || !naming.has(of)) {
-        this.#seen.delete(query)
-        return
-      }
-      const index = this.#index(list)
-      const seen = this.#seen.get(query) ?? index
-      if (seen === index) return void this.#seen.set(query, index)
-      for (const [key, at] of index) {
-        const name = nameOfKey(of, key)
-        if (seen.has(key) || this.#unsure.has(name)) continue
-        const ids = columns.map((column) => list._rows[at]?.[column])
-        this.#unsure.set(name, { of, id: (ids.length > 1 ? ids : ids[0]) as RecordId, row: null, _until: Date.now() + NAMING_MS })
-      }
-    })
-    if (this.#unsure.size > size) setTimeout(this.#refresh, NAMING_MS)
-  }
-
-  #index(list: List): ReadonlyMap<string, number> {
-    let index = this.#indices.get(list)
-    if (!index) this.#indices.set(list, (index = new Map(list._entries.map(({ _key }, i) => [_key, i]))))
-    return index
-  }
-
-  /** The rows that a list shows; undefined if they are those of the server. */
-  #over(query: Listed, list: List, shape: Shape): readonly WireRow[] | undefined {
-    const { _shown: shown } = query
-    const records = this.#changed(query, shape.of)
-    const before = this.#made.get(query)
-    if (!records.size && !before && !this.#first.size) return
-    const index = this.#index(list)
-    const prefix = nameOfKey(shape.of, '')
-    for (const [name, temporary] of this.#first) {
-      const row = name.startsWith(prefix) && list._rows[index.get(name.slice(prefix.length)) ?? -1]
-      if (row) firstKeys.set(row, temporary)
-    }
-    if (!records.size && !before) return
-
-    // Rows that the server has sent as they were shown stay the same objects.
-    if (before) {
-      let confirmed = false
-      for (const [key, row] of before) {
-        const entry = list._entries[index.get(key) ?? -1]
-        if (entry && entry._row !== row && equal(entry._row, row)) {
-          entry._row = row
-          confirmed = true
-        }
-      }
-      if (confirmed) list._rows = Object.freeze(list._entries.map(({ _row }) => _row))
-    }
-
-    const made = new Map<string, WireRow>()
-    const stored = (this.#entity(shape.of)._stored ??= new Map())
-    const rows = [...list._rows]
-    const moves: (readonly [old: WireRow | undefined, next: WireRow | undefined])[] = []
-    for (const [name, record] of records) {
-      const { id, row } = record
-      const key = name.slice(prefix.length)
-      const at = index.get(key)
-      const old = at === undefined ? undefined : list._rows[at]
-      const next = row && shows(shape, keyedRow(shape.key, record) as Columns, old, () => cached(stored, name, () => this._server(shape.of, id) ?? null)) ? shaped(shape, id, row, old, before?.get(key)) : undefined
-      if (next) {
-        made.set(key, next)
-        const first = isTemporary(id) ? id : this.#first.get(name)
-        if (first) firstKeys.set(next, first)
-      }
-      if (old && next && !moved(shape.order, old, next)) rows[at as number] = next
-      else if (old || next) moves.push([old, next])
-    }
-    const compare = guessOrder(shape.order)
-    const edge = shape.limit && list._rows.length >= shape.limit ? list._rows.at(-1) : undefined
-    for (const [old, next] of moves) {
-      if (old) rows.splice(rows.indexOf(old), 1)
-      const to = next ? search(rows, next, compare, edge) : -1
-      if (next && to >= 0) rows.splice(to, 0, next)
-    }
-    if (shape.limit && rows.length > shape.limit) rows.length = shape.limit
-    if (made.size) this.#made.set(query, made)
-    else this.#made.delete(query)
-
-    const is = (others: readonly WireRow[]) => rows.length === others.length && rows.every((row, i) => row === others[i])
-    if (is(list._rows)) {
-      if (shown && is(shown)) list._rows = shown
-      return
-    }
-    return shown && is(shown) ? shown : Object.freeze(rows)
-  }
 }
 
-const unchanged = (a: Columns | undefined, b: Columns | undefined) => a === b || (!!a && !!b && equal(a, b))
-
-/**
- * Whether a list shows a record. Where only the server can tell, a row that is there stays, and
- * another enters if it is new, or if the write has changed what kept it out.
- */
-function shows(shape: Shape, row: Columns, old: WireRow | undefined, stored: () => Columns | null): boolean {
-  const truth = shape.where ? match(shape.where, shape.params, row) : true
-  if (truth !== undefined && !(truth && shape.policy)) return !!truth
-  if (old) return true
-  const may = (row: Columns) => [true, undefined].includes(guessMatch(shape, row) as boolean)
-  const before = stored()
-  return may(row) && !(before && may(before))
+function addWrites(records: Map<string, Shown>, touches: ReadonlyMap<string, Touch>, pending: boolean): void {
+  for (const [name, touch] of touches) records.set(name, afterWrite(records.get(name), touch, pending))
 }
-
-/** What the rows that are shown were made of. */
-const sources = /* @__PURE__ */ new WeakMap<WireRow, { readonly row: Columns; readonly shape: Shape; readonly old: WireRow | undefined }>()
-
-/** The row of a record in a list, as the same object while it does not change. */
-function shaped(shape: Shape, id: RecordId, row: Columns, old: WireRow | undefined, before: WireRow | undefined): WireRow {
-  const source = before && sources.get(before)
-  if (source?.row === row && source.shape === shape && (!shape.include || source.old === old)) return before as WireRow
-  const { columns, key } = shape
-  const all: Record<string, unknown> = { ...row, ...keyColumns(key, id) }
-  // Another query may include something else under the same name.
-  for (const member in shape.include) {
-    if (old) all[member] = old[member]
-    else delete all[member]
-  }
-  const next = Object.fromEntries(columns.filter((column) => column in all).map((column) => [column, all[column]]))
-  const made = [old, before].find((one) => one && equal(one, next)) ?? Object.freeze(next)
-  sources.set(made, { row, shape, old: shape.include && old })
-  return made
-}
-
-const moved = (order: Order | undefined, old: WireRow, next: WireRow) => !!order?.keys.some(({ column }) => !same(old[column], next[column]))

@@ -19,6 +19,11 @@ export interface LocalOptions {
    * signs out.
    */
   readonly persist?: boolean | readonly ((input: never) => QueryRef<unknown>)[] | undefined
+  /**
+   * Lets `local.isPending` tell the rows that have a pending write. Such a row is another object
+   * once the server has responded, even if its values are the same. Default: no row is marked.
+   */
+  readonly markPending?: boolean | undefined
   /** Where unsent writes are kept if there is no IndexedDB, as in React Native. */
   readonly storage?: OutboxStorage | undefined
   /**

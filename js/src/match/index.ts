@@ -44,6 +44,19 @@ export interface PredicateNode extends PredicateValue {
   readonly fold?: boolean
   /** False: only the database can tell. */
   readonly exact?: boolean
+  /** Of a subquery over one table: the entities of that table. */
+  readonly inner?: readonly InnerRows[]
+}
+
+/** The records of an entity that a subquery finds for a row. */
+export interface InnerRows {
+  readonly of: string
+  /** The columns of the primary key. */
+  readonly key: readonly string[]
+  /** Their columns, with the row's columns that they equal. */
+  readonly on: Readonly<Record<string, string>>
+  /** The subquery's other conditions. Absent: none. */
+  readonly where?: Predicate
 }
 
 /** The order of a query's rows. */

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PresenceHook } from '../../../src/bind.js'
 import { type ChannelRef, type ConnectionState, defineChannel, defineMutation, defineQuery, type InitialRows, type QueryRef, type QueryState, type Standing } from '../../../src/index.js'
+import { local } from '../../../src/local/index.js'
 import { createLocal } from '../../../src/local/local.js'
 import type { OutboxView, RecordState } from '../../../src/local/types.js'
 import type { RecordRef } from '../../../src/write/tx.js'
@@ -420,6 +421,25 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
       expect(text()).toBe('c c true 1 1 true ')
       // An effect that names it is not run again.
       expect(write).toBe(first)
+      vi.unstubAllGlobals()
+    })
+
+    it('a row is drawn again when its write stops being pending', async () => {
+      const answers: ((answer: Response) => void)[] = []
+      vi.stubGlobal('fetch', () => new Promise((resolve) => answers.push(resolve)))
+      const world = new World({ local: (client) => createLocal(client, { markPending: true }, memoryOutbox) })
+      const table = new Table()
+      table.put(1, 'a', 0)
+      await mount(({ useLiveQuery }) => {
+        const list = useLiveQuery(() => board({ list: '7' }))
+        return () => list.rows.map((row) => `${row.n} ${local.isPending(row)}`).join()
+      })
+      const socket = await connected(world)
+      await act(() => table.answer(socket, { of: 'card', key: ['id'], columns: ['id', 'n'], params: {} }))
+      await act(() => void world.client.mutate(rename({ id: 1, n: 'b' })))
+      expect(text()).toBe('b true')
+      await act(() => answers.shift()?.(Response.json({ results: [{}] })))
+      expect(text()).toBe('b false')
       vi.unstubAllGlobals()
     })
 

@@ -1,0 +1,85 @@
+import { keep, parseName } from '../write/keys.js'
+import type { Columns, RecordId } from '../write/tx.js'
+import type { LevelIndex } from './level-index.js'
+import type { Shown } from './record-set.js'
+import type { Results } from './results.js'
+
+/** A new record that waits for its key. */
+export interface Unnamed {
+  readonly of: string
+  /** Once its write was sent: the supplied values, by which its row is recognized. */
+  readonly _sent?: readonly (readonly [column: string, value: unknown])[]
+}
+
+/** How long any new row waits for the response that says whether this page has made it. */
+const NAMING_MS = 250
+
+/**
+ * Prevents duplicates. The row of an insert can arrive before the response that has its key, and
+ * would then be shown beside its own optimistic row.
+ */
+export class Arrivals {
+  readonly #results: Results
+  readonly #refresh: () => void
+  /** The rows that have arrived while a record of their entity waits for its key, by name. */
+  readonly #unsure = new Map<string, Shown & { readonly _until: number }>()
+  /** The newest records that this page is known to have written. They are never hidden. */
+  readonly #own = new Map<string, true>()
+  #watched = new Set<LevelIndex>()
+
+  /** `refresh` is called when a hidden row may be shown. */
+  constructor(results: Results, refresh: () => void) {
+    this.#results = results
+    this.#refresh = refresh
+  }
+
+  _own(name: string): void {
+    keep(this.#own, name, true)
+  }
+
+  /**
+   * Adds deletions to `touched` for the new rows that may be duplicates: for all of them for a
+   * moment, and for one with the same values until the response comes.
+   */
+  _hide(
+    touched: Map<string, Shown>,
+    unnamed: readonly Unnamed[],
+    stored: (of: string, id: RecordId) => Columns | undefined,
+  ): void {
+    this.#note(new Set(unnamed.map(({ of }) => of)))
+    const sent = unnamed.filter(({ _sent }) => _sent)
+    for (const [name, { of, id, _until }] of this.#unsure) {
+      if (touched.has(name) || this.#own.has(name)) continue
+      const row = stored(of, id) ?? {}
+      const twin = sent.findIndex(
+        (one) => one.of === of && one._sent?.every(([column, value]) => !(column in row) || row[column] === value),
+      )
+      if (twin >= 0) sent.splice(twin, 1)
+      if (twin >= 0 || Date.now() < _until) touched.set(name, { of, id, row: null })
+    }
+  }
+
+  _clear(): void {
+    this.#unsure.clear()
+    this.#watched.clear()
+  }
+
+  /** Notes the rows that have arrived for the entities whose records wait for a key. */
+  #note(entities: ReadonlySet<string>): void {
+    for (const [name, { of }] of this.#unsure) if (!entities.has(of)) this.#unsure.delete(name)
+    const { size } = this.#unsure
+    const watched = new Set<LevelIndex>()
+    for (const { _indexes: indexes } of [...entities].flatMap((of) => this.#results._sources(of))) {
+      for (const index of indexes) {
+        watched.add(index)
+        for (const name of index._watch()) {
+          if (this.#unsure.has(name) || indexes.some((other) => other._had(name))) continue
+          this.#unsure.set(name, { ...parseName(name), row: null, _until: Date.now() + NAMING_MS })
+        }
+      }
+    }
+    for (const index of this.#watched) if (!watched.has(index)) index._unwatch()
+    this.#watched = watched
+    if (this.#unsure.size > size) setTimeout(this.#refresh, NAMING_MS)
+  }
+}

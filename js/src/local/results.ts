@@ -1,0 +1,97 @@
+import type { List } from '../query/list.js'
+import type { Shape, WireRow } from '../socket/frames.js'
+import { indexesFor, type LevelIndex } from './level-index.js'
+import { cached, same } from './record-set.js'
+
+/** A live query, as far as optimistic updates need it. */
+export interface Listed {
+  readonly name?: string
+  readonly _shape?: Shape | undefined
+  /** The server's result. */
+  readonly _list?: List | undefined
+  /** The result does not follow the server now. */
+  readonly _waiting?: boolean
+  /** What is shown instead of the server's rows. */
+  _shown?: readonly WireRow[] | undefined
+  /** Publishes a change of `_shown`. */
+  _show?(): void
+  /** It has no listeners, and does not follow the server. */
+  _unused?(): boolean
+  /** Set while `_shown` is out of date because the query is not in use. */
+  _catchUp?: (() => void) | undefined
+}
+
+/** Whether a query has a result that follows the server. */
+export const isLive = (query: Listed): boolean => !!query._list && !query._waiting
+
+/** A query that is closed has older rows than one that is in use and waits for a connection. */
+function freshness(query: Listed): number {
+  if (isLive(query)) return 2
+  return query._unused?.() ? 0 : 1
+}
+
+/** A query's result, with its levels that show one entity. */
+export interface Source {
+  readonly _query: Listed
+  readonly _indexes: readonly LevelIndex[]
+}
+
+/** Finds the server's records in the results of a client's queries. */
+export class Results {
+  readonly #each: (call: (query: Listed) => void) => void
+  #indexes = new WeakMap<Listed, { _shape: Shape; readonly _all: readonly LevelIndex[] }>()
+  /** By entity. Only set during `_unchanging`. */
+  #sources: Map<string, Source[]> | undefined
+
+  constructor(each: (call: (query: Listed) => void) => void) {
+    this.#each = each
+  }
+
+  /** Runs a function during which no result changes, which makes lookups faster. */
+  _unchanging(run: () => void): void {
+    this.#sources = new Map()
+    try {
+      run()
+    } finally {
+      this.#sources = undefined
+    }
+  }
+
+  /** All results with their indexes of an entity, the freshest last. */
+  _sources(of: string): readonly Source[] {
+    const find = () => {
+      const sources: Source[] = []
+      this.#each((query) => {
+        if (query._list && query._shape) sources.push({ _query: query, _indexes: this._indexesOf(query, of) })
+      })
+      return sources.sort((a, b) => freshness(a._query) - freshness(b._query))
+    }
+    return this.#sources ? cached(this.#sources, of, find) : find()
+  }
+
+  /** The current indexes of a result's levels that show an entity, the top level first. */
+  _indexesOf(query: Listed, of: string): LevelIndex[] {
+    const { _shape: shape, _list: list } = query
+    if (!shape || !list) return []
+    let known = this.#indexes.get(query)
+    // Each subscription brings its own copy of the shape.
+    if (!known || !same(known._shape, shape)) {
+      known = { _shape: shape, _all: indexesFor(shape) }
+      this.#indexes.set(query, known)
+    }
+    known._shape = shape
+    const indexes = known._all.filter(({ _level }) => _level.of === of)
+    for (const index of indexes) index._update(list._rows)
+    return indexes
+  }
+
+  /** Whether a result that follows the server has a record. */
+  _hasLive(of: string, name: string): boolean {
+    return this._sources(of).some(({ _query, _indexes }) => isLive(_query) && _indexes.some((one) => one._get(name)))
+  }
+
+  /** Drops all rows, as when another user signs in. */
+  _clear(): void {
+    this.#indexes = new WeakMap()
+  }
+}
