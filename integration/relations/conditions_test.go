@@ -1,6 +1,7 @@
 package relations_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 func TestInputsAndClaimsApplyOnFourLevels(t *testing.T) {
@@ -89,6 +91,7 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 					continue
 				}
 				check(t, e.Declare(def))
+				plain.Where = def.Visible // a row that only leaves the filter waits for the read
 				for actor := range 2 {
 					oracles[e.open(def.Name, pinnedInput, actor)] = w.oracle(plain, actor)
 				}
@@ -98,9 +101,9 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 				release, sql := e.holdReads(), w.transaction(r)
 				_ = db.try(sql) // may violate a key
 				for en, oracle := range oracles {
-					allowed := strings.Fields(ids(db.rows(en.Query().Table, oracle)))
+					hidden := db.hiddenKeys(en.Query().Table, oracle)
 					testenv.Eventually(t, patience, "the revocation by "+sql+" in "+oracle.SQL, func() bool {
-						return !slices.ContainsFunc(strings.Fields(idsOf(en)), func(id string) bool { return !slices.Contains(allowed, id) })
+						return !showsAny(en, hidden)
 					})
 				}
 				release()
@@ -110,4 +113,22 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 			}
 		}
 	})
+}
+
+// hiddenKeys returns the keys of the rows that a table has and a statement does not select. A
+// deleted row is not among them, because it may wait for the read.
+func (db *database) hiddenKeys(table *row.Table, allowed query.Statement) map[string]bool {
+	hidden := map[string]bool{}
+	for _, r := range db.rows(table, query.Statement{SQL: "SELECT * FROM " + table.Name.Table}) {
+		hidden[string(table.AppendKey(nil, r))] = true
+	}
+	for _, r := range db.rows(table, allowed) {
+		delete(hidden, string(table.AppendKey(nil, r)))
+	}
+	return hidden
+}
+
+func showsAny(en *live.Entry, keys map[string]bool) bool {
+	shown := must(replica{}.apply(en.ID(), en.Snapshot()))
+	return slices.ContainsFunc(shown.rows, func(r json.RawMessage) bool { return keys[shown.keyOf(r)] })
 }
