@@ -3,6 +3,7 @@ package live
 import (
 	"encoding/json"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -53,6 +54,9 @@ func (en *Entry) Shape() (s Shape, ok bool) {
 // ShapeOf returns the shape of a query, without parameters.
 func ShapeOf(q *query.Query) Shape {
 	s := Shape{Of: q.Definition.Entity, Order: q.Ordering(), Limit: q.Definition.Limit, Page: q.Definition.Page}
+	if plans.Of(q).LastWindow {
+		s.Limit++
+	}
 	for _, c := range q.Table.Key {
 		s.Key = append(s.Key, q.Table.Columns[c].Name)
 	}

@@ -57,6 +57,7 @@ async function subscribe(path: string, claims: object): Promise<void> {
 // The tracker, without one of its indexes and with a guard that reads a claim.
 beforeAll(async () => {
   sql(`${read('../../examples/tracker/schema.sql')}
+    ${read('../../examples/tracker/search.sqlite.sql')}
     DROP INDEX comments_by_issue;
     INSERT INTO users VALUES ('lead', 'Team lead');
     INSERT INTO projects VALUES ('0', 'Website', 'lead');

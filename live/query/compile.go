@@ -122,6 +122,7 @@ type arg struct {
 	value     row.Value
 	typ       row.Type
 	substring bool // the parameter becomes a pattern that finds it anywhere
+	words     bool // the parameter becomes a search for its words, and NULL if it has none
 }
 
 // leaf reports whether the node has no children.
@@ -234,6 +235,9 @@ func (c *compiler) test(t test, not bool) *node {
 		}
 		if n := c.rule(t.left, not); n != nil {
 			return n
+		}
+		if t.left.calls("search") { // a declared rule of that name comes first
+			return c.search(t.left, not)
 		}
 	}
 	t.left, t.args = c.resolve(t.left), c.resolveAll(t.args)

@@ -41,8 +41,8 @@ type Definition struct {
 	// EntityVisible is the Visible of the query's entity, if it has one. Both conditions must hold.
 	EntityVisible string
 	// Order is a list of columns: "created_at DESC NULLS LAST, title COLLATE \"C\"". It may also
-	// name an include that is an aggregate, or a column of a one: "comments DESC, author.name". The
-	// primary key is always added at the end.
+	// name an include that is an aggregate, or a column of a one: "comments DESC, author.name". With
+	// a search in Where, it may name relevance. The primary key is always added at the end.
 	Order string
 	// Limit bounds the result. Zero means no limit.
 	Limit int
@@ -152,6 +152,8 @@ type Query struct {
 	orders map[string][]row.OrderKey // by name; the default has none
 	// includeKeys are the terms of those orders that name includes.
 	includeKeys map[int]includeKey
+	search      *search // the first in where, or nil
+	relevance   int     // the term of its relevance; zero unless an order names it
 	tests       []valueTest
 	terms       []term
 	sources     []*source
@@ -358,16 +360,19 @@ func (c *compiler) orderBy() (err error) {
 	if q.order, err = c.orderKeys(q.Definition.Order); err != nil {
 		return err
 	}
+	if q.Definition.window.unranked {
+		q.order = q.withoutRelevance(q.order)
+	}
 	for i, k := range q.order {
-		if k.Column < len(t.Columns) {
+		if !q.isTerm(k) {
 			q.Reads = q.Reads.With(k.Column)
 		}
 		if q.Definition.window.reverse {
 			q.order[i].Desc, q.order[i].NullsFirst = !k.Desc, !k.NullsFirst
 		}
 	}
-	if q.sortsByInclude(q.order) {
-		q.Class, q.Reason = Rerun, "order: the database sorts by an include"
+	if q.sortsByTerm(q.order) {
+		q.Class, q.Reason = Rerun, "order: the database sorts by an include or by relevance"
 		return c.compileOrderTerms()
 	}
 	if q.Order, err = row.NewOrder(t, q.order...); err != nil {

@@ -24,7 +24,7 @@ func (q *Query) ExactFilter() bool {
 // SameOrder reports whether two rows have known, identical values in all columns of the order.
 func (q *Query) SameOrder(a, b row.Row) bool {
 	return !slices.ContainsFunc(q.order, func(k row.OrderKey) bool {
-		if _, included := q.includeKeys[k.Column]; included { // its subquery reads columns of Filter
+		if q.isTerm(k) { // it is computed from columns of Filter
 			return !a.Complete(q.Filter) || q.Filter.Differs(a, b)
 		}
 		return a[k.Column] != b[k.Column] || a[k.Column].Kind() == row.Absent
@@ -34,7 +34,7 @@ func (q *Query) SameOrder(a, b row.Row) bool {
 // Evaluable reports whether [Bound.Evaluate] may be used: the database is PostgreSQL, and the
 // predicate is known to depend on the row and the input alone.
 func (q *Query) Evaluable() bool {
-	return q.Table.Engine == row.PostgreSQL && len(q.sources) == 1 && q.Definition.Every == 0 &&
+	return q.Table.Engine == row.PostgreSQL && len(q.sources) == 1 && q.Definition.Every == 0 && !q.sortsByTerm(q.order) &&
 		q.where.everyLeaf(func(n *node) bool { return n.exact || n.op <= opNotContains })
 }
 

@@ -129,11 +129,11 @@ func (c *compiler) expression(o operand) int {
 	case "@@", "to_tsvector", "websearch_to_tsquery", "plainto_tsquery", "phraseto_tsquery":
 		return c.fullText(o, args)
 	case "to_tsquery":
-		c.fail(o.pos, "to_tsquery fails on what users type: use websearch_to_tsquery")
+		c.fail(o.pos, "to_tsquery fails on what users type: use search(column, $text) or websearch_to_tsquery")
 	case "now", "datetime", "unixepoch":
 		c.fail(o.pos, "function %q is not supported: write $now, and declare every", name)
 	}
-	if _, rule := c.catalog.Rules[o.text]; rule || name == "contains" {
+	if _, rule := c.catalog.Rules[o.text]; rule || name == "contains" || name == "search" {
 		c.fail(o.pos, "%s() is a condition: use it alone, or with NOT", o.text)
 	}
 	c.fail(o.pos, "function %q is not supported: use a declared rule, or %s", o.text, strings.Join(functionNames, ", "))
@@ -227,7 +227,7 @@ func (c *compiler) fullText(o operand, args []operand) int {
 	name := o.call.name
 	switch {
 	case c.sqlite():
-		c.fail(o.pos, "full-text search needs PostgreSQL: use contains(column, $text)")
+		c.fail(o.pos, "full-text search needs PostgreSQL: use search(column, $text) or contains(column, $text)")
 	case name == "@@" && (args[0].kind != isColumn || args[1].kind != isColumn):
 		c.fail(o.pos, "expected column @@ websearch_to_tsquery('english', $text)")
 	case name == "@@":

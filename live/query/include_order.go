@@ -24,11 +24,15 @@ type includeKey struct {
 	column int // of a one
 }
 
-// orderTerm returns the term for an item of an order that names an include, or -1 for any other.
-// The term has no SQL until [compiler.compileOrderTerms], so an unused order costs nothing.
+// orderTerm returns the term for an item of an order that names an include or the relevance, or -1
+// for a column. That of an include has no SQL until [compiler.compileOrderTerms], so an unused
+// order costs nothing.
 func (c *compiler) orderTerm(o operand) (int, error) {
 	q, name := c.q, cmp.Or(o.table, o.text)
 	at := slices.IndexFunc(q.Nested, func(n *Nested) bool { return n.Name == name })
+	if at < 0 && c.isRelevance(o) {
+		return c.relevanceTerm(o.pos)
+	}
 	ownColumn := o.table == "" && findColumn(q.Table, o) >= 0 ||
 		strings.EqualFold(o.table, q.Table.Identity().Table) && findColumn(q.Table, o) >= 0
 	if at < 0 || ownColumn {
@@ -82,9 +86,13 @@ func (k *includeKey) describe(o operand) (column row.Column, problem string) {
 	return row.Column{Name: n.Name + "." + related.Columns[k.column].Name, Type: related.Columns[k.column].Type}, ""
 }
 
-// sortsByInclude reports whether an order has a key that is no column of the query's table.
-func (q *Query) sortsByInclude(order []row.OrderKey) bool {
-	return slices.ContainsFunc(order, func(k row.OrderKey) bool { return k.Column >= len(q.Table.Columns) })
+// isTerm reports whether a key of an order is no column of the query's table.
+func (q *Query) isTerm(k row.OrderKey) bool { return k.Column >= len(q.Table.Columns) }
+
+func (q *Query) sortsByTerm(order []row.OrderKey) bool { return slices.ContainsFunc(order, q.isTerm) }
+
+func (q *Query) sortsByInclude() bool {
+	return slices.ContainsFunc(q.order, func(k row.OrderKey) bool { return q.includeKeys[k.Column].nested != nil })
 }
 
 // compileOrderTerms gives the terms of the query's order their subqueries.

@@ -167,7 +167,7 @@ func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
 	in := Input{Text: string(append(text, '}'))}
 	name := q.Definition.Name
 	if w := q.Definition.window; w != (Window{}) {
-		name += fmt.Sprint(w)
+		name += w.label()
 	}
 	sum := sha256.Sum256([]byte(name + "\x00" + in.Text))
 	in.Hash = binary.BigEndian.Uint64(sum[:])
@@ -467,6 +467,9 @@ func (in values) value(a arg, raw json.RawMessage) (row.Value, error) {
 	}
 	if a.substring && !v.IsNull() {
 		v = row.TextValue(substringPattern(v.Text()))
+	}
+	if a.words {
+		v = searchQuery(a.typ.Engine, v.Text())
 	}
 	return v, nil
 }

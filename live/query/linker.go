@@ -86,7 +86,7 @@ func (l *linker) operand(o operand) {
 		return
 	}
 	rule, declared := l.catalog.Rules[name]
-	l.require(declared, "rule "+name)
+	l.require(declared || name == "search", "rule "+name)
 	l.condition("rule "+name, rule.Where)
 }
 

@@ -34,7 +34,7 @@ func (q *Query) lookups(include string, totaled bool) (all []sqlinfo.Lookup) {
 		if name != "" {
 			l.For = "order " + name
 		}
-		if q.Definition.Limit > 0 && !q.sortsByInclude(q.orders[name]) {
+		if q.Definition.Limit > 0 && !q.sortsByTerm(q.orders[name]) {
 			l.Order = q.orders[name]
 		}
 		all = append(all, filter.branches(l)...)

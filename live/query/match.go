@@ -108,6 +108,10 @@ func (in values) bind(n *node) (b *bound, err error) {
 		}
 	}
 	null := b.value.IsNull() && n.col2 < 0
+	if n.arg.words && null {
+		b.op, b.known = opConst, truth(n.op == opTrue)
+		return b, nil
+	}
 	switch n.op {
 	case opConst, opParam, opNotParam:
 		b.op, b.known = opConst, Unknown

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -36,6 +37,17 @@ type Window struct {
 	reverse bool
 	cursor  bool
 	nulls   uint8 // the keys of the cursor that are NULL
+	// unranked means that the search has no words, so the order leaves out its relevance.
+	unranked bool
+}
+
+// label is the window's part in the hash of an input.
+func (w Window) label() string {
+	text := fmt.Sprintf("{%s %d %t %t %d}", w.order, w.limit, w.reverse, w.cursor, w.nulls)
+	if w.unranked {
+		text += " unranked"
+	}
+	return text
 }
 
 // In returns the definition of a window that [Query.Window] has returned.
@@ -90,6 +102,11 @@ func (c *compiler) paginate() (err error) {
 			return fmt.Errorf("page: %w", err)
 		}
 	}
+	if q.ranks(q.order) && def.Limit > def.Page.Max {
+		// Rows do not show their relevance, so no cursor can follow the largest window.
+		def.Limit = def.Page.Max
+		plans.Of(q).LastWindow = true
+	}
 	if def.window.cursor {
 		q.where = conjunction(append([]*node{q.where}, c.cursor()...))
 	}
@@ -101,9 +118,8 @@ func (q *Query) checkCursor(keys []row.OrderKey) error {
 		return fmt.Errorf("an order has at most %d columns, with the primary key", maxCursorKeys)
 	}
 	for _, k := range keys {
-		_, included := q.includeKeys[k.Column]
 		switch c := q.terms[k.Column].Column; {
-		case !included && !slices.Contains(q.Columns, k.Column):
+		case !q.isTerm(k) && !slices.Contains(q.Columns, k.Column):
 			return fmt.Errorf("column %s is hidden, and a cursor would reveal it: show it, or order by another", c.Name)
 		case c.Type.Kind == row.JSON || c.Type.Kind == row.Array:
 			return fmt.Errorf("column %s is %s, which cannot be in a cursor", c.Name, c.Type.Kind)
@@ -171,7 +187,7 @@ func (c *compiler) past(k row.OrderKey, o op, null bool) *node {
 // wraps [ErrInput].
 func (q *Query) Window(input json.RawMessage) (w Window, rest json.RawMessage, err error) {
 	def := &q.Definition
-	if !def.paged() && len(def.Orders) == 0 || len(input) > MaxInput {
+	if !def.paged() && len(def.Orders) == 0 && q.relevance == 0 || len(input) > MaxInput {
 		return w, input, nil
 	}
 	given, err := object(input, MaxParams)
@@ -195,6 +211,11 @@ func (q *Query) takeWindow(given values) (w Window, err error) {
 	if len(def.Orders) > 0 && (!take("order", &w.order) || q.orders[w.order] == nil) {
 		return w, errors.New("order is one of " + strings.Join(slices.Sorted(maps.Keys(def.Orders)), ", "))
 	}
+	order := q.orders[w.order]
+	if q.ranks(order) && q.searchesNothing(given) {
+		w.unranked = true
+		order = q.withoutRelevance(order)
+	}
 	if !def.paged() {
 		return w, nil
 	}
@@ -214,7 +235,10 @@ func (q *Query) takeWindow(given values) (w Window, err error) {
 	if w.cursor = from != nil; !w.cursor {
 		return w, nil
 	}
-	for i, k := range q.orders[w.order] {
+	if q.ranks(order) {
+		return w, errors.New("an order by relevance has no cursor: its list ends at the largest window")
+	}
+	for i, k := range order {
 		switch c := q.terms[k.Column].Column; {
 		case from[c.Name] == nil, string(from[c.Name]) == "null" && c.NotNull:
 			return w, fmt.Errorf("from needs a value for %s", c.Name)

@@ -59,7 +59,7 @@ type Many struct {
 // database uses an index for such a LIKE only if it knows the pattern when it plans the statement.
 func (b *Bound) Many(limit int) (m Many, ok bool) {
 	q := b.Query
-	if q.Table.Engine != row.PostgreSQL || q.sortsByInclude(q.order) {
+	if q.Table.Engine != row.PostgreSQL || q.sortsByTerm(q.order) {
 		return m, false
 	}
 	w := newWriter(b)
@@ -333,6 +333,10 @@ func (w *writer) leaf(n *node) {
 	}
 	if n.optional && string(w.in[n.arg.param]) == "null" {
 		w.text("TRUE")
+		return
+	}
+	if n.arg.words && w.in.blankSearch(n.arg.param) {
+		w.truth(row.BoolValue(n.op == opTrue))
 		return
 	}
 	if n.op == opContains || n.op == opNotContains {

@@ -53,7 +53,7 @@ func (q *Query) planWatches() {
 		}
 	}
 	rest := slices.Clone(q.sources[1:])
-	if own := q.sources[0]; q.sortsByInclude(q.order) && pinned(q.where, -1, false) {
+	if own := q.sources[0]; q.sortsByInclude() && pinned(q.where, -1, false) {
 		// The keys of the query's own rows narrow the related rows that the order reads.
 		facts[own] = implied(q.where, nil)
 		rest = append(rest, own)

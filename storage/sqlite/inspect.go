@@ -5,8 +5,6 @@ import (
 	"errors"
 	"os"
 
-	"github.com/ncruces/go-sqlite3/ext/fts5"
-
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -23,9 +21,6 @@ func (d *Database) openToInspect(path string) (err error) {
 		return err
 	}
 	d.writer = &feedWriter{conn: r.conn, next: walPages}
-	if err := fts5.Register(r.Conn); err != nil {
-		return err
-	}
 	for len(d.readers) < cap(d.readers) {
 		if r, err = d.newReader(); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ncruces/go-sqlite3"
+	"github.com/ncruces/go-sqlite3/ext/fts5"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -27,6 +28,9 @@ func (d *Database) newReader() (*feedReader, error) {
 		return nil, err
 	}
 	r := &feedReader{conn: c, statements: map[string]*statement{}}
+	if err := fts5.Register(c.Conn); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
 	if err := c.Exec("PRAGMA query_only = ON"); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

@@ -10,7 +10,8 @@ function prepare(cwd: string, database: string): void {
   try {
     run('SELECT 1 FROM visits LIMIT 1;')
   } catch {
-    run(`BEGIN;\n${readFileSync(join(cwd, 'schema.sql'))}${readFileSync(join(cwd, 'dev/seed.sql'))}COMMIT;`)
+    const files = ['schema.sql', 'dev/seed.sql', sqlite ? 'search.sqlite.sql' : 'search.postgres.sql']
+    run(`BEGIN;\n${files.map((file) => readFileSync(join(cwd, file))).join('')}COMMIT;`)
   }
 }
 

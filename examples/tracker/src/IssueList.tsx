@@ -47,6 +47,7 @@ export function IssueList({ project, selected }: { project: ProjectsRow; selecte
           <option value="oldest">Oldest</option>
           <option value="priority">Priority</option>
           <option value="title">Title</option>
+          <option value="match">Best match</option>
         </select>
       </header>
       <Create label="New issue" onCreate={create} />

@@ -22,6 +22,9 @@ func Of[T any](holder interface{ attached() *T }) *T { return holder.attached() 
 type Query[Q any] struct {
 	// Restricted means that an access rule applies to the query's own rows.
 	Restricted bool
+	// LastWindow means that the query is the largest window of a list that ends there. Its limit
+	// lacks the row by which clients learn that more follow.
+	LastWindow bool
 	// Split divides the query. It returns nil if no two actors could share more by that. It
 	// compiles the query several times, with the catalog that the query was compiled with.
 	Split func() *Split[Q]

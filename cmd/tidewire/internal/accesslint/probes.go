@@ -20,7 +20,7 @@ var (
 		union visible when where`)
 	// searching are the operators with which a client finds a value in few steps, without guessing
 	// it.
-	searching = []string{"<", "<=", ">", ">=", "between", "like", "ilike", "contains"}
+	searching = []string{"<", "<=", ">", ">=", "between", "like", "ilike", "contains", "search"}
 )
 
 // source is a table that a condition can name.
