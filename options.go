@@ -145,6 +145,12 @@ type Limits struct {
 	// of them, of one actor, or of the anonymous clients of one IP address (IPv6: /64); not of
 	// backends; zero means 256
 	ObjectWaitsPerClient int
+	// ResultBytes bounds a live query's result as JSON, for clients that accept it in parts. Zero
+	// means 32 MiB. A result that fits into QueueBytes is always sent.
+	ResultBytes int
+	// InFlightResultBytes bounds the results that this node sends in parts at one time. Further
+	// ones wait. Zero means 256 MiB.
+	InFlightResultBytes int
 }
 
 func (o Options) withDefaults() Options {
@@ -169,6 +175,8 @@ func (o Options) withDefaults() Options {
 		{&o.Limits.PublishBatch, 1000},
 		{&o.Limits.ObjectWaits, 10_000},
 		{&o.Limits.ObjectWaitsPerClient, 256},
+		{&o.Limits.ResultBytes, 32 << 20},
+		{&o.Limits.InFlightResultBytes, 256 << 20},
 	} {
 		if *d.p <= 0 {
 			*d.p = d.v

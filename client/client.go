@@ -57,7 +57,8 @@ type Options struct {
 	Heartbeat time.Duration
 	// MaxMessageBytes bounds a message from the server. Zero means 16 MiB. A larger one is left
 	// out: OnLost is called in its place, or OnSkipped on a channel without history. A live query
-	// whose rows take more is refused with MESSAGE_TOO_LARGE.
+	// whose rows take more is refused with MESSAGE_TOO_LARGE. With zero, only the server bounds
+	// rows that it sends in parts.
 	MaxMessageBytes int64
 
 	// Outbox keeps writes for [Client.Enqueue]. Nil means that there are none. Its owner closes it,
@@ -135,6 +136,8 @@ type Client struct {
 	wall    func() time.Time // a clock that goes on while the machine sleeps
 	hold    time.Duration    // see holdFor
 
+	maxFrameBytes int64 // of a frame that arrives in parts; read-only
+
 	started atomic.Bool
 	ids     atomic.Uint64
 
@@ -166,7 +169,9 @@ func New(opts Options) (*Client, error) {
 		// Not the default transport: its idle connections would outlive Run.
 		opts.HTTPClient = &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
 	}
+	maxFrameBytes := opts.MaxMessageBytes
 	if opts.MaxMessageBytes <= 0 {
+		maxFrameBytes = maxJoinedBytes
 		opts.MaxMessageBytes = 16 << 20
 	}
 	if opts.MinBackoff <= 0 {
@@ -183,6 +188,8 @@ func New(opts Options) (*Client, error) {
 		l.use(opts.Header.Get("Authorization"))
 	}
 	return &Client{
+		maxFrameBytes: maxFrameBytes,
+
 		opts:     opts,
 		url:      address,
 		id:       randomHex(16),

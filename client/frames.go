@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/rowedit"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -56,11 +57,22 @@ type incoming struct {
 	Rows   []json.RawMessage           `json:"rows"`
 	Sum    string                      `json:"sum"`
 	Lists  map[string]wire.ListVersion `json:"lists"`
-	Ops    []struct {
-		Del json.RawMessage `json:"del"`
-		Put json.RawMessage `json:"put"`
-		At  int             `json:"at"`
-	} `json:"ops"`
+	Items  []rowedit.Item              `json:"items"`
+	Ops    []incomingOp                `json:"ops"`
+
+	// Of a part.
+	Text  string `json:"text"`
+	First bool   `json:"first"`
+	Last  bool   `json:"last"`
+}
+
+// incomingOp is one step of a patch: a del, a put, or an edit with its change.
+type incomingOp struct {
+	Del  json.RawMessage `json:"del"`
+	Put  json.RawMessage `json:"put"`
+	Edit json.RawMessage `json:"edit"`
+	At   int             `json:"at"`
+	rowedit.Change
 }
 
 // keyMember is the key of a message, or the columns of the primary key in a snapshot.
@@ -105,6 +117,9 @@ type outgoing struct {
 	Query    string            `json:"query,omitempty"`
 	Input    json.RawMessage   `json:"input,omitempty"`
 	Shape    bool              `json:"shape,omitempty"`
+	Parts    bool              `json:"parts,omitempty"`
+	Edits    bool              `json:"edits,omitempty"`
+	Have     string            `json:"have,omitempty"`
 }
 
 // outgoingPresence is what a subscription wants of the channel's roster.

@@ -43,11 +43,19 @@ func newList(m *incoming) (list, error) {
 
 // patched returns the list after a patch, and its ops for the application.
 func (l list) patched(m *incoming) (list, []Op, error) {
+	before := l
 	n := len(l.rows) + len(m.Ops)
 	l.rows, l.keys, l.sums = append(make([]json.RawMessage, 0, n), l.rows...), append(make([]string, 0, n), l.keys...), append(make([]uint64, 0, n), l.sums...)
 	l.version = m.Version
 	ops := make([]Op, 0, len(m.Ops))
 	for _, o := range m.Ops {
+		if o.Edit != nil {
+			edited, err := before.edited(o)
+			if err != nil {
+				return list{}, nil, err
+			}
+			o.Put = edited
+		}
 		if o.Put == nil {
 			key, err := row.CanonicalJSON(o.Del)
 			if err != nil || !l.remove(string(key)) {
@@ -68,6 +76,16 @@ func (l list) patched(m *incoming) (list, []Op, error) {
 		ops = append(ops, Op{Key: json.RawMessage(key), Row: o.Put, At: o.At})
 	}
 	return l, ops, nil
+}
+
+// edited returns the row that an edit makes of the list's row with its key.
+func (l *list) edited(o incomingOp) (json.RawMessage, error) {
+	key, err := row.CanonicalJSON(o.Edit)
+	i := slices.Index(l.keys, string(key))
+	if err != nil || i < 0 {
+		return nil, errOp
+	}
+	return o.Apply(l.rows[i])
 }
 
 func (l *list) insert(at int, key string, r json.RawMessage) {

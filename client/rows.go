@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/rowedit"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -25,6 +26,8 @@ type rows struct {
 	stale     bool // the server has said that it cannot follow the database
 	drifts    uint64
 	page      pageShape
+	parts     []byte            // the beginning of a frame that arrives in parts, or nil
+	offered   []json.RawMessage // the rows of another window that the next snapshot may refer to
 }
 
 // rowsOfLocked returns the rows of a query with an input. If nobody follows them, it begins to.
@@ -120,7 +123,11 @@ func (r *rows) changedLocked(ops []Op) func() {
 
 // requestLocked asks for what has changed since the rows that are known, or for all rows.
 func (r *rows) requestLocked() outgoing {
-	out := outgoing{Query: r.name, Input: r.input, Shape: true}
+	out := outgoing{Query: r.name, Input: r.input, Shape: true, Parts: true, Edits: true}
+	r.offered = nil
+	if !r.afresh {
+		out.Have = r.offerLocked()
+	}
 	switch {
 	case r.afresh:
 		out.Since = &outgoingSince{Offset: new(uint64)}
@@ -136,11 +143,13 @@ func (r *rows) requestLocked() outgoing {
 func (r *rows) subscribedLocked(m *incoming, first bool) func() {
 	r.qid, r.page = m.QID, pageShape{}
 	r.stale = m.Stale
+	r.parts = nil
 	_ = json.Unmarshal(m.Shape, &r.page)           // a query without an entity has none
 	r.behind = m.Recovered == nil || !*m.Recovered // a snapshot follows
 	if r.behind {
 		return nil
 	}
+	r.offered = nil
 	if m.Offset != nil && m.Epoch != r.list.epoch { // another node may count otherwise
 		r.list.version, r.list.epoch = *m.Offset, m.Epoch
 	}
@@ -156,7 +165,10 @@ func (r *rows) beatLocked(bool) bool { return false }
 // rows of new rights. The query has ended then.
 func (r *rows) outlivesRefusal() bool { return false }
 
-func (r *rows) closeLocked() {}
+func (r *rows) closeLocked() {
+	r.parts = nil
+	r.offered = nil
+}
 
 // liveRowsLocked yields the rows that the server follows for this client.
 func (c *Client) liveRowsLocked() iter.Seq[*rows] {
@@ -198,7 +210,15 @@ func (c *Client) statusLocked(m *incoming) func() {
 }
 
 func (r *rows) snapshotLocked(m *incoming) func() {
-	next, err := newList(m)
+	r.parts = nil
+	next, err := r.listOfLocked(m)
+	if m.Items != nil && (err != nil || m.Sum != next.digest()) {
+		// The server has referred to other rows than these: short checksums can collide.
+		r.behind = true
+		r.afresh = true
+		r.askLocked()
+		return nil
+	}
 	if err != nil {
 		r.c.log.Error("invalid snapshot", "query", r.name, "error", err)
 		return nil
@@ -210,6 +230,25 @@ func (r *rows) snapshotLocked(m *incoming) func() {
 	}
 	r.list, r.behind, r.afresh = next, false, false
 	return r.changedLocked(nil)
+}
+
+// listOfLocked returns the rows of a snapshot. Its items refer to the rows that were offered, or
+// else to the present ones.
+func (r *rows) listOfLocked(m *incoming) (list, error) {
+	earlier := r.offered
+	r.offered = nil
+	if m.Items == nil {
+		return newList(m)
+	}
+	if earlier == nil {
+		earlier = r.list.rows
+	}
+	expanded, err := rowedit.Expand(m.Items, earlier)
+	if err != nil {
+		return list{}, err
+	}
+	m.Rows = expanded
+	return newList(m)
 }
 
 func (r *rows) patchLocked(m *incoming) func() {

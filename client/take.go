@@ -53,6 +53,8 @@ func (conn *connection) takeLocked(m *incoming) (call func()) {
 		}
 	case wire.TypeSnapshot, wire.TypePatch:
 		return conn.rowsLocked(m)
+	case wire.TypePart:
+		return conn.partLocked(m)
 	case wire.TypeStatus:
 		return c.statusLocked(m)
 	case wire.TypeSettled:

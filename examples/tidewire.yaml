@@ -191,6 +191,8 @@ limits:
   publish_batch: 1000
   object_waits: 10000 # a quarter is reserved for backends
   object_waits_per_client: 256
+  result_bytes: 33554432
+  in_flight_result_bytes: 268435456
 
 timing:
   presence_grace: 10s

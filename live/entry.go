@@ -341,7 +341,7 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 		rows := w.slots[:w.shown()]
 		f = Frame{Version: en.version, Payload: appendSnapshot(nil, en.id, en.version, en.epoch, w.q.Table, rows, w.sum), Snapshot: true}
 	} else {
-		f = Frame{Version: en.version, Payload: appendPatch(make([]byte, 0, patchSize(en.id, w.q.Table, ops)), en.id, en.version, w.q.Table, ops, w.sum)}
+		f = en.encodePatchLocked(ops)
 		en.relayed = relayed{}
 		en.retainLocked(f)
 	}

@@ -41,6 +41,10 @@ type Frame struct {
 	// concerns several entries: see [Options.Settled]. Otherwise it is zero. Payload does not
 	// contain it, and the frames of [Entry.Since] do not have it.
 	Commit uint64
+
+	edited bool        // see [Frame.HasEdits]
+	plain  *plainPatch // of an edited frame, for as long as it is retained
+	qid    string      // of an edited frame
 }
 
 // op is one step of a patch. A nil img means del.
@@ -48,6 +52,9 @@ type op struct {
 	key row.Row // for del: a row with the key
 	img *image
 	at  int
+
+	old    *image // the state of the row that clients have, or nil
+	change []byte // leads from old to img, and is sent in place of img; or nil
 }
 
 func appendSum(dst []byte, sum uint64) []byte {
@@ -78,6 +85,10 @@ func patchSize(qid string, t *row.Table, ops []op) int {
 	n := 96 + len(qid)
 	for i := range ops {
 		n += 24
+		if change := ops[i].change; change != nil {
+			n += 40 + len(change)
+			continue
+		}
 		if img := ops[i].img; img != nil {
 			n += len(img.object())
 			continue
@@ -96,10 +107,13 @@ func appendPatch(dst []byte, qid string, version uint64, t *row.Table, ops []op,
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		if o.img == nil {
+		switch {
+		case o.img == nil:
 			dst = append(dst, `{"del":`...)
 			dst = t.AppendKey(dst, o.key)
-		} else {
+		case o.change != nil:
+			dst = appendEdit(dst, t, o)
+		default:
 			dst = append(dst, `{"put":`...)
 			dst = append(dst, o.img.object()...)
 			dst = append(dst, `,"at":`...)
@@ -110,7 +124,7 @@ func appendPatch(dst []byte, qid string, version uint64, t *row.Table, ops []op,
 	return appendTail(dst, sum)
 }
 
-func appendSnapshot(dst []byte, qid string, version uint64, epoch string, t *row.Table, rows []slot, sum uint64) []byte {
+func appendSnapshotHead(dst []byte, qid string, version uint64, epoch string, t *row.Table) []byte {
 	dst = appendHead(dst, "snapshot", qid, version)
 	dst = append(dst, `,"epoch":"`...)
 	dst = append(dst, epoch...)
@@ -119,7 +133,12 @@ func appendSnapshot(dst []byte, qid string, version uint64, epoch string, t *row
 		dst = append(dst, "[,"[min(i, 1)])
 		dst = row.AppendJSON(dst, row.Type{Kind: row.Text}, row.TextValue(t.Columns[c].Name))
 	}
-	dst = append(dst, `],"rows":[`...)
+	return append(dst, ']')
+}
+
+func appendSnapshot(dst []byte, qid string, version uint64, epoch string, t *row.Table, rows []slot, sum uint64) []byte {
+	dst = appendSnapshotHead(dst, qid, version, epoch, t)
+	dst = append(dst, `,"rows":[`...)
 	for i := range rows {
 		if i > 0 {
 			dst = append(dst, ',')

@@ -59,7 +59,7 @@ func (en *Entry) readdress(f Frame, version uint64) Frame {
 	var head [64]byte
 	body := f.Payload[len(appendHead(head[:0], "patch", sharedID, f.Version)):]
 	payload := appendHead(make([]byte, 0, len(body)+len(en.id)+len(head)), "patch", en.id, version)
-	return Frame{Version: version, Payload: append(payload, body...)}
+	return Frame{Version: version, Payload: append(payload, body...), edited: f.edited, plain: f.plain, qid: en.id}
 }
 
 // since is [Entry.Since] for the last frames of a viewer, of which it lacks some.
@@ -89,21 +89,33 @@ func (s sentSnapshot) payload(version uint64) []byte {
 	return nil
 }
 
-// retainLocked appends a patch, and drops older ones to stay within the bounds.
+// retainLocked appends a patch, and drops older ones to stay within the bounds. The whole rows of
+// patches with edits are dropped first, because they are large and few subscribers need them.
 func (en *Entry) retainLocked(f Frame) {
 	o := &en.e.opts
 	en.dropSnapLocked()
-	all, more, n := en.e.retained.Load(), len(f.Payload), en.frames.len()
-	fits := func() bool {
-		return n < o.RingFrames && en.retained+more <= o.RingBytes && all+int64(more) <= int64(o.RetainBytes)
+	all, more, n := en.e.retained.Load(), f.retainedSize(), en.frames.len()
+	hasRoom := func() bool { return en.retained+more <= o.RingBytes && all+int64(more) <= int64(o.RetainBytes) }
+	fits := func() bool { return n < o.RingFrames && hasRoom() }
+	dropPlain := func(f *Frame) {
+		if f.plain != nil && !hasRoom() {
+			more -= f.plain.size
+			f.plain = nil
+		}
+	}
+	if en.win.q.Nested != nil {
+		for i, older := 0, en.frames.list(); i < n && !hasRoom(); i++ {
+			dropPlain(&older[i])
+		}
+		dropPlain(&f)
 	}
 	for ; n > 0 && !fits(); n-- {
-		more -= len(en.frames.pop().Payload)
+		more -= en.frames.pop().retainedSize()
 	}
 	if fits() {
 		en.frames.push(f)
 	} else {
-		more -= len(f.Payload)
+		more -= f.retainedSize()
 	}
 	if more != 0 {
 		en.chargeLocked(more)

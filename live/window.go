@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
@@ -24,6 +25,8 @@ type image struct {
 	once       sync.Once
 	json       []byte
 	sum        uint64
+
+	edit atomic.Pointer[rowEdit] // see [image.editFrom]
 }
 
 func newImage(q *query.Query, r row.Row) *image { return imageOf(r, q.Table.KeyOf(r), q.Projection) }
@@ -293,7 +296,7 @@ func (c change) replace(i int, img *image) change {
 	if s.shown {
 		w.sum += img.checksum()
 		if !bytes.Equal(old.object(), img.object()) {
-			c.puts = append(c.puts, op{img: img})
+			c.puts = append(c.puts, op{img: img, old: old})
 		}
 	}
 	return c
@@ -337,7 +340,7 @@ func (c change) showFresh(n int) change {
 		old := c.moved[img]
 		if s.shown {
 			w.sum += img.checksum()
-			c.puts = append(c.puts, op{img: img})
+			c.puts = append(c.puts, w.put(img, old, 0))
 		}
 		switch {
 		case old == nil:
@@ -383,6 +386,15 @@ func steps(dels, stale, puts []op) []op {
 		return puts
 	}
 	return append(dels, puts...)
+}
+
+// put returns the op that puts a row in the place of old, which may be nil. Clients find old by the
+// text of its key, and keys that are equal to the database can differ in that.
+func (w *window) put(img, old *image, at int) op {
+	if old != nil && !sameKey(w.q.Table, old.row, img.row) {
+		old = nil
+	}
+	return op{img: img, old: old, at: at}
 }
 
 func sameKey(t *row.Table, a, b row.Row) bool {
@@ -437,7 +449,7 @@ func (w *window) succeed(next *window) []op {
 		case bytes.Equal(old.object(), s.img.object()):
 			continue
 		}
-		puts = append(puts, op{img: s.img, at: i})
+		puts = append(puts, w.put(s.img, old, i))
 	}
 	for _, s := range before {
 		if !kept[s.img.key] {

@@ -53,6 +53,13 @@ type Command struct {
 	// Run groups publishes that must stay in order: after one is rejected temporarily, so are the
 	// later ones of its tab and channel, until one has a higher Run. Zero opts out.
 	Run uint64 `json:"run"`
+	// Parts says that a subscriber of a live query accepts a large frame in parts.
+	Parts bool `json:"parts"`
+	// Edits says that it accepts frames that refer to rows which it has.
+	Edits bool `json:"edits"`
+	// Have lists rows that a subscriber with Edits has from another result: for each, the last 8
+	// hex digits of its checksum.
+	Have string `json:"have"`
 }
 
 // Since says which messages a subscriber of a channel with history wants first: the newest ones if
@@ -119,7 +126,7 @@ func (c Command) Named() Command {
 // Size is how many bytes the texts and the data of the command take.
 func (c *Command) Size() int {
 	n := len(c.Type) + len(c.Client) + len(c.Build) + len(c.SID) + len(c.Channel) + len(c.ID) +
-		len(c.Data) + len(c.Key) + len(c.Token) + len(c.Query) + len(c.Input) + len(c.Tab)
+		len(c.Data) + len(c.Key) + len(c.Token) + len(c.Query) + len(c.Input) + len(c.Tab) + len(c.Have)
 	if c.Presence != nil {
 		n += len(c.Presence.Data)
 	}
@@ -192,6 +199,8 @@ func (c *Command) checkQuery() error {
 		return Errorf(CodeDataInvalid, "query must have 1 to %d bytes", MaxIDBytes)
 	case c.Channel != "" || c.Presence != nil || c.Ack || c.Since != nil && c.Since.Last > 0:
 		return Errorf(CodeDataInvalid, "a live query has no channel, presence, ack or last")
+	case len(c.Have)%8 != 0 || strings.Trim(c.Have, "0123456789abcdef") != "":
+		return Errorf(CodeDataInvalid, "have must be 8 lower-case hex digits for each row")
 	}
 	if len(c.Input) == 0 {
 		return nil

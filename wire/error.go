@@ -85,7 +85,7 @@ var codes = []CodeInfo{
 	{CodeHistoryUnavailable, http.StatusServiceUnavailable, "The history store is unavailable.", "Retry after the delay with the same message id. See the server log for the cause.", true},
 	{CodeQueryUnknown, http.StatusNotFound, "No live query has this name.", "Declare the query on the server, or correct the name.", false},
 	{CodeInputInvalid, http.StatusBadRequest, "The input does not match the declared parameters.", "Correct the parameter named in the error.", false},
-	{CodeResultTooLarge, http.StatusRequestEntityTooLarge, "The query result is too large.", "Narrow the condition, add a limit, select fewer columns, or raise limits.queue_bytes.", false},
+	{CodeResultTooLarge, http.StatusRequestEntityTooLarge, "The query result is too large.", "Narrow the condition, add a limit, select fewer columns, or raise the limit that the error names.", false},
 	{CodeDatabaseUnavailable, http.StatusServiceUnavailable, "The database is unavailable.", "Retry after the delay. See the server log for the cause.", true},
 	{CodeChannelInvalid, http.StatusBadRequest, "The channel name is invalid.", "Use segments of A-Z a-z 0-9 _ - : @ ~ = joined by dots, at most 255 bytes.", false},
 	{CodeDataInvalid, http.StatusBadRequest, "A field is missing, malformed, too large or nested too deeply.", "Correct the field named in the error.", false},

@@ -17,6 +17,7 @@ const (
 	TypeMessage         = "message"
 	TypeSnapshot        = "snapshot" // of a live query, written by package live
 	TypePatch           = "patch"
+	TypePart            = "part" // of a snapshot or a patch that is too large for one message
 	TypeSettled         = "settled"
 	TypeStatus          = "status" // of a live query: see [Reply.Stale]
 	TypeReached         = "reached"

@@ -23,6 +23,7 @@ const required: { readonly [T in ServerFrame['type']]: Readonly<Record<string, s
   subscribed: { sid: 'string' },
   snapshot: { qid: 'string', version: 'number', epoch: 'string', key: 'object', rows: 'object', sum: 'string' },
   patch: { qid: 'string', version: 'number', ops: 'object', sum: 'string' },
+  part: { qid: 'string', text: 'string' },
   settled: { commit: 'number' },
   status: { qid: 'string', stale: 'boolean' },
   reached: { id: 'string', lists: 'object' },

@@ -1,6 +1,6 @@
 import type { FakeSocket, Reply, Sent } from './fake.js'
 import { FakeSocket as Socket } from './fake.js'
-import { Table } from './table.js'
+import { partsOf, Table } from './table.js'
 
 interface Entry {
   readonly offset: number
@@ -37,6 +37,8 @@ export class ManyServer {
   expiresInMs: number | undefined
   /** More subscriptions are refused. */
   limit = 1000
+  /** A longer snapshot is sent in parts of this many characters. */
+  partSize = 200
 
   constructor(delay: () => number) {
     this.#delay = delay
@@ -213,12 +215,14 @@ export class ManyServer {
     this.#say(connection, { type: 'presence', channel, version, total: members.length, snapshot: members.map((id) => ({ id, sessions: [`s-${id}`] })) })
   }
 
-  #follow(connection: Connection, { sid, query, since, shape }: Sent): void {
+  #follow(connection: Connection, { sid, query, since, shape, parts }: Sent): void {
     connection.queries.set(sid as string, query as string)
     const table = this.#table(query as string)
     const recovered = (since as { epoch?: string; offset?: number } | undefined)?.epoch === table.epoch && (since as { offset: number }).offset === table.version
     const known = shape ? { shape: { of: 'card', key: ['id'], columns: ['id', 'n'], params: {} } } : {}
     this.#say(connection, { type: 'subscribed', sid, qid: table.qid, ...known, ...(recovered ? { recovered, offset: table.version, epoch: table.epoch } : since !== undefined && { recovered }) })
-    if (!recovered) this.#say(connection, table.snapshot)
+    if (recovered) return
+    const pieces = partsOf(table.snapshot, this.partSize)
+    for (const frame of parts && pieces.length > 1 ? pieces : [table.snapshot]) this.#say(connection, frame)
   }
 }

@@ -490,6 +490,45 @@ describe('pages that share a connection', () => {
     }
   })
 
+  it('a result of several MiB reaches every page, also with a patch behind it', async () => {
+    const world = new World()
+    world.server.partSize = 1 << 16
+    world.server.commit('board', (table) => [table.put(1, 'a'.repeat(2 << 20), 0)])
+    const tabs = [world.open(), world.open()]
+    const lists = tabs.map(({ client }) => client.query('board'))
+    for (const list of lists) {
+      list.subscribe(() => {})
+      await world.pass(100)
+      world.server.commit('board', (table) => [table.put(2, 'b', 0)])
+    }
+    await world.pass(100)
+    expect(lists.map((list) => list.getSnapshot().rows.length)).toEqual([2, 2])
+    expect(world.server.sockets.flatMap((socket) => socket.of('subscribe'))).toHaveLength(1)
+  })
+
+  it('a page that does not accept edits gets none, also of those on their way', async () => {
+    const world = new World()
+    world.server.commit('board', (table) => [table.put(1, 'a', 0)])
+    const current = world.open().client.query<Card>('board')
+    current.subscribe(() => {})
+    const released = world.open()
+    released.client.channel('room.1').on('message', () => {})
+    await world.pass(100)
+    const heard: { readonly type: string }[] = []
+    const port = released.port as Port
+    port.onmessage = ({ data }) => heard.push(JSON.parse(data as string))
+    world.server.commit('board', (table) => {
+      table.put(1, 'b', 0)
+      return [{ edit: 1, at: 0, set: { n: 'b' } }]
+    })
+    port.postMessage(JSON.stringify({ type: 'subscribe', sid: 'old', query: 'board' }))
+    await world.pass(100)
+    expect(heard.map(({ type }) => type)).toEqual(['subscribed', 'snapshot'])
+    expect(current.getSnapshot()).toEqual({ status: 'live', rows: [{ id: 1, n: 'b' }] })
+    const subscribes = world.server.sockets.flatMap((socket) => socket.of('subscribe')).filter((frame) => 'query' in frame)
+    expect(subscribes.map((frame) => frame['edits'])).toEqual([true, undefined])
+  })
+
   it('a live query is one subscription, and every page has the rows', async () => {
     const world = new World()
     world.server.commit('board', (table) => [table.put(1, 'a', 0)])

@@ -68,3 +68,16 @@ export function sumOf(rows: readonly unknown[]): string {
   const sum = rows.reduce<bigint>((sum, row) => sum + checksum(canonical(row)), 0n)
   return BigInt.asUintN(64, sum).toString(16).padStart(16, '0')
 }
+
+/** A frame as the parts in which a server sends it. */
+export function partsOf(frame: { readonly qid: string }, size: number) {
+  const text = JSON.stringify(frame)
+  const count = Math.ceil(text.length / size)
+  return Array.from({ length: count }, (_, i) => ({
+    type: 'part',
+    qid: frame.qid,
+    text: text.slice(i * size, (i + 1) * size),
+    first: i === 0,
+    last: i === count - 1,
+  }))
+}

@@ -6,19 +6,27 @@
 // carries the frames, encoded once for all subscribers. A client that is new, slow or back after a
 // cut is behind: it gets from the log the patches that it lacks, or, if the log does not reach so
 // far, a snapshot.
+//
+// # Large results
+//
+// A frame that is too large for one message is sent in parts, as the connection has room for them,
+// to subscribers that accept parts. [Config.ResultBytes] bounds one such frame, and all that one
+// connection is being sent. [Config.InFlightResultBytes] bounds those of the node. A frame that
+// finds no room waits for the hub's next sweep.
 package queries
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/latency"
+	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -47,7 +55,7 @@ type Query struct {
 	PolicyClaims []string
 }
 
-// Config is what [Queries] need. All of it is required.
+// Config is what [Queries] need. All of it is required, unless a field says otherwise.
 type Config struct {
 	Database feed.Database
 	// SubquerySchema is that of [live.Options].
@@ -62,6 +70,12 @@ type Config struct {
 	QueueMessages int           // of a connection in the hub
 	MaxMessage    int           // the largest native message that every connection can take
 	ReachTimeout  time.Duration // how long a client waits for the answer to a reach
+
+	// ResultBytes bounds a snapshot that is sent in parts. Zero means MaxMessage.
+	ResultBytes int
+	// InFlightResultBytes bounds the frames that are being sent in parts together. Further ones
+	// wait. Zero means one frame at a time.
+	InFlightResultBytes int
 }
 
 // Queries are the live queries of a node. Their methods may be called from any goroutine.
@@ -75,6 +89,10 @@ type Queries struct {
 	stop context.CancelFunc
 	work sync.WaitGroup // reads for subscriptions
 
+	transfers    transferBudget
+	plainReaders plainReaders
+	tooLarge     *ratelog.Logger
+
 	mu     sync.RWMutex // guards below
 	guards map[string]*rules
 	lists  map[source.Client]*lists // of clients that have some
@@ -85,6 +103,7 @@ type Queries struct {
 // New returns queries of which none is declared. It starts nothing: see [Queries.Run].
 func New(c Config) *Queries {
 	qs := &Queries{Config: c, guards: map[string]*rules{}, lists: map[source.Client]*lists{}}
+	qs.tooLarge = ratelog.New(c.Logger)
 	qs.ctx, qs.stop = context.WithCancel(context.Background())
 	qs.engine = live.New(live.Options{
 		Database:   c.Database,
@@ -94,6 +113,9 @@ func New(c Config) *Queries {
 		MaxEntries: c.Entries,
 		Logger:     c.Logger,
 
+		Edits:         true,
+		MaxEntryBytes: qs.entryBytes(),
+
 		StaleAfter:     staleAfter,
 		StaleChanged:   qs.staleChanged,
 		SubquerySchema: c.SubquerySchema,
@@ -101,6 +123,10 @@ func New(c Config) *Queries {
 	})
 	return qs
 }
+
+// entryBytes bounds the memory of one result. An entry keeps half as many rows again as it shows,
+// and keeps a row with includes both as values and as JSON.
+func (qs *Queries) entryBytes() int { return max(16<<20, 3*qs.ResultBytes) }
 
 // Run follows the database until ctx ends. No client may be left then.
 func (qs *Queries) Run(ctx context.Context) error {
@@ -197,14 +223,22 @@ func (qs *Queries) explain(name string, err error) error {
 	if errors.As(err, &known) {
 		return known
 	}
-	e := toldOf(err)
+	e := qs.toldOf(err)
+	if errors.Is(err, live.ErrRows) {
+		qs.warnTooLarge(name, err)
+	}
 	if e.Err != nil {
 		qs.Logger.Error("a live query could not be served", "query", name, "error", e.Err)
 	}
 	return e
 }
 
-func toldOf(err error) *wire.Error {
+// warnTooLarge logs that a client did not get a result because of its size.
+func (qs *Queries) warnTooLarge(name string, why error) {
+	qs.tooLarge.Warn("a live query result is too large", fmt.Sprintf("query %q: %v", name, why))
+}
+
+func (qs *Queries) toldOf(err error) *wire.Error {
 	switch {
 	case errors.Is(err, live.ErrUnknown):
 		return wire.Errorf(wire.CodeQueryUnknown, "no live query of this name")
@@ -212,8 +246,9 @@ func toldOf(err error) *wire.Error {
 		return wire.Errorf(wire.CodeInputInvalid, "%v", err)
 	case errors.Is(err, live.ErrEntries):
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node or this client has reached its live query limit (limits.live_queries)", Retry: wire.RetryLater}
-	case errors.Is(err, live.ErrRows), errors.Is(err, hub.ErrTooLarge):
-		return wire.Errorf(wire.CodeResultTooLarge, "the result exceeds the row or byte limit of a live query")
+	case errors.Is(err, live.ErrRows):
+		return wire.Errorf(wire.CodeResultTooLarge,
+			"the result exceeds the row limit of a live query, or the %d bytes of memory that limits.result_bytes allows it", qs.entryBytes())
 	case errors.Is(err, live.ErrTimeout), errors.Is(err, context.DeadlineExceeded):
 		return &wire.Error{Code: wire.CodeTimeout, Message: "the database timed out", Retry: wire.RetryLater, Err: err}
 	}
@@ -222,26 +257,6 @@ func toldOf(err error) *wire.Error {
 
 // attributes are what a query's $actor parameters are read from.
 func attributes(a access.Actor) json.RawMessage { return query.Attributes(a.ID, a.Claims) }
-
-// publish gives a frame to the subscribers of an entry. The engine calls it in the order of the
-// versions.
-func (qs *Queries) publish(e *live.Entry, f live.Frame) {
-	err := qs.Dialects.Publish(qs.Hub, Prefix+e.ID(), ofCommit(f), hub.Message{Policy: hub.CatchUp, Offset: f.Version})
-	if err != nil { // a patch may be larger than the list: its subscribers get that anew, if it fits
-		qs.Hub.Rewind(Prefix + e.ID())
-	}
-}
-
-// ofCommit is a frame as it is published: with the number of the commit, if that changed other live
-// queries too. What is replayed has none, as nothing settles it.
-func ofCommit(f live.Frame) dialect.Raw {
-	if f.Commit == 0 {
-		return dialect.Raw(f.Payload)
-	}
-	b := append(make([]byte, 0, len(f.Payload)+32), f.Payload[:len(f.Payload)-1]...)
-	b = append(b, `,"commit":`...)
-	return append(strconv.AppendUint(b, f.Commit, 10), '}')
-}
 
 // settle tells clients with several live queries that a commit is complete, so that they show it in
 // all of them at once. A slow client is not told: it waits no longer than it may, and soon gets by
@@ -270,7 +285,7 @@ func (qs *Queries) settle(commit uint64, entries []*live.Entry) {
 
 // failed ends all subscriptions of an entry that is over.
 func (qs *Queries) failed(e *live.Entry, err error) {
-	why := toldOf(err)
+	why := qs.toldOf(err)
 	if !errors.Is(err, live.ErrRedeclared) {
 		qs.Logger.Warn("live query terminated", "query", e.Query().Definition.Name, "error", why)
 	}

@@ -47,7 +47,7 @@ func (qs *Queries) answer(cl source.Client, l *lists) {
 		cancel()
 		if err != nil {
 			for _, id := range ids {
-				cl.Say(wire.Refused(wire.Command{Type: wire.TypeReach, ID: id}, toldOf(err)))
+				cl.Say(wire.Refused(wire.Command{Type: wire.TypeReach, ID: id}, qs.toldOf(err)))
 			}
 		}
 		qs.mu.Lock()

@@ -3,6 +3,8 @@ package queries
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"math"
@@ -25,9 +27,12 @@ type subscription struct {
 	sid     string
 	name    string
 	input   json.RawMessage
+	parts   bool // see [wire.Command]; fixed by the first subscribe
+	edits   bool // likewise
 
 	actor json.RawMessage // the attributes under which the entry was read
 	since *wire.Since     // what the client has, until the first answer
+	have  []uint32        // the rows that it has from another result, likewise
 	shape bool            // the client wants to know the shape
 	rules *rules          // whose guard has allowed it
 	ended bool
@@ -38,6 +43,11 @@ type subscription struct {
 	entry *live.Entry
 	told  bool        // the client was told of the entry
 	delta *live.Frame // leads from what the client had to the entry's version, and is sent first
+
+	// Guarded by lists.mu.
+	baseline      baseline
+	transfer      *transfer // the frame that is being sent in parts, or nil
+	transferCount uint64
 
 	formerIDs []string // of the entries that it has left, oldest first; guarded by lists.mu
 }
@@ -51,6 +61,8 @@ type lists struct {
 	subs    []*subscription
 	changed chan struct{} // closed when a subscription gets an entry or ends; nil if nobody waits for it
 	reaches []string      // what the client has asked with reach, and is not answered
+
+	transferBytes int // of the subscriptions' transfers
 }
 
 func (l *lists) all() []*subscription {
@@ -88,6 +100,9 @@ func (qs *Queries) Do(cl source.Client, _ source.Subscription, c wire.Command) e
 // Subscribe implements [source.Source].
 func (qs *Queries) Subscribe(cl source.Client, c wire.Command) (source.Subscription, error) {
 	s := &subscription{queries: qs, client: cl, sid: c.SID, name: c.Query, input: c.Input, since: c.Since, shape: c.Shape}
+	s.parts = c.Parts
+	s.edits = c.Edits
+	s.have = s.offered(c)
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	l := qs.lists[cl]
@@ -102,6 +117,19 @@ func (qs *Queries) Subscribe(cl source.Client, c wire.Command) (source.Subscript
 		qs.several++
 	}
 	return s, nil
+}
+
+// offered returns the checksums of [wire.Command.Have].
+func (s *subscription) offered(c wire.Command) []uint32 {
+	if !s.edits {
+		return nil
+	}
+	raw, _ := hex.DecodeString(c.Have) // wire.Decode has checked the digits
+	sums := make([]uint32, len(raw)/4)
+	for i := range sums {
+		sums[i] = binary.BigEndian.Uint32(raw[4*i:])
+	}
+	return sums
 }
 
 func (qs *Queries) forget(s *subscription) {
@@ -193,8 +221,11 @@ func (s *subscription) enter(e *live.Entry, err error) {
 	s.lists.mu.Lock()
 	s.entry = e
 	s.lists.mu.Unlock()
+	if !s.edits {
+		s.queries.plainReaders.add(e, 1)
+	}
 	s.stale = e.Stale()
-	if err := s.place(s.since); err != nil {
+	if err := s.place(s.since, s.have); err != nil {
 		s.fail(err)
 		return
 	}
@@ -202,10 +233,12 @@ func (s *subscription) enter(e *live.Entry, err error) {
 	s.told = true
 	s.lists.changeLocked()
 	s.lists.mu.Unlock()
-	s.since, s.said = nil, true
+	s.since = nil
+	s.have = nil
+	s.said = true
 	s.tellStatus()                  // a change before the join reached only earlier subscribers
 	if err := e.Err(); err != nil { // those that had joined when the entry ended were told then
-		s.over(e, toldOf(err))
+		s.over(e, s.queries.toldOf(err))
 	}
 }
 
@@ -231,7 +264,7 @@ func (s *subscription) subscribedElsewhere(e *live.Entry) bool {
 const fresh = math.MaxUint64
 
 // place puts the connection at its version of the entry's log, and tells the client.
-func (s *subscription) place(since *wire.Since) error {
+func (s *subscription) place(since *wire.Since, have []uint32) error {
 	e := s.held()
 	o := hub.LogOptions{Offset: fresh}
 	r := wire.Reply{Type: wire.TypeSubscribed, SID: s.sid, QID: e.ID(), Shape: s.shapeOf(e)}
@@ -241,7 +274,7 @@ func (s *subscription) place(since *wire.Since) error {
 	var delta *live.Frame
 	if since != nil {
 		epoch := e.Epoch()
-		_, ok := e.Since(since.Offset, 1)
+		_, ok := s.framesSince(e, since.Offset, 1)
 		ok = ok && since.Epoch == epoch && epoch == e.Epoch()
 		if ok {
 			o.Offset = since.Offset
@@ -254,13 +287,17 @@ func (s *subscription) place(since *wire.Since) error {
 			r = r.At(o.Offset, epoch)
 		}
 	}
-	if o.Offset == fresh && e.SnapshotSize() > s.queries.MaxMessage {
-		return toldOf(hub.ErrTooLarge)
+	if o.Offset == fresh {
+		if err := s.checkSize(e.SnapshotSize()); err != nil {
+			return err
+		}
 	}
 	s.lists.mu.Lock()
 	s.delta = delta
+	s.baseline = baseline{fresh, have}
+	s.endTransferLocked()
 	s.lists.mu.Unlock()
-	return source.JoinError(s.client.Conn().JoinLog(Prefix+e.ID(), hub.Everyone, s.client.Encode(r), o))
+	return source.JoinError(s.client.Conn().JoinLog(Prefix+e.ID(), s.mask(), s.client.Encode(r), o))
 }
 
 // shapeOf returns the shape of an entry for a client that wants to know it.
@@ -285,7 +322,7 @@ func (s *subscription) Repeat(c wire.Command) error {
 	if s.held() == nil { // the answer is on its way
 		return nil
 	}
-	return s.place(c.Since)
+	return s.place(c.Since, s.offered(c))
 }
 
 // Recheck implements [source.Subscription]. It reads anew what depends on the actor's attributes.
@@ -315,6 +352,11 @@ func (s *subscription) leave() {
 		s.rememberLocked(e.ID())
 	}
 	s.entry, s.delta, s.told = nil, nil, false
+	s.baseline = baseline{}
+	s.endTransferLocked()
+	if e != nil && !s.edits {
+		s.queries.plainReaders.add(e, -1)
+	}
 	if e != nil && !slices.ContainsFunc(l.subs, func(o *subscription) bool { return o.entry == e }) {
 		s.client.Conn().Leave(Prefix + e.ID())
 	}
@@ -343,35 +385,4 @@ func (s *subscription) End(later func()) {
 	if later != nil {
 		later()
 	}
-}
-
-// Read implements [source.Subscription].
-func (s *subscription) Read(after hub.Position, limit int) (next []hub.Replayed, end bool, err error) {
-	s.lists.mu.Lock()
-	if s.delta != nil && s.delta.Version-1 != after.Offset {
-		s.delta = nil // it has arrived; until then it may be read again
-	}
-	e, delta := s.entry, s.delta
-	s.lists.mu.Unlock()
-	if e == nil { // it ends
-		return nil, true, nil
-	}
-	if delta != nil {
-		return []hub.Replayed{{Offset: delta.Version, Payload: delta.Payload}}, false, nil
-	}
-	if after.Offset != fresh {
-		frames, ok := e.Since(after.Offset, limit)
-		if ok && !slices.ContainsFunc(frames, func(f live.Frame) bool { return len(f.Payload) > s.queries.MaxMessage }) {
-			for _, f := range frames {
-				next = append(next, hub.Replayed{Offset: f.Version, Payload: f.Payload})
-			}
-			return next, len(next) < limit, nil
-		}
-	}
-	f := e.Snapshot()
-	if len(f.Payload) > s.queries.MaxMessage {
-		e.Fail(hub.ErrTooLarge)
-		return nil, false, hub.ErrTooLarge
-	}
-	return []hub.Replayed{{Offset: f.Version, Payload: f.Payload, Moved: true}}, true, nil
 }

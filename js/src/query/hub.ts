@@ -1,5 +1,6 @@
-import type { PatchFrame, ServerFrame, SnapshotFrame } from '../socket/frames.js'
+import type { ItemsFrame, PatchFrame, ServerFrame, SnapshotFrame } from '../socket/frames.js'
 import type { Active, Link } from '../link.js'
+import type { List } from './list.js'
 
 // How long a frame waits for the others of its commit: what the server says of that may not come.
 const HOLD_MS = 250
@@ -9,9 +10,11 @@ const MAX_HELD = 256
 export interface HubQuery extends Active {
   /** Its name in the frames of this connection, while it is subscribed. */
   _qid: string | undefined
+  /** Its rows, if it is a live window of the same query and paginated list. */
+  _windowOf?(query: string, listName: () => string): List | undefined
 }
 
-type Held = (SnapshotFrame | PatchFrame) & { _done?: boolean }
+type Held = (SnapshotFrame | ItemsFrame | PatchFrame) & { _done?: boolean }
 
 /**
  * The live queries of a client. It takes the frames that are about no channel.
@@ -50,6 +53,10 @@ export function createHub(link: Link) {
         if (held.length > MAX_HELD) release(Infinity)
       } else give(frame)
     },
+
+    /** The rows of the newest live window of a paginated list. */
+    _windowOf: (name: string, listName: () => string): List | undefined =>
+      [...inUse].flatMap((query) => query._windowOf?.(name, listName) ?? []).pop(),
 
     /** The connection is gone. */
     _lost(): void {

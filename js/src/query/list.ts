@@ -1,6 +1,7 @@
 import { freeze } from '../held/freeze.js'
-import type { PatchFrame, SnapshotFrame, WireRow } from '../socket/frames.js'
+import type { ItemsFrame, PatchFrame, SnapshotFrame, WireRow } from '../socket/frames.js'
 import { canonical, checksum } from './checksum.js'
+import { edited, expand, reuse } from './edit.js'
 
 interface Entry {
   readonly _key: string
@@ -27,12 +28,16 @@ function keyOf(columns: readonly string[], row: WireRow): string {
 }
 
 /**
- * The entry of a row. One that is the same as before keeps its object, so that who compares by
- * reference does nothing.
+ * The entry of a row. One that is the same as before keeps its object, and so do the unchanged
+ * objects inside a row, so that who compares by reference does nothing. An edited row has kept
+ * those already.
  */
-function entryOf(key: string, row: WireRow, before: Entry | undefined): Entry {
-  const entry = { _key: key, _row: freeze(row) }
-  return before && sumOf(before) === sumOf(entry) ? before : entry
+function entryOf(key: string, row: WireRow, before: Entry | undefined, isEdited?: boolean): Entry {
+  if (row === before?._row) return before
+  const entry = { _key: key, _row: row }
+  if (before && sumOf(before) === sumOf(entry)) return before
+  entry._row = freeze(isEdited ? row : (reuse(before?._row, row) as WireRow))
+  return entry
 }
 
 const sumOf = (entry: Entry) => (entry._sum ??= checksum(canonical(entry._row)))
@@ -50,6 +55,17 @@ export function fromSnapshot({ version, epoch, key, rows }: Omit<SnapshotFrame, 
   return made({ _version: version, _epoch: epoch, _key: key, _entries: entries })
 }
 
+/** The list of a snapshot that refers to the rows of `earlier`; undefined if that does not fit. */
+export function fromItems(frame: ItemsFrame, earlier: List | undefined): List | undefined {
+  try {
+    const rows = expand(earlier?._entries.map(({ _row }) => _row) ?? [], frame.items) as WireRow[]
+    const list = fromSnapshot({ ...frame, rows }, earlier)
+    return digest(list) === frame.sum ? list : undefined
+  } catch {
+    return
+  }
+}
+
 /** The list after a patch; undefined if that does not fit. */
 export function patched(list: List, { version, ops }: PatchFrame): List | undefined {
   const entries = [...list._entries]
@@ -57,8 +73,8 @@ export function patched(list: List, { version, ops }: PatchFrame): List | undefi
   // A row that is taken out first and put in elsewhere is the same one.
   const gone = new Map<string, Entry>()
   for (const op of ops) {
-    const put = 'put' in op
-    const key = put ? keyOf(list._key, op.put) : canonical(op.del)
+    const put = 'at' in op
+    const key = 'put' in op ? keyOf(list._key, op.put) : canonical(put ? op.edit : op.del)
     // Most rows change where they stand.
     const index = put && entries[op.at]?._key === key ? op.at : entries.findIndex(({ _key }) => _key === key)
     if (index >= 0) {
@@ -68,7 +84,14 @@ export function patched(list: List, { version, ops }: PatchFrame): List | undefi
     } else if (!put) return
     if (put) {
       if (!(op.at >= 0 && op.at <= entries.length)) return
-      const entry = entryOf(key, op.put, gone.get(key))
+      const before = gone.get(key)
+      let row: WireRow
+      try {
+        row = 'put' in op ? op.put : (edited((before as Entry)._row, op) as WireRow)
+      } catch {
+        return
+      }
+      const entry = entryOf(key, row, before, 'edit' in op)
       entries.splice(op.at, 0, entry)
       sum += sumOf(entry)
     }
@@ -79,4 +102,12 @@ export function patched(list: List, { version, ops }: PatchFrame): List | undefi
 /** The checksum of the rows, as the server writes it. */
 export function digest(list: List): string {
   return BigInt.asUintN(64, total(list)).toString(16).padStart(16, '0')
+}
+
+/** The member `have` of a subscribe, for at most `count` rows. */
+export function shortSums(list: List, count: number): string {
+  return list._entries
+    .slice(0, count)
+    .map((entry) => sumOf(entry).toString(16).padStart(16, '0').slice(8))
+    .join('')
 }

@@ -3,9 +3,11 @@ import type { AnyRow } from '../held/definitions.js'
 import { createHold } from '../held/hold.js'
 import { createStore, disposer } from '../held/observable.js'
 import type { Link } from '../link.js'
-import type { PatchFrame, ServerFrame, Shape, SnapshotFrame } from '../socket/frames.js'
+import { decode, type ItemsFrame, type PartFrame, type PatchFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
+import { withPart } from '../socket/parts.js'
+import { canonical } from './checksum.js'
 import type { Hub } from './hub.js'
-import { digest, fromSnapshot, type List, patched } from './list.js'
+import { digest, fromItems, fromSnapshot, type List, patched, shortSums } from './list.js'
 import type { QueryState } from './state.js'
 
 /** The rows of a live query as a server read them. Plain data. */
@@ -28,6 +30,11 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   let afresh: boolean | undefined // the next subscribe asks for a snapshot
   let leaving = 0 // as many answers to an unsubscribe are on their way; what comes before them is old
   let distrusted = false // the snapshot already had another sum: asking again would not help
+  let parts: string | undefined // the beginning of a frame that arrives in parts
+  let offered: List | undefined // the rows of another window, to which the next snapshot may refer
+
+  /** The same for all windows of a paginated list. */
+  const listName = () => canonical([name, { ...(input as object), limit: 0, from: 0, reverse: 0 }])
 
   const hold = createHold(
     connection,
@@ -67,6 +74,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     const resolved = link._local ? link._local._resolve(input) : input
     self._blocked = resolved === undefined
     if (self._blocked) return show()
+    offered = afresh ? undefined : hub._windowOf(name, listName)
     queue._control(
       {
         type: 'subscribe',
@@ -75,6 +83,10 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
         input: resolved,
         // It names the entity, which conflict detection needs also without `tidewire/local`.
         shape: true,
+        parts: true,
+        edits: true,
+        // A row takes 8 bytes, and the list at most half of a frame.
+        have: offered && shortSums(offered, queue._limits.frameBytes >> 4),
         since: afresh ? { offset: 0, epoch: '' } : list && { offset: list._version, epoch: list._epoch, sum: digest(list) },
       },
       hold._refused,
@@ -84,14 +96,30 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
 
   /** Frames are not for this subscription any more. */
   function cut(): void {
-    self._qid = undefined
+    self._qid = parts = offered = undefined
     waiting = true
   }
 
-  function take(frame: SnapshotFrame | PatchFrame): void {
+  function takePart(frame: PartFrame): void {
+    parts = withPart(parts, frame)
+    if (!frame.last) return
+    const whole = decode(parts)
+    parts = undefined
+    if (whole) hub._take(whole)
+  }
+
+  function take(frame: SnapshotFrame | ItemsFrame | PatchFrame): void {
     const { type, version, sum } = frame
     if (type === 'snapshot') {
-      list = fromSnapshot(frame, list)
+      const next = 'items' in frame ? fromItems(frame, offered ?? list) : fromSnapshot(frame, list ?? offered)
+      parts = offered = undefined
+      if (!next) {
+        // The items were for the rows of another tab, or short checksums have collided.
+        afresh = true
+        ask()
+        return
+      }
+      list = next
       waiting = afresh = false
       followed = true
       distrusted = digest(list) !== sum
@@ -133,6 +161,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       hold._settle()
     },
     _show: show,
+    _windowOf: (query: string, other: () => string): List | undefined =>
+      query === name && self._shape?.page && listening && !waiting && other() === listName() ? list : undefined,
     _unused: () => waiting && !listening,
     /** Applies the optimistic updates that were skipped while it was not in use. */
     _catchUp: undefined as (() => void) | undefined,
@@ -183,9 +213,9 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     _ready: hold._settle,
     _again: hold._again,
 
-    // An answer may have been lost.
+    // An answer may have been lost. Asking again would restart one that is arriving in parts.
     _beat(): void {
-      if (!waiting || !hold._level || store.getSnapshot().status === 'refused') return
+      if (!waiting || parts || !hold._level || store.getSnapshot().status === 'refused') return
       leaving = 0
       ask()
     },
@@ -198,7 +228,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
 
     /** Another user has come: nothing of the one before stays. */
     _forget(): void {
-      list = undefined
+      list = parts = offered = undefined
       self._provisional = NONE
       followed = afresh = false
       show()
@@ -207,6 +237,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     _take(frame: ServerFrame): void {
       if ('sum' in frame) {
         if (frame.qid === self._qid) take(frame)
+      } else if (frame.type === 'part') {
+        if (frame.qid === self._qid) takePart(frame)
       } else if (frame.type === 'status') {
         if (frame.qid !== self._qid) return
         stale = frame.stale
@@ -224,6 +256,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
           stale = !!frame.stale
           waiting = !list || !frame.recovered // then a snapshot follows
           followed ||= !waiting
+          parts = undefined
+          if (!waiting) offered = undefined
           // Another node may count otherwise.
           if (list && !waiting && frame.epoch !== list._epoch) list = { ...list, _version: frame.offset as number, _epoch: frame.epoch as string }
           // Somebody wants the rows of now since this was asked for.

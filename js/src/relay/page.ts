@@ -34,6 +34,8 @@ export type ToPage =
 
 // A page that has not taken so many characters is cut off. It comes back with its positions.
 const UNREAD = 1 << 20
+// A large frame raises the bound by this many times its length, until the page has caught up.
+const LARGE_FRAMES = 3
 
 /** A page on a shared connection: what the other end of its socket is. */
 export class Page {
@@ -41,6 +43,7 @@ export class Page {
   readonly #port: Port
   readonly #uplink: Uplink
   #unread = 0
+  #largest = 0
   readonly #over = new AbortController()
   _build: string | undefined
   /** It waits for the answer to a hello. */
@@ -62,7 +65,8 @@ export class Page {
     if (this._signal.aborted) return
     this.#unread += text.length
     this.#port.postMessage(text)
-    if (this.#unread > UNREAD) this._end(1013, 'backpressure')
+    if (text.length > UNREAD / 2) this.#largest = Math.max(this.#largest, text.length)
+    if (this.#unread > UNREAD + LARGE_FRAMES * this.#largest) this._end(1013, 'backpressure')
   }
 
   _tell(frame: object): void {
@@ -80,6 +84,7 @@ export class Page {
 
   _read(characters: number): void {
     this.#unread -= characters
+    this.#largest = Math.min(this.#largest, this.#unread)
   }
 
   /** Ends the page's socket. */

@@ -43,7 +43,7 @@ const STATES = 5000
 /** One subscription at the server, for all pages that want the same. */
 export class Subscription {
   readonly _sid: string
-  _what: { readonly channel: string } | { readonly query: string; readonly input: unknown; readonly shape?: true | undefined }
+  _what: { readonly channel: string } | { readonly query: string; readonly input: unknown; readonly shape?: true | undefined; readonly parts: true; readonly edits?: true | undefined }
   readonly _wants = new Map<Page, Want>()
   readonly _ring: Ring
   readonly _roster: Ring
@@ -60,6 +60,8 @@ export class Subscription {
   _stale: boolean | undefined
   /** What the server has said of a live query's rows, if a page has asked. */
   _shape: unknown
+  /** The beginning of a frame that arrives in parts. Pages get it when it is whole. */
+  _parts: string | undefined
   /** The channel's state from the application, as of the start of the subscription. */
   _initial: unknown
   /** For each subscribe that was not answered, what it is for. */

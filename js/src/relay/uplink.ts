@@ -1,6 +1,7 @@
 import type { TidewireError } from '../error.js'
-import { decode, type Welcome } from '../socket/frames.js'
+import { decode, type PartFrame, type Welcome } from '../socket/frames.js'
 import { createHeartbeat } from '../socket/heartbeat.js'
+import { withPart } from '../socket/parts.js'
 import { createQueue } from '../socket/queue.js'
 import { createTimer } from '../socket/timer.js'
 import { Page, type Port } from './page.js'
@@ -179,7 +180,7 @@ export class Uplink {
   // Subscriptions.
 
   #subscribe(page: Page, frame: Frame): void {
-    const { sid, channel, query, input = {}, since, ack, shape } = frame as unknown as { readonly sid: string; readonly channel?: string; readonly query?: string; readonly input?: unknown; readonly since?: Since; readonly ack?: boolean; readonly shape?: true }
+    const { sid, channel, query, input = {}, since, ack, shape, edits, have } = frame as unknown as { readonly sid: string; readonly channel?: string; readonly query?: string; readonly input?: unknown; readonly since?: Since; readonly ack?: boolean; readonly shape?: true; readonly edits?: true; readonly have?: string }
     const key = query === undefined ? `c${channel}` : `q${JSON.stringify([query, input])}`
     let sub = this.#subs.get(key)
     if (sub?._initial !== undefined && !sub._wants.has(page)) {
@@ -188,6 +189,7 @@ export class Uplink {
       page._end(4004, 'state')
       return
     }
+    if (sub && !edits && 'edits' in sub._what && sub._what.edits) sub = this.#withoutEdits(key, sub, sub._what)
     if (!sub) {
       if (this.#subs.size >= this.#queue._limits.channels && this.#pages.size > 1) {
         // It does not fit: this page gets another connection, with what it has missed.
@@ -195,11 +197,9 @@ export class Uplink {
         page._end(4004, 'full')
         return
       }
-      sub = new Subscription(`r${++this.#lastSid}`, query === undefined ? { channel: channel as string } : { query, input, shape }, this.#frames)
-      this.#subs.set(key, sub)
-      this.#bySid.set(sub._sid, sub)
+      sub = this.#add(key, query === undefined ? { channel: channel as string } : { query, input, shape, parts: true, edits })
       // A list may go on from what the page has; a channel says at first where it is.
-      this.#ask(sub, BEAT, sub._channel === undefined ? since : undefined)
+      this.#ask(sub, BEAT, sub._channel === undefined ? since : undefined, undefined, have)
     }
     const before = sub._wants.get(page)
     const want: Want = before ?? { _sid: sid, _placed: false, _at: undefined, _asks: [], _lacks: false, _roster: 'no', _data: undefined, _acked: undefined }
@@ -223,6 +223,26 @@ export class Uplink {
     this.#roster(sub)
   }
 
+  #add(key: string, what: Subscription['_what']): Subscription {
+    const sub = new Subscription(`r${++this.#lastSid}`, what, this.#frames)
+    this.#subs.set(key, sub)
+    this.#bySid.set(sub._sid, sub)
+    return sub
+  }
+
+  /**
+   * Replaces a subscription by one with whole rows, for a page that does not accept edits. Edits
+   * that are still on their way reach no page, and all pages continue with the new snapshot.
+   */
+  #withoutEdits(key: string, old: Subscription, what: Extract<Subscription['_what'], { readonly query: string }>): Subscription {
+    this.#forget(old)
+    this.#send({ type: 'unsubscribe', sid: old._sid })
+    const sub = this.#add(key, { ...what, edits: undefined })
+    for (const [page, want] of old._wants) sub._wants.set(page, { ...want, _placed: false, _lacks: false, _asks: [{}] })
+    this.#ask(sub, BEAT)
+    return sub
+  }
+
   /** Answers what a page has asked, up to what has to be read from the server. */
   #answer(sub: Subscription, page: Page, want: Want): void {
     const { _asks: asks, _sid: sid } = want
@@ -237,10 +257,10 @@ export class Uplink {
   }
 
   /** Asks the server about a subscription. */
-  #ask(sub: Subscription, why: number, since?: Since, resync?: boolean): void {
+  #ask(sub: Subscription, why: number, since?: Since, resync?: boolean, have?: string): void {
     sub._asked.push(why)
     const presence = sub._observes ? { observe: true, resync } : undefined
-    this.#send({ type: 'subscribe', sid: sub._sid, ...sub._what, since, presence, ack: sub._acks || undefined })
+    this.#send({ type: 'subscribe', sid: sub._sid, ...sub._what, since, have, presence, ack: sub._acks || undefined })
   }
 
   /**
@@ -280,7 +300,8 @@ export class Uplink {
    * Pages that have it already do not get it again.
    */
   #read(sub: Subscription): void {
-    if (sub._reading || !sub._live) return
+    // A frame that is arriving in parts would begin again.
+    if (sub._reading || sub._parts || !sub._live) return
     const lacking = [...sub._wants].filter(([, { _lacks }]) => _lacks)
     const first = (want: Want) => want._asks[0] as Since
     // All that follow the position of the one that is furthest back, or the newest.
@@ -452,6 +473,9 @@ export class Uplink {
       case 'patch':
         this.#rows(frame, text)
         return
+      case 'part':
+        this.#part(frame as unknown as PartFrame)
+        return
       case 'status':
         // Pages that join later learn it from their answer.
         for (const sub of this.#subs.values()) if (sub._qid === frame['qid']) sub._stale = frame['stale'] as boolean
@@ -587,14 +611,29 @@ export class Uplink {
     for (const sub of this.#subs.values()) {
       if (sub._qid !== qid) continue
       const snapshot = type === 'snapshot'
-      if (snapshot) sub._ring._snapshot(epoch, version, text)
+      // Pages that asked during a frame in parts have waited for its end.
+      const awaited = sub._parts && !sub._reading
+      sub._parts = undefined
+      // Items refer to rows that only some pages have, so no later page can begin with them.
+      if (frame['items']) sub._ring._move(epoch, version)
+      else if (snapshot) sub._ring._snapshot(epoch, version, text)
       else sub._ring._push(version, text)
       for (const [page, want] of sub._wants) {
         if (!want._placed || (!snapshot && want._at !== undefined && version <= want._at)) continue
         want._at = version
         page._post(text)
       }
-      if (snapshot && sub._reading) this.#readAll(sub)
+      if (awaited || (snapshot && sub._reading)) this.#readAll(sub)
+    }
+  }
+
+  #part(part: PartFrame): void {
+    for (const sub of this.#subs.values()) {
+      if (sub._qid !== part.qid) continue
+      const text = withPart(sub._parts, part)
+      sub._parts = text
+      const whole = part.last && decode(text)
+      if (whole) this.#rows(whole as unknown as Frame, text as string)
     }
   }
 

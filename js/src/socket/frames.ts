@@ -51,6 +51,12 @@ export interface QueryFrame {
   readonly since?: (Position & { readonly sum?: string }) | undefined
   /** Asks for {@link SubscribedFrame.shape}. */
   readonly shape?: true | undefined
+  /** Accepts {@link PartFrame}. */
+  readonly parts?: true | undefined
+  /** Accepts the op `edit` and {@link ItemsFrame}. */
+  readonly edits?: true | undefined
+  /** Rows of another result: the last 8 hex digits of each one's checksum. */
+  readonly have?: string | undefined
 }
 
 /** What decides which rows of an entity a live query shows, and where. */
@@ -253,6 +259,20 @@ export interface SnapshotFrame {
   readonly commit?: number
 }
 
+/** A snapshot that refers to the rows in `have`, or else to the present ones. */
+export interface ItemsFrame extends Omit<SnapshotFrame, 'rows'> {
+  readonly items: readonly WireItem[]
+}
+
+/** A piece of the text of a snapshot or a patch that is too large for one message. */
+export interface PartFrame {
+  readonly type: 'part'
+  readonly qid: string
+  readonly text: string
+  readonly first?: boolean
+  readonly last?: boolean
+}
+
 /** What one commit changed in a live query. */
 export interface PatchFrame {
   readonly type: 'patch'
@@ -270,10 +290,28 @@ export interface SettledFrame {
 }
 
 export type WireRow = Readonly<Record<string, unknown>>
-export type WireOp = { readonly del: unknown } | { readonly put: WireRow; readonly at: number }
+export type WireOp =
+  | { readonly del: unknown }
+  | { readonly put: WireRow; readonly at: number }
+  | ({ readonly edit: unknown; readonly at: number } & WireChange)
+
+/** How an object (`set`, `in`) or an array (`items`) differs from an earlier one. */
+export interface WireChange {
+  readonly set?: WireRow
+  readonly in?: Readonly<Record<string, WireChange>>
+  readonly items?: readonly WireItem[]
+}
+
+/** A run of earlier elements, a new element, or an earlier one with a change. */
+export type WireItem =
+  | readonly [start: number, count: number]
+  | { readonly put: unknown }
+  | ({ readonly from: number } & WireChange)
 
 export type ServerFrame =
   | SnapshotFrame
+  | ItemsFrame
+  | PartFrame
   | PatchFrame
   | SettledFrame
   | StatusFrame

@@ -259,6 +259,7 @@ var atMost = map[string]int64{
 	"limits.queue_messages":      1 << 20,
 	"limits.queue_bytes":         1 << 30,
 	"limits.frame_bytes":         1 << 29,
+	"limits.result_bytes":        1 << 28,
 }
 
 func checkNumbers(c *Config) error {
