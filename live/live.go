@@ -56,8 +56,8 @@ type Options struct {
 	// not wait for the database. While it runs, it delays only its own entry, until all workers are
 	// busy with such calls. Nil publishes nothing.
 	Publish func(e *Entry, f Frame)
-	// Edits lets a patch send only the changed parts of a row with includes, in the op "edit" of the
-	// protocol. [Frame.Plain] gives such a patch to subscribers that do not accept edits.
+	// Edits lets a patch send only the changed parts of a row with includes, in the op "edit" of
+	// the protocol. [Frame.Plain] gives such a patch to subscribers that do not accept edits.
 	Edits bool
 	// Settled is called once for each [Frame.Commit] that was published, when every entry that the
 	// transaction concerns has applied it, and Publish has returned for each of its frames. It
