@@ -32,7 +32,7 @@ func CanonicalRow(object []byte) []byte {
 		return object
 	}
 	c := canonicalizer{s: object}
-	out, _ := c.value(nil, 0) // only a strict canonicalizer fails
+	out, _ := c.value(make([]byte, 0, len(object)), 0) // only a strict canonicalizer fails
 	return out
 }
 
@@ -41,6 +41,32 @@ type canonicalizer struct {
 	s      []byte
 	i      int
 	strict bool
+
+	members []canonicalMember // of the objects that are open, innermost last
+	scratch []byte            // holds an object while its members are put in order
+}
+
+// canonicalMember is a member of an object whose canonical text has been written.
+type canonicalMember struct {
+	name     []byte // the literal of the input
+	plain    bool   // name is ASCII without escapes, so its bytes sort as its UTF-16 does
+	from, to int    // where the name and the value are in the output
+}
+
+func compareNames(a, b canonicalMember) int {
+	if a.plain && b.plain {
+		return bytes.Compare(a.name, b.name)
+	}
+	return slices.Compare(units(a.name), units(b.name))
+}
+
+func isPlainName(literal []byte) bool {
+	return !slices.ContainsFunc(literal, func(b byte) bool { return b == '\\' || b >= utf8.RuneSelf })
+}
+
+// isShortInteger reports whether a number is an integer that float64 holds exactly, other than -0.
+func isShortInteger(word []byte) bool {
+	return len(word) <= 15 && !bytes.ContainsAny(word, ".eE") && string(word) != "-0"
 }
 
 // next skips spaces and returns the byte behind them.
@@ -64,11 +90,11 @@ func (c *canonicalizer) value(dst []byte, depth int) ([]byte, error) {
 		return appendLiteral(dst, c.literal()), nil
 	}
 	from := c.i
-	for c.i < len(c.s) && bytes.IndexByte([]byte(",]} \t\r\n"), c.s[c.i]) < 0 {
+	for c.i < len(c.s) && c.s[c.i] > ' ' && c.s[c.i] != ',' && c.s[c.i] != ']' && c.s[c.i] != '}' {
 		c.i++
 	}
 	word := c.s[from:c.i]
-	if word[0] >= 'a' { // true, false, null
+	if word[0] >= 'a' || isShortInteger(word) { // true, false and null begin with a letter
 		return append(dst, word...), nil
 	}
 	f, err := strconv.ParseFloat(string(word), 64)
@@ -96,37 +122,39 @@ func (c *canonicalizer) array(dst []byte, depth int) (_ []byte, err error) {
 	return append(dst, ']'), nil
 }
 
-func (c *canonicalizer) object(dst []byte, depth int) ([]byte, error) {
-	type member struct {
-		key   []uint16
-		value []byte
-	}
-	var members []member
+// object writes the members as they come, and then puts them in order.
+func (c *canonicalizer) object(dst []byte, depth int) (_ []byte, err error) {
+	start, first := len(dst), len(c.members)
 	for c.i++; c.next() != '}'; {
 		if c.s[c.i] == ',' {
 			c.i++
 			c.next()
 		}
-		key := units(c.literal())
+		m := canonicalMember{name: c.literal(), from: len(dst)}
+		m.plain = isPlainName(m.name)
 		c.next()
 		c.i++ // the colon
-		value, err := c.value(nil, depth)
-		if err != nil {
+		dst = append(appendLiteral(dst, m.name), ':')
+		if dst, err = c.value(dst, depth); err != nil {
 			return nil, err
 		}
-		members = append(members, member{key, value})
+		m.to = len(dst)
+		c.members = append(c.members, m)
 	}
 	c.i++
-	slices.SortStableFunc(members, func(a, b member) int { return slices.Compare(a.key, b.key) })
-	dst = append(dst, '{')
+	members := c.members[first:]
+	c.members = c.members[:first]
+	slices.SortStableFunc(members, compareNames)
+	c.scratch = append(c.scratch[:0], dst[start:]...)
+	dst = append(dst[:start], '{')
 	for i, m := range members {
-		if i+1 < len(members) && slices.Equal(m.key, members[i+1].key) {
+		if i+1 < len(members) && compareNames(m, members[i+1]) == 0 {
 			continue
 		}
-		if dst[len(dst)-1] != '{' {
+		if len(dst) > start+1 {
 			dst = append(dst, ',')
 		}
-		dst = append(append(appendUnits(dst, m.key), ':'), m.value...)
+		dst = append(dst, c.scratch[m.from-start:m.to-start]...)
 	}
 	return append(dst, '}'), nil
 }
@@ -134,20 +162,41 @@ func (c *canonicalizer) object(dst []byte, depth int) ([]byte, error) {
 // literal returns the text between the quotes of a string.
 func (c *canonicalizer) literal() []byte {
 	from := c.i + 1
-	for c.i = from; c.s[c.i] != '"'; c.i++ {
-		if c.s[c.i] == '\\' {
+	for c.i = from; ; c.i++ {
+		c.i += bytes.IndexByte(c.s[c.i:], '"')
+		escapes := 0
+		for c.s[c.i-1-escapes] == '\\' {
+			escapes++
+		}
+		if escapes%2 == 0 {
 			c.i++
+			return c.s[from : c.i-1]
 		}
 	}
-	c.i++
-	return c.s[from : c.i-1]
 }
 
 func appendLiteral(dst, literal []byte) []byte {
-	if bytes.IndexByte(literal, '\\') >= 0 {
+	if !isCanonicalLiteral(literal) {
 		return appendUnits(dst, units(literal))
 	}
-	return appendString(dst, string(literal))
+	dst = append(dst, '"')
+	dst = append(dst, literal...)
+	return append(dst, '"')
+}
+
+// isCanonicalLiteral reports whether a literal is UTF-8 with only the short escapes that
+// JSON.stringify writes too.
+func isCanonicalLiteral(literal []byte) bool {
+	for rest := literal; ; {
+		i := bytes.IndexByte(rest, '\\')
+		if i < 0 {
+			return utf8.Valid(literal)
+		}
+		if rest[i+1] == 'u' || rest[i+1] == '/' {
+			return false
+		}
+		rest = rest[i+2:]
+	}
 }
 
 // units decodes a literal into UTF-16, as JavaScript does. Escapes can make halves of surrogate
