@@ -3,8 +3,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { canonical, checksum } from '../src/query/checksum.js'
 import { edited, reuse } from '../src/query/edit.js'
 import type { WireChange } from '../src/socket/frames.js'
-import { partsOf, sumOf } from './table.js'
 import { settle, World } from './fake.js'
+import { partsOf, sumOf } from './table.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -17,7 +17,15 @@ type Chat = { readonly id: number; readonly messages: readonly Message[] }
 
 const message = (id: number, name = 'ann'): Message => ({ id, by: { name } })
 const chat = (...messages: Message[]): Chat => ({ id: 1, messages })
-const snapshot = (rows: readonly object[], qid = 'q') => ({ type: 'snapshot', qid, version: 1, epoch: 'e', key: ['id'], rows, sum: sumOf(rows) })
+const snapshot = (rows: readonly object[], qid = 'q') => ({
+  type: 'snapshot',
+  qid,
+  version: 1,
+  epoch: 'e',
+  key: ['id'],
+  rows,
+  sum: sumOf(rows),
+})
 const patch = (op: object, after: object) => ({ type: 'patch', qid: 'q', version: 2, ops: [op], sum: sumOf([after]) })
 
 async function subscribed(shape?: object) {
@@ -86,7 +94,8 @@ describe('parts', () => {
   it('of a frame that the server has abandoned are dropped', async () => {
     const { socket, query } = await subscribed()
     const abandoned = partsOf(snapshot([chat()]), 20)
-    for (const part of [...abandoned.slice(1), ...abandoned.slice(0, 2), ...partsOf(snapshot(rows), 30)]) socket.reply(part)
+    for (const part of [...abandoned.slice(1), ...abandoned.slice(0, 2), ...partsOf(snapshot(rows), 30)])
+      socket.reply(part)
     expect(query.getSnapshot()).toEqual({ status: 'live', rows })
   })
 })
@@ -95,7 +104,14 @@ describe('the next window of a list', () => {
   const first = [{ id: 1 }, { id: 2 }]
 
   async function stepped(input: object) {
-    const { world, socket, rows } = await subscribed({ of: 'chat', key: ['id'], columns: ['id'], params: {}, limit: 2, page: { size: 1, max: 8 } })
+    const { world, socket, rows } = await subscribed({
+      of: 'chat',
+      key: ['id'],
+      columns: ['id'],
+      params: {},
+      limit: 2,
+      page: { size: 1, max: 8 },
+    })
     socket.reply(snapshot(first))
     const next = world.client.query({ query: 'chat', input: { limit: 2, ...input } })
     next.subscribe(() => {})
@@ -103,11 +119,21 @@ describe('the next window of a list', () => {
     socket.reply({ type: 'subscribed', sid: '2', qid: 'next' })
     return { socket, next, rows }
   }
-  const withItems = (items: readonly unknown[]) => ({ ...snapshot([...first, { id: 3 }], 'next'), rows: undefined, items })
+  const withItems = (items: readonly unknown[]) => ({
+    ...snapshot([...first, { id: 3 }], 'next'),
+    rows: undefined,
+    items,
+  })
 
   it('offers the rows that are shown, and keeps their objects', async () => {
     const { socket, next, rows } = await stepped({})
-    const have = first.map((row) => BigInt.asUintN(32, checksum(canonical(row))).toString(16).padStart(8, '0')).join('')
+    const have = first
+      .map((row) =>
+        BigInt.asUintN(32, checksum(canonical(row)))
+          .toString(16)
+          .padStart(8, '0'),
+      )
+      .join('')
     expect(socket.of('subscribe')[1]).toMatchObject({ have })
     socket.reply(withItems([[0, 2], { put: { id: 3 } }]))
     expect(next.getSnapshot()).toEqual({ status: 'live', rows: [...first, { id: 3 }] })

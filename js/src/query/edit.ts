@@ -35,9 +35,14 @@ export function reuse(before: unknown, value: unknown, depth = 0): unknown {
     const known = new Map((before as unknown[]).map((element) => [canonical(element), element]))
     next = value.map((element, i) => known.get(canonical(element)) ?? reuse(old[i], element, depth + 1))
   } else {
-    const members = Object.entries(value).map(([name, member]) => [name, reuse(Object.hasOwn(old, name) && old[name], member, depth + 1)])
+    const members = Object.entries(value).map(([name, member]) => [
+      name,
+      reuse(Object.hasOwn(old, name) && old[name], member, depth + 1),
+    ])
     next = Object.fromEntries(members)
   }
   const members = Object.entries(next)
-  return members.length === Object.keys(old).length && members.every(([name, member]) => member === old[name]) ? before : next
+  return members.length === Object.keys(old).length && members.every(([name, member]) => member === old[name])
+    ? before
+    : next
 }
