@@ -103,7 +103,7 @@ func (en *Entry) retainLocked(f Frame) {
 			f.plain = nil
 		}
 	}
-	if en.win.q.Nested != nil {
+	if o.Edits {
 		for i, older := 0, en.frames.list(); i < n && !hasRoom(); i++ {
 			dropPlain(&older[i])
 		}
