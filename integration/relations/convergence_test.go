@@ -81,7 +81,7 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 	for i := range 3 {
 		def, plain := w.pinnedQuery(fmt.Sprint(w.names[0], "p", i))
 		if i > 0 {
-			def.Include = w.includes(i)
+			def.Include = w.includes(3)
 		}
 		def.From = ""
 		check(t, e.DeclareOver("all "+plain.From, def, nil))
