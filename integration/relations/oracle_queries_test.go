@@ -64,6 +64,9 @@ func (w *workspace) list(name string) query.Definition {
 	if w.rules[def.Entity] == "" || w.IntN(5) > 0 {
 		def.Include = w.includes(def.Entity, pick(w.Rand, 1, 2, 3), strings.Contains(def.Where, "$p"))
 	}
+	if first := def.Include["i0"]; first.Count+first.Max != "" && def.Entity != w.large && w.IntN(2) == 0 {
+		def.Order = pick(w.Rand, "i0", "i0 DESC")
+	}
 	return def
 }
 
@@ -293,8 +296,9 @@ func shownColumns(table string, chosen []string) []string {
 	return append([]string{"id"}, chosen...)
 }
 
-func (o *oracleSQL) include(parent, parentTable string, inc query.Include) string {
-	kind, table, column := inc.Target()
+// related returns a FROM and a WHERE for the rows that an include relates to a parent.
+func (o *oracleSQL) related(parent, parentTable string, inc query.Include) string {
+	kind, table, _ := inc.Target()
 	var link string
 	switch {
 	case inc.Through != "":
@@ -311,10 +315,20 @@ func (o *oracleSQL) include(parent, parentTable string, inc query.Include) strin
 	default:
 		link = inc.By + " = parent.id"
 	}
-	from := o.visible(table) + strings.ReplaceAll(" AND "+link+" AND ("+cmp.Or(inc.Where, "TRUE")+")", "parent.", parent+".")
+	return o.visible(table) + strings.ReplaceAll(" AND "+link+" AND ("+cmp.Or(inc.Where, "TRUE")+")", "parent.", parent+".")
+}
+
+func (o *oracleSQL) aggregate(parent, parentTable string, inc query.Include) string {
+	kind, _, column := inc.Target()
+	return "(SELECT " + kind + "(" + cmp.Or(column, "*") + ")" + o.related(parent, parentTable, inc) + ")"
+}
+
+func (o *oracleSQL) include(parent, parentTable string, inc query.Include) string {
+	kind, table, _ := inc.Target()
 	if kind != "one" && kind != "many" {
-		return "(SELECT CAST(" + kind + "(" + cmp.Or(column, "*") + ") AS text)" + from + ")"
+		return "CAST(" + o.aggregate(parent, parentTable, inc) + " AS text)"
 	}
+	from := o.related(parent, parentTable, inc)
 	alias := o.alias()
 	object := o.object(alias, table, shownColumns(table, inc.Columns), inc.Include)
 	if kind == "many" {
@@ -329,7 +343,13 @@ func (o *oracleSQL) result(def query.Definition) string {
 	from := o.visible(def.Entity) + " AND (" + cmp.Or(def.Where, "TRUE") + ")"
 	if !def.Derived() {
 		object := o.object(alias, def.Entity, shownColumns(def.Entity, def.Columns), def.Include)
-		return o.forAll(o.array(object, "SELECT *"+from+orderAndLimit(def.Order, []string{"id"}, def.Limit), alias))
+		rows, order := "SELECT *"+from, def.Order
+		if direction, byInclude := strings.CutPrefix(order, "i0"); byInclude {
+			parent := o.alias()
+			rows = "SELECT *, " + o.aggregate(parent, def.Entity, def.Include["i0"]) + " AS sort FROM (" + rows + ") " + parent
+			order = "sort" + direction
+		}
+		return o.forAll(o.array(object, rows+orderAndLimit(order, []string{"id"}, def.Limit), alias))
 	}
 	names, list := slices.Clone(def.Group), slices.Clone(def.Group)
 	for _, name := range slices.Sorted(maps.Keys(def.Values)) {
