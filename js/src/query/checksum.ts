@@ -22,17 +22,19 @@ export function canonical(value: unknown): string {
 
 /** FNV-1a of 64 bits over UTF-8, finished as MurmurHash3 does. */
 export function checksum(text: string): bigint {
-  // In two halves: BigInt for each byte would take twenty times as long.
-  let high = 0xcbf29ce4
-  let low = 0x84222325
-  for (const byte of new TextEncoder().encode(text)) {
-    low = (low ^ byte) >>> 0
-    // The prime is 2^40 + 435.
-    const product = low * 435
-    high = (high * 435 + Math.floor(product / 2 ** 32) + low * 256) >>> 0
-    low = product >>> 0
+  // In two halves of 32 bits, with integer operations only: BigInt for each byte, or a product that
+  // needs a float, takes many times as long.
+  let high = 0xcbf29ce4 | 0
+  let low = 0x84222325 | 0
+  const bytes = new TextEncoder().encode(text)
+  for (let i = 0; i < bytes.length; i++) {
+    low ^= bytes[i] as number
+    // The prime is 2^40 + 435. The carry is what low * 435 has beyond 32 bits.
+    const carry = ((low >>> 16) * 435 + (((low & 0xffff) * 435) >>> 16)) >>> 16
+    high = (Math.imul(high, 435) + carry + (low << 8)) | 0
+    low = Math.imul(low, 435)
   }
-  const hash = (BigInt(high) << 32n) | BigInt(low)
+  const hash = (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0)
   const mixed = mix(mix(hash, 0xff51afd7ed558ccdn), 0xc4ceb9fe1a85ec53n)
   return mixed ^ (mixed >> 33n)
 }
