@@ -175,7 +175,7 @@ func (n *Node) initSources(table dialect.Table) {
 			Database: database, SubquerySchema: n.opts.SubquerySchema, Hub: n.hub, Gate: n.gate, Dialects: table, Logger: n.log,
 			PerConnection: l.LiveQueriesPerConnection, Entries: l.LiveQueries,
 			QueueMessages: l.QueueMessages, MaxMessage: l.largestMessage(),
-			ResultBytes: l.ResultBytes, InFlightResultBytes: l.InFlightResultBytes,
+			ResultBytes: l.ResultBytes, TotalResultBytes: l.TotalResultBytes,
 			ReachTimeout: o.CommandTimeout,
 		})
 		sources = append(sources, n.queries)

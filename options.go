@@ -148,9 +148,10 @@ type Limits struct {
 	// ResultBytes bounds a live query's result as JSON, for clients that accept it in parts. Zero
 	// means 32 MiB. A result that fits into QueueBytes is always sent.
 	ResultBytes int
-	// InFlightResultBytes bounds the results that this node sends in parts at one time. Further
-	// ones wait. Zero means 256 MiB.
-	InFlightResultBytes int
+	// TotalResultBytes bounds the results that this node sends in parts at one time; further
+	// ones wait. Results over 16 MiB may together take three times as much memory. Zero means
+	// 256 MiB.
+	TotalResultBytes int
 }
 
 func (o Options) withDefaults() Options {
@@ -176,7 +177,7 @@ func (o Options) withDefaults() Options {
 		{&o.Limits.ObjectWaits, 10_000},
 		{&o.Limits.ObjectWaitsPerClient, 256},
 		{&o.Limits.ResultBytes, 32 << 20},
-		{&o.Limits.InFlightResultBytes, 256 << 20},
+		{&o.Limits.TotalResultBytes, 256 << 20},
 	} {
 		if *d.p <= 0 {
 			*d.p = d.v

@@ -192,7 +192,7 @@ limits:
   object_waits: 10000 # a quarter is reserved for backends
   object_waits_per_client: 256
   result_bytes: 33554432
-  in_flight_result_bytes: 268435456
+  total_result_bytes: 268435456
 
 timing:
   presence_grace: 10s

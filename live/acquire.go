@@ -273,7 +273,7 @@ func (en *Entry) release(timedOut bool) {
 	en.setReleasedLocked(true)
 	cold := en.ready != nil
 	en.mu.Unlock()
-	if cold && !timedOut || e.opts.Linger < 0 {
+	if cold && !timedOut || e.opts.Linger < 0 || en.tooLargeToLinger() {
 		e.forgetLocked(en)
 		e.mu.Unlock()
 		en.bury(nil)
@@ -433,6 +433,7 @@ func (en *Entry) bury(err error) {
 	p.strategy.end(en)
 	en.logMu.Lock()
 	en.forgetLocked()
+	_ = en.countLargeLocked(0) // only growth fails
 	en.win.disown()
 	en.logMu.Unlock()
 }

@@ -364,7 +364,7 @@ func (en *Entry) boundsLocked() error {
 	case w.bytes > o.MaxEntryBytes:
 		return fmt.Errorf("%w: %s: more than %d bytes", ErrRows, en.ident.t.def.Name, o.MaxEntryBytes)
 	}
-	return nil
+	return en.countLargeLocked(w.bytes)
 }
 
 // publish passes a frame on. g is the group of its transaction, or nil.

@@ -90,6 +90,10 @@ type Options struct {
 	MaxRows int
 	// MaxEntryBytes bounds the size of an entry's rows in memory. Zero means 16 MiB.
 	MaxEntryBytes int
+	// LargeBytes bounds the total size of the entries that are larger than 16 MiB. One that does
+	// not fit fails with [ErrMemory]. They linger only while they use at most half of it. Zero
+	// means no bound.
+	LargeBytes int
 	// RingFrames and RingBytes bound the frames that an entry retains for [Entry.Since].
 	// RetainBytes bounds what all entries retain together, encoded snapshots included. Zero means
 	// 256, 1 MiB and 64 MiB.
@@ -178,6 +182,7 @@ type Engine struct {
 	stopping   bool // guarded by room.L
 	pending    atomic.Int64
 	retained   atomic.Int64
+	large      largeEntries
 	epochs     atomic.Uint64
 	workers    workers
 	reads      reads
@@ -233,6 +238,7 @@ func New(o Options) *Engine {
 	e.dependents.router.OldRows = e.newOldRows()
 	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows)
 	e.shared = map[ident]*Entry{}
+	e.large.above = largeEntryBytes
 	return e
 }
 

@@ -2,6 +2,7 @@ package live
 
 import (
 	"sync"
+	"sync/atomic"
 	"unsafe"
 	"weak"
 )
@@ -24,6 +25,8 @@ type history struct {
 	// The checksums from which a delta can lead here, once one was asked for that is not among
 	// them. So false ones cost nothing more.
 	sums map[uint64]struct{}
+
+	largeBytes atomic.Int64 // its share of the engine's large entries; changed under logMu
 
 	// snapMu is held while a snapshot or a delta is made, so that callers share it. It is taken
 	// before the table's mu and logMu.

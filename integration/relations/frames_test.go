@@ -145,7 +145,7 @@ func TestRevocationEndsATransfer(t *testing.T) {
 
 func TestTransferWaitsUntilTheNodeHasRoom(t *testing.T) {
 	t.Parallel()
-	_, n := startChat(t, 10, 100_000, tidewire.Limits{InFlightResultBytes: 1})
+	_, n := startChat(t, 10, 100_000, tidewire.Limits{TotalResultBytes: 1})
 	slow := n.subscribe("ann", "messages", inChat+acceptsAll)
 	slow.want("subscribed")
 	slow.want("part")

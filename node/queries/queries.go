@@ -11,7 +11,7 @@
 //
 // A frame that is too large for one message is sent in parts, as the connection has room for them,
 // to subscribers that accept parts. [Config.ResultBytes] bounds one such frame, and all that one
-// connection is being sent. [Config.InFlightResultBytes] bounds those of the node. A frame that
+// connection is being sent. [Config.TotalResultBytes] bounds those of the node. A frame that
 // finds no room waits for the hub's next sweep.
 package queries
 
@@ -73,9 +73,9 @@ type Config struct {
 
 	// ResultBytes bounds a snapshot that is sent in parts. Zero means MaxMessage.
 	ResultBytes int
-	// InFlightResultBytes bounds the frames that are being sent in parts together. Further ones
-	// wait. Zero means one frame at a time.
-	InFlightResultBytes int
+	// TotalResultBytes bounds the frames that are being sent in parts together; further ones
+	// wait. Large results may take three times as much memory. Zero means one at a time.
+	TotalResultBytes int
 }
 
 // Queries are the live queries of a node. Their methods may be called from any goroutine.
@@ -115,6 +115,7 @@ func New(c Config) *Queries {
 
 		Edits:         true,
 		MaxEntryBytes: qs.entryBytes(),
+		LargeBytes:    qs.largeBytes(),
 
 		StaleAfter:     staleAfter,
 		StaleChanged:   qs.staleChanged,
@@ -127,6 +128,9 @@ func New(c Config) *Queries {
 // entryBytes bounds the memory of one result. An entry keeps half as many rows again as it shows,
 // and keeps a row with includes both as values and as JSON.
 func (qs *Queries) entryBytes() int { return max(16<<20, 3*qs.ResultBytes) }
+
+// largeBytes bounds the memory of all large results, by the same factor as entryBytes.
+func (qs *Queries) largeBytes() int { return max(qs.entryBytes(), 3*qs.TotalResultBytes) }
 
 // Run follows the database until ctx ends. No client may be left then.
 func (qs *Queries) Run(ctx context.Context) error {
@@ -224,7 +228,7 @@ func (qs *Queries) explain(name string, err error) error {
 		return known
 	}
 	e := qs.toldOf(err)
-	if errors.Is(err, live.ErrRows) {
+	if errors.Is(err, live.ErrRows) || errors.Is(err, live.ErrMemory) {
 		qs.warnTooLarge(name, err)
 	}
 	if e.Err != nil {
@@ -246,6 +250,8 @@ func (qs *Queries) toldOf(err error) *wire.Error {
 		return wire.Errorf(wire.CodeInputInvalid, "%v", err)
 	case errors.Is(err, live.ErrEntries):
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node or this client has reached its live query limit (limits.live_queries)", Retry: wire.RetryLater}
+	case errors.Is(err, live.ErrMemory):
+		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another large result (limits.total_result_bytes)", Retry: wire.RetryLater}
 	case errors.Is(err, live.ErrRows):
 		return wire.Errorf(wire.CodeResultTooLarge,
 			"the result exceeds the row limit of a live query, or the %d bytes of memory that limits.result_bytes allows it", qs.entryBytes())

@@ -173,7 +173,7 @@ func (s *subscription) reserveLocked(l lease) bool {
 	if held > 0 && held+l.bytes > qs.ResultBytes {
 		return false
 	}
-	if !qs.transfers.take(l, qs.InFlightResultBytes) {
+	if !qs.transfers.take(l, qs.TotalResultBytes) {
 		return false
 	}
 	s.lists.transferBytes += l.bytes

@@ -290,7 +290,7 @@ type limitsConfig struct {
 	ObjectWaits              int `koanf:"object_waits" yaml:"object_waits"`
 	ObjectWaitsPerClient     int `koanf:"object_waits_per_client" yaml:"object_waits_per_client"`
 	ResultBytes              int `koanf:"result_bytes" yaml:"result_bytes"`
-	InFlightResultBytes      int `koanf:"in_flight_result_bytes" yaml:"in_flight_result_bytes"`
+	TotalResultBytes         int `koanf:"total_result_bytes" yaml:"total_result_bytes"`
 }
 
 // ShareFiles lowers both limits of connections to what is possible together. A quarter is for plain
@@ -335,7 +335,7 @@ func Defaults() Config {
 		Limits: limitsConfig{
 			Connections: 250_000, AcceptsPerSecond: 1000, AcceptBurst: 2000, FrameBytes: 256 << 10, FramesPerSecond: 64, FrameBurst: 256,
 			ChannelsPerConnection: 64, Channels: 1_000_000, LiveQueriesPerConnection: 128, LiveQueries: 10_000, QueueMessages: 1024, QueueBytes: 1 << 20, DroppedFrames: 32,
-			ResultBytes: 32 << 20, InFlightResultBytes: 256 << 20,
+			ResultBytes: 32 << 20, TotalResultBytes: 256 << 20,
 			PresenceBytes: 1024, StateBytes: 1024, PublishBatch: 1000, ObjectWaits: 10_000, ObjectWaitsPerClient: 256,
 		},
 		Timing: timingConfig{
