@@ -138,6 +138,7 @@ paths:
                   key: {type: array, items: {type: string}, description: The columns of the primary key.}
                   rows: {type: array, items: {type: object}}
                   sum: {type: string, description: Checksum of the rows.}
+                  window: {type: integer, description: The size of a paginated query's window. A further row means that more follow.}
         default: {$ref: "#/components/responses/Problem"}
   /v1/queries/{name}/explain:
     get:

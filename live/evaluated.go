@@ -26,8 +26,8 @@ func (evaluated) decide(_ *Entry, w *window, _ job, touches []touch, missing gap
 func (evaluated) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked() }
 
 func (evaluated) beginLocked(rd *reading) intake {
-	// Sets decide a row if the input makes the undecidable conditions irrelevant, as an empty search
-	// does.
+	// Sets decide a row if the input makes the undecidable conditions irrelevant, as an empty
+	// search does.
 	rd.res.sets = rd.bound.NewSets()
 	if en := rd.en; en.read.phase == evaluationQueued {
 		rd.evaluation = &evaluation{win: en.win, jobs: slices.Clone(en.jobs)}

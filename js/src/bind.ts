@@ -14,10 +14,11 @@ import { createStore } from './held/observable.js'
 import type { OutboxView, RecordState } from './local/types.js'
 import type { RecordRef } from './write/tx.js'
 import type { MutationRef, Writing } from './mutation.js'
-import { type PagedState, paginate } from './paginate.js'
+import { type PagedState, type PaginateOptions, paginate } from './paginate.js'
 import type { SharedQuery } from './query/query.js'
 import type { QueryState } from './query/state.js'
 import type { ConnectionState } from './socket/state.js'
+import { positionOf, viewOf } from './window.js'
 import { underway } from './write/writing.js'
 
 /** What turns a hook off: `id && board({ list: id })`. */
@@ -47,7 +48,7 @@ export interface LiveQueryOptions extends QueryOptions, ClientOption {
 }
 
 /** Options of `usePagedQuery`. */
-export type PagedQueryOptions = Omit<LiveQueryOptions, 'live'>
+export type PagedQueryOptions = Omit<LiveQueryOptions, 'live'> & PaginateOptions
 
 /** What `usePresence` gives. */
 export interface PresenceHook<P, S> extends RosterState<P, S> {
@@ -103,8 +104,8 @@ interface Source<S> extends Pick<View<S>, 'subscribe' | '_tell'> {
   readonly getSnapshot: () => object
   /** The functions beside the state. */
   readonly _use?: Partial<S>
-  /** What a server has read, and the items to show of it. */
-  readonly _begin?: readonly [read: object, items: readonly unknown[]] | undefined
+  /** What a server has read, the items to show of it, and what else follows from it. */
+  readonly _begin?: readonly [read: object, items: readonly unknown[], state?: object] | undefined
   /** Shows the items of the last input until there are others. */
   readonly _keep?: boolean | undefined
 }
@@ -131,13 +132,17 @@ function createViews<S extends Standing>(none: S, key: keyof S) {
       // A component that has just been made is about to follow; on a server too.
       const status = one && (next === none || (next.status === 'idle' && !_stopped)) ? 'loading' : next.status
       let items = next[key] as readonly unknown[] | undefined
+      let begun: object | undefined
       if (status !== 'loading') previous = [items, _person]
       else if (items?.length === 0) {
         // Nobody sees what was another user's.
         if (source._keep && previous?.[1] === _person) items = previous[0]
-        else if (source._begin && belongsTo(source._begin[0], _person)) items = source._begin[1]
+        else if (source._begin && belongsTo(source._begin[0], _person)) {
+          items = source._begin[1]
+          begun = source._begin[2]
+        }
       }
-      store._set({ ...none, ...next, ...source._use, status, [key]: items })
+      store._set({ ...none, ...next, ...begun, ...source._use, status, [key]: items })
       return store.getSnapshot()
     }
 
@@ -212,19 +217,23 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
 }
 
 export function pagesHook(): Hook<[Ref<QueryRef<unknown>>, PagedQueryOptions?], PagedState<never>> {
-  const views = createViews<PagedState<never>>({ status: 'idle', rows: [], hasMore: false, hasPrevious: false, loadingMore: false, loadMore: nothing, loadPrevious: nothing }, 'rows')
-  return (query, { keepPrevious, initial, client } = {}) => {
+  const moves = { loadMore: nothing, loadPrevious: nothing, jumpToStart: nothing, jumpToEnd: nothing, jumpTo: nothing }
+  const views = createViews<PagedState<never>>({ status: 'idle', rows: [], hasMore: false, hasPrevious: false, loadingMore: false, ...moves }, 'rows')
+  return (query, { keepPrevious, initial, around, client } = {}) => {
     const from = theClient(client)
-    return views(from, query && from.query(query), undefined, (_, first) => {
-      const { getSnapshot, subscribe, ..._use } = paginate(from, query as string)
+    return views(from, query && from.query(query), textOf(around), (shared, first) => {
+      const { getSnapshot, subscribe, ..._use } = paginate(from, query as string, { around })
+      // A server reads the window that the input names, which is not the one around a row.
+      const read = first && !around ? initial : undefined
+      const begun = read && viewOf(read.rows, read.window, positionOf(shared as unknown as SharedQuery))
       return {
         getSnapshot,
         subscribe(run) {
-          if (first) from.query(query as string, { initial })
+          from.query(query as string, { initial: read })
           return subscribe(run)
         },
         _use,
-        _begin: first && initial ? [initial, initial.rows] : undefined,
+        _begin: begun && [read, begun.rows, begun],
         _keep: keepPrevious,
       }
     })

@@ -59,7 +59,7 @@ export {
   type SendContext,
   type Writing,
 } from './mutation.js'
-export { type PagedQuery, type PagedState, paginate } from './paginate.js'
+export { type PagedQuery, type PagedState, type PaginateOptions, paginate } from './paginate.js'
 export type { InitialRows } from './query/query.js'
 export type { QueryState } from './query/state.js'
 export type { BackoffOptions } from './socket/backoff.js'

@@ -40,8 +40,8 @@ export function read(channel: ChannelRef | string, options: ReadOptions): Promis
 export async function read(of: QueryRef<unknown> | ChannelRef | string, options: ReadOptions): Promise<InitialRows | InitialMessages> {
   const ref = typeof of === 'string' ? { channel: of } : of
   if ('query' in ref) {
-    const { version, epoch, key, rows, sum } = await get<InitialRows>(`queries/${encodeURIComponent(ref.query)}`, { input: ref.input ?? {}, actor: options.actor ?? { id: null } }, options)
-    return { version, epoch, key, rows, sum }
+    const { version, epoch, key, rows, sum, window } = await get<InitialRows>(`queries/${encodeURIComponent(ref.query)}`, { input: ref.input ?? {}, actor: options.actor ?? { id: null } }, options)
+    return { version, epoch, key, rows, sum, ...(window && { window }) }
   }
   const { offset, epoch, messages } = await get<InitialMessages>(`channels/${encodeURIComponent(ref.channel)}/messages`, { last: options.last ?? 50 }, options)
   return {

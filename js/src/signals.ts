@@ -142,7 +142,7 @@ type Maker = ReturnType<typeof createMaker>
 export const useConnection = (hook: Maker) => hook(connectionHook, [...STANDING, 'user', 'attempt', 'updateAvailable', 'tabs', 'session', 'connection', 'limits'])
 export const useMessages = (hook: Maker) => hook(messagesHook, [...STANDING, 'messages', 'hasMore'], ['send', 'retry', 'discard', 'more'])
 export const useLiveQuery = (hook: Maker) => hook(rowsHook, [...STANDING, 'rows'])
-export const usePagedQuery = (hook: Maker) => hook(pagesHook, [...STANDING, 'rows', 'hasMore', 'hasPrevious', 'loadingMore'], ['loadMore', 'loadPrevious'])
+export const usePagedQuery = (hook: Maker) => hook(pagesHook, [...STANDING, 'rows', 'hasMore', 'hasPrevious', 'loadingMore'], ['loadMore', 'loadPrevious', 'jumpToStart', 'jumpToEnd', 'jumpTo'])
 export const usePresence = (hook: Maker) => hook(presenceHook, [...STANDING, 'members', 'total', 'version'], ['setState'])
 export const useEvents = (hook: Maker) => hook(eventsHook, STANDING)
 // The definition is called, not followed.

@@ -41,8 +41,8 @@ type Definition struct {
 	// EntityVisible is the Visible of the query's entity, if it has one. Both conditions must hold.
 	EntityVisible string
 	// Order is a list of columns: "created_at DESC NULLS LAST, title COLLATE \"C\"". It may also
-	// name an include that is an aggregate, or a column of a one: "comments DESC, author.name". With
-	// a search in Where, it may name relevance. The primary key is always added at the end.
+	// name an include that is an aggregate, or a column of a one: "comments DESC, author.name".
+	// With a search in Where, it may name relevance. The primary key is always added at the end.
 	Order string
 	// Limit bounds the result. Zero means no limit.
 	Limit int

@@ -21,6 +21,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -218,7 +219,17 @@ func (qs *Queries) Result(ctx context.Context, name string, input, actor json.Ra
 	if err != nil {
 		return nil, qs.explain(name, err)
 	}
-	return e.Snapshot().Payload, nil
+	return withWindow(e.Snapshot().Payload, e), nil
+}
+
+// withWindow adds the size of its window to the snapshot of a paginated query, which has one row
+// more if more follow. A subscriber learns that from the shape.
+func withWindow(snapshot []byte, e *live.Entry) []byte {
+	shape, _ := e.Shape()
+	if shape.Page == (query.Page{}) {
+		return snapshot
+	}
+	return fmt.Appendf(slices.Clip(snapshot[:len(snapshot)-1]), `,"window":%d}`, shape.Limit-1)
 }
 
 // explain is what a client is told of an error. What it is not told is logged.

@@ -31,7 +31,7 @@ export interface PagesRow {
   readonly id: number | string
   readonly title: string
 }
-export const pages = defineQuery<{ order?: 'newest' | 'oldest'; limit?: number }, PagesRow>('pages')
+export const pages = defineQuery<{ order?: 'newest' | 'oldest'; limit?: number; from?: object; reverse?: boolean }, PagesRow>('pages')
 
 /** A row of threads. */
 export interface ThreadsRow {

@@ -110,7 +110,7 @@ export interface IssuesRow {
   readonly lastReply: number | null
   readonly visit: { readonly id: string; readonly issue_id: string; readonly user_id: string; readonly seen: number } | null
 }
-export const issues = defineQuery<{ project: string; search?: string | null; state: string; order?: 'match' | 'newest' | 'oldest' | 'priority' | 'title'; limit?: number }, IssuesRow>('issues')
+export const issues = defineQuery<{ project: string; search?: string | null; state: string; order?: 'match' | 'newest' | 'oldest' | 'priority' | 'title'; limit?: number; from?: object; reverse?: boolean }, IssuesRow>('issues')
 
 /** A row of issue. */
 export interface IssueRow {

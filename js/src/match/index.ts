@@ -72,6 +72,8 @@ export interface OrderKey {
   readonly nulls: 'first' | 'last'
   /** Text is compared by its bytes, whatever the collation of the column. */
   readonly bytes?: boolean
+  /** The value is in this included row, and `column` is `include.column`. */
+  readonly include?: string
 }
 
 /**

@@ -11,7 +11,10 @@ import { digest, fromItems, fromSnapshot, type List, patched, shortSums } from '
 import type { QueryState } from './state.js'
 
 /** The rows of a live query as a server read them. Plain data. */
-export type InitialRows = Omit<SnapshotFrame, 'type' | 'qid'>
+export type InitialRows = Omit<SnapshotFrame, 'type' | 'qid'> & {
+  /** Of a paginated query: the size of its window. A further row means that more follow. */
+  readonly window?: number
+}
 
 const NONE: QueryState<AnyRow>['rows'] = []
 
@@ -146,6 +149,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     _qid: undefined as string | undefined,
     /** What the server says of its rows, for who predicts them. */
     _shape: undefined as Shape | undefined,
+    /** The size of its window by the rows that a server has read, until there is a shape. */
+    _window: undefined as number | undefined,
     /** What is shown instead of the rows of the server. */
     _shown: undefined as QueryState<AnyRow>['rows'] | undefined,
     /** The shape in its definition, and the rows selected with it while there is no result. */
@@ -206,6 +211,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       if (list) return
       list = fromSnapshot(rows, undefined)
       self._shape ??= shape
+      self._window = rows.window
       followed = !!shape
       show()
     },

@@ -219,7 +219,7 @@ func inputOf(q *query.Query, local bool) string {
 		members = append(members, "order?: "+typeOf(row.Type{Kind: row.Enum, Labels: orders}))
 	}
 	if q.Definition.Page != (query.Page{}) {
-		members = append(members, "limit?: number")
+		members = append(members, "limit?: number", "from?: object", "reverse?: boolean")
 	}
 	return objectOf(members)
 }
