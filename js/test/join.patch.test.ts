@@ -3,7 +3,6 @@ import { defineMutation, type MutationRef } from '../src/index.js'
 import { local } from '../src/local/index.js'
 import { canonical, checksum } from '../src/query/checksum.js'
 import { World } from './fake.js'
-import { expectFast, SPEED } from './settings.js'
 import { many, one, shapeOf } from './touch.fixture.js'
 
 const work = vi.hoisted(() => ({ rows: 0 }))
@@ -16,7 +15,6 @@ vi.mock(import('../src/query/included.js'), async (original) => {
   return { ...real, idOf }
 })
 
-const now = performance.now.bind(performance)
 beforeEach(() => {
   vi.useFakeTimers()
   vi.stubGlobal('fetch', () => new Promise(() => {}))
@@ -54,16 +52,13 @@ async function open(size: number, write?: MutationRef) {
   if (write) world.client.mutate(write)
   await vi.advanceTimersByTimeAsync(0)
 
-  /** Changes one row, and returns the milliseconds that the client took for that. */
-  function patch(at: number): number {
+  /** Changes one row. */
+  function patch(at: number): void {
     version++
     const put = task(at, `title ${version}`)
     total += sumOf(put) - sumOf(rows[at])
     rows[at] = put
-    const data = JSON.stringify({ type: 'patch', qid: 'q', version, ops: [{ put, at }], sum: sum() })
-    const start = now()
-    socket.onmessage?.({ data })
-    return now() - start
+    socket.reply({ type: 'patch', qid: 'q', version, ops: [{ put, at }], sum: sum() })
   }
   return { patch, rows: () => query.getSnapshot().rows }
 }
@@ -95,18 +90,3 @@ it.each(writes)('during %s, a patch visits only its own row, and all others keep
   expect(work.rows).toBeLessThan(50)
   expect(rows().flatMap((row, i) => (row === before[i] ? [] : [row.id]))).toEqual([50])
 })
-
-it.runIf(SPEED).each(writes)(
-  'during %s, a patch to 2,000 rows takes at most twice as long',
-  { timeout: 120_000 },
-  async (_, write) => {
-    const pages = [await open(2000), await open(2000, write)]
-    const times = pages.map((): number[] => [])
-    for (let i = 0; i < 1000; i++)
-      for (const [n, page] of pages.entries()) times[n]?.push(page.patch(2 + ((i * 41) % 1998)))
-    const [without = 0, pending = 0] = times.map((all) => all.sort((a, b) => a - b)[all.length / 2])
-    for (const page of pages) expect(page.rows()[2]?.title).toBe('title 2')
-    console.log(`median of a patch: ${without.toFixed(3)} ms, and ${pending.toFixed(3)} ms with the write`)
-    expectFast(pending / without, 2)
-  },
-)

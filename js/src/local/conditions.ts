@@ -56,6 +56,12 @@ export function entitiesOf(shape: Level): readonly string[] {
   })
 }
 
+const opaque = /* @__PURE__ */ new WeakMap<Level, boolean>()
+
 /** Whether a shape has a subquery whose table the server does not name, on any level. */
-export const hasOpaqueSubquery = (shape: Level): boolean =>
-  levelsOf(shape).some(({ where }) => leavesOf(where?.where).some(({ op, inner }) => op.endsWith('set') && !inner))
+export function hasOpaqueSubquery(shape: Level): boolean {
+  return cached(opaque, shape, () => {
+    const leaves = levelsOf(shape).flatMap(({ where }) => leavesOf(where?.where))
+    return leaves.some(({ op, inner }) => op.endsWith('set') && !inner)
+  })
+}

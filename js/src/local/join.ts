@@ -35,7 +35,7 @@ export function join(context: Context, shape: Level, row: WireRow, held: WireRow
   const columns: Columns = change ? { ...row, ...columnsOver(shape.key, change, held) } : row
   let next = row
   for (const [member, include] of Object.entries(shape.include ?? {})) {
-    const stored = held ?? context._elsewhere(shape, name, member)
+    const stored = held ?? (isTemporary(id) ? undefined : context._elsewhere(shape, name, member))
     let value: unknown = stored?.[member] ?? (include.kind === 'count' ? 0 : null)
     if ('of' in include)
       value = included(context, include, { _id: id, _row: columns, _change: change, _stored: stored }, value)

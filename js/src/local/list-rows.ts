@@ -38,11 +38,14 @@ export class ListRows {
   /** The rows of written records, without their includes' writes, by name. */
   #made = new Map<string, Made>()
   #last: Joined | undefined
+  /** The positions of the rows that the last computation has made or joined. */
+  _telling: number[] = []
 
   /** The server's rows with the writes to their own columns. `index` is that of the top level. */
   _over(context: Context, shape: Shape, list: List, index: () => LevelIndex): readonly WireRow[] {
     const records = context._affected(shape)
     const before = this.#made
+    this._telling = []
     if (!records.size && !before.size) return list._rows
     this.#confirm(list, index())
     const stored = index()
@@ -60,10 +63,13 @@ export class ListRows {
         const first = isTemporary(record.id) ? record.id : context._first(name)
         if (first) firstKeys.set(made._row, first)
       }
-      if (old && next && !moved(shape.order, old, next)) rows[rows.indexOf(old)] = next
-      else if (old || next) moves.push([old, next])
+      if (old && next && !moved(shape.order, old, next)) {
+        const at = rows.indexOf(old)
+        rows[at] = next
+        this._telling.push(at)
+      } else if (old || next) moves.push([old, next])
     }
-    const compare = guessOrder(shape.order)
+    const compare = moves.length ? guessOrder(shape.order) : () => 0
     for (const [old, next] of moves) {
       if (old) rows.splice(rows.indexOf(old), 1)
       const to = next ? search(rows, next, compare, edge) : -1
@@ -86,6 +92,7 @@ export class ListRows {
     const joined = reusable.slice()
     for (let i = joined.indexOf(undefined); i >= 0; i = joined.indexOf(undefined, i + 1)) {
       const row = inputs[i] as WireRow
+      this._telling.push(i)
       const lookups = view._lookups
       joined[i] = join(view, shape, row, index._get(nameIn(shape, row)))
       if (view._lookups === lookups) reusable[i] = joined[i]

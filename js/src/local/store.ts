@@ -156,8 +156,8 @@ export class Store implements Records {
     const select = (records: Iterable<[string, Shown]> = []) => new RecordSet([...records].filter(([, record]) => record.of === of))
     const entity = this.#entity(of)
     entity._changed ??= select(this.#touched)
-    const kept = select(this.#kept.get(query))
-    if (!kept.size) return entity._changed
+    const kept = this.#kept.has(query) ? select(this.#kept.get(query)) : undefined
+    if (!kept?.size) return entity._changed
     for (const [name, record] of entity._changed) kept.set(name, afterWrite(kept.get(name), record))
     return kept
   }
@@ -321,8 +321,11 @@ export class Store implements Records {
     const { _list: list, _shape: shape, _shown: shown } = query
     if (!query._show || !list || !shape || !this.#outdated(query, shape)) return
     let rows = this.#rowsOf(query, list, shape)
-    if (shown && sameRows(rows, shown)) rows = shown
-    if (sameRows(rows, list._rows)) {
+    // The rows that have just arrived or been written usually show a difference without a search.
+    const telling = this.#lists.get(query)?._telling ?? []
+    const isSame = (others: readonly WireRow[]) => telling.every((at) => rows[at] === others[at]) && sameRows(rows, others)
+    if (shown && isSame(shown)) rows = shown
+    if (isSame(list._rows)) {
       // The array stays the same object when the server confirms what it showed.
       if (rows === shown) list._rows = shown
       rows = list._rows

@@ -1,5 +1,5 @@
 import type { RelatedShape, Shape, WireRow } from '../socket/frames.js'
-import { nameOf, parseName } from '../write/keys.js'
+import { isTemporary, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { entitiesOf, levelsOf, readsOf } from './conditions.js'
 import type { Context } from './context.js'
@@ -69,19 +69,15 @@ export class View implements Context {
 
   /** Everything about the writes that a joined row depends on, unless it made lookups. */
   _writes(): unknown[] {
-    const sets = [
-      ...entitiesOf(this.#shape).map((of) => this._changed(of)),
-      ...levelsOf(this.#shape).flatMap((level) => (readsOf(level)._inner.length ? [this._affected(level)] : [])),
-    ]
-    return sets.flatMap((set) =>
-      [...set].flatMap(([name, { of, id, row, _pending, _written }]) => [
-        name,
-        row,
-        _pending,
-        _written && [..._written].join(),
-        this.#records._server(of, id),
-      ]),
-    )
+    const sets = entitiesOf(this.#shape).map((of) => this._changed(of))
+    for (const level of levelsOf(this.#shape)) if (readsOf(level)._inner.length) sets.push(this._affected(level))
+    const writes: unknown[] = []
+    for (const set of sets) {
+      for (const [name, { of, id, row, _pending, _written }] of set) {
+        writes.push(name, row, _pending, _written && [..._written].join(), this.#records._server(of, id))
+      }
+    }
+    return writes
   }
 
   _mentions(key: unknown, of: string): boolean {
@@ -110,7 +106,8 @@ export class View implements Context {
   _joining(of: string, on: Readonly<Record<string, string>>, parent: Columns): Map<string, Shown> {
     const found = new Map<string, Shown>()
     const values = joinKey(parent, Object.values(on))
-    if (values === undefined) return found
+    // No row of the server refers to a temporary key.
+    if (values === undefined || Object.values(on).some((column) => isTemporary(parent[column]))) return found
     for (const index of this.#trusted(of).flatMap(({ _indexes }) => _indexes)) {
       for (const name of index._having(Object.keys(on), values)) {
         const { id } = parseName(name)
