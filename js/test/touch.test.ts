@@ -158,3 +158,18 @@ describe('a list filtered by a subquery', () => {
     expect(row).toEqual({ ...task, starred: [comment(1)] })
   })
 })
+
+describe('a list that is sorted by an include', () => {
+  const include = { n: { kind: 'count' }, owner: one(shapeOf('user', ['rank']), 'by') } as const
+  const task = (id: number) => ({ id, by: id, n: 10 - id, owner: { id, rank: 10 - id } })
+  const byRank = orderBy('-owner.rank', 'id')
+  const keys = byRank.keys.map((key, i) => (i ? key : { ...key, include: 'owner' }))
+
+  it.each([
+    ['count', orderBy('-n', 'id'), [1, 2, 3, 9]],
+    ['one', { ...byRank, keys }, [1, 2, 9, 3]],
+  ])('places a new row by the value of its %s', (_, order, want) => {
+    const list = queryOf(shapeOf('task', ['by'], { include, order }), [1, 2, 3].map(task))
+    expect(ids(shown([list], (tx) => tx.insert('task', 9, { by: 2 })))).toEqual(want)
+  })
+})

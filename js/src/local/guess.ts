@@ -1,5 +1,13 @@
 /** Best guesses where only the database can decide whether a row matches, or where it sorts. */
-import { compareRows, match, type Order, type Predicate, type PredicateNode, type Truth } from '../match/index.js'
+import {
+  compareRows,
+  match,
+  type Order,
+  type OrderKey,
+  type Predicate,
+  type PredicateNode,
+  type Truth,
+} from '../match/index.js'
 import { isTemporary } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
 
@@ -26,6 +34,13 @@ export function guessMatch({ where, params }: { where?: Predicate | undefined; p
 
 const isUnassigned = (value: unknown) => value === undefined || isTemporary(value)
 
+/** The value by which a row sorts. Undefined if the row lacks it. */
+function sortValue({ column, include }: OrderKey, row: Columns): unknown {
+  if (!include || column in row) return row[column]
+  const included = row[include] as Columns | null | undefined
+  return included === null ? null : included?.[column.slice(include.length + 1)]
+}
+
 /**
  * Like `compareRows`, but always decides. A value that the database has yet to assign is the
  * greatest, as serials and timestamps are. Other undecidable values sort by the user's locale.
@@ -35,13 +50,13 @@ export function guessOrder(order: Order | undefined): (a: Columns, b: Columns) =
     order?.keys.map((key) => ({ ...key, _exact: compareRows({ ...order, keys: [key] }), _undecided: false })) ?? []
 
   function compare(key: (typeof keys)[number], a: Columns, b: Columns): number {
-    const [x, y] = [a[key.column], b[key.column]]
+    const [x, y] = [sortValue(key, a), sortValue(key, b)]
     const sign = key.desc ? -1 : 1
     // Of two new rows, the second was made later.
     if (isUnassigned(y)) return -sign
     if (isUnassigned(x)) return sign
     try {
-      if (!key._undecided || x === null || y === null) return key._exact(a, b)
+      if (!key._undecided || x === null || y === null) return key._exact({ [key.column]: x }, { [key.column]: y })
     } catch {
       // Exceptions are too slow to repeat for each comparison.
       key._undecided = true

@@ -8,7 +8,7 @@ import { guessOrder, search } from './guess.js'
 import { join } from './join.js'
 import { type LevelIndex, nameIn } from './level-index.js'
 import { mayMove, mayPass, passes, precedesCursor } from './membership.js'
-import { columnsOver, equal, type Shown, same, sameRows, unchanged } from './record-set.js'
+import { cached, columnsOver, equal, type Shown, same, sameRows, unchanged } from './record-set.js'
 import type { View } from './view.js'
 
 /** After this many linear searches of a list, indexing it is cheaper. */
@@ -69,7 +69,7 @@ export class ListRows {
         this._telling.push(at)
       } else if (old || next) moves.push([old, next])
     }
-    const compare = moves.length ? guessOrder(shape.order) : () => 0
+    const compare = moves.length ? comparisonOf(context, shape) : () => 0
     for (const [old, next] of moves) {
       if (old) rows.splice(rows.indexOf(old), 1)
       const to = next ? search(rows, next, compare, edge) : -1
@@ -142,12 +142,28 @@ function sameWrites(a: readonly unknown[], b: readonly unknown[]): boolean {
   return a.length === b.length && a.every((one, i) => isSame(one, b[i]))
 }
 
+/** A row with the includes that its list is sorted by. One that enters the list has none yet. */
+function sortable(context: Context, shape: Shape, row: Columns): Columns {
+  const members = shape.order?.keys.map(({ column, include = column }) => include) ?? []
+  const lacks = members.some((member) => shape.include?.[member] && !(member in row))
+  return lacks ? join(context, shape, row, undefined) : row
+}
+
+function comparisonOf(context: Context, shape: Shape): (a: Columns, b: Columns) => number {
+  const compare = guessOrder(shape.order)
+  if (!shape.include) return compare
+  const rows = new Map<Columns, Columns>()
+  const completed = (row: Columns) => cached(rows, row, () => sortable(context, shape, row))
+  return (a, b) => compare(completed(a), completed(b))
+}
+
 /** Whether a list shows a written record. `old` is the server's row of it in that list. */
 function shows(context: Context, shape: Shape, record: Shown, old: WireRow | undefined, isFull: boolean): boolean {
   if (!record.row) return false
   if (!mayMove(shape, record, isFull && !old)) return !!old
   const row = columnsOver(shape.key, record, old) as Columns
-  if ((!old || moved(shape.order, old, row)) && precedesCursor(shape, row)) return false
+  const isPlaced = !old || moved(shape.order, old, row)
+  if (isPlaced && precedesCursor(shape, sortable(context, shape, row))) return false
   function wasExcluded(): boolean {
     const stored = context._server(record.of, record.id)
     return !!stored && mayPass(shape, shape.params, stored) && !precedesCursor(shape, stored)
