@@ -1,7 +1,7 @@
 import type { LinkedClient } from './client.js'
 import { writeDirectly } from './write/direct.js'
 import { register } from './write/registry.js'
-import type { AnyOptions, MutationOptions, SendContext, Writing } from './write/types.js'
+import type { AnyOptions, MutationOptions, Writing } from './write/types.js'
 
 export type { MutationOptions, SendContext, Writing } from './write/types.js'
 
@@ -20,10 +20,7 @@ export interface MutationRef<Result = unknown> {
 export interface MutationDefinition<Input = never, Result = unknown> {
   (...input: object extends Input ? [input?: Input] : [input: Input]): MutationRef<Result>
   readonly mutation: string
-  /** A test may call its `send` with a context that has no `mutate`. */
-  readonly options: MutationOptions<Input, Result> & {
-    readonly send?: ((input: Input, context: SendContext) => Promise<Result | Response>) | undefined
-  }
+  readonly options: MutationOptions<Input, Result>
 }
 
 /**
