@@ -151,8 +151,10 @@ func TestTransferWaitsUntilTheNodeHasRoom(t *testing.T) {
 	slow.want("part")
 	waiting := n.subscribe("bob", "chat", inChat+acceptsAll)
 	waiting.want("subscribed")
-	waiting.send(`{"type":"hello","protocol":1}`)
-	waiting.want("welcome")
+	// A small result does not wait, and no part comes before it.
+	waiting.send(`{"type":"subscribe","sid":"2","query":"messages","input":{"chat":2}}`)
+	waiting.want("subscribed")
+	waiting.want("snapshot")
 	_ = slow.conn.CloseNow()
 	if f := waiting.join(""); len(f.Rows) != 1 {
 		t.Errorf("the snapshot has %d rows, want 1", len(f.Rows))

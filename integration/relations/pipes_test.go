@@ -72,14 +72,14 @@ func (n *pipedNode) Accept() (net.Conn, error) {
 func (n *pipedNode) Close() error   { return nil }
 func (n *pipedNode) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }
 
-func (n *pipedNode) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (n *pipedNode) dial(context.Context, string, string) (net.Conn, error) {
 	near, far := net.Pipe()
 	select {
 	case n.accepts <- far:
 		context.AfterFunc(n.t.Context(), func() { _ = near.Close() })
 		return countedConn{near, &n.bytes}, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	case <-n.t.Context().Done():
+		return nil, net.ErrClosed
 	}
 }
 
