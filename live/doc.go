@@ -48,23 +48,41 @@
 //
 // An entry of a query with subqueries is read together with the inner rows that it depends on
 // ([query.Watch]). They decide about changes of its own table, and a change of them leads to a
-// read.
+// read. Its includes come from a store that all entries share, and a job that needs related rows
+// which the store lacks waits for a read of these alone.
+//
+// Where the input pins every column that a rule reads, the rule is one truth value for each actor.
+// Each actor still has an entry, with versions of its own, but it holds only that gate and shows a
+// result that all of them share ([Stats.Shared]).
+//
+// An entry of a query with group or values adds and removes changed rows from its totals. Where the
+// feed sends only the key of an old row, an index of the table that all entries share restores the
+// rest, within a memory bound. Loading it takes one snapshot beside those of [Options.Reads], which
+// [Stats] does not count.
 //
 // # Reading
 //
-// Entries that have to be read at the same time share one snapshot of the database: at most
-// [Options.ReadGroup] entries share one, and at most [Options.Reads] snapshots are open. Where the
-// database can ([feed.BatchSnapshot]), one statement reads all entries of a query. A restart
-// therefore costs as many statements as there are queries, not entries.
+// Entries of one query that have to be read at the same time share one snapshot of the database,
+// and one statement where the database can ([feed.BatchSnapshot]). Such a group is as large as the
+// query reads in about 200 ms, and at most [Options.ReadGroup]. Queries take turns. At most
+// [Options.Reads] snapshots are open, and neither rereads nor one query use all of them, so a slow
+// query delays no other.
 //
-// A read never waits for others to join it; entries come together while all readers are busy. Each
-// entry is served as soon as its own rows are there. An entry whose policy hides so many rows that
-// it needs more pages reads them alone. When a statement fails, it is tried again with half of its
-// entries, until the entry that makes it fail stands alone and the others are served.
+// An entry whose caller has timed out keeps its place for [Options.Linger]. An entry that nobody
+// holds is not read again: it becomes stale, and [Engine.Acquire] returns it only after a read that
+// began after the call.
 //
-// A read always returns the whole window, with the rows behind its end. Reading only what follows
-// the last row would return a fifth to a third of that, but the result would have to join two
-// states of the database. The whole window costs at most four rows for each row that left.
+// An entry that changes cause to be read again rests ten times as long as its read takes, at most
+// 10 s. If the read may change what the actor is allowed to see, or a [Mark] waits for it, the
+// entry rests as long as the read takes, at most 1 s.
+//
+// Apart from gates that crowd in, a read never waits for others to join it; entries come together
+// while the readers are busy. An entry whose policy hides so many rows that it needs more pages
+// reads them alone. When a statement fails, it is tried again with half of its entries, until the
+// entry that makes it fail stands alone and the others are served.
+//
+// An entry over one table refills its spare rows by reading the whole window, which costs at most
+// four rows for each row that left. One with subqueries or includes reads only the next few rows.
 //
 // # Other nodes
 //
@@ -115,8 +133,8 @@
 // in order, and no entry waits for the read of another. When more than [Options.Pending]
 // transactions wait for workers, the feed waits. Everything that grows has a bound in [Options].
 //
-// Locks are taken in this order: that of the outage, that of the dependent entries, the engine's, a
-// table's, an entry's, those of the queues. No lock is held during a call of the database, a policy
-// or Publish, with one exception: callers of [Entry.Delta] and [Entry.Snapshot] of one entry wait
-// for each other.
+// Locks are taken in this order: that under which a viewer publishes, that of the outage, that of
+// the dependent entries, the engine's, a table's, an entry's, those of the queues. No other lock
+// than the first is held during a call of the database, a policy or Publish, with one exception:
+// callers of [Entry.Delta] and [Entry.Snapshot] of one entry wait for each other.
 package live

@@ -133,7 +133,7 @@ export function paginate<Row = AnyRow>(
     for (const [one, stop] of subscriptions) if (!wanted.includes(one) && subscriptions.delete(one)) stop()
   }
 
-  /** Asks for a smaller window in place of one that was too large, and says whether there is one. */
+  /** Asks for a smaller window in place of one that was too large, if there is one. */
   function shrink({ _query, _kind }: Request): boolean {
     const at = positionOf(_query)
     const smaller = shown && at.limit && sizeBelow(shown, at.limit)

@@ -62,7 +62,7 @@ export function step(query: SharedQuery, reverse: boolean, most: number): Positi
   return { limit, from: cursorAt(query, Math.max(anchor, 1)) ?? at.from, reverse }
 }
 
-/** The next size below a limit that the server offers, or undefined if the limit is the smallest. */
+/** The next size below a limit that the server offers, if there is one. */
 export function sizeBelow(query: SharedQuery, limit: number): number | undefined {
   let size = query._shape?.page?.size ?? limit
   if (size >= limit) return undefined
