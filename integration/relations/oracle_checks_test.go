@@ -73,11 +73,15 @@ func (tr *trial) checkFrames(v *viewer, allLate bool) {
 		for state <= r.latest && tr.expected(v, state) != rows {
 			state++
 		}
+		late := r.late || allLate
 		switch {
 		case state <= r.latest:
-			v.state = state
+			// Rows that left early can make a late frame equal a later state by chance.
+			if !late {
+				v.state = state
+			}
 			tr.counts.Frames++
-		case r.late || allLate:
+		case late:
 			tr.checkNothingHidden(v, rows, r.latest)
 			tr.counts.EarlyRevocations++
 		default:
@@ -239,9 +243,13 @@ func (tr *trial) fail(v *viewer, format string, args ...any) {
 			fmt.Fprintln(&report, sql)
 		}
 	}
+	for _, c := range v.copies[max(0, len(v.copies)-3):] {
+		fmt.Fprintf(&report, "received version %d: %s\n", c.version, c.rows)
+	}
 	fmt.Fprintf(&report, "large table: %q; results linger: %t\n", tr.large, tr.lingers)
-	for n := max(0, v.state-3); n <= len(tr.transactions); n++ {
-		if n >= v.state && n <= tr.begun && (n == v.state || tr.expected(v, n) != tr.expected(v, n-1)) {
+	first := max(0, v.state-3)
+	for n := first; n <= len(tr.transactions); n++ {
+		if n <= tr.begun && (n == v.state || n == first || tr.expected(v, n) != tr.expected(v, n-1)) {
 			fmt.Fprintf(&report, "state %d: %s\n", n, tr.expected(v, n))
 		}
 		if n < len(tr.transactions) {
