@@ -52,6 +52,8 @@ function describe(path, type, depth) {
     // An exported type is recorded once, under its name. A check looks inside as well, so that
     // giving a name to an inline type is no break.
     if (!released.length) return
+    // A type that extends the released one serves wherever that did.
+    for (const base of type.getBaseTypes() ?? []) facts.add(`${path}: ${base.symbol.name}`)
   }
   if (type.isUnion()) {
     for (const member of type.types) describe(path, member, depth)

@@ -57,6 +57,7 @@ export {
   type MutationOptions,
   type MutationRef,
   type SendContext,
+  type SendContextWithMutate,
   type Writing,
 } from './mutation.js'
 export { type PagedQuery, type PagedState, type PaginateOptions, paginate } from './paginate.js'

@@ -3,7 +3,7 @@ import { writeDirectly } from './write/direct.js'
 import { register } from './write/registry.js'
 import type { AnyOptions, MutationOptions, Writing } from './write/types.js'
 
-export type { MutationOptions, SendContext, Writing } from './write/types.js'
+export type { MutationOptions, SendContext, SendContextWithMutate, Writing } from './write/types.js'
 
 /** A write with its input, and the type of its result. */
 export interface MutationRef<Result = unknown> {

@@ -8,6 +8,10 @@ export interface SendContext {
   readonly key: string
   /** Aborts after 60 s, and when the write is given up. */
   readonly signal?: AbortSignal
+}
+
+/** A {@link SendContext} as the client passes it. */
+export interface SendContextWithMutate extends SendContext {
   /**
    * Makes a write as a part of this one. It is sent at once, after earlier inner writes, and has no
    * optimistic update. When `send` is retried, the same mutation and input take effect only once.
@@ -27,7 +31,7 @@ export interface MutationOptions<Input, Result> {
    * the code `MUTATION_REFUSED`. After any other failure it is sent again: without end during an
    * outage, otherwise for two minutes.
    */
-  readonly send?: ((input: Input, context: SendContext) => Promise<Result | Response>) | undefined
+  readonly send?: ((input: Input, context: SendContextWithMutate) => Promise<Result | Response>) | undefined
   /**
    * `success`: if `send` calls a Next.js server action that redirects, the write has succeeded, and
    * its result is undefined. Default: it fails with `MUTATION_STALLED` and the reason `REDIRECTED`,

@@ -27,6 +27,10 @@ const read = (...ids: number[]): InitialRows => ({
 const textOf = ({ rows, hasMore, hasPrevious }: Pick<PagedState<Row>, 'rows' | 'hasMore' | 'hasPrevious'>) =>
   [hasPrevious && 'previous', ...rows.map(({ id }) => id), hasMore && 'more'].filter(Boolean).join(' ')
 
+function Page({ input, ...options }: { input: Parameters<typeof chat>[0] } & react.PagedQueryOptions) {
+  return textOf(react.usePagedQuery(chat(input), options))
+}
+
 function newClient() {
   const { client } = new World()
   onTestFinished(() => client.close())
@@ -41,8 +45,7 @@ it.each([
 ])('a server renders the window %j of %j as the browser will', async (input, ids, want) => {
   const client = newClient()
   const initial = read(...ids)
-  const Page = () => textOf(react.usePagedQuery(chat(input), { initial, client }))
-  expect(renderToString(h(Page))).toBe(want)
+  expect(renderToString(h(Page, { input, initial, client }))).toBe(want)
 
   const setup = () => {
     const { rows, hasMore, hasPrevious } = vue.usePagedQuery(chat(input), { initial, client })
