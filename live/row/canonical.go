@@ -135,7 +135,8 @@ func (c *canonicalizer) object(dst []byte, depth int) (_ []byte, err error) {
 		c.next()
 		c.i++ // the colon
 		dst = append(appendLiteral(dst, m.name), ':')
-		if dst, err = c.value(dst, depth); err != nil {
+		dst, err = c.value(dst, depth)
+		if err != nil {
 			return nil, err
 		}
 		m.to = len(dst)
