@@ -106,6 +106,13 @@ func (en *Entry) hurryForAccess(tx *feed.Tx) {
 	}
 }
 
+// hurryForRowLocked makes the next read urgent if a job that waits for it may revoke a held row.
+func (en *Entry) hurryForRowLocked(j job) {
+	if en.plan.restricted && !en.read.duty.urgent && mayRevoke(en.plan.q, en.held, j) {
+		en.hurryLocked()
+	}
+}
+
 // mayDecideAccess reports whether a table may be one that a query's rules look into, such as that
 // of memberships. The tables from which a derived result is computed under a rule are not, and a
 // derived result without a rule has none.

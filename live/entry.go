@@ -125,6 +125,9 @@ func (en *Entry) Err() error {
 func (en *Entry) enqueue(j job) (waits, idle bool) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
+	if en.read.blocked() {
+		en.hurryForRowLocked(j)
+	}
 	if !en.acceptLocked(j) {
 		en.plan.strategy.missLocked(en, j)
 		j.group.leave()

@@ -333,6 +333,24 @@ func TestAChangeOfAccessShortensTheRest(t *testing.T) {
 	})
 }
 
+func TestARowThatARuleMayHideShortensTheRest(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		def := local
+		def.Visible = "price < 10"
+		b, slow := newSlowBed(t, Options{}, 500*time.Millisecond, def)
+		b.db.Commit(put(item(1, 1, 0, "t")))
+		b.acquire("local", orgInput(1))
+		b.writeFor(2*time.Second, func() {}) // the result now rests for 5 s
+		synctest.Wait()
+		before := slow.statements.Load()
+		b.db.Commit(put(item(1, 1, 99, "t")))
+		synctest.Wait()
+		if n := slow.statements.Load() - before; n != 1 {
+			t.Errorf("%d reads began, want 1", n)
+		}
+	})
+}
+
 func TestAResultWithoutSubscribersIsNotReread(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b, slow := newSlowBed(t, Options{}, 10*time.Millisecond, local)

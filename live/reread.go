@@ -112,6 +112,7 @@ func (en *Entry) putBackLocked(j job) {
 func (en *Entry) postpone(j job, needs outcome) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
+	en.hurryForRowLocked(j)
 	if needs == outcomeEvaluate {
 		en.awaitEvaluationLocked(j)
 		return

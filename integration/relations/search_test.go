@@ -53,6 +53,16 @@ func TestSearchFindsPrefixesOfAllWords(t *testing.T) {
 			}
 			en.Release()
 		}
+		const message = "ABC-123 in src/main.go: mail ann@example.com about <div> and/or https://example.com/docs?x=1"
+		db.exec("INSERT INTO notes VALUES (6, '', '" + message + "', '')")
+		check(t, e.CatchUp(t.Context()))
+		for _, text := range []string{"123", "abc-1", "main", "main.g", "ann@e", "ann@example.c", "div", "docs", "https://ex", message} {
+			en := e.open("found", searchFor(text), 1)
+			if got := idsOf(en); got != "6" {
+				t.Errorf("%q finds %q, want 6", text, got)
+			}
+			en.Release()
+		}
 		en := e.open("found", searchFor("men"), 1)
 		db.exec("INSERT INTO notes VALUES (5, 'Mentions', '', ''); UPDATE notes SET title = 'Café' WHERE id = 3")
 		e.want(en, "5")

@@ -1,4 +1,4 @@
-import type { Client, LinkedClient } from './client.js'
+import type { Client, LinkedClient, QueryOptions } from './client.js'
 import type { TidewireError } from './error.js'
 import type { AnyRow, QueryRef } from './held/definitions.js'
 import { createStore, type Observable } from './held/observable.js'
@@ -34,7 +34,7 @@ export interface PagedState<Row> extends QueryState<Row>, PageMoves {
 export type PagedQuery<Row> = Observable<PagedState<Row>> & PageMoves
 
 /** Options of {@link paginate}. */
-export interface PaginateOptions {
+export interface PaginateOptions extends QueryOptions {
   /** Opens the window around a row, given by the columns of the order and the primary key alone. */
   readonly around?: object | undefined
 }
@@ -56,10 +56,10 @@ interface Request {
 export function paginate<Row = AnyRow>(
   client: Client,
   query: QueryRef<Row> | string,
-  { around }: PaginateOptions = {},
+  { around, initial }: PaginateOptions = {},
 ): PagedQuery<Row> {
   const { _connection } = (client as LinkedClient)._link
-  const first = client.query(query) as unknown as SharedQuery
+  const first = client.query(query, { initial: around ? undefined : initial }) as unknown as SharedQuery
   const subscriptions = new Map<SharedQuery, () => void>()
   let shown: SharedQuery | undefined // none until a window around a row has arrived
   let next: Request | undefined

@@ -123,6 +123,7 @@ type arg struct {
 	typ       row.Type
 	substring bool // the parameter becomes a pattern that finds it anywhere
 	words     bool // the parameter becomes a search for its words, and NULL if it has none
+	parted    bool // of words: joiners separate them
 }
 
 // leaf reports whether the node has no children.

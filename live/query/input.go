@@ -469,7 +469,7 @@ func (in values) value(a arg, raw json.RawMessage) (row.Value, error) {
 		v = row.TextValue(substringPattern(v.Text()))
 	}
 	if a.words {
-		v = searchQuery(a.typ.Engine, v.Text())
+		v = searchQuery(a, v.Text())
 	}
 	return v, nil
 }

@@ -3,6 +3,7 @@ package query
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -23,7 +24,14 @@ const (
 	maxWordRunes   = 64
 
 	relevanceName = "relevance"
+
+	// joiners are the characters at which PostgreSQL's parser does not end a word. It would keep
+	// src/main.go and ann@example.com whole, read the 123 of ABC-123 as negative, and drop <div>. So
+	// they become spaces, in text columns and in the search.
+	joiners = "[-+./:<>@&~]"
 )
+
+var joinerPattern = regexp.MustCompile(joiners)
 
 // search is a compiled call of search.
 type search struct {
@@ -48,15 +56,18 @@ var lexemeEscaper = strings.NewReplacer(`\`, `\\`, `'`, `''`)
 
 // searchQuery returns the words of a text as quoted prefixes, in the syntax of a database. It is
 // NULL if there are none.
-func searchQuery(engine row.Engine, text string) row.Value {
+func searchQuery(a arg, text string) row.Value {
 	words := searchWords(text)
 	if len(words) == 0 {
 		return row.Value{}
 	}
 	separator := " & "
 	for i, word := range words {
+		if a.parted {
+			word = joinerPattern.ReplaceAllString(word, " ")
+		}
 		words[i] = "'" + lexemeEscaper.Replace(word) + "':*"
-		if engine == row.SQLite {
+		if a.typ.Engine == row.SQLite {
 			words[i] = `"` + strings.ReplaceAll(word, `"`, `""`) + `"*`
 			separator = " "
 		}
@@ -119,20 +130,20 @@ func (c *compiler) searchPostgres(config string, columns []int, text arg, pos in
 	}
 	literal := c.fragment(operand{kind: isString, text: config, pos: pos}, c.kind(row.Text))
 	notText := slices.IndexFunc(columns, func(column int) bool { return c.typ(column).Kind != row.Text })
-	var document []any
+	text.parted = notText < 0
+	document := []any{columns[0]}
 	switch {
 	case len(columns) == 1 && c.typ(columns[0]).Name == "tsvector":
-		document = []any{columns[0]}
 	case notText >= 0:
 		c.fail(pos, "column %s is not text: search takes text columns, or one tsvector", c.q.terms[columns[notText]].Name)
-	case len(columns) == 1:
-		document = []any{"to_tsvector(", literal, ", ", columns[0], ")"}
-	default:
-		document = []any{"to_tsvector(", literal, ", "}
+	case len(columns) > 1:
+		document = nil
 		for i, column := range columns {
 			document = append(document, strings.Repeat(" || ' ' || ", bit(i > 0)), "coalesce(", column, ", '')")
 		}
-		document = append(document, ")")
+	}
+	if text.parted {
+		document = slices.Concat([]any{"to_tsvector(", literal, ", regexp_replace("}, document, []any{", '" + joiners + "', ' ', 'g'))"})
 	}
 	query := []any{"to_tsquery(", literal, ", ", text, ")"}
 	matches = slices.Concat([]any{"("}, document, []any{" @@ "}, query, []any{")"})

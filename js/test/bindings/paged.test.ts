@@ -53,8 +53,7 @@ it.each([
   }
   expect(await renderVue(createSSRApp({ setup }))).toBe(want)
 
-  client.query(chat(input), { initial })
-  expect(textOf(paginate(client, chat(input)).getSnapshot())).toBe(want)
+  expect(textOf(paginate(client, chat(input), { initial }).getSnapshot())).toBe(want)
 })
 
 it('bindings with signals have the jumps', () => {
