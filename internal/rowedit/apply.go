@@ -55,11 +55,11 @@ func (c Change) Apply(before []byte) ([]byte, error) {
 	after := append(make([]byte, 0, len(before)), '{')
 	applied := 0
 	for _, m := range members {
-		name := string(m.name[1 : len(m.name)-1])
-		if value, found := c.Set[name]; found {
+		name := m.name[1 : len(m.name)-1]
+		if value, found := c.Set[string(name)]; found {
 			m.value = value
 			applied++
-		} else if inner, found := c.In[name]; found {
+		} else if inner, found := c.In[string(name)]; found {
 			value, err := inner.Apply(m.value)
 			if err != nil {
 				return nil, err

@@ -169,6 +169,7 @@ type Query struct {
 	allNested []*Nested
 	total     *Nested // statements select its count or sum
 
+	//lint:ignore U1000 plans.Of reaches it through a promoted method.
 	queryPlan
 }
 

@@ -43,6 +43,7 @@ type Nested struct {
 	junctionFrom string // that table, as the join names it
 	inherited    bool   // the join takes the place of the entity's rule, which says no more
 
+	//lint:ignore U1000 plans.Of reaches it through a promoted method.
 	includePlan
 }
 

@@ -26,8 +26,8 @@ const (
 	relevanceName = "relevance"
 
 	// joiners are the characters at which PostgreSQL's parser does not end a word. It would keep
-	// src/main.go and ann@example.com whole, read the 123 of ABC-123 as negative, and drop <div>. So
-	// they become spaces, in text columns and in the search.
+	// src/main.go and ann@example.com whole, read the 123 of ABC-123 as negative, and drop <div>.
+	// So they become spaces, in text columns and in the search.
 	joiners = "[-+./:<>@&~]"
 )
 
