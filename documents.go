@@ -7,8 +7,8 @@ import (
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
-	"github.com/tidewire/tidewire/internal/documents"
-	"github.com/tidewire/tidewire/internal/feedtap"
+	"github.com/tidewire/tidewire/internal/db/feedtap"
+	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/durable"
+	"github.com/tidewire/tidewire/internal/node/durable"
 )
 
 // DurableStreamOptions declares durable streams.

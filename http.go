@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/admin"
 	"github.com/tidewire/tidewire/internal/forwarded"
+	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/node/channels"
 	"github.com/tidewire/tidewire/node/queries"

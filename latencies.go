@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tidewire/tidewire/internal/admin"
 	"github.com/tidewire/tidewire/internal/latency"
+	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/node/queries"
 )
 

@@ -3,7 +3,7 @@ package tidewire
 import (
 	"fmt"
 
-	"github.com/tidewire/tidewire/internal/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/admin"
+	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/node/access"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/rowcheck"
-	"github.com/tidewire/tidewire/internal/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/secure"

@@ -3,8 +3,8 @@ package live
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/feedtap"
-	"github.com/tidewire/tidewire/internal/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/feedtap"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )

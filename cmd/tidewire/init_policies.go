@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
-	"github.com/tidewire/tidewire/internal/rlsplan"
-	"github.com/tidewire/tidewire/internal/sqlrole"
-	"github.com/tidewire/tidewire/internal/survey"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/feed"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/dburl"
-	"github.com/tidewire/tidewire/internal/survey"
+	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/survey"
 )
 
 // databaseURL validates the value of --database, which may also be the path of a SQLite file.

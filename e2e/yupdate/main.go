@@ -9,7 +9,7 @@ import (
 	"log"
 	"os"
 
-	"github.com/tidewire/tidewire/internal/yupdate"
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 )
 
 type request struct {

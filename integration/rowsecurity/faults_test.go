@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/rls"
+	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/row"

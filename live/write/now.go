@@ -3,7 +3,7 @@ package write
 import (
 	"time"
 
-	"github.com/tidewire/tidewire/internal/timeformat"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/row"
 )
 

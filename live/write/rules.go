@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/rlsplan"
-	"github.com/tidewire/tidewire/internal/sqltext"
-	"github.com/tidewire/tidewire/internal/sqltx"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/sqltext"
-	"github.com/tidewire/tidewire/internal/sqltx"
-	"github.com/tidewire/tidewire/internal/timeformat"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"

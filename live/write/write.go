@@ -61,7 +61,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/internal/timeformat"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/secure"

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/tidewire/tidewire/internal/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
 // Webhook sends webhook events to the backend, and is meant for Options.Webhook of package

@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/rejection"
-	"github.com/tidewire/tidewire/internal/rowguard"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/source"
 	"github.com/tidewire/tidewire/wire"

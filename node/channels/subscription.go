@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
 	"github.com/tidewire/tidewire/node/source"

@@ -3,7 +3,7 @@ package channels
 import (
 	"encoding/json"
 
-	"github.com/tidewire/tidewire/internal/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 )
 

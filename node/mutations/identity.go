@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/internal/sqlinfo"
-	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/write"

@@ -26,7 +26,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/budget"
-	"github.com/tidewire/tidewire/internal/exposure"
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"

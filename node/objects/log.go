@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/rowguard"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"

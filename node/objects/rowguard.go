@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
-	"github.com/tidewire/tidewire/internal/rowguard"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/access"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/rowguard"
-	"github.com/tidewire/tidewire/internal/visit"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/visit"
 	"github.com/tidewire/tidewire/node/access"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidewire/tidewire/internal/rowguard"
-	"github.com/tidewire/tidewire/internal/visit"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/visit"
 	"github.com/tidewire/tidewire/node/access"
 )
 

@@ -39,7 +39,7 @@ import (
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/budget"
-	"github.com/tidewire/tidewire/internal/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
 	"github.com/tidewire/tidewire/node/source"

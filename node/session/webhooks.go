@@ -1,7 +1,7 @@
 package session
 
 import (
-	"github.com/tidewire/tidewire/internal/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 )
 

@@ -3,8 +3,8 @@ package sqlite
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/sqlinfo"
-	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 

@@ -3,7 +3,7 @@ package depend
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/query"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/sqlinfo"
-	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )

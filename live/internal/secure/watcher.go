@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/rlsplan"
-	"github.com/tidewire/tidewire/internal/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/tidewire/tidewire/internal/dburl"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 )
 
 // sessionSQL runs after connecting, because poolers reject these as startup parameters. The tables

@@ -8,7 +8,7 @@ import (
 	"cel.dev/cel-go/common/operators"
 
 	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/internal/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // Outline returns the structure of a policy in the tokens of an SQL condition, for the linter. It

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/forwarded"
-	"github.com/tidewire/tidewire/internal/sqlrole"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/object"
 )

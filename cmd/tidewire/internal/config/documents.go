@@ -3,7 +3,7 @@ package config
 import (
 	"strings"
 
-	docs "github.com/tidewire/tidewire/internal/documents"
+	docs "github.com/tidewire/tidewire/internal/node/documents"
 )
 
 // Document declares collaborative documents: see tidewire.DocumentOptions.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/dburl"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/units"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/advise"
-	"github.com/tidewire/tidewire/internal/rls"
+	"github.com/tidewire/tidewire/internal/db/advise"
+	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/live/query"
 )
 

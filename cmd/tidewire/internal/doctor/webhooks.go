@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
 // webhooks sends a test event. As in [doctor.app], a backend that is down is only a warning.

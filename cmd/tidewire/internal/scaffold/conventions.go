@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/survey"
-	"github.com/tidewire/tidewire/internal/timeformat"
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/row"
 )
 

@@ -3,7 +3,7 @@ package scaffold
 import (
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/survey"
+	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/row"
 )
 

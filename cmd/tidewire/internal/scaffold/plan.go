@@ -9,10 +9,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tidewire/tidewire/internal/rls"
-	"github.com/tidewire/tidewire/internal/rlsplan"
-	"github.com/tidewire/tidewire/internal/sqlrole"
-	"github.com/tidewire/tidewire/internal/survey"
+	"github.com/tidewire/tidewire/internal/db/rls"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )

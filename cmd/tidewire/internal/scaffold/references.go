@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/survey"
+	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/row"
 )
 

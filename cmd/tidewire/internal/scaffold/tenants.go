@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/survey"
+	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/row"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tidewire/tidewire/internal/admin"
+	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/node/app"
 )
 

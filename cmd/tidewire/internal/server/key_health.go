@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/admin"
+	"github.com/tidewire/tidewire/internal/node/admin"
 )
 
 // keyHealth reports issuers whose keys cannot be fetched, as metrics and as findings.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/admin"
+	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/node/access"
 )
 

@@ -1,0 +1,69 @@
+package rls
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/survey"
+)
+
+// allClaims is the source of a setting that holds all claims.
+const allClaims = "$claims"
+
+// setting translates current_setting().
+func (p *parser) setting(name value) value {
+	if name.kind != isString {
+		fail("the name of a setting is computed")
+	}
+	for configured, source := range p.Settings {
+		if strings.EqualFold(configured, name.text) {
+			v := mapped(name.text, source)
+			v.blank = v.kind == isClaim && (v.path[0] != "id" || p.roles != survey.SignedIn)
+			return v
+		}
+	}
+	if name.text == "request.jwt.claims" {
+		return value{kind: isJSON, sql: name.text}
+	}
+	if path, ok := strings.CutPrefix(name.text, "request.jwt.claim."); ok {
+		return claim(path)
+	}
+	if name.text == "request.headers" {
+		fail(headerAdvice)
+	}
+	fail("the setting %q is unknown; map it to a claim with --setting %[1]s=CLAIM", name.text)
+	return value{}
+}
+
+const headerAdvice = "it reads a request header; map the header to a claim, as in --setting request.headers:x-org=org"
+
+// mapped returns the value of a setting, or of a member of one that is a JSON object.
+func mapped(name string, source any) value {
+	if fields, ok := source.(map[string]any); ok {
+		return value{kind: isJSON, sql: name, fields: fields}
+	}
+	spelled, _ := source.(string)
+	if spelled == allClaims {
+		return value{kind: isJSON, sql: name}
+	}
+	path, n, err := claims.ScanPath(spelled)
+	if err != nil || n < len(spelled) {
+		fail("%s is mapped to %q, which is not the path of a claim", name, spelled)
+	}
+	return claim(path...)
+}
+
+// member translates -> and ->> on a setting that is a JSON object of claims.
+func member(object value, operator, key string) value {
+	source, found := object.fields[key]
+	if !found {
+		fail("%s has no member %q, only %s", object.sql, key, strings.Join(slices.Sorted(maps.Keys(object.fields)), ", "))
+	}
+	v := mapped(object.sql+" -> "+literal(key), source)
+	if operator != map[kind]string{isClaim: "->>", isJSON: "->"}[v.kind] {
+		fail("%s %s %s is not supported", object.sql, operator, literal(key))
+	}
+	return v
+}

@@ -1,0 +1,191 @@
+// Package rlsplan decides how each entity with row-level security is served: by a rule that was
+// translated from its policies, or by PostgreSQL, under the role and the settings of the actor.
+//
+// # Failing closed
+//
+// Whatever the translator does not understand is left to PostgreSQL. An entity whose policies raise
+// an error, or whose role cannot be assumed, shows no rows, and a finding says why.
+package rlsplan
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Entity is an entity that has row_security or imported_policies.
+type Entity struct {
+	Name  string
+	Table row.Name
+	// Imported is the fingerprint of the policies that its rules were copied from. It is empty for
+	// an entity with row_security.
+	Imported string
+}
+
+// Kind says how an entity is read.
+type Kind string
+
+// The kinds.
+const (
+	Translated Kind = "translated" // by Plan.Condition
+	Evaluated  Kind = "evaluated"  // under the role of the actor
+	Closed     Kind = "closed"     // not at all
+	Copied     Kind = "copied"     // by its own rules alone
+)
+
+// WriteMode says how an entity is written.
+type WriteMode uint8
+
+// The modes.
+const (
+	AsActor    WriteMode = iota // under the role of the actor
+	AsTidewire                  // by its copied rules alone
+	Rejected                    // not at all, because that would take a role that cannot be assumed
+)
+
+// Plan is how one entity is served. It is immutable.
+type Plan struct {
+	Reads
+	Writes WriteMode
+	// AnonymousAsTidewire means that anonymous actors, whose role cannot be assumed, write by the
+	// copied rules alone.
+	AnonymousAsTidewire bool
+	// Triggers means that the table has some.
+	Triggers bool
+	// Findings are for operators.
+	Findings []Finding
+}
+
+// Reads is the part of a [Plan] on which the results of queries depend.
+type Reads struct {
+	Kind Kind
+	// Reason is the construct that was not translated, or why the entity is closed.
+	Reason string
+	// Readers are the roles that may read the table, and Columns the columns that each was granted.
+	Readers survey.Roles
+	Columns map[survey.Roles][]string
+	// Condition is the translation. It may use [Set.Rules] and [Set.Inner], and definitions has the
+	// text of those that it does. In an evaluated plan it has the restrictive policies that memory
+	// can decide, or is empty.
+	Condition   string
+	definitions []string
+	// Clock means that Condition has $now.
+	Clock bool
+	// Depends are the tables that the policies read.
+	Depends []Dependency
+	// Interval is what the policies depend on that no change announces, or empty.
+	Interval string
+	// Unfollowed are those of Depends that the change feed lacks. See [UnfollowedInterval].
+	Unfollowed []row.Name
+	// Unprepared means that a cached plan of a statement could hold a value of another actor.
+	Unprepared bool
+}
+
+// Dependency is a table that policies read.
+type Dependency struct {
+	Table   row.Name
+	Columns []string // nil means any
+}
+
+// Finding is a problem with its fix.
+type Finding struct{ Code, Message, Fix string }
+
+// The codes of findings.
+const (
+	CodeClosed   = "ROW_SECURITY_CLOSED"
+	CodeRole     = "ROW_SECURITY_ROLE"
+	CodeInterval = "ROW_SECURITY_INTERVAL"
+	CodeDisabled = "ROW_SECURITY_DISABLED"
+	CodeImported = "ROW_SECURITY_IMPORTED"
+	CodeOutdated = "ROW_SECURITY_OUTDATED"
+)
+
+// Set is the plans of all entities for one state of the catalog. It is immutable.
+type Set struct {
+	Config sqlrole.Config // with its defaults
+	Plans  map[string]*Plan
+	// Rules are the translated functions, and Inner the translated policies of the tables that
+	// conditions read. Their names begin with [Prefix].
+	Rules map[string]query.Rule
+	Inner map[string]query.Visibility
+	// Policed are the tables that have row-level security.
+	Policed []row.Name
+	// Assumable are the roles that Tidewire can switch to.
+	Assumable survey.Roles
+	// Outdated means that the policies may read other tables than the plans say.
+	Outdated bool
+}
+
+// Prefix keeps the names that translation makes apart from those of the configuration.
+const Prefix = "_rls_"
+
+// unplanned stands for the plan of an entity that a set does not have.
+var unplanned = &Plan{Reads: Reads{Kind: Closed, Reason: "its policies have not been read"}, Writes: Rejected}
+
+// Plan returns the plan of an entity. The set may be nil.
+func (s *Set) Plan(entity string) *Plan {
+	if s == nil || s.Plans[entity] == nil {
+		return unplanned
+	}
+	return s.Plans[entity]
+}
+
+// Changed returns the entities whose results may differ from those under an earlier set.
+func (s *Set) Changed(before *Set) (entities []string) {
+	samePoliced, sameConfig := slices.Equal(s.Policed, before.Policed), reflect.DeepEqual(s.Config, before.Config)
+	for name, p := range s.Plans {
+		was := before.Plan(name)
+		if was == unplanned || p.Kind == Copied && was.Kind == Copied {
+			continue
+		}
+		if !reflect.DeepEqual(p.Reads, was.Reads) || p.Kind == Evaluated && !samePoliced || !sameConfig {
+			entities = append(entities, name)
+		}
+	}
+	slices.Sort(entities)
+	return entities
+}
+
+// Distrusted returns the set to use while the policies are known to have changed but cannot be
+// read. PostgreSQL then evaluates them for every entity that was translated or copied.
+func (s *Set) Distrusted(cause error) *Set {
+	next := *s
+	next.Outdated = true
+	next.Plans = map[string]*Plan{}
+	for name, was := range s.Plans {
+		p := *was
+		if p.Kind == Translated || p.Kind == Copied && p.Writes == AsActor {
+			p.Kind, p.Reason = Evaluated, "the policies have changed, and cannot be read"
+		}
+		if p.Kind == Evaluated {
+			p.Condition = ""
+			p.Interval, p.Unprepared = "a catalog that cannot be read", true
+		}
+		p.Findings = append(slices.Clip(p.Findings), Finding{
+			Code: CodeOutdated, Message: "the catalog has changed, and reading it fails: " + cause.Error(),
+			Fix: "end the transaction that holds a lock on a table with policies",
+		})
+		next.Plans[name] = &p
+	}
+	return &next
+}
+
+// RoleOf returns the role that stands for an actor.
+func RoleOf(anonymous bool) survey.Roles {
+	if anonymous {
+		return survey.Anonymous
+	}
+	return survey.SignedIn
+}
+
+// RoleName returns the name of one role.
+func (s *Set) RoleName(role survey.Roles) string {
+	if role == survey.Anonymous {
+		return s.Config.AnonymousRole
+	}
+	return s.Config.Role
+}

@@ -1,0 +1,295 @@
+package rlsplan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/survey"
+)
+
+// reach is everything that some SQL may read, found by following names through policies, views and
+// the bodies of functions. pg_depend would miss the tables behind most functions. Where a name is
+// ambiguous, every candidate counts.
+type reach struct {
+	db      *survey.Database
+	visited map[visit]bool
+
+	tables   []*survey.Table
+	whole    map[*survey.Table]bool // tables of which any column may be read
+	words    map[string]bool        // every name, and so every column that is read
+	policed  []*survey.Table        // tables whose policies apply on the way
+	settings []settingRead
+
+	// Each of these names the first such construct, or is empty.
+	clock, dynamic, user string
+	// immutable means that a function may be evaluated when a statement is planned.
+	immutable bool
+}
+
+// settingRead is a call of current_setting.
+type settingRead struct {
+	name   string // empty if it is computed
+	schema string // of the function that has the call
+	// bare means that it is not the argument of nullif, which would make an empty value NULL.
+	bare bool
+}
+
+// scope is where a text runs.
+type scope struct {
+	function *survey.Function // nil outside one
+	definer  string           // the owner of the innermost SECURITY DEFINER function
+	path     string           // the search path, if a function has set one
+}
+
+type visit struct {
+	object  any
+	definer string
+}
+
+func newReach(db *survey.Database) *reach {
+	return &reach{db: db, visited: map[visit]bool{}, whole: map[*survey.Table]bool{}, words: map[string]bool{}}
+}
+
+func (r *reach) first(object any, in scope) bool {
+	v := visit{object, in.definer}
+	visited := r.visited[v]
+	r.visited[v] = true
+	return !visited
+}
+
+// readPolicies follows the policies that decide which rows of a table are read.
+func (r *reach) readPolicies(t *survey.Table, in scope) {
+	if !t.RowSecurity || slices.Contains(t.Bypass, in.definer) || !r.first(&t.Policies, in) {
+		return
+	}
+	r.policed = append(r.policed, t)
+	for _, p := range t.Policies {
+		if decidesReads(p) && (p.Roles != 0 || in.definer != "") {
+			r.follow(p.Using, scope{definer: in.definer})
+			r.whole[t] = r.whole[t] || passesRow(p.Using)
+		}
+	}
+}
+
+// passesRow reports whether a policy uses a whole row, which PostgreSQL writes as table.*.
+func passesRow(policy string) bool {
+	tokens, _ := sqltext.Lex(policy, sqltext.PostgreSQL) // follow reports an error
+	return slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("*") })
+}
+
+func decidesReads(p survey.Policy) bool {
+	return p.Using != "" && (p.Command == "SELECT" || p.Command == "ALL")
+}
+
+// table follows a table or a view that is read.
+func (r *reach) table(t *survey.Table, in scope) {
+	if !r.first(t, in) {
+		return
+	}
+	if t.View != "" {
+		r.follow(t.View, scope{definer: in.definer})
+		return
+	}
+	if !slices.Contains(r.tables, t) {
+		r.tables = append(r.tables, t)
+	}
+	r.readPolicies(t, in)
+}
+
+// call follows the functions that have a name.
+func (r *reach) call(schema, name string, in scope) {
+	for i := range r.db.Functions {
+		f := &r.db.Functions[i]
+		if f.Name != name || schema != "" && f.Schema != schema || !r.first(f, in) {
+			continue
+		}
+		inner := scope{function: f, definer: cmp.Or(f.Definer, in.definer), path: in.path}
+		for _, setting := range f.Settings {
+			if path, ok := strings.CutPrefix(setting, "search_path="); ok {
+				inner.path = path
+			}
+		}
+		switch f.Language {
+		case "c", "internal": // the functions of extensions compute; the check of locks finds others
+		case "sql", "plpgsql":
+			r.immutable = r.immutable || f.Immutable
+			r.follow(f.Body, inner)
+			r.follow(f.Defaults, inner)
+		default:
+			r.dynamic = cmp.Or(r.dynamic, f.Name+"() is written in "+f.Language)
+		}
+	}
+}
+
+var (
+	clockKeywords  = strings.Fields("current_timestamp current_date current_time localtime localtimestamp")
+	clockFunctions = strings.Fields("now clock_timestamp statement_timestamp transaction_timestamp timeofday age random")
+	clockStrings   = strings.Fields("now today tomorrow yesterday")
+	userKeywords   = strings.Fields("current_user current_role session_user pg_has_role has_table_privilege has_column_privilege")
+	queryFunctions = strings.Fields("query_to_xml table_to_xml dblink")
+	beforeTable    = strings.Fields("from join only table , (")
+)
+
+// text is the tokens of some SQL, without comments.
+type text []sqltext.Token
+
+func (s text) at(i int) sqltext.Token {
+	if i < 0 || i >= len(s) {
+		return sqltext.Token{}
+	}
+	return s[i]
+}
+
+// name returns the identifier at a position, or "".
+func (s text) name(i int) string {
+	switch t := s.at(i); t.Kind {
+	case sqltext.Word:
+		return strings.ToLower(t.Text)
+	case sqltext.QuotedName:
+		return t.Text
+	}
+	return ""
+}
+
+// follow notes what a text reads.
+func (r *reach) follow(sql string, in scope) {
+	where := ""
+	if in.function != nil {
+		where = " in " + in.function.Name + "()"
+	}
+	tokens, err := sqltext.Lex(sql, sqltext.PostgreSQL)
+	if err != nil {
+		r.dynamic = cmp.Or(r.dynamic, "unreadable SQL"+where)
+	}
+	s := text(slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment }))
+	for i, t := range s {
+		if t.Kind == sqltext.String && slices.Contains(clockStrings, strings.ToLower(t.Text)) && in.function != nil {
+			r.clock = cmp.Or(r.clock, t.Raw+where)
+		}
+		name := s.name(i)
+		if name == "" {
+			continue
+		}
+		r.words[name] = true
+		schema, start := "", i
+		if s.at(i - 1).Is(".") {
+			schema, start = s.name(i-2), i-2
+		}
+		called := s.at(i + 1).Is("(")
+		switch {
+		case called && slices.Contains(clockFunctions, name):
+			r.clock = cmp.Or(r.clock, name+"()"+where)
+		case t.Kind == sqltext.Word && slices.Contains(clockKeywords, name):
+			r.clock = cmp.Or(r.clock, name+where)
+		case t.Is("execute"), called && slices.Contains(queryFunctions, name):
+			r.dynamic = cmp.Or(r.dynamic, "dynamic SQL"+where)
+		case t.Kind == sqltext.Word && slices.Contains(userKeywords, name):
+			r.user = cmp.Or(r.user, name+where)
+		case called && name == "current_setting":
+			r.noteSetting(s, i+2, in)
+		}
+		if called {
+			r.call(schema, name, in)
+		} else if !s.at(i+1).Is(".") && slices.ContainsFunc(beforeTable, s.at(start-1).Is) {
+			for _, table := range r.find(schema, name, in) {
+				r.whole[table] = r.whole[table] || s.readsWholeRow(i, table)
+				r.table(table, in)
+			}
+		}
+	}
+}
+
+func (r *reach) noteSetting(s text, argument int, in scope) {
+	read := settingRead{bare: !s.at(argument - 4).Is("nullif")}
+	if in.function != nil {
+		read.schema = in.function.Schema
+	}
+	constant := slices.ContainsFunc([]string{")", ",", "::"}, s.at(argument+1).Is)
+	if s.at(argument).Kind == sqltext.String && constant {
+		read.name = strings.ToLower(s.at(argument).Text)
+	}
+	r.settings = append(r.settings, read)
+}
+
+// find returns the tables that a name may mean. Policies and views always name the schema.
+func (r *reach) find(schema, name string, in scope) (found []*survey.Table) {
+	schemas := []string{schema}
+	if schema == "" {
+		if in.function == nil {
+			return nil
+		}
+		schemas = strings.Split(strings.ReplaceAll(cmp.Or(in.path, "public, "+in.function.Schema), `"`, ""), ", ")
+	}
+	for _, t := range r.db.Tables {
+		if t.Table == name && slices.Contains(schemas, t.Schema) {
+			found = append(found, t)
+		}
+	}
+	return found
+}
+
+// readsWholeRow reports whether a text may read columns of the table at a position without naming
+// them: by *, by a natural join, under other names, or by passing the row to a function.
+func (s text) readsWholeRow(at int, t *survey.Table) bool {
+	declared := at + 1
+	if s.at(declared).Is("as") {
+		declared++
+	}
+	alias := s.name(declared)
+	if alias == "" || s.at(declared).Kind == sqltext.Word && slices.Contains(afterTable, alias) {
+		alias, declared = t.Table, at
+	}
+	if s.at(declared + 1).Is("(") {
+		return true
+	}
+	for i, token := range s {
+		switch {
+		case token.Is("natural"), token.Is("table"), token.Is("*") && !s.at(i-2).Is("count"):
+			return true
+		case s.name(i) != alias || i == declared || i == at:
+		case s.at(i + 1).Is("."):
+			if _, isColumn := t.Columns[s.name(i+2)]; !isColumn {
+				return true
+			}
+		case !s.declares(i):
+			return true
+		}
+	}
+	return false
+}
+
+// declares reports whether the name at a position is a table after FROM or JOIN, or its alias.
+func (s text) declares(i int) bool {
+	for range 5 { // schema . table AS alias
+		i--
+		if t := s.at(i); t.Is("from") || t.Is("join") {
+			return !s.at(i - 1).Is("distinct")
+		}
+		if s.name(i) == "" && !s.at(i).Is(".") || slices.ContainsFunc(afterTable, s.at(i).Is) {
+			break
+		}
+	}
+	return false
+}
+
+var afterTable = strings.Fields("where join inner left right full cross natural on using union intersect except group having order " +
+	"limit offset fetch for window into loop")
+
+// dependencies returns the tables that are read, with their columns.
+func (r *reach) dependencies() (all []Dependency) {
+	for _, t := range r.tables {
+		d := Dependency{Table: t.Name}
+		if !r.whole[t] && r.dynamic == "" && t.Def != nil {
+			d.Columns = []string{}
+			for _, c := range t.Def.Columns {
+				if r.words[c.Name] {
+					d.Columns = append(d.Columns, c.Name)
+				}
+			}
+		}
+		all = append(all, d)
+	}
+	return all
+}

@@ -1,0 +1,87 @@
+package rlsplan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// UnfollowedInterval is the longest time between two reads of a result whose policies read a table
+// that the change feed lacks. It is short, because a write to that table may revoke rows.
+const UnfollowedInterval = 5 * time.Second
+
+// planRereads notes and reports what the policies of a plan depend on that no change announces. It
+// adds the tables that PostgreSQL's evaluation reads to the change feed.
+func (pl *planner) planRereads(p *Plan, r *reach) error {
+	if p.Kind == Evaluated {
+		for _, d := range p.Depends {
+			if err := pl.follow(p, d.Table); err != nil {
+				return err
+			}
+		}
+	}
+	var cause string
+	switch {
+	case p.Clock, p.Kind == Evaluated && r.clock != "":
+		cause = "the clock (" + r.clock + ")"
+	case p.Kind == Evaluated:
+		cause = r.dynamic
+	}
+	if cause != "" {
+		p.Interval = cmp.Or(p.Interval, cause)
+		p.reportInterval(cause, "minute", "set every on its queries for another interval, or rewrite the policy")
+	}
+	return nil
+}
+
+// follow adds a table to the change feed, or notes in the plan that it cannot.
+func (pl *planner) follow(p *Plan, table row.Name) error {
+	if t := pl.db.Find(table); t != nil && pl.unpublished(t) {
+		p.cannotFollow(table, table.String()+", which is not in the publication", t.Publish)
+		return nil
+	}
+	err, asked := pl.followed[table]
+	if !asked {
+		_, err = pl.Database.Table(pl.ctx, table)
+		pl.followed[table] = err
+	}
+	if errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) {
+		p.cannotFollow(table, fmt.Sprintf("a table that cannot be followed (%v)", err), "make "+table.String()+" fit for replication, or rewrite the policy")
+		return nil
+	}
+	return err
+}
+
+func (p *Plan) cannotFollow(table row.Name, cause, fix string) {
+	p.Interval = cmp.Or(p.Interval, cause)
+	p.Unfollowed = append(p.Unfollowed, table)
+	p.reportInterval(cause, fmt.Sprint(UnfollowedInterval.Seconds(), " seconds"), fix)
+}
+
+func (p *Plan) reportInterval(cause, interval, fix string) {
+	p.report(CodeInterval, "its policies depend on "+cause+", so results are reread every "+interval+
+		", revoked rows may stay that long, and row guards that read it admit nobody", fix)
+}
+
+// unpublished reports whether a table stays out of the change feed until an operator adds it.
+func (pl *planner) unpublished(t *survey.Table) bool { return t.Publish != "" && !pl.AssumePublished }
+
+// unpublishedIn returns such a table that the policies reach and their translation names, or nil.
+func (pl *planner) unpublishedIn(r *reach, conditions []string) *survey.Table {
+	for _, t := range r.tables {
+		names := func(condition string) bool {
+			return strings.Contains(strings.ToLower(condition), strings.ToLower(t.Table))
+		}
+		if pl.unpublished(t) && slices.ContainsFunc(conditions, names) {
+			return t
+		}
+	}
+	return nil
+}

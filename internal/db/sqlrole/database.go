@@ -1,0 +1,82 @@
+package sqlrole
+
+import (
+	"context"
+
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Database is a database that has row-level security.
+type Database interface {
+	PolicyCatalog() Catalog
+}
+
+// Catalog reads what decides the access of roles. It changes nothing.
+type Catalog interface {
+	// Version returns a text that changes with policies, grants, roles, functions, views, triggers
+	// and columns, and when another role publishes a table. It waits for no lock.
+	Version(ctx context.Context) (string, error)
+	// Survey describes the database for two client roles.
+	Survey(ctx context.Context, role, anonymousRole string) (*survey.Database, error)
+	// Try runs a statement under an identity, in a read-only transaction. It returns nil if that
+	// succeeds. The error means that the database does not answer.
+	Try(ctx context.Context, id Identity, sql string) (*Failure, error)
+}
+
+// Failure is an error that PostgreSQL has raised.
+type Failure struct {
+	State, Message string
+	// InFunction means that the body of a function has raised it.
+	InFunction bool
+}
+
+// Snapshot is a snapshot that can read as another role.
+type Snapshot interface {
+	feed.BatchSnapshot
+	// Assume makes the following reads run under an identity, or, for nil, as Tidewire again.
+	Assume(ctx context.Context, id *Identity) error
+	// Batch runs statements in one round trip, and returns the results up to the first error.
+	Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error)
+	// Locked returns the tables that the transaction has read, apart from system catalogs.
+	Locked(ctx context.Context) ([]row.Name, error)
+}
+
+// Switcher is a write's transaction that can run its remaining statements under an identity.
+type Switcher interface {
+	// RunAs takes effect with the next statement. The transaction runs [CheckDeferred] and
+	// [ResetRole] before it stores the answer. Neither takes a round trip of its own.
+	RunAs(id Identity)
+}
+
+// Error marks the error of a statement that ran as a client role. A missing privilege is then a
+// verdict on the actor, and no fault of the server.
+type Error struct{ Err error }
+
+func (e Error) Error() string { return e.Err.Error() }
+func (e Error) Unwrap() error { return e.Err }
+
+// Unassumable means that Tidewire's role cannot switch to a client role.
+type Unassumable struct {
+	Role, User string
+	// Missing means that there is no such role.
+	Missing bool
+}
+
+func (u *Unassumable) Error() string {
+	if u.Missing {
+		return "there is no role " + u.Role
+	}
+	return u.User + " may not switch to the role " + u.Role
+}
+
+// Fix returns what an operator has to do.
+func (u *Unassumable) Fix() string {
+	grant := "GRANT " + survey.Quote(u.Role) + " TO " + survey.Quote(u.User)
+	if u.Missing {
+		return "name another role in postgres.row_security, or CREATE ROLE " + survey.Quote(u.Role) + "; " + grant
+	}
+	return grant
+}

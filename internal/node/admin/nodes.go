@@ -1,0 +1,40 @@
+package admin
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/node/webhooks"
+)
+
+// Node describes a node of the cluster.
+type Node struct {
+	Name        string   `json:"name"`
+	Build       string   `json:"build,omitempty"`
+	Reachable   bool     `json:"reachable"`
+	Connections int      `json:"connections"`
+	Channels    int      `json:"channels"`
+	Results     int      `json:"results"`
+	LagMs       *float64 `json:"lagMs,omitempty"` // nil without a database
+	// Webhooks is nil unless a webhook is declared.
+	Webhooks *webhooks.Status `json:"webhooks,omitempty"`
+}
+
+func (a *API) listNodes(r *http.Request) (any, error) {
+	stats := a.Sessions.Hub.Stats()
+	local := Node{Name: a.node(), Build: a.Sessions.Build, Reachable: true, Connections: stats.Conns, Channels: stats.Channels}
+	if a.Queries != nil {
+		local.Results, local.LagMs = a.Queries.Stats().Entries, new(milliseconds(a.Queries.Lag()))
+	}
+	if a.Webhooks != nil && a.Webhooks.Enabled() {
+		local.Webhooks = new(a.Webhooks.Status())
+	}
+	l := gather(a, r, []Node{local})
+	if l.Partial {
+		for _, n := range slices.Concat(a.Cluster.Nodes(), a.Cluster.Absent()) {
+			l.Items = append(l.Items, Node{Name: n.Name, Build: n.Build})
+		}
+	}
+	l.Items = merge(l.Items, func(n Node) string { return n.Name }, func(*Node, Node) {})
+	return l, nil
+}

@@ -1,0 +1,404 @@
+package documents
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/wire"
+)
+
+const (
+	// renewAhead is how long before its expiry a Hocuspocus client is asked for another token.
+	renewAhead = 30 * time.Second
+	// retryRefresh is the pause after a session's backend could not be asked.
+	retryRefresh = 5 * time.Second
+	// longestSession bounds the session id in an address.
+	longestSession = 64
+)
+
+// credential is a member's grant. Each document of a socket has its own, because a token may be
+// made for one document.
+type credential struct {
+	// deciding is held while the guards are asked again, so that answers apply in order.
+	deciding sync.Mutex
+
+	mu      sync.Mutex // guards below
+	grant   *access.Grant
+	askAt   time.Time // when to ask the client for a token; zero if not
+	checkAt time.Time // when to refresh the grant or to ask the guards; zero while that is queued
+}
+
+func (m *member) grant() *access.Grant {
+	m.credential.mu.Lock()
+	defer m.credential.mu.Unlock()
+	return m.credential.grant
+}
+
+func (m *member) setGrant(g *access.Grant) {
+	c := &m.credential
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.grant = g
+	c.askAt = time.Time{}
+	if m.socket.isHocuspocus() && !g.ExpiresAt.IsZero() && g.Refresh == nil {
+		c.askAt = g.ExpiresAt.Add(-min(renewAhead, time.Until(g.ExpiresAt)/2))
+	}
+}
+
+func (m *member) scheduleCheck() {
+	c := &m.credential
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	c.checkAt = now.Add(m.socket.service.cfg.ReauthorizeInterval)
+	switch g := c.grant; {
+	case g.Refresh == nil:
+	case g.Expired(now):
+		c.checkAt = now.Add(retryRefresh)
+	case g.Expired(c.checkAt):
+		c.checkAt = g.ExpiresAt
+	}
+}
+
+func (m *member) sweep(now time.Time) {
+	c := &m.credential
+	c.mu.Lock()
+	expired := c.grant.Expired(now) && c.grant.Refresh == nil
+	ask := !c.askAt.IsZero() && !now.Before(c.askAt)
+	if ask {
+		c.askAt = time.Time{}
+	}
+	check := !c.checkAt.IsZero() && !now.Before(c.checkAt)
+	if check {
+		c.checkAt = time.Time{}
+	}
+	c.mu.Unlock()
+	k := m.socket
+	if expired {
+		k.close(closeUnauthorized, "the token has expired")
+		return
+	}
+	if ask {
+		k.send(m.address, []byte{typeAuth, authToken})
+	}
+	if check {
+		k.conn.Must(laneAccess, func() {
+			if m.grant().Expired(time.Now()) {
+				m.refreshGrant(k.service.ctx)
+			}
+			m.recheck(k.service.ctx)
+		})
+	}
+}
+
+// authenticate opens a document for a Hocuspocus client, or renews its grant. An empty token leaves
+// the handshake's own credentials, such as a cookie.
+func (k *socket) authenticate(address, token string) {
+	s := k.service
+	name, session, _ := strings.Cut(address, "\x00")
+	if len(session) > longestSession {
+		k.deny(address, "the session id is too long")
+		return
+	}
+	r := k.request.Clone(k.request.Context())
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	admission := s.cfg.Admissions.Begin()
+	defer admission.End()
+	var grant *access.Grant
+	err := s.cfg.Door.Check(r, func() (err error) {
+		grant, err = s.cfg.Door.Client(r)
+		return err
+	})
+	m := k.member(address)
+	switch {
+	case err != nil && m != nil && isFinal(err):
+		m.revoke(err)
+	case err != nil && m != nil: // the old token may last until the provider reconnects
+	case err != nil:
+		k.refuse(address, err)
+	case !k.identify(grant, admission):
+	case m == nil:
+		k.open(address, name, grant)
+	default:
+		m.setGrant(orAnonymous(grant))
+		m.recheck(s.ctx)
+		m.announceScope()
+	}
+}
+
+func orAnonymous(g *access.Grant) *access.Grant {
+	if g == nil {
+		return &access.Grant{}
+	}
+	return g
+}
+
+// identify binds a socket to its actor. It closes the socket and reports false if it has another.
+func (k *socket) identify(grant *access.Grant, admission *access.Admission) bool {
+	actor := orAnonymous(grant).Actor.ID
+	k.mu.Lock()
+	if k.actor == nil {
+		k.actor = &actor
+	}
+	same := *k.actor == actor
+	k.mu.Unlock()
+	switch {
+	case !same:
+		k.expel(closeUnauthorized, "all documents of a socket must have the same actor")
+	case admission.Disconnected(actor):
+		k.expel(closeDisconnected, "disconnected")
+	default:
+		k.conn.CloseAfter(0, 0, "")
+		return true
+	}
+	return false
+}
+
+// expel closes a socket, and drops the edits that are not yet being committed.
+func (k *socket) expel(code uint16, reason string) {
+	k.expelled.Store(true)
+	k.close(code, reason)
+}
+
+// isFinal tells a no from a failure to decide.
+func isFinal(err error) bool {
+	e, ok := errors.AsType[*wire.Error](err)
+	return ok && (e.Code == wire.CodeTopicForbidden || e.Code == wire.CodeSocketUnauthenticated || e.Code == wire.CodeChannelInvalid)
+}
+
+func (k *socket) refuse(address string, err error) {
+	e, told := errors.AsType[*wire.Error](err)
+	switch {
+	case isFinal(err):
+		k.deny(address, e.Message)
+	case told:
+		k.close(closeTryAgain, e.Message)
+	case errors.Is(err, errMemory):
+		k.close(closeTryAgain, err.Error())
+	default:
+		k.close(closeTryAgain, "the document could not be read")
+	}
+}
+
+func (k *socket) deny(address, reason string) {
+	k.service.stats.denied.Add(1)
+	if k.isHocuspocus() {
+		k.send(address, authMessage(authDenied, reason))
+	} else {
+		k.close(closeForbidden, reason)
+	}
+}
+
+// revoke ends a membership because of a guard's answer.
+func (m *member) revoke(err error) {
+	if m.gone.Load() {
+		return
+	}
+	m.guardWrites.Store(false)
+	m.leave()
+	k := m.socket
+	k.refuse(m.address, err)
+	if k.isHocuspocus() && isFinal(err) {
+		k.send(m.address, yupdate.AppendBytes([]byte{typeClose}, wire.AsError(err).Message))
+	}
+}
+
+func (k *socket) open(address, name string, grant *access.Grant) {
+	s := k.service
+	grant = orAnonymous(grant)
+	m := &member{socket: k, address: address, name: name, actor: grant.Actor.ID}
+	m.setGrant(grant)
+	rechecks := s.stats.rechecks.Load()
+	err := m.acquire()
+	if err == nil && !m.join() {
+		err = errors.New("the document was closed")
+	}
+	if err != nil {
+		m.release()
+		k.refuse(address, err)
+		return
+	}
+	m.scheduleCheck()
+	changed := rowguard.WatcherFunc(func() { k.conn.Must(laneAccess, m.review) })
+	m.read.Watch(changed)
+	m.write.Watch(changed)
+	if s.stats.rechecks.Load() != rechecks || isRevoked(grant) { // while the member could not be found
+		m.recheck(s.ctx)
+	}
+	m.review()
+	m.sendAllCursors()
+}
+
+func isRevoked(g *access.Grant) bool { return g.Revoked != nil && g.Revoked() }
+
+// acquire asks the guards, and then loads the document.
+func (m *member) acquire() error {
+	k := m.socket
+	s := k.service
+	if !wire.ValidChannel(m.name) {
+		return wire.Errorf(wire.CodeChannelInvalid, "%.64q is not a valid document name", m.name)
+	}
+	if len(k.allMembers()) >= documentsPerSocket {
+		return wire.Errorf(wire.CodeTopicForbidden, "a socket may have %d documents open", documentsPerSocket)
+	}
+	decl, params, declared := s.rules.Match(m.name)
+	if !declared {
+		return s.rules.Undeclared()
+	}
+	m.decl.Store(decl)
+	ctx, cancel := context.WithTimeout(s.ctx, loadTimeout)
+	defer cancel()
+	if err := m.askGuard(ctx, decl, params); err != nil {
+		return err
+	}
+	request := rowguard.Request{Rule: decl.rule, Name: m.name, Actor: m.grant().Actor, Action: access.Subscribe, Client: k.client}
+	if m.actor != "" {
+		request.Client = "actor " + m.actor
+	}
+	var err error
+	m.read, err = s.Rows.Guards.Open(ctx, request)
+	if err == nil && decl.Row.Write != "" {
+		request.Action = access.Publish
+		m.write, err = s.Rows.Guards.Open(ctx, request)
+	}
+	if err != nil {
+		return err
+	}
+	if err := m.read.Sync(ctx); err != nil {
+		return err
+	}
+	if m.write != nil {
+		if err := m.write.Confirm(ctx); err != nil && !access.Denied(err) {
+			return err
+		}
+	}
+	m.doc, err = s.openDocument(ctx, decl, m.name)
+	return err
+}
+
+// askGuard asks the ordinary guard about reading, and notes its answer about writing.
+func (m *member) askGuard(ctx context.Context, decl *declaration, params map[string]string) error {
+	gate := m.socket.service.cfg.Gate
+	question := access.Access{Actor: m.grant().Actor, Channel: m.name, Params: params}
+	if err := gate.Ask(ctx, &decl.guard, "document", question, access.Subscribe); err != nil || decl.Row.Write == "" {
+		return err
+	}
+	err := gate.Ask(ctx, &decl.guard, "document", question, access.Publish)
+	if err != nil && !access.Denied(err) {
+		return err
+	}
+	m.guardWrites.Store(err == nil)
+	return nil
+}
+
+// recheck applies the present declaration and grant. A guard that cannot decide changes nothing.
+func (m *member) recheck(ctx context.Context) {
+	m.credential.deciding.Lock()
+	defer m.credential.deciding.Unlock()
+	defer m.scheduleCheck()
+	k := m.socket
+	if m.gone.Load() {
+		return
+	}
+	if isRevoked(m.grant()) {
+		k.expel(closeUnauthorized, "credential revoked")
+		return
+	}
+	decl, params, declared := k.service.rules.Match(m.name)
+	if !declared {
+		m.revoke(k.service.rules.Undeclared())
+		return
+	}
+	if old := m.decl.Load(); !decl.rule.Equal(old.rule) || decl.Updates != old.Updates {
+		k.expel(closeResend, "the document was redeclared")
+		return
+	}
+	m.decl.Store(decl)
+	m.doc.decl.Store(decl)
+	if err := m.askGuard(access.Again(ctx), decl, params); access.Denied(err) {
+		m.revoke(err)
+		return
+	}
+	m.read.SetActor(ctx, m.grant().Actor)
+	m.write.SetActor(ctx, m.grant().Actor)
+	m.review()
+}
+
+// refreshGrant asks whoever made a session's grant. If that fails, the old one stays.
+func (m *member) refreshGrant(ctx context.Context) {
+	s := m.socket.service
+	old := m.grant()
+	if old.Refresh == nil {
+		return
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			s.cfg.Logger.Error("credential refresh panicked", "panic", p)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	defer cancel()
+	next, err := old.Refresh(ctx)
+	switch {
+	case m.grant() != old:
+	case err != nil:
+		s.log.Warn("credential refresh failed; keeping the document open", fmt.Sprint(err))
+	case next == nil || next.Actor.ID != m.actor:
+		m.socket.expel(closeUnauthorized, "grant withdrawn")
+	default:
+		m.setGrant(next)
+	}
+}
+
+func (m *member) mayWrite() bool { return m.guardWrites.Load() && m.write.Answer() == nil }
+
+// review tells the client what the guards' present answers mean for it.
+func (m *member) review() {
+	m.reviewing.Lock()
+	defer m.reviewing.Unlock()
+	if m.gone.Load() {
+		return
+	}
+	err := m.read.Answer()
+	if failed := m.write.Answer(); err == nil && !access.Denied(failed) {
+		err = failed
+	}
+	if err != nil {
+		m.revoke(err)
+		return
+	}
+	now := readOnly
+	writes := m.mayWrite()
+	m.doc.mu.Lock()
+	if writes && m.overflow == 0 {
+		now = readWrite
+	}
+	changed := now != m.scope
+	resend := now == readWrite && m.rejected
+	m.scope = now
+	m.doc.mu.Unlock()
+	if resend {
+		// Another exchange of vectors on this socket would leave the provider's count of unsynced
+		// changes too high for good.
+		m.socket.close(closeResend, "write access was granted")
+	} else if changed {
+		m.announceScope()
+	}
+}
+
+func (m *member) announceScope() {
+	m.doc.mu.Lock()
+	defer m.doc.mu.Unlock()
+	if m.socket.isHocuspocus() && !m.gone.Load() {
+		m.socket.send(m.address, authMessage(authGranted, string(m.scope)))
+	}
+}

@@ -1,0 +1,449 @@
+package documents
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// document is the node's copy of one document. Several names may lead to it.
+type document struct {
+	service *Service
+	name    string // by which it was first opened
+	key     []row.Value
+	decl    atomic.Pointer[declaration] // of the member that joined last
+	loaded  chan struct{}               // closed by the pump after the first load
+	loadErr error                       // set before loaded is closed
+	room    room
+
+	// Guarded by the mu of the service's tables.
+	table  *table
+	users  int
+	anchor row.Value
+
+	inbox inbox
+
+	mu      sync.Mutex // guards below, and the fields of members that say so
+	state   *yupdate.Update
+	members []*member // replaced, never changed
+	cursors cursors
+	size    int  // bounds the length of the state's encoding
+	packed  int  // that length when it was last measured
+	inexact bool // the state has changed since
+	// unsettled bounds the growth by edits that are accepted and not yet committed.
+	unsettled int
+	charged   int // what the state and the cursors count toward the node's memory
+	closed    bool
+	upkeep    upkeep
+}
+
+// inbox is the work of a document's pump, a goroutine that exists while there is some.
+type inbox struct {
+	mu      sync.Mutex // guards below; taken after the mu of a document or of the tables
+	rows    []row.Row  // pairs of id and data
+	bytes   int
+	stale   bool // the rows must be read again
+	moved   bool // cursors have changed
+	pumping bool
+}
+
+// rowOverhead is about what a row or a message takes in a queue, beside its data.
+const rowOverhead = 128
+
+// arrive queues a row from the feed. If the pump is far behind, it reads the table instead.
+func (d *document) arrive(r row.Row) {
+	in := &d.inbox
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	size := len(r[1].Text()) + rowOverhead
+	if in.bytes > d.decl.Load().MaxBytes || !d.service.hasRoom(size) {
+		in.stale = true
+	} else {
+		in.rows = append(in.rows, r)
+		in.bytes += size
+		d.service.memory.Add(int64(size))
+	}
+	d.wakeLocked()
+}
+
+func (d *document) reread() {
+	d.inbox.mu.Lock()
+	defer d.inbox.mu.Unlock()
+	d.inbox.stale = true
+	d.wakeLocked()
+}
+
+func (d *document) cursorsMoved() {
+	d.inbox.mu.Lock()
+	defer d.inbox.mu.Unlock()
+	d.inbox.moved = true
+	d.wakeLocked()
+}
+
+func (d *document) wakeLocked() {
+	if !d.inbox.pumping {
+		d.inbox.pumping = true
+		d.service.spawn(d.pump)
+	}
+}
+
+// pump applies the inbox and tells the members. Work that arrives meanwhile is merged into one
+// message.
+func (d *document) pump() {
+	in := &d.inbox
+	for {
+		in.mu.Lock()
+		rows, bytes, stale, moved := in.rows, in.bytes, in.stale, in.moved
+		in.rows = nil
+		in.stale = false
+		in.moved = false
+		idle := len(rows) == 0 && !stale && !moved
+		in.pumping = !idle
+		in.mu.Unlock()
+		if idle {
+			return
+		}
+		if stale {
+			d.refresh()
+		} else if len(rows) > 0 {
+			d.apply(rows)
+		}
+		if moved {
+			d.sendCursors()
+		}
+		in.mu.Lock()
+		in.bytes -= bytes
+		in.mu.Unlock()
+		d.service.memory.Add(-int64(bytes))
+	}
+}
+
+// merge returns the union of rows. It skips those that a backend has filled with something else.
+func (d *document) merge(rows []row.Row) (merged *yupdate.Update, invalid []row.Value) {
+	for _, r := range rows {
+		update, err := yupdate.Parse([]byte(r[1].Text()))
+		switch {
+		case err != nil:
+			invalid = append(invalid, r[0])
+			d.service.stats.invalidRows.Add(1)
+			d.service.log.Warn("skipping a row that is not a Yjs update", fmt.Sprintf("document %q, row %v: %v", d.name, r[0], err))
+		case merged == nil:
+			merged = update
+		default:
+			merged.Add(update)
+		}
+	}
+	if merged == nil {
+		merged = &yupdate.Update{}
+	}
+	return merged, invalid
+}
+
+func (d *document) apply(rows []row.Row) {
+	merged, _ := d.merge(rows)
+	d.mu.Lock()
+	if d.state == nil {
+		d.mu.Unlock()
+		return
+	}
+	added := d.state.Add(merged)
+	// A row that adds nothing is usually the result of a compaction.
+	if !added.IsEmpty() {
+		d.upkeep.count(rows)
+		d.size += added.Growth()
+		d.inexact = true
+	}
+	if d.size > 2*d.packed+repackSlack {
+		d.repackLocked()
+	}
+	d.chargeLocked()
+	audience := d.audienceLocked(rows)
+	d.compactIfDueLocked()
+	d.mu.Unlock()
+	if !added.IsEmpty() {
+		d.broadcast(audience, syncMessage(syncUpdate, added.Encode()))
+	}
+	if !d.service.hasRoom(0) { // backends and other nodes can make a document grow
+		d.closeMembers(closeTryAgain, errMemory.Error())
+	}
+}
+
+// audienceLocked leaves out the author of a single row, who needs no echo.
+func (d *document) audienceLocked(rows []row.Row) []*member {
+	audience := make([]*member, 0, len(d.members))
+	for _, m := range d.members {
+		if len(rows) > 1 || m.lastRow != rows[0][1].Text() {
+			audience = append(audience, m)
+		}
+	}
+	return audience
+}
+
+// repackSlack keeps small documents from being repacked all the time. Large ones are repacked when
+// their bound has doubled, so the cost for each edit is constant.
+const repackSlack = 16 << 10
+
+// repackLocked measures the state, and frees the content that was deleted.
+func (d *document) repackLocked() {
+	if !d.inexact {
+		return
+	}
+	data := d.state.Encode()
+	if state, err := yupdate.Parse(data); err == nil {
+		d.state = state
+	}
+	d.size = len(data)
+	d.packed = len(data)
+	d.inexact = false
+	d.chargeLocked()
+}
+
+// documentOverhead is about what an empty document takes.
+const documentOverhead = 2 << 10
+
+func (d *document) chargeLocked() {
+	now := 0
+	if d.state != nil {
+		now = documentOverhead + d.state.Footprint() + d.cursors.bytes
+	}
+	d.service.memory.Add(int64(now - d.charged))
+	d.charged = now
+}
+
+// broadcast sends data that the feed has delivered, or that the row guards' barrier has passed.
+func (d *document) broadcast(audience []*member, message []byte) {
+	s := d.service
+	ctx, cancel := s.Rows.Guards.Deadline(s.ctx)
+	defer cancel()
+	ordered := s.awaitOrders(ctx)
+	for _, m := range audience {
+		if ordered != nil {
+			m.socket.close(closeTryAgain, "the cluster engine is unavailable")
+		} else if m.confirm(ctx) == nil {
+			m.deliver(message)
+		}
+	}
+}
+
+// awaitOrders returns when the node has applied the revocations that other nodes were asked for.
+func (s *Service) awaitOrders(ctx context.Context) error {
+	if s.cfg.Barrier == nil {
+		return nil
+	}
+	return s.cfg.Barrier.Wait(ctx, s.cfg.Barrier.Take())
+}
+
+// loadTimeout bounds the read and the compaction of one document.
+const loadTimeout = 30 * time.Second
+
+// enterLoad takes a place among the loads. The caller calls leave.
+func (s *Service) enterLoad() (ctx context.Context, leave func(), err error) {
+	ctx, cancel := context.WithTimeout(s.ctx, loadTimeout)
+	select {
+	case s.loads <- struct{}{}:
+		return ctx, func() {
+			<-s.loads
+			cancel()
+		}, nil
+	case <-ctx.Done():
+		cancel()
+		return nil, nil, ctx.Err()
+	}
+}
+
+// refresh reads the table. After a failure the copy may lack rows, so its members must start over.
+func (d *document) refresh() {
+	err := d.load()
+	if err != nil {
+		d.service.log.Warn("a document could not be read", fmt.Sprintf("%q: %v", d.name, err))
+		d.discard()
+		d.closeMembers(closeTryAgain, "the document could not be read")
+	}
+	select {
+	case <-d.loaded:
+	default:
+		d.loadErr = err
+		close(d.loaded)
+	}
+}
+
+func (d *document) load() error {
+	if d.isClosed() {
+		return nil
+	}
+	fresh, rows, err := d.readRows()
+	if err != nil {
+		return err
+	}
+	// A snapshot can be ahead of the feed, and so of the row guards.
+	guards := d.service.Rows.Guards
+	ctx, cancel := guards.Deadline(d.service.ctx)
+	defer cancel()
+	if err := guards.Wait(ctx, guards.Ticket()); err != nil {
+		return err
+	}
+	return d.replace(fresh, rows)
+}
+
+func (d *document) readRows() (*yupdate.Update, []row.Row, error) {
+	s := d.service
+	ctx, leave, err := s.enterLoad()
+	if err != nil {
+		return nil, nil, err
+	}
+	defer leave()
+	l, err := s.layoutOf(ctx, d.decl.Load())
+	if err != nil {
+		return nil, nil, err
+	}
+	rows, err := s.read(ctx, l.selectRows(d.key))
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(rows) > 0 {
+		slices.SortStableFunc(rows, func(a, b row.Row) int { return len(b[1].Text()) - len(a[1].Text()) })
+		s.tables.setAnchor(d, rows[0][0])
+	}
+	merged, _ := d.merge(rows)
+	return merged, rows, nil
+}
+
+// replace takes the state of a snapshot, which includes all that the feed has delivered.
+func (d *document) replace(fresh *yupdate.Update, rows []row.Row) error {
+	d.mu.Lock()
+	old := d.state
+	switch {
+	case d.closed:
+		d.mu.Unlock()
+		return nil
+	case old == nil && !d.service.mayOpen(fresh.Footprint()):
+		d.mu.Unlock()
+		return errMemory
+	}
+	var missed []byte
+	lost := old != nil && !old.Without(fresh).IsEmpty()
+	if old != nil {
+		if news := fresh.Without(old); !news.IsEmpty() {
+			missed = news.Encode()
+		}
+	}
+	d.state = fresh
+	d.inexact = true
+	if len(rows) == 1 { // it is compacted already, so opening need not wait for a measurement
+		d.size = len(rows[0][1].Text())
+		d.packed = d.size
+		d.chargeLocked()
+	} else {
+		d.repackLocked()
+	}
+	d.upkeep.recount(rows)
+	d.compactIfDueLocked()
+	members := d.members
+	d.mu.Unlock()
+	if lost {
+		// The database was restored, or rows were deleted. Later edits would depend on what is
+		// missing, so the editors must send it again.
+		d.closeMembers(closeResend, "the table has lost edits")
+	} else if missed != nil {
+		d.broadcast(members, syncMessage(syncUpdate, missed))
+	}
+	return nil
+}
+
+func (d *document) isClosed() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.closed
+}
+
+// discard frees the copy for good. Nobody can join afterwards.
+func (d *document) discard() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.closed = true
+	d.state = nil
+	d.chargeLocked()
+}
+
+func (d *document) closeMembers(code uint16, reason string) {
+	d.mu.Lock()
+	members := d.members
+	d.mu.Unlock()
+	for _, m := range members {
+		m.socket.close(code, reason)
+	}
+}
+
+// openDocument returns the loaded document of a name. The caller must release it.
+func (s *Service) openDocument(ctx context.Context, decl *declaration, name string) (*document, error) {
+	l, err := s.layoutOf(ctx, decl)
+	if err != nil {
+		s.log.Warn("a document could not be read", fmt.Sprintf("%q: %v", name, err))
+		return nil, err
+	}
+	key, err := s.cfg.Engine.KeyValues(ctx, decl.Row.Entity, decl.rule.KeyOf(name))
+	if err != nil {
+		return nil, err
+	}
+	d, created := s.tables.acquire(l, key, func() *document {
+		d := &document{service: s, name: name, key: key, loaded: make(chan struct{})}
+		d.decl.Store(decl)
+		d.room.log = roomLog(l.Updates.Name, key)
+		return d
+	})
+	d.decl.Store(decl)
+	if created {
+		d.reread()
+		d.enterRoom()
+	}
+	select {
+	case <-d.loaded:
+		err = d.loadErr
+	case <-s.ctx.Done():
+		err = s.ctx.Err()
+	}
+	if err != nil {
+		d.release()
+		return nil, err
+	}
+	return d, nil
+}
+
+func (d *document) release() {
+	if !d.service.tables.release(d) {
+		return
+	}
+	d.mu.Lock()
+	d.compactFinallyLocked()
+	d.mu.Unlock()
+	d.discard()
+	d.leaveRoom()
+}
+
+// sweep does what depends on time alone.
+func (d *document) sweep(now time.Time) {
+	d.mu.Lock()
+	expired := d.cursors.expire(now)
+	var unblocked []*member
+	for _, m := range d.members {
+		if d.state != nil && m.overflow > 0 {
+			d.repackLocked()
+			if m.withdrew || d.size+m.overflow <= m.decl.Load().MaxBytes {
+				unblocked = append(unblocked, m)
+			}
+		}
+	}
+	d.mu.Unlock()
+	if expired {
+		d.cursorsMoved()
+	}
+	for _, m := range unblocked {
+		m.socket.close(closeResend, "the document has room again")
+	}
+}

@@ -1,0 +1,316 @@
+// Package documents serves Yjs documents whose edits are rows in the application's database.
+//
+// A socket speaks the protocol of Hocuspocus or of y-websocket. It has a member in each document
+// that it has open, and a document is the node's merged copy of the rows.
+//
+// # Durability
+//
+// An edit takes this path: the socket's inbox, the member's batch, a group commit, the
+// acknowledgement. It reaches the copy, and so the other members, only through the change feed.
+// Nobody therefore sees an edit that is not committed. Updates are idempotent and commute, so no
+// node owns a document, and after any failure the socket is closed and its provider sends again
+// what the table lacks.
+//
+// # Access
+//
+// A batch is stored only if the row guard allows it after a barrier that began after its last edit
+// arrived. Data is sent only after the reader's row guard has applied all that was committed before
+// that data, and after the cluster's barrier.
+//
+// # Bounds
+//
+// Copies, batches and large messages count toward [Config.MemoryBytes]. A socket whose inbox or
+// queue holds more than three of the largest documents is closed with 1013.
+package documents
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/barrier"
+	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/db/feedtap"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/ratelog"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/stream"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// Options are those of tidewire.DocumentOptions.
+type Options struct {
+	Guard    access.Guard
+	Row      *access.RowGuard
+	Updates  string
+	Touch    string
+	MaxBytes int
+}
+
+const (
+	defaultMaxBytes = 8 << 20
+	// largestMaxBytes bounds [Options].MaxBytes, because a document travels as one message.
+	largestMaxBytes = 64 << 20
+)
+
+// Check finds the errors that need no database.
+func (o Options) Check() error {
+	switch {
+	case o.Row == nil:
+		return errors.New("row is missing: a document belongs to a row of an entity")
+	case o.Row.NoBarrier:
+		return errors.New("row: the barrier cannot be turned off for a document")
+	case o.Updates == "":
+		return errors.New("updates is missing: it names the table that stores the edits")
+	case o.MaxBytes < 0 || o.MaxBytes > largestMaxBytes:
+		return fmt.Errorf("max_bytes is %d, want at most %d", o.MaxBytes, largestMaxBytes)
+	}
+	return nil
+}
+
+// Config connects a [Service] with its node.
+type Config struct {
+	// Database, Engine and Catalog are nil on a node without a database.
+	Database feed.Database
+	Engine   feedtap.Engine
+	Catalog  func(context.Context) query.Catalog
+	// Shared and Barrier are nil on a node that is alone.
+	Shared  stream.Store
+	Barrier *barrier.Barrier
+
+	Door       *access.Door
+	Gate       *access.Gate
+	Admissions *access.Admissions
+	// Requests paces the messages whose answers are expensive.
+	Requests *budget.Clients
+	// Hub has the timing and the limit of connections for the service's own hub.
+	Hub hub.Options
+
+	MemoryBytes                                int
+	Timeout, HelloTimeout, ReauthorizeInterval time.Duration
+	Logger                                     *slog.Logger
+}
+
+// Service serves the documents of a node. Its methods may be called from any goroutine.
+type Service struct {
+	// Rows is the link to the node's row guards.
+	Rows rowguard.Link
+
+	cfg      Config
+	log      *ratelog.Logger
+	rules    *access.Rules[*declaration]
+	needed   chan struct{} // closed by the first declaration
+	hub      *hub.Hub      // set before needed is closed
+	enable   sync.Once
+	loads    chan struct{} // has an element for each load or compaction in progress
+	largest  atomic.Int64  // the largest MaxBytes
+	memory   atomic.Int64
+	resets   atomic.Uint64 // of the feed
+	stats    counters
+	commits  committer
+	laggards laggards
+	touches  toucher
+	tables   tables
+
+	ctx   context.Context // ends with Run
+	stop  context.CancelFunc
+	tasks sync.WaitGroup
+
+	mu       sync.Mutex // guards below; nothing is locked under it
+	declared []*declaration
+	sockets  map[*socket]struct{}
+}
+
+// declaration is one pattern. It belongs to no service, so that a reload can move it.
+type declaration struct {
+	Options
+	pattern string
+	guard   access.Declared
+	rule    *rowguard.Rule
+	layout  atomic.Pointer[layout]
+}
+
+// maxLoads bounds the documents that are read or compacted at the same time.
+const maxLoads = 4
+
+// New returns a service without declarations. It starts nothing: see [Service.Run].
+func New(cfg Config) *Service {
+	s := &Service{
+		cfg: cfg, log: ratelog.New(cfg.Logger), rules: access.NewRules[*declaration]("document", cfg.Logger),
+		needed: make(chan struct{}), loads: make(chan struct{}, maxLoads), sockets: map[*socket]struct{}{},
+	}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.commits.wake = make(chan struct{}, 1)
+	s.Rows.RuleOf = func(name string) *rowguard.Rule {
+		if d, _, ok := s.rules.Match(name); ok {
+			return d.rule
+		}
+		return nil
+	}
+	return s
+}
+
+// Declare declares the documents that match a pattern.
+func (s *Service) Declare(pattern string, o Options) error {
+	o.MaxBytes = cmp.Or(o.MaxBytes, defaultMaxBytes)
+	d := &declaration{Options: o, pattern: pattern, guard: access.Declared{Guard: o.Guard}}
+	if err := o.Check(); err != nil {
+		return d.invalid("%v", err)
+	}
+	var err error
+	d.rule, err = s.Rows.Guards.Declare("document", pattern, o.Row)
+	if err != nil {
+		return err
+	}
+	if err := s.rules.Declare(pattern, d); err != nil {
+		return err
+	}
+	s.setDeclared(append(s.declarations(), d))
+	return nil
+}
+
+func (d *declaration) invalid(format string, args ...any) error {
+	return wire.Errorf(wire.CodeConfigInvalid, "document %q: "+format, append([]any{d.pattern}, args...)...)
+}
+
+func (s *Service) declarations() []*declaration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.declared)
+}
+
+func (s *Service) setDeclared(all []*declaration) {
+	s.mu.Lock()
+	s.declared = all
+	s.mu.Unlock()
+	if len(all) == 0 {
+		return
+	}
+	largest := slices.MaxFunc(all, func(a, b *declaration) int { return cmp.Compare(a.MaxBytes, b.MaxBytes) })
+	s.largest.Store(int64(largest.MaxBytes))
+	s.enable.Do(func() {
+		s.hub = newHub(s.cfg.Hub)
+		s.cfg.Engine.Tap(tap{s})
+		close(s.needed)
+	})
+}
+
+// Enabled reports whether a document was ever declared.
+func (s *Service) Enabled() bool {
+	select {
+	case <-s.needed:
+		return true
+	default:
+		return false
+	}
+}
+
+// Verify returns an error if a declaration does not fit its tables. It passes over those that an
+// unavailable database keeps it from checking, which are checked when they are used.
+func (s *Service) Verify(ctx context.Context) error {
+	var invalid []error
+	for _, d := range s.declarations() {
+		if _, err := s.layoutOf(ctx, d); errors.Is(err, ErrUnfit) {
+			invalid = append(invalid, d.invalid("%v", err))
+		}
+	}
+	return errors.Join(invalid...)
+}
+
+// Redeclare takes the declarations of a service that has never run. The caller then calls
+// [Service.ReauthorizeAll].
+func (s *Service) Redeclare(from *Service) {
+	all := from.declarations()
+	for _, d := range all {
+		d.layout.Store(nil)
+	}
+	s.setDeclared(all)
+	s.rules.Replace(from.rules)
+}
+
+// Run serves until ctx ends. It does nothing until there is a declaration.
+func (s *Service) Run(ctx context.Context) error {
+	defer s.stopTasks()
+	select {
+	case <-s.needed:
+	case <-ctx.Done():
+		return nil
+	}
+	if err := s.Verify(ctx); err != nil {
+		return err
+	}
+	s.spawn(s.runCommits)
+	s.spawn(s.runTouches)
+	s.spawn(s.runSweeps)
+	defer context.AfterFunc(ctx, s.stop)() // the hub waits for tasks, which may wait for the database
+	return s.hub.Run(ctx)
+}
+
+// spawn runs a function in the background, unless the service has stopped.
+func (s *Service) spawn(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() == nil {
+		s.tasks.Go(f)
+	}
+}
+
+func (s *Service) stopTasks() {
+	s.mu.Lock()
+	s.stop()
+	s.mu.Unlock()
+	s.tasks.Wait()
+}
+
+// sleep reports false if the service stops first.
+func (s *Service) sleep(d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-s.ctx.Done():
+		return false
+	}
+}
+
+func (s *Service) allSockets() []*socket {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.sockets))
+}
+
+// sweepInterval is the precision of expiry and of keepalives.
+const sweepInterval = time.Second
+
+func (s *Service) runSweeps() {
+	for s.sleep(sweepInterval) {
+		now := time.Now()
+		for _, d := range s.tables.documents() {
+			d.sweep(now)
+		}
+		for _, k := range s.allSockets() {
+			k.sweep(now)
+		}
+	}
+}
+
+// hasRoom reports whether the node can hold more bytes.
+func (s *Service) hasRoom(bytes int) bool {
+	return s.memory.Load()+int64(bytes) <= int64(s.cfg.MemoryBytes)
+}
+
+// mayOpen keeps a quarter of the memory for the edits of the documents that are open.
+func (s *Service) mayOpen(bytes int) bool { return s.hasRoom(bytes + s.cfg.MemoryBytes/4) }
+
+var errMemory = errors.New("the node's memory for documents is full (limits.document_bytes)")

@@ -1,0 +1,154 @@
+package documents
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// ErrUnfit is wrapped by the errors that say why tables cannot store a declaration's documents.
+var ErrUnfit = errors.New("the table cannot store documents")
+
+type unfitError struct{ error }
+
+func (e unfitError) Unwrap() []error { return []error{ErrUnfit, e.error} }
+
+func unfit(format string, args ...any) error { return unfitError{fmt.Errorf(format, args...)} }
+
+const dataColumn = "data"
+
+// Tables are where the documents of a declaration are stored.
+type Tables struct {
+	Entity, Updates *row.Table
+	// Reference has the columns of Updates that refer to the key of Entity, in that key's order.
+	Reference []string
+}
+
+// Describe checks the tables of a declaration. An error that does not wrap [ErrUnfit] means that
+// the database is unavailable. Entity is set whenever it was found.
+func Describe(catalog query.Catalog, engine row.Engine, o Options) (t Tables, err error) {
+	entity, known := catalog.Entities[o.Row.Entity]
+	if !known {
+		return t, unfit("row: there is no entity %q", o.Row.Entity)
+	}
+	t.Entity, err = describe(catalog, "row", row.ParseName(engine, entity.From))
+	if err != nil {
+		return t, err
+	}
+	t.Updates, err = describe(catalog, "updates", row.ParseName(engine, o.Updates))
+	if err != nil {
+		return t, err
+	}
+	if catalog.ForeignKeys == nil {
+		return t, unfit("documents need a PostgreSQL or SQLite database")
+	}
+	keys, err := catalog.ForeignKeys(t.Updates.Name)
+	if err != nil {
+		return t, err
+	}
+	t.Reference, err = t.findReference(keys)
+	if err != nil {
+		return t, err
+	}
+	if err := t.checkColumns(); err != nil {
+		return t, err
+	}
+	return t, t.checkTouch(o.Touch)
+}
+
+func describe(catalog query.Catalog, key string, name row.Name) (*row.Table, error) {
+	table, err := catalog.Table(name)
+	if errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) {
+		return nil, unfit("%s: %w", key, err)
+	}
+	return table, err
+}
+
+func (t Tables) findReference(keys []sqlinfo.ForeignKey) ([]string, error) {
+	var found [][]string
+	for _, k := range keys {
+		if k.Target != t.Entity.Name || len(k.Targets) != len(t.Entity.Key) {
+			continue
+		}
+		var columns []string
+		for _, c := range t.Entity.Key {
+			if i := slices.Index(k.Targets, t.Entity.Columns[c].Name); i >= 0 {
+				columns = append(columns, k.Columns[i])
+			}
+		}
+		if len(columns) == len(t.Entity.Key) {
+			found = append(found, columns)
+		}
+	}
+	if len(found) != 1 {
+		return nil, unfit("updates: %s has %d foreign keys to the primary key of %s, want one", t.Updates.Name, len(found), t.Entity.Name)
+	}
+	return found[0], nil
+}
+
+func (t Tables) checkColumns() error {
+	u := t.Updates
+	if i := u.Column(dataColumn); i < 0 || u.Columns[i].Type.Kind != row.Bytes {
+		return unfit("updates: %s needs a column data of the type bytea or BLOB", u.Name)
+	}
+	if len(u.Key) != 1 || !t.isGenerated(u.Key[0]) || slices.Contains(t.Reference, u.Columns[u.Key[0]].Name) {
+		return unfit("updates: the primary key of %s must be one column whose values the database generates", u.Name)
+	}
+	for i, c := range u.Columns {
+		if c.NotNull && c.Name != dataColumn && !slices.Contains(t.Reference, c.Name) && !t.isGenerated(i) {
+			return unfit("updates: the column %s of %s needs a default, because Tidewire does not set it", c.Name, u.Name)
+		}
+	}
+	return nil
+}
+
+func (t Tables) isGenerated(column int) bool {
+	c := t.Updates.Columns[column]
+	isRowID := t.Updates.Engine == row.SQLite && column == t.Updates.Key[0] && strings.EqualFold(c.Type.Name, "INTEGER")
+	return c.Default != "" || c.Computed || isRowID
+}
+
+func (t Tables) checkTouch(name string) error {
+	if name == "" {
+		return nil
+	}
+	i := t.Entity.Column(name)
+	if i < 0 {
+		return unfit("touch: %s has no column %q", t.Entity.Name, name)
+	}
+	c := t.Entity.Columns[i]
+	isTime := c.Type.Kind == row.Timestamp || c.Type.Kind == row.TimestampTZ || t.Entity.Engine == row.SQLite
+	if !isTime || c.Computed || slices.Contains(t.Entity.Key, i) {
+		return unfit("touch: the column %s of %s is not a timestamp that can be set", name, t.Entity.Name)
+	}
+	return nil
+}
+
+// layout is a declaration's tables as they were after a number of resets of the feed. A table that
+// is altered resets the feed.
+type layout struct {
+	Tables
+	touch  string
+	resets uint64
+}
+
+func (s *Service) layoutOf(ctx context.Context, d *declaration) (*layout, error) {
+	resets := s.resets.Load()
+	if l := d.layout.Load(); l != nil && l.resets == resets {
+		return l, nil
+	}
+	tables, err := Describe(s.cfg.Catalog(ctx), s.cfg.Database.Engine(), d.Options)
+	if err != nil {
+		return nil, err
+	}
+	l := &layout{Tables: tables, touch: d.Touch, resets: resets}
+	d.layout.Store(l)
+	return l, nil
+}

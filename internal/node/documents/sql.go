@@ -1,0 +1,158 @@
+package documents
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// statement builds SQL with its arguments.
+type statement struct {
+	engine row.Engine
+	sql    strings.Builder
+	args   []any
+}
+
+func (l *layout) statement(parts ...string) *statement {
+	s := &statement{engine: l.Updates.Engine}
+	s.text(parts...)
+	return s
+}
+
+func (s *statement) text(parts ...string) {
+	for _, part := range parts {
+		s.sql.WriteString(part)
+	}
+}
+
+// separate writes a separator before each element of a list but the first.
+func (s *statement) separate(i int, separator string) {
+	if i > 0 {
+		s.text(separator)
+	}
+}
+
+func (s *statement) values(values ...row.Value) {
+	mark := "$"
+	if s.engine == row.SQLite {
+		mark = "?"
+	}
+	for i, v := range values {
+		s.separate(i, ", ")
+		s.args = append(s.args, query.Arg(s.engine, v))
+		s.text(mark, strconv.Itoa(len(s.args)))
+	}
+}
+
+func (s *statement) equals(columns []string, values []row.Value) {
+	for i, column := range columns {
+		s.separate(i, " AND ")
+		s.text(sqltext.Quote(column), " = ")
+		s.values(values[i])
+	}
+}
+
+func quoted(name row.Name) string {
+	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
+}
+
+func (l *layout) idColumn() row.Column { return l.Updates.Columns[l.Updates.Key[0]] }
+
+// pairs returns the read of a statement that selects a row's id and a value of a kind.
+func (l *layout) pairs(s *statement, kind row.Kind) feed.Select {
+	engine := l.Updates.Engine
+	columns := []row.Column{l.idColumn(), {Name: dataColumn, Type: row.Type{Kind: kind, Engine: engine}}}
+	return feed.Select{Table: &row.Table{Name: l.Updates.Name, Engine: engine, Columns: columns}, SQL: s.sql.String(), Args: s.args}
+}
+
+func (l *layout) selectOf(key []row.Value, expression string, kind row.Kind) feed.Select {
+	s := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", ", expression, " FROM ", quoted(l.Updates.Name), " WHERE ")
+	s.equals(l.Reference, key)
+	return l.pairs(s, kind)
+}
+
+func (l *layout) selectRows(key []row.Value) feed.Select {
+	return l.selectOf(key, dataColumn, row.Bytes)
+}
+
+func (l *layout) selectSizes(key []row.Value) feed.Select {
+	return l.selectOf(key, "coalesce(length(data), 0)", row.Int)
+}
+
+// deleteRows names the document too, because SQLite may have given an id to another one's row.
+func (l *layout) deleteRows(key, ids []row.Value) feed.Select {
+	id := sqltext.Quote(l.idColumn().Name)
+	s := l.statement("DELETE FROM ", quoted(l.Updates.Name), " WHERE ")
+	s.equals(l.Reference, key)
+	s.text(" AND ", id, " IN (")
+	s.values(ids...)
+	s.text(") RETURNING ", id, ", data")
+	return l.pairs(s, row.Bytes)
+}
+
+// newRow is an update with the key of its document.
+type newRow struct {
+	key  []row.Value
+	data []byte
+}
+
+func (l *layout) insert(ctx context.Context, tx write.Tx, rows ...newRow) error {
+	s := l.statement("INSERT INTO ", quoted(l.Updates.Name), " (")
+	for _, column := range l.Reference {
+		s.text(sqltext.Quote(column), ", ")
+	}
+	s.text("data) VALUES ")
+	for i, r := range rows {
+		s.separate(i, ", ")
+		s.text("(")
+		s.values(r.key...)
+		s.text(", ")
+		s.values(row.BytesValue(r.data))
+		s.text(")")
+	}
+	inserted, err := tx.Run(ctx, s.sql.String(), s.args)
+	if err == nil && inserted != int64(len(rows)) {
+		return mutation.Refuse("", "a trigger skipped the insert")
+	}
+	return err
+}
+
+// transact commits what f does, or nothing.
+func (s *Service) transact(ctx context.Context, f func(write.Tx) error) error {
+	db, ok := feed.As[interface {
+		Writes(context.Context) (mutation.Store, error)
+	}](s.cfg.Database)
+	if !ok {
+		return errors.New("the database cannot be written to")
+	}
+	store, err := db.Writes(ctx)
+	if err != nil {
+		return err
+	}
+	if keyed, ok := store.(interface{ Unkeyed() mutation.Store }); ok {
+		store = keyed.Unkeyed()
+	}
+	return store.Write(ctx, func(tx mutation.Tx) error { return f(tx.(write.Tx)) })
+}
+
+// isRefusal reports whether a constraint or a trigger rejected a statement.
+func isRefusal(err error) bool {
+	_, refused := errors.AsType[*mutation.Refusal](err)
+	return refused
+}
+
+func (s *Service) read(ctx context.Context, q feed.Select) (rows []row.Row, err error) {
+	err = s.cfg.Database.Read(ctx, func(snapshot feed.Snapshot) (err error) {
+		rows, err = snapshot.Select(ctx, q)
+		return err
+	})
+	return rows, err
+}

@@ -1,0 +1,161 @@
+// Package durable serves the core of the Durable Streams protocol: named byte or JSON streams that
+// a backend appends to and closes, and that clients read from any offset.
+//
+// # Storage
+//
+// Each stream is one log of a [stream.Store], so any node can serve any request. Entries have the
+// format that state.go describes. All of them are appended with the stream's lifetime as their
+// retention, so the store frees them without a request, and none expires before the stream does.
+//
+// # Access
+//
+// Only backends create, append and delete. Clients read with the action subscribe, and close with
+// the action publish. Requests pass a [visit.Door], which ends a read when its access is revoked.
+package durable
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/visit"
+	"github.com/tidewire/tidewire/internal/ratelog"
+	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/node/rest"
+	"github.com/tidewire/tidewire/stream"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// maxTTL leaves room for what stores add to an age.
+const maxTTL = 100 * 365 * 24 * time.Hour
+
+// Options declares streams. Package tidewire documents the fields.
+type Options struct {
+	Guard    access.Guard
+	Row      *access.RowGuard
+	TTL      time.Duration
+	Idle     time.Duration
+	MaxBytes int64
+}
+
+type declared struct {
+	Options
+	guard access.Declared
+	row   *rowguard.Rule
+}
+
+// Config is what [Streams] need. All of it is required.
+type Config struct {
+	Store    stream.Store
+	Door     visit.Door
+	Problems *rest.Problems
+	Logger   *slog.Logger
+	// Origin rejects the pages that may not make requests.
+	Origin func(r *http.Request) error
+	// StoreTimeout bounds what one request does in the store, WriteTimeout one write to a reader.
+	StoreTimeout, WriteTimeout time.Duration
+	// Heartbeat is the longest silence toward a live reader.
+	Heartbeat time.Duration
+}
+
+// Streams are the durable streams of a node. Their methods may be called from any goroutine.
+type Streams struct {
+	Config
+	Rows rowguard.Link
+
+	rules *access.Rules[*declared]
+	log   *ratelog.Logger
+	tails tailCache
+	stats counters
+
+	mu sync.Mutex // guards below
+	// declarations ends when they are replaced, which sends the readers to the new guards.
+	declarations context.Context
+	replaced     context.CancelFunc
+}
+
+type counters struct {
+	created, appended, bytes, idled atomic.Uint64
+	readers                         atomic.Int64
+}
+
+// Stats are figures for metrics.
+type Stats struct {
+	Created, Appended, Bytes, Idled uint64
+	Readers                         int64
+}
+
+// New returns streams of which none is declared.
+func New(c Config) *Streams {
+	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
+	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
+	s.declarations, s.replaced = context.WithCancel(context.Background())
+	return s
+}
+
+// Stats returns the figures of this moment.
+func (s *Streams) Stats() Stats {
+	c := &s.stats
+	return Stats{Created: c.created.Load(), Appended: c.appended.Load(), Bytes: c.bytes.Load(), Idled: c.idled.Load(), Readers: c.readers.Load()}
+}
+
+// Declare declares the streams whose names match a pattern: see [access.Rules].
+func (s *Streams) Declare(pattern string, o Options) error {
+	if o.TTL < 0 || o.TTL > maxTTL || o.Idle < 0 || o.MaxBytes < 0 {
+		return wire.Errorf(wire.CodeConfigInvalid, "stream %q: ttl, idle and max_bytes must not be negative, and ttl is at most 100 years", pattern)
+	}
+	o.TTL = cmp.Or(o.TTL, 24*time.Hour)
+	o.Idle = cmp.Or(o.Idle, 5*time.Minute)
+	o.MaxBytes = cmp.Or(o.MaxBytes, 16<<20)
+	row, err := s.Rows.Guards.Declare("stream", pattern, o.Row)
+	if err != nil {
+		return err
+	}
+	return s.rules.Declare(pattern, &declared{Options: o, guard: access.Declared{Guard: o.Guard}, row: row})
+}
+
+// Redeclare takes the declarations of other streams. Live reads end, and their clients resume under
+// the new guards.
+func (s *Streams) Redeclare(from *Streams) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rules.Replace(from.rules)
+	s.replaced()
+	s.declarations, s.replaced = context.WithCancel(context.Background())
+}
+
+// target is the stream that a request names, with the declaration that was in force.
+type target struct {
+	streams  *Streams
+	subject  visit.Subject
+	declared *declared // nil if no pattern matches
+	inForce  context.Context
+}
+
+func (s *Streams) find(name string) target {
+	s.mu.Lock()
+	t := target{streams: s, subject: visit.Subject{Kind: "stream", Name: name}, inForce: s.declarations}
+	s.mu.Unlock()
+	if d, params, ok := s.rules.Match(name); ok {
+		t.declared = d
+		t.subject.Params, t.subject.Guard, t.subject.Row = params, &d.guard, d.row
+	}
+	return t
+}
+
+// logName cannot be that of a channel's or an object's log.
+func (t target) logName() string { return "durable/" + t.subject.Name }
+
+// unavailable is what a client is told of a failure of the store.
+func (t target) unavailable(err error) error {
+	if !errors.Is(err, context.Canceled) {
+		t.streams.log.Warn("the store of durable streams failed", err.Error())
+	}
+	return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the stream could not be read or written", Retry: wire.Spread(wire.RetryLater), Err: err}
+}
