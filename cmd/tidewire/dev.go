@@ -128,12 +128,13 @@ func (c *devCmd) Run(ctx context.Context, p *program) error {
 	d := &dev{Development: server.NewDevelopment(cmp.Or(c.Key, rand.Text()), logger), source: source, p: p, failed: make(chan error, 1)}
 	d.types, d.local, d.toOpen = c.Types, c.Local, make(chan string)
 	d.databases, d.opened = map[config.Secret]*devDatabase{}, map[string]bool{}
-	listeners, err := listenNear(c.Port, c.LAN)
+	network := c.network(p.getenv)
+	listeners, err := listenNear(network.hosts, c.Port)
 	if err != nil {
 		return err
 	}
 	port := listeners[0].Addr().(*net.TCPAddr).Port
-	d.facts = newDevFacts(d.Development, port, c.LAN)
+	d.facts = newDevFacts(d.Development, port, network.advertised)
 	d.URL, d.facts.Database = d.facts.Address, c.Database != ""
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -183,17 +184,47 @@ func (d *dev) fail(err error) {
 	}
 }
 
-// listenNear listens on this machine alone, or everywhere. If the port is taken it takes the next
-// that is free.
-func listenNear(port int, lan bool) (listeners []net.Listener, err error) {
-	hosts := []string{""}
-	if !lan { // localhost may be either address, and another program may have the other one
-		hosts = []string{"127.0.0.1"}
-		if l, err := net.Listen("tcp", "[::1]:0"); err == nil {
-			_ = l.Close()
-			hosts = append(hosts, "::1")
-		}
+// envTestLANHost lets a test run --lan without a network. If it is set, the server stays on the
+// loopback and advertises its value, a name that the test's browser resolves to 127.0.0.1.
+const envTestLANHost = "TIDEWIRE_TEST_LAN_HOST"
+
+// devNetwork is where `tidewire dev` can be reached.
+type devNetwork struct {
+	hosts      []string // to listen on
+	advertised string   // the host that other devices open; empty if there is none
+}
+
+// network returns where the server listens, and what it tells other devices.
+func (c *devCmd) network(getenv func(string) string) devNetwork {
+	if !c.LAN {
+		return devNetwork{hosts: devHosts(false)}
 	}
+	if name := getenv(envTestLANHost); name != "" {
+		return devNetwork{hosts: devHosts(false), advertised: name}
+	}
+	network := devNetwork{hosts: devHosts(true)}
+	if ip := ownAddress(); ip != nil {
+		network.advertised = ip.String()
+	}
+	return network
+}
+
+// devHosts returns the hosts to listen on: the wildcard with lan, and otherwise the loopback.
+func devHosts(lan bool) []string {
+	if lan {
+		return []string{""}
+	}
+	// The name localhost may resolve to either address, and another program could take the other.
+	hosts := []string{"127.0.0.1"}
+	if l, err := net.Listen("tcp", "[::1]:0"); err == nil {
+		_ = l.Close()
+		hosts = append(hosts, "::1")
+	}
+	return hosts
+}
+
+// listenNear listens on one port of all hosts. If the port is taken it takes the next that is free.
+func listenNear(hosts []string, port int) (listeners []net.Listener, err error) {
 	for try := range devPorts {
 		var l []net.Listener
 		next := port

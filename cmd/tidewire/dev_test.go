@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -115,37 +116,30 @@ func TestDevListensOnTheLoopbackAndTakesTheNextPort(t *testing.T) {
 			t.Errorf("localhost:%d is two servers", taken)
 		}
 	}
-	lan := startDev(t, "", "--lan")
-	for _, address := range addresses(t) {
-		for url, want := range map[string]bool{first.url: false, second.url: false, lan.url: true} {
-			port := strings.TrimPrefix(url, "http://localhost:")
-			conn, err := net.DialTimeout("tcp", net.JoinHostPort(address, port), patience)
-			if err == nil {
-				_ = conn.Close()
-			}
-			if (err == nil) != want {
-				t.Errorf("%s answers at %s: %v, want %v", url, address, err == nil, want)
-			}
-		}
-	}
-}
-
-// addresses returns those of this machine that others reach.
-func addresses(t *testing.T) (list []string) {
-	t.Helper()
-	all, err := net.InterfaceAddrs()
+	listeners, err := listenNear(new(devCmd).network(env{}.get).hosts, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, a := range all {
-		if ip, ok := a.(*net.IPNet); ok && !ip.IP.IsLoopback() && ip.IP.To4() != nil {
-			list = append(list, ip.IP.String())
+	for _, l := range listeners {
+		if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
+			t.Errorf("without --lan it listens on %s, want a loopback address", l.Addr())
+		}
+		_ = l.Close()
+	}
+	if got := devHosts(true); !slices.Equal(got, []string{""}) {
+		t.Errorf("devHosts(true) = %q, want only the wildcard", got)
+	}
+}
+
+func TestDevWithATestLANHostStaysOnTheLoopback(t *testing.T) {
+	t.Parallel()
+	e := env{envTestLANHost: "phone.test"}
+	for lan, advertised := range map[bool]string{false: "", true: "phone.test"} {
+		got := (&devCmd{LAN: lan}).network(e.get)
+		if !slices.Equal(got.hosts, devHosts(false)) || got.advertised != advertised {
+			t.Errorf("--lan=%v: network = %+v, want the loopback, advertised as %q", lan, got, advertised)
 		}
 	}
-	if len(list) == 0 {
-		t.Skip("this machine has only a loopback")
-	}
-	return list
 }
 
 // Shows F03.

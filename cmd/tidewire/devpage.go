@@ -44,15 +44,15 @@ type devPhone struct {
 	code *qr.Code
 }
 
-func newDevFacts(d *server.Development, port int, lan bool) devFacts {
+func newDevFacts(d *server.Development, port int, advertised string) devFacts {
 	f := devFacts{Address: fmt.Sprintf("http://localhost:%d", port), Key: d.Key, Token: d.Page, Program: calledAs()}
 	f.Snippets = console.Snippets(f.Address, d.Key)
 	f.Command = f.Program + ` pub hello '{"text":"hi"}'`
 	if port != 8080 { // where commands look by themselves
 		f.Command += " --url " + f.Address
 	}
-	if ip := ownAddress(); lan && ip != nil {
-		f.Phone = newDevPhone("http://" + net.JoinHostPort(ip.String(), strconv.Itoa(port)) + "/?key=" + d.Key)
+	if advertised != "" {
+		f.Phone = newDevPhone("http://" + net.JoinHostPort(advertised, strconv.Itoa(port)) + "/?key=" + d.Key)
 	}
 	return f
 }

@@ -47,10 +47,13 @@ channels: [{pattern: 'team.{id}', guard: authenticated, row: {entity: team, writ
 durable_streams: [{pattern: 'reply.{id}', guard: authenticated, row: {entity: team}}]
 documents: [{pattern: 'note.{id}', guard: authenticated, row: {entity: team, write: owner = $actor.id}, updates: edits}]`
 
+// With --lan the server advertises this name and stays on the loopback, where the browser finds it.
+const LAN_HOST = 'phone.test'
+
 let browser: Browser
 
 beforeAll(async () => {
-  browser = await launch()
+  browser = await launch({ args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', `--host-resolver-rules=MAP ${LAN_HOST} 127.0.0.1, MAP *.example.com 127.0.0.1`] })
 })
 afterAll(() => browser?.close())
 afterEach(async () => {
@@ -79,7 +82,8 @@ class Dev {
   }
 
   async start(): Promise<void> {
-    const child = spawn(inject('binary'), ['dev', '--port', String(this.#port), ...this.#flags], { cwd: this.folder, stdio: ['ignore', 'pipe', 'pipe'] })
+    const env = { ...process.env, TIDEWIRE_TEST_LAN_HOST: LAN_HOST }
+    const child = spawn(inject('binary'), ['dev', '--port', String(this.#port), ...this.#flags], { cwd: this.folder, env, stdio: ['ignore', 'pipe', 'pipe'] })
     this.#process = child
     child.stderr.on('data', (data: Buffer) => (this.#errors += data.toString()))
     const said = await new Promise<string>((resolve, reject) => {
@@ -264,9 +268,7 @@ describe('tidewire dev', () => {
     const dev = await Dev.start()
     const start = await dev.open()
     const port = new URL(dev.facts.address).port
-    const site = await launch({ args: ['--no-sandbox', '--disable-gpu', '--host-resolver-rules=MAP *.example.com 127.0.0.1'] })
-    onTestFinished(() => site.close())
-    const page = await site.newPage()
+    const page = await browser.newPage()
     const says = async (key = '', wrap = (html: string) => html) => {
       const html = `<ul id="list"></ul><script type="module">
         import { createClient } from 'http://localhost:${port}/tidewire.js${key}'
@@ -440,7 +442,7 @@ describe('tidewire dev', () => {
   it('a phone opens the page by the address of the code', async () => {
     const dev = await Dev.start('--lan')
     const address = dev.facts.phone?.address ?? ''
-    expect(new URL(address).hostname).not.toMatch(/^(localhost|127\.)/)
+    expect(new URL(address).hostname).toBe(LAN_HOST)
     const { page } = new StartPage(await (await browser.newContext({ viewport: { width: 390, height: 800 }, isMobile: true, hasTouch: true })).newPage())
     await page.goto(address)
     const phone = new StartPage(page)
