@@ -1,11 +1,21 @@
-import { existsSync, mkdirSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { type Browser, type BrowserContext, chromium, type LaunchOptions, type Locator, type Page } from 'playwright-core'
+import { inject } from 'vitest'
+import { CHROMIUM_FLAGS, chromiumPath } from './chromium.js'
 
-/** Starts Chromium: that of TIDEWIRE_CHROMIUM, or one in the PATH. Fails where there is none. */
-export function launch(options: LaunchOptions = {}): Promise<Browser> {
-  return chromium.launch({ executablePath: chromiumPath(), args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage'], ...options })
+/** Starts a Chromium for a test that needs other options than the shared one has. */
+export function launchOwn(options: LaunchOptions): Promise<Browser> {
+  return chromium.launch({ executablePath: chromiumPath(), args: CHROMIUM_FLAGS, ...options })
+}
+
+/**
+ * Connects to the Chromium that all files share. The result sees only its own contexts, and closing
+ * it closes those and leaves the browser running.
+ */
+export function launch(): Promise<Browser> {
+  return chromium.connect(inject('browser'))
 }
 
 /** Creates a folder that outlives the test. It is per user, since another's is not writable. */
@@ -13,19 +23,6 @@ export function screenshotFolder(name: string): string {
   const folder = join(tmpdir(), `tidewire-${name}-pictures-${process.getuid?.() ?? 0}`)
   mkdirSync(folder, { recursive: true })
   return folder
-}
-
-/** The Chromium of TIDEWIRE_CHROMIUM, or one in the PATH. */
-export function chromiumPath(): string {
-  const named = process.env['TIDEWIRE_CHROMIUM']
-  if (named) return named
-  for (const name of ['chromium', 'google-chrome']) {
-    for (const folder of (process.env['PATH'] ?? '').split(delimiter)) {
-      const path = join(folder, name)
-      if (existsSync(path)) return path
-    }
-  }
-  throw new Error('no Chromium: install chromium, or set TIDEWIRE_CHROMIUM to its path')
 }
 
 /**

@@ -53,7 +53,7 @@ const LAN_HOST = 'phone.test'
 let browser: Browser
 
 beforeAll(async () => {
-  browser = await launch({ args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', `--host-resolver-rules=MAP ${LAN_HOST} 127.0.0.1, MAP *.example.com 127.0.0.1`] })
+  browser = await launch()
 })
 afterAll(() => browser?.close())
 afterEach(async () => {

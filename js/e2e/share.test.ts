@@ -2,7 +2,7 @@ import { createHmac } from 'node:crypto'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Channel, Client, Presence } from '../src/index.js'
-import { allowSlowWorker, launch } from './browser.js'
+import { allowSlowWorker, launch, launchOwn } from './browser.js'
 import { Fixture } from './fixture.js'
 import { DemoServer } from './server.js'
 
@@ -123,7 +123,7 @@ describe('pages in a real browser that share a connection', () => {
 
   // Shows K24.
   it('a page enters the back/forward cache, and comes back with what it missed', async () => {
-    const kept = await launch({ ignoreDefaultArgs: ['--disable-back-forward-cache'] })
+    const kept = await launchOwn({ ignoreDefaultArgs: ['--disable-back-forward-cache'] })
     try {
       context = await kept.newContext()
       // The driver loses sight of a page that comes back from the cache: the other one looks. A

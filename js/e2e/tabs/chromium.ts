@@ -5,16 +5,16 @@ import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inject } from 'vitest'
-import { chromiumPath } from '../browser.js'
+import { CHROMIUM_FLAGS, chromiumPath } from '../chromium.js'
 import { until } from '../server.js'
 
 // Nothing here may keep a hidden tab from being throttled, or a page from the back/forward cache:
 // those are what is tested.
 const FLAGS = [
+  ...CHROMIUM_FLAGS,
   '--headless',
-  '--no-sandbox',
-  '--disable-gpu',
-  '--disable-dev-shm-usage',
+  // Each window would load the popups of its address bar, which cost more than a test's pages.
+  '--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup',
   '--no-first-run',
   '--disable-background-networking',
   '--disable-component-update',
