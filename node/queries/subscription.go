@@ -278,9 +278,7 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 		ok = ok && since.Epoch == epoch && epoch == e.Epoch()
 		if ok {
 			o.Offset = since.Offset
-		} else if f, made := e.Delta(since.Sum); made && epoch == e.Epoch() && len(f.Payload) <= s.queries.MaxMessage {
-			// What the client has was another node's, or of before this entry: one patch leads from
-			// there.
+		} else if f, usable := s.deltaFrom(e, *since, epoch); usable {
 			ok, o.Offset, delta = true, f.Version-1, &f
 		}
 		if r.Recovered = &ok; ok {
@@ -298,6 +296,22 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 	s.endTransferLocked()
 	s.lists.mu.Unlock()
 	return source.JoinError(s.client.Conn().JoinLog(Prefix+e.ID(), s.mask(), s.client.Encode(r), o))
+}
+
+// deltaFrom returns one patch that leads from the client's rows to the entry's version in epoch.
+//
+// The patch is numbered as if the client were one version behind. A client accepts that numbering
+// only together with a new epoch. Within its own epoch it would see a gap and repeat its request,
+// so there the patch is usable only if the client really is one version behind.
+func (s *subscription) deltaFrom(e *live.Entry, since wire.Since, epoch string) (live.Frame, bool) {
+	follows := func(version uint64) bool { return since.Epoch != epoch || version == since.Offset+1 }
+	if !follows(e.Version()) {
+		return live.Frame{}, false
+	}
+	f, made := e.Delta(since.Sum)
+	// The entry may have changed while the patch was computed.
+	usable := made && epoch == e.Epoch() && follows(f.Version)
+	return f, usable && len(f.Payload) <= s.queries.MaxMessage
 }
 
 // shapeOf returns the shape of an entry for a client that wants to know it.
