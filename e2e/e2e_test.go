@@ -84,6 +84,10 @@ type server struct {
 	addr string
 	conf string
 	cmd  *exec.Cmd
+
+	// Of the last process that was started.
+	output      *tail
+	outputEnded chan struct{} // closed by the goroutine that reads the output
 }
 
 func newServer(t *testing.T, config string) *server {
@@ -109,9 +113,14 @@ func (s *server) start() {
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
+	output, ended := &tail{size: 1 << 20}, make(chan struct{})
+	s.output = output
+	s.outputEnded = ended
 	go func() {
+		defer close(ended)
 		lines := bufio.NewScanner(stderr)
 		for lines.Scan() {
+			fmt.Fprintln(output, lines.Text())
 			if strings.Contains(lines.Text(), "panic") {
 				s.t.Errorf("server: %s", lines.Text())
 			}
@@ -133,6 +142,13 @@ func (s *server) signal(sig syscall.Signal) {
 		s.t.Fatal(err)
 	}
 	_ = s.cmd.Wait()
+}
+
+// dump ends the process, and returns its log followed by the stacks of its goroutines.
+func (s *server) dump() string {
+	_ = s.cmd.Process.Signal(syscall.SIGQUIT) // The process may have ended already.
+	<-s.outputEnded
+	return s.output.String()
 }
 
 func (s *server) get(path string, into any) error {

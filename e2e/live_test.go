@@ -41,6 +41,10 @@ import (
 
 const tokenSecret = "a-secret-of-at-least-32-bytes-0123"
 
+// maxWriterPause bounds a writer's random pause between transactions. Writers that never pause take
+// the processor from the server and the clients, whose tokens then expire on a busy machine.
+var maxWriterPause = testenv.Size(60*time.Millisecond, 4*time.Millisecond)
+
 var teams = []string{"red", "blue", "green"}
 
 // liveShape is a live query of the configuration.
@@ -215,13 +219,11 @@ func (w *liveWorld) run(rounds, n int, hurt func()) {
 		work.Go(func() {
 			for ctx.Err() == nil {
 				w.gate.RLock()
-				ok := w.write(ctx, rnd)
+				w.write(ctx, rnd)
 				w.gate.RUnlock()
-				if !ok {
-					select {
-					case <-time.After(time.Millisecond):
-					case <-ctx.Done():
-					}
+				select {
+				case <-time.After(time.Duration(rnd.Int64N(int64(maxWriterPause)))):
+				case <-ctx.Done():
 				}
 			}
 		})
@@ -266,11 +268,11 @@ func (w *liveWorld) random() *mathrand.Rand {
 	return testenv.NewRand(w.rnd.Uint64(), w.rnd.Uint64())
 }
 
-// write does one random transaction and reports whether the database answers.
-func (w *liveWorld) write(ctx context.Context, rnd *mathrand.Rand) bool {
+// write does one random transaction.
+func (w *liveWorld) write(ctx context.Context, rnd *mathrand.Rand) {
 	tx, err := w.db.BeginTx(ctx, nil)
 	if err != nil {
-		return false
+		return
 	}
 	defer func() { _ = tx.Rollback() }()
 	title := func() string { return fmt.Sprintf("'%c%d'", 'a'+rnd.IntN(6), rnd.IntN(50)) }
@@ -305,11 +307,11 @@ func (w *liveWorld) write(ctx context.Context, rnd *mathrand.Rand) bool {
 			stmt = fmt.Sprintf("DELETE FROM items WHERE grp = %d AND score > 50", rnd.IntN(8))
 		case op < 198:
 			if _, err := tx.ExecContext(ctx, "SAVEPOINT s"); err != nil {
-				return true
+				return
 			}
 			_, _ = tx.ExecContext(ctx, fmt.Sprintf("UPDATE items SET score = 999, grp = %d", rnd.IntN(8)))
 			if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT s"); err != nil {
-				return true
+				return
 			}
 			continue
 		default:
@@ -318,13 +320,12 @@ func (w *liveWorld) write(ctx context.Context, rnd *mathrand.Rand) bool {
 		if _, err := tx.ExecContext(ctx, stmt); err != nil {
 			// such as a key that is there, or a server that was killed: nothing of the transaction
 			// counts
-			return true
+			return
 		}
 	}
 	if rnd.IntN(6) > 0 && tx.Commit() == nil {
 		w.commits.Add(1)
 	}
-	return true
 }
 
 // liveClient is a client with several live queries.
@@ -332,6 +333,7 @@ type liveClient struct {
 	c               *client.Client
 	queries         []*liveQuery
 	patches, others atomic.Int64
+	log, received   *tail
 
 	mu      sync.Mutex // guards below
 	team    string     // of the newest token
@@ -347,11 +349,12 @@ type liveQuery struct {
 // connect makes a client with six live queries. Its caller runs it.
 func (w *liveWorld) connect() *liveClient {
 	t, rnd := w.t, w.random()
-	c := &liveClient{}
+	c := &liveClient{log: &tail{size: 8 << 10}, received: &tail{size: 8 << 10}}
 	var err error
 	c.c, err = client.New(client.Options{
-		URL: "ws://" + w.front.addr, MinBackoff: 10 * time.Millisecond, MaxBackoff: 200 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
-		HTTPClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}},
+		URL: "ws://" + w.front.addr, MinBackoff: 10 * time.Millisecond, MaxBackoff: 200 * time.Millisecond,
+		Logger:     slog.New(slog.NewTextHandler(c.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		HTTPClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: recordingDialer(c.received)}},
 		Token: func(context.Context) (string, error) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -383,6 +386,7 @@ func (w *liveWorld) connect() *liveClient {
 				}
 			},
 			OnRefused: func(e *wire.Error) {
+				fmt.Fprintf(c.log, "%s is refused: %v\n", id, e)
 				if e.Retry == 0 { // the client would not ask again
 					t.Errorf("%s is refused: %v", id, e)
 				}
@@ -395,6 +399,19 @@ func (w *liveWorld) connect() *liveClient {
 	}
 	w.fleet = append(w.fleet, c)
 	return c
+}
+
+// describe returns the state of the client and its queries, its log, and the last frames.
+func (c *liveClient) describe() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "state: %+v\n", c.c.State())
+	for _, q := range c.queries {
+		r := q.live.Result()
+		fmt.Fprintf(&b, "%s %v: live %v, version %d, %d rows\n", q.shape.name, q.input, r.Live, r.Version, len(r.Rows))
+	}
+	fmt.Fprintf(&b, "the end of its log:\n%s\n", c.log)
+	fmt.Fprintf(&b, "the last frames that it received:\n%s", textFrames(c.received.String()))
+	return b.String()
 }
 
 // settle waits until every client shows what the database says. The writers rest.
@@ -410,7 +427,8 @@ func (w *liveWorld) settle(when string) bool {
 			continue
 		}
 		if time.Now().After(deadline) {
-			w.t.Errorf("%s, client %d: %s", when, i, wrong)
+			w.t.Errorf("%s, client %d: %s\n%s", when, i, wrong, w.fleet[i].describe())
+			w.t.Logf("the server's log and goroutines:\n%s", w.server.dump())
 			return false
 		}
 		<-tick.C
@@ -564,6 +582,9 @@ func TestListsConvergeWhenConnectionsAreCut(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, _ := postgresWorld(t)
 			w.run(2, 10, func() {
+				if sides[0] {
+					w.cutOverALargeCommit()
+				}
 				for range 4 {
 					if sides[0] {
 						w.front.cut()
@@ -579,6 +600,25 @@ func TestListsConvergeWhenConnectionsAreCut(t *testing.T) {
 			w.noSlots()
 		})
 	}
+}
+
+// cutOverALargeCommit keeps the clients away while one commit deletes all rows and another inserts
+// a few. The first one empties the logs of the larger results, so their clients cannot be sent the
+// patches that they missed. The random writers cause this only rarely.
+func (w *liveWorld) cutOverALargeCommit() {
+	w.gate.Lock()
+	defer w.gate.Unlock()
+	const insert = "INSERT INTO items SELECT i, i %% 8, i, 'a' || i, 'red', NULL FROM generate_series(0, 99, %d) i"
+	w.exec("DELETE FROM items; " + fmt.Sprintf(insert, 1))
+	if !w.settle("before the large commit") {
+		w.t.FailNow()
+	}
+	release := w.front.hold(true, true)
+	defer release()
+	w.front.cut()
+	w.exec("DELETE FROM items")
+	w.exec(fmt.Sprintf(insert, 10))
+	w.pass(100*time.Millisecond, 200*time.Millisecond)
 }
 
 // A server takes the place of another: it is ready before the clients of the other are
