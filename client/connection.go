@@ -54,7 +54,7 @@ type connection struct {
 	reaches    map[string]*reach       // those that were sent, by id
 
 	// Guarded by Client.mu: what is due when. Zero means never.
-	retryAt time.Time // the first refused subscription is asked for again
+	retryAt time.Time // the first subscription with a delay is asked for again
 	ackAt   time.Time // the next acknowledgement
 	leaveAt time.Time // the client goes, because the server has asked for it
 
@@ -301,7 +301,7 @@ func (conn *connection) beatLocked(now time.Time) {
 	}
 }
 
-// retryLocked asks again for the subscriptions whose delay after a refusal is over.
+// retryLocked asks again for the subscriptions whose delay is over.
 func (conn *connection) retryLocked(now time.Time) {
 	if conn.retryAt.IsZero() || now.Before(conn.retryAt) {
 		return

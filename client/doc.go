@@ -29,6 +29,7 @@
 //	the server stops                   awaits answers, connects again        its slot, and up to 2 s
 //	a subscription is refused or ends  asks for it again                     server's delay or 5 min; new token
 //	messages or rows are missing       asks for them                         at once, and each heartbeat
+//	rows or members are missing again  asks for a snapshot                   backoff
 //	a message exceeds MaxMessageBytes  goes past it, and tells so            at once
 //	the frame rate is exceeded         sends the rest later                  the server's delay
 //	a publication gets no answer       Publish returns ErrUncertain          after 10 s

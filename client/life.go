@@ -45,8 +45,9 @@ type life struct {
 	phase    phase
 	behind   bool      // something is missing and was asked for; until it comes, newer data is ignored
 	askedAt  time.Time // when the last subscribe was sent
-	retryAt  time.Time // when to ask again after a refusal; zero if not planned
+	retryAt  time.Time // when to ask again after a refusal or a failed repair; zero if not planned
 	refusals int       // since the last answer
+	repairs  int       // requests for missing data since the last change that could be applied
 	standby  bool      // the server has kept it after the last refusal, and says when to ask again
 }
 
@@ -90,6 +91,24 @@ func (s *life) askInTurnLocked() {
 	s.c.conn.queue.pushRoutine(s)
 }
 
+// repairLocked asks for data that is missing or does not fit. The first request is sent at once.
+// Further ones back off until a change could be applied, because the server may give the same
+// response each time.
+func (s *life) repairLocked() {
+	s.repairs++
+	if s.repairs == 1 {
+		s.askLocked()
+		return
+	}
+	s.askAfterLocked(s.c.backoff.Delay(s.repairs - 1))
+}
+
+// askAfterLocked asks for the subscription after a delay, on the present connection.
+func (s *life) askAfterLocked(delay time.Duration) {
+	s.retryAt = time.Now().Add(delay)
+	s.c.conn.retryAt = earliest(s.c.conn.retryAt, s.retryAt)
+}
+
 // frameLocked returns the command that asks for the subscription.
 func (s *life) frameLocked(now time.Time) []byte {
 	if s.phase == closed {
@@ -123,8 +142,7 @@ func (s *life) refusedLocked(e *wire.Error, ended bool) func() {
 		if wait <= 0 { // the server expects no change, but rights and declarations come back
 			wait = maxRetryAfter
 		}
-		s.retryAt = time.Now().Add(wait + s.c.backoff.Delay(s.refusals))
-		s.c.conn.retryAt = earliest(s.c.conn.retryAt, s.retryAt)
+		s.askAfterLocked(wait + s.c.backoff.Delay(s.refusals))
 	}
 	return s.tellRefused(e)
 }
@@ -150,6 +168,7 @@ func (s *life) lateLocked(now time.Time, interval time.Duration) bool {
 // disconnectedLocked is called when the connection has ended.
 func (s *life) disconnectedLocked() {
 	s.phase, s.behind, s.retryAt, s.refusals = idle, false, time.Time{}, 0
+	s.repairs = 0
 }
 
 func (s *life) liveLocked() bool { return s.phase == live && !s.behind }

@@ -216,7 +216,7 @@ func (r *rows) snapshotLocked(m *incoming) func() {
 		// The server has referred to other rows than these: short checksums can collide.
 		r.behind = true
 		r.afresh = true
-		r.askLocked()
+		r.repairLocked()
 		return nil
 	}
 	if err != nil {
@@ -256,9 +256,7 @@ func (r *rows) patchLocked(m *incoming) func() {
 	case r.behind || m.Version <= r.list.version:
 		return nil
 	case m.Version != r.list.version+1:
-		r.c.log.Debug("gap detected; requesting missed patches", "query", r.name, "version", r.list.version, "next", m.Version)
-		r.behind = true
-		r.askLocked()
+		r.gapLocked(m.Version)
 		return nil
 	}
 	next, ops, err := r.list.patched(m)
@@ -269,9 +267,21 @@ func (r *rows) patchLocked(m *incoming) func() {
 		r.drifts++
 		r.c.log.Error("live query out of sync; requesting a snapshot", "query", r.name, "version", m.Version, "error", err)
 		r.behind, r.afresh = true, true
-		r.askLocked()
+		r.repairLocked()
 		return nil
 	}
 	r.list = next
+	r.repairs = 0
 	return r.changedLocked(ops)
+}
+
+// gapLocked asks for the patches before version next. If the last repair has not led to a patch
+// that could be applied, it asks for a snapshot instead.
+func (r *rows) gapLocked(next uint64) {
+	r.behind = true
+	if r.repairs > 0 {
+		r.afresh = true
+	}
+	r.c.log.Debug("gap detected; requesting missed patches", "query", r.name, "version", r.list.version, "next", next, "snapshot", r.afresh)
+	r.repairLocked()
 }

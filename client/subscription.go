@@ -213,8 +213,11 @@ func (s *Subscription) takeLocked(m *incoming) func() {
 		return s.skippedLocked(m.Count)
 	case wire.TypePresence:
 		changed, gap := s.roster.apply(m)
-		if gap {
-			s.askLocked()
+		switch {
+		case gap:
+			s.repairLocked()
+		case changed && m.Snapshot == nil:
+			s.repairs = 0
 		}
 		if f := s.opts.OnPresence; f != nil && changed {
 			view := s.roster.view()

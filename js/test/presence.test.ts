@@ -123,6 +123,23 @@ describe('the roster', () => {
     expect(ids(presence)).toEqual(['a', 'b', 'c', 'd', 'e'])
   })
 
+  it('backs off while every snapshot is followed by a gap, until a change applies', async () => {
+    const { socket } = await joined()
+    const change = (version: number) => socket.reply({ type: 'presence', channel: R, version, total: 1 })
+    socket.sent.length = 0
+    for (const [requests, delay] of [0, 125, 250].entries()) {
+      socket.reply(snapshot(R, 1, ['a']))
+      change(3)
+      if (delay) expect(socket.sent).toHaveLength(requests)
+      await vi.advanceTimersByTimeAsync(delay)
+      expect(socket.sent).toHaveLength(requests + 1)
+    }
+    socket.reply(snapshot(R, 3, ['a']))
+    change(4)
+    change(6)
+    expect(socket.sent).toHaveLength(4)
+  })
+
   it('a snapshot that does not come is asked for again with the heartbeat', async () => {
     const { socket } = await joined()
     socket.sent.length = 0

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { canonical, checksum } from '../src/query/checksum.js'
-import { settle, World } from './fake.js'
-import { type Card, sumOf, Table } from './table.js'
+import { type Sent, settle, World } from './fake.js'
+import { type Card, skippingResponse, sumOf, Table } from './table.js'
 import { testSeed } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -140,6 +140,64 @@ describe('live query', () => {
     expect(table.asked.at(-1)).toMatchObject({ offset: 2, epoch: 'e.1' })
     holds()
     expect(query.drifts).toBe(0)
+  })
+
+  it('asks for a snapshot when the response to a gap leaves the same gap', async () => {
+    const { world, table, socket, state, holds } = await live()
+    socket.end(1006)
+    table.commit(table.del(1))
+    table.commit(table.put(2, 'b', 0))
+    const next = await world.reconnect()
+    const newest = () => next.of('subscribe').at(-1) as Sent
+    for (const requests of [1, 2]) {
+      expect(next.of('subscribe')).toHaveLength(requests)
+      for (const frame of skippingResponse(table, newest()) ?? []) next.reply(frame)
+    }
+    expect(next.of('subscribe')).toHaveLength(2)
+    expect(state().status).toBe('stale')
+    await vi.advanceTimersByTimeAsync(125)
+    expect(newest()['since']).toEqual({ offset: 0, epoch: '' })
+    next.reply({ type: 'subscribed', sid: '1', qid: table.qid, recovered: false })
+    next.reply(table.snapshot)
+    holds()
+  })
+
+  it.each([
+    ['a gap', (table: Table) => ({ type: 'patch', qid: table.qid, version: 3, ops: [], sum: table.sum })],
+    ['a wrong checksum', (table: Table) => ({ type: 'patch', qid: table.qid, version: 2, ops: [], sum: '0' })],
+    ['unknown items', (table: Table) => ({ ...table.snapshot, rows: undefined, items: [], sum: '0' })],
+  ])('backs off while every snapshot is followed by %s, until a patch applies', async (_, broken) => {
+    const { table, socket, holds } = await live()
+    const requests = () => socket.of('subscribe').length
+    socket.reply(broken(table))
+    expect(requests()).toBe(2)
+    for (const delay of [125, 250, 500]) {
+      const before = requests()
+      socket.reply(table.snapshot)
+      socket.reply(broken(table))
+      await vi.advanceTimersByTimeAsync(delay - 1)
+      expect(requests()).toBe(before)
+      await vi.advanceTimersByTimeAsync(1)
+      expect(requests()).toBe(before + 1)
+    }
+    socket.reply(table.snapshot)
+    socket.reply(table.commit(table.put(2, 'b', 0)))
+    holds()
+    table.commit(table.put(3, 'c', 0))
+    socket.reply(table.commit(table.put(4, 'd', 0)))
+    expect(socket.of('subscribe').at(-1)?.['since']).toMatchObject({ offset: 2, epoch: 'e.1' })
+  })
+
+  it('drops a delayed request when nobody listens any more', async () => {
+    const { table, socket, off } = await live()
+    table.commit()
+    const late = table.commit()
+    socket.reply(late)
+    socket.reply({ type: 'subscribed', sid: '1', qid: table.qid, recovered: true, offset: 2, epoch: table.epoch })
+    socket.reply(late)
+    off()
+    await vi.advanceTimersByTimeAsync(1000)
+    expect(socket.of('subscribe')).toHaveLength(2)
   })
 
   it('read gives the rows of now, and not those that the page saw last', async () => {

@@ -39,6 +39,8 @@ export class ManyServer {
   limit = 1000
   /** A longer snapshot is sent in parts of this many characters. */
   partSize = 200
+  /** Replaces the response to a live query's subscribe, unless it returns undefined. */
+  script: ((table: Table, subscribe: Sent) => readonly Reply[] | undefined) | undefined
 
   constructor(delay: () => number) {
     this.#delay = delay
@@ -215,9 +217,15 @@ export class ManyServer {
     this.#say(connection, { type: 'presence', channel, version, total: members.length, snapshot: members.map((id) => ({ id, sessions: [`s-${id}`] })) })
   }
 
-  #follow(connection: Connection, { sid, query, since, shape, parts }: Sent): void {
+  #follow(connection: Connection, subscribe: Sent): void {
+    const { sid, query, since, shape, parts } = subscribe
     connection.queries.set(sid as string, query as string)
     const table = this.#table(query as string)
+    const scripted = this.script?.(table, subscribe)
+    if (scripted) {
+      for (const frame of scripted) this.#say(connection, frame)
+      return
+    }
     const recovered = (since as { epoch?: string; offset?: number } | undefined)?.epoch === table.epoch && (since as { offset: number }).offset === table.version
     const known = shape ? { shape: { of: 'card', key: ['id'], columns: ['id', 'n'], params: {} } } : {}
     this.#say(connection, { type: 'subscribed', sid, qid: table.qid, ...known, ...(recovered ? { recovered, offset: table.version, epoch: table.epoch } : since !== undefined && { recovered }) })

@@ -8,7 +8,7 @@ import { Subscription } from '../src/relay/subscription.js'
 import { memoryOutbox } from './outbox.js'
 import { generator } from './random.js'
 import { ManyServer } from './relay.server.js'
-import type { Card } from './table.js'
+import { type Card, skippingResponse } from './table.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -527,6 +527,38 @@ describe('pages that share a connection', () => {
     expect(current.getSnapshot()).toEqual({ status: 'live', rows: [{ id: 1, n: 'b' }] })
     const subscribes = world.server.sockets.flatMap((socket) => socket.of('subscribe')).filter((frame) => 'query' in frame)
     expect(subscribes.map((frame) => frame['edits'])).toEqual([true, undefined])
+  })
+
+  it('every page gets a snapshot when the server skips versions after a reconnect', async () => {
+    const world = new World()
+    world.server.script = skippingResponse
+    world.server.commit('board', (table) => [table.put(1, 'a', 0)])
+    const lists = [world.open(), world.open()].map(({ client }) => client.query<Card>('board'))
+    for (const list of lists) list.subscribe(() => {})
+    await world.pass(100)
+    world.server.cut()
+    world.server.commit('board', (table) => [table.del(1)])
+    world.server.commit('board', (table) => [table.put(2, 'b', 0)])
+    await world.pass(1000)
+    for (const list of lists) expect(list.getSnapshot()).toEqual({ status: 'live', rows: [{ id: 2, n: 'b' }] })
+    expect(world.server.sockets.at(-1)?.of('subscribe')).toHaveLength(2)
+  })
+
+  it('back off when every snapshot is followed by a gap', async () => {
+    const world = new World()
+    world.server.script = (table, { sid }) => [
+      { type: 'subscribed', sid, qid: table.qid },
+      table.snapshot,
+      { type: 'patch', qid: table.qid, version: table.version + 2, ops: [], sum: table.sum },
+    ]
+    const list = world.open('ann', { random: () => 1 }).client.query<Card>('board')
+    list.subscribe(() => {})
+    await world.pass(1000)
+    // Two requests are immediate. The delays are then 10, 20, 40 and 80 ms, and 100 ms from there.
+    expect(world.server.sockets[0]?.of('subscribe').length).toBeLessThanOrEqual(14)
+    world.server.script = undefined
+    await world.pass(200)
+    expect(list.getSnapshot().status).toBe('live')
   })
 
   it('a live query is one subscription, and every page has the rows', async () => {

@@ -64,6 +64,16 @@ export class Table {
   }
 }
 
+/**
+ * The response of an earlier server whose log no longer reaches the client's version: it skips
+ * versions within the client's epoch. Undefined if the client asks for a snapshot.
+ */
+export function skippingResponse(table: Table, { sid, since }: Sent) {
+  const { qid, version, epoch } = table
+  if ((since as { readonly epoch: string } | undefined)?.epoch !== epoch) return undefined
+  return [{ type: 'subscribed', sid, qid, recovered: true, offset: version - 1, epoch }, ...table.patches.slice(-1)]
+}
+
 export function sumOf(rows: readonly unknown[]): string {
   const sum = rows.reduce<bigint>((sum, row) => sum + checksum(canonical(row)), 0n)
   return BigInt.asUintN(64, sum).toString(16).padStart(16, '0')

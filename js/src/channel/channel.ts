@@ -317,7 +317,7 @@ export function createSharedChannel(name: string, link: Link) {
     if (offset === undefined) return true
     const ahead = offset - (position?.offset ?? offset - 1)
     if (ahead > 1 && !jump && !locating) {
-      if (position === gap) tell({ channel: name, count: ahead - 1 })
+      if (position?.offset === gap?.offset && position?.epoch === gap?.epoch) tell({ channel: name, count: ahead - 1 })
       else locate()
       gap = position
     }

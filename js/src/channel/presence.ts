@@ -3,6 +3,7 @@ import type { TidewireError } from '../error.js'
 import { defined } from '../held/defined.js'
 import type { Hold, Standing, Status } from '../held/hold.js'
 import { createStore, disposer, type ListenOptions, type Observable } from '../held/observable.js'
+import { createRepair } from '../held/repair.js'
 import type { Link } from '../link.js'
 import type { PresenceFrame, PresenceRequest, StateFrame } from '../socket/frames.js'
 import { checkSize, encodeJSON } from '../socket/json.js'
@@ -106,6 +107,7 @@ export function createPresence(channel: string, link: Link, hold: Pick<Hold, '_c
   // In the queue only the newest counts.
   const entries = { presence: { _text: '' }, state: { _text: '' } }
   const stateTimer = createTimer()
+  const repair = createRepair(connection._newBackoff(), askAgain)
 
   /** JSON of what is to be said: null takes back what no open handle says any more. */
   const newest = (kind: Kind) => words.filter(({ _kind }) => _kind === kind).pop()?._text ?? (told[kind] && 'null')
@@ -210,6 +212,7 @@ export function createPresence(channel: string, link: Link, hold: Pick<Hold, '_c
       self._live(false)
       roster = { ...roster, _synced: roster._synced && false }
       stateTimer._clear()
+      repair._reset()
       if (self._mode === OFF) {
         roster = NOBODY
         told = {}
@@ -242,11 +245,14 @@ export function createPresence(channel: string, link: Link, hold: Pick<Hold, '_c
     },
 
     _take(frame: PresenceFrame | StateFrame): void {
-      const { _synced: synced } = roster
-      if (frame.type === 'presence' && frame.snapshot) error = undefined
+      const { _synced: synced, version } = roster
+      const isSnapshot = frame.type === 'presence' && frame.snapshot
+      if (isSnapshot) error = undefined
       roster = rosterAfter(roster, frame)
       link._share(roster.members)
-      if (synced && !roster._synced) askAgain()
+      if (isSnapshot) repair._cancel()
+      else if (roster.version > version) repair._reset()
+      else if (synced && !roster._synced) repair._request()
       changed()
     },
 

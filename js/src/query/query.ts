@@ -2,6 +2,7 @@ import { TidewireError } from '../error.js'
 import type { AnyRow } from '../held/definitions.js'
 import { createHold } from '../held/hold.js'
 import { createStore, disposer } from '../held/observable.js'
+import { createRepair } from '../held/repair.js'
 import type { Link } from '../link.js'
 import { decode, type ItemsFrame, type PartFrame, type PatchFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
 import { withPart } from '../socket/parts.js'
@@ -35,6 +36,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   let distrusted = false // the snapshot already had another sum: asking again would not help
   let parts: string | undefined // the beginning of a frame that arrives in parts
   let offered: List | undefined // the rows of another window, to which the next snapshot may refer
+
+  const repair = createRepair(connection._newBackoff(), ask)
 
   /** The same for all windows of a paginated list. */
   const listName = () => canonical([name, { ...(input as object), limit: 0, from: 0, reverse: 0 }])
@@ -73,6 +76,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
 
   /** Subscribes, or asks for what is missing. */
   function ask(): void {
+    repair._cancel()
     waiting = true
     const resolved = link._local ? link._local._resolve(input) : input
     self._blocked = resolved === undefined
@@ -97,8 +101,16 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     show()
   }
 
+  /** Asks for what is missing. If the last such request has not helped, it asks for a snapshot. */
+  function askAgain(): void {
+    waiting = true
+    afresh ||= repair._tried
+    repair._request()
+  }
+
   /** Frames are not for this subscription any more. */
   function cut(): void {
+    repair._reset()
     self._qid = parts = offered = undefined
     waiting = true
   }
@@ -119,9 +131,11 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       if (!next) {
         // The items were for the rows of another tab, or short checksums have collided.
         afresh = true
-        ask()
+        askAgain()
+        show()
         return
       }
+      repair._cancel()
       list = next
       waiting = afresh = false
       followed = true
@@ -130,13 +144,15 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     } else {
       if (waiting || !list || version <= list._version) return
       const next = version === list._version + 1 ? patched(list, frame) : undefined
-      if (next && (distrusted || digest(next) === sum)) list = next
-      else {
+      if (next && (distrusted || digest(next) === sum)) {
+        list = next
+        repair._reset()
+      } else {
         if (version === list._version + 1) {
           afresh = true
           self.drifts++
         }
-        ask()
+        askAgain()
       }
     }
     show()
@@ -267,7 +283,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
           // Another node may count otherwise.
           if (list && !waiting && frame.epoch !== list._epoch) list = { ...list, _version: frame.offset as number, _epoch: frame.epoch as string }
           // Somebody wants the rows of now since this was asked for.
-          if (afresh && !waiting) ask()
+          if (afresh && !waiting) askAgain()
           show()
         } else if (no === 'subscribe') {
           cut()

@@ -397,6 +397,9 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     _ordered: false,
     _standby: false,
 
+    /** Returns a backoff with the client's bounds and a failure count of its own. */
+    _newBackoff: () => createBackoff(random, options.backoff),
+
     /** The fingerprint of the current person's claims, once the server has sent it. */
     get _identity(): string | undefined {
       return welcomed === person ? identity : undefined
