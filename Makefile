@@ -33,7 +33,7 @@ TESTFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false 
 RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
-.PHONY: build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test js-test e2e fresh deps fuzz long matrix vuln release release-test clean
+.PHONY: build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
 
 # Go keeps the results of tests, and runs those anew that a change can reach. So does Vitest for what
 # differs from BASE.
@@ -117,13 +117,17 @@ go-test:
 postgres-newest:
 	GO="$(GO)" GO_TEST_FLAGS="$(TESTFLAGS)" scripts/test-matrix analysis
 
-js-test e2e: export NO_COLOR = 1
+js-test js-package e2e: export NO_COLOR = 1
 
 js-lint: $(if $(RUN_DIR),,js-build)
 	cd js && $(NPM) run --silent lint:built
 
 js-test: js/node_modules/.installed
 	cd js && $(NPM) test --silent $(VITEST_REPORT)
+
+# The suites of the framework bindings, against the files of the packed tarball.
+js-package: $(if $(RUN_DIR),,js-build)
+	cd js && $(NPM) run --silent test:package $(VITEST_REPORT)
 
 # The committed web files are what the sources build to.
 web: js/node_modules/.installed

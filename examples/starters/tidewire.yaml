@@ -6,3 +6,5 @@ channels:
 database: sqlite:cards.db
 queries:
   - {name: cards, from: cards, columns: [title], order: id, limit: 100, guard: public}
+mutations:
+  - {name: addCard, sql: "INSERT INTO cards (title) VALUES ($title)", guard: public}

@@ -59,6 +59,7 @@ export class Starter {
       NEXT_PUBLIC_TIDEWIRE_URL: socket,
       VITE_TIDEWIRE_URL: socket,
       TIDEWIRE_URL: `http://127.0.0.1:${readsPort}`,
+      HOST: '127.0.0.1',
       PORT: String(port),
     }
     for (const [path, text] of Object.entries(files)) {
@@ -67,8 +68,10 @@ export class Starter {
     }
     installApplication(cwd, packed)
     execFileSync('npm', ['run', 'build'], { cwd, env, stdio: 'pipe' })
+    // Next.js ignores HOST, and would listen on every interface.
+    const flags = name === 'next' ? ['--', '--hostname', '127.0.0.1'] : []
     // In a group of its own, which ends as a whole.
-    const application = spawn('npm', ['start'], { cwd, env, stdio: 'ignore', detached: true })
+    const application = spawn('npm', ['start', ...flags], { cwd, env, stdio: 'ignore', detached: true })
     starter = new Starter(url, database, server, reads, application)
     await until('the application', () => fetch(url).then(({ ok }) => ok, () => false), 60_000)
     return starter
@@ -88,6 +91,12 @@ export class Starter {
   /** Writes to the database, as any program does. */
   write(title: string): void {
     execFileSync('sqlite3', [this.#database, `PRAGMA busy_timeout = 5000; INSERT INTO cards (title) VALUES ('${title}')`])
+  }
+
+  /** Reads the titles of the cards from the database. */
+  titles(): string[] {
+    const query = 'SELECT title FROM cards ORDER BY id'
+    return execFileSync('sqlite3', ['-cmd', '.timeout 5000', this.#database, query], { encoding: 'utf8' }).trim().split('\n')
   }
 }
 

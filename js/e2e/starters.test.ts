@@ -72,5 +72,19 @@ describe('the starters, with the package as it is published', () => {
       expect(wrong).toEqual([[], []])
       for (const page of pages) await page.close()
     })
+
+    it('writes with useMutation', async () => {
+      const page = await browser.newPage()
+      const wrong = troubles(page)
+      await page.goto(starter.url)
+      // A row that the server did not render shows that the list and its button have hydrated.
+      starter.write('Coil the lines')
+      await expect.poll(async () => (await items(page, 'ol')).at(-1)).toBe('Coil the lines')
+      await page.getByRole('button', { name: 'Add a card' }).click()
+      await expect.poll(async () => (await items(page, 'ol')).at(-1)).toBe('New card')
+      expect(starter.titles().filter((title) => title === 'New card')).toHaveLength(1)
+      expect(wrong).toEqual([])
+      await page.close()
+    })
   })
 })

@@ -62,7 +62,8 @@ const events = read('go-test.json')
   .map((line) => JSON.parse(line))
   .filter((event) => event.Test)
 
-const tests = [...goTests(events), ...vitestTests(read('js-test.json')), ...vitestTests(read('e2e.json'))]
+const reports = ['js-test.json', 'js-package.json', 'e2e.json']
+const tests = [...goTests(events), ...reports.flatMap((name) => vitestTests(read(name)))]
 const slowest = tests.sort((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
 printList(
   'Slowest tests',

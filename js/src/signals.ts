@@ -96,18 +96,23 @@ const STANDING = ['status', 'error', 'retryAt']
 
 /** Makes the hooks of a framework with signals. */
 export function createMaker({ _value, _signal, _watch, _untracked, _member }: Signals) {
-  /** A hook that gives an object with values and functions, or `called` with them. */
-  return <Args extends readonly unknown[], S>(make: () => Hook<Args, S>, values: readonly string[], functions: readonly string[] = [], called?: string) =>
+  /**
+   * A hook that gives an object with values and functions. With `called`, it gives the function that
+   * `called` picks from the state, with the values as its members. That function is not named by a
+   * string because the build renames private members.
+   */
+  return <Args extends readonly unknown[], S>(make: () => Hook<Args, S>, values: readonly string[], functions: readonly string[] = [], called?: (state: S) => unknown) =>
     (...given: readonly unknown[]): never => {
       const views = make()
       const view = () => views(...(given.map(_value) as unknown as Args))
       const [follow, changed] = _signal()
       let there = false
-      const member = (name: string) => {
+      const state = () => {
         follow()
         const { getSnapshot, _first } = view()
-        return (there ? getSnapshot() : _first())[name as keyof S]
+        return there ? getSnapshot() : _first()
       }
+      const member = (name: string) => state()[name as keyof S]
       let say = () => {}
       _watch(
         () => {
@@ -129,12 +134,12 @@ export function createMaker({ _value, _signal, _watch, _untracked, _member }: Si
           })
         },
       )
-      const call = (name: string) => (...args: unknown[]) => (_untracked(() => member(name)) as (...args: unknown[]) => unknown)(...args)
+      const call = (read: () => unknown) => (...args: unknown[]) => (_untracked(read) as (...args: unknown[]) => unknown)(...args)
       // The members of a function are plain values: nobody takes it apart.
-      const out = called ? call(called) : {}
+      const out = called ? call(() => called(state())) : {}
       for (const name of values) Object.defineProperty(out, name, { enumerable: true, configurable: true, ...(called ? { get: () => member(name) } : _member(() => member(name))) })
       // They may be taken out of the result, and work for what is followed then.
-      for (const name of functions) Object.assign(out, { [name]: call(name) })
+      for (const name of functions) Object.assign(out, { [name]: call(() => member(name)) })
       return out as never
     }
 }
@@ -149,7 +154,7 @@ export const usePagedQuery = (hook: Maker) => hook(pagesHook, [...STANDING, 'row
 export const usePresence = (hook: Maker) => hook(presenceHook, [...STANDING, 'members', 'total', 'version'], ['setState'])
 export const useEvents = (hook: Maker) => hook(eventsHook, STANDING)
 // The definition is called, not followed.
-export const useMutation = (hook: Maker) => (mutation: unknown, options?: unknown) => hook(mutationHook, ['pending', 'error'], [], '_run')([mutation], options)
+export const useMutation = (hook: Maker) => (mutation: unknown, options?: unknown) => hook(mutationHook, ['pending', 'error'], [], (state) => state._run)([mutation], options)
 export const useStream = (hook: Maker) => hook(streamHook, ['status', 'error', 'values', 'text', 'closedBy'], ['stop'])
 export const useRecord = (hook: Maker) => hook(recordHook, ['row', 'pending'])
 export const useOutbox = (hook: Maker) => hook(outboxHook, ['pending', 'failed', 'sending', 'durable'])

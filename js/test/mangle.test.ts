@@ -1,13 +1,55 @@
 import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import ts from 'typescript'
 import { expect, it } from 'vitest'
 
-const src = fileURLToPath(new URL('../src/', import.meta.url))
+const { mangle } = (await import('../scripts/mangle.mjs' as string)) as {
+  mangle: { mangleProps: RegExp; reserveProps: RegExp }
+}
 
-// The build shortens the names of these members, but not what a text says: in the published package
-// such a question is always answered with no.
-it('no source asks by a text for a member that the build renames', () => {
-  const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'))
-  expect(files.length).toBeGreaterThan(50)
-  expect(files.filter((file) => /(['"`])_\w+\1 in /.test(readFileSync(src + file, 'utf8')))).toEqual([])
+const ROOT = fileURLToPath(new URL('../..', import.meta.url))
+/** The folders whose code is built with shortened member names. */
+const MANGLED = ['js/src', 'console/web']
+
+const isRenamed = (name: string) => mangle.mangleProps.test(name) && !mangle.reserveProps.test(name)
+
+/** Returns the strings in a file that name a renamed member. Types do not count: they are erased. */
+function renamedStrings(code: string): string[] {
+  const found: string[] = []
+  function visit(node: ts.Node): void {
+    if (ts.isLiteralTypeNode(node)) return
+    if (ts.isStringLiteralLike(node) && isRenamed(node.text)) found.push(node.text)
+    // A template such as `_${name}` computes such a name.
+    if (ts.isTemplateHead(node) && node.text.startsWith('_')) found.push(node.text)
+    ts.forEachChild(node, visit)
+  }
+  visit(ts.createSourceFile('file.ts', code, ts.ScriptTarget.Latest))
+  return found
+}
+
+it.each([
+  ["'_run' in state", ['_run']],
+  ['state["_run"]', ['_run']],
+  ['member(`_run`)', ['_run']],
+  ["const state = { '_run': 1 }", ['_run']],
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: The string is source code.
+  ['state[`_${name}`]', ['_']],
+  ["let run: State['_run'] = state._run // '_run'", []],
+  ["frame['_bc']", []],
+])('the strings of %s that name a renamed member are %j', (code, want) => {
+  expect(renamedStrings(code)).toEqual(want)
+})
+
+// The build shortens the names of these members but leaves strings as they are, so in the published
+// package such a string names nothing.
+it.each(MANGLED)('no string in %s names a member that the build renames', (folder) => {
+  const files = readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).filter((file) =>
+    /\.tsx?$/.test(file),
+  )
+  expect(files).not.toEqual([])
+  const found = files.flatMap((file) =>
+    renamedStrings(readFileSync(join(ROOT, folder, file), 'utf8')).map((name) => `${file}: ${name}`),
+  )
+  expect(found).toEqual([])
 })

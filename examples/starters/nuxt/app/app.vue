@@ -1,12 +1,13 @@
 <script setup lang="ts">
-import { useLiveQuery, useMessages, usePresence } from 'tidewire/vue'
-import { cards, chat } from '#shared/tidewire'
+import { useLiveQuery, useMessages, useMutation, usePresence } from 'tidewire/vue'
+import { addCard, cards, chat } from '#shared/tidewire'
 
 const { data: initial } = await useFetch('/api/page')
 const room = chat({ room: 'general' })
 const { messages, send, retry } = useMessages(room, { last: 50, initial: initial.value?.messages })
 const { members } = usePresence(room, { name: 'Guest' })
 const { rows } = useLiveQuery(cards(), { initial: initial.value?.cards })
+const add = useMutation(addCard)
 const text = ref('')
 
 function say() {
@@ -27,5 +28,6 @@ function say() {
     <ol>
       <li v-for="{ id, title } in rows" :key="id">{{ title }}</li>
     </ol>
+    <button type="button" :disabled="add.pending" @click="add({ title: 'New card' })">Add a card</button>
   </main>
 </template>

@@ -1,7 +1,7 @@
 import { useLoaderData } from 'react-router'
-import { useLiveQuery, useMessages, usePresence } from 'tidewire/react'
+import { useLiveQuery, useMessages, useMutation, usePresence } from 'tidewire/react'
 import { read } from 'tidewire/server'
-import { cards, chat } from './tidewire'
+import { addCard, cards, chat } from './tidewire'
 
 const room = chat({ room: 'general' })
 
@@ -15,6 +15,7 @@ export default function Page() {
   const { messages, send, retry } = useMessages(room, { last: 50, initial: initial.messages })
   const { members } = usePresence(room, { name: 'Guest' })
   const { rows } = useLiveQuery(cards(), { initial: initial.cards })
+  const add = useMutation(addCard)
   return (
     <main>
       <p>Here: {members.map(({ data }) => data?.name).join(', ')}</p>
@@ -33,6 +34,9 @@ export default function Page() {
           <li key={id}>{title}</li>
         ))}
       </ol>
+      <button type="button" disabled={add.pending} onClick={() => add({ title: 'New card' })}>
+        Add a card
+      </button>
     </main>
   )
 }

@@ -2,8 +2,8 @@ import { createAsync, query, Router } from '@solidjs/router'
 import { For, Show, Suspense } from 'solid-js'
 import type { InitialMessages, InitialRows } from 'tidewire'
 import { read } from 'tidewire/server'
-import { useLiveQuery, useMessages, usePresence } from 'tidewire/solid'
-import { cards, chat } from './tidewire'
+import { useLiveQuery, useMessages, useMutation, usePresence } from 'tidewire/solid'
+import { addCard, cards, chat } from './tidewire'
 
 const room = chat({ room: 'general' })
 
@@ -26,6 +26,7 @@ function Chat(initial: { messages: InitialMessages; cards: InitialRows }) {
   const feed = useMessages(room, { last: 50, initial: initial.messages })
   const presence = usePresence(room, { name: 'Guest' })
   const list = useLiveQuery(cards(), { initial: initial.cards })
+  const add = useMutation(addCard)
 
   function say(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
     event.preventDefault()
@@ -50,6 +51,9 @@ function Chat(initial: { messages: InitialMessages; cards: InitialRows }) {
       <ol>
         <For each={list.rows}>{({ title }) => <li>{title}</li>}</For>
       </ol>
+      <button type="button" disabled={add.pending} onClick={() => add({ title: 'New card' })}>
+        Add a card
+      </button>
     </main>
   )
 }

@@ -2,12 +2,10 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PresenceHook } from '../../../src/bind.js'
 import { type ChannelRef, type ConnectionState, defineChannel, defineMutation, defineQuery, type InitialRows, type QueryRef, type QueryState, type Standing } from '../../../src/index.js'
 import { local } from '../../../src/local/index.js'
-import { createLocal } from '../../../src/local/local.js'
 import type { OutboxView, RecordState } from '../../../src/local/types.js'
 import type { StreamHook, StreamHookOptions } from '../../../src/stream/hook.js'
 import type { RecordRef } from '../../../src/write/tx.js'
 import { type FakeSocket, settle, snapshot, World } from '../../fake.js'
-import { memoryOutbox } from '../../outbox.js'
 import { type Card, Table } from '../../table.js'
 
 type Get<T> = () => T
@@ -427,7 +425,7 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
     it('a write shows in the list, as a record, and in the outbox, and its function tells how it stands', async () => {
       const answers: ((answer: Response) => void)[] = []
       vi.stubGlobal('fetch', () => new Promise((resolve) => answers.push(resolve)))
-      const world = new World({ local: (client) => createLocal(client, {}, memoryOutbox) })
+      const world = new World({ local: local() })
       const table = new Table()
       table.put(1, 'a', 0)
       let write!: MutationHook<{ id: number; n: string }>
@@ -456,7 +454,7 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
     it('a row is drawn again when its write stops being pending', async () => {
       const answers: ((answer: Response) => void)[] = []
       vi.stubGlobal('fetch', () => new Promise((resolve) => answers.push(resolve)))
-      const world = new World({ local: (client) => createLocal(client, { markPending: true }, memoryOutbox) })
+      const world = new World({ local: local({ markPending: true }) })
       const table = new Table()
       table.put(1, 'a', 0)
       await mount(({ useLiveQuery }) => {

@@ -1,12 +1,13 @@
 <script lang="ts">
-  import { useLiveQuery, useMessages, usePresence } from 'tidewire/svelte'
-  import { cards, chat } from '$lib/tidewire'
+  import { useLiveQuery, useMessages, useMutation, usePresence } from 'tidewire/svelte'
+  import { addCard, cards, chat } from '$lib/tidewire'
 
   const { data } = $props()
   const room = chat({ room: 'general' })
   const feed = useMessages(room, () => ({ last: 50, initial: data.messages }))
   const presence = usePresence(room, { name: 'Guest' })
   const list = useLiveQuery(cards(), () => ({ initial: data.cards }))
+  const add = useMutation(addCard)
   let text = $state('')
 
   function say(event: SubmitEvent) {
@@ -30,4 +31,5 @@
   <ol>
     {#each list.rows as { id, title } (id)}<li>{title}</li>{/each}
   </ol>
+  <button type="button" disabled={add.pending} onclick={() => add({ title: 'New card' })}>Add a card</button>
 </main>
