@@ -1,3 +1,4 @@
+import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { compile } from 'svelte/compiler'
 import { defineConfig, type Plugin } from 'vitest/config'
@@ -28,6 +29,8 @@ export const config = defineConfig({
     },
   },
   plugins: [frameworks],
+  // Where node_modules is a link, the server builds of Svelte and Solid lie outside this folder.
+  server: { fs: { allow: ['..', realpathSync(new URL('node_modules', import.meta.url))] } },
   test: {
     include: ['test/**/*.test.ts', 'test/**/*.test.tsx'],
     globalSetup: ['test/seed.ts'],
