@@ -25,4 +25,5 @@ func TestReleasedRoutesExist(t *testing.T) {
 	}
 	testenv.Released(t, "compat/testdata/routes.txt", routes)
 	testenv.Released(t, "compat/testdata/e2545df/routes.txt", routes)
+	testenv.Released(t, "compat/testdata/084b307f/routes.txt", routes)
 }

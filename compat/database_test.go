@@ -86,7 +86,7 @@ func checkSQLiteIdempotency(t *testing.T, prefix string) {
 	mutate(t, sqlite.Writes(openSQLite(t, dir)), true)
 }
 
-// The table of c5631c8 is in the schema public, and that of e2545df in tidewire_meta.
+// The table of c5631c8 is in the schema public, and that of later releases in tidewire_meta.
 func TestPostgresIdempotencyTableOpens(t *testing.T) { eachRelease(t, checkPostgresIdempotency) }
 
 func checkPostgresIdempotency(t *testing.T, prefix string) {

@@ -44,7 +44,7 @@ func judge(recording string, found, allowed []exception) []string {
 func TestExceptionsNameRecordings(t *testing.T) {
 	var recordings []string
 	for _, script := range scripts(t) {
-		for _, engine := range engines {
+		for _, engine := range enginesOf(script) {
 			recordings = append(recordings, recordingOf(script, engine))
 		}
 	}

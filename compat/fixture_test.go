@@ -29,6 +29,13 @@ func TestMain(m *testing.M) {
 func eachRelease(t *testing.T, test func(t *testing.T, prefix string)) {
 	t.Run("c5631c8", func(t *testing.T) { test(t, "") })
 	t.Run("e2545df", func(t *testing.T) { test(t, "e2545df/") })
+	t.Run("084b307f", func(t *testing.T) { test(t, "084b307f/") })
+}
+
+// eachLaterRelease is eachRelease without c5631c8, for the formats that began with e2545df.
+func eachLaterRelease(t *testing.T, test func(t *testing.T, prefix string)) {
+	t.Run("e2545df", func(t *testing.T) { test(t, "e2545df/") })
+	t.Run("084b307f", func(t *testing.T) { test(t, "084b307f/") })
 }
 
 // fixture unpacks an archive into a temporary directory. write shows how its files were made, and

@@ -21,10 +21,18 @@ var applicationFields = []string{"rows", "put", "row", "result", "data"}
 var opaqueFields = map[string]string{"epoch": "epoch", "connection": "connection"}
 
 // clockFields are the fields whose number depends on the clock.
-var clockFields = []string{"now", "expiresInMs"}
+var clockFields = []string{"now", "expiresInMs", "seq"}
 
-// anyTime stands for the number in a clock field, and anyTimestamp for the RFC 3339 text in "time".
+// cursorFields hold the cursor of a durable stream, which is a number from the clock in a string.
+var cursorFields = []string{"Stream-Cursor", "streamCursor"}
+
+// streamOffset matches an offset of a durable stream, also within an ETag. Its group is the epoch.
+var streamOffset = regexp.MustCompile(`\b\d{16}_([\w.-]+)`)
+
+// anyTime stands for the number in a clock field, and anyTimestamp for the RFC 3339 text in "time"
+// or in a header. anyCursor stands for the text in a cursor field.
 const (
+	anyCursor    = "<cursor>"
 	anyTime      = "<time>"
 	anyTimestamp = "<timestamp>"
 )
@@ -89,8 +97,14 @@ func (b bindings) normalize(field string, value any) any {
 }
 
 func (b bindings) normalizeText(field, text string) string {
-	if field == "time" && isTimestamp(text) {
+	if (field == "time" || field == "Stream-Expires-At") && isTimestamp(text) {
 		return anyTimestamp
+	}
+	if slices.Contains(cursorFields, field) {
+		return anyCursor
+	}
+	if offset := streamOffset.FindStringSubmatch(text); offset != nil {
+		return strings.ReplaceAll(text, "_"+offset[1], "_"+b.normalizeText("epoch", offset[1]))
 	}
 	if offset, epoch, ok := strings.Cut(text, "@"); ok && field == "id" { // The id of a server-sent event.
 		return offset + "@" + b.normalizeText("epoch", epoch)
@@ -171,6 +185,15 @@ func (b bindings) matchText(released string, current any) bool {
 	if released == anyTimestamp {
 		return isTimestamp(text)
 	}
+	if released == anyCursor {
+		_, isNumber := decode(text).(json.Number)
+		return isNumber
+	}
+	// The epoch of a durable stream first appears at the end of an offset.
+	if number, epoch, ok := strings.Cut(released, "_"); ok && wholePlaceholder.MatchString(epoch) {
+		current, sameNumber := strings.CutPrefix(text, number+"_")
+		return sameNumber && b.matchText(epoch, current)
+	}
 	_, bound := b[released]
 	if bound || !wholePlaceholder.MatchString(released) {
 		return b.expand(released) == text
@@ -222,6 +245,10 @@ func TestOnlyAddedFieldsMatchARecording(t *testing.T) {
 		{"epoch that changed", `["<epoch-1>","<epoch-1>"]`, `["x","y"]`, []difference{{"[1]", `"<epoch-1>"`, `"y"`}}},
 		{"epoch that stayed", `["<epoch-1>","<epoch-2>"]`, `["x","x"]`, []difference{{"[1]", `"<epoch-2>"`, `"x"`}}},
 		{"timestamps", `["<timestamp>","<timestamp>"]`, `["2024-02-29T12:30:00.5Z","noon"]`, []difference{{"[1]", `"<timestamp>"`, `"noon"`}}},
+		{"stream offsets", `["01_<epoch-1>","02_<epoch-1>","03_<epoch-1>"]`, `["01_x","02_y","04_x"]`, []difference{
+			{"[1]", `"02_<epoch-1>"`, `"02_y"`}, {"[2]", `"03_<epoch-1>"`, `"04_x"`},
+		}},
+		{"cursors", `["<cursor>","<cursor>"]`, `["12","x"]`, []difference{{"[1]", `"<cursor>"`, `"x"`}}},
 		{"time as text", `"<time>"`, `"5"`, []difference{{"", `"<time>"`, `"5"`}}},
 	} {
 		got := bindings{}.compare("", decode(c.released), decode(c.current), false)

@@ -28,10 +28,12 @@ func TestGoOutboxOpens(t *testing.T) {
 	checkOutbox(t, dir)
 }
 
-// The outbox of e2545df binds each write to a fingerprint of its author's claims. The current
+// Since e2545df, the outbox binds each write to a fingerprint of its author's claims. The current
 // server must compute the same one, or it would reject every stored write.
-func TestGoOutboxWithAuthorsOpens(t *testing.T) {
-	dir := fixture(t, "e2545df/go-outbox", func(t *testing.T, dir string) { writeOutbox(t, dir, bearer("ann")) })
+func TestGoOutboxWithAuthorsOpens(t *testing.T) { eachLaterRelease(t, checkOutboxWithAuthors) }
+
+func checkOutboxWithAuthors(t *testing.T, prefix string) {
+	dir := fixture(t, prefix+"go-outbox", func(t *testing.T, dir string) { writeOutbox(t, dir, bearer("ann")) })
 	outbox := checkOutbox(t, dir)
 	server := startOutboxServer(t, func(context.Context, mutation.Tx, *mutation.Call) (any, []mutation.Record, error) {
 		return nil, nil, nil

@@ -3,6 +3,8 @@ package compat_test
 import (
 	"bufio"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"io"
 	"net/http"
 	"net/url"
@@ -21,10 +23,15 @@ type player struct {
 	header  http.Header // for the next request
 	sockets map[string]*websocket.Conn
 	streams map[string]*bufio.Reader
+	// describers has, for each socket with binary messages, the function that makes them readable.
+	describers map[string]func([]byte) any
 }
 
 func newPlayer(t *testing.T, s server) *player {
-	return &player{t: t, server: s, header: http.Header{}, sockets: map[string]*websocket.Conn{}, streams: map[string]*bufio.Reader{}}
+	return &player{
+		t: t, server: s, header: http.Header{}, sockets: map[string]*websocket.Conn{},
+		streams: map[string]*bufio.Reader{}, describers: map[string]func([]byte) any{},
+	}
 }
 
 // play performs one step, and returns the responses, frames or events that it received.
@@ -32,7 +39,7 @@ func (p *player) play(step string) []any {
 	verb, rest, _ := strings.Cut(step, " ")
 	name, argument, _ := strings.Cut(rest, " ")
 	switch verb {
-	case "GET", "POST", "DELETE", "OPTIONS":
+	case "GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS":
 		path, body, _ := strings.Cut(argument, " ")
 		return []any{p.describe(p.request(verb, name, path, body))}
 	case "stream":
@@ -42,12 +49,22 @@ func (p *player) play(step string) []any {
 		return []any{describeHead(response)}
 	case "read":
 		return p.read(name, argument)
+	case "parts":
+		return []any{p.readParts(name)}
+	case "webhooks":
+		return p.readWebhooks(name, argument)
 	case "header":
 		p.header.Set(name, argument)
 	case "sql":
 		p.server.exec(rest)
 	case "connect":
-		p.connect(name, argument)
+		p.connect(name, argument, "/v1/socket", "tidewire.1")
+	case "open":
+		return []any{p.open(name, argument)}
+	case "binary":
+		p.sendBinary(name, argument)
+	case "authenticate":
+		p.authenticate(name, argument)
 	case "send":
 		check(p.t, p.socket(name).Write(p.t.Context(), websocket.MessageText, []byte(argument)))
 	case "close":
@@ -82,7 +99,7 @@ func describeHead(response *http.Response) map[string]any {
 	for name, values := range response.Header {
 		// The length changes with every added field.
 		if name != "Date" && name != "Content-Length" {
-			headers[name] = strings.Join(values, ", ")
+			headers[name] = strings.ReplaceAll(strings.Join(values, ", "), response.Request.URL.Host, "<host>")
 		}
 	}
 	return map[string]any{"status": decode(strconv.Itoa(response.StatusCode)), "headers": headers}
@@ -96,10 +113,11 @@ func (p *player) describe(response *http.Response) map[string]any {
 	return described
 }
 
-func (p *player) connect(name, who string) {
-	options := &websocket.DialOptions{HTTPClient: httpClient, HTTPHeader: bearer(who), Subprotocols: []string{"tidewire.1"}}
-	conn, _, err := websocket.Dial(p.t.Context(), "ws://"+p.server.addr+"/v1/socket", options)
+func (p *player) connect(name, who, path string, subprotocols ...string) {
+	options := &websocket.DialOptions{HTTPClient: httpClient, HTTPHeader: bearer(who), Subprotocols: subprotocols}
+	conn, _, err := websocket.Dial(p.t.Context(), "ws://"+p.server.addr+path, options)
 	check(p.t, err)
+	conn.SetReadLimit(1 << 20)
 	p.t.Cleanup(func() { _ = conn.CloseNow() })
 	p.sockets[name] = conn
 }
@@ -139,14 +157,41 @@ func (p *player) read(name, argument string) []any {
 func (p *player) readFrame(name string, earlier []any) any {
 	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
 	defer cancel()
-	_, data, err := p.socket(name).Read(ctx)
+	kind, data, err := p.socket(name).Read(ctx)
+	for err == nil && kind == websocket.MessageBinary && isKeepalive(data) {
+		kind, data, err = p.socket(name).Read(ctx)
+	}
 	if code := websocket.CloseStatus(err); code != -1 {
 		return map[string]any{"close": decode(strconv.Itoa(int(code)))}
 	}
 	if err != nil {
 		p.t.Fatalf("socket %s, after %s: %v", name, encode(earlier), err)
 	}
+	if kind == websocket.MessageBinary {
+		return p.describers[name](data)
+	}
 	return decode(string(data))
+}
+
+// readParts returns the snapshot that the next part frames carry, with a digest in place of its
+// large rows. A client cannot rely on where the text is cut, so that is not recorded.
+func (p *player) readParts(name string) any {
+	var joined strings.Builder
+	for {
+		part, _ := p.readFrame(name, nil).(map[string]any)
+		text, _ := part["text"].(string)
+		isFirst := part["first"] == true
+		if part["type"] != "part" || isFirst != (joined.Len() == 0) {
+			p.t.Fatalf("socket %s, after %d bytes in parts: %.200s", name, joined.Len(), encode(part))
+		}
+		joined.WriteString(text)
+		if part["last"] == true {
+			snapshot, _ := decode(joined.String()).(map[string]any)
+			digest := sha256.Sum256([]byte(encode(snapshot["rows"])))
+			delete(snapshot, "rows")
+			return map[string]any{"qid": part["qid"], "joined": snapshot, "rowsDigest": hex.EncodeToString(digest[:])}
+		}
+	}
 }
 
 // readEvent returns the fields of the next server-sent event, with its data as "frame".

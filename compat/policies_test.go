@@ -28,8 +28,12 @@ GRANT SELECT, INSERT, UPDATE (title), DELETE ON notes TO authenticated;
 // A configuration that `tidewire init` wrote must load, and its fingerprints must keep their
 // meaning: otherwise doctor would report a change of policies after every upgrade.
 func TestConfigurationWithImportedPoliciesOpens(t *testing.T) {
+	eachLaterRelease(t, checkImportedPolicies)
+}
+
+func checkImportedPolicies(t *testing.T, prefix string) {
 	testenv.Slow(t)
-	dir := fixture(t, "e2545df/imported-policies", func(t *testing.T, dir string) {
+	dir := fixture(t, prefix+"imported-policies", func(t *testing.T, dir string) {
 		url := testenv.Postgres(t)
 		execPostgres(t, url, policySchema)
 		config, err := tidewireCommand(t, t.TempDir(), url, "init", "--print", "--copy-policies", "--setting", "app.user_id=sub").Output()

@@ -3,6 +3,7 @@ package compat_test
 import (
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,14 +11,20 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-var engines = []string{"sqlite", "postgres"}
+// enginesOf returns the databases on which a script runs.
+func enginesOf(script string) []string {
+	if path.Base(path.Dir(script)) == "replay-postgres" {
+		return []string{"postgres"}
+	}
+	return []string{"sqlite", "postgres"}
+}
 
 // received starts each line of a recording that the server sent. All other lines are the script's.
 const received = "< "
 
 // scripts returns the paths, below testdata, of the scripts of all releases.
 func scripts(t *testing.T) []string {
-	paths, err := fs.Glob(os.DirFS("testdata"), "*/replay/*.script")
+	paths, err := fs.Glob(os.DirFS("testdata"), "*/replay*/*.script")
 	check(t, err)
 	if len(paths) == 0 {
 		t.Fatal("testdata has no scripts")
@@ -36,7 +43,7 @@ func isStep(line string) bool {
 func TestServerRespondsAsReleased(t *testing.T) {
 	testenv.Slow(t)
 	for _, script := range scripts(t) {
-		for _, engine := range engines {
+		for _, engine := range enginesOf(script) {
 			recording := recordingOf(script, engine)
 			t.Run(recording, func(t *testing.T) {
 				t.Parallel()

@@ -14,9 +14,11 @@ import (
 // Since e2545df, logs have a marker that tells an upgrade in place from a restored backup. Both
 // keep every entry, but only the upgrade keeps the epochs.
 
-func TestSQLiteStreamFileWithMarkerOpens(t *testing.T) {
+func TestSQLiteStreamFileWithMarkerOpens(t *testing.T) { eachLaterRelease(t, checkMarkedStreamFile) }
+
+func checkMarkedStreamFile(t *testing.T, prefix string) {
 	unpack := func(t *testing.T) string {
-		return fixture(t, "e2545df/sqlite-stream", func(t *testing.T, dir string) { writeLogs(t, openStreamFile(t, dir), dir) })
+		return fixture(t, prefix+"sqlite-stream", func(t *testing.T, dir string) { writeLogs(t, openStreamFile(t, dir), dir) })
 	}
 	t.Run("upgraded", func(t *testing.T) {
 		dir := unpack(t)
@@ -29,10 +31,12 @@ func TestSQLiteStreamFileWithMarkerOpens(t *testing.T) {
 	})
 }
 
-func TestPostgresLogsWithMarkerOpen(t *testing.T) {
+func TestPostgresLogsWithMarkerOpen(t *testing.T) { eachLaterRelease(t, checkMarkedPostgresLogs) }
+
+func checkMarkedPostgresLogs(t *testing.T, prefix string) {
 	for name, durable := range map[string]bool{"unlogged": false, "durable": true} {
 		unpack := func(t *testing.T) string {
-			return fixture(t, "e2545df/postgres-logs-"+name, func(t *testing.T, dir string) {
+			return fixture(t, prefix+"postgres-logs-"+name, func(t *testing.T, dir string) {
 				url := testenv.Postgres(t)
 				writeLogs(t, openPostgresLogs(t, url, durable), dir)
 				dumpPostgres(t, url, dir)

@@ -23,6 +23,7 @@ var binaryFlag = flag.String("binary", "", "the absolute path of a tidewire bina
 const (
 	jwtSecret  = "compat-secret-of-at-least-32-bytes"
 	backendKey = "compat-backend-key-0123456789"
+	appSecret  = "compat-app-secret-0123456789"
 	// patience bounds every wait. It only catches hangs.
 	patience = time.Minute
 )
@@ -122,36 +123,55 @@ type server struct {
 	addr string
 	// exec writes to the database as another application would.
 	exec func(sql string)
+	// backend is what the binary reaches at ${APP_URL}.
+	backend *backend
+	// stop shuts the binary down as an operator would, and waits until it has exited.
+	stop func()
 }
 
 // startServer serves tidewire.yaml of a folder, on a new database with its schema.sql. engine is
 // "sqlite" or "postgres".
 func startServer(t *testing.T, folder, engine string) server {
 	dir := t.TempDir()
-	var s server
 	var database string
+	var execute func(sql string)
 	if engine == "postgres" {
 		database = testenv.Postgres(t)
-		s.exec = func(sql string) { execPostgres(t, database, sql) }
+		execute = func(sql string) { execPostgres(t, database, sql) }
 	} else {
 		file := filepath.Join(dir, "app.db")
 		database = "sqlite:" + file
-		s.exec = func(sql string) { command(t, "sqlite3", "-bail", "-cmd", ".timeout 60000", file, sql) }
+		execute = func(sql string) { command(t, "sqlite3", "-bail", "-cmd", ".timeout 60000", file, sql) }
 	}
-	s.exec(readText(t, filepath.Join(folder, "schema.sql")))
+	execute(readText(t, filepath.Join(folder, "schema.sql")))
+	// Some tables cannot be declared in the same words for both databases.
+	if own, err := os.ReadFile(filepath.Join(folder, "schema."+engine+".sql")); err == nil {
+		execute(string(own))
+	}
+	s := serveIn(t, dir, database, readText(t, filepath.Join(folder, "tidewire.yaml")))
+	s.exec = execute
+	return s
+}
 
-	s.addr = "127.0.0.1:" + testenv.FreePort(t)
-	config := "addr: " + s.addr + "\n" + readText(t, filepath.Join(folder, "tidewire.yaml"))
+// serveIn runs the binary in a directory, with a configuration that has no addr.
+func serveIn(t *testing.T, dir, database, config string) server {
+	s := server{addr: "127.0.0.1:" + testenv.FreePort(t), backend: startBackend(t)}
+	config = "addr: " + s.addr + "\n" + config
 	check(t, os.WriteFile(filepath.Join(dir, "tidewire.yaml"), []byte(config), 0o600))
 	cmd := tidewireCommand(t, dir, database, "serve", "-c", "tidewire.yaml")
+	cmd.Env = append(cmd.Env, "APP_URL="+s.backend.url, "APP_SECRET="+appSecret)
 	cmd.Stderr = t.Output()
 	check(t, cmd.Start())
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		_ = cmd.Wait() // The process is killed, so there is always an error.
+		_ = cmd.Wait() // Most tests kill the process, which is an error.
 	}()
 	t.Cleanup(func() { <-exited })
+	s.stop = func() {
+		check(t, cmd.Process.Signal(os.Interrupt))
+		<-exited
+	}
 
 	testenv.Eventually(t, patience, "the server is ready", func() bool {
 		select {

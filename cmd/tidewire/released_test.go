@@ -20,6 +20,7 @@ func TestReleasedFlagsExist(t *testing.T) {
 	flags := commandSurface("tidewire", parser.Model.Node)
 	testenv.Released(t, "../../compat/testdata/flags.txt", flags)
 	testenv.Released(t, "../../compat/testdata/e2545df/flags.txt", flags)
+	testenv.Released(t, "../../compat/testdata/084b307f/flags.txt", flags)
 }
 
 // commandSurface lists a command, its arguments and flags, and those of its subcommands.
@@ -47,6 +48,7 @@ func TestReleasedConfigKeysExist(t *testing.T) {
 	keys := configSurface("", loaded)
 	testenv.Released(t, "../../compat/testdata/config-keys.txt", keys)
 	testenv.Released(t, "../../compat/testdata/e2545df/config-keys.txt", keys)
+	testenv.Released(t, "../../compat/testdata/084b307f/config-keys.txt", keys)
 }
 
 func configSurface(prefix string, t reflect.Type) (keys []string) {

@@ -12,7 +12,7 @@ declare const page: Page
 
 let browser: Browser
 let server: DemoServer
-const RELAYS = { c5631c8: 'released/relay.js', e2545df: 'e2545df/relay.js' }
+const RELAYS = { c5631c8: 'released/relay.js', e2545df: 'e2545df/relay.js', '084b307f': '084b307f/relay.js' }
 const fixtures = new Map<string, Fixture>()
 let tab: Tab
 const database = join(inject('folder'), 'released.db')
@@ -124,9 +124,9 @@ describe.each(Object.keys(RELAYS))('the client of %s', (release) => {
   })
 })
 
-it('writes stored by the client of e2545df stay bound to their claims', async () => {
-  const origin = fixtures.get('e2545df')?.url
-  await tab.goto(`${origin}/?released=e2545df`)
+it.each(['e2545df', '084b307f'])('writes stored by the client of %s stay bound to their claims', async (release) => {
+  const origin = fixtures.get(release)?.url
+  await tab.goto(`${origin}/?released=${release}`)
   await shows({ status: 'live' })
   await tab.route(/mutations/, (route) => route.abort())
   await tab.evaluate(() => void page.add('draft'))
