@@ -19,10 +19,11 @@ const (
 	orderUnsubscribe = "unsubscribe"
 )
 
-// Reauthorize asks the guards again for every subscription of an actor: call it when the actor's
-// rights have changed. When it returns, nothing more reaches a connection on this node whose guard
-// denied it. Connections whose guards have not answered when ctx ends, or after twice
-// [Options.CommandTimeout], are closed.
+// Reauthorize refreshes an actor's sessions, and asks the guards again for all its subscriptions,
+// documents and waiting requests: call it after a logout, or when the actor's rights have changed.
+// When it returns, nothing more reaches a connection on this node that has lost access. Connections
+// whose guards have not answered when ctx ends, or after twice [Options.CommandTimeout], are
+// closed.
 //
 // In a cluster the other nodes do the same. An error means that they could not be told, and this
 // node has done its part: call it again.
@@ -38,15 +39,13 @@ func (n *Node) Reauthorize(ctx context.Context, actor string) error {
 
 func (n *Node) reauthorize(ctx context.Context, actor string) {
 	n.opts.Invalidate(actor)
-	n.sessions.Reauthorize(ctx, actor)
-	n.objects.Reauthorize(ctx, actor)
-	n.documents.Reauthorize(ctx, actor)
+	n.holders.Reauthorize(ctx, actor)
 }
 
 // Disconnect closes the connections of an actor with 1008, those that are being made included, and
-// returns how many there were on this node. It also ends requests that wait for an object. Nothing
-// reaches the actor from this node after it returns, nothing that the actor has sent and that still
-// waits is done, and rosters list the actor no longer.
+// returns how many there were on this node. Requests that wait for a stream or an object end and
+// count too. Nothing reaches the actor from this node after it returns, nothing that the actor has
+// sent and that still waits is done, and rosters list the actor no longer.
 //
 // In a cluster the other nodes do the same, as with [Node.Reauthorize].
 func (n *Node) Disconnect(ctx context.Context, actor string) (closed int, err error) {
@@ -58,8 +57,7 @@ func (n *Node) Disconnect(ctx context.Context, actor string) (closed int, err er
 func (n *Node) disconnect(actor string) int {
 	n.opts.Invalidate(actor)
 	n.arriving.Disconnect(actor)
-	closed := n.sessions.Disconnect(actor) + n.documents.Disconnect(actor)
-	n.objects.Disconnect(actor)
+	closed := n.holders.Disconnect(actor)
 	n.channels.Forget(actor)
 	return closed
 }
@@ -67,11 +65,7 @@ func (n *Node) disconnect(actor string) int {
 // DisconnectRevoked closes the connections, event streams and waiting requests on this node whose
 // [Grant].Revoked reports true, or whose backend key is no longer accepted. Call it after
 // withdrawing a key or a secret. Clients may reconnect with another credential.
-func (n *Node) DisconnectRevoked() {
-	n.sessions.DisconnectRevoked()
-	n.objects.DisconnectRevoked()
-	n.documents.DisconnectRevoked()
-}
+func (n *Node) DisconnectRevoked() { n.holders.DisconnectRevoked() }
 
 // Unsubscribe ends the subscriptions of an actor to a channel, and returns how many there were on
 // this node. The client is told TOPIC_FORBIDDEN; if it asks again, the channel's guard decides. In
@@ -111,31 +105,20 @@ func (n *Node) obey(o cluster.Order) {
 // wait for them. The actor gets nothing new until they have answered.
 func (n *Node) startReauthorize(actor string) {
 	n.opts.Invalidate(actor)
-	releaseSessions := n.sessions.Hold(actor)
-	releaseObjects := n.objects.Hold(actor)
-	releaseDocuments := n.documents.Hold(actor)
-	n.ordered.Go(func() {
-		defer releaseDocuments()
-		n.documents.Reauthorize(context.Background(), actor)
-	})
-	n.ordered.Go(func() {
-		defer releaseSessions()
-		n.sessions.Reauthorize(context.Background(), actor)
-	})
-	n.ordered.Go(func() {
-		defer releaseObjects()
-		n.objects.Reauthorize(context.Background(), actor)
-	})
+	for _, holder := range n.holders {
+		release := holder.Hold(actor)
+		n.ordered.Go(func() {
+			defer release()
+			holder.Reauthorize(context.Background(), actor)
+		})
+	}
 }
 
 // missedOrders is called when any actor may have been revoked without this node's knowledge. No
 // client gets anything more before it has been authorized again.
 func (n *Node) missedOrders() {
-	n.opts.Invalidate("")
-	n.sessions.HoldAll() // The hold lasts until each client reconnects.
-	n.objects.DisconnectAll()
-	n.documents.DisconnectAll()
-	n.sessions.Spread(n.opts.DrainWindow)
+	n.holders.HoldAll() // The hold lasts until each client reconnects.
+	n.spread()
 }
 
 // flushTimeout bounds how long a revocation waits for earlier messages.
@@ -157,8 +140,7 @@ func (n *Node) flushEarlier(ctx context.Context) {
 // for it.
 func (n *Node) spread() {
 	n.opts.Invalidate("")
-	n.documents.DisconnectAll()
-	n.sessions.Spread(n.opts.DrainWindow)
+	n.holders.Reconnect(n.opts.DrainWindow)
 }
 
 // actorRoutes are the operations on the connections of an actor.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -45,6 +46,7 @@ func BenchmarkAdmin(b *testing.B) {
 	done := make(chan error)
 	go func() { done <- n.Run(b.Context()) }()
 	b.Cleanup(func() { check(<-done) })
+	formEvents := hub.Form(slices.Index(n.protocols.Names(), "sse"))
 	for i := range 20_000 {
 		pipe, _ := net.Pipe()
 		c, err := n.hub.Attach(b.Context(), formEvents, func() (net.Conn, []byte, error) { return discardConn{pipe}, nil, nil })

@@ -34,21 +34,11 @@ func (n *Node) newCluster() *cluster.Cluster {
 		Store: o.Store, Orders: orders, Name: n.opts.Name, Address: o.Address, Build: n.opts.Build, Logger: n.log,
 		Barrier: n.barrier, Obey: n.obey, Spread: n.spread, Missed: n.missedOrders,
 		Reload:    func(ctx context.Context, id string) { n.admin.ReloadOrdered(ctx, id) },
-		Hold:      n.holdAll,
+		Hold:      func() func() { return n.holders.HoldAll() },
 		Changed:   func() { n.channels.NodesChanged() },
 		Forgotten: func() { n.channels.TellAgain() },
 		Lost:      func() { n.objects.Interrupt() },
 	})
-}
-
-// holdAll withholds new data from all present connections until release is called.
-func (n *Node) holdAll() (release func()) {
-	releaseSessions := n.sessions.HoldAll()
-	releaseDocuments := n.documents.HoldAll()
-	return func() {
-		releaseSessions()
-		releaseDocuments()
-	}
 }
 
 // Nodes returns the nodes of the cluster that are there, or nil if the node is alone.

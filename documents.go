@@ -1,16 +1,10 @@
 package tidewire
 
 import (
-	"errors"
-	"net/http"
-
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
-	"github.com/tidewire/tidewire/internal/db/feedtap"
 	"github.com/tidewire/tidewire/internal/node/documents"
-	"github.com/tidewire/tidewire/node/rest"
-	"github.com/tidewire/tidewire/wire"
 )
 
 // DocumentOptions declares collaborative documents.
@@ -52,7 +46,7 @@ func (n *Node) initDocuments() {
 	}
 	if n.queries != nil {
 		cfg.Database = o.Database
-		cfg.Engine = (*attach.Of(n.queries)).(feedtap.Engine)
+		cfg.Engine = *attach.Of(n.queries)
 		cfg.Catalog = n.queries.Catalog
 	}
 	if o.Cluster != nil {
@@ -63,59 +57,6 @@ func (n *Node) initDocuments() {
 	register(n.registry, n.documents.Largest, []metric[int]{
 		{"tidewire_document_largest_bytes", "Size of the largest open document.", func(v int) float64 { return float64(v) }},
 	})
-}
-
-func (n *Node) documentRoutes() []rest.Route {
-	return []rest.Route{
-		rest.ForAll("/v1/hocuspocus", n.serveDocuments(n.acceptHocuspocus)),
-		rest.ForAll("/v1/yjs/{name}", n.serveDocuments(n.acceptYjs)),
-	}
-}
-
-// serveDocuments answers what is wrong with a handshake. accept returns the error of the upgrade.
-func (n *Node) serveDocuments(accept func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if !n.documents.Enabled() {
-			n.problems.Write(w, wire.Errorf(wire.CodeNotFound, "this server declares no documents"))
-			return
-		}
-		err := hub.CheckHandshake(r)
-		if err == nil {
-			err = accept(w, r)
-		}
-		if _, refused := errors.AsType[*wire.Error](err); refused {
-			n.recordOverload(r, err)
-			n.problems.Write(w, err)
-		} else if err != nil {
-			n.refuseHandshake(w, err)
-		}
-	}
-}
-
-func (n *Node) acceptHocuspocus(w http.ResponseWriter, r *http.Request) error {
-	if err := n.admitStranger(r); err != nil {
-		return err
-	}
-	return n.documents.AcceptHocuspocus(w, r)
-}
-
-func (n *Node) acceptYjs(w http.ResponseWriter, r *http.Request) error {
-	admission := n.arriving.Begin()
-	defer admission.End()
-	grant, err := n.admit(r)
-	if errors.Is(err, &wire.Error{Code: wire.CodeSocketUnauthenticated}) && n.mayTell(r) {
-		return n.documents.RejectYjs(w, r, wire.AsError(err).Message)
-	}
-	if err != nil {
-		return err
-	}
-	return n.documents.AcceptYjs(w, r, r.PathValue("name"), grant, admission)
-}
-
-// isFull reports whether the two hubs together have as many connections as the node may.
-func (n *Node) isFull() bool {
-	sockets := n.documents.Sockets()
-	return n.hub.Full() || sockets > 0 && sockets+n.hub.Stats().Conns >= n.opts.Limits.Connections
 }
 
 var documentMetrics = []metric[documents.Stats]{

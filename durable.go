@@ -3,7 +3,6 @@ package tidewire
 import (
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/node/durable"
 )
 
@@ -40,7 +39,7 @@ func (n *Node) initDurableStreams() {
 		store = o.Streams
 	}
 	n.durable = durable.New(durable.Config{
-		Store: store, Door: attach.Of(n.objects).Door, Origin: n.door.Origin, Problems: n.problems, Logger: n.log,
+		Store: store, Requests: n.requests, Origin: n.door.Origin, Problems: n.problems, Logger: n.log,
 		StoreTimeout: o.CommandTimeout, WriteTimeout: o.WriteTimeout, Heartbeat: min(o.HeartbeatInterval, maxStreamHeartbeat),
 	})
 	register(n.registry, n.durable.Stats, durableStreamMetrics)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/forwarded"
-	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/node/sse"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/node/channels"
 	"github.com/tidewire/tidewire/node/queries"
@@ -21,8 +21,6 @@ import (
 // one against the other.
 func (n *Node) initRoutes() {
 	n.routes = []rest.Route{
-		rest.ForAll("/v1/socket", n.serveSocket(formNative)),
-		rest.ForAll("/ws", n.serveSocket(formGoWS)),
 		rest.ForBackends(http.MethodGet, "/v1/queries/{name}", n.serveQuery(queries.HTTP.Serve), "input", "actor"),
 		rest.ForBackends(http.MethodGet, "/v1/queries/{name}/explain", n.serveQuery(queries.HTTP.Explain), "row", "input", "actor"),
 		rest.ForBackends(http.MethodGet, "/v1/row-guards/{kind}/{name}", n.serveRowGuard, "actor", "action"),
@@ -38,14 +36,10 @@ func (n *Node) initRoutes() {
 	if n.cluster != nil {
 		ofChannels.Others = n.cluster
 	}
-	n.admin = admin.New(admin.Config{
-		Door: n.door, Problems: n.problems, Logger: n.log,
-		Sessions: n.sessions, Mutations: n.writes, Queries: n.queries, Cluster: n.cluster, Reload: n.opts.Reload,
-		Webhooks:  n.webhooks,
-		Documents: n.documents,
-		Protocols: []string{formNative: "websocket", formGoWS: "go-ws", formEvents: "sse"},
-	})
-	n.routes = slices.Concat(n.routes, n.admin.Routes(), n.eventRoutes(), n.actorRoutes(), ofChannels.Routes(), n.objectRoutes(), n.durable.Routes(), n.documentRoutes(), n.writes.Routes())
+	n.routes = slices.Concat(
+		n.routes, n.protocols.Routes(n.acceptor), n.acceptor.DocumentRoutes(), n.admin.Routes(), n.actorRoutes(),
+		ofChannels.Routes(), n.objectRoutes(), n.durable.Routes(), n.writes.Routes(),
+	)
 	byPath := map[string][]rest.Route{}
 	for _, r := range n.routes {
 		byPath[r.Path] = append(byPath[r.Path], r)
@@ -57,6 +51,17 @@ func (n *Node) initRoutes() {
 	n.mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		n.problems.Write(w, wire.Errorf(wire.CodeNotFound, "there is nothing at this path"))
 	})
+}
+
+// objectRoutes are the routes of objects, whose logs can be event streams too.
+func (n *Node) objectRoutes() []rest.Route {
+	routes := n.objects.Routes()
+	for i, route := range routes {
+		if route.Method == http.MethodGet && route.Path == "/v1/objects/{object}/log" {
+			routes[i].Handle = sse.KeepReconnecting(n.acceptor, route.Handle)
+		}
+	}
+	return routes
 }
 
 // ServeHTTP serves all paths of the node. Others answer NOT_FOUND.

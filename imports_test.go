@@ -13,134 +13,131 @@ import (
 
 const module = "github.com/tidewire/tidewire"
 
-// rules says which packages of this module each may import. Imports point one way; only
-// cmd/tidewire imports everything.
-var rules = map[string][]string{
-	// Deprecated import paths.
-	"feed":          {"live/feed", "live/row"},
-	"feed/feedtest": {"live/feed/feedtest"},
-	"query":         {"live/query", "live/row"},
-	"row":           {"live/row"},
-	"postgres":      {"storage/postgres"},
-	"sqlite":        {"storage/sqlite"},
+// A layer may import itself and the layers below it. An area is a package with all below its path,
+// and a package belongs to the longest area that contains it.
+var layers = [][]string{
+	{"internal"},
+	{"wire", "hub", "stream", "auth", "mutation", "presence", "object"},
+	{"live", "internal/db"},
+	{"node", "internal/node", "storage"},
+	{root},
+	{"cmd"},
+}
 
-	"wire":                            {"internal/exact"},
-	"hub":                             {"internal/barrier"},
-	"internal/barrier":                {},
-	"node/internal/memberdata":        {},
-	"auth":                            {"internal/backoff"},
-	"internal/attach":                 {},
-	"internal/db/rowcheck":            {},
-	"internal/node/rowguard":          {"internal/attach", "internal/barrier", "internal/budget", "internal/ratelog", "internal/db/rowcheck", "live/query", "node/access", "wire"},
-	"client/durable":                  {"internal/backoff", "wire"},
-	"internal/node/visit":             {"internal/node/rowguard", "node/access"},
-	"internal/node/documents/yupdate": {},
-	"internal/db/feedtap":             {"internal/db/rowcheck", "live/feed", "live/row"},
-	"internal/node/documents":         {"hub", "internal/barrier", "internal/budget", "internal/db/feedtap", "internal/ratelog", "internal/node/rowguard", "internal/db/sqlinfo", "internal/db/sqltext", "internal/db/timeformat", "internal/node/documents/yupdate", "live/feed", "live/query", "live/row", "live/write", "mutation", "node/access", "stream", "wire"},
-	"internal/node/durable":           {"internal/ratelog", "internal/node/rowguard", "internal/node/visit", "node/access", "node/rest", "stream", "wire"},
-	"internal/backoff":                {},
-	"internal/ratelog":                {},
-	"internal/forwarded":              {},
-	"internal/units":                  {},
-	"internal/db/dburl":               {},
-	"internal/dial":                   {},
-	"internal/rowedit":                {},
-	"internal/exact":                  {},
-	"client/internal/journal":         {},
-	"internal/budget":                 {},
-	"internal/load":                   {},
-	"presence":                        {"wire"},
-	"stream":                          {},
-	"stream/streamtest":               {"stream", "internal/testenv"},
-	"mutation":                        {"wire", "internal/exact"},
-	"mutation/mutationtest":           {"mutation", "wire"},
-	"internal/db/sqlinfo":             {"live/row"},
-	"internal/db/advise":              {"internal/db/sqltext", "internal/db/sqlinfo", "live/feed", "live/query", "live/row"},
-	"internal/db/sqltx":               {"live/feed", "live/row"},
-	"internal/db/exposure":            {"live/row"},
-	"storage/sqlite":                  {"internal/db/sqltext", "internal/db/survey", "internal/db/sqlinfo", "internal/db/sqltx", "stream", "live/feed", "live/row", "mutation", "wire"},
-	"object":                          {"stream"},
-	"ackbus":                          {"wire"},
-	"live/row":                        {},
-	"live/query":                      {"live/internal/plans", "live/internal/tally", "internal/db/sqltext", "internal/db/sqlinfo", "live/row", "internal/claims", "internal/db/timeformat"},
-	"internal/db/sqltext":             {"internal/claims", "live/row"},
-	"internal/db/timeformat":          {"live/row"},
-	"live/internal/batch":             {"live/feed", "live/query", "live/row"},
-	"live/internal/plans":             {"internal/attach", "live/row"},
-	"live/internal/gate":              {"live/internal/depend", "live/internal/plans", "live/feed", "live/query", "live/row"},
-	"live/internal/layout":            {"live/row"},
-	"live/internal/oldrows":           {"internal/db/sqlinfo", "internal/db/sqltext", "live/internal/layout", "live/feed", "live/row"},
-	"live/internal/tally":             {"live/row"},
-	"live/internal/nest":              {"live/internal/plans", "live/internal/layout", "live/internal/oldrows", "live/internal/oldrows", "live/internal/tally", "live/internal/batch", "live/internal/depend", "live/feed", "live/query", "live/row"},
-	"live/internal/depend":            {"live/internal/oldrows", "live/internal/batch", "live/internal/layout", "internal/db/sqlinfo", "live/feed", "live/query", "live/row"},
-	"live":                            {"internal/db/feedtap", "internal/db/rlsplan", "internal/db/sqlrole", "internal/db/sqltx", "live/internal/secure", "internal/attach", "internal/db/rowcheck", "internal/rowedit", "live/internal/gate", "live/internal/plans", "live/internal/oldrows", "live/internal/tally", "internal/db/sqltext", "live/internal/batch", "live/internal/layout", "internal/db/sqlinfo", "live/internal/depend", "live/internal/nest", "live/feed", "live/query", "live/row"},
-	"live/feed":                       {"live/row"},
-	"live/write":                      {"internal/db/rlsplan", "internal/db/sqlrole", "live/internal/secure", "internal/db/sqltext", "internal/rejection", "internal/claims", "internal/db/sqltx", "internal/db/timeformat", "live", "live/feed", "live/query", "live/row", "mutation", "wire"},
-	"storage/postgres":                {"internal/db/sqlrole", "internal/db/sqltext", "internal/db/survey", "internal/db/sqlinfo", "internal/db/dburl", "internal/db/sqltx", "live/feed", "live/row", "internal/backoff", "internal/dial", "mutation", "wire", "stream"},
-	"storage/postgres/pglog":          {"internal/db/dburl", "stream", "internal/backoff", "internal/dial"},
-	"storage/redis":                   {"stream", "internal/backoff", "internal/dial"},
-	"storage/nats":                    {"stream", "internal/backoff"},
-	"live/feed/feedtest":              {"live/feed", "live/row", "internal/testenv"},
-	"internal/testenv":                {},
-	"ws":                              {"hub", "auth", "internal/backoff", "internal/budget", "internal/exact"},
-	"ws/bridge":                       {"ws", "internal/backoff"},
-	"ws/bridge/bridgetest":            {"ws", "ws/bridge", "internal/testenv"},
-	"ws/redisbridge":                  {"ws", "ws/bridge"},
-	"ws/natsbridge":                   {"ws", "ws/bridge"},
-	"client":                          {"internal/rowedit", "wire", "presence", "internal/backoff", "internal/claims", "internal/fault", "internal/nested", "client/internal/journal", "live/row"},
-	"node/access":                     {"internal/rejection", "internal/latency", "internal/ratelog", "auth", "hub", "wire", "internal/budget"},
-	"node/rest":                       {"wire", "internal/exact"},
-	"node/dialect":                    {"hub", "wire"},
-	"node/native":                     {"node/dialect", "wire"},
-	"node/gows":                       {"node/dialect", "wire", "ws", "internal/exact"},
-	"node/source":                     {"node/access", "node/dialect", "hub", "wire"},
-	"node/channels":                   {"internal/attach", "internal/node/rowguard", "internal/barrier", "internal/rejection", "internal/node/webhooks", "node/internal/memberdata", "internal/latency", "node/source", "node/access", "node/dialect", "node/rest", "hub", "wire", "stream", "presence", "internal/budget"},
-	"node/queries":                    {"internal/attach", "internal/db/rowcheck", "internal/ratelog", "internal/latency", "internal/claims", "node/source", "node/access", "node/dialect", "node/rest", "hub", "wire", "live", "live/feed", "live/query"},
-	"node/objects":                    {"internal/node/visit", "internal/attach", "internal/node/rowguard", "internal/barrier", "node/access", "node/rest", "auth", "wire", "stream", "object", "internal/budget"},
-	"node/mutations":                  {"internal/db/sqlinfo", "internal/db/sqltext", "internal/latency", "internal/db/exposure", "internal/claims", "internal/fault", "internal/nested", "node/access", "node/rest", "wire", "mutation", "live", "live/feed", "live/query", "live/write", "internal/budget"},
-	"internal/claims":                 {},
-	"internal/nested":                 {},
-	"internal/fault":                  {},
-	"node/app":                        {"internal/node/webhooks", "node/internal/memberdata", "auth", "internal/ratelog", "internal/units", "node/access", "node/channels", "internal/fault", "mutation", "wire"},
-	"internal/node/sse":               {"auth", "hub", "node/access", "node/dialect", "node/native", "node/rest", "node/session", "wire"},
-	"internal/consolelink":            {},
-	"internal/node/admin":             {"internal/node/documents", "internal/node/webhooks", "live/feed", "internal/consolelink", "stream", "internal/rejection", "auth", "hub", "internal/db/advise", "mutation", "node/access", "node/cluster", "node/dialect", "node/mutations", "node/queries", "node/rest", "node/session", "wire"},
-	"internal/rejection":              {},
-	"cmd/tidewire/internal/adminui":   {},
-	"node/cluster":                    {"internal/barrier", "stream", "wire"},
-	"node/session":                    {"internal/rejection", "internal/node/webhooks", "internal/backoff", "internal/claims", "node/source", "node/access", "node/dialect", "hub", "wire", "internal/budget"},
-	"internal/node/webhooks":          {"internal/backoff", "internal/ratelog", "stream"},
-	"internal/latency":                {},
-	"": {
-		"internal/node/documents", "internal/db/feedtap", "internal/node/durable", "internal/db/rlsplan", "internal/attach", "internal/node/rowguard", "internal/node/webhooks", "internal/node/admin", "internal/barrier", "internal/rejection", "internal/node/sse",
-		"internal/latency",
-		"internal/claims", "internal/forwarded", "internal/ratelog", "node/session", "node/channels", "node/queries", "node/objects", "node/mutations", "node/native", "node/gows", "node/source", "node/dialect", "node/rest",
-		"node/access", "node/cluster", "internal/budget", "hub", "wire", "auth", "stream", "object", "live", "live/feed", "live/query", "live/write",
-	},
-	"cmd/tidewire/internal/celrules": {"internal/db/sqltext", "", "internal/claims", "internal/rejection", "wire", "auth", "live", "live/row", "node/access"},
-	"cmd/tidewire/internal/config":   {"internal/node/documents", "internal/db/sqlrole", "internal/claims", "internal/db/dburl", "internal/forwarded", "internal/units", "", "live/query", "live/row", "object", "storage/nats", "storage/postgres", "storage/postgres/pglog", "storage/redis", "stream", "wire"},
-	"cmd/tidewire/internal/server": {
-		"internal/node/documents", "internal/attach", "internal/node/rowguard", "internal/node/webhooks", "internal/db/sqltext", "internal/node/admin", "cmd/tidewire/internal/adminui", "internal/consolelink",
-		"internal/db/dburl", "internal/db/timeformat", "internal/rejection",
-		"internal/db/sqlinfo", "internal/forwarded", "node/rest", "", "auth", "console", "hub", "internal/backoff", "cmd/tidewire/internal/accesslint", "cmd/tidewire/internal/celrules", "internal/claims", "cmd/tidewire/internal/config", "live", "live/feed", "live/query", "live/row", "live/write",
-		"node/access", "node/app", "object", "storage/nats", "storage/postgres", "storage/postgres/pglog", "storage/redis", "storage/sqlite", "stream", "wire",
-	},
-	"internal/db/survey":               {"live/row"},
-	"internal/db/rls":                  {"internal/db/sqltext", "internal/claims", "internal/db/survey", "live/query", "live/row"},
-	"internal/db/sqlrole":              {"internal/claims", "internal/db/sqltx", "internal/db/survey", "live/feed", "live/row"},
-	"internal/db/rlsplan":              {"internal/db/rls", "internal/db/sqlrole", "internal/db/sqltext", "internal/db/survey", "live/feed", "live/query", "live/row"},
-	"live/internal/secure":             {"internal/db/rlsplan", "internal/db/sqlrole", "internal/db/survey", "live/internal/plans", "live/feed", "live/query", "live/row"},
-	"cmd/tidewire/internal/accesslint": {"cmd/tidewire/internal/celrules", "internal/db/sqltext", "cmd/tidewire/internal/config"},
-	"cmd/tidewire/internal/scaffold":   {"wire", "internal/db/rls", "internal/db/rlsplan", "internal/db/sqlrole", "internal/db/survey", "internal/db/timeformat", "live/query", "live/row"},
-	"cmd/tidewire/internal/typegen":    {"cmd/tidewire/internal/config", "cmd/tidewire/internal/server", "internal/db/exposure", "live", "live/feed", "live/query", "live/row", "live/write", "storage/sqlite"},
-	"cmd/tidewire/internal/doctor": {
-		"internal/node/documents", "", "internal/db/rlsplan", "internal/db/sqlrole", "internal/db/sqltext", "live/feed", "internal/node/webhooks", "cmd/tidewire/internal/accesslint", "cmd/tidewire/internal/config", "cmd/tidewire/internal/scaffold", "cmd/tidewire/internal/server",
-		"internal/db/advise", "internal/claims", "internal/db/rls", "internal/db/survey", "live/query", "live/row", "storage/postgres", "storage/sqlite",
-	},
-	"cmd/tidewire/internal/admintest": {},
-	"console":                         {},
-	"console/snippets":                {},
-	"demo":                            {"", "auth", "stream", "storage/sqlite", "live/query", "live/row", "internal/exact"},
+// root is the package tidewire.
+const root = "."
+
+// apart lists groups of areas that must not import each other.
+var apart = [][][]string{
+	{{"node", "internal/node"}, {"storage"}},
+	// A source knows no other source and no protocol, and a protocol knows no source.
+	{{"node/channels"}, {"node/queries"}, {"node/native", "node/gows", "internal/node/sse"}},
+	// A session serves any source in any protocol.
+	{{"node/session"}, {"node/channels", "node/queries", "node/native", "node/gows"}},
+}
+
+// standalone says what the areas outside the layers may import, beside their own packages. Nothing
+// but cmd and these rows imports them.
+var standalone = map[string][]string{
+	// Deprecated import paths.
+	"feed":     {"live/feed", "live/feed/feedtest", "live/row"},
+	"query":    {"live/query", "live/row"},
+	"row":      {"live/row"},
+	"postgres": {"storage/postgres"},
+	"sqlite":   {"storage/sqlite"},
+
+	"ackbus":  {"wire"},
+	"client":  {"wire", "presence", "live/row", "internal/backoff", "internal/claims", "internal/fault", "internal/nested", "internal/rowedit"},
+	"console": {},
+	"demo":    {root, "auth", "stream", "storage/sqlite", "live/query", "live/row", "internal/exact"},
+	"ws":      {"hub", "auth", "internal/backoff", "internal/budget", "internal/exact", "internal/testenv"},
+}
+
+// exceptions are the imports that the rules would reject.
+var exceptions = map[string]string{
+	"node/gows": "ws", // It speaks that library's protocol.
+}
+
+func inArea(pkg, area string) bool { return pkg == area || strings.HasPrefix(pkg, area+"/") }
+
+func inAnyArea(pkg string, areas []string) bool {
+	return slices.ContainsFunc(areas, func(area string) bool { return inArea(pkg, area) })
+}
+
+// layerOf returns the index of a package's layer, or -1.
+func layerOf(pkg string) int {
+	layer, longest := -1, 0
+	for i, areas := range layers {
+		for _, area := range areas {
+			if inArea(pkg, area) && len(area) > longest {
+				layer = i
+				longest = len(area)
+			}
+		}
+	}
+	return layer
+}
+
+// whyNotImport returns the rule that an import within this module breaks, or "".
+func whyNotImport(pkg, imported string) string {
+	area, _, _ := strings.Cut(pkg, "/")
+	if allowed, ok := standalone[area]; ok {
+		if inArea(imported, area) || slices.Contains(allowed, imported) {
+			return ""
+		}
+		return "its row in standalone does not list that"
+	}
+	if area == "cmd" || exceptions[pkg] == imported {
+		return ""
+	}
+	from, to := layerOf(pkg), layerOf(imported)
+	switch {
+	case from < 0 || to < 0:
+		return "one of them is in no layer"
+	case from < to:
+		return "that is in a higher layer"
+	case pkg == root && inArea(imported, "storage"):
+		return "a program links only the databases that it chooses"
+	}
+	for _, groups := range apart {
+		own := slices.IndexFunc(groups, func(areas []string) bool { return inAnyArea(pkg, areas) })
+		other := slices.IndexFunc(groups, func(areas []string) bool { return inAnyArea(imported, areas) })
+		if own >= 0 && other >= 0 && own != other {
+			return "the two must stay apart"
+		}
+	}
+	return ""
+}
+
+func TestLayersRejectWhatTheyShould(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		pkg, imported string
+		allowed       bool
+	}{
+		{"node/objects", "internal/node/requests", true},
+		{"storage/postgres", "internal/db/sqltext", true},
+		{root, "node/session", true},
+		{"cmd/tidewire/internal/server", "demo", true},
+		{"internal/budget", "wire", false},
+		{"hub", "internal/db/sqltext", false},
+		{"live", "internal/node/rowguard", false},
+		{"internal/db/rls", "storage/postgres", false},
+		{"internal/node/documents", "storage/sqlite", false},
+		{"storage/sqlite", "node/access", false},
+		{"node/channels", "node/queries", false},
+		{"node/native", "node/channels", false},
+		{"node/session", "node/native", false},
+		{"node/session", root, false},
+		{root, "storage/redis", false},
+		{root, "client", false},
+		{"client", "hub", false},
+		{"unknown", "wire", false},
+	} {
+		if why := whyNotImport(c.pkg, c.imported); (why == "") != c.allowed {
+			t.Errorf("whyNotImport(%q, %q) = %q, want allowed = %v", c.pkg, c.imported, why, c.allowed)
+		}
+	}
 }
 
 // pure packages stay on the standard library.
@@ -173,15 +170,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			return nil
 		}
 		pkg := path.Dir(filepath.ToSlash(file))
-		if pkg == "." {
-			pkg = ""
-		}
 		if pkg == "cmd/tidewire" || strings.HasPrefix(pkg, "examples/") || strings.HasPrefix(pkg, "e2e") {
-			return nil
-		}
-		allowed, known := rules[pkg]
-		if !known {
-			t.Errorf("%s: no import rule for package %q", file, pkg)
 			return nil
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
@@ -191,8 +180,9 @@ func TestImportsPointOneWay(t *testing.T) {
 		for _, spec := range f.Imports {
 			imported := strings.Trim(spec.Path.Value, `"`)
 			if rest, ours := strings.CutPrefix(imported, module); ours {
-				if rest = strings.TrimPrefix(rest, "/"); !slices.Contains(allowed, rest) {
-					t.Errorf("%s: package %q may not import %q", file, pkg, rest)
+				rest = path.Clean("./" + rest)
+				if why := whyNotImport(pkg, rest); why != "" {
+					t.Errorf("%s: package %q may not import %q: %s", file, pkg, rest, why)
 				}
 				continue
 			}

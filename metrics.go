@@ -23,7 +23,6 @@ import (
 
 // nodeStats are the totals that no other package keeps.
 type nodeStats struct {
-	shed    atomic.Uint64
 	refused *prometheus.CounterVec
 	closes  *prometheus.CounterVec
 	dropped atomic.Pointer[droppedNote]
@@ -82,12 +81,13 @@ func (n *Node) Stats() Stats {
 	h, c := n.hub.Stats(), n.channels.Stats()
 	return Stats{
 		Node: n.opts.Name, Connections: h.Conns, Channels: h.Channels, Rooms: c.Rooms,
-		Accepted: h.Accepted, Shed: n.stats.shed.Load(),
+		Accepted: h.Accepted, Shed: n.acceptor.Shed(),
 		Published: h.Published, Queued: h.Queued, Written: h.Written,
 		Dropped: h.Dropped, Conflated: h.Conflated,
 		CatchUps: h.CatchUps, Replayed: h.Replayed, Unrecovered: c.Unrecovered, SlowAcks: h.SlowAcks, HistoryFailures: c.HistoryFailures,
 		SlowCloses: h.SlowCloses, DeadPeers: h.PongTimeouts + h.WriteTimeouts, Panics: h.Panics,
-		GuardFailures: n.gate.Failures(), RefreshFailures: n.sessions.RefreshFailures(),
+		GuardFailures:   n.gate.Failures(),
+		RefreshFailures: n.sessions.RefreshFailures() + n.requests.RefreshFailures() + n.documents.RefreshFailures(),
 	}
 }
 

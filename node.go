@@ -13,11 +13,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/node/accept"
 	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/sse"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/live"
@@ -38,12 +43,14 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// The forms of the hub's connections, by their place in the table of protocols.
-const (
-	formNative hub.Form = iota
-	formGoWS
-	formEvents
-)
+// protocolsOf lists the ways in which clients reach a session.
+func protocolsOf(l Limits) accept.Protocols {
+	return accept.Protocols{
+		accept.WebSocket("websocket", "/v1/socket", &native.Dialect{Limits: wire.Limits{PresenceBytes: l.PresenceBytes, StateBytes: l.StateBytes}}),
+		accept.WebSocket("go-ws", "/ws", gows.Dialect{}),
+		sse.Protocol(),
+	}
+}
 
 // commands is how many commands run at the same time. waiting is how many of them may wait for
 // guards, stores and whoever checks tokens, so that there are always some for the rest.
@@ -74,9 +81,13 @@ type Node struct {
 	barrier  *barrier.Barrier // nil if the node is alone
 	ordered  sync.WaitGroup   // what other nodes have ordered and takes time
 	accepts  *budget.Accepts
-	tellings *budget.Accepts // of pages that have a wrong credential
 
 	documents *documents.Service
+	requests  *requests.Requests // those of objects and durable streams
+
+	protocols accept.Protocols
+	acceptor  *accept.Acceptor
+	holders   clients.Holders
 
 	admin    *admin.API
 	mux      *http.ServeMux
@@ -100,7 +111,6 @@ func New(opts Options) (*Node, error) {
 	n.initCounters()
 	n.logRejections()
 	n.accepts = budget.NewAccepts(float64(opts.Limits.AcceptsPerSecond), float64(opts.Limits.AcceptBurst))
-	n.tellings = n.accepts.Twin()
 	n.door = &access.Door{
 		Authenticate: n.opts.Authenticate, Backend: opts.Backend, Origins: opts.AllowedOrigins,
 		Requests: n.accepts.Twin(),
@@ -109,11 +119,8 @@ func New(opts Options) (*Node, error) {
 	n.gate = &access.Gate{Timeout: opts.CommandTimeout, Logger: n.log, Waits: budget.NewWaits(waiting)}
 	n.problems = &rest.Problems{Refused: n.stats.refuse, Logger: n.log}
 
-	table := dialect.Table{
-		formNative: &native.Dialect{Limits: wire.Limits{PresenceBytes: opts.Limits.PresenceBytes, StateBytes: opts.Limits.StateBytes}},
-		formGoWS:   gows.Dialect{},
-		formEvents: &sse.Dialect{},
-	}
+	n.protocols = protocolsOf(opts.Limits)
+	table := n.protocols.Dialects()
 	if opts.Cluster != nil {
 		n.barrier = barrier.New()
 	}
@@ -130,6 +137,7 @@ func New(opts Options) (*Node, error) {
 	n.initDurableStreams()
 	n.initDocuments()
 	n.initRowGuards()
+	n.initClients()
 	n.initRoutes()
 	if err := n.RegisterMetrics(rowSecurityReport{n}); err != nil {
 		return nil, err
@@ -157,7 +165,7 @@ func (n *Node) newHub(table dialect.Table) *hub.Hub {
 		MaxTasksPerConn:    l.FrameBurst, // whatever the frame budget lets through may wait
 		Portable:           o.Portable,
 		Compression:        o.Compression,
-		Framings:           map[hub.Form]hub.Framing{formEvents: sse.Framing()},
+		Framings:           n.protocols.Framings(),
 		Skipped:            table.Skipped,
 		ReadLog: func(c *hub.Conn, channel string, after hub.Position, limit int) ([]hub.Replayed, bool, error) {
 			return n.sessions.ReadLog(c, channel, after, limit)
@@ -250,7 +258,24 @@ func (n *Node) initObjects() error {
 		WriteTimeout: n.opts.WriteTimeout, HeartbeatInterval: n.opts.HeartbeatInterval, Nodes: nodes,
 		Barrier: n.barrier,
 	})
+	n.requests = attach.Of(n.objects).Requests
 	return nil
+}
+
+// initClients lists what holds connected clients, and makes what lets them in and shows them.
+func (n *Node) initClients() {
+	o := &n.opts
+	ofSessions := &sessions.Holder{Server: n.sessions, Arrivals: clients.NewArrivals(&n.arriving), Protocols: n.protocols.Names()}
+	n.holders = clients.Holders{ofSessions, n.documents, n.requests}
+	n.admin = admin.New(admin.Config{
+		Door: n.door, Problems: n.problems, Logger: n.log, Sessions: ofSessions, Holders: n.holders,
+		Mutations: n.writes, Queries: n.queries, Cluster: n.cluster, Reload: o.Reload, Webhooks: n.webhooks, Documents: n.documents,
+	})
+	n.acceptor = accept.New(accept.Config{
+		Door: n.door, Sessions: ofSessions, Documents: n.documents, Admin: n.admin, Problems: n.problems, Logger: n.log,
+		Accepts: n.accepts, Connections: o.Limits.Connections, Connects: n.stats.connects,
+		Draining: n.draining.Load, DrainWindow: o.DrainWindow, WriteTimeout: o.WriteTimeout,
+	})
 }
 
 // Run serves until ctx ends, then drains (see [Options.DrainWindow]) and returns when everything
@@ -320,14 +345,13 @@ func (n *Node) Run(ctx context.Context) error {
 // drain sends every client away, and returns when what they held has been given back.
 func (n *Node) drain() {
 	n.draining.Store(true)
-	n.objects.Stop()
+	n.objects.Stop() // Nothing may wait for an object here once another node can take it.
 	var telling sync.WaitGroup
 	defer telling.Wait() // before the node says that it is gone
 	if n.cluster != nil {
 		telling.Go(n.cluster.Vacate)
 	}
-	telling.Go(func() { n.documents.Drain(max(n.opts.DrainWindow, 0)) })
-	n.sessions.Drain(max(n.opts.DrainWindow, 0))
+	n.holders.Drain(max(n.opts.DrainWindow, 0))
 }
 
 // Channel declares the channels that match a pattern: segments joined by dots, where {name} or *

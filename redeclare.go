@@ -33,8 +33,7 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 			n.queries.Redeclare(from.queries, unchanged)
 		}
 		n.documents.Redeclare(from.documents)
-		n.sessions.RecheckAll(ctx)
-		n.documents.ReauthorizeAll(ctx)
+		n.holders.RecheckAll(ctx)
 	})
 	if err != nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "a declaration of webhooks %v", err)

@@ -3,13 +3,10 @@ package live
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/db/feedtap"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
-
-var _ feedtap.Engine = (*rowChecks)(nil)
 
 func (c *rowChecks) Tap(sink feed.Sink) { c.tap.Store(&sink) }
 

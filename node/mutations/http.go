@@ -13,6 +13,8 @@ import (
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/fault"
 	"github.com/tidewire/tidewire/internal/nested"
+	"github.com/tidewire/tidewire/internal/node/browser"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
@@ -79,7 +81,7 @@ func (ms *Mutations) serve(handle handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		err := ms.Door.Origin(r)
 		if err == nil {
-			share(w, r)
+			cors.Allow(w, r)
 			if ms.Draining() {
 				err = wire.Draining()
 			}
@@ -128,7 +130,7 @@ func (ms *Mutations) identify(r *http.Request) (client, error) {
 		}
 		return c, nil
 	}
-	return client{grant.Actor, "actor " + grant.Actor.ID}, nil
+	return client{grant.Actor, clients.Share(grant.Actor.ID, "")}, nil
 }
 
 // reasonFault tells clients that a write fails by itself, although its status is that of an outage.
@@ -246,15 +248,8 @@ func (ms *Mutations) run(ctx context.Context, c client, in keyedRequest) (*answe
 	return &answer{a, time.Now().UnixMilli()}, nil
 }
 
-// share lets a page of another origin read the answer. Credentials are tokens in a header and never
-// cookies, so no other site can write in a user's name.
-func share(w http.ResponseWriter, r *http.Request) {
-	w.Header().Add("Vary", "Origin")
-	if origin := r.Header.Get("Origin"); origin != "" {
-		w.Header().Set("Access-Control-Allow-Origin", origin)
-		w.Header().Set("Access-Control-Expose-Headers", "Retry-After, retry-after-ms")
-	}
-}
+// cors lets a page of an allowed origin write, and read the answer.
+var cors = browser.CORS{Methods: http.MethodPost, Headers: "Authorization, Content-Type, Idempotency-Key", Exposed: "Retry-After, retry-after-ms"}
 
 // preflight is OPTIONS: what a browser asks before it lets a page of another origin write.
 func (ms *Mutations) preflight(w http.ResponseWriter, r *http.Request) {
@@ -262,9 +257,5 @@ func (ms *Mutations) preflight(w http.ResponseWriter, r *http.Request) {
 		ms.Problems.Write(w, err)
 		return
 	}
-	share(w, r)
-	w.Header().Set("Access-Control-Allow-Methods", http.MethodPost)
-	w.Header().Set("Access-Control-Allow-Headers", "Authorization, Content-Type, Idempotency-Key")
-	w.Header().Set("Access-Control-Max-Age", "7200")
-	w.WriteHeader(http.StatusNoContent)
+	cors.Allow(w, r)
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net/http"
 	"strconv"
@@ -14,7 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/browser"
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"
@@ -28,7 +30,6 @@ const (
 	// has taken those before; of larger ones fewer, one at least.
 	streamAhead = 16
 	aheadBytes  = 4 << 10
-	eventStream = "text/event-stream"
 )
 
 // logHead says where a log is.
@@ -41,20 +42,20 @@ type logHead struct {
 func newLogHead(h stream.Head) logHead { return logHead{h.Epoch, h.First, h.Offset} }
 
 // appendKey is an idempotency key in the log: it is the caller's alone, whatever keys others use.
-func (c caller) appendKey(key string) (string, error) {
+func appendKey(c *requests.Caller, key string) (string, error) {
 	if key == "" {
 		return "", nil
 	}
 	if len(key) > stream.MaxKeyBytes {
 		return "", wire.Errorf(wire.CodeQueryInvalid, "Idempotency-Key has at most %d bytes", stream.MaxKeyBytes)
 	}
-	sum := sha256.Sum256([]byte(c.client + "\x00" + key)) // no header has a zero byte
+	sum := sha256.Sum256([]byte(c.Client + "\x00" + key)) // no header has a zero byte
 	return "http/" + hex.EncodeToString(sum[:]), nil
 }
 
 // serveAppend is POST …/log.
-func (o *Objects) serveAppend(w http.ResponseWriter, r *http.Request, id string, c caller) error {
-	key, err := c.appendKey(r.Header.Get("Idempotency-Key"))
+func (o *Objects) serveAppend(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
+	key, err := appendKey(c, r.Header.Get("Idempotency-Key"))
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (o *Objects) serveAppend(w http.ResponseWriter, r *http.Request, id string,
 		return err
 	}
 	return o.Host.Do(r.Context(), id, func(ctx context.Context, e *object.Event) error {
-		a, err := e.AppendFor(ctx, c.share(), text, key)
+		a, err := e.AppendFor(ctx, shareOf(c), text, key)
 		if err == nil {
 			rest.Answer(w, map[string]any{"seq": a.Offset, "epoch": a.Epoch, "duplicate": a.Duplicate})
 		}
@@ -72,7 +73,7 @@ func (o *Objects) serveAppend(w http.ResponseWriter, r *http.Request, id string,
 }
 
 // serveLog is GET …/log: a page, or with Accept: text/event-stream all that follows.
-func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c caller) error {
+func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
 	q := r.URL.Query()
 	after, err := rest.Number(q, "after", 0, math.MaxInt64)
 	if err != nil {
@@ -83,7 +84,7 @@ func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c 
 		return err
 	}
 	from := stream.Position{Offset: after, Epoch: q.Get("epoch")}
-	if r.Method == http.MethodGet && strings.Contains(strings.ToLower(strings.Join(r.Header.Values("Accept"), ",")), eventStream) {
+	if r.Method == http.MethodGet && strings.Contains(strings.ToLower(strings.Join(r.Header.Values("Accept"), ",")), browser.EventStream) {
 		if id := r.Header.Get("Last-Event-ID"); id != "" {
 			if from, err = parseEventID(id); err != nil {
 				return err
@@ -91,7 +92,7 @@ func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c 
 		}
 		return o.streamLog(w, r, id, c, from)
 	}
-	free, err := o.place(c) // while the page is in memory
+	free, err := o.requests.TakePlace(c) // while the page is in memory
 	if err != nil {
 		return err
 	}
@@ -106,7 +107,7 @@ func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c 
 		if err != nil {
 			return err
 		}
-		if err := o.clearPage(r.Context(), c); err != nil {
+		if err := o.requests.ConfirmPage(r.Context(), c); err != nil {
 			return err
 		}
 		o.answering(w)
@@ -140,7 +141,7 @@ func writePage(w http.ResponseWriter, page stream.Page, from stream.Position) er
 }
 
 // serveTrim is DELETE …/log.
-func (o *Objects) serveTrim(w http.ResponseWriter, r *http.Request, id string, _ caller) error {
+func (o *Objects) serveTrim(w http.ResponseWriter, r *http.Request, id string, _ *requests.Caller) error {
 	q := r.URL.Query()
 	if q.Get("keep") == "" {
 		return wire.Errorf(wire.CodeQueryInvalid, "keep is missing: the number of entries to keep, or 0 to reset the log")
@@ -189,21 +190,21 @@ type followed struct {
 	gap   bool
 	head  stream.Head
 
-	tickets tickets
+	tickets requests.Tickets
 }
 
 // streamLog sends the entries behind a position, and those to come, as server-sent events, until
 // the client leaves, the event's time is over or the node drains. The client then comes back with
 // the id of the last event.
-func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c caller, from stream.Position) error {
-	free, err := o.place(c)
+func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller, from stream.Position) error {
+	free, err := o.requests.TakePlace(c)
 	if err != nil {
 		return err
 	}
 	defer free()
-	ctx, cancel := o.within(r.Context(), c)
-	defer cancel()
-	e, err := o.Host.Begin(ctx, id)
+	waiter := o.wait(r.Context(), c)
+	defer waiter.Close()
+	e, err := o.Host.Begin(waiter.Context(), id)
 	if err != nil {
 		return err
 	}
@@ -215,7 +216,7 @@ func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c
 	from.Epoch = page.Head.Epoch // of its ids
 	ahead := newReadAhead()
 	if err != nil {
-		_ = ahead.put(e.Context(), followed{gap: true, head: page.Head, tickets: o.ticketsFor(c.row)})
+		_ = ahead.put(e.Context(), followed{gap: true, head: page.Head, tickets: waiter.Tickets()})
 		from.Offset = page.Head.First - 1
 	}
 	var following sync.WaitGroup
@@ -223,11 +224,11 @@ func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c
 	defer e.End() // which ends the following
 	following.Go(func() {
 		defer close(ahead.entries)
-		if err := o.follow(e, from, ahead, c.row); err != nil && e.Context().Err() == nil {
+		if err := o.follow(e, from, ahead, waiter); err != nil && e.Context().Err() == nil {
 			o.Logger.Error("tailing an object log failed", "object", id, "error", err)
 		}
 	})
-	o.sendStream(ctx, w, e, ahead)
+	o.sendStream(waiter, w, e, ahead)
 	return nil
 }
 
@@ -264,9 +265,9 @@ func (a readAhead) taken(f followed) {
 }
 
 // follow puts what follows a position into ahead until the event ends or the log fails.
-func (o *Objects) follow(e *object.Event, from stream.Position, ahead readAhead, row *rowguard.Hold) error {
+func (o *Objects) follow(e *object.Event, from stream.Position, ahead readAhead, waiter *requests.Waiter) error {
 	put := func(f followed) error {
-		f.tickets = o.ticketsFor(row)
+		f.tickets = waiter.Tickets()
 		return ahead.put(e.Context(), f)
 	}
 	for {
@@ -295,20 +296,14 @@ func (o *Objects) follow(e *object.Event, from stream.Position, ahead readAhead,
 }
 
 // sendStream writes what comes, and a comment where nothing does.
-func (o *Objects) sendStream(ctx context.Context, w http.ResponseWriter, e *object.Event, ahead readAhead) {
-	rc := http.NewResponseController(w)
-	h := w.Header()
-	h.Set("Content-Type", eventStream)
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Accel-Buffering", "no") // proxies must not hold it back
-	h.Set("X-Content-Type-Options", "nosniff")
+func (o *Objects) sendStream(waiter *requests.Waiter, w http.ResponseWriter, e *object.Event, ahead readAhead) {
+	events := browser.BeginEvents(w, "no-store", o.WriteTimeout)
 	beat := time.NewTicker(o.HeartbeatInterval)
 	defer beat.Stop()
-	o.answering(w)
-	_, err := fmt.Fprintf(w, "retry: %d\n\n", wire.Spread(time.Second).Milliseconds())
+	err := events.Send(browser.Event{Retry: wire.Spread(time.Second)})
 	for err == nil {
 		if len(ahead.entries) == 0 {
-			if err = rc.Flush(); err != nil {
+			if err = events.Flush(); err != nil {
 				return
 			}
 		}
@@ -317,34 +312,33 @@ func (o *Objects) sendStream(ctx context.Context, w http.ResponseWriter, e *obje
 			if !open || e.Context().Err() != nil { // the client may not have what came
 				return
 			}
-			if o.mayWait(f.tickets) {
-				_ = rc.Flush() // A failure shows at the next write.
+			if waiter.MayWait(f.tickets) {
+				_ = events.Flush() // A failure shows at the next write.
 			}
-			if o.awaitOrders(ctx, f.tickets) != nil {
+			if waiter.ConfirmAfter(f.tickets) != nil {
 				return // The client resumes from its last event.
 			}
 			ahead.taken(f)
-			o.answering(w)
-			err = f.write(w)
+			err = f.send(events)
 		case <-beat.C:
-			o.answering(w)
-			_, err = fmt.Fprint(w, ":\n\n")
+			err = events.KeepAlive()
 		case <-e.Context().Done():
 			return
 		}
 	}
 }
 
-func (f followed) write(w http.ResponseWriter) error {
-	a := answer{w: w}
+func (f followed) send(events *browser.Events) error {
 	if f.gap {
 		head, err := json.Marshal(newLogHead(f.head))
-		a.err = err
-		a.printf("id: %s\nevent: gap\ndata: %s\n\n", eventID(stream.Position{Offset: f.head.First - 1, Epoch: f.head.Epoch}), head)
-		return a.err
+		if err != nil {
+			return err
+		}
+		return events.Send(browser.Event{ID: eventID(stream.Position{Offset: f.head.First - 1, Epoch: f.head.Epoch}), Type: "gap", Data: head})
 	}
-	a.printf("id: %s\ndata: ", eventID(stream.Position{Offset: f.entry.Offset, Epoch: f.epoch}))
-	a.entry(f.entry) // one line: JSON has no line ends
-	a.printf("\n\n")
-	return a.err
+	return events.SendLine(browser.Event{ID: eventID(stream.Position{Offset: f.entry.Offset, Epoch: f.epoch})}, func(w io.Writer) error {
+		a := answer{w: w}
+		a.entry(f.entry) // one line: JSON has no line ends
+		return a.err
+	})
 }

@@ -10,23 +10,20 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/internal/node/visit"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/object"
@@ -63,7 +60,7 @@ type Config struct {
 	// streams, waits, pages and held subscriptions on this node, a quarter for backends alone
 	Waits          int
 	WaitsPerClient int             // of them, of one client
-	Writes         *budget.Clients // requests that change something, by caller.client
+	Writes         *budget.Clients // requests that change something, by client
 	// those of anonymous clients beyond, by address: many clients may share one
 	Offices           *budget.Accepts
 	WriteTimeout      time.Duration
@@ -80,27 +77,25 @@ type Objects struct {
 	Config
 	//lint:ignore U1000 attach.Of reaches it.
 	linkPoint
-	rules *access.Rules[*declared]
-	ctx   context.Context // ends when the node drains
-	stop  context.CancelFunc
-
-	places   places
-	rechecks atomic.Uint64 // counts the times that access may have changed
+	rules    *access.Rules[*declared]
+	requests *requests.Requests
 
 	mu        sync.Mutex      // guards below
 	tenure    context.Context // see here
 	endTenure context.CancelFunc
 	held      map[string]*held // by handle
-	waiting   map[*waiting]bool
 }
 
 // New returns objects of which none is declared to clients.
 func New(c Config) *Objects {
-	o := &Objects{Config: c, rules: access.NewRules[*declared]("object", c.Logger), held: map[string]*held{}, waiting: map[*waiting]bool{}}
+	o := &Objects{Config: c, rules: access.NewRules[*declared]("object", c.Logger), held: map[string]*held{}}
+	o.requests = requests.New(requests.Config{
+		Door: c.Door, Gate: c.Gate, Admissions: c.Admissions, Logger: c.Logger, Barrier: c.Barrier,
+		Places: c.Waits, PlacesPerClient: c.WaitsPerClient, Writes: c.Writes, AnonymousWrites: c.Offices,
+	})
 	attach.Of(o).Rows.RuleOf = func(id string) *rowguard.Rule { return o.subjectOf(id).Row }
-	attach.Of(o).Door = door{o}
-	o.ctx, o.stop = context.WithCancel(context.Background())
-	o.tenure, o.endTenure = context.WithCancel(o.ctx)
+	attach.Of(o).Requests = o.requests
+	o.tenure, o.endTenure = context.WithCancel(o.requests.Running())
 	return o
 }
 
@@ -112,12 +107,6 @@ func (o *Objects) Declare(pattern string, opts Options) error {
 	}
 	return o.rules.Declare(pattern, &declared{guard: access.Declared{Guard: opts.Guard}, row: row})
 }
-
-// Stop ends what waits, streams or is held, and refuses more.
-func (o *Objects) Stop() { o.stop() }
-
-// Waiting returns the number of places that are taken.
-func (o *Objects) Waiting() int { return o.places.count() }
 
 // Routes returns the operations on objects.
 func (o *Objects) Routes() []rest.Route {
@@ -136,37 +125,16 @@ func (o *Objects) Routes() []rest.Route {
 	}
 }
 
-// caller is who makes a request about an object.
-type caller struct {
-	backend bool
-	actor   string
-	client  string         // who it counts as: its API key, its actor, or where it comes from
-	expires time.Time      // of the grant; zero: never
-	grant   *access.Grant  // nil for a backend
-	revoked func() bool    // nil: never
-	row     *rowguard.Hold // nil without a row guard; it lasts as long as the request
-
-	subject   visit.Subject
-	admission *access.Admission
-	rechecks  uint64  // Objects.rechecks before the guard was asked
-	pays      spender // for a request that changes something; nil for a backend
-}
-
-// spender is a budget from which the request of a client has taken a token.
-type spender interface {
-	Spend(client string, tokens int)
-}
-
-// share is the client whose share of an object the caller uses: a backend is the application.
-func (c caller) share() string {
-	if c.backend {
+// shareOf is the client whose share of an object the caller uses: a backend is the application.
+func shareOf(c *requests.Caller) string {
+	if c.Backend {
 		return ""
 	}
-	return c.client
+	return c.Client
 }
 
 // handler answers a request about an object, or returns the error to answer.
-type handler func(w http.ResponseWriter, r *http.Request, id string, c caller) error
+type handler func(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error
 
 // about lets those through that may do something with an object.
 func (o *Objects) about(action access.Action, handle handler) http.HandlerFunc {
@@ -184,9 +152,9 @@ func (o *Objects) about(action access.Action, handle handler) http.HandlerFunc {
 				r.RemoteAddr = client
 			}
 		}
-		c, err := o.admit(r, o.subjectOf(id), action)
+		c, err := o.requests.Admit(r, o.subjectOf(id), action)
 		if err == nil {
-			defer c.end()
+			defer c.End()
 		}
 		done := false
 		if err == nil && !strings.HasSuffix(r.URL.Path, "/log") { // logs are on all nodes
@@ -201,62 +169,10 @@ func (o *Objects) about(action access.Action, handle handler) http.HandlerFunc {
 	}
 }
 
-// charge takes a token for a request that changes something.
-func (o *Objects) charge(c caller) (spender, error) {
-	ok, retry := o.Writes.Take(c.client)
-	if ok {
-		return o.Writes, nil
-	}
-	if c.actor == "" {
-		if ok, retry = o.Offices.Take(c.client); ok {
-			return o.Offices, nil
-		}
-	}
-	return nil, &wire.Error{Code: wire.CodeFrameRateLimit, Message: "object rate limit exceeded (limits.frames_per_second)", Retry: retry}
-}
-
 // answering gives an answer WriteTimeout from now on: the server's own limit counts from the
 // request, and may be over. A server that cannot do it has no limit.
 func (o *Objects) answering(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(o.WriteTimeout))
-}
-
-// allow asks the guard of what a request is about.
-func (o *Objects) allow(ctx context.Context, g *access.Grant, s visit.Subject, action access.Action) error {
-	if s.Guard == nil {
-		return wire.Errorf(wire.CodeTopicForbidden, "no declaration allows this %s", s.Kind)
-	}
-	return o.Gate.Ask(ctx, s.Guard, s.Kind, access.Access{Actor: g.Actor, Channel: s.Name, Params: s.Params}, action)
-}
-
-func (o *Objects) identify(r *http.Request) (caller, error) {
-	if key, presented := auth.Token(r); presented && o.Door.Backend != nil {
-		err := o.Door.Key(r)
-		if err == nil {
-			return caller{backend: true, client: "key " + key, revoked: func() bool { return o.Door.KeyRevoked(r, access.RoleBackend) }}, nil
-		}
-		if o.Door.Authenticate == nil || !errors.Is(err, &wire.Error{Code: wire.CodeAPIKeyRequired}) {
-			return caller{}, err
-		}
-	}
-	if err := o.Door.Origin(r); err != nil {
-		return caller{}, err
-	}
-	grant, err := o.Door.Client(r)
-	if err != nil {
-		return caller{}, err
-	}
-	if grant.Expired(time.Now()) {
-		return caller{}, wire.Errorf(wire.CodeSocketUnauthenticated, "the credential is missing, wrong or expired")
-	}
-	if grant == nil {
-		grant = &access.Grant{}
-	}
-	c := caller{actor: grant.Actor.ID, client: "actor " + grant.Actor.ID, expires: grant.ExpiresAt, grant: grant, revoked: grant.Revoked}
-	if c.actor == "" {
-		c.client = access.Address(r.RemoteAddr)
-	}
-	return c, nil
 }
 
 // told is what a client may see of an error of package object or of the store.
@@ -278,72 +194,10 @@ func (o *Objects) told(err error) error {
 	return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the log could not be read or written", Retry: wire.Spread(wire.RetryLater), Err: err}
 }
 
-// places counts what waits, streams or is held.
-type places struct {
-	mu      sync.Mutex // guards below
-	all     int
-	clients int            // those of clients
-	of      map[string]int // those of each client that has one, by caller.client
-}
-
-func (p *places) count() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.all
-}
-
-// take takes a place for a caller, or says why not.
-func (p *places) take(c caller, limits *Config) (refused string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.all >= limits.Waits, !c.backend && p.clients >= limits.Waits-limits.Waits/4:
-		return "the node has reached its limit of object streams, waits and held subscriptions (limits.object_waits)"
-	case !c.backend && p.of[c.client] >= limits.WaitsPerClient:
-		return fmt.Sprintf("this client has %d streams, waits and held subscriptions of objects, which is the limit (limits.object_waits_per_client)", p.of[c.client])
-	}
-	p.all++
-	if c.backend {
-		return ""
-	}
-	if p.of == nil {
-		p.of = map[string]int{}
-	}
-	p.clients++
-	p.of[c.client]++
-	return ""
-}
-
-func (p *places) free(c caller) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.all--
-	if c.backend {
-		return
-	}
-	p.clients--
-	if p.of[c.client]--; p.of[c.client] == 0 {
-		delete(p.of, c.client)
-	}
-}
-
-// place takes a place among what waits, streams or is held; free gives it back.
-func (o *Objects) place(c caller) (free func(), err error) {
-	if o.ctx.Err() != nil {
-		return nil, wire.Draining()
-	}
-	if refused := o.places.take(c, &o.Config); refused != "" {
-		return nil, &wire.Error{Code: wire.CodeSubscriptionLimit, Message: refused, Retry: wire.Spread(5 * time.Second)}
-	}
-	return func() { o.places.free(c) }, nil
-}
-
 // text reads the text that a client sends, and counts its bytes.
-func (o *Objects) text(w http.ResponseWriter, r *http.Request, c caller) (string, error) {
+func (o *Objects) text(w http.ResponseWriter, r *http.Request, c *requests.Caller) (string, error) {
 	text, err := textBody(w, r)
-	if c.pays != nil {
-		c.pays.Spend(c.client, wire.FramesOf(len(text))-1)
-	}
+	c.Spend(len(text))
 	return text, err
 }
 
@@ -394,7 +248,7 @@ func halfPair(raw []byte) bool {
 }
 
 // servePublish is POST …/channels/{channel}/messages.
-func (o *Objects) servePublish(w http.ResponseWriter, r *http.Request, id string, c caller) error {
+func (o *Objects) servePublish(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
 	text, err := o.text(w, r, c)
 	if err != nil {
 		return err
@@ -409,7 +263,7 @@ func (o *Objects) servePublish(w http.ResponseWriter, r *http.Request, id string
 }
 
 // serveCount is GET …/channels/{channel}.
-func (o *Objects) serveCount(w http.ResponseWriter, r *http.Request, id string, _ caller) error {
+func (o *Objects) serveCount(w http.ResponseWriter, r *http.Request, id string, _ *requests.Caller) error {
 	return o.Host.Do(r.Context(), id, func(_ context.Context, e *object.Event) error {
 		count, err := e.SubscriberCount(r.PathValue("channel"))
 		if err == nil {
@@ -420,7 +274,7 @@ func (o *Objects) serveCount(w http.ResponseWriter, r *http.Request, id string, 
 }
 
 // serveClose is DELETE …/channels/{channel}.
-func (o *Objects) serveClose(w http.ResponseWriter, r *http.Request, id string, _ caller) error {
+func (o *Objects) serveClose(w http.ResponseWriter, r *http.Request, id string, _ *requests.Caller) error {
 	return o.Host.Do(r.Context(), id, func(_ context.Context, e *object.Event) error {
 		closed, err := e.CloseChannel(r.PathValue("channel"), r.URL.Query().Get("reason"))
 		if err == nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/wire"
@@ -21,14 +22,13 @@ type poller struct {
 }
 
 // answerPoll confirms the messages up to after, and answers with those that follow, at once or when
-// one comes. allowed is the context that within has returned for the request.
-func (o *Objects) answerPoll(ctx, allowed context.Context, w http.ResponseWriter, p *poller, after uint64, wait time.Duration) error {
+// one comes.
+func (o *Objects) answerPoll(ctx context.Context, waiter *requests.Waiter, w http.ResponseWriter, p *poller, after uint64, wait time.Duration) error {
 	here := o.here()
 	got, err := p.event.Peek(ctx, p.handle, after, wait)
-	row := allowed.Value(waitingKey{}).(*waiting).row
-	if err == nil && got.Status != object.TimedOut && (o.Barrier != nil || row != nil) {
-		failure := o.awaitOrders(allowed, o.ticketsFor(row))
-		if allowed.Err() != nil {
+	if err == nil && got.Status != object.TimedOut {
+		failure := waiter.Confirm()
+		if waiter.Context().Err() != nil {
 			got = object.Peeked{Status: object.TimedOut}
 		} else if failure != nil {
 			return failure
@@ -68,28 +68,28 @@ func (o *Objects) answerPoll(ctx, allowed context.Context, w http.ResponseWriter
 }
 
 // serveWait is GET …/channels/{channel}/messages: a subscription for one wait.
-func (o *Objects) serveWait(w http.ResponseWriter, r *http.Request, id string, c caller) error {
+func (o *Objects) serveWait(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
 	wait, _, err := pollQuery(r)
 	if err != nil {
 		return err
 	}
-	free, err := o.place(c)
+	free, err := o.requests.TakePlace(c)
 	if err != nil {
 		return err
 	}
 	defer free()
-	ctx, cancel := o.within(r.Context(), c)
-	defer cancel()
-	e, err := o.Host.Begin(ctx, id)
+	waiter := o.wait(r.Context(), c)
+	defer waiter.Close()
+	e, err := o.Host.Begin(waiter.Context(), id)
 	if err != nil {
 		return err
 	}
 	defer e.End()
-	handle, err := e.SubscribeFor(c.share(), r.PathValue("channel"))
+	handle, err := e.SubscribeFor(shareOf(c), r.PathValue("channel"))
 	if err != nil {
 		return err
 	}
-	return o.answerPoll(r.Context(), ctx, w, &poller{event: e, handle: handle, once: true}, 0, wait)
+	return o.answerPoll(r.Context(), waiter, w, &poller{event: e, handle: handle, once: true}, 0, wait)
 }
 
 // pollQuery reads the parameters of a poll.
@@ -107,7 +107,9 @@ func pollQuery(r *http.Request) (wait time.Duration, after uint64, err error) {
 // not.
 type held struct {
 	object string
-	owner  caller
+	// backend and actor say whose it is.
+	backend bool
+	actor   string
 
 	turn   chan struct{} // holds the turn when nobody polls
 	poller poller
@@ -117,8 +119,8 @@ type held struct {
 }
 
 // serveSubscribe is POST …/channels/{channel}/subscriptions.
-func (o *Objects) serveSubscribe(w http.ResponseWriter, r *http.Request, id string, c caller) error {
-	free, err := o.place(c)
+func (o *Objects) serveSubscribe(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
+	free, err := o.requests.TakePlace(c)
 	if err != nil {
 		return err
 	}
@@ -127,13 +129,13 @@ func (o *Objects) serveSubscribe(w http.ResponseWriter, r *http.Request, id stri
 		free()
 		return err
 	}
-	handle, err := e.SubscribeFor(c.share(), r.PathValue("channel"))
+	handle, err := e.SubscribeFor(shareOf(c), r.PathValue("channel"))
 	if err != nil {
 		e.End()
 		free()
 		return err
 	}
-	h := &held{object: id, owner: caller{backend: c.backend, actor: c.actor}, turn: make(chan struct{}, 1), poller: poller{event: e, handle: handle}}
+	h := &held{object: id, backend: c.Backend, actor: c.Actor, turn: make(chan struct{}, 1), poller: poller{event: e, handle: handle}}
 	h.turn <- struct{}{}
 	o.mu.Lock()
 	o.held[handle] = h
@@ -149,11 +151,11 @@ func (o *Objects) serveSubscribe(w http.ResponseWriter, r *http.Request, id stri
 }
 
 // holding returns the subscription of the path, if it is the caller's.
-func (o *Objects) holding(r *http.Request, id string, c caller) (*held, error) {
+func (o *Objects) holding(r *http.Request, id string, c *requests.Caller) (*held, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	h := o.held[r.PathValue("subscription")]
-	if h == nil || h.object != id || h.owner.backend != c.backend || h.owner.actor != c.actor {
+	if h == nil || h.object != id || h.backend != c.Backend || h.actor != c.Actor {
 		return nil, errHandle()
 	}
 	return h, nil
@@ -165,7 +167,7 @@ func errHandle() error {
 
 // servePoll is GET …/subscriptions/{subscription}. A poll ends the one before it: its client has
 // given that up, even if the node does not know yet.
-func (o *Objects) servePoll(w http.ResponseWriter, r *http.Request, id string, c caller) error {
+func (o *Objects) servePoll(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
 	wait, after, err := pollQuery(r)
 	if err != nil {
 		return err
@@ -174,13 +176,14 @@ func (o *Objects) servePoll(w http.ResponseWriter, r *http.Request, id string, c
 	if err != nil {
 		return err
 	}
-	ctx, cancel := o.within(r.Context(), c)
-	defer cancel()
+	waiter := o.wait(r.Context(), c)
+	defer waiter.Close()
+	ctx := waiter.Context()
 	h.mu.Lock()
 	if h.next != nil {
 		h.next()
 	}
-	h.next = cancel
+	h.next = waiter.Close
 	h.mu.Unlock()
 	select {
 	case <-h.turn:
@@ -188,7 +191,7 @@ func (o *Objects) servePoll(w http.ResponseWriter, r *http.Request, id string, c
 		return errSuperseded(r)
 	}
 	defer func() { h.turn <- struct{}{} }()
-	err = o.answerPoll(ctx, ctx, w, &h.poller, after, wait)
+	err = o.answerPoll(ctx, waiter, w, &h.poller, after, wait)
 	switch {
 	case errors.Is(err, context.Canceled):
 		return errSuperseded(r)
@@ -207,7 +210,7 @@ func errSuperseded(r *http.Request) error {
 }
 
 // serveCancel is DELETE …/subscriptions/{subscription}.
-func (o *Objects) serveCancel(w http.ResponseWriter, r *http.Request, id string, c caller) error {
+func (o *Objects) serveCancel(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
 	h, err := o.holding(r, id, c)
 	if err != nil {
 		return err

@@ -29,16 +29,16 @@ package session
 
 import (
 	"context"
-	"errors"
-	"hash/maphash"
 	"log/slog"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unique"
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
@@ -91,7 +91,6 @@ type Server struct {
 	Config
 	observer        Observer
 	started         time.Time
-	seed            maphash.Seed // of Session.from
 	sessions        registry
 	progress        progress
 	renewals        budget.Line  // clients that wait for Reauthenticate
@@ -102,7 +101,7 @@ type Server struct {
 
 // New makes a server. It starts nothing: see [Server.Run].
 func New(c Config) *Server {
-	return &Server{Config: c, observer: unobserved{}, started: time.Now(), seed: maphash.MakeSeed()}
+	return &Server{Config: c, observer: unobserved{}, started: time.Now()}
 }
 
 // RefreshFailures counts the grants that could not be decided again.
@@ -159,7 +158,9 @@ func (sv *Server) Serve(c *hub.Conn, talk dialect.Conversation, g *access.Grant,
 		server: sv, conn: c, talk: talk, granted: g,
 		budget: budget.NewFrames(sv.clock(), sv.Limits.FrameBurst),
 		since:  uint32(time.Now().Unix()),
-		from:   uint32(maphash.String(sv.seed, address)),
+	}
+	if s.Actor().ID == "" {
+		s.address = unique.Make(address)
 	}
 	if s.Traits().Greets {
 		c.CloseAfter(sv.HelloTimeout, wire.CloseNoHello, "no hello")
@@ -298,7 +299,7 @@ func (sv *Server) refreshSessions(ctx context.Context, actor string) {
 		all.Go(func() {
 			defer func() { <-slots }()
 			for ctx.Err() == nil {
-				if g := s.grant(); g == nil || !g.Session || g.Refresh == nil || s.redecide(ctx, g) {
+				if g := s.grant(); !clients.IsSession(g) || s.redecide(ctx, g) {
 					return
 				}
 			}
@@ -350,5 +351,3 @@ func (sv *Server) sourceOf(c wire.Command) (of uint8, key string, err error) {
 	}
 	return 0, "", wire.Errorf(wire.CodeTopicForbidden, "no declaration allows this channel")
 }
-
-var errPanicked = errors.New("refresh panicked")

@@ -6,13 +6,16 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unique"
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
@@ -39,8 +42,8 @@ type Session struct {
 	connected webhooks.Reference
 
 	progress progress
-	from     uint32 // a hash of the address
-	since    uint32 // Unix time
+	address  unique.Handle[string] // only that of an anonymous client
+	since    uint32                // Unix time
 
 	next, previous *Session // guarded by the registry
 }
@@ -82,10 +85,11 @@ func (s *Session) Identity() (id, member string) {
 
 // Share implements [source.Client].
 func (s *Session) Share() string {
-	if id := s.Actor().ID; id != "" {
-		return "actor " + id
+	actor, address := s.Actor().ID, ""
+	if actor == "" {
+		address = s.address.Value()
 	}
-	return "address " + strconv.FormatUint(uint64(s.from), 36)
+	return clients.Share(actor, address)
 }
 
 // Conn implements [source.Client].
@@ -412,17 +416,15 @@ func (s *Session) renew(ctx context.Context) {
 // redecide refreshes a grant. It reports false if the grant was replaced meanwhile.
 func (s *Session) redecide(ctx context.Context, g *access.Grant) bool {
 	sv := s.server
-	ctx, cancel := context.WithTimeout(ctx, sv.CommandTimeout)
-	defer cancel()
-	next, err := s.refresh(ctx, g)
+	next, err := clients.Refresh(ctx, g, sv.CommandTimeout, sv.Logger)
 	switch {
 	case s.grant() != g: // the client has sent a fresh token meanwhile
 		return false
+	case errors.Is(err, clients.ErrWithdrawn):
+		s.banish("grant withdrawn")
 	case err != nil:
 		sv.refreshFailures.Add(1)
 		sv.Logger.Warn("credential refresh failed; keeping the connection", "actor", g.Actor.ID, "error", err)
-	case next == nil || next.Actor.ID != g.Actor.ID:
-		s.banish("grant withdrawn")
 	default:
 		identityBefore, claimsBefore := s.fingerprint(), s.claimsDigest()
 		s.replaceGrant(next)
@@ -432,17 +434,6 @@ func (s *Session) redecide(ctx context.Context, g *access.Grant) bool {
 		}
 	}
 	return true
-}
-
-// refresh runs the application's code: a panic there is a failure to decide.
-func (s *Session) refresh(ctx context.Context, g *access.Grant) (next *access.Grant, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = errPanicked
-			s.server.Logger.Error("credential refresh panicked", "panic", r)
-		}
-	}()
-	return g.Refresh(ctx)
 }
 
 // replaceGrant gives the connection a fresh grant of the same actor and asks every guard again.
@@ -455,7 +446,7 @@ func (s *Session) replaceGrant(g *access.Grant) {
 }
 
 func (s *Session) closeIfRevoked() {
-	if g := s.grant(); g != nil && g.Revoked != nil && g.Revoked() {
+	if clients.IsRevoked(s.grant()) {
 		s.expel("credential revoked")
 	}
 }

@@ -1,11 +1,15 @@
-// Package rowcheck is what row guards need of the live query engine: a result that says whether an
-// actor sees one row, and that follows the database. Package live implements it.
+// Package rowcheck is what row guards and documents need of the live query engine: a result that
+// says whether an actor sees one row and that follows the database, and the change feed behind it.
+// Package live implements it.
 package rowcheck
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 var (
@@ -50,6 +54,11 @@ type Engine interface {
 	CatchUp(ctx context.Context) error
 	// Count returns the number of checks, including the released ones that are still cached.
 	Count() int
+	// Tap passes each later transaction and reset to a sink, after it has reached the checks. The
+	// sink must accept [feed.Invalidate], and must not block. There is at most one.
+	Tap(sink feed.Sink)
+	// KeyValues returns the values of a key, in the order of the entity's primary key.
+	KeyValues(ctx context.Context, entity string, key Key) ([]row.Value, error)
 }
 
 // Check is the answer for one row and one actor. Checks can be compared with ==.

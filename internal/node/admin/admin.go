@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
@@ -26,21 +28,21 @@ import (
 	"github.com/tidewire/tidewire/node/mutations"
 	"github.com/tidewire/tidewire/node/queries"
 	"github.com/tidewire/tidewire/node/rest"
-	"github.com/tidewire/tidewire/node/session"
 )
 
 // Config holds the parts of a node.
 type Config struct {
-	Door      *access.Door
-	Problems  *rest.Problems
-	Logger    *slog.Logger
-	Sessions  *session.Server
+	Door     *access.Door
+	Problems *rest.Problems
+	Logger   *slog.Logger
+	Sessions *sessions.Holder
+	// Holders have all connected clients. The first is Sessions.
+	Holders   clients.Holders
 	Mutations *mutations.Mutations
 	Queries   *queries.Queries // nil without a database
 	Cluster   *cluster.Cluster // nil for a single node
 	Webhooks  *webhooks.Service
 	Documents *documents.Service
-	Protocols []string // names, by form
 	// Reload applies the configuration again. Nil means that it cannot be reloaded on request.
 	Reload func(context.Context) error
 }

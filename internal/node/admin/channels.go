@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/top"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -34,26 +35,27 @@ func (a *API) listChannels(r *http.Request) (any, error) {
 		return nil, err
 	}
 	prefix, after := r.URL.Query().Get("prefix"), r.URL.Query().Get("after")
-	first := top[Channel]{limit: limit, compare: byName}
+	compare := byName
 	if order == "busy" {
 		if after != "" {
 			return nil, wire.Errorf(wire.CodeQueryInvalid, "after needs sort=name")
 		}
-		first.compare = busiestFirst
+		compare = busiestFirst
 	}
+	first := top.New(limit, compare)
 	a.Sessions.Hub.ScanChannels(func(c hub.ChannelStats) {
 		// Live queries and probes use names that clients cannot.
-		if first.admits(Channel(c)) && c.Name > after && strings.HasPrefix(c.Name, prefix) && wire.ValidChannel(c.Name) {
-			first.add(Channel(c))
+		if first.Admits(Channel(c)) && c.Name > after && strings.HasPrefix(c.Name, prefix) && wire.ValidChannel(c.Name) {
+			first.Add(Channel(c))
 		}
 	})
-	l := gather(a, r, first.sorted())
+	l := gather(a, r, first.Sorted())
 	l.Items = merge(l.Items, func(c Channel) string { return c.Name }, func(into *Channel, from Channel) {
 		into.Members += from.Members
 		into.Dropped += from.Dropped
 		into.Rate = max(into.Rate, from.Rate) // each node sees the same publications
 	})
-	slices.SortFunc(l.Items, first.compare)
+	slices.SortFunc(l.Items, compare)
 	if l.Items = l.Items[:min(limit, len(l.Items))]; len(l.Items) == limit && order != "busy" {
 		l.Next = l.Items[limit-1].Name
 	}

@@ -12,14 +12,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/session"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/wire"
 )
 
 // maxSubscriptions is how many subscriptions of a connection are described.
 const maxSubscriptions = 200
+
+// sessionHolder is the index of the sessions in [Config].Holders.
+const sessionHolder = 0
 
 // Connection describes a client connection. Lists omit its claims and subscriptions.
 type Connection struct {
@@ -40,37 +41,44 @@ type Connection struct {
 
 // Subscription is a subscription of a [Connection].
 type Subscription struct {
-	session.SubscriptionStats
+	clients.Subscription
 	MissingClaims []string `json:"missingClaims,omitempty"`
 }
 
-// id returns a connection's id. Those of one node sort in the order of their serial numbers.
-func (a *API) id(serial uint64) string { return fmt.Sprintf("%s-%010x", a.instance, serial) }
+// idPrefix begins the ids of a holder's connections. Those of later holders sort after those of
+// sessions, because their letter is no hexadecimal digit.
+func (a *API) idPrefix(holder int) string {
+	if holder == sessionHolder {
+		return a.instance + "-"
+	}
+	return fmt.Sprintf("%s-%c", a.instance, 'f'+holder)
+}
 
-// serial returns the serial number in an id, or zero if the id is not of this node.
-func (a *API) serial(id string) uint64 {
-	digits, local := strings.CutPrefix(id, a.instance+"-")
+// id returns a connection's id. Those of one holder sort in the order of their serial numbers.
+func (a *API) id(holder int, serial uint64) string {
+	return fmt.Sprintf("%s%010x", a.idPrefix(holder), serial)
+}
+
+// serial returns the serial number in an id, or zero if the id is not of this holder.
+func (a *API) serial(holder int, id string) uint64 {
+	digits, local := strings.CutPrefix(id, a.idPrefix(holder))
 	if n, err := strconv.ParseUint(digits, 16, 64); local && err == nil {
 		return n
 	}
 	return 0
 }
 
-func (a *API) describe(s *session.Session, subscriptions int) Connection {
-	conn, actor := s.Conn(), s.Actor()
+func (a *API) describe(holder int, from clients.Connection) Connection {
 	c := Connection{
-		ID: a.id(conn.ID()), Actor: actor.ID, Node: a.node(), Protocol: a.Protocols[conn.Form()], Since: s.Since(),
-		SlowAt: a.slow.at(conn.ID()), Backend: access.Trusted(actor),
+		ID: a.id(holder, from.Serial), Session: from.Session, Actor: from.Actor.ID, Node: a.node(), Protocol: from.Protocol,
+		Since: from.Since.UTC().Truncate(time.Second), QueuedBytes: from.QueuedBytes, SubscriptionCount: from.SubscriptionCount,
+		Backend: from.Backend, Claims: slices.Sorted(maps.Keys(from.Actor.Claims)),
 	}
-	c.Session, _ = s.Identity()
-	_, c.QueuedBytes = conn.Buffered()
-	list, total := s.Subscriptions(subscriptions)
-	c.SubscriptionCount = total
-	for _, stats := range list {
-		c.Subscriptions = append(c.Subscriptions, Subscription{SubscriptionStats: stats})
+	if holder == sessionHolder {
+		c.SlowAt = a.slow.at(from.Serial)
 	}
-	if subscriptions > 0 {
-		c.Claims = slices.Sorted(maps.Keys(actor.Claims))
+	for _, s := range from.Subscriptions {
+		c.Subscriptions = append(c.Subscriptions, Subscription{Subscription: s})
 	}
 	return c
 }
@@ -83,33 +91,26 @@ func (f filter) matches(c Connection) bool {
 		(f.channel == "" || slices.ContainsFunc(c.Subscriptions, func(s Subscription) bool { return s.Channel == f.channel }))
 }
 
-// sessions returns the oldest open sessions of this node that match.
-func (a *API) sessions(f filter, limit int) (found []*session.Session) {
-	low, high := a.serial(f.after)+1, uint64(math.MaxUint64)
-	if f.id != "" {
-		low, high = a.serial(f.id), a.serial(f.id)
-	}
-	if high == 0 || a.id(low) <= f.after {
-		return nil
-	}
-	first := top[*hub.Conn]{limit: limit, compare: func(a, b *hub.Conn) int { return cmp.Compare(a.ID(), b.ID()) }}
-	visit := func(c *hub.Conn) {
-		if c.ID() < low || c.ID() > high || !first.admits(c) {
-			return
+// eachConnection visits the first open connections of this node that match, in the order of their
+// ids. Each comes with at most the given number of subscriptions.
+func (a *API) eachConnection(f filter, limit, subscriptions int, visit func(Connection, clients.Connection)) {
+	for i, holder := range a.Holders {
+		wanted := clients.Filter{
+			Actor: f.actor, Channel: f.channel, First: a.serial(i, f.after) + 1, Last: math.MaxUint64,
+			Limit: limit, Subscriptions: subscriptions,
 		}
-		if s, ok := c.Handler().(*session.Session); ok && (f.actor == "" || s.Actor().ID == f.actor) {
-			first.add(c)
+		if f.id != "" {
+			wanted.First = a.serial(i, f.id)
+			wanted.Last = wanted.First
+		}
+		if limit == 0 || wanted.Last == 0 || a.id(i, wanted.First) <= f.after {
+			continue
+		}
+		for _, c := range holder.List(wanted) {
+			visit(a.describe(i, c), c)
+			limit--
 		}
 	}
-	if f.channel != "" {
-		a.Sessions.Hub.EachMember(f.channel, visit)
-	} else {
-		a.Sessions.Hub.Each(visit)
-	}
-	for _, c := range first.sorted() {
-		found = append(found, c.Handler().(*session.Session))
-	}
-	return found
 }
 
 func (a *API) connectionPage(r *http.Request, local []Connection, limit int) List[Connection] {
@@ -133,9 +134,10 @@ func (a *API) listConnections(r *http.Request) (any, error) {
 		return a.connectionPage(r, a.slow.find(f), limit), nil
 	}
 	var local []Connection
-	for _, s := range a.sessions(f, limit) {
-		local = append(local, a.describe(s, 0))
-	}
+	a.eachConnection(f, limit, 0, func(c Connection, _ clients.Connection) {
+		c.Claims = nil
+		local = append(local, c)
+	})
 	return a.connectionPage(r, local, limit), nil
 }
 
@@ -145,26 +147,25 @@ func (a *API) showConnections(r *http.Request) (any, error) {
 	defer cancel()
 	f := filter{id: r.PathValue("connection"), actor: r.PathValue("actor")}
 	var local []Connection
-	for _, s := range a.sessions(f, defaultLimit) {
-		c := a.describe(s, maxSubscriptions)
+	a.eachConnection(f, defaultLimit, maxSubscriptions, func(c Connection, open clients.Connection) {
 		for i, sub := range c.Subscriptions {
 			if sub.Query != "" {
-				c.Subscriptions[i].MissingClaims = a.Queries.MissingClaims(ctx, sub.Query, s.Actor())
+				c.Subscriptions[i].MissingClaims = a.Queries.MissingClaims(ctx, sub.Query, open.Actor)
 			}
 		}
 		local = append(local, c)
-	}
+	})
 	return a.connectionPage(r, append(local, a.slow.find(f)...), defaultLimit), nil
 }
 
 func (a *API) closeConnection(r *http.Request) (any, error) {
 	var local []Connection
-	for _, s := range a.sessions(filter{id: r.PathValue("connection")}, 1) {
-		c := a.describe(s, 0)
+	a.eachConnection(filter{id: r.PathValue("connection")}, 1, 0, func(c Connection, open clients.Connection) {
+		c.Claims = nil
 		c.Closed = true
 		local = append(local, c)
-		s.Disconnect()
-	}
+		open.Close()
+	})
 	l := gather(a, r, local)
 	if len(l.Items) == 0 && !l.Partial && !a.forwarded(r) {
 		return nil, wire.Errorf(wire.CodeNotFound, "no open connection has this id")

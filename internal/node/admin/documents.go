@@ -14,7 +14,7 @@ func (a *API) listDocuments(r *http.Request) (any, error) {
 		return nil, err
 	}
 	prefix, after := r.URL.Query().Get("prefix"), r.URL.Query().Get("after")
-	open := a.Documents.List(func(name string) bool { return name > after && strings.HasPrefix(name, prefix) }, limit)
+	open := a.Documents.Open(func(name string) bool { return name > after && strings.HasPrefix(name, prefix) }, limit)
 	l := gather(a, r, open)
 	l.Items = merge(l.Items, func(d documents.Info) string { return d.Name }, func(into *documents.Info, from documents.Info) {
 		into.Bytes = max(into.Bytes, from.Bytes)

@@ -3,9 +3,10 @@ package admin
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/node/clients"
 )
 
 // claimFindings reports the claims that the queries of connected actors read as NULL. Such an actor
@@ -17,12 +18,11 @@ func (a *API) claimFindings(ctx context.Context) (found []Finding) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second/4)
 	defer cancel()
 	reported := map[string]bool{}
-	for _, s := range a.sessions(filter{}, maxLimit) {
-		actor := s.Actor()
-		if actor.ID == "" || access.Trusted(actor) || ctx.Err() != nil { // these have no claims
+	for _, c := range a.Sessions.List(clients.Filter{Last: math.MaxUint64, Limit: maxLimit, Subscriptions: maxSubscriptions}) {
+		actor := c.Actor
+		if actor.ID == "" || c.Backend || ctx.Err() != nil { // these have no claims
 			continue
 		}
-		c := a.describe(s, maxSubscriptions)
 		for _, sub := range c.Subscriptions {
 			if sub.Query == "" {
 				continue
@@ -33,7 +33,7 @@ func (a *API) claimFindings(ctx context.Context) (found []Finding) {
 				}
 				reported[claim] = true
 				found = append(found, Finding{
-					Code: "CLAIM_MISSING", Severity: warning, Subject: claim, Actor: actor.ID, Connection: c.ID,
+					Code: "CLAIM_MISSING", Severity: warning, Subject: claim, Actor: actor.ID, Connection: a.id(sessionHolder, c.Serial),
 					Message: fmt.Sprintf("Query %s reads the claim %s, which is missing or null for %s, so it may return no rows.", sub.Query, claim, actor.ID),
 					Fix:     fixMissingClaim,
 				})

@@ -31,28 +31,6 @@ func choice(r *http.Request, name string, values ...string) (string, error) {
 	return value, nil
 }
 
-// top selects the first items of a long sequence without sorting all of it.
-type top[T any] struct {
-	limit   int
-	compare func(a, b T) int
-	items   []T
-	full    bool // items[:limit] is sorted
-}
-
-// admits reports whether an item can still be among the first.
-func (t *top[T]) admits(item T) bool { return !t.full || t.compare(item, t.items[t.limit-1]) < 0 }
-
-func (t *top[T]) add(item T) {
-	if t.items = append(t.items, item); len(t.items) == 2*t.limit {
-		t.items, t.full = t.sorted(), true
-	}
-}
-
-func (t *top[T]) sorted() []T {
-	slices.SortFunc(t.items, t.compare)
-	return t.items[:min(t.limit, len(t.items))]
-}
-
 // merge sorts items by key and combines those with the same key.
 func merge[T any, K cmp.Ordered](items []T, key func(T) K, combine func(into *T, from T)) []T {
 	slices.SortStableFunc(items, func(a, b T) int { return cmp.Compare(key(a), key(b)) })

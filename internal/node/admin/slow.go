@@ -26,7 +26,7 @@ func (a *API) noteSlow(s *session.Session) {
 	if full && !known {
 		return
 	}
-	c := a.describe(s, maxSubscriptions)
+	c := a.describe(sessionHolder, a.Sessions.Describe(s, maxSubscriptions))
 	c.SlowAt = time.Now().UTC()
 	sc.mu.Lock()
 	if sc.bySerial == nil {

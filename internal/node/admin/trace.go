@@ -95,11 +95,11 @@ type observer struct{ *API }
 
 func (o observer) traced(s *session.Session) bool {
 	return o.traces.active.Load() != nil &&
-		(o.traces.remaining(subject{actor: s.Actor().ID}) > 0 || o.traces.remaining(subject{connection: o.id(s.Conn().ID())}) > 0)
+		(o.traces.remaining(subject{actor: s.Actor().ID}) > 0 || o.traces.remaining(subject{connection: o.id(sessionHolder, s.Conn().ID())}) > 0)
 }
 
 func (o observer) event(s *session.Session, typ, name string) Event {
-	return Event{Type: typ, Name: name, Actor: s.Actor().ID, Connection: o.id(s.Conn().ID())}
+	return Event{Type: typ, Name: name, Actor: s.Actor().ID, Connection: o.id(sessionHolder, s.Conn().ID())}
 }
 
 func (o observer) Received(s *session.Session, c wire.Command) {

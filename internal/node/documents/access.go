@@ -3,11 +3,11 @@ package documents
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/access"
@@ -111,8 +111,8 @@ func (k *socket) authenticate(address, token string) {
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	admission := s.cfg.Admissions.Begin()
-	defer admission.End()
+	arrival := s.Arrivals.Begin()
+	defer arrival.End()
 	var grant *access.Grant
 	err := s.cfg.Door.Check(r, func() (err error) {
 		grant, err = s.cfg.Door.Client(r)
@@ -125,14 +125,28 @@ func (k *socket) authenticate(address, token string) {
 	case err != nil && m != nil: // the old token may last until the provider reconnects
 	case err != nil:
 		k.refuse(address, err)
-	case !k.identify(grant, admission):
-	case m == nil:
-		k.open(address, name, grant)
 	default:
-		m.setGrant(orAnonymous(grant))
-		m.recheck(s.ctx)
-		m.announceScope()
+		k.admit(address, name, grant, arrival)
 	}
+}
+
+// admit opens a document for an authenticated Hocuspocus client, or gives it the new grant.
+func (k *socket) admit(address, name string, grant *access.Grant, arrival *clients.Arrival) {
+	if !k.identify(grant, arrival) {
+		return // The socket has been closed.
+	}
+	m := k.member(address)
+	if m == nil {
+		k.open(address, name, grant, arrival)
+		return
+	}
+	m.setGrant(orAnonymous(grant))
+	if arrival.TakeReauthorization(m.actor) {
+		m.reauthorize(k.service.ctx)
+	} else {
+		m.recheck(k.service.ctx)
+	}
+	m.announceScope()
 }
 
 func orAnonymous(g *access.Grant) *access.Grant {
@@ -143,7 +157,7 @@ func orAnonymous(g *access.Grant) *access.Grant {
 }
 
 // identify binds a socket to its actor. It closes the socket and reports false if it has another.
-func (k *socket) identify(grant *access.Grant, admission *access.Admission) bool {
+func (k *socket) identify(grant *access.Grant, arrival *clients.Arrival) bool {
 	actor := orAnonymous(grant).Actor.ID
 	k.mu.Lock()
 	if k.actor == nil {
@@ -154,7 +168,7 @@ func (k *socket) identify(grant *access.Grant, admission *access.Admission) bool
 	switch {
 	case !same:
 		k.expel(closeUnauthorized, "all documents of a socket must have the same actor")
-	case admission.Disconnected(actor):
+	case arrival.Disconnected(actor):
 		k.expel(closeDisconnected, "disconnected")
 	default:
 		k.conn.CloseAfter(0, 0, "")
@@ -212,13 +226,14 @@ func (m *member) revoke(err error) {
 	}
 }
 
-func (k *socket) open(address, name string, grant *access.Grant) {
+func (k *socket) open(address, name string, grant *access.Grant, arrival *clients.Arrival) {
 	s := k.service
 	grant = orAnonymous(grant)
 	m := &member{socket: k, address: address, name: name, actor: grant.Actor.ID}
 	m.setGrant(grant)
-	rechecks := s.stats.rechecks.Load()
 	err := m.acquire()
+	// The member gets nothing of the document until the revocations that missed it are applied.
+	defer hold([]*socket{k})()
 	if err == nil && !m.join() {
 		err = errors.New("the document was closed")
 	}
@@ -231,14 +246,12 @@ func (k *socket) open(address, name string, grant *access.Grant) {
 	changed := rowguard.WatcherFunc(func() { k.conn.Must(laneAccess, m.review) })
 	m.read.Watch(changed)
 	m.write.Watch(changed)
-	if s.stats.rechecks.Load() != rechecks || isRevoked(grant) { // while the member could not be found
-		m.recheck(s.ctx)
+	if arrival.TakeReauthorization(m.actor) || clients.IsRevoked(grant) { // while the member could not be found
+		m.reauthorize(s.ctx)
 	}
 	m.review()
 	m.sendAllCursors()
 }
-
-func isRevoked(g *access.Grant) bool { return g.Revoked != nil && g.Revoked() }
 
 // acquire asks the guards, and then loads the document.
 func (m *member) acquire() error {
@@ -260,10 +273,7 @@ func (m *member) acquire() error {
 	if err := m.askGuard(ctx, decl, params); err != nil {
 		return err
 	}
-	request := rowguard.Request{Rule: decl.rule, Name: m.name, Actor: m.grant().Actor, Action: access.Subscribe, Client: k.client}
-	if m.actor != "" {
-		request.Client = "actor " + m.actor
-	}
+	request := rowguard.Request{Rule: decl.rule, Name: m.name, Actor: m.grant().Actor, Action: access.Subscribe, Client: clients.Share(m.actor, k.address)}
 	var err error
 	m.read, err = s.Rows.Guards.Open(ctx, request)
 	if err == nil && decl.Row.Write != "" {
@@ -309,7 +319,7 @@ func (m *member) recheck(ctx context.Context) {
 	if m.gone.Load() {
 		return
 	}
-	if isRevoked(m.grant()) {
+	if clients.IsRevoked(m.grant()) {
 		k.expel(closeUnauthorized, "credential revoked")
 		return
 	}
@@ -333,6 +343,14 @@ func (m *member) recheck(ctx context.Context) {
 	m.review()
 }
 
+// reauthorize refreshes a session's grant, and asks the guards about the grant that results.
+func (m *member) reauthorize(ctx context.Context) {
+	if clients.IsSession(m.grant()) {
+		m.refreshGrant(ctx)
+	}
+	m.recheck(ctx)
+}
+
 // refreshGrant asks whoever made a session's grant. If that fails, the old one stays.
 func (m *member) refreshGrant(ctx context.Context) {
 	s := m.socket.service
@@ -340,20 +358,14 @@ func (m *member) refreshGrant(ctx context.Context) {
 	if old.Refresh == nil {
 		return
 	}
-	defer func() {
-		if p := recover(); p != nil {
-			s.cfg.Logger.Error("credential refresh panicked", "panic", p)
-		}
-	}()
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
-	defer cancel()
-	next, err := old.Refresh(ctx)
+	next, err := clients.Refresh(ctx, old, s.cfg.Timeout, s.cfg.Logger)
 	switch {
 	case m.grant() != old:
-	case err != nil:
-		s.log.Warn("credential refresh failed; keeping the document open", fmt.Sprint(err))
-	case next == nil || next.Actor.ID != m.actor:
+	case errors.Is(err, clients.ErrWithdrawn):
 		m.socket.expel(closeUnauthorized, "grant withdrawn")
+	case err != nil:
+		s.stats.refreshFailures.Add(1)
+		s.log.Warn("credential refresh failed; keeping the document open", err.Error())
 	default:
 		m.setGrant(next)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/node/clients"
 )
 
 // This file has what a node does to all sockets, or to those of an actor.
@@ -28,8 +30,10 @@ func (s *Service) Disconnect(actor string) (closed int) {
 	return closed
 }
 
-// DisconnectAll makes every client authenticate again.
-func (s *Service) DisconnectAll() {
+// Reconnect makes every client authenticate again. The sockets close at once, because no edit may
+// be stored under an access that is in doubt.
+func (s *Service) Reconnect(time.Duration) {
+	s.Arrivals.NoteAll()
 	for _, k := range s.allSockets() {
 		k.expel(closeRestart, "service restart")
 	}
@@ -38,7 +42,7 @@ func (s *Service) DisconnectAll() {
 // DisconnectRevoked closes the sockets that have a withdrawn credential.
 func (s *Service) DisconnectRevoked() {
 	for _, k := range s.allSockets() {
-		if slices.ContainsFunc(k.allMembers(), func(m *member) bool { return isRevoked(m.grant()) }) {
+		if slices.ContainsFunc(k.allMembers(), func(m *member) bool { return clients.IsRevoked(m.grant()) }) {
 			k.expel(closeUnauthorized, "credential revoked")
 		}
 	}
@@ -47,22 +51,17 @@ func (s *Service) DisconnectRevoked() {
 // Reauthorize refreshes an actor's sessions and asks its guards again. It closes the sockets that
 // have no answer in time.
 func (s *Service) Reauthorize(ctx context.Context, actor string) {
-	s.stats.rechecks.Add(1)
-	s.recheck(ctx, s.socketsOf(actor), func(ctx context.Context, m *member) {
-		if m.grant().Session {
-			m.refreshGrant(ctx)
-		}
-		m.recheck(ctx)
-	})
+	s.Arrivals.Note(actor)
+	s.recheck(ctx, s.socketsOf(actor), (*member).reauthorize)
 }
 
-// ReauthorizeAll applies new declarations to all sockets.
-func (s *Service) ReauthorizeAll(ctx context.Context) {
-	s.stats.rechecks.Add(1)
-	s.recheck(ctx, s.allSockets(), func(ctx context.Context, m *member) { m.recheck(ctx) })
+// RecheckAll applies new declarations to all sockets.
+func (s *Service) RecheckAll(ctx context.Context) {
+	s.Arrivals.NoteAll()
+	s.recheck(ctx, s.allSockets(), (*member).recheck)
 }
 
-func (s *Service) recheck(ctx context.Context, sockets []*socket, check func(context.Context, *member)) {
+func (s *Service) recheck(ctx context.Context, sockets []*socket, check func(*member, context.Context)) {
 	const atOnce = 256
 	ctx, cancel := context.WithTimeout(ctx, 2*s.cfg.Timeout)
 	defer cancel()
@@ -73,7 +72,7 @@ func (s *Service) recheck(ctx context.Context, sockets []*socket, check func(con
 		all.Go(func() {
 			defer func() { <-places }()
 			for _, m := range k.allMembers() {
-				check(ctx, m)
+				check(m, ctx)
 			}
 			if ctx.Err() != nil {
 				k.expel(closeTryAgain, "the guards did not answer in time")
@@ -85,7 +84,10 @@ func (s *Service) recheck(ctx context.Context, sockets []*socket, check func(con
 
 // Hold withholds documents from an actor's sockets until release is called. What was withheld from
 // a member that has left by then is dropped.
-func (s *Service) Hold(actor string) (release func()) { return hold(s.socketsOf(actor)) }
+func (s *Service) Hold(actor string) (release func()) {
+	s.Arrivals.Note(actor)
+	return hold(s.socketsOf(actor))
+}
 
 // HoldAll is [Service.Hold] for all sockets.
 func (s *Service) HoldAll() (release func()) { return hold(s.allSockets()) }

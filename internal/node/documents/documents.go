@@ -38,7 +38,8 @@ import (
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
-	"github.com/tidewire/tidewire/internal/db/feedtap"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live/feed"
@@ -82,7 +83,7 @@ func (o Options) Check() error {
 type Config struct {
 	// Database, Engine and Catalog are nil on a node without a database.
 	Database feed.Database
-	Engine   feedtap.Engine
+	Engine   rowcheck.Engine
 	Catalog  func(context.Context) query.Catalog
 	// Shared and Barrier are nil on a node that is alone.
 	Shared  stream.Store
@@ -101,10 +102,13 @@ type Config struct {
 	Logger                                     *slog.Logger
 }
 
-// Service serves the documents of a node. Its methods may be called from any goroutine.
+// Service serves the documents of a node. It implements [clients.Holder], and its methods may be
+// called from any goroutine.
 type Service struct {
 	// Rows is the link to the node's row guards.
 	Rows rowguard.Link
+	// Arrivals are the documents that are being opened.
+	Arrivals *clients.Arrivals
 
 	cfg      Config
 	log      *ratelog.Logger
@@ -149,6 +153,7 @@ func New(cfg Config) *Service {
 		cfg: cfg, log: ratelog.New(cfg.Logger), rules: access.NewRules[*declaration]("document", cfg.Logger),
 		needed: make(chan struct{}), loads: make(chan struct{}, maxLoads), sockets: map[*socket]struct{}{},
 	}
+	s.Arrivals = clients.NewArrivals(cfg.Admissions)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.commits.wake = make(chan struct{}, 1)
 	s.Rows.RuleOf = func(name string) *rowguard.Rule {
@@ -228,7 +233,7 @@ func (s *Service) Verify(ctx context.Context) error {
 }
 
 // Redeclare takes the declarations of a service that has never run. The caller then calls
-// [Service.ReauthorizeAll].
+// [Service.RecheckAll].
 func (s *Service) Redeclare(from *Service) {
 	all := from.declarations()
 	for _, d := range all {

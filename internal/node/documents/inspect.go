@@ -1,19 +1,24 @@
 package documents
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/top"
+	"github.com/tidewire/tidewire/node/access"
 )
 
 type counters struct {
 	sockets  atomic.Int64
 	draining atomic.Bool
-	rechecks atomic.Uint64 // the calls that asked guards again
 
 	commits, failedCommits, rows, bytes atomic.Uint64
 	compactions, failedCompactions      atomic.Uint64
 	rejected, denied, invalidRows       atomic.Uint64
+	refreshFailures                     atomic.Uint64
 }
 
 // Stats are figures for metrics.
@@ -26,6 +31,9 @@ type Stats struct {
 
 // Sockets returns the number of connections.
 func (s *Service) Sockets() int { return int(s.stats.sockets.Load()) }
+
+// RefreshFailures counts the grants that could not be decided again.
+func (s *Service) RefreshFailures() uint64 { return s.stats.refreshFailures.Load() }
 
 // Stats returns the figures of this moment.
 func (s *Service) Stats() Stats {
@@ -70,8 +78,8 @@ type Info struct {
 // listedActors bounds [Info].Actors.
 const listedActors = 20
 
-// List describes the first open documents whose names are wanted, in the order of the names.
-func (s *Service) List(wanted func(name string) bool, limit int) []Info {
+// Open describes the first open documents whose names are wanted, in the order of the names.
+func (s *Service) Open(wanted func(name string) bool, limit int) []Info {
 	open := slices.DeleteFunc(s.tables.documents(), func(d *document) bool { return !wanted(d.name) })
 	slices.SortFunc(open, func(a, b *document) int { return strings.Compare(a.name, b.name) })
 	all := []Info{}
@@ -102,4 +110,50 @@ func (d *document) info() Info {
 	}
 	slices.Sort(info.Actors)
 	return info
+}
+
+// List implements [clients.Holder].
+func (s *Service) List(f clients.Filter) (found []clients.Connection) {
+	if f.Channel != "" {
+		return nil
+	}
+	sockets := s.allSockets()
+	if f.Actor != "" {
+		sockets = s.socketsOf(f.Actor)
+	}
+	oldest := top.New(f.Limit, func(a, b *socket) int { return cmp.Compare(a.conn.ID(), b.conn.ID()) })
+	for _, k := range sockets {
+		if f.Covers(k.conn.ID()) && k.conn.Open() {
+			oldest.Add(k)
+		}
+	}
+	for _, k := range oldest.Sorted() {
+		found = append(found, k.describe(f.Subscriptions))
+	}
+	return found
+}
+
+func (k *socket) describe(subscriptions int) clients.Connection {
+	members := k.allMembers()
+	slices.SortFunc(members, func(a, b *member) int { return strings.Compare(a.name, b.name) })
+	c := clients.Connection{
+		Serial: k.conn.ID(), Protocol: "y-websocket", Since: k.since, SubscriptionCount: len(members),
+		Close: func() { k.expel(closeDisconnected, "disconnected") },
+	}
+	if k.isHocuspocus() {
+		c.Protocol = "hocuspocus"
+	}
+	_, c.QueuedBytes = k.conn.Buffered()
+	k.mu.Lock()
+	if k.actor != nil {
+		c.Actor = access.Actor{ID: *k.actor}
+	}
+	k.mu.Unlock()
+	if len(members) > 0 { // Each document has its own grant, and the first stands for all.
+		c.Actor = members[0].grant().Actor
+	}
+	for _, m := range members[:min(subscriptions, len(members))] {
+		c.Subscriptions = append(c.Subscriptions, clients.Subscription{Document: m.name})
+	}
+	return c
 }

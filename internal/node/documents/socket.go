@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -33,7 +34,9 @@ type socket struct {
 	// Set by accept, then read-only.
 	service *Service
 	conn    *hub.Conn
-	client  string        // whose share of limits it takes while it is anonymous
+	since   time.Time
+	address string        // whose share of limits it takes while it is anonymous
+	paceKey string        // its own bucket in [Config].Requests
 	request *http.Request // the handshake of a Hocuspocus socket, or nil for y-websocket
 
 	opened   atomic.Bool  // it has had a member
@@ -72,20 +75,23 @@ func (s *Service) AcceptHocuspocus(w http.ResponseWriter, r *http.Request) error
 }
 
 // AcceptYjs upgrades the request of a y-websocket client. The grant is nil if all are anonymous.
-// admission began before the client was authenticated.
-func (s *Service) AcceptYjs(w http.ResponseWriter, r *http.Request, name string, grant *access.Grant, admission *access.Admission) error {
+// The arrival began before the client was authenticated, and AcceptYjs ends it.
+func (s *Service) AcceptYjs(w http.ResponseWriter, r *http.Request, name string, grant *access.Grant, arrival *clients.Arrival) error {
 	k, err := s.accept(w, r)
 	if err != nil {
+		arrival.End()
 		return err
 	}
 	// The inbox waits until the document is open.
 	k.reading = true
 	k.start()
-	if k.identify(grant, admission) {
-		k.conn.Must(laneInbox, func() {
-			k.open("", name, grant)
-			k.readInbox()
-		})
+	opening := k.identify(grant, arrival) && k.conn.Must(laneInbox, func() {
+		k.open("", name, grant, arrival)
+		arrival.End()
+		k.readInbox()
+	})
+	if !opening {
+		arrival.End()
 	}
 	return nil
 }
@@ -107,8 +113,10 @@ func (s *Service) accept(w http.ResponseWriter, r *http.Request) (*socket, error
 	if err != nil {
 		return nil, err
 	}
-	client := "document socket " + strconv.FormatUint(conn.ID(), 10)
-	return &socket{service: s, conn: conn, client: client, members: map[string]*member{}}, nil
+	return &socket{
+		service: s, conn: conn, since: time.Now(), members: map[string]*member{},
+		address: access.Address(r.RemoteAddr), paceKey: strconv.FormatUint(conn.ID(), 10),
+	}, nil
 }
 
 func (k *socket) start() {
@@ -282,7 +290,7 @@ func (k *socket) pace() bool {
 	for k.conn.Open() {
 		wait := poll
 		if _, queued := k.conn.Buffered(); queued <= strangerBytes {
-			ok, retry := k.service.cfg.Requests.Take(k.client)
+			ok, retry := k.service.cfg.Requests.Take(k.paceKey)
 			if ok {
 				return true
 			}

@@ -10,7 +10,7 @@
 // # Access
 //
 // Only backends create, append and delete. Clients read with the action subscribe, and close with
-// the action publish. Requests pass a [visit.Door], which ends a read when its access is revoked.
+// the action publish. Package requests admits them, and ends a read when its access is revoked.
 package durable
 
 import (
@@ -23,8 +23,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/internal/node/visit"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
@@ -53,7 +54,7 @@ type declared struct {
 // Config is what [Streams] need. All of it is required.
 type Config struct {
 	Store    stream.Store
-	Door     visit.Door
+	Requests *requests.Requests
 	Problems *rest.Problems
 	Logger   *slog.Logger
 	// Origin rejects the pages that may not make requests.
@@ -130,17 +131,22 @@ func (s *Streams) Redeclare(from *Streams) {
 	s.declarations, s.replaced = context.WithCancel(context.Background())
 }
 
+var streamKind = requests.Kind{
+	Name: "stream", Protocol: "durable-stream",
+	Describe: func(name string) clients.Subscription { return clients.Subscription{Stream: name} },
+}
+
 // target is the stream that a request names, with the declaration that was in force.
 type target struct {
 	streams  *Streams
-	subject  visit.Subject
+	subject  requests.Subject
 	declared *declared // nil if no pattern matches
 	inForce  context.Context
 }
 
 func (s *Streams) find(name string) target {
 	s.mu.Lock()
-	t := target{streams: s, subject: visit.Subject{Kind: "stream", Name: name}, inForce: s.declarations}
+	t := target{streams: s, subject: requests.Subject{Kind: &streamKind, Name: name, Guards: s.Rows.Guards}, inForce: s.declarations}
 	s.mu.Unlock()
 	if d, params, ok := s.rules.Match(name); ok {
 		t.declared = d

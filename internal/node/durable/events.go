@@ -1,13 +1,12 @@
 package durable
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"net/http"
 	"strings"
-	"time"
+
+	"github.com/tidewire/tidewire/internal/node/browser"
 )
 
 // serveEvents sends a stream as server-sent events. After any failure the response just ends: the
@@ -15,64 +14,33 @@ import (
 func (x exchange) serveEvents(ctx context.Context, rd *reader, first batch) {
 	media := mediaType(first.end.state.contentType)
 	isText := media == jsonType || strings.HasPrefix(media, "text/")
-	h := x.w.Header()
-	h.Set("Content-Type", "text/event-stream")
-	h.Set("Cache-Control", "private, no-cache")
-	h.Set("X-Accel-Buffering", "no") // nginx
+	events := browser.BeginEvents(x.w, "private, no-cache", x.streams.WriteTimeout)
 	if !isText {
-		h.Set(headerEncoding, "base64")
+		x.w.Header().Set(headerEncoding, "base64")
 	}
-	cursor, flusher := nextCursor(x.r), http.NewResponseController(x.w)
+	cursor := nextCursor(x.r)
 	_ = x.follow(ctx, rd, first, func(b batch) error {
-		x.extendDeadline()
-		if _, err := x.w.Write(eventsOf(b, isText, cursor)); err != nil {
+		if err := events.Send(eventsOf(b, isText, cursor)...); err != nil {
 			return err
 		}
-		err := flusher.Flush()
-		_ = flusher.SetWriteDeadline(time.Time{}) // HTTP/2 would reset a silent stream.
-		return err
+		return events.Flush()
 	})
 }
 
 // eventsOf returns the data event of a batch, if it has data, and its control event.
-func eventsOf(b batch, isText bool, cursor string) []byte {
-	const framingBytes = 256 // about what the control event and the field names take
-	body := b.body()
-	events := make([]byte, 0, len(body)+framingBytes)
+func eventsOf(b batch, isText bool, cursor string) []browser.Event {
+	events := make([]browser.Event, 0, 2)
 	if len(b.pieces) > 0 {
+		body := b.body()
 		if !isText {
 			body = base64.StdEncoding.AppendEncode(nil, body)
 		}
-		events = appendEvent(events, "data", body)
+		events = append(events, browser.Event{Type: "data", Data: body, Tight: true})
 	}
 	c := controlOf(b)
 	if !c.Closed {
 		c.Cursor = cursor
 	}
 	encoded, _ := json.Marshal(c) // Strings and booleans always encode.
-	return appendEvent(events, "control", encoded)
-}
-
-// appendEvent writes a field for each line of the data, whichever line break ends it.
-func appendEvent(b []byte, name string, data []byte) []byte {
-	b = append(b, "event: "+name+"\n"...)
-	for more := true; more; {
-		line := data
-		end := bytes.IndexAny(data, "\r\n")
-		more = end >= 0
-		if more {
-			line = data[:end]
-			if bytes.HasPrefix(data[end:], []byte("\r\n")) {
-				end++
-			}
-			data = data[end+1:]
-		}
-		b = append(b, "data:"...)
-		// A parser removes one leading space, and most tokens of a model begin with one.
-		if bytes.HasPrefix(line, []byte(" ")) {
-			b = append(b, ' ')
-		}
-		b = append(append(b, line...), '\n')
-	}
-	return append(b, '\n')
+	return append(events, browser.Event{Type: "control", Data: encoded, Tight: true})
 }

@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/node/visit"
+	"github.com/tidewire/tidewire/internal/node/browser"
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
@@ -33,9 +34,11 @@ func (s *Streams) Routes() (routes []rest.Route) {
 // exchange is an admitted request.
 type exchange struct {
 	target
-	visit visit.Visit
-	w     http.ResponseWriter
-	r     *http.Request
+	caller *requests.Caller
+	w      http.ResponseWriter
+	r      *http.Request
+	// waiter is set for a read.
+	waiter *requests.Waiter
 }
 
 // admit wraps a handler. If that returns an error, it has written at most headers.
@@ -64,39 +67,37 @@ func (s *Streams) serve(w http.ResponseWriter, r *http.Request, action access.Ac
 		return wire.Errorf(wire.CodeChannelInvalid, "a stream's name is segments of A-Z a-z 0-9 _ - : @ ~ = joined by dots, at most %d bytes", wire.MaxChannelBytes)
 	}
 	t := s.find(name)
-	v, err := s.Door.Admit(r, t.subject, action)
+	caller, err := s.Requests.Admit(r, t.subject, action)
 	if err != nil {
 		return err
 	}
-	defer v.End()
+	defer caller.End()
 	if t.declared == nil {
 		return wire.Errorf(wire.CodeTopicForbidden, "no pattern in durable_streams matches this name")
 	}
-	return serve(exchange{t, v, w, r})
+	return serve(exchange{target: t, caller: caller, w: w, r: r})
 }
 
-var exposedHeaders = strings.Join([]string{
-	headerNextOffset, headerUpToDate, headerClosed, headerClosedBy, headerCursor, headerTTL, headerExpiresAt, headerEncoding, "ETag", "Retry-After",
-}, ", ")
+var cors = browser.CORS{
+	Headers: "Authorization, Content-Type, If-None-Match, " + headerClosed,
+	Exposed: strings.Join([]string{
+		headerNextOffset, headerUpToDate, headerClosed, headerClosedBy, headerCursor, headerTTL, headerExpiresAt, headerEncoding, "ETag", "Retry-After",
+	}, ", "),
+}
 
+// allowOrigin also answers a preflight.
 func (s *Streams) allowOrigin(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Origin(r); err != nil {
 		return err
 	}
-	w.Header().Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
-	w.Header().Set("Access-Control-Expose-Headers", exposedHeaders)
-	w.Header().Add("Vary", "Origin")
+	cors.Allow(w, r)
 	return nil
 }
 
 func (s *Streams) servePreflight(w http.ResponseWriter, r *http.Request) {
 	if err := s.allowOrigin(w, r); err != nil {
 		s.Problems.Write(w, err)
-		return
 	}
-	w.Header().Set("Access-Control-Allow-Headers", "Authorization, Content-Type, If-None-Match, "+headerClosed)
-	w.Header().Set("Access-Control-Max-Age", "7200")
-	w.WriteHeader(http.StatusNoContent)
 }
 
 func errBackendsOnly() error {
@@ -113,7 +114,7 @@ func describeEnd(h http.Header, end tail) {
 }
 
 func serveCreate(x exchange) error {
-	if !x.visit.IsBackend() {
+	if !x.caller.Backend {
 		return errBackendsOnly()
 	}
 	if x.r.Header[headerForkedFrom] != nil {
@@ -150,14 +151,14 @@ func locationOf(r *http.Request) string {
 }
 
 func serveAppend(x exchange) error {
-	if !x.visit.IsBackend() && x.r.ContentLength > 0 {
+	if !x.caller.Backend && x.r.ContentLength > 0 {
 		return errBackendsOnly()
 	}
 	a, err := parseAddition(x.w, x.r)
 	if err != nil {
 		return err
 	}
-	if !x.visit.IsBackend() {
+	if !x.caller.Backend {
 		if len(a.data) > 0 {
 			return errBackendsOnly()
 		}
@@ -208,7 +209,7 @@ func (x exchange) describeRejection(a addition, end tail, err error) error {
 }
 
 func serveDelete(x exchange) error {
-	if !x.visit.IsBackend() {
+	if !x.caller.Backend {
 		return errBackendsOnly()
 	}
 	if _, _, err := x.change(x.r.Context(), "", decideDeletion); err != nil {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -44,14 +45,15 @@ func serveRead(x exchange) error {
 	if err != nil {
 		return err
 	}
-	ctx, leave, err := x.visit.Stay(x.r.Context())
+	free, err := x.streams.Requests.TakePlace(x.caller)
 	if err != nil {
 		return err
 	}
-	defer leave()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(x.inForce, cancel)()
+	defer free()
+	x.waiter = x.streams.Requests.Wait(x.r.Context(), x.caller, requests.WaitOptions{})
+	defer x.waiter.Close()
+	ctx := x.waiter.Context()
+	defer context.AfterFunc(x.inForce, x.waiter.Close)()
 
 	end, err := x.current(ctx)
 	if err != nil {
@@ -77,7 +79,7 @@ func serveRead(x exchange) error {
 	defer x.streams.stats.readers.Add(-1)
 	// The server's limit for reading a request would otherwise end the wait.
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{})
-	first, err := x.cleared(ctx)(rd.read(ctx))
+	first, err := x.confirmed(rd.read(ctx))
 	switch {
 	case err != nil:
 		return err
@@ -91,22 +93,25 @@ func serveRead(x exchange) error {
 	return nil
 }
 
-// cleared returns a function that passes on a batch once the client may be sent it.
-func (x exchange) cleared(ctx context.Context) func(batch, error) (batch, error) {
-	return func(b batch, err error) (batch, error) {
-		if err == nil && len(b.pieces) > 0 {
-			err = x.visit.Clear(ctx)
-		}
-		return b, err
+// confirmed passes on a batch once the client may be sent it.
+func (x exchange) confirmed(b batch, err error) (batch, error) {
+	if err == nil && len(b.pieces) > 0 {
+		err = x.waiter.Confirm()
 	}
+	// The end of the declarations closes the waiter only a moment later, and a hold that waited
+	// for new declarations may have been released by then.
+	if err == nil && len(b.pieces) > 0 && !x.caller.Backend && x.inForce.Err() != nil {
+		err = wire.Busy(wire.CodeTimeout, "access changed during the request")
+	}
+	return b, err
 }
 
 // next returns the batch after another, or an empty one after a silence.
 func (x exchange) next(ctx context.Context, rd *reader, previous batch, until time.Time) (batch, error) {
 	if previous.upToDate {
-		return x.cleared(ctx)(rd.await(ctx, until))
+		return x.confirmed(rd.await(ctx, until))
 	}
-	return x.cleared(ctx)(rd.read(ctx))
+	return x.confirmed(rd.read(ctx))
 }
 
 func (x exchange) servePage(ctx context.Context, rd *reader, offset string) error {
@@ -115,7 +120,7 @@ func (x exchange) servePage(ctx context.Context, rd *reader, offset string) erro
 		x.writeBatch(batch{end: rd.end, upToDate: true}, "no-store", "")
 		return nil
 	}
-	b, err := x.cleared(ctx)(rd.read(ctx))
+	b, err := x.confirmed(rd.read(ctx))
 	if err != nil {
 		return err
 	}

@@ -58,11 +58,3 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
-
-func TestEventsKeepLeadingSpacesAndLineBreaks(t *testing.T) {
-	t.Parallel()
-	got := string(appendEvent(nil, "data", []byte(" a\r\nb\r\revent: c\n")))
-	if want := "event: data\ndata:  a\ndata:b\ndata:\ndata:event: c\ndata:\n\n"; got != want {
-		t.Errorf("appendEvent = %q, want %q", got, want)
-	}
-}

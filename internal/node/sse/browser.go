@@ -1,17 +1,17 @@
 package sse
 
 import (
-	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/browser"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )
 
 const (
-	contentType = "text/event-stream"
+	contentType = browser.EventStream
 	// usualRetry is about how long a browser waits before it reconnects, unless it is told.
 	usualRetry = 3 * time.Second
 	// minRetry keeps a browser from asking in a tight loop, because it has no backoff.
@@ -51,12 +51,12 @@ func (c Reconnects) Wrap(handle http.HandlerFunc) http.HandlerFunc {
 			handle(w, r)
 			return
 		}
-		browser := &browserWriter{ResponseWriter: w, lastEventID: r.Header.Get("Last-Event-ID")}
-		handle(browser, r)
-		if browser.isStream() && c.Draining() {
+		response := &browserWriter{ResponseWriter: w, lastEventID: r.Header.Get("Last-Event-ID")}
+		handle(response, r)
+		if response.isStream() && c.Draining() {
 			delay := max(c.DrainWindow, 0) + drainOverrun + wire.Spread(minRetry)
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(c.WriteTimeout))
-			fmt.Fprintf(w, "retry: %d\n", delay.Milliseconds())
+			_, _ = w.Write(browser.Event{Retry: delay}.AppendFields(nil)) // The browser has gone.
 		}
 	}
 }
@@ -85,10 +85,7 @@ func (b *browserWriter) Write(p []byte) (int, error) {
 // begin also repeats the browser's position, which an event without an id might otherwise reset.
 func (b *browserWriter) begin(retry time.Duration) {
 	b.begun = true
-	fmt.Fprintf(b.ResponseWriter, "retry: %d\n", retry.Milliseconds())
-	if b.lastEventID != "" {
-		fmt.Fprintf(b.ResponseWriter, "id: %s\n", b.lastEventID)
-	}
+	_, _ = b.ResponseWriter.Write(browser.Event{Retry: retry, ID: b.lastEventID}.AppendFields(nil)) // The next write fails too.
 }
 
 // WriteProblem answers a retryable problem as a stream, and reports whether it did. It is called by
@@ -97,11 +94,9 @@ func (b *browserWriter) WriteProblem(p rest.Problem) bool {
 	if p.RetryAfterMs <= 0 && !p.Code.Info().Retry {
 		return false
 	}
-	b.Header().Set("Content-Type", contentType)
-	b.Header().Set("Cache-Control", "no-store")
-	b.Header().Set("X-Content-Type-Options", "nosniff")
+	browser.SetEventHeaders(b.Header(), "no-store")
 	b.begin(max(time.Duration(p.RetryAfterMs)*time.Millisecond, minRetry) + wire.Spread(minRetry))
 	closed := wire.Reply{Type: typeClosed, Code: p.Code, Reason: p.Reason, Cause: p.Detail, Fix: p.Fix, RetryAfterMs: p.RetryAfterMs}
-	fmt.Fprintf(b.ResponseWriter, "event: %s\ndata: %s\n\n", typeClosed, closed.Encode())
+	_, _ = b.ResponseWriter.Write(browser.Event{Type: typeClosed, Data: closed.Encode()}.Append(nil)) // The browser has gone.
 	return true
 }

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/node/browser"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
 	"github.com/tidewire/tidewire/node/native"
@@ -88,7 +89,7 @@ func (s *Stream) Serve(ctx context.Context, w http.ResponseWriter, subscribe []b
 	defer context.AfterFunc(ctx, stop)()
 	s.Session.Conn().Receive(false, subscribe)
 
-	in, control := bufio.NewReader(s.pipe), http.NewResponseController(w)
+	in := bufio.NewReader(s.pipe)
 	f, data := read(in)
 	for f.Type == "" {
 		f, data = read(in)
@@ -99,20 +100,15 @@ func (s *Stream) Serve(ctx context.Context, w http.ResponseWriter, subscribe []b
 		}
 		return &wire.Error{Code: f.Code, Message: f.Cause, Reason: f.Reason, Retry: time.Duration(f.RetryAfterMs) * time.Millisecond}
 	}
-	w.Header().Set("Content-Type", contentType)
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Accel-Buffering", "no") // nginx
-	_ = control.SetReadDeadline(time.Time{})
+	events := browser.BeginEvents(w, "no-store", writeTimeout)
 	for ; ; f, data = read(in) {
-		_ = control.SetWriteDeadline(time.Now().Add(writeTimeout))
-		_, err := w.Write(s.event(f, data))
+		err := s.send(events, f, data)
 		if err == nil && in.Buffered() == 0 {
-			err = control.Flush()
+			err = events.Flush()
 		}
 		if err != nil || f.Type == typeClosed || f.Type == wire.TypeUnsubscribed {
 			return nil
 		}
-		_ = control.SetWriteDeadline(time.Time{}) // HTTP/2 would reset an idle stream
 	}
 }
 
@@ -127,19 +123,18 @@ func read(in *bufio.Reader) (f frame, data []byte) {
 	return f, data
 }
 
-func (s *Stream) event(f frame, data []byte) []byte {
+func (s *Stream) send(events *browser.Events, f frame, data []byte) error {
 	if f.Type == "" {
-		return []byte(":\n\n")
+		return events.KeepAlive()
 	}
-	var b bytes.Buffer
+	var line bytes.Buffer
+	_ = json.Compact(&line, data) // Clients get each frame in one field.
+	event := browser.Event{Type: f.Type, Data: line.Bytes()}
 	s.epoch = cmp.Or(f.Epoch, s.epoch)
 	if position := cmp.Or(f.Offset, f.Version); position != nil && s.epoch != "" {
-		fmt.Fprintf(&b, "id: %d@%s\n", *position, s.epoch)
+		event.ID = fmt.Sprintf("%d@%s", *position, s.epoch)
 	}
-	fmt.Fprintf(&b, "event: %s\ndata: ", f.Type)
-	_ = json.Compact(&b, data) // a line break in a payload would end the field
-	b.WriteString("\n\n")
-	return b.Bytes()
+	return events.Send(event)
 }
 
 // parseID parses the id of an event.

@@ -1,0 +1,56 @@
+package accept
+
+import (
+	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/node/dialect"
+	"github.com/tidewire/tidewire/node/rest"
+)
+
+// Protocol is one way for a client to reach a session.
+type Protocol struct {
+	// Name is what operators see.
+	Name    string
+	Dialect dialect.Dialect
+	// Framing is how the hub frames messages. Nil means WebSocket.
+	Framing *hub.Framing
+	// Routes returns the operations that let clients in. They open sessions in the given form.
+	Routes func(*Acceptor, hub.Form) []rest.Route
+}
+
+// Protocols are those of a node. The index of each is its [hub.Form].
+type Protocols []Protocol
+
+// Names returns the name of each form.
+func (ps Protocols) Names() (names []string) {
+	for _, p := range ps {
+		names = append(names, p.Name)
+	}
+	return names
+}
+
+// Dialects returns the dialect of each form.
+func (ps Protocols) Dialects() (table dialect.Table) {
+	for _, p := range ps {
+		table = append(table, p.Dialect)
+	}
+	return table
+}
+
+// Framings returns the framings of the forms that are not WebSocket.
+func (ps Protocols) Framings() map[hub.Form]hub.Framing {
+	framings := map[hub.Form]hub.Framing{}
+	for form, p := range ps {
+		if p.Framing != nil {
+			framings[hub.Form(form)] = *p.Framing
+		}
+	}
+	return framings
+}
+
+// Routes returns the operations of all protocols.
+func (ps Protocols) Routes(a *Acceptor) (routes []rest.Route) {
+	for form, p := range ps {
+		routes = append(routes, p.Routes(a, hub.Form(form))...)
+	}
+	return routes
+}

@@ -1,0 +1,82 @@
+// Package sessions adapts a [session.Server] to [clients.Holder]. The server is public, and would
+// have to keep every method that it gained for this.
+package sessions
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/top"
+	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/node/session"
+)
+
+// Holder holds the clients of channels and live queries, in any protocol.
+type Holder struct {
+	*session.Server
+	Arrivals *clients.Arrivals
+	// Protocols has the name of each form.
+	Protocols []string
+}
+
+// Reauthorize implements [clients.Holder].
+func (h *Holder) Reauthorize(ctx context.Context, actor string) {
+	h.Arrivals.Note(actor)
+	h.Server.Reauthorize(ctx, actor)
+}
+
+// Hold implements [clients.Holder].
+func (h *Holder) Hold(actor string) (release func()) {
+	h.Arrivals.Note(actor)
+	return h.Server.Hold(actor)
+}
+
+// Reconnect implements [clients.Holder].
+func (h *Holder) Reconnect(window time.Duration) {
+	h.Arrivals.NoteAll()
+	h.Spread(window)
+}
+
+// List implements [clients.Holder].
+func (h *Holder) List(f clients.Filter) (found []clients.Connection) {
+	oldest := top.New(f.Limit, func(a, b *hub.Conn) int { return cmp.Compare(a.ID(), b.ID()) })
+	visit := func(c *hub.Conn) {
+		if !f.Covers(c.ID()) || !oldest.Admits(c) {
+			return
+		}
+		if s, ok := c.Handler().(*session.Session); ok && (f.Actor == "" || s.Actor().ID == f.Actor) {
+			oldest.Add(c)
+		}
+	}
+	if f.Channel != "" {
+		h.Hub.EachMember(f.Channel, visit)
+	} else {
+		h.Hub.Each(visit)
+	}
+	for _, c := range oldest.Sorted() {
+		found = append(found, h.Describe(c.Handler().(*session.Session), f.Subscriptions))
+	}
+	return found
+}
+
+// Describe describes a session with some of its subscriptions.
+func (h *Holder) Describe(s *session.Session, subscriptions int) clients.Connection {
+	conn, actor := s.Conn(), s.Actor()
+	c := clients.Connection{
+		Serial: conn.ID(), Actor: actor, Backend: access.Trusted(actor), Protocol: h.Protocols[conn.Form()],
+		Since: s.Since(), Close: s.Disconnect,
+	}
+	c.Session, _ = s.Identity()
+	_, c.QueuedBytes = conn.Buffered()
+	described, total := s.Subscriptions(subscriptions)
+	c.SubscriptionCount = total
+	for _, d := range described {
+		c.Subscriptions = append(c.Subscriptions, clients.Subscription{
+			Channel: d.Channel, Query: d.Query, Queued: d.Queued, Missed: d.Missed, Behind: d.Behind,
+		})
+	}
+	return c
+}
