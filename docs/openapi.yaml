@@ -660,7 +660,7 @@ paths:
                 type: object
                 required: [closed]
                 properties:
-                  closed: {type: integer, description: Connections closed on this node.}
+                  closed: {type: integer, description: "Connections closed on this node, including those of documents, and requests that waited for a stream or an object."}
         default: {$ref: "#/components/responses/Problem"}
   /v1/actors/{actor}/unsubscribe:
     post:
@@ -1232,14 +1232,14 @@ components:
       type: object
       properties:
         id: {type: string}
-        session: {type: string}
+        session: {type: string, description: "Empty for documents, streams and objects."}
         actor: {type: string}
         node: {type: string}
-        protocol: {type: string, description: "websocket, go-ws or sse."}
+        protocol: {type: string, description: "websocket, go-ws or sse for a session; hocuspocus or y-websocket for documents; durable-stream or object for a request that waits."}
         since: {type: string, format: date-time}
         queuedBytes: {type: integer}
         subscriptionCount: {type: integer}
-        backend: {type: boolean, description: An event stream opened with a backend key.}
+        backend: {type: boolean, description: It was opened with a backend key.}
         slowAt: {type: string, format: date-time}
         closed: {type: boolean}
         claims: {type: array, items: {type: string}, description: "Names only."}
@@ -1249,6 +1249,9 @@ components:
       properties:
         channel: {type: string}
         query: {type: string}
+        document: {type: string}
+        stream: {type: string}
+        object: {type: string}
         queued: {type: integer}
         missed: {type: integer}
         behind: {type: boolean}

@@ -3,7 +3,8 @@
 //	apicheck [-record] MODULE_DIR BASELINE
 //
 // Each release after the first has a folder beside BASELINE, with a file of the same name. All of
-// them are checked.
+// them are checked. A new export of node/*, live, live/query or hub fails too, unless the file
+// new-exports.txt beside BASELINE names it.
 //
 // The comparison is apidiff's. Unlike the apidiff command, it stores the baseline compressed and
 // without source positions or internal packages, so the file can be committed.
@@ -21,6 +22,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -133,36 +135,49 @@ func checkAll(current *apidiff.Module, first string) error {
 		return err
 	}
 	var problems []error
+	var releasedNames []string
 	for _, path := range append([]string{first}, later...) {
-		problems = append(problems, check(current, path))
+		released, err := read(path)
+		if err != nil {
+			return err
+		}
+		problems = append(problems, check(current, released, path))
+		releasedNames = append(releasedNames, guardedExports(released, current.Path)...)
 	}
+	list := filepath.Join(filepath.Dir(first), exportList)
+	problems = append(problems, checkNewExports(guardedExports(current.Packages, current.Path), releasedNames, list))
 	return errors.Join(problems...)
 }
 
-func check(current *apidiff.Module, path string) error {
+// read returns the packages of a baseline.
+func read(path string) ([]*types.Package, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	z, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	var exports []export
 	if err := gob.NewDecoder(z).Decode(&exports); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	var released []*types.Package
 	for _, e := range exports {
 		p, err := gcexportdata.Read(bytes.NewReader(e.Data), token.NewFileSet(), map[string]*types.Package{}, e.Path)
 		if err != nil {
-			return fmt.Errorf("%s: %w", path, err)
+			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		released = append(released, p)
 	}
+	return released, nil
+}
+
+func check(current *apidiff.Module, released []*types.Package, path string) error {
 	var broken []string
 	for _, change := range apidiff.ModuleChanges(&apidiff.Module{Path: current.Path, Packages: released}, current).Changes {
-		if !change.Compatible {
+		if !change.Compatible && !isInternalMove(change.Message) {
 			broken = append(broken, change.Message)
 		}
 	}
@@ -170,4 +185,15 @@ func check(current *apidiff.Module, path string) error {
 		return fmt.Errorf("incompatible changes to the released API in %s:\n%s", path, strings.Join(broken, "\n"))
 	}
 	return nil
+}
+
+// internalFolders matches the folders between internal and the name of a package.
+var internalFolders = regexp.MustCompile(`/internal/(\w+/)*`)
+
+// isInternalMove reports whether a type has changed only in the folder of an internal package,
+// which users cannot name. apidiff describes a change only as text.
+func isInternalMove(message string) bool {
+	_, change, _ := strings.Cut(internalFolders.ReplaceAllString(message, "/internal/"), ": changed from ")
+	from, to, found := strings.Cut(change, " to ")
+	return found && from == to
 }

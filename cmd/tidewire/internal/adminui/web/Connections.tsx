@@ -19,7 +19,8 @@ import {
 import type { Connection, List, Subscription, TraceEvent } from './types.js'
 
 function Client({ of }: { of: Connection }) {
-  return of.backend ? <span className="muted">API key (live tail)</span> : <ActorLink id={of.actor} />
+  if (!of.backend) return <ActorLink id={of.actor} />
+  return <span className="muted">{of.protocol === 'sse' ? 'API key (live tail)' : 'API key'}</span>
 }
 
 function State({ of }: { of: Connection }) {
@@ -30,6 +31,16 @@ function State({ of }: { of: Connection }) {
 function SubscriptionState({ of }: { of: Subscription }) {
   if (of.missingClaims) return <Badge tone="warning">missing claim: {of.missingClaims.join(', ')}</Badge>
   return of.behind ? <Badge tone="warning">catching up</Badge> : '–'
+}
+
+const KINDS = ['channel', 'query', 'document', 'stream', 'object'] as const
+
+const kindOf = (subscription: Subscription) => KINDS.find((kind) => subscription[kind] !== undefined)
+
+function SubscriptionName({ of }: { of: Subscription }) {
+  if (of.query) return <Link to="queries" name={of.query} />
+  if (of.channel) return <Link to="channels" name={of.channel} />
+  return of.document ?? of.stream ?? of.object
 }
 
 export function ConnectionList({ filter }: { filter: string }) {
@@ -105,7 +116,8 @@ function Details({ of: c }: { of: Connection }) {
         of={{
           Actor: <Client of={c} />,
           State: <State of={c} />,
-          Session: c.session,
+          Protocol: c.protocol,
+          Session: c.session || '–',
           Node: c.node,
           Since: dateTime(c.since),
           'Queued bytes': number(c.queuedBytes),
@@ -117,8 +129,8 @@ function Details({ of: c }: { of: Connection }) {
         <Table
           rows={c.subscriptions}
           columns={{
-            Subscription: (s) => <Link to={s.query ? 'queries' : 'channels'} name={s.query ?? s.channel ?? ''} />,
-            Type: (s) => (s.query ? 'query' : 'channel'),
+            Subscription: (s) => <SubscriptionName of={s} />,
+            Type: kindOf,
             Queued: (s) => number(s.queued),
             Missed: (s) => number(s.missed),
             Notes: (s) => <SubscriptionState of={s} />,

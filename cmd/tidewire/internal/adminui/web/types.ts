@@ -37,6 +37,9 @@ export interface Channel {
 export interface Subscription {
   channel?: string
   query?: string
+  document?: string
+  stream?: string
+  object?: string
   queued: number
   missed: number
   behind: boolean
