@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire/wire"
 )
@@ -60,7 +59,6 @@ func TestAdditionsAreDecidedByTheLastState(t *testing.T) {
 		{"data past the limit", nil, text("abcdefg"), "BODY_TOO_LARGE"},
 		{"another content type", nil, addition{contentType: "application/json", data: []byte("1")}, "STREAM_CONFLICT"},
 		{"a deleted stream", func(s *state) { s.phase = deleted }, text("a"), string(wire.AsError(errUnknown()).Code)},
-		{"an expired stream", func(s *state) { s.deadline = time.Now().Add(-time.Hour) }, text("a"), string(wire.AsError(errUnknown()).Code)},
 
 		{"a later Stream-Seq", nil, numbered("n"), `size 5, seq "n", closed by "", producers [{p 2 5}]`},
 		{"the same Stream-Seq", nil, numbered("m"), "STREAM_CONFLICT"},
@@ -82,7 +80,7 @@ func TestAdditionsAreDecidedByTheLastState(t *testing.T) {
 		{"a new producer that does not begin at zero", nil, by("q", 0, 1), "missing 0"},
 		{"one producer too many", crowded, by("q", 0, 0), "BODY_TOO_LARGE"},
 	} {
-		s := state{start: 1, size: 4, deadline: time.Now().Add(time.Hour), contentType: "text/plain", seq: "m", producers: []producer{{"p", 2, 5}}}
+		s := state{start: 1, size: 4, contentType: "text/plain", seq: "m", producers: []producer{{"p", 2, 5}}}
 		if c.before != nil {
 			c.before(&s)
 		}
