@@ -29,16 +29,11 @@ var positiveForms = []string{
 	"team = ANY (my_teams())", "shared @> ARRAY[auth.uid()]", "label = current_setting('app.label', true)",
 }
 
-// untranslatedForms has the reason for each.
+// untranslatedForms has the reason for each. These depend on the catalog or on the planner; the
+// tests of package rls have the others.
 var untranslatedForms = [][2]string{
-	{"first_rank() IS NOT NULL", "in first_rank(): it takes the first of several rows"},
-	{"first_into(team) OR true", "in first_into(): o is selected from the first of several rows"},
-	{"handled(team)", "in handled(): an EXCEPTION handler is not supported"},
-	{"calls_looping()", `policy "p": in looping(): the statement LOOP is not supported`},
 	{"is_staff()", "in is_staff(): a client role lacks a privilege"},
 	{"mistyped(team, ARRAY['admin'])", "in mistyped(): PostgreSQL cannot compare members.rank (rank) with 'admin' (text)"},
-	{"NOT team = ANY (my_teams())", "the negation of"},
-	{"at > now() - interval '1 day'", "the interval '1 day' is not in hours"},
 	{"current_setting('app.label', true) IS NULL", "whether $actor.label is NULL could differ"},
 	{"EXISTS (SELECT FROM middle)", `it depends on public.root: policy "p": arithmetic (%) is not supported`},
 }

@@ -58,13 +58,6 @@ CREATE FUNCTION my_teams() RETURNS int[] STABLE LANGUAGE sql AS 'SELECT array_ag
 CREATE FUNCTION strictly(t int) RETURNS boolean STRICT LANGUAGE sql AS 'SELECT t IS DISTINCT FROM 1';
 
 -- These are left to PostgreSQL.
-CREATE FUNCTION first_rank() RETURNS rank STABLE LANGUAGE sql AS 'SELECT rank FROM members WHERE who = auth.uid()';
-CREATE FUNCTION first_into(t int) RETURNS boolean STABLE LANGUAGE plpgsql AS $$
-  DECLARE o boolean; BEGIN SELECT open INTO o FROM members WHERE team = t; RETURN o; END $$;
-CREATE FUNCTION handled(t int) RETURNS boolean STABLE LANGUAGE plpgsql AS $$
-  BEGIN RETURN t = 1; EXCEPTION WHEN others THEN RETURN false; END $$;
-CREATE FUNCTION looping() RETURNS boolean STABLE LANGUAGE plpgsql AS 'BEGIN LOOP RETURN true; END LOOP; END';
-CREATE FUNCTION calls_looping() RETURNS boolean STABLE LANGUAGE sql AS 'SELECT looping()';
 CREATE FUNCTION is_staff() RETURNS boolean STABLE LANGUAGE plpgsql AS $$
   BEGIN
     IF auth.uid() IS NULL THEN RETURN true; END IF;
