@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -73,14 +73,22 @@ func (p *Plan) reportInterval(cause, interval, fix string) {
 // unpublished reports whether a table stays out of the change feed until an operator adds it.
 func (pl *planner) unpublished(t *survey.Table) bool { return t.Publish != "" && !pl.AssumePublished }
 
-// unpublishedIn returns such a table that the policies reach and their translation names, or nil.
-func (pl *planner) unpublishedIn(r *reach, conditions []string) *survey.Table {
-	for _, t := range r.tables {
-		names := func(condition string) bool {
-			return strings.Contains(strings.ToLower(condition), strings.ToLower(t.Table))
-		}
-		if pl.unpublished(t) && slices.ContainsFunc(conditions, names) {
-			return t
+// unpublishedIn returns such a table that the policies of a table reach and that their translation
+// reads, or nil. A translation can need fewer tables than the policies, as when a branch is dead.
+func (pl *planner) unpublishedIn(r *reach, t *survey.Table, condition string) *survey.Table {
+	first := slices.IndexFunc(r.tables, pl.unpublished)
+	if first < 0 {
+		return nil
+	}
+	def := query.Definition{Name: Prefix, Visible: condition, Every: time.Minute} // Any interval allows $now.
+	compiled, err := query.CompileWith(def, t.Def, query.Catalog{Table: pl.db.Describe, Rules: pl.set.Rules, Entities: pl.set.Inner})
+	if err != nil {
+		return r.tables[first] // PostgreSQL's own evaluation is right whatever the rule reads.
+	}
+	inner := compiled.InnerTables()
+	for _, reached := range r.tables {
+		if pl.unpublished(reached) && slices.Contains(inner, reached.Def) {
+			return reached
 		}
 	}
 	return nil

@@ -50,7 +50,7 @@ func (pl *planner) translate(p *Plan, t *survey.Table, r *reach) (reason string,
 	if reason := pl.deviation(r, append([]string{condition}, definitions...)); reason != "" {
 		return reason, nil
 	}
-	if table := pl.unpublishedIn(r, append([]string{condition}, definitions...)); table != nil {
+	if table := pl.unpublishedIn(r, t, condition); table != nil {
 		return "the policies read " + table.Name.String() + ", which is not in the publication", nil
 	}
 	p.Condition, p.definitions = condition, definitions
