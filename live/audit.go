@@ -52,7 +52,7 @@ func (e *Engine) auditable() map[*template][]*Entry {
 	defer e.mu.Unlock()
 	all := map[*template][]*Entry{}
 	for _, en := range e.everyEntryLocked() {
-		if tp := en.ident.t; en.inner != nil && tp.def.Every == 0 && en.Query().Audited() {
+		if tp := en.ident.t; en.inner != nil && en.Query().Definition.Every == 0 && en.Query().Audited() {
 			all[tp] = append(all[tp], en)
 		}
 	}

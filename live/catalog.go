@@ -155,6 +155,9 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 	if tp.policy != nil && slices.ContainsFunc(t.def.Columns, func(c row.Column) bool { return c.Unreadable }) {
 		return nil, fmt.Errorf("%w: a policy needs SELECT on all columns of %s", query.ErrDefinition, t.name)
 	}
+	if plans.Of(q).ClockLiteral != "" {
+		tp.use.periodic.Store(true)
+	}
 	p := newPlan(tp, t, q)
 	p.catalog = catalog
 	if delegation != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -186,6 +187,9 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 	p, err := e.compileNow(ctx, tp)
 	switch {
 	case err == nil:
+		if literal := plans.Of(p.q).ClockLiteral; literal != "" && !tp.isRowCheck() {
+			e.log.Warn("a query depends on the clock but declares no every; assuming every: 1m", "query", tp.def.Name, "literal", literal)
+		}
 		return p, nil
 	case errors.Is(err, feed.ErrNoTable), errors.Is(err, feed.ErrTableUnfit), errors.Is(err, query.ErrDefinition):
 		err = fmt.Errorf("%w: %s: %w", ErrRefused, tp.def.Name, err)

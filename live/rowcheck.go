@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -122,6 +123,9 @@ func (c *rowChecks) plan(ctx context.Context, rule rowcheck.Rule) (*plan, error)
 		if !isKeyParam(param.Name, len(tp.checkedKey)) {
 			return nil, fmt.Errorf("%w: the rule reads $%s, but a row guard has no input", rowcheck.ErrInvalid, param.Name)
 		}
+	}
+	if literal := plans.Of(p.q).ClockLiteral; literal != "" {
+		return nil, fmt.Errorf("%w: the rule reads %s, but a row guard has no clock", rowcheck.ErrInvalid, literal)
 	}
 	if err := p.checkPrompt(); err != nil {
 		return nil, fmt.Errorf("%w: %w", rowcheck.ErrClosed, err)

@@ -3,10 +3,11 @@ package relations_test
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 func declareTables(t *testing.T, e *engine, names ...string) {
@@ -110,22 +111,64 @@ func TestIncludeByAJSONColumnOfSQLite(t *testing.T) {
 	e.wantRows(en, "[{id:1,x:[{id:11},{id:15}]},{id:2,x:[]},{id:3,x:[{id:13}]},{id:4,x:[{id:14}]}]")
 }
 
-func TestRelativeTimeLiteralsNeedEvery(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
-		if db.Engine() != row.PostgreSQL {
-			return
+// startTodo serves a table with times, and a set of the rows whose time has come.
+func startTodo(t *testing.T) (*database, *engine) {
+	testenv.Slow(t)
+	db := openPostgres(t, testenv.Postgres(t))
+	db.exec(`CREATE TYPE due AS ENUM ('today', 'later');
+		CREATE TABLE todo (id integer PRIMARY KEY, day date, at timestamptz, label text, due due);
+		CREATE TABLE lists (id integer PRIMARY KEY)`)
+	e := start(db)
+	check(t, e.DeclareSet(query.Set{Name: "past", SQL: "SELECT id FROM todo WHERE at < 'now'", Unfiltered: true}))
+	return db, e
+}
+
+func TestRelativeTimeLiteralsAssumeEveryMinute(t *testing.T) {
+	t.Parallel()
+	_, e := startTodo(t)
+	declareTables(t, e, "todo", "lists")
+	selecting := func(where string) query.Definition {
+		return query.Definition{SQL: "SELECT id FROM todo WHERE " + where}
+	}
+	for _, c := range []struct {
+		def   query.Definition
+		input string
+		want  time.Duration
+	}{
+		{def: selecting("day = 'today'::date"), want: time.Minute},
+		{def: selecting("day = 'Tomorrow'"), want: time.Minute},
+		{def: selecting("day > date 'yesterday'"), want: time.Minute},
+		{def: selecting("at < 'now'"), want: time.Minute},
+		{def: selecting("at > 'today 10:00'"), want: time.Minute},
+		{def: selecting("day <@ '[today,)'::daterange"), want: time.Minute},
+		{def: selecting("label = 'today'")},
+		{def: selecting("due = 'today'")},
+		{def: selecting("day = '2020-01-01'")},
+		{def: query.Definition{SQL: "SELECT id FROM todo WHERE at < 'now'", Every: time.Hour}, want: time.Hour},
+		{def: query.Definition{Entity: "todo", Where: "id IN SET past"}, want: time.Minute},
+		{def: query.Definition{Entity: "todo", Where: "id IN SET past", Values: map[string]string{"n": "count(*)"}}, want: time.Minute},
+		{def: including("lists", query.Include{Many: "todo", By: "id", Where: "id IN SET past"}), want: time.Minute},
+		// Without a declared interval, $now is still the client's input.
+		{def: query.Definition{Entity: "todo", Where: "id IN SET past AND label = $now"}, input: `{"now":"a"}`, want: time.Minute},
+	} {
+		en, err := e.try(c.def, c.input)
+		if err != nil {
+			t.Errorf("%+v: %v", c.def, err)
+		} else if got := en.Query().Definition.Every; got != c.want {
+			t.Errorf("%+v is reread every %v, want %v", c.def, got, c.want)
 		}
-		db.exec(`CREATE TYPE due AS ENUM ('today', 'later'); CREATE TABLE todo (id integer PRIMARY KEY, day date, at timestamptz, label text, due due)`)
-		e := start(db)
-		for where, clock := range map[string]bool{
-			"day = 'today'::date": true, "day = 'Tomorrow'": true, "day > date 'yesterday'": true, "at < 'now'": true,
-			"at > 'today 10:00'": true, "day <@ '[today,)'::daterange": true,
-			"label = 'today'": false, "due = 'today'": false, "day = '2020-01-01'": false,
-		} {
-			_, err := e.try(query.Definition{SQL: "SELECT id FROM todo WHERE " + where}, "")
-			if rejected := err != nil && strings.Contains(err.Error(), "depends on the clock"); rejected != clock || !clock && err != nil {
-				t.Errorf("%s: %v, want a rejection: %t", where, err, clock)
-			}
-		}
-	})
+	}
+}
+
+func TestRelativeTimeLiteralsFollowTheClock(t *testing.T) {
+	if !testenv.Long() {
+		t.Skip("waits a minute for the assumed interval: run make long")
+	}
+	t.Parallel()
+	db, e := startTodo(t)
+	db.exec("INSERT INTO todo (id, at) VALUES (1, now() + interval '20 seconds')")
+	for _, def := range []query.Definition{{SQL: "SELECT id FROM todo WHERE at < 'now'"}, {From: "todo", Where: "id IN SET past"}} {
+		en := must(e.try(def, ""))
+		defer testenv.Eventually(t, 3*time.Minute, "the row whose time has come", func() bool { return idsOf(en) == "1" })
+	}
 }

@@ -203,6 +203,10 @@ func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, err
 		}
 		return nil, fmt.Errorf("%w: query %q: %w", ErrDefinition, def.Name, err)
 	}
+	// The interval is set last, or it would have turned an input named $now into the clock.
+	if plans.Of(q).ClockLiteral != "" {
+		q.Definition.Every = assumedEvery
+	}
 	plans.Of(q).Split = splitter{whole: q, def: def, table: table, catalog: catalog}.split
 	return q, nil
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -66,6 +67,7 @@ func (c *compiler) compileDerived() (err error) {
 	q.addSource(q.Table).derived = from
 	q.sources = append(q.sources, inner.q.sources[1:]...)
 	q.params, q.tests, q.watches, q.audited = inner.q.params, inner.q.tests, inner.q.watches, inner.q.audited
+	plans.Of(q).ClockLiteral = plans.Of(inner.q).ClockLiteral
 	q.where, def.Columns = conjunction(nil), nil
 	if err := c.project(); err != nil {
 		return err

@@ -123,15 +123,14 @@ func (s *statement) analyze(sql []any) (*sqlinfo.Select, error) {
 }
 
 func (s *statement) checkFunctions() error {
-	clock := s.info.Clock
-	if clock == "" && s.q.Definition.Every == 0 {
-		clock = s.clockLiteral()
+	if s.info.Clock == "" && s.q.Definition.Every == 0 {
+		s.noteClockLiteral()
 	}
 	switch info := s.info; {
 	case info.Volatile != "":
 		return fmt.Errorf("%s is volatile: a live result may depend only on tables and parameters", info.Volatile)
-	case clock != "" && s.q.Definition.Every == 0:
-		return fmt.Errorf("%s depends on the clock: declare every on the query, such as every: 1m", clock)
+	case info.Clock != "" && s.q.Definition.Every == 0:
+		return fmt.Errorf("%s depends on the clock: declare every on the query, such as every: 1m", info.Clock)
 	case info.Opaque != "" && (!s.spec.Unfiltered || len(s.spec.Watch) == 0):
 		return fmt.Errorf("%s may read tables that no entity filters: list them in watch, and set unfiltered: true", info.Opaque)
 	}

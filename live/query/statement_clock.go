@@ -1,10 +1,25 @@
 package query
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/live/internal/plans"
 )
+
+// assumedEvery is the interval of a query that has a relative time literal but declares none.
+const assumedEvery = time.Minute
+
+// noteClockLiteral records the first relative time literal of the whole query, includes too.
+func (s *statement) noteClockLiteral() {
+	whole := plans.Of(cmp.Or(s.root, s.q))
+	if whole.ClockLiteral == "" {
+		whole.ClockLiteral = s.clockLiteral()
+	}
+}
 
 // relativeTime matches the words that PostgreSQL reads as a time when it parses a literal.
 var relativeTime = regexp.MustCompile(`(?i)\b(now|today|tomorrow|yesterday)\b`)

@@ -24,6 +24,9 @@ type Query[Q any] struct {
 	// LastWindow means that the query is the largest window of a list that ends there. Its limit
 	// lacks the row by which clients learn that more follow.
 	LastWindow bool
+	// ClockLiteral is a literal such as 'today' in a query that declares no interval, or empty. The
+	// compiled definition then has an assumed one.
+	ClockLiteral string
 	// Split divides the query. It returns nil if no two actors could share more by that. It
 	// compiles the query several times, with the catalog that the query was compiled with.
 	Split func() *Split[Q]

@@ -246,6 +246,7 @@ func (d *doctor) database(ctx context.Context, cfg config.Config, log *slog.Logg
 				d.say("", "fix: remove the parameter's type, and pass times in the form that the column stores")
 			}
 		}
+		d.assumedInterval(cfg, q)
 		d.plan(ctx, advisor, q)
 	}
 	d.rowGuards(ctx, db, cfg)

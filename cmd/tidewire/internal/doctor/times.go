@@ -25,3 +25,12 @@ func (d *doctor) times(cfg config.Config, queries []*query.Query) {
 		}
 	}
 }
+
+// assumedInterval warns of a query that was compiled with an interval, although it declares none.
+func (d *doctor) assumedInterval(cfg config.Config, q *query.Query) {
+	declaresNone := func(declared config.Query) bool { return declared.Name == q.Definition.Name && declared.Every == 0 }
+	if q.Definition.Every != 0 && slices.ContainsFunc(cfg.Queries, declaresNone) {
+		d.say("warn", "query %q: a literal such as 'today' depends on the clock, so every: 1m is assumed", q.Definition.Name)
+		d.say("", "fix: declare every on the query")
+	}
+}
