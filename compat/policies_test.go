@@ -54,3 +54,41 @@ func checkImportedPolicies(t *testing.T, prefix string) {
 	execPostgres(t, url, `ALTER POLICY shared ON notes USING (true)`)
 	doctorSays("has changed since the import")
 }
+
+// A configuration that e2545df served must pass doctor, unless one of its writes needs the role.
+func TestDoctorFailsOnlyForWritesThatNeedTheGrant(t *testing.T) {
+	testenv.Slow(t)
+	const folder = "testdata/e2545df/replay-postgres"
+	url := testenv.Postgres(t)
+	execPostgres(t, url, readText(t, filepath.Join(folder, "schema.sql")))
+	doctor := func(moreMutations string) (string, error) {
+		dir := t.TempDir()
+		config := "addr: 127.0.0.1:0\n" + readText(t, filepath.Join(folder, "tidewire.yaml")) + moreMutations
+		check(t, os.WriteFile(filepath.Join(dir, "tidewire.yaml"), []byte(config), 0o600))
+		out, err := tidewireCommand(t, dir, url, "doctor", "-c", "tidewire.yaml").CombinedOutput()
+		return string(out), err
+	}
+	wantIn := func(out string, parts ...string) {
+		t.Helper()
+		for _, part := range parts {
+			if !strings.Contains(out, part) {
+				t.Errorf("doctor does not say %q:\n%s", part, out)
+			}
+		}
+	}
+	const grant = "GRANT authenticated TO replay_outsider"
+
+	out, err := doctor("")
+	if err != nil {
+		t.Errorf("doctor: %v, want success:\n%s", err, out)
+	}
+	wantIn(out, `warn  entity "note"`, grant, `warn  query "past": a literal`, `warn  query "published": a literal`)
+
+	out, err = doctor(`  - {name: byDefault, entity: note, insert: {id: $id}, guard: authenticated}
+  - {name: byTrigger, entity: note, update: {pinned: $pinned}, guard: authenticated}
+`)
+	if err == nil {
+		t.Error("doctor passes although two mutations need the role")
+	}
+	wantIn(out, `FAIL  mutation "byDefault"`, `FAIL  mutation "byTrigger"`, `ok    mutation "addNote"`, grant)
+}

@@ -187,6 +187,8 @@ func TestDoctorReportsChangedPolicies(t *testing.T) {
 		ALTER TABLE notes ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON notes USING (allowed()) WITH CHECK (open); GRANT ALL ON notes TO PUBLIC`)
 	_, out := initProject(t, "--database", db.url, "--copy-policies")
 	wantInText(t, out, "name it with --role")
+	// Without the role, changed policies would close the entity, and doctor would fail.
+	db.super("GRANT pg_monitor TO " + db.role)
 	for i, change := range []string{
 		"CREATE OR REPLACE FUNCTION inner_rule() RETURNS boolean LANGUAGE sql AS 'SELECT false'",
 		"ALTER POLICY p ON notes USING (open)", "REVOKE DELETE ON notes FROM PUBLIC", "ALTER TABLE other ENABLE ROW LEVEL SECURITY",

@@ -45,7 +45,7 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 
 	grant := "GRANT " + role + " TO " + db.role
 	out, _, err := tw(t, nil, "doctor", "-c", config)
-	if wantInText(t, out, `warn  entity "note"`, "FAIL  sql mutations with row_security", "fix: "+grant); err == nil {
+	if wantInText(t, out, `FAIL  entity "note"`, "FAIL  sql mutations with row_security", "fix: "+grant); err == nil {
 		t.Error("doctor passes although the role cannot be assumed")
 	}
 	db.super(grant)

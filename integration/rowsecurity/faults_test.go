@@ -2,7 +2,10 @@ package rowsecurity_test
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -79,10 +82,23 @@ func TestRoleThatCannotBeAssumedGetsTheGrant(t *testing.T) {
 	wantFinding(t, s.plan("shops"), "closed", "ROW_SECURITY_ROLE", grant)
 	u := s.user(1)
 	u.follow("shops", nil).wantIDs("")
-	for name, input := range map[string]object{"create": {"id": 1}, "rename": {"name": "a"}} {
-		if verdict, _, message := u.write(name, input); verdict != string(wire.CodeWriteForbidden) || !strings.Contains(message, grant) {
-			t.Errorf("%s = %s %s, want a rejection with %s", name, verdict, message, grant)
-		}
+	s.wantPostponed(u, "create", object{"id": 1})
+	s.wantPostponed(u, "rename", object{"name": "a"})
+}
+
+// wantPostponed expects a response after which clients keep a write. It sends the request itself,
+// because a client would repeat it.
+func (s *server) wantPostponed(u *user, name string, input object) {
+	s.t.Helper()
+	request := httptest.NewRequest(http.MethodPost, "/v1/mutations/"+name, strings.NewReader(canonical(object{"input": input})))
+	request.Header.Set("X-Claims", canonical(u.claims))
+	request.Header.Set("Idempotency-Key", "postponed-"+name)
+	response := httptest.NewRecorder()
+	s.ServeHTTP(response, request)
+	var problem struct{ Code, Reason string }
+	check(json.Unmarshal(response.Body.Bytes(), &problem))
+	if problem.Code != string(wire.CodeDatabaseUnavailable) || problem.Reason != "" || response.Header().Get("Retry-After") == "" {
+		s.t.Errorf("%s %v = %d %s, want a retryable DATABASE_UNAVAILABLE", name, input, response.Code, response.Body)
 	}
 }
 
@@ -131,11 +147,24 @@ func TestImportedEntitiesWithoutTheRole(t *testing.T) {
 	r := u.follow("docs", nil)
 	r.wantIDs("1 2")
 	u.wantWrite("title", object{"id": 1, "title": "a"}, ok)
-	u.wantWrite("create", object{"id": 1}, wire.CodeWriteForbidden)
-	wantFinding(t, s.plan("shops"), "copied", "ROW_SECURITY_ROLE", "public.protect may read the caller")
+	s.wantPostponed(u, "create", object{"id": 1})
+	wantFinding(t, s.plan("shops"), "copied", "ROW_SECURITY_ROLE", "the trigger function public.protect")
 	d.exec(policy("docs", "team > 1"))
 	wantFinding(t, s.plan("docs"), "closed", "ROW_SECURITY_ROLE", "GRANT authenticated TO outsider")
 	r.awaitIDs("")
+	s.wantPostponed(u, "title", object{"id": 1, "title": "b"})
+}
+
+func TestImportedEntitiesSetColumnsThatTheRoleMayNot(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, teams+policy("docs", "team > 0")+`ALTER TABLE docs ADD edited timestamptz;
+		REVOKE UPDATE ON docs FROM anon, authenticated; GRANT UPDATE (title) ON docs TO authenticated`)
+	u := d.serve(declarations{
+		entities: []tidewire.Entity{d.imported("docs", "team = 1", "title")},
+		writes:   map[string]tidewire.Write{"title": {Entity: "docs", Update: object{"title": "$title", "edited": "$now"}}},
+	}).user(1)
+	u.wantWrite("title", object{"id": 1, "title": "a"}, ok)
+	u.wantWrite("title", object{"id": 2, "title": "a"}, wire.CodeRecordGone)
 }
 
 func TestImportedEntitiesOfOtherSettingsWaitForTheConfiguration(t *testing.T) {

@@ -158,7 +158,7 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 	if err != nil {
 		return mutation.Record{}, invalid(r.w.name, err)
 	}
-	if r.role, err = r.w.roleFor(r.plan, r.in.actor); err != nil {
+	if r.role, err = r.w.roleFor(r.plan, r.in.actor, columns); err != nil {
 		return mutation.Record{}, err
 	}
 	if r.role != nil {

@@ -13,8 +13,10 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/mutation"
 )
 
 // actorRole is the PostgreSQL identity under which one write runs.
@@ -52,26 +54,66 @@ func (w *Write) policyPlans(ctx context.Context) (*rlsplan.Set, error) {
 	return set, nil
 }
 
-// roleFor returns the identity for a write of an entity. It is nil if the write runs as Tidewire.
-func (w *Write) roleFor(p *plan, actor json.RawMessage) (*actorRole, error) {
+// statementOf describes a write that sets some columns, for the plans of row-level security.
+func (w *Write) statementOf(p *plan, columns []int) rlsplan.Statement {
+	s := rlsplan.Statement{Command: survey.Delete}
+	if w.def.Insert != nil {
+		s.Command = survey.Insert
+	} else if w.def.Update != nil {
+		s.Command = survey.Update
+	}
+	for _, set := range p.sets {
+		name := p.table.Columns[set.column].Name
+		if !set.fromClient() {
+			s.ByServer = append(s.ByServer, name)
+		}
+		if !set.fromClient() || slices.Contains(columns, set.column) {
+			s.Columns = append(s.Columns, name)
+		}
+	}
+	return s
+}
+
+// roleFor returns the identity for a write of an entity that sets some columns. It is nil if the
+// write runs as Tidewire.
+func (w *Write) roleFor(p *plan, actor json.RawMessage, columns []int) (*actorRole, error) {
 	if !w.secured() {
 		return nil, nil
 	}
 	plan, role := p.policies.Plan(w.entity.Name), rlsplan.RoleOf(sqlrole.Anonymous(actor))
-	switch {
-	case plan.Writes == rlsplan.AsTidewire:
+	switch mode, finding := p.policies.ModeOf(w.entity.Name, role, w.statementOf(p, columns)); mode {
+	case rlsplan.AsTidewire:
 		return nil, nil
-	case plan.Writes == rlsplan.AsActor && p.policies.Assumable&role != 0:
+	case rlsplan.AsActor:
 		return &actorRole{Identity: p.policies.Config.Identity(actor), granted: plan.Columns[role], unprepared: plan.Unprepared}, nil
-	case plan.Writes == rlsplan.AsActor && plan.AnonymousAsTidewire:
-		return nil, nil
-	}
-	for _, f := range plan.Findings {
-		if f.Code == rlsplan.CodeRole {
-			return nil, forbidden("the server cannot write as this user: " + f.Fix)
-		}
+	case rlsplan.Postponed:
+		return nil, mutation.Unavailable(w.missingGrant(finding.Message, finding.Fix))
 	}
 	return nil, forbidden("the database does not let this user write such a record")
+}
+
+// missingGrant returns an error that wraps [rlsplan.MissingGrant].
+func (w *Write) missingGrant(problem, fix string) error {
+	return fmt.Errorf("mutation %q cannot run as the user: %w", w.name, &rlsplan.MissingGrant{Problem: problem, Fix: fix})
+}
+
+// verifyRole returns an error if some input of a signed-in user would have to wait for a grant.
+func (w *Write) verifyRole(p *plan) error {
+	if !w.secured() {
+		return nil
+	}
+	// An insert uses the most defaults without its inputs, and an update fires the most triggers
+	// with all of them.
+	var columns []int
+	if w.def.Update != nil {
+		for _, set := range p.sets {
+			columns = append(columns, set.column)
+		}
+	}
+	if mode, finding := p.policies.ModeOf(w.entity.Name, survey.SignedIn, w.statementOf(p, columns)); mode == rlsplan.Postponed {
+		return w.missingGrant(finding.Message, finding.Fix)
+	}
+	return nil
 }
 
 // mayRead reports whether the role may select a column.
@@ -161,10 +203,15 @@ func (w *Write) switchRole(ctx context.Context, tx Tx, in input) error {
 	return nil
 }
 
-// unassumable turns a failure to switch the role into a rejection that names the fix.
-func unassumable(err error) error {
-	if failure, ok := errors.AsType[*sqlrole.Unassumable](err); ok {
+// unassumable explains a failure to switch the role. A database needs no role for anonymous actors,
+// so its absence is a verdict on them. Anything else waits for an operator.
+func (w *Write) unassumable(err error, actor json.RawMessage) error {
+	failure, ok := errors.AsType[*sqlrole.Unassumable](err)
+	switch {
+	case !ok:
+		return err
+	case failure.Missing && sqlrole.Anonymous(actor):
 		return forbidden("the server cannot write as this user: " + failure.Fix())
 	}
-	return err
+	return mutation.Unavailable(w.missingGrant(failure.Error(), failure.Fix()))
 }

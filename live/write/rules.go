@@ -69,7 +69,8 @@ func (w *Write) compileRules(ctx context.Context, p *plan) error {
 	if !ok || p.policies == nil {
 		return w.compileRulesWith(ctx, p, catalog)
 	}
-	asActor := w.secured() && p.policies.Plan(w.entity.Name).Writes == rlsplan.AsActor
+	planned := p.policies.Plan(w.entity.Name)
+	asActor := w.secured() && planned.Writes == rlsplan.AsActor && !planned.ExceedsGrants(w.statementOf(p, nil))
 	err := w.compileRulesWith(ctx, p, source.ForWrite(catalog, p.policies, asActor))
 	if errors.Is(err, query.ErrDefinition) && w.compileRulesWith(ctx, p, source.Declared(catalog)) == nil {
 		// The declaration is valid, so a change of policies must not keep the server from starting.

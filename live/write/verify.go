@@ -11,7 +11,8 @@ import (
 )
 
 // Verify calls [Write.Prepare] and has the database check the statements that change rows, without
-// running them. If the database rejects one, the error wraps [feed.ErrStatement].
+// running them. If the database rejects one, the error wraps [feed.ErrStatement]. It also
+// fails if the write needs a client role that Tidewire may not switch to.
 func (w *Write) Verify(ctx context.Context) error {
 	if err := w.Prepare(ctx); err != nil {
 		return err
@@ -20,6 +21,9 @@ func (w *Write) Verify(ctx context.Context) error {
 	p := w.plan.Load()
 	if !ok || p == nil { // Prepare checks the statements of Definition.SQL
 		return nil
+	}
+	if err := w.verifyRole(p); err != nil {
+		return err
 	}
 	if w.entity.RowSecurity { // Tidewire's own privileges say nothing about those of the role
 		return w.verifyRequired(ctx, p)

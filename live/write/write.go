@@ -230,7 +230,7 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 	if w.def.SQL != nil {
 		rows, err := w.runSQL(ctx, tx.(Tx), in)
 		if rows == nil {
-			return nil, nil, unassumable(err)
+			return nil, nil, w.unassumable(err, in.actor)
 		}
 		return rows, nil, err
 	}

@@ -51,6 +51,10 @@ SELECT json_build_object('roles', ` + clientRoles("true") + `, 'user', current_u
 	'view', CASE c.relkind WHEN 'v' THEN pg_get_viewdef(c.oid) END,
 	'triggers', ARRAY(SELECT DISTINCT tgfoid::regproc::text FROM pg_trigger WHERE NOT tgisinternal
 		AND (tgrelid = c.oid OR c.relkind = 'p' AND pg_partition_root(tgrelid) = c.oid)),
+	'firings', ARRAY(SELECT json_build_object('function', tgfoid::regproc::text, 'columns', ` + columns("tgrelid", "tgattr::int2[]") + `,
+			'commands', ARRAY(SELECT command FROM (VALUES (4, 'INSERT'), (8, 'DELETE'), (16, 'UPDATE')) e (flag, command) WHERE tgtype & flag <> 0))
+		FROM pg_trigger WHERE NOT tgisinternal AND tgenabled <> 'D'
+		AND (tgrelid = c.oid OR c.relkind = 'p' AND pg_partition_root(tgrelid) = c.oid) ORDER BY oid),
 	'rowSecurity', c.relrowsecurity, 'exempt', ` + clientRoles(bypasses) + `,
 	'delete', ` + clientRoles(usage+`has_table_privilege(r.oid, c.oid, 'DELETE')`) + `,
 	'bypass', ARRAY(SELECT rolname FROM pg_roles r WHERE c.relrowsecurity AND ` + bypasses + `),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // planImported plans an entity whose rules were copied from policies. It keeps these rules. Its
@@ -32,10 +33,10 @@ func (pl *planner) planImported(e Entity, t *survey.Table) (*Plan, error) {
 		}
 		return p, err
 	}
+	p.callerReaders = pl.callerReaders(t)
 	if f, found := pl.unassumable[survey.SignedIn]; found {
-		if reader := pl.readsCaller(t); reader != "" {
-			p.Writes = Rejected
-			f.Message = "its writes are rejected, because " + reader + " may read the caller, and " + f.Message
+		if len(p.callerReaders) > 0 {
+			f.Message = "writes that use " + namesOf(p.callerReaders) + " have to wait, since these may depend on the caller and " + f.Message
 		} else {
 			f.Message = "it will be closed when its policies change, because " + f.Message
 		}
@@ -44,7 +45,10 @@ func (pl *planner) planImported(e Entity, t *survey.Table) (*Plan, error) {
 	}
 	p.Writes = AsActor
 	pl.noteAnonymousRole(p, t)
-	p.AnonymousAsTidewire = pl.set.Assumable&survey.Anonymous == 0 && pl.readsCaller(t) == ""
+	p.AnonymousAsTidewire = pl.set.Assumable&survey.Anonymous == 0
+	if pl.Config.IsDefault() { // Whoever configures the role has asked for its grants.
+		p.ungranted = ungrantedColumns(t)
+	}
 	pl.describeReads(p, e, t, keyReaders(t)&pl.set.Assumable)
 	return p, nil
 }
@@ -71,12 +75,29 @@ func (pl *planner) misfit(t *survey.Table, changed bool) string {
 	return ""
 }
 
-func hasGrant(t *survey.Table) bool {
+func hasGrant(t *survey.Table) bool { return grantees(t) != 0 }
+
+// grantees returns the client roles that have any privilege on a table.
+func grantees(t *survey.Table) survey.Roles {
 	roles := t.Delete
 	for _, c := range t.Columns {
 		roles |= c.Select | c.Insert | c.Update
 	}
-	return roles != 0
+	return roles
+}
+
+// ungrantedColumns returns the columns that signed-in users may not set, by command.
+func ungrantedColumns(t *survey.Table) map[survey.Command][]string {
+	columns := map[survey.Command][]string{}
+	for _, c := range t.Def.Columns {
+		if t.Columns[c.Name].Insert&survey.SignedIn == 0 {
+			columns[survey.Insert] = append(columns[survey.Insert], c.Name)
+		}
+		if t.Columns[c.Name].Update&survey.SignedIn == 0 {
+			columns[survey.Update] = append(columns[survey.Update], c.Name)
+		}
+	}
+	return columns
 }
 
 // grantedToOthers reports whether a role to which the policies apply, other than Tidewire's, has a
@@ -86,22 +107,45 @@ func (pl *planner) grantedToOthers(t *survey.Table) bool {
 	return slices.ContainsFunc(strings.Split(t.Grants, ","), other)
 }
 
-// readsCaller names a trigger or a default of a table that may depend on who writes, or returns "".
-func (pl *planner) readsCaller(t *survey.Table) string {
-	depends := func(sql string) bool {
-		r := newReach(pl.db)
-		r.follow(sql, scope{})
-		return len(r.settings)+len(r.policed) > 0 || r.user+r.dynamic != ""
-	}
-	for _, function := range t.Triggers {
-		if depends(function + "()") {
-			return "the trigger function " + function
+// callerReaders returns the triggers and defaults of a table that may depend on who writes.
+func (pl *planner) callerReaders(t *survey.Table) []callerReader {
+	var readers, indirect []callerReader
+	for _, f := range t.Firings {
+		trigger := callerReader{name: "the trigger function " + f.Function, commands: f.Commands, updateOf: f.Columns}
+		// An update also sets the generated columns that depend on its own.
+		if slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool { return c.Computed && slices.Contains(f.Columns, c.Name) }) {
+			trigger.updateOf = nil
+		}
+		r := pl.reachOf(f.Function + "()")
+		if pl.dependsOnCaller(r) {
+			readers = append(readers, trigger)
+		} else if r.words[t.Table] {
+			indirect = append(indirect, trigger)
 		}
 	}
 	for _, c := range t.Def.Columns {
-		if depends(c.Default) {
-			return "the default of " + c.Name
+		if pl.dependsOnCaller(pl.reachOf(c.Default)) {
+			readers = append(readers, callerReader{name: "the default of " + c.Name, commands: []survey.Command{survey.Insert}, defaultOf: c.Name})
 		}
 	}
-	return ""
+	if len(readers) == 0 {
+		return nil
+	}
+	// A trigger that names its own table may write to it, and so use any of the readers.
+	return append(readers, indirect...)
+}
+
+func (pl *planner) reachOf(sql string) *reach {
+	r := newReach(pl.db)
+	r.follow(sql, scope{})
+	return r
+}
+
+// dependsOnCaller reports whether some SQL may behave differently under the role and the settings.
+// A setting that Tidewire does not set, such as TimeZone, is the same either way.
+func (pl *planner) dependsOnCaller(r *reach) bool {
+	differs := func(s settingRead) bool {
+		return s.name == "" || s.name == "role" || isSingleClaim(s.name) || pl.set.Config.Source(s.name) != nil
+	}
+	return slices.ContainsFunc(r.settings, differs) || len(r.policed) > 0 || r.user != "" || r.dynamic != ""
 }

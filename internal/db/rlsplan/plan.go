@@ -44,12 +44,14 @@ type WriteMode uint8
 const (
 	AsActor    WriteMode = iota // under the role of the actor
 	AsTidewire                  // by its copied rules alone
-	Rejected                    // not at all, because that would take a role that cannot be assumed
+	Rejected                    // not at all
+	Postponed                   // not until Tidewire may switch to the role; only [Set.ModeOf] returns it
 )
 
 // Plan is how one entity is served. It is immutable.
 type Plan struct {
 	Reads
+	// Writes is the usual mode. [Set.ModeOf] has that of one statement.
 	Writes WriteMode
 	// AnonymousAsTidewire means that anonymous actors, whose role cannot be assumed, write by the
 	// copied rules alone.
@@ -58,6 +60,10 @@ type Plan struct {
 	Triggers bool
 	// Findings are for operators.
 	Findings []Finding
+
+	// These two are set only for copied rules whose policies have not changed.
+	callerReaders []callerReader
+	ungranted     map[survey.Command][]string // see [Plan.ExceedsGrants]
 }
 
 // Reads is the part of a [Plan] on which the results of queries depend.

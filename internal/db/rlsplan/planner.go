@@ -146,7 +146,7 @@ func (pl *planner) planPolicies(e Entity, t *survey.Table) (*Plan, error) {
 // noteAnonymousRole reports an anonymous role that was granted a table but cannot be assumed. Many
 // databases have no such role, which is no problem.
 func (pl *planner) noteAnonymousRole(p *Plan, t *survey.Table) {
-	if f, found := pl.unassumable[survey.Anonymous]; found && keyReaders(t)&survey.Anonymous != 0 {
+	if f, found := pl.unassumable[survey.Anonymous]; found && grantees(t)&survey.Anonymous != 0 {
 		p.Findings = append(p.Findings, f)
 	}
 }

@@ -41,6 +41,7 @@ type Table struct {
 	Unique      [][]string // PostgreSQL: the columns of each unique index that has only columns, and all rows
 	View        string     // the SELECT of a view
 	Triggers    []string   // the functions of its triggers, with their schemas
+	Firings     []Firing   // PostgreSQL: when those triggers fire; disabled ones are left out
 
 	// Privileges of the connected role.
 	MayInsert, MayUpdate, MayDelete bool
@@ -56,6 +57,23 @@ type Table struct {
 	Exempt      Roles    // the client roles among them
 	Delete      Roles
 	Grants      string // of all roles to which the policies apply, for detecting changes
+}
+
+// Command is a kind of statement that changes rows.
+type Command string
+
+// The commands.
+const (
+	Insert Command = "INSERT"
+	Update Command = "UPDATE"
+	Delete Command = "DELETE"
+)
+
+// Firing says which statements fire a trigger.
+type Firing struct {
+	Function string // with its schema
+	Commands []Command
+	Columns  []string // of UPDATE OF; empty means every update
 }
 
 // Column has what [row.Column] lacks.

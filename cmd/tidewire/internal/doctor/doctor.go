@@ -18,6 +18,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/advise"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
@@ -260,6 +261,10 @@ func (d *doctor) database(ctx context.Context, cfg config.Config, log *slog.Logg
 		d.failDatabase(err)
 	}
 	for _, m := range declared.Mutations {
+		if missing, ok := errors.AsType[*rlsplan.MissingGrant](blocked[m.Name]); ok {
+			d.fail(missing.Fix, "mutation %q needs the client role: %s", m.Name, missing.Problem)
+			continue
+		}
 		if why := blocked[m.Name]; why != nil {
 			d.say("warn", "mutation %q always fails %v", m.Name, why)
 			d.say("", "fix: move the condition into a policy, or make the policies that it reads translatable")

@@ -33,6 +33,11 @@ func (d *doctor) rowSecurity(ctx context.Context, node *tidewire.Node) {
 			}
 		}
 		for _, f := range p.Findings {
+			// Where the entity is still served, only the mutations that need the role fail.
+			if f.Code == rlsplan.CodeRole && rlsplan.Kind(p.Plan) == rlsplan.Closed && p.Reason == f.Message {
+				d.fail(f.Fix, "entity %q: %s", p.Entity, f.Message)
+				continue
+			}
 			d.say("warn", "entity %q: %s", p.Entity, f.Message)
 			d.say("", "fix: %s", f.Fix)
 		}
@@ -58,7 +63,7 @@ func (d *doctor) sqlRole(ctx context.Context, db *postgres.Database, cfg config.
 	if err != nil {
 		d.failDatabase(err)
 	} else if f != nil {
-		d.fail(f.Fix, "sql mutations with row_security are rejected: %s", f.Message)
+		d.fail(f.Fix, "sql mutations with row_security cannot run: %s", f.Message)
 	}
 }
 

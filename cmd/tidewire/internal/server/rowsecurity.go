@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -40,7 +41,8 @@ func (d *Declared) applyRowSecurity(ctx context.Context, node *tidewire.Node, cf
 }
 
 // BlockedWrites returns, by mutation, why the present row-level security lets a valid write only
-// fail. The engine that it makes to apply the policies is never run.
+// fail, or the [rlsplan.MissingGrant] that it may have to wait for. The engine that it makes to
+// apply the policies is never run.
 func (d Declared) BlockedWrites(ctx context.Context, db feed.Database, cfg config.Config) (map[string]error, error) {
 	secured := func(e config.Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }
 	if db.Engine() != row.PostgreSQL || !slices.ContainsFunc(cfg.Entities, secured) {
@@ -72,7 +74,21 @@ func (d Declared) BlockedWrites(ctx context.Context, db feed.Database, cfg confi
 			blocked[m.Name] = unavailable.Err
 		} else if err != nil {
 			return nil, err
+		} else if missing := missingGrant(ctx, engine, w, m.Entity); missing != nil {
+			blocked[m.Name] = missing
 		}
 	}
 	return blocked, nil
+}
+
+// missingGrant returns the grant that a prepared write of an entity may have to wait for, or nil.
+func missingGrant(ctx context.Context, engine *live.Engine, w *write.Write, entity string) *rlsplan.MissingGrant {
+	aboutRole := func(f live.RowSecurityFinding) bool { return f.Code == rlsplan.CodeRole }
+	lacksRole := func(p live.RowSecurityPlan) bool { return p.Entity == entity && slices.ContainsFunc(p.Findings, aboutRole) }
+	// Verify asks the database, which is slow for hundreds of mutations.
+	if !slices.ContainsFunc(engine.RowSecurityPlans(), lacksRole) {
+		return nil
+	}
+	missing, _ := errors.AsType[*rlsplan.MissingGrant](w.Verify(ctx))
+	return missing
 }
