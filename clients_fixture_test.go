@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,7 +48,7 @@ type login struct {
 }
 
 // clientApp is a cluster of two nodes with every kind of client. Everything is about a page, which
-// the members of its organization and anonymous clients see.
+// the members of its organization see.
 type clientApp struct {
 	t  *testing.T
 	db *sqlite.Database
@@ -55,24 +56,27 @@ type clientApp struct {
 	node, peer *Node
 	url        string
 
-	mu     sync.Mutex // guards below
-	logins map[string]login
 	// authenticated, if not nil, runs once between a decision of the authenticator and its return.
-	authenticated func()
-	// guardFailures is how many further questions the guard cannot answer.
-	guardFailures int
-	published     uint64
+	authenticated atomic.Pointer[func()]
+	guardFails    atomic.Bool
+	published     atomic.Uint64
+
+	mu     sync.Mutex // guards logins
+	logins map[string]login
 }
 
 func newClientApp(t *testing.T, o Options) *clientApp {
 	a := &clientApp{t: t, logins: map[string]login{}}
 	path := filepath.Join(t.TempDir(), "app.db")
-	a.db = a.openDatabase(path)
+	db, err := sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Logger: slog.New(slog.DiscardHandler)})
+	a.check(err)
+	t.Cleanup(func() { _ = db.Close() })
+	a.db = db
 	a.exec(`CREATE TABLE pages (id INTEGER PRIMARY KEY, org TEXT, text TEXT)`)
 	a.exec(`CREATE TABLE edits (n INTEGER PRIMARY KEY, page INTEGER REFERENCES pages, data BLOB)`)
 	a.exec(`INSERT INTO pages VALUES (1, 'acme', ''), (2, 'acme', ''), (3, 'acme', '')`)
 
-	o.Cluster = &Cluster{Store: stream.NewMemory(stream.MemoryOptions{}), Address: "http://127.0.0.1:1"}
+	o.Cluster = &Cluster{Store: stream.NewMemory(stream.MemoryOptions{})}
 	o.Logger = slog.New(slog.DiscardHandler)
 	o.DrainWindow = -1
 	a.peer, _ = a.start(o, func(*Node) {})
@@ -90,13 +94,6 @@ func (a *clientApp) check(err error) {
 	if err != nil {
 		a.t.Fatal(err)
 	}
-}
-
-func (a *clientApp) openDatabase(path string) *sqlite.Database {
-	db, err := sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Logger: slog.New(slog.DiscardHandler)})
-	a.check(err)
-	a.t.Cleanup(func() { _ = db.Close() })
-	return db
 }
 
 func (a *clientApp) exec(sql string, args ...any) {
@@ -170,12 +167,8 @@ func (a *clientApp) authenticate(r *http.Request) (*Grant, error) {
 	if preparing {
 		return &Grant{Actor: grant.Actor}, nil
 	}
-	a.mu.Lock()
-	authenticated := a.authenticated
-	a.authenticated = nil
-	a.mu.Unlock()
-	if authenticated != nil {
-		authenticated()
+	if authenticated := a.authenticated.Swap(nil); authenticated != nil {
+		(*authenticated)()
 	}
 	return grant, nil
 }
@@ -204,10 +197,7 @@ func (a *clientApp) grantOf(credential string) *Grant {
 }
 
 func (a *clientApp) guard(_ context.Context, q Access) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.guardFailures > 0 {
-		a.guardFailures--
+	if a.guardFails.Load() {
 		return io.ErrUnexpectedEOF
 	}
 	if q.Actor.Claims["role"] == "banned" {
@@ -260,10 +250,7 @@ func (a *clientApp) list(path string) []listedConnection {
 // publish sends a text to everybody who follows page 1, whatever the kind of client.
 func (a *clientApp) publish(text string) {
 	a.t.Helper()
-	a.mu.Lock()
-	a.published++
-	author := a.published
-	a.mu.Unlock()
+	author := a.published.Add(1)
 	// This is the first edit of a Yjs client, which inserts the text.
 	edit := append(yupdate.AppendNumber([]byte{1, 1}, author), 0, 4, 1, 1, 't')
 	edit = append(yupdate.AppendBytes(edit, text), 0)
@@ -278,7 +265,8 @@ func (a *clientApp) publish(text string) {
 
 // follower is a client that follows a page.
 type follower struct {
-	t *testing.T
+	t    *testing.T
+	kind string
 	// received has its messages or lines, and is closed when the server ends the connection.
 	received chan string
 	// ends reports whether a message says that the subscription is over.
@@ -305,7 +293,7 @@ func (f *follower) awaitText(text string) bool {
 				return false
 			}
 		case <-timeout:
-			f.t.Fatalf("neither %q nor an end came, only %q", text, f.seen)
+			f.t.Fatalf("%s: neither %q nor an end came, only %q", f.kind, text, f.seen)
 		}
 	}
 }
@@ -313,15 +301,26 @@ func (f *follower) awaitText(text string) bool {
 func (f *follower) wantText(text string) {
 	f.t.Helper()
 	if !f.awaitText(text) {
-		f.t.Fatalf("the subscription ended before %q, after %q", text, f.seen)
+		f.t.Errorf("%s: the subscription ended before %q, after %q", f.kind, text, f.seen)
 	}
 }
 
-// wantEnd fails unless the subscription ends without a text.
-func (f *follower) wantEnd(text string) {
-	f.t.Helper()
-	if f.awaitText(text) {
-		f.t.Fatalf("%q arrived: %q", text, f.seen)
+type audience []*follower
+
+func (fs audience) wantText(text string) {
+	for _, f := range fs {
+		f.t.Helper()
+		f.wantText(text)
+	}
+}
+
+// wantEnd fails unless each subscription ends without a text.
+func (fs audience) wantEnd(text string) {
+	for _, f := range fs {
+		f.t.Helper()
+		if f.awaitText(text) {
+			f.t.Errorf("%s: %q arrived: %q", f.kind, text, f.seen)
+		}
 	}
 }
 
@@ -401,11 +400,25 @@ type clientKind struct {
 	ready string
 }
 
+func (a *clientApp) open(k clientKind, credential string, page int) *follower {
+	f := k.open(a, credential, page)
+	f.kind = k.name
+	return f
+}
+
+func (a *clientApp) followInEveryWay(credential string) (all audience) {
+	a.t.Helper()
+	for _, k := range clientKinds {
+		all = append(all, a.follow(k, credential))
+	}
+	return all
+}
+
 // follow returns a client that follows page 1 from now on.
 func (a *clientApp) follow(k clientKind, credential string) *follower {
 	a.t.Helper()
 	listed := len(a.list("/v1/connections"))
-	f := k.open(a, credential, 1)
+	f := a.open(k, credential, 1)
 	if k.ready != "" {
 		f.wantText(k.ready)
 		return f
