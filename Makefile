@@ -51,10 +51,9 @@ test:
 build: js-build
 	$(GO) build -o $(or $(RUN_DIR),.)/tidewire ./cmd/tidewire
 
-# The browser tests build these within a timeout, which an empty build cache can exceed.
+# A browser test builds this within a timeout, which an empty build cache can exceed.
 peers:
 	$(GO) build -o /dev/null ./e2e/ackbus
-	cd e2e/centrifuge && $(GO) build -o /dev/null .
 
 js-build: js/node_modules/.installed
 	cd js && $(NPM) run --silent build

@@ -1,7 +1,7 @@
 import { configDefaults, defineConfig } from 'vitest/config'
 import { filesWithoutTheirPrograms } from './e2e/programs.js'
 
-/** These files install or bundle frameworks, crash servers for minutes, or need Firefox. */
+/** These files build example applications or peers, measure, crash servers, or need Firefox. */
 const LONG_ONLY = [
   'e2e/tutorial.test.ts',
   'e2e/starters.test.ts',
@@ -10,6 +10,8 @@ const LONG_ONLY = [
   'e2e/next-route.test.ts',
   'e2e/documents-{crash,tiptap,speed}.test.ts',
   'e2e/firefox/**',
+  'e2e/{todo,tracker}.test.ts',
+  'e2e/{centrifuge,runtimes,figures}.test.ts',
 ]
 const everything = process.env.TIDEWIRE_TEST_LONG === '1' || process.env.TIDEWIRE_TEST_SPEED === '1'
 const skipped = filesWithoutTheirPrograms()
@@ -20,9 +22,13 @@ export const config = defineConfig({
     exclude: [...configDefaults.exclude, ...(everything ? [] : LONG_ONLY), ...skipped],
     passWithNoTests: skipped.length > 0,
     globalSetup: ['test/seed.ts', 'e2e/setup.ts'],
-    // A browser and a server are enough for one machine at a time.
-    fileParallelism: false,
-    maxWorkers: 1,
+    setupFiles: ['e2e/each-file.ts'],
+    // The gate's files wait about as long as they compute, so two run at a time. Soaks and
+    // measurements need the machine to themselves.
+    fileParallelism: !everything,
+    maxWorkers: everything ? 1 : 2,
+    // A new worker for each file would load Playwright again each time.
+    isolate: everything,
     // These limits catch hangs. They leave room for a busy machine.
     expect: { poll: { timeout: 20_000 } },
     testTimeout: 120_000,

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { launch, record, screenshotFolder } from './browser.js'
+import { launch, record, screenshot, screenshotFolder } from './browser.js'
 import { Proxy } from './proxy.js'
 import { DemoServer } from './server.js'
 import { Window } from './window.js'
@@ -198,7 +198,7 @@ describe('the board', () => {
     await shows(a, mine, deadline(300))
     await a.page.locator('#board-state', { hasText: '4 changes wait for the server' }).waitFor()
     expect(await notice?.evaluate((element) => element.isConnected)).toBe(true)
-    await a.page.screenshot({ path: join(pictures, 'offline.png') })
+    await screenshot(a.page, { path: join(pictures, 'offline.png') })
 
     // What waits is on the disk: a page that is loaded later sends it.
     const context = a.page.context()
@@ -209,7 +209,7 @@ describe('the board', () => {
     await shows(b, { ...mine, doing: ['By somebody else'] })
     await expect.poll(table, { timeout: 20_000 }).toEqual({ ...mine, doing: ['By somebody else'] })
     await b.page.locator('#board-state:empty').waitFor({ state: 'attached' })
-    await b.page.screenshot({ path: join(pictures, 'after.png') })
+    await screenshot(b.page, { path: join(pictures, 'after.png') })
     await b.page.locator('#board-refused button', { hasText: 'Discard' }).click()
     await expect.poll(() => b.page.locator('#board-refused li').count()).toBe(0)
   })

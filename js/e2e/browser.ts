@@ -1,8 +1,9 @@
 import { mkdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Browser, type BrowserContext, chromium, type LaunchOptions, type Locator, type Page } from 'playwright-core'
+import { type Browser, type BrowserContext, chromium, type LaunchOptions, type Locator, type Page, type PageScreenshotOptions } from 'playwright-core'
 import { inject } from 'vitest'
+import { LONG } from '../test/settings.js'
 import { CHROMIUM_FLAGS, chromiumPath } from './chromium.js'
 
 /** Starts a Chromium for a test that needs other options than the shared one has. */
@@ -16,6 +17,11 @@ export function launchOwn(options: LaunchOptions): Promise<Browser> {
  */
 export function launch(): Promise<Browser> {
   return chromium.connect(inject('browser'))
+}
+
+/** Takes a screenshot in a long run. No test reads one: they are for people to look at. */
+export async function screenshot(page: Page, options: PageScreenshotOptions): Promise<void> {
+  if (LONG) await page.screenshot(options)
 }
 
 /** Creates a folder that outlives the test. It is per user, since another's is not writable. */

@@ -26,12 +26,16 @@ export function chromiumPath(): string {
 }
 
 /**
- * Starts the Chromium that the test files share. The headless shell is preferred, because it opens
- * a page with about a third of the CPU time. A long run uses the full browser, as users do.
+ * The headless shell, which opens a page with about a third of the CPU time, or else the full
+ * browser. Long runs and benchmarks always get the full browser, which is what users have.
  */
+export function lightChromiumPath(): string {
+  const { TIDEWIRE_CHROMIUM, TIDEWIRE_TEST_LONG, TIDEWIRE_TEST_SPEED } = process.env
+  if (TIDEWIRE_CHROMIUM || TIDEWIRE_TEST_LONG === '1' || TIDEWIRE_TEST_SPEED === '1') return chromiumPath()
+  return findProgram('chromium-headless-shell') ?? chromiumPath()
+}
+
+/** Starts the Chromium that the test files share. */
 export function startSharedChromium(): Promise<BrowserServer> {
-  const needsFullBrowser =
-    process.env.TIDEWIRE_CHROMIUM || process.env.TIDEWIRE_TEST_LONG === '1' || process.env.TIDEWIRE_TEST_SPEED === '1'
-  const shell = needsFullBrowser ? undefined : findProgram('chromium-headless-shell')
-  return chromium.launchServer({ executablePath: shell ?? chromiumPath(), args: CHROMIUM_FLAGS, host: '127.0.0.1' })
+  return chromium.launchServer({ executablePath: lightChromiumPath(), args: CHROMIUM_FLAGS, host: '127.0.0.1' })
 }

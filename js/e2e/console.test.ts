@@ -112,11 +112,14 @@ async function signIn(page: Page, role: string): Promise<void> {
   await page.keyboard.press('Enter')
 }
 
-/** Checks a screen at two widths in both themes. TIDEWIRE_SCREENSHOTS names a folder for images. */
+/**
+ * Checks a screen at a phone's width, and in a long run at two widths in both themes.
+ * TIDEWIRE_SCREENSHOTS names a folder for images.
+ */
 async function inspect(page: Page, name: string): Promise<void> {
   await shows(page).not.toContain('Loading…')
   expect(await page.locator('img').count()).toBe(0)
-  for (const [width, colorScheme] of LOOKS.slice(0, process.env.TIDEWIRE_TEST_LONG ? 4 : 2)) {
+  for (const [width, colorScheme] of LOOKS.slice(0, process.env.TIDEWIRE_TEST_LONG ? 4 : 1)) {
     await page.setViewportSize({ width, height: 600 })
     await page.emulateMedia({ colorScheme })
     const images = process.env.TIDEWIRE_SCREENSHOTS

@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
-import { launch, screenshotFolder, troubles } from './browser.js'
+import { launch, screenshot, screenshotFolder, troubles } from './browser.js'
 import { freePort } from './server.js'
 import { deadline, expectFast } from '../test/settings.js'
 
@@ -307,7 +307,7 @@ describe('tidewire dev', () => {
     const { key } = dev.facts
     await dev.stop('SIGKILL')
     await poll(() => start.page.locator('#state').innerText()).toBe('disconnected')
-    await start.page.screenshot({ path: join(pictures, 'away.png') })
+    await screenshot(start.page, { path: join(pictures, 'away.png') })
     await dev.start()
     expect(dev.facts.key).not.toBe(key)
     await start.connected()
@@ -326,7 +326,7 @@ describe('tidewire dev', () => {
     await poll(() => config.innerText()).toContain('channels[0].guard: none → readonly')
     dev.configure('channels: [{pattern: hello, gard: readonly}]')
     await poll(() => config.innerText()).toMatch(/gard.*The previous configuration stays active/s)
-    await start.page.screenshot({ path: join(pictures, 'wrong.png'), fullPage: true })
+    await screenshot(start.page, { path: join(pictures, 'wrong.png'), fullPage: true })
     await expect(run(inject('binary'), ['pub', 'hello', '1', '--url', dev.facts.address])).rejects.toThrow('TOPIC_FORBIDDEN')
     expect(await start.page.locator('#declared button').allInnerTexts()).toEqual(['hello'])
     expect(await start.page.locator('#steps').isVisible()).toBe(false)
@@ -351,7 +351,7 @@ describe('tidewire dev', () => {
       if (process.env['TIDEWIRE_TEST_LONG'] !== '1') return
       for (const width of [390, 1280]) {
         await page.setViewportSize({ width, height: 800 })
-        await page.screenshot({ path: join(pictures, `${name}-${width}.png`), fullPage: true })
+        await screenshot(page, { path: join(pictures, `${name}-${width}.png`), fullPage: true })
         expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(width)
       }
     }
@@ -430,7 +430,7 @@ describe('tidewire dev', () => {
       for (const [device, width] of [['desktop', 1280], ['phone', 390]] as const) {
         await page.emulateMedia({ colorScheme })
         await page.setViewportSize({ width, height: 800 })
-        await page.screenshot({ path: join(pictures, `${device}-${colorScheme}.png`), fullPage: true })
+        await screenshot(page, { path: join(pictures, `${device}-${colorScheme}.png`), fullPage: true })
         expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(width)
         const findings = await page.evaluate(async () => (await axe.run()).violations.map(({ id, nodes }) => [id, ...nodes.map(({ html }) => html)]))
         expect(findings, `${device}, ${colorScheme}`).toEqual([])

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } fro
 import * as Y from 'yjs'
 import { createBackend, toNodeHandler } from '../src/server.js'
 import { LONG } from '../test/settings.js'
-import { launch, screenshotFolder } from './browser.js'
+import { launch, screenshot, screenshotFolder } from './browser.js'
 import { configuration, type Database, hocuspocus, KEY, startDatabase, textOf, yWebsocket } from './documents.js'
 import { sign } from './jwt.js'
 import { DemoServer, until } from './server.js'
@@ -262,7 +262,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       .toMatch(new RegExp(`${name}\\s+2.9 KiB of 8 MiB\\s+2\\s+0\\s+ann, bob`))
     for (const width of process.env.TIDEWIRE_SCREENSHOTS ? [1280, 390] : []) {
       await tab.setViewportSize({ width, height: 400 })
-      await tab.screenshot({ path: `${screenshotFolder('documents')}/documents-${width}.png` })
+      await screenshot(tab, { path: `${screenshotFolder('documents')}/documents-${width}.png` })
     }
     const metrics = await (await fetch(`${server.url}/metrics`, { headers: { Authorization: `Bearer ${KEY}` } })).text()
     expect(metrics).toMatch(/^tidewire_document_commits_total [1-9]/m)

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import { launch, screenshotFolder } from './browser.js'
+import { launch, screenshot, screenshotFolder } from './browser.js'
 import { Fixture } from './fixture.js'
 import { DemoServer } from './server.js'
 import { Window } from './window.js'
@@ -30,7 +30,7 @@ afterEach(async () => {
 })
 
 const open = async (options: BrowserContextOptions = {}) => Window.open(await browser.newContext(options), server, { room })
-const picture = (page: Page, name: string, fullPage = false) => page.screenshot({ path: join(pictures, `${name}.png`), fullPage })
+const picture = (page: Page, name: string, fullPage = false) => screenshot(page, { path: join(pictures, `${name}.png`), fullPage })
 const poll = (read: () => unknown) => expect.poll(read)
 
 const PEOPLE = ['Ada', 'Bao', 'Chidi', 'Dana', 'Emil', 'Farah', 'Goran', 'Hana', 'Ines', 'Jun', 'Kwame', 'A name that is rather long', 'Lior']
@@ -180,7 +180,7 @@ describe('looks', () => {
       expect(poor).toEqual([])
     })
 
-    it.runIf(LONG || colorScheme === 'light')(`${colorScheme}: twelve others are shown, move, and the picture is taken`, async () => {
+    it.runIf(LONG)(`${colorScheme}: twelve others are shown, move, and the picture is taken`, async () => {
       const window = await open({ colorScheme, viewport: { width: 1280, height: 800 } })
       await crowd(12)
       await poll(() => window.page.locator('#people-count').innerText()).toBe('13')

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFailed, onTestFinished } from 'vitest'
-import { launch, screenshotFolder } from './browser.js'
+import { launch, screenshot, screenshotFolder } from './browser.js'
 import { startPostgres } from './postgres.js'
 
 declare const axe: { run(): Promise<{ violations: { id: string }[] }> }
@@ -115,7 +115,7 @@ describe.each(['postgres', 'sqlite'])('the quickstart on %s', { timeout: 120_000
     database.sql("UPDATE todos SET title = 'Buy more rope' WHERE id = 2")
     await shows(page, '#rows').toContain('Buy more rope')
     await shows(page, '#tables .skipped').toContain('audit_log')
-    await page.screenshot({ path: join(pictures, `${engine}.png`) })
+    await screenshot(page, { path: join(pictures, `${engine}.png`) })
     await page.evaluate(readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'))
     expect(await page.evaluate(async () => (await axe.run()).violations)).toEqual([])
 
@@ -129,7 +129,7 @@ describe.each(['postgres', 'sqlite'])('the quickstart on %s', { timeout: 120_000
     await page.click('#tables button:visible')
     await shows(page, '#rows').toBe('<img src=z>')
     expect(await page.locator('img').count()).toBe(0)
-    await page.screenshot({ path: join(pictures, `${engine}-phone.png`) })
+    await screenshot(page, { path: join(pictures, `${engine}-phone.png`) })
   })
 
   it('leads to a writable React list', async ({ skip }) => {

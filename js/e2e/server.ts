@@ -37,7 +37,8 @@ export class DemoServer {
   }
 
   async start(): Promise<void> {
-    const child = spawn(inject('binary'), this.#args, { stdio: ['ignore', 'pipe', 'pipe'] })
+    // The server creates files in its working directory, which two servers cannot share.
+    const child = spawn(inject('binary'), this.#args, { cwd: this.#folder, stdio: ['ignore', 'pipe', 'pipe'] })
     this.#process = child
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (data: Buffer) => (this.#output += data.toString()))
     await until(`the server's start; it said: ${this.#output}`, async () => {

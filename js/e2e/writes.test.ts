@@ -175,10 +175,12 @@ describe.each(matrix(['share', 'alone']))('a page with tabs: %s', (tabs) => {
     await poll(async () => execFileSync('sqlite3', [database, 'SELECT count(*) FROM cards']).toString().trim()).toBe('2')
     await tab.evaluate(() => void page.client.signOut())
     expect(await state()).toEqual(['idle', ''])
+    await poll(() => stored(tab, 'lists')).not.toMatch(/"(one|changed)"/)
     await server.stop()
     await tab.reload()
     await poll(async () => (await look(tab)).status).toBe('waiting')
-    await tab.waitForTimeout(500)
+    // The page asked for its stored lists first, so its read has ended when this one has.
+    expect(await stored(tab, 'lists')).not.toMatch(/"(one|changed)"/)
     expect(await state()).toEqual(['loading', ''])
     await server.start()
   })

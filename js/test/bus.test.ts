@@ -19,6 +19,7 @@ import {
   receiveAcked,
   type SubscribeOptions,
 } from '../src/bus/index.js'
+import { LONG } from './settings.js'
 
 const hex = (text: string) => new Uint8Array(Buffer.from(text, 'hex'))
 const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -375,7 +376,7 @@ describe('the bus', () => {
 
   // Shows B05, B06 and B07.
   it('against a model, at random', () => {
-    for (let round = 0; round < 200; round++) {
+    for (let round = 0; round < (LONG ? 200 : 30); round++) {
       const { bus, channel, state } = setup({ ackTimeoutMs: 100 })
       const frames = new Map<number, Map<string, number>>()
       const receivers = new Map<string, { pending: number; slow: boolean; late: number }>()

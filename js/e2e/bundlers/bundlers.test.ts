@@ -5,12 +5,11 @@ import { fileURLToPath } from 'node:url'
 import { build as esbuild } from 'esbuild'
 import { createServer as viteServer, build as viteBuild } from 'vite'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
-import webpack from 'webpack'
 import type { CrossTabDataBus } from '../../src/crosstab/index.js'
 import { type DemoServer, until } from '../server.js'
 import { Chromium } from '../tabs/chromium.js'
 import { Site } from '../tabs/site.js'
-import { publish, startServer } from '../tabs/world.js'
+import { LONG, publish, startServer } from '../tabs/world.js'
 
 declare const window: { readonly bus: CrossTabDataBus; readonly got: unknown[] } & Window
 
@@ -30,7 +29,7 @@ beforeAll(async () => {
   mkdirSync(installed, { recursive: true })
   execFileSync('tar', ['xzf', join(app, filename), '--strip-components=1', '-C', installed])
   cpSync(APP, app, { recursive: true })
-  ;[browser, server] = await Promise.all([Chromium.launch(), startServer()])
+  ;[browser, server] = await Promise.all([Chromium.launchLight(), startServer()])
 }, 120_000)
 afterAll(async () => {
   await browser?.stop()
@@ -82,7 +81,7 @@ describe('one worker for two tabs', () => {
   })
 
   // Shows X29 and T20.
-  it('served by Vite in development', async () => {
+  it.runIf(LONG)('served by Vite in development', async () => {
     const vite = await viteServer({
       root: app,
       configFile: false,
@@ -97,7 +96,8 @@ describe('one worker for two tabs', () => {
   })
 
   // Shows X29 and T20.
-  it('built with webpack', async () => {
+  it.runIf(LONG)('built with webpack', async () => {
+    const { default: webpack } = await import('webpack')
     const out = join(app, 'webpack')
     await new Promise<void>((resolve, reject) => {
       webpack({ mode: 'production', context: app, entry: './main.js', output: { path: out, filename: 'main.js' } }, (error, stats) => {

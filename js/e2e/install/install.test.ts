@@ -8,7 +8,6 @@ import ts from 'typescript'
 import { build as viteBuild } from 'vite'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { matrix } from '../../test/settings.js'
-import webpack from 'webpack'
 import { allowSlowWorker, launch, troubles } from '../browser.js'
 import { installLocked, unpackTidewire } from '../locked.js'
 import { type DemoServer, freePort, until } from '../server.js'
@@ -89,13 +88,15 @@ describe('the package tidewire in an empty project', () => {
     Vite: async (outDir: string) => {
       await viteBuild({ root: project, configFile: false, logLevel: 'warn', build: { outDir } })
     },
-    webpack: (path: string) =>
-      new Promise<void>((resolve, reject) => {
+    webpack: async (path: string) => {
+      const { default: webpack } = await import('webpack')
+      await new Promise<void>((resolve, reject) => {
         webpack({ mode: 'production', context: project, entry: './main.js', output: { path, filename: 'main.js' } }, (error, stats) => {
           if (error || stats?.hasErrors() || stats?.hasWarnings()) reject(error ?? new Error(stats?.toString()))
           else resolve()
         })
-      }),
+      })
+    },
     // It leaves new URL(…) as it is, so the application copies the worker's script.
     esbuild: async (outdir: string) => {
       await esbuild({ entryPoints: [join(project, 'main.js')], outdir, bundle: true, splitting: true, minify: true, format: 'esm', logLevel: 'warning' })

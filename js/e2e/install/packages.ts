@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inject } from 'vitest'
+import { LONG } from '../../test/settings.js'
 import { Registry } from './registry.js'
 
 const repository = fileURLToPath(new URL('../../..', import.meta.url))
@@ -29,8 +30,13 @@ export class Packages {
     mkdirSync(packed)
     const other = join(folder, 'other')
     writeFileSync(other, OTHER)
+    // Compressing the real program takes most of the time, so the gate packs a script that runs it.
+    const launcher = join(folder, 'launcher')
+    writeFileSync(launcher, `#!/bin/sh\nexec '${inject('binary')}' "$@"\n`)
+    const program = LONG ? inject('binary') : launcher
     const here = `${process.platform}-${process.arch}`
-    const programs = ['linux-x64', 'linux-arm64', 'darwin-arm64', 'win32-x64'].map((platform) => `${platform}=${platform === here ? inject('binary') : other}`)
+    const platforms = LONG ? ['linux-x64', 'linux-arm64', 'darwin-arm64', 'win32-x64'] : [here]
+    const programs = platforms.map((platform) => `${platform}=${platform === here ? program : other}`)
     execFileSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', packed], { cwd: join(repository, 'js'), stdio: ['ignore', 'ignore', 'inherit'] })
     execFileSync(process.execPath, [join(repository, 'packaging/npm/pack.mjs'), packed, ...programs], { stdio: ['ignore', 'ignore', 'inherit'] })
     return new Packages(await Registry.serve(packed), folder)

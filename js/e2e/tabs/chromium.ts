@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inject } from 'vitest'
-import { CHROMIUM_FLAGS, chromiumPath } from '../chromium.js'
+import { CHROMIUM_FLAGS, chromiumPath, lightChromiumPath } from '../chromium.js'
 import { until } from '../server.js'
 
 // Nothing here may keep a hidden tab from being throttled, or a page from the back/forward cache:
@@ -59,9 +59,20 @@ export class Chromium {
     })
   }
 
-  static async launch(...flags: string[]): Promise<Chromium> {
+  /** Starts the full browser. */
+  static launch(...flags: string[]): Promise<Chromium> {
+    return Chromium.#start(chromiumPath(), flags)
+  }
+
+  /** Starts a cheaper browser, for tests without hidden tabs or the back/forward cache. */
+  static launchLight(): Promise<Chromium> {
+    // The full browser gives a frame of another site its own process by default.
+    return Chromium.#start(lightChromiumPath(), ['--site-per-process'])
+  }
+
+  static async #start(program: string, flags: readonly string[]): Promise<Chromium> {
     const folder = mkdtempSync(join(inject('folder'), 'chromium-'))
-    const child = spawn(chromiumPath(), [...FLAGS, ...flags, `--user-data-dir=${folder}`, 'about:blank'], { stdio: ['ignore', 'ignore', 'ignore', 'pipe', 'pipe'] })
+    const child = spawn(program, [...FLAGS, ...flags, `--user-data-dir=${folder}`, 'about:blank'], { stdio: ['ignore', 'ignore', 'ignore', 'pipe', 'pipe'] })
     const browser = new Chromium(child)
     await browser.send('Target.setDiscoverTargets', { discover: true })
     return browser

@@ -40,6 +40,7 @@ describe('a page that is hidden, frozen, cached, or hangs', () => {
       await world.tab(setup)
       await until('the owner to be hidden', () => owner.eval(() => document.visibilityState === 'hidden'))
       const connections = world.witness.connections.length
+      // This waits for no event: a silence of several stall budgets is what is tested.
       await sleep(LONG ? 90_000 : 6000)
       const stream = world.stream(TOPIC, 50)
       await stream.more(10)

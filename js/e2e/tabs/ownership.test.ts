@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Tabs } from '../fixtures/tabs.js'
 import { type DemoServer, until } from '../server.js'
 import { Chromium, Tab } from './chromium.js'
-import { type Rung, seen, snapshot, startServer, World } from './world.js'
+import { LONG, type Rung, seen, snapshot, startServer, World } from './world.js'
 import { deadline, matrix } from '../../test/settings.js'
 
 declare const window: { readonly tabs: Tabs; failing: boolean } & Window
@@ -10,7 +10,7 @@ declare const window: { readonly tabs: Tabs; failing: boolean } & Window
 let browser: Chromium
 let server: DemoServer
 beforeAll(async () => {
-  ;[browser, server] = await Promise.all([Chromium.launch(), startServer()])
+  ;[browser, server] = await Promise.all([Chromium.launchLight(), startServer()])
 })
 afterAll(async () => {
   await browser?.stop()
@@ -26,7 +26,7 @@ describe('one owner', () => {
   it('five tabs that take twenty topics at one moment, again and again, never subscribe one twice', async () => {
     const world = await World.open(browser, server, 'coordinated')
     for (let i = 0; i < 5; i++) await world.tab()
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < (LONG ? 3 : 2); round++) {
       const names = topics(20).map((name) => `${name}.${round}`)
       // The same message wakes all of them.
       const ready = Promise.all(

@@ -10,7 +10,7 @@ declare const window: { readonly tabs: Tabs } & Window
 let browser: Chromium
 let server: DemoServer
 beforeAll(async () => {
-  ;[browser, server] = await Promise.all([Chromium.launch(), startServer()])
+  ;[browser, server] = await Promise.all([Chromium.launchLight(), startServer()])
 })
 afterAll(async () => {
   await browser?.stop()
