@@ -58,8 +58,10 @@ type clientApp struct {
 
 	// authenticated, if not nil, runs once between a decision of the authenticator and its return.
 	authenticated atomic.Pointer[func()]
-	guardFails    atomic.Bool
-	published     atomic.Uint64
+	// refreshed, if not nil, runs between each decision about a session and its return.
+	refreshed  atomic.Pointer[func(*Grant)]
+	guardFails atomic.Bool
+	published  atomic.Uint64
 
 	mu     sync.Mutex // guards logins
 	logins map[string]login
@@ -191,7 +193,13 @@ func (a *clientApp) grantOf(credential string) *Grant {
 	}
 	if !l.token {
 		g.Session = true
-		g.Refresh = func(context.Context) (*Grant, error) { return a.grantOf(credential), nil }
+		g.Refresh = func(context.Context) (*Grant, error) {
+			next := a.grantOf(credential)
+			if refreshed := a.refreshed.Load(); refreshed != nil {
+				(*refreshed)(next)
+			}
+			return next, nil
+		}
 	}
 	return g
 }

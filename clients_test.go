@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -74,6 +75,7 @@ var clientRules = []clientRule{
 		phone.wantEnd(neverPublished)
 	})},
 	{name: "logout during authentication", test: testLogoutDuringAuthentication},
+	{name: "logout during a refresh", test: endsAfter(logOutDuringARefresh)},
 	{name: "session of another actor", test: endsAfter(func(_ *testing.T, a *clientApp) {
 		a.signIn("laptop", "eve")
 		a.reauthorizeAnn()
@@ -188,6 +190,39 @@ func testLogoutDuringAuthentication(t *testing.T, a *clientApp) {
 	}
 	a.publish("secret")
 	all.wantEnd("secret")
+}
+
+// logOutDuringARefresh lets the answers from before a logout arrive while those from after it are
+// on their way.
+func logOutDuringARefresh(t *testing.T, a *clientApp) {
+	before, after := make(chan struct{}, 100), make(chan struct{}, 100)
+	releaseBefore, releaseAfter := make(chan struct{}), make(chan struct{})
+	refreshed := func(next *Grant) {
+		if next != nil {
+			before <- struct{}{}
+			<-releaseBefore
+		} else {
+			after <- struct{}{}
+			<-releaseAfter
+		}
+	}
+	a.refreshed.Store(&refreshed)
+	var first, second sync.WaitGroup
+	first.Go(func() { _ = a.node.Reauthorize(t.Context(), "ann") })
+	for range clientKinds {
+		<-before
+	}
+	a.signOut("laptop")
+	second.Go(func() { _ = a.node.Reauthorize(t.Context(), "ann") })
+	for _, k := range clientKinds {
+		if k.subject != "stream" && k.subject != "object" { // A request waits for its first answer.
+			<-after
+		}
+	}
+	close(releaseBefore)
+	first.Wait()
+	close(releaseAfter)
+	second.Wait()
 }
 
 func testClaimsThatHideTheRow(_ *testing.T, a *clientApp) {

@@ -123,14 +123,12 @@ func (ms *Mutations) identify(r *http.Request) (client, error) {
 		return client{}, err
 	case grant.Expired(time.Now()):
 		return client{}, wire.Errorf(wire.CodeSocketUnauthenticated, "the credential is missing, wrong or expired")
-	case grant == nil || grant.Actor.ID == "":
-		c := client{name: access.Address(r.RemoteAddr)}
-		if grant != nil {
-			c.actor = grant.Actor
-		}
-		return c, nil
 	}
-	return client{grant.Actor, clients.Share(grant.Actor.ID, "")}, nil
+	var actor access.Actor
+	if grant != nil {
+		actor = grant.Actor
+	}
+	return client{actor, clients.Share(actor.ID, access.Address(r.RemoteAddr))}, nil
 }
 
 // reasonFault tells clients that a write fails by itself, although its status is that of an outage.

@@ -41,9 +41,9 @@ type Session struct {
 	// What the session holds for webhooks.
 	connected webhooks.Reference
 
+	since    uint32 // Unix time
 	progress progress
 	address  unique.Handle[string] // only that of an anonymous client
-	since    uint32                // Unix time
 
 	next, previous *Session // guarded by the registry
 }

@@ -345,22 +345,27 @@ func (m *member) recheck(ctx context.Context) {
 
 // reauthorize refreshes a session's grant, and asks the guards about the grant that results.
 func (m *member) reauthorize(ctx context.Context) {
-	if clients.IsSession(m.grant()) {
-		m.refreshGrant(ctx)
+	// What has replaced the grant meanwhile may be an answer from before the logout.
+	for ctx.Err() == nil && clients.IsSession(m.grant()) {
+		if replaced := m.refreshGrant(ctx); !replaced {
+			break
+		}
 	}
 	m.recheck(ctx)
 }
 
-// refreshGrant asks whoever made a session's grant. If that fails, the old one stays.
-func (m *member) refreshGrant(ctx context.Context) {
+// refreshGrant asks whoever made a session's grant. If that fails, the old one stays. It reports
+// whether the answer was dropped, because the grant was replaced meanwhile.
+func (m *member) refreshGrant(ctx context.Context) (replaced bool) {
 	s := m.socket.service
 	old := m.grant()
 	if old.Refresh == nil {
-		return
+		return false
 	}
 	next, err := clients.Refresh(ctx, old, s.cfg.Timeout, s.cfg.Logger)
 	switch {
 	case m.grant() != old:
+		return true
 	case errors.Is(err, clients.ErrWithdrawn):
 		m.socket.expel(closeUnauthorized, "grant withdrawn")
 	case err != nil:
@@ -369,6 +374,7 @@ func (m *member) refreshGrant(ctx context.Context) {
 	default:
 		m.setGrant(next)
 	}
+	return false
 }
 
 func (m *member) mayWrite() bool { return m.guardWrites.Load() && m.write.Answer() == nil }
