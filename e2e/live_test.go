@@ -613,12 +613,17 @@ func (w *liveWorld) cutOverALargeCommit() {
 	if !w.settle("before the large commit") {
 		w.t.FailNow()
 	}
-	release := w.front.hold(true, true)
+	release := sync.OnceFunc(w.front.hold(true, true))
 	defer release()
 	w.front.cut()
 	w.exec("DELETE FROM items")
 	w.exec(fmt.Sprintf(insert, 10))
 	w.pass(100*time.Millisecond, 200*time.Millisecond)
+	release()
+	// The writers still rest, because later commits can force a snapshot and so hide a failure.
+	if !w.settle("after the large commit") {
+		w.t.FailNow()
+	}
 }
 
 // A server takes the place of another: it is ready before the clients of the other are
