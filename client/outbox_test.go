@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -141,54 +142,66 @@ func TestMutateReturnsTheResultOrTheRefusal(t *testing.T) {
 // Whoever gets such an error may do the same in another way.
 func TestAWriteThatNobodyHasBegunIsNotUncertain(t *testing.T) {
 	t.Parallel()
-	n := newLedger().node(t, "")
-	var log bytes.Buffer
-	try := func(name string, o client.Options) error {
-		t.Helper()
-		o.Logger, o.MaxBackoff = slog.New(slog.NewTextHandler(&log, nil)), 100*time.Millisecond
-		c, err := client.New(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err = c.Mutate(ctx, name, "a", client.MutateOptions{})
-		return err
+	url := "ws://" + newLedger().node(t, "").addr
+
+	log, unknown := mutateUntilItWaits(t, "wirte", client.Options{URL: url})
+	if !strings.Contains(fmt.Sprint(unknown), "MUTATION_UNKNOWN") {
+		t.Errorf("an unknown mutation: %v", unknown)
 	}
-	if try("wirte", client.Options{URL: "ws://" + n.addr}) == nil {
-		t.Error("an unknown mutation succeeded")
+	if n := strings.Count(log, "level=WARN"); n != 1 || !strings.Contains(log, "no mutation of this name") {
+		t.Errorf("the log warns %d times that the write waits, want once and with the cause:\n%s", n, log)
 	}
-	// A deadline can interrupt a request, which is uncertain. The warning comes between requests.
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	onWarning := &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr { cancel(); return a }}
-	c, err := client.New(client.Options{URL: "ws://" + n.addr, Logger: slog.New(slog.NewTextHandler(new(bytes.Buffer), onWarning))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, unknown := c.Mutate(ctx, "wirte", "a", client.MutateOptions{})
-	// Here the deadline rarely falls into a request, and then proves nothing.
-	away := client.ErrUncertain
-	for i := 0; i < 10 && errors.Is(away, client.ErrUncertain); i++ {
-		away = try("write", client.Options{URL: "ws://127.0.0.1:1"})
-	}
-	signedOut := try("write", client.Options{URL: "ws://" + n.addr, Token: func(context.Context) (string, error) { return "", client.ErrNoToken }})
-	if !strings.Contains(fmt.Sprint(unknown), "MUTATION_UNKNOWN") || !errors.Is(signedOut, client.ErrNoToken) || errors.Is(signedOut, context.DeadlineExceeded) {
-		t.Errorf("%v; %v", unknown, signedOut)
-	}
-	if n := strings.Count(log.String(), "no mutation of this name"); n != 1 {
-		t.Errorf("the log says %d times why the write waits:\n%s", n, &log)
+
+	noConnection := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("connection refused")
+	}}
+	_, away := mutateUntilItWaits(t, "write", client.Options{URL: url, HTTPClient: &http.Client{Transport: noConnection}})
+
+	noToken := func(context.Context) (string, error) { return "", client.ErrNoToken }
+	_, signedOut := mutateUntilItWaits(t, "write", client.Options{URL: url, Token: noToken})
+	if !errors.Is(signedOut, client.ErrNoToken) || errors.Is(signedOut, context.Canceled) {
+		t.Errorf("without a token: %v", signedOut)
 	}
 	for _, err := range []error{unknown, away, signedOut} {
 		if err == nil || errors.Is(err, client.ErrUncertain) {
-			t.Errorf("%v", err)
+			t.Errorf("Mutate = %v, want an error that is not uncertain", err)
 		}
 	}
+
 	cut := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer cut.Close()
-	if err := try("write", client.Options{URL: cut.URL}); !errors.Is(err, client.ErrUncertain) {
+	if _, err := mutateUntilItWaits(t, "write", client.Options{URL: cut.URL}); !errors.Is(err, client.ErrUncertain) {
 		t.Errorf("without an answer: %v", err)
 	}
+}
+
+// mutateUntilItWaits cancels a write after its fifth failed attempt, and returns the client's log.
+// The client logs between attempts, so unlike a deadline the cancellation never interrupts a
+// request, which would make any write uncertain.
+func mutateUntilItWaits(t *testing.T, name string, o client.Options) (log string, err error) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	failures := 0
+	countFailures := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.MessageKey && a.Value.String() == "writes wait" {
+			failures++
+		}
+		if failures == 5 {
+			cancel()
+		}
+		return a
+	}
+	var out bytes.Buffer
+	o.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: countFailures}))
+	o.MinBackoff = time.Millisecond
+	o.MaxBackoff = time.Millisecond
+	c, err := client.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = c.Mutate(ctx, name, "a", client.MutateOptions{})
+	return out.String(), err
 }
 
 // Writes wait while there is no server, and are done in their order, once, over restarts of both.
