@@ -100,7 +100,8 @@ func TestShutdownClosesAllConnections(t *testing.T) {
 func TestShutdownDoesNotWaitForStalledPeers(t *testing.T) {
 	eachPath(t, func(t *testing.T, p path) {
 		t.Parallel()
-		s := p.small().serve(t, hub.Options{}, nil)
+		// No timeout ends a stalled connection, so stop fails the test if Run waits for one.
+		s := p.small().serve(t, hub.Options{WriteTimeout: time.Hour, PongTimeout: time.Hour}, nil)
 		for range 20 {
 			_, c := s.dial(t)
 			_ = c.Join("c", hub.Everyone, nil)

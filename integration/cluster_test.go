@@ -322,15 +322,17 @@ func TestMemberOfAStoppedNodeLeavesWithItsNextOne(t *testing.T) {
 	observer.await("the roster", func(m message) bool { return m.Snapshot != nil })
 	join(nodes[0])
 	observer.await("ann", func(m message) bool { return len(m.Joins) == 1 })
+	// Carl does not come back, so he leaves when the others stop waiting for the node's clients.
+	nodes[0].connectAs("ok-carl").join("s", "open.a", "{}")
+	observer.await("carl", func(m message) bool { return len(m.Joins) == 1 })
 	nodes[0].stop()
 	c := join(nodes[1])
 	nodes[1].connectAs("ok-bob").join("s", "open.a", "{}")
 	observer.await("bob", func(m message) bool { return len(m.Joins) == 1 })
-	gone := time.Now()
 	_ = c.conn.Close(1000, "")
-	observer.await("her end", func(m message) bool { return slices.Equal(m.Leaves, []string{"ann"}) })
-	if took := time.Since(gone); took > 8*time.Second { // her old node is waited for ten seconds
-		testenv.TooSlow(t, "she left after %s", took)
+	end := observer.await("her end", func(m message) bool { return slices.Contains(m.Leaves, "ann") })
+	if len(end.Leaves) > 1 {
+		t.Errorf("%v left together: she was still counted on the node that has stopped", end.Leaves)
 	}
 }
 
