@@ -185,7 +185,7 @@ func webhooksSurviveKills(t *testing.T, count int, settings string) *webhookBack
 	b.start()
 	t.Cleanup(b.kill)
 	nodes := startNodes(t, count, settings+fmt.Sprintf(`auth: {jwt: {secret: %s}}
-app: {url: "http://%s", secret: app-secret-0123456789, timeout: 1s, webhooks: [connected, disconnected]}
+app: {url: "http://%s", secret: app-secret-0123456789, webhooks: [connected, disconnected]}
 channels: [{pattern: "room.*", guard: authenticated, presence: true, webhooks: [joined, left, occupied, vacated]}]
 `, webhookJWTSecret, b.addr))
 
