@@ -1,6 +1,6 @@
 # make check  for every day: format, vet, types, and the fast tests of what has changed
 # make test   installs what the tests need and runs all of them, as continuous integration does
-# make long   all tests with random seeds, full-length soaks, Firefox and the starters, then make matrix
+# make long   all tests with random seeds, full-length soaks, Firefox and the starters (LONG_PIECES)
 # make fuzz   runs every fuzz target for FUZZTIME
 # make matrix runs the storage tests on PostgreSQL 14 and 18 and on Valkey (needs micromamba)
 # make compat checks the released API, flags, config keys, routes and stored data (part of make test)
@@ -23,17 +23,31 @@ GOTESTSUM = $(call TOOL,test) gotestsum
 RELEASER  = $(call TOOL,release) goreleaser
 GOFILES   = $(shell git ls-files -co --exclude-standard '*.go')
 
+# Without -trimpath, Go's build cache is keyed by the checkout's folder, so a new clone or worktree
+# would compile, vet and lint every package again.
+export GOFLAGS := $(shell $(GO) env GOFLAGS | sed 's/ *-trimpath//') -trimpath
+
 # SQLite is 222,000 lines of generated Go, which the race detector slows down most. make long
 # instruments it too. The detector needs a C compiler, whose absence scripts/install-deps reports.
 RACE      = $(if $(or $(filter true,$(CI)),$(shell command -v $$($(GO) env CC))),-race)
-TESTFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false -vet=off
+RACEFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false
+
+# The gate runs these packages without the race detector, and make long-race with it. They test
+# sequential code, a separate process, or concurrent packages whose own tests have the detector.
+PLAIN_PACKAGES = ./cmd/tidewire ./compat ./integration/relations ./integration/rowsecurity \
+	./live/query
+# These tests kill servers and cut connections under load.
+FAULT_PACKAGES = ./e2e
+# $(call EXCEPT,PATTERNS) lists all other packages.
+EXCEPT = $(filter-out $(shell $(GO) list $(1)),$(shell $(GO) list ./...))
 
 # In make test, scripts/gate names a folder for the server's binary and the runners' reports. Its
 # stages then use what the stage build has made.
 RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
+GO_TEST   = $(GOTESTSUM) --format standard-quiet --hide-summary skipped $(if $(RUN_DIR),--jsonfile $(RUN_DIR)/$@.json) -- -vet=off -count=1 -timeout 25m
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
-.PHONY: build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
+.PHONY: build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test go-race go-plain go-faults js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
 
 # Go keeps the results of tests, and runs those anew that a change can reach. So does Vitest for what
 # differs from BASE.
@@ -91,8 +105,6 @@ go-lint: format
 	cd bench && $(GO) vet ./...
 	cd scripts/apicheck && $(GO) vet .
 	cd e2e/centrifuge && $(GO) vet ./...
-	GOOS=darwin $(GO) vet ./hub ./internal/load
-	GOOS=windows $(GO) build ./...
 	$(STATIC) ./...
 	$(ERRCHECK) -ignoretests -exclude .errcheck ./...
 	$(INEFF) ./...
@@ -108,13 +120,22 @@ compat: go-api
 	$(GO) test -run '^TestReleased' . ./cmd/tidewire
 	$(GO) test ./compat
 
+go-test: go-race go-plain go-faults
+
 # By default, a program with the race detector sleeps for a second before it exits.
-go-test postgres-newest: export GORACE = atexit_sleep_ms=0
-go-test:
-	$(GOTESTSUM) --format standard-quiet --hide-summary skipped $(if $(RUN_DIR),--jsonfile $(RUN_DIR)/$@.json) -- $(TESTFLAGS) -count=1 -timeout 25m ./...
+go-race: export GORACE = atexit_sleep_ms=0
+go-race:
+	@$(GO_TEST) $(RACEFLAGS) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
+
+go-plain:
+	$(GO_TEST) $(PLAIN_PACKAGES)
+
+# These tests mostly wait, so more of them run at once than two cores would allow by default.
+go-faults:
+	$(GO_TEST) -parallel 4 $(FAULT_PACKAGES)
 
 postgres-newest:
-	GO="$(GO)" GO_TEST_FLAGS="$(TESTFLAGS)" scripts/test-matrix analysis
+	GO="$(GO)" GO_TEST_FLAGS=-vet=off scripts/test-matrix analysis
 
 js-test js-package e2e: export NO_COLOR = 1
 
@@ -145,16 +166,44 @@ fuzz:
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) scripts/fuzz
 
 # The tests that take minutes: churn of a million connections, thousands of stalled readers, a client
-# that runs for a thousand months. The short forms run first, with the race detector in all code.
-long: export TIDEWIRE_TEST_LONG = 1
-long: export TIDEWIRE_TEST_SEED ?= random
-long: export TIDEWIRE_TEST_CONVERGENCE ?= 20
-long: deps
+# that runs for a thousand months. Each piece can run alone, and one that fails stops no other.
+LONG_SOAKS  = long-go long-integration long-faults long-js long-browser
+LONG_PIECES = long-cross long-race $(LONG_SOAKS) matrix
+.PHONY: $(LONG_PIECES) long-deps
+
+long:
+	$(MAKE) --keep-going --jobs=1 $(LONG_PIECES)
+
+long long-race $(LONG_SOAKS): export TIDEWIRE_TEST_SEED ?= random
+$(LONG_SOAKS): export TIDEWIRE_TEST_LONG = 1
+$(LONG_SOAKS): export TIDEWIRE_TEST_CONVERGENCE ?= 20
+long-race $(LONG_SOAKS): long-deps
+
+long-deps: deps
 	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2
+
+long-cross:
+	GOOS=darwin $(GO) vet ./hub ./internal/load
+	GOOS=windows $(GO) build ./...
+
+# The gate's sizes, with the race detector in all packages and in SQLite's code.
+long-race:
 	env -u TIDEWIRE_TEST_LONG -u TIDEWIRE_TEST_CONVERGENCE $(GO) test -race -count=1 -timeout 1h ./...
-	$(GO) test -count=1 -timeout 4h ./...
-	cd js && $(NPM) run --silent long
-	$(MAKE) matrix
+
+long-go:
+	@$(GO) test -count=1 -timeout 4h $(call EXCEPT,./integration/... $(FAULT_PACKAGES))
+
+long-integration:
+	$(GO) test -count=1 -timeout 4h ./integration/...
+
+long-faults:
+	$(GO) test -count=1 -timeout 4h $(FAULT_PACKAGES)
+
+long-js: js-build
+	cd js && $(NPM) test --silent && $(NPM) run --silent test:package
+
+long-browser:
+	cd js && $(NPM) run --silent e2e
 
 matrix: deps
 	GO="$(GO)" scripts/test-matrix
