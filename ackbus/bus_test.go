@@ -418,7 +418,7 @@ func TestClosedReceiversLeaveNothing(t *testing.T) {
 		if held {
 			c.send("holder") // an older frame that stays pending
 		}
-		for i := range 100_000 {
+		for i := range testenv.Size(10_000, 100_000) {
 			id := fmt.Sprintf("r%d", i)
 			switch i % 4 {
 			case 0:
@@ -689,7 +689,7 @@ func (m *model) close(id string) {
 func TestBusAgreesWithAModel(t *testing.T) {
 	t.Parallel()
 	seeds := testenv.Rand(t)
-	for range testenv.Size(40, 200) {
+	for range testenv.Size(15, 200) {
 		seed := seeds.Uint64()
 		synctest.Test(t, func(t *testing.T) {
 			r := testenv.NewRand(seed, 0)

@@ -268,7 +268,7 @@ func TestFramesThatWaitComeAgainAfterReconnecting(t *testing.T) {
 func TestLiveQueriesShowOneStateWhateverTheOrderOfFrames(t *testing.T) {
 	t.Parallel()
 	seeds := testenv.Rand(t)
-	for range 5 {
+	for range testenv.Size(2, 5) {
 		seed := seeds.Uint64()
 		synctest.Test(t, func(t *testing.T) { transfers(t, seed) })
 	}

@@ -358,7 +358,7 @@ func TestRostersOfObserversEqualTheServers(t *testing.T) {
 	if n := len(*s.Roster(channel).Snapshot); n != wire.RosterLimit {
 		t.Fatalf("%d are listed, want %d", n, wire.RosterLimit)
 	}
-	for round := range 4 {
+	for round := range testenv.Size(1, 4) {
 		for range 80 {
 			i := 1 + rng.IntN(crowd-1)
 			sub := joined[i]

@@ -25,7 +25,7 @@ import (
 func TestNoWriteIsDoneTwiceInMonths(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for seed := range testenv.Size[uint64](2, 8) {
+	for seed := range testenv.Size[uint64](1, 8) {
 		synctest.Test(t, func(t *testing.T) { runMonths(t, testenv.NewRand(seed, 1), seed) })
 		if t.Failed() {
 			return

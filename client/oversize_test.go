@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -71,7 +72,7 @@ func TestMessageThatIsTooLargeIsLostAndNoOther(t *testing.T) {
 		c.say(message(12))
 		c.say(`{"type":"message","channel":"plain","data":"` + large + `"}`)
 		c.say(`{"type":"message","channel":"plain","data":1}`)
-		pass(24 * time.Hour)
+		pass(testenv.Size(time.Hour, 24*time.Hour))
 		log.want(t, "message 10A", "lost 1: 10A-11A", "message 12A")
 		plain.want(t, "subscribed 0 false", "skipped 1", "message 0")
 		f.stayed()

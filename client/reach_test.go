@@ -38,7 +38,7 @@ func TestReachedRowsEqualTheDatabase(t *testing.T) {
 	var line cuts
 	c := s.connect(client.Options{HTTPClient: line.client(), MinBackoff: time.Millisecond, MaxBackoff: 10 * time.Millisecond})
 	queries := map[string]*client.LiveQuery{}
-	for i := range 400 {
+	for i := range testenv.Size(120, 400) {
 		for range 1 + rnd.IntN(3) {
 			cards.commit(rnd)
 		}

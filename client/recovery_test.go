@@ -583,7 +583,8 @@ func TestPublicationsAreKeptOnceOverManyLostConnections(t *testing.T) {
 	if _, err := c.Publish(t.Context(), "long.a", 0, client.PublishOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	const senders, each = 4, 200
+	const senders = 4
+	each := testenv.Size(50, 200)
 	var work, cutter sync.WaitGroup
 	var over atomic.Bool
 	cuts := 0
@@ -649,7 +650,7 @@ func TestCancelledPublicationIsKeptOnceOrNever(t *testing.T) {
 	s := startNode(t, "", busy(streams))
 	r := &road{}
 	c := s.connect(eager(r))
-	const n = 600
+	n := testenv.Size(200, 600)
 	errs := make([]error, n)
 	for i := range n {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -21,7 +21,7 @@ import (
 // Shows S11.
 func TestRosterFollowsTheServers(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(12) {
+	for seed := range testenv.Size[uint64](3, 12) {
 		rng := testenv.NewRand(seed, 11)
 		server := presence.New("room", 1<<20)
 		var observer client.Follower

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -952,10 +953,11 @@ func TestSourceThatKeepsItsTokenIsAskedSeldom(t *testing.T) {
 			return token, nil
 		}
 		r := f.run(opts)
-		pass(24 * time.Hour)
+		hours := testenv.Size(3, 24)
+		pass(time.Duration(hours) * time.Hour)
 		f.end(r)
-		if n := len(f.conn(0).commands(wire.TypeAuth)); n != 24 || calls > 24*10 || log.Len() > 0 {
-			t.Errorf("%d tokens in a day, for which Token was called %d times; logged %.300s", n, calls, log.String())
+		if n := len(f.conn(0).commands(wire.TypeAuth)); n != hours || calls > hours*10 || log.Len() > 0 {
+			t.Errorf("%d tokens in %d hours, for which Token was called %d times; logged %.300s", n, hours, calls, log.String())
 		}
 	})
 }

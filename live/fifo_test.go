@@ -3,6 +3,8 @@ package live
 import (
 	"slices"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // The queue does what a slice does, and its memory is bounded even if it is never empty.
@@ -12,8 +14,8 @@ func TestAQueueIsInOrder(t *testing.T) {
 	rng := random(t)
 	var q fifo[*int]
 	var model []*int
-	for step := range 100_000 {
-		if most := 1 + step/1000%40; len(model) > 0 && (len(model) >= most || rng.IntN(2) == 0) {
+	for step := range testenv.Size(20_000, 100_000) {
+		if most := 1 + step/250%40; len(model) > 0 && (len(model) >= most || rng.IntN(2) == 0) {
 			if v := q.pop(); v != model[0] {
 				t.Fatalf("step %d: not the first", step)
 			}

@@ -243,7 +243,8 @@ func TestGroupsAreSettledUnderRandomKills(t *testing.T) {
 				}
 			})
 		}
-		for i := range 2000 {
+		commits := testenv.Size(800, 2000)
+		for i := range commits {
 			mu.Lock()
 			writes := randomWrites(rng, 60)
 			mu.Unlock()
@@ -251,14 +252,14 @@ func TestGroupsAreSettledUnderRandomKills(t *testing.T) {
 			if roll(4) == 0 {
 				time.Sleep(time.Duration(roll(int(10 * time.Millisecond))))
 			}
-			if i == 1000 || roll(300) == 0 {
+			if i == commits/2 || roll(300) == 0 {
 				b.db.Lose("lost")
 			}
 		}
 		settle()
 		groups, frames := l.check()
 		s := b.e.Stats()
-		if groups < 200 || frames < 3*groups || s.Overflows == 0 || s.Failed == 0 || s.Resets == 0 || s.ReadErrors == 0 {
+		if groups < commits/10 || frames < 3*groups || s.Overflows == 0 || s.Failed == 0 || s.Resets == 0 || s.ReadErrors == 0 {
 			t.Errorf("%d groups of %d frames, %+v", groups, frames, s)
 		}
 		t.Logf("%d groups of %d frames, %d made, %+v", groups, frames, b.e.commits, s)

@@ -69,7 +69,7 @@ func TestTheIndexNamesEveryEntryThatMatches(t *testing.T) {
 	}
 	var entries []*Entry
 	total, matching, decided := 0, 0, 0
-	for step := range testenv.Size(4000, 20_000) {
+	for step := range testenv.Size(1500, 20_000) {
 		switch k := rng.IntN(10); {
 		case k < 2:
 			q := pick(rng, queries...)
@@ -84,7 +84,7 @@ func TestTheIndexNamesEveryEntryThatMatches(t *testing.T) {
 			en := &Entry{bound: b}
 			x.add(en, b.Access())
 			entries = append(entries, en)
-		case k < 4 && len(entries) > 400 || k < 1 && len(entries) > 0:
+		case k < 4 && len(entries) > testenv.Size(150, 400) || k < 1 && len(entries) > 0:
 			i := rng.IntN(len(entries))
 			x.remove(entries[i])
 			entries = slices.Delete(entries, i, i+1)

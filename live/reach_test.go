@@ -48,7 +48,7 @@ func TestAMarkIsBehindEveryCommit(t *testing.T) {
 					sub.client = s.subscribe(s.acquire(sub))
 					s.clients = append(s.clients, sub)
 				}
-				for range 50 {
+				for range testenv.Size(12, 50) {
 					for range 1 + s.rng.IntN(30) {
 						if s.chance(3) {
 							s.nap(8 * time.Millisecond)

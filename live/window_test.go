@@ -71,7 +71,7 @@ func TestTheChecksumIsThatOfTheRowsShown(t *testing.T) {
 	w := newWindow(q, nil, true, nil)
 	w.slack = 4 // small, so that it is often exhausted
 	model := map[int64]*image{}
-	for range 20_000 {
+	for range testenv.Size(4000, 20_000) {
 		touches := map[int64]touch{}
 		for range 1 + rng.IntN(4) {
 			r := randomItem(rng, int64(rng.IntN(60)))

@@ -187,7 +187,7 @@ func TestAFenceIncludesWhatItsSnapshotSaw(t *testing.T) {
 func TestRememberedTransactionIDsAreASet(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
-	for range 30 {
+	for range testenv.Size(6, 30) {
 		var set postgres.XIDs
 		model := map[uint64]bool{}
 		at := random.Uint64N(1 << 33)

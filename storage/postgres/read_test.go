@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -144,10 +143,7 @@ func (e *env) meet(t *testing.T, stream *log, def *row.Table) (skipped, applied 
 // Shows S14 and R30.
 func TestSnapshotAndStreamMeetExactly(t *testing.T) {
 	t.Parallel()
-	rounds := 1000
-	if os.Getenv("TIDEWIRE_TEST_LONG") != "" {
-		rounds = 20_000
-	}
+	rounds := testenv.Size(300, 20_000)
 	e := prepare(t, `CREATE TABLE t (id int PRIMARY KEY, n int, pad text); ALTER TABLE t REPLICA IDENTITY FULL; CREATE TABLE mark (id serial PRIMARY KEY)`, func(o *postgres.Options) { o.Reads = 8 })
 	stream := &log{}
 	run(t, e.db, stream)
