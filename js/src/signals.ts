@@ -97,9 +97,9 @@ const STANDING = ['status', 'error', 'retryAt']
 /** Makes the hooks of a framework with signals. */
 export function createMaker({ _value, _signal, _watch, _untracked, _member }: Signals) {
   /**
-   * A hook that gives an object with values and functions. With `called`, it gives the function that
-   * `called` picks from the state, with the values as its members. That function is not named by a
-   * string because the build renames private members.
+   * A hook that gives an object with values and functions. With `called`, it gives the function
+   * that `called` picks from the state, with the values as its members. That function is not named
+   * by a string because the build renames private members.
    */
   return <Args extends readonly unknown[], S>(make: () => Hook<Args, S>, values: readonly string[], functions: readonly string[] = [], called?: (state: S) => unknown) =>
     (...given: readonly unknown[]): never => {

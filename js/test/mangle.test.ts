@@ -14,7 +14,7 @@ const MANGLED = ['js/src', 'console/web']
 
 const isRenamed = (name: string) => mangle.mangleProps.test(name) && !mangle.reserveProps.test(name)
 
-/** Returns the strings in a file that name a renamed member. Types do not count: they are erased. */
+/** Returns the strings that name a renamed member. Types do not count: they are erased. */
 function renamedStrings(code: string): string[] {
   const found: string[] = []
   function visit(node: ts.Node): void {
