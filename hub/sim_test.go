@@ -347,7 +347,7 @@ func count(frames []string) (n int) {
 // Shows H05.
 func TestMessagesAndMarksAddUp(t *testing.T) {
 	seeds := testenv.Rand(t)
-	for round := range 400 {
+	for round := range testenv.Size(100, 400) {
 		seed := seeds.Uint64()
 		if round == 0 {
 			seed = 886207038961796364 // more marks than publications

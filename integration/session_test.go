@@ -16,6 +16,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Shows S03.
@@ -252,7 +253,7 @@ func TestSkippedStandsWhereMessagesAreMissing(t *testing.T) {
 		c := s.connect()
 		c.subscribe("1", "feed")
 		pad := strings.Repeat("x", 100<<10)
-		const total = 400
+		total := testenv.Size(150, 400)
 		for i := range total { // the kernel's buffers fill, then the queue, then messages are dropped
 			if _, err := s.Publish(t.Context(), "feed", map[string]any{"n": i, "pad": pad}, tidewire.PublishOptions{}); err != nil {
 				t.Fatal(err)
