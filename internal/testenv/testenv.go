@@ -6,8 +6,8 @@
 //	func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 //
 // The server is started by the first call of [Postgres] and shared; each call gets a database of
-// its own. It runs as an unprivileged user, in a temporary folder, without fsync, with
-// wal_level=logical and the locale C. It ends with the test process, however that ends. Where
+// its own. It runs as an unprivileged user, in a temporary folder, without fsync and autovacuum,
+// with wal_level=logical and the locale C. It ends with the test process, however that ends. Where
 // PostgreSQL is not installed a test is skipped, and fails when CI=true.
 //
 // [Redis], [Sentinel], [NATS] and [JetStream] start a server for one test.
@@ -94,10 +94,21 @@ func (p *postgres) database() (string, error) {
 	}
 	p.count++
 	name := fmt.Sprint("test", p.count)
-	if err := p.psqlLocked("CREATE DATABASE " + name); err != nil {
+	if err := p.psqlLocked("CREATE DATABASE " + name + p.strategyLocked()); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("postgres://postgres@127.0.0.1:%d/%s?sslmode=disable", p.port, name), nil
+}
+
+// strategyLocked returns the clause of CREATE DATABASE that copies the template's files. By default
+// PostgreSQL writes them to its log, which the replication slot of every running test then reads.
+// Version 14 always copies files, and has no such clause.
+func (p *postgres) strategyLocked() string {
+	version, _ := os.ReadFile(filepath.Join(p.dir, "data", "PG_VERSION"))
+	if major, _ := strconv.Atoi(strings.TrimSpace(string(version))); major < 15 {
+		return ""
+	}
+	return " STRATEGY file_copy"
 }
 
 func (p *postgres) psqlLocked(sql string) error {
@@ -110,7 +121,7 @@ func (p *postgres) psqlLocked(sql string) error {
 
 // script runs the server until its standard input ends, which is also when the test process dies.
 const script = `"$BIN/initdb" -D "$DIR/data" -U postgres --auth=trust -E UTF8 --locale=C -N >"$DIR/log" 2>&1 || exit 1
-"$BIN/postgres" -D "$DIR/data" -p "$PORT" -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off -c full_page_writes=off \
+"$BIN/postgres" -D "$DIR/data" -p "$PORT" -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off -c full_page_writes=off -c autovacuum=off \
 	-c wal_level=logical -c max_wal_senders=20 -c max_replication_slots=20 -c max_connections=200 -c timezone=UTC >>"$DIR/log" 2>&1 &
 pid=$!
 trap '' INT TERM
