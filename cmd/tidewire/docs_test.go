@@ -205,14 +205,16 @@ func TestConfigurationsOfTheDocumentationAreRight(t *testing.T) {
 	path, _ := sqliteFile(t, documented)
 	e := env{"JWT_SECRET": jwtSecret, "ON_CALL_KEY": "on-call-key-0123456789", "APP_SECRET": "app-secret-0123456789", "SHOP_KEY": "backend-key-0123456789"}
 	e["APP_URL"] = documentedBackend(t)
+	withRoles := testenv.NewServer(t).URL // Roles belong to the whole server.
+	orPanic(psql(withRoles, `CREATE ROLE authenticated; CREATE TABLE projects (id int PRIMARY KEY);
+		CREATE TABLE tasks (id int PRIMARY KEY, title text, done boolean, project_id int)`))
 	for _, example := range in(t, "yaml") {
 		for _, yaml := range example.whole("sqlite:" + path) {
+			if strings.Contains(yaml, "row_security: true") {
+				yaml = strings.ReplaceAll(yaml, elsewhere, withRoles)
+			}
 			if strings.Contains(yaml, elsewhere) {
-				url := testenv.Postgres(t)
-				if strings.Contains(yaml, "row_security: true") {
-					orPanic(psql(url, "CREATE TABLE tasks (id int PRIMARY KEY, title text, done boolean, project_id int); CREATE TABLE projects (id int PRIMARY KEY)"))
-				}
-				yaml = strings.ReplaceAll(yaml, elsewhere, url)
+				yaml = strings.ReplaceAll(yaml, elsewhere, testenv.Postgres(t))
 			}
 			yaml = strings.ReplaceAll(yaml, localBackend, e["APP_URL"])
 			if strings.Contains(yaml, cache) {
