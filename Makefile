@@ -122,10 +122,11 @@ compat: go-api
 
 go-test: go-race go-plain go-faults
 
-# By default, a program with the race detector sleeps for a second before it exits.
+# By default, a program with the race detector sleeps for a second before it exits. This is the
+# longest stage, and with only two packages at a time it would end long after the other lanes.
 go-race: export GORACE = atexit_sleep_ms=0
 go-race:
-	@$(GO_TEST) $(RACEFLAGS) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
+	@$(GO_TEST) -p 4 $(RACEFLAGS) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
 
 go-plain:
 	$(GO_TEST) $(PLAIN_PACKAGES)

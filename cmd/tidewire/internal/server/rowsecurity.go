@@ -84,7 +84,9 @@ func (d Declared) BlockedWrites(ctx context.Context, db feed.Database, cfg confi
 // missingGrant returns the grant that a prepared write of an entity may have to wait for, or nil.
 func missingGrant(ctx context.Context, engine *live.Engine, w *write.Write, entity string) *rlsplan.MissingGrant {
 	aboutRole := func(f live.RowSecurityFinding) bool { return f.Code == rlsplan.CodeRole }
-	lacksRole := func(p live.RowSecurityPlan) bool { return p.Entity == entity && slices.ContainsFunc(p.Findings, aboutRole) }
+	lacksRole := func(p live.RowSecurityPlan) bool {
+		return p.Entity == entity && slices.ContainsFunc(p.Findings, aboutRole)
+	}
 	// Verify asks the database, which is slow for hundreds of mutations.
 	if !slices.ContainsFunc(engine.RowSecurityPlans(), lacksRole) {
 		return nil
