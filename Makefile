@@ -203,7 +203,9 @@ long-faults:
 long-js: js-build
 	cd js && $(NPM) test --silent && $(NPM) run --silent test:package
 
-long-browser:
+# A browser test builds Centrifuge within a timeout, which an empty build cache can exceed.
+long-browser: peers
+	cd e2e/centrifuge && $(GO) build -o /dev/null .
 	cd js && $(NPM) run --silent e2e
 
 matrix: deps

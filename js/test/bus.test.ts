@@ -364,13 +364,15 @@ describe('the bus', () => {
   // Shows B12.
   it('one timer, and past 1,048,576 the older half counts as timed out', () => {
     const { bus, channel, slow } = setup()
-    const post = vi.spyOn(channel, 'postMessage').mockImplementation(() => {})
+    // A spy would keep the arguments of a million calls.
+    let posted = 0
+    channel.postMessage = () => void posted++
     for (let i = 0; i < 1_000_000; i++) bus.send({ id: 'many' }, 0)
     expect([vi.getTimerCount(), bus.getPendingCounts().get('many'), slow.length]).toEqual([1, 1_000_000, 1])
     for (let i = 1_000_000; i <= 1 << 20; i++) bus.send({ id: 'many' }, 0)
     expect(bus.getPendingCounts().get('many')).toBe(1 << 19)
     bus.dispose()
-    expect(post).toHaveBeenCalledTimes((1 << 20) + 1)
+    expect(posted).toBe((1 << 20) + 1)
     expect(vi.getTimerCount()).toBe(0)
   })
 

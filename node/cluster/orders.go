@@ -45,8 +45,10 @@ type orderReader struct {
 func (c *Cluster) followOrders(ctx context.Context, tasks *sync.WaitGroup) {
 	r := &orderReader{Cluster: c, tasks: tasks}
 	var stopWatch func()
+	beganCutOff := false
 	_, ok := c.first(ctx, func() (_ stream.Position, err error) {
 		if err := r.start(ctx); err != nil {
+			beganCutOff = true
 			return r.at, err
 		}
 		stopWatch, err = c.Orders.Watch(logOfOrders, func(string, stream.Entry) { c.Barrier.Take() })
@@ -56,6 +58,12 @@ func (c *Cluster) followOrders(ctx context.Context, tasks *sync.WaitGroup) {
 		return
 	}
 	defer stopWatch()
+	if beganCutOff {
+		// The reader begins at the end of the log, behind the orders of the time in which this node
+		// already took clients.
+		r.Logger.Warn("cluster engine was unreachable at the start; reconnecting all clients")
+		r.Missed()
+	}
 	var paid time.Time // when the rounds so far are paid for
 	for ctx.Err() == nil {
 		if now := time.Now(); paid.Before(now) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -132,5 +133,35 @@ func slow(rnd *rand.Rand) streamtest.Network {
 			times = []int{0, 1, 1, 2}[rnd.IntN(4)]
 		}
 		return takes, times
+	}
+}
+
+// A node takes clients before it has reached the engine. It cannot know which orders of that time
+// concern them, so they reconnect. A node that reaches the engine at once keeps its clients.
+// Shows C11.
+func TestNodeThatStartsCutOffSendsItsClientsAway(t *testing.T) {
+	t.Parallel()
+	for cutOff, want := range map[bool]int32{true: 1, false: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			link := streamtest.NewLink(t, stream.NewMemory(stream.MemoryOptions{}), streamtest.Lossy)
+			link.Cut(cutOff)
+			var missed atomic.Int32
+			c := cluster.New(cluster.Config{
+				Store: link, Orders: link, Name: "n", Logger: slog.New(slog.DiscardHandler),
+				Missed: func() { missed.Add(1) },
+				Spread: func() {}, Changed: func() {}, Forgotten: func() {}, Lost: func() {}, Obey: func(cluster.Order) {},
+			})
+			ctx, stop := context.WithCancel(t.Context())
+			var running sync.WaitGroup
+			running.Go(func() { c.Run(ctx) })
+			time.Sleep(5 * time.Second)
+			link.Cut(false)
+			time.Sleep(5 * time.Second)
+			if got := missed.Load(); got != want || !c.Ready() {
+				t.Errorf("cut off at first: %v; Missed was called %d times, want %d; ready: %v", cutOff, got, want, c.Ready())
+			}
+			stop()
+			running.Wait()
+		})
 	}
 }

@@ -96,10 +96,7 @@ func TestRestoreFromADumpChangesEpochs(t *testing.T) {
 		lost := put(t, s, "lost")
 		await("lost")
 		for _, data := range []string{"first restore", "second restore"} {
-			// The DROP can deadlock with a running node, and is then retried.
-			psql(t, o.URL, `BEGIN; SET client_min_messages = warning; DO $$ BEGIN LOOP
-				BEGIN DROP SCHEMA tidewire CASCADE; EXIT; EXCEPTION WHEN deadlock_detected THEN NULL; END;
-				END LOOP; END $$;`+backup+"COMMIT")
+			psql(t, o.URL, "BEGIN; SET client_min_messages = warning; "+dropSchema+backup+"COMMIT")
 			next := put(t, s, data)
 			await(data)
 			wantGap(t, s, lost)

@@ -127,6 +127,12 @@ func TestDurableLogsSurviveACrash(t *testing.T) {
 	})
 }
 
+// dropSchema takes the locks of the tables in another order than a running node does. PostgreSQL
+// may therefore choose it as the victim of a deadlock, and it then begins again.
+const dropSchema = `DO $$ BEGIN LOOP
+	BEGIN DROP SCHEMA tidewire CASCADE; EXIT; EXCEPTION WHEN deadlock_detected THEN NULL; END;
+	END LOOP; END $$;`
+
 // Somebody drops the schema, or restores it, while its users are connected. They hear each other
 // again, and notice that the logs are others.
 // Shows C03.
@@ -146,7 +152,7 @@ func TestSchemaThatIsMadeAnewIsNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close(context.Background()) }()
-	if _, err := conn.Exec(t.Context(), "DROP SCHEMA tidewire CASCADE"); err != nil {
+	if _, err := conn.Exec(t.Context(), dropSchema); err != nil {
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, 30*time.Second, "an entry of the other arrives", func() bool {
