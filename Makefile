@@ -126,7 +126,7 @@ go-test: go-race go-plain go-faults
 # longest stage, and with only two packages at a time it would end long after the other lanes.
 go-race: export GORACE = atexit_sleep_ms=0
 go-race:
-	@$(GO_TEST) -p 4 $(RACEFLAGS) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
+	@$(GO_TEST) -p 3 $(RACEFLAGS) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
 
 go-plain:
 	$(GO_TEST) $(PLAIN_PACKAGES)

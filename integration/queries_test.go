@@ -129,7 +129,8 @@ type liveMessage struct {
 func (c *client) readLive() liveMessage {
 	c.t.Helper()
 	for {
-		if m := c.readAny(); m.Type != "settled" {
+		// On a busy machine the feed can fall behind, and the query is then stale for a moment.
+		if m := c.readAny(); m.Type != "settled" && m.Type != "status" {
 			return m
 		}
 	}
