@@ -38,6 +38,9 @@ async function startProxy(nodes: readonly DemoServer[]): Promise<Server> {
     outgoing.on('close', () => outgoing.writableFinished || upstream.destroy())
     incoming.pipe(upstream)
   })
+  // One test computes for seconds, in this very process. An idle timeout would then close the
+  // connection just when the next test uses it again.
+  proxy.keepAliveTimeout = 0
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
   return proxy
 }
