@@ -99,6 +99,10 @@ func TestAttachingAndDetachingPartitionsIsAReset(t *testing.T) {
 			} {
 				e.exec(step.sql)
 				r := e.sink.await(t)
+				// The stream and the comparison of the catalog can each report the step before.
+				if step.reason == "has lost its partition" && strings.Contains(r.reason, "t4a detached for a while") {
+					r = e.sink.await(t)
+				}
 				if r.tx != nil && e.value("current_setting('server_version_num')") < "15" { // which also sends changes of a detached partition
 					r = e.sink.reset(t)
 				}
