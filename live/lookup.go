@@ -198,17 +198,17 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 			return errNoRole
 		}
 		for trip := range slices.Chunk(lookups, lookupsPerTrip) {
-			var statements []sqltx.Statement
+			var reads []sqlrole.Read
 			for _, l := range trip {
 				byKeys := sqltx.Statement{Select: selectByKeys(l.rd.bound, l.asked), Unprepared: p.delegation.unprepared}
-				statements = append(statements, l.rd.identity().Assume(), byKeys)
+				reads = append(reads, sqlrole.Read{Identity: l.rd.identity(), Statement: byKeys})
 			}
-			results, err := snapshot.Batch(ctx, statements)
+			found, err := snapshot.SelectAs(ctx, reads)
 			if err != nil {
 				return err
 			}
 			for i, l := range trip {
-				l.take(results[2*i+1].Rows)
+				l.take(found[i])
 			}
 		}
 		reader := &roleReader{snapshot: snapshot, current: &sqlrole.Identity{}} // that of the last lookup

@@ -10,7 +10,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/survey"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // This file runs statements under the role and the settings of an actor. Both are always local to
@@ -71,7 +70,8 @@ func (c policyCatalog) Survey(ctx context.Context, role, anonymousRole string) (
 const trySettings = `SELECT set_config('transaction_read_only', 'on', true), set_config('statement_timeout', '1s', true),
 	set_config('jit', 'off', true), set_config('standard_conforming_strings', 'on', true)`
 
-// Try implements [sqlrole.Catalog]. The batch is one implicit transaction.
+// Try implements [sqlrole.Catalog]. It rolls back, because a policy may change the settings of the
+// session.
 func (c policyCatalog) Try(ctx context.Context, id sqlrole.Identity, sql string) (*sqlrole.Failure, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.d.opts.Timeout)
 	defer cancel()
@@ -80,9 +80,12 @@ func (c policyCatalog) Try(ctx context.Context, id sqlrole.Identity, sql string)
 		return nil, fmt.Errorf("postgres: try a policy: %w", err)
 	}
 	defer conn.Release()
-	batch, err := batchOf(command(trySettings), id.Assume(), command(sql))
+	batch, err := batchOf(command("BEGIN"), command(trySettings), id.Assume(), command(sql), command("ROLLBACK"))
 	if err == nil {
 		err = conn.Conn().PgConn().ExecBatch(ctx, batch).Close()
+	}
+	if conn.Conn().PgConn().TxStatus() == 'E' {
+		_, _ = script(ctx, conn.Conn().PgConn(), "ROLLBACK") // the pool discards the connection if this fails
 	}
 	raised, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
@@ -104,49 +107,6 @@ func batchOf(statements ...sqltx.Statement) (*pgconn.Batch, error) {
 		batch.ExecParams(s.SQL, args, nil, nil, nil)
 	}
 	return batch, nil
-}
-
-// Assume implements [sqlrole.Snapshot].
-func (s *snapshot) Assume(ctx context.Context, id *sqlrole.Identity) (err error) {
-	if id == nil {
-		_, err = script(ctx, s.conn, sqlrole.ResetRole+"; "+s.d.rowSecuritySettings())
-		return err
-	}
-	_, err = s.Batch(ctx, []sqltx.Statement{id.Assume()})
-	return err
-}
-
-// Batch implements [sqlrole.Snapshot].
-func (s *snapshot) Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error) {
-	pipe := pipelineOf(s.conn, s.d.pooled)
-	results, err := pipe.run(ctx, statements)
-	if err != nil { // the cause may be a statement that was prepared before a migration
-		pipe.stale = true
-	}
-	return results, misfit(err)
-}
-
-// lockedSQL counts a partition as its root.
-const lockedSQL = `WITH locked AS MATERIALIZED (SELECT relation FROM pg_catalog.pg_locks
-	WHERE pid = pg_catalog.pg_backend_pid() AND locktype = 'relation' AND relation >= 16384)
-SELECT DISTINCT n.nspname::text, c.relname::text FROM locked
-JOIN pg_catalog.pg_class c ON c.oid = coalesce(pg_catalog.pg_partition_root(relation)::oid, relation)
-JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p', 'm', 'f')`
-
-var lockedColumns = &row.Table{Columns: []row.Column{{Type: row.Type{Kind: row.Text}}, {Type: row.Type{Kind: row.Text}}}}
-
-// Locked implements [sqlrole.Snapshot].
-func (s *snapshot) Locked(ctx context.Context) (names []row.Name, err error) {
-	locked := sqltx.Statement{}
-	locked.Table, locked.SQL = lockedColumns, lockedSQL
-	results, err := s.Batch(ctx, []sqltx.Statement{command(sqlrole.ResetRole), locked})
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range results[1].Rows {
-		names = append(names, row.Name{Schema: r[0].Text(), Table: r[1].Text()})
-	}
-	return names, nil
 }
 
 // roleState is how far the transaction of a write has switched to a client role.

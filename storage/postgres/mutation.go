@@ -96,6 +96,9 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 func (w writes) transact(ctx context.Context, conn *pgx.Conn, begin string, tables []string, f func(mutation.Tx) error) error {
 	if w.d != nil {
 		begin += "; " + w.d.settings()
+		if w.d.plansHoldState.Load() {
+			begin += discardPlans
+		}
 		// The statements of a sql mutation may change the session's settings.
 		pipelineOf(conn.PgConn(), w.d.pooled).configured = false
 	}
@@ -195,11 +198,11 @@ type writeTx struct {
 
 // commit keeps the answer and commits, in one round trip.
 func (tx *writeTx) commit(ctx context.Context) error {
+	if tx.d != nil {
+		return tx.resetAndCommit(ctx)
+	}
 	if tx.answer == nil {
 		return tx.Commit(ctx)
-	}
-	if tx.role == roleAssumed {
-		return tx.commitAsOwnRole(ctx)
 	}
 	b := &pgx.Batch{}
 	for _, table := range tx.tables {
@@ -210,14 +213,20 @@ func (tx *writeTx) commit(ctx context.Context) error {
 	return tx.Conn().SendBatch(ctx, b).Close()
 }
 
-// commitAsOwnRole is commit after statements that ran as a client role. A pgx.Batch would prepare
-// the UPDATE first, under a role that may not see the table of keys.
-func (tx *writeTx) commitAsOwnRole(ctx context.Context) error {
-	statements := []sqltx.Statement{command(sqlrole.CheckDeferred), command(sqlrole.ResetRole)}
-	for _, table := range tx.tables {
-		statements = append(statements, keepAnswer(table, tx.actor, tx.key, tx.answer))
+// resetAndCommit is commit on Tidewire's own connections. It uses no pgx.Batch, which would prepare
+// the UPDATE first, under a client role that may not see the table of keys.
+func (tx *writeTx) resetAndCommit(ctx context.Context) error {
+	// Deferred triggers run first, so that they see the role and the settings of the write.
+	statements := []sqltx.Statement{command(sqlrole.CheckDeferred)}
+	if tx.role == roleAssumed {
+		statements = append(statements, command(sqlrole.ResetRole))
 	}
-	batch, err := batchOf(append(statements, command("COMMIT"))...)
+	if tx.answer != nil {
+		for _, table := range tx.tables {
+			statements = append(statements, keepAnswer(table, tx.actor, tx.key, tx.answer))
+		}
+	}
+	batch, err := batchOf(slices.Concat(statements, tx.d.resetSession(), []sqltx.Statement{command("COMMIT")})...)
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,8 @@ type batchTx struct {
 	keys     string // the table of idempotency keys
 	settings []sqltx.Statement
 	begun    bool
+	// asActor means that a statement has switched to a client role.
+	asActor bool
 
 	actor, key string
 	hash       []byte
@@ -52,9 +54,12 @@ func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f
 	if !bytes.Equal(tx.answer, tx.expected) {
 		last = append(last, keepAnswer(keys, tx.actor, tx.key, tx.answer))
 	}
+	if tx.asActor {
+		last = append(last, w.d.resetSession()...)
+	}
 	_, err = pipe.run(ctx, append(last, command("COMMIT")))
 	if err == nil && !w.d.pooled {
-		pipe.configured = true
+		pipe.configured = !tx.asActor
 	}
 	return err
 }
@@ -73,6 +78,9 @@ func (d *Database) batchSettings(pipe *pipeline) (statements []sqltx.Statement) 
 	}
 	if hasPath {
 		statements = append(statements, command("SELECT "+path))
+	}
+	if d.plansHoldState.Load() {
+		statements = append(statements, command(discardPlans))
 	}
 	return statements
 }
@@ -116,6 +124,7 @@ func (tx *batchTx) Keep(_ context.Context, answer []byte) error {
 func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error) {
 	first := !tx.begun
 	tx.begun = true
+	tx.asActor = tx.asActor || slices.ContainsFunc(statements, func(s sqltx.Statement) bool { return s.SwitchesRole })
 	var opening []sqltx.Statement
 	if first {
 		opening = slices.Concat([]sqltx.Statement{command("BEGIN")}, tx.settings, []sqltx.Statement{tx.claim()})

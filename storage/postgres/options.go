@@ -80,6 +80,9 @@ type Database struct {
 	primary     atomic.Bool // the server was a primary at Open, so standbys are rejected from then on
 	checked     atomic.Bool // the server passed the checks that precede any change to it
 
+	poolerSettings [][]string  // see readPoolerSettings
+	plansHoldState atomic.Bool // see [sqlrole.Catalog.DiscardPlans]
+
 	// Positions and transaction ids, as far as they are known.
 	seen      atomic.Uint64 // end of the log that has arrived
 	delivered atomic.Uint64 // the sink has received everything before; this is what is confirmed

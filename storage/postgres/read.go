@@ -18,6 +18,8 @@ type snapshot struct {
 	conn  *pgconn.PgConn
 	fence *fence
 	d     *Database // nil within a write
+
+	actors actorState
 }
 
 // Fence implements [feed.Snapshot].
@@ -80,7 +82,7 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 				end -= walPageHeader
 			}
 			raise(&d.readLSN, uint64(end))
-			return &snapshot{conn, fence, d}, nil
+			return &snapshot{conn: conn, fence: fence, d: d}, nil
 		}
 		if _, err := script(ctx, conn, "ROLLBACK"); err != nil {
 			return nil, err

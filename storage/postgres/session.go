@@ -123,6 +123,12 @@ func (d *Database) identify(ctx context.Context) error {
 	}
 	d.primary.Store(rows[0][1] == "f")
 	d.pooled = rows[0][2] != fmt.Sprint(pg.PID())
+	if d.pooled {
+		d.poolerSettings, err = readPoolerSettings(ctx, pg)
+		if err != nil {
+			return err
+		}
+	}
 	d.version, err = strconv.Atoi(rows[0][0])
 	return err
 }

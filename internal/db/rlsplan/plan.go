@@ -124,6 +124,8 @@ type Set struct {
 	Assumable survey.Roles
 	// Outdated means that the policies may read other tables than the plans say.
 	Outdated bool
+	// FoldsCaller means that a cached plan of a function may hold a value of another actor.
+	FoldsCaller bool
 }
 
 // Prefix keeps the names that translation makes apart from those of the configuration.

@@ -67,6 +67,7 @@ func newPlanner(ctx context.Context, req Request) (*planner, error) {
 	}
 	pl := &planner{Request: req, ctx: ctx, db: db, set: &Set{Config: config, Plans: map[string]*Plan{}}, trials: map[*survey.Table]trial{}}
 	pl.followed = map[row.Name]error{}
+	pl.set.FoldsCaller = foldsCaller(db)
 	for _, t := range db.Tables {
 		if t.RowSecurity {
 			pl.set.Policed = append(pl.set.Policed, t.Name)

@@ -14,7 +14,7 @@ type Database interface {
 	PolicyCatalog() Catalog
 }
 
-// Catalog reads what decides the access of roles. It changes nothing.
+// Catalog reads what decides the access of roles. It changes nothing in the database.
 type Catalog interface {
 	// Version returns a text that changes with policies, grants, roles, functions, views, triggers
 	// and columns, and when another role publishes a table. It waits for no lock.
@@ -24,6 +24,9 @@ type Catalog interface {
 	// Try runs a statement under an identity, in a read-only transaction. It returns nil if that
 	// succeeds. The error means that the database does not answer.
 	Try(ctx context.Context, id Identity, sql string) (*Failure, error)
+	// DiscardPlans says whether connections discard their cached plans before each actor, because a
+	// plan may hold a value of the previous one.
+	DiscardPlans(discard bool)
 }
 
 // Failure is an error that PostgreSQL has raised.
@@ -33,14 +36,23 @@ type Failure struct {
 	InFunction bool
 }
 
-// Snapshot is a snapshot that can read as another role.
+// Read is a statement that selects rows under an identity.
+type Read struct {
+	Identity  Identity
+	Statement sqltx.Statement
+}
+
+// Snapshot is a snapshot that can read as another role. Each switch undoes what the statements
+// under the previous identity have left behind, such as settings.
 type Snapshot interface {
 	feed.BatchSnapshot
 	// Assume makes the following reads run under an identity, or, for nil, as Tidewire again.
 	Assume(ctx context.Context, id *Identity) error
-	// Batch runs statements in one round trip, and returns the results up to the first error.
-	Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error)
-	// Locked returns the tables that the transaction has read, apart from system catalogs.
+	// SelectAs returns the rows of each read, in one round trip. It leaves the last identity in
+	// force.
+	SelectAs(ctx context.Context, reads []Read) ([][]row.Row, error)
+	// Locked returns to Tidewire's role, and names the tables that were read since the last call,
+	// apart from system catalogs. It also names those that were read before the first switch.
 	Locked(ctx context.Context) ([]row.Name, error)
 }
 

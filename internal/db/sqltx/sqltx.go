@@ -16,6 +16,9 @@ type Statement struct {
 	Exec bool
 	// Unprepared means that the statement's plan must not be kept for later executions.
 	Unprepared bool
+	// SwitchesRole means that the statement switches to a client role. The transaction then resets
+	// its session before it commits.
+	SwitchesRole bool
 }
 
 // Result holds the rows that a statement returned, or the number that it changed.

@@ -253,6 +253,9 @@ func (w *Watcher) plan(ctx context.Context, req rlsplan.Request, before *rlsplan
 
 // publish puts a set in force, and logs what is new in it.
 func (w *Watcher) publish(set *rlsplan.Set, edits int) {
+	if set != nil {
+		w.catalog.DiscardPlans(set.FoldsCaller || set.Outdated)
+	}
 	w.mu.Lock()
 	before := w.set
 	w.set, w.planned = set, edits
