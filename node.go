@@ -203,7 +203,7 @@ func (n *Node) initSources(table dialect.Table) {
 			PerConnection: l.LiveQueriesPerConnection, Entries: l.LiveQueries,
 			QueueMessages: l.QueueMessages, MaxMessage: l.largestMessage(),
 			ResultBytes: l.ResultBytes, TotalResultBytes: l.TotalResultBytes,
-			ReachTimeout: o.CommandTimeout,
+			ReachTimeout: o.CommandTimeout, OptionalClaims: o.OptionalClaims,
 		})
 		sources = append(sources, n.queries)
 	}
@@ -270,6 +270,7 @@ func (n *Node) initClients() {
 	n.admin = admin.New(admin.Config{
 		Door: n.door, Problems: n.problems, Logger: n.log, Sessions: ofSessions, Holders: n.holders,
 		Mutations: n.writes, Queries: n.queries, Cluster: n.cluster, Reload: o.Reload, Webhooks: n.webhooks, Documents: n.documents,
+		OptionalClaims: o.OptionalClaims,
 	})
 	n.acceptor = accept.New(accept.Config{
 		Door: n.door, Sessions: ofSessions, Documents: n.documents, Admin: n.admin, Problems: n.problems, Logger: n.log,

@@ -46,6 +46,9 @@ type Options struct {
 	// Tenant names the tenant of an actor, for Limits.SubscriptionsPerTenant. Nil means that there
 	// are no tenants.
 	Tenant func(Actor) string
+	// OptionalClaims lists the claims that some actors rightly lack, by name or by a path such as
+	// o.id. Findings and the log do not report them as missing. Rules decide as they do without it.
+	OptionalClaims []string
 
 	// Webhook receives the events that Webhooks and ChannelOptions.Webhooks declare, once for the
 	// whole cluster and within CommandTimeout. After an error the events are delivered again, with

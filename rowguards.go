@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/internal/node/sse"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
@@ -72,7 +72,7 @@ func (n *Node) explainRowGuard(r *http.Request) (any, error) {
 	if action != "" && action != access.Subscribe && action != access.Publish {
 		return nil, wire.Errorf(wire.CodeQueryInvalid, "action is %.64q, want subscribe or publish", action)
 	}
-	actor, err := sse.Actor(r)
+	actor, err := actorjson.Parse([]byte(r.URL.Query().Get("actor")))
 	if err != nil {
 		return nil, err
 	}

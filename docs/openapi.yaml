@@ -139,7 +139,7 @@ paths:
       parameters:
         - {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 64}}
         - {name: input, in: query, schema: {type: string}, description: The parameters as a JSON object.}
-        - {name: actor, in: query, schema: {type: string}, description: The actor's attributes as a JSON object.}
+        - {name: actor, in: query, schema: {type: string}, description: 'The actor as JSON: {"id": "7", "claims": {}}, or an object with the claims beside the id.'}
       responses:
         "200":
           description: The rows in the order of the query.
@@ -168,7 +168,7 @@ paths:
         - {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 64}}
         - {name: row, in: query, required: true, schema: {type: string}, description: The primary key as JSON or plain text. Several columns are a JSON array.}
         - {name: input, in: query, schema: {type: string}, description: The parameters as a JSON object.}
-        - {name: actor, in: query, schema: {type: string}, description: The actor's attributes as a JSON object.}
+        - {name: actor, in: query, schema: {type: string}, description: 'The actor as JSON: {"id": "7", "claims": {}}, or an object with the claims beside the id.'}
       responses:
         "200":
           description: The verdict and the tests that led to it.
@@ -185,7 +185,7 @@ paths:
       parameters:
         - {name: kind, in: path, required: true, schema: {enum: [channel, object, stream, document]}}
         - {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 255}}
-        - {name: actor, in: query, schema: {type: string}, description: The actor's attributes as a JSON object.}
+        - {name: actor, in: query, schema: {type: string}, description: 'The actor as JSON: {"id": "7", "claims": {}}, or an object with the claims beside the id.'}
         - {name: action, in: query, schema: {enum: [subscribe, publish]}}
       responses:
         "200":
@@ -718,7 +718,7 @@ paths:
       parameters:
         - {name: name, in: path, required: true, schema: {type: string}}
         - {name: input, in: query, schema: {type: string}, description: "The parameters as a JSON object."}
-        - {name: actor, in: query, schema: {type: string}, description: "The actor's id and claims as a JSON object. Needs a key."}
+        - {name: actor, in: query, schema: {type: string}, description: 'The actor as JSON: {"id": "7", "claims": {}}, or an object with the claims beside the id. Needs a key.'}
         - {name: since, in: query, schema: {type: string}, description: "Resumes after the event with this id, unless Last-Event-ID is sent."}
         - {name: Last-Event-ID, in: header, schema: {type: string}, description: Resumes after this event.}
       responses:
@@ -733,7 +733,7 @@ paths:
       parameters:
         - {name: name, in: path, required: true, schema: {type: string}}
         - {name: input, in: query, schema: {type: string}, description: "The parameters as a JSON object."}
-        - {name: actor, in: query, schema: {type: string}, description: "The actor's id and claims as a JSON object. Needs a key."}
+        - {name: actor, in: query, schema: {type: string}, description: 'The actor as JSON: {"id": "7", "claims": {}}, or an object with the claims beside the id. Needs a key.'}
         - {name: since, in: query, schema: {type: string}, description: "Resumes after the event with this id, unless Last-Event-ID is sent."}
       responses:
         "204": {description: The origin is allowed.}

@@ -41,6 +41,7 @@ auth:
     # require: actor.claims.azp == 'https://app.example.com'   # a condition that every token must meet
   issuers: [] # more entries like jwt; an issuer URL alone uses OpenID Connect discovery
   tenant_claim: "" # for limits.subscriptions_per_tenant
+  # optional_claims: [link]   # claims that some users rightly lack
 
 # Who may publish and read rosters over HTTP.
 backend_keys:

@@ -20,7 +20,7 @@ type explainCmd struct {
 	Row   string `arg:"" optional:"" help:"For a live query, the row's primary key; a JSON array if it has several columns."`
 	Of    string `help:"What has the name: query, or a channel, object, stream or document with a row guard." default:"query" placeholder:"KIND"`
 	Write bool   `help:"Explain the write condition of the row guard."`
-	Actor string `help:"The actor's id, or its id and claims as a JSON object (default: anonymous)." placeholder:"ACTOR"`
+	Actor string `help:"The actor's id, or a JSON object with its id and claims, as handlers get it (default: anonymous)." placeholder:"ACTOR"`
 	Input string `help:"The parameters of the query, as a JSON object." placeholder:"JSON"`
 	Key   string `help:"A backend key. Set TIDEWIRE_KEY to keep it out of the process list." placeholder:"KEY"`
 }

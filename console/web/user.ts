@@ -21,11 +21,34 @@ function problemOf({ id, claims }: typeof user): string | undefined {
   return claims.startsWith('{') ? undefined : 'The claims must be a JSON object.'
 }
 
+/** Spreads a pasted `{ id, claims }` over the two fields. It returns the problem if it cannot. */
+function splitPastedActor(): string | undefined {
+  for (const field of [idField, claimsField]) {
+    let exact = true
+    let pasted: { id?: unknown; claims?: unknown } | null
+    try {
+      pasted = JSON.parse(field.value, (_, value: unknown) => {
+        if (Number.isInteger(value) && !Number.isSafeInteger(value)) exact = false
+        return value
+      })
+    } catch {
+      continue
+    }
+    const { id, claims } = pasted ?? {}
+    if (Object.keys(pasted ?? {}).length !== 2 || id === undefined || !claims || typeof claims !== 'object') continue
+    if (!exact) return 'This actor has a number that would be rounded. Enter its id and its claims separately.'
+    idField.value = String(id ?? '')
+    claimsField.value = Object.keys(claims).length > 0 ? JSON.stringify(claims) : ''
+  }
+  return undefined
+}
+
 export function onUserChange(listener: () => void): void {
   byId('user', HTMLFormElement).addEventListener('submit', (event) => {
     event.preventDefault()
+    const pasteProblem = splitPastedActor()
     const next = { id: idField.value.trim(), claims: claimsField.value.trim() }
-    const problem = problemOf(next)
+    const problem = pasteProblem ?? problemOf(next)
     if (problem) {
       note.classList.add('bad')
       write(note, problem)

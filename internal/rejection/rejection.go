@@ -16,6 +16,8 @@ type Write struct {
 	Cause    string // has no application data
 	Rule     string // a line for each rule: "entity.key: condition"
 	Operands []Operand
+	// Blamed has the paths of the claims that a condition reads which is known to have failed.
+	Blamed []string
 }
 
 func (w *Write) Error() string { return w.Err.Error() }

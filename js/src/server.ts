@@ -13,7 +13,7 @@ import type { InitialStream } from './stream/types.js'
 
 export { TidewireError } from './error.js'
 export { type Backend, type BackendOptions, createBackend } from './server/backend.js'
-export type { HandlerOptions, MutationCall } from './server/callbacks.js'
+export type { Actor, HandlerOptions, MutationCall } from './server/callbacks.js'
 export type { Handler } from './server/handler.js'
 export { toNodeHandler } from './server/node.js'
 export { type ReadOptions, read } from './server/read.js'

@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { defineChannel, defineQuery } from '../src/index.js'
-import { read } from '../src/server.js'
+import { type Actor, read } from '../src/server.js'
 
 const board = defineQuery<{ list: number }>('board')
 const chat = defineChannel('chat.{room}')
@@ -37,6 +37,15 @@ describe('read', () => {
     const asked = answers(200, { type: 'snapshot', qid: 'q', ...rows })
     expect(await read(board({ list: 7 }), { ...options, actor: { id: 'ann' } })).toEqual(rows)
     expect(asked).toEqual(['/v1/queries/board?input={"list":7}&actor={"id":"ann"}', 'Bearer secret'])
+  })
+
+  it('takes the actor of a handler or of connect as it is', async () => {
+    const asked = answers(200, { epoch: 'e.1' })
+    const anonymous: Actor = { id: undefined, claims: {} }
+    await read(board({ list: 7 }), { ...options, actor: anonymous })
+    await read(board({ list: 7 }), { ...options, actor: { id: 7, claims: { org: 'x' } } })
+    expect(asked[0]).toContain('actor={"claims":{}}')
+    expect(asked[2]).toContain('actor={"id":7,"claims":{"org":"x"}}')
   })
 
   it('gives the newest messages, and the position of the last of them', async () => {

@@ -40,6 +40,7 @@ type plan struct {
 	stored, allows *query.Query
 	// proposed is result without the key, for a row that is not stored yet.
 	proposed    *query.Query
+	alone       loneConditions          // explains rejections
 	withVerdict row.Table               // the table and one boolean
 	origins     atomic.Pointer[origins] // nil until the first write has read them
 	fenced      atomic.Bool             // see run.fence

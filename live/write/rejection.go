@@ -47,6 +47,7 @@ func (r *run) explainNullClaim(ctx context.Context, err error) error {
 				Err: err, Cause: "A required column is set from a claim that is missing or null.",
 				Rule:     column.Name + ": $" + s.param,
 				Operands: []rejection.Operand{rejection.NewOperand("actor.claims."+path, nil)},
+				Blamed:   []string{path},
 			}
 		}
 	}
@@ -64,17 +65,19 @@ func (r *run) notFound(err error) error {
 	}
 	return &rejection.Write{
 		Err: err, Cause: "The row does not exist, or this rule hides it.",
-		Rule: r.ruleLine("visible", r.w.entity.Visible), Operands: operands,
+		Rule: r.ruleLine("visible", r.w.entity.Visible), Operands: operands, Blamed: claimsOf(r.seen),
 	}
 }
 
 // oldRowFails explains that a visible row may not be updated or deleted.
 func (r *run) oldRowFails(err error, old row.Row) error {
 	rule := r.ruleLine(r.w.namedRule())
+	blamed := claimsOf(r.alone.oldRule)
 	if rule == "" { // access was revoked while the write waited for the row
 		rule = r.ruleLine("visible", r.w.entity.Visible)
+		blamed = claimsOf(r.seen)
 	}
-	return r.rowFails(err, "The existing row fails this rule.", rule, r.ours, old)
+	return r.rowFails(err, "The existing row fails this rule.", rule, r.ours, old, blamed)
 }
 
 // newRowFails explains that the row fails the rules as it would be after the write.
@@ -83,12 +86,12 @@ func (r *run) newRowFails(err error, attempted row.Row) error {
 	if rules = strings.TrimSpace(rules); rules == "" { // a trigger removed the row
 		return err
 	}
-	return r.rowFails(err, "The row would fail a rule after the write.", rules, r.result, attempted)
+	return r.rowFails(err, "The row would fail a rule after the write.", rules, r.result, attempted, r.blamedForNewRow(attempted))
 }
 
-func (r *run) rowFails(err error, cause, rule string, q *query.Query, record row.Row) error {
+func (r *run) rowFails(err error, cause, rule string, q *query.Query, record row.Row, blamed []string) error {
 	operands := append(r.actorOperands(q), r.rowOperands(record, q.Filter.Has)...)
-	return &rejection.Write{Err: err, Cause: cause, Rule: rule, Operands: operands}
+	return &rejection.Write{Err: err, Cause: cause, Rule: rule, Operands: operands, Blamed: blamed}
 }
 
 // policyFails explains a denial by the policy. That is a function, which may read any column

@@ -119,6 +119,17 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 	if w.secured() && p.stored == nil {
 		p.stored = compile(byKey, "", "")
 	}
+	if err == nil {
+		alone := func(condition string) *query.Query {
+			if strings.TrimSpace(condition) == "" {
+				return nil
+			}
+			q := compile("", condition, "")
+			err = nil // A diagnosis that is not available must not fail the write.
+			return q
+		}
+		p.alone = loneConditions{visible: alone(required), oldRule: alone(w.rule()), newRule: alone(resultRule)}
+	}
 	p.withVerdict = *p.table
 	p.withVerdict.Columns = append(slices.Clone(p.table.Columns), row.Column{Name: "allowed", Type: row.Type{Kind: row.Bool}})
 	return err

@@ -18,9 +18,9 @@ func (qs *Queries) Compiled(ctx context.Context, name string) (*query.Query, err
 }
 
 // Explain says why a result shows the row with a key, or does not. It asks no guard, and its answer
-// has values that the actor may not see.
+// has values that the actor may not see. The actor is given as for [Queries.Result].
 func (qs *Queries) Explain(ctx context.Context, name string, input, actor, key json.RawMessage) (x live.Explanation, err error) {
-	e, err := qs.engine.Acquire(ctx, name, input, actor)
+	e, err := qs.acquireAs(ctx, name, input, actor)
 	if err != nil {
 		return x, qs.explain(name, err)
 	}

@@ -10,7 +10,8 @@ import (
 )
 
 // MissingClaims returns the claims that a query's SQL reads and that are missing or null for an
-// actor. They count as NULL, so the actor may get an empty result and no error.
+// actor. They count as NULL, so the actor may get an empty result and no error. Optional
+// claims are left out.
 func (qs *Queries) MissingClaims(ctx context.Context, name string, actor access.Actor) (missing []string) {
 	r := qs.rulesOf(name)
 	if r == nil {
@@ -21,7 +22,7 @@ func (qs *Queries) MissingClaims(ctx context.Context, name string, actor access.
 		paths = slices.Concat(paths, claims.FindPaths("$"+strings.Join(q.ActorParams(), " $")))
 	}
 	for _, path := range paths {
-		if lacks(actor, path) {
+		if qs.lacks(actor, path) {
 			missing = append(missing, claims.FormatPath(path))
 		}
 	}

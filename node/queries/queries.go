@@ -29,6 +29,7 @@ import (
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/latency"
+	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
@@ -81,6 +82,9 @@ type Config struct {
 	// TotalResultBytes bounds the frames that are being sent in parts together; further ones
 	// wait. Large results may take three times as much memory. Zero means one at a time.
 	TotalResultBytes int
+
+	// OptionalClaims are the claims that are never reported as missing. It may be empty.
+	OptionalClaims []string
 }
 
 // Queries are the live queries of a node. Their methods may be called from any goroutine.
@@ -225,9 +229,10 @@ func (qs *Queries) allow(ctx context.Context, actor access.Actor, name string, i
 }
 
 // Result returns a result as it is now, with everything that was committed before the call, as a
-// snapshot in the native protocol. The application says who asks.
+// snapshot in the native protocol. The application says who asks: actor is
+// {"id": ..., "claims": {...}}, or an object that has the claims beside the id.
 func (qs *Queries) Result(ctx context.Context, name string, input, actor json.RawMessage) ([]byte, error) {
-	e, err := qs.engine.Acquire(ctx, name, input, actor)
+	e, err := qs.acquireAs(ctx, name, input, actor)
 	if err != nil {
 		return nil, qs.explain(name, err)
 	}
@@ -239,6 +244,15 @@ func (qs *Queries) Result(ctx context.Context, name string, input, actor json.Ra
 		return nil, qs.explain(name, err)
 	}
 	return withWindow(e.Snapshot().Payload, e), nil
+}
+
+// acquireAs acquires the entry of an actor that a backend has named.
+func (qs *Queries) acquireAs(ctx context.Context, name string, input, actor json.RawMessage) (*live.Entry, error) {
+	attributes, err := actorjson.Attributes(actor)
+	if err != nil {
+		return nil, err
+	}
+	return qs.engine.Acquire(ctx, name, input, attributes)
 }
 
 // withWindow adds the size of its window to the snapshot of a paginated query, which has one row

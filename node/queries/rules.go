@@ -36,16 +36,17 @@ func (qs *Queries) rulesOf(name string) *rules {
 	return qs.guards[name]
 }
 
-// lacks reports whether a claim is missing or null. Rules cannot tell the two apart.
-func lacks(actor access.Actor, path []string) bool {
+// lacks reports whether a claim that is not optional is missing or null. Rules cannot tell the two
+// apart.
+func (qs *Queries) lacks(actor access.Actor, path []string) bool {
 	value, _ := claims.Lookup(actor.Claims, path)
-	return value == nil
+	return value == nil && !claims.Optional(qs.OptionalClaims).Covers(path)
 }
 
 // warnMissing explains an unexpectedly empty result, once for each query and claim.
 func (qs *Queries) warnMissing(name string, r *rules, actor access.Actor) {
 	for i, path := range r.paths {
-		if lacks(actor, path) && actor.ID != "" && !r.warned[i].Swap(true) {
+		if qs.lacks(actor, path) && actor.ID != "" && !r.warned[i].Swap(true) {
 			qs.Logger.Warn("an actor lacks a claim that a query reads; it counts as NULL", "query", name, "claim", claims.FormatPath(path), "actor", actor.ID)
 		}
 	}

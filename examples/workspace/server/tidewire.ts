@@ -9,7 +9,7 @@ export const tw = createBackend({
   secret: process.env.APP_SECRET,
 })
 
-/** Returns the user of a session cookie, as the rules in tidewire.yaml see them. */
+/** Returns the user of a session cookie. `connect` and `tw.read` both take this shape. */
 export async function actorOf(from: Headers) {
   const session = await auth.api.getSession({ headers: from })
   return session && { id: session.user.id, claims: { name: session.user.name, email: session.user.email } }

@@ -43,6 +43,8 @@ type Config struct {
 	Cluster   *cluster.Cluster // nil for a single node
 	Webhooks  *webhooks.Service
 	Documents *documents.Service
+	// OptionalClaims are never reported as missing.
+	OptionalClaims []string
 	// Reload applies the configuration again. Nil means that it cannot be reloaded on request.
 	Reload func(context.Context) error
 }

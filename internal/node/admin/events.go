@@ -40,7 +40,8 @@ type Event struct {
 	Rule       string           `json:"rule,omitempty"`
 	Operands   []access.Operand `json:"operands,omitempty"`
 
-	first time.Time
+	first  time.Time
+	blamed []string // the paths of the claims that the failed condition reads
 }
 
 // failed returns the event with an error.
@@ -53,6 +54,7 @@ func (e Event) failed(err error) Event {
 	e.Message = e.Code.Info().Cause
 	if d, ok := errors.AsType[*access.Decision](err); ok {
 		e.Rule, e.Operands, e.Message = d.Rule, d.Operands, known.Message
+		e.blamed = claimPaths(d.Operands)
 		if access.Denied(err) {
 			e.Detail = ""
 		}
@@ -60,6 +62,7 @@ func (e Event) failed(err error) Event {
 	if w, ok := errors.AsType[*rejection.Write](err); ok {
 		e.Rule, e.Message, e.Detail = w.Rule, w.Cause, ""
 		e.Operands = append(e.Operands, w.Operands...)
+		e.blamed = append(e.blamed, w.Blamed...)
 	}
 	e.Detail = strings.TrimPrefix(e.Detail, string(e.Code)+": ")
 	return e

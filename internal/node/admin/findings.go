@@ -60,13 +60,11 @@ func (a *API) rejectionFindings() (found []Finding) {
 			found = append(found, f)
 		case e.Code == wire.CodeRecordGone: // the row may simply not exist
 		case e.Actor != "": // anonymous clients have no claims
-			for _, o := range e.Operands {
-				if claim, ok := strings.CutPrefix(o.Name, "actor.claims."); ok && (o.Missing || o.Value == "null") {
-					f.Code, f.Severity, f.Subject = "CLAIM_MISSING", warning, claim
-					f.Message = fmt.Sprintf("%s was denied %s: a rule reads the claim %s, which is missing or null.", e.Actor, e.Name, claim)
-					f.Fix = fixMissingClaim
-					found = append(found, f)
-				}
+			for _, claim := range e.missingClaims(a.OptionalClaims) {
+				f.Code, f.Severity, f.Subject = "CLAIM_MISSING", warning, claim
+				f.Message = fmt.Sprintf("%s was denied %s: a rule reads the claim %s, which is missing or null.", e.Actor, e.Name, claim)
+				f.Fix = fixMissingClaim
+				found = append(found, f)
 			}
 		}
 	}

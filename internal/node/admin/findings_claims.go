@@ -4,9 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/node/access"
 )
 
 // claimFindings reports the claims that the queries of connected actors read as NULL. Such an actor
@@ -43,4 +47,28 @@ func (a *API) claimFindings(ctx context.Context) (found []Finding) {
 	return found
 }
 
-const fixMissingClaim = "Give the claim a value in the token or session, or correct its name in the rule."
+const fixMissingClaim = "Give the claim a value in the token or session, or correct its name in the rule. " +
+	"If some users rightly lack it, list it in auth.optional_claims."
+
+// claimOperand begins the names of the operands that are claims.
+const claimOperand = "actor.claims."
+
+// claimPaths returns the paths of the claims among operands.
+func claimPaths(operands []access.Operand) (paths []string) {
+	for _, o := range operands {
+		if path, isClaim := strings.CutPrefix(o.Name, claimOperand); isClaim {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// missingClaims returns the claims that may have caused a rejection: the failed condition reads
+// them, and they are missing or null without being optional.
+func (e *Event) missingClaims(optional claims.Optional) []string {
+	absent := slices.DeleteFunc(slices.Clone(e.Operands), func(o access.Operand) bool { return !o.Missing && o.Value != "null" })
+	return slices.DeleteFunc(claimPaths(absent), func(claim string) bool {
+		path, _, _ := claims.ScanPath(claim) // An invalid path is nil, and so not optional.
+		return !slices.Contains(e.blamed, claim) || optional.Covers(path)
+	})
+}

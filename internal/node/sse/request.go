@@ -2,11 +2,8 @@ package sse
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 
-	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -47,17 +44,4 @@ func Command(r *http.Request) ([]byte, error) {
 		c["since"] = map[string]any{"last": last}
 	}
 	return wire.Marshal(c)
-}
-
-// Actor returns the actor that ?actor= describes: a JSON object of claims and an id.
-func Actor(r *http.Request) (a access.Actor, err error) {
-	if text := r.URL.Query().Get("actor"); text != "" {
-		if a.Claims, err = auth.ParseClaims([]byte(text)); err != nil {
-			return a, wire.Errorf(wire.CodeInputInvalid, "actor is not a JSON object")
-		}
-	}
-	if id := a.Claims["id"]; id != nil {
-		a.ID = fmt.Sprint(id)
-	}
-	return a, nil
 }

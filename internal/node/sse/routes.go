@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/node/accept"
+	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/node/browser"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/node/access"
@@ -124,7 +125,7 @@ func (sv server) admitEvents(r *http.Request, arrival *clients.Arrival) (*access
 	if _, presented := auth.Token(r); presented && sv.Door.Backend != nil {
 		_, err := sv.Admin.Authorize(r)
 		if err == nil {
-			actor, err := Actor(r)
+			actor, err := actorjson.Parse([]byte(r.URL.Query().Get("actor")))
 			return &access.Grant{Actor: access.Trust(actor), Revoked: func() bool { return sv.Admin.Revoked(r) }}, err
 		}
 		if sv.Door.Authenticate == nil || !errors.Is(err, &wire.Error{Code: wire.CodeAPIKeyRequired}) {

@@ -10,11 +10,15 @@ export interface ReadOptions {
   /** A backend key of the server. It must not reach a page. */
   readonly key: string
   /**
-   * The user for whom the rows of a live query are read: `id`, and the claims of the user's token
-   * beside it. Default: an anonymous one. No guard is asked: your application knows what this user
-   * may read.
+   * The user for whom the rows of a live query are read: `{ id, claims }`, as `connect` returns it
+   * and handlers get it. If it has other members, they are the claims instead, as in
+   * `{ id, org }`. Default: an anonymous user. No guard is asked: your application knows what this
+   * user may read.
    */
-  readonly actor?: { readonly id: string; readonly [claim: string]: unknown } | undefined
+  readonly actor?:
+    | { readonly id: string | number | undefined; readonly claims?: object | undefined }
+    | { readonly id: string; readonly [claim: string]: unknown }
+    | undefined
   /** How many of the newest messages of a channel to read, 1 to 1,000. Default 50. */
   readonly last?: number | undefined
   /** Milliseconds until it gives up with ANSWER_TIMEOUT. Default 5,000. */

@@ -39,6 +39,15 @@ func TestClaimThatAQueryReadsAsNullIsAFinding(t *testing.T) {
 	})
 }
 
+func TestOptionalClaimsAreNoFinding(t *testing.T) {
+	withNode(t, func(n *node) {
+		n.call("user", "GET /queries/cards/events").want(`"rows":[]`)
+		n.call("user", "GET /channels/org.7/events").want("TOPIC_FORBIDDEN")
+		n.call("key-view", "GET /actors/user").want(`"missingClaims":["role"]`)
+		n.call("key-view", "GET /findings").want("the claim role", "auth.optional_claims", "!the claim org")
+	}, func(o *tidewire.Options) { o.OptionalClaims = []string{"org"} })
+}
+
 // Shows F18.
 func TestDataNeedsTheReadRoleAndIsAudited(t *testing.T) {
 	withNode(t, func(n *node) {

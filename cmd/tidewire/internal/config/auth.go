@@ -54,6 +54,11 @@ func (a *Auth) Verifiers() (all []Verifier) {
 }
 
 func (a *Auth) check() error {
+	for _, name := range a.OptionalClaims {
+		if strings.TrimSpace(name) == "" || strings.HasPrefix(name, "$actor.") || strings.HasPrefix(name, "actor.claims.") {
+			return Errorf("auth.optional_claims has %q, want only the name or path of a claim, such as link or o.id", name)
+		}
+	}
 	for _, v := range a.Verifiers() {
 		switch {
 		case v.sources() > 1:

@@ -109,6 +109,8 @@ type Auth struct {
 	JWT         JWT    `koanf:"jwt" yaml:"jwt"`
 	Issuers     []JWT  `koanf:"issuers" yaml:"issuers"`
 	TenantClaim string `koanf:"tenant_claim" yaml:"tenant_claim"`
+
+	OptionalClaims []string `koanf:"optional_claims" yaml:"optional_claims,omitempty"`
 }
 
 type Key struct {
@@ -428,6 +430,7 @@ func (c Config) NodeOptions() tidewire.Options {
 		Build:               c.Build,
 		AllowedOrigins:      c.AllowedOrigins,
 		TrustedProxies:      c.Proxies(),
+		OptionalClaims:      c.Auth.OptionalClaims,
 		Compression:         c.Compression,
 		RowSecurity:         tidewire.RowSecurity(c.Postgres.RowSecurity),
 		Limits:              tidewire.Limits(c.Limits),

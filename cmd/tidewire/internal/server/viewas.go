@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/subtle"
 	"encoding/base64"
-	"maps"
 	"strings"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -38,8 +38,6 @@ func (d *Development) viewAs(ctx context.Context, token string) (*tidewire.Grant
 	if id == "" {
 		return &tidewire.Grant{}, nil
 	}
-	claims := map[string]any{"sub": id} // as tokens and sessions have it
-	maps.Copy(claims, given)
-	delete(claims, via)
-	return &tidewire.Grant{Actor: tidewire.Actor{ID: id, Claims: claims}}, nil
+	delete(given, via)
+	return &tidewire.Grant{Actor: actorjson.New(id, given)}, nil
 }

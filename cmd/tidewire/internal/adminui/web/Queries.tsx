@@ -37,7 +37,7 @@ export function Queries() {
 }
 
 function Explain({ query }: { query: Query }) {
-  const [actor, setActor] = useState('{"id":""}')
+  const [actor, setActor] = useState('{"id":"","claims":{}}')
   const [input, setInput] = useState(JSON.stringify(Object.fromEntries((query.inputs ?? []).map((name) => [name, '']))))
   const [row, setRow] = useState('')
   const [result, setResult] = useState<Polled<Explanation>>({})

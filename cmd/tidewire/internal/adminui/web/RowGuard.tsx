@@ -12,7 +12,7 @@ const REASONS: Record<string, string> = {
 
 /** Says which condition of a channel's row guard rejects a user. */
 export function RowGuard({ channel }: { channel: string }) {
-  const [actor, setActor] = useState('{"id":""}')
+  const [actor, setActor] = useState('{"id":"","claims":{}}')
   const [action, setAction] = useState('subscribe')
   const [result, setResult] = useState<Polled<Explanation>>({})
   return (
