@@ -33,6 +33,7 @@ func (n *Node) initRowGuards() {
 		Timeout: n.opts.CommandTimeout, Silence: n.opts.ReauthorizeInterval, Logger: n.log,
 	})
 	attach.Of(n).Guards = guards
+	attach.Of(n).Catalog = n.queries.Catalog
 	for _, link := range n.rowGuardUsers() {
 		link.Guards = guards
 	}

@@ -2,18 +2,21 @@ package live
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// foreignKeysSQL selects a row for each column of each foreign key of a table: the key's id, the
-// column, the schema, table and column that it refers to, and whether the key is enforced.
+// foreignKeysSQL selects a row for each column of each foreign key of some tables: the schema and
+// the name of the table, the key's id, the column, the schema, table and column that it refers to,
+// and whether the key is enforced. Its argument is a JSON array of pairs of schema and name.
 var foreignKeysSQL = map[row.Engine]string{
 	// A reference to a partitioned table has a child constraint for each partition.
-	row.PostgreSQL: `SELECT k.oid, a.attname, fn.nspname, f.relname, fa.attname,
+	row.PostgreSQL: `SELECT n.nspname, c.relname, k.oid, a.attname, fn.nspname, f.relname, fa.attname,
 			(k.convalidated AND NOT EXISTS (SELECT 1 FROM pg_trigger g WHERE g.tgconstraint = k.oid AND g.tgenabled = 'D'))::text
 		FROM pg_constraint k
 		JOIN pg_class c ON c.oid = k.conrelid JOIN pg_namespace n ON n.oid = c.relnamespace
@@ -21,40 +24,63 @@ var foreignKeysSQL = map[row.Engine]string{
 		CROSS JOIN unnest(k.conkey, k.confkey) WITH ORDINALITY AS pair (own, target, position)
 		JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = pair.own
 		JOIN pg_attribute fa ON fa.attrelid = f.oid AND fa.attnum = pair.target
-		WHERE k.contype = 'f' AND k.conparentid = 0 AND n.nspname = $1 AND c.relname = $2
-		ORDER BY k.conname, pair.position`,
+		WHERE k.contype = 'f' AND k.conparentid = 0 AND k.conrelid = ANY (ARRAY(
+			SELECT (SELECT oid FROM pg_class WHERE relname = (w ->> 1)::name AND relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = (w ->> 0)::name))
+			FROM json_array_elements($1::json) AS w))
+		ORDER BY k.conrelid, k.conname, pair.position`,
 	// A reference may spell names in another case, or omit the columns of the primary key.
-	row.SQLite: `SELECT CAST(k.id AS TEXT), k."from", ?1, f.name, fa.name, 'false'
-		FROM pragma_foreign_key_list(?2) k, pragma_table_list(k."table") f, pragma_table_info(k."table") fa
+	row.SQLite: `SELECT w.value ->> 0, w.value ->> 1, CAST(k.id AS TEXT), k."from", w.value ->> 0, f.name, fa.name, 'false'
+		FROM json_each(?1) w, pragma_foreign_key_list(w.value ->> 1) k, pragma_table_list(k."table") f, pragma_table_info(k."table") fa
 		WHERE coalesce(fa.name = k."to" COLLATE NOCASE, fa.pk = k.seq + 1)
-		ORDER BY k.id, k.seq`,
+		ORDER BY w.key, k.id, k.seq`,
 }
 
-// foreignKeys reads the foreign keys that a table declares. The feed need not cover the table.
+// foreignKeys returns the foreign keys that a table declares. The feed need not cover the table.
+// With a context of [feed.Prefetch], those of all its tables are read once.
 func foreignKeys(ctx context.Context, db feed.Database, table row.Name) ([]sqlinfo.ForeignKey, error) {
-	text := row.Column{Type: row.Type{Kind: row.Text, Engine: db.Engine()}}
-	read := feed.Select{
-		Table: &row.Table{Name: table, Engine: db.Engine(), Columns: []row.Column{text, text, text, text, text, text}},
-		SQL:   foreignKeysSQL[db.Engine()],
-		Args:  []any{table.Schema, table.Table},
-	}
-	var rows []row.Row
-	err := db.Read(ctx, func(s feed.Snapshot) (err error) {
-		rows, err = s.Select(ctx, read)
-		return err
+	owner, _ := feed.As[feed.Prefetcher](db)
+	keys, err := sqlinfo.OfTable(ctx, owner, "foreign keys", table, func(tables []row.Name) (map[row.Name][]sqlinfo.ForeignKey, error) {
+		return readForeignKeys(ctx, db, tables)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("foreign keys of %s: %w", table, err)
 	}
-	var keys []sqlinfo.ForeignKey
+	return keys, nil
+}
+
+func readForeignKeys(ctx context.Context, db feed.Database, tables []row.Name) (map[row.Name][]sqlinfo.ForeignKey, error) {
+	var pairs [][2]string
+	for _, table := range tables {
+		pairs = append(pairs, [2]string{table.Schema, table.Table})
+	}
+	names, err := json.Marshal(pairs)
+	if err != nil {
+		return nil, err
+	}
+	text := row.Column{Type: row.Type{Kind: row.Text, Engine: db.Engine()}}
+	read := feed.Select{
+		Table: &row.Table{Name: tables[0], Engine: db.Engine(), Columns: slices.Repeat([]row.Column{text}, 8)},
+		SQL:   foreignKeysSQL[db.Engine()],
+		Args:  []any{string(names)},
+	}
+	var rows []row.Row
+	err = db.Read(ctx, func(s feed.Snapshot) (err error) {
+		rows, err = s.Select(ctx, read)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	keys := map[row.Name][]sqlinfo.ForeignKey{}
 	for i, r := range rows {
-		if i == 0 || r[0] != rows[i-1][0] {
-			target := row.Name{Schema: r[2].Text(), Table: r[3].Text()}
-			keys = append(keys, sqlinfo.ForeignKey{Target: target, Enforced: r[5].Text() == "true"})
+		table := row.Name{Schema: r[0].Text(), Table: r[1].Text()}
+		if i == 0 || !slices.Equal(r[:3], rows[i-1][:3]) {
+			target := row.Name{Schema: r[4].Text(), Table: r[5].Text()}
+			keys[table] = append(keys[table], sqlinfo.ForeignKey{Target: target, Enforced: r[7].Text() == "true"})
 		}
-		key := &keys[len(keys)-1]
-		key.Columns = append(key.Columns, r[1].Text())
-		key.Targets = append(key.Targets, r[4].Text())
+		key := &keys[table][len(keys[table])-1]
+		key.Columns = append(key.Columns, r[3].Text())
+		key.Targets = append(key.Targets, r[6].Text())
 	}
 	return keys, nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/node/rest"
 )
@@ -49,7 +48,7 @@ func (d *dev) withPreviews(ctx context.Context, cfg config.Config) (config.Confi
 	if d.source.database == "" {
 		return cfg, page, nil
 	}
-	plan, err := propose(ctx, cfg, survey.DefaultRole, scaffold.Options{Preview: true}, d.p.stderr)
+	plan, err := propose(ctx, cfg, scaffold.Options{Preview: true, Queries: scaffold.PerKey}, d.p.stderr)
 	if err != nil {
 		return cfg, page, err
 	}

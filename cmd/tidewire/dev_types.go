@@ -20,7 +20,7 @@ func (d *dev) writeTypes(ctx context.Context, cfg config.Config) error {
 		return nil
 	}
 	cfg.TLS = config.TLS{}
-	text, err := typegen.Generate(ctx, cfg, d.local)
+	text, err := typegen.Generate(ctx, cfg, d.local, 0)
 	if err != nil {
 		return err
 	}

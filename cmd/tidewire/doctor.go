@@ -2,25 +2,28 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 )
-
-// doctorTime bounds all checks together.
-const doctorTime = 30 * time.Second
 
 // doctorCmd is `tidewire doctor`. It checks everything that a server needs, and says how to fix
 // what is wrong. It changes nothing.
 type doctorCmd struct {
-	Config string `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
-	Token  string `help:"Explain why a client token is accepted or rejected; - reads it from standard input." placeholder:"TOKEN"`
-	Strict bool   `help:"Exit with status 1 if there are warnings."`
+	Config  string        `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
+	Token   string        `help:"Explain why a client token is accepted or rejected; - reads it from standard input." placeholder:"TOKEN"`
+	Strict  bool          `help:"Exit with status 1 if there are warnings."`
+	Timeout time.Duration `help:"Time limit for all checks together." default:"30s"`
 }
 
 // Run prints the report.
 func (c *doctorCmd) Run(ctx context.Context, p *program) error {
-	ctx, cancel := context.WithTimeout(ctx, doctorTime)
+	if c.Timeout <= 0 {
+		return &usageError{errors.New("--timeout must be positive, as in 2m")}
+	}
+	ctx, cancel := server.WithTimeLimit(ctx, c.Timeout)
 	defer cancel()
 	serve := &serveCmd{Config: c.Config}
 	cfg, file, err := serve.load(p)

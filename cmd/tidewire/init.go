@@ -19,13 +19,15 @@ import (
 
 // initCmd is `tidewire init`. It changes neither the database nor an existing file.
 type initCmd struct {
-	Config       string            `short:"c" help:"Configuration file to create." default:"tidewire.yaml" placeholder:"FILE"`
-	Database     string            `help:"PostgreSQL URL or SQLite file (default: DATABASE_URL, also from .env)." placeholder:"URL"`
-	Tables       []string          `help:"Only these tables. * matches any text." placeholder:"NAME"`
-	Role         string            `help:"PostgreSQL role of signed-in users, for row-level security." default:"authenticated"`
-	Setting      map[string]string `help:"Map current_setting(NAME) to a claim, as in app.user_id=sub or request.headers:x-org=org." placeholder:"NAME=CLAIM"`
-	CopyPolicies bool              `help:"Copy row-level security into rules, in place of row_security: true."`
-	Print        bool              `help:"Print the configuration, and write no files."`
+	Config        string            `short:"c" help:"Configuration file to create." default:"tidewire.yaml" placeholder:"FILE"`
+	Database      string            `help:"PostgreSQL URL or SQLite file (default: DATABASE_URL, also from .env)." placeholder:"URL"`
+	Tables        []string          `help:"Only these tables. * matches any text." placeholder:"NAME"`
+	Role          string            `help:"PostgreSQL role of signed-in users, for row-level security." default:"authenticated"`
+	AnonymousRole string            `help:"PostgreSQL role of the other users, for row-level security." default:"anon"`
+	Setting       map[string]string `help:"Map current_setting(NAME) to a claim, as in app.user_id=sub or request.headers:x-org=org." placeholder:"NAME=CLAIM"`
+	CopyPolicies  bool              `help:"Copy row-level security into rules, in place of row_security: true."`
+	Queries       string            `help:"per-table: one query for each table. per-key: also one for each foreign key. auto: per-key for up to 50 tables." enum:"auto,per-table,per-key" default:"auto"`
+	Print         bool              `help:"Print the configuration, and write no files."`
 }
 
 const (
@@ -117,7 +119,8 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 	if err != nil {
 		return nil, "", err
 	}
-	plan, err := propose(ctx, cfg, c.Role, scaffold.Options{Tables: c.Tables, RowSecurity: security, CopyPolicies: c.CopyPolicies}, p.stderr)
+	options := scaffold.Options{Tables: c.Tables, Queries: scaffold.Queries(c.Queries), RowSecurity: security, CopyPolicies: c.CopyPolicies}
+	plan, err := propose(ctx, cfg, options, p.stderr)
 	switch {
 	case err != nil:
 		return nil, "", err
@@ -184,6 +187,9 @@ func reportPlan(w io.Writer, plan *scaffold.Plan) {
 	}
 	if plan.Framework != "" {
 		fmt.Fprintf(w, "Following the conventions of %s.\n", plan.Framework)
+	}
+	if plan.QueriesLimited {
+		fmt.Fprintln(w, "Writing one query for each table. --queries per-key adds one for each foreign key.")
 	}
 	for _, e := range plan.Entities {
 		if e.Hide != nil {

@@ -13,13 +13,18 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
-// rowSecurity returns what --role and --setting say. NAME:MEMBER is a member of a JSON object.
+// rowSecurity returns what --role, --anonymous-role and --setting say. NAME:MEMBER is a member of a
+// JSON object.
 func (c *initCmd) rowSecurity() (sqlrole.Config, error) {
 	var config sqlrole.Config
 	if c.Role != sqlrole.DefaultRole {
 		config.Role = c.Role
+	}
+	if c.AnonymousRole != sqlrole.DefaultAnonymousRole {
+		config.AnonymousRole = c.AnonymousRole
 	}
 	if len(c.Setting) > 0 { // these would otherwise replace the default
 		config.Settings = map[string]any{sqlrole.ClaimsSetting: sqlrole.AllClaims}
@@ -41,7 +46,7 @@ func (c *initCmd) rowSecurity() (sqlrole.Config, error) {
 		members[member] = c.Setting[key]
 	}
 	if err := config.Check(); err != nil {
-		return config, &usageError{fmt.Errorf("--role or --setting: %w", err)}
+		return config, &usageError{fmt.Errorf("--role, --anonymous-role or --setting: %w", err)}
 	}
 	return config, nil
 }
@@ -50,17 +55,29 @@ func (c *initCmd) rowSecurity() (sqlrole.Config, error) {
 // if no table has policies.
 func planPolicies(ctx context.Context, db feed.Database, found *survey.Database, config sqlrole.Config) (*rlsplan.Set, error) {
 	request := rlsplan.Request{Database: db, Config: config, AssumePublished: true}
+	var tables []row.Name
 	for _, t := range found.Tables {
 		if t.RowSecurity && t.Def != nil && len(t.Policies) > 0 {
 			request.Entities = append(request.Entities, rlsplan.Entity{Name: t.String(), Table: t.Name})
+			tables = append(tables, t.Name)
 		}
 	}
 	secured, ok := db.(sqlrole.Database)
 	if !ok || request.Entities == nil {
 		return nil, nil
 	}
-	request.Catalog = secured.PolicyCatalog()
-	return rlsplan.Make(ctx, request)
+	request.Catalog = surveyed{secured.PolicyCatalog(), found}
+	return rlsplan.Make(feed.Prefetch(ctx, db, tables), request)
+}
+
+// surveyed is a catalog whose survey was made already, for the same roles.
+type surveyed struct {
+	sqlrole.Catalog
+	found *survey.Database
+}
+
+func (s surveyed) Survey(context.Context, string, string) (*survey.Database, error) {
+	return s.found, nil
 }
 
 // reportTotals lists the tables that are not served in the ordinary way, with those of one cause on

@@ -17,7 +17,9 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/live/feed"
 )
 
 // databaseURL validates the value of --database, which may also be the path of a SQLite file.
@@ -42,18 +44,30 @@ func databaseURL(text string) (string, error) {
 	return text, nil
 }
 
-// propose reads the catalog of the configured database, and reports progress on a large one.
-func propose(ctx context.Context, cfg config.Config, role string, o scaffold.Options, progress io.Writer) (*scaffold.Plan, error) {
+// surveyFor reads the catalog for the client roles, and reports progress on a large database.
+func surveyFor(ctx context.Context, db feed.Database, roles sqlrole.Config, progress io.Writer) (*survey.Database, error) {
+	roles = roles.WithDefaults()
+	report := func(done, total int) {
+		if done%200 == 0 {
+			fmt.Fprintf(progress, "Read %d of %d tables\n", done, total)
+		}
+	}
+	if secured, ok := db.(sqlrole.Database); ok {
+		if catalog, ok := secured.PolicyCatalog().(survey.RoleSurveyor); ok {
+			return catalog.SurveyRoles(ctx, roles.Role, roles.AnonymousRole, report)
+		}
+	}
+	return db.(survey.Surveyor).Survey(ctx, roles.Role, report)
+}
+
+// propose reads the catalog of the configured database.
+func propose(ctx context.Context, cfg config.Config, o scaffold.Options, progress io.Writer) (*scaffold.Plan, error) {
 	db, closeDB, err := server.InspectDatabase(ctx, cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}
 	defer closeDB()
-	found, err := db.(survey.Surveyor).Survey(ctx, role, func(done, total int) {
-		if done%200 == 0 {
-			fmt.Fprintf(progress, "Read %d of %d tables\n", done, total)
-		}
-	})
+	found, err := surveyFor(ctx, db, o.RowSecurity, progress)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
 )
@@ -13,9 +14,10 @@ import (
 // mutation and channel: the types of inputs and rows, and what a page predicts of a write. The same
 // configuration and tables give the same text.
 type typesCmd struct {
-	Config string `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
-	Check  string `help:"Exit with 1 if this file is out of date. Writes nothing." placeholder:"FILE"`
-	Local  bool   `help:"Generate for tidewire/local: types of optimistic rows, and offline results."`
+	Config  string        `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
+	Check   string        `help:"Exit with 1 if this file is out of date. Writes nothing." placeholder:"FILE"`
+	Local   bool          `help:"Generate for tidewire/local: types of optimistic rows, and offline results."`
+	Timeout time.Duration `help:"Time limit (default: 30s, and 20ms for each query and mutation)." placeholder:"DURATION"`
 }
 
 // errOldTypes means that a file of types is not what the server declares.
@@ -23,11 +25,14 @@ var errOldTypes = errors.New("types: the file is out of date; regenerate it with
 
 // Run writes the module.
 func (c *typesCmd) Run(ctx context.Context, p *program) error {
+	if c.Timeout < 0 {
+		return &usageError{errors.New("--timeout must be positive, as in 2m")}
+	}
 	cfg, _, err := (&serveCmd{Config: c.Config, mayBeUnset: exceptURLs}).load(p)
 	if err != nil {
 		return err
 	}
-	text, err := typegen.Generate(ctx, cfg, c.Local)
+	text, err := typegen.Generate(ctx, cfg, c.Local, c.Timeout)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,10 @@ import (
 // AnalyzeSelect implements [sqlinfo.Analyzer]. The statement becomes a temporary view in a
 // transaction that is rolled back, and the catalog says what that view depends on.
 func (d *Database) AnalyzeSelect(ctx context.Context, sql string) (*sqlinfo.Select, error) {
+	return sqlinfo.Once(ctx, d, "analysis", sql, func() (*sqlinfo.Select, error) { return d.analyzeSelect(ctx, sql) })
+}
+
+func (d *Database) analyzeSelect(ctx context.Context, sql string) (*sqlinfo.Select, error) {
 	a := &analysis{}
 	statement, err := a.run(ctx, d, sql)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && slices.Contains([]string{"0A", "22", "3F", "42", "54"}, e.Code[:2]) {

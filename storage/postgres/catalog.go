@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -107,6 +108,9 @@ type pgType struct {
 // catalog runs a query that sees everything that the stream has begun to deliver. Rows are often
 // changed right after the table was altered, or in the same transaction.
 func (d *Database) catalog(ctx context.Context, sql string, args ...string) ([][]string, error) {
+	if d.opts.Inspect && !d.running.Load() { // There is no stream.
+		return d.query(ctx, sql, args...)
+	}
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
 		f, err := d.fence(ctx)
 		if err != nil {
@@ -443,6 +447,11 @@ func (d *Database) Table(ctx context.Context, name row.Name) (*row.Table, error)
 	if p, ok := found[name]; ok {
 		return p.table, p.err
 	}
+	return sqlinfo.Once(ctx, d, "table", name, func() (*row.Table, error) { return d.publishedTable(ctx, name) })
+}
+
+// publishedTable describes a table, after adding it to the publication if that lacks it.
+func (d *Database) publishedTable(ctx context.Context, name row.Name) (*row.Table, error) {
 	for attempt := 0; ; attempt++ {
 		x, l, err := d.find(ctx, name)
 		if err != nil {

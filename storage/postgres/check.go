@@ -99,20 +99,26 @@ func (d *Database) CheckWrites(ctx context.Context, rights map[row.Name][]string
 		c.add(CodeMutations, true, "transactions of the role "+role+" are read-only", "ALTER ROLE "+sqltext.Quote(role)+" SET default_transaction_read_only = off")
 	}
 	c.keys(ctx, role)
-	for _, table := range slices.SortedFunc(maps.Keys(rights), func(a, b row.Name) int { return strings.Compare(a.String(), b.String()) }) {
-		name := pgx.Identifier{table.Schema, table.Table}.Sanitize()
-		// The sequence of a serial column has rights of its own. CASE keeps the planner from
-		// testing an index first, which is an error.
-		rows := c.ask(ctx, `SELECT has_any_column_privilege(t, 'INSERT'), has_any_column_privilege(t, 'UPDATE'), has_table_privilege(t, 'DELETE'),
-			(SELECT string_agg(objid::regclass::text, ', ') FROM pg_depend JOIN pg_class ON oid = objid AND relkind = 'S'
-				WHERE classid = 'pg_class'::regclass AND refobjid = t AND deptype = 'a' AND CASE relkind WHEN 'S' THEN NOT has_sequence_privilege(objid, 'USAGE, UPDATE') END)
-			FROM (SELECT to_regclass($1)::oid AS t) AS q`, name)
-		if c.stop {
-			return c.found
-		}
+	if len(rights) == 0 {
+		return c.found
+	}
+	tables := slices.SortedFunc(maps.Keys(rights), func(a, b row.Name) int { return strings.Compare(a.String(), b.String()) })
+	var names [][]byte
+	for _, table := range tables {
+		names = append(names, []byte(pgx.Identifier{table.Schema, table.Table}.Sanitize()))
+	}
+	// The sequence of a serial column has rights of its own. CASE keeps the planner from testing an
+	// index first, which is an error.
+	rows = c.ask(ctx, `SELECT has_any_column_privilege(t, 'INSERT'), has_any_column_privilege(t, 'UPDATE'), has_table_privilege(t, 'DELETE'),
+		(SELECT string_agg(objid::regclass::text, ', ') FROM pg_depend JOIN pg_class ON oid = objid AND relkind = 'S'
+			WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid = t AND deptype = 'a'
+				AND CASE relkind WHEN 'S' THEN NOT has_sequence_privilege(objid, 'USAGE, UPDATE') END)
+		FROM (SELECT to_regclass(name)::oid AS t, n FROM unnest($1::text[]) WITH ORDINALITY AS u (name, n)) AS q ORDER BY n`, string(textArray(names)))
+	for n, granted := range rows {
+		table, name := tables[n], string(names[n])
 		var missing []string
 		for i, right := range []string{"INSERT", "UPDATE", "DELETE"} {
-			if rows[0][i] != "t" && slices.Contains(rights[table], right) {
+			if granted[i] != "t" && slices.Contains(rights[table], right) {
 				missing = append(missing, right)
 			}
 		}
@@ -120,7 +126,7 @@ func (d *Database) CheckWrites(ctx context.Context, rights map[row.Name][]string
 			list := strings.Join(missing, ", ")
 			c.add(CodeMutations, true, "the role "+role+" may not "+list+" in "+name+", as mutations do", "GRANT "+list+" ON "+name+to)
 		}
-		if sequences := rows[0][3]; sequences != "" && slices.Contains(rights[table], "INSERT") {
+		if sequences := granted[3]; sequences != "" && slices.Contains(rights[table], "INSERT") {
 			c.add(CodeMutations, slices.Contains(rights[table], "USAGE"), "the role "+role+" may not use "+sequences+", which numbers new records of "+name, "GRANT USAGE ON SEQUENCE "+sequences+to)
 		}
 	}
@@ -313,11 +319,12 @@ func (c *check) tables(ctx context.Context) {
 	for _, x := range c.d.tables.all() {
 		wanted[x.last.name()] = true
 	}
-	all, err := c.d.describeNamed(ctx, slices.Collect(maps.Keys(wanted)))
+	all, err := c.d.describeOnce(ctx, slices.Collect(maps.Keys(wanted)))
 	if err != nil {
 		c.found = append(c.found, unreachable("URL", err))
 		return
 	}
+	var unpublished []*description
 	for n := range wanted {
 		x := all[n]
 		if x == nil {
@@ -334,17 +341,28 @@ func (c *check) tables(ctx context.Context) {
 				"restart Tidewire after ATTACH PARTITION and DETACH PARTITION, or upgrade PostgreSQL")
 		}
 		if x.Published == "" {
-			c.uncovered(ctx, x)
+			unpublished = append(unpublished, x)
 		}
 	}
+	c.uncovered(ctx, unpublished)
 }
 
-// uncovered notes a table that is not in the publication and that this role may not add.
-func (c *check) uncovered(ctx context.Context, x *description) {
-	rows := c.ask(ctx, `SELECT `+mayPublishSQL("$1")+` FROM pg_class c WHERE oid = $2::oid`, c.d.opts.Publication, strconv.FormatUint(uint64(x.OID), 10))
-	if !c.stop && len(rows) == 1 && rows[0][0] != "t" {
-		c.add(CodePublication, true, "table "+x.name().String()+" is not in publication "+c.d.opts.Publication+", and this role may not add it",
-			c.d.addToPublication(x.name()))
+// uncovered notes the tables that this role may not add to the publication, which lacks them.
+func (c *check) uncovered(ctx context.Context, tables []*description) {
+	if len(tables) == 0 {
+		return
+	}
+	var oids []uint32
+	for _, x := range tables {
+		oids = append(oids, x.OID)
+	}
+	const ofTables = `SELECT c.oid FROM pg_class c WHERE c.oid = ANY ($2::oid[]) AND `
+	denied := slices.Concat(c.ask(ctx, ofTables+`(`+mayPublishSQL("$1")+`) IS NOT TRUE`, c.d.opts.Publication, oidArray(oids))...)
+	for _, x := range tables {
+		if slices.Contains(denied, oidText(x.OID)) {
+			c.add(CodePublication, true, "table "+x.name().String()+" is not in publication "+c.d.opts.Publication+", and this role may not add it",
+				c.d.addToPublication(x.name()))
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -67,6 +68,8 @@ var namePattern = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 
 // Database is one PostgreSQL database. It may be used concurrently.
 type Database struct {
+	selectChecker
+
 	opts        Options
 	log         *slog.Logger
 	replication *pgconn.Config
@@ -173,6 +176,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	life, end := context.WithCancel(context.Background())
 	d := &Database{opts: o, log: o.Logger, replication: replication, life: life, end: end, reads: make(chan struct{}, o.Reads), look: make(chan struct{}, 1)}
 	d.tables.describing = make(chan struct{}, 1)
+	*attach.Of(d) = d.validSelects
 	d.configure(replication)
 	if d.pool, err = d.newPool(ctx, o.Reads+2); err != nil {
 		end()

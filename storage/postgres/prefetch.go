@@ -2,7 +2,9 @@ package postgres
 
 import (
 	"context"
+	"maps"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -10,12 +12,13 @@ import (
 type prefetchKey struct{ d *Database }
 
 type prefetched struct {
-	table *row.Table
-	err   error
+	table       *row.Table
+	description *description
+	err         error
 }
 
 // Prefetch implements [feed.Prefetcher]. Tables with a problem are left to [Database.Table], which
-// reports it.
+// reports it. The context also keeps the other answers of the catalog, such as foreign keys.
 func (d *Database) Prefetch(ctx context.Context, names []row.Name) context.Context {
 	if len(names) < 2 {
 		return ctx
@@ -30,7 +33,7 @@ func (d *Database) Prefetch(ctx context.Context, names []row.Name) context.Conte
 		published = append(published, x.name())
 	}
 	d.findAll(ctx, published, found)
-	return context.WithValue(ctx, prefetchKey{d}, found)
+	return sqlinfo.BeginPass(context.WithValue(ctx, prefetchKey{d}, found), d, names)
 }
 
 // findAll is [Database.find] for many tables. It returns those that have yet to be published.
@@ -49,11 +52,28 @@ func (d *Database) findAll(ctx context.Context, names []row.Name, found map[row.
 		case x.Published == "" && !d.opts.Inspect:
 			unpublished = append(unpublished, x)
 		default:
-			found[name] = prefetched{table: d.tables.put(x).table}
+			found[name] = prefetched{table: d.tables.put(x).table, description: x}
 		}
 		delete(all, name) // a name may be repeated
 	}
 	return unpublished
+}
+
+// describeOnce is [Database.describeNamed], except that it takes what [Database.Prefetch] has read.
+func (d *Database) describeOnce(ctx context.Context, names []row.Name) (map[row.Name]*description, error) {
+	found, _ := ctx.Value(prefetchKey{d}).(map[row.Name]prefetched)
+	all := map[row.Name]*description{}
+	var others []row.Name
+	for _, name := range names {
+		if x := found[name].description; x != nil {
+			all[name] = x
+		} else {
+			others = append(others, name)
+		}
+	}
+	read, err := d.describeNamed(ctx, others)
+	maps.Copy(all, read)
+	return all, err
 }
 
 // describeNamed describes those of the tables that exist, with one catalog query.

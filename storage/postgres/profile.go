@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -11,35 +12,75 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-const profileSQL = `SELECT json_build_object('rows', size::int8, 'partitioned', c.relkind = 'p',
-	'commonest', (SELECT json_object_agg(attname, (size * coalesce(most_common_freqs[1], 0))::int8) FROM pg_stats WHERE schemaname = $2 AND tablename = c.relname),
-	'indexes', (SELECT json_agg((SELECT json_agg(json_build_object(
-			'column', CASE WHEN indcollation[k] IN (attcollation, '"C"'::regcollation) THEN coalesce(array_position($3::name[], attname), 0) - 1 ELSE -1 END,
+// profileSQL selects the [storedProfile] of each table in the array $1.
+const profileSQL = `SELECT c.oid, json_build_object('rows', size::int8, 'partitioned', c.relkind = 'p',
+	'commonest', (SELECT json_object_agg(attname, (size * coalesce(most_common_freqs[1], 0))::int8) FROM pg_stats WHERE schemaname = n.nspname AND tablename = c.relname),
+	'keys', (SELECT json_agg((SELECT json_agg(json_build_object(
+			'name', CASE WHEN indcollation[k] IN (attcollation, '"C"'::regcollation) THEN attname END,
 			'desc', indoption[k] & 1 > 0, 'nullsFirst', indoption[k] & 2 > 0, 'bytes', indcollation[k] = '"C"'::regcollation) ORDER BY k)
 		FROM generate_series(0, indnkeyatts - 1) k LEFT JOIN pg_attribute ON attrelid = c.oid AND attnum = indkey[k]))
 		FROM pg_index WHERE indrelid = c.oid AND indisvalid))
-FROM pg_class c, LATERAL (SELECT greatest(c.reltuples, pg_stat_get_live_tuples(c.oid),
-	(SELECT sum(pg_stat_get_live_tuples(relid)) FROM pg_partition_tree(c.oid) WHERE isleaf))) s (size) WHERE c.oid = $1`
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (SELECT greatest(c.reltuples, pg_stat_get_live_tuples(c.oid),
+	(SELECT sum(pg_stat_get_live_tuples(relid)) FROM pg_partition_tree(c.oid) WHERE isleaf))) s (size) WHERE c.oid = ANY ($1::oid[])`
+
+// storedProfile is a profile whose indexes have the names of their columns.
+type storedProfile struct {
+	sqlinfo.Profile
+	Keys [][]struct {
+		row.OrderKey
+		Name string // empty for an expression, or for a collation that queries cannot use
+	}
+}
 
 // ProfileTable implements [sqlinfo.Profiler].
 func (d *Database) ProfileTable(ctx context.Context, t *row.Table) (*sqlinfo.Profile, error) {
-	all, err := d.describe(ctx, `n.nspname = $2 AND c.relname = $3`, t.Schema, t.Table)
-	var rows [][]string
-	if err == nil && len(all) > 0 {
-		var names [][]byte
-		for _, c := range t.Columns {
-			names = append(names, []byte(c.Name))
-		}
-		rows, err = d.query(ctx, profileSQL, oidText(all[0].OID), t.Schema, string(textArray(names)))
-	}
+	stored, err := sqlinfo.OfTable(ctx, d, "profile", t.Name, func(names []row.Name) (map[row.Name]*storedProfile, error) {
+		return d.profiles(ctx, names)
+	})
 	if err != nil {
 		return nil, err
 	}
-	if len(rows) == 0 {
+	if stored == nil {
 		return nil, fmt.Errorf("%w: %s", feed.ErrNoTable, t.Name)
 	}
-	p := &sqlinfo.Profile{FullIdentity: all[0].fullIdentity()}
-	return p, json.Unmarshal([]byte(rows[0][0]), p)
+	p := stored.Profile
+	for _, keys := range stored.Keys {
+		var index []row.OrderKey
+		for _, key := range keys {
+			key.Column = slices.IndexFunc(t.Columns, func(c row.Column) bool { return c.Name == key.Name })
+			index = append(index, key.OrderKey)
+		}
+		p.Indexes = append(p.Indexes, index)
+	}
+	return &p, nil
+}
+
+// profiles reads the profiles of those tables that exist.
+func (d *Database) profiles(ctx context.Context, names []row.Name) (map[row.Name]*storedProfile, error) {
+	described, err := d.describeOnce(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	var oids []uint32
+	byOID := map[string]*description{}
+	for _, x := range described {
+		oids = append(oids, x.OID)
+		byOID[oidText(x.OID)] = x
+	}
+	rows, err := d.query(ctx, profileSQL, oidArray(oids))
+	if err != nil {
+		return nil, err
+	}
+	profiles := map[row.Name]*storedProfile{}
+	for _, r := range rows {
+		x := byOID[r[0]]
+		p := &storedProfile{Profile: sqlinfo.Profile{FullIdentity: x.fullIdentity()}}
+		if err := json.Unmarshal([]byte(r[1]), p); err != nil {
+			return nil, err
+		}
+		profiles[x.name()] = p
+	}
+	return profiles, nil
 }
 
 // fullIdentity is that of [sqlinfo.Profile]. From version 18 on, a full identity makes updates

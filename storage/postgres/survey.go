@@ -89,6 +89,11 @@ func (d *Database) Survey(ctx context.Context, role string, progress func(done, 
 	return d.survey(ctx, role, sqlrole.DefaultAnonymousRole, progress)
 }
 
+// SurveyRoles implements [survey.RoleSurveyor].
+func (c policyCatalog) SurveyRoles(ctx context.Context, role, anonymousRole string, progress func(done, total int)) (*survey.Database, error) {
+	return c.d.survey(ctx, role, anonymousRole, progress)
+}
+
 func (d *Database) survey(ctx context.Context, role, anonymousRole string, progress func(done, total int)) (*survey.Database, error) {
 	out := &survey.Database{Engine: row.PostgreSQL}
 	rows, err := d.query(ctx, surveySQL(), role, anonymousRole, d.opts.Publication)

@@ -36,6 +36,7 @@ type planner struct {
 	unassumable map[survey.Roles]Finding
 	unusual     []*survey.Function // see tryAuthFunctions
 	trials      map[*survey.Table]trial
+	passed      map[attempt]bool   // see tryTogether
 	followed    map[row.Name]error // the outcome of adding a table to the feed
 	translation *translation       // nil until one is needed
 }
@@ -46,6 +47,9 @@ var bothRoles = []survey.Roles{survey.SignedIn, survey.Anonymous}
 func Make(ctx context.Context, req Request) (*Set, error) {
 	pl, err := newPlanner(ctx, req)
 	if err != nil {
+		return nil, err
+	}
+	if err := pl.tryTogether(); err != nil {
 		return nil, err
 	}
 	for _, e := range req.Entities {

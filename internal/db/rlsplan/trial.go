@@ -34,6 +34,9 @@ var trialActors = map[survey.Roles][]string{
 // run runs a statement as a role. It returns nil if that succeeds, or if it fails only because of
 // the made-up actor's claims.
 func (pl *planner) run(role survey.Roles, sql string) (*sqlrole.Failure, error) {
+	if pl.passed[attempt{role, sql}] {
+		return nil, nil
+	}
 	for _, actor := range trialActors[role] {
 		failure, err := pl.Catalog.Try(pl.ctx, pl.set.Config.Identity(json.RawMessage(actor)), sql)
 		if failure == nil || !strings.HasPrefix(failure.State, "22") {
@@ -122,13 +125,12 @@ const (
 
 // tryAs returns the first failure that does not depend on a row or on claims, and what has failed.
 func (pl *planner) tryAs(role survey.Roles, t *survey.Table) (what string, _ *sqlrole.Failure, _ error) {
-	key := sqltext.Quote(t.Def.Columns[t.Def.Key[0]].Name)
-	failure, err := pl.run(role, "SELECT "+key+" FROM "+quoted(t)+" LIMIT 0")
+	failure, err := pl.run(role, readSQL(t))
 	if err != nil || isMistake(failure) {
 		return "reading " + t.Name.String(), failure, err
 	}
 	for _, p := range t.Policies {
-		if !t.RowSecurity || !decidesReads(p) || p.Roles&role == 0 || !strings.Contains(p.Using, "(") {
+		if !needsTrial(role, t, p) {
 			continue
 		}
 		if failure, err := pl.tryPolicy(role, t, p); failure != nil || err != nil {
@@ -138,14 +140,27 @@ func (pl *planner) tryAs(role survey.Roles, t *survey.Table) (what string, _ *sq
 	return "", nil, nil
 }
 
+// readSQL makes PostgreSQL apply the policies of a table, and reads no row.
+func readSQL(t *survey.Table) string {
+	return "SELECT " + sqltext.Quote(t.Def.Columns[t.Def.Key[0]].Name) + " FROM " + quoted(t) + " LIMIT 0"
+}
+
+// needsTrial reports whether a policy decides what a role reads, and may call a function.
+func needsTrial(role survey.Roles, t *survey.Table, p survey.Policy) bool {
+	return t.RowSecurity && decidesReads(p) && p.Roles&role != 0 && strings.Contains(p.Using, "(")
+}
+
+// policySQL evaluates a policy for a row of NULLs, because the table may be empty.
+func policySQL(t *survey.Table, p survey.Policy) string {
+	return "SELECT (" + p.Using + ") FROM pg_catalog.unnest(ARRAY[NULL::" + quoted(t) + "]) AS " + sqltext.Quote(t.Table)
+}
+
 // tryPolicy returns the failure of a policy, unless another row or another actor might pass.
 func (pl *planner) tryPolicy(role survey.Roles, t *survey.Table, p survey.Policy) (*sqlrole.Failure, error) {
 	if name := unavoidableRaiser(pl.db, p.Using); name != "" {
 		return &sqlrole.Failure{State: raiseException, Message: name + "() always raises an error", InFunction: true}, nil
 	}
-	// A row of NULLs, because the table may be empty.
-	sql := "SELECT (" + p.Using + ") FROM pg_catalog.unnest(ARRAY[NULL::" + quoted(t) + "]) AS " + sqltext.Quote(t.Table)
-	failure, err := pl.run(role, sql)
+	failure, err := pl.run(role, policySQL(t, p))
 	switch {
 	case failure == nil:
 		return nil, err

@@ -10,3 +10,9 @@ type Surveyor interface {
 	Survey(ctx context.Context, role string, progress func(done, total int)) (*Database, error)
 	SchemaVersion(ctx context.Context) (string, error)
 }
+
+// RoleSurveyor is the catalog of a database that has roles. [Surveyor] assumes Supabase's anonymous
+// role, and this takes its name.
+type RoleSurveyor interface {
+	SurveyRoles(ctx context.Context, role, anonymousRole string, progress func(done, total int)) (*Database, error)
+}

@@ -31,6 +31,7 @@ import (
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/ratelog"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -39,6 +40,8 @@ import (
 type Link struct {
 	// Guards is set by the node.
 	Guards *Guards
+	// Catalog is set by the node for itself. It has the entities with their row-level security.
+	Catalog func(context.Context) query.Catalog
 	// RuleOf is set by a type that has patterns. It returns the rule of a name, or nil.
 	RuleOf func(name string) *Rule
 	// Flush is set by a type that holds messages behind the barrier. It returns when those that

@@ -19,6 +19,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/advise"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
@@ -46,14 +47,27 @@ type doctor struct {
 	locate func(error) error // adds the line in the configuration
 
 	advised []string // the fixes that earlier queries needed
+
+	// late returns the time limit once it has cut the checks of the database short. It is nil
+	// before those checks.
+	late func() error
 }
 
+// isLate reports whether the checks of the database now fail for no reason of their own.
+func (d *doctor) isLate() bool { return d.late != nil && d.late() != nil }
+
 func (d *doctor) say(mark, format string, args ...any) {
+	if d.isLate() {
+		return
+	}
 	d.warned = d.warned || mark == "warn"
 	fmt.Fprintf(d.out, "%-5s %s\n", mark, fmt.Sprintf(format, args...))
 }
 
 func (d *doctor) fail(fix, format string, args ...any) {
+	if d.isLate() {
+		return
+	}
 	d.unwell = true
 	d.say("FAIL", format, args...)
 	if fix != "" {
@@ -115,6 +129,7 @@ func Run(ctx context.Context, o Options) error {
 		d.cluster(ctx, cfg, quiet)
 	}
 	d.database(ctx, cfg, quiet)
+	d.timeLimit()
 	if d.unwell {
 		return ErrUnwell
 	}
@@ -125,6 +140,20 @@ func Run(ctx context.Context, o Options) error {
 		return errWarned
 	}
 	return nil
+}
+
+// timeLimit reports that the checks of the database were cut short, if they were.
+func (d *doctor) timeLimit() {
+	if d.late == nil {
+		return
+	}
+	limit := d.late()
+	d.late = nil
+	if limit != nil {
+		d.say("?", "database: %v before all checks were made", limit)
+		d.say("", "fix: %s", server.TimeLimitFix)
+		d.blind = true
+	}
 }
 
 // streams checks the files of the stores. It does not open them: a server may use them, or want to
@@ -202,7 +231,7 @@ func fixAway(err error, key string) string {
 	return "start the server, or correct " + key
 }
 
-// database checks the database, and declares everything that a server declares.
+// database checks the database.
 func (d *doctor) database(ctx context.Context, cfg config.Config, log *slog.Logger) {
 	if cfg.Database == "" {
 		d.say("ok", "database: none, so there are no live queries")
@@ -220,12 +249,24 @@ func (d *doctor) database(ctx context.Context, cfg config.Config, log *slog.Logg
 		}
 		_ = f.Close()
 	}
+	late := func() error { return server.ReachedLimit(ctx) }
+	if late() != nil {
+		d.late = late
+		return
+	}
 	db, closeDB, err := server.InspectDatabase(ctx, cfg, log)
-	if err != nil {
+	if err != nil { // A database that does not answer in all that time is unreachable.
 		d.failDatabase(err)
 		return
 	}
 	defer closeDB()
+	d.late = late
+	d.declarations(server.Prefetch(ctx, db, cfg), db, cfg, log)
+}
+
+// declarations declares everything that a server declares, and checks what that needs of the
+// database.
+func (d *doctor) declarations(ctx context.Context, db feed.Database, cfg config.Config, log *slog.Logger) {
 	unfit := d.unwell
 	bare := cfg
 	bare.Sets = nil
@@ -256,7 +297,7 @@ func (d *doctor) database(ctx context.Context, cfg config.Config, log *slog.Logg
 	for _, mismatch := range slices.Concat(declared.TimeMismatches(ctx, db), declared.MixedTimes(ctx, db)) {
 		d.say("warn", "%s", mismatch)
 	}
-	blocked, err := declared.BlockedWrites(ctx, db, cfg)
+	blocked, err := declared.BlockedWrites(ctx, s.Node, db, cfg)
 	if err != nil {
 		d.failDatabase(err)
 	}

@@ -23,6 +23,7 @@ type Options struct {
 	Tables    []string // only tables that match one of these patterns
 	Framework string   // assumed if there is no migration table
 	Preview   bool     // ignore row-level security, and propose no mutations
+	Queries   Queries  // empty means [Auto]
 
 	RowSecurity  sqlrole.Config
 	Plans        *rlsplan.Set // of the tables with policies, by their full names
@@ -34,6 +35,8 @@ type Plan struct {
 	Framework string
 	Entities  []*Entity
 	Skipped   []Skipped
+	// QueriesLimited means that [Auto] has chosen one query for each table.
+	QueriesLimited bool
 
 	db       *survey.Database
 	security sqlrole.Config
@@ -105,8 +108,13 @@ func New(db *survey.Database, o Options) *Plan {
 		p.classify()
 		p.suggestRules()
 	}
+	p.QueriesLimited = cmp.Or(o.Queries, Auto) == Auto && len(p.Entities) > maxTablesPerKey
 	for _, e := range p.Entities {
-		if p.proposeQueries(e); !o.Preview {
+		p.proposeList(e)
+		if o.Queries != PerTable && !p.QueriesLimited {
+			p.proposeQueriesByKey(e)
+		}
+		if !o.Preview {
 			p.proposeMutations(e)
 		}
 	}

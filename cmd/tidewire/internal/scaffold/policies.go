@@ -100,6 +100,7 @@ func (e *Entity) hasPolicies() bool { return e.policies != nil }
 func (p *Plan) writePostgres(w *writer) {
 	var security mapping
 	security.set("role", p.security.Role)
+	security.set("anonymous_role", p.security.AnonymousRole)
 	if p.security.Settings != nil {
 		security = append(security, "settings: "+settingYAML(p.security.Settings))
 	}

@@ -17,6 +17,19 @@ const (
 	maxIncludes = 8
 )
 
+// Queries says which queries a table gets.
+type Queries string
+
+// The choices.
+const (
+	PerTable Queries = "per-table" // a list
+	PerKey   Queries = "per-key"   // also one for each foreign key
+	Auto     Queries = "auto"      // PerKey for up to maxTablesPerKey tables
+)
+
+// maxTablesPerKey keeps the file of a large schema short enough to review.
+const maxTablesPerKey = 50
+
 // junction is a many-to-many relation, seen from one side.
 type junction struct {
 	through   *Entity
@@ -29,14 +42,19 @@ func (p *Plan) compiles(e *Entity, d query.Definition) bool {
 	return err == nil
 }
 
-// proposeQueries adds a list and one for each foreign key, all with related rows.
-func (p *Plan) proposeQueries(e *Entity) {
+// proposeList adds the query that lists a table, with related rows.
+func (p *Plan) proposeList(e *Entity) {
 	list := query.Definition{Name: e.list, Order: e.order(), Page: query.Page{Size: pageSize}}
 	if !p.compiles(e, list) {
 		list = query.Definition{Name: e.list, Limit: pageSize}
 	}
 	list.Include = p.includes(e, list)
 	e.Queries = []query.Definition{list}
+}
+
+// proposeQueriesByKey adds a variant of the list for each foreign key.
+func (p *Plan) proposeQueriesByKey(e *Entity) {
+	list := e.Queries[0]
 	for _, k := range e.Table.ForeignKeys {
 		by := list
 		by.Include = maps.Clone(list.Include) // without the parent, which is the same for all rows

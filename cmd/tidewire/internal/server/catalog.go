@@ -38,7 +38,7 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 	for _, r := range cfg.Rules {
 		c.Rules[r.Name] = query.Rule(r)
 	}
-	c.ForeignKeys = foreignKeyReader(ctx, db)
+	c.ForeignKeys = ForeignKeyReader(ctx, db)
 	c.Sets, c.Analyze = map[string]query.Set{}, analyzer(ctx, db)
 	for _, s := range cfg.Sets {
 		c.Sets[s.Name] = query.Set(s)
@@ -46,9 +46,9 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 	return c
 }
 
-// foreignKeyReader reads foreign keys as the engine does, so that an include is checked with the
+// ForeignKeyReader reads foreign keys as the engine does, so that an include is checked with the
 // columns by which it is served. The engine that it makes is never run.
-func foreignKeyReader(
+func ForeignKeyReader(
 	ctx context.Context, db feed.Database,
 ) func(row.Name) ([]sqlinfo.ForeignKey, error) {
 	read := live.New(live.Options{Database: db}).Catalog(ctx).ForeignKeys
@@ -64,13 +64,23 @@ func foreignKeyReader(
 	}
 }
 
+// writeRules returns the key and the condition of each write rule that an entity can have.
+func writeRules(e config.Entity) [][2]string {
+	return [][2]string{{"write", e.Write}, {"insert", e.Insert}, {"update", e.Update}, {"update_check", e.UpdateCheck}, {"delete", e.Delete}}
+}
+
+// ruleOf defines the query by which a write rule of an entity is checked.
+func ruleOf(e config.Entity, condition string) query.Definition {
+	return query.Definition{Name: e.Name, Visible: condition, Columns: []string{}, Every: withClock}
+}
+
 // checkWriteRules compiles an entity's write rules, also those that no mutation uses yet.
 func checkWriteRules(ctx context.Context, db feed.Database, catalog query.Catalog, e config.Entity, table *row.Table) error {
-	for _, rule := range [][2]string{{"write", e.Write}, {"insert", e.Insert}, {"update", e.Update}, {"update_check", e.UpdateCheck}, {"delete", e.Delete}} {
+	for _, rule := range writeRules(e) {
 		if table == nil || rule[1] == "" {
 			continue
 		}
-		q, err := query.CompileWith(query.Definition{Name: e.Name, Visible: rule[1], Columns: []string{}, Every: withClock}, table, catalog)
+		q, err := query.CompileWith(ruleOf(e, rule[1]), table, catalog)
 		if err == nil {
 			err = tryQuery(ctx, db, q)
 		}

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,7 +17,6 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/node/app"
-	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -93,8 +91,9 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 		}
 		refused = append(refused, config.Errorf("%s: %s", place, reason(err, name)))
 	}
-	ctx = prefetchTables(ctx, db, cfg)
+	ctx = Prefetch(ctx, db, cfg)
 	catalog := catalogOf(ctx, db, cfg)
+	ctx = tryTogether(ctx, db, catalog, cfg)
 	for i, r := range cfg.Rules {
 		err := query.Rule(r).Check()
 		if err == nil && db != nil {
@@ -214,7 +213,7 @@ func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, c
 	if err := cmp.Or(e.CheckWrites(table), checkWriteRules(ctx, db, catalog, e, table)); err != nil {
 		return nil, entity, err
 	}
-	whole, policy, err := compile(query.Definition{Name: e.Name, Visible: e.Visible, Columns: entity.Columns, Every: withClock}, e.Policy, table, catalog)
+	whole, policy, err := compile(wholeOf(e, entity.Columns), e.Policy, table, catalog)
 	entity.Policy = policy
 	if policy != nil {
 		entity.PolicyColumns = celrules.ColumnsRead(e.Policy)
@@ -244,13 +243,7 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 			return nil, nil, err
 		}
 	}
-	d := q.Definition()
-	if whole != nil {
-		d.From, d.Entity = catalog.Entities[q.Entity].From, q.Entity
-	}
-	if whole != nil && d.Columns == nil {
-		d.Columns = whole.Definition.Columns
-	}
+	d := definitionOf(q, whole, catalog)
 	compiled, policy, err := compile(d, q.Policy, table, catalog)
 	if err == nil {
 		err = tryQuery(ctx, db, compiled)
@@ -267,6 +260,24 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 		compiled.Class, compiled.Reason = full.Class, full.Reason
 	}
 	return compiled, cmp.Or(full, compiled), err
+}
+
+// wholeOf defines the query for all of an entity.
+func wholeOf(e config.Entity, shown []string) query.Definition {
+	return query.Definition{Name: e.Name, Visible: e.Visible, Columns: shown, Every: withClock}
+}
+
+// definitionOf defines a query with the table and the columns of its entity. whole may be nil.
+func definitionOf(q config.Query, whole *query.Query, catalog query.Catalog) query.Definition {
+	d := q.Definition()
+	if whole == nil {
+		return d
+	}
+	d.From, d.Entity = catalog.Entities[q.Entity].From, q.Entity
+	if d.Columns == nil {
+		d.Columns = whole.Definition.Columns
+	}
+	return d
 }
 
 // compile checks a definition against its table, and compiles its policy, if it has one. The table
@@ -340,33 +351,4 @@ func declare(node *tidewire.Node, cfg config.Config, dev *Development, backend *
 		return err
 	}
 	return dev.declareRest(node, cfg)
-}
-
-// tryQuery has PostgreSQL prepare the statement of a query. That finds operators that a type
-// lacks, such as = for json.
-func tryQuery(ctx context.Context, db feed.Database, q *query.Query) error {
-	pg, ok := db.(*postgres.Database)
-	if !ok {
-		return nil
-	}
-	nulls := map[string]any{}
-	for _, p := range q.InputParams() {
-		nulls[p.Name] = nil
-	}
-	raw, err := json.Marshal(nulls)
-	if err != nil {
-		return err
-	}
-	in, err := q.Input(raw, nil)
-	if err != nil {
-		return err
-	}
-	bound, err := q.Bind(in)
-	if err != nil {
-		return err
-	}
-	if _, err = pg.CheckSQL(ctx, bound.SQL(query.Read{}).SQL); err != nil && Away(err) {
-		return fmt.Errorf("%w: %w", ErrUnreachable, err)
-	}
-	return err
 }

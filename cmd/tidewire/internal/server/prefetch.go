@@ -8,9 +8,14 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// prefetchTables describes all declared tables at once. db may be nil.
-func prefetchTables(ctx context.Context, db feed.Database, cfg config.Config) context.Context {
-	if db == nil {
+// prefetchedKey marks a context of [Prefetch].
+type prefetchedKey struct{}
+
+// Prefetch describes all declared tables at once. With the context that it returns, each fact of
+// the catalog is read once and never again, so it is for one command, start or reload. db may be
+// nil.
+func Prefetch(ctx context.Context, db feed.Database, cfg config.Config) context.Context {
+	if db == nil || ctx.Value(prefetchedKey{}) != nil {
 		return ctx
 	}
 	var names []row.Name
@@ -22,5 +27,5 @@ func prefetchTables(ctx context.Context, db feed.Database, cfg config.Config) co
 			names = append(names, row.ParseName(db.Engine(), q.From))
 		}
 	}
-	return feed.Prefetch(ctx, db, names)
+	return context.WithValue(feed.Prefetch(ctx, db, names), prefetchedKey{}, true)
 }

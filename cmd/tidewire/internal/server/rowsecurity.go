@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/wire"
@@ -41,23 +40,12 @@ func (d *Declared) applyRowSecurity(ctx context.Context, node *tidewire.Node, cf
 }
 
 // BlockedWrites returns, by mutation, why the present row-level security lets a valid write only
-// fail, or the [rlsplan.MissingGrant] that it may have to wait for. The engine that it makes to
-// apply the policies is never run.
-func (d Declared) BlockedWrites(ctx context.Context, db feed.Database, cfg config.Config) (map[string]error, error) {
+// fail, or the [rlsplan.MissingGrant] that it may have to wait for. The node is the one of
+// [DeclareAll], which has planned the policies already.
+func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config) (map[string]error, error) {
 	secured := func(e config.Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }
 	if db.Engine() != row.PostgreSQL || !slices.ContainsFunc(cfg.Entities, secured) {
 		return nil, nil
-	}
-	engine := live.New(live.Options{Database: db, RowSecurity: live.RowSecurity(cfg.Postgres.RowSecurity), Logger: slog.New(slog.DiscardHandler)})
-	// What the engine rejects was refused before, and so were the writes that use it.
-	for _, r := range cfg.Rules {
-		_ = engine.DeclareRule(query.Rule(r))
-	}
-	for _, s := range cfg.Sets {
-		_ = engine.DeclareSet(query.Set(s))
-	}
-	for _, e := range d.entities {
-		_ = engine.DeclareEntity(e)
 	}
 	blocked := map[string]error{}
 	for _, m := range d.Mutations {
@@ -68,13 +56,13 @@ func (d Declared) BlockedWrites(ctx context.Context, db feed.Database, cfg confi
 		if err != nil {
 			return nil, err
 		}
-		w.UseCatalog(engine.Catalog)
+		w.UseCatalog(attach.Of(node).Catalog)
 		err = w.Prepare(ctx)
 		if unavailable, ok := errors.AsType[*wire.Error](err); ok && unavailable.Err != nil {
 			blocked[m.Name] = unavailable.Err
 		} else if err != nil {
 			return nil, err
-		} else if missing := missingGrant(ctx, engine, w, m.Entity); missing != nil {
+		} else if missing := missingGrant(ctx, node, w, m.Entity); missing != nil {
 			blocked[m.Name] = missing
 		}
 	}
@@ -82,13 +70,13 @@ func (d Declared) BlockedWrites(ctx context.Context, db feed.Database, cfg confi
 }
 
 // missingGrant returns the grant that a prepared write of an entity may have to wait for, or nil.
-func missingGrant(ctx context.Context, engine *live.Engine, w *write.Write, entity string) *rlsplan.MissingGrant {
+func missingGrant(ctx context.Context, node *tidewire.Node, w *write.Write, entity string) *rlsplan.MissingGrant {
 	aboutRole := func(f live.RowSecurityFinding) bool { return f.Code == rlsplan.CodeRole }
 	lacksRole := func(p live.RowSecurityPlan) bool {
 		return p.Entity == entity && slices.ContainsFunc(p.Findings, aboutRole)
 	}
 	// Verify asks the database, which is slow for hundreds of mutations.
-	if !slices.ContainsFunc(engine.RowSecurityPlans(), lacksRole) {
+	if !slices.ContainsFunc(node.RowSecurityPlans(), lacksRole) {
 		return nil
 	}
 	missing, _ := errors.AsType[*rlsplan.MissingGrant](w.Verify(ctx))

@@ -7,11 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -60,23 +59,21 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 			generated[strings.ToLower(e.table.Table)] = true
 		}
 	}
+	foreignKeys := server.ForeignKeyReader(ctx, db)
 	for _, e := range t.entities {
-		if err := e.addReferences(ctx, db, generated); err != nil {
+		keys, err := foreignKeys(e.table.Name)
+		if err != nil {
 			return nil, err
 		}
+		e.addReferences(keys, generated)
 	}
 	return t, nil
 }
 
 func (t *typeModel) addEntities(ctx context.Context, db feed.Database) (*exposure.Columns, error) {
 	shown := &exposure.Columns{}
-	var names []row.Name
 	for _, e := range t.cfg.Entities {
-		names = append(names, row.ParseName(db.Engine(), e.From))
-	}
-	ctx = feed.Prefetch(ctx, db, names)
-	for i, e := range t.cfg.Entities {
-		table, err := db.Table(ctx, names[i])
+		table, err := db.Table(ctx, row.ParseName(db.Engine(), e.From))
 		if err != nil {
 			return nil, err
 		}
@@ -136,26 +133,15 @@ func (e *entityType) addInsert(w write.Description) (generatesKey bool) {
 }
 
 // addReferences marks the foreign keys to tables whose keys may be temporary.
-func (e *entityType) addReferences(ctx context.Context, db feed.Database, generated map[string]bool) error {
-	text := row.Column{Type: row.Type{Kind: row.Text, Engine: db.Engine()}}
-	q := feed.Select{
-		Table: &row.Table{Name: e.table.Name, Engine: db.Engine(), Columns: []row.Column{text, text}},
-		SQL:   `SELECT "from", "table" FROM pragma_foreign_key_list(?1)`, Args: []any{e.table.Table},
-	}
-	if db.Engine() == row.PostgreSQL {
-		q.SQL = `SELECT attname, relname FROM pg_constraint JOIN pg_class c ON c.oid = confrelid
-			JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = $1::regclass`
-		q.Args = []any{pgx.Identifier{e.table.Schema, e.table.Table}.Sanitize()}
-	}
-	return db.Read(ctx, func(s feed.Snapshot) error {
-		references, err := s.Select(ctx, q)
-		for _, r := range references {
-			if generated[strings.ToLower(r[1].Text())] {
-				e.temporary[r[0].Text()] = true
-			}
+func (e *entityType) addReferences(keys []sqlinfo.ForeignKey, generated map[string]bool) {
+	for _, key := range keys {
+		if !generated[strings.ToLower(key.Target.Table)] {
+			continue
 		}
-		return err
-	})
+		for _, column := range key.Columns {
+			e.temporary[column] = true
+		}
+	}
 }
 
 // fields returns the members of a row type. If optimistic is not nil, they allow for that entity's

@@ -4,6 +4,7 @@ package typegen
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
@@ -28,16 +30,26 @@ import (
 // typesTime bounds what `tidewire types` asks the database. Each declaration adds to it.
 const typesTime, typesTimeEach = 30 * time.Second, 20 * time.Millisecond
 
-// Generate compiles a configuration against its database, and returns the module.
-func Generate(ctx context.Context, cfg config.Config, local bool) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, typesTime+typesTimeEach*time.Duration(len(cfg.Queries)+len(cfg.Mutations)))
+// Generate compiles a configuration against its database, and returns the module. A limit of zero
+// means one that grows with the declarations.
+func Generate(ctx context.Context, cfg config.Config, local bool, limit time.Duration) ([]byte, error) {
+	limit = cmp.Or(limit, typesTime+typesTimeEach*time.Duration(len(cfg.Queries)+len(cfg.Mutations)))
+	ctx, cancel := server.WithTimeLimit(ctx, limit)
 	defer cancel()
 	log := slog.New(slog.DiscardHandler)
 	db, closeDB, err := server.InspectDatabase(ctx, cfg, log)
-	if err != nil {
+	if err != nil { // A database that does not answer in all that time is unreachable.
 		return nil, err
 	}
 	defer closeDB()
+	text, err := generate(ctx, db, cfg, local, log)
+	if reached := server.ReachedLimit(ctx); err != nil && reached != nil {
+		return nil, fmt.Errorf("types: %w: %s", reached, server.TimeLimitFix)
+	}
+	return text, err
+}
+
+func generate(ctx context.Context, db feed.Database, cfg config.Config, local bool, log *slog.Logger) ([]byte, error) {
 	if file, ok := db.(*sqlite.Database); ok {
 		db = &cachedTables{file, map[row.Name]*row.Table{}}
 	}
@@ -48,6 +60,7 @@ func Generate(ctx context.Context, cfg config.Config, local bool) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
+	ctx = server.Prefetch(ctx, db, cfg)
 	declared, refused := server.DeclareAll(ctx, s.Node, db, cfg)
 	if len(refused) > 0 {
 		return nil, errors.Join(refused...)

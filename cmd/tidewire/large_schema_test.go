@@ -1,0 +1,202 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/url"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+// meter is a proxy that counts the replies of PostgreSQL: one for each statement that it has
+// completed or rejected, and one for each round trip.
+type meter struct {
+	url                    string
+	statements, roundTrips atomic.Int64
+}
+
+func newMeter(t *testing.T, database string) *meter {
+	t.Helper()
+	listener := orPanic(net.Listen("tcp", "127.0.0.1:0"))
+	through := orPanic(url.Parse(database))
+	target := through.Host
+	through.Host = listener.Addr().String()
+	m := &meter{url: through.String()}
+	var work sync.WaitGroup
+	work.Go(func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			postgres := orPanic(net.Dial("tcp", target))
+			work.Go(func() {
+				defer postgres.Close()
+				_, _ = io.Copy(postgres, client)
+			})
+			work.Go(func() {
+				defer client.Close()
+				m.relay(client, postgres)
+			})
+		}
+	})
+	t.Cleanup(func() {
+		_ = listener.Close()
+		work.Wait()
+	})
+	return m
+}
+
+// relay counts each message before the client can see it.
+func (m *meter) relay(client io.Writer, postgres io.Reader) {
+	for {
+		message := make([]byte, 5) // the type, and a length that includes itself
+		if _, err := io.ReadFull(postgres, message); err != nil {
+			return
+		}
+		message = append(message, make([]byte, binary.BigEndian.Uint32(message[1:])-4)...)
+		if _, err := io.ReadFull(postgres, message[5:]); err != nil {
+			return
+		}
+		switch message[0] {
+		case 'C', 'E': // CommandComplete, ErrorResponse
+			m.statements.Add(1)
+		case 'Z': // ReadyForQuery
+			m.roundTrips.Add(1)
+		}
+		if _, err := client.Write(message); err != nil {
+			return
+		}
+	}
+}
+
+// largeSchemaOf creates a database with testdata/large.sql, and returns the flags for its roles.
+func largeSchemaOf(t *testing.T, tables int) (database string, roleFlags []string) {
+	t.Helper()
+	testenv.Slow(t)
+	database = testenv.Postgres(t)
+	name := orPanic(url.Parse(database)).Path[1:]
+	names := strings.NewReplacer("TABLE_COUNT", strconv.Itoa(tables), "signed_in_role", "user_"+name, "anonymous_role", "guest_"+name)
+	orPanic(psql(database, names.Replace(fileText("testdata/large.sql"))))
+	return database, []string{"--role", "user_" + name, "--anonymous-role", "guest_" + name}
+}
+
+// commandCost is what one command has taken.
+type commandCost struct {
+	statements, roundTrips int64
+	time                   time.Duration
+}
+
+// costsOfCommands runs init, and then doctor and types on the file that it wrote.
+func costsOfCommands(t *testing.T, tables int, initFlags ...string) map[string]commandCost {
+	t.Helper()
+	database, roleFlags := largeSchemaOf(t, tables)
+	m := newMeter(t, database)
+	config := filepath.Join(t.TempDir(), "tidewire.yaml")
+	costs := map[string]commandCost{}
+	measure := func(command string, flags ...string) string {
+		began := time.Now()
+		out := mustRun(t, append([]string{command, "-c", config}, flags...)...)
+		costs[command] = commandCost{m.statements.Swap(0), m.roundTrips.Swap(0), time.Since(began)}
+		return out
+	}
+	evaluated := (tables - 3) / 5
+	wantInText(t, measure("init", append(append(roleFlags, "--database", m.url), initFlags...)...),
+		fmt.Sprintf("Tables: %d translated, %d evaluated by the database, 0 closed", tables-evaluated, evaluated))
+	wantInText(t, measure("doctor"), "ok    database: postgresql", `entity "part4Item": PostgreSQL evaluates its policies`)
+	wantInText(t, measure("types"), "export const part4Items = defineQuery")
+	return costs
+}
+
+// Statements are checked in groups of 64, so both sizes are below that.
+func TestStatementsDoNotGrowWithTables(t *testing.T) {
+	t.Parallel()
+	small, large := costsOfCommands(t, 8, "--queries", "per-table"), costsOfCommands(t, 23, "--queries", "per-table")
+	for command, cost := range large {
+		if cost.statements != small[command].statements {
+			t.Errorf("%s runs %d statements for 23 tables, and %d for 8", command, cost.statements, small[command].statements)
+		}
+	}
+}
+
+func TestCommandsOnALargeSchema(t *testing.T) {
+	if !testenv.Long() && !testenv.Speed() {
+		t.Skip("set TIDEWIRE_TEST_LONG=1 or TIDEWIRE_TEST_SPEED=1")
+	}
+	for _, queries := range []string{"auto", "per-key"} {
+		for command, cost := range costsOfCommands(t, 150, "--queries", queries) {
+			t.Logf("--queries %s: %s: %d statements, %d round trips, %v", queries, command, cost.statements, cost.roundTrips, cost.time)
+			if cost.statements >= 200 {
+				t.Errorf("--queries %s: %s runs %d statements, want fewer than 200", queries, command, cost.statements)
+			}
+			if cost.time > 5*time.Second {
+				testenv.TooSlow(t, "--queries %s: %s took %v", queries, command, cost.time)
+			}
+		}
+	}
+}
+
+// The limit ends the context while a command waits for a lock, so the database is known to answer.
+func TestTimeLimitIsNoOutage(t *testing.T) {
+	t.Parallel()
+	database, roleFlags := largeSchemaOf(t, 4)
+	path, _ := initProject(t, append(roleFlags, "--database", database)...)
+	cfg, _, err := (&serveCmd{Config: path}).load(&program{getenv: env{}.get})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const wanted = "the time limit of 1m0s was reached"
+	for name, command := range map[string]func(context.Context) string{
+		"doctor": func(ctx context.Context) string {
+			var out strings.Builder
+			err := doctor.Run(ctx, doctor.Options{
+				Config: cfg, Out: &out, Locate: func(err error) error { return err }, RaiseFileLimit: func(_ *slog.Logger, n int) int { return n },
+			})
+			if err == nil || errors.Is(err, doctor.ErrUnwell) {
+				t.Errorf("doctor = %v, want an incomplete check", err)
+			}
+			return out.String()
+		},
+		"types": func(ctx context.Context) string {
+			_, err := typegen.Generate(ctx, cfg, false, patience)
+			if exitCode(err) != exitAway {
+				t.Errorf("types = %v, want exit code %d", err, exitAway)
+			}
+			return fmt.Sprint(err)
+		},
+	} {
+		locker := orPanic(pgconn.Connect(t.Context(), database))
+		orPanic(locker.Exec(t.Context(), "BEGIN; LOCK orgs").ReadAll())
+		ctx, cancel := context.WithCancelCause(t.Context())
+		output := make(chan string)
+		go func() { output <- command(ctx) }()
+		eventually(t, name+" waits for the lock", func() bool {
+			return orPanic(psql(database, fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE %d = ANY (pg_blocking_pids(pid))", locker.PID()))) != "0"
+		})
+		cancel(&server.TimeLimit{Limit: time.Minute})
+		if out := <-output; !strings.Contains(out, wanted) || !strings.Contains(out, "--timeout") || strings.Contains(out, "UNREACHABLE") {
+			t.Errorf("%s reports:\n%s\nwant only %q", name, out, wanted)
+		}
+		orPanic(locker.Exec(t.Context(), "ROLLBACK").ReadAll())
+		_ = locker.Close(t.Context())
+	}
+	out, _, _ := tw(t, nil, "doctor", "-c", path, "--timeout", "1ns")
+	wantInText(t, out, "the time limit of 1ns was reached")
+}

@@ -1,0 +1,52 @@
+package sqlinfo_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+func TestAnswersLastForOnePass(t *testing.T) {
+	db, other := new(int), new(int)
+	a, b, c := row.Name{Table: "a"}, row.Name{Table: "b"}, row.Name{Table: "c"}
+	first := sqlinfo.BeginPass(t.Context(), db, []row.Name{a, b})
+	second := sqlinfo.BeginPass(first, db, []row.Name{a, b})
+	reads := 0
+	for _, step := range []struct {
+		what  string
+		ctx   context.Context
+		db    *int
+		table row.Name
+		fails bool
+		want  string
+	}{
+		{"no pass", t.Context(), db, a, false, "read 1 of 1 tables"},
+		{"no pass again", t.Context(), db, a, false, "read 2 of 1 tables"},
+		{"a failure", first, db, a, true, ""},
+		{"after the failure", first, db, a, false, "read 4 of 2 tables"},
+		{"another table of the pass", first, db, b, false, "read 4 of 2 tables"},
+		{"an unexpected table", first, db, c, false, "read 5 of 1 tables"},
+		{"the unexpected table again", first, db, c, false, "read 5 of 1 tables"},
+		{"another database", first, other, a, false, "read 6 of 1 tables"},
+		{"a later pass", second, db, a, false, "read 7 of 2 tables"},
+	} {
+		got, err := sqlinfo.OfTable(step.ctx, step.db, "topic", step.table, func(tables []row.Name) (map[row.Name]string, error) {
+			reads++
+			if step.fails {
+				return nil, errors.New("away")
+			}
+			answers := map[row.Name]string{}
+			for _, table := range tables {
+				answers[table] = fmt.Sprintf("read %d of %d tables", reads, len(tables))
+			}
+			return answers, nil
+		})
+		if got != step.want || (err != nil) != step.fails {
+			t.Errorf("%s: OfTable = %q, %v, want %q", step.what, got, err, step.want)
+		}
+	}
+}
