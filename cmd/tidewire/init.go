@@ -200,6 +200,9 @@ func reportPlan(w io.Writer, plan *scaffold.Plan) {
 		}
 	}
 	reportTotals(w, plan)
+	if plan.Advice != "" {
+		fmt.Fprintf(w, "To fit the policies, %s.\n", scaffold.Printable(plan.Advice))
+	}
 }
 
 func (c *initCmd) reportFiles(w io.Writer, plan *scaffold.Plan, files []newFile) {

@@ -253,6 +253,10 @@ func (p *parser) typeName() string {
 	return name
 }
 
+// reservedWords can stand where a value begins, and are never the name of a column.
+var reservedWords = strings.Fields(`with distinct all any variadic select user current_user current_role session_user current_schema
+	current_catalog current_date current_time localtime localtimestamp`)
+
 func (p *parser) primary() value {
 	switch token := p.peek(); {
 	case len(token) > 1 && token[0] == '\'':
@@ -281,7 +285,7 @@ func (p *parser) primary() value {
 		return v
 	case p.accept("("):
 		return p.parenthesized()
-	case slices.ContainsFunc([]string{"with", "user", "current_user", "current_role", "session_user", "current_date"}, p.is):
+	case slices.ContainsFunc(reservedWords, p.is):
 		p.unexpected()
 	}
 	qualifier, name := p.qualified()

@@ -101,7 +101,8 @@ func (t *tokens) expect(word string) {
 var constructs = map[string]string{
 	"": "an incomplete statement", "with": "WITH", "left": "an outer join", "right": "an outer join", "full": "an outer join",
 	"order": "ORDER BY", "group": "GROUP BY", "limit": "a LIMIT other than 1", "exception": "an EXCEPTION handler",
-	"%": "arithmetic (%)", "*": "arithmetic (*)", "/": "arithmetic (/)", "||": "concatenation (||)",
+	"distinct": "DISTINCT in an aggregate",
+	"%":        "arithmetic (%)", "*": "arithmetic (*)", "/": "arithmetic (/)", "||": "concatenation (||)",
 }
 
 func (t *tokens) unexpected() {

@@ -9,6 +9,7 @@ package rls
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -168,7 +169,10 @@ func (im *importer) conditions(t *survey.Table, command string, a *Access) {
 
 func (im *importer) compile(t *survey.Table, condition, visible string) {
 	def := query.Definition{Name: im.entities[t.Name], Visible: condition, EntityVisible: visible, Every: time.Minute}
-	if _, err := query.CompileWith(def, t.Def, im.catalog); err != nil {
+	_, err := query.CompileWith(def, t.Def, im.catalog)
+	if at, ok := errors.AsType[*query.SyntaxError](err); ok { // Its position is in a text that nobody sees.
+		fail("its translation is rejected: %s", at.Text)
+	} else if err != nil {
 		fail("its translation is rejected: %v", err)
 	}
 }

@@ -124,7 +124,9 @@ func (p *parser) union(test func(*selection) value) value {
 // selection reads FROM first, because the result refers to its tables.
 func (p *parser) selection() *selection {
 	p.expect("select")
-	p.accept("distinct")
+	if p.accept("distinct") && p.is("on") {
+		fail("DISTINCT ON is not supported")
+	}
 	s, start := &selection{where: truth(true)}, p.at
 	p.scopes = append(p.scopes, nil)
 	outer := p.selecting

@@ -43,7 +43,7 @@ func (pl *planner) translate(p *Plan, t *survey.Table, r *reach) (reason string,
 		pl.translateAll()
 	}
 	if problem := pl.translation.tables[t.Name].Select.Problem; problem != "" {
-		return problem, nil
+		return pl.translation.readable(problem), nil
 	}
 	condition := pl.set.Inner[pl.translation.names[t.Name]].Visible
 	definitions, params := pl.set.closure(condition)

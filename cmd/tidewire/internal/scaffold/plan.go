@@ -37,6 +37,8 @@ type Plan struct {
 	Skipped   []Skipped
 	// QueriesLimited means that [Auto] has chosen one query for each table.
 	QueriesLimited bool
+	// Advice names the flags that the policies seem to need, or is empty.
+	Advice string
 
 	db       *survey.Database
 	security sqlrole.Config
@@ -151,8 +153,11 @@ func (p *Plan) selectTables(o Options) map[row.Name]string {
 }
 
 func (p *Plan) skipReason(t *survey.Table, o Options) string {
+	named := slices.Contains(o.Tables, t.Table) || slices.Contains(o.Tables, t.String())
+	// A policy for clients says more about a table than its name does.
+	forClients := !o.Preview && hasClientPolicy(t)
 	switch {
-	case frameworkTable.MatchString(t.Table):
+	case frameworkTable.MatchString(t.Table) && !forClients:
 		return "it belongs to a framework or a migration tool"
 	case t.Problem != "":
 		return t.Problem
@@ -162,9 +167,9 @@ func (p *Plan) skipReason(t *survey.Table, o Options) string {
 		return "a name is empty or not UTF-8"
 	case slices.ContainsFunc(t.Def.Key, func(k int) bool { return looksSecret(t, t.Def.Columns[k]) }):
 		return "its primary key looks secret, and clients always receive the key"
-	case holdsCredentials(t) && !p.users[t.Name] && !slices.Contains(o.Tables, t.Table) && !slices.Contains(o.Tables, t.String()):
+	case holdsCredentials(t) && !p.users[t.Name] && !named && (!forClients || keyMayBeCookie(t)):
 		return "it seems to hold login sessions or credentials; if not, name it in init --tables"
-	case holdsDocuments(t) && !slices.Contains(o.Tables, t.Table) && !slices.Contains(o.Tables, t.String()):
+	case holdsDocuments(t) && !named:
 		return "it seems to hold the edits of documents; if not, name it in init --tables"
 	case t.RowSecurity && len(t.Policies) == 0 && !o.Preview:
 		return "it has row-level security and no policy, so no client may read it"
@@ -173,6 +178,14 @@ func (p *Plan) skipReason(t *survey.Table, o Options) string {
 		return err.Error()
 	}
 	return ""
+}
+
+// hasClientPolicy reports whether a policy lets a client role read rows of a table.
+func hasClientPolicy(t *survey.Table) bool {
+	return t.RowSecurity && slices.ContainsFunc(t.Policies, func(p survey.Policy) bool {
+		reads := p.Command == "SELECT" || p.Command == "ALL"
+		return reads && p.Permissive && p.Roles&selectors(t) != 0 && p.Using != "" && p.Using != "false"
+	})
 }
 
 func unusable(name string) bool { return name == "" || !utf8.ValidString(name) }

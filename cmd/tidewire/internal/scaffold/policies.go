@@ -28,13 +28,19 @@ const (
 // says which operations and columns clients have.
 func (p *Plan) importPolicies(entities map[row.Name]string, o Options) {
 	failing := map[row.Name]string{}
+	var policed []*survey.Table
 	for _, e := range p.Entities {
+		if e.Table.RowSecurity {
+			policed = append(policed, e.Table)
+		}
 		for _, f := range o.Plans.Plan(e.Table.String()).Findings {
 			if f.Code == rlsplan.CodeClosed {
 				failing[e.Table.Name] = f.Message
 			}
 		}
 	}
+	advice := adviseFlags(p.db, policed, o.RowSecurity)
+	p.Advice = advice.String()
 	tables, rules := rls.Import(p.db, entities, rls.Options{Settings: o.RowSecurity.Settings, Clock: !p.copies, Failing: failing})
 	if p.copies {
 		p.rules = rules
@@ -47,18 +53,27 @@ func (p *Plan) importPolicies(entities map[row.Name]string, o Options) {
 		if p.copies {
 			e.serveCopy(planned)
 		} else {
-			e.servePlan(planned)
+			e.servePlan(planned, advice)
 		}
 	}
 }
 
 // servePlan reports the plan that the server would choose.
-func (e *Entity) servePlan(planned *rlsplan.Plan) {
+func (e *Entity) servePlan(planned *rlsplan.Plan, advice flagAdvice) {
 	e.Serving, e.Cause = Serving(planned.Kind), planned.Reason
+	failure := slices.IndexFunc(planned.Findings, func(f rlsplan.Finding) bool { return f.Code == rlsplan.CodeClosed })
+	onlyAnonymous := planned.Readers == survey.Anonymous
+	if failure >= 0 && onlyAnonymous { // The policies fail for signed-in users.
+		e.Serving, e.Cause = Closed, planned.Findings[failure].Message
+	}
+	cause := e.Cause
 	for _, f := range planned.Findings {
-		if f.Message == planned.Reason {
+		switch {
+		case f.Message == cause && f.Code == rlsplan.CodeRole && advice.otherRole:
+			e.Cause = "its policies are not for the default role; fix: " + advice.String()
+		case f.Message == cause:
 			e.Cause += "; fix: " + f.Fix
-		} else if planned.Kind != rlsplan.Closed {
+		case e.Serving != Closed:
 			e.Notes = append(e.Notes, f.Message)
 		}
 	}

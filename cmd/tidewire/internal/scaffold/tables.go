@@ -59,6 +59,13 @@ func holdsCredentials(t *survey.Table) bool {
 		strings.HasSuffix(name, "session") && hasColumn(t, expiryName) || name == "session" && onlyLinks(t)
 }
 
+// keyMayBeCookie recognizes a table of login sessions by its columns too. Clients always receive the
+// key, and policies that were written for a backend may show them the sessions of others.
+func keyMayBeCookie(t *survey.Table) bool {
+	isSession := strings.HasSuffix(noun(t), "session")
+	return isSession && (hasColumn(t, expiryName) || hasColumn(t, loginName) || onlyLinks(t))
+}
+
 // onlyLinks reports whether a table has nothing but keys and timestamps.
 func onlyLinks(t *survey.Table) bool {
 	return !slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool {
