@@ -3,6 +3,7 @@ package tidewire
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -31,6 +32,15 @@ func (n *Node) RowSecurityPlans() []live.RowSecurityPlan {
 	return n.queries.RowSecurityPlans()
 }
 
+// RowSecurityWarnings lists the declarations that read or write past PostgreSQL's policies: see
+// [live.Engine.RowSecurityWarnings].
+func (n *Node) RowSecurityWarnings() []live.RowSecurityWarning {
+	if n.queries == nil {
+		return nil
+	}
+	return n.queries.RowSecurityWarnings()
+}
+
 // rowSecurityReport shows the plans as a metric, and their problems as findings.
 type rowSecurityReport struct{ node *Node }
 
@@ -56,6 +66,10 @@ func (r rowSecurityReport) Findings() (found []admin.Finding) {
 				Code: f.Code, Severity: severity, Subject: p.Entity, Message: fmt.Sprintf("Entity %s: %s.", p.Entity, f.Message), Fix: f.Fix,
 			})
 		}
+	}
+	for _, w := range r.node.RowSecurityWarnings() {
+		message := fmt.Sprintf("%s%s %s: %s.", strings.ToUpper(w.Kind[:1]), w.Kind[1:], w.Name, w.Message)
+		found = append(found, admin.Finding{Code: w.Code, Severity: "warning", Subject: w.Name, Message: message, Fix: w.Fix})
 	}
 	return found
 }

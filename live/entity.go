@@ -61,6 +61,10 @@ type Entity struct {
 	// policies into the conditions. Declared writes then run under the role too, and once the
 	// fingerprint differs, the present policies apply as with RowSecurity.
 	ImportedPolicies string
+	// Unfiltered says that the entity and its rules are meant to read and write tables past their
+	// PostgreSQL policies. It then gets no [RowSecurityWarning], and keeps its rows in a query that
+	// also reads an entity with RowSecurity.
+	Unfiltered bool
 }
 
 // entities are guarded by the engine's mu.

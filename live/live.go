@@ -201,6 +201,7 @@ type Engine struct {
 	dependents dependents
 	delegates  delegates
 	checks     checks
+	warnings   warnings
 	outage     outage
 	stats      counters
 }
@@ -249,6 +250,7 @@ func New(o Options) *Engine {
 	e.room.L, e.workers.cond.L = &sync.Mutex{}, &e.workers.mu
 	e.reads.init(e)
 	e.checks.wake, e.probes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
+	e.warnings.wake = make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
 	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows)
@@ -302,6 +304,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	all.Go(func() { e.reads.run(ctx) })
 	all.Go(func() { e.runChecks(ctx) })
 	all.Go(func() { e.policies.Run(ctx) })
+	all.Go(func() { e.runWarnings(ctx) })
 	all.Go(func() { e.runProbes(ctx) })
 	all.Go(func() { e.runLinger(ctx) })
 	all.Go(func() { e.runTicks(ctx) })

@@ -29,6 +29,12 @@ func (e *Engine) Redeclare(from *Engine, unchanged func(query string) bool) (end
 	}
 	e.templates, e.entities, e.names = from.templates, from.entities, from.names
 	e.policies.TakeOver(from.policies)
+	var used []string
+	for _, tp := range e.templates {
+		used = append(used, tp.use.entities...)
+	}
+	e.policies.Retain(used)
+	e.warnings.rouse()
 	return e.endUndeclaredLocked()
 }
 

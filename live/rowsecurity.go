@@ -54,7 +54,12 @@ type RowSecurityFinding struct{ Code, Message, Fix string }
 // RefreshRowSecurity checks the database's catalog, as a running engine does every two seconds.
 // When it returns nil, the policies and grants that were committed before the call apply to writes
 // and to the results that are acquired.
-func (e *Engine) RefreshRowSecurity(ctx context.Context) error { return e.policies.Refresh(ctx) }
+func (e *Engine) RefreshRowSecurity(ctx context.Context) error {
+	if err := e.policies.Refresh(ctx); err != nil {
+		return err
+	}
+	return e.checkDeclarations(ctx)
+}
 
 // RowSecurityPlans returns the plans that are in force, by entity. It does not ask the database, so
 // it lacks the entities that were declared since the last check of the catalog.
@@ -64,6 +69,9 @@ func (e *Engine) RowSecurityPlans() (all []RowSecurityPlan) {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(set.Plans)) {
+		if rlsplan.IsNeed(name) {
+			continue
+		}
 		p := set.Plans[name]
 		plan := RowSecurityPlan{Entity: name, Plan: string(p.Kind), Reason: p.Reason, Interval: p.Interval}
 		for _, f := range p.Findings {
@@ -80,7 +88,7 @@ const defaultInterval = time.Minute
 
 // policyUse is what a query has to do with row-level security. Its windows share it.
 type policyUse struct {
-	entities   []string    // with row-level security, that it reads; guarded by the engine's mu
+	entities   []string    // the names of the plans that it uses; guarded by the engine's mu
 	periodic   atomic.Bool // it is reread at an interval
 	unfollowed atomic.Bool // its policies read a table that the feed lacks
 }
@@ -108,8 +116,10 @@ var errPolicies = errors.New("under the present row-level security")
 // secured is how row-level security applies to one template.
 type secured struct {
 	view     secure.View
-	entities []string         // those that the template reads
-	declared []rlsplan.Entity // all, so that the catalog has none without its policies
+	entities []string // the names of the plans that the template uses
+	reads    *footprint
+	// bypassed is why the template's statement must not run, or nil.
+	bypassed error
 	// depends has the tables that the policies read, if the query runs as the role.
 	depends []watchedTable
 	// unfollowed are those of them that the feed cannot deliver.
@@ -120,7 +130,12 @@ type secured struct {
 // secure limits a template's definition and catalog by the policies of the entities that it reads.
 // The error is temporary.
 func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *resolved) error {
-	entities := e.securedEntities(tp, table, r.Catalog)
+	if len(e.policies.Entities()) == 0 && !tp.def.RowSecurity {
+		return nil
+	}
+	reads := e.footprintOf(tp, table, r.Catalog)
+	tp.invalid.Store(reads.invalid)
+	entities := reads.planNames()
 	if len(entities) == 0 {
 		return nil
 	}
@@ -129,16 +144,17 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 	e.mu.Lock()
 	tp.use.entities = slices.Compact(slices.Sorted(slices.Values(slices.Concat(tp.use.entities, entities))))
 	e.mu.Unlock()
-	set, err := e.policies.Plans(ctx)
+	set, err := e.policies.PlansWith(ctx, reads.needs)
 	if err != nil {
 		return err
 	}
-	s := &secured{view: secure.View{Set: set, Roles: rlsplan.RoleOf(tp.anonymous)}, entities: entities, declared: e.policies.Entities()}
+	s := &secured{view: secure.View{Set: set, Roles: rlsplan.RoleOf(tp.anonymous)}, entities: entities, reads: reads}
 	s.view.AsRole = slices.ContainsFunc(entities, s.view.Evaluates)
 	declared := r.Catalog
 	r.def, r.Catalog = s.apply(tp, declared)
 	if !s.view.AsRole {
-		// Translations that compile one by one may exceed the compiler's bounds together.
+		// Translations that compile one by one may exceed the compiler's bounds together. A
+		// statement may also name a table with its schema, which only PostgreSQL can filter.
 		if _, err := query.CompileWith(r.def, table, r.Catalog); err != nil {
 			s.view.AsRole = true
 			r.def, r.Catalog = s.apply(tp, declared)
@@ -155,34 +171,22 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 	return nil
 }
 
-// securedEntities returns the entities with row-level security that a template reads. If it does
-// not compile without their policies, it does not with them.
-func (e *Engine) securedEntities(tp *template, table *row.Table, catalog query.Catalog) (entities []string) {
-	declared := e.policies.Entities()
-	if len(declared) == 0 {
-		return nil
-	}
-	note := func(name string) {
-		if !slices.Contains(entities, name) && slices.ContainsFunc(declared, func(en rlsplan.Entity) bool { return en.Name == name }) {
-			entities = append(entities, name)
-		}
-	}
-	note(tp.def.Entity)
-	plans.Of(&catalog).Uses = note
-	_, err := query.CompileWith(tp.def, table, catalog)
-	tp.invalid.Store(err != nil)
-	if err != nil { // the compiler may have stopped before it came to some
-		for _, en := range declared {
-			note(en.Name)
-		}
-	}
-	return entities
-}
-
 func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition, query.Catalog) {
-	def, catalog := tp.def, s.view.Catalog(declared, s.declared)
-	if slices.Contains(s.entities, def.Entity) {
-		def = s.view.Definition(def)
+	if tp.def.RowSecurity {
+		return tp.def, s.applyToStatement(tp, declared)
+	}
+	// The catalog limits all secured entities, so that it has none without its policies.
+	def, catalog := tp.def, s.view.Catalog(declared, s.reads.declared)
+	if own, found := ownRead(def); found && s.reads.limits(own) {
+		def = s.view.Definition(def, rlsplan.TableNeed(own.Table).Name)
+	} else if s.reads.isSecured(def.Entity) {
+		def = s.view.Definition(def, def.Entity)
+	}
+	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit {
+		if !s.reads.limits(read) {
+			return plans.Limit{}
+		}
+		return s.view.Limit(rlsplan.TableNeed(read.Table).Name)
 	}
 	plans.Of(&catalog).WholeRows = tp.policy != nil
 	hasClock := func(entity string) bool { return s.view.Set.Plan(entity).Clock }
@@ -190,6 +194,21 @@ func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition,
 		def.Every = defaultInterval
 	}
 	return def, catalog
+}
+
+// applyToStatement returns the catalog of a sql query with row_security. PostgreSQL applies all
+// policies, so the entities keep only their own rules.
+func (s *secured) applyToStatement(tp *template, declared query.Catalog) query.Catalog {
+	if len(s.reads.needs) == 0 { // the statement does not compile
+		return declared
+	}
+	plan := s.reads.needs[0].Name
+	if !tp.def.Unfiltered {
+		s.bypassed = checkCalled(s.view.Set.Plan(plan).Called, declared.Entities)
+	}
+	plans.Of(&declared).Role = s.view.Set.RoleName(s.view.Roles)
+	plans.Of(&declared).StatementClosed = !s.view.Evaluates(plan)
+	return declared
 }
 
 // describeDependencies adds the tables that PostgreSQL's evaluation reads to the feed.
@@ -217,9 +236,14 @@ func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, erro
 // finish completes a query that was compiled with the policies. It returns nil unless the query
 // runs as the role.
 func (s *secured) finish(q *query.Query) (*delegation, error) {
+	if s.bypassed != nil {
+		return nil, s.bypassed
+	}
 	q.Definition.Every = rereadInterval(q.Definition.Every, s.periodic, len(s.unfollowed) > 0)
 	for _, entity := range s.entities {
-		q.RowSecurity = append(q.RowSecurity, s.describe(entity))
+		if unpoliced := rlsplan.IsNeed(entity) && s.view.Set.Plan(entity).Kind == rlsplan.Copied; !unpoliced {
+			q.RowSecurity = append(q.RowSecurity, s.describe(entity))
+		}
 	}
 	if !slices.ContainsFunc(s.entities, s.view.Evaluates) {
 		return nil, nil
@@ -244,7 +268,7 @@ func (s *secured) describe(entity string) string {
 	case s.view.AsRole:
 		how = "evaluated by PostgreSQL, because the query as a whole cannot use translations"
 	}
-	return fmt.Sprintf("row security of entity %q: %s", entity, how)
+	return "row security of " + rlsplan.Subject(entity) + ": " + how
 }
 
 // policiesChanged replaces the queries that read entities whose plans have changed, as a reload
@@ -254,6 +278,7 @@ func (e *Engine) policiesChanged(entities []string) {
 		e.replaceReadersOf(entities)()
 	}
 	e.delegates.rereadAll()
+	e.warnings.rouse()
 }
 
 func (e *Engine) replaceReadersOf(entities []string) (end func()) {

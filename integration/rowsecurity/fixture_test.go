@@ -109,6 +109,7 @@ func run(conn *pgconn.PgConn, sql string) (value string, changed int64, err erro
 type declarations struct {
 	options  tidewire.RowSecurity
 	entities []tidewire.Entity
+	sets     []query.Set
 	queries  []tidewire.Query
 	writes   map[string]tidewire.Write
 	channels map[string]*tidewire.RowGuard // by pattern
@@ -169,6 +170,9 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: id, Claims: claims}}, err
 		},
 	}))
+	for _, set := range decl.sets {
+		check(n.Set(set))
+	}
 	for _, e := range decl.entities {
 		check(n.Entity(e))
 	}

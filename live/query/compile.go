@@ -162,6 +162,8 @@ type compiler struct {
 	depth     int      // of subqueries
 	tests     int
 	negations int // the NOT EXISTS, NOT IN, scalar subqueries and sets around the current text
+	// entityRules counts the rules of entities around the current text.
+	entityRules int
 
 	// For the query of an include.
 	root             *Query

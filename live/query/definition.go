@@ -83,8 +83,12 @@ type Definition struct {
 	Watch map[string]string
 	// Entities chooses the entity for tables of SQL that have several.
 	Entities []string
-	// Unfiltered allows SQL to bypass entities, through functions or schema-qualified names.
+	// Unfiltered allows SQL to bypass entities, through functions or schema-qualified names. In any
+	// query, it keeps the policies of tables without a row-security entity from being applied.
 	Unfiltered bool
+	// RowSecurity runs SQL under the PostgreSQL role and the settings of the actor, so it may read
+	// views and call functions. Outside an engine such a query selects no rows.
+	RowSecurity bool
 
 	window  Window
 	excerpt *excerpt
@@ -218,8 +222,12 @@ func (c *compiler) compile() error {
 	switch {
 	case def.Name == "" || len(def.Name) > 256:
 		return errors.New("a name has 1 to 256 bytes")
-	case def.SQL == "" && (def.Unfiltered || len(def.Key)+len(def.Watch)+len(def.Entities) > 0):
-		return errors.New("key, watch, entities and unfiltered need sql")
+	case def.SQL == "" && len(def.Key)+len(def.Watch)+len(def.Entities) > 0:
+		return errors.New("key, watch and entities need sql")
+	case def.SQL == "" && def.RowSecurity:
+		return errors.New("only a sql query has row_security: set it on the entity")
+	case def.RowSecurity && t.Engine != row.PostgreSQL:
+		return errors.New("row security needs a PostgreSQL database")
 	case len(t.Key) == 0 && !def.Derived():
 		return fmt.Errorf("table %s has no primary key", t.Name)
 	case def.Limit < 0 || def.Limit > MaxLimit:

@@ -76,7 +76,8 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 	root.allNested = append(root.allNested, n)
 	var column string
 	n.Kind, n.Entity, column = inc.Target()
-	entity, known := c.entity(n.Entity)
+	c.part = n.Kind
+	entity, known := c.limitedEntity(n.Entity)
 	switch {
 	case n.Index == maxIncludes || c.level == maxIncludeDepth:
 		return nil, fmt.Errorf("a query has at most %d includes, on %d levels", maxIncludes, maxIncludeDepth)
@@ -91,7 +92,6 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 	case n.Kind != "many" && inc.Limit != 0, n.Aggregate() && (inc.Order != "" || inc.Columns != nil || len(inc.Include) > 0):
 		return nil, errors.New("limit is for many, and order, columns and include are for one and many")
 	}
-	c.part = n.Kind
 	table := c.table(entity.From, false, 0)
 	def := Definition{Name: root.Definition.Name, Entity: n.Entity, Where: inc.Where, EntityVisible: entity.Visible, Order: inc.Order, Limit: inc.Limit, Every: root.Definition.Every}
 	if err := cmp.Or(n.show(&def, entity, table, inc.Columns, column), c.relate(n, inc, table)); err != nil {

@@ -21,8 +21,14 @@ type tableRead struct {
 	table   *row.Table
 	columns []int
 	watch   string
-	entity  string // that shadows it
-	direct  bool   // it is read without a shadow, or besides it
+	// label names the entity or the policies that shadow it, with rule. It is empty without a
+	// shadow.
+	label  string
+	rule   Visibility
+	entity string // of the label, if the entity itself hides something
+	direct bool   // it is read without a shadow, or besides it
+	// evaluated means that it needs no shadow, because the statement runs under the role.
+	evaluated bool
 }
 
 // applyEntities writes the statement with its shadows, watches its tables, and returns its columns.
@@ -37,7 +43,7 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	}
 	var filters, shadows, stubs [][]any
 	for _, r := range reads {
-		if r.entity != "" {
+		if r.label != "" {
 			filter, shadow, stub := s.shadow(r)
 			filters, shadows, stubs = append(filters, filter), append(shadows, shadow), append(stubs, stub)
 		}
@@ -54,14 +60,30 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	}
 	for _, r := range reads {
 		bypassed := slices.ContainsFunc(rest.Relations, func(o sqlinfo.Relation) bool { return o.Name == r.table.Name })
-		if bypassed && r.entity != "" && !s.spec.Unfiltered {
-			return nil, fmt.Errorf("%s is read around entity %q: name tables and views without their schema, or set unfiltered: true", r.table.Name, r.entity)
+		if bypassed && r.label != "" && !s.spec.Unfiltered {
+			return nil, s.bypassError(r)
 		}
 		if r.direct || bypassed {
-			s.watchTable(s.sourceOf(r.table, r.columns), r.watch)
+			src := s.sourceOf(r.table, r.columns)
+			src.evaluated = r.evaluated
+			s.watchTable(src, r.watch)
 		}
 	}
+	if slices.ContainsFunc(reads, func(r *tableRead) bool { return r.evaluated }) {
+		s.requireRole(rest.Columns)
+	}
 	return rest.Columns, nil
+}
+
+func (s *statement) bypassError(r *tableRead) error {
+	switch {
+	case r.entity == "":
+		return fmt.Errorf("%s is read around its policies: name tables and views without their schema, or set row_security: true", r.table.Name)
+	case s.asRole:
+		return fmt.Errorf("entity %q hides rows or columns of %s, and cannot apply within a view or to a name with a schema: "+
+			"read the table itself, or set unfiltered: true so that only its policies apply", r.entity, r.table.Name)
+	}
+	return fmt.Errorf("%s is read around entity %q: name tables and views without their schema, or set unfiltered: true", r.table.Name, r.entity)
 }
 
 func withCTEs(ctes [][]any, body []any) (sql []any) {
@@ -85,24 +107,29 @@ func (s *statement) tableReads() (reads []*tableRead, err error) {
 		if rel.Schema == "pg_catalog" || rel.Schema == "information_schema" {
 			return nil, fmt.Errorf("%s is a system catalog, which cannot be replicated", rel.Name)
 		}
+		if s.asRole && !s.compiledHere(rel) {
+			continue
+		}
 		r := &tableRead{table: s.describe(rel.Name)}
 		r.columns = columnsRead(r.table, rel)
-		if r.entity, err = s.entityOf(r); err != nil {
+		if err := s.chooseShadow(r); err != nil {
 			return nil, err
 		}
-		r.direct, reads = r.entity == "", append(reads, r)
+		r.direct = r.label == ""
+		reads = append(reads, r)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.spec.Watch)) {
 		i := slices.IndexFunc(reads, func(r *tableRead) bool {
 			return namesTable(name, r.table) || namesTable(s.catalog.Schema+"."+name, r.table)
 		})
-		if i < 0 && s.info.Opaque == "" {
+		opaque := s.info.Opaque != "" && !s.asRole // under the role, the engine follows the functions
+		if i < 0 && !opaque {
 			return nil, fmt.Errorf("watch: the statement does not read a table %s", name)
 		} else if i < 0 {
 			i, reads = len(reads), append(reads, &tableRead{table: s.describe(row.ParseName(s.q.Table.Engine, name))})
 		}
 		r := reads[i]
-		if r.watch = s.spec.Watch[name]; s.info.Opaque != "" {
+		if r.watch = s.spec.Watch[name]; opaque {
 			r.direct, r.columns = true, columnsRead(r.table, sqlinfo.Relation{Whole: true})
 		}
 	}
@@ -133,25 +160,56 @@ func namesTable(text string, t *row.Table) bool {
 	return name == t.Name || t.Engine == row.SQLite && strings.EqualFold(name.Table, t.Table)
 }
 
-// entityOf returns the entity that has to shadow a table, if any.
-func (s *statement) entityOf(r *tableRead) (string, error) {
-	over := slices.DeleteFunc(slices.Sorted(maps.Keys(s.catalog.Entities)), func(name string) bool { return !namesTable(s.catalog.Entities[name].From, r.table) })
-	if len(over) == 0 || !s.shadowed {
+// chooseShadow decides whether an entity or the policies of a table have to shadow it.
+func (s *statement) chooseShadow(r *tableRead) error {
+	if !s.shadowed {
+		return nil
+	}
+	name, err := s.entityOf(r.table)
+	if err != nil {
+		return err
+	}
+	var entity Visibility
+	if name != "" {
+		entity, _ = s.entity(name)
+	}
+	if entity.Policy {
+		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)
+	}
+	limit := s.limitOf(r.table.Identity(), name)
+	r.rule = entity.limitedBy(limit)
+	switch {
+	case s.hides(entity, r):
+		r.label, r.entity = "entity "+name, name
+	case limit.ByDatabase:
+		r.evaluated = true
+	case s.hides(r.rule, r):
+		r.label = policiesLabel(r.table)
+	}
+	return nil
+}
+
+// hides reports whether a rule keeps rows or columns from a read.
+func (s *statement) hides(rule Visibility, r *tableRead) bool {
+	allShown := len(r.shown(rule)) == len(r.columns)
+	// A statement that reads all columns may have a *, which would also take those added later.
+	// Under the role that is accepted, or no view could read them all. The query is then compiled
+	// again.
+	fixed := len(r.columns) < len(r.table.Columns) || s.asRole
+	safe := rule.Columns == nil && len(rule.Hide) == 0 || fixed && allShown
+	return !safe || strings.TrimSpace(rule.Visible) != ""
+}
+
+// entityOf returns the entity over a table, if any.
+func (s *statement) entityOf(t *row.Table) (string, error) {
+	over := slices.DeleteFunc(slices.Sorted(maps.Keys(s.catalog.Entities)), func(name string) bool { return !namesTable(s.catalog.Entities[name].From, t) })
+	if len(over) == 0 {
 		return "", nil
 	}
 	if all := strings.Join(over, ", "); len(over) > 1 {
 		if over = slices.DeleteFunc(over, func(name string) bool { return !slices.Contains(s.spec.Entities, name) }); len(over) != 1 {
-			return "", fmt.Errorf("table %s has the entities %s: name one of them in entities", r.table.Name, all)
+			return "", fmt.Errorf("table %s has the entities %s: name one of them in entities", t.Name, all)
 		}
-	}
-	e, _ := s.entity(over[0])
-	if e.Policy {
-		return "", fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", over[0])
-	}
-	// A statement that reads all columns may have a *, which would also take those added later.
-	safe := e.Columns == nil && len(e.Hide) == 0 || len(r.columns) < len(r.table.Columns) && len(r.shown(e)) == len(r.columns)
-	if safe && strings.TrimSpace(e.Visible) == "" {
-		return "", nil
 	}
 	return over[0], nil
 }
@@ -165,7 +223,10 @@ func (r *tableRead) shown(e Visibility) []int {
 // its schema loses it, unless that would be ambiguous.
 func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 	replaced := slices.DeleteFunc(slices.Clone(s.info.Relations), func(rel sqlinfo.Relation) bool {
-		return rel.View == "" && !slices.ContainsFunc(reads, func(r *tableRead) bool { return r.table.Name == rel.Name && r.entity != "" })
+		if rel.View != "" {
+			return s.asRole // a view keeps the rights that it was created with
+		}
+		return !slices.ContainsFunc(reads, func(r *tableRead) bool { return r.table.Name == rel.Name && r.label != "" })
 	})
 	unqualify := func(text sqlText) sqlText {
 		for _, rel := range replaced {
@@ -196,15 +257,12 @@ func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 // shadow returns three CTEs: an entity's rows, their alias as the table, and constants in its
 // place.
 func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
-	e := s.catalog.Entities[r.entity]
-	columns := r.shown(e)
+	columns := r.shown(r.rule)
 	src, visible := s.sourceOf(r.table, columns), conjunction(nil)
-	if label := "entity " + r.entity; slices.Contains(s.expanding, label) {
-		s.fail(0, "%s depends on itself: give the set unfiltered: true, so that it reads the whole table", label)
-	} else if strings.TrimSpace(e.Visible) != "" {
-		in := scopeOf(src)
-		in.args = map[string]operand{}
-		visible = s.expand(label, e.Visible, in, false, 0)
+	if slices.Contains(s.expanding, r.label) {
+		s.fail(0, "%s depends on itself: give the set unfiltered: true, so that it reads the whole table", r.label)
+	} else if rule := s.entityRule(r.label, r.rule.Visible, src, 0); rule != nil {
+		visible = rule
 		if len(s.expanding) == 0 { // not inside a set, whose rows the result does not show
 			s.q.accessRules = append(s.q.accessRules, accessRule{src, visible})
 		}

@@ -16,6 +16,7 @@ type statement struct {
 	*compiler
 	spec     Set
 	shadowed bool // entities replace their tables
+	asRole   bool // see [Definition.RowSecurity]
 	text     sqlText
 	params   []*sqlParam
 	info     *sqlinfo.Select // of the text as written
@@ -35,6 +36,7 @@ type sqlParam struct {
 func (c *compiler) statement(spec Set, shadowed bool) (_ *derived, _ []row.Column, err error) {
 	defer catch(&err)
 	s := &statement{compiler: c, spec: spec, shadowed: shadowed, out: &derived{owner: c.q}}
+	s.asRole = c.q.Definition.RowSecurity && len(c.expanding) == 0 // a set in a rule is not the query's SQL
 	if s.text, err = lexStatement(spec.SQL, c.q.Table.Engine); err != nil {
 		return nil, nil, err
 	}
@@ -52,6 +54,10 @@ func (c *compiler) statement(spec Set, shadowed bool) (_ *derived, _ []row.Colum
 		return nil, nil, err
 	}
 	s.bindParams()
+	if s.asRole {
+		s.reportToEngine()
+		s.requireRole(columns)
+	}
 	c.q.audited = c.q.audited || len(spec.Watch) > 0
 	return s.out, s.typed(columns), nil
 }
@@ -127,6 +133,8 @@ func (s *statement) checkFunctions() error {
 		s.noteClockLiteral()
 	}
 	switch info := s.info; {
+	case s.asRole:
+		return s.checkRoleFunctions()
 	case info.Volatile != "":
 		return fmt.Errorf("%s is volatile: a live result may depend only on tables and parameters", info.Volatile)
 	case info.Clock != "" && s.q.Definition.Every == 0:

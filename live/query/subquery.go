@@ -55,7 +55,7 @@ func (c *compiler) subquery(s *selection, wanted bool) (*subquery, operand) {
 	return sub, result
 }
 
-// from adds a table to the scope, and returns the rule of its entity, or nil.
+// from adds a table to the scope, and returns the rule of its entity or its limit, or nil.
 func (c *compiler) from(item fromItem) *node {
 	name, pos := item.name.text, item.name.pos
 	if len(c.q.sources) > maxSources {
@@ -65,6 +65,9 @@ func (c *compiler) from(item fromItem) *node {
 		c.fail(pos, "%s is named twice: give it an alias", item.alias)
 	}
 	entity, known := c.entity(name)
+	if item.visible {
+		entity, known = c.limitedEntity(name)
+	}
 	switch {
 	case item.visible && !known:
 		c.fail(pos, "there is no entity %q", name)
@@ -80,12 +83,10 @@ func (c *compiler) from(item fromItem) *node {
 	s := c.q.addSource(c.table(name, item.name.kind == tokWord && !item.visible, pos))
 	s.negated = c.negations > 0
 	c.scope.aliases, c.scope.sources = append(c.scope.aliases, item.alias.text), append(c.scope.sources, s)
-	if item.visible && strings.TrimSpace(entity.Visible) != "" {
-		in := scopeOf(s)
-		in.args = map[string]operand{}
-		return c.expand("entity "+item.name.text, entity.Visible, in, false, pos)
+	if item.visible {
+		return c.entityRule("entity "+item.name.text, entity.Visible, s, pos)
 	}
-	return nil
+	return c.entityRule(policiesLabel(s.table), c.limitOf(s.table.Identity(), "").Condition, s, pos)
 }
 
 // selected resolves the result of a subquery. SQL would also accept a column of the outer table,

@@ -69,7 +69,7 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 	toParent := Link{Child: junctionColumn(table, m[2]), Parent: n.junctionLink.Parent}
 	toRelated := junctionColumn(table, m[3])
 	rows := &Nested{Name: n.Name, Kind: "many", Links: []Link{toParent}, parent: n.parent}
-	if entity, visible := junctionEntity(n.junctionFrom); visible && strings.TrimSpace(c.catalog.Entities[entity].Visible) != "" {
+	if strings.TrimSpace(c.junctionRule(n.junctionFrom, table)) != "" {
 		return nil
 	}
 	decidable := comparesAlike(table.Columns[toParent.Child].Type, parent.Columns[toParent.Parent].Type) &&
@@ -91,16 +91,22 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 // junctionFrom returns how the join names its junction. An entity whose rule says no more than that
 // the parent is visible is replaced by its table, so that the join does not read the actor.
 func (c *compiler) junctionFrom(n *Nested, from string, table *row.Table, toParent Link) string {
-	entity, visible := junctionEntity(from)
-	if visible {
-		c.entity(entity) // its policies may keep it from being replaced
-	}
+	_, visible := junctionEntity(from)
 	name, ok := qualified(table)
 	rows := Nested{Links: []Link{toParent}, parent: n.parent}
-	if !visible || !ok || !rows.inherits(c.catalog.Entities[entity].Visible, table) {
+	if !visible || !ok || !rows.inherits(c.junctionRule(from, table), table) {
 		return from
 	}
 	return name
+}
+
+// junctionRule returns the condition on the rows of a junction, which may be empty.
+func (c *compiler) junctionRule(from string, table *row.Table) string {
+	if name, visible := junctionEntity(from); visible {
+		entity, _ := c.limitedEntity(name)
+		return entity.Visible
+	}
+	return c.limitOf(table.Identity(), "").Condition
 }
 
 // comparesAlike reports whether memory can decide the equality of two columns by their values.

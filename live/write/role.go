@@ -41,6 +41,17 @@ func (w *Write) watcher(ctx context.Context) *secure.Watcher {
 	return w.policies.Load()
 }
 
+// noteOwnRole tells the engine of statements that run as Tidewire, so that it can warn of the
+// policies that they get past.
+func (w *Write) noteOwnRole() {
+	if w.def.SQL == nil || w.def.RowSecurity || w.def.Unfiltered {
+		return
+	}
+	if watcher := w.watcher(context.Background()); watcher != nil {
+		watcher.NoteWrite(w.name, w.def.SQL)
+	}
+}
+
 // policyPlans returns the present plans, or nil if no entity has row-level security.
 func (w *Write) policyPlans(ctx context.Context) (*rlsplan.Set, error) {
 	watcher := w.watcher(ctx)

@@ -90,6 +90,9 @@ type Definition struct {
 	WithholdRows bool
 	// RowSecurity runs SQL under the role and the settings of the actor: see [live.RowSecurity].
 	RowSecurity bool
+	// Unfiltered says that SQL is meant to get past PostgreSQL's policies. It only removes the
+	// [live.RowSecurityWarning].
+	Unfiltered bool
 }
 
 // Tx is what a write needs of a transaction, beside its key.
@@ -148,6 +151,10 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		return refuse("only a sql mutation can withhold its rows")
 	case def.RowSecurity && def.SQL == nil:
 		return refuse("only a sql mutation has row_security: set it on the entity")
+	case def.Unfiltered && def.SQL == nil:
+		return refuse("only a sql mutation can be unfiltered: set it on the entity")
+	case def.Unfiltered && def.RowSecurity:
+		return refuse("it has either row_security or unfiltered")
 	case def.RowSecurity && db.Engine() != row.PostgreSQL:
 		return refuse("row security needs a PostgreSQL database")
 	case def.SQL != nil && def.Entity != "":

@@ -170,6 +170,11 @@ func (qs *Queries) Declared() []live.QueryInfo { return qs.engine.Queries() }
 // RowSecurityPlans is [live.Engine.RowSecurityPlans].
 func (qs *Queries) RowSecurityPlans() []live.RowSecurityPlan { return qs.engine.RowSecurityPlans() }
 
+// RowSecurityWarnings is [live.Engine.RowSecurityWarnings].
+func (qs *Queries) RowSecurityWarnings() []live.RowSecurityWarning {
+	return qs.engine.RowSecurityWarnings()
+}
+
 // RefreshRowSecurity is [live.Engine.RefreshRowSecurity].
 func (qs *Queries) RefreshRowSecurity(ctx context.Context) error {
 	return qs.engine.RefreshRowSecurity(ctx)

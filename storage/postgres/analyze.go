@@ -178,11 +178,19 @@ func (a *analysis) functions(ctx context.Context) error {
 	for _, m := range calledFunction.FindAllStringSubmatch(a.trees, -1) {
 		oids += "," + m[1]
 	}
-	rows, err := script(ctx, a.conn, `SELECT proname, pronargs, provolatile, oid < 16384 FROM pg_proc WHERE provolatile <> 'i' AND oid IN (
+	rows, err := script(ctx, a.conn, `SELECT proname, pronargs, provolatile, oid < 16384,
+		(SELECT nspname FROM pg_namespace WHERE oid = pronamespace) FROM pg_proc WHERE provolatile <> 'i' AND oid IN (
 		SELECT unnest('{`+oids+`}'::oid[]) UNION
 		SELECT unnest(ARRAY[aggtransfn, aggfinalfn, aggcombinefn, aggmtransfn, aggminvtransfn, aggmfinalfn]::oid[]) FROM pg_aggregate WHERE aggfnoid::oid IN (`+oids+`)) ORDER BY 1`)
 	for _, r := range rows {
-		switch name, builtin := r[0], r[3] == "t"; {
+		name, builtin := r[0], r[3] == "t"
+		if !builtin {
+			a.Functions = append(a.Functions, row.Name{Schema: r[4], Table: name})
+		}
+		switch {
+		case r[2] == "v" && builtin:
+			a.Volatile = name + "()"
+			a.Unrepeatable = a.Volatile
 		case r[2] == "v":
 			a.Volatile = name + "()"
 		case !builtin || readingFunction.MatchString(name):
@@ -196,6 +204,7 @@ func (a *analysis) functions(ctx context.Context) error {
 	}
 	if strings.Contains(a.trees, ":hasForUpdate true") {
 		a.Volatile = "a locking clause"
+		a.Unrepeatable = a.Volatile
 	}
 	return err
 }

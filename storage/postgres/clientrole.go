@@ -61,6 +61,15 @@ func (c policyCatalog) Version(ctx context.Context) (string, error) {
 	return rows[0][0], nil
 }
 
+// HasPolicies implements [sqlrole.Catalog].
+func (c policyCatalog) HasPolicies(ctx context.Context) (bool, error) {
+	rows, err := c.d.query(ctx, "SELECT EXISTS (SELECT FROM pg_policy)")
+	if err != nil {
+		return false, fmt.Errorf("postgres: catalog: %w", err)
+	}
+	return rows[0][0] == "t", nil
+}
+
 // Survey implements [sqlrole.Catalog].
 func (c policyCatalog) Survey(ctx context.Context, role, anonymousRole string) (*survey.Database, error) {
 	return c.d.survey(ctx, role, anonymousRole, func(int, int) {})

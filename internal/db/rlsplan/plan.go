@@ -83,6 +83,8 @@ type Reads struct {
 	Clock bool
 	// Depends are the tables that the policies read.
 	Depends []Dependency
+	// Called are the tables that the functions of a statement read, with all such columns.
+	Called []Dependency
 	// Interval is what the policies depend on that no change announces, or empty.
 	Interval string
 	// Unfollowed are those of Depends that the change feed lacks. See [UnfollowedInterval].
@@ -108,6 +110,7 @@ const (
 	CodeDisabled = "ROW_SECURITY_DISABLED"
 	CodeImported = "ROW_SECURITY_IMPORTED"
 	CodeOutdated = "ROW_SECURITY_OUTDATED"
+	CodeBypassed = "ROW_SECURITY_BYPASSED"
 )
 
 // Set is the plans of all entities for one state of the catalog. It is immutable.
@@ -126,6 +129,8 @@ type Set struct {
 	Outdated bool
 	// FoldsCaller means that a cached plan of a function may hold a value of another actor.
 	FoldsCaller bool
+
+	planner *planner // for [Set.Extend]
 }
 
 // Prefix keeps the names that translation makes apart from those of the configuration.

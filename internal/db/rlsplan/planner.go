@@ -18,6 +18,7 @@ type Request struct {
 	Catalog  sqlrole.Catalog
 	Config   sqlrole.Config // as it was given
 	Entities []Entity
+	Needs    []Need
 	// Observed has, by entity, the tables that reads have locked although no name led to them.
 	Observed map[string][]row.Name
 	// AssumePublished plans as if all tables were in the publication, which may not be set up yet.
@@ -57,7 +58,8 @@ func Make(ctx context.Context, req Request) (*Set, error) {
 			return nil, err
 		}
 	}
-	return pl.set, nil
+	pl.set.planner = pl
+	return pl.set, pl.planNeeds(req.Needs)
 }
 
 func newPlanner(ctx context.Context, req Request) (*planner, error) {

@@ -15,6 +15,8 @@ import (
 type reach struct {
 	db      *survey.Database
 	visited map[visit]bool
+	// withoutPolicies leaves out what policies read, and writes adds the tables that are written.
+	withoutPolicies, writes bool
 
 	tables   []*survey.Table
 	whole    map[*survey.Table]bool // tables of which any column may be read
@@ -61,7 +63,7 @@ func (r *reach) first(object any, in scope) bool {
 
 // readPolicies follows the policies that decide which rows of a table are read.
 func (r *reach) readPolicies(t *survey.Table, in scope) {
-	if !t.RowSecurity || slices.Contains(t.Bypass, in.definer) || !r.first(&t.Policies, in) {
+	if r.withoutPolicies || !t.RowSecurity || slices.Contains(t.Bypass, in.definer) || !r.first(&t.Policies, in) {
 		return
 	}
 	r.policed = append(r.policed, t)
@@ -130,6 +132,7 @@ var (
 	userKeywords   = strings.Fields("current_user current_role session_user pg_has_role has_table_privilege has_column_privilege")
 	queryFunctions = strings.Fields("query_to_xml table_to_xml dblink")
 	beforeTable    = strings.Fields("from join only table , (")
+	beforeWritten  = strings.Fields("into update using truncate")
 )
 
 // text is the tokens of some SQL, without comments.
@@ -190,9 +193,10 @@ func (r *reach) follow(sql string, in scope) {
 		case called && name == "current_setting":
 			r.noteSetting(s, i+2, in)
 		}
-		if called {
+		written := r.writes && slices.ContainsFunc(beforeWritten, s.at(start-1).Is)
+		if called && !written { // a written table may be followed by its columns
 			r.call(schema, name, in)
-		} else if !s.at(i+1).Is(".") && slices.ContainsFunc(beforeTable, s.at(start-1).Is) {
+		} else if !s.at(i+1).Is(".") && (written || slices.ContainsFunc(beforeTable, s.at(start-1).Is)) {
 			for _, table := range r.find(schema, name, in) {
 				r.whole[table] = r.whole[table] || s.readsWholeRow(i, table)
 				r.table(table, in)

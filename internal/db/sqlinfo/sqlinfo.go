@@ -33,6 +33,22 @@ type Select struct {
 	// Each of these names one offender, or is empty. Volatile may give another result each time,
 	// Clock reads the time, and Opaque may read tables that Relations lacks.
 	Volatile, Clock, Opaque string
+	// Unrepeatable is like Volatile, but never names a function of the application.
+	Unrepeatable string
+	// Functions are those of the application that it calls, unless they are immutable.
+	Functions []row.Name
+}
+
+// RoleStatement describes a SELECT that runs under the role of the actor.
+type RoleStatement struct {
+	// Trial is the statement with NULL for its parameters, and without rows.
+	Trial string
+	// Watched are the tables whose changes the compiled query follows itself, and Unwatched the
+	// rest.
+	Watched   []row.Name
+	Unwatched []Relation
+	Functions []row.Name
+	Clock     string // as in [Select]
 }
 
 // Relation is a table or a view.

@@ -19,6 +19,8 @@ type Catalog interface {
 	// Version returns a text that changes with policies, grants, roles, functions, views, triggers
 	// and columns, and when another role publishes a table. It waits for no lock.
 	Version(ctx context.Context) (string, error)
+	// HasPolicies reports whether any table has a policy.
+	HasPolicies(ctx context.Context) (bool, error)
 	// Survey describes the database for two client roles.
 	Survey(ctx context.Context, role, anonymousRole string) (*survey.Database, error)
 	// Try runs a statement under an identity, in a read-only transaction. It returns nil if that

@@ -32,6 +32,8 @@ type Query[Q any] struct {
 	Split func() *Split[Q]
 	// Sources returns the stored tables that the query's own statement reads.
 	Sources func() []Source
+	// WholeAsRole means that the statement runs under the role, whatever its sources are.
+	WholeAsRole bool
 }
 
 // Split divides a query whose inputs pin every column that some of its rules read. Those rules are

@@ -3,6 +3,7 @@ package plans
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -28,6 +29,13 @@ type Catalog struct {
 	Granted map[string][]string
 	// Uses, if not nil, is called with each entity that a subquery, an include or sql reads.
 	Uses func(entity string)
+	// Limit, if not nil, is asked about each table that a query reads outside the rules of
+	// entities.
+	Limit func(Read) Limit
+	// Statement, if not nil, is told of a statement that has to run under the role.
+	Statement func(sqlinfo.RoleStatement)
+	// StatementClosed means that the role may not run that statement.
+	StatementClosed bool
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
 }
@@ -48,5 +56,5 @@ type Source struct {
 
 // AsRole reports whether the query's own statement has to run under the role of the actor.
 func (q *Query[Q]) AsRole() bool {
-	return q.Sources != nil && slices.ContainsFunc(q.Sources(), func(s Source) bool { return s.Evaluated })
+	return q.WholeAsRole || q.Sources != nil && slices.ContainsFunc(q.Sources(), func(s Source) bool { return s.Evaluated })
 }

@@ -3,7 +3,6 @@ package secure
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -41,41 +40,27 @@ func (v View) condition(entity string) string {
 	case readers == 0:
 		return "FALSE"
 	case v.Evaluates(entity) && p.Kind == rlsplan.Evaluated:
-		return both(evaluated, p.Condition)
+		return plans.Both(evaluated, p.Condition)
 	case v.Evaluates(entity):
 		return evaluated
 	case readers == v.Roles:
 		return p.Condition
 	case readers == survey.SignedIn:
-		return both("$actor.id IS NOT NULL", p.Condition)
+		return plans.Both("$actor.id IS NOT NULL", p.Condition)
 	}
-	return both("$actor.id IS NULL", p.Condition)
-}
-
-// both joins two conditions, of which each may be empty or end in a comment.
-func both(a, b string) string {
-	switch {
-	case strings.TrimSpace(b) == "" || b == "TRUE":
-		return a
-	case strings.TrimSpace(a) == "":
-		return b
-	}
-	return "(" + a + "\n) AND (" + b + ")"
+	return plans.Both("$actor.id IS NULL", p.Condition)
 }
 
 // granted returns the columns of an entity that the role may read. It is nil if they are not
 // limited, or if the role gets no rows.
 func (v View) granted(entity string) []string { return v.Set.Plan(entity).Columns[v.Roles] }
 
-// narrow returns those of the columns that are granted. Nil means all, in both.
-func narrow(columns, granted []string) []string {
-	switch {
-	case granted == nil:
-		return columns
-	case columns == nil:
-		return granted
+// Limit returns what the plan with a name adds to a read of its table.
+func (v View) Limit(plan string) plans.Limit {
+	if !v.applies(plan) {
+		return plans.Limit{}
 	}
-	return slices.DeleteFunc(slices.Clone(columns), func(name string) bool { return !slices.Contains(granted, name) })
+	return plans.Limit{Condition: v.condition(plan), Columns: v.granted(plan), ByDatabase: v.Evaluates(plan)}
 }
 
 // Catalog returns a catalog in which some entities are limited by their policies.
@@ -90,7 +75,7 @@ func (v View) Catalog(c query.Catalog, entities []rlsplan.Entity) query.Catalog 
 			continue
 		}
 		granted := v.granted(name)
-		e.Visible, e.Columns = both(e.Visible, v.condition(name)), narrow(e.Columns, granted)
+		e.Visible, e.Columns = plans.Both(e.Visible, v.condition(name)), plans.Narrow(e.Columns, granted)
 		c.Entities[name] = e
 		if granted != nil {
 			security.Granted[name] = granted
@@ -113,14 +98,11 @@ func (v View) Catalog(c query.Catalog, entities []rlsplan.Entity) query.Catalog 
 	return c
 }
 
-// Definition limits a query by the policies of the entity that it is over.
-func (v View) Definition(def query.Definition) query.Definition {
-	if !v.applies(def.Entity) {
-		return def
-	}
-	granted := v.granted(def.Entity)
-	def.SkipDropped = def.SkipDropped || def.Columns == nil && granted != nil // a plan may be seconds old
-	def.EntityVisible, def.Columns = both(def.EntityVisible, v.condition(def.Entity)), narrow(def.Columns, granted)
+// Definition limits a query by the plan for the table that it is over.
+func (v View) Definition(def query.Definition, plan string) query.Definition {
+	limit := v.Limit(plan)
+	def.SkipDropped = def.SkipDropped || def.Columns == nil && limit.Columns != nil // a plan may be seconds old
+	def.EntityVisible, def.Columns = plans.Both(def.EntityVisible, limit.Condition), plans.Narrow(def.Columns, limit.Columns)
 	return def
 }
 

@@ -48,9 +48,11 @@ type Watcher struct {
 	mu        sync.Mutex // guards below
 	config    sqlrole.Config
 	entities  []rlsplan.Entity
+	needs     map[string]rlsplan.Need // by name
+	writes    map[string][]string     // see NoteWrite
 	observed  map[string][]row.Name
 	set       *rlsplan.Set
-	edits     int      // counts the changes of entities and observed
+	edits     int      // counts the changes of entities, needs and observed
 	planned   int      // the value of edits that set was made for
 	declared  int      // the value of edits at the last change of entities
 	successor *Watcher // has taken over the entities
@@ -59,6 +61,7 @@ type Watcher struct {
 // NewWatcher returns a watcher without entities. It starts nothing.
 func NewWatcher(o Options) *Watcher {
 	w := &Watcher{opts: o, config: o.Config, wake: make(chan struct{}, 1), planning: make(chan struct{}, 1)}
+	w.needs, w.writes = map[string]rlsplan.Need{}, map[string][]string{}
 	if db, ok := feed.As[sqlrole.Database](o.Database); ok {
 		w.catalog = db.PolicyCatalog()
 	}
@@ -101,12 +104,14 @@ func (w *Watcher) setEntitiesLocked(entities []rlsplan.Entity) {
 // TakeOver replaces the config and the entities by those of a watcher that never runs. Writes that
 // were declared with that one get their plans from this one.
 func (w *Watcher) TakeOver(from *Watcher) {
+	writes := from.Writes()
 	from.mu.Lock()
 	config, entities := from.config, from.entities
 	from.successor = w
 	from.mu.Unlock()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.writes = writes
 	if !slices.Equal(w.entities, entities) || !reflect.DeepEqual(w.config, config) {
 		w.config = config
 		w.setEntitiesLocked(entities)
@@ -174,7 +179,7 @@ func (w *Watcher) Plans(ctx context.Context) (*rlsplan.Set, error) {
 func (w *Watcher) Run(ctx context.Context) {
 	for failing := false; ; {
 		var poll <-chan time.Time
-		if len(w.Entities()) > 0 {
+		if !w.idle() {
 			err := w.Refresh(ctx)
 			if err != nil && !failing && ctx.Err() == nil {
 				w.opts.Logger.Warn("reading row-level security failed; retrying", "error", err)
@@ -199,17 +204,31 @@ func (w *Watcher) Refresh(ctx context.Context) error {
 	if successor != nil {
 		return successor.Refresh(ctx)
 	}
+	unlock, err := w.lockPlanning(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return w.refresh(ctx)
+}
+
+func (w *Watcher) lockPlanning(ctx context.Context) (unlock func(), _ error) {
 	select {
 	case w.planning <- struct{}{}:
-		defer func() { <-w.planning }()
+		return func() { <-w.planning }, nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
+}
+
+// refresh is Refresh for a caller that has the lock of planning.
+func (w *Watcher) refresh(ctx context.Context) error {
 	w.mu.Lock()
 	req := rlsplan.Request{Database: w.opts.Database, Catalog: w.catalog, Config: w.config, Entities: w.entities, Observed: w.observed}
+	req.Needs = slices.Collect(maps.Values(w.needs))
 	before, edits, planned := w.set, w.edits, w.planned
 	w.mu.Unlock()
-	if len(req.Entities) == 0 {
+	if len(req.Entities)+len(req.Needs) == 0 {
 		w.publish(nil, edits)
 		return nil
 	}
@@ -263,19 +282,30 @@ func (w *Watcher) publish(set *rlsplan.Set, edits int) {
 	if set == nil {
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(set.Plans)) {
-		for _, f := range set.Plans[name].Findings {
-			if !slices.Contains(before.Plan(name).Findings, f) {
-				w.opts.Logger.Warn("row-level security needs attention", "entity", name, "reason", f.Message, "fix", f.Fix)
-			}
-		}
-	}
+	w.logFindings(before, set)
 	if before == nil {
 		return
 	}
 	changed := set.Changed(before)
 	for _, name := range changed {
-		w.opts.Logger.Info("row-level security has changed", "entity", name, "plan", set.Plans[name].Kind, "reason", set.Plans[name].Reason)
+		w.opts.Logger.Info("row-level security has changed", subjectAttr(name), "plan", set.Plans[name].Kind, "reason", set.Plans[name].Reason)
 	}
 	w.opts.Changed(changed)
+}
+
+func (w *Watcher) logFindings(before, set *rlsplan.Set) {
+	for _, name := range slices.Sorted(maps.Keys(set.Plans)) {
+		for _, f := range set.Plans[name].Findings {
+			if !slices.Contains(before.Plan(name).Findings, f) {
+				w.opts.Logger.Warn("row-level security needs attention", subjectAttr(name), "reason", f.Message, "fix", f.Fix)
+			}
+		}
+	}
+}
+
+func subjectAttr(plan string) slog.Attr {
+	if rlsplan.IsNeed(plan) {
+		return slog.String("subject", rlsplan.Subject(plan))
+	}
+	return slog.String("entity", plan)
 }

@@ -163,6 +163,7 @@ type Entity struct {
 	UpdateCheck      string `koanf:"update_check" yaml:"update_check,omitempty"`
 	RowSecurity      bool   `koanf:"row_security" yaml:"row_security,omitempty"`
 	ImportedPolicies string `koanf:"imported_policies" yaml:"imported_policies,omitempty"`
+	Unfiltered       bool   `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
 }
 
 // Mutation declares a mutation: see write.Definition, and app.Caller for those that the
@@ -181,6 +182,7 @@ type Mutation struct {
 
 	WithholdRows bool `koanf:"withhold_rows" yaml:"withhold_rows,omitempty"`
 	RowSecurity  bool `koanf:"row_security" yaml:"row_security,omitempty"`
+	Unfiltered   bool `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
 }
 
 // The values of mutationConfig.Conflict.
@@ -192,7 +194,7 @@ const (
 func (m Mutation) Definition() *tidewire.Write {
 	return &tidewire.Write{
 		Entity: m.Entity, Insert: m.Insert, Update: m.Update, Delete: m.Delete, SQL: NoneIsNil(m.SQL),
-		Conflict: m.Conflict == ServerWins, WithholdRows: m.WithholdRows, RowSecurity: m.RowSecurity,
+		Conflict: m.Conflict == ServerWins, WithholdRows: m.WithholdRows, RowSecurity: m.RowSecurity, Unfiltered: m.Unfiltered,
 	}
 }
 
@@ -237,6 +239,8 @@ type Query struct {
 	Entities   nameList          `koanf:"entities" yaml:"entities,omitempty"`
 	Unfiltered bool              `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
 
+	RowSecurity bool `koanf:"row_security" yaml:"row_security,omitempty"`
+
 	Input []paramConfig `koanf:"input" yaml:"input"`
 }
 
@@ -253,6 +257,7 @@ func (q Query) Definition() query.Definition {
 	d.Every, d.Orders, d.Page, d.Include = q.Every, q.Orders, query.Page(q.Page), includes(q.Include)
 	d.Group, d.Values = q.Group, q.Values
 	d.SQL, d.Key, d.Watch, d.Entities, d.Unfiltered = q.SQL, q.Key, q.Watch, q.Entities, q.Unfiltered
+	d.RowSecurity = q.RowSecurity
 	for _, p := range q.Input {
 		if d.Input == nil {
 			d.Input = map[string]query.Param{}

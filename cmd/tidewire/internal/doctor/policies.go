@@ -42,6 +42,10 @@ func (d *doctor) rowSecurity(ctx context.Context, node *tidewire.Node) {
 			d.say("", "fix: %s", f.Fix)
 		}
 	}
+	for _, w := range node.RowSecurityWarnings() {
+		d.say("warn", "%s %q: %s", w.Kind, w.Name, w.Message)
+		d.say("", "fix: %s", w.Fix)
+	}
 }
 
 // closedRowGuards warns of the row guards that the present policies or grants rule out.

@@ -203,6 +203,7 @@ func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, c
 	entity.Insert, entity.Update, entity.Delete, entity.Strict = e.Insert, e.Update, e.Delete, e.Strict
 	entity.UpdateCheck = e.UpdateCheck
 	entity.RowSecurity, entity.ImportedPolicies = e.RowSecurity, e.ImportedPolicies
+	entity.Unfiltered = e.Unfiltered
 	table, err := tableOf(ctx, db, e.From)
 	if err != nil {
 		return nil, entity, err

@@ -21,7 +21,8 @@ import (
 // has compiled, which have the policies and the granted columns. It is for nodes that are only
 // examined: one whose declarations a reload takes over must not compile them.
 func (d *Declared) applyRowSecurity(ctx context.Context, node *tidewire.Node, cfg config.Config) (refused []error) {
-	if !slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.RowSecurity }) {
+	securedEntity := slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.RowSecurity })
+	if !securedEntity && !slices.ContainsFunc(cfg.Queries, func(q config.Query) bool { return q.RowSecurity }) {
 		return nil
 	}
 	for i, declared := range d.Plans {

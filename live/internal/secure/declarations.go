@@ -1,0 +1,45 @@
+package secure
+
+import (
+	"context"
+	"maps"
+
+	"github.com/tidewire/tidewire/internal/db/survey"
+)
+
+// This file has what the engine needs to find declarations that get past policies.
+
+// Survey describes the database. It returns nil if no policy can concern a declaration. It reads
+// the catalog only if there are no plans, which have a survey already.
+func (w *Watcher) Survey(ctx context.Context) (*survey.Database, error) {
+	if w.catalog == nil {
+		return nil, nil
+	}
+	set, err := w.Plans(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case set != nil:
+		return set.Survey(), nil
+	}
+	found, err := w.catalog.HasPolicies(ctx)
+	if err != nil || !found {
+		return nil, err
+	}
+	config := w.Config().WithDefaults()
+	return w.catalog.Survey(ctx, config.Role, config.AnonymousRole)
+}
+
+// NoteWrite records the statements of a mutation that runs as Tidewire's own role.
+func (w *Watcher) NoteWrite(mutation string, statements []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.writes[mutation] = statements
+}
+
+// Writes returns what [Watcher.NoteWrite] has recorded, by mutation.
+func (w *Watcher) Writes() map[string][]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.writes)
+}

@@ -1,0 +1,239 @@
+package live
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// RowSecurityWarning is a finding that belongs to no [RowSecurityPlan]. Most say that a declaration
+// reads or writes a table past its policies.
+type RowSecurityWarning struct {
+	// Kind is entity, query or mutation, and Name the name of that declaration.
+	Kind, Name string
+	RowSecurityFinding
+}
+
+// RowSecurityWarnings returns the warnings of the last check. It does not ask the database. A
+// running engine checks its declarations at the start, after [Engine.Redeclare], and when the plans
+// of row security change. [Engine.RefreshRowSecurity] checks them too.
+func (e *Engine) RowSecurityWarnings() []RowSecurityWarning {
+	e.warnings.mu.Lock()
+	defer e.warnings.mu.Unlock()
+	return slices.Clone(e.warnings.last)
+}
+
+// warnings keeps the outcome of the last check.
+type warnings struct {
+	wake chan struct{}
+
+	mu   sync.Mutex // guards below
+	last []RowSecurityWarning
+}
+
+func (w *warnings) rouse() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// warningsRetry is how long a check waits after the database has not answered.
+const warningsRetry = 30 * time.Second
+
+// runWarnings checks the declarations whenever they or the policies may have changed.
+func (e *Engine) runWarnings(ctx context.Context) {
+	for {
+		var retry <-chan time.Time
+		if err := e.checkDeclarations(ctx); err != nil { // the outage is reported elsewhere
+			retry = time.After(warningsRetry)
+		}
+		select {
+		case <-retry:
+		case <-e.warnings.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// checkDeclarations replaces the warnings, and logs the new ones.
+func (e *Engine) checkDeclarations(ctx context.Context) error {
+	db, err := e.policies.Survey(ctx)
+	if err != nil {
+		return err
+	}
+	var found []RowSecurityWarning
+	if db != nil {
+		found = e.newDeclarationCheck(ctx, db).run()
+	}
+	e.warnings.mu.Lock()
+	before := e.warnings.last
+	e.warnings.last = found
+	e.warnings.mu.Unlock()
+	for _, w := range found {
+		if !slices.Contains(before, w) {
+			e.log.Warn("row-level security needs attention", w.Kind, w.Name, "reason", w.Message, "fix", w.Fix)
+		}
+	}
+	return nil
+}
+
+// declarationCheck compiles the declarations against a survey of the catalog, so that it adds no
+// table to the change feed.
+type declarationCheck struct {
+	e         *Engine
+	db        *survey.Database
+	set       *rlsplan.Set // nil if nothing has row security
+	catalog   query.Catalog
+	entities  []Entity
+	templates []*template
+	found     []RowSecurityWarning
+}
+
+func (e *Engine) newDeclarationCheck(ctx context.Context, db *survey.Database) *declarationCheck {
+	c := &declarationCheck{e: e, db: db, set: e.policies.Last(), catalog: e.declaredCatalog(ctx)}
+	c.catalog.Table = db.Describe
+	c.catalog.ForeignKeys = func(name row.Name) (keys []sqlinfo.ForeignKey, _ error) {
+		t := db.Find(name)
+		if t == nil {
+			return nil, nil
+		}
+		for _, fk := range t.ForeignKeys {
+			keys = append(keys, sqlinfo.ForeignKey{Columns: fk.Columns, Target: fk.Name, Targets: fk.Targets})
+		}
+		return keys, nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c.entities = slices.Collect(maps.Values(e.entities.byName))
+	c.templates = slices.DeleteFunc(slices.Collect(maps.Values(e.templates)), (*template).isRowCheck)
+	return c
+}
+
+func (c *declarationCheck) run() []RowSecurityWarning {
+	for _, entity := range c.entities {
+		if !entity.Unfiltered && entity.ImportedPolicies == "" {
+			c.checkEntity(entity)
+		}
+	}
+	for _, tp := range c.templates {
+		c.checkQuery(tp)
+	}
+	for name, statements := range c.e.policies.Writes() {
+		for _, t := range rlsplan.TablesOfWrite(c.db, statements) {
+			c.reportBypass("mutation", name, t.Name, "it writes or reads",
+				"set row_security: true on the mutation, or unfiltered: true if its own conditions are enough")
+		}
+	}
+	slices.SortFunc(c.found, func(a, b RowSecurityWarning) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Message, b.Message))
+	})
+	return slices.Compact(c.found)
+}
+
+// reportBypass reports a table if it has policies. Many applications enable row-level security
+// without any, only to shut out another API. That counts only beside Tidewire's row security.
+func (c *declarationCheck) reportBypass(kind, name string, table row.Name, how, fix string) {
+	t := c.db.Find(table)
+	if t == nil || !t.RowSecurity {
+		return
+	}
+	forOthers := func(p survey.Policy) bool { return p.To != c.db.User }
+	if c.set != nil || slices.ContainsFunc(t.Policies, forOthers) {
+		message := fmt.Sprintf("%s %s past its policies", how, t.Name)
+		c.found = append(c.found, RowSecurityWarning{kind, name, RowSecurityFinding{rlsplan.CodeBypassed, message, fix}})
+	}
+}
+
+func (c *declarationCheck) checkEntity(entity Entity) {
+	own := row.ParseName(row.PostgreSQL, entity.From)
+	if !entity.RowSecurity {
+		c.reportBypass("entity", entity.Name, own, "it reads and writes",
+			"set row_security: true on the entity, or unfiltered: true if its own rules are enough")
+	}
+	table, err := c.db.Describe(own)
+	if err != nil {
+		return
+	}
+	catalog := c.catalog
+	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit {
+		if read.Entity == "" {
+			c.reportBypass("entity", entity.Name, read.Table, "its rules read",
+				"select FROM VISIBLE an entity with row_security over that table, or set unfiltered: true on this entity if the rules must see all rows")
+		}
+		return plans.Limit{}
+	}
+	for _, rule := range []string{entity.Visible, entity.Write, entity.Insert, entity.Update, entity.UpdateCheck, entity.Delete} {
+		if strings.TrimSpace(rule) != "" {
+			// Any interval allows $now. A rule that does not compile is rejected where it is used.
+			_, _ = query.CompileWith(query.Definition{Name: entity.Name, Where: rule, Every: time.Hour}, table, catalog)
+		}
+	}
+}
+
+func (c *declarationCheck) checkQuery(tp *template) {
+	name := tp.def.Name
+	if tp.def.RowSecurity {
+		c.reportPlan(name, rlsplan.StatementNeed(name, sqlinfo.RoleStatement{}))
+		return
+	}
+	table, err := c.db.Describe(tp.table)
+	if tp.def.Derived() {
+		table, err = &row.Table{Name: tp.table, Engine: row.PostgreSQL}, nil
+	}
+	if err != nil || tp.def.Unfiltered {
+		return
+	}
+	f := c.e.footprintOf(tp, table, c.catalog)
+	for _, need := range f.needs {
+		c.reportPlan(name, need)
+	}
+	for _, read := range f.reads {
+		switch {
+		case read.Entity != "" || f.limits(read): // an entity has a warning of its own
+		case read.DenyList:
+			c.reportBypass("query", name, read.Table, "a negation in its visible reads",
+				"select FROM VISIBLE an entity with row_security over that table, or set unfiltered: true on the query if hidden rows must count")
+		case tp.def.SQL != "":
+			c.reportBypass("query", name, read.Table, "it reads",
+				"set row_security: true on the query, or unfiltered: true if every subscriber may read that")
+		default:
+			c.reportBypass("query", name, read.Table, "it reads",
+				"declare an entity with row_security over that table, or set unfiltered: true on the query if every subscriber may read that")
+		}
+	}
+}
+
+// reportPlan gives a query the findings of a plan that it needs.
+func (c *declarationCheck) reportPlan(name string, need rlsplan.Need) {
+	if c.set == nil || c.set.Plans[need.Name] == nil { // the query has not been compiled yet
+		return
+	}
+	p := c.set.Plans[need.Name]
+	for _, f := range p.Findings {
+		if need.Statement == nil {
+			f.Message = "it reads " + need.Table.String() + ", and " + f.Message
+		}
+		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding(f)})
+	}
+	if t := c.db.Find(need.Table); t != nil && t.RowSecurity && len(p.Findings) == 0 && !rlsplan.ShowsRows(t) {
+		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{
+			Code:    rlsplan.CodeClosed,
+			Message: fmt.Sprintf("it sees no row of %s, because no policy and grant let a client role read that table", t.Name),
+			Fix:     "add a policy, or set unfiltered: true on the query if every subscriber may read that",
+		}})
+	}
+}
