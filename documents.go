@@ -23,11 +23,18 @@ type DocumentOptions struct {
 	Touch string
 	// MaxBytes bounds a document after compaction, and is at most 64 MiB. Zero means 8 MiB.
 	MaxBytes int
+	// Columns maps columns of Updates to placeholders of the pattern, so that a row has a document
+	// for each of their values. Such a column is NOT NULL, and text, an integer, a uuid or an enum.
+	Columns map[string]string
 }
 
 // Document declares the Yjs documents whose names match a pattern, as [Node.Channel] does channels.
 // They are served at /v1/hocuspocus for @hocuspocus/provider, and under /v1/yjs/ for y-websocket.
 // [Node.Run] fails if the tables do not fit.
+//
+// Each pattern needs a table of its own, and each placeholder must be in the row's key or in
+// Columns. Otherwise different names lead to one document: the node logs an error and reports a
+// finding, and a user must pass the guards of all patterns over the table.
 func (n *Node) Document(pattern string, opts DocumentOptions) error {
 	return n.documents.Declare(pattern, documents.Options(opts))
 }

@@ -77,7 +77,11 @@ func (n *Node) explainRowGuard(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return n.rowGuards().Explain(r.Context(), rowguard.Request{Rule: rule, Name: name, Actor: actor, Action: action})
+	request := rowguard.Request{Rule: rule, Name: name, Actor: actor, Action: action}
+	if kind == "document" {
+		return n.documents.Explain(r.Context(), request)
+	}
+	return n.rowGuards().Explain(r.Context(), request)
 }
 
 var rowGuardMetrics = []metric[rowguard.Stats]{

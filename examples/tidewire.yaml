@@ -100,6 +100,7 @@ documents: []
 #    updates: page_updates
 #    touch: edited_at
 #    max_bytes: 8MiB
+#    # columns: {part: part}   # with page.{id}.{part}: a document for each value of this column
 
 # The application's database, and live queries over it: sqlite:FILE or postgres://…
 database: ""

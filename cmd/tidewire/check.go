@@ -14,7 +14,7 @@ import (
 	"github.com/tidewire/tidewire/live/query"
 )
 
-// checkCmd is `tidewire check`. It opens no connection and no store, and needs no secrets.
+// checkCmd is `tidewire check`. It opens no store, and needs no database and no secrets.
 type checkCmd struct {
 	Config string `short:"c" help:"Configuration file (default: tidewire.yaml)." placeholder:"FILE"`
 	Schema bool   `help:"Print the JSON Schema of the configuration instead."`
@@ -43,10 +43,13 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 		return &usageError{errors.New("there is no tidewire.yaml here: name a file with -c, or run tidewire init")}
 	}
 	cfg.TLS = config.TLS{} // the key is a secret too
-	if err := errors.Join(server.Check(ctx, cfg), checkDeclarations(cfg)); err != nil {
+	names := documentNamesOf(ctx, cfg)
+	if err := errors.Join(server.Check(ctx, cfg), checkDeclarations(cfg), errors.Join(names.Errors()...)); err != nil {
 		return source.locate(p, err)
 	}
-	if doctor.WarnOfAccess(p.stdout, cfg) > 0 && c.Strict {
+	warnings := doctor.WarnOfAccess(p.stdout, cfg)
+	warnings += warnOfUndecidedNames(p.stdout, names)
+	if warnings > 0 && c.Strict {
 		return fmt.Errorf("check: %s has warnings", file)
 	}
 	fmt.Fprintf(p.stdout, "%s is valid.\n", file)

@@ -275,6 +275,10 @@ func (d *dev) replace(ctx context.Context, cfg config.Config) error {
 	if err != nil {
 		return err
 	}
+	if conflicts := server.ReadDocumentNames(ctx, db, cfg).Errors(); len(conflicts) > 0 {
+		closeDB()
+		return errors.Join(conflicts...)
+	}
 	s, err := server.New(ctx, cfg, d.Development, d.kept, db, d.Log)
 	if err != nil {
 		closeDB()

@@ -147,6 +147,7 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER
 	CREATE TABLE projects (id INTEGER PRIMARY KEY, owner_id TEXT, name TEXT); CREATE TABLE members (id INTEGER PRIMARY KEY, project_id INTEGER, user_id TEXT, last_read INTEGER, role TEXT);
 	CREATE TABLE pages (id INTEGER PRIMARY KEY, project_id INTEGER, edited_at DATETIME);
 	CREATE TABLE page_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, data BLOB);
+	CREATE TABLE part_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, part TEXT NOT NULL, data BLOB);
 	CREATE TABLE tasks (id INTEGER PRIMARY KEY, project_id INTEGER, parent_id INTEGER, assignee_id TEXT, title TEXT, points INTEGER);
 	CREATE TABLE users (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE comments (id INTEGER PRIMARY KEY, task_id INTEGER, author_id TEXT);
 	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE task_labels (task_id INTEGER, label_id INTEGER, PRIMARY KEY (task_id, label_id));

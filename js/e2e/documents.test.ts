@@ -270,7 +270,8 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
 
   it('doctor prints a table that it then accepts', () => {
     const file = server.file('doctor.yaml')
-    writeFileSync(file, configuration(database).replaceAll('page_updates', 'drafts'))
+    const onePattern = configuration(database).replace(/.*'small\..*\n/, '')
+    writeFileSync(file, onePattern.replace('page_updates', 'drafts'))
     const doctor = () => spawnSync(inject('binary'), ['doctor', '-c', file], { encoding: 'utf8' }).stdout
     const [, ddl = ''] = /needs a table like this:\n(.*?CREATE INDEX[^\n]*)/s.exec(doctor()) ?? []
     const [table = '', index = ''] = ddl.split(/(?=CREATE INDEX)/)

@@ -74,6 +74,7 @@ export async function startDatabase(engine: 'PostgreSQL' | 'SQLite'): Promise<Da
   }
 }
 
+/** Its two patterns share a table, which only `serve` accepts. */
 export function configuration(database: Database, more = ''): string {
   return `
 database: ${database.url}

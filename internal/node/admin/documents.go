@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,4 +28,14 @@ func (a *API) listDocuments(r *http.Request) (any, error) {
 		l.Next = l.Items[limit-1].Name
 	}
 	return l, nil
+}
+
+func (a *API) documentFindings() (found []Finding) {
+	for _, c := range a.Documents.Conflicts() {
+		found = append(found, Finding{
+			Code: "DOCUMENT_SHARED", Severity: critical, Subject: c.Pattern,
+			Message: fmt.Sprintf("Document %s: %s.", c.Pattern, c.Problem), Fix: "To separate them, " + c.Fix + ".",
+		})
+	}
+	return found
 }

@@ -1,8 +1,10 @@
 package documents
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -244,8 +246,8 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 	}
 	m.scheduleCheck()
 	changed := rowguard.WatcherFunc(func() { k.conn.Must(laneAccess, m.review) })
-	m.read.Watch(changed)
-	m.write.Watch(changed)
+	m.read.watch(changed)
+	m.write.watch(changed)
 	if arrival.TakeReauthorization(m.actor) || clients.IsRevoked(grant) { // while the member could not be found
 		m.reauthorize(s.ctx)
 	}
@@ -270,44 +272,58 @@ func (m *member) acquire() error {
 	m.decl.Store(decl)
 	ctx, cancel := context.WithTimeout(s.ctx, loadTimeout)
 	defer cancel()
-	if err := m.askGuard(ctx, decl, params); err != nil {
+	m.sharers = s.sharersOf(decl)
+	var err error
+	m.aliases, err = s.aliasesOf(ctx, alias{decl, m.name, params}, m.sharers)
+	if err != nil {
 		return err
 	}
-	request := rowguard.Request{Rule: decl.rule, Name: m.name, Actor: m.grant().Actor, Action: access.Subscribe, Client: clients.Share(m.actor, k.address)}
-	var err error
-	m.read, err = s.Rows.Guards.Open(ctx, request)
-	if err == nil && decl.Row.Write != "" {
+	if err := m.askGuards(ctx, m.aliases); err != nil {
+		return err
+	}
+	request := rowguard.Request{Actor: m.grant().Actor, Action: access.Subscribe, Client: clients.Share(m.actor, k.address)}
+	m.read, err = s.openHolds(ctx, m.aliases, request)
+	if err == nil && areWritable(m.aliases) {
 		request.Action = access.Publish
-		m.write, err = s.Rows.Guards.Open(ctx, request)
+		m.write, err = s.openHolds(ctx, m.aliases, request)
 	}
 	if err != nil {
 		return err
 	}
-	if err := m.read.Sync(ctx); err != nil {
+	if err := m.read.sync(ctx); err != nil {
 		return err
 	}
-	if m.write != nil {
-		if err := m.write.Confirm(ctx); err != nil && !access.Denied(err) {
-			return err
-		}
+	if err := m.write.confirm(ctx); err != nil && !access.Denied(err) {
+		return err
 	}
 	m.doc, err = s.openDocument(ctx, decl, m.name)
 	return err
 }
 
-// askGuard asks the ordinary guard about reading, and notes its answer about writing.
-func (m *member) askGuard(ctx context.Context, decl *declaration, params map[string]string) error {
-	gate := m.socket.service.cfg.Gate
-	question := access.Access{Actor: m.grant().Actor, Channel: m.name, Params: params}
-	if err := gate.Ask(ctx, &decl.guard, "document", question, access.Subscribe); err != nil || decl.Row.Write == "" {
+// askGuards asks the ordinary guards about reading, and notes their answer about writing.
+func (m *member) askGuards(ctx context.Context, aliases []alias) error {
+	if err := m.askAll(ctx, aliases, access.Subscribe); err != nil || !areWritable(aliases) {
 		return err
 	}
-	err := gate.Ask(ctx, &decl.guard, "document", question, access.Publish)
+	err := m.askAll(ctx, aliases, access.Publish)
 	if err != nil && !access.Denied(err) {
 		return err
 	}
 	m.guardWrites.Store(err == nil)
 	return nil
+}
+
+// askAll returns a no even if another guard could not decide, because a recheck ignores a failure.
+func (m *member) askAll(ctx context.Context, aliases []alias, action access.Action) (failure error) {
+	for _, a := range aliases {
+		question := access.Access{Actor: m.grant().Actor, Channel: a.name, Params: a.params}
+		err := m.socket.service.cfg.Gate.Ask(ctx, &a.decl.guard, "document", question, action)
+		if access.Denied(err) {
+			return err
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return failure
 }
 
 // recheck applies the present declaration and grant. A guard that cannot decide changes nothing.
@@ -323,23 +339,25 @@ func (m *member) recheck(ctx context.Context) {
 		k.expel(closeUnauthorized, "credential revoked")
 		return
 	}
-	decl, params, declared := k.service.rules.Match(m.name)
+	decl, _, declared := k.service.rules.Match(m.name)
 	if !declared {
 		m.revoke(k.service.rules.Undeclared())
 		return
 	}
-	if old := m.decl.Load(); !decl.rule.Equal(old.rule) || decl.Updates != old.Updates {
+	sharers := k.service.sharersOf(decl)
+	if !decl.continues(m.decl.Load()) || !slices.EqualFunc(sharers, m.sharers, (*declaration).continues) {
 		k.expel(closeResend, "the document was redeclared")
 		return
 	}
 	m.decl.Store(decl)
 	m.doc.decl.Store(decl)
-	if err := m.askGuard(access.Again(ctx), decl, params); access.Denied(err) {
+	aliases := redeclared(m.aliases, append(sharers, decl))
+	if err := m.askGuards(access.Again(ctx), aliases); access.Denied(err) {
 		m.revoke(err)
 		return
 	}
-	m.read.SetActor(ctx, m.grant().Actor)
-	m.write.SetActor(ctx, m.grant().Actor)
+	m.read.setActor(ctx, m.grant().Actor)
+	m.write.setActor(ctx, m.grant().Actor)
 	m.review()
 }
 
@@ -377,7 +395,7 @@ func (m *member) refreshGrant(ctx context.Context) (replaced bool) {
 	return false
 }
 
-func (m *member) mayWrite() bool { return m.guardWrites.Load() && m.write.Answer() == nil }
+func (m *member) mayWrite() bool { return m.guardWrites.Load() && m.write.answer() == nil }
 
 // review tells the client what the guards' present answers mean for it.
 func (m *member) review() {
@@ -386,8 +404,8 @@ func (m *member) review() {
 	if m.gone.Load() {
 		return
 	}
-	err := m.read.Answer()
-	if failed := m.write.Answer(); err == nil && !access.Denied(failed) {
+	err := m.read.answer()
+	if failed := m.write.answer(); err == nil && !access.Denied(failed) {
 		err = failed
 	}
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -81,7 +80,7 @@ func (s *Service) commitGroup(members []*member) {
 	if err == nil {
 		err = guards.Wait(ctx, ticket)
 	}
-	byTable := map[row.Name][]*batch{}
+	byTable := map[target][]*batch{}
 	for _, b := range batches {
 		if err != nil {
 			b.settle(err)
@@ -91,7 +90,7 @@ func (s *Service) commitGroup(members []*member) {
 		if err := b.prepare(ctx); err != nil {
 			b.settle(err)
 		} else if !s.laggards.join(b) {
-			byTable[b.layout.Updates.Name] = append(byTable[b.layout.Updates.Name], b)
+			byTable[b.layout.target()] = append(byTable[b.layout.target()], b)
 		}
 	}
 	var inserts sync.WaitGroup
@@ -112,10 +111,8 @@ func (b *batch) prepare(ctx context.Context) error {
 	if m.socket.expelled.Load() || !m.guardWrites.Load() {
 		return errReadOnly
 	}
-	if m.write != nil {
-		if err := m.write.Confirm(ctx); err != nil {
-			return err
-		}
+	if err := m.write.confirm(ctx); err != nil {
+		return err
 	}
 	b.data = b.update.Encode()
 	if len(b.data) <= longestEcho {
@@ -176,7 +173,7 @@ func (s *Service) settleAll(batches []*batch, err error) {
 		if err == nil && b.data != nil {
 			s.stats.rows.Add(1)
 			s.stats.bytes.Add(uint64(len(b.data)))
-			s.touches.add(b.member.decl.Load(), b.member.doc.key)
+			s.touches.add(b.member.decl.Load(), b.member.doc.key[:len(b.layout.Reference)])
 		}
 		b.settle(err)
 	}

@@ -84,13 +84,18 @@ func (d *document) compact(size int) error {
 		return err
 	}
 	defer leave()
-	l, err := s.layoutOf(ctx, d.decl.Load())
+	decl := d.decl.Load()
+	l, err := s.layoutOf(ctx, decl)
 	if err != nil {
 		return err
 	}
 	sizes, err := s.read(ctx, l.selectSizes(d.key))
 	if err != nil {
 		return err
+	}
+	// After a reload that maps a column, these rows can be those of several documents.
+	if !slices.ContainsFunc(s.declarations(), decl.storesAlike) {
+		return nil
 	}
 	for ids := range slices.Chunk(worthMerging(sizes, size), compactAtOnce) {
 		for len(ids) > 1 {

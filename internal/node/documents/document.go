@@ -15,8 +15,8 @@ import (
 // document is the node's copy of one document. Several names may lead to it.
 type document struct {
 	service *Service
-	name    string // by which it was first opened
-	key     []row.Value
+	name    string                      // by which it was first opened
+	key     []row.Value                 // the values of [Tables.Identity]
 	decl    atomic.Pointer[declaration] // of the member that joined last
 	loaded  chan struct{}               // closed by the pump after the first load
 	loadErr error                       // set before loaded is closed
@@ -387,14 +387,15 @@ func (s *Service) openDocument(ctx context.Context, decl *declaration, name stri
 		s.log.Warn("a document could not be read", fmt.Sprintf("%q: %v", name, err))
 		return nil, err
 	}
-	key, err := s.cfg.Engine.KeyValues(ctx, decl.Row.Entity, decl.rule.KeyOf(name))
+	key, err := s.identityOf(ctx, decl, l, name)
 	if err != nil {
 		return nil, err
 	}
+	log := roomLog(l.Updates.Name, s.roomKey(decl, l, key))
 	d, created := s.tables.acquire(l, key, func() *document {
 		d := &document{service: s, name: name, key: key, loaded: make(chan struct{})}
 		d.decl.Store(decl)
-		d.room.log = roomLog(l.Updates.Name, key)
+		d.room.log = log
 		return d
 	})
 	d.decl.Store(decl)

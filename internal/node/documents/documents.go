@@ -17,6 +17,12 @@
 // arrived. Data is sent only after the reader's row guard has applied all that was committed before
 // that data, and after the cluster's barrier.
 //
+// # Names
+//
+// A document is identified by its table, the key of its row, and the columns that placeholders map
+// to. Two patterns over one table, or a placeholder that is stored nowhere, give it several names.
+// Such a [Conflict] is reported, and a member must then pass the guards of all those patterns.
+//
 // # Bounds
 //
 // Copies, batches and large messages count toward [Config.MemoryBytes]. A socket whose inbox or
@@ -56,6 +62,7 @@ type Options struct {
 	Updates  string
 	Touch    string
 	MaxBytes int
+	Columns  map[string]string
 }
 
 const (
@@ -65,7 +72,7 @@ const (
 )
 
 // Check finds the errors that need no database.
-func (o Options) Check() error {
+func (o Options) Check(pattern string) error {
 	switch {
 	case o.Row == nil:
 		return errors.New("row is missing: a document belongs to a row of an entity")
@@ -75,6 +82,11 @@ func (o Options) Check() error {
 		return errors.New("updates is missing: it names the table that stores the edits")
 	case o.MaxBytes < 0 || o.MaxBytes > largestMaxBytes:
 		return fmt.Errorf("max_bytes is %d, want at most %d", o.MaxBytes, largestMaxBytes)
+	}
+	for _, column := range o.MappedColumns() {
+		if name := o.Columns[column]; !slices.Contains(placeholdersOf(pattern), name) {
+			return fmt.Errorf("columns maps the column %q to the placeholder %q, which is not in the pattern; write it without braces, as in columns: {part: part}", column, name)
+		}
 	}
 	return nil
 }
@@ -142,6 +154,10 @@ type declaration struct {
 	guard   access.Declared
 	rule    *rowguard.Rule
 	layout  atomic.Pointer[layout]
+
+	segments []segment
+	// entityKey is [Tables.EntityKey] as it was last read. Unlike layout, it outlasts a reload.
+	entityKey atomic.Pointer[[]string]
 }
 
 // maxLoads bounds the documents that are read or compacted at the same time.
@@ -168,9 +184,20 @@ func New(cfg Config) *Service {
 // Declare declares the documents that match a pattern.
 func (s *Service) Declare(pattern string, o Options) error {
 	o.MaxBytes = cmp.Or(o.MaxBytes, defaultMaxBytes)
-	d := &declaration{Options: o, pattern: pattern, guard: access.Declared{Guard: o.Guard}}
-	if err := o.Check(); err != nil {
+	o.Columns = maps.Clone(o.Columns)
+	d := &declaration{Options: o, pattern: pattern, segments: segmentsOf(pattern), guard: access.Declared{Guard: o.Guard}}
+	if err := o.Check(pattern); err != nil {
 		return d.invalid("%v", err)
+	}
+	// The caller may reuse its value for another declaration.
+	guard := *o.Row
+	guard.Key = maps.Clone(guard.Key)
+	d.Row = &guard
+	for _, other := range s.sharersOf(d) {
+		// A pattern without the columns would read, and compact, all documents of a row as one.
+		if len(o.Columns)+len(other.Columns) > 0 {
+			return d.invalid("the table %s also stores %q, and a pattern with columns needs a table of its own", o.Updates, other.pattern)
+		}
 	}
 	var err error
 	d.rule, err = s.Rows.Guards.Declare("document", pattern, o.Row)
@@ -254,9 +281,10 @@ func (s *Service) Run(ctx context.Context) error {
 	if err := s.Verify(ctx); err != nil {
 		return err
 	}
+	conflicts := s.logConflicts(nil)
 	s.spawn(s.runCommits)
 	s.spawn(s.runTouches)
-	s.spawn(s.runSweeps)
+	s.spawn(func() { s.runSweeps(conflicts) })
 	defer context.AfterFunc(ctx, s.stop)() // the hub waits for tasks, which may wait for the database
 	return s.hub.Run(ctx)
 }
@@ -298,8 +326,9 @@ func (s *Service) allSockets() []*socket {
 // sweepInterval is the precision of expiry and of keepalives.
 const sweepInterval = time.Second
 
-func (s *Service) runSweeps() {
+func (s *Service) runSweeps(logged []Conflict) {
 	for s.sleep(sweepInterval) {
+		logged = s.logConflicts(logged)
 		now := time.Now()
 		for _, d := range s.tables.documents() {
 			d.sweep(now)

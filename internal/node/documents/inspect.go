@@ -49,8 +49,10 @@ func (s *Service) Stats() Stats {
 func (ts *tables) count() (n int) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	for _, t := range ts.byName {
-		n += len(t.byKey)
+	for _, targets := range ts.byName {
+		for _, t := range targets {
+			n += len(t.byKey)
+		}
 	}
 	return n
 }

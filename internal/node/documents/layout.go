@@ -29,6 +29,19 @@ type Tables struct {
 	Entity, Updates *row.Table
 	// Reference has the columns of Updates that refer to the key of Entity, in that key's order.
 	Reference []string
+	// Mapped has the columns of Updates that tell the documents of one row apart.
+	Mapped []string
+}
+
+// Identity returns the columns of Updates that identify a document.
+func (t Tables) Identity() []string { return slices.Concat(t.Reference, t.Mapped) }
+
+// EntityKey returns the columns of the primary key of Entity.
+func (t Tables) EntityKey() (names []string) {
+	for _, i := range t.Entity.Key {
+		names = append(names, t.Entity.Columns[i].Name)
+	}
+	return names
 }
 
 // Describe checks the tables of a declaration. An error that does not wrap [ErrUnfit] means that
@@ -56,6 +69,12 @@ func Describe(catalog query.Catalog, engine row.Engine, o Options) (t Tables, er
 	t.Reference, err = t.findReference(keys)
 	if err != nil {
 		return t, err
+	}
+	t.Mapped = o.MappedColumns()
+	for _, name := range t.Mapped {
+		if err := t.checkMapped(name); err != nil {
+			return t, err
+		}
 	}
 	if err := t.checkColumns(); err != nil {
 		return t, err
@@ -102,11 +121,43 @@ func (t Tables) checkColumns() error {
 		return unfit("updates: the primary key of %s must be one column whose values the database generates", u.Name)
 	}
 	for i, c := range u.Columns {
-		if c.NotNull && c.Name != dataColumn && !slices.Contains(t.Reference, c.Name) && !t.isGenerated(i) {
+		if c.NotNull && c.Name != dataColumn && !slices.Contains(t.Identity(), c.Name) && !t.isGenerated(i) {
 			return unfit("updates: the column %s of %s needs a default, because Tidewire does not set it", c.Name, u.Name)
 		}
 	}
 	return nil
+}
+
+func (t Tables) checkMapped(name string) error {
+	u := t.Updates
+	i := u.Column(name)
+	if i < 0 {
+		return unfit("columns: %s has no column %q; to add it and keep what is stored, run %s", u.Name, name, addColumnDDL(u.Name, name))
+	}
+	switch c := u.Columns[i]; {
+	case c.Name == dataColumn || slices.Contains(t.Reference, c.Name) || slices.Contains(u.Key, i) || c.Computed:
+		return unfit("columns: the column %s of %s has another use; add one for the placeholder", name, u.Name)
+	case !c.NotNull:
+		return unfit("columns: the column %s of %s must be NOT NULL, because no name leads to a row with NULL", name, u.Name)
+	case !comparesExactly(c.Type):
+		return unfit("columns: the column %s of %s must be an integer, a uuid, an enum, or text whose collation tells all spellings apart", name, u.Name)
+	}
+	return nil
+}
+
+// comparesExactly reports whether the database takes two values for equal only if their texts are.
+// Otherwise a read would return rows that the feed has routed to another document.
+func comparesExactly(t row.Type) bool {
+	switch t.Kind {
+	case row.Int:
+		return true
+	case row.UUID, row.Enum:
+		return t.Engine == row.PostgreSQL
+	case row.Text:
+		keepsText := t.Engine == row.PostgreSQL || t.Affinity == row.AffinityText
+		return keepsText && slices.Contains([]row.Collation{row.C, row.CUTF8, row.Locale}, t.Collation)
+	}
+	return false
 }
 
 func (t Tables) isGenerated(column int) bool {
@@ -135,9 +186,19 @@ func (t Tables) checkTouch(name string) error {
 // is altered resets the feed.
 type layout struct {
 	Tables
-	touch  string
-	resets uint64
+	identity []string // see [Tables.Identity]
+	touch    string
+	resets   uint64
 }
+
+// target is a table with the columns that identify its documents. Declarations with different
+// foreign keys to one table have different targets.
+type target struct {
+	table   row.Name
+	columns string
+}
+
+func (l *layout) target() target { return target{l.Updates.Name, strings.Join(l.identity, "\x00")} }
 
 func (s *Service) layoutOf(ctx context.Context, d *declaration) (*layout, error) {
 	resets := s.resets.Load()
@@ -148,7 +209,9 @@ func (s *Service) layoutOf(ctx context.Context, d *declaration) (*layout, error)
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{Tables: tables, touch: d.Touch, resets: resets}
+	l := &layout{Tables: tables, identity: tables.Identity(), touch: d.Touch, resets: resets}
+	key := tables.EntityKey()
+	d.entityKey.Store(&key)
 	d.layout.Store(l)
 	return l, nil
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -19,7 +18,9 @@ type member struct {
 	address, name string
 	actor         string
 	doc           *document
-	read, write   *rowguard.Hold // write is nil if the declaration has no write condition
+	sharers       []*declaration // the other patterns over its table
+	aliases       []alias        // begins with its own name
+	read, write   holds          // write is empty unless all aliases have a write condition
 
 	decl        atomic.Pointer[declaration]
 	guardWrites atomic.Bool // the ordinary guard allows edits, and the declaration does
@@ -62,12 +63,7 @@ type batch struct {
 var errReadOnly = wire.Errorf(wire.CodeTopicForbidden, "the document is read-only")
 
 // confirm returns the answer of the row guard by all that the feed has delivered.
-func (m *member) confirm(ctx context.Context) error {
-	if m.read == nil {
-		return nil
-	}
-	return m.read.Confirm(ctx)
-}
+func (m *member) confirm(ctx context.Context) error { return m.read.confirm(ctx) }
 
 // answerVector sends what the client lacks, and asks for what the table lacks.
 func (m *member) answerVector(data []byte) error {
@@ -114,7 +110,7 @@ func (m *member) edit(data []byte) error {
 		return err
 	}
 	if len(data) >= largeEdit {
-		_ = m.read.Sync(k.service.ctx) // the answer is read below, and the commit fails without a feed
+		_ = m.read.sync(k.service.ctx) // the answer is read below, and the commit fails without a feed
 	}
 	writes := m.mayWrite()
 	d.mu.Lock()
@@ -291,8 +287,8 @@ func (m *member) leave() {
 }
 
 func (m *member) release() {
-	m.read.Release()
-	m.write.Release()
+	m.read.release()
+	m.write.release()
 	if m.doc != nil {
 		m.doc.release()
 	}

@@ -52,6 +52,15 @@ func roomLog(table row.Name, key []row.Value) string {
 	return "cursors/1/" + hex.EncodeToString(sum[:16])
 }
 
+// roomKey adds the entity's table to a key if the table of updates serves several entities, whose
+// rows can have equal keys.
+func (s *Service) roomKey(d *declaration, l *layout, key []row.Value) []row.Value {
+	if !slices.ContainsFunc(s.sharersOf(d), func(o *declaration) bool { return o.Row.Entity != d.Row.Entity }) {
+		return key
+	}
+	return append(slices.Clone(key), row.TextValue(quoted(l.Entity.Name)))
+}
+
 func (d *document) enterRoom() {
 	if d.service.cfg.Shared == nil {
 		return

@@ -75,7 +75,7 @@ func (l *layout) pairs(s *statement, kind row.Kind) feed.Select {
 
 func (l *layout) selectOf(key []row.Value, expression string, kind row.Kind) feed.Select {
 	s := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", ", expression, " FROM ", quoted(l.Updates.Name), " WHERE ")
-	s.equals(l.Reference, key)
+	s.equals(l.identity, key)
 	return l.pairs(s, kind)
 }
 
@@ -91,7 +91,7 @@ func (l *layout) selectSizes(key []row.Value) feed.Select {
 func (l *layout) deleteRows(key, ids []row.Value) feed.Select {
 	id := sqltext.Quote(l.idColumn().Name)
 	s := l.statement("DELETE FROM ", quoted(l.Updates.Name), " WHERE ")
-	s.equals(l.Reference, key)
+	s.equals(l.identity, key)
 	s.text(" AND ", id, " IN (")
 	s.values(ids...)
 	s.text(") RETURNING ", id, ", data")
@@ -106,7 +106,7 @@ type newRow struct {
 
 func (l *layout) insert(ctx context.Context, tx write.Tx, rows ...newRow) error {
 	s := l.statement("INSERT INTO ", quoted(l.Updates.Name), " (")
-	for _, column := range l.Reference {
+	for _, column := range l.identity {
 		s.text(sqltext.Quote(column), ", ")
 	}
 	s.text("data) VALUES ")

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -11,14 +12,14 @@ import (
 
 // tables finds the open documents by the rows that the feed delivers.
 type tables struct {
-	mu     sync.Mutex // guards byName, all that it holds, and the fields of documents that say so
-	byName map[row.Name]*table
+	mu     sync.Mutex            // guards byName, all that it holds, and the fields of documents that say so
+	byName map[row.Name][]*table // one for each [target]
 }
 
 // table is a table of updates that has open documents.
 type table struct {
-	reference []string
-	byKey     map[string]*document
+	identity []string
+	byKey    map[string]*document
 	// byAnchor has each document under the id of one of its rows, at first the largest. PostgreSQL
 	// reports only the id of a deleted row, and this tells when a backend has emptied a document.
 	byAnchor map[row.Value]*document
@@ -40,15 +41,7 @@ func keyText(key []row.Value) string {
 func (ts *tables) acquire(l *layout, key []row.Value, create func() *document) (d *document, created bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	t := ts.byName[l.Updates.Name]
-	if t == nil {
-		t = &table{byKey: map[string]*document{}, byAnchor: map[row.Value]*document{}}
-		if ts.byName == nil {
-			ts.byName = map[row.Name]*table{}
-		}
-		ts.byName[l.Updates.Name] = t
-	}
-	t.reference = l.Reference
+	t := ts.tableLocked(l)
 	d, open := t.byKey[keyText(key)]
 	if !open {
 		d = create()
@@ -57,6 +50,20 @@ func (ts *tables) acquire(l *layout, key []row.Value, create func() *document) (
 	}
 	d.users++
 	return d, !open
+}
+
+func (ts *tables) tableLocked(l *layout) *table {
+	for _, t := range ts.byName[l.Updates.Name] {
+		if slices.Equal(t.identity, l.identity) {
+			return t
+		}
+	}
+	t := &table{identity: l.identity, byKey: map[string]*document{}, byAnchor: map[row.Value]*document{}}
+	if ts.byName == nil {
+		ts.byName = map[row.Name][]*table{}
+	}
+	ts.byName[l.Updates.Name] = append(ts.byName[l.Updates.Name], t)
+	return t
 }
 
 // release reports whether the last user has left. The feed then no longer finds the document.
@@ -93,9 +100,9 @@ func (d *document) setAnchorLocked(id row.Value) {
 func (ts *tables) documents() (all []*document) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	for _, t := range ts.byName {
-		for _, d := range t.byKey {
-			all = append(all, d)
+	for _, targets := range ts.byName {
+		for _, t := range targets {
+			all = slices.AppendSeq(all, maps.Values(t.byKey))
 		}
 	}
 	return all
@@ -118,7 +125,7 @@ func (t tap) Commit(tx *feed.Tx) {
 	defer t.tables.mu.Unlock()
 	for i := range tx.Changes {
 		change := &tx.Changes[i]
-		if table := t.tables.byName[change.Table.Identity()]; table != nil {
+		for _, table := range t.tables.byName[change.Table.Identity()] {
 			table.routeLocked(change)
 		}
 	}
@@ -134,6 +141,9 @@ func (t *table) routeLocked(change *feed.Change) {
 			d.reread()
 		}
 	case feed.Update:
+		if d := t.byAnchor[change.Table.KeyOf(change.New)]; d != nil { // the row may have left it
+			d.reread()
+		}
 		if key, known := t.keyOf(change); !known {
 			t.rereadLocked()
 		} else if d := t.byKey[key]; d != nil {
@@ -168,8 +178,8 @@ func (t *table) routeInsertLocked(change *feed.Change) {
 
 // keyOf returns the key of the document of a change's new row, if the feed has sent it.
 func (t *table) keyOf(change *feed.Change) (text string, known bool) {
-	key := make([]row.Value, len(t.reference))
-	for i, name := range t.reference {
+	key := make([]row.Value, len(t.identity))
+	for i, name := range t.identity {
 		column := change.Table.Column(name)
 		if column < 0 {
 			return "", false

@@ -14,11 +14,13 @@ type Document struct {
 	Updates  string   `koanf:"updates" yaml:"updates"`
 	Touch    string   `koanf:"touch" yaml:"touch,omitempty"`
 	MaxBytes int      `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
+
+	Columns map[string]string `koanf:"columns" yaml:"columns,omitempty"`
 }
 
 // Options returns the declaration without its guard.
 func (d Document) Options() docs.Options {
-	return docs.Options{Row: d.Row.Options(), Updates: d.Updates, Touch: d.Touch, MaxBytes: d.MaxBytes}
+	return docs.Options{Row: d.Row.Options(), Updates: d.Updates, Touch: d.Touch, MaxBytes: d.MaxBytes, Columns: d.Columns}
 }
 
 func (c *Config) checkDocuments() error {
@@ -29,7 +31,7 @@ func (c *Config) checkDocuments() error {
 		if strings.TrimSpace(d.Guard) == "" {
 			return Errorf("documents[%d] %q: guard is missing; want public, authenticated, readonly or an expression", i, d.Pattern)
 		}
-		if err := d.Options().Check(); err != nil {
+		if err := d.Options().Check(d.Pattern); err != nil {
 			return Errorf("documents[%d] %q: %v", i, d.Pattern, err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
@@ -16,6 +17,9 @@ import (
 
 // documents prints the table that a declaration lacks, or checks the one that it has.
 func (d *doctor) documents(ctx context.Context, db feed.Database, cfg config.Config) {
+	for _, c := range server.ReadDocumentNames(ctx, db, cfg).Conflicts() {
+		d.fail(c.Fix, "documents[%d] %q: %s", c.Index, c.Pattern, c.Problem)
+	}
 	for i, doc := range cfg.Documents {
 		subject := fmt.Sprintf("documents[%d] %q", i, doc.Pattern)
 		tables, err := server.DescribeDocument(ctx, db, cfg, doc)
@@ -28,7 +32,7 @@ func (d *doctor) documents(ctx context.Context, db feed.Database, cfg config.Con
 		case errors.Is(err, documents.ErrUnfit) && tables.Entity != nil: // the error itself is already reported
 			d.say("hint", "%s needs a table like this:", subject)
 			name := row.ParseName(db.Engine(), doc.Updates)
-			for _, line := range updatesDDL(name, tables.Entity, isSupabase(ctx, db)) {
+			for _, line := range updatesDDL(name, tables.Entity, doc.Options().MappedColumns(), isSupabase(ctx, db)) {
 				d.say("", "%s", line)
 			}
 		}
@@ -47,7 +51,7 @@ func quoteAll(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-func updatesDDL(name row.Name, entity *row.Table, supabase bool) []string {
+func updatesDDL(name row.Name, entity *row.Table, mapped []string, supabase bool) []string {
 	table, target := qualified(name), qualified(entity.Name)
 	id, binary := "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "bytea"
 	if entity.Engine == row.SQLite {
@@ -63,10 +67,13 @@ func updatesDDL(name row.Name, entity *row.Table, supabase bool) []string {
 		targets = append(targets, c.Name)
 		lines = append(lines, fmt.Sprintf("  %s %s NOT NULL,", sqltext.Quote(column), c.Type.Name))
 	}
+	for _, column := range mapped {
+		lines = append(lines, fmt.Sprintf("  %s text NOT NULL,", sqltext.Quote(column)))
+	}
 	lines = append(lines,
 		"  data "+binary+" NOT NULL,",
 		fmt.Sprintf("  FOREIGN KEY (%s) REFERENCES %s (%s) ON DELETE CASCADE);", quoteAll(columns), target, quoteAll(targets)),
-		indexDDL(name, entity.Engine, columns))
+		indexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
 	if entity.Engine == row.SQLite {
 		lines = append(lines, cascadeDDL(name, entity, columns))
 	}
@@ -154,7 +161,7 @@ func (d *doctor) updatesTable(ctx context.Context, db feed.Database, subject str
 	}
 	if !indexed {
 		d.say("warn", "%s: opening a document reads all of %s", subject, name)
-		d.say("", "fix: %s", indexDDL(name, db.Engine(), t.Reference))
+		d.say("", "fix: %s", indexDDL(name, db.Engine(), t.Identity()))
 	}
 	if db.Engine() == row.SQLite {
 		return d.documentCascade(ctx, db, subject, t)
@@ -180,6 +187,9 @@ func (d *doctor) documentGrants(ctx context.Context, db feed.Database, subject s
 	grants := []grant{
 		{"INSERT", "has_column_privilege($1, 'data', 'INSERT')", t.Updates.Name, nil},
 		{"DELETE", "has_table_privilege($1, 'DELETE')", t.Updates.Name, nil},
+	}
+	for _, column := range t.Mapped {
+		grants = append(grants, grant{"INSERT (" + sqltext.Quote(column) + ")", "has_column_privilege($1, $2, 'INSERT')", t.Updates.Name, []any{column}})
 	}
 	if doc.Touch != "" {
 		grants = append(grants, grant{"UPDATE (" + sqltext.Quote(doc.Touch) + ")", "has_column_privilege($1, $2, 'UPDATE')", t.Entity.Name, []any{doc.Touch}})

@@ -1,0 +1,125 @@
+package documents
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// Declared is a declaration as [FindConflicts] needs it.
+type Declared struct {
+	Pattern string
+	Options
+	// Key has the columns of the entity's primary key. It is nil if they are not known.
+	Key []string
+}
+
+// Conflict is a mistake by which different names lead to one stored document.
+type Conflict struct {
+	// Index is the place of the declaration among those given.
+	Index   int
+	Pattern string
+	Problem string
+	// Fix says how to correct the declaration and keep what is stored.
+	Fix string
+}
+
+// FindConflicts returns the patterns that share a table with an earlier one, and those that have a
+// part which does not identify the document. See also [Declared.Undecided].
+func FindConflicts(engine row.Engine, all []Declared) (found []Conflict) {
+	for i, d := range all {
+		add := func(problem, fix string) { found = append(found, Conflict{i, d.Pattern, problem, fix}) }
+		if first := slices.IndexFunc(all[:i], func(o Declared) bool { return sameTable(engine, o.Updates, d.Updates) }); first >= 0 {
+			add(fmt.Sprintf("the table %s also stores %q, so the names of both patterns can lead to one document", d.Updates, all[first].Pattern),
+				fmt.Sprintf("leave %s to the pattern whose rules should protect it, which keeps all that is stored; remove the other, or give it a new table, and copy the rows that it should start with", d.Updates))
+		}
+		for _, s := range segmentsOf(d.Pattern) {
+			if s.wildcard {
+				add("names that differ only at the wildcard are one document",
+					"replace the wildcard by a fixed word, which keeps all that is stored, or by a placeholder that is listed in columns")
+				break
+			}
+		}
+		for _, name := range d.unstored() {
+			add(fmt.Sprintf("{%s} is not in the primary key of entity %q, so names that differ only in it are one document", name, d.Row.Entity),
+				fmt.Sprintf("remove {%[1]s} from the pattern, which keeps all that is stored; or, for several documents in a row, run %[2]s and set columns: {%[1]s: %[1]s}, "+
+					"after which the stored document is the one whose {%[1]s} is main", name, addColumnDDL(row.ParseName(engine, d.Updates), name)))
+		}
+	}
+	return found
+}
+
+// addColumnDDL returns the statement that gives a table a mapped column and keeps its rows.
+func addColumnDDL(table row.Name, column string) string {
+	return fmt.Sprintf("ALTER TABLE %s ADD COLUMN %s text NOT NULL DEFAULT 'main';", quoted(table), sqltext.Quote(column))
+}
+
+func sameTable(engine row.Engine, a, b string) bool {
+	x, y := row.ParseName(engine, a).String(), row.ParseName(engine, b).String()
+	return x == y || engine == row.SQLite && strings.EqualFold(x, y)
+}
+
+// unlisted returns the placeholders that neither row.key nor columns mentions. They are right only
+// if they have the names of key columns.
+func (d Declared) unlisted() []string {
+	listed := slices.AppendSeq(slices.Collect(maps.Values(d.Row.Key)), maps.Values(d.Columns))
+	return slices.DeleteFunc(placeholdersOf(d.Pattern), func(name string) bool { return slices.Contains(listed, name) })
+}
+
+// unstored returns the placeholders that are known to be in neither the key nor a mapped column.
+func (d Declared) unstored() []string {
+	if d.Key == nil {
+		return nil
+	}
+	names := d.unlisted()
+	for _, column := range d.Key {
+		if !slices.Contains(placeholdersOf(d.Pattern), d.placeholderOf(column)) {
+			return nil // The row guard reports the missing placeholder, which may be one of these.
+		}
+		names = slices.DeleteFunc(names, func(name string) bool { return name == d.placeholderOf(column) })
+	}
+	return names
+}
+
+// Undecided returns the placeholders of which only the database can tell whether they are in the
+// key. A single one must be, because every key has a column.
+func (d Declared) Undecided() []string {
+	names := d.unlisted()
+	if d.Key != nil || len(names)+len(d.Row.Key) <= 1 {
+		return nil
+	}
+	return names
+}
+
+// Conflicts returns those of the present declarations. It does not wait for the database.
+func (s *Service) Conflicts() []Conflict {
+	var all []Declared
+	for _, d := range s.declarations() {
+		declared := Declared{Pattern: d.pattern, Options: d.Options}
+		if key := d.entityKey.Load(); key != nil {
+			declared.Key = *key
+		}
+		all = append(all, declared)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return FindConflicts(s.cfg.Database.Engine(), all)
+}
+
+// logConflicts logs the conflicts that are not among those already logged, and returns the present
+// ones. They can appear after the start, by a reload or when the database becomes available.
+func (s *Service) logConflicts(logged []Conflict) []Conflict {
+	present := s.Conflicts()
+	for _, c := range present {
+		if !slices.Contains(logged, c) {
+			s.cfg.Logger.Error("different names lead to one document; users must pass the rules of all its patterns",
+				"pattern", c.Pattern, "reason", c.Problem, "fix", c.Fix)
+		}
+	}
+	return present
+}
