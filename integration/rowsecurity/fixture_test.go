@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
@@ -32,6 +33,8 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
 const patience = 30 * time.Second
+
+const backendKey = "backend-key-of-the-row-security-tests"
 
 func must[T any](v T, err error) T {
 	check(err)
@@ -113,6 +116,7 @@ type declarations struct {
 	queries  []tidewire.Query
 	writes   map[string]tidewire.Write
 	channels map[string]*tidewire.RowGuard // by pattern
+	more     func(*tidewire.Node)          // declares anything else
 }
 
 func secured(table string, writable ...string) tidewire.Entity {
@@ -162,7 +166,8 @@ func serve(t testing.TB, o postgres.Options, decl declarations) *server {
 func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 	n := must(tidewire.New(tidewire.Options{
 		Database: s.db, RowSecurity: decl.options, Logger: log, DrainWindow: time.Millisecond,
-		Limits: tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000},
+		Limits:  tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000},
+		Backend: auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			var claims map[string]any
 			err := json.Unmarshal([]byte(r.Header.Get("X-Claims")), &claims)
@@ -185,6 +190,9 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 	}
 	for name, w := range decl.writes {
 		check(n.Mutation(tidewire.Mutation{Name: name, Guard: tidewire.Public, Write: &w}))
+	}
+	if decl.more != nil {
+		decl.more(n)
 	}
 	return n
 }
