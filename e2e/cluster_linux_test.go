@@ -185,7 +185,9 @@ type witness struct {
 	log  []string
 	last uint64
 	live []string
-	told int // how often it was told that it may have missed messages without history
+	// subscribed has the length of live at each subscription.
+	subscribed []int
+	told       int // how often it was told that it may have missed messages without history
 }
 
 // Nodes are killed, restarted, frozen and cut off from what they share. Each message with history
@@ -253,6 +255,7 @@ func failingNodes(t *testing.T, shared engine) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				w.told++
+				w.subscribed = append(w.subscribed, len(w.live))
 			},
 			OnSkipped: func(uint64) {
 				w.mu.Lock()
@@ -366,24 +369,38 @@ func (w *witness) missing(others []witness) (missing []string) {
 	return missing
 }
 
-// sameOrder checks that what each client has seen of a channel without history is a part of one
-// order: no two messages stand in different orders for two clients.
+// subscriptions splits the messages without history by the subscription that has delivered them.
+func (w *witness) subscriptions() (all [][]string) {
+	start := 0
+	for _, end := range append(slices.Clone(w.subscribed), len(w.live)) {
+		all = append(all, w.live[start:end])
+		start = end
+	}
+	return all
+}
+
+// sameOrder checks that what each subscription has delivered of a channel without history is a part
+// of one order. A client that moves to a lagging node may get messages again there.
 func sameOrder(t *testing.T, witnesses []witness) {
 	t.Helper()
-	for a := range witnesses {
+	var all [][]string
+	for i := range witnesses {
+		all = append(all, witnesses[i].subscriptions()...)
+	}
+	for a, seen := range all {
 		at := map[string]int{}
-		for i, m := range witnesses[a].live {
+		for i, m := range seen {
 			if _, twice := at[m]; twice {
-				t.Errorf("client %d has seen %s twice", a, m)
+				t.Errorf("subscription %d has delivered %s twice", a, m)
 			}
 			at[m] = i
 		}
-		for b := range witnesses[:a] {
+		for b, other := range all[:a] {
 			last := -1
-			for _, m := range witnesses[b].live {
+			for _, m := range other {
 				if i, ok := at[m]; ok {
 					if i < last {
-						t.Errorf("clients %d and %d have seen %s in different orders", a, b, m)
+						t.Errorf("subscriptions %d and %d have delivered %s in different orders", a, b, m)
 						return
 					}
 					last = i
