@@ -65,8 +65,8 @@ type way struct {
 	see   func(v *visitor) []int
 	// oracle selects the ids that an actor may get. Empty means all documents that it may read.
 	oracle string
-	// exception is how the reference names a way that gets past the rules of some kinds. With these,
-	// the oracle runs as the owner of the tables.
+	// exception is how the reference names a way that gets past the rules of some kinds. With
+	// these, the oracle runs as the owner of the tables.
 	exception string
 	past      []string
 }
@@ -111,7 +111,8 @@ var ways = []way{
 		name: "deny list", query: over("shelf", query.Definition{Visible: "NOT " + isDocument}), oracle: "SELECT id FROM shelf WHERE NOT " + isDocument,
 		exception: "A negation in the `visible` of a query", past: everyRule,
 	},
-	// These two say that they read whole tables. PostgreSQL still filters a statement that it evaluates.
+	// These two say that they read whole tables. PostgreSQL still filters a statement that it
+	// evaluates.
 	{
 		name: "unfiltered sql", query: unfiltered(sql("", "SELECT id FROM public.docs")),
 		exception: "A query with `unfiltered: true`", past: []string{handWritten, translated},
