@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -80,7 +82,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	if tp.policy != nil || p.delegation != nil {
 		canonical := []byte("null")
 		if len(actor) > 0 {
-			if canonical, err = sortedJSON(actor); err != nil {
+			if canonical, err = sortedJSON(e.shownTo(p, actor)); err != nil {
 				return nil, fmt.Errorf("%w: actor: %w", query.ErrInput, err)
 			}
 		}
@@ -204,6 +206,7 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 	}
 	if id.actor != "" {
 		en.actor = json.RawMessage(id.actor)
+		en.attributes = claims.WithoutToken(en.actor)
 	}
 	if !id.t.isRowCheck() {
 		e.nameLocked(en)
@@ -236,6 +239,7 @@ func (e *Engine) nameLocked(en *Entry) {
 func (e *Engine) newEntry(id ident, p *plan, bound *query.Bound) *Entry {
 	en := &Entry{e: e, holders: &p.table.holders, ident: id, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
 	en.oweLocked() // nobody else has it yet
+	*attach.Of(en) = (*tokenReader)(en)
 	p.strategy.open(en)
 	return en
 }

@@ -35,9 +35,9 @@ type template struct {
 
 	windows map[variant]*template // guarded by the engine's mu
 
-	anonymous bool        // it is the variant for the anonymous role
-	use       *policyUse  // shared with its windows
-	invalid   atomic.Bool // it does not compile even without the policies of its entities
+	standing standing    // of the actors that it is the variant for
+	use      *policyUse  // shared with its windows
+	invalid  atomic.Bool // it does not compile even without the policies of its entities
 
 	// whole is set in the template of shared entries, to that of their viewers.
 	whole *template

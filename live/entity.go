@@ -57,6 +57,9 @@ type Entity struct {
 	// fields can narrow that. Declared writes run under the role, so triggers and defaults see the
 	// actor.
 	RowSecurity bool
+	// EvaluatePolicies makes PostgreSQL evaluate the policies for each actor, even if they could be
+	// translated into a rule. It needs RowSecurity.
+	EvaluatePolicies bool
 	// ImportedPolicies is the fingerprint that the command tidewire init records when it copies
 	// policies into the conditions. Declared writes then run under the role too, and once the
 	// fingerprint differs, the present policies apply as with RowSecurity.
@@ -86,6 +89,9 @@ func (e *Engine) DeclareEntity(en Entity) error {
 	if err := e.policies.Check(); secured && err != nil {
 		return refuse("%v", err)
 	}
+	if en.EvaluatePolicies && !en.RowSecurity {
+		return refuse("evaluate_policies needs row_security: true")
+	}
 	table := e.tableName(en.From)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -99,7 +105,7 @@ func (e *Engine) DeclareEntity(en Entity) error {
 		return refuse("query %q already reads the table %s: declare entities first", q, en.From)
 	}
 	if secured {
-		planned := rlsplan.Entity{Name: en.Name, Table: row.ParseName(row.PostgreSQL, en.From)}
+		planned := rlsplan.Entity{Name: en.Name, Table: row.ParseName(row.PostgreSQL, en.From), Evaluate: en.EvaluatePolicies}
 		if !en.RowSecurity {
 			planned.Imported = en.ImportedPolicies
 		}

@@ -33,6 +33,9 @@ type Entry struct {
 	more     []hit
 	route    *query.Bound // a narrower condition under which the entry is filed, or nil
 
+	//lint:ignore U1000 attach.Of reaches it.
+	tokenPoint
+
 	e        *Engine
 	holders  *holders    // of the table
 	inner    *innerState // of the dependent strategy
@@ -60,12 +63,13 @@ type Entry struct {
 
 	history
 
-	others    []posting       // guarded by the table's mu
-	actor     json.RawMessage // for the policy, and for the role
-	refs      int             // guarded by e.mu
-	client    string          // that it counts for while it is in use; guarded by e.mu
-	lingering bool            // guarded by e.mu: the entry is among its pool's lingerers
-	expires   int64           // guarded by e.mu: when it ends unless it is acquired again
+	others     []posting       // guarded by the table's mu
+	actor      json.RawMessage // for the role
+	attributes json.RawMessage // for the policy: actor without the token's own claims
+	refs       int             // guarded by e.mu
+	client     string          // that it counts for while it is in use; guarded by e.mu
+	lingering  bool            // guarded by e.mu: the entry is among its pool's lingerers
+	expires    int64           // guarded by e.mu: when it ends unless it is acquired again
 }
 
 // ident identifies an entry.

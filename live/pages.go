@@ -5,16 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/query"
 )
 
 // variant is what makes a query compile differently for some of its results.
 type variant struct {
-	window query.Window
-	// anonymous means that row-level security applies with the anonymous role, which has grants of
-	// its own.
-	anonymous bool
+	window   query.Window
+	standing standing
 }
 
 // windowOf returns the template for the order and the page window that an input chooses and for the
@@ -24,8 +21,12 @@ func (e *Engine) windowOf(ctx context.Context, tp *template, input, actor json.R
 	if err != nil {
 		return nil, nil, err
 	}
-	w := variant{anonymous: p.catalog.secured != nil && sqlrole.Anonymous(actor)}
+	var w variant
 	w.window, input, err = p.q.Window(input)
+	if err != nil {
+		return nil, nil, err
+	}
+	w.standing, err = e.standingOf(ctx, p, input, actor)
 	if err != nil || w == (variant{}) {
 		return tp, input, err
 	}
@@ -36,7 +37,7 @@ func (e *Engine) windowOf(ctx context.Context, tp *template, input, actor json.R
 	}
 	if tp.windows[w] == nil {
 		tp.windows[w] = e.newTemplate(tp.def.In(w.window), tp.policy, tp.def.Entity)
-		tp.windows[w].anonymous, tp.windows[w].use = w.anonymous, tp.use
+		tp.windows[w].standing, tp.windows[w].use = w.standing, tp.use
 		tp.windows[w].checkedKey = tp.checkedKey
 		tp.windows[w].generation, tp.windows[w].cost = tp.generation, tp.cost
 	}

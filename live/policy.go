@@ -52,7 +52,7 @@ func (en *Entry) allows(t *row.Table, r row.Row) (visible bool, err error) {
 			return false, fmt.Errorf("live: the value of column %s is not known", t.Columns[i].Name)
 		}
 	}
-	return policy(en.actor, PolicyRow{t, r})
+	return policy(en.attributes, PolicyRow{t, r})
 }
 
 // undecided logs that a policy could not decide. It logs at most once in ten seconds for each

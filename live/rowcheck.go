@@ -223,6 +223,8 @@ type rowCheck Entry
 
 func (c *rowCheck) Release() { (*Entry)(c).Release() }
 
+func (c *rowCheck) TokenClaims() []string { return (*tokenReader)(c).TokenClaims() }
+
 func (c *rowCheck) Ended() bool { return c.dead.Load() }
 
 func (c *rowCheck) Found(key rowcheck.Key) bool {

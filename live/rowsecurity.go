@@ -25,10 +25,15 @@ type RowSecurity struct {
 	// AnonymousRole is the role of the others. Empty means anon.
 	AnonymousRole string
 	// Settings maps the names that policies pass to current_setting to their values. A value is the
-	// path of a claim, where sub is the actor's id; "$claims" for all claims as JSON; or a
-	// map[string]any of these, which becomes a JSON object. Empty means that request.jwt.claims is
-	// "$claims".
+	// path of a claim, where sub is the actor's id, or the same as in rules ($actor.id,
+	// $actor.org); "$claims" for all claims as JSON; or a map[string]any of these, which becomes a
+	// JSON object. Empty means that request.jwt.claims is "$claims".
 	Settings map[string]any
+	// AllowedRoles are the roles that the claim role may choose, at most 16. An actor whose claim
+	// names another role of the database, which may have less access than Role, is refused.
+	AllowedRoles []string
+	// IgnoreRoleClaim runs such an actor as Role, for tokens whose claim role means something else.
+	IgnoreRoleClaim bool
 }
 
 // RowSecurityPlan says how an entity with row-level security is read.
@@ -148,8 +153,8 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 	if err != nil {
 		return err
 	}
-	s := &secured{view: secure.View{Set: set, Roles: rlsplan.RoleOf(tp.anonymous)}, entities: entities, reads: reads}
-	s.view.AsRole = slices.ContainsFunc(entities, s.view.Evaluates)
+	s := &secured{view: secure.View{Set: set.As(tp.standing.role), Roles: rlsplan.RoleOf(tp.standing.anonymous)}, entities: entities, reads: reads}
+	s.view.AsRole = tp.standing.evaluated || slices.ContainsFunc(entities, s.view.Evaluates)
 	declared := r.Catalog
 	r.def, r.Catalog = s.apply(tp, declared)
 	if !s.view.AsRole {

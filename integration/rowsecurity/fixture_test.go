@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -49,8 +50,9 @@ func check(err error) {
 
 // roles belong to the whole server. Like Supabase's postgres, tidewire owns the tables and is a
 // member of the client roles. The role outsider is none.
-const roles = `CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE app_user;
-	CREATE ROLE tidewire LOGIN REPLICATION IN ROLE anon, authenticated, app_user;
+const roles = `CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE app_user; CREATE ROLE viewer;
+	CREATE ROLE service_role BYPASSRLS; CREATE ROLE editor IN ROLE authenticated;
+	CREATE ROLE tidewire LOGIN REPLICATION IN ROLE anon, authenticated, app_user, viewer;
 	CREATE ROLE outsider LOGIN REPLICATION`
 
 var createRoles sync.Once
@@ -133,6 +135,8 @@ type server struct {
 	t   testing.TB
 	db  *postgres.Database
 	url string
+	// refreshed has the claims that replace those of a user's first token, by the user's id.
+	refreshed sync.Map
 }
 
 // serve starts a node. Its tokens are the JSON of the claims.
@@ -171,8 +175,7 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			var claims map[string]any
 			err := json.Unmarshal([]byte(r.Header.Get("X-Claims")), &claims)
-			id, _ := claims["sub"].(string)
-			return &tidewire.Grant{Actor: tidewire.Actor{ID: id, Claims: claims}}, err
+			return s.grant(claims), err
 		},
 	}))
 	for _, set := range decl.sets {
@@ -195,6 +198,23 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 		decl.more(n)
 	}
 	return n
+}
+
+func (s *server) grant(claims object) *tidewire.Grant {
+	id, _ := claims["sub"].(string)
+	if newer, found := s.refreshed.Load(id); found {
+		claims = newer.(object)
+	}
+	refresh := func(context.Context) (*tidewire.Grant, error) { return s.grant(claims), nil }
+	return &tidewire.Grant{Actor: tidewire.Actor{ID: id, Claims: claims}, Session: true, Refresh: refresh}
+}
+
+// refresh gives a user a new token, in which one claim differs.
+func (s *server) refresh(u *user, name string, value any) {
+	u.claims = maps.Clone(u.claims)
+	u.claims[name] = value
+	s.refreshed.Store(u.claims["sub"], u.claims)
+	check(s.Reauthorize(context.Background(), u.claims["sub"].(string)))
 }
 
 // plan applies the present policies, and returns the plan of an entity.

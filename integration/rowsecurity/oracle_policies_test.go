@@ -10,16 +10,19 @@ import (
 var (
 	simpleConditions = []string{
 		"owner = auth.uid()", "(SELECT auth.uid()) = owner", "status = 'open'", "status <> 'locked'", "points > 3", "true",
-		"auth.role() = 'authenticated'", "auth.jwt() ->> 'plan' = 'pro'", "team = (auth.jwt() -> 'app' ->> 'team')::int", "secret = 'a'",
+		"auth.jwt() ->> 'plan' = 'pro'", "team = (auth.jwt() -> 'app' ->> 'team')::int", "secret = 'a'",
 		"private.is_member(team)", "team IN (SELECT my_teams())", "EXISTS (SELECT FROM members m WHERE m.team = @.team AND m.rank > 0)",
 		"has_rank(team)", "has_rank(team, 2)", "counted(team)", "(SELECT count(*) FROM members m WHERE m.team = @.team) > 1",
 		"CASE WHEN points > 4 THEN owner = auth.uid() ELSE private.is_member(team) END", "coalesce(auth.jwt() ->> 'plan', 'free') <> 'pro'",
 		"role_in(team) IN ('lead', 'member')", "role_in(team) <> 'lead'", "in_parent(team)", "in_parent(team, strict_only => true) IS NOT FALSE",
+		"NOT EXISTS (SELECT FROM revoked r WHERE r.jti = auth.jwt() ->> 'jti')", "(auth.jwt() ->> 'exp')::bigint > 1500", "auth.jwt() ->> 'id' <> 'b'",
+		"team::text = auth.jwt() -> 'app' ->> 'team'", "auth.jwt() ->> 'trial' <> 'true'", "auth.role() <> 'viewer'", "is_staff()", "is_public_staff()",
 	}
 	proceduralConditions = []string{
 		"inherited(team)", "whole_row(team)", "team ~>~> 0", "id % 3 <> 0",
 		"EXISTS (SELECT FROM leads l WHERE l.team = @.team AND l.who = auth.uid())", "current_user = 'anon'",
-		"length(secret) = 1",
+		"length(secret) = 1", "NOT is_revoked()", "auth.jwt() ->> 'role' <> 'guest'", "auth.role() NOT IN ('guest', 'viewer')",
+		`NOT auth.jwt() @> '{"jti": "t1"}'`, "team = cached_team('app.local', true)", "team = cached_team('app.session', false)",
 	}
 	memberPolicies = []string{"true", "who = auth.uid()", "private.is_member(team)", "counted(team) OR rank = 0", "inherited(team)"}
 )
@@ -31,6 +34,9 @@ type generator struct {
 	*rand.Rand
 	table      string
 	procedural bool // it may use conditions that only PostgreSQL can evaluate
+	// testsSignedIn means that it may compare auth.role() with authenticated. That holds for a
+	// token whose role is the application's own, although the claim differs.
+	testsSignedIn bool
 }
 
 func (g generator) condition(depth int) string {
@@ -40,10 +46,17 @@ func (g generator) condition(depth int) string {
 		text = g.condition(depth-1) + oneOf(g.Rand, " AND ", " OR ", " OR ") + g.condition(depth-1)
 	case g.table == "notes" && n == 3:
 		text = "EXISTS (SELECT FROM tasks t WHERE t.id = notes.task_id)"
+	case g.testsSignedIn && n == 4 && g.IntN(4) == 0:
+		text = "auth.role() = 'authenticated'"
 	case g.procedural && n > 3:
 		text = oneOf(g.Rand, proceduralConditions...)
 	}
-	return oneOf(g.Rand, "", "", "", "", "NOT ") + "(" + strings.ReplaceAll(text, "@", g.table) + ")"
+	return g.written(text)
+}
+
+// written returns a condition for the table, and negates some.
+func (g generator) written(text string) string {
+	return oneOf(g.Rand, "", "", "", "", "NOT ") + "(" + strings.ReplaceAll(text, "@.", g.table+".") + ")"
 }
 
 const maxPolicies = 6
@@ -58,13 +71,17 @@ func (g generator) policies() (sql string) {
 	}
 	for i := range 1 + g.IntN(maxPolicies) {
 		command := oneOf(g.Rand, "ALL", "SELECT", "INSERT", "UPDATE", "DELETE")
-		kind, role := oneOf(g.Rand, "PERMISSIVE", "PERMISSIVE", "PERMISSIVE", "RESTRICTIVE"), oneOf(g.Rand, "public", "public", "authenticated", "anon")
+		kind, role := oneOf(g.Rand, "PERMISSIVE", "PERMISSIVE", "PERMISSIVE", "RESTRICTIVE"), oneOf(g.Rand, "public", "public", "authenticated", "anon", "viewer")
 		if i == 0 {
-			command, kind, role = oneOf(g.Rand, "ALL", "ALL", "SELECT"), "PERMISSIVE", oneOf(g.Rand, "public", "authenticated")
+			command, kind, role = oneOf(g.Rand, "ALL", "ALL", "SELECT"), "PERMISSIVE", oneOf(g.Rand, "public", "authenticated", "authenticated, viewer")
 		}
 		sql += fmt.Sprintf("CREATE POLICY p%d ON %s AS %s FOR %s TO %s", i, g.table, kind, command, role)
 		if command != "INSERT" {
-			sql += " USING (" + g.condition(1) + ")"
+			using := g.condition(1)
+			if i == 0 && g.procedural {
+				using = g.condition(0) + oneOf(g.Rand, " AND ", " OR ", " OR ") + g.written(oneOf(g.Rand, proceduralConditions...))
+			}
+			sql += " USING (" + using + ")"
 		}
 		if command == "INSERT" || (command == "ALL" || command == "UPDATE") && g.IntN(3) == 0 {
 			sql += " WITH CHECK (" + g.condition(1) + ")"
@@ -80,8 +97,8 @@ func (g generator) grants() (sql string) {
 		return ""
 	}
 	shown := "id, team, owner, status, points" + map[string]string{"notes": ", task_id"}[g.table]
-	sql = "REVOKE ALL ON " + g.table + " FROM anon, authenticated;\n"
-	for _, role := range []string{"anon", "authenticated"} {
+	sql = "REVOKE ALL ON " + g.table + " FROM anon, authenticated, viewer;\n"
+	for _, role := range []string{"anon", "authenticated", "viewer"} {
 		privileges := oneOf(g.Rand, "ALL", "ALL", "ALL", "ALL", "SELECT", "SELECT ("+shown+"), INSERT, UPDATE (status, team), DELETE",
 			"SELECT ("+shown+", editor), INSERT ("+shown+"), UPDATE")
 		if g.IntN(12) == 0 {

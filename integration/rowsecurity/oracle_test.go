@@ -29,6 +29,10 @@ import (
 // result must equal what their role reads. Each write must get the verdict of the same statement,
 // store the same values, also through triggers, and be answered with what the role reads.
 //
+// The reference runs each user in a transaction of its own, under the role and the claims of the
+// token. The policies also read revoked tokens and the claim role, find tables by the search path,
+// and call helpers that keep state in settings.
+//
 // TIDEWIRE_TEST_CONVERGENCE is the minutes of a longer run. Each trial is named by its seed, with
 // which TIDEWIRE_TEST_SEED makes it the first. Every fourth goes through PgBouncer.
 func TestRowsVerdictsAndStoredValuesArePostgreSQLs(t *testing.T) {
@@ -45,7 +49,7 @@ func TestRowsVerdictsAndStoredValuesArePostgreSQLs(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, counts).run(rounds) })
 	}
 	t.Log(counts)
-	for _, kind := range []string{"rows, translated", "rows, evaluated", "write ok", "write WRITE_FORBIDDEN", "write RECORD_GONE"} {
+	for _, kind := range []string{"rows, translated", "rows, evaluated", "rows, allowed role", "write ok", "write WRITE_FORBIDDEN", "write RECORD_GONE"} {
 		if counts[kind] == 0 && first == 1 && !t.Failed() {
 			t.Errorf("nothing was compared of the kind %q", kind)
 		}
@@ -137,13 +141,16 @@ type trial struct {
 	results map[*user][]*result
 	rules   map[string]string // the statements that made each table's policies and grants
 	counts  map[string]int
+	// hasGuest means that one user's claim role is no role of the database.
+	hasGuest bool
 }
 
 func oracleDeclarations() declarations {
 	decl := declarations{writes: map[string]tidewire.Write{}}
+	decl.options.AllowedRoles = []string{"viewer"}
 	for _, table := range oracleTables[1:] {
 		values := object{}
-		for column := range (generator{rand.New(rand.NewPCG(0, 0)), table, false}).values() {
+		for column := range (generator{Rand: rand.New(rand.NewPCG(0, 0)), table: table}).values() {
 			values[column] = "$" + column
 		}
 		decl.entities = append(decl.entities, secured(table, slices.Collect(maps.Keys(values))...))
@@ -162,13 +169,20 @@ func oracleDeclarations() declarations {
 func newTrial(t *testing.T, seed uint64, counts map[string]int) *trial {
 	tr := &trial{
 		database: newDatabase(t, file("tracker.sql")), t: t, r: testenv.NewRand(seed, 1),
-		results: map[*user][]*result{}, rules: map[string]string{}, counts: counts,
+		results: map[*user][]*result{}, rules: map[string]string{}, counts: counts, hasGuest: seed%2 == 1,
+	}
+	if seed%5 < 3 {
+		const path = "SET search_path = app, public;"
+		tr.exec("ALTER DATABASE " + tr.exec("SELECT current_database()") + " " + path + path)
+	}
+	if seed%5 == 2 { // for this role, the same name means the table of the next schema
+		tr.exec("REVOKE USAGE ON SCHEMA app FROM viewer")
 	}
 	if seed%3 == 0 {
 		tr.exec("ALTER TABLE tasks REPLICA IDENTITY FULL; ALTER TABLE members REPLICA IDENTITY FULL")
 	}
 	for _, table := range oracleTables {
-		tr.changeRules(table)
+		tr.changeRules(table, seed%2 == 0) // even a short trial then has translated policies
 	}
 	for range 2 * oracleRows {
 		tr.exec(transaction(tr.r))
@@ -178,7 +192,17 @@ func newTrial(t *testing.T, seed uint64, counts map[string]int) *trial {
 		options = postgres.Options{URL: testenv.PgBouncer(t, tr.url, "transaction"), ReplicationURL: tr.url}
 	}
 	tr.s = serve(t, options, oracleDeclarations())
-	tr.users = []*user{tr.s.user(0), tr.s.user(1, "plan", "pro"), tr.s.user(2, "plan", "it's", "app", object{"team": 1}), tr.s.user(3, "role", "service_role")}
+	role := "authenticated"
+	if tr.hasGuest {
+		role = "guest"
+	}
+	tr.users = []*user{
+		tr.s.user(0),
+		tr.s.user(1, "plan", "pro", "jti", "t1", "exp", 2000, "id", "a", "trial", false),
+		tr.s.user(2, "plan", "it's", "app", object{"team": 1}, "jti", "t2", "exp", 1000, "id", "b", "trial", true, "role", role),
+		tr.s.user(3, "role", "service_role"),
+		tr.s.user(1, "role", "viewer", "jti", "t3", "app", object{"team": "2"}),
+	}
 	for _, u := range tr.users {
 		for _, q := range oracleQueries {
 			tr.results[u] = append(tr.results[u], u.follow(q.Name, q.input))
@@ -204,7 +228,11 @@ func (tr *trial) run(rounds int) {
 		})
 		newRules := round%3 == 2
 		if newRules {
-			tr.changeRules(oneOf(tr.r, "members", "tasks", "tasks", "notes", "notes"))
+			table, procedural := oneOf(tr.r, "members", "tasks", "tasks", "notes", "notes"), tr.r.IntN(2) == 0
+			if round == 2 { // even a short trial then has evaluated policies
+				table, procedural = "notes", true
+			}
+			tr.changeRules(table, procedural)
 			tr.s.plan("tasks")
 		}
 		churn.Wait()
@@ -218,8 +246,8 @@ func (tr *trial) run(rounds int) {
 
 const deadlock = "40P01"
 
-func (tr *trial) changeRules(table string) {
-	g := generator{tr.r, table, tr.r.IntN(2) == 0}
+func (tr *trial) changeRules(table string, procedural bool) {
+	g := generator{Rand: tr.r, table: table, procedural: procedural, testsSignedIn: !tr.hasGuest}
 	tr.rules[table] = g.policies() + g.grants()
 	for _, _, err := run(tr.owner, tr.rules[table]); err != nil; _, _, err = run(tr.owner, tr.rules[table]) {
 		if sqlState(err) != deadlock {
@@ -270,11 +298,16 @@ func transaction(r *rand.Rand) (sql string) {
 		if g.table == "members" {
 			id /= 3
 		}
-		switch r.IntN(12) {
+		switch r.IntN(14) {
 		case 0:
 			sql += statement("delete", g.table, id, nil)
 		case 1:
 			sql += fmt.Sprintf("UPDATE teams SET parent = %s WHERE id = 3", oneOf(r, "1", "2", "4", "NULL"))
+		case 12:
+			sql += fmt.Sprintf("INSERT INTO revoked VALUES (%d, 't%d') ON CONFLICT (id) DO UPDATE SET jti = excluded.jti", r.IntN(2), r.IntN(5))
+		case 13:
+			sql += fmt.Sprintf("INSERT INTO %s.staff VALUES (%d, %s) ON CONFLICT (id) DO UPDATE SET who = excluded.who",
+				oneOf(r, "app", "public"), r.IntN(2), literal(g.someone()))
 		case 2, 3, 4, 5, 6:
 			sql += statement("update", g.table, id, some(r, g.values()))
 		default:
@@ -295,11 +328,17 @@ func sqlState(err error) string {
 // become begins a transaction as a user, the way that Supabase's API does.
 func (tr *trial) become(u *user) {
 	claims := maps.Clone(u.claims)
-	claims["role"] = "authenticated"
-	if claims["sub"] == nil {
+	switch {
+	case claims["sub"] == nil:
 		claims["role"] = "anon"
+	case claims["role"] == nil, claims["role"] == "service_role": // no token gets to bypass the policies
+		claims["role"] = "authenticated"
 	}
-	tr.exec(fmt.Sprintf("BEGIN; SET LOCAL ROLE %s; SET LOCAL request.jwt.claims = %s", claims["role"], literal(canonical(claims))))
+	role := claims["role"]
+	if role == "guest" { // it is no role of the database
+		role = "authenticated"
+	}
+	tr.exec(fmt.Sprintf("BEGIN; SET LOCAL ROLE %s; SET LOCAL request.jwt.claims = %s", role, literal(canonical(claims))))
 }
 
 // readable returns the rows and columns of a table that the current role reads. denied means that
@@ -339,6 +378,9 @@ func (tr *trial) compareResults(replaced bool) {
 				plan := "translated"
 				if must(tr.s.CompiledQuery(tr.t.Context(), q.Name)).Role != "" {
 					plan = "evaluated"
+				}
+				if u.claims["role"] == "viewer" { // it has plans of its own
+					plan = "allowed role"
 				}
 				tr.counts["rows, "+plan]++
 			}

@@ -3,6 +3,8 @@ package query
 import (
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/claims"
 )
 
 // ActorParams returns the sorted names of the attributes that the query reads, such as actor.id.
@@ -17,6 +19,9 @@ func (q *Query) ActorParams() []string {
 		}
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, actorPrefix) })
+	for i, name := range names {
+		names[i] = strings.TrimSuffix(name, `."`+claims.AsText+`"`)
+	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }

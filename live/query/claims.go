@@ -17,8 +17,15 @@ func (in values) claim(name string) json.RawMessage {
 	if err != nil {
 		return nil
 	}
-	raw := in[path[0]]
-	for _, name := range path[1:] {
+	if last := len(path) - 1; last > 0 && path[last] == claims.AsText {
+		return claims.Text(descend(claims.FromToken(in, path[0]), path[1:last]))
+	}
+	return descend(in[path[0]], path[1:])
+}
+
+// descend returns the value at a path inside a JSON value, or nil.
+func descend(raw json.RawMessage, path []string) json.RawMessage {
+	for _, name := range path {
 		var members values
 		if json.Unmarshal(raw, &members) != nil {
 			return nil

@@ -82,6 +82,9 @@ func (q *Query) InputParams() []InputParam {
 	return out
 }
 
+// tokenMember is reserved for what policies see of the token itself.
+const tokenMember = claims.TokenMember
+
 // Attributes returns what $actor parameters are read from: the claims of an actor, and the id,
 // which is null for an anonymous one. What a token says of itself is left out, so that another
 // token of the same actor is no other actor.
@@ -90,7 +93,7 @@ func Attributes(id string, claims map[string]any) json.RawMessage {
 	if all == nil {
 		all = map[string]any{}
 	}
-	for _, claim := range []string{"exp", "iat", "jti", "nbf"} {
+	for _, claim := range []string{"exp", "iat", "jti", "nbf", tokenMember} {
 		delete(all, claim)
 	}
 	all["id"] = id

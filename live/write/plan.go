@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -52,6 +53,9 @@ type plan struct {
 	replaces bool
 	// policies is the row-level security that it was compiled for, or nil.
 	policies *rlsplan.Set
+	// secured are the entities with row-level security that it writes or that its rules read.
+	secured []string
+	allowed map[string]rolePlan // by the roles that a claim may choose
 }
 
 // set is a column that the write sets.
@@ -417,7 +421,7 @@ func (r *run) allowed(record row.Row) (bool, error) {
 	if r.w.entity.Policy == nil {
 		return true, nil
 	}
-	ok, err := r.w.entity.Policy(r.in.actor, live.PolicyRow{Table: r.table, Row: record})
+	ok, err := r.w.entity.Policy(claims.WithoutToken(r.in.actor), live.PolicyRow{Table: r.table, Row: record})
 	if err != nil {
 		// Clients give such a write up after a while: the same record would fail for ever.
 		return false, fmt.Errorf("mutation %q: the policy could not be evaluated for the record: %w", r.w.name, err)

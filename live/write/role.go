@@ -96,7 +96,7 @@ func (w *Write) roleFor(p *plan, actor json.RawMessage, columns []int) (*actorRo
 	case rlsplan.AsTidewire:
 		return nil, nil
 	case rlsplan.AsActor:
-		return &actorRole{Identity: p.policies.Config.Identity(actor), granted: plan.Columns[role], unprepared: plan.Unprepared}, nil
+		return &actorRole{Identity: p.policies.WriteIdentity(w.entity.Name, actor), granted: plan.Columns[role], unprepared: plan.Unprepared}, nil
 	case rlsplan.Postponed:
 		return nil, mutation.Unavailable(w.missingGrant(finding.Message, finding.Fix))
 	}
@@ -197,7 +197,7 @@ func (r *run) deniedForOutdatedPlan(ctx context.Context, err error) bool {
 		return false
 	}
 	present, err := watcher.Plans(ctx)
-	return err == nil && present != r.policies
+	return err == nil && present.As(r.policies.Chosen) != r.policies
 }
 
 // switchRole makes the statements of [Definition.SQL] run under the role of the actor.
@@ -210,7 +210,11 @@ func (w *Write) switchRole(ctx context.Context, tx Tx, in input) error {
 	if err := watcher.Check(); err != nil {
 		return fmt.Errorf("mutation %q: row security: %w", w.name, err)
 	}
-	switcher.RunAs(watcher.Config().WithDefaults().Identity(in.actor))
+	identity, err := w.sqlIdentity(ctx, in.actor)
+	if err != nil {
+		return err
+	}
+	switcher.RunAs(identity)
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -72,6 +73,8 @@ func (w *Write) compileRules(ctx context.Context, p *plan) error {
 	if !ok || p.policies == nil {
 		return w.compileRulesWith(ctx, p, catalog)
 	}
+	p.noteEntity(w.entity.Name)
+	plans.Of(&catalog).Uses = p.noteEntity
 	planned := p.policies.Plan(w.entity.Name)
 	asActor := w.secured() && planned.Writes == rlsplan.AsActor && !planned.ExceedsGrants(w.statementOf(p, nil))
 	err := w.compileRulesWith(ctx, p, source.ForWrite(catalog, p.policies, asActor))

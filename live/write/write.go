@@ -180,6 +180,9 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 // if the declaration does not fit the table.
 func (w *Write) Prepare(ctx context.Context) error {
 	if w.def.SQL != nil {
+		if err := w.requirePlans(ctx); err != nil {
+			return err
+		}
 		return w.check(ctx)
 	}
 	policies, err := w.policyPlans(ctx)
@@ -202,6 +205,7 @@ func (w *Write) Prepare(ctx context.Context) error {
 		return fmt.Errorf("mutation %q: %w", w.name, err)
 	}
 	p.schema, p.replaces = schema, table.Engine == row.SQLite && replacesRows(schema)
+	w.compileAllowedRoles(ctx, p)
 	w.plan.Store(p)
 	return nil
 }
@@ -230,7 +234,7 @@ func (w *Write) check(ctx context.Context) error {
 
 // Run is the [mutation.Func] of the write.
 func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any, []mutation.Record, error) {
-	in := input{actor: query.Attributes(c.Actor.ID, c.Actor.Claims), at: time.Now()}
+	in := input{actor: claims.WithToken(query.Attributes(c.Actor.ID, c.Actor.Claims), c.Actor.Claims), at: time.Now()}
 	if err := in.read(c.Input); err != nil {
 		return nil, nil, invalid(w.name, err)
 	}
@@ -244,6 +248,10 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 	p := w.plan.Load()
 	if p == nil {
 		return nil, nil, mutation.ErrAgain
+	}
+	p, err := w.planFor(p, in.actor)
+	if err != nil {
+		return nil, nil, err
 	}
 	r := run{plan: p, w: w, tx: tx.(Tx), in: in, before: c.Before, shown: w.shownColumns(p), fenced: p.fenced.Load()}
 	record, err := r.do(ctx)

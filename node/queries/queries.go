@@ -27,7 +27,9 @@ import (
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/ratelog"
@@ -292,6 +294,9 @@ func (qs *Queries) warnTooLarge(name string, why error) {
 }
 
 func (qs *Queries) toldOf(err error) *wire.Error {
+	if refused, ok := errors.AsType[*sqlrole.RefusedRole](err); ok {
+		return wire.Errorf(wire.CodeTopicForbidden, "%v", refused)
+	}
 	switch {
 	case errors.Is(err, live.ErrUnknown):
 		return wire.Errorf(wire.CodeQueryUnknown, "no live query of this name")
@@ -311,7 +316,9 @@ func (qs *Queries) toldOf(err error) *wire.Error {
 }
 
 // attributes are what a query's $actor parameters are read from.
-func attributes(a access.Actor) json.RawMessage { return query.Attributes(a.ID, a.Claims) }
+func attributes(a access.Actor) json.RawMessage {
+	return claims.WithToken(query.Attributes(a.ID, a.Claims), a.Claims)
+}
 
 // settle tells clients with several live queries that a commit is complete, so that they show it in
 // all of them at once. A slow client is not told: it waits no longer than it may, and soon gets by

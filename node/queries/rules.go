@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/access"
@@ -55,7 +56,12 @@ func (qs *Queries) warnMissing(name string, r *rules, actor access.Actor) {
 // outdated reports whether a claim that the query reads has changed since the entry was acquired.
 func (s *subscription) outdated(e *live.Entry) bool {
 	now := attributes(s.client.Actor())
-	if bytes.Equal(now, s.actor) {
+	switch {
+	case bytes.Equal(now, s.actor):
+		return false
+	case !claims.SameToken(now, s.actor, (*attach.Of(e)).TokenClaims()):
+		return true
+	case bytes.Equal(claims.WithoutToken(now), claims.WithoutToken(s.actor)):
 		return false
 	}
 	names := s.rules.policyClaims
@@ -64,7 +70,7 @@ func (s *subscription) outdated(e *live.Entry) bool {
 		slices.ContainsFunc(names, func(name string) bool { return !bytes.Equal(before[name], after[name]) }) {
 		return true
 	}
-	if len(e.Query().RowSecurity) > 0 && !bytes.Equal(before["id"], after["id"]) { // the role may be another
+	if len(e.Query().RowSecurity) > 0 && !(*attach.Of(e)).SameStanding(s.actor, now) {
 		return true
 	}
 	_, input, err := e.Query().Window(s.input)

@@ -23,12 +23,13 @@ type policyCatalog struct{ d *Database }
 
 // policyVersionSQL leaves out temporary objects, and the built-in ones, whose OIDs are below 16384.
 // It takes values of pg_class in place of xmin, which also changes with every TRUNCATE. Of the
-// publication $1 it has what Tidewire cannot have changed itself. %s is for further parts.
+// publication $1 it has what Tidewire cannot have changed itself. The first %s is for
+// searchPathsSQL, and the second for further parts.
 const policyVersionSQL = `WITH relations AS MATERIALIZED (
 	SELECT oid, relname, relnamespace, relowner, relacl, relrowsecurity, relforcerowsecurity, relreplident, relhasindex FROM pg_class
 	WHERE oid >= 16384 AND relkind IN ('r', 'p', 'v', 'm', 'f') AND relpersistence <> 't' AND NOT relispartition),
 pub AS (SELECT oid, xmin AS version, pg_has_role(pubowner, 'USAGE') AS owned FROM pg_publication WHERE pubname = $1)
-SELECT sum(hashtextextended(part, 0)) FROM (
+SELECT sum(hashtextextended(part, 0)), (%s) FROM (
 	SELECT r::text FROM relations r
 	UNION ALL SELECT (attrelid, attnum, a.xmin)::text FROM relations r JOIN pg_attribute a ON attrelid = r.oid AND attnum > 0
 	UNION ALL SELECT (t.oid, t.xmin)::text FROM relations r JOIN pg_trigger t ON tgrelid = r.oid AND NOT tgisinternal
@@ -36,6 +37,9 @@ SELECT sum(hashtextextended(part, 0)) FROM (
 	UNION ALL SELECT (e.oid, e.xmin)::text FROM relations r JOIN pg_attrdef e ON adrelid = r.oid
 	UNION ALL SELECT (oid, xmin)::text FROM pg_policy
 	UNION ALL SELECT (oid, xmin)::text FROM pg_enum
+	UNION ALL SELECT (oid, xmin)::text FROM pg_operator WHERE oid >= 16384
+	UNION ALL SELECT (oid, xmin)::text FROM pg_cast WHERE oid >= 16384
+	UNION ALL SELECT (indrelid, indkey)::text FROM relations r JOIN pg_index ON indrelid = r.oid AND indisunique AND indisvalid
 	UNION ALL SELECT (p.oid, p.xmin)::text FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE p.oid >= 16384 AND nspname !~ '^pg_'
 	UNION ALL SELECT (oid, xmin)::text FROM pg_namespace WHERE nspname !~ '^pg_'
 	UNION ALL SELECT (roleid, member, xmin)::text FROM pg_auth_members
@@ -54,11 +58,12 @@ func (c policyCatalog) Version(ctx context.Context) (string, error) {
 	if c.d.version >= 150000 {
 		schemas = publishedSchemasSQL
 	}
-	rows, err := c.d.query(ctx, fmt.Sprintf(policyVersionSQL, schemas), c.d.opts.Publication)
+	rows, err := c.d.query(ctx, fmt.Sprintf(policyVersionSQL, searchPathsSQL, schemas), c.d.opts.Publication)
 	if err != nil {
 		return "", fmt.Errorf("postgres: catalog: %w", err)
 	}
-	return rows[0][0], nil
+	c.d.noteSearchPaths(rows[0][1])
+	return rows[0][0] + rows[0][1], nil
 }
 
 // HasPolicies implements [sqlrole.Catalog].

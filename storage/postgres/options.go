@@ -104,6 +104,7 @@ type Database struct {
 	mu          sync.Mutex    // guards below
 	writes      *pgxpool.Pool // nil until [Database.Writes]
 	stats       Stats
+	searchPaths *string  // see [Database.noteSearchPaths]; nil until it is first called
 	typeSchemas []string // quoted: the schemas of the extension types in use
 }
 

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -214,10 +215,28 @@ func (s *snapshot) rows(ctx context.Context, t *row.Table, sql string, args [][]
 func misfit(err error) error {
 	switch sqlState(err) {
 	case "42703", "42P01", "42804", "42883": // no such column, no such table, other types
+		if raised, ok := errors.AsType[*pgconn.PgError](err); ok && raised.Where != "" {
+			return &functionError{err: err, where: raised.Where}
+		}
 		return fmt.Errorf("%w: %w", feed.ErrAltered, err)
 	}
 	return err
 }
+
+// functionError is a name or a type that does not fit in the body of a trigger, a default or a
+// policy's function. Callers treat it as [feed.ErrAltered], since a migration may be the cause, but
+// more often the function relies on another search path.
+type functionError struct {
+	err   error
+	where string
+}
+
+func (e *functionError) Error() string {
+	innermost, _, _ := strings.Cut(e.where, "\n")
+	return fmt.Sprintf("a function of the database fails (%s): %v; correct it, or add the schema that it needs to the search_path of Tidewire's role", innermost, e.err)
+}
+
+func (e *functionError) Unwrap() []error { return []error{feed.ErrAltered, e.err} }
 
 func rowOf(values [][]byte, t *row.Table) (_ row.Row, err error) {
 	if len(values) != len(t.Columns) {

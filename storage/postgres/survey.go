@@ -100,6 +100,9 @@ func (d *Database) survey(ctx context.Context, role, anonymousRole string, progr
 	if err == nil {
 		err = json.Unmarshal([]byte(rows[0][0]), out)
 	}
+	if err == nil {
+		err = d.surveyNames(ctx, out, role, anonymousRole)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("postgres: catalog: %w", err)
 	}

@@ -47,7 +47,7 @@ CREATE FUNCTION protect() RETURNS trigger LANGUAGE plpgsql AS $$
 CREATE TRIGGER protect BEFORE UPDATE ON tasks FOR EACH ROW EXECUTE FUNCTION protect();
 CREATE FUNCTION log_write() RETURNS trigger LANGUAGE plpgsql AS $$
   BEGIN
-    IF current_user IN ('anon', 'authenticated') THEN
+    IF current_user IN ('anon', 'authenticated', 'viewer') THEN
       INSERT INTO audit VALUES (concat_ws(' ', TG_OP, current_user, auth.uid()));
     END IF;
     RETURN NULL;
@@ -69,4 +69,32 @@ CREATE FUNCTION in_parent(wanted int, strict_only boolean DEFAULT false) RETURNS
     SELECT parent INTO above FROM teams WHERE id = wanted;
     IF NOT FOUND THEN RETURN NULL; ELSIF above IS NULL THEN RETURN NOT strict_only; END IF;
     RETURN above = 1;
+  END $$;
+
+-- Tokens that are revoked, and two tables that one name may mean, depending on the search path.
+CREATE TABLE revoked (id int PRIMARY KEY, jti text);
+CREATE TABLE staff (id int PRIMARY KEY, who uuid);
+CREATE SCHEMA app;
+CREATE TABLE app.staff (LIKE staff INCLUDING ALL);
+GRANT USAGE ON SCHEMA app TO anon, authenticated, viewer;
+GRANT SELECT ON app.staff TO anon, authenticated, viewer;
+GRANT ALL ON members, teams, leads, audit, revoked, staff TO viewer;
+CREATE FUNCTION is_staff() RETURNS boolean STABLE LANGUAGE sql AS 'SELECT EXISTS (SELECT FROM staff WHERE who = auth.uid())';
+CREATE FUNCTION is_public_staff() RETURNS boolean STABLE SET search_path = public LANGUAGE sql AS 'SELECT is_staff()';
+CREATE FUNCTION is_revoked() RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+  DECLARE claims jsonb := auth.jwt(); listed text;
+  BEGIN
+    FOR listed IN SELECT jti FROM revoked LOOP
+      IF listed = claims ->> 'jti' THEN RETURN true; END IF;
+    END LOOP;
+    RETURN false;
+  END $$;
+
+-- This helper keeps its result in a setting, of the transaction or of the session.
+CREATE FUNCTION cached_team(setting text, is_local boolean) RETURNS int SECURITY DEFINER LANGUAGE plpgsql AS $$
+  BEGIN
+    IF coalesce(current_setting(setting, true), '') = '' THEN
+      PERFORM set_config(setting, (SELECT coalesce(min(team), 0) FROM members WHERE who = auth.uid())::text, is_local);
+    END IF;
+    RETURN current_setting(setting);
   END $$;

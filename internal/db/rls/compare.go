@@ -41,7 +41,7 @@ func compare(a value, operator string, b value) value {
 		case y.kind == isColumn:
 			v.precision = x.claimPrecision()
 		case !equality && !slices.Contains(numericTypes, x.typ), x.kind == isClaim && y.kind == isClaim,
-			x.kind == isClaim && x.path[0] != "id" && y.kind == isString && (x.typ != "text" || ambiguous.MatchString(y.text) && y.text != "true" && y.text != "false"):
+			x.kind == isClaim && x.path[0] != "id" && y.kind == isString && (x.typ != "text" || !x.textual && ambiguous.MatchString(y.text) && y.text != "true" && y.text != "false"):
 			fail("%s could compare differently than in PostgreSQL", v.sql)
 		case x.kind == isClaim && (x.path[0] != "id" || x.blank):
 			v.precision = unknown
@@ -65,6 +65,9 @@ func rewrite(x value, operator string, y value) (v value, ok bool) {
 		}
 		return not(x), true
 	case x.kind == isRole && y.kind == isString && equality:
+		if x.decides != nil && !x.decides(y.text) {
+			fail("auth.role() is compared with %s, which only a token's own claim can be", y.sql)
+		}
 		roles := map[string]survey.Roles{"authenticated": survey.SignedIn, "anon": survey.Anonymous}[y.text]
 		if operator == "<>" {
 			roles ^= survey.Everyone

@@ -21,7 +21,10 @@ type translation struct {
 	*importer
 	rules        []string // that it has declared
 	inlining     []inlined
+	grantees     survey.Roles // that may run the command
 	denied       survey.Roles
+	casts        []Cast
+	usesPath     bool // see [Access]
 	depth, terms int
 }
 
@@ -43,16 +46,15 @@ type parser struct {
 	searchPath []string
 }
 
-// defaultPath is the search path under which PostgreSQL has printed the policies.
-var defaultPath = []string{"public"}
-
 // translate also notes in a the roles that lack a privilege which the policy needs.
 func (im *importer) translate(t *survey.Table, policy survey.Policy, text string, a *Access) value {
-	p := &parser{translation: &translation{importer: im}, roles: policy.Roles, searchPath: defaultPath}
+	p := &parser{translation: &translation{importer: im, grantees: a.grantees}, roles: policy.Roles, searchPath: im.db.Path()}
 	p.scopes = [][]source{{{name: t.Table, alias: t.Table, table: t, own: true}}}
 	v := p.expressionIn(lex(text).list).condition()
 	im.compile(t, v.sql, "")
 	a.denied |= p.denied & policy.Roles
+	a.usesPath = a.usesPath || p.usesPath
+	a.Casts = addCasts(a.Casts, p.casts)
 	for _, name := range p.rules {
 		im.used[name] = im.catalog.Rules[name]
 	}
@@ -218,13 +220,13 @@ func (p *parser) operation() value {
 		case key.kind != isString || v.kind != isJSON && v.kind != isColumn:
 			fail("%s %s %s is not supported", v.sql, operator, key.sql)
 		case v.fields != nil:
-			v = member(v, operator, key.text)
+			v = p.member(v, operator, key.text)
 		case v.kind == isColumn:
 			v = value{kind: isColumn, sql: v.operand() + " " + operator + " " + key.sql}
 		case operator == "->":
 			v.path = append(slices.Clip(v.path), key.text)
 		case operator == "->>":
-			v = claim(append(slices.Clip(v.path), key.text)...)
+			v = p.claimText(append(slices.Clip(v.path), key.text)...)
 		case len(v.path) == 0 || ambiguous.MatchString(key.text):
 			fail("%s ? %s is not supported", v.sql, key.sql)
 		default:
@@ -247,7 +249,7 @@ func (p *parser) typeName() string {
 	for slices.ContainsFunc([]string{"varying", "precision", "with", "without", "time", "zone"}, p.is) {
 		name += " " + p.name()
 	}
-	if name = canonicalType(strings.TrimPrefix(schema+"."+name, ".")); p.accept("[", "]") {
+	if name = canonicalType(p.enumName(schema, name)); p.accept("[", "]") {
 		name += "[]"
 	}
 	return name

@@ -29,9 +29,11 @@ func (p *parser) call(schema, name string) value {
 		}
 	}
 	if v, ok := p.builtin(strings.TrimPrefix(schema+"."+name, "."), args); ok && len(named) == 0 {
+		p.useBuiltin(schema, name)
 		return v
 	}
 	f := p.resolve(schema, name, len(args)+len(named))
+	p.useFunction(f, schema)
 	defer locate(f.Name)
 	return p.expand(f, p.complete(f, args, named))
 }
@@ -39,15 +41,15 @@ func (p *parser) call(schema, name string) value {
 func (p *parser) builtin(name string, args []value) (v value, ok bool) {
 	switch name = strings.TrimPrefix(name, "pg_catalog."); name + "/" + strconv.Itoa(len(args)) {
 	case "auth.uid/0":
-		return p.cast(claim("sub"), "uuid"), true
+		return p.userID(), true
 	case "auth.email/0":
-		return claim("email"), true
+		return p.claimText("email"), true
 	case "auth.role/0":
-		return value{kind: isRole, sql: "auth.role()", typ: "text"}, true
+		return p.userRole(), true
 	case "auth.jwt/0":
 		return value{kind: isJSON, sql: "auth.jwt()"}, true
 	case "current_setting/1", "current_setting/2":
-		return p.setting(args[0]), true
+		return p.setting(args[0], len(args) == 2 && args[1].isExactly(true)), true
 	case "now/0", "transaction_timestamp/0", "statement_timestamp/0":
 		return p.clock(), true
 	case "lower/1", "upper/1":
@@ -58,7 +60,7 @@ func (p *parser) builtin(name string, args []value) (v value, ok bool) {
 			v.kind = isNonEmpty
 		}
 		v.blank = false // the token and the user's id are never empty
-		return v, args[1].sql == "''" && slices.Contains([]kind{isJSON, isClaim, isNonEmpty}, v.kind)
+		return v, args[1].sql == "''" && (v.sql == null.sql || slices.Contains([]kind{isJSON, isClaim, isNonEmpty}, v.kind))
 	case "coalesce/2":
 		return coalesce(args[0], args[1]), true
 	case "array_agg/1":
@@ -80,7 +82,7 @@ func (p *parser) resolve(schema, name string, n int) *survey.Function {
 	switch {
 	case len(found) == 0:
 		fail("the function %s() is not supported", name)
-	case len(found) > 1:
+	case len(found) > 1, schema == "" && slices.Contains(p.db.Builtins, name):
 		fail("%s() is overloaded", name)
 	case found[0].Modes:
 		fail("%s() has OUT or VARIADIC arguments, or returns a TABLE", name)
@@ -106,11 +108,18 @@ func (p *parser) complete(f *survey.Function, args []value, named map[string]val
 		case text == nil:
 			fail("the argument %s is missing", name)
 		default:
-			caller := &parser{translation: p.translation, roles: p.roles, definer: p.definer, searchPath: defaultPath}
+			caller := &parser{translation: p.translation, roles: p.roles, definer: p.definer, searchPath: p.searchPath}
 			args = append(args, caller.expressionIn(text))
 		}
-		if args[i].kind != isColumn && i < len(f.ArgTypes) {
-			args[i] = p.cast(args[i], canonicalType(f.ArgTypes[i]))
+		if i >= len(f.ArgTypes) {
+			continue
+		}
+		declared := canonicalType(f.ArgTypes[i])
+		if p.resolvesNames() { // PostgreSQL has not yet checked that the call fits
+			checkTypes(args[i], value{sql: "the argument " + strconv.Itoa(i+1), typ: declared, enum: p.isEnum(declared)})
+		}
+		if args[i].kind != isColumn {
+			args[i] = p.cast(args[i], declared)
 		}
 	}
 	if used != len(named) {
@@ -122,15 +131,13 @@ func (p *parser) complete(f *survey.Function, args []value, named map[string]val
 // expand turns a boolean function into a rule, and inlines any other. The body is translated for
 // each call, because what is safe depends on the kinds of the arguments.
 func (p *parser) expand(f *survey.Function, args []value) value {
-	p.needs(f.Execute)
-	body := &parser{translation: p.translation, tokens: lex(f.Body), roles: p.roles, function: f, definer: cmp.Or(f.Definer, p.definer), searchPath: p.searchPath}
+	body := &parser{translation: p.translation, tokens: lex(f.Body), roles: p.roles, function: f, definer: cmp.Or(f.Definer, p.definer), searchPath: f.Path(p.searchPath)}
 	for _, setting := range f.Settings {
-		path, ok := strings.CutPrefix(setting, "search_path=")
-		if !ok {
+		if !strings.HasPrefix(setting, "search_path=") {
 			fail("SET %s is not supported", setting)
 		}
-		body.searchPath = strings.Split(strings.ReplaceAll(path, `"`, ""), ", ")
 	}
+	body.checkOperators()
 	if f.Returns == "boolean" && !f.Set {
 		return p.callRule(body, args)
 	}

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
@@ -15,7 +16,10 @@ type unsupported struct {
 	located bool   // the text names a function
 }
 
-func fail(format string, args ...any) { panic(&unsupported{text: fmt.Sprintf(format, args...)}) }
+// fail names each claim as rules do, without the mark of its text.
+func fail(format string, args ...any) {
+	panic(&unsupported{text: strings.ReplaceAll(fmt.Sprintf(format, args...), `."`+claims.AsText+`"`, "")})
+}
 
 // attempt returns the problem with which a translation fails, or nil.
 func attempt(translate func()) (problem *unsupported) {

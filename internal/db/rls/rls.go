@@ -33,6 +33,15 @@ type Options struct {
 	Clock bool
 	// Failing has the error of each table whose read policies are known to raise one.
 	Failing map[row.Name]string
+	// Token allows parameters that end in [claims.AsText], which read the actor's token as
+	// PostgreSQL does. It is for conditions that stay inside the server, and that stand for
+	// PostgreSQL's evaluation with no other settings than Settings.
+	Token bool
+	// Role is the value of auth.role() for all actors. Empty means authenticated or anon.
+	Role string
+	// DecidesRole reports whether auth.role() equals a name only if the actor has that database
+	// role. Nil means that it does for all names.
+	DecidesRole func(name string) bool
 }
 
 // Access is what clients may do with a table in one operation.
@@ -46,10 +55,14 @@ type Access struct {
 	// Problem says why the conditions allow less than PostgreSQL: they lack a permissive policy, or
 	// are closed.
 	Problem string
+	// Casts are those that the conditions leave out.
+	Casts []Cast
 
 	root      string       // the table and the problem from which Problem stems
 	denied    survey.Roles // for which PostgreSQL reports a missing privilege
+	grantees  survey.Roles // that have the privilege on the table itself
 	precision precision
+	usesPath  bool // a function finds a name by the search path of the session
 }
 
 // Table is the translation of one table's policies.
@@ -97,7 +110,8 @@ func (im *importer) visible(t *survey.Table) *Table {
 
 // access translates and compiles the conditions of one command.
 func (im *importer) access(t *survey.Table, command string) Access {
-	a := Access{denied: survey.Everyone &^ granted(t, command)}
+	a := Access{grantees: granted(t, command)}
+	a.denied = survey.Everyone &^ a.grantees
 	for _, policy := range t.Policies {
 		if policy.Permissive && (policy.Command == "ALL" || policy.Command == command) {
 			a.Roles |= policy.Roles &^ a.denied

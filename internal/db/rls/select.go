@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // source is a table in scope.
@@ -258,7 +257,12 @@ func (p *parser) source(s *selection) string {
 		if inner.Problem != "" {
 			panic(&unsupported{text: "it depends on " + inner.root, root: inner.root})
 		}
+		if !slices.Equal(p.searchPath, p.db.Path()) && inner.usesPath {
+			fail("the policies of %s call a function under another search path", sql)
+		}
 		p.denied |= inner.denied
+		p.casts = append(p.casts, inner.Casts...)
+		p.usesPath = p.usesPath || inner.usesPath
 		s.sources = max(s.sources, inner.precision)
 		return "VISIBLE " + p.entities[t.Name] + " " + survey.Quote(from.alias)
 	}
@@ -285,7 +289,7 @@ func (p *parser) inlinePolicies(from source) value {
 	p.inlining = append(p.inlining, step)
 	from.name, from.own = from.table.Table, true
 	v, _ := combine(from.table, "SELECT", false, p.roles, func(policy survey.Policy, text string) value {
-		inner := &parser{translation: p.translation, roles: p.roles & policy.Roles, enclosing: p.aliases(), searchPath: defaultPath}
+		inner := &parser{translation: p.translation, roles: p.roles & policy.Roles, enclosing: p.aliases(), searchPath: p.searchPath}
 		inner.scopes = [][]source{{from}}
 		others := p.denied
 		v := inner.expressionIn(lex(text).list).condition()
@@ -319,26 +323,6 @@ func (p *parser) needs(roles survey.Roles) {
 	if p.definer == "" {
 		p.denied |= survey.Everyone &^ roles
 	}
-}
-
-func (p *parser) schemas(explicit string) []string {
-	if explicit != "" {
-		return []string{explicit}
-	}
-	return p.searchPath
-}
-
-func (p *parser) table(schema, name string) *survey.Table {
-	for _, schema := range p.schemas(schema) {
-		if t := p.db.Find(row.Name{Schema: schema, Table: name}); t != nil {
-			if t.Def == nil {
-				fail("%s: %s", t.Name, t.Problem)
-			}
-			return t
-		}
-	}
-	fail("%s is not a supported table", name)
-	return nil
 }
 
 func (s source) qualify(column string) string {

@@ -5,21 +5,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
 )
 
 // allClaims is the source of a setting that holds all claims.
 const allClaims = "$claims"
 
-// setting translates current_setting().
-func (p *parser) setting(name value) value {
+// setting translates current_setting(). optional means that an unknown setting is NULL.
+func (p *parser) setting(name value, optional bool) value {
 	if name.kind != isString {
 		fail("the name of a setting is computed")
 	}
 	for configured, source := range p.Settings {
 		if strings.EqualFold(configured, name.text) {
-			v := mapped(name.text, source)
+			v := p.mapped(name.text, source)
 			v.blank = v.kind == isClaim && (v.path[0] != "id" || p.roles != survey.SignedIn)
 			return v
 		}
@@ -28,7 +28,12 @@ func (p *parser) setting(name value) value {
 		return value{kind: isJSON, sql: name.text}
 	}
 	if path, ok := strings.CutPrefix(name.text, "request.jwt.claim."); ok {
-		return claim(path)
+		switch {
+		case !p.Token:
+			return claim(path)
+		case optional: // Tidewire does not set it
+			return null
+		}
 	}
 	if name.text == "request.headers" {
 		fail(headerAdvice)
@@ -40,7 +45,7 @@ func (p *parser) setting(name value) value {
 const headerAdvice = "it reads a request header; map the header to a claim, as in --setting request.headers:x-org=org"
 
 // mapped returns the value of a setting, or of a member of one that is a JSON object.
-func mapped(name string, source any) value {
+func (p *parser) mapped(name string, source any) value {
 	if fields, ok := source.(map[string]any); ok {
 		return value{kind: isJSON, sql: name, fields: fields}
 	}
@@ -48,20 +53,20 @@ func mapped(name string, source any) value {
 	if spelled == allClaims {
 		return value{kind: isJSON, sql: name}
 	}
-	path, n, err := claims.ScanPath(spelled)
-	if err != nil || n < len(spelled) {
+	path, ok := sqlrole.SourcePath(spelled)
+	if !ok {
 		fail("%s is mapped to %q, which is not the path of a claim", name, spelled)
 	}
-	return claim(path...)
+	return p.claimText(path...)
 }
 
 // member translates -> and ->> on a setting that is a JSON object of claims.
-func member(object value, operator, key string) value {
+func (p *parser) member(object value, operator, key string) value {
 	source, found := object.fields[key]
 	if !found {
 		fail("%s has no member %q, only %s", object.sql, key, strings.Join(slices.Sorted(maps.Keys(object.fields)), ", "))
 	}
-	v := mapped(object.sql+" -> "+literal(key), source)
+	v := p.mapped(object.sql+" -> "+literal(key), source)
 	if operator != map[kind]string{isClaim: "->>", isJSON: "->"}[v.kind] {
 		fail("%s %s %s is not supported", object.sql, operator, literal(key))
 	}

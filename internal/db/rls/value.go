@@ -4,8 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/tidewire/tidewire/internal/claims"
 )
 
 type kind uint8
@@ -52,6 +50,11 @@ type value struct {
 	path   []string
 	fields map[string]any // the members of a setting that is a JSON object
 	blank  bool           // PostgreSQL has an empty string if the claim is missing
+	// textual means that a number or a boolean arrives as its text. See [Options.Token].
+	textual bool
+
+	// Of auth.role(): see [Options.DecidesRole].
+	decides func(role string) bool
 
 	// Of a plain column: the alias of its table, and its name with that alias.
 	alias, qualified string
@@ -98,16 +101,6 @@ func (v value) operand() string {
 	return v.sql
 }
 
-func claim(path ...string) value {
-	if slices.Contains([]string{"id", "exp", "iat", "jti", "nbf"}, path[0]) || slices.Contains(path, "") || path[0] == "sub" && len(path) > 1 {
-		fail("the claim %q is not available to rules", strings.Join(path, "."))
-	}
-	if path[0] == "sub" {
-		path = []string{"id"}
-	}
-	return value{kind: isClaim, sql: "$actor." + claims.FormatPath(path), path: path, typ: "text"}
-}
-
 var numericTypes = []string{"smallint", "integer", "bigint", "numeric"}
 
 // claimPrecision accounts for the claims that Supabase gives even to anonymous requests, and for
@@ -145,6 +138,9 @@ func (p *parser) isEnum(typ string) bool {
 // plainArray matches an array literal whose elements need no quotes.
 var plainArray = regexp.MustCompile(`^\{([\w.-]+(,[\w.-]+)*)?\}$`)
 
+// fixedTime matches the literals of times that, unlike 'now' and 'today', always mean the same.
+var fixedTime = regexp.MustCompile(`^(\d|-?infinity$)`)
+
 // cast drops the casts that change nothing, so that conditions stay routable.
 func (p *parser) cast(v value, typ string) value {
 	numeric := slices.Contains(numericTypes, typ)
@@ -177,13 +173,16 @@ func (p *parser) cast(v value, typ string) value {
 			v.items[i] = p.cast(v.items[i], strings.TrimSuffix(typ, "[]"))
 		}
 	case v.kind == isNonEmpty && (numeric || typ == "uuid"):
+		v = p.castClaim(v, typ)
 		v.kind, v.blank = isClaim, true // it must not be tested for NULL either
 	case v.kind == isClaim && v.typ == "text" && (numeric || typ == "uuid" || typ == "boolean"):
+		v = p.castClaim(v, typ)
 	case v.kind == isClaim && v.typ == "uuid" && v.path[0] == "id" && typ == "text":
+		p.casts = append(p.casts, Cast{v.path, uuidAsText})
 	case v.kind == isString && (typ == "text" || typ == "jsonb" || enum || typ == "uuid" && v.text == strings.ToLower(v.text)):
 	case v.kind == isString && numeric && number.MatchString(v.text):
 		v.kind, v.sql = isConstant, v.text
-	case v.kind == isString && slices.Contains([]string{"date", "timestamp", "timestamptz"}, typ):
+	case v.kind == isString && slices.Contains([]string{"date", "timestamp", "timestamptz"}, typ) && fixedTime.MatchString(v.text):
 		v.kind, v.sql = isConstant, strings.ToUpper(typ)+" "+literal(v.text)
 	case slices.Contains(numericTypes, v.typ) && slices.Index(numericTypes, v.typ) < slices.Index(numericTypes, typ):
 	case v.kind == isColumn && slices.Contains([]string{"text", "uuid", "boolean", "integer", "bigint", "numeric"}, typ):

@@ -61,6 +61,15 @@ func (s *Set) Extend(ctx context.Context, needs []Need) (*Set, error) {
 	if err := pl.planNeeds(needs); err != nil {
 		return nil, err
 	}
+	next.Allowed = maps.Clone(s.Allowed)
+	for _, role := range slices.Sorted(maps.Keys(s.Allowed)) {
+		allowed, err := s.Allowed[role].Extend(ctx, needs)
+		if err != nil {
+			return nil, err
+		}
+		next.Allowed[role] = allowed
+		next.reportNeedsOf(allowed, needs)
+	}
 	return &next, nil
 }
 
@@ -103,6 +112,7 @@ func (pl *planner) planStatement(name string, s *sqlinfo.RoleStatement) (*Plan, 
 		}
 	}
 	p := &Plan{Reads: Reads{Kind: Evaluated, Reason: "it says row_security", Depends: depends, Called: pl.calledTables(s)}}
+	p.Token = pl.tokenUse(r).With(pl.tokenUse(pl.reachOf(s.Trial)))
 	var denial string
 	for _, role := range bothRoles {
 		if pl.set.Assumable&role == 0 {

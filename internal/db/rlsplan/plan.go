@@ -11,6 +11,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/query"
@@ -24,6 +26,8 @@ type Entity struct {
 	// Imported is the fingerprint of the policies that its rules were copied from. It is empty for
 	// an entity with row_security.
 	Imported string
+	// Evaluate means that its policies are never translated.
+	Evaluate bool
 }
 
 // Kind says how an entity is read.
@@ -61,6 +65,8 @@ type Plan struct {
 	// Findings are for operators.
 	Findings []Finding
 
+	readsRole bool // see [TokenUse.Role]; for the policies of all commands
+
 	// These two are set only for copied rules whose policies have not changed.
 	callerReaders []callerReader
 	ungranted     map[survey.Command][]string // see [Plan.ExceedsGrants]
@@ -79,6 +85,9 @@ type Reads struct {
 	// can decide, or is empty.
 	Condition   string
 	definitions []string
+	casts       []rls.Cast // that Condition leaves out
+	// Token is what the policies can read of a token.
+	Token TokenUse
 	// Clock means that Condition has $now.
 	Clock bool
 	// Depends are the tables that the policies read.
@@ -111,6 +120,9 @@ const (
 	CodeImported = "ROW_SECURITY_IMPORTED"
 	CodeOutdated = "ROW_SECURITY_OUTDATED"
 	CodeBypassed = "ROW_SECURITY_BYPASSED"
+
+	CodeAllowedRole = "ROW_SECURITY_ALLOWED_ROLE"
+	CodeSearchPath  = "ROW_SECURITY_SEARCH_PATH"
 )
 
 // Set is the plans of all entities for one state of the catalog. It is immutable.
@@ -129,8 +141,13 @@ type Set struct {
 	Outdated bool
 	// FoldsCaller means that a cached plan of a function may hold a value of another actor.
 	FoldsCaller bool
+	// Allowed has the plans for each role that a claim may choose. In those, Chosen is that role.
+	Allowed map[string]*Set
+	Chosen  string
 
-	planner *planner // for [Set.Extend]
+	standings map[string]standing // by the name of each database role
+	readsRole bool                // see [TokenUse.Role]; for the policies of all tables
+	planner   *planner            // for [Set.Extend]
 }
 
 // Prefix keeps the names that translation makes apart from those of the configuration.
@@ -152,15 +169,20 @@ func (s *Set) Changed(before *Set) (entities []string) {
 	samePoliced, sameConfig := slices.Equal(s.Policed, before.Policed), reflect.DeepEqual(s.Config, before.Config)
 	for name, p := range s.Plans {
 		was := before.Plan(name)
-		if was == unplanned || p.Kind == Copied && was.Kind == Copied {
+		if was == unplanned || p.Kind == Copied && was.Kind == Copied && sameConfig && p.Writes == was.Writes {
 			continue
 		}
 		if !reflect.DeepEqual(p.Reads, was.Reads) || p.Kind == Evaluated && !samePoliced || !sameConfig {
 			entities = append(entities, name)
 		}
 	}
+	for name, allowed := range s.Allowed {
+		if was := before.Allowed[name]; was != nil {
+			entities = append(entities, allowed.Changed(was)...)
+		}
+	}
 	slices.Sort(entities)
-	return entities
+	return slices.Compact(entities)
 }
 
 // Distrusted returns the set to use while the policies are known to have changed but cannot be
@@ -168,14 +190,18 @@ func (s *Set) Changed(before *Set) (entities []string) {
 func (s *Set) Distrusted(cause error) *Set {
 	next := *s
 	next.Outdated = true
-	next.Plans = map[string]*Plan{}
+	next.Plans, next.Allowed = map[string]*Plan{}, map[string]*Set{}
+	for name, allowed := range s.Allowed {
+		next.Allowed[name] = allowed.Distrusted(cause)
+	}
 	for name, was := range s.Plans {
 		p := *was
 		if p.Kind == Translated || p.Kind == Copied && p.Writes == AsActor {
 			p.Kind, p.Reason = Evaluated, "the policies have changed, and cannot be read"
 		}
 		if p.Kind == Evaluated {
-			p.Condition = ""
+			p.Condition, p.casts = "", nil
+			p.Token.Claims = claims.OfToken
 			p.Interval, p.Unprepared = "a catalog that cannot be read", true
 		}
 		p.Findings = append(slices.Clip(p.Findings), Finding{

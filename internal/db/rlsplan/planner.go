@@ -26,6 +26,8 @@ type Request struct {
 	// Surveyed, if not nil, is called when the catalog has been read. Only that waits long for
 	// locks.
 	Surveyed func()
+
+	chosen string // the allowed role that is planned, or empty
 }
 
 type planner struct {
@@ -40,6 +42,7 @@ type planner struct {
 	passed      map[attempt]bool   // see tryTogether
 	followed    map[row.Name]error // the outcome of adding a table to the feed
 	translation *translation       // nil until one is needed
+	operatorUse *TokenUse          // nil until it is needed
 }
 
 var bothRoles = []survey.Roles{survey.SignedIn, survey.Anonymous}
@@ -59,7 +62,10 @@ func Make(ctx context.Context, req Request) (*Set, error) {
 		}
 	}
 	pl.set.planner = pl
-	return pl.set, pl.planNeeds(req.Needs)
+	if err := pl.planNeeds(req.Needs); err != nil {
+		return nil, err
+	}
+	return pl.set, pl.planAllowedRoles()
 }
 
 func newPlanner(ctx context.Context, req Request) (*planner, error) {
@@ -68,7 +74,7 @@ func newPlanner(ctx context.Context, req Request) (*planner, error) {
 	if err != nil {
 		return nil, err
 	}
-	if req.Surveyed != nil {
+	if req.Surveyed != nil && req.chosen == "" {
 		req.Surveyed()
 	}
 	pl := &planner{Request: req, ctx: ctx, db: db, set: &Set{Config: config, Plans: map[string]*Plan{}}, trials: map[*survey.Table]trial{}}
@@ -79,6 +85,8 @@ func newPlanner(ctx context.Context, req Request) (*planner, error) {
 			pl.set.Policed = append(pl.set.Policed, t.Name)
 		}
 	}
+	pl.set.Chosen = req.chosen
+	pl.compareRoles()
 	if err := pl.tryRoles(); err != nil {
 		return nil, err
 	}
@@ -130,6 +138,7 @@ func (pl *planner) planPolicies(e Entity, t *survey.Table) (*Plan, error) {
 			"ALTER TABLE "+t.SQL()+" ENABLE ROW LEVEL SECURITY")
 	}
 	pl.noteAnonymousRole(p, t)
+	pl.reportSearchPath(p, t)
 	tried, err := pl.try(t)
 	if err != nil {
 		return nil, err
@@ -140,6 +149,10 @@ func (pl *planner) planPolicies(e Entity, t *survey.Table) (*Plan, error) {
 		return p, nil
 	}
 	r := pl.describeReads(p, e, t, tried.readers)
+	if pl.mustEvaluate(t) {
+		p.Kind, p.Reason = Evaluated, "evaluate_policies is set"
+		return p, pl.planRereads(p, r)
+	}
 	if p.Reason, err = pl.translate(p, t, r); err != nil {
 		return nil, err
 	}
@@ -148,6 +161,11 @@ func (pl *planner) planPolicies(e Entity, t *survey.Table) (*Plan, error) {
 		p.Kind, p.Condition = Evaluated, pl.route(t, p.Readers)
 	}
 	return p, pl.planRereads(p, r)
+}
+
+// mustEvaluate reports whether an entity rules out the translation of a table's policies.
+func (pl *planner) mustEvaluate(t *survey.Table) bool {
+	return slices.ContainsFunc(pl.Entities, func(e Entity) bool { return e.Evaluate && e.Table == t.Name })
 }
 
 // noteAnonymousRole reports an anonymous role that was granted a table but cannot be assumed. Many
@@ -182,7 +200,9 @@ func (pl *planner) describeReads(p *Plan, e Entity, t *survey.Table, readers sur
 		r.table(observed, scope{})
 	}
 	p.Depends = append(r.dependencies(), unknown...)
+	p.Token = pl.tokenUse(r)
 	writes := pl.reachOfAllPolicies(t)
+	p.readsRole = pl.tokenUse(writes).Role
 	for _, c := range t.Def.Columns {
 		writes.follow(c.Default, scope{})
 	}
@@ -193,12 +213,7 @@ func (pl *planner) describeReads(p *Plan, e Entity, t *survey.Table, readers sur
 // reachOfAllPolicies follows the policies of a table for all commands.
 func (pl *planner) reachOfAllPolicies(t *survey.Table) *reach {
 	r := newReach(pl.db)
-	for _, p := range t.Policies {
-		if p.Roles != 0 {
-			r.follow(p.Using, scope{})
-			r.follow(p.Check, scope{})
-		}
-	}
+	r.allPolicies(t)
 	return r
 }
 

@@ -23,11 +23,19 @@ type reach struct {
 	words    map[string]bool        // every name, and so every column that is read
 	policed  []*survey.Table        // tables whose policies apply on the way
 	settings []settingRead
+	texts    []reached
 
 	// Each of these names the first such construct, or is empty.
 	clock, dynamic, user string
 	// immutable means that a function may be evaluated when a statement is planned.
 	immutable bool
+}
+
+// reached is a text that has been followed.
+type reached struct {
+	text
+	function *survey.Function // of which it is the body, or nil
+	path     []string         // the schemas in which its names are looked up
 }
 
 // settingRead is a call of current_setting.
@@ -42,12 +50,21 @@ type settingRead struct {
 type scope struct {
 	function *survey.Function // nil outside one
 	definer  string           // the owner of the innermost SECURITY DEFINER function
-	path     string           // the search path, if a function has set one
+	path     []string         // the search path, if a function has set one
+}
+
+// schemas returns the schemas in which the body of a function finds names.
+func (r *reach) schemas(in scope) []string {
+	if in.path == nil {
+		return r.db.Expand(r.db.Path(), in.definer)
+	}
+	return r.db.Expand(in.path, in.definer)
 }
 
 type visit struct {
 	object  any
 	definer string
+	path    string
 }
 
 func newReach(db *survey.Database) *reach {
@@ -55,7 +72,7 @@ func newReach(db *survey.Database) *reach {
 }
 
 func (r *reach) first(object any, in scope) bool {
-	v := visit{object, in.definer}
+	v := visit{object, in.definer, strings.Join(in.path, ",")}
 	visited := r.visited[v]
 	r.visited[v] = true
 	return !visited
@@ -66,11 +83,23 @@ func (r *reach) readPolicies(t *survey.Table, in scope) {
 	if r.withoutPolicies || !t.RowSecurity || slices.Contains(t.Bypass, in.definer) || !r.first(&t.Policies, in) {
 		return
 	}
-	r.policed = append(r.policed, t)
+	if !slices.Contains(r.policed, t) {
+		r.policed = append(r.policed, t)
+	}
 	for _, p := range t.Policies {
 		if decidesReads(p) && (p.Roles != 0 || in.definer != "") {
-			r.follow(p.Using, scope{definer: in.definer})
+			r.follow(p.Using, scope{definer: in.definer, path: in.path})
 			r.whole[t] = r.whole[t] || passesRow(p.Using)
+		}
+	}
+}
+
+// allPolicies follows the policies of a table for all commands.
+func (r *reach) allPolicies(t *survey.Table) {
+	for _, p := range t.Policies {
+		if p.Roles != 0 {
+			r.follow(p.Using, scope{})
+			r.follow(p.Check, scope{})
 		}
 	}
 }
@@ -91,7 +120,7 @@ func (r *reach) table(t *survey.Table, in scope) {
 		return
 	}
 	if t.View != "" {
-		r.follow(t.View, scope{definer: in.definer})
+		r.follow(t.View, scope{definer: in.definer, path: in.path})
 		return
 	}
 	if !slices.Contains(r.tables, t) {
@@ -107,12 +136,7 @@ func (r *reach) call(schema, name string, in scope) {
 		if f.Name != name || schema != "" && f.Schema != schema || !r.first(f, in) {
 			continue
 		}
-		inner := scope{function: f, definer: cmp.Or(f.Definer, in.definer), path: in.path}
-		for _, setting := range f.Settings {
-			if path, ok := strings.CutPrefix(setting, "search_path="); ok {
-				inner.path = path
-			}
-		}
+		inner := scope{function: f, definer: cmp.Or(f.Definer, in.definer), path: f.Path(in.path)}
 		switch f.Language {
 		case "c", "internal": // the functions of extensions compute; the check of locks finds others
 		case "sql", "plpgsql":
@@ -167,6 +191,7 @@ func (r *reach) follow(sql string, in scope) {
 		r.dynamic = cmp.Or(r.dynamic, "unreadable SQL"+where)
 	}
 	s := text(slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment }))
+	r.texts = append(r.texts, reached{text: s, function: in.function, path: r.schemas(in)})
 	for i, t := range s {
 		if t.Kind == sqltext.String && slices.Contains(clockStrings, strings.ToLower(t.Text)) && in.function != nil {
 			r.clock = cmp.Or(r.clock, t.Raw+where)
@@ -210,10 +235,7 @@ func (r *reach) noteSetting(s text, argument int, in scope) {
 	if in.function != nil {
 		read.schema = in.function.Schema
 	}
-	constant := slices.ContainsFunc([]string{")", ",", "::"}, s.at(argument+1).Is)
-	if s.at(argument).Kind == sqltext.String && constant {
-		read.name = strings.ToLower(s.at(argument).Text)
-	}
+	read.name = s.settingName(argument)
 	r.settings = append(r.settings, read)
 }
 
@@ -224,7 +246,7 @@ func (r *reach) find(schema, name string, in scope) (found []*survey.Table) {
 		if in.function == nil {
 			return nil
 		}
-		schemas = strings.Split(strings.ReplaceAll(cmp.Or(in.path, "public, "+in.function.Schema), `"`, ""), ", ")
+		schemas = r.schemas(in)
 	}
 	for _, t := range r.db.Tables {
 		if t.Table == name && slices.Contains(schemas, t.Schema) {

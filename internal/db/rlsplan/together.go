@@ -1,7 +1,6 @@
 package rlsplan
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 
@@ -54,7 +53,7 @@ func (pl *planner) allPass(role survey.Roles, statements []string) (bool, error)
 	// Each subquery is evaluated, because its result is a part of the output.
 	sql := "SELECT ARRAY[ARRAY(" + strings.Join(statements, ") IS NULL, ARRAY(") + ") IS NULL]"
 	for _, actor := range trialActors[role] {
-		failure, err := pl.Catalog.Try(pl.ctx, pl.set.Config.Identity(json.RawMessage(actor)), sql)
+		failure, err := pl.Catalog.Try(pl.ctx, pl.trialIdentity(actor), sql)
 		if failure == nil || !strings.HasPrefix(failure.State, "22") {
 			return failure == nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -31,6 +32,9 @@ func (pl *planner) translate(p *Plan, t *survey.Table, r *reach) (reason string,
 		return "the policies read the setting " + name + ", which postgres.row_security.settings does not map", nil
 	}
 	for _, inner := range r.policed {
+		if pl.mustEvaluate(inner) {
+			return "the policies read " + inner.Name.String() + ", whose entity has evaluate_policies", nil
+		}
 		if inner.Def == nil {
 			continue
 		}
@@ -54,8 +58,21 @@ func (pl *planner) translate(p *Plan, t *survey.Table, r *reach) (reason string,
 		return "the policies read " + table.Name.String() + ", which is not in the publication", nil
 	}
 	p.Condition, p.definitions = condition, definitions
+	p.casts = pl.translation.tables[t.Name].Select.Casts
+	p.Token = tokenUseOf(params)
 	p.Clock = slices.ContainsFunc(params, isClock)
 	return "", nil
+}
+
+// tokenUseOf returns what a translation with some parameters reads of a token.
+func tokenUseOf(params []string) (use TokenUse) {
+	for _, name := range claims.OfToken {
+		// The parameter actor.id alone is the actor's id, and no claim.
+		if slices.ContainsFunc(params, func(param string) bool { return strings.HasPrefix(param, "actor."+name+".") }) {
+			use.Claims = append(use.Claims, name)
+		}
+	}
+	return use
 }
 
 func isClock(param string) bool { return param == "now" || strings.HasPrefix(param, "now.") }
@@ -73,8 +90,8 @@ func (pl *planner) deviation(r *reach, conditions []string) string {
 		for i, t := range s {
 			switch {
 			case t.Kind != sqltext.Param:
-			case t.Text == "actor.role":
-				return "the policies read the claim role, which differs from the token's"
+			case t.Text == "actor.role" || strings.HasPrefix(t.Text, "actor.role."):
+				return "the policies read the claim role"
 			case bare >= 0 && s.allowsForNull(i):
 				return "the policies may test " + r.settings[bare].name + " for NULL, but it is empty without its claim; use nullif"
 			}
@@ -114,13 +131,18 @@ func (pl *planner) route(t *survey.Table, readers survey.Roles) string {
 		alone, db := *t, *pl.db
 		alone.Policies = []survey.Policy{{Command: "SELECT", Permissive: true, Roles: survey.Everyone, Using: "true"}, p}
 		db.Tables = []*survey.Table{&alone}
-		tables, rules := rls.Import(&db, map[row.Name]string{t.Name: "alone"}, rls.Options{Settings: pl.set.Config.Settings})
+		tables, rules := rls.Import(&db, map[row.Name]string{t.Name: "alone"}, pl.translatorOptions())
 		translated := tables[t.Name]
 		if condition := translated.Select.Condition; translated.Select.Problem == "" && len(rules) == 0 && pl.deviation(r, []string{condition}) == "" {
 			parts = append(parts, "("+condition+")")
 		}
 	}
 	return strings.Join(parts, " AND ")
+}
+
+func (pl *planner) translatorOptions() rls.Options {
+	decides := func(name string) bool { return decidesRole(pl.set.Config, name) }
+	return rls.Options{Settings: pl.set.Config.Settings, Token: true, Role: pl.chosen, DecidesRole: decides}
 }
 
 var notInName = regexp.MustCompile(`\W`)
@@ -149,7 +171,9 @@ func (pl *planner) translateAll() {
 			names[t.Name], taken[name] = name, true
 		}
 	}
-	tables, rules := rls.Import(&reads, names, rls.Options{Settings: pl.set.Config.Settings, Clock: true})
+	options := pl.translatorOptions()
+	options.Clock = true
+	tables, rules := rls.Import(&reads, names, options)
 	pl.translation = &translation{tables: tables, names: names}
 	pl.set.Rules, pl.set.Inner = map[string]query.Rule{}, map[string]query.Visibility{}
 	for _, rule := range rules {

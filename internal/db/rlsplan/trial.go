@@ -38,12 +38,23 @@ func (pl *planner) run(role survey.Roles, sql string) (*sqlrole.Failure, error) 
 		return nil, nil
 	}
 	for _, actor := range trialActors[role] {
-		failure, err := pl.Catalog.Try(pl.ctx, pl.set.Config.Identity(json.RawMessage(actor)), sql)
+		failure, err := pl.Catalog.Try(pl.ctx, pl.trialIdentity(actor), sql)
 		if failure == nil || !strings.HasPrefix(failure.State, "22") {
 			return failure, err
 		}
 	}
 	return nil, nil
+}
+
+// trialIdentity returns the identity of a made-up actor, who has the role that is being planned.
+func (pl *planner) trialIdentity(actor string) sqlrole.Identity {
+	var attributes map[string]any
+	_ = json.Unmarshal([]byte(actor), &attributes) // it is a constant
+	if pl.chosen != "" {
+		attributes["role"] = pl.chosen
+	}
+	raw, _ := json.Marshal(attributes)
+	return pl.set.Config.Identity(raw)
 }
 
 // tryRoles finds the roles that Tidewire can switch to.
@@ -196,18 +207,21 @@ const supabaseActor = `{"id":"00000000-0000-4000-8000-00000000000a","email":"a@e
 // tryAuthFunctions finds those functions that have the name of one of Supabase's but another
 // result.
 func (pl *planner) tryAuthFunctions() error {
-	identity := pl.set.Config.Identity(json.RawMessage(supabaseActor))
+	identity := pl.trialIdentity(supabaseActor)
 	for i := range pl.db.Functions {
 		f := &pl.db.Functions[i]
 		condition := supabaseFunctions[f.Name]
 		if f.Schema != "auth" || condition == "" || len(f.Args) > 0 || pl.set.Assumable&survey.SignedIn == 0 {
 			continue
 		}
+		if f.Name == "role" && pl.chosen != "" {
+			condition = "auth.role() = current_user"
+		}
 		failure, err := pl.Catalog.Try(pl.ctx, identity, "SELECT 1 / (("+condition+") IS TRUE)::int")
 		if err != nil {
 			return err
 		}
-		if failure != nil {
+		if failure != nil || !onlyReadsItsClaim(f, pl.set.Config) {
 			pl.unusual = append(pl.unusual, f)
 		}
 	}

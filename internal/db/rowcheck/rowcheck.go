@@ -71,6 +71,8 @@ type Check interface {
 	Await(ctx context.Context) error
 	// Ended reports whether the check no longer follows the database.
 	Ended() bool
+	// TokenClaims returns the claims of the token itself, such as jti, on which the answer depends.
+	TokenClaims() []string
 	// Explain reads the row, and returns the tests that decided, as JSON for operators.
 	Explain(ctx context.Context, key Key) (json.RawMessage, error)
 	// Release must be called once for each successful Acquire.

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -31,6 +32,7 @@ const AllClaims = "$claims"
 // Bounds of a [Config].
 const (
 	maxSettings = 32
+	maxRoles    = 16 // each is planned on its own
 	maxDepth    = 8
 	maxRoleName = 63 // PostgreSQL would truncate a longer name
 )
@@ -40,9 +42,12 @@ type Config struct {
 	Role          string
 	AnonymousRole string
 	Settings      map[string]any
+
+	AllowedRoles    []string
+	IgnoreRoleClaim bool
 }
 
-// IsDefault reports whether nothing was configured.
+// IsDefault reports whether the two client roles and the settings were left as they are.
 func (c Config) IsDefault() bool {
 	return c.Role == "" && c.AnonymousRole == "" && len(c.Settings) == 0
 }
@@ -63,7 +68,19 @@ var customSetting = regexp.MustCompile(`^[A-Za-z_][\w$]*(\.[A-Za-z_][\w$]*)+$`)
 
 // Check returns an error that begins with the key of the first invalid field.
 func (c Config) Check() error {
-	for _, field := range [][2]string{{"role", c.Role}, {"anonymous_role", c.AnonymousRole}} {
+	switch {
+	case len(c.AllowedRoles) > maxRoles:
+		return fmt.Errorf("allowed_roles: more than %d", maxRoles)
+	case slices.Contains(c.AllowedRoles, ""):
+		return errors.New(`allowed_roles: "" is not the name of a role`)
+	case len(c.AllowedRoles) > 0 && c.IgnoreRoleClaim:
+		return errors.New("allowed_roles: the claim role chooses among these, but ignore_role_claim is set; remove one of the two")
+	}
+	roles := [][2]string{{"role", c.Role}, {"anonymous_role", c.AnonymousRole}}
+	for _, name := range c.AllowedRoles {
+		roles = append(roles, [2]string{"allowed_roles", name})
+	}
+	for _, field := range roles {
 		// To PostgreSQL, the role none means the role of the connection.
 		if name := field[1]; name == "none" || len(name) > maxRoleName || strings.ContainsRune(name, 0) {
 			return fmt.Errorf("%s: %q is not the name of a role", field[0], name)
@@ -86,8 +103,8 @@ func (c Config) Check() error {
 func checkSource(source any, depth int) error {
 	switch source := source.(type) {
 	case string:
-		if _, n, err := claims.ScanPath(source); source != AllClaims && (err != nil || n < len(source)) {
-			return fmt.Errorf("%q is neither %s nor the path of a claim, such as sub or app_metadata.org", source, AllClaims)
+		if _, ok := SourcePath(source); source != AllClaims && !ok {
+			return fmt.Errorf("%q is neither %s nor the path of a claim, such as sub, $actor.id or app_metadata.org", source, AllClaims)
 		}
 		return nil
 	case map[string]any:
@@ -102,6 +119,20 @@ func checkSource(source any, depth int) error {
 		return nil
 	}
 	return fmt.Errorf("%v is not %s, the path of a claim, or a mapping of these", source, AllClaims)
+}
+
+// SourcePath returns the path of the claim that a setting is mapped to. It may begin with $actor,
+// as in rules. The actor's id, which is written sub, id or $actor.id, has the path sub.
+func SourcePath(source string) (path []string, ok bool) {
+	source = strings.TrimPrefix(source, "$actor.")
+	path, n, err := claims.ScanPath(source)
+	if err != nil || n < len(source) {
+		return nil, false
+	}
+	if slices.Equal(path, []string{"id"}) {
+		return []string{"sub"}, true
+	}
+	return path, true
 }
 
 // Source returns what a setting is mapped to, or nil. PostgreSQL ignores the case of its name.
@@ -124,6 +155,26 @@ type Identity struct {
 // Anonymous reports whether the attributes of an actor, a JSON object, lack an id.
 func Anonymous(attributes json.RawMessage) bool { return subject(members(attributes)) == "" }
 
+// RoleClaim returns the claim role in the attributes of an actor, or "" unless that is a string.
+func RoleClaim(attributes json.RawMessage) string {
+	role, _ := members(attributes)["role"].(string)
+	return role
+}
+
+// RefusedRole is the error of an actor whose claim role names a database role that may have less
+// access than the client role, and that the configuration does not allow.
+type RefusedRole struct {
+	Role, Client string
+	// Reason says why it may have less. It names tables, so it is for operators.
+	Reason string
+}
+
+// Error is for the client.
+func (r *RefusedRole) Error() string {
+	return fmt.Sprintf("the token's role %q is a database role that may have less access than %q; "+
+		"the server has to list it in postgres.row_security.allowed_roles, or set ignore_role_claim", r.Role, r.Client)
+}
+
 // members decodes an object, and keeps large numbers exact. Anything else has no members.
 func members(object json.RawMessage) map[string]any {
 	var all map[string]any
@@ -139,10 +190,16 @@ func subject(attributes map[string]any) string { return text(attributes["id"]) }
 
 // Identity returns the identity for the attributes of an actor. The config has its defaults.
 //
-// The claim sub is the actor's id. The claim role says whether there is one, whatever the token
-// has: policies treat it as the database role, which no claim may choose.
+// The claim sub is the actor's id. The claim role is one of the allowed roles, which it then
+// chooses, or else says whether there is an id: policies treat it as the database role. The claims
+// in [claims.TokenMember] replace all others. The caller has checked that the role claim is not
+// one to refuse.
 func (c Config) Identity(attributes json.RawMessage) Identity {
 	all := members(attributes)
+	claimed, _ := all["role"].(string)
+	token, _ := all[claims.TokenMember].(map[string]any)
+	delete(all, claims.TokenMember)
+	given := maps.Clone(all)
 	id := Identity{Role: c.AnonymousRole}
 	all["role"] = DefaultAnonymousRole
 	delete(all, "sub")
@@ -152,7 +209,12 @@ func (c Config) Identity(attributes json.RawMessage) Identity {
 		all["role"] = DefaultRole
 	}
 	delete(all, "id")
-	given := members(attributes)
+	if slices.Contains(c.AllowedRoles, claimed) {
+		id.Role = claimed
+		all["role"] = claimed
+	}
+	maps.Copy(all, token)
+	maps.Copy(given, token)
 	given["sub"] = all["sub"]
 	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
 		id.Settings = append(id.Settings, name, text(value(c.Settings[name], all, given)))
@@ -175,8 +237,8 @@ func value(source any, all, given map[string]any) any {
 		return all
 	}
 	spelled, _ := source.(string)
-	path, _, err := claims.ScanPath(spelled)
-	if err != nil {
+	path, ok := SourcePath(spelled)
+	if !ok {
 		return nil
 	}
 	v, _ := claims.Lookup(given, path)

@@ -25,6 +25,17 @@ func TestIdentity(t *testing.T) {
 		{custom, `{"id":"ann","role":"admin","org":{"id":9007199254740993}}`, []string{
 			"app", "app.org", "9007199254740993", "app.role", "admin", "app.user", "ann", "request.headers", `{"x-org":9007199254740993}`,
 		}},
+		{
+			sqlrole.Config{},
+			`{"id":"ann","role":"guest","tidewire.token":{"id":7,"jti":"a","role":"guest"}}`,
+			[]string{"authenticated", "request.jwt.claims", `{"id":7,"jti":"a","role":"guest","sub":"ann"}`},
+		},
+		{sqlrole.Config{AllowedRoles: []string{"viewer"}}, `{"role":"viewer"}`, []string{"viewer", "request.jwt.claims", `{"role":"viewer"}`}},
+		{
+			sqlrole.Config{Settings: object{"a.a": "$actor.id", "a.b": "id", "a.c": "$actor.org.id", "a.d": "jti"}},
+			`{"id":"ann","org":{"id":7},"tidewire.token":{"id":"other","jti":"a"}}`,
+			[]string{"authenticated", "a.a", "ann", "a.b", "ann", "a.c", "7", "a.d", "a"},
+		},
 		{custom, `{"sub":"bob","org":"a"}`, []string{"guest", "app.org", "", "app.role", "", "app.user", "", "request.headers", `{}`}},
 	} {
 		id := c.config.WithDefaults().Identity([]byte(c.attributes))
@@ -43,7 +54,11 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		`role: "none"`:                      {Role: "none"},
 		"anonymous_role:":                   {AnonymousRole: strings.Repeat("a", 64)},
 		`"role" is not a custom setting`:    {Settings: object{"role": "role"}},
-		`app.user: "$actor.id" is neither`:  {Settings: object{"app.user": "$actor.id"}},
+		`app.user: "$actor" is neither`:     {Settings: object{"app.user": "$actor"}},
+		`allowed_roles: "none"`:             {AllowedRoles: []string{"none"}},
+		`allowed_roles: ""`:                 {AllowedRoles: []string{""}},
+		"allowed_roles: more than 16":       {AllowedRoles: slices.Repeat([]string{"a"}, 17)},
+		"remove one of the two":             {AllowedRoles: []string{"a"}, IgnoreRoleClaim: true},
 		`app.user: "" is neither`:           {Settings: object{"app.user": ""}},
 		"request.headers: x-org: 7 is not ": {Settings: object{"request.headers": object{"x-org": 7}}},
 		"more than 8 levels":                {Settings: object{"app.deep": nested}},

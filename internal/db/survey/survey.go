@@ -18,6 +18,8 @@ type Database struct {
 	Enums     []string // qualified type names
 	Roles     Roles    // those that exist
 	User      string   // the connected role
+	AllRoles  []Role   // PostgreSQL: sorted by name
+	Names
 }
 
 // Roles is a set of the PostgreSQL roles that stand for clients.

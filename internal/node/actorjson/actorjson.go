@@ -24,6 +24,7 @@ import (
 	"maps"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
@@ -59,7 +60,7 @@ func Attributes(text json.RawMessage) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	return query.Attributes(actor.ID, actor.Claims), nil
+	return claims.WithToken(query.Attributes(actor.ID, actor.Claims), actor.Claims), nil
 }
 
 // New returns the actor with an id and claims. Unless it is anonymous, it has the claim sub, as the

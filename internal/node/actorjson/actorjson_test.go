@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -12,7 +13,7 @@ func TestBothShapesGiveTheAttributesOfTheirActor(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, text, want string }{
 		{"a handler's actor", `{"id":"a","claims":{"org":"x","sub":"a"}}`, `{"id":"a","org":"x","sub":"a"}`},
-		{"a token's own claims", `{"id":"staff:a","claims":{"sub":"a","exp":1,"id":"b"}}`, `{"id":"staff:a","sub":"a"}`},
+		{"a token's own claims", `{"id":"staff:a","claims":{"sub":"a","exp":1,"id":"b"}}`, `{"id":"staff:a","sub":"a","tidewire.token":{"exp":1,"id":"b"}}`},
 		{"a result of connect", `{"id":7,"claims":{},"data":1,"for":"1m"}`, `{"id":"7","sub":"7"}`},
 		{"only an id", `{"id":"a"}`, `{"id":"a","sub":"a"}`},
 		{"null claims", `{"id":"a","claims":null}`, `{"id":"a","sub":"a"}`},
@@ -31,7 +32,7 @@ func TestBothShapesGiveTheAttributesOfTheirActor(t *testing.T) {
 			t.Errorf("%s: Attributes = %s, %v, want %s", c.name, got, err, c.want)
 		}
 		actor, err := actorjson.Parse([]byte(c.text))
-		if got := query.Attributes(actor.ID, actor.Claims); err != nil || string(got) != c.want {
+		if got := query.Attributes(actor.ID, actor.Claims); err != nil || string(got) != string(claims.WithoutToken([]byte(c.want))) {
 			t.Errorf("%s: Parse gives %s, %v, want %s", c.name, got, err, c.want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/barrier"
+	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
@@ -119,7 +120,15 @@ func (g *Guards) enter() (leave func(), err error) {
 	return leave, nil
 }
 
-func attributes(a access.Actor) json.RawMessage { return query.Attributes(a.ID, a.Claims) }
+func attributes(a access.Actor) json.RawMessage {
+	return claims.WithToken(query.Attributes(a.ID, a.Claims), a.Claims)
+}
+
+// tellsApart reports whether a check, which may be nil, may have another answer for another token.
+func tellsApart(check rowcheck.Check, a, b access.Actor) bool {
+	x, y := attributes(a), attributes(b)
+	return !bytes.Equal(claims.WithoutToken(x), claims.WithoutToken(y)) || check != nil && !claims.SameToken(x, y, check.TokenClaims())
+}
 
 func (h *Hold) acquire(ctx context.Context, actor access.Actor) (rowcheck.Check, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.guards.opts.Timeout)
@@ -281,9 +290,10 @@ func (h *Hold) SetActor(ctx context.Context, actor access.Actor) {
 	}
 	h.replacing.Lock()
 	h.mu.Lock()
-	previous := h.actor
+	previous, check := h.actor, h.check
+	h.actor = actor // a later check needs this token, because its policies may read more of it
 	h.mu.Unlock()
-	differs := !bytes.Equal(attributes(previous), attributes(actor))
+	differs := tellsApart(check, previous, actor)
 	if differs {
 		h.replace(ctx, actor)
 	}

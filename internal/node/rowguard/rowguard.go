@@ -30,6 +30,7 @@ import (
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
@@ -192,6 +193,9 @@ func (g *Guards) CheckKey(rule *Rule, name string) error {
 func (g *Guards) told(rule *Rule, err error) error {
 	if misspelled, ok := errors.AsType[*rowcheck.KeyError](err); ok {
 		return wire.Errorf(wire.CodeChannelInvalid, "%s", misspelled.Reason)
+	}
+	if refused, ok := errors.AsType[*sqlrole.RefusedRole](err); ok {
+		return wire.Errorf(wire.CodeTopicForbidden, "%v", refused)
 	}
 	if errors.Is(err, rowcheck.ErrLimit) {
 		return wire.Busy(wire.CodeSubscriptionLimit, "the node or this client has reached its limit of row guards (limits.row_guards)")

@@ -77,5 +77,5 @@ func (w *Watcher) Retain(names []string) {
 func (w *Watcher) idle() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.entities)+len(w.needs) == 0
+	return len(w.entities)+len(w.needs) == 0 && !w.required
 }

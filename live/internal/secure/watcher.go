@@ -56,6 +56,10 @@ type Watcher struct {
 	planned   int      // the value of edits that set was made for
 	declared  int      // the value of edits at the last change of entities
 	successor *Watcher // has taken over the entities
+	required  bool     // see [Watcher.Require]
+	// roleClaims are the values of the claim role that results were acquired for. See
+	// [Watcher.Admit].
+	roleClaims map[string]bool
 }
 
 // NewWatcher returns a watcher without entities. It starts nothing.
@@ -226,9 +230,9 @@ func (w *Watcher) refresh(ctx context.Context) error {
 	w.mu.Lock()
 	req := rlsplan.Request{Database: w.opts.Database, Catalog: w.catalog, Config: w.config, Entities: w.entities, Observed: w.observed}
 	req.Needs = slices.Collect(maps.Values(w.needs))
-	before, edits, planned := w.set, w.edits, w.planned
+	before, edits, planned, required := w.set, w.edits, w.planned, w.required
 	w.mu.Unlock()
-	if len(req.Entities)+len(req.Needs) == 0 {
+	if len(req.Entities)+len(req.Needs) == 0 && !required {
 		w.publish(nil, edits)
 		return nil
 	}
@@ -278,6 +282,7 @@ func (w *Watcher) publish(set *rlsplan.Set, edits int) {
 	w.mu.Lock()
 	before := w.set
 	w.set, w.planned = set, edits
+	roleClaims := w.roleClaimsLocked()
 	w.mu.Unlock()
 	if set == nil {
 		return
@@ -289,6 +294,9 @@ func (w *Watcher) publish(set *rlsplan.Set, edits int) {
 	changed := set.Changed(before)
 	for _, name := range changed {
 		w.opts.Logger.Info("row-level security has changed", subjectAttr(name), "plan", set.Plans[name].Kind, "reason", set.Plans[name].Reason)
+	}
+	if !set.TreatsAlike(before, roleClaims) {
+		changed = slices.Sorted(maps.Keys(set.Plans))
 	}
 	w.opts.Changed(changed)
 }

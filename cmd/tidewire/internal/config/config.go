@@ -96,6 +96,9 @@ type RowSecurity struct {
 	Role          string         `koanf:"role" yaml:"role"`
 	AnonymousRole string         `koanf:"anonymous_role" yaml:"anonymous_role"`
 	Settings      map[string]any `koanf:"settings" yaml:"settings"`
+
+	AllowedRoles    []string `koanf:"allowed_roles" yaml:"allowed_roles"`
+	IgnoreRoleClaim bool     `koanf:"ignore_role_claim" yaml:"ignore_role_claim"`
 }
 
 type TLS struct {
@@ -162,6 +165,7 @@ type Entity struct {
 
 	UpdateCheck      string `koanf:"update_check" yaml:"update_check,omitempty"`
 	RowSecurity      bool   `koanf:"row_security" yaml:"row_security,omitempty"`
+	EvaluatePolicies bool   `koanf:"evaluate_policies" yaml:"evaluate_policies,omitempty"`
 	ImportedPolicies string `koanf:"imported_policies" yaml:"imported_policies,omitempty"`
 	Unfiltered       bool   `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
 }

@@ -1,0 +1,71 @@
+package rlsplan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/survey"
+)
+
+// reportSearchPath reports a function that the policies, the triggers or the defaults of a table
+// call without its schema, and that is not on the search path. The application's own connections
+// may have another path, as those of Supabase's API have the schema extensions.
+func (pl *planner) reportSearchPath(p *Plan, t *survey.Table) {
+	r := pl.reachOfAllPolicies(t)
+	for _, c := range t.Def.Columns {
+		r.follow(c.Default, scope{})
+	}
+	for _, f := range t.Firings {
+		r.follow(f.Function+"()", scope{})
+	}
+	for _, in := range r.texts {
+		missing := pl.offPath(in)
+		if missing == nil {
+			continue
+		}
+		// With its own path, a function fails for every caller.
+		target, path := "ROLE "+survey.Quote(pl.db.User), pl.db.Path()
+		if own := in.function.Path(nil); own != nil {
+			target, path = "FUNCTION "+survey.Quote(in.function.Schema)+"."+survey.Quote(in.function.Name), own
+		}
+		var schemas []string
+		for _, schema := range append(slices.Clip(path), missing.Schema) {
+			if schema != "" {
+				schemas = append(schemas, survey.Quote(schema))
+			}
+		}
+		p.report(CodeSearchPath,
+			fmt.Sprintf("%s() fails where it calls %s(), because the schema %s is not on the search path", in.function.Name, missing.Name, missing.Schema),
+			"ALTER "+target+" SET search_path = "+strings.Join(schemas, ", "))
+		return
+	}
+}
+
+// offPath returns a function that the body of another calls and cannot find, or nil.
+func (pl *planner) offPath(in reached) *survey.Function {
+	if in.function == nil {
+		return nil
+	}
+	s := in.text
+	for i := range s {
+		name := s.name(i)
+		// After these words, a name before a parenthesis is a table or an alias.
+		isCall := name != "" && s.at(i+1).Is("(") && !isAny(s.at(i-1), []string{".", "into", "as", "with"})
+		if !isCall || slices.Contains(pl.db.Builtins, name) {
+			continue
+		}
+		var elsewhere *survey.Function
+		found := false
+		for j, f := range pl.db.Functions {
+			if f.Name == name {
+				elsewhere = &pl.db.Functions[j]
+				found = found || slices.Contains(in.path, f.Schema)
+			}
+		}
+		if elsewhere != nil && !found {
+			return elsewhere
+		}
+	}
+	return nil
+}

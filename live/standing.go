@@ -1,0 +1,94 @@
+package live
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
+)
+
+// standing is how row-level security applies to an actor. The zero value is that of a signed-in
+// user with the client role.
+type standing struct {
+	// anonymous means that the actor has no id, and so a role with grants of its own.
+	anonymous bool
+	// role is the allowed role that the actor's claim has chosen, or empty.
+	role string
+	// evaluated means that the translated policies do not hold for the actor's claims.
+	evaluated bool
+}
+
+// standingOf returns the standing of an actor towards the entities of a plan. The error may be a
+// [*sqlrole.RefusedRole].
+func (e *Engine) standingOf(ctx context.Context, p *plan, input, actor json.RawMessage) (standing, error) {
+	s := p.catalog.secured
+	if s == nil {
+		return standing{}, nil
+	}
+	st := standing{anonymous: sqlrole.Anonymous(actor)}
+	if !s.view.Set.Governs(s.entities) {
+		return st, nil
+	}
+	set, err := e.policies.Admit(ctx, actor)
+	if err != nil || set == nil { // without a set, a reload has removed all row-level security
+		return st, err
+	}
+	st.role = set.Chosen
+	if !set.Translates(s.entities, actor) {
+		// A claim that does not fit its column is reported as an invalid input, which names it.
+		_, err := p.q.Input(input, actor)
+		st.evaluated = err == nil || st.role != "" || st.anonymous
+	}
+	return st, nil
+}
+
+// shownTo returns the attributes of an actor with as much of its token as a plan's policies can
+// read when PostgreSQL evaluates them.
+func (e *Engine) shownTo(p *plan, actor json.RawMessage) json.RawMessage {
+	if p.delegation == nil {
+		return claims.WithoutToken(actor)
+	}
+	s := p.catalog.secured
+	// The plan may be older than a role that the claim names.
+	present := e.policies.Last()
+	if present == nil {
+		present = s.view.Set
+	}
+	return present.Shown(actor, s.tokenUse())
+}
+
+func (s *secured) tokenUse() rlsplan.TokenUse { return s.view.Set.TokenUse(s.entities) }
+
+// tokenPoint lets a subscription ask its entry whether a new token needs another one.
+type tokenPoint = attach.Point[claims.TokenReader]
+
+// tokenReader implements [claims.TokenReader].
+type tokenReader Entry
+
+func (r *tokenReader) secured() *secured {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.plan.catalog == nil {
+		return nil
+	}
+	return r.plan.catalog.secured
+}
+
+func (r *tokenReader) TokenClaims() []string {
+	if s := r.secured(); s != nil {
+		return s.tokenUse().Claims
+	}
+	return nil
+}
+
+func (r *tokenReader) SameStanding(a, b json.RawMessage) bool {
+	s := r.secured()
+	if s == nil {
+		return true
+	}
+	sameRole := sqlrole.Anonymous(a) == sqlrole.Anonymous(b) && sqlrole.RoleClaim(a) == sqlrole.RoleClaim(b)
+	return sameRole && s.view.Set.Translates(s.entities, a) == s.view.Set.Translates(s.entities, b)
+}
