@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -67,6 +68,11 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	p, err := e.compile(ctx, tp)
 	if err != nil {
 		return nil, err
+	}
+	if tp.isRowCheck() { // the actor's variant may have other policies than the one that was checked
+		if err := p.checkPrompt(); err != nil {
+			return nil, fmt.Errorf("%w: %w", rowcheck.ErrClosed, err)
+		}
 	}
 	in, err := p.q.Input(input, actor)
 	if errors.Is(err, row.ErrSyntax) { // a migration may have made the value valid

@@ -182,11 +182,11 @@ func TestSQLMutationWithoutEntitiesRefusesSuchARole(t *testing.T) {
 }
 
 func TestAllowedRoleReadsAndWritesAsThatRole(t *testing.T) {
-	onBothPlans(t, func(t *testing.T, _ string, decl declarations) {
+	onBothPlans(t, func(t *testing.T, plan string, decl declarations) {
 		d := newDatabase(t, teams+viewerPolicies+"CREATE TABLE pins (id int PRIMARY KEY)")
 		decl.options.AllowedRoles = []string{"viewer"}
 		decl.entities = append(decl.entities, tidewire.Entity{Name: "pins", From: "pins", Writable: []string{"id"}, Write: "id IN VISIBLE docs"})
-		translated := !decl.entities[0].EvaluatePolicies
+		translated := plan == "translated"
 		if translated { // write rules cannot read an evaluated entity
 			decl.writes["pin"] = tidewire.Write{Entity: "pins", Insert: object{"id": "$id"}}
 		}
@@ -216,6 +216,12 @@ func TestAllowedRoleReadsAndWritesAsThatRole(t *testing.T) {
 		if got := d.exec("SELECT title FROM docs WHERE id = 1"); got != "viewer" {
 			t.Errorf("the write ran as %s, want viewer", got)
 		}
+
+		// No change announces the end of this role's access, so a guard cannot admit it.
+		d.exec("ALTER POLICY v ON docs USING (now() > '2000-01-01')")
+		wantFinding(t, s.plan("docs"), plan, "ROW_SECURITY_ALLOWED_ROLE", "set every")
+		s.user(3, "role", "viewer").join("doc.1").await("GUARD_FAILED")
+		s.user(3).join("doc.1").await("subscribed")
 	})
 }
 

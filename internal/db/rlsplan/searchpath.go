@@ -42,6 +42,11 @@ func (pl *planner) reportSearchPath(p *Plan, t *survey.Table) {
 	}
 }
 
+// callLikeKeywords are followed by a parenthesis without calling a function of that name, such as
+// Supabase's realtime.cast.
+var callLikeKeywords = strings.Fields("cast coalesce nullif greatest least exists in any all array row values filter over " +
+	"and or not if return conflict using")
+
 // offPath returns a function that the body of another calls and cannot find, or nil.
 func (pl *planner) offPath(in reached) *survey.Function {
 	if in.function == nil {
@@ -52,7 +57,7 @@ func (pl *planner) offPath(in reached) *survey.Function {
 		name := s.name(i)
 		// After these words, a name before a parenthesis is a table or an alias.
 		isCall := name != "" && s.at(i+1).Is("(") && !isAny(s.at(i-1), []string{".", "into", "as", "with"})
-		if !isCall || slices.Contains(pl.db.Builtins, name) {
+		if !isCall || isAny(s[i], callLikeKeywords) || slices.Contains(pl.db.Builtins, name) {
 			continue
 		}
 		var elsewhere *survey.Function
