@@ -124,7 +124,7 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 	switch {
 	case err != nil:
 		return nil, "", err
-	case len(plan.Entities) == 0:
+	case len(plan.Entities)+plan.DeclaredViews() == 0:
 		reportPlan(p.stderr, plan)
 		return nil, "", errors.New("found no usable table: run your migrations first, and check --database and --tables")
 	case url == getenv("DATABASE_URL"):
@@ -199,6 +199,7 @@ func reportPlan(w io.Writer, plan *scaffold.Plan) {
 			reportLine(w, "note", e.From, note)
 		}
 	}
+	reportViews(w, plan)
 	reportTotals(w, plan)
 	if plan.Advice != "" {
 		fmt.Fprintf(w, "To fit the policies, %s.\n", scaffold.Printable(plan.Advice))

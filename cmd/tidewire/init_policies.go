@@ -80,6 +80,21 @@ func (s surveyed) Survey(context.Context, string, string) (*survey.Database, err
 	return s.found, nil
 }
 
+// reportViews lists the views that need a review, and counts all.
+func reportViews(w io.Writer, plan *scaffold.Plan) {
+	for _, v := range plan.Views {
+		if v.Hide != nil {
+			reportLine(w, "hidden", v.From, strings.Join(v.Hide, ", "))
+		}
+		if v.Caution != "" {
+			reportLine(w, "review", v.From, v.Caution)
+		}
+	}
+	if declared := plan.DeclaredViews(); len(plan.Views) > 0 {
+		fmt.Fprintf(w, "Views: %d declared as queries, %d suggested in comments.\n", declared, len(plan.Views)-declared)
+	}
+}
+
 // reportTotals lists the tables that are not served in the ordinary way, with those of one cause on
 // one line, and then counts all tables.
 func reportTotals(w io.Writer, plan *scaffold.Plan) {

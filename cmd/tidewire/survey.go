@@ -17,6 +17,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/feed"
@@ -76,11 +77,15 @@ func propose(ctx context.Context, cfg config.Config, o scaffold.Options, progres
 			return nil, err
 		}
 	}
+	if analyzer, ok := db.(sqlinfo.Analyzer); ok {
+		o.Analyze = func(sql string) (*sqlinfo.Select, error) { return analyzer.AnalyzeSelect(ctx, sql) }
+	}
 	o.Schema = dburl.Schema(string(cfg.Database))
 	for _, sign := range [][2]string{{"prisma/*.prisma", "Prisma"}, {"drizzle.config.*", "Drizzle"}} { // pushing a schema leaves no migration table
 		if files, _ := filepath.Glob(sign[0]); files != nil {
 			o.Framework = sign[1]
 		}
 	}
-	return scaffold.New(found, o), nil
+	plan := scaffold.New(found, o)
+	return plan, ctx.Err() // After an interruption, the views were not checked.
 }

@@ -49,6 +49,7 @@ SELECT json_build_object('roles', ` + clientRoles("true") + `, 'user', current_u
 		AND NOT EXISTS (SELECT FROM pg_attribute JOIN pg_collation l ON l.oid = attcollation
 			WHERE attrelid = indrelid AND attnum = ANY (indkey) AND NOT collisdeterministic)),
 	'view', CASE c.relkind WHEN 'v' THEN pg_get_viewdef(c.oid) END,
+	'invoker', (SELECT option_value::bool FROM pg_options_to_table(c.reloptions) WHERE option_name = 'security_invoker'),
 	'triggers', ARRAY(SELECT DISTINCT tgfoid::regproc::text FROM pg_trigger WHERE NOT tgisinternal
 		AND (tgrelid = c.oid OR c.relkind = 'p' AND pg_partition_root(tgrelid) = c.oid)),
 	'firings', ARRAY(SELECT json_build_object('function', tgfoid::regproc::text, 'columns', ` + columns("tgrelid", "tgattr::int2[]") + `,
@@ -122,6 +123,7 @@ func (d *Database) survey(ctx context.Context, role, anonymousRole string, progr
 				t.Problem = "it was dropped"
 			case x.Kind == "v" || x.Kind == "m":
 				t.Problem = "it is a view: query the tables that it reads"
+				t.ViewColumns = x.layout().table.Columns
 			case x.unfit() != "":
 				t.Problem = x.unfit()
 			default:

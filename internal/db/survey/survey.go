@@ -45,6 +45,10 @@ type Table struct {
 	Triggers    []string   // the functions of its triggers, with their schemas
 	Firings     []Firing   // PostgreSQL: when those triggers fire; disabled ones are left out
 
+	// PostgreSQL: the columns of a view, and whether it has security_invoker.
+	ViewColumns []row.Column
+	Invoker     bool
+
 	// Privileges of the connected role.
 	MayInsert, MayUpdate, MayDelete bool
 	MayLock                         bool // PostgreSQL: it may lock rows, which takes UPDATE on any column

@@ -11,8 +11,8 @@ import (
 
 // flagAdvice is the flags of init that the policies of a database seem to need.
 type flagAdvice struct {
-	// otherRole means that the default role was not chosen, and is not the one that the policies are
-	// for. Creating or granting it would not help.
+	// otherRole means that no role was chosen, and that the policies are not for the default one.
+	// Creating or granting it would not help.
 	otherRole bool
 	roles     []string // that the policies or their tables' grants name
 	settings  []string // that the policies read, and no flag maps

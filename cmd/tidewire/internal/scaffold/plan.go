@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/query"
@@ -28,12 +29,15 @@ type Options struct {
 	RowSecurity  sqlrole.Config
 	Plans        *rlsplan.Set // of the tables with policies, by their full names
 	CopyPolicies bool         // write translated rules in place of row_security
+	// Analyze describes a SELECT. It is needed with Plans.
+	Analyze func(sql string) (*sqlinfo.Select, error)
 }
 
 // Plan is a proposed configuration. The zero value has no database.
 type Plan struct {
 	Framework string
 	Entities  []*Entity
+	Views     []*View
 	Skipped   []Skipped
 	// QueriesLimited means that [Auto] has chosen one query for each table.
 	QueriesLimited bool
@@ -120,10 +124,13 @@ func New(db *survey.Database, o Options) *Plan {
 			p.proposeMutations(e)
 		}
 	}
+	for _, v := range p.Views {
+		p.proposeView(v, o)
+	}
 	return p
 }
 
-// selectTables creates the entities, and returns their names.
+// selectTables creates the entities and the views, and returns the names of the entities.
 func (p *Plan) selectTables(o Options) map[row.Name]string {
 	names, entities := namespace{}, map[row.Name]string{}
 	supabase := p.db.Roles&survey.Anonymous != 0 && p.db.Find(row.Name{Schema: "auth", Table: "users"}) != nil
@@ -139,6 +146,10 @@ func (p *Plan) selectTables(o Options) map[row.Name]string {
 			return short || full
 		})
 		if o.Schema != "" && t.Schema != o.Schema || !chosen && (len(o.Tables) > 0 || supabase && supabaseSchema.MatchString(t.Schema)) {
+			continue
+		}
+		if offersView(t, o) {
+			p.Views = append(p.Views, &View{From: from, table: t})
 			continue
 		}
 		if reason := p.skipReason(t, o); reason != "" {
@@ -193,6 +204,11 @@ func unusable(name string) bool { return name == "" || !utf8.ValidString(name) }
 // UTC reports whether the framework stores UTC in PostgreSQL's timestamp columns.
 func (p *Plan) UTC() bool {
 	return p.db != nil && p.db.Engine == row.PostgreSQL && slices.Contains([]string{"Prisma", "Drizzle", "Rails"}, p.Framework)
+}
+
+// followsPolicies reports whether anything that is written depends on row-level security.
+func (p *Plan) followsPolicies() bool {
+	return len(p.Views) > 0 || slices.ContainsFunc(p.Entities, (*Entity).hasPolicies)
 }
 
 // Copies reports whether policies are copied into rules.

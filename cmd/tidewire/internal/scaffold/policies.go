@@ -120,7 +120,7 @@ func (p *Plan) writePostgres(w *writer) {
 		security = append(security, "settings: "+settingYAML(p.security.Settings))
 	}
 	switch {
-	case security != nil && slices.ContainsFunc(p.Entities, (*Entity).hasPolicies):
+	case security != nil && p.followsPolicies():
 		w.line("postgres:\n  row_security: %s", security)
 		if p.UTC() {
 			w.line("  timestamps: utc # as %s stores them", p.Framework)

@@ -84,7 +84,7 @@ func (p *Plan) YAML(database string, envFiles []string) []byte {
 	w.line("\ndatabase: %s", database)
 	p.writePostgres(w)
 	switch {
-	case !slices.ContainsFunc(p.Entities, (*Entity).hasPolicies):
+	case !p.followsPolicies():
 		w.line(opening)
 	case p.copies:
 		w.line(openingImported)
@@ -102,6 +102,7 @@ func (p *Plan) YAML(database string, envFiles []string) []byte {
 			w.query(e, q)
 		}
 	}
+	p.writeViews(w)
 	for _, e := range p.Entities {
 		for _, m := range e.mutations {
 			values := "true"

@@ -59,8 +59,8 @@ func holdsCredentials(t *survey.Table) bool {
 		strings.HasSuffix(name, "session") && hasColumn(t, expiryName) || name == "session" && onlyLinks(t)
 }
 
-// keyMayBeCookie recognizes a table of login sessions by its columns too. Clients always receive the
-// key, and policies that were written for a backend may show them the sessions of others.
+// keyMayBeCookie recognizes a table of login sessions by its columns too. Clients always receive
+// the key, and policies that were written for a backend may show them the sessions of others.
 func keyMayBeCookie(t *survey.Table) bool {
 	isSession := strings.HasSuffix(noun(t), "session")
 	return isSession && (hasColumn(t, expiryName) || hasColumn(t, loginName) || onlyLinks(t))
