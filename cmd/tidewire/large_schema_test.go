@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -125,7 +126,7 @@ func costsOfCommands(t *testing.T, tables int, initFlags ...string) map[string]c
 	return costs
 }
 
-// Statements are checked in groups of 64, so both sizes are below that.
+// Each group of 64 tables takes a few statements of its own, so both sizes are below that.
 func TestStatementsDoNotGrowWithTables(t *testing.T) {
 	t.Parallel()
 	small, large := costsOfCommands(t, 8, "--queries", "per-table"), costsOfCommands(t, 23, "--queries", "per-table")
@@ -133,6 +134,26 @@ func TestStatementsDoNotGrowWithTables(t *testing.T) {
 		if cost.statements != small[command].statements {
 			t.Errorf("%s runs %d statements for 23 tables, and %d for 8", command, cost.statements, small[command].statements)
 		}
+	}
+}
+
+func TestFailuresWithinAGroupAreReported(t *testing.T) {
+	t.Parallel()
+	database, roleFlags := largeSchemaOf(t, 13)
+	orPanic(psql(database, `ALTER TABLE part3_items ADD COLUMN spot point;
+		CREATE FUNCTION broken() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN missing(); END';
+		CREATE POLICY broken ON part6_items USING (broken());
+		CREATE POLICY recursive ON part8_items TO `+roleFlags[1]+` USING (EXISTS (SELECT FROM part8_items))`))
+	path, out := initProject(t, append(roleFlags, "--database", database, "--queries", "per-table")...)
+	wantInText(t, out, `closed   part6_items: policy "broken" fails`, "closed   part8_items: reading public.part8_items fails",
+		"Tables: 9 translated, 2 evaluated by the database, 2 closed")
+	invalid := "queries:\n  - {name: bySpot, entity: part3Item, guard: *guard, where: spot = $spot}\n"
+	if err := os.WriteFile(path, []byte(strings.Replace(fileText(path), "queries:\n", invalid, 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, _, _ = tw(t, nil, "doctor", "-c", path)
+	if wantInText(t, out, `queries[0] "bySpot"`, "operator does not exist"); strings.Count(out, "FAIL") != 1 {
+		t.Errorf("doctor reports more than the invalid query:\n%s", out)
 	}
 }
 

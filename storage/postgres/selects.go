@@ -19,11 +19,14 @@ import (
 // selectChecker gives the tidewire command [Database.validSelects].
 type selectChecker = attach.Point[sqlinfo.SelectChecker]
 
-const lockNotAvailable = "55P03"
+const (
+	selectsPerCheck  = 128
+	lockNotAvailable = "55P03"
+)
 
 // validSelects is the [sqlinfo.SelectChecker] of the database. It gives up at a locked table.
 func (d *Database) validSelects(ctx context.Context, selects []string) ([]string, error) {
-	return bulk.Passing(selects, func(group []string) (bool, error) {
+	return bulk.Passing(selects, selectsPerCheck, func(group []string) (bool, error) {
 		sql, err := combineSelects(group)
 		if err != nil {
 			return false, nil // The check of that one statement reports it.

@@ -7,13 +7,12 @@ package bulk
 
 import "slices"
 
-// groupSize bounds the time and the locks of one combined statement.
-const groupSize = 64
-
 // Passing returns the items that have passed as part of a group. try reports whether all items of a
-// group pass, and its error ends the search. One failure among n items costs about log2(n) further
-// calls. Where failures are common, the search ends after one call for every two items.
-func Passing[T any](items []T, try func([]T) (bool, error)) ([]T, error) {
+// group pass, and its error ends the search. groupSize bounds the time and the locks of one call.
+//
+// One failure costs about log2(groupSize) further calls. Where failures are common, the search ends
+// after one call for every two items.
+func Passing[T any](items []T, groupSize int, try func([]T) (bool, error)) ([]T, error) {
 	s := search[T]{try: try, budget: len(items) / 2}
 	var failed [][]T
 	for group := range slices.Chunk(items, groupSize) {

@@ -32,7 +32,7 @@ func TestPassingFindsTheOthersWithFewCalls(t *testing.T) {
 	} {
 		calls := 0
 		fails := func(i int) bool { return slices.Contains(c.failing, i) }
-		passed, err := bulk.Passing(numbers(c.items), func(group []int) (bool, error) {
+		passed, err := bulk.Passing(numbers(c.items), 64, func(group []int) (bool, error) {
 			calls++
 			return !slices.ContainsFunc(group, fails), nil
 		})
@@ -44,7 +44,7 @@ func TestPassingFindsTheOthersWithFewCalls(t *testing.T) {
 
 func TestPassingStopsAtAnError(t *testing.T) {
 	calls, away := 0, errors.New("away")
-	passed, err := bulk.Passing(numbers(150), func([]int) (bool, error) {
+	passed, err := bulk.Passing(numbers(150), 64, func([]int) (bool, error) {
 		calls++
 		return true, away
 	})

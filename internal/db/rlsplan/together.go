@@ -8,6 +8,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/survey"
 )
 
+// tablesPerTrial keeps a combined statement far below the time limit of a trial.
+const tablesPerTrial = 64
+
 // attempt is a statement of a trial, with the role that runs it.
 type attempt struct {
 	role survey.Roles
@@ -26,7 +29,7 @@ func (pl *planner) tryTogether() error {
 				tables = append(tables, trialStatements(role, t))
 			}
 		}
-		passed, err := bulk.Passing(tables, func(group [][]string) (bool, error) { return pl.allPass(role, slices.Concat(group...)) })
+		passed, err := bulk.Passing(tables, tablesPerTrial, func(group [][]string) (bool, error) { return pl.allPass(role, slices.Concat(group...)) })
 		if err != nil {
 			return err
 		}
