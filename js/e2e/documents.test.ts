@@ -254,9 +254,11 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     const browser = await launch()
     onTestFinished(() => browser.close())
     const tab = await browser.newPage()
-    await tab.goto(`${server.url}/console/#/documents`)
+    await tab.goto(`${server.url}/console/`)
     await tab.getByLabel('API key').fill(KEY)
     await tab.keyboard.press('Enter')
+    await tab.getByText('DOCUMENT_SHARED').waitFor()
+    await tab.getByRole('link', { name: /DOCUMENT_SHARED/ }).click()
     await expect
       .poll(() => tab.innerText('main'))
       .toMatch(new RegExp(`${name}\\s+2.9 KiB of 8 MiB\\s+2\\s+0\\s+ann, bob`))
