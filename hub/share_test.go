@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // A feed publishes twice as much as the line carries. Beside it another channel of the same
@@ -26,6 +28,9 @@ func TestBusyChannelHoldsUpNoOther(t *testing.T) {
 	for _, feed := range []Policy{DropOldest, Latest, CatchUp, DropNewest, Disconnect} {
 		closes := feed == DropNewest || feed == Disconnect
 		for _, calm := range []Policy{Disconnect, DropNewest, DropOldest, Latest, CatchUp} {
+			if !testenv.Long() && calm != Disconnect && calm != feed { // the default, and each policy once
+				continue
+			}
 			t.Run(fmt.Sprint(feed, " beside ", calm), func(t *testing.T) {
 				published := map[string]*atomic.Uint64{"feed": {}, "calm": {}}
 				read := func(_ *Conn, channel string, after Position, limit int) (next []Replayed, end bool, err error) {

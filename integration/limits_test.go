@@ -143,7 +143,7 @@ func TestTheLargestMessageReachesAllAndALargerOneNobody(t *testing.T) {
 				all := s.listeners(channel, history)
 				fillers := fillers
 				if name == "default" {
-					fillers = fillers[:2]
+					fillers = fillers[:testenv.Size(1, 2)]
 				}
 				for i, filler := range fillers {
 					for _, n := range []int{limit - 1, limit, limit + 1} {

@@ -467,7 +467,7 @@ func TestSimulatedClusters(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	first := testenv.Seed(t)
-	last := first + testenv.Size[uint64](5, 3000)
+	last := first + testenv.Size[uint64](3, 3000)
 	log := slog.New(slog.DiscardHandler)
 	if os.Getenv("TIDEWIRE_TEST_LOG") != "" {
 		last = first + 1

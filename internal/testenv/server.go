@@ -60,7 +60,7 @@ func (s *Server) init() (err error) {
 	if s.bin, err = postgresBin(); err != nil {
 		return err
 	}
-	if s.dir, err = os.MkdirTemp("", "tidewire-postgres-"); err != nil {
+	if s.dir, err = os.MkdirTemp(dataDir, "tidewire-postgres-"); err != nil {
 		return err
 	}
 	if s.port, err = freePort(); err != nil {

@@ -42,6 +42,10 @@ func (m M) Run() int {
 	return code
 }
 
+// dataDir holds the data of all PostgreSQL servers of one run of the gate, which removes it. Empty
+// means the folder for temporary files.
+var dataDir = os.Getenv("TIDEWIRE_TEST_DATA_DIR")
+
 var (
 	shared   postgres
 	errNoBin = errors.New("PostgreSQL is not installed (Debian: apt-get install postgresql)")
@@ -120,7 +124,13 @@ func (p *postgres) psqlLocked(sql string) error {
 }
 
 // script runs the server until its standard input ends, which is also when the test process dies.
-const script = `"$BIN/initdb" -D "$DIR/data" -U postgres --auth=trust -E UTF8 --locale=C -N >"$DIR/log" 2>&1 || exit 1
+// The first process to run initdb leaves a copy in $TEMPLATE for the others.
+const script = `if [ -d "$TEMPLATE/data" ]; then
+	cp -pR "$TEMPLATE/data" "$DIR/data" >"$DIR/log" 2>&1 || exit 1
+else
+	"$BIN/initdb" -D "$DIR/data" -U postgres --auth=trust -E UTF8 --locale=C -N >"$DIR/log" 2>&1 || exit 1
+	[ -n "$TIDEWIRE_TEST_DATA_DIR" ] && mkdir "$TEMPLATE" 2>/dev/null && cp -pR "$DIR/data" "$TEMPLATE/part" && mv "$TEMPLATE/part" "$TEMPLATE/data"
+fi
 "$BIN/postgres" -D "$DIR/data" -p "$PORT" -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off -c full_page_writes=off -c autovacuum=off \
 	-c wal_level=logical -c max_wal_senders=20 -c max_replication_slots=20 -c max_connections=200 -c timezone=UTC >>"$DIR/log" 2>&1 &
 pid=$!
@@ -134,15 +144,17 @@ func (p *postgres) startLocked() (err error) {
 	if p.bin, err = postgresBin(); err != nil {
 		return err
 	}
-	if p.dir, err = os.MkdirTemp("", "tidewire-postgres-"); err != nil {
+	if p.dir, err = os.MkdirTemp(dataDir, "tidewire-postgres-"); err != nil {
 		return err
 	}
 	if p.port, err = freePort(); err != nil {
 		return err
 	}
+	// Each installed version has a template of its own.
+	template := filepath.Join(dataDir, "template"+strings.ReplaceAll(p.bin, "/", "-"))
 	p.server = exec.Command("sh", "-c", script)
 	p.server.Dir = p.dir
-	p.server.Env = append(os.Environ(), "BIN="+p.bin, "DIR="+p.dir, "PORT="+strconv.Itoa(p.port))
+	p.server.Env = append(os.Environ(), "BIN="+p.bin, "DIR="+p.dir, "TEMPLATE="+template, "PORT="+strconv.Itoa(p.port))
 	if err := unprivileged(p.server, p.dir); err != nil {
 		return err
 	}

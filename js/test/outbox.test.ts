@@ -914,7 +914,7 @@ describe('lists', () => {
 describe('whatever happens', () => {
   // Shows L21, L22, L23, L24 and S38.
   it('each write has one effect or one place in the failed list, and the order stays', async () => {
-    for (let seed = 1; seed <= 60; seed++) {
+    for (let seed = 1; seed <= (process.env.TIDEWIRE_TEST_LONG ? 200 : 20); seed++) {
       const random = seeded(seed)
       const texts = new Map<string, string>()
       const [effects, refused, order]: [Set<string>, Set<string>, string[]] = [new Set(), new Set(), []]

@@ -79,7 +79,7 @@ it.each([true, false])(
   'each write is applied once as its tenant or visibly fails, and its promise says which (local: %s)',
   async (withLocal) => {
     const outcomes = new Set<string>()
-    for (let seed = testSeed(); seed < testSeed() + (LONG ? 300 : 15); seed++) {
+    for (let seed = testSeed(); seed < testSeed() + (LONG ? 300 : 8); seed++) {
       const { shop, page, writes } = await play(seed, withLocal)
       // After a write with an unknown outcome, the next edit may rightly conflict with it.
       let uncertain = false
