@@ -68,6 +68,7 @@ var namePattern = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 
 // Database is one PostgreSQL database. It may be used concurrently.
 type Database struct {
+	//lint:ignore U1000 attach.Of reaches it through a promoted method.
 	selectChecker
 
 	opts        Options
