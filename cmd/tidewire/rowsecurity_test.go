@@ -93,6 +93,11 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 	s.want(reloadKey, "POST /v1/config/reload", http.StatusOK, `"applied":["postgres.row_security.settings"]`)
 	wantRows("memos", `{"id":2,"org":"other"}`)
 
+	s.edit("writable: [title]", "writable: [title], evaluate_policies: true", "app.user_id: sub", "app.user_id: $actor.id")
+	s.want(reloadKey, "POST /v1/config/reload", http.StatusOK, "entities")
+	wantRows("notes", `{"id":1,"owner":"ann","title":null}`)
+	s.want(reloadKey, "GET /metrics", http.StatusOK, `tidewire_row_security_plan{entity="note",plan="evaluated"} 1`)
+
 	db.sql("ALTER POLICY own ON notes USING (EXISTS (SELECT FROM notes))")
 	mustRun(t, "doctor", "-c", config)
 	if _, _, err := tw(t, nil, "doctor", "--strict", "-c", config); err == nil {

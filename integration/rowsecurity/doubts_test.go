@@ -16,7 +16,7 @@ const staff = `CREATE SCHEMA app; GRANT USAGE ON SCHEMA app TO anon, authenticat
 	CREATE FUNCTION is_staff() RETURNS boolean STABLE LANGUAGE sql AS 'SELECT EXISTS (SELECT FROM staff WHERE who = auth.uid())';`
 
 func TestHelpersFindTablesByTheSearchPath(t *testing.T) {
-	onBothPlans(t, func(t *testing.T, plan string, decl declarations) {
+	onBothPlans(t, "translated", func(t *testing.T, plan string, decl declarations) {
 		d := newDatabase(t, teams+staff+policy("docs", "is_staff()"))
 		s := d.serve(decl)
 		u := s.user(1)

@@ -63,10 +63,14 @@ func (u *user) wantSQL(want string) {
 	}
 }
 
-// onBothPlans runs a test with a translated and with an evaluated entity.
-func onBothPlans(t *testing.T, test func(t *testing.T, plan string, decl declarations)) {
+// onBothPlans runs a test with a translated and with an evaluated entity. A short run has only the
+// plans that short names.
+func onBothPlans(t *testing.T, short string, test func(t *testing.T, plan string, decl declarations)) {
 	t.Parallel()
 	for _, plan := range []string{"translated", "evaluated"} {
+		if !testenv.Long() && !strings.Contains(short, plan) {
+			continue
+		}
 		t.Run(plan, func(t *testing.T) {
 			t.Parallel()
 			decl := guardedDocs()
@@ -88,7 +92,7 @@ const revocations = `CREATE TABLE revoked (jti text PRIMARY KEY); INSERT INTO re
 const unrevoked = "NOT EXISTS (SELECT 1 FROM revoked WHERE jti = auth.jwt() ->> 'jti')"
 
 func TestPoliciesSeeTheTokensOwnClaims(t *testing.T) {
-	onBothPlans(t, func(t *testing.T, plan string, decl declarations) {
+	onBothPlans(t, "translated and evaluated", func(t *testing.T, plan string, decl declarations) {
 		d := newDatabase(t, teams+revocations+policy("docs", unrevoked+" AND (auth.jwt() ->> 'exp')::int > 5 AND team::text = auth.jwt() ->> 'id'"))
 		decl.queries = append(decl.queries, docsAsRole)
 		s := d.serve(decl)
@@ -117,7 +121,7 @@ func TestPoliciesSeeTheTokensOwnClaims(t *testing.T) {
 }
 
 func TestRefreshKeepsResultsUntilAPolicyReadsTheToken(t *testing.T) {
-	onBothPlans(t, func(t *testing.T, _ string, decl declarations) {
+	onBothPlans(t, "evaluated", func(t *testing.T, _ string, decl declarations) {
 		d := newDatabase(t, teams+revocations+policy("docs", "translatable(team)"))
 		s := d.serve(decl)
 		u := s.user(1, "jti", "good")
@@ -182,7 +186,7 @@ func TestSQLMutationWithoutEntitiesRefusesSuchARole(t *testing.T) {
 }
 
 func TestAllowedRoleReadsAndWritesAsThatRole(t *testing.T) {
-	onBothPlans(t, func(t *testing.T, plan string, decl declarations) {
+	onBothPlans(t, "translated", func(t *testing.T, plan string, decl declarations) {
 		d := newDatabase(t, teams+viewerPolicies+"CREATE TABLE pins (id int PRIMARY KEY)")
 		decl.options.AllowedRoles = []string{"viewer"}
 		decl.entities = append(decl.entities, tidewire.Entity{Name: "pins", From: "pins", Writable: []string{"id"}, Write: "id IN VISIBLE docs"})
