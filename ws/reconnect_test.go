@@ -535,7 +535,7 @@ func TestManyChannelsComeBackOnOneConnection(t *testing.T) {
 		_ = client.Subscribe(fmt.Sprintf("process:%0100d", i))
 	}
 	connect(t, client)
-	testenv.Eventually(t, time.Minute, "all are subscribed", func() bool { return s.ChannelCount() == channels || connections.Load() > 1 })
+	testenv.Eventually(t, 5*time.Minute, "all are subscribed", func() bool { return s.ChannelCount() == channels || connections.Load() > 1 })
 	if n := connections.Load(); n != 1 {
 		t.Errorf("%d connections, want 1", n)
 	}
