@@ -39,14 +39,6 @@ func asRole(name, text string) tidewire.Query {
 	return q
 }
 
-func (r *result) wantText(want string) {
-	r.u.t.Helper()
-	r.u.reach()
-	if got := r.text(); got != want || r.refused() {
-		r.u.t.Errorf("rows = %s (refused: %t), want %s", got, r.refused(), want)
-	}
-}
-
 func TestPoliciesOfOtherTablesApplyWhateverThePlan(t *testing.T) {
 	t.Parallel()
 	const join = "SELECT s.id FROM docs d JOIN secrets s ON s.doc = d.id ORDER BY s.id"
