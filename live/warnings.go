@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -132,11 +133,8 @@ func (c *declarationCheck) run() []RowSecurityWarning {
 	for _, tp := range c.templates {
 		c.checkQuery(tp)
 	}
-	for name, statements := range c.e.policies.Writes() {
-		for _, t := range rlsplan.TablesOfWrite(c.db, statements) {
-			c.reportBypass("mutation", name, t.Name, "it writes or reads",
-				"set row_security: true on the mutation, or unfiltered: true if its own conditions are enough")
-		}
+	for name, w := range c.e.policies.Writes() {
+		c.checkWrite(name, w)
 	}
 	slices.SortFunc(c.found, func(a, b RowSecurityWarning) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Message, b.Message))
@@ -155,6 +153,25 @@ func (c *declarationCheck) reportBypass(kind, name string, table row.Name, how, 
 	if c.set != nil || slices.ContainsFunc(t.Policies, forOthers) {
 		message := fmt.Sprintf("%s %s past its policies", how, t.Name)
 		c.found = append(c.found, RowSecurityWarning{kind, name, RowSecurityFinding{rlsplan.CodeBypassed, message, fix}})
+	}
+}
+
+func (c *declarationCheck) checkWrite(name string, w secure.Write) {
+	if w.AsRole {
+		c.checkOwnerRights("mutation", name, w.Statements)
+		return
+	}
+	for _, t := range rlsplan.TablesOf(c.db, w.Statements) {
+		c.reportBypass("mutation", name, t.Name, "it writes or reads",
+			"set row_security: true on the mutation, or unfiltered: true if its own conditions are enough")
+	}
+}
+
+// checkOwnerRights reports what statements get past although they run under the role.
+func (c *declarationCheck) checkOwnerRights(kind, name string, statements []string) {
+	for _, access := range rlsplan.OwnerAccesses(c.db, statements) {
+		c.reportBypass(kind, name, access.Table.Name, access.Through+" has its owner's rights, and takes it to",
+			"row_security does not change that: "+access.Fix+", or set unfiltered: true on the "+kind+" if every user may have those rights")
 	}
 }
 
@@ -188,6 +205,9 @@ func (c *declarationCheck) checkQuery(tp *template) {
 	name := tp.def.Name
 	if tp.def.RowSecurity {
 		c.reportPlan(name, rlsplan.StatementNeed(name, sqlinfo.RoleStatement{}))
+		if !tp.def.Unfiltered {
+			c.checkOwnerRights("query", name, []string{tp.def.SQL})
+		}
 		return
 	}
 	table, err := c.db.Describe(tp.table)

@@ -150,6 +150,7 @@ REVOKE ALL ON staff_only FROM anon, authenticated;
 REVOKE ALL ON all_bodies FROM anon;
 CREATE FUNCTION secrets_of(wanted int) RETURNS TABLE (id int) LANGUAGE plpgsql AS $$ BEGIN
 	RETURN QUERY SELECT s.id FROM secrets s WHERE s.doc = wanted; END $$;
+CREATE FUNCTION all_secrets() RETURNS TABLE (id int) STABLE SECURITY DEFINER LANGUAGE sql AS $$ SELECT id FROM secrets $$;
 `
 
 func TestSQLWithRowSecurityReadsViewsAndCallsFunctionsAsTheUser(t *testing.T) {
@@ -157,10 +158,10 @@ func TestSQLWithRowSecurityReadsViewsAndCallsFunctionsAsTheUser(t *testing.T) {
 	d := newDatabase(t, views+policy("docs", "translatable(team)")+policy("secrets", "who = auth.uid()"))
 	s := d.serve(declarations{queries: []tidewire.Query{ // no entity has row security
 		asRole("invoker", "SELECT id FROM public.doc_secrets ORDER BY id"),
-		asRole("owner", "SELECT id FROM all_bodies ORDER BY id"),
+		unfiltered(asRole("owner", "SELECT id FROM all_bodies ORDER BY id")),
 		asRole("function", "SELECT id FROM secrets_of($doc) ORDER BY id"),
 		asRole("me", "SELECT auth.uid() AS id"),
-		asRole("ungranted", "SELECT id FROM staff_only WHERE id > $least"),
+		unfiltered(asRole("ungranted", "SELECT id FROM staff_only WHERE id > $least")),
 	}})
 	one, two, anonymous := s.user(1), s.user(2), s.user(0)
 	invoker, function := one.follow("invoker", nil), one.follow("function", object{"doc": 2})
@@ -241,20 +242,23 @@ func TestDeclarationsThatGetPastAPolicyAreNamed(t *testing.T) {
 			{Name: "docs", From: "docs"},
 			{Name: "meant", From: "docs", Visible: hasSecret, Unfiltered: true},
 			{Name: "tags", From: "tags", Delete: hasSecret},
-			{Name: "links", From: "doc_tags"}, // it has no policy
 		},
 		queries: []tidewire.Query{
 			list("docs"), meant, sql("view", "SELECT id FROM all_bodies ORDER BY id"),
 			{Definition: query.Definition{Name: "from", From: "secrets"}},
 			over("tags", query.Definition{Name: "where", Where: hasSecret}),
+			asRole("owner's view", "SELECT id FROM all_bodies"),
+			asRole("owner's function", "SELECT id FROM all_secrets()"),
+			asRole("user's function", "SELECT id FROM secrets_of(1)"),
 		},
 		writes: map[string]tidewire.Write{
-			"update":   {SQL: []string{"UPDATE secrets SET body = $body"}},
-			"insert":   {SQL: []string{"INSERT INTO public.secrets (id) VALUES ($id)"}},
-			"function": {SQL: []string{"INSERT INTO tags SELECT id FROM secrets_of($doc)"}},
-			"meant":    {SQL: []string{"DELETE FROM secrets"}, Unfiltered: true},
-			"as role":  {SQL: []string{"DELETE FROM secrets"}, RowSecurity: true},
-			"harmless": {SQL: []string{"DELETE FROM tags"}},
+			"update":       {SQL: []string{"UPDATE secrets SET body = $body"}},
+			"insert":       {SQL: []string{"INSERT INTO public.secrets (id) VALUES ($id)"}},
+			"function":     {SQL: []string{"INSERT INTO tags SELECT id FROM secrets_of($doc)"}},
+			"meant":        {SQL: []string{"DELETE FROM secrets"}, Unfiltered: true},
+			"as role":      {SQL: []string{"DELETE FROM secrets"}, RowSecurity: true},
+			"owner's view": {SQL: []string{"UPDATE all_bodies SET body = $body"}, RowSecurity: true},
+			"harmless":     {SQL: []string{"DELETE FROM tags"}},
 		},
 	}
 	s := d.serve(decl)
@@ -265,9 +269,19 @@ func TestDeclarationsThatGetPastAPolicyAreNamed(t *testing.T) {
 		"entity tags"+code+"its rules read public.secrets past its policies",
 		"mutation function"+code+"it writes or reads public.secrets",
 		"mutation insert"+code+"it writes or reads public.secrets",
+		"mutation owner's view"+code+"the view public.all_bodies has its owner's rights, and takes it to public.secrets",
 		"mutation update"+code+"it writes or reads public.secrets",
 		"query from"+code+"it reads public.secrets",
+		"query owner's function"+code+"the function public.all_secrets has its owner's rights, and takes it to public.secrets",
+		"query owner's view"+code+"the view public.all_bodies has its owner's rights, and takes it to public.secrets",
 		"query view"+code+"it reads public.secrets",
 		"query where"+code+"it reads public.secrets",
 	)
+}
+
+func TestTableWithoutAPolicyGetsNoWarningWithoutRowSecurity(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, secrets+policy("docs", "true"))
+	s := d.serve(declarations{entities: []tidewire.Entity{{Name: "docs", From: "docs"}, {Name: "links", From: "doc_tags"}}})
+	wantWarnings(t, s, "entity docs ROW_SECURITY_BYPASSED")
 }

@@ -136,11 +136,11 @@ func (s *statement) checkFunctions() error {
 	case s.asRole:
 		return s.checkRoleFunctions()
 	case info.Volatile != "":
-		return fmt.Errorf("%s is volatile: a live result may depend only on tables and parameters", info.Volatile)
+		return fmt.Errorf("%s is volatile: a live result may depend only on tables and parameters%s", info.Volatile, s.roleHint())
 	case info.Clock != "" && s.q.Definition.Every == 0:
 		return fmt.Errorf("%s depends on the clock: declare every on the query, such as every: 1m", info.Clock)
 	case info.Opaque != "" && (!s.spec.Unfiltered || len(s.spec.Watch) == 0):
-		return fmt.Errorf("%s may read tables that no entity filters: list them in watch, and set unfiltered: true", info.Opaque)
+		return fmt.Errorf("%s may read tables that no entity filters: list them in watch, and set unfiltered: true%s", info.Opaque, s.roleHint())
 	}
 	return nil
 }

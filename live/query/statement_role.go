@@ -81,3 +81,11 @@ func (s *statement) checkRoleFunctions() error {
 	}
 	return nil
 }
+
+// roleHint completes the error about a function, if the query could call it under the role.
+func (s *statement) roleHint() string {
+	if len(s.info.Functions) == 0 || s.info.Unrepeatable != "" || s.q.Definition.SQL == "" || len(s.expanding) > 0 {
+		return ""
+	}
+	return "; if your tables have policies, set row_security: true instead, which calls it as the user"
+}

@@ -41,14 +41,13 @@ func (w *Write) watcher(ctx context.Context) *secure.Watcher {
 	return w.policies.Load()
 }
 
-// noteOwnRole tells the engine of statements that run as Tidewire, so that it can warn of the
-// policies that they get past.
-func (w *Write) noteOwnRole() {
-	if w.def.SQL == nil || w.def.RowSecurity || w.def.Unfiltered {
+// noteStatements lets the engine warn of the policies that [Definition.SQL] gets past.
+func (w *Write) noteStatements() {
+	if w.def.SQL == nil || w.def.Unfiltered {
 		return
 	}
 	if watcher := w.watcher(context.Background()); watcher != nil {
-		watcher.NoteWrite(w.name, w.def.SQL)
+		watcher.NoteWrite(w.name, secure.Write{Statements: w.def.SQL, AsRole: w.def.RowSecurity})
 	}
 }
 

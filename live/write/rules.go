@@ -24,7 +24,7 @@ import (
 // UseCatalog lets the entity's conditions name rules and other entities. Call it before Prepare.
 func (w *Write) UseCatalog(catalog func(context.Context) query.Catalog) {
 	w.catalog = catalog
-	w.noteOwnRole()
+	w.noteStatements()
 }
 
 // rule returns the entity's condition for the write's operation.

@@ -153,8 +153,6 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		return refuse("only a sql mutation has row_security: set it on the entity")
 	case def.Unfiltered && def.SQL == nil:
 		return refuse("only a sql mutation can be unfiltered: set it on the entity")
-	case def.Unfiltered && def.RowSecurity:
-		return refuse("it has either row_security or unfiltered")
 	case def.RowSecurity && db.Engine() != row.PostgreSQL:
 		return refuse("row security needs a PostgreSQL database")
 	case def.SQL != nil && def.Entity != "":

@@ -22,7 +22,7 @@ func (s *Set) For(actor json.RawMessage) (*Set, error) {
 	}
 	role := RoleOf(sqlrole.Anonymous(actor))
 	if reason := s.standings[claim].refusal(role); reason != "" {
-		return nil, &sqlrole.RefusedRole{Role: claim, Client: s.RoleName(role), Reason: reason}
+		return nil, &sqlrole.RefusedRole{Role: claim, Client: s.RoleName(role), Reason: reason, Bypasses: s.standings[claim].bypasses}
 	}
 	return s, nil
 }

@@ -193,17 +193,6 @@ func (pl *planner) calledTables(s *sqlinfo.RoleStatement) (called []Dependency) 
 	return called
 }
 
-// TablesOfWrite returns the tables that the statements of a mutation name, also through views and
-// functions. It leaves out what triggers do.
-func TablesOfWrite(db *survey.Database, statements []string) []*survey.Table {
-	r := newReach(db)
-	r.withoutPolicies, r.writes = true, true
-	for _, sql := range statements {
-		r.follow(sql, scope{function: &survey.Function{Schema: "public"}})
-	}
-	return r.tables
-}
-
 // ShowsRows reports whether a client role has both a grant and a policy to read a table.
 func ShowsRows(t *survey.Table) bool {
 	return t.Def != nil && slices.ContainsFunc(t.Policies, func(p survey.Policy) bool {

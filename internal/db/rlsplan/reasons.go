@@ -39,9 +39,22 @@ func UnmappedSettings(db *survey.Database, tables []*survey.Table, config sqlrol
 	config = config.WithDefaults()
 	for _, s := range r.settings {
 		ofSupabase := s.schema == "auth" && isSingleClaim(s.name)
-		if strings.Contains(s.name, ".") && !ofSupabase && config.Source(s.name) == nil {
+		if strings.Contains(s.name, ".") && !ofSupabase && config.Source(s.name) == nil && !r.sets(s.name) {
 			names = append(names, s.name)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// sets reports whether a function gives a setting its value, as one does that caches a tenant. A
+// claim must not be mapped to such a setting, because it would replace what the function looks up.
+func (r *reach) sets(setting string) bool {
+	for _, s := range r.texts {
+		for i := range s.text {
+			if s.name(i) == "set_config" && s.settingName(i+2) == setting {
+				return true
+			}
+		}
+	}
+	return false
 }

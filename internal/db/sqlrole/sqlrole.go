@@ -167,12 +167,22 @@ type RefusedRole struct {
 	Role, Client string
 	// Reason says why it may have less. It names tables, so it is for operators.
 	Reason string
+	// Bypasses means that no policy applies to the role, so it cannot be allowed.
+	Bypasses bool
+}
+
+// Fix returns what an operator has to do.
+func (r *RefusedRole) Fix() string {
+	first := "list it in postgres.row_security.allowed_roles"
+	if r.Bypasses {
+		first = "grant it the privileges of " + r.Client
+	}
+	return first + ", or set ignore_role_claim to give such tokens all the access of " + r.Client
 }
 
 // Error is for the client.
 func (r *RefusedRole) Error() string {
-	return fmt.Sprintf("the token's role %q is a database role that may have less access than %q; "+
-		"the server has to list it in postgres.row_security.allowed_roles, or set ignore_role_claim", r.Role, r.Client)
+	return fmt.Sprintf("the token's role %q is a database role that may have less access than %q; the server has to %s", r.Role, r.Client, r.Fix())
 }
 
 // members decodes an object, and keeps large numbers exact. Anything else has no members.

@@ -37,7 +37,7 @@ func (w *Watcher) Admit(ctx context.Context, actor json.RawMessage) (*rlsplan.Se
 	set, err = set.For(actor)
 	if refused, ok := errors.AsType[*sqlrole.RefusedRole](err); ok && isNew {
 		w.opts.Logger.Warn("tokens with this role are refused by row-level security", "role", refused.Role, "reason", refused.Reason,
-			"fix", "list the role in postgres.row_security.allowed_roles, or set ignore_role_claim")
+			"fix", refused.Fix())
 	}
 	return set, err
 }

@@ -30,15 +30,21 @@ func (w *Watcher) Survey(ctx context.Context) (*survey.Database, error) {
 	return w.catalog.Survey(ctx, config.Role, config.AnonymousRole)
 }
 
-// NoteWrite records the statements of a mutation that runs as Tidewire's own role.
-func (w *Watcher) NoteWrite(mutation string, statements []string) {
+// Write is the statements of a mutation.
+type Write struct {
+	Statements []string
+	AsRole     bool // they run under the role of the actor
+}
+
+// NoteWrite records a mutation that is not meant to get past policies.
+func (w *Watcher) NoteWrite(mutation string, write Write) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.writes[mutation] = statements
+	w.writes[mutation] = write
 }
 
 // Writes returns what [Watcher.NoteWrite] has recorded, by mutation.
-func (w *Watcher) Writes() map[string][]string {
+func (w *Watcher) Writes() map[string]Write {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.writes)

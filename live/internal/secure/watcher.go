@@ -49,7 +49,7 @@ type Watcher struct {
 	config    sqlrole.Config
 	entities  []rlsplan.Entity
 	needs     map[string]rlsplan.Need // by name
-	writes    map[string][]string     // see NoteWrite
+	writes    map[string]Write        // see NoteWrite
 	observed  map[string][]row.Name
 	set       *rlsplan.Set
 	edits     int      // counts the changes of entities, needs and observed
@@ -65,7 +65,7 @@ type Watcher struct {
 // NewWatcher returns a watcher without entities. It starts nothing.
 func NewWatcher(o Options) *Watcher {
 	w := &Watcher{opts: o, config: o.Config, wake: make(chan struct{}, 1), planning: make(chan struct{}, 1)}
-	w.needs, w.writes = map[string]rlsplan.Need{}, map[string][]string{}
+	w.needs, w.writes = map[string]rlsplan.Need{}, map[string]Write{}
 	if db, ok := feed.As[sqlrole.Database](o.Database); ok {
 		w.catalog = db.PolicyCatalog()
 	}

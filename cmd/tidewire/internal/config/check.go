@@ -244,8 +244,8 @@ func (c *Config) checkMutations() error {
 			return refuse("call needs app.url, and app.secret or app.secret_env")
 		case m.Call != "" && (m.Entity != "" || m.Conflict != ""):
 			return refuse("a call has neither entity nor conflict: the backend performs the write")
-		case m.Unfiltered && (len(m.SQL) == 0 || m.RowSecurity):
-			return refuse("unfiltered needs sql without row_security: for other writes, set it on the entity")
+		case m.Unfiltered && len(m.SQL) == 0:
+			return refuse("unfiltered needs sql: for other writes, set it on the entity")
 		case m.WithholdRows && len(m.SQL) == 0:
 			return refuse("withhold_rows needs sql: to keep columns of an entity from clients, use its hide")
 		case !slices.Contains([]string{"", lastWriteWins, ServerWins}, m.Conflict):

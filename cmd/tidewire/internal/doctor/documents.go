@@ -118,6 +118,12 @@ func enableRowSecurity(name row.Name) string {
 
 // holds reports whether a statement returns a row. It must select one column of text.
 func holds(ctx context.Context, db feed.Database, sql string, args ...any) (bool, error) {
+	found, err := selectTexts(ctx, db, sql, args...)
+	return len(found) > 0, err
+}
+
+// selectTexts runs a statement whose result has one column of text.
+func selectTexts(ctx context.Context, db feed.Database, sql string, args ...any) ([]row.Row, error) {
 	engine := db.Engine()
 	result := &row.Table{Engine: engine, Columns: []row.Column{{Type: row.Type{Kind: row.Text, Engine: engine}}}}
 	var found []row.Row
@@ -125,7 +131,7 @@ func holds(ctx context.Context, db feed.Database, sql string, args ...any) (bool
 		found, err = s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})
 		return err
 	})
-	return len(found) > 0, err
+	return found, err
 }
 
 // isSupabase reports whether the database has the roles through which Supabase's API serves tables.
@@ -195,12 +201,12 @@ func (d *doctor) documentGrants(ctx context.Context, db feed.Database, subject s
 		grants = append(grants, grant{"UPDATE (" + sqltext.Quote(doc.Touch) + ")", "has_column_privilege($1, $2, 'UPDATE')", t.Entity.Name, []any{doc.Touch}})
 	}
 	for _, g := range grants {
-		granted, err := holds(ctx, db, "SELECT '' WHERE "+g.test, append([]any{qualified(g.table)}, g.args...)...)
+		lacking, err := selectTexts(ctx, db, "SELECT current_user::text WHERE NOT "+g.test, append([]any{qualified(g.table)}, g.args...)...)
 		if err != nil {
 			return err
 		}
-		if !granted {
-			fix := fmt.Sprintf("GRANT %s ON %s TO the role in database", g.privilege, qualified(g.table))
+		if len(lacking) > 0 {
+			fix := fmt.Sprintf("GRANT %s ON %s TO %s", g.privilege, qualified(g.table), sqltext.Quote(lacking[0][0].Text()))
 			d.fail(fix, "%s: Tidewire's role lacks %s on %s", subject, g.privilege, g.table)
 		}
 	}

@@ -62,6 +62,7 @@ func TestAdviceFitsThePolicies(t *testing.T) {
 		{name: "several roles", using: tenant, grants: "a SELECT ,b SELECT id,tidewire SELECT ", want: "for a user, such as a or b, and CLAIM"},
 		{name: "only PUBLIC", using: tenant, grants: "SELECT ", want: "with --role ROLE --setting app.tenant=CLAIM,"},
 		{name: "only the setting", using: tenant, grants: "authenticated SELECT ", want: "with --setting app.tenant=CLAIM,"},
+		{name: "a setting that the policy sets", using: tenant + " AND set_config('app.tenant'::text, 'x', true) = 'x'", grants: "authenticated SELECT "},
 		{name: "a chosen role", using: tenant, grants: "app SELECT ", config: sqlrole.Config{Role: "app"}, want: "with --setting app.tenant=CLAIM,"},
 		{name: "all flags", using: tenant, grants: "app SELECT ", config: sqlrole.Config{Role: "app", Settings: mapped}},
 	} {
