@@ -119,6 +119,8 @@ postgres:
     role: ""           # authenticated
     anonymous_role: "" # anon
     settings:          # {request.jwt.claims: $claims}; or, for example, {app.user_id: sub}
+    allowed_roles: []  # the roles that a token's role claim may choose
+    ignore_role_claim: false
 
 # Entities bound the queries over a table: no query shows a row or a column that its entity does not.
 entities: []
@@ -135,6 +137,8 @@ entities: []
 #    delete: $actor.role = 'admin'
 #    strict: false # true locks the memberships that allow a write
 #    row_security: false   # apply PostgreSQL's policies and grants
+#    evaluate_policies: false # true never translates them
+#    unfiltered: false     # true says that it is meant to get past them
 #    imported_policies: "" # the fingerprint of policies that tidewire init has copied
 # Named conditions, called like functions: member(board_id).
 rules: []

@@ -208,7 +208,9 @@ func TestConfigurationsOfTheDocumentationAreRight(t *testing.T) {
 	e["APP_URL"] = documentedBackend(t)
 	withRoles := testenv.NewServer(t).URL // Roles belong to the whole server.
 	orPanic(psql(withRoles, `CREATE ROLE authenticated; CREATE TABLE projects (id int PRIMARY KEY);
-		CREATE TABLE tasks (id int PRIMARY KEY, title text, done boolean, project_id int)`))
+		CREATE TABLE tasks (id int PRIMARY KEY, title text, done boolean, project_id int);
+		CREATE VIEW project_overview AS SELECT id FROM projects;
+		CREATE FUNCTION feed_of(project int) RETURNS SETOF tasks LANGUAGE sql AS 'SELECT * FROM tasks WHERE project_id = project'`))
 	for _, example := range in(t, "yaml") {
 		for _, yaml := range example.whole("sqlite:" + path) {
 			if strings.Contains(yaml, "row_security: true") {

@@ -93,10 +93,15 @@ func largeSchemaOf(t *testing.T, tables int) (database string, roleFlags []strin
 	t.Helper()
 	testenv.Slow(t)
 	database = testenv.Postgres(t)
+	return database, createLargeSchema(t, database, tables)
+}
+
+func createLargeSchema(t *testing.T, database string, tables int) (roleFlags []string) {
+	t.Helper()
 	name := orPanic(url.Parse(database)).Path[1:]
 	names := strings.NewReplacer("TABLE_COUNT", strconv.Itoa(tables), "signed_in_role", "user_"+name, "anonymous_role", "guest_"+name)
 	orPanic(psql(database, names.Replace(fileText("testdata/large.sql"))))
-	return database, []string{"--role", "user_" + name, "--anonymous-role", "guest_" + name}
+	return []string{"--role", "user_" + name, "--anonymous-role", "guest_" + name}
 }
 
 // commandCost is what one command has taken.
@@ -108,7 +113,10 @@ type commandCost struct {
 // costsOfCommands runs init, and then doctor and types on the file that it wrote.
 func costsOfCommands(t *testing.T, tables int, initFlags ...string) map[string]commandCost {
 	t.Helper()
-	database, roleFlags := largeSchemaOf(t, tables)
+	testenv.Slow(t)
+	// On a shared server, a role that another test creates would have the policies planned again.
+	database := testenv.NewServer(t).URL
+	roleFlags := createLargeSchema(t, database, tables)
 	m := newMeter(t, database)
 	config := filepath.Join(t.TempDir(), "tidewire.yaml")
 	costs := map[string]commandCost{}
