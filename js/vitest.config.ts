@@ -40,7 +40,7 @@ export const config = defineConfig({
     environment: 'node',
     maxWorkers: 2,
     // Tests against models compute for seconds, and longer on a busy machine.
-    testTimeout: 120_000,
+    testTimeout: process.env.TIDEWIRE_TEST_LONG === '1' ? 1_800_000 : 120_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 20_000 } },
     typecheck: { enabled: false },

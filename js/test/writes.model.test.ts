@@ -23,6 +23,7 @@ async function play(seed: number, withLocal: boolean) {
     note: number
     name: string
     contested: () => boolean
+    stored: (org: number) => boolean
     tracked: ReturnType<typeof track>
   }[] = []
   const contested = new Set<unknown>()
@@ -41,6 +42,7 @@ async function play(seed: number, withLocal: boolean) {
       note,
       name: ref.mutation,
       contested: () => contested.has(item),
+      stored: (tenant) => shop.rows(tenant, 'lines').some((line) => line.item === item),
       tracked: track(page.client.mutate(ref)),
     })
   }
@@ -83,11 +85,13 @@ it.each([true, false])(
       const { shop, page, writes } = await play(seed, withLocal)
       // After a write with an unknown outcome, the next edit may rightly conflict with it.
       let uncertain = false
-      for (const { org, note, name, contested, tracked } of writes) {
+      for (const { org, note, name, contested, stored, tracked } of writes) {
         const { outcome } = tracked
         const where = `seed ${seed}: ${name} ${note} is ${outcome}`
         const applied = shop.applied.filter((write) => write.note === note).map((write) => write.org)
         outcomes.add(outcome)
+        // The edit of a line whose insert was cancelled or has stalled finds no record.
+        if (outcome === 'RECORD_GONE' && name === 'editLine' && !stored(org)) continue
         expect(outcome, where).toMatch(
           withLocal ? /saved|CONFLICT|STALLED|CANCELLED/ : /saved|CONFLICT|STALLED|CANCELLED|IDENTITY_CHANGED/,
         )
