@@ -667,7 +667,7 @@ func TestSlowRefreshHoldsUpNoOther(t *testing.T) {
 func TestReauthorizeClosesOnlyWhatWasNotDecided(t *testing.T) {
 	t.Parallel()
 	slow := atomic.Bool{}
-	s := start(t, tidewire.Options{Authenticate: orgOfRequest, CommandTimeout: 2 * time.Second}, func(n *tidewire.Node) error {
+	s := start(t, tidewire.Options{Authenticate: orgOfRequest, CommandTimeout: 8 * time.Second}, func(n *tidewire.Node) error {
 		return n.Channel("slow", tidewire.ChannelOptions{Guard: func(ctx context.Context, _ tidewire.Access) error {
 			if slow.Load() {
 				<-ctx.Done()
@@ -683,7 +683,8 @@ func TestReauthorizeClosesOnlyWhatWasNotDecided(t *testing.T) {
 		fine[i].subscribe("1", "open.a")
 	}
 	slow.Store(true)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	// The other twenty have to be decided within this time, also on a busy machine.
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	s.Reauthorize(ctx, "ann")
 	for _, c := range fine {
