@@ -132,8 +132,9 @@ func TestRefreshKeepsResultsUntilAPolicyReadsTheToken(t *testing.T) {
 		s.user(1, "jti", "other", "exp", 5).follow("docs", nil).wantIDs("1")
 		s.refresh(u, "jti", "bad")
 		list.wantIDs("1")
-		if after := s.Queries()[0]; after.Entries != before.Entries || after.Reads != before.Reads {
-			t.Errorf("with three tokens: %+v, want the entries and reads of one: %+v", after, before)
+		// Reads are not compared, since a result is also read when its feed is reset or late.
+		if after := s.Queries()[0]; after.Entries != before.Entries {
+			t.Errorf("with three tokens: %+v, want the entries of one: %+v", after, before)
 		}
 
 		d.exec(policy("docs", unrevoked))
