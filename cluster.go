@@ -1,6 +1,7 @@
 package tidewire
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -22,6 +23,9 @@ type Cluster struct {
 	Durable stream.Store
 	// Address is where other nodes reach this one over HTTP, such as http://10.0.0.7:8080.
 	Address string
+	// Slots is the most replication slots that the nodes use together. All but one go to the oldest
+	// nodes, as far as the server can spare them, and the other nodes share one. Zero means 5.
+	Slots int
 }
 
 func (n *Node) newCluster() *cluster.Cluster {
@@ -49,27 +53,36 @@ func (n *Node) Nodes() []cluster.Node {
 	return n.cluster.Nodes()
 }
 
-// followers is how many nodes follow the database by themselves. Each costs the server some work
-// for every commit, so the others share one connection.
-const followers = 4
+// defaultSlots is small because each slot costs the server some work for every commit.
+const defaultSlots = 5
 
 // feedOfMany is the database of a node that may be one of many.
 type feedOfMany struct {
 	feed.Database
 	cluster *cluster.Cluster
-	store   stream.Store
+	opts    *Cluster
 }
 
 // Run implements [feed.Database].
 func (f feedOfMany) Run(ctx context.Context, sink feed.Sink) error {
+	// The number is that of the form of its entries.
+	const log = "cluster/feed/2"
 	shared, ok := f.Database.(interface {
 		RunShared(ctx context.Context, store stream.Store, log string, sink feed.Sink) error
 	})
-	if !ok || f.cluster.Among(ctx, followers) {
+	if !ok {
 		return f.Database.Run(ctx, sink)
 	}
-	// The number is that of the form of its entries.
-	return shared.RunShared(ctx, f.store, "cluster/feed/2", sink)
+	if !f.cluster.Among(ctx, cmp.Or(f.opts.Slots, defaultSlots)-1) {
+		return shared.RunShared(ctx, f.opts.Store, log, sink)
+	}
+	sparing, ok := f.Database.(interface {
+		RunOrShare(ctx context.Context, store stream.Store, log string, sink feed.Sink) error
+	})
+	if !ok {
+		return f.Database.Run(ctx, sink)
+	}
+	return sparing.RunOrShare(ctx, f.opts.Store, log, sink)
 }
 
 // serveCluster is GET /v1/cluster.

@@ -195,7 +195,7 @@ func (n *Node) initSources(table dialect.Table) {
 	if o.Database != nil {
 		database := o.Database
 		if n.cluster != nil {
-			database = feedOfMany{database, n.cluster, o.Cluster.Store}
+			database = feedOfMany{database, n.cluster, o.Cluster}
 		}
 		n.queries = queries.New(queries.Config{
 			Database: database, SubquerySchema: n.opts.SubquerySchema, Hub: n.hub, Gate: n.gate, Dialects: table, Logger: n.log,

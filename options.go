@@ -275,6 +275,8 @@ func (o *Options) check() error {
 	switch {
 	case o.Cluster != nil && o.Cluster.Store == nil:
 		return refuse("Options.Cluster needs a Store")
+	case o.Cluster != nil && o.Cluster.Slots < 0:
+		return refuse("Options.Cluster.Slots must not be negative")
 	case o.Cluster != nil && o.Streams != o.Cluster.Store:
 		return refuse("Options.Streams must be absent with Options.Cluster: the nodes share one store")
 	case l.SubscriptionsPerTenant > 0 && o.Tenant == nil:

@@ -109,8 +109,9 @@ postgres:
   replication_url: ""  # the server itself, if database goes through a pooler
   slot: ""             # a durable replication slot; temporary by default
   publication: tidewire
-  read_connections: 4
-  write_connections: 8
+  connections: 12      # of one node, with those of a PostgreSQL cluster engine
+  read_connections: 0  # 0 is a share of connections; a number raises connections if need be
+  write_connections: 0
   transaction_bytes: 67108864
   # utc reads and writes timestamp columns as UTC instants, as most ORMs do.
   timestamps: ""
@@ -208,6 +209,7 @@ cluster:
   prefix: tidewire
   address: ""
   durable: false
+  slots: 5 # replication slots of all nodes together; 1 is enough
 
 limits:
   connections: 250000

@@ -14,6 +14,7 @@ import (
 type doctorCmd struct {
 	Config  string        `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
 	Token   string        `help:"Explain why a client token is accepted or rejected; - reads it from standard input." placeholder:"TOKEN"`
+	Nodes   int           `help:"Size of the cluster, for the check of database connections." default:"3"`
 	Strict  bool          `help:"Exit with status 1 if there are warnings."`
 	Timeout time.Duration `help:"Time limit for all checks together." default:"30s"`
 }
@@ -22,6 +23,9 @@ type doctorCmd struct {
 func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 	if c.Timeout <= 0 {
 		return &usageError{errors.New("--timeout must be positive, as in 2m")}
+	}
+	if c.Nodes < 1 {
+		return &usageError{errors.New("--nodes must be at least 1")}
 	}
 	ctx, cancel := server.WithTimeLimit(ctx, c.Timeout)
 	defer cancel()
@@ -34,6 +38,7 @@ func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 		Config:         cfg,
 		File:           file,
 		Token:          c.Token,
+		Nodes:          c.Nodes,
 		Strict:         c.Strict,
 		Stdin:          p.stdin,
 		Out:            p.stdout,

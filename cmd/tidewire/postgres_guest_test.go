@@ -78,7 +78,7 @@ func TestPostgresDoctorFindsWhatCannotWork(t *testing.T) {
 	}{
 		{"UPDATE pg_proc SET proacl = '{postgres=X/postgres}' WHERE proname = 'pg_logical_emit_message'", memosYAML, "PG_PRIVILEGES", false},
 		{"ALTER ROLE @ SET default_transaction_read_only = on", memosYAML, "read-only", false},
-		{"ALTER ROLE @ CONNECTION LIMIT 12", memosYAML, "PG_CONNECTIONS", true},
+		{"ALTER ROLE @ CONNECTION LIMIT 11", memosYAML, "PG_CONNECTIONS", true},
 		{"CREATE SCHEMA s; CREATE TABLE s.t (id int PRIMARY KEY); ALTER TABLE s.t OWNER TO @", "queries: [{name: q, from: s.t, guard: public}]", "GRANT USAGE", false},
 		{"ALTER TABLE memos ADD j json", "queries: [{name: q, from: memos, where: j = $j, guard: public}]", "operator does not exist", false},
 		{"CREATE TABLE t (n int)", "mutations: [{name: m, sql: [DELETE FROM t WHERE n = $n], guard: public}]", "permission denied", false},

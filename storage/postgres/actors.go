@@ -28,7 +28,8 @@ import (
 //	ROLLBACK TO actor
 //
 // A write has a transaction of its own, and resets the session before it commits. Neither takes a
-// round trip of its own.
+// round trip of its own. For speed, a batched write without a client role does not reset its
+// session. The next read, or write of another kind, does that first.
 
 // actorPhase is how far a snapshot has come with its actors.
 type actorPhase uint8
@@ -45,7 +46,10 @@ type actorState struct {
 	locked map[string]bool // the OIDs of the relations whose locks a rollback has released
 }
 
-const discardPlans = "DISCARD PLANS"
+const (
+	discardPlans  = "DISCARD PLANS"
+	resetSettings = "RESET ALL"
+)
 
 // heldLocksSQL selects the OIDs of the application's relations that the transaction has locked.
 const heldLocksSQL = `SELECT relation FROM pg_catalog.pg_locks
@@ -170,7 +174,7 @@ func (c policyCatalog) DiscardPlans(discard bool) { c.d.plansHoldState.Store(dis
 // resetSession returns the statements with which a write removes what it has left in its session.
 // They come right before COMMIT. A rollback needs none.
 func (d *Database) resetSession() []sqltx.Statement {
-	statements := []sqltx.Statement{command("RESET ALL"), command("DISCARD TEMP")}
+	statements := []sqltx.Statement{command(resetSettings), command("DISCARD TEMP")}
 	if len(d.poolerSettings) == 0 {
 		return statements
 	}
@@ -181,6 +185,15 @@ func (d *Database) resetSession() []sqltx.Statement {
 		args = append(args, setting[0], setting[1])
 	}
 	return append(statements, command("SELECT "+strings.Join(calls, ", "), args...))
+}
+
+// clearLeftovers returns the statement that removes the settings which batched writes have left on
+// a connection, or "" if there are none. It follows BEGIN.
+func (d *Database) clearLeftovers(conn *pgconn.PgConn) string {
+	if pipelineOf(conn, d.pooled).session == sessionClean {
+		return ""
+	}
+	return resetSettings + "; "
 }
 
 // readPoolerSettings returns the names and values that a pooler has applied with SET, for the

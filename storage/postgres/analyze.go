@@ -65,12 +65,12 @@ type analysis struct {
 func (a *analysis) run(ctx context.Context, d *Database, sql string) (*pgconn.StatementDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.Timeout)
 	defer cancel()
-	pooled, err := acquire(ctx, d.pool)
+	pooled, err := d.pool.forRead(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer pooled.Release() // closes a connection that is still in the transaction
-	a.conn = pooled.Conn().PgConn()
+	a.conn = pooled.PgConn()
 	defer func() { _, _ = script(ctx, a.conn, "ROLLBACK") }()
 	if _, err := script(ctx, a.conn, "BEGIN READ WRITE; "+d.settings()); err != nil {
 		return nil, err

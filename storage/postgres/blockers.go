@@ -76,13 +76,16 @@ func (w writer) finding() Finding {
 }
 
 // Obstacles implements [feed.Diagnoser]. They are the open transactions for which the replication
-// slot of a node is waiting.
+// slot of a node is waiting, and the lack of a slot for the shared feed.
 func (d *Database) Obstacles(ctx context.Context) ([]feed.Obstacle, error) {
 	writers, err := d.openWriters(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("postgres: open transactions: %w", err)
 	}
 	var found []feed.Obstacle
+	if d.slotless.Load() {
+		found = append(found, noSlot)
+	}
 	for _, w := range writers {
 		if w.blocking {
 			f := w.finding()

@@ -39,7 +39,7 @@ const (
 	CodeMutations       Code = "PG_MUTATIONS"          // the table of mutations cannot be used
 	CodeSynchronous     Code = "PG_SYNCHRONOUS"        // the feed would count as a synchronous standby
 	CodeBlocksWrites    Code = "PG_BLOCKS_WRITES"      // the publication makes writes to a table fail
-	CodeConnections     Code = "PG_CONNECTIONS"        // the pools exceed a connection limit
+	CodeConnections     Code = "PG_CONNECTIONS"        // the nodes may exceed a connection limit
 	CodePooler          Code = "PG_POOLER"             // the replication URL leads through a pooler
 	CodeSlotBlocked     Code = "PG_SLOT_BLOCKED"       // a node's slot waits for an open transaction
 	CodeLongTransaction Code = "PG_LONG_TRANSACTION"   // an open transaction would block a new slot
@@ -75,7 +75,7 @@ func (d *Database) Check(ctx context.Context) []Finding {
 	c.tables(ctx)
 	if d.opts.Inspect {
 		c.blocked(ctx)
-		c.connections(ctx)
+		c.connections(ctx, 1, d.opts.Connections)
 		c.transactions(ctx)
 	}
 	if d.opts.Slot != "" {
@@ -218,15 +218,6 @@ func (c *check) server(ctx context.Context) {
 	}
 	if number(6) <= 0 && !running {
 		c.add(CodeSenders, false, "all "+r[9]+" WAL senders are in use", "raise max_wal_senders and restart the server")
-	}
-}
-
-// connections warns if the pools of one node can exceed a connection limit.
-func (c *check) connections(ctx context.Context) {
-	need := strconv.Itoa(c.d.opts.Reads + 2 + c.d.opts.Writes)
-	for _, r := range c.ask(ctx, `SELECT n FROM (SELECT least(nullif(rolconnlimit, -1), nullif(datconnlimit, -1), current_setting('max_connections')::int) AS n
-		FROM pg_roles, pg_database WHERE rolname = session_user AND datname = current_database()) AS q WHERE n < $1`, need) {
-		c.add(CodeConnections, false, "a node uses up to "+need+" connections, and the limit is "+r[0], "lower postgres.read_connections and postgres.write_connections, or raise the limit")
 	}
 }
 

@@ -89,23 +89,23 @@ const trySettings = `SELECT set_config('transaction_read_only', 'on', true), set
 func (c policyCatalog) Try(ctx context.Context, id sqlrole.Identity, sql string) (*sqlrole.Failure, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.d.opts.Timeout)
 	defer cancel()
-	conn, err := acquire(ctx, c.d.pool)
+	conn, err := c.d.pool.forRead(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("postgres: try a policy: %w", err)
 	}
 	defer conn.Release()
-	batch, err := batchOf(command("BEGIN"), command(trySettings), id.Assume(), command(sql), command("ROLLBACK"))
+	batch, err := batchOf(command("BEGIN"), command(c.d.clearLeftovers(conn.PgConn())), command(trySettings), id.Assume(), command(sql), command("ROLLBACK"))
 	if err == nil {
-		err = conn.Conn().PgConn().ExecBatch(ctx, batch).Close()
+		err = conn.PgConn().ExecBatch(ctx, batch).Close()
 	}
-	if conn.Conn().PgConn().TxStatus() == 'E' {
-		_, _ = script(ctx, conn.Conn().PgConn(), "ROLLBACK") // the pool discards the connection if this fails
+	if conn.PgConn().TxStatus() == 'E' {
+		_, _ = script(ctx, conn.PgConn(), "ROLLBACK") // the pool discards the connection if this fails
 	}
 	raised, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case err == nil:
 		return nil, nil
-	case ok && ctx.Err() == nil && !conn.Conn().IsClosed():
+	case ok && ctx.Err() == nil && !conn.IsClosed():
 		return &sqlrole.Failure{State: raised.Code, Message: raised.Message, InFunction: raised.Where != ""}, nil
 	}
 	return nil, fmt.Errorf("postgres: try a policy: %w", err)

@@ -137,12 +137,12 @@ func (d *Database) refresh(ctx context.Context, oid uint32) (what string, err er
 // that place has been delivered. That consumes a transaction id, so it writes nothing if the
 // stream is at the end of the log: an idle database stays idle.
 func (d *Database) Probe(ctx context.Context) error {
-	conn, err := acquire(ctx, d.pool)
+	conn, err := d.pool.Acquire(ctx)
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)
 	}
 	delivered := "'" + lsn(d.delivered.Load()).String() + "'::pg_lsn"
-	rows, err := script(ctx, conn.Conn().PgConn(), `BEGIN; SET LOCAL synchronous_commit = local;
+	rows, err := script(ctx, conn.PgConn(), `BEGIN; SET LOCAL synchronous_commit = local;
 		SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+` ELSE pg_logical_emit_message(true, 'tidewire', '') END; COMMIT`)
 	conn.Release()
 	if err != nil {
@@ -152,6 +152,7 @@ func (d *Database) Probe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer time.AfterFunc(probeLate, d.pulse.doubt).Stop()
 	// Without a stream the position says nothing: it may be that of a server that has failed.
 	for wait := time.Millisecond; !d.Stats().Connected || d.delivered.Load() < uint64(at); wait = min(2*wait, probeEvery) {
 		if err := sleep(ctx, wait); err != nil {

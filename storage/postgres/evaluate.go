@@ -20,13 +20,7 @@ const evaluateSettings = `SELECT set_config('jit', 'off', true), set_config('arr
 
 // Evaluate implements [feed.Evaluator], in one round trip.
 func (d *Database) Evaluate(ctx context.Context, all []feed.Expression) ([][]int, error) {
-	select {
-	case d.reads <- struct{}{}:
-		defer func() { <-d.reads }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	conn, err := acquire(ctx, d.pool)
+	conn, err := d.pool.forRead(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("postgres: evaluate: %w", err)
 	}
@@ -43,14 +37,14 @@ func (d *Database) Evaluate(ctx context.Context, all []feed.Expression) ([][]int
 		// Preparing happens before the settings apply, so it is only for text that means the same
 		// without them. If it fails, the batch reports the error at the right place.
 		if !d.pooled && schemas == "" && !strings.Contains(x.SQL, `\`) {
-			if prepared, err := conn.Conn().Prepare(ctx, x.SQL, x.SQL); err == nil {
+			if prepared, err := conn.Prepare(ctx, x.SQL, x.SQL); err == nil {
 				batch.ExecPrepared(prepared.Name, args, nil, nil)
 				continue
 			}
 		}
 		batch.ExecParams(x.SQL, args, nil, nil, nil)
 	}
-	out, err := readIntegers(conn.Conn().PgConn().ExecBatch(ctx, &batch))
+	out, err := readIntegers(conn.PgConn().ExecBatch(ctx, &batch))
 	if err != nil {
 		err = fmt.Errorf("postgres: evaluate: %w", err)
 	}

@@ -107,6 +107,10 @@ func (f *follower) read(ctx context.Context, s *stream, after logs.Position, wak
 				return err
 			}
 			after.Offset, attempt = e.Offset, 1
+			f.d.pulse.note(after)
+			if string(e.Data) == farewell {
+				f.d.pulse.doubt()
+			}
 			f.sound(s)
 		}
 		interrupted := inner.Err() != nil

@@ -85,12 +85,12 @@ func createKeys(ctx context.Context, conn *pgx.Conn) (err error) {
 
 // Forget implements [mutation.Store].
 func (w writes) Forget(ctx context.Context, age time.Duration, limit int) (n int, err error) {
-	pooled, err := acquire(ctx, w.pool)
+	pooled, err := w.acquire(ctx)
 	if err != nil {
 		return 0, away(ctx, err)
 	}
 	defer pooled.Release()
-	tables, err := w.keyTables(ctx, pooled.Conn(), true)
+	tables, err := w.keyTables(ctx, pooled.Conn, true)
 	for _, table := range tables {
 		tag, err := pooled.Exec(ctx, `DELETE FROM `+table+` WHERE (actor, key) IN (
 			SELECT actor, key FROM `+table+` WHERE at < now() - $1 * interval '1 second' ORDER BY at LIMIT $2 FOR UPDATE SKIP LOCKED)`, age.Seconds(), limit)

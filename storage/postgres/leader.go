@@ -28,6 +28,7 @@ func (d *Database) lead(ctx context.Context, store logs.Store, log string) error
 		l := &leader{d: d, store: store, log: log, relations: map[uint32][]byte{}, ignored: map[uint32]bool{}, wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 		l.said.Store(time.Now().UnixNano())
 		err := l.connection(ctx, reason)
+		l.sayFarewell(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -60,6 +61,9 @@ type leader struct {
 	lock  string        // what the leader has
 	done  atomic.Uint64 // everything before is in the log
 	said  atomic.Int64  // when the log took an entry last, in nanoseconds
+
+	requested time.Time      // when await last asked for a slot
+	last      *logs.Position // of the entry appended last; nil before the first, which may follow anybody's
 
 	// Used by the goroutine that reads.
 	relations map[uint32][]byte // as they were described last
@@ -159,28 +163,59 @@ func (d *Database) depose(ctx context.Context, lock string) error {
 	return err
 }
 
-// await returns when there is no leader. It has no replication connection meanwhile, as servers
-// allow few. It ends the connection of a leader that says nothing, although the log is there.
+// sayFarewell lets the next leader begin at once. The entry fails if one has begun already.
+func (l *leader) sayFarewell(ctx context.Context) {
+	if l.last == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_, _ = l.store.Append(ctx, l.log, []byte(farewell), logs.AppendOptions{Expect: l.last, Retain: sharedKept})
+}
+
+// await returns when there is no leader, and a slot is free. It has no replication connection
+// meanwhile, as servers allow few. It ends the connection of a leader that says nothing, although
+// the log is there.
 func (l *leader) await(ctx context.Context) error {
+	defer l.d.slotless.Store(false)
 	var last logs.Position
 	for since := time.Now(); ; {
+		now, err := l.d.slotsNow(ctx, l.lock)
+		if err != nil || !now.led && now.free > 0 {
+			return err
+		}
+		l.d.slotless.Store(!now.led)
 		head, err := l.store.Head(ctx, l.log)
-		if err != nil || head.Position != last {
+		if err != nil || head.Position != last || !now.led {
 			last, since = head.Position, time.Now()
 		}
-		if led, err := l.d.led(ctx, l.lock); err != nil || !led {
-			return err
+		if !now.led {
+			l.requestSlot(ctx)
 		}
 		if time.Since(since) > sharedSilence {
 			err := l.d.depose(ctx, l.lock)
 			l.d.log.Warn("replication leader unresponsive; terminating its connection", "error", err)
 			since = time.Now()
 		}
-		// Not all at once: servers allow few connections for replication.
-		if err := sleep(ctx, standbyEvery/2+rand.N(standbyEvery)); err != nil {
+		if err := l.pause(ctx, now.led); err != nil {
 			return err
 		}
+		if at, heard := l.d.pulse.last(); heard.After(since) {
+			last, since = at, heard
+		}
 	}
+}
+
+// pause waits until the server should be asked again, which it need not be while a leader is heard.
+func (l *leader) pause(ctx context.Context, led bool) error {
+	err := sleep(ctx, standbyEvery/2)
+	if err == nil && led {
+		err = l.d.pulse.awaitDoubt(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return sleep(ctx, rand.N(standbyEvery)) // not all at once: servers allow few connections for replication
 }
 
 func (l *leader) read(ctx context.Context, c *link) error {
@@ -379,18 +414,17 @@ func (l *leader) wait(ctx context.Context) error {
 
 // append appends what there is, and says that the leader is there when there is nothing.
 func (l *leader) append(ctx context.Context) error {
-	var at *logs.Position // nil before the first entry, which may follow anybody's
 	beat := time.NewTicker(sharedBeat)
 	defer beat.Stop()
 	next := &chunk{data: []byte{entryBeat}}
 	term := fmt.Sprintf("%016x", rand.Uint64())
 	for n := 0; ; n++ {
 		if next != nil {
-			a, err := l.insist(ctx, next.data, logs.AppendOptions{Key: fmt.Sprint(term, n), Expect: at, Retain: sharedKept})
+			a, err := l.insist(ctx, next.data, logs.AppendOptions{Key: fmt.Sprint(term, n), Expect: l.last, Retain: sharedKept})
 			if err != nil {
 				return err
 			}
-			at = &a.Position
+			l.last = &a.Position
 			l.appended(next)
 		}
 		if next = l.next(); next != nil {

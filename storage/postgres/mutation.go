@@ -41,23 +41,23 @@ func Mutate[In any](pool *pgxpool.Pool, f func(ctx context.Context, tx pgx.Tx, c
 func Writes(pool *pgxpool.Pool) mutation.Store { return writes{pool: pool} }
 
 type writes struct {
-	pool    *pgxpool.Pool
-	d       *Database // nil if the pool is the application's
+	pool    *pgxpool.Pool // the application's; nil if there is a Database
+	d       *Database
 	batched bool
 }
 
 // Write implements [mutation.Store].
 func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
-	pooled, err := acquire(ctx, w.pool)
+	pooled, err := w.acquire(ctx)
 	if err != nil {
 		return away(ctx, err)
 	}
 	defer pooled.Release()
-	tables, err := w.keyTables(ctx, pooled.Conn(), false)
+	tables, err := w.keyTables(ctx, pooled.Conn, false)
 	if err != nil {
 		return err
 	}
-	conn := pooled.Conn().PgConn()
+	conn := pooled.PgConn()
 	err = sqltx.ErrUnbatched
 	if w.batched && len(tables) == 1 {
 		err = w.writeBatched(ctx, pipelineOf(conn, w.d.pooled), tables[0], f)
@@ -69,25 +69,25 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 		}
 	}
 	if errors.Is(err, sqltx.ErrUnbatched) {
-		err = w.transact(ctx, pooled.Conn(), "BEGIN", tables, f)
+		err = w.transact(ctx, pooled.Conn, "BEGIN", tables, f)
 	}
 	if errors.Is(err, sqltx.ErrNotSerializable) {
-		err = w.transact(ctx, pooled.Conn(), "BEGIN ISOLATION LEVEL SERIALIZABLE", tables, f)
+		err = w.transact(ctx, pooled.Conn, "BEGIN ISOLATION LEVEL SERIALIZABLE", tables, f)
 	}
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, errKeysMoved):
-		if _, err := w.keyTables(ctx, pooled.Conn(), true); err != nil {
+		if _, err := w.keyTables(ctx, pooled.Conn, true); err != nil {
 			return err
 		}
 		return fmt.Errorf("%w: %w", mutation.ErrAgain, err)
 	case sqlState(err) == "25006": // the server was demoted; a new connection may reach the primary
-		_ = pooled.Conn().Close(ctx)
-	case pooled.Conn().IsClosed():
+		_ = pooled.Close(ctx)
+	case pooled.IsClosed():
 		return away(ctx, err)
 	case w.d != nil:
-		err = withColumns(ctx, pooled.Conn(), err)
+		err = withColumns(ctx, pooled.Conn, err)
 	}
 	return explain(err)
 }
@@ -95,12 +95,10 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 // transact runs f in an ordinary transaction.
 func (w writes) transact(ctx context.Context, conn *pgx.Conn, begin string, tables []string, f func(mutation.Tx) error) error {
 	if w.d != nil {
-		begin += "; " + w.d.settings()
+		begin += "; " + w.d.clearLeftovers(conn.PgConn()) + w.d.settings()
 		if w.d.plansHoldState.Load() {
 			begin += discardPlans
 		}
-		// The statements of a sql mutation may change the session's settings.
-		pipelineOf(conn.PgConn(), w.d.pooled).configured = false
 	}
 	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: begin})
 	if err != nil {
@@ -234,6 +232,9 @@ func (tx *writeTx) resetAndCommit(ctx context.Context) error {
 	if len(done) == 0 {
 		return tx.marked(err)
 	}
+	if err == nil {
+		pipelineOf(tx.Conn().PgConn(), tx.d.pooled).session = sessionClean
+	}
 	return err
 }
 
@@ -259,19 +260,10 @@ func (tx *writeTx) Run(ctx context.Context, sql string, args []any) (int64, erro
 }
 
 // Writes returns the database as one to which mutations write that are declared without a function.
-// It has connections of its own. Only the formats of values are set there, so that triggers find
-// what they need, and defaults give the times that they give to other programs. They are closed
-// with the database.
+// Only the formats of values are set on its connections, so that triggers find what they need, and
+// defaults give the times that they give to other programs. They are closed with the database.
 func (d *Database) Writes(ctx context.Context) (mutation.Store, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.writes == nil {
-		var err error
-		if d.writes, err = d.newPool(ctx, d.opts.Writes); err != nil {
-			return nil, fmt.Errorf("postgres: %w", err)
-		}
-	}
-	return writes{pool: d.writes, d: d}, nil
+	return writes{d: d}, nil
 }
 
 // CheckSQL prepares a statement of a mutation, and returns which of its parameters are arrays, JSON
@@ -286,11 +278,7 @@ func (d *Database) CheckSQL(ctx context.Context, sql string) (kinds []row.Kind, 
 
 // inspectWrite calls f in a read-only transaction with the settings of a write.
 func (d *Database) inspectWrite(ctx context.Context, f func(pgx.Tx) error) error {
-	store, err := d.Writes(ctx)
-	if err != nil {
-		return err
-	}
-	pooled, err := acquire(ctx, store.(writes).pool)
+	pooled, err := writes{d: d}.acquire(ctx)
 	if err != nil {
 		return fmt.Errorf("postgres: %w", err)
 	}

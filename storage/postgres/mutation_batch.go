@@ -23,10 +23,10 @@ func (w writes) Batched() mutation.Store {
 
 // batchTx is a transaction that begins with its first batch.
 type batchTx struct {
-	pipe     *pipeline
-	keys     string // the table of idempotency keys
-	settings []sqltx.Statement
-	begun    bool
+	pipe  *pipeline
+	keys  string // the table of idempotency keys
+	d     *Database
+	begun bool
 	// asActor means that a statement has switched to a client role.
 	asActor bool
 
@@ -42,7 +42,7 @@ func command(sql string, args ...any) sqltx.Statement {
 
 // writeBatched leaves the transaction open after an error.
 func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f func(mutation.Tx) error) error {
-	tx := &batchTx{pipe: pipe, keys: keys, settings: w.d.batchSettings(pipe)}
+	tx := &batchTx{pipe: pipe, keys: keys, d: w.d}
 	err := f(tx)
 	if !tx.begun { // f decided without knowing whether the key is new
 		return sqltx.ErrUnbatched
@@ -58,20 +58,28 @@ func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f
 		last = append(last, w.d.resetSession()...)
 	}
 	_, err = pipe.run(ctx, append(last, command("COMMIT")))
-	if err == nil && !w.d.pooled {
-		pipe.configured = !tx.asActor
+	switch {
+	case err != nil, w.d.pooled:
+	case tx.asActor:
+		pipe.session = sessionClean
+	default:
+		pipe.session = sessionConfigured
 	}
 	return err
 }
 
 // batchSettings returns [Database.settings] as separate statements. A connection that is not shared
-// through a pooler keeps the fixed ones after its first commit, and then needs them no more.
-func (d *Database) batchSettings(pipe *pipeline) (statements []sqltx.Statement) {
+// through a pooler keeps the fixed ones after its first commit, and then needs them no more. A
+// write under a client role begins anew, so that policies see nothing of earlier writes.
+func (d *Database) batchSettings(pipe *pipeline, asActor bool) (statements []sqltx.Statement) {
 	fixed, path, hasPath := strings.Cut(d.settings(), " SELECT ") // names in the path may have semicolons
 	if !d.pooled {
 		fixed = strings.ReplaceAll(fixed, "SET LOCAL", "SET")
 	}
-	if !pipe.configured {
+	if pipe.session == sessionConfigured && asActor {
+		statements = append(statements, command(resetSettings))
+	}
+	if pipe.session == sessionClean || asActor {
 		for sql := range strings.SplitSeq(strings.TrimSuffix(fixed, ";"), ";") {
 			statements = append(statements, command(sql))
 		}
@@ -127,7 +135,7 @@ func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]s
 	tx.asActor = tx.asActor || slices.ContainsFunc(statements, func(s sqltx.Statement) bool { return s.SwitchesRole })
 	var opening []sqltx.Statement
 	if first {
-		opening = slices.Concat([]sqltx.Statement{command("BEGIN")}, tx.settings, []sqltx.Statement{tx.claim()})
+		opening = slices.Concat([]sqltx.Statement{command("BEGIN")}, tx.d.batchSettings(tx.pipe, tx.asActor), []sqltx.Statement{tx.claim()})
 	}
 	results, err := tx.pipe.run(ctx, slices.Concat(opening, statements))
 	state := sqlState(err)

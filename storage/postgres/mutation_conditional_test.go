@@ -118,12 +118,12 @@ func codeOfRefusal(err error) wire.Code {
 
 // traffic returns the round trips and statements of f, and the trace of its messages.
 func (c *cards) traffic(f func()) (trips, statements int, messages string) {
-	conn, err := c.store.pool.Acquire(c.t.Context())
+	conn, err := c.store.acquire(c.t.Context())
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	var trace strings.Builder
-	conn.Conn().PgConn().Frontend().Trace(&trace, pgproto3.TracerOptions{SuppressTimestamps: true})
+	conn.PgConn().Frontend().Trace(&trace, pgproto3.TracerOptions{SuppressTimestamps: true})
 	conn.Release()
 	f()
 	count := func(message string) int { return strings.Count(trace.String(), message) }

@@ -14,14 +14,14 @@ type unkeyedWrites struct{ writes }
 
 // Write implements [mutation.Store].
 func (w unkeyedWrites) Write(ctx context.Context, f func(mutation.Tx) error) error {
-	pooled, err := acquire(ctx, w.pool)
+	pooled, err := w.acquire(ctx)
 	if err != nil {
 		return away(ctx, err)
 	}
 	defer pooled.Release()
-	err = w.transact(ctx, pooled.Conn(), "BEGIN", nil, f)
+	err = w.transact(ctx, pooled.Conn, "BEGIN", nil, f)
 	if sqlState(err) == "25006" { // the server was demoted; a new connection may reach the primary
-		_ = pooled.Conn().Close(ctx)
+		_ = pooled.Close(ctx)
 	}
 	return explain(err)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -35,9 +36,14 @@ type Options struct {
 	// Tables are followed from the beginning. Other tables are followed once Table is called for
 	// them.
 	Tables []row.Name
-	// Reads is how many reads may run at once. Zero means 4.
+	// Connections bounds all connections of the database: one for replication, one for the feed's
+	// own statements, and the rest for reads and writes. It must be at least 4. Zero means 12.
+	Connections int
+	// Reads is how many reads may run at once, whatever the writes do. It raises Connections if
+	// need be. Zero means a share of Connections, by default 4.
 	Reads int
-	// Writes is how many mutations may write at once, through [Database.Writes]. Zero means 8.
+	// Writes is the same for mutations, through [Database.Writes]. Zero means a share of
+	// Connections, by default 8.
 	Writes int
 	// Heartbeat is the time between two confirmations, which also ask the server for a sign of
 	// life, and between two comparisons of the catalog. Zero means 10 s.
@@ -74,11 +80,10 @@ type Database struct {
 	opts        Options
 	log         *slog.Logger
 	replication *pgconn.Config
-	life        context.Context // the connections of both pools end with it
+	life        context.Context // the connections of the pool end with it
 	end         context.CancelFunc
-	pool        *pgxpool.Pool
-	version     int           // of the server, as 150018
-	reads       chan struct{} // one place for each read; the pool has two more connections, for the catalog
+	pool        connections
+	version     int // of the server, as 150018
 	running     atomic.Bool
 	pooled      bool        // URL leads through a pooler
 	primary     atomic.Bool // the server was a primary at Open, so standbys are rejected from then on
@@ -98,12 +103,14 @@ type Database struct {
 	advanced atomic.Int64  // when the last message of a transaction arrived, in Unix nanoseconds
 	sender   atomic.Uint32 // the process id of the WAL sender; zero for a shared feed
 
+	pulse    pulse       // of the shared feed
+	slotless atomic.Bool // the shared feed has no leader, and the server no free slot
+
 	watch  watch // of Run
 	tables registry
 	ddl    sync.Mutex // held while a table is added to the publication
 
-	mu          sync.Mutex    // guards below
-	writes      *pgxpool.Pool // nil until [Database.Writes]
+	mu          sync.Mutex // guards below
 	stats       Stats
 	searchPaths *string  // see [Database.noteSearchPaths]; nil until it is first called
 	typeSchemas []string // quoted: the schemas of the extension types in use
@@ -136,11 +143,8 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	if o.ReplicationURL == "" {
 		o.ReplicationURL = o.URL
 	}
-	if o.Reads <= 0 {
-		o.Reads = 4
-	}
-	if o.Writes <= 0 {
-		o.Writes = 8
+	if o.Connections <= 0 {
+		o.Connections = connbudget.Default
 	}
 	if o.Heartbeat <= 0 {
 		o.Heartbeat = 10 * time.Second
@@ -162,6 +166,11 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	if o.Timeout <= o.Heartbeat {
 		return nil, fmt.Errorf("%w: the timeout %s must be longer than the heartbeat %s", ErrConfig, o.Timeout, o.Heartbeat)
 	}
+	if o.Connections < connbudget.LeastDatabase {
+		return nil, fmt.Errorf("%w: Connections is %d, want at least %d", ErrConfig, o.Connections, connbudget.LeastDatabase)
+	}
+	share := connbudget.Divide(o.Connections, max(o.Reads, 0), max(o.Writes, 0))
+	o.Connections = share.Total()
 	config, err := pgxpool.ParseConfig(o.URL)
 	if err != nil {
 		return nil, fmt.Errorf("%w: URL: %w", ErrConfig, err)
@@ -176,11 +185,12 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	replication.RuntimeParams["replication"] = "database"
 	replication.ConnectTimeout = min(o.Timeout, 15*time.Second)
 	life, end := context.WithCancel(context.Background())
-	d := &Database{opts: o, log: o.Logger, replication: replication, life: life, end: end, reads: make(chan struct{}, o.Reads), look: make(chan struct{}, 1)}
+	d := &Database{opts: o, log: o.Logger, replication: replication, life: life, end: end, look: make(chan struct{}, 1)}
+	d.pulse.doubts = make(chan struct{}, 1)
 	d.tables.describing = make(chan struct{}, 1)
 	*attach.Of(d) = d.validSelects
 	d.configure(replication)
-	if d.pool, err = d.newPool(ctx, o.Reads+2); err != nil {
+	if d.pool, err = d.openConnections(ctx, share); err != nil {
 		end()
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
@@ -202,12 +212,6 @@ const closeTime = time.Second
 func (d *Database) Close() {
 	defer time.AfterFunc(closeTime, d.end).Stop()
 	d.pool.Close()
-	d.mu.Lock()
-	writes := d.writes
-	d.mu.Unlock()
-	if writes != nil {
-		writes.Close()
-	}
 }
 
 // Engine implements [feed.Database].
@@ -232,7 +236,7 @@ func (d *Database) count(f func(*Stats)) {
 func (d *Database) query(ctx context.Context, sql string, args ...string) ([][]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.Timeout)
 	defer cancel()
-	conn, err := acquire(ctx, d.pool)
+	conn, err := d.pool.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -244,7 +248,7 @@ func (d *Database) query(ctx context.Context, sql string, args ...string) ([][]s
 	var batch pgconn.Batch // one round trip and one transaction
 	batch.ExecParams(catalogSettings, nil, nil, nil, nil)
 	batch.ExecParams(sql, values, nil, nil, nil)
-	results, err := conn.Conn().PgConn().ExecBatch(ctx, &batch).ReadAll()
+	results, err := conn.PgConn().ExecBatch(ctx, &batch).ReadAll()
 	if err != nil {
 		return nil, err
 	}

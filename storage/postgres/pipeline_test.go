@@ -11,8 +11,11 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/mutation"
 )
@@ -59,12 +62,12 @@ func TestStepwiseUpdateTakesThreeRoundTrips(t *testing.T) {
 	for _, name := range []string{"direct", "pooled"} {
 		store, update := batchedUpdate(t, name == "pooled", 1)
 		update(1)
-		conn, err := store.pool.Acquire(t.Context())
+		conn, err := store.acquire(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		var trace strings.Builder
-		conn.Conn().PgConn().Frontend().Trace(&trace, pgproto3.TracerOptions{SuppressTimestamps: true})
+		conn.PgConn().Frontend().Trace(&trace, pgproto3.TracerOptions{SuppressTimestamps: true})
 		conn.Release()
 		update(2)
 		count := func(message string) int { return strings.Count(trace.String(), message) }
@@ -74,7 +77,7 @@ func TestStepwiseUpdateTakesThreeRoundTrips(t *testing.T) {
 		if parsed := count("\tParse\t"); (parsed == 0) != (name == "direct") {
 			t.Errorf("%s: %d statements were parsed", name, parsed)
 		}
-		if _, err := store.pool.Exec(t.Context(), "DEALLOCATE ALL"); err != nil {
+		if _, err := store.d.script(t.Context(), "DEALLOCATE ALL"); err != nil {
 			t.Fatal(err)
 		}
 		update(3)
@@ -98,17 +101,60 @@ func TestDeclaredInsertTakesFourRoundTrips(t *testing.T) {
 		}
 	}
 	insert(2)
-	conn, err := store.pool.Acquire(t.Context())
+	conn, err := store.acquire(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	var trace strings.Builder
-	conn.Conn().PgConn().Frontend().Trace(&trace, pgproto3.TracerOptions{SuppressTimestamps: true})
+	conn.PgConn().Frontend().Trace(&trace, pgproto3.TracerOptions{SuppressTimestamps: true})
 	conn.Release()
 	insert(3)
 	count := func(message string) int { return strings.Count(trace.String(), message) }
 	if trips := count("\tReadyForQuery") + count("\tFlush") - count("-- ping"); trips != 4 {
 		t.Errorf("%d round trips, want 4:\n%s", trips, &trace)
+	}
+}
+
+// Reads and writes share connections, and a batched write does not reset its session.
+func TestSettingOfATriggerReachesNoReadAndNoOtherKindOfWrite(t *testing.T) {
+	t.Parallel()
+	store, update := batchedUpdate(t, false, 1)
+	if _, err := store.d.script(t.Context(), `CREATE OR REPLACE FUNCTION tally() RETURNS trigger LANGUAGE plpgsql
+		AS $$ BEGIN PERFORM set_config('app.tenant', 'of the last write', false); RETURN NEW; END $$`); err != nil {
+		t.Fatal(err)
+	}
+	tenant := selectTexts(1, "SELECT coalesce(current_setting('app.tenant', true), '')")
+	wantNone := func(rows []row.Row, err error) error {
+		if err == nil && rows[0][0].Text() != "" {
+			return fmt.Errorf("it sees the tenant %s", rows[0][0].Text())
+		}
+		return err
+	}
+	for key, c := range []struct {
+		name string
+		run  func() error
+	}{
+		{"a read", func() error {
+			return store.d.Read(t.Context(), func(s feed.Snapshot) error { return wantNone(s.Select(t.Context(), tenant.Select)) })
+		}},
+		{"an ordinary write", func() error {
+			return store.Write(t.Context(), func(tx mutation.Tx) error { return wantNone(tx.(*writeTx).Select(t.Context(), tenant.Select)) })
+		}},
+		{"a batched write under a role", func() error {
+			return store.Batched().Write(t.Context(), func(tx mutation.Tx) error {
+				_, _ = tx.Claim(t.Context(), "ann", "key", []byte("hash"))
+				results, err := tx.(*batchTx).Batch(t.Context(), []sqltx.Statement{{Select: tenant.Select, SwitchesRole: true}})
+				if err != nil {
+					return err
+				}
+				return wantNone(results[0].Rows, nil)
+			})
+		}},
+	} {
+		update(key)
+		if err := c.run(); err != nil {
+			t.Errorf("%s: %v", c.name, err)
+		}
 	}
 }
 

@@ -168,12 +168,12 @@ func (d *Database) preflight(ctx context.Context) error {
 }
 
 func (d *Database) script(ctx context.Context, sql string) ([][]string, error) {
-	conn, err := acquire(ctx, d.pool)
+	conn, err := d.pool.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Release() // the pool closes a connection whose transaction has failed
-	return script(ctx, conn.Conn().PgConn(), sql)
+	return script(ctx, conn.PgConn(), sql)
 }
 
 // sleep waits, and returns early with the error of ctx.

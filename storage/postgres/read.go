@@ -30,25 +30,19 @@ const walPage, walPageHeader = 8192, 24
 
 // beginRead reads the end of the log after the snapshot is taken, so it is past everything that the
 // snapshot sees.
-func (d *Database) beginRead() string {
-	return `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL array_nulls = on; ` + d.rowSecuritySettings() + d.settings() +
-		` SELECT pg_current_snapshot(), pg_current_wal_insert_lsn()`
+func (d *Database) beginRead(conn *pgconn.PgConn) string {
+	return `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ` + d.clearLeftovers(conn) + `SET LOCAL array_nulls = on; ` +
+		d.rowSecuritySettings() + d.settings() + ` SELECT pg_current_snapshot(), pg_current_wal_insert_lsn()`
 }
 
 // Read implements [feed.Database].
 func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error {
-	select {
-	case d.reads <- struct{}{}:
-		defer func() { <-d.reads }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	pooled, err := acquire(ctx, d.pool)
+	pooled, err := d.pool.forRead(ctx)
 	if err != nil {
 		return fmt.Errorf("postgres: read: %w", err)
 	}
 	defer pooled.Release()
-	conn := pooled.Conn().PgConn()
+	conn := pooled.PgConn()
 	s, err := d.snapshot(ctx, conn)
 	if err != nil {
 		return fmt.Errorf("postgres: read: %w", err)
@@ -64,7 +58,7 @@ func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error 
 func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot, error) {
 	warned := time.Now().Add(time.Second)
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
-		rows, err := script(ctx, conn, d.beginRead())
+		rows, err := script(ctx, conn, d.beginRead(conn))
 		if err != nil {
 			return nil, err
 		}

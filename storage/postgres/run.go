@@ -60,7 +60,7 @@ func (r *runner) run(ctx context.Context, connection func(context.Context) (esta
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case isFatal(err):
+		case isFatal(err), errors.Is(err, errShare):
 			return err
 		case established:
 			attempt = 1

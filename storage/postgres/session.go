@@ -2,20 +2,15 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/dial"
 )
 
 const applicationName = "tidewire"
@@ -79,34 +74,6 @@ func (d *Database) configure(c *pgconn.Config) {
 	}
 }
 
-func (d *Database) newPool(ctx context.Context, size int) (*pgxpool.Pool, error) {
-	config, err := pgxpool.ParseConfig(d.opts.URL)
-	if err != nil {
-		return nil, fmt.Errorf("%w: URL: %w", ErrConfig, err)
-	}
-	d.configure(&config.ConnConfig.Config)
-	if d.pooled { // named prepared statements do not survive transaction pooling
-		config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
-	}
-	config.MaxConns = int32(size)
-	config.ConnConfig.DialFunc = dial.Until(d.life, config.ConnConfig.DialFunc)
-	return pgxpool.NewWithConfig(ctx, config)
-}
-
-// acquire takes a connection from a pool. At the server's or the role's connection limit, it waits
-// for one of those that the pool already has.
-func acquire(ctx context.Context, pool *pgxpool.Pool) (*pgxpool.Conn, error) {
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
-		conn, err := pool.Acquire(ctx)
-		if sqlState(err) != "53300" || pool.Stat().TotalConns() == 0 {
-			return conn, err
-		}
-		if over := sleep(ctx, wait); over != nil {
-			return nil, errors.Join(over, err)
-		}
-	}
-}
-
 // identify learns the server's version and role, and whether a pooler is in between.
 func (d *Database) identify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.Timeout)
@@ -116,7 +83,7 @@ func (d *Database) identify(ctx context.Context) error {
 		return err
 	}
 	defer conn.Release()
-	pg := conn.Conn().PgConn()
+	pg := conn.PgConn()
 	rows, err := script(ctx, pg, `SELECT current_setting('server_version_num'), pg_is_in_recovery(), pg_backend_pid()`)
 	if err != nil {
 		return err
@@ -128,6 +95,7 @@ func (d *Database) identify(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		d.pool.Reset() // This connection would prepare statements by name.
 	}
 	d.version, err = strconv.Atoi(rows[0][0])
 	return err

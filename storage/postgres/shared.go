@@ -31,12 +31,15 @@ var sharedKept = logs.Retention{Count: 100_000, Bytes: 64 << 20}
 
 // The first byte of an entry says what it is.
 const (
-	entryBeat     = 'b' // the leader is there
+	entryBeat     = 'b' // the leader is there, unless farewell follows
 	entryReset    = 'r' // a new slot begins at the position that follows, for the reason behind it
 	entryMessages = 'm' // messages of the server, each behind its length
 	entryPart     = 'p' // a part of a message that is too long for an entry
 	entryLast     = 'l' // the last part
 )
+
+// farewell is the beat of a leader that has stopped. Earlier versions take it for any other beat.
+const farewell = string(entryBeat) + "gone"
 
 // The messages of the server, and two of the leader.
 const (
@@ -56,6 +59,11 @@ const (
 // While the log cannot be reached, the sinks get nothing. Servers before version 14 cannot do this:
 // then each process follows by itself, and so does one with a durable slot.
 func (d *Database) RunShared(ctx context.Context, store logs.Store, log string, sink feed.Sink) error {
+	return d.runInCluster(ctx, sink, func(r *runner) error { return r.runShared(ctx, store, log) })
+}
+
+// runInCluster calls run, or [Database.Run] if the feed cannot be shared.
+func (d *Database) runInCluster(ctx context.Context, sink feed.Sink, run func(*runner) error) error {
 	if d.version < 140000 || d.opts.Slot != "" {
 		return d.Run(ctx, sink)
 	}
@@ -64,9 +72,12 @@ func (d *Database) RunShared(ctx context.Context, store logs.Store, log string, 
 	}
 	defer d.running.Store(false)
 	defer d.count(func(s *Stats) { s.Connected, s.StandingBy = false, false })
+	return run(&runner{d: d, sink: sink})
+}
+
+func (r *runner) runShared(ctx context.Context, store logs.Store, log string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	r := &runner{d: d, sink: sink}
 	f := &follower{runner: r, store: store, log: log, joined: make(chan struct{})}
 	var leading sync.WaitGroup
 	defer leading.Wait()
@@ -74,7 +85,7 @@ func (d *Database) RunShared(ctx context.Context, store logs.Store, log string, 
 	leading.Go(func() {
 		select {
 		case <-f.joined:
-			cancel(d.lead(ctx, store, log))
+			cancel(r.d.lead(ctx, store, log))
 		case <-ctx.Done():
 		}
 	})

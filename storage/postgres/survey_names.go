@@ -72,13 +72,8 @@ func (d *Database) noteSearchPaths(paths string) {
 	d.mu.Lock()
 	changed := d.searchPaths != nil && *d.searchPaths != paths
 	d.searchPaths = &paths
-	writes := d.writes
 	d.mu.Unlock()
-	if !changed {
-		return
-	}
-	d.pool.Reset()
-	if writes != nil {
-		writes.Reset()
+	if changed {
+		d.pool.Reset()
 	}
 }

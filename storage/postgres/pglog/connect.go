@@ -3,7 +3,6 @@ package pglog
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -25,26 +24,6 @@ func configure(c *pgx.ConnConfig) {
 	c.RuntimeParams["application_name"] = "tidewire"
 	c.RuntimeParams["client_encoding"] = "UTF8"
 	c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
-}
-
-// prepare makes a new connection ready for use.
-func (s *Store) prepare(ctx context.Context, conn *pgx.Conn) error {
-	ctx, cancel := context.WithTimeout(ctx, max(s.opts.Timeout, 10*time.Second))
-	defer cancel()
-	if !s.dedicated.Load() {
-		if err := requireSession(ctx, conn); err != nil {
-			return err
-		}
-		s.dedicated.Store(true)
-	}
-	settings := sessionSQL
-	if !s.opts.Durable {
-		settings += "SET synchronous_commit = off"
-	}
-	if _, err := conn.Exec(ctx, settings); err != nil {
-		return err
-	}
-	return s.install(ctx, conn)
 }
 
 // requireSession returns errPooler if conn shares its server session: its backend changes, or also
@@ -75,11 +54,4 @@ func requireSession(ctx context.Context, conn *pgx.Conn) error {
 		}
 	}
 	return nil
-}
-
-// writable fails if the server has become read-only since conn was opened.
-func (s *Store) writable(ctx context.Context, conn *pgx.Conn) error {
-	ctx, cancel := context.WithTimeout(ctx, min(s.opts.Timeout, beat))
-	defer cancel()
-	return pgconn.ValidateConnectTargetSessionAttrsReadWrite(ctx, conn.PgConn())
 }

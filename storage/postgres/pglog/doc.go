@@ -23,6 +23,12 @@
 // context ends. When a group fails, all its appends fail, and each may have been kept or not:
 // repeat them with the same key.
 //
+// # Connections
+//
+// A store has one connection that listens, and a pool for its statements that closes idle
+// connections. [Options.Connections] bounds both, and [Options.Beside] shares them with a second
+// store. Reads never take the whole pool.
+//
 // # Time
 //
 // The time of an entry is that of the server. Retentions and keys go by it, so the clocks of the

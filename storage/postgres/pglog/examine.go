@@ -18,7 +18,7 @@ import (
 func (s *Store) Examine(ctx context.Context) ([]stream.Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	config := s.pool.Config().ConnConfig
+	config := s.conns.config.Copy()
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if errors.Is(err, pgconn.ErrReadOnlyConnection) { // checkRights explains it
 		config.ValidateConnect = nil
@@ -89,7 +89,7 @@ func (s *Store) checkPooler(ctx context.Context, conn *pgx.Conn) (*stream.Findin
 	if _, err := conn.Exec(ctx, "LISTEN tidewire_examine"); err != nil {
 		return lost, nil
 	}
-	other, err := pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
+	other, err := pgx.ConnectConfig(ctx, s.conns.config)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,9 @@ func (s *Store) checkPooler(ctx context.Context, conn *pgx.Conn) (*stream.Findin
 	if _, err := other.Exec(ctx, "NOTIFY tidewire_examine"); err != nil {
 		return nil, err
 	}
-	if _, err := wait(ctx, conn, 3*time.Second); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	if _, err := conn.WaitForNotification(ctx); err != nil {
 		return lost, nil
 	}
 	return nil, nil

@@ -8,9 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/tidewire/tidewire/internal/backoff"
 )
 
@@ -29,15 +26,9 @@ const (
 	outboxPage = 1000
 	// outboxLanes is how many channels are served at once.
 	outboxLanes = 32
-	// outboxTurn is how often a process tries to become the one that takes messages.
-	outboxTurn = time.Second
+	// outboxLook is how often the outbox is read although no notification has come.
+	outboxLook = 30 * time.Second
 )
-
-// endFrozen ends the session of the process that serves the outbox if it has asked nothing for
-// long: it asks every beat, unless it is frozen or its machine has gone.
-const endFrozen = `SELECT pg_terminate_backend(l.pid) FROM pg_locks l JOIN pg_stat_activity a ON a.pid = l.pid
-	WHERE l.locktype = 'advisory' AND l.granted AND ((l.classid::bigint << 32) | l.objid::bigint) = tidewire.lock_key('outbox')
-	AND a.state_change < now() - interval '15 s'`
 
 // Outbox gives publish the messages that applications have published in committed transactions,
 // those of a channel in the order of their calls, until ctx ends. One process does it at a time;
@@ -46,11 +37,14 @@ const endFrozen = `SELECT pg_terminate_backend(l.pid) FROM pg_locks l JOIN pg_st
 func (s *Store) Outbox(ctx context.Context, publish func(context.Context, Outgoing) error) {
 	wait := backoff.Backoff{Initial: 100 * time.Millisecond, Max: 2 * time.Second, Jitter: true}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
-		worked, err := s.serveOutbox(ctx, publish)
-		if worked {
-			attempt = 1
-		}
-		if err != nil && ctx.Err() == nil && s.up.Load() {
+		err := s.withOutboxLock(ctx, func(claim *outboxClaim) error {
+			worked, err := s.serveOutbox(claim, publish)
+			if worked {
+				attempt = 1
+			}
+			return err
+		})
+		if err != nil && ctx.Err() == nil && s.conns.up.Load() {
 			s.log.Warn("messages from tidewire.publish are delayed in the outbox", "error", err)
 		}
 		select {
@@ -60,75 +54,39 @@ func (s *Store) Outbox(ctx context.Context, publish func(context.Context, Outgoi
 	}
 }
 
-func (s *Store) serveOutbox(ctx context.Context, publish func(context.Context, Outgoing) error) (worked bool, err error) {
-	conn, err := pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
-	if err != nil {
-		return false, err
-	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		_ = conn.Close(ctx)
-	}()
-	if err := s.prepare(ctx, conn); err != nil {
-		return false, err
-	}
-	// The lock is that of the session, so it is free when this process dies.
-	for mine := false; !mine; {
-		if err := conn.QueryRow(ctx, s.sql("SELECT pg_try_advisory_lock(tidewire.lock_key('outbox'))")).Scan(&mine); err != nil {
-			return worked, err
-		}
-		if !mine {
-			if err := s.writable(ctx, conn); err != nil {
-				return worked, err
-			}
-			worked = true
-			if _, err := conn.Exec(ctx, s.sql(endFrozen)); err != nil {
-				return worked, err
-			}
-			select {
-			case <-time.After(outboxTurn):
-			case <-ctx.Done():
-				return worked, ctx.Err()
-			}
-		}
-	}
-	if _, err := conn.Exec(ctx, s.sql("LISTEN tidewire_outbox")); err != nil {
-		return worked, err
-	}
+// serveOutbox publishes messages until that fails or the claim ends.
+func (s *Store) serveOutbox(claim *outboxClaim, publish func(context.Context, Outgoing) error) (worked bool, err error) {
 	since := "1:1:" // a snapshot before all transactions
 	for {
-		if err := s.writable(ctx, conn); err != nil {
-			return worked, err
-		}
-		next, n, err := s.takeOutbox(ctx, conn, since, publish)
+		next, n, err := s.takeOutbox(claim.ctx, since, publish)
 		if err != nil {
 			return worked, err
 		}
 		worked = true
-		if since = next; n == outboxPage {
+		since = next
+		if n == outboxPage {
 			continue
 		}
-		if _, err := wait(ctx, conn, beat); err != nil && !pgconn.Timeout(err) {
-			return worked, err
+		select {
+		case <-claim.published:
+		case <-time.After(outboxLook):
+		case <-claim.ctx.Done():
+			return worked, context.Cause(claim.ctx)
 		}
 	}
 }
 
 // takeOutbox publishes what transactions have committed that were not over at a snapshot, and
 // returns the snapshot to go on from. So it never looks at the rows that it has deleted.
-func (s *Store) takeOutbox(ctx context.Context, conn *pgx.Conn, since string, publish func(context.Context, Outgoing) error) (next string, n int, err error) {
-	rows, err := conn.Query(ctx, s.sql(`SELECT n.at, o.id, o.channel, o.data, o.message FROM (SELECT pg_current_snapshot()::text AS at) n LEFT JOIN LATERAL (
+func (s *Store) takeOutbox(ctx context.Context, since string, publish func(context.Context, Outgoing) error) (next string, n int, err error) {
+	const sql = `SELECT n.at, o.id, o.channel, o.data, o.message FROM (SELECT pg_current_snapshot()::text AS at) n LEFT JOIN LATERAL (
 		SELECT * FROM tidewire.outbox o WHERE o.xid >= pg_snapshot_xmax($1::pg_snapshot) OR o.xid = ANY (ARRAY(SELECT pg_snapshot_xip($1::pg_snapshot)))
-		ORDER BY o.id LIMIT $2) o ON true ORDER BY o.id`), since, outboxPage)
-	if err != nil {
-		return since, 0, err
-	}
+		ORDER BY o.id LIMIT $2) o ON true ORDER BY o.id`
 	var id *int64
 	var channel, data, message *string
 	var ids []int64
 	lanes := map[string][]Outgoing{}
-	if _, err := pgx.ForEachRow(rows, []any{&next, &id, &channel, &data, &message}, func() error {
+	if err := s.eachRow(ctx, sql, []any{since, outboxPage}, []any{&next, &id, &channel, &data, &message}, func() error {
 		if id == nil {
 			return nil
 		}
@@ -148,7 +106,7 @@ func (s *Store) takeOutbox(ctx context.Context, conn *pgx.Conn, since string, pu
 	if err := publishLanes(ctx, lanes, publish); err != nil {
 		return since, 0, err
 	}
-	if _, err := conn.Exec(ctx, s.sql("DELETE FROM tidewire.outbox WHERE id = ANY ($1)"), ids); err != nil {
+	if err := s.change(ctx, "emptying the outbox", "DELETE FROM tidewire.outbox WHERE id = ANY ($1)", ids); err != nil {
 		return since, 0, err
 	}
 	if len(ids) == outboxPage { // there may be more

@@ -13,10 +13,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
-	"github.com/tidewire/tidewire/internal/dial"
+	"github.com/tidewire/tidewire/storage/postgres/internal/connpool"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -33,8 +33,15 @@ type Options struct {
 	Durable bool
 	// MaxWaiting bounds the appends that wait. Zero means 4096.
 	MaxWaiting int
-	// Reads is how many reads may run at once. Zero means 4.
+	// Reads is how many reads may run at once, as far as Connections has room. Zero means 4.
 	Reads int
+	// Connections bounds the connections of the store and of those beside it. It must be at least
+	// 3, since one listens. Zero means Reads + 3.
+	Connections int
+	// Beside is a store with the same URL whose connections this one uses, and which has not been
+	// used yet. Its Run listens for both, and its Close closes both. Nil means that this store has
+	// connections of its own.
+	Beside *Store
 	// MaxBytes bounds the tables. Beyond it the largest logs lose their older half, and clients may
 	// append nothing until there is room. Zero means 4 GiB.
 	MaxBytes int64
@@ -57,20 +64,19 @@ var ErrConfig = errors.New("pglog: configuration")
 type Store struct {
 	opts  Options
 	log   *slog.Logger
-	pool  *pgxpool.Pool
+	conns *connections
+	reads connpool.Limit // leaves a connection to appends and heads
 	tails stream.Tails
 	in    chan *pending
 	asks  chan *ask
 
-	life    context.Context // ends with Close, and with it all connections
-	end     context.CancelFunc
 	closing chan struct{} // closed when Run ends
 	running atomic.Bool
-	up      atomic.Bool // the server can be heard
 	full    atomic.Bool // the tables are larger than they may be
 	stats   counters
 
-	dedicated atomic.Bool // connections are known to have their own server session
+	claimant chan struct{} // has an element while a call of Outbox has a claim
+	claim    atomic.Pointer[outboxClaim]
 }
 
 var _ stream.Store = (*Store)(nil)
@@ -85,6 +91,9 @@ func (o Options) Check() error {
 	}
 	if o.Schema == "public" || strings.HasPrefix(o.Schema, "pg_") {
 		return fmt.Errorf("%w: the schema %q is reserved", ErrConfig, o.Schema)
+	}
+	if o.Connections > 0 && o.Connections < connbudget.LeastEngine {
+		return fmt.Errorf("%w: Connections is %d, want at least %d", ErrConfig, o.Connections, connbudget.LeastEngine)
 	}
 	if _, err := pgconn.ParseConfig(dburl.Postgres(o.URL)); err != nil {
 		return fmt.Errorf("%w: URL: %w", ErrConfig, err)
@@ -115,20 +124,23 @@ func New(o Options) (*Store, error) {
 	if err := o.Check(); err != nil {
 		return nil, err
 	}
-	config, err := pgxpool.ParseConfig(dburl.Postgres(o.URL))
+	s := &Store{
+		opts: o, log: o.Logger, in: make(chan *pending, o.MaxWaiting), asks: make(chan *ask, o.MaxWaiting),
+		closing: make(chan struct{}), claimant: make(chan struct{}, 1),
+	}
+	var err error
+	if o.Beside != nil {
+		s.conns = o.Beside.conns
+	} else {
+		s.conns, err = newConnections(o)
+	}
+	if err == nil {
+		err = s.conns.add(s)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: URL: %w", ErrConfig, err)
+		return nil, err
 	}
-	configure(config.ConnConfig)
-	config.ConnConfig.ConnectTimeout = min(o.Timeout, 5*time.Second)
-	config.MaxConns = int32(o.Reads) + 2 // one appends, one keeps house
-	s := &Store{opts: o, log: o.Logger, in: make(chan *pending, o.MaxWaiting), asks: make(chan *ask, o.MaxWaiting), closing: make(chan struct{})}
-	s.life, s.end = context.WithCancel(context.Background())
-	config.ConnConfig.DialFunc = dial.Until(s.life, config.ConnConfig.DialFunc)
-	config.AfterConnect = s.prepare // whoever comes first creates the schema
-	if s.pool, err = pgxpool.NewWithConfig(context.Background(), config); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
-	}
+	s.reads = connpool.NewLimit(min(o.Reads, s.conns.size-1))
 	s.tails.Store, s.tails.Rewound = s, s.renewEpochs
 	return s, nil
 }
@@ -141,7 +153,7 @@ func (s *Store) String() string { return "the schema " + s.opts.Schema }
 func (s *Store) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	conn, err := s.pool.Acquire(ctx)
+	conn, err := s.conns.pool.Acquire(ctx)
 	if err == nil {
 		conn.Release()
 	}
@@ -151,8 +163,10 @@ func (s *Store) Check(ctx context.Context) error {
 // Close closes the connections, also those on which a silent server owes an answer. Run must have
 // returned before.
 func (s *Store) Close() {
-	s.end()
-	s.pool.Close()
+	if s.opts.Beside == nil {
+		s.conns.end()
+		s.conns.pool.Close()
+	}
 }
 
 // sql names the schema in a statement.
@@ -321,26 +335,24 @@ func (s *Store) commit(ctx context.Context, g *group) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	rows, err := s.pool.Query(ctx, s.sql("SELECT * FROM tidewire.append($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)"),
-		s.now(), stream.KeyWindow.Microseconds(), g.names, g.counts, g.ages, g.sizes, g.which, g.keys, g.datas, g.expected, g.expectedEpochs)
+	sql := s.writing("SELECT * FROM tidewire.append($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)")
+	args := []any{s.now(), stream.KeyWindow.Microseconds(), g.names, g.counts, g.ages, g.sizes, g.which, g.keys, g.datas, g.expected, g.expectedEpochs}
 	n := 0
-	if err == nil {
-		var offset, at int64
-		var epoch string
-		var outcome int
-		_, err = pgx.ForEachRow(rows, []any{&epoch, &offset, &at, &outcome}, func() error {
-			p := g.entries[n]
-			n++
-			p.result = stream.Appended{Position: stream.Position{Offset: uint64(offset), Epoch: epoch}, Duplicate: outcome == remembered}
-			p.at = time.UnixMicro(at)
-			if outcome == moved {
-				p.err = stream.ErrMoved
-			}
-			return nil
-		})
-	}
+	var offset, at int64
+	var epoch string
+	var outcome int
+	err := s.eachRow(ctx, sql, args, []any{&epoch, &offset, &at, &outcome}, func() error {
+		p := g.entries[n]
+		n++
+		p.result = stream.Appended{Position: stream.Position{Offset: uint64(offset), Epoch: epoch}, Duplicate: outcome == remembered}
+		p.at = time.UnixMicro(at)
+		if outcome == moved {
+			p.err = stream.ErrMoved
+		}
+		return nil
+	})
 	if sqlState(err) == "25006" { // the server has become read-only
-		s.pool.Reset()
+		s.conns.pool.Reset()
 	}
 	if err == nil && n < len(g.entries) {
 		err = errors.New("a result is missing")
@@ -432,15 +444,12 @@ func (s *Store) answer(ctx context.Context) {
 func (s *Store) heads(ctx context.Context, names [][]byte) ([]stream.Head, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	rows, err := s.pool.Query(ctx, s.sql("SELECT * FROM tidewire.heads($1, "+nowSQL("$2")+")"), names, s.now())
-	if err != nil {
-		return nil, err
-	}
-	heads, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (h stream.Head, err error) {
-		var offset, first int64
-		err = row.Scan(&h.Epoch, &offset, &first)
-		h.Offset, h.First = uint64(offset), uint64(first)
-		return h, err
+	heads := make([]stream.Head, 0, len(names))
+	var epoch string
+	var offset, first int64
+	err := s.eachRow(ctx, "SELECT * FROM tidewire.heads($1, "+nowSQL("$2")+")", []any{names, s.now()}, []any{&epoch, &offset, &first}, func() error {
+		heads = append(heads, stream.Head{Position: stream.Position{Epoch: epoch, Offset: uint64(offset)}, First: uint64(first)})
+		return nil
 	})
 	if err == nil && len(heads) < len(names) {
 		err = errors.New("a result is missing")
@@ -471,23 +480,29 @@ func (s *Store) Read(ctx context.Context, name string, after stream.Position, li
 
 func (s *Store) read(ctx context.Context, name string, after stream.Position, limit int) (p stream.Page, err error) {
 	from := int64(min(after.Offset, 1<<62)) // an offset behind the end may be anything
-	rows, err := s.pool.Query(ctx, s.sql("SELECT * FROM tidewire.read($1, "+nowSQL("$2")+", $3, $4, $5)"),
-		[]byte(name), s.now(), from, max(limit, 0), int64(stream.MaxPageBytes))
-	if err != nil {
-		return p, err
-	}
+	sql := "SELECT * FROM tidewire.read($1, " + nowSQL("$2") + ", $3, $4, $5)"
+	args := []any{[]byte(name), s.now(), from, max(limit, 0), int64(stream.MaxPageBytes)}
 	var head, first int64
 	var n, at *int64
 	var data []byte
-	_, err = pgx.ForEachRow(rows, []any{&p.Head.Epoch, &head, &first, &n, &at, &data}, func() error {
+	err = s.eachRow(ctx, sql, args, []any{&p.Head.Epoch, &head, &first, &n, &at, &data}, func() error {
 		if n != nil {
 			p.Entries = append(p.Entries, stream.Entry{Offset: uint64(*n), Time: time.UnixMicro(*at), Data: data})
 			data = nil // the next row gets memory of its own
 		}
 		return nil
-	})
+	}, s.limitsOf(name)...)
 	p.Head.Offset, p.Head.First = uint64(head), uint64(first)
 	return p, err
+}
+
+// limitsOf returns the limits for reading a log. The logs of the cluster itself carry revocations
+// and the shared change feed. They have few readers, who must not queue behind those of clients.
+func (s *Store) limitsOf(name string) []connpool.Limit {
+	if strings.HasPrefix(name, "cluster/") {
+		return nil
+	}
+	return []connpool.Limit{s.reads}
 }
 
 // Trim implements [stream.Store].
@@ -495,7 +510,7 @@ func (s *Store) Trim(ctx context.Context, name string, r stream.Retention) error
 	if err := stream.CheckName(name); err != nil {
 		return err
 	}
-	return s.change(ctx, "trimming", "SELECT tidewire.trim($1, "+nowSQL("$2")+", $3, $4, $5)", []byte(name), s.now(),
+	return s.change(ctx, "trimming", s.writing("SELECT tidewire.trim($1, "+nowSQL("$2")+", $3, $4, $5)"), []byte(name), s.now(),
 		int64(max(r.Count, 0)), max(r.Age.Microseconds(), 0), max(r.Bytes, 0))
 }
 
@@ -504,13 +519,17 @@ func (s *Store) Reset(ctx context.Context, name string) error {
 	if err := stream.CheckName(name); err != nil {
 		return err
 	}
-	return s.change(ctx, "resetting", "SELECT tidewire.reset($1, "+nowSQL("$2")+")", []byte(name), s.now())
+	return s.change(ctx, "resetting", s.writing("SELECT tidewire.reset($1, "+nowSQL("$2")+")"), []byte(name), s.now())
 }
 
 func (s *Store) change(ctx context.Context, what, sql string, args ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	if _, err := s.pool.Exec(ctx, s.sql(sql), args...); err != nil {
+	err := s.conns.pool.Do(ctx, func(conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, s.sql(sql), args...)
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("pglog: %s: %w", what, err)
 	}
 	return nil

@@ -31,7 +31,8 @@ func (s *Store) TrimThrough(ctx context.Context, name string, through stream.Pos
 			[]byte(name), int64(min(through.Offset, math.MaxInt64-1)), through.Epoch)
 	}
 	b.Queue(s.sql("UPDATE tidewire.due SET at = 0 WHERE name = $1"), []byte(name)) // for the next sweep
-	if err := s.pool.SendBatch(ctx, &b).Close(); err != nil {
+	err := s.conns.pool.Do(ctx, func(conn *pgx.Conn) error { return conn.SendBatch(ctx, &b).Close() })
+	if err != nil {
 		return fmt.Errorf("pglog: trimming: %w", err)
 	}
 	return nil

@@ -107,7 +107,7 @@ func (c *Config) check() error {
 	if c.Timing.ObjectEvent > object.MaxEventTimeout {
 		return Errorf("timing.object_event is %v, want at most %v", c.Timing.ObjectEvent, object.MaxEventTimeout)
 	}
-	if err := errors.Join(c.checkTogether(), c.checkQueries(), c.checkMutations(), c.checkRowGuards(), c.checkDurableStreams(), c.checkDocuments(), c.checkCluster()); err != nil {
+	if err := errors.Join(c.checkTogether(), c.checkQueries(), c.checkMutations(), c.checkRowGuards(), c.checkDurableStreams(), c.checkDocuments(), c.checkCluster(), c.checkConnections()); err != nil {
 		return err
 	}
 	for i, o := range c.Objects {
@@ -256,12 +256,16 @@ func (c *Config) checkMutations() error {
 }
 
 // mayBeZero are the numbers and durations for which zero means none. All others must be positive.
-var mayBeZero = []string{"limits.subscriptions_per_tenant", "timing.presence_grace", "timing.drain_window", "auth.jwt.leeway"}
+var mayBeZero = []string{
+	"limits.subscriptions_per_tenant", "timing.presence_grace", "timing.drain_window", "auth.jwt.leeway",
+	"postgres.read_connections", "postgres.write_connections",
+}
 
 // atLeast and atMost bound values whose limits are not zero.
 var atLeast = map[string]int64{"limits.frame_bytes": 1024, "limits.queue_messages": 16, "streams.file_bytes": 16 << 20}
 
 var atMost = map[string]int64{
+	"postgres.connections":       1000,
 	"postgres.read_connections":  1000,
 	"postgres.write_connections": 1000,
 	"limits.frame_burst":         1 << 16,

@@ -6,10 +6,7 @@ import (
 	"crypto/x509"
 	"net"
 	"net/url"
-	"strconv"
 	"strings"
-
-	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // url is the address of the engine.
@@ -24,7 +21,7 @@ func (c *Config) ClusterURL() string {
 const clusterDatabase = "database"
 
 func (c *Config) checkCluster() error {
-	given := c.Cluster != (clusterConfig{Prefix: Defaults().Cluster.Prefix})
+	given := c.Cluster != Defaults().Cluster
 	url := c.ClusterURL()
 	switch {
 	case !given:
@@ -40,9 +37,9 @@ func (c *Config) checkCluster() error {
 	case !isOrigin(c.Cluster.Address):
 		return Errorf("cluster.address is not a node's URL: want http://host:port or https://host:port")
 	}
-	all := []Sharing{{url, c.Cluster.Prefix, c.Cluster.Durable}}
+	all := []Sharing{{URL: url, Prefix: c.Cluster.Prefix, Durable: c.Cluster.Durable}}
 	if isPostgres(url) {
-		all = append(all, Sharing{url, c.Cluster.Prefix + DurableSchema, true})
+		all = append(all, Sharing{URL: url, Prefix: c.Cluster.Prefix + DurableSchema, Durable: true})
 	}
 	for _, s := range all {
 		if err := s.Check(); err != nil {
@@ -137,9 +134,5 @@ func (c *Config) engineHost() string {
 		}
 		return ""
 	}
-	pg, err := pgconn.ParseConfig(c.ClusterURL())
-	if err != nil {
-		return ""
-	}
-	return net.JoinHostPort(pg.Host, strconv.Itoa(int(pg.Port)))
+	return hostOf(c.ClusterURL())
 }

@@ -13,6 +13,7 @@ import (
 	yamlv3 "go.yaml.in/yaml/v3"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -83,6 +84,7 @@ type Postgres struct {
 	ReplicationURL   Secret `koanf:"replication_url" yaml:"replication_url"`
 	Slot             string `koanf:"slot" yaml:"slot"`
 	Publication      string `koanf:"publication" yaml:"publication"`
+	Connections      int    `koanf:"connections" yaml:"connections"`
 	ReadConnections  int    `koanf:"read_connections" yaml:"read_connections"`
 	WriteConnections int    `koanf:"write_connections" yaml:"write_connections"`
 	TransactionBytes int    `koanf:"transaction_bytes" yaml:"transaction_bytes"`
@@ -301,6 +303,7 @@ type clusterConfig struct {
 	Prefix  string `koanf:"prefix" yaml:"prefix"`
 	Address string `koanf:"address" yaml:"address"`
 	Durable bool   `koanf:"durable" yaml:"durable"`
+	Slots   int    `koanf:"slots" yaml:"slots"`
 }
 
 type limitsConfig struct {
@@ -380,9 +383,9 @@ func Defaults() Config {
 			CommandTimeout: 30 * time.Second, AckTimeout: 5 * time.Second, ObjectEvent: 30 * time.Second, ReauthorizeInterval: 30 * time.Second, DrainWindow: 5 * time.Second, HeaderTimeout: 5 * time.Second,
 			KeepAnswers: 7 * 24 * time.Hour,
 		},
-		Postgres: Postgres{Publication: "tidewire", ReadConnections: 4, WriteConnections: 8, TransactionBytes: 64 << 20},
+		Postgres: Postgres{Publication: "tidewire", Connections: connbudget.Default, TransactionBytes: 64 << 20},
 		App:      appConfig{Timeout: 5 * time.Second},
-		Cluster:  clusterConfig{Prefix: "tidewire"},
+		Cluster:  clusterConfig{Prefix: "tidewire", Slots: 5},
 		Log:      Log{Level: "info", Format: "text"},
 	}
 }

@@ -29,10 +29,14 @@ type Engine interface {
 type Sharing struct {
 	URL, Prefix string
 	Durable     bool // NATS always is
+
+	// These are the options of PostgreSQL's store.
+	Connections int
+	Beside      *pglog.Store
 }
 
 func (s Sharing) postgres() pglog.Options {
-	return pglog.Options{URL: s.URL, Schema: s.Prefix, Durable: s.Durable}
+	return pglog.Options{URL: s.URL, Schema: s.Prefix, Durable: s.Durable, Connections: s.Connections, Beside: s.Beside}
 }
 
 func (s Sharing) redis() redis.Options {

@@ -34,10 +34,6 @@ var errBlind = errors.New("doctor: not everything could be checked")
 // errWarned means that a strict run has found warnings.
 var errWarned = errors.New("doctor: there are warnings, which --strict treats as failures")
 
-// clusterSlots is how many replication slots the nodes of a cluster need: four follow the database
-// by themselves, and so do those that take their places in a rolling deploy.
-const clusterSlots = 8
-
 // doctor collects findings.
 type doctor struct {
 	out    io.Writer
@@ -45,6 +41,8 @@ type doctor struct {
 	blind  bool
 	warned bool
 	locate func(error) error // adds the line in the configuration
+
+	nodes int // how many may run at once, counting one for a rollout
 
 	advised []string // the fixes that earlier queries needed
 
@@ -89,6 +87,8 @@ type Options struct {
 	// Token is a client token to explain, or "-" to read it from Stdin. Empty means none.
 	Token string
 	Stdin io.Reader
+	// Nodes is the size of the cluster, if the configuration has one.
+	Nodes int
 	// Strict makes warnings fail the run.
 	Strict bool
 	// Out receives the report.
@@ -102,7 +102,10 @@ type Options struct {
 // Run checks the configuration, the limits of the system, the stores and the database.
 func Run(ctx context.Context, o Options) error {
 	cfg := o.Config
-	d := &doctor{out: o.Out, locate: o.Locate}
+	d := &doctor{out: o.Out, locate: o.Locate, nodes: 1}
+	if cfg.Cluster.Engine != "" {
+		d.nodes = o.Nodes + 1
+	}
 	quiet := slog.New(slog.DiscardHandler)
 	s, err := server.New(ctx, cfg, nil, &server.Streams{}, nil, quiet)
 	if err != nil {
@@ -210,6 +213,7 @@ func (d *doctor) cluster(ctx context.Context, cfg config.Config, log *slog.Logge
 			d.say("ok", "cluster: engine is usable: %s", store)
 		}
 	}
+	d.engineConnections(ctx, cfg, log)
 	address := s.Cluster.Address
 	if err := cfg.Trusted(address); err != nil {
 		d.say("warn", "cluster: the other nodes do not trust %s: %v", address, err)
@@ -328,12 +332,11 @@ func (d *doctor) declarations(ctx context.Context, db feed.Database, cfg config.
 		d.closedRowGuards(ctx, s.Node, cfg)
 		d.imports(ctx, pg, cfg)
 		d.sqlRole(ctx, pg, cfg)
-		found := pg.Check(ctx)
+		d.connections(ctx, pg, "database", cfg.Connections().OnDatabaseServer())
+		// That check knows of the other nodes, and this one does not.
+		found := slices.DeleteFunc(pg.Check(ctx), func(f postgres.Finding) bool { return f.Code == postgres.CodeConnections })
 		if cfg.WritesDatabase() {
 			found = append(found, pg.CheckWrites(ctx, declared.Rights())...)
-		}
-		if cfg.Cluster.Engine != "" {
-			found = append(found, pg.CheckFollowers(ctx, clusterSlots)...)
 		}
 		for _, f := range found {
 			if f.Fatal || f.Code == postgres.CodeUnreachable {

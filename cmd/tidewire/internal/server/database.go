@@ -47,7 +47,8 @@ func openDatabase(ctx context.Context, cfg config.Config, inspect bool, log *slo
 	}
 	pg, err := postgres.Open(ctx, postgres.Options{
 		URL: string(at), ReplicationURL: string(o.ReplicationURL), Slot: o.Slot, Publication: o.Publication,
-		Reads: o.ReadConnections, Writes: o.WriteConnections, MaxTransaction: o.TransactionBytes, Inspect: inspect, Logger: log,
+		Connections: cfg.Connections().Database, Reads: o.ReadConnections, Writes: o.WriteConnections,
+		MaxTransaction: o.TransactionBytes, Inspect: inspect, Logger: log,
 		TimestampsUTC: strings.EqualFold(o.Timestamps, "utc"),
 	})
 	if err == nil && !inspect && cfg.WritesDatabase() {

@@ -59,6 +59,7 @@ func (s *Server) Run(ctx context.Context, stdout io.Writer) error {
 	})
 	work.Go(func() { s.streams.sweep(ctx, s.Log) })
 	work.Go(func() { s.streams.forward(ctx, s.Node, s.Log) })
+	work.Go(func() { s.watchConnections(ctx) })
 	work.Go(func() { s.sayReady(ctx, stdout, scheme+"://"+listener.Addr().String()) })
 
 	runErr := s.Node.Run(ctx) // HTTP goes on while the node drains, so that probes see its state

@@ -51,11 +51,12 @@ type Server struct {
 	Loaded config.Config
 	Level  *slog.LevelVar
 
-	database feed.Database
-	digest   atomic.Pointer[string] // of the settings in force
-	pending  prometheus.Gauge
-	rejected prometheus.Gauge
-	reloads  chan chan<- error // never closed
+	database    feed.Database
+	connections *connectionHealth
+	digest      atomic.Pointer[string] // of the settings in force
+	pending     prometheus.Gauge
+	rejected    prometheus.Gauge
+	reloads     chan chan<- error // never closed
 }
 
 // Check checks what a server checks at its start, except its stores and its database.
@@ -101,6 +102,10 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 		return nil, err
 	}
 	if err := node.RegisterMetrics(newKeyHealth(s)); err != nil {
+		return nil, err
+	}
+	s.connections = newConnectionHealth()
+	if err := node.RegisterMetrics(s.connections); err != nil {
 		return nil, err
 	}
 	if err := declare(node, cfg, dev, s.app); err != nil {

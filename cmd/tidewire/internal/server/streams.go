@@ -78,25 +78,25 @@ func OpenStreams(cfg config.Config, log *slog.Logger) (*Streams, error) {
 // OpenShared opens what the nodes of a cluster share. The logs of objects, and the orders to all
 // nodes, always survive a crash of PostgreSQL. Redis and NATS keep all in one place.
 func OpenShared(cfg config.Config, log *slog.Logger) (*Streams, error) {
-	s := &Streams{Cluster: &tidewire.Cluster{Address: cfg.ClusterAddress()}}
+	s := &Streams{Cluster: &tidewire.Cluster{Address: cfg.ClusterAddress(), Slots: cfg.Cluster.Slots}}
 	if s.Cluster.Address == "" {
 		log.Warn("other nodes cannot reach this one to forward object requests; set cluster.address")
 	}
-	open := func(prefix string, durable bool) (config.Engine, error) {
-		store, err := config.Sharing{URL: cfg.ClusterURL(), Prefix: prefix, Durable: durable}.Open(log)
+	open := func(prefix string, durable bool, beside *pglog.Store) (config.Engine, error) {
+		store, err := config.Sharing{URL: cfg.ClusterURL(), Prefix: prefix, Durable: durable, Connections: cfg.Connections().Engine, Beside: beside}.Open(log)
 		if err != nil {
 			return nil, config.Errorf("cluster: %v", err)
 		}
 		s.Shared = append(s.Shared, store)
 		return store, nil
 	}
-	fast, err := open(cfg.Cluster.Prefix, cfg.Cluster.Durable)
+	fast, err := open(cfg.Cluster.Prefix, cfg.Cluster.Durable, nil)
 	if err != nil {
 		return nil, err
 	}
 	s.objects, s.Cluster.Store = fast, fast
 	if pg, ok := fast.(*pglog.Store); ok {
-		durable, err := open(cfg.Cluster.Prefix+config.DurableSchema, true)
+		durable, err := open(cfg.Cluster.Prefix+config.DurableSchema, true, pg)
 		if err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
