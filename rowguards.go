@@ -94,7 +94,7 @@ var rowGuardMetrics = []metric[rowguard.Stats]{
 		func(s rowguard.Stats) float64 { return float64(s.Rounds) },
 	},
 	{
-		"tidewire_row_guard_failures_total", "Decisions of row guards that failed because the database was unavailable.",
+		"tidewire_row_guard_failures_total", "Decisions of row guards that failed, because the database was unavailable or a rule no longer fits it.",
 		func(s rowguard.Stats) float64 { return float64(s.Failures) },
 	},
 	{

@@ -91,13 +91,16 @@ func (h *Hub) queueAll(ch *channel, m *Message, st *fanStats) error {
 			return true
 		}
 		deliver, replay := true, false
-		if s.pos != nil && m.Offset != 0 {
+		if f.policy == CatchUp && s.pos == nil {
+			f = enc.yielding(f)
+		}
+		if v := c.valveLocked(ch); v != nil {
+			deliver = false
+			replay = v.holdLocked(s, f, st)
+		} else if s.pos != nil && m.Offset != 0 {
 			deliver, replay = c.admitLocked(s, f, st)
 		}
 		if deliver {
-			if f.policy == CatchUp && s.pos == nil {
-				f = enc.yielding(f)
-			}
 			c.deliverLocked(s, f, st)
 		}
 		delay := m.FlushInterval > 0 && c.mayDelayLocked()

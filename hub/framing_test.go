@@ -65,7 +65,7 @@ type peer struct {
 func (p *peer) Message(_ *Conn, _ bool, data []byte) { p.got = append(p.got, string(data)) }
 func (p *peer) Closed(_ *Conn, r Reason)             { p.closed <- r }
 
-func attach(t *testing.T, h *Hub, form Form) *peer {
+func attachPipe(t *testing.T, h *Hub, form Form) *peer {
 	t.Helper()
 	there, here := net.Pipe()
 	c, err := h.Attach(t.Context(), form, func() (net.Conn, []byte, error) { return here, nil, nil })
@@ -148,7 +148,7 @@ func inBoth(t *testing.T, opts Options, test func(t *testing.T, h *Hub, both []*
 	opts.Skipped = tellSkipped
 	sim(t, opts, func(t *testing.T, h *Hub) {
 		h.serveNow()
-		both := []*peer{attach(t, h, inWebSocket), attach(t, h, inLines)}
+		both := []*peer{attachPipe(t, h, inWebSocket), attachPipe(t, h, inLines)}
 		for _, p := range both {
 			if err := p.server.JoinLog("c", Everyone, []byte("joined"), LogOptions{}); err != nil {
 				t.Fatal(err)
@@ -340,7 +340,7 @@ func TestAttachTakesAPlaceFirst(t *testing.T) {
 		if _, err := h.Attach(t.Context(), inLines, func() (net.Conn, []byte, error) { return nil, nil, io.EOF }); !errors.Is(err, io.EOF) {
 			t.Errorf("Attach = %v, want the error of take", err)
 		}
-		_ = attach(t, h, inLines).conn.Close() // the place is free again
+		_ = attachPipe(t, h, inLines).conn.Close() // the place is free again
 	})
 }
 
@@ -362,7 +362,7 @@ func TestConnectionThatOnlyWrites(t *testing.T) {
 	opts := Options{PongTimeout: 10 * time.Second, Framings: map[Form]Framing{writingOnly: {Message: Lines.Message}}}
 	sim(t, opts, func(t *testing.T, h *Hub) {
 		h.serveNow()
-		p := attach(t, h, writingOnly)
+		p := attachPipe(t, h, writingOnly)
 		p.send("nobody reads this")
 		time.Sleep(time.Minute)
 		_, _ = h.Broadcast(Message{Encode: text("still here")})

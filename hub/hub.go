@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 )
 
@@ -126,6 +127,9 @@ var (
 
 // Hub has connections and channels. Its methods may be called from any goroutine.
 type Hub struct {
+	//lint:ignore U1000 attach.Of reaches it.
+	valvePoint
+
 	opts     Options
 	framings [MaxForms]framing
 	started  time.Time
@@ -152,6 +156,7 @@ type Hub struct {
 // New makes a hub. It starts nothing: see [Hub.Run].
 func New(opts Options) *Hub {
 	h := &Hub{opts: opts.withDefaults(), started: time.Now(), none: make(chan struct{}), ready: make(chan struct{})}
+	*attach.Of(h) = (*Conn).closeValve
 	h.framings = newFramings(opts.Framings)
 	h.pool.max = h.opts.MaxTasks
 	h.pool.idle = sync.NewCond(&h.pool.mu)

@@ -301,6 +301,7 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 	if next != w {
 		w.disown()
 		res.audit = false
+		res.undecided = true
 	}
 	return next, all
 }

@@ -62,7 +62,17 @@ func (en *Entry) debouncedLocked() int64 {
 }
 
 // debounceEndLocked returns when [Options.Debounce] has passed since the last read began.
-func (en *Entry) debounceEndLocked() int64 { return en.read.began + int64(en.e.opts.Debounce) }
+//
+// Without a feed, row checks are read again and again. Their time is rounded down to a multiple of
+// Debounce, so that checks which were read apart become due together and share a statement.
+func (en *Entry) debounceEndLocked() int64 {
+	debounce := int64(en.e.opts.Debounce)
+	end := en.read.began + debounce
+	if debounce > 0 && en.e.outage.active.Load() && en.ident.t.isRowCheck() {
+		return end - end%debounce
+	}
+	return end
+}
 
 // hurry is hurryLocked for a caller that does not hold the entry's mu.
 func (en *Entry) hurry() {

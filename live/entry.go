@@ -101,6 +101,8 @@ type result struct {
 	queued   int   // the jobs that have waited for it
 	bound    *query.Bound
 	revoke   *access // the inner rows when it joined the feed, if it came late
+	// undecided means that its window lacks rows which the next read may bring back.
+	undecided bool
 }
 
 // ID identifies the entry on the wire (qid). It is the hash of name and input in 16 hex digits,
@@ -288,6 +290,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	old := en.replaceWindowLocked(next)
 	newEpoch := res.newEpoch && (old == nil || !old.showsSame(next))
 	en.holders.setReading(en, false)
+	verdictChanged := en.setUndecidedLocked(res.undecided)
 	var f Frame
 	var ok bool
 	if old == nil || newEpoch {
@@ -312,7 +315,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		en.forward(Frame{}, nil)
 	case old != nil && newEpoch:
 		en.publish(en.Snapshot(), nil)
-	case ok:
+	case ok || verdictChanged:
 		en.publish(f, nil)
 	}
 	en.mu.Lock()

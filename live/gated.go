@@ -239,6 +239,7 @@ func (kind gated) install(en *Entry, res *result) {
 	v.shows = next
 	// The shared entry may have changed meanwhile, and has audits of its own.
 	res.audit = res.audit && en.win == res.plan.sharing.closed
+	res.undecided = next.undecided
 	en.replace(next.win, res, 0)
 }
 
@@ -282,6 +283,7 @@ func (en *Entry) follow(next *sharedVersion, f Frame, g *group) {
 	v.shows = next
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next.win)
+	verdictChanged := en.setUndecidedLocked(next.undecided)
 	changed := true
 	if f.Payload != nil && !f.Snapshot && previous != nil && previous.entry == next.entry && previous.version+1 == next.version {
 		f = en.relayLocked(next.entry, f)
@@ -290,7 +292,7 @@ func (en *Entry) follow(next *sharedVersion, f Frame, g *group) {
 		f, changed = en.patchLocked(old.succeed(next.win))
 	}
 	en.logMu.Unlock()
-	if changed {
+	if changed || verdictChanged {
 		en.publish(f, g)
 	}
 }

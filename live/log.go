@@ -25,6 +25,9 @@ type history struct {
 	// The checksums from which a delta can lead here, once one was asked for that is not among
 	// them. So false ones cost nothing more.
 	sums map[uint64]struct{}
+	// undecided means that the window of a row check has lost its row ahead of a read, which may
+	// bring it back.
+	undecided bool
 
 	largeBytes atomic.Int64 // its share of the engine's large entries; changed under logMu
 

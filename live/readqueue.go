@@ -182,14 +182,20 @@ func (r *reads) hold(by int) {
 	r.rouse()
 }
 
-// backlog returns the number of entries that are due and wait for a reader.
-func (r *reads) backlog() int {
+// backlog returns the number of entries that are due and wait for a reader. It leaves out row
+// checks: without a feed some nearly always wait, and they must not stop the rereads of queries.
+func (r *reads) backlog() (waiting int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.later) > 0 && r.later[0].at <= r.e.now() {
-		return r.ready + 1 // at least: only readers move entries that are due
+	for _, l := range r.order {
+		if !l.t.isRowCheck() {
+			waiting += l.len()
+		}
 	}
-	return r.ready
+	if len(r.later) > 0 && r.later[0].at <= r.e.now() && !r.later[0].en.ident.t.isRowCheck() {
+		return waiting + 1 // at least: only readers move entries that are due
+	}
+	return waiting
 }
 
 // take returns the next group, which the caller passes to [reads.release] after reading it. If no

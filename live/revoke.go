@@ -120,7 +120,11 @@ func (en *Entry) publishRevoked(next *window) {
 		v.shows = nil
 	}
 	en.logMu.Lock()
-	f, ok := en.patchLocked(en.replaceWindowLocked(next).succeed(next))
+	old := en.replaceWindowLocked(next)
+	if old.shown() > next.shown() {
+		en.setUndecidedLocked(true)
+	}
+	f, ok := en.patchLocked(old.succeed(next))
 	en.logMu.Unlock()
 	if ok {
 		en.publish(f, nil)

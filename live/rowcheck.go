@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
@@ -30,6 +32,11 @@ type rowChecks struct {
 	*Engine
 	pool    pool
 	changed func(rowcheck.Check)
+
+	// byReads means that the last call of Advance did without the feed, so each mark needs a read.
+	byReads atomic.Bool
+	// answered is when the database was last found to answer. Advance owns it.
+	answered time.Time
 
 	byRule map[rowcheck.Rule]*template // guarded by the engine's mu
 }
@@ -227,30 +234,16 @@ func (c *rowCheck) TokenClaims() []string { return (*tokenReader)(c).TokenClaims
 
 func (c *rowCheck) Ended() bool { return c.dead.Load() }
 
-func (c *rowCheck) Found(key rowcheck.Key) bool {
+func (c *rowCheck) Verdict(key rowcheck.Key) rowcheck.Verdict {
 	c.logMu.Lock()
 	defer c.logMu.Unlock()
-	w := c.win
-	return w != nil && w.shown() > 0 && spellsKey(w.q.Table, w.slots[0].img.row, key)
-}
-
-func (c *rowCheck) Await(ctx context.Context) error {
-	en := (*Entry)(c)
-	if shared := en.sharedEntry(); (shared == nil || shared.isSettled()) && en.isSettled() {
-		return nil
+	switch w := c.win; {
+	case w != nil && w.shown() > 0 && spellsKey(w.q.Table, w.slots[0].img.row, key):
+		return rowcheck.Visible
+	case c.undecided:
+		return rowcheck.Undecided
 	}
-	_, _, err := en.Mark().Wait(ctx)
-	return err
-}
-
-// isSettled reports whether a mark would pass at once. A barrier asks each subscriber's check up to
-// a hundred times a second, and this saves it the marks.
-func (en *Entry) isSettled() bool {
-	en.mu.Lock()
-	defer en.mu.Unlock()
-	detached := en.inner != nil && en.inner.detached
-	working := en.scheduled || len(en.jobs) > 0
-	return !detached && !working && en.owed <= en.shown && !en.dead.Load()
+	return rowcheck.Hidden
 }
 
 func (c *rowCheck) Explain(ctx context.Context, key rowcheck.Key) (json.RawMessage, error) {

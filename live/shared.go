@@ -105,6 +105,8 @@ type sharedVersion struct {
 	entry   *Entry
 	version uint64
 	win     *window // has the shown rows alone
+	// undecided is that of the entry's [history].
+	undecided bool
 }
 
 func (a *audience) list() []*Entry {
@@ -181,7 +183,7 @@ func (en *Entry) forward(f Frame, g *group) {
 		q: en.audience.whole, borrowed: true, limit: w.limit, slots: slices.Clone(w.slots[:w.shown()]),
 		complete: w.limit == 0 || len(w.slots) < w.limit, sum: w.sum,
 	}
-	next := &sharedVersion{entry: en, version: en.version, win: shown}
+	next := &sharedVersion{entry: en, version: en.version, win: shown, undecided: en.undecided}
 	en.audience.latest.Store(next)
 	for _, viewer := range en.audience.list() {
 		viewer.follow(next, f, g)

@@ -223,7 +223,7 @@ func TestMessagesBeyondTheQueueAreReportedOrReplayed(t *testing.T) {
 	}
 }
 
-func TestWithoutTheFeedRowGuardsFailClosed(t *testing.T) {
+func TestWithoutTheDatabaseRowGuardsFailClosed(t *testing.T) {
 	t.Parallel()
 	db := openSQLite(t)
 	n := start(t, db, tidewire.Options{ReauthorizeInterval: 2 * time.Second})
@@ -232,7 +232,7 @@ func TestWithoutTheFeedRowGuardsFailClosed(t *testing.T) {
 	ann.subscribe("plain.7", "")
 	bob.ask("project.8", withStandby)
 	bob.want("refused", forbidden)
-	resume := n.feed.stall()
+	resume, resumeReads := n.feed.stall(), n.feed.stallReads()
 	defer resume()
 	db.exec(removeBob)
 	for _, c := range []*client{ann, bob} {
@@ -245,6 +245,7 @@ func TestWithoutTheFeedRowGuardsFailClosed(t *testing.T) {
 	n.publish("plain.7", "unaffected")
 	ann.wantData(`"unaffected"`)
 	resume()
+	resumeReads()
 	testenv.Eventually(t, patience, "a subscription", func() bool {
 		ann.ask("project.7", "")
 		return must(ann.read()).Type == "subscribed"

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -84,8 +85,9 @@ func (db *database) exec(sql string) {
 	check(db.t, db.write(sql))
 }
 
-func openPostgres(t testing.TB) *database {
-	url := testenv.Postgres(t)
+func openPostgres(t testing.TB) *database { return openPostgresAt(t, testenv.Postgres(t)) }
+
+func openPostgresAt(t testing.TB, url string) *database {
 	pool := must(pgxpool.New(t.Context(), url))
 	t.Cleanup(pool.Close)
 	db := &database{t: t}
@@ -148,10 +150,29 @@ func onBoth(t *testing.T, test func(*testing.T, *database)) {
 	t.Run("sqlite", func(t *testing.T) { t.Parallel(); test(t, openSQLite(t)) })
 }
 
-// stallable is a database whose change feed can be stopped while everything else works.
+// stallable is a database whose change feed or reads can be stopped while everything else works.
 type stallable struct {
 	feed.Database
-	flowing sync.RWMutex // locked during a stall
+	flowing sync.RWMutex                  // locked during a stall
+	reads   atomic.Pointer[chan struct{}] // closed when reads may go on
+}
+
+func (s *stallable) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	if resumed := s.reads.Load(); resumed != nil {
+		select {
+		case <-*resumed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return s.Database.Read(ctx, f)
+}
+
+// stallReads makes reads wait until resume is called, as a lock on a table does.
+func (s *stallable) stallReads() (resume func()) {
+	resumed := make(chan struct{})
+	s.reads.Store(&resumed)
+	return sync.OnceFunc(func() { close(resumed) })
 }
 
 func (s *stallable) Unwrap() feed.Database { return s.Database }

@@ -1,12 +1,14 @@
 package rowguards_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 )
@@ -89,59 +91,94 @@ func randomChange(r *rand.Rand) (sql string, adds bool) {
 
 func TestExactlyTheMembersGetEachMessage(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
-		r := testenv.Rand(t)
-		nodes := startCluster(t, db, 3)
-		var followers []*follower
-		for user := range oracleUsers {
-			for project := 1; project <= oracleProjects; project++ {
-				for _, kind := range []string{"project", "log"} {
-					f := &follower{user: fmt.Sprint("u", user), channel: fmt.Sprint(kind, ".", project), project: project}
-					followers = append(followers, f)
-					go f.run(nodes[r.IntN(len(nodes))].connect(f.user))
-				}
-			}
-		}
-		var members []string
-		isMember := func(f *follower) bool { return slices.Contains(members, fmt.Sprint(f.project, " ", f.user)) }
-		settle := func() {
-			for _, f := range followers {
-				testenv.Eventually(t, patience, f.user+" on "+f.channel, func() bool { return f.settled(isMember(f)) })
-			}
-		}
-		removals := 0
-		for step := 1; step <= testenv.Size(40, 2000); step++ {
-			sql, adds := randomChange(r)
-			before := len(members)
-			db.exec(sql)
-			publish := func() {
-				for _, f := range followers[:2*oracleProjects] {
-					nodes[r.IntN(len(nodes))].publish(f.channel, step)
-				}
-			}
-			if !adds {
-				publish()
-			}
-			members = db.read(`SELECT project_id || ' ' || user_id FROM members
-				UNION SELECT t.project_id || ' ' || m.user_id FROM teams t JOIN teammates m ON m.team_id = t.id WHERE t.project_id IS NOT NULL`)
-			removals += max(0, before-len(members))
-			if adds {
-				settle()
-				publish()
-			}
-			for _, f := range followers {
-				if isMember(f) {
-					f.want = append(f.want, step)
-				}
-			}
-			settle()
-		}
-		t.Logf("%d removals", removals)
-		for _, f := range followers {
-			f.mu.Lock()
-			if !slices.Equal(f.got, f.want) {
-				t.Errorf("%s on %s got the steps\n%v, but was a member at\n%v", f.user, f.channel, f.got, f.want)
-			}
-			f.mu.Unlock()
-		}
+		runOracle(t, db, startCluster(t, db, 3), testenv.Size(40, 2000))
 	})
+}
+
+// The feeds stall for long enough that reads take their place, and then deliver what is old.
+func TestExactlyTheMembersGetEachMessageWhileFeedsComeAndGo(t *testing.T) {
+	steps := testenv.Size(0, 150)
+	if steps == 0 {
+		t.Skip("takes minutes; set TIDEWIRE_TEST_LONG")
+	}
+	onBoth(t, func(t *testing.T, db *database) {
+		nodes := startCluster(t, db, 2)
+		ctx, cancel := context.WithCancel(t.Context())
+		var stalls sync.WaitGroup
+		defer stalls.Wait()
+		defer cancel()
+		pause := func(d time.Duration) {
+			select {
+			case <-time.After(d):
+			case <-ctx.Done():
+			}
+		}
+		for i, n := range nodes {
+			stalls.Go(func() {
+				for ctx.Err() == nil {
+					resume := n.feed.stall()
+					pause(time.Duration(12+5*i) * time.Second)
+					resume()
+					pause(time.Second)
+				}
+			})
+		}
+		runOracle(t, db, nodes, steps)
+	})
+}
+
+func runOracle(t *testing.T, db *database, nodes []*node, steps int) {
+	r := testenv.Rand(t)
+	var followers []*follower
+	for user := range oracleUsers {
+		for project := 1; project <= oracleProjects; project++ {
+			for _, kind := range []string{"project", "log"} {
+				f := &follower{user: fmt.Sprint("u", user), channel: fmt.Sprint(kind, ".", project), project: project}
+				followers = append(followers, f)
+				go f.run(nodes[r.IntN(len(nodes))].connect(f.user))
+			}
+		}
+	}
+	var members []string
+	isMember := func(f *follower) bool { return slices.Contains(members, fmt.Sprint(f.project, " ", f.user)) }
+	settle := func() {
+		for _, f := range followers {
+			testenv.Eventually(t, patience, f.user+" on "+f.channel, func() bool { return f.settled(isMember(f)) })
+		}
+	}
+	removals := 0
+	for step := 1; step <= steps; step++ {
+		sql, adds := randomChange(r)
+		before := len(members)
+		db.exec(sql)
+		publish := func() {
+			for _, f := range followers[:2*oracleProjects] {
+				nodes[r.IntN(len(nodes))].publish(f.channel, step)
+			}
+		}
+		if !adds {
+			publish()
+		}
+		members = db.read(`SELECT project_id || ' ' || user_id FROM members
+			UNION SELECT t.project_id || ' ' || m.user_id FROM teams t JOIN teammates m ON m.team_id = t.id WHERE t.project_id IS NOT NULL`)
+		removals += max(0, before-len(members))
+		if adds {
+			settle()
+			publish()
+		}
+		for _, f := range followers {
+			if isMember(f) {
+				f.want = append(f.want, step)
+			}
+		}
+		settle()
+	}
+	t.Logf("%d removals", removals)
+	for _, f := range followers {
+		f.mu.Lock()
+		if !slices.Equal(f.got, f.want) {
+			t.Errorf("%s on %s got the steps\n%v, but was a member at\n%v", f.user, f.channel, f.got, f.want)
+		}
+		f.mu.Unlock()
+	}
 }

@@ -9,12 +9,13 @@ import (
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
 
 // On a channel with a row guard, a backend's message is held until every subscriber on this node
-// has been confirmed by the barrier of package rowguard. Later messages wait behind it, which keeps
-// the order. A queue holds at most Config.QueueBytes. It drops what does not fit, and then has the
-// subscribers told that they missed it.
+// has been confirmed by the barrier of package rowguard, or is held back (see held_back.go). Later
+// messages wait behind it, which keeps the order. A queue holds at most Config.QueueBytes. It drops
+// what does not fit, and then has the subscribers told that they missed it.
 
 // delivery is one step on the way from a channel to its subscribers.
 type delivery struct {
@@ -65,8 +66,19 @@ func (hs *heldQueues) init(cs *Channels) {
 
 // close discards what is held. No subscriber is left then.
 func (hs *heldQueues) close() {
+	hs.mu.Lock()
 	hs.stop()
+	hs.mu.Unlock()
 	hs.draining.Wait()
+}
+
+// spawn runs a function in the background, unless the queues are closed.
+func (hs *heldQueues) spawn(f func()) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	if hs.ctx.Err() == nil {
+		hs.draining.Go(f)
+	}
 }
 
 // of returns the queue of a channel, or nil if its messages are delivered at once.
@@ -208,14 +220,29 @@ func (q *heldQueue) take(passed barrier.Ticket) (ready []delivery, passes []*pas
 	return ready, passes
 }
 
-// confirm takes the subscribers out of the channel whose access is gone or cannot be confirmed.
+// confirm takes the subscribers out of the channel whose access is gone, and holds back those that
+// are still undecided after a short wait.
 func (q *heldQueue) confirm(passes []*pass) {
-	ctx, cancel := q.all.channels.rowGuards().Deadline(q.all.ctx)
-	defer cancel()
-	for _, p := range passes {
-		if err := p.read.Confirm(ctx); err != nil {
-			p.revoke(err)
+	guards := q.all.channels.rowGuards()
+	pending := map[*pass]rowguard.Question{}
+	// All are asked before any is awaited, so that their reads share statements.
+	guards.Gather(func() {
+		for _, p := range passes {
+			if p.isHeldBack() {
+				continue
+			}
+			question := p.read.Ask()
+			if answer := question.Peek(); rowguard.Undecided(answer) {
+				pending[p] = question
+			} else {
+				p.apply(answer)
+			}
 		}
+	})
+	ctx, cancel := guards.Grace(q.all.ctx)
+	defer cancel()
+	for p, question := range pending {
+		p.apply(question.Wait(ctx))
 	}
 }
 

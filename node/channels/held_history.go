@@ -54,7 +54,8 @@ func (s *subscription) clearPage(ctx context.Context, page stream.Page, end bool
 	s.log.mu.Lock()
 	cleared := s.log.cleared
 	s.log.mu.Unlock()
-	if cleared.Epoch != page.Head.Epoch || entries[0].Offset > cleared.Offset {
+	// A pass is held back before the entries that it was not confirmed for count as cleared.
+	if cleared.Epoch != page.Head.Epoch || entries[0].Offset > cleared.Offset || !s.pass.isFlowing() {
 		return entries, end, s.pass.confirm(ctx)
 	}
 	if n := slices.IndexFunc(entries, func(e stream.Entry) bool { return e.Offset > cleared.Offset }); n >= 0 {

@@ -112,7 +112,8 @@ type follower struct {
 
 	mu sync.Mutex // guards at, cleared, latest and previous
 	at stream.Position
-	// The entries up to here have passed the barrier of a row guard, for all subscribers.
+	// The entries up to here have passed the barrier of a row guard, for all subscribers that are
+	// not held back.
 	cleared stream.Position
 	// When the newest known entry was appended, and the same as of the last change of epoch.
 	latest, previous time.Time

@@ -255,7 +255,8 @@ func (s *subscription) sendSnapshotLocked() {
 	if s.owed {
 		return
 	}
-	if s.snapAt != 0 && s.channels.rooms.now()-s.snapAt < int64(snapshotInterval) {
+	tooSoon := s.snapAt != 0 && s.channels.rooms.now()-s.snapAt < int64(snapshotInterval)
+	if tooSoon || !s.pass.isFlowing() {
 		s.channels.rooms.oweSnapshot(s)
 		return
 	}

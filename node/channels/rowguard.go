@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/node/access"
@@ -45,6 +46,7 @@ type pass struct {
 	sub          *subscription
 	read         *rowguard.Hold
 	wantsStandby bool
+	hasBarrier   bool
 
 	// Owned by the lane.
 	write *rowguard.Hold // nil before the first publication
@@ -54,6 +56,8 @@ type pass struct {
 	state     passState
 	why       error // of the cut
 	reviewing bool  // a task in the lane will look at the state
+	flow      flowState
+	valve     barrier.Valve // nil while it is flowing
 }
 
 func rowRequest(cl source.Client, o *declared, channel string, action access.Action) rowguard.Request {
@@ -71,22 +75,26 @@ func (s *subscription) askRowGuard(c wire.Command, o *declared) error {
 	if hold == nil {
 		return err
 	}
-	p := &pass{sub: s, read: hold, wantsStandby: c.Standby}
+	p := &pass{sub: s, read: hold, wantsStandby: c.Standby, hasBarrier: o.row.HasBarrier()}
 	s.pass = p
 	s.declared = o
-	hold.Watch(p)
 	// The pass enters the queue before its own barrier. So every message of a backend is either
 	// older than that barrier, or waits for this pass too.
-	if o.row.HasBarrier() {
+	if p.hasBarrier {
 		p.queue = cs.held.enter(s.name, p)
 	}
-	if err := hold.Sync(ctx); err != nil && !access.Denied(err) {
-		return err
+	hold.Watch(p)
+	confirmed := hold.Sync(ctx)
+	if confirmed != nil && !access.Denied(confirmed) {
+		return confirmed
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := hold.Answer(); err != nil {
-		return err
+	answer := hold.Answer()
+	if rowguard.Undecided(answer) && confirmed == nil {
+		p.holdBackLocked()
+	} else if answer != nil {
+		return answer
 	}
 	p.state = admitted
 	return nil
@@ -112,6 +120,8 @@ func (p *pass) AccessChanged() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch answer := p.read.Answer(); {
+	case rowguard.Undecided(answer):
+		p.holdBackLocked()
 	case p.state == admitted && answer != nil:
 		p.cutLocked(answer)
 	case p.state == standby && !access.Denied(answer):
@@ -119,15 +129,7 @@ func (p *pass) AccessChanged() {
 	}
 }
 
-// revoke stops the delivery before it returns.
-func (p *pass) revoke(why error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.state == admitted {
-		p.cutLocked(why)
-	}
-}
-
+// cutLocked stops the delivery before it returns.
 func (p *pass) cutLocked(why error) {
 	p.state = cut
 	p.why = why
@@ -151,7 +153,7 @@ func (p *pass) review() {
 	switch answer := p.read.Answer(); {
 	case state == cut:
 		s.client.End(s, s.rejected(why))
-	case state != standby || access.Denied(answer):
+	case state != standby || access.Denied(answer) || rowguard.Undecided(answer):
 	case answer != nil:
 		s.client.End(s, answer)
 	default:
@@ -216,6 +218,7 @@ func (p *pass) leave(next passState) {
 		p.queue.leave(p)
 		p.queue = nil
 	}
+	p.dropValve()
 }
 
 func (p *pass) dropWrite() {

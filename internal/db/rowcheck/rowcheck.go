@@ -50,8 +50,16 @@ type Engine interface {
 	// Acquire returns the check of a row for the attributes of an actor. Callers get the same check
 	// if the rule cannot tell their actors apart. It counts toward the share of the client.
 	Acquire(ctx context.Context, client string, rule Rule, key Key, actor json.RawMessage) (Check, error)
-	// CatchUp returns when everything that was committed before the call has reached the checks.
-	CatchUp(ctx context.Context) error
+	// Advance returns nil when each later [Check.Mark] stands behind everything that was committed
+	// before the call. With a feed, it waits until those commits have reached the checks. Without
+	// one, it only makes sure that the database answers, and marks wait for a read instead. Calls
+	// must not overlap.
+	Advance(ctx context.Context) error
+	// WithoutFeed reports whether the feed is down or behind, so that only reads find changes.
+	WithoutFeed() bool
+	// Gather calls a function that sets many marks, and lets their reads share statements. The
+	// function must not block.
+	Gather(mark func())
 	// Count returns the number of checks, including the released ones that are still cached.
 	Count() int
 	// Tap passes each later transaction and reset to a sink, after it has reached the checks. The
@@ -61,14 +69,33 @@ type Engine interface {
 	KeyValues(ctx context.Context, entity string, key Key) ([]row.Value, error)
 }
 
+// Verdict says whether an actor sees a row.
+type Verdict uint8
+
+const (
+	// Hidden means that the row is missing, or that the actor may not see it.
+	Hidden Verdict = iota
+	// Visible means that the actor sees the row.
+	Visible
+	// Undecided means that the actor has lost what gave access, and that only a read, which is
+	// late, can tell whether something else gives it now.
+	Undecided
+)
+
+// Mark is a place behind everything that had reached a check at one moment.
+type Mark interface {
+	// Wait returns nil when the verdict reflects all that is ahead of the mark, even if ctx has
+	// ended. Otherwise ctx or the check has ended.
+	Wait(ctx context.Context) error
+}
+
 // Check is the answer for one row and one actor. Checks can be compared with ==.
 type Check interface {
-	// Found reports whether the actor sees the row, and the row spells its key like this. It reads
-	// only memory.
-	Found(key Key) bool
-	// Await returns nil when Found reflects all that has reached the check. Otherwise ctx or the
-	// check has ended.
-	Await(ctx context.Context) error
+	// Verdict reads only memory. A row that spells its key otherwise is hidden.
+	Verdict(key Key) Verdict
+	// Mark starts the read that the check needs, if any, and does not block. It returns nil if
+	// there is nothing to wait for.
+	Mark() Mark
 	// Ended reports whether the check no longer follows the database.
 	Ended() bool
 	// TokenClaims returns the claims of the token itself, such as jti, on which the answer depends.

@@ -11,6 +11,9 @@ import (
 // diagnoseTime bounds the question to the database about a feed that is down.
 const diagnoseTime = time.Second
 
+// meanwhile says what a missing feed means while the database answers.
+const meanwhile = "Row guards decide by reads and documents are polled, so both work, with more delay and more load on the database"
+
 // feedFindings names the cause while this node's live queries are stale.
 func (a *API) feedFindings(ctx context.Context) []Finding {
 	if a.Queries == nil || !a.Queries.Stats().Outage {
@@ -28,10 +31,10 @@ func (a *API) feedFindings(ctx context.Context) []Finding {
 	}
 	var found []Finding
 	for _, o := range obstacles {
-		found = append(found, finding("FEED_BLOCKED", o.Cause, "To unblock it, "+o.Fix+"."))
+		found = append(found, finding("FEED_BLOCKED", o.Cause+". "+meanwhile, "To unblock it, "+o.Fix+"."))
 	}
 	if len(found) == 0 {
-		found = append(found, finding("FEED_DOWN", "its change feed is down or behind", "Run tidewire doctor. The server log says why the feed has stopped."))
+		found = append(found, finding("FEED_DOWN", "its change feed is down or behind. "+meanwhile, "Run tidewire doctor. The server log says why the feed has stopped."))
 	}
 	return found
 }

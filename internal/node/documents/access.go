@@ -395,7 +395,12 @@ func (m *member) refreshGrant(ctx context.Context) (replaced bool) {
 	return false
 }
 
-func (m *member) mayWrite() bool { return m.guardWrites.Load() && m.write.answer() == nil }
+// mayWrite reports whether an edit may be queued. That of an undecided member waits there for the
+// answer.
+func (m *member) mayWrite() bool {
+	answer := m.write.answer()
+	return m.guardWrites.Load() && (answer == nil || rowguard.Undecided(answer))
+}
 
 // review tells the client what the guards' present answers mean for it.
 func (m *member) review() {
@@ -405,8 +410,11 @@ func (m *member) review() {
 		return
 	}
 	err := m.read.answer()
-	if failed := m.write.answer(); err == nil && !access.Denied(failed) {
-		err = failed
+	if rowguard.Undecided(err) {
+		err = nil // The member stays, and its data is held back.
+	}
+	if answer := m.write.answer(); err == nil && isFailure(answer) {
+		err = answer
 	}
 	if err != nil {
 		m.revoke(err)

@@ -80,12 +80,14 @@ func (s *Service) commitGroup(members []*member) {
 	if err == nil {
 		err = guards.Wait(ctx, ticket)
 	}
-	byTable := map[target][]*batch{}
-	for _, b := range batches {
-		if err != nil {
+	if err != nil {
+		for _, b := range batches {
 			b.settle(err)
-			continue
 		}
+		return
+	}
+	byTable := map[target][]*batch{}
+	for _, b := range s.confirmWriters(batches) {
 		// An empty batch is settled with the others, so that acknowledgements keep their order.
 		if err := b.prepare(ctx); err != nil {
 			b.settle(err)
@@ -100,7 +102,7 @@ func (s *Service) commitGroup(members []*member) {
 	inserts.Wait()
 }
 
-// prepare asks the row guard, whose barrier has passed, and encodes the batch unless it is empty.
+// prepare applies the guards' answers, and encodes the batch unless it is empty.
 func (b *batch) prepare(ctx context.Context) error {
 	m := b.member
 	var err error
@@ -111,8 +113,8 @@ func (b *batch) prepare(ctx context.Context) error {
 	if m.socket.expelled.Load() || !m.guardWrites.Load() {
 		return errReadOnly
 	}
-	if err := m.write.confirm(ctx); err != nil {
-		return err
+	if b.answer != nil {
+		return b.answer
 	}
 	b.data = b.update.Encode()
 	if len(b.data) <= longestEcho {

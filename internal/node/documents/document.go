@@ -217,18 +217,17 @@ func (d *document) chargeLocked() {
 }
 
 // broadcast sends data that the feed has delivered, or that the row guards' barrier has passed.
-func (d *document) broadcast(audience []*member, message []byte) {
+func (d *document) broadcast(audience []*member, messages ...[]byte) {
 	s := d.service
 	ctx, cancel := s.Rows.Guards.Deadline(s.ctx)
 	defer cancel()
-	ordered := s.awaitOrders(ctx)
-	for _, m := range audience {
-		if ordered != nil {
+	if s.awaitOrders(ctx) != nil {
+		for _, m := range audience {
 			m.socket.close(closeTryAgain, "the cluster engine is unavailable")
-		} else if m.confirm(ctx) == nil {
-			m.deliver(message)
 		}
+		return
 	}
+	s.sendConfirmed(audience, messages)
 }
 
 // awaitOrders returns when the node has applied the revocations that other nodes were asked for.

@@ -6,10 +6,10 @@
 // # Durability
 //
 // An edit takes this path: the socket's inbox, the member's batch, a group commit, the
-// acknowledgement. It reaches the copy, and so the other members, only through the change feed.
-// Nobody therefore sees an edit that is not committed. Updates are idempotent and commute, so no
-// node owns a document, and after any failure the socket is closed and its provider sends again
-// what the table lacks.
+// acknowledgement. It reaches the copy, and so the other members, only through the change feed, or
+// through a poll of the table while there is no feed. Nobody therefore sees an edit that is not
+// committed. Updates are idempotent and commute, so no node owns a document, and after any failure
+// the socket is closed and its provider sends again what the table lacks.
 //
 // # Access
 //
@@ -284,6 +284,7 @@ func (s *Service) Run(ctx context.Context) error {
 	conflicts := s.logConflicts(nil)
 	s.spawn(s.runCommits)
 	s.spawn(s.runTouches)
+	s.spawn(s.runPolls)
 	s.spawn(func() { s.runSweeps(conflicts) })
 	defer context.AfterFunc(ctx, s.stop)() // the hub waits for tasks, which may wait for the database
 	return s.hub.Run(ctx)

@@ -8,7 +8,8 @@ import (
 )
 
 // holds are the row guards of all aliases of a document, for one action. Their answer is yes only
-// if that of each is. A failure, which is final, takes precedence over a no.
+// if that of each is. A failure, which is final, takes precedence over a no, and a no over an
+// undecided answer.
 type holds []*rowguard.Hold
 
 // openHolds returns the holds that it has opened also after an error, for the caller to release.
@@ -28,17 +29,38 @@ func (s *Service) openHolds(ctx context.Context, aliases []alias, r rowguard.Req
 }
 
 // decide joins the answers that ask gets from the holds.
-func (hs holds) decide(ask func(*rowguard.Hold) error) (denial error) {
-	for _, h := range hs {
-		err := ask(h)
-		if err != nil && !access.Denied(err) {
-			return err
-		}
-		if denial == nil {
-			denial = err
+func (hs holds) decide(ask func(*rowguard.Hold) error) error { return joinAnswers(hs, ask) }
+
+func joinAnswers[T any](all []T, ask func(T) error) (joined error) {
+	for _, one := range all {
+		switch answer := ask(one); {
+		case answer == nil:
+		case isFailure(answer):
+			return answer
+		case joined == nil || rowguard.Undecided(joined):
+			joined = answer
 		}
 	}
-	return denial
+	return joined
+}
+
+func isFailure(answer error) bool {
+	return answer != nil && !access.Denied(answer) && !rowguard.Undecided(answer)
+}
+
+// questions are those of a member's holds.
+type questions []rowguard.Question
+
+func (hs holds) ask() questions {
+	all := make(questions, len(hs))
+	for i, h := range hs {
+		all[i] = h.Ask()
+	}
+	return all
+}
+
+func (qs questions) wait(ctx context.Context) error {
+	return joinAnswers(qs, func(q rowguard.Question) error { return q.Wait(ctx) })
 }
 
 func (hs holds) answer() error { return hs.decide((*rowguard.Hold).Answer) }

@@ -1,7 +1,6 @@
 package documents
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -27,6 +26,8 @@ type member struct {
 	gone        atomic.Bool // it has left, and gets nothing more
 	credential  credential
 	reviewing   sync.Mutex // orders the announcements of the scope; taken before the document's mu
+	unsent      heldBack[[]byte]
+	unstored    heldBack[*batch]
 
 	// Guarded by the document's mu.
 	scope      scope  // as last announced
@@ -55,15 +56,15 @@ type batch struct {
 	growth    int // see [document.unsettled]
 	footprint int
 
+	// answer is that of the row guard after the batch's barrier. It is set before prepare.
+	answer error
+
 	// Set by prepare.
 	layout *layout
 	data   []byte
 }
 
 var errReadOnly = wire.Errorf(wire.CodeTopicForbidden, "the document is read-only")
-
-// confirm returns the answer of the row guard by all that the feed has delivered.
-func (m *member) confirm(ctx context.Context) error { return m.read.confirm(ctx) }
 
 // answerVector sends what the client lacks, and asks for what the table lacks.
 func (m *member) answerVector(data []byte) error {
@@ -83,8 +84,7 @@ func (m *member) answerVector(data []byte) error {
 	}
 	difference, ours := d.state.EncodeSince(vector), d.state.EncodeVector()
 	d.mu.Unlock()
-	d.broadcast([]*member{m}, syncMessage(syncDifference, difference))
-	m.deliver(syncMessage(syncVector, ours))
+	d.broadcast([]*member{m}, syncMessage(syncDifference, difference), syncMessage(syncVector, ours))
 	return nil
 }
 
@@ -110,7 +110,7 @@ func (m *member) edit(data []byte) error {
 		return err
 	}
 	if len(data) >= largeEdit {
-		_ = m.read.sync(k.service.ctx) // the answer is read below, and the commit fails without a feed
+		_ = m.read.sync(k.service.ctx) // the answer is read below, and the commit fails without a database
 	}
 	writes := m.mayWrite()
 	d.mu.Lock()

@@ -47,7 +47,7 @@ func (w *Waiter) Tickets() Tickets {
 
 // MayWait reports whether [Waiter.ConfirmAfter] would wait for a barrier.
 func (w *Waiter) MayWait(t Tickets) bool {
-	return t.orders > w.all.cfg.Barrier.Passed() || t.row != 0 && t.row > w.caller.subject.Guards.Passed()
+	return t.orders > w.all.cfg.Barrier.Passed() || w.caller.row.MayWait(t.row)
 }
 
 // Confirm is [Waiter.ConfirmAfter] for data that was just read.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/access"
 )
 
@@ -111,9 +112,10 @@ func (w *Waiter) endIfRevoked() {
 	}
 }
 
-// AccessChanged implements [rowguard.Watcher].
+// AccessChanged implements [rowguard.Watcher]. An undecided request stays, and its data waits in
+// [Waiter.ConfirmAfter].
 func (w *Waiter) AccessChanged() {
-	if w.caller.row.Answer() != nil {
+	if answer := w.caller.row.Answer(); answer != nil && !rowguard.Undecided(answer) {
 		w.end()
 	}
 }

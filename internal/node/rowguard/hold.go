@@ -41,8 +41,9 @@ type WatcherFunc func()
 func (f WatcherFunc) AccessChanged() { f() }
 
 // Hold follows the answer to one request. The answer is nil for yes, an error for which
-// [access.Denied] is true for no, or another [*wire.Error] if the hold has failed. Yes and no can
-// alternate, and a failure is final. The methods may be called from any goroutine.
+// [access.Denied] is true for no, one for which [Undecided] is true while a late read has to
+// decide, or another [*wire.Error] if the hold has failed. The first three can alternate, and a
+// failure is final. The methods may be called from any goroutine.
 //
 // A nil *Hold belongs to a request that needs no row guard. Its answer is always yes.
 type Hold struct {
@@ -59,6 +60,8 @@ type Hold struct {
 	watcher Watcher
 	check   rowcheck.Check // nil after a failure or the release
 	failure error
+	// cleared is the newest ticket whose earlier commits the check is known to reflect.
+	cleared barrier.Ticket
 
 	next, previous *Hold // with the same check; guarded by the mu of the guards
 }
@@ -66,7 +69,14 @@ type Hold struct {
 var (
 	errReleased = &wire.Error{Code: wire.CodeGuardFailed, Message: "the request has ended"}
 	errDenied   = fmt.Errorf("%w by a row guard", access.ErrDenied)
+	errLateRead = errors.New("the read that decides about access is late")
+	// errUndecided is retryable, so a caller that passes it on fails closed and does no harm.
+	errUndecided = &wire.Error{Code: wire.CodeGuardFailed, Message: "access is not confirmed yet", Retry: wire.RetryLater, Err: errLateRead}
 )
+
+// Undecided reports whether an answer is neither yes nor no yet. Nothing may be sent to the actor
+// meanwhile, and nothing needs to end.
+func Undecided(answer error) bool { return answer == error(errUndecided) }
 
 // Denied reports whether an error is the no of a hold, rather than that of another guard.
 func Denied(err error) bool { return errors.Is(err, errDenied) }
@@ -153,11 +163,18 @@ func (h *Hold) Answer() error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.answerLocked()
+}
+
+func (h *Hold) answerLocked() error {
 	if h.failure != nil {
 		return h.failure
 	}
-	if h.check.Found(&h.key) {
+	switch h.check.Verdict(&h.key) {
+	case rowcheck.Visible:
 		return nil
+	case rowcheck.Undecided:
+		return errUndecided
 	}
 	return h.denial()
 }
@@ -191,11 +208,12 @@ func (h *Hold) Sync(ctx context.Context) error {
 	return h.After(ctx, h.guards.Ticket())
 }
 
-// After returns the answer after all that was committed before a ticket was taken. If the feed is
-// overdue, it returns a temporary error, and the hold goes on.
+// After returns the answer after all that was committed before a ticket was taken. It waits while
+// the hold is undecided. If the database is overdue, it returns a temporary error, and the hold
+// goes on.
 func (h *Hold) After(ctx context.Context, ticket barrier.Ticket) error {
-	if ticket == 0 {
-		return h.Answer()
+	if h == nil {
+		return nil
 	}
 	g := h.guards
 	if ticket > g.Passed() {
@@ -203,12 +221,34 @@ func (h *Hold) After(ctx context.Context, ticket barrier.Ticket) error {
 			return err
 		}
 	}
+	if known, answer := h.knownAfter(ticket); known {
+		return answer
+	}
 	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
 	defer cancel()
-	if err := h.await(ctx); err != nil {
-		return g.told(h.key.rule, err)
+	answer := h.Ask().Wait(ctx)
+	if Undecided(answer) {
+		return g.told(h.key.rule, ctx.Err())
 	}
-	return h.Answer()
+	return answer
+}
+
+// MayWait reports whether [Hold.After] could wait.
+func (h *Hold) MayWait(ticket barrier.Ticket) bool {
+	if h == nil {
+		return false
+	}
+	known, _ := h.knownAfter(ticket)
+	return !known
+}
+
+// knownAfter returns the answer for a ticket if an earlier question has covered it. Without a feed,
+// all data that waits for one reader thus shares one read.
+func (h *Hold) knownAfter(ticket barrier.Ticket) (known bool, answer error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	answer = h.answerLocked()
+	return ticket <= h.cleared && !Undecided(answer), answer
 }
 
 func (h *Hold) awaitRound(ctx context.Context, ticket barrier.Ticket) error {
@@ -227,42 +267,6 @@ func (h *Hold) awaitRound(ctx context.Context, ticket barrier.Ticket) error {
 		return g.told(h.key.rule, context.Cause(ctx))
 	}
 	return nil
-}
-
-// Confirm returns the answer after all that the tickets which have passed wait for. It is for a
-// barrier that others wait behind, so the hold fails if ctx ends first. ctx should come from
-// [Guards.Deadline].
-func (h *Hold) Confirm(ctx context.Context) error {
-	if err := h.await(ctx); err != nil {
-		h.fail(err)
-	}
-	return h.Answer()
-}
-
-// Deadline bounds how long the holds of one barrier may take together.
-func (g *Guards) Deadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, g.opts.Silence)
-}
-
-// await returns nil when the answer reflects all that has reached the check, or is a failure.
-func (h *Hold) await(ctx context.Context) error {
-	for {
-		check := h.current()
-		if check == nil {
-			return nil
-		}
-		err := check.Await(ctx)
-		switch {
-		case err == nil && h.current() == check:
-			return nil
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case check.Ended():
-			h.renew(check)
-		case err != nil:
-			return err
-		}
-	}
 }
 
 func (h *Hold) current() rowcheck.Check {
@@ -327,6 +331,7 @@ func (h *Hold) swap(check rowcheck.Check, actor access.Actor) {
 	}
 	h.dropCheckLocked()
 	h.check = check
+	h.cleared = 0
 	h.actor = actor
 	h.guards.link(h)
 }
@@ -349,6 +354,9 @@ func (h *Hold) notify() {
 }
 
 func (h *Hold) fail(cause error) {
+	if h.current() == nil { // It has ended, and nobody waits for this decision.
+		return
+	}
 	failure := cause
 	if _, told := errors.AsType[*wire.Error](cause); !told {
 		failure = h.guards.told(h.key.rule, cause)

@@ -3,6 +3,7 @@ package rowguard
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/barrier"
@@ -13,19 +14,19 @@ const (
 	minRoundInterval = 10 * time.Millisecond
 	// retryInterval is the pause after a probe that failed.
 	retryInterval = 200 * time.Millisecond
-	// patience is how long a request waits for the feed. It is as long as a live query takes to be
-	// reported stale.
-	patience = 4 * time.Second
+	// patience is how long a request waits for a round. It is longer than the four seconds after
+	// which the engine does without its feed.
+	patience = 6 * time.Second
 	// silenceSteps is how often the watchdog acts in [Options.Silence].
 	silenceSteps = 8
 )
 
-var errSilent = errors.New("the change feed is down or behind")
+var errSilent = errors.New("neither the change feed nor the database answers")
 
 // Ticket returns a ticket for data that already exists. It does not block.
 func (g *Guards) Ticket() barrier.Ticket { return g.barrier.Take() }
 
-// Passed returns the newest ticket for which the checks have received all earlier commits.
+// Passed returns the newest ticket whose earlier commits a [Question] takes into account.
 func (g *Guards) Passed() barrier.Ticket { return g.barrier.Passed() }
 
 // Wait returns when a ticket has passed, or with the error of ctx.
@@ -33,7 +34,7 @@ func (g *Guards) Wait(ctx context.Context, ticket barrier.Ticket) error {
 	return g.barrier.Wait(ctx, ticket)
 }
 
-// overdue reports whether a request would wait for the feed in vain.
+// overdue reports whether a request would wait for a round in vain.
 func (g *Guards) overdue() bool { return g.probingFor() >= patience }
 
 // probingFor returns for how long rounds have been tried without success.
@@ -78,7 +79,7 @@ func (g *Guards) round(ctx context.Context) error {
 	g.probing.CompareAndSwap(0, began)
 	ticket := g.barrier.Begin()
 	g.rounds.Add(1)
-	if err := g.opts.Engine.CatchUp(ctx); err != nil {
+	if err := g.opts.Engine.Advance(ctx); err != nil {
 		return err
 	}
 	g.confirmed.Store(began)
@@ -102,6 +103,40 @@ func (g *Guards) watchSilence(ctx context.Context) {
 			}
 		default:
 			g.Ticket()
+		}
+	}
+}
+
+// watchUnconfirmed bounds how long a hold lasts on an old answer while no message asks for a new
+// one. It concerns the undecided holds, and all holds while there is no feed. They are asked twice
+// in [Options.Silence], and have half of it to answer.
+func (g *Guards) watchUnconfirmed(ctx context.Context) {
+	period := max(g.opts.Silence/2, minRoundInterval)
+	tick := time.NewTicker(period)
+	defer tick.Stop()
+	for received(ctx, tick.C) {
+		limited, cancel := context.WithTimeout(ctx, period)
+		g.confirmDoubtful(limited)
+		cancel()
+	}
+}
+
+func (g *Guards) confirmDoubtful(ctx context.Context) {
+	holds := g.allHolds()
+	if !g.WithoutFeed() {
+		holds = slices.DeleteFunc(holds, func(h *Hold) bool { return !Undecided(h.Answer()) })
+	} else if len(holds) > 0 && g.Wait(ctx, g.Ticket()) != nil {
+		return // The database does not answer, which is the case of watchSilence.
+	}
+	questions := make([]Question, len(holds))
+	g.Gather(func() {
+		for i, h := range holds {
+			questions[i] = h.Ask()
+		}
+	})
+	for _, q := range questions {
+		if Undecided(q.Wait(ctx)) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			q.hold.fail(errLateRead)
 		}
 	}
 }

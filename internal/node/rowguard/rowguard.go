@@ -8,14 +8,20 @@
 //
 // An application removes a member and then publishes. The message usually arrives before the change
 // feed has delivered the removal. So whoever has data from a backend takes a ticket, waits until it
-// has passed, and calls [Hold.Confirm] for each receiver. A ticket passes when a probe of the feed
+// has passed, and asks each receiver's hold a [Question]. A ticket passes when a probe of the feed
 // that began after it has come back. All tickets share one probe at a time, and at most one begins
 // in [minRoundInterval], because each is a small commit on PostgreSQL.
 //
+// # Undecided holds
+//
+// A question may need a read, and that may be slow. Whoever serves many receivers waits for them
+// only within [Guards.Grace], and then holds back the data of those that are still undecided.
+//
 // # Outages
 //
-// Without the feed, a node cannot know about revocations. New requests fail when a probe is
-// overdue, and all holds fail after [Options.Silence] without a successful one.
+// Without the feed, tickets pass while the database answers, and each question waits for a read
+// that begins after it. When the database does not answer either, new requests fail after
+// [patience], and all holds after [Options.Silence].
 package rowguard
 
 import (
@@ -165,6 +171,7 @@ func (g *Guards) Run(ctx context.Context) error {
 	var watchdog sync.WaitGroup
 	defer watchdog.Wait()
 	watchdog.Go(func() { g.watchSilence(ctx) })
+	watchdog.Go(func() { g.watchUnconfirmed(ctx) })
 	g.runRounds(ctx)
 	return nil
 }
@@ -200,8 +207,8 @@ func (g *Guards) told(rule *Rule, err error) error {
 	if errors.Is(err, rowcheck.ErrLimit) {
 		return wire.Busy(wire.CodeSubscriptionLimit, "the node or this client has reached its limit of row guards (limits.row_guards)")
 	}
-	g.failures.Add(1)
-	if !errors.Is(err, context.Canceled) {
+	if !errors.Is(err, context.Canceled) { // A client that has left is no failure of the guard.
+		g.failures.Add(1)
 		g.log.Warn("a row guard could not be decided", rule.subject+": "+err.Error())
 	}
 	return &wire.Error{Code: wire.CodeGuardFailed, Message: "the database is unavailable, so access cannot be confirmed", Retry: wire.Spread(wire.RetryLater), Err: err}
@@ -209,6 +216,14 @@ func (g *Guards) told(rule *Rule, err error) error {
 
 // CountDropped counts a message for which there was no room behind the barrier.
 func (g *Guards) CountDropped() { g.dropped.Add(1) }
+
+// Failures returns the number of decisions that have failed. g may be nil.
+func (g *Guards) Failures() uint64 {
+	if g == nil {
+		return 0
+	}
+	return g.failures.Load()
+}
 
 // Stats are figures for metrics.
 type Stats struct {
