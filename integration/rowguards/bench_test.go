@@ -1,14 +1,17 @@
 package rowguards_test
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/live/feed"
 )
 
 func heapBytes() int64 {
@@ -117,4 +120,74 @@ func probeCount(n *node) float64 {
 		}
 	}
 	return 0
+}
+
+// feedless is a database whose feed never begins. It counts snapshots.
+type feedless struct {
+	feed.Database
+	snapshots atomic.Int64
+}
+
+func (d *feedless) Unwrap() feed.Database { return d.Database }
+
+func (*feedless) Run(ctx context.Context, _ feed.Sink) error {
+	<-ctx.Done()
+	return nil
+}
+
+func (d *feedless) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	d.snapshots.Add(1)
+	return d.Database.Read(ctx, f)
+}
+
+// A backend publishes 50 messages a second to 500 users while there is no feed. Run with
+// -benchtime=1x.
+func BenchmarkWithoutFeed(b *testing.B) {
+	const subscribers, messages = 500, 500
+	db := openPostgres(b)
+	db.exec(`INSERT INTO members SELECT 7, 'u' || u FROM generate_series(0, 499) u`)
+	opened := &feedless{Database: db.open()}
+	n := startWith(b, opened, tidewire.Options{}, func(n *tidewire.Node) { declareProjects(b, n, isMember) })
+	var clients []*client
+	for user := range subscribers {
+		c := n.connect(fmt.Sprint("u", user))
+		c.ask("project.7", "")
+		clients = append(clients, c)
+	}
+	for _, c := range clients {
+		c.want("subscribed", "")
+	}
+	for b.Loop() {
+		results := make(chan []time.Duration, subscribers)
+		snapshots, selects := opened.snapshots.Load(), n.metric("tidewire_live_selects_total")
+		began := time.Now()
+		for _, c := range clients {
+			go func() {
+				var delays []time.Duration
+				for f, err := c.read(); err == nil && f.Type == "message"; f, err = c.read() {
+					delays = append(delays, time.Since(began)-time.Duration(must(strconv.ParseInt(string(f.Data), 10, 64))))
+					if len(delays) == messages {
+						break
+					}
+				}
+				results <- delays
+			}()
+		}
+		for i := range messages {
+			time.Sleep(time.Until(began.Add(time.Duration(i) * 20 * time.Millisecond)))
+			n.publish("project.7", int64(time.Since(began)))
+		}
+		var all []time.Duration
+		for range subscribers {
+			all = append(all, <-results...)
+		}
+		if len(all) != subscribers*messages {
+			b.Fatalf("%d messages arrived, want %d", len(all), subscribers*messages)
+		}
+		slices.Sort(all)
+		b.ReportMetric(float64(opened.snapshots.Load()-snapshots)/time.Since(began).Seconds(), "snapshots/s")
+		b.ReportMetric((n.metric("tidewire_live_selects_total")-selects)/time.Since(began).Seconds(), "selects/s")
+		b.ReportMetric(all[len(all)/2].Seconds()*1000, "p50-ms")
+		b.ReportMetric(all[len(all)*99/100].Seconds()*1000, "p99-ms")
+	}
 }

@@ -267,10 +267,14 @@ func startWith(t testing.TB, db feed.Database, opts tidewire.Options, declare fu
 	return n
 }
 
-func startCluster(t testing.TB, db *database, size int) (nodes []*node) {
-	store := stream.NewMemory(stream.MemoryOptions{})
+func startCluster(t testing.TB, db *database, size int) []*node {
+	return startClusterWith(t, db, size, tidewire.Options{})
+}
+
+func startClusterWith(t testing.TB, db *database, size int, opts tidewire.Options) (nodes []*node) {
+	opts.Cluster = &tidewire.Cluster{Store: stream.NewMemory(stream.MemoryOptions{})}
 	for range size {
-		nodes = append(nodes, start(t, db, tidewire.Options{Cluster: &tidewire.Cluster{Store: store}}))
+		nodes = append(nodes, start(t, db, opts))
 	}
 	for _, n := range nodes {
 		testenv.Eventually(t, patience, "all nodes", func() bool { return len(n.Nodes()) == size })
@@ -336,6 +340,10 @@ func (c *client) send(format string, args ...any) {
 func (c *client) read() (f frame, err error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
+	return c.readWithin(ctx)
+}
+
+func (c *client) readWithin(ctx context.Context) (f frame, err error) {
 	_, text, err := c.conn.Read(ctx)
 	if err == nil {
 		err = json.Unmarshal(text, &f)

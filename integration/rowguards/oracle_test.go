@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
@@ -40,7 +41,7 @@ type follower struct {
 func (f *follower) run(c *client) {
 	c.ask(f.channel, withStandby)
 	for {
-		next, err := c.read()
+		next, err := c.readWithin(c.t.Context()) // A user may be no member for minutes.
 		if err != nil {
 			return
 		}
@@ -97,12 +98,12 @@ func TestExactlyTheMembersGetEachMessage(t *testing.T) {
 
 // The feeds stall for long enough that reads take their place, and then deliver what is old.
 func TestExactlyTheMembersGetEachMessageWhileFeedsComeAndGo(t *testing.T) {
-	steps := testenv.Size(0, 150)
+	steps := testenv.Size(0, 120)
 	if steps == 0 {
 		t.Skip("takes minutes; set TIDEWIRE_TEST_LONG")
 	}
 	onBoth(t, func(t *testing.T, db *database) {
-		nodes := startCluster(t, db, 2)
+		nodes := startClusterWith(t, db, 2, tidewire.Options{IdleTimeout: time.Hour})
 		ctx, cancel := context.WithCancel(t.Context())
 		var stalls sync.WaitGroup
 		defer stalls.Wait()

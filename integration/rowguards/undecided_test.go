@@ -9,14 +9,16 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// moveMia changes why mia is a member, and only a read can tell that she still is one.
-const moveMia = `UPDATE teammates SET team_id = 2`
+const (
+	teams = `INSERT INTO teams VALUES (1, 7), (2, 7); INSERT INTO teammates VALUES (1, 'mia')`
+	// moveMia changes why mia is a member, and only a read can tell that she still is one.
+	moveMia = `UPDATE teammates SET team_id = 2`
+)
 
 func startWithTeams(t *testing.T, opts tidewire.Options) (*database, *node) {
 	t.Parallel()
 	db := openSQLite(t)
-	db.exec(`CREATE TABLE edits (id INTEGER PRIMARY KEY, page INTEGER NOT NULL REFERENCES projects, data BLOB);
-		INSERT INTO teams VALUES (1, 7), (2, 7); INSERT INTO teammates VALUES (1, 'mia')`)
+	db.exec(`CREATE TABLE edits (id INTEGER PRIMARY KEY, page INTEGER NOT NULL REFERENCES projects, data BLOB); ` + teams)
 	n := startWith(t, db.open(), opts, declareEverything(t))
 	n.mustRequest("PUT", streamPath, "")
 	return db, n
@@ -84,13 +86,30 @@ func TestAHeldBackSubscriberIsToldWhatDidNotFit(t *testing.T) {
 	}
 }
 
+// Each kind of rule has another way to lose its row ahead of a read.
 func TestAUserWhoStaysUndecidedMayRetry(t *testing.T) {
-	db, n := startWithTeams(t, tidewire.Options{ReauthorizeInterval: time.Second})
-	mia := n.connect("mia")
-	mia.subscribe("project.7", "")
-	defer n.feed.stallReads()()
-	db.exec(moveMia)
-	if f := mia.want("unsubscribed", wire.CodeGuardFailed); f.RetryAfterMs == 0 {
-		t.Errorf("got %+v, want a retry", f)
+	t.Parallel()
+	const inOrgOf = `org IN (SELECT g.org FROM grants g JOIN teammates m ON m.team_id = g.team_id WHERE m.user_id = %s)`
+	for name, visible := range map[string]string{
+		"a gate":          isMember,
+		"a row's column":  fmt.Sprintf(inOrgOf, "$actor.id"),
+		"a shared result": `id IN (SELECT project_id FROM members WHERE user_id = $actor.id) AND ` + fmt.Sprintf(inOrgOf, "'mia'"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openSQLite(t)
+			db.exec(teams + `; CREATE TABLE grants (team_id integer PRIMARY KEY, org text); INSERT INTO grants VALUES (1, 'acme'), (2, 'acme')`)
+			if visible != isMember {
+				db.exec(`INSERT INTO members VALUES (7, 'mia', 'viewer')`)
+			}
+			n := startWith(t, db.open(), tidewire.Options{ReauthorizeInterval: time.Second}, func(n *tidewire.Node) { declareProjects(t, n, visible) })
+			mia := n.connect("mia")
+			mia.subscribe("project.7", "")
+			defer n.feed.stallReads()()
+			db.exec(moveMia)
+			if f := mia.want("unsubscribed", wire.CodeGuardFailed); f.RetryAfterMs == 0 {
+				t.Errorf("got %+v, want a retry", f)
+			}
+		})
 	}
 }
