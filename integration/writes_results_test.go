@@ -222,3 +222,27 @@ func TestDeclaredInsertsThatCannotWorkAreReported(t *testing.T) {
 		}
 	})
 }
+
+func TestAWriteThatReturnsTooMuchIsRefusedAndUndone(t *testing.T) {
+	t.Parallel()
+	onDatabases(t, func(t *testing.T, db table) {
+		text := "repeat('x', CAST($size AS int))"
+		if db.Engine() == row.SQLite {
+			text = "printf('%.*c', $size, 'x')"
+		}
+		ask := serveUsers(t, db, map[string]tidewire.Write{"touch": {SQL: []string{
+			`INSERT INTO teams VALUES (2)`,
+			`UPDATE teams SET id = id RETURNING ` + text + ` AS text`,
+		}}})
+		db.exec(`INSERT INTO teams VALUES (3), (4), (5)`)
+		// The rows are discarded, the statement is cancelled, and the first row is not received.
+		for _, size := range []int{100_000, 600_000, 18_000_000} {
+			if got := ask("touch", fmt.Sprintf(`{"size":%d}`, size)); got.Reason != "RESULT_TOO_LARGE" {
+				t.Errorf("rows of %d bytes: %+v, want RESULT_TOO_LARGE", size, got.Problem)
+			}
+		}
+		if got := ask("touch", `{"size":1}`); got.Code != "" {
+			t.Errorf("a small result: %+v", got.Problem)
+		}
+	})
+}

@@ -56,9 +56,8 @@ func (aggregated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBa
 	if q.Definition.Limit > 0 && !aggregation.Plan.OrdersByGroup(q.Order) {
 		limit += spareGroups
 	}
-	statements, err := batch.Select(ctx, s, aggregation.Counted.Table, bounds, limit, func(i int, counted row.Row) {
-		b.questions[i].addGroup(counted, limit)
-	})
+	groups := sinkOf(b.questions, func(q *question, counted row.Row) { q.addGroup(counted, limit) })
+	statements, err := batch.Select(ctx, s, aggregation.Counted.Table, bounds, limit, groups)
 	r.e.stats.selects.Add(uint64(statements))
 	if err != nil {
 		return failTogether(b.readings(), err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
@@ -64,6 +65,9 @@ func (r *reads) loadInner(ctx context.Context, s feed.Snapshot, b *readBatch) er
 		trackers = append(trackers, rd.tracker)
 	}
 	statements, err := depend.Load(ctx, s, trackers)
+	for _, rd := range b.readings() {
+		rd.en.inner.oversized.Or(rd.tracker.Oversized)
+	}
 	if r.e.stats.selects.Add(uint64(statements)); err != nil {
 		return failTogether(b.readings(), err)
 	}
@@ -79,9 +83,13 @@ func (b *readBatch) readings() (all []*reading) {
 
 // failTogether gives readings the error of a statement that they shared.
 func failTogether(readings []*reading, err error) error {
+	split := len(readings) > 1 && !errors.Is(err, feed.ErrAltered) && !errors.Is(err, rowstream.ErrAbandoned)
 	for _, rd := range readings {
-		if rd.err = err; len(readings) > 1 && !errors.Is(err, feed.ErrAltered) {
-			rd.err, rd.most = errTogether, len(readings)/2
+		if split {
+			rd.err = errTogether
+			rd.most = len(readings) / 2
+		} else {
+			rd.fail(err)
 		}
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
@@ -86,6 +87,8 @@ func (dependent) beginLocked(rd *reading) intake {
 	}
 	rd.tracker = depend.New(en, rd.bound, previous)
 	rd.tracker.OldRows = en.e.dependents.router.OldRows
+	rd.tracker.MaxBytes = en.e.opts.MaxEntryBytes
+	rd.tracker.Oversized = en.inner.oversized.Load()
 	return dropping
 }
 
@@ -146,6 +149,9 @@ type innerState struct {
 	// readsAllGroups means that the next read borrows nothing, because the last could not be shown
 	// for that reason. The entry's mu guards it.
 	readsAllGroups bool
+	// oversized is the [depend.Tracker.Oversized] of all reads so far. Trying those watches again
+	// would cost a connection each time.
+	oversized atomic.Uint64
 }
 
 // joined is the state that begins anew when a read joins the feed. The entry's mu guards it.

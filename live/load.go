@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/query"
@@ -129,14 +130,11 @@ func (r *reads) page(ctx context.Context, s feed.Snapshot, q *question, paged fu
 	rd := q.readings[0]
 	r.e.stats.selects.Add(1)
 	began := time.Now()
-	rows, err := selectRows(ctx, s, rd.bound, rd.page, rd.after)
+	err := rowstream.Select(ctx, s, selectOf(rd.bound, rd.page, rd.after), sinkOf([]*question{q}, (*question).add))
 	q.charge(time.Since(began))
 	if err != nil {
 		q.fail(err)
 		return err
-	}
-	for _, rw := range rows {
-		q.add(rw)
 	}
 	r.endPage(q, s.Fence(), paged)
 	return nil
@@ -152,17 +150,16 @@ func (r *reads) askTogether(ctx context.Context, s feed.BatchSnapshot, b *readBa
 	}
 	r.e.stats.selects.Add(1)
 	fence := s.Fence()
-	add := func(i int, rw row.Row) { b.questions[i].add(rw) }
 	began := time.Now()
 	complete := func(i int) {
 		b.questions[i].charge(b.share(time.Since(began)))
 		r.endPage(b.questions[i], fence, paged)
 	}
-	err := statement.Run(ctx, s, &batch.Copies{}, add, complete)
+	err := statement.Run(ctx, s, &batch.Copies{}, sinkOf(b.questions, (*question).add), complete)
 	for _, q := range b.questions {
 		switch {
 		case q.readings[0].pages > 0:
-		case errors.Is(err, feed.ErrAltered):
+		case errors.Is(err, feed.ErrAltered), errors.Is(err, rowstream.ErrAbandoned):
 			q.fail(err)
 		default:
 			q.fail(errTogether)
@@ -183,7 +180,7 @@ func (q *question) charge(took time.Duration) {
 
 func (q *question) fail(err error) {
 	for _, rd := range q.readings {
-		rd.err = err
+		rd.fail(err)
 	}
 }
 

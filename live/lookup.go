@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -99,9 +100,10 @@ func selectByKeys(b *query.Bound, rows []row.Row) feed.Select {
 }
 
 // take puts the rows that were found into the result, unless the whole result has to be read.
-func (l *lookup) take(found []row.Row) {
+func (l *lookup) take(found []row.Row, copies *batch.Copies) {
 	rd, w := l.rd, l.rd.evaluation.win
 	for _, r := range found {
+		r = copies.Share(w.q.Table, r)
 		key := w.q.Table.KeyOf(r)
 		held := w.get(key)
 		movesUnordered := w.q.Order == nil && (held == nil || !w.q.SameOrder(held.row, r))
@@ -197,18 +199,19 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 		if !ok {
 			return errNoRole
 		}
+		var copies batch.Copies // Most actors get the same rows.
 		for trip := range slices.Chunk(lookups, lookupsPerTrip) {
 			var reads []sqlrole.Read
 			for _, l := range trip {
 				byKeys := sqltx.Statement{Select: selectByKeys(l.rd.bound, l.asked), Unprepared: p.delegation.unprepared}
 				reads = append(reads, sqlrole.Read{Identity: l.rd.identity(), Statement: byKeys})
 			}
-			found, err := snapshot.SelectAs(ctx, reads)
+			found, err := snapshot.SelectAs(ctx, reads, e.opts.MaxEntryBytes)
 			if err != nil {
 				return err
 			}
 			for i, l := range trip {
-				l.take(found[i])
+				l.take(found[i], &copies)
 			}
 		}
 		reader := &roleReader{snapshot: snapshot, current: &sqlrole.Identity{}} // that of the last lookup

@@ -86,8 +86,7 @@ func (rd *reading) add(img *image) {
 		return
 	}
 	if rd.bytes += img.size; rd.bytes > most {
-		rd.err = fmt.Errorf("%w: %s: more than %d bytes", ErrRows, q.Definition.Name, most)
-		rd.res.images = nil
+		rd.exceedBytes()
 		return
 	}
 	rd.res.images = append(rd.res.images, img)
@@ -136,15 +135,20 @@ func (rd *reading) endPage() (last bool) {
 	return true
 }
 
-// selectRows reads rows of a query, at most limit. If the order allows, it reads only rows behind
-// after.
+// selectRows reads rows of a query, at most limit, without a bound on their size.
 func selectRows(ctx context.Context, s feed.Snapshot, b *query.Bound, limit int, after row.Row) ([]row.Row, error) {
+	return s.Select(ctx, selectOf(b, limit, after))
+}
+
+// selectOf returns the read of at most limit rows of a query. If the order allows, it reads only
+// rows behind after.
+func selectOf(b *query.Bound, limit int, after row.Row) feed.Select {
 	q := b.Query
 	if q.Order == nil {
 		after = nil
 	}
 	stmt := b.SQL(query.Read{Limit: limit, After: after})
-	return s.Select(ctx, feed.Select{
+	return feed.Select{
 		Table: q.Table, SQL: stmt.SQL, Args: stmt.Args, Limit: limit,
 		Match: func(r row.Row) bool {
 			return b.Match(r) == query.True && (after == nil || q.Order.Compare(r, after) > 0)
@@ -160,5 +164,5 @@ func selectRows(ctx context.Context, s feed.Snapshot, b *query.Bound, limit int,
 			}
 			return false
 		},
-	})
+	}
 }

@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -80,16 +81,16 @@ func (r *reads) loadRefills(ctx context.Context, all []*reading) error {
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
 	defer cancel()
 	e.stats.reads.Add(1)
+	budget := rowstream.Budget{Bytes: e.opts.MaxEntryBytes} // Beyond it, the results are read whole.
 	return e.opts.Database.Read(ctx, func(s feed.Snapshot) error {
 		for _, rd := range all {
 			f := rd.refill
-			rows, err := selectRows(ctx, s, rd.bound, f.limit, f.after)
+			err := rowstream.Select(ctx, s, selectOf(rd.bound, f.limit, f.after), budget.Collect(&f.rows))
 			e.stats.selects.Add(1)
-			e.stats.rowsRead.Add(uint64(len(rows)))
+			e.stats.rowsRead.Add(uint64(len(f.rows)))
 			if err != nil {
 				return err
 			}
-			f.rows = rows
 			f.fence = s.Fence()
 		}
 		return nil

@@ -333,3 +333,22 @@ func TestRunRejectsATableThatDoesNotFit(t *testing.T) {
 		cancel()
 	}
 }
+
+// The rows that are not updates show how far a load has come.
+func TestALoadMergesRowsWhileTheyArrive(t *testing.T) {
+	a := newApp(t)
+	text := strings.Repeat("x", 20_000)
+	for i := range uint64(20) {
+		a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', 1, ?), ('acme', 2, ?)`, insertion(i, text), insertion(1, text))
+	}
+	a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', 1, x'ff'), ('acme', 2, ?)`, insertion(2, "last"))
+	n := a.start(tidewire.Options{Limits: tidewire.Limits{DocumentBytes: 100_000}})
+	n.dial("ann", "acme.1").awaitClose(1013)
+	if !strings.Contains(n.get("/metrics"), "tidewire_document_invalid_rows_total 0\n") {
+		t.Error("a document that cannot fit was read to its last row")
+	}
+	// These rows exceed the memory too, but they repeat each other.
+	repeated := n.dial("ann", "acme.2")
+	repeated.send(0, []byte{0})
+	repeated.await("last")
+}

@@ -119,6 +119,8 @@ type declarations struct {
 	writes   map[string]tidewire.Write
 	channels map[string]*tidewire.RowGuard // by pattern
 	more     func(*tidewire.Node)          // declares anything else
+
+	resultBytes int // zero means the default
 }
 
 func secured(table string, writable ...string) tidewire.Entity {
@@ -170,7 +172,7 @@ func serve(t testing.TB, o postgres.Options, decl declarations) *server {
 func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 	n := must(tidewire.New(tidewire.Options{
 		Database: s.db, RowSecurity: decl.options, Logger: log, DrainWindow: time.Millisecond,
-		Limits:  tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000},
+		Limits:  tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000, ResultBytes: decl.resultBytes},
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			var claims map[string]any

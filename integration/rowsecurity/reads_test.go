@@ -253,3 +253,21 @@ func TestAuthFunctionOfAnotherMeaningIsNotTranslated(t *testing.T) {
 	s.user(1, "acts_as", uuid(2)).follow("docs", nil).wantIDs("")
 	s.user(2, "acts_as", uuid(1)).follow("docs", nil).wantIDs("1")
 }
+
+// The changed row is first read by its key, for both actors in one round trip.
+func TestAnOversizedRowEndsOnlyTheEvaluatedResultsThatHaveIt(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, teams+policy("docs", "opaque(team)")+"INSERT INTO members VALUES (2, '"+uuid(2)+"')")
+	decl := docs()
+	decl.resultBytes = 1 << 20
+	s := d.serve(decl)
+	member, other := s.user(1).follow("docs", nil), s.user(2).follow("docs", nil)
+	member.wantIDs("1")
+	other.wantIDs("2")
+	d.exec("INSERT INTO docs VALUES (3, 1, repeat('x', 18000000)), (4, 2, 'small')")
+	other.wantIDs("2 4")
+	testenv.Eventually(t, patience, "the refusal", member.refused)
+	if member.refusal.Code != wire.CodeResultTooLarge {
+		t.Errorf("the result ended with %v, want RESULT_TOO_LARGE", member.refusal)
+	}
+}

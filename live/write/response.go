@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -64,6 +65,10 @@ type returned struct {
 	size int
 }
 
+// maxReturnedRow is the size above which a row is rejected unread. It is far above the limit of the
+// response, in which JSON has lost its white space.
+const maxReturnedRow = 64 * mutation.MaxResult
+
 func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, columns []sqltx.Column, out *returned) error {
 	q.Table = &row.Table{Engine: w.db.Engine()}
 	var shown []int
@@ -77,14 +82,25 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, co
 		out.rows = []json.RawMessage{}
 	}
 	projection := row.NewProjection(q.Table, shown)
-	return tx.Each(ctx, q, func(r row.Row) error {
-		text, err := json.Marshal(json.RawMessage(projection.AppendJSON(nil, r))) // escaped as in the response
-		if out.size += len(text) + 1; out.size >= mutation.MaxResult {
-			return mutation.Refuse("RESULT_TOO_LARGE", fmt.Sprintf("the rows that %s returns exceed %d bytes", w.name, mutation.MaxResult))
+	var waste rowstream.Waste
+	sink := rowstream.Sink{Take: func(_ int, r row.Row) error {
+		if out.size >= mutation.MaxResult {
+			return waste.Discard(r)
 		}
+		text, err := json.Marshal(json.RawMessage(projection.AppendJSON(nil, r))) // escaped as in the response
+		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		return err
-	})
+	}}
+	if len(shown) == len(columns) { // A hidden column may have any size.
+		sink.RowLimit = func() int { return maxReturnedRow }
+	}
+	err := tx.Each(ctx, q, sink)
+	exceeded := err == nil && out.size >= mutation.MaxResult
+	if exceeded || errors.Is(err, rowstream.ErrAbandoned) || errors.Is(err, rowstream.ErrRowTooLarge) {
+		return mutation.Refuse("RESULT_TOO_LARGE", fmt.Sprintf("the rows that %s returns exceed %d bytes", w.name, mutation.MaxResult))
+	}
+	return err
 }
 
 // withoutLabels reads enums as text, since a label may be newer than the cached type.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/row"
@@ -129,21 +130,17 @@ func (s *snapshot) Assume(ctx context.Context, id *sqlrole.Identity) (err error)
 }
 
 // SelectAs implements [sqlrole.Snapshot].
-func (s *snapshot) SelectAs(ctx context.Context, reads []sqlrole.Read) ([][]row.Row, error) {
+func (s *snapshot) SelectAs(ctx context.Context, reads []sqlrole.Read, maxBytes int) ([][]row.Row, error) {
 	var statements []sqltx.Statement
-	positions := make([]int, len(reads))
+	budget := rowstream.Budget{Bytes: maxBytes}
+	rows := make([][]row.Row, len(reads))
 	for i, read := range reads {
+		read.Statement.Sink = new(budget.Collect(&rows[i]))
 		statements = append(statements, s.enter(read.Identity)...)
-		positions[i] = len(statements)
 		statements = append(statements, read.Statement)
 	}
-	results, err := s.batch(ctx, statements)
-	if err != nil {
+	if _, err := s.batch(ctx, statements); err != nil {
 		return nil, err
-	}
-	rows := make([][]row.Row, len(reads))
-	for i, position := range positions {
-		rows[i] = results[position].Rows
 	}
 	return rows, nil
 }

@@ -74,9 +74,12 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 	if errors.Is(err, sqltx.ErrNotSerializable) {
 		err = w.transact(ctx, pooled.Conn, "BEGIN ISOLATION LEVEL SERIALIZABLE", tables, f)
 	}
+	_, refused := errors.AsType[*mutation.Refusal](err)
 	switch {
 	case err == nil:
 		return nil
+	case refused && conn.IsClosed(): // a statement was cancelled because its result is too large
+		return err
 	case errors.Is(err, errKeysMoved):
 		if _, err := w.keyTables(ctx, pooled.Conn, true); err != nil {
 			return err

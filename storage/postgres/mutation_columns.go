@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -108,13 +109,8 @@ func (tx *writeTx) typeOf(ctx context.Context, oid uint32) (row.Type, error) {
 }
 
 // Each implements [sqltx.Querier].
-func (tx *writeTx) Each(ctx context.Context, q feed.Select, f func(row.Row) error) error {
-	_, err := tx.execute(ctx, q.SQL, q.Args, func(values [][]byte) error {
-		r, err := rowOf(values, q.Table)
-		if err != nil {
-			return err
-		}
-		return f(r)
-	})
-	return err
+func (tx *writeTx) Each(ctx context.Context, q feed.Select, to rowstream.Sink) error {
+	ctx, rows := newReceiver(ctx, tx.Conn().PgConn(), q.Table, to)
+	_, err := tx.execute(ctx, q.SQL, q.Args, func(values [][]byte) error { return rows.take(0, values) })
+	return rows.close(err)
 }

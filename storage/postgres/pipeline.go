@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -53,13 +54,21 @@ func pipelineOf(conn *pgconn.PgConn, unnamed bool) *pipeline {
 	return p
 }
 
-// run takes one round trip, and returns the results up to the first error.
+// run takes one round trip, and returns the results up to the first error. The statements that
+// have a sink are of one table, and their sinks share one limit.
 func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (results []sqltx.Result, err error) {
 	args := make([][][]byte, len(statements))
 	for i, s := range statements {
 		if args[i], err = encode(s.Args); err != nil {
 			return nil, err
 		}
+	}
+	// The driver reads a statement's first row together with its description, so the limit must be
+	// in force from the start.
+	var rows *receiver
+	if i := slices.IndexFunc(statements, func(s sqltx.Statement) bool { return s.Sink != nil }); i >= 0 {
+		ctx, rows = newReceiver(ctx, p.conn, statements[i].Table, *statements[i].Sink)
+		defer func() { err = rows.close(err) }()
 	}
 	pipe := p.conn.StartPipeline(ctx)
 	if p.stale || len(p.names) >= maxPrepared {
@@ -78,7 +87,7 @@ func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (resul
 		next, err = pipe.GetResults()
 		if reader, ok := next.(*pgconn.ResultReader); ok && err == nil {
 			var result sqltx.Result
-			if result, err = readResult(reader, statements[len(results)]); err == nil {
+			if result, err = readResult(reader, statements[len(results)], rows); err == nil {
 				results = append(results, result)
 			}
 		}
@@ -103,8 +112,13 @@ func (p *pipeline) send(pipe *pgconn.Pipeline, s sqltx.Statement, args [][]byte)
 	pipe.SendQueryPrepared(name, args, nil, nil)
 }
 
-func readResult(reader *pgconn.ResultReader, s sqltx.Statement) (result sqltx.Result, err error) {
+func readResult(reader *pgconn.ResultReader, s sqltx.Statement, rows *receiver) (result sqltx.Result, err error) {
 	for !s.Exec && err == nil && reader.NextRow() {
+		if s.Sink != nil {
+			rows.sink = *s.Sink
+			err = rows.take(0, reader.Values())
+			continue
+		}
 		var r row.Row
 		r, err = rowOf(reader.Values(), s.Table)
 		result.Rows = append(result.Rows, r)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -104,23 +105,33 @@ func (d *Database) fence(ctx context.Context) (*fence, error) {
 // Select implements [feed.Snapshot]. Arguments are strings in the server's text format, or nil.
 // Their type follows from the statement: from a cast or a comparison.
 func (s *snapshot) Select(ctx context.Context, q feed.Select) (out []row.Row, err error) {
-	args, err := encode(q.Args)
-	if err != nil {
-		return nil, err
-	}
-	err = s.rows(ctx, q.Table, q.SQL, args, func(values [][]byte) error {
-		r, err := rowOf(values, q.Table)
-		out = append(out, r)
-		return err
-	})
-	if err != nil {
+	if err := s.Stream(ctx, q, rowstream.All(&out)); err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
+// Stream implements [rowstream.Snapshot].
+func (s *snapshot) Stream(ctx context.Context, q feed.Select, to rowstream.Sink) error {
+	args, err := encode(q.Args)
+	if err != nil {
+		return err
+	}
+	ctx, rows := newReceiver(ctx, s.conn, q.Table, to)
+	err = s.rows(ctx, q.SQL, args, func(values [][]byte) error { return rows.take(0, values) })
+	return readError(q.Table, rows.close(err))
+}
+
 // SelectMany implements [feed.BatchSnapshot].
 func (s *snapshot) SelectMany(ctx context.Context, b feed.Batch, f func(i int, r row.Row)) error {
+	return s.StreamMany(ctx, b, rowstream.Sink{Take: func(i int, r row.Row) error {
+		f(i, r)
+		return nil
+	}})
+}
+
+// StreamMany implements [rowstream.BatchSnapshot].
+func (s *snapshot) StreamMany(ctx context.Context, b feed.Batch, to rowstream.Sink) error {
 	args, err := encode(b.Shared)
 	if err != nil {
 		return err
@@ -136,7 +147,8 @@ func (s *snapshot) SelectMany(ctx context.Context, b feed.Batch, f func(i int, r
 		}
 		args = append(args, textArray(texts))
 	}
-	return s.rows(ctx, b.Table, b.SQL, args, func(values [][]byte) error {
+	ctx, rows := newReceiver(ctx, s.conn, b.Table, to)
+	err = s.rows(ctx, b.SQL, args, func(values [][]byte) error {
 		if len(values) == 0 {
 			return fmt.Errorf("%w: no columns", feed.ErrAltered)
 		}
@@ -144,12 +156,9 @@ func (s *snapshot) SelectMany(ctx context.Context, b feed.Batch, f func(i int, r
 		if err != nil || n < 1 || n > len(b.Args) {
 			return fmt.Errorf("a row for number %q of %d", values[0], len(b.Args))
 		}
-		r, err := rowOf(values[1:], b.Table)
-		if err == nil {
-			f(n-1, r)
-		}
-		return err
+		return rows.take(n-1, values[1:])
 	})
+	return readError(b.Table, rows.close(err))
 }
 
 // encode turns arguments into parameters. Nil is NULL.
@@ -191,7 +200,7 @@ func textArray(items [][]byte) []byte {
 }
 
 // rows runs a statement and calls f with the values of each row, which are valid until f returns.
-func (s *snapshot) rows(ctx context.Context, t *row.Table, sql string, args [][]byte, f func(values [][]byte) error) (err error) {
+func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, f func(values [][]byte) error) (err error) {
 	reader := s.conn.ExecParams(ctx, sql, args, nil, nil, nil)
 	for err == nil && reader.NextRow() {
 		err = f(reader.Values())
@@ -199,6 +208,10 @@ func (s *snapshot) rows(ctx context.Context, t *row.Table, sql string, args [][]
 	if _, e := reader.Close(); e != nil {
 		err = e
 	}
+	return err
+}
+
+func readError(t *row.Table, err error) error {
 	if err = misfit(err); err != nil {
 		return fmt.Errorf("postgres: read %s: %w", t.Name, err)
 	}

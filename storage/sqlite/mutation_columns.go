@@ -8,6 +8,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -64,13 +65,12 @@ func (c *conn) storedColumn(table, name string) (out sqltx.Column, err error) {
 }
 
 // Each implements [sqltx.Querier].
-func (tx *writeTx) Each(_ context.Context, q feed.Select, f func(row.Row) error) error {
+func (tx *writeTx) Each(_ context.Context, q feed.Select, to rowstream.Sink) error {
 	return tx.withColumns(tx.c.withStatement(q.SQL, func(s *statement) error {
-		err := s.bind(q.Args)
-		for err == nil && s.Step() {
-			err = f(s.cells(0, s.ColumnCount()))
+		if err := s.bind(q.Args); err != nil {
+			return err
 		}
-		return errors.Join(err, s.Err())
+		return s.stream(to)
 	}))
 }
 

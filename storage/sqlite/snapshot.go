@@ -8,6 +8,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/ext/fts5"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -268,9 +269,17 @@ func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error 
 
 func (s *snapshot) Fence() feed.Fence { return s.fence }
 
-func (s *snapshot) Select(ctx context.Context, q feed.Select) ([]row.Row, error) {
+func (s *snapshot) Select(ctx context.Context, q feed.Select) (rows []row.Row, err error) {
+	if err := s.Stream(ctx, q, rowstream.All(&rows)); err != nil {
+		return nil, err
+	}
+	return rows, nil
+}
+
+// Stream implements [rowstream.Snapshot].
+func (s *snapshot) Stream(ctx context.Context, q feed.Select, to rowstream.Sink) error {
 	if s.r == nil {
-		return nil, errors.New("sqlite: the snapshot has ended")
+		return errors.New("sqlite: the snapshot has ended")
 	}
 	// The context of Read stays in force too.
 	ctx, cancel := context.WithCancel(ctx)
@@ -280,30 +289,30 @@ func (s *snapshot) Select(ctx context.Context, q feed.Select) ([]row.Row, error)
 	defer s.r.SetInterrupt(outer)
 	s.r.SetInterrupt(ctx)
 
-	rows, err := s.query(q)
+	err := s.query(q, to)
 	switch {
 	case err != nil && outer.Err() != nil:
-		return nil, outer.Err()
+		return outer.Err()
 	case err != nil && ctx.Err() != nil:
-		return nil, ctx.Err()
+		return ctx.Err()
 	case err != nil:
-		return nil, fmt.Errorf("sqlite: selecting from %s: %w", q.Table.Name, err)
+		return fmt.Errorf("sqlite: selecting from %s: %w", q.Table.Name, err)
 	}
-	return rows, nil
+	return nil
 }
 
-func (s *snapshot) query(q feed.Select) ([]row.Row, error) {
+func (s *snapshot) query(q feed.Select, to rowstream.Sink) error {
 	stmt, err := s.r.statement(q.SQL)
 	if errors.Is(err, sqlite3.ERROR) { // the table has other columns, or is gone
-		return nil, fmt.Errorf("%w: %w", feed.ErrAltered, err)
+		return fmt.Errorf("%w: %w", feed.ErrAltered, err)
 	} else if err != nil {
-		return nil, err
+		return err
 	}
 	if n := stmt.ColumnCount(); n != len(q.Table.Columns) {
-		return nil, fmt.Errorf("%w: %d columns instead of %d", feed.ErrAltered, n, len(q.Table.Columns))
+		return fmt.Errorf("%w: %d columns instead of %d", feed.ErrAltered, n, len(q.Table.Columns))
 	}
 	if err := stmt.bind(q.Args); err != nil {
-		return nil, err
+		return err
 	}
-	return stmt.rows()
+	return stmt.stream(to)
 }

@@ -3,10 +3,12 @@ package sqlite
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -65,7 +67,13 @@ func (s *statement) bindOne(i int, v any) error {
 
 // cells returns the values of n successive columns, beginning with first.
 func (s *statement) cells(first, n int) row.Row {
-	r := make(row.Row, n)
+	r, _ := s.cellsWithin(first, n, math.MaxInt)
+	return r
+}
+
+// cellsWithin is [statement.cells], but copies no more than room bytes of texts and blobs.
+func (s *statement) cellsWithin(first, n, room int) (r row.Row, fits bool) {
+	r = make(row.Row, n)
 	for i := range r {
 		switch c := first + i; s.ColumnType(c) {
 		case sqlite3.INTEGER:
@@ -73,21 +81,27 @@ func (s *statement) cells(first, n int) row.Row {
 		case sqlite3.FLOAT:
 			r[i] = row.FloatValue(s.ColumnFloat(c))
 		case sqlite3.TEXT:
-			r[i] = row.TextValue(s.ColumnText(c))
+			text := s.ColumnRawText(c)
+			if len(text) > room {
+				return nil, false
+			}
+			r[i] = row.TextValue(string(text))
+			room -= len(text)
 		case sqlite3.BLOB:
-			r[i] = row.BytesValue(s.ColumnRawBlob(c))
+			blob := s.ColumnRawBlob(c)
+			if len(blob) > room {
+				return nil, false
+			}
+			r[i] = row.BytesValue(blob)
+			room -= len(blob)
 		}
 	}
-	return r
+	return r, true
 }
 
 // rows returns all rows of a query.
 func (s *statement) rows() (out []row.Row, err error) {
-	for n := s.ColumnCount(); s.Step(); {
-		out = append(out, s.cells(0, n))
-	}
-	err = s.Err()
-	s.done()
+	err = s.stream(rowstream.All(&out))
 	return out, err
 }
 

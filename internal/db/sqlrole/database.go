@@ -51,8 +51,8 @@ type Snapshot interface {
 	// Assume makes the following reads run under an identity, or, for nil, as Tidewire again.
 	Assume(ctx context.Context, id *Identity) error
 	// SelectAs returns the rows of each read, in one round trip. It leaves the last identity in
-	// force.
-	SelectAs(ctx context.Context, reads []Read) ([][]row.Row, error)
+	// force. The reads are of one table, and fail if all their rows exceed maxBytes.
+	SelectAs(ctx context.Context, reads []Read, maxBytes int) ([][]row.Row, error)
 	// Locked returns to Tidewire's role, and names the tables that were read since the last call,
 	// apart from system catalogs. It also names those that were read before the first switch.
 	Locked(ctx context.Context) ([]row.Name, error)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -19,6 +20,8 @@ type Statement struct {
 	// SwitchesRole means that the statement switches to a client role. The transaction then resets
 	// its session before it commits.
 	SwitchesRole bool
+	// Sink receives the rows in place of the [Result]. Nil means that the result has them.
+	Sink *rowstream.Sink
 }
 
 // Result holds the rows that a statement returned, or the number that it changed.
@@ -70,8 +73,9 @@ type Signature struct {
 type Querier interface {
 	// Signature prepares a statement. The result holds until the transaction ends.
 	Signature(ctx context.Context, sql string) (Signature, error)
-	// Each runs a statement and calls f for each row, until f fails.
-	Each(ctx context.Context, q feed.Select, f func(row.Row) error) error
+	// Each runs a statement and passes its rows to a sink. If that fails, the transaction cannot
+	// commit.
+	Each(ctx context.Context, q feed.Select, to rowstream.Sink) error
 }
 
 // Violation adds the constrained columns to the error of a constraint.

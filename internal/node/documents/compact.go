@@ -15,6 +15,8 @@ const (
 	compactAbove = 500
 	// compactAtOnce bounds the rows of one transaction.
 	compactAtOnce = 10_000
+	// compactBytes bounds their data, unless four documents of the largest size are more.
+	compactBytes = 32 << 20
 	// smallRow is the size below which rewriting a row costs no more than keeping it.
 	smallRow = 4 << 10
 )
@@ -34,8 +36,8 @@ func (u *upkeep) count(rows []row.Row) {
 	}
 }
 
-func (u *upkeep) recount(rows []row.Row) {
-	u.rows = len(rows)
+func (u *upkeep) recount(rows int) {
+	u.rows = rows
 	u.bytes = 0
 }
 
@@ -97,7 +99,7 @@ func (d *document) compact(size int) error {
 	if !slices.ContainsFunc(s.declarations(), decl.storesAlike) {
 		return nil
 	}
-	for ids := range slices.Chunk(worthMerging(sizes, size), compactAtOnce) {
+	for _, ids := range transactionsOf(worthMerging(sizes, size), max(compactBytes, 4*decl.MaxBytes)) {
 		for len(ids) > 1 {
 			// Only what this transaction deleted is merged, so other nodes may compact meanwhile.
 			var invalid []row.Value
@@ -126,11 +128,11 @@ func (d *document) compact(size int) error {
 	return nil
 }
 
-// worthMerging returns the ids of the rows to merge, given pairs of id and size. A row stays while
+// worthMerging returns the rows to merge, of some pairs of id and size. A row stays while
 // it is more than twice as large as all smaller ones together. The rows thus form levels, and a
 // byte is rewritten only a logarithmic number of times. All rows are merged if most of their
 // content has been deleted.
-func worthMerging(sizes []row.Row, documentSize int) (ids []row.Value) {
+func worthMerging(sizes []row.Row, documentSize int) []row.Row {
 	slices.SortStableFunc(sizes, func(a, b row.Row) int { return cmp.Compare(b[1].Int(), a[1].Int()) })
 	var total int64
 	for _, r := range sizes {
@@ -145,8 +147,20 @@ func worthMerging(sizes []row.Row, documentSize int) (ids []row.Value) {
 		}
 		sizes = sizes[1:]
 	}
+	return sizes
+}
+
+// transactionsOf divides pairs of id and size into the ids that are merged together. A row that is
+// larger than maxBytes stays alone, and so is not read.
+func transactionsOf(sizes []row.Row, maxBytes int) (all [][]row.Value) {
+	var bytes int64
 	for _, r := range sizes {
-		ids = append(ids, r[0])
+		bytes += r[1].Int()
+		if len(all) == 0 || len(all[len(all)-1]) == compactAtOnce || bytes > int64(maxBytes) {
+			all = append(all, nil)
+			bytes = r[1].Int()
+		}
+		all[len(all)-1] = append(all[len(all)-1], r[0])
 	}
-	return ids
+	return all
 }

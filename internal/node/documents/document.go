@@ -3,7 +3,6 @@ package documents
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -276,7 +275,7 @@ func (d *document) load() error {
 	if d.isClosed() {
 		return nil
 	}
-	fresh, rows, err := d.readRows()
+	stored, err := d.readRows()
 	if err != nil {
 		return err
 	}
@@ -287,34 +286,12 @@ func (d *document) load() error {
 	if err := guards.Wait(ctx, guards.Ticket()); err != nil {
 		return err
 	}
-	return d.replace(fresh, rows)
-}
-
-func (d *document) readRows() (*yupdate.Update, []row.Row, error) {
-	s := d.service
-	ctx, leave, err := s.enterLoad()
-	if err != nil {
-		return nil, nil, err
-	}
-	defer leave()
-	l, err := s.layoutOf(ctx, d.decl.Load())
-	if err != nil {
-		return nil, nil, err
-	}
-	rows, err := s.read(ctx, l.selectRows(d.key))
-	if err != nil {
-		return nil, nil, err
-	}
-	if len(rows) > 0 {
-		slices.SortStableFunc(rows, func(a, b row.Row) int { return len(b[1].Text()) - len(a[1].Text()) })
-		s.tables.setAnchor(d, rows[0][0])
-	}
-	merged, _ := d.merge(rows)
-	return merged, rows, nil
+	return d.replace(stored)
 }
 
 // replace takes the state of a snapshot, which includes all that the feed has delivered.
-func (d *document) replace(fresh *yupdate.Update, rows []row.Row) error {
+func (d *document) replace(stored *loader) error {
+	fresh := stored.merged
 	d.mu.Lock()
 	old := d.state
 	switch {
@@ -334,14 +311,14 @@ func (d *document) replace(fresh *yupdate.Update, rows []row.Row) error {
 	}
 	d.state = fresh
 	d.inexact = true
-	if len(rows) == 1 { // it is compacted already, so opening need not wait for a measurement
-		d.size = len(rows[0][1].Text())
+	if stored.rows == 1 { // it is compacted already, so opening need not wait for a measurement
+		d.size = stored.largest
 		d.packed = d.size
 		d.chargeLocked()
 	} else {
 		d.repackLocked()
 	}
-	d.upkeep.recount(rows)
+	d.upkeep.recount(stored.rows)
 	d.compactIfDueLocked()
 	members := d.members
 	d.mu.Unlock()

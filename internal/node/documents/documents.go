@@ -131,6 +131,7 @@ type Service struct {
 	loads    chan struct{} // has an element for each load or compaction in progress
 	largest  atomic.Int64  // the largest MaxBytes
 	memory   atomic.Int64
+	loading  atomic.Int64  // the memory of the large loads in progress
 	resets   atomic.Uint64 // of the feed
 	stats    counters
 	commits  committer

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -26,8 +27,8 @@ func TestCompactionLeavesRowsThatDwarfTheRest(t *testing.T) {
 			rows = append(rows, row.Row{row.IntValue(size), row.IntValue(size)})
 		}
 		var got []int64
-		for _, id := range worthMerging(rows, c.document) {
-			got = append(got, id.Int())
+		for _, r := range worthMerging(rows, c.document) {
+			got = append(got, r[0].Int())
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("of %v, %v are merged, want %v", c.sizes, got, c.want)
@@ -89,4 +90,15 @@ func FuzzCursors(f *testing.F) {
 			t.Errorf("%v came back as %v, %v", parsed, again, err)
 		}
 	})
+}
+
+func TestCompactionBoundsTheDataOfATransaction(t *testing.T) {
+	t.Parallel()
+	var sizes []row.Row
+	for _, size := range []int64{500, 60, 40, 30, 1} {
+		sizes = append(sizes, row.Row{row.IntValue(size), row.IntValue(size)})
+	}
+	if got, want := fmt.Sprint(transactionsOf(sizes, 100)), "[[500] [60 40] [30 1]]"; got != want {
+		t.Errorf("transactions = %s, want %s", got, want)
+	}
 }

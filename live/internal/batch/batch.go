@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -39,9 +40,9 @@ func (st *Statement) Add(input int, args []any) {
 	st.inputs[at] = append(st.inputs[at], input)
 }
 
-// Run calls add with each row of an input, and complete as soon as an input has all its rows. After
-// an error, the inputs that are not complete may lack rows. complete may be nil.
-func (st *Statement) Run(ctx context.Context, s feed.BatchSnapshot, copies *Copies, add func(input int, r row.Row), complete func(input int)) error {
+// Run passes each row of an input to a sink, and calls complete as soon as an input has all its
+// rows. After an error, the inputs that are not complete may lack rows. complete may be nil.
+func (st *Statement) Run(ctx context.Context, s feed.BatchSnapshot, copies *Copies, to rowstream.Sink, complete func(input int)) error {
 	next := 0
 	completeBefore := func(end int) {
 		for ; next < end && complete != nil; next++ {
@@ -50,22 +51,26 @@ func (st *Statement) Run(ctx context.Context, s feed.BatchSnapshot, copies *Copi
 			}
 		}
 	}
-	err := s.SelectMany(ctx, st.batch, func(at int, r row.Row) {
+	take := func(at int, r row.Row) error {
 		completeBefore(at)
 		r = copies.Share(st.batch.Table, r)
 		for _, input := range st.inputs[at] {
-			add(input, r)
+			if err := to.Take(input, r); err != nil {
+				return err
+			}
 		}
-	})
+		return nil
+	}
+	err := rowstream.SelectMany(ctx, s, st.batch, rowstream.Sink{Take: take, RowLimit: to.RowLimit})
 	if err == nil {
 		completeBefore(len(st.inputs))
 	}
 	return err
 }
 
-// Select reads at most limit rows for each bound, and returns the number of statements. It calls
-// add with each row, which is of the given table, and the index of its bound.
-func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*query.Bound, limit int, add func(int, row.Row)) (statements int, err error) {
+// Select reads at most limit rows for each bound, and returns the number of statements. The sink
+// gets each row, which is of the given table, and the index of its bound.
+func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*query.Bound, limit int, to rowstream.Sink) (statements int, err error) {
 	var copies Copies
 	bySQL := map[string]*Statement{}
 	batcher, batching := s.(feed.BatchSnapshot)
@@ -79,17 +84,15 @@ func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*qu
 		}
 		statements++
 		one := b.SQL(query.Read{Limit: limit})
-		rows, err := s.Select(ctx, feed.Select{Table: table, SQL: one.SQL, Args: one.Args})
-		if err != nil {
+		take := func(_ int, r row.Row) error { return to.Take(i, copies.Share(table, r)) }
+		read := feed.Select{Table: table, SQL: one.SQL, Args: one.Args}
+		if err := rowstream.Select(ctx, s, read, rowstream.Sink{Take: take, RowLimit: to.RowLimit}); err != nil {
 			return statements, err
-		}
-		for _, r := range rows {
-			add(i, copies.Share(table, r))
 		}
 	}
 	for _, st := range bySQL {
 		statements++
-		if err := st.Run(ctx, batcher, &copies, add, nil); err != nil {
+		if err := st.Run(ctx, batcher, &copies, to, nil); err != nil {
 			return statements, err
 		}
 	}

@@ -1,14 +1,21 @@
 package depend
 
 import (
+	"cmp"
 	"context"
+	"errors"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
+
+// MaxWatchedBytes bounds the rows that a read keeps of one inner table for one tracker. With more,
+// as with too many rows, the database decides about each change.
+const MaxWatchedBytes = 16 << 20
 
 // Load reads the rows of new trackers of one query, and returns the number of statements. Where the
 // database allows it, one statement reads a table for all trackers.
@@ -23,26 +30,60 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 				return statements, err
 			}
 			t.watchers = append(t.watchers, w)
-			if none := len(w.bound.Access()) == 0; none || t.skip>>i&1 == 0 {
+			if none := len(w.bound.Access()) == 0; none || (t.skip|t.Oversized)>>i&1 == 0 {
 				w.rows = map[row.Value]row.Row{}
 				if !none {
 					wanted, bounds = append(wanted, w), append(bounds, w.bound)
 				}
 			}
 		}
-		n, err := batch.Select(ctx, s, watch.Query.Table, bounds, most+1, func(at int, r row.Row) {
-			w := wanted[at]
-			if w.rows[watch.Query.Table.KeyOf(r)] = r; len(w.rows) > most {
-				w.rows = nil
-				w.tracker.skip |= 1 << i
-			}
-		})
+		bit := uint64(1) << i
+		n, err := batch.Select(ctx, s, watch.Query.Table, bounds, most+1, trackers[0].sinkOf(wanted, bit, most))
+		if errors.Is(err, rowstream.ErrRowTooLarge) && len(trackers) == 1 && trackers[0].mayCancel(bit) {
+			trackers[0].Oversized |= bit
+			err = rowstream.ErrAbandoned
+		}
 		statements += n
 		if err != nil {
 			return statements, err
 		}
 	}
 	return statements, nil
+}
+
+// mayCancel reports whether the next load would leave out the watch with a bit. Only the first 64
+// have one.
+func (t *Tracker) mayCancel(bit uint64) bool { return t.MaxBytes > 0 && bit != 0 }
+
+// sinkOf returns a sink that fills the watchers of one watch, within the limits of t.
+func (t *Tracker) sinkOf(watchers []*watcher, bit uint64, maxRows int) rowstream.Sink {
+	maxBytes := min(cmp.Or(t.MaxBytes, MaxWatchedBytes), MaxWatchedBytes)
+	bytes := make([]int, len(watchers))
+	var waste rowstream.Waste
+	sink := rowstream.Sink{Take: func(at int, r row.Row) error {
+		w := watchers[at]
+		if w.rows == nil && t.mayCancel(bit) {
+			return waste.Discard(r)
+		}
+		if w.rows == nil {
+			return nil
+		}
+		w.rows[w.Query.Table.KeyOf(r)] = r
+		bytes[at] += rowstream.Size(r)
+		switch {
+		case bytes[at] > maxBytes:
+			w.rows = nil
+			w.tracker.Oversized |= bit
+		case len(w.rows) > maxRows:
+			w.rows = nil
+			w.tracker.skip |= bit
+		}
+		return nil
+	}}
+	if t.mayCancel(bit) {
+		sink.RowLimit = func() int { return maxBytes }
+	}
+	return sink
 }
 
 // maxRows returns the most rows that the tracker keeps for a watch.

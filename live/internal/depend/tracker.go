@@ -23,6 +23,12 @@ type Tracker struct {
 	// OldRows is that of the router which the tracker will join, or nil. With it, [Load] keeps
 	// fewer rows.
 	OldRows *oldrows.Store
+	// MaxBytes lowers [MaxWatchedBytes], and lets [Load] cancel a statement whose rows exceed it.
+	// The caller then loads again with a new tracker that has the same Oversized. Zero means that
+	// every statement is read to its end.
+	MaxBytes int
+	// Oversized has a bit for each watch that is not loaded because of the size of its rows.
+	Oversized uint64
 
 	bound    *query.Bound
 	watchers []*watcher

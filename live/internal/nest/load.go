@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/internal/depend"
@@ -244,10 +245,31 @@ func (d *Draft) readRows(ctx context.Context, s feed.Snapshot, cells []*wanted) 
 		bounds[i] = w.bound
 	}
 	most := d.store.capacity(n)
-	return d.count(batch.Select(ctx, s, n.Query.Table, bounds, most+1, func(i int, r row.Row) {
+	var waste rowstream.Waste
+	last := cells[0] // the cell of the previous row
+	take := func(i int, r row.Row) error {
 		d.Rows++
-		d.addRow(cells[i], r, most)
-	}))
+		last = cells[i]
+		if last.rejected() {
+			last.group.stale = true
+			return waste.Discard(r)
+		}
+		d.addRow(last, r, most)
+		return nil
+	}
+	rowLimit := func() int {
+		// A row may have any size if it is only counted, or only shows that a group has more.
+		if folded(n) || last.group.complete && len(last.group.rows) == most {
+			return 0
+		}
+		return d.store.limits.Bytes
+	}
+	return d.count(batch.Select(ctx, s, n.Query.Table, bounds, most+1, rowstream.Sink{Take: take, RowLimit: rowLimit}))
+}
+
+// rejected reports whether all results that have the cell have exceeded a limit.
+func (w *wanted) rejected() bool {
+	return !slices.ContainsFunc(w.requests, func(r *Request) bool { return r.Exceeded == "" })
 }
 
 func (d *Draft) addRow(w *wanted, r row.Row, most int) {
@@ -274,17 +296,14 @@ func (d *Draft) addRow(w *wanted, r row.Row, most int) {
 // charge counts a row against the results that have it. The cell is given up once all of them have
 // exceeded a limit.
 func (w *wanted) charge(r row.Row, limits Limits) {
-	size := 0
-	for _, v := range r {
-		size += 32 + len(v.Text())
-	}
+	size := rowstream.Size(r)
 	for _, request := range w.requests {
 		request.bytes += size
 		if request.bytes > limits.Bytes {
 			request.exceed("include %s: more than %d bytes", w.nested().Name, limits.Bytes)
 		}
 	}
-	w.group.stale = !slices.ContainsFunc(w.requests, func(r *Request) bool { return r.Exceeded == "" })
+	w.group.stale = w.rejected()
 }
 
 func (r *Request) exceed(format string, args ...any) {
@@ -313,10 +332,11 @@ func (d *Draft) readTotals(ctx context.Context, s feed.Snapshot, cells []*wanted
 		asked = append(asked, w.group)
 		bounds = append(bounds, b)
 	}
-	return d.count(batch.Select(ctx, s, table, bounds, 1, func(i int, r row.Row) {
+	return d.count(batch.Select(ctx, s, table, bounds, 1, rowstream.Sink{Take: func(i int, r row.Row) error {
 		d.Rows++
 		asked[i].total = r[0]
-	}))
+		return nil
+	}}))
 }
 
 // readRecords reads the junction rows of a through.
@@ -335,10 +355,11 @@ func (d *Draft) readRecords(ctx context.Context, s feed.Snapshot, cells []*wante
 		bounds[i] = b
 	}
 	records := make([][]record, len(cells))
-	err := d.count(batch.Select(ctx, s, rows.Query.Table, bounds, maxRecords+1, func(i int, r row.Row) {
+	err := d.count(batch.Select(ctx, s, rows.Query.Table, bounds, maxRecords+1, rowstream.Sink{Take: func(i int, r row.Row) error {
 		d.Rows++
 		records[i] = append(records[i], inc.recordOf(r))
-	}))
+		return nil
+	}}))
 	for i, w := range cells {
 		w.setRecords(records[i], len(records[i]) <= maxRecords)
 	}

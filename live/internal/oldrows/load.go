@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
@@ -114,17 +115,19 @@ func (s *Store) read(ctx context.Context, l *load) (next state, err error) {
 	}
 	next = complete
 	limit, scanned := 2*maxRows, 0 // The rows may be smaller than estimated.
+	var waste rowstream.Waste
 	err = s.opts.Database.Read(ctx, func(snapshot feed.Snapshot) error {
-		return scan(ctx, snapshot, l.codec, limit, func(r row.Row) {
+		return scan(ctx, snapshot, l.codec, limit, func(r row.Row) error {
 			scanned++
 			if scanned == limit || l.rows.bytes > s.opts.MaxBytes {
 				next = partial
-				return
+				return waste.Discard(r)
 			}
 			l.rows.add(l.codec.key(r), l.codec.encode(r, ""))
+			return nil
 		})
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, rowstream.ErrAbandoned) {
 		return idle, err
 	}
 	return next, s.opts.CatchUp(ctx)
@@ -132,7 +135,7 @@ func (s *Store) read(ctx context.Context, l *load) (next state, err error) {
 
 // scan calls f with at most limit rows of a table. Only their keys and kept columns are set, and
 // they are valid until f returns.
-func scan(ctx context.Context, snapshot feed.Snapshot, c codec, limit int, f func(row.Row)) error {
+func scan(ctx context.Context, snapshot feed.Snapshot, c codec, limit int, f func(row.Row) error) error {
 	// Unlike Select, SelectMany does not collect the rows in memory.
 	streaming, ok := snapshot.(feed.BatchSnapshot)
 	if !ok {
@@ -148,10 +151,11 @@ func scan(ctx context.Context, snapshot feed.Snapshot, c codec, limit int, f fun
 	}
 	sql := fmt.Sprintf("SELECT 1, %s FROM %s.%s LIMIT %d", strings.Join(list, ", "), sqltext.Quote(name.Schema), sqltext.Quote(name.Table), limit)
 	whole := make(row.Row, len(c.table.Columns))
-	return streaming.SelectMany(ctx, feed.Batch{Table: selected, SQL: sql, Args: [][]any{nil}}, func(_ int, r row.Row) {
+	take := func(_ int, r row.Row) error {
 		for i, column := range columns {
 			whole[column] = r[i]
 		}
-		f(whole)
-	})
+		return f(whole)
+	}
+	return rowstream.SelectMany(ctx, streaming, feed.Batch{Table: selected, SQL: sql, Args: [][]any{nil}}, rowstream.Sink{Take: take})
 }
