@@ -74,6 +74,7 @@ var documentMetrics = []metric[documents.Stats]{
 	{"tidewire_document_rows_total", "Rows of edits stored.", func(s documents.Stats) float64 { return float64(s.Rows) }},
 	{"tidewire_document_bytes_total", "Data of edits stored.", func(s documents.Stats) float64 { return float64(s.Bytes) }},
 	{"tidewire_document_commit_failures_total", "Rows of edits that could not be stored.", func(s documents.Stats) float64 { return float64(s.FailedCommits) }},
+	{"tidewire_document_load_failures_total", "Times that a document could not be read, or did not fit into memory.", func(s documents.Stats) float64 { return float64(s.FailedLoads) }},
 	{"tidewire_document_compactions_total", "Transactions that merged rows.", func(s documents.Stats) float64 { return float64(s.Compactions) }},
 	{"tidewire_document_compaction_failures_total", "Compactions that failed.", func(s documents.Stats) float64 { return float64(s.FailedCompactions) }},
 	{"tidewire_document_rejected_total", "Messages rejected as invalid, too large or read-only.", func(s documents.Stats) float64 { return float64(s.Rejected) }},

@@ -54,5 +54,7 @@ var durableStreamMetrics = []metric[durable.Stats]{
 	{"tidewire_durable_streams_idle_total", "Durable streams closed because their writer was silent.", func(s durable.Stats) float64 { return float64(s.Idled) }},
 	{"tidewire_durable_stream_appends_total", "Appends to durable streams.", func(s durable.Stats) float64 { return float64(s.Appended) }},
 	{"tidewire_durable_stream_bytes_total", "Data appended to durable streams.", func(s durable.Stats) float64 { return float64(s.Bytes) }},
+	{"tidewire_durable_stream_write_failures_total", "Appends to durable streams that the store failed.", func(s durable.Stats) float64 { return float64(s.FailedWrites) }},
+	{"tidewire_durable_stream_read_failures_total", "Reads of durable streams that the store failed, including those before a write.", func(s durable.Stats) float64 { return float64(s.FailedReads) }},
 	{"tidewire_durable_stream_readers", "Live reads of durable streams.", func(s durable.Stats) float64 { return float64(s.Readers) }},
 }

@@ -48,6 +48,66 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations: {summary: Guards cannot decide.}
+      - alert: TidewireDocumentsNotSaved
+        expr: rate(tidewire_document_commit_failures_total[2m]) > 0
+        for: 3m
+        labels: {severity: page}
+        annotations: {summary: Edits of documents cannot be saved.}
+      - alert: TidewireDocumentsNotLoaded
+        expr: rate(tidewire_document_load_failures_total[2m]) > 0
+        for: 3m
+        labels: {severity: page}
+        annotations: {summary: Documents cannot be opened.}
+      - alert: TidewireDocumentsNotCompacted
+        expr: rate(tidewire_document_compaction_failures_total[30m]) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations: {summary: Documents cannot be compacted.}
+      - alert: TidewireDocumentRowsInvalid
+        expr: rate(tidewire_document_invalid_rows_total[1h]) > 0
+        for: 0m
+        labels: {severity: ticket}
+        annotations: {summary: A table of edits has rows that are not Yjs updates.}
+      - alert: TidewireStreamsNotWritten
+        expr: rate(tidewire_durable_stream_write_failures_total[5m]) > 0
+        for: 6m
+        labels: {severity: page}
+        annotations: {summary: Durable streams cannot be written.}
+      - alert: TidewireStreamsNotRead
+        expr: rate(tidewire_durable_stream_read_failures_total[5m]) > 0
+        for: 6m
+        labels: {severity: page}
+        annotations: {summary: Durable streams cannot be read.}
+      - alert: TidewireRowGuardsFailing
+        expr: rate(tidewire_row_guard_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations: {summary: Row guards cannot decide.}
+      - alert: TidewireRowGuardsDropping
+        expr: rate(tidewire_row_guard_dropped_total[5m]) > 0
+        for: 0m
+        labels: {severity: ticket}
+        annotations: {summary: Messages were dropped while row guards waited.}
+      - alert: TidewirePoliciesFailing
+        expr: rate(tidewire_live_policy_errors_total[5m]) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations: {summary: A policy cannot decide about rows.}
+      - alert: TidewireWatchIncomplete
+        expr: rate(tidewire_live_watch_misses_total[1h]) > 0
+        for: 0m
+        labels: {severity: ticket}
+        annotations: {summary: A query has changed without a watched change.}
+      - alert: TidewireRefreshesFailing
+        expr: rate(tidewire_refresh_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations: {summary: Sessions cannot be checked again.}
+      - alert: TidewireWebhooksDropped
+        expr: rate(tidewire_webhook_dropped_total[1h]) > 0
+        for: 0m
+        labels: {severity: ticket}
+        annotations: {summary: Webhook events were dropped.}
       - alert: TidewireHistoryFailing
         expr: rate(tidewire_history_failures_total[5m]) > 0
         for: 10m

@@ -21,6 +21,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client/durable"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
@@ -29,6 +30,8 @@ import (
 const (
 	patience = time.Minute
 	key      = "key-of-the-backend-0123456789"
+
+	operatorKey = "key-of-the-operator-0123456789"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
@@ -57,7 +60,10 @@ type node struct {
 func start(t *testing.T, store stream.Store, opts tidewire.DurableStreamOptions) *node {
 	n := must(tidewire.New(tidewire.Options{
 		DurableStreams: store, Logger: quiet, DrainWindow: -1,
-		Backend: auth.NewAPIKeys(map[string]auth.Identity{key: {Subject: "backend"}}),
+		Backend: auth.NewAPIKeys(map[string]auth.Identity{
+			key:         {Subject: "backend"},
+			operatorKey: {Subject: "operator", Claims: map[string]any{access.RoleClaim: access.RoleView}},
+		}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			name, _ := auth.Token(r)
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: name}}, nil
@@ -340,4 +346,58 @@ func TestAnExpiredStreamIsFreedWithoutARead(t *testing.T) {
 		t.Errorf("the store has %d entries at the deadline and %d later, want 2 and 0", before, after)
 	}
 	n.want(http.StatusNotFound, "GET", "reply.1", "ann", "")
+}
+
+// brokenStore fails its appends or its reads.
+type brokenStore struct {
+	stream.Store
+	appends, reads atomic.Bool
+}
+
+func (s *brokenStore) Append(ctx context.Context, log string, data []byte, o stream.AppendOptions) (stream.Appended, error) {
+	if s.appends.Load() {
+		return stream.Appended{}, errors.New("the disk is full")
+	}
+	return s.Store.Append(ctx, log, data, o)
+}
+
+func (s *brokenStore) Read(ctx context.Context, log string, after stream.Position, limit int) (stream.Page, error) {
+	if s.reads.Load() {
+		return stream.Page{}, errors.New("the disk is gone")
+	}
+	return s.Store.Read(ctx, log, after, limit)
+}
+
+// wantAt checks what an operator gets at a path. A part that begins with ! must be absent.
+func (n *node) wantAt(path string, parts ...string) {
+	n.t.Helper()
+	r := httptest.NewRequest(http.MethodGet, path, nil)
+	r.Header.Set("Authorization", "Bearer "+operatorKey)
+	w := httptest.NewRecorder()
+	n.ServeHTTP(w, r)
+	for _, part := range parts {
+		if text, absent := strings.CutPrefix(part, "!"); strings.Contains(w.Body.String(), text) == absent {
+			n.t.Errorf("%s = %.1000s, want %s", path, w.Body, part)
+		}
+	}
+}
+
+func TestFailuresOfTheStoreAreReportedUntilItWorks(t *testing.T) {
+	t.Parallel()
+	store := &brokenStore{Store: memory()}
+	n := start(t, store, tidewire.DurableStreamOptions{})
+	n.want(201, "PUT", "reply.1", key, "")
+	store.appends.Store(true)
+	n.want(503, "POST", "reply.1", key, "1")
+	n.want(200, "GET", "reply.1", "ann", "")
+	n.wantAt("/v1/findings", "STREAM_WRITE_FAILING", "reply.{id}", "the disk is full", "!STREAM_READ_FAILING")
+	store.reads.Store(true)
+	n.want(503, "GET", "reply.1", "ann", "")
+	n.wantAt("/v1/findings", "STREAM_READ_FAILING", "the disk is gone")
+	n.wantAt("/metrics", "tidewire_durable_stream_write_failures_total 1\n", "tidewire_durable_stream_read_failures_total 1\n")
+
+	store.appends.Store(false)
+	store.reads.Store(false)
+	n.want(201, "PUT", "reply.2", key, "")
+	n.wantAt("/v1/findings", `"items":[]`)
 }

@@ -74,6 +74,102 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_document_commit_failures_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireDocumentsNotSaved"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_document_load_failures_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireDocumentsNotLoaded"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x90}
+      - {series: 'tidewire_document_compaction_failures_total{instance="a"}', values: 0+60x90}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: [{labels: '{alertname="TidewireDocumentsNotCompacted"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_document_invalid_rows_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireDocumentRowsInvalid"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_durable_stream_write_failures_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireStreamsNotWritten"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_durable_stream_read_failures_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireStreamsNotRead"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_row_guard_failures_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireRowGuardsFailing"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_row_guard_dropped_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireRowGuardsDropping"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_live_policy_errors_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewirePoliciesFailing"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_live_watch_misses_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireWatchIncomplete"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_refresh_failures_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireRefreshesFailing"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_webhook_dropped_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireWebhooksDropped"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_history_failures_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -196,6 +292,18 @@ tests:
       - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_cluster_away_seconds', values: 0x30}
       - {series: 'tidewire_guard_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_document_commit_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_document_load_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_document_compaction_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_document_invalid_rows_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_durable_stream_write_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_durable_stream_read_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_row_guard_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_row_guard_dropped_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_live_policy_errors_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_live_watch_misses_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_refresh_failures_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_webhook_dropped_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_history_failures_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_mutations_failed_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_live_read_errors_total{instance="a"}', values: 5x30}

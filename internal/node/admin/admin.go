@@ -22,6 +22,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/documents"
+	"github.com/tidewire/tidewire/internal/node/durable"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/cluster"
@@ -43,6 +44,7 @@ type Config struct {
 	Cluster   *cluster.Cluster // nil for a single node
 	Webhooks  *webhooks.Service
 	Documents *documents.Service
+	Streams   *durable.Streams
 	// OptionalClaims are never reported as missing.
 	OptionalClaims []string
 	// Reload applies the configuration again. Nil means that it cannot be reloaded on request.

@@ -47,6 +47,7 @@ func (s *Service) aliasesOf(ctx context.Context, own alias, sharers []*declarati
 	}
 	l, err := s.layoutOf(ctx, own.decl)
 	if err != nil {
+		s.loadFailed(own.decl, own.name, err)
 		return nil, err
 	}
 	stored := map[string]string{} // by the column of the updates table

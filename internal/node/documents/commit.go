@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -173,6 +172,7 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 func (s *Service) settleAll(batches []*batch, err error) {
 	for _, b := range batches {
 		if err == nil && b.data != nil {
+			s.stats.saves.Succeed(b.member.decl.Load().pattern, b.member.name)
 			s.stats.rows.Add(1)
 			s.stats.bytes.Add(uint64(len(b.data)))
 			s.touches.add(b.member.decl.Load(), b.member.doc.key[:len(b.layout.Reference)])
@@ -191,8 +191,7 @@ func (b *batch) settle(err error) {
 	case access.Denied(err):
 		m.reject(b.messages)
 	default:
-		s.stats.failedCommits.Add(1)
-		s.log.Warn("edits could not be stored; their editors will send them again", fmt.Sprint(err))
+		s.saveFailed(m, err)
 		m.socket.close(closeTryAgain, "the edit could not be stored")
 	}
 	m.finishBatch(b)

@@ -258,8 +258,10 @@ func (s *Service) enterLoad() (ctx context.Context, leave func(), err error) {
 // refresh reads the table. After a failure the copy may lack rows, so its members must start over.
 func (d *document) refresh() {
 	err := d.load()
-	if err != nil {
-		d.service.log.Warn("a document could not be read", fmt.Sprintf("%q: %v", d.name, err))
+	if err == nil {
+		d.service.stats.loads.Succeed(d.decl.Load().pattern, d.name)
+	} else {
+		d.service.loadFailed(d.decl.Load(), d.name, err)
 		d.discard()
 		d.closeMembers(closeTryAgain, "the document could not be read")
 	}
@@ -360,7 +362,7 @@ func (d *document) closeMembers(code uint16, reason string) {
 func (s *Service) openDocument(ctx context.Context, decl *declaration, name string) (*document, error) {
 	l, err := s.layoutOf(ctx, decl)
 	if err != nil {
-		s.log.Warn("a document could not be read", fmt.Sprintf("%q: %v", name, err))
+		s.loadFailed(decl, name, err)
 		return nil, err
 	}
 	key, err := s.identityOf(ctx, decl, l, name)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/failing"
 	"github.com/tidewire/tidewire/internal/top"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -19,6 +20,8 @@ type counters struct {
 	compactions, failedCompactions      atomic.Uint64
 	rejected, denied, invalidRows       atomic.Uint64
 	refreshFailures                     atomic.Uint64
+
+	saves, loads failing.Set // by pattern and name
 }
 
 // Stats are figures for metrics.
@@ -27,6 +30,7 @@ type Stats struct {
 	Commits, FailedCommits, Rows, Bytes uint64
 	Compactions, FailedCompactions      uint64
 	Rejected, Denied, InvalidRows       uint64
+	FailedLoads                         uint64
 }
 
 // Sockets returns the number of connections.
@@ -43,6 +47,7 @@ func (s *Service) Stats() Stats {
 		Commits: c.commits.Load(), FailedCommits: c.failedCommits.Load(), Rows: c.rows.Load(), Bytes: c.bytes.Load(),
 		Compactions: c.compactions.Load(), FailedCompactions: c.failedCompactions.Load(),
 		Rejected: c.rejected.Load(), Denied: c.denied.Load(), InvalidRows: c.invalidRows.Load(),
+		FailedLoads: c.loads.Total(),
 	}
 }
 

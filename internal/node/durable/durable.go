@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/failing"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/ratelog"
@@ -47,8 +48,9 @@ type Options struct {
 
 type declared struct {
 	Options
-	guard access.Declared
-	row   *rowguard.Rule
+	pattern string
+	guard   access.Declared
+	row     *rowguard.Rule
 }
 
 // Config is what [Streams] need. All of it is required.
@@ -84,11 +86,16 @@ type Streams struct {
 type counters struct {
 	created, appended, bytes, idled atomic.Uint64
 	readers                         atomic.Int64
+
+	// The failures of the store are kept by pattern. A writer gives up its stream after a failure,
+	// so the success of any other stream ends it.
+	writes, reads failing.Set
 }
 
 // Stats are figures for metrics.
 type Stats struct {
 	Created, Appended, Bytes, Idled uint64
+	FailedWrites, FailedReads       uint64
 	Readers                         int64
 }
 
@@ -103,8 +110,17 @@ func New(c Config) *Streams {
 // Stats returns the figures of this moment.
 func (s *Streams) Stats() Stats {
 	c := &s.stats
-	return Stats{Created: c.created.Load(), Appended: c.appended.Load(), Bytes: c.bytes.Load(), Idled: c.idled.Load(), Readers: c.readers.Load()}
+	return Stats{
+		Created: c.created.Load(), Appended: c.appended.Load(), Bytes: c.bytes.Load(), Idled: c.idled.Load(), Readers: c.readers.Load(),
+		FailedWrites: c.writes.Total(), FailedReads: c.reads.Total(),
+	}
 }
+
+// FailingWrites returns the patterns whose last append the store has failed.
+func (s *Streams) FailingWrites() []failing.Failure { return s.stats.writes.Current() }
+
+// FailingReads returns the patterns whose last read the store has failed.
+func (s *Streams) FailingReads() []failing.Failure { return s.stats.reads.Current() }
 
 // Declare declares the streams whose names match a pattern: see [access.Rules].
 func (s *Streams) Declare(pattern string, o Options) error {
@@ -118,7 +134,7 @@ func (s *Streams) Declare(pattern string, o Options) error {
 	if err != nil {
 		return err
 	}
-	return s.rules.Declare(pattern, &declared{Options: o, guard: access.Declared{Guard: o.Guard}, row: row})
+	return s.rules.Declare(pattern, &declared{Options: o, pattern: pattern, guard: access.Declared{Guard: o.Guard}, row: row})
 }
 
 // Redeclare takes the declarations of other streams. Live reads end, and their clients resume under
@@ -158,10 +174,15 @@ func (s *Streams) find(name string) target {
 // logName cannot be that of a channel's or an object's log.
 func (t target) logName() string { return "durable/" + t.subject.Name }
 
-// unavailable is what a client is told of a failure of the store.
-func (t target) unavailable(err error) error {
+func (t target) readFailed(err error) error { return t.unavailable(&t.streams.stats.reads, err) }
+
+func (t target) writeFailed(err error) error { return t.unavailable(&t.streams.stats.writes, err) }
+
+// unavailable notes a failure of the store, and returns what a client is told of it.
+func (t target) unavailable(failures *failing.Set, err error) error {
 	if !errors.Is(err, context.Canceled) {
 		t.streams.log.Warn("the store of durable streams failed", err.Error())
+		failures.Fail(t.declared.pattern, "", err)
 	}
 	return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the stream could not be read or written", Retry: wire.Spread(wire.RetryLater), Err: err}
 }

@@ -107,7 +107,7 @@ func (rd *reader) watch() (stop func(), err error) {
 		}
 	})
 	if err != nil {
-		return nil, rd.unavailable(err)
+		return nil, rd.readFailed(err)
 	}
 	return stop, nil
 }
@@ -125,7 +125,7 @@ func (rd *reader) read(ctx context.Context) (batch, error) {
 		return batch{}, rd.explainGap(ctx)
 	}
 	if err != nil {
-		return batch{}, rd.unavailable(err)
+		return batch{}, rd.readFailed(err)
 	}
 	b := batch{end: rd.end}
 	for _, e := range page.Entries {
@@ -152,7 +152,7 @@ func (rd *reader) take(b *batch, e stream.Entry) error {
 	}
 	s, data, err := decode(e.Data)
 	if err != nil {
-		return rd.unavailable(err)
+		return rd.readFailed(err)
 	}
 	if s.phase == deleted || s.start != rd.end.state.start {
 		return errUnknown()

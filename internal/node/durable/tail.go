@@ -58,8 +58,9 @@ func (c *tailCache) put(name string, t tail) {
 func (t target) load(ctx context.Context) (tail, error) {
 	page, err := stream.Last(ctx, t.streams.Store, t.logName(), 1)
 	if err != nil {
-		return tail{}, t.unavailable(err)
+		return tail{}, t.readFailed(err)
 	}
+	t.streams.stats.reads.Succeed(t.declared.pattern, "")
 	end := tail{at: page.Head.Position, state: state{phase: deleted}}
 	if len(page.Entries) == 0 {
 		return end, nil
@@ -67,7 +68,7 @@ func (t target) load(ctx context.Context) (tail, error) {
 	last := page.Entries[0]
 	s, _, err := decode(last.Data)
 	if err != nil {
-		return tail{}, t.unavailable(err)
+		return tail{}, t.readFailed(err)
 	}
 	end.at.Offset = last.Offset
 	expired, err := t.isExpired(ctx, s)
@@ -90,7 +91,7 @@ func (t target) isExpired(ctx context.Context, s state) (bool, error) {
 	}
 	page, err := stream.Last(ctx, t.streams.Store, t.readLogName(), 1)
 	if err != nil {
-		return false, t.unavailable(err)
+		return false, t.readFailed(err)
 	}
 	return len(page.Entries) == 0 || time.Since(page.Entries[0].Time) >= s.sliding, nil
 }
@@ -106,7 +107,7 @@ func (t target) noteRead(ctx context.Context, s state) error {
 	}
 	retain := stream.Retention{Count: 1, Age: s.sliding}
 	if _, err := t.streams.Store.Append(ctx, t.readLogName(), []byte{formatVersion}, stream.AppendOptions{Retain: retain}); err != nil {
-		return t.unavailable(err)
+		return t.writeFailed(err)
 	}
 	return nil
 }
@@ -149,8 +150,9 @@ func (t target) change(ctx context.Context, key string, decide decision) (end ta
 			continue
 		}
 		if err != nil {
-			return end, false, t.unavailable(err)
+			return end, false, t.writeFailed(err)
 		}
+		s.stats.writes.Succeed(t.declared.pattern, "")
 		end = tail{at: done.Position, state: next.state}
 		s.tails.put(t.subject.Name, end)
 		return end, true, nil

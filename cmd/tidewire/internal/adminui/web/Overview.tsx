@@ -49,7 +49,7 @@ function Chart({ name, title, samples }: { name: string; title: string; samples:
 function target({ code, subject, actor, connection }: Finding): string {
   if (code.startsWith('QUERY_')) return url`#/queries/${subject}`
   if (code === 'MUTATION_FAILING') return '#/mutations'
-  if (code === 'DOCUMENT_SHARED') return '#/documents'
+  if (code.startsWith('DOCUMENT_')) return '#/documents'
   if (actor) return url`#/actors/${actor}`
   if (connection) return url`#/connections/${connection}`
   return code === 'GUARD_FAILING' ? '#/connections' : '#/nodes'
