@@ -878,12 +878,12 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
   /v1/rejections:
     get:
-      summary: List recently rejected tokens, commands and mutations
+      summary: List recently rejected tokens, commands, mutations and requests
       description: "Roles: view, read, admin."
       operationId: listRejections
       security: [{key: []}]
       parameters:
-        - {name: type, in: query, schema: {type: string}, description: "Such as authenticate, subscribe, publish or mutate."}
+        - {name: type, in: query, schema: {type: string}, description: "Such as authenticate, subscribe, publish, mutate, document, stream or object."}
         - {$ref: "#/components/parameters/Limit"}
       responses:
         "200":
@@ -982,7 +982,7 @@ paths:
       security: [{key: []}]
       responses:
         "200":
-          description: By node. If it is partial, the missing nodes may still be reloading.
+          description: By node. If it is partial, a node is away, rejected the key or took over 45 seconds, or the cluster engine is down.
           content:
             application/json:
               schema:

@@ -2,6 +2,8 @@ package integration_test
 
 import (
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"sync"
@@ -9,8 +11,11 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/node/asking"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -127,4 +132,37 @@ func TestQueryThatRestartsWithoutTheControlLogIsStale(t *testing.T) {
 	eventually(t, "the known result is stale", func() bool { return stale.MatchString(ann.String()) })
 	endDelay()
 	ann.await("later", `"stale":false`)
+}
+
+func TestAReloadWaitsForANodeThatTakesLongerThanAList(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const key = "key-of-the-admin-0123456789"
+	shared := stream.NewMemory(stream.MemoryOptions{})
+	var nodes []*server
+	for _, takes := range []time.Duration{0, asking.UsualTimeout * 3 / 2} {
+		peers := httptest.NewUnstartedServer(nil)
+		s := start(t, tidewire.Options{
+			Cluster: &tidewire.Cluster{Store: shared, Address: "http://" + peers.Listener.Addr().String()},
+			Backend: auth.NewAPIKeys(map[string]auth.Identity{key: {Subject: "root", Claims: map[string]any{access.RoleClaim: access.RoleAdmin}}}),
+			Reload: func(context.Context) error {
+				time.Sleep(takes)
+				return nil
+			},
+		})
+		peers.Config.Handler = s.Node
+		peers.Start()
+		t.Cleanup(peers.Close)
+		nodes = append(nodes, s)
+	}
+	ask := func(method, path string) string {
+		r, w := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+key)
+		nodes[0].ServeHTTP(w, r)
+		return w.Body.String()
+	}
+	eventually(t, "both nodes", func() bool { return strings.Contains(ask(http.MethodGet, "/v1/config"), `"answered":2`) })
+	if body := ask(http.MethodPost, "/v1/config/reload"); !strings.Contains(body, `"partial":false,"nodes":{"asked":2,"answered":2}`) {
+		t.Errorf("reload = %s, want the answers of both nodes", body)
+	}
 }

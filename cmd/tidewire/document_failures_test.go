@@ -66,3 +66,27 @@ func TestDocumentsThatCannotBeStoredAreReported(t *testing.T) {
 		operator.awaitResponse("/v1/findings", `"items":[]`)
 	}
 }
+
+func TestDeniedDocumentsStreamsAndObjectsAreAmongTheRejections(t *testing.T) {
+	t.Parallel()
+	path, _ := sqliteFile(t, documentTables)
+	s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}\n"+documentConfig("sqlite:"+path, "'page.{id}'")+`
+durable_streams: [{pattern: 'reply.{user}', guard: 'actor.id == params.user'}]
+objects: [{pattern: 'cart.{user}', guard: 'actor.id == params.user'}]`, nil)
+	operator, ann := reloadable{running: s}, token(t, "ann", nil)
+	conn, _, err := websocket.Dial(t.Context(), s.url+"/v1/yjs/page.7", &websocket.DialOptions{Subprotocols: []string{"tidewire.yjs", "tidewire.token." + ann}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.CloseNow() }()
+	operator.want(ann, "GET /v1/durable-streams/reply.bob", 403)
+	operator.want(ann, "PUT /v1/durable-streams/reply.ann", 403)
+	operator.want(ann, "GET /v1/objects/cart.bob/log", 403)
+	for kind, parts := range map[string][]string{
+		"document": {"page.7"},
+		"stream":   {"reply.bob", "actor.id == params.user", "reply.ann", "only backends"},
+		"object":   {"cart.bob", "actor.id == params.user"},
+	} {
+		operator.awaitResponse("/v1/rejections?type="+kind, append(parts, `"actor":"ann"`, "TOPIC_FORBIDDEN")...)
+	}
+}

@@ -401,3 +401,28 @@ func TestFailuresOfTheStoreAreReportedUntilItWorks(t *testing.T) {
 	n.want(201, "PUT", "reply.2", key, "")
 	n.wantAt("/v1/findings", `"items":[]`)
 }
+
+func TestEach413HasAdviceForItsCause(t *testing.T) {
+	t.Parallel()
+	n := start(t, memory(), tidewire.DurableStreamOptions{MaxBytes: 100})
+	n.want(201, "PUT", "reply.1", key, "")
+	producer := func(id int) []string {
+		return []string{"Producer-Id", fmt.Sprint(id), "Producer-Epoch", "0", "Producer-Seq", "0"}
+	}
+	for id := range 16 {
+		n.want(200, "POST", "reply.1", key, "1", producer(id)...)
+	}
+	for _, c := range []struct {
+		body   string
+		header []string
+		fix    string
+	}{
+		{strings.Repeat("1", 1<<20), nil, "Split the data"},
+		{strings.Repeat("1", 100), nil, "Close the stream and continue"},
+		{"1", producer(16), "Use one of the stream's Producer-Ids"},
+	} {
+		if status, _, body := n.request("POST", "reply.1", key, c.body, c.header...); status != 413 || !strings.Contains(body, `"fix":"`+c.fix) {
+			t.Errorf("%d %s, want 413 with the fix %q", status, body, c.fix)
+		}
+	}
+}

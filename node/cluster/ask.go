@@ -5,23 +5,21 @@ import (
 	"io"
 	"net/http"
 	"sync"
-	"time"
+
+	"github.com/tidewire/tidewire/internal/node/asking"
 )
 
-const (
-	askTimeout = time.Second
-	askedBytes = 8 << 20 // of one answer
-)
+const askedBytes = 8 << 20 // of one answer
 
 // Ask asks all other nodes what a backend has asked this one. Each answers for itself alone: see
 // [Cluster.Asked]. It waits a second at most, and returns the answers, with how many nodes there
 // are besides this one. A node that was started again at its address counts once. Those
 // that are [Cluster.Absent] count, but are not asked: their addresses may be somebody else's now.
 func (c *Cluster) Ask(r *http.Request) (answers [][]byte, others int) {
-	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), asking.Timeout(r.Context()))
 	defer cancel()
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	me, known := c.Name(), map[string]bool{c.Address: true}
 	for _, n := range c.Nodes() {
 		if n.Name == me || n.Address != "" && known[n.Address] {
@@ -32,7 +30,7 @@ func (c *Cluster) Ask(r *http.Request) (answers [][]byte, others int) {
 			continue
 		}
 		known[n.Address] = true
-		asking.Go(func() {
+		requests.Go(func() {
 			if answer, err := c.askOne(ctx, n.Address, r); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -40,7 +38,7 @@ func (c *Cluster) Ask(r *http.Request) (answers [][]byte, others int) {
 			}
 		})
 	}
-	asking.Wait()
+	requests.Wait()
 	return answers, others + len(c.Absent())
 }
 

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+
+	"github.com/tidewire/tidewire/internal/node/asking"
 )
 
 // While the engine is down for all nodes, nobody can confirm an order, and live queries should go
@@ -46,7 +48,7 @@ func (c *Cluster) outageIsShared(ctx context.Context) bool {
 	if mine == "" {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, asking.UsualTimeout)
 	defer cancel()
 	var differs atomic.Bool
 	var asking sync.WaitGroup

@@ -16,6 +16,7 @@ import (
 	"strconv"
 
 	"github.com/tidewire/tidewire/internal/exact"
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -110,6 +111,9 @@ func (p *Problems) WriteStatus(w http.ResponseWriter, status int, err error, at 
 func (p *Problems) Describe(err error) Problem {
 	e := wire.AsError(err)
 	info := e.Code.Info()
+	if advised, ok := errors.AsType[*rejection.Advised](err); ok {
+		info.Fix = advised.Fix
+	}
 	p.Refused(e.Code)
 	if e.Code == wire.CodeInternal {
 		p.Logger.Error("request failed", "error", e.Err)

@@ -23,6 +23,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/cluster"
@@ -45,6 +46,7 @@ type Config struct {
 	Webhooks  *webhooks.Service
 	Documents *documents.Service
 	Streams   *durable.Streams
+	Requests  *requests.Requests
 	// OptionalClaims are never reported as missing.
 	OptionalClaims []string
 	// Reload applies the configuration again. Nil means that it cannot be reloaded on request.
@@ -71,12 +73,14 @@ type API struct {
 	reloads reloads
 }
 
-// New returns an API that observes the sessions and mutations. It starts nothing: see [API.Run].
+// New returns an API that observes the clients and mutations. It starts nothing: see [API.Run].
 func New(c Config) *API {
 	a := &API{Config: c, instance: strings.ToLower(rand.Text()[:6]), links: newUsedLinks(c.Cluster)}
 	a.config.Store(&NodeConfig{LoadedAt: time.Now().UTC()})
 	c.Sessions.Observe(observer{a})
 	c.Mutations.Observe = a.mutated
+	c.Documents.Rejected = a.rejected
+	c.Requests.Rejected = a.rejected
 	c.Door.OriginRejected = a.NotAdmitted
 	c.Door.Audit = func(r *http.Request, id auth.Identity) { a.record(r, newKey(id)) }
 	return a

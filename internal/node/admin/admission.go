@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -21,6 +22,11 @@ func (a *API) NotAdmitted(r *http.Request, err error) {
 		e.Name = r.Header.Get("Origin")
 	}
 	a.rejectedTokens.add(e)
+}
+
+// rejected records a document, a stream or an object that a client was not allowed to use.
+func (a *API) rejected(r clients.Rejection) {
+	a.rejections.add(Event{Type: r.Kind, Name: r.Name, Actor: r.Actor}.failed(r.Err))
 }
 
 // originFinding is only a warning, because any site can make a browser try to connect.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/asking"
 	"github.com/tidewire/tidewire/node/cluster"
 )
 
@@ -20,6 +21,9 @@ const (
 	keptReloads = 64
 	// orderTimeout bounds the wait for the control log.
 	orderTimeout = 3 * time.Second
+	// reloadTimeout bounds the wait for the other nodes, which check their files against the
+	// database. It is below the minute after which servers and proxies usually end a request.
+	reloadTimeout = 45 * time.Second
 )
 
 // reloads are the latest reloads that other nodes have requested.
@@ -113,7 +117,7 @@ func (a *API) orderReload(r *http.Request) (forward *http.Request, ordered bool)
 	if err != nil {
 		a.Logger.Warn("nodes that are away will not reload; repeat the request when the cluster engine is back", "error", err)
 	}
-	forward = r.Clone(r.Context())
+	forward = r.Clone(asking.WithTimeout(r.Context(), reloadTimeout))
 	forward.Header.Set(reloadHeader, id)
 	return forward, err == nil
 }

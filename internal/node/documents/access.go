@@ -222,6 +222,7 @@ func (m *member) revoke(err error) {
 	m.guardWrites.Store(false)
 	m.leave()
 	k := m.socket
+	m.reportRejection(err)
 	k.refuse(m.address, err)
 	if k.isHocuspocus() && isFinal(err) {
 		k.send(m.address, yupdate.AppendBytes([]byte{typeClose}, wire.AsError(err).Message))
@@ -241,6 +242,7 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 	}
 	if err != nil {
 		m.release()
+		m.reportRejection(err)
 		k.refuse(address, err)
 		return
 	}

@@ -189,6 +189,7 @@ func (b *batch) settle(err error) {
 	case err == nil:
 		m.acknowledge(true, b.messages)
 	case access.Denied(err):
+		m.reportRejection(err)
 		m.reject(b.messages)
 	default:
 		s.saveFailed(m, err)

@@ -121,6 +121,9 @@ type Service struct {
 	Rows rowguard.Link
 	// Arrivals are the documents that are being opened.
 	Arrivals *clients.Arrivals
+	// Rejected learns of the documents and edits that the guards do not allow. It may be set before
+	// [Service.Run].
+	Rejected func(clients.Rejection)
 
 	cfg      Config
 	log      *ratelog.Logger

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/failing"
 	"github.com/tidewire/tidewire/mutation"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // FailingSaves returns the patterns whose edits cannot be stored. The subjects are documents.
@@ -30,4 +32,13 @@ func (s *Service) saveFailed(m *member, err error) {
 func (s *Service) loadFailed(decl *declaration, name string, err error) {
 	s.log.Warn("a document could not be read", fmt.Sprintf("%q: %v", name, err))
 	s.stats.loads.Fail(decl.pattern, name, err)
+}
+
+// reportRejection passes on why a member was not allowed in, or to edit. A failure of the database
+// has no code, and is reported as a failed load.
+func (m *member) reportRejection(err error) {
+	report := m.socket.service.Rejected
+	if _, hasCode := errors.AsType[*wire.Error](err); hasCode && report != nil {
+		report(clients.Rejection{Kind: "document", Name: m.name, Actor: m.actor, Err: err})
+	}
 }

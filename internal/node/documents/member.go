@@ -120,6 +120,9 @@ func (m *member) edit(data []byte) error {
 	case editKnown:
 		m.acknowledge(true, 1)
 	case editRejected:
+		if !writes {
+			m.reportRejection(errReadOnly)
+		}
 		m.reject(1)
 	case editUnplaced:
 		k.close(closeTryAgain, errMemory.Error())

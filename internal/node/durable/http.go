@@ -100,8 +100,11 @@ func (s *Streams) servePreflight(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func errBackendsOnly() error {
-	return wire.Errorf(wire.CodeTopicForbidden, "only backends create, append to and delete streams; a client can read one and close it")
+// rejectClient answers a client that tries what only backends may do.
+func (x exchange) rejectClient() error {
+	err := wire.Errorf(wire.CodeTopicForbidden, "only backends create, append to and delete streams; a client can read one and close it")
+	x.streams.Requests.Report(x.caller, err)
+	return err
 }
 
 // describeEnd sets the headers that say where a stream ends, and whether for good.
@@ -115,7 +118,7 @@ func describeEnd(h http.Header, end tail) {
 
 func serveCreate(x exchange) error {
 	if !x.caller.Backend {
-		return errBackendsOnly()
+		return x.rejectClient()
 	}
 	if x.r.Header[headerForkedFrom] != nil {
 		x.streams.Problems.WriteStatus(x.w, http.StatusNotImplemented, invalid("forks are not supported"), nil)
@@ -152,7 +155,7 @@ func locationOf(r *http.Request) string {
 
 func serveAppend(x exchange) error {
 	if !x.caller.Backend && x.r.ContentLength > 0 {
-		return errBackendsOnly()
+		return x.rejectClient()
 	}
 	a, err := parseAddition(x.w, x.r)
 	if err != nil {
@@ -160,7 +163,7 @@ func serveAppend(x exchange) error {
 	}
 	if !x.caller.Backend {
 		if len(a.data) > 0 {
-			return errBackendsOnly()
+			return x.rejectClient()
 		}
 		a = addition{closes: closedByClient}
 	}
@@ -210,7 +213,7 @@ func (x exchange) describeRejection(a addition, end tail, err error) error {
 
 func serveDelete(x exchange) error {
 	if !x.caller.Backend {
-		return errBackendsOnly()
+		return x.rejectClient()
 	}
 	if _, _, err := x.change(x.r.Context(), "", decideDeletion); err != nil {
 		return err

@@ -78,8 +78,8 @@ func readData(w http.ResponseWriter, r *http.Request, contentType string) (data 
 		return nil, false, invalid("Content-Type has more than %d bytes", maxContentTypeBytes)
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxAppendBytes))
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return nil, false, wire.Errorf(wire.CodeBodyTooLarge, "one append has at most %d bytes", maxAppendBytes)
+	if _, exceeded := errors.AsType[*http.MaxBytesError](err); exceeded {
+		return nil, false, tooLarge(fixLargeAppend, "one append has at most %d bytes", maxAppendBytes)
 	}
 	if err != nil {
 		return nil, false, wire.Errorf(wire.CodeBodyInvalid, "the body could not be read: %v", err)

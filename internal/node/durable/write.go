@@ -4,12 +4,24 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
 
 // maxAppendBytes bounds the data of one entry.
 const maxAppendBytes = stream.MaxEntryBytes - stateBytes
+
+// The advice for each cause of a 413.
+const (
+	fixLargeAppend = "Split the data into several appends."
+	fixFullStream  = "Close the stream and continue in a new one, or raise durable_streams.max_bytes."
+	fixProducers   = "Use one of the stream's Producer-Ids again, with a higher Producer-Epoch."
+)
+
+func tooLarge(fix, format string, args ...any) error {
+	return &rejection.Advised{Err: wire.Errorf(wire.CodeBodyTooLarge, format, args...), Fix: fix}
+}
 
 // creation is a checked PUT.
 type creation struct {
@@ -52,7 +64,7 @@ func (d *declared) decideCreation(end tail, c creation) (*step, error) {
 
 func (d *declared) checkSize(size uint64) error {
 	if size > uint64(d.MaxBytes) {
-		return wire.Errorf(wire.CodeBodyTooLarge, "the stream would have more than %d bytes (durable_streams.max_bytes)", d.MaxBytes)
+		return tooLarge(fixFullStream, "the stream would have more than %d bytes (durable_streams.max_bytes)", d.MaxBytes)
 	}
 	return nil
 }
@@ -99,7 +111,7 @@ func (s *state) checkProducer(p producer) (duplicate bool, err error) {
 	case p.seq > expected:
 		return false, &producerError{err: wire.Errorf(wire.CodeStreamConflict, "Producer-Seq is %d, but %d is missing", p.seq, expected), expected: expected}
 	case !ok && len(s.producers) >= maxProducers:
-		return false, wire.Errorf(wire.CodeBodyTooLarge, "a stream has at most %d producers", maxProducers)
+		return false, tooLarge(fixProducers, "a stream has at most %d producers", maxProducers)
 	}
 	return false, nil
 }

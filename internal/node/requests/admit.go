@@ -62,12 +62,20 @@ func (rs *Requests) Admit(r *http.Request, s Subject, action access.Action) (*Ca
 	err := rs.cfg.Door.Check(r, func() error { return rs.identify(r, c) })
 	if err == nil {
 		err = rs.authorize(r.Context(), c, action)
+		rs.Report(c, err)
 	}
 	if err != nil {
 		c.End()
 		return nil, err
 	}
 	return c, nil
+}
+
+// Report passes the error of a client's request on to [Requests.Rejected]. It ignores nil.
+func (rs *Requests) Report(c *Caller, err error) {
+	if err != nil && !c.Backend && rs.Rejected != nil && !errors.Is(err, context.Canceled) {
+		rs.Rejected(clients.Rejection{Kind: c.subject.Kind.Name, Name: c.subject.Name, Actor: c.Actor, Err: err})
+	}
 }
 
 // End gives back what the request holds.

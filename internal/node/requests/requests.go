@@ -44,6 +44,9 @@ type Config struct {
 // Requests are the requests of a node. They implement [clients.Holder], and their methods may be
 // called from any goroutine.
 type Requests struct {
+	// Rejected learns of the requests that the guards do not allow. It may be set before the first.
+	Rejected func(clients.Rejection)
+
 	cfg      Config
 	log      *ratelog.Logger
 	arrivals *clients.Arrivals
