@@ -120,6 +120,9 @@ type Options struct {
 	// changed nothing. Calls can overlap. Nil rejects such requests. In a cluster it is also
 	// called for a request that another node received, at the latest before this one is ready.
 	Reload func(ctx context.Context) error
+	// Profiling serves CPU and memory profiles of the whole process under /v1/profiles/, to keys
+	// with the role admin.
+	Profiling bool
 
 	// Name is this node's name in welcome and logs. Zero makes one.
 	Name string

@@ -989,6 +989,21 @@ paths:
                 allOf: [{$ref: "#/components/schemas/List"}]
                 properties: {items: {type: array, items: {$ref: "#/components/schemas/NodeConfig"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/profiles/{name}:
+    get:
+      summary: Take a profile of this node's process
+      description: "Role: admin. Without `profiling: true` the response is 404. For `go tool pprof`, the key may also be the password of basic authentication."
+      operationId: getProfile
+      security: [{key: []}]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string, enum: [cpu, heap, allocs, goroutine]}}
+        - {name: seconds, in: query, schema: {type: integer, minimum: 1, maximum: 300, default: 30}, description: "How long to record. Only for cpu, of which one runs at a time."}
+      responses:
+        "200":
+          description: The profile, in the format of pprof.
+          content:
+            application/octet-stream: {schema: {type: string, format: binary}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/samples:
     get:
       summary: Read the load of the last 15 minutes

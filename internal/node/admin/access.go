@@ -33,7 +33,7 @@ func permissionOf(r *http.Request) permission {
 		"GET /v1/queries/{name}", "GET /v1/queries/{name}/explain", "GET /v1/queries/{name}/events", "GET /v1/row-guards/{kind}/{name}":
 		return permission{roles: []access.Role{backend, read}, audited: true}
 	case "DELETE /v1/channels/{channel}/messages", "DELETE /v1/channels/{channel}/messages/{id}", "DELETE /v1/connections/{connection}",
-		"POST /v1/config/reload":
+		"POST /v1/config/reload", "GET " + profilePath:
 		return permission{audited: true}
 	}
 	return permission{roles: []access.Role{backend}, audited: true}
@@ -75,6 +75,7 @@ func (a *API) verify(r *http.Request) (key, error) {
 // Authorize checks that the request's key may use its route, and writes the audit log. It returns
 // the request with the key's identity.
 func (a *API) Authorize(r *http.Request) (*http.Request, error) {
+	r = withKeyFromPassword(r)
 	var k key
 	err := a.Door.Check(r, func() (err error) {
 		k, err = a.verify(r)

@@ -51,6 +51,8 @@ type Config struct {
 	OptionalClaims []string
 	// Reload applies the configuration again. Nil means that it cannot be reloaded on request.
 	Reload func(context.Context) error
+	// Profiling serves profiles of the process to admin keys.
+	Profiling bool
 }
 
 // API serves the admin routes of a node. It is safe for concurrent use.
@@ -117,6 +119,7 @@ func (a *API) Routes() []rest.Route {
 		route("GET", "/v1/findings", a.listFindings),
 		route("GET", "/v1/config", a.listConfig),
 		route("POST", "/v1/config/reload", a.reload),
+		rest.ForBackends("GET", profilePath, a.serveProfile, "seconds"),
 	}
 }
 

@@ -52,6 +52,7 @@ type Config struct {
 	Compression    bool     `koanf:"compression" yaml:"compression"`
 	EnvFile        []string `koanf:"env_file" yaml:"env_file"`
 	Reload         string   `koanf:"reload" yaml:"reload"`
+	Profiling      bool     `koanf:"profiling" yaml:"profiling"`
 
 	HTTPConnections int `koanf:"http_connections" yaml:"http_connections"`
 
@@ -444,6 +445,7 @@ func (c Config) NodeOptions() tidewire.Options {
 		TrustedProxies:      c.Proxies(),
 		OptionalClaims:      c.Auth.OptionalClaims,
 		Compression:         c.Compression,
+		Profiling:           c.Profiling,
 		RowSecurity:         tidewire.RowSecurity(c.Postgres.RowSecurity),
 		Limits:              tidewire.Limits(c.Limits),
 		PresenceGrace:       orNone(t.PresenceGrace),

@@ -1,0 +1,92 @@
+package admin
+
+import (
+	"bytes"
+	"net/http"
+	"runtime"
+	"runtime/pprof"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/rejection"
+	"github.com/tidewire/tidewire/node/rest"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// This file does not use net/http/pprof, which would add its routes, without any key, to the
+// default mux of every program that imports Tidewire.
+
+const (
+	profilePath = "/v1/profiles/{name}"
+
+	defaultProfileSeconds = 30
+	maxProfileSeconds     = 300
+	// profileWriteTime is the time for sending a CPU profile, after it was recorded.
+	profileWriteTime = time.Minute
+)
+
+// withKeyFromPassword lets go tool pprof present a key. It cannot set a header, but sends the
+// password of a URL by basic authentication.
+func withKeyFromPassword(r *http.Request) *http.Request {
+	_, password, given := r.BasicAuth()
+	if !given || r.Pattern != profilePath {
+		return r
+	}
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+password)
+	return r
+}
+
+// serveProfile answers with a profile of this process, in the format of pprof.
+func (a *API) serveProfile(w http.ResponseWriter, r *http.Request) {
+	var profile bytes.Buffer
+	var err error
+	switch name := r.PathValue("name"); {
+	case !a.Profiling:
+		err = &rejection.Advised{
+			Err: wire.Errorf(wire.CodeNotFound, "profiles are turned off"),
+			Fix: "Set profiling: true, and restart the node.",
+		}
+	case name == "cpu":
+		err = recordCPU(w, r, &profile)
+	case name != "heap" && name != "allocs" && name != "goroutine":
+		err = wire.Errorf(wire.CodeNotFound, "the profile is %.64q, want cpu, heap, allocs or goroutine", name)
+	case r.URL.Query().Has("seconds"):
+		err = wire.Errorf(wire.CodeQueryInvalid, "seconds is only for the cpu profile")
+	default:
+		runtime.GC() // Memory profiles show the state of the last collection.
+		err = pprof.Lookup(name).WriteTo(&profile, 0)
+	}
+	if err != nil {
+		a.Problems.Write(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	_, _ = profile.WriteTo(w) // The client may have gone.
+}
+
+// recordCPU records for the time that the request names, or until its client leaves.
+func recordCPU(w http.ResponseWriter, r *http.Request, into *bytes.Buffer) error {
+	seconds, err := rest.Number(r.URL.Query(), "seconds", defaultProfileSeconds, maxProfileSeconds)
+	if err != nil || seconds == 0 {
+		return wire.Errorf(wire.CodeQueryInvalid, "seconds is a whole number from 1 to %d", maxProfileSeconds)
+	}
+	if err := pprof.StartCPUProfile(into); err != nil {
+		return &rejection.Advised{
+			Err: wire.Busy(wire.CodeSubscriptionLimit, "another CPU profile is being recorded"),
+			Fix: "Try again when it has ended.",
+		}
+	}
+	defer pprof.StopCPUProfile()
+	duration := time.Duration(seconds) * time.Second
+	// A writer that does not support deadlines has none to extend.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(duration + profileWriteTime))
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-r.Context().Done():
+	}
+	return nil
+}
