@@ -146,6 +146,7 @@ var pure = []string{"internal/db/sqltext", "internal/rejection", "internal/db/sq
 // drivers are known to cmd/tidewire, and to the packages that are about them.
 var drivers = map[string][]string{
 	"github.com/alecthomas/kong":    nil,
+	"github.com/KimMachineGun":      nil,
 	"github.com/knadh/koanf":        {"cmd/tidewire/internal/config"},
 	"cel.dev/cel-go":                {"cmd/tidewire/internal/celrules", "cmd/tidewire/internal/server"},
 	"github.com/ncruces/go-sqlite3": {"storage/sqlite"},

@@ -82,11 +82,13 @@ type program struct {
 	environ        func() []string // as NAME=VALUE, to find mistyped names; may be nil
 	stdin          io.Reader
 	stdout, stderr io.Writer
+
+	containerMemory func() (bytes int64, err error) // zero means no limit; may be nil
 }
 
 // run runs the command in args. It is the whole program except for signals and the exit code.
 func run(ctx context.Context, args []string, getenv func(string) string, stdout, stderr io.Writer) error {
-	p := &program{getenv: getenv, environ: os.Environ, stdin: os.Stdin, stdout: stdout, stderr: stderr}
+	p := &program{getenv: getenv, environ: os.Environ, stdin: os.Stdin, stdout: stdout, stderr: stderr, containerMemory: cgroupMemory}
 	return p.run(ctx, args)
 }
 

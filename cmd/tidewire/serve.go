@@ -54,6 +54,9 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 		applyDevFlag(&cfg, logger)
 	}
 	cfg.ShareFiles(raiseFileLimit(logger, cfg.Limits.Connections+cfg.HTTPConnections))
+	if err := c.fitMemory(p, &cfg, logger); err != nil {
+		return err
+	}
 	kept, err := server.OpenStreams(cfg, logger)
 	if err != nil {
 		return err
