@@ -15,6 +15,9 @@ type (
 	WebhookEvent = webhooks.Event
 	// WebhookBatch is 1 to 100 events of one partition, in order.
 	WebhookBatch = webhooks.Batch
+	// WebhookProgress is an error that acknowledges the first events of a batch. Return a pointer
+	// to it.
+	WebhookProgress = webhooks.Progress
 )
 
 // The types of webhook events. The second of each pair comes after Options.PresenceGrace.

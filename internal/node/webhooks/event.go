@@ -144,3 +144,24 @@ func (e *ResponseError) Error() string {
 	}
 	return fmt.Sprintf("the backend responded with status %d", e.Status)
 }
+
+// Progress is the error of a delivery that has handled only the first events of its batch. Those
+// are not sent again.
+type Progress struct {
+	// Seq is the number of the last event that was handled.
+	Seq uint64
+	// Err is why the next event failed, which is then retried after a delay. Nil means that the
+	// handler ran out of time, and gets the other events at once.
+	Err error
+}
+
+// Error returns the text of Err, if there is one.
+func (p *Progress) Error() string {
+	if p.Err != nil {
+		return p.Err.Error()
+	}
+	return fmt.Sprintf("the backend acknowledged only the events up to seq %d", p.Seq)
+}
+
+// Unwrap returns Err.
+func (p *Progress) Unwrap() error { return p.Err }

@@ -26,6 +26,7 @@ const (
 	typeReset    = "reset"
 	typeSnapshot = "snapshot"
 	typeAck      = "ack"
+	typeRetry    = "retry"
 )
 
 // changeEntry is an entry of a partition's log of changes.
@@ -45,12 +46,14 @@ type change struct {
 	Data     json.RawMessage `json:"d,omitempty"`
 }
 
-// stateEntry is an entry of a partition's log of state: a part of a snapshot, or an
-// acknowledgement.
+// stateEntry is an entry of a partition's log of state: a part of a snapshot, an
+// acknowledgement, or the end of a batch that has failed.
 type stateEntry struct {
 	Type string `json:"type"`
 	// Seq is the last event that a snapshot has numbered, or that the backend has acknowledged.
 	Seq uint64 `json:"seq"`
+	// Retry is the last event of the batch that is being retried.
+	Retry uint64 `json:"retry,omitempty"`
 
 	Part int  `json:"part,omitempty"`
 	Last bool `json:"last,omitempty"`

@@ -41,6 +41,7 @@ func (s *Service) load(ctx context.Context, partition int) (*ledger, error) {
 	highest := r.acked
 	if r.complete != nil {
 		l.state = r.complete
+		l.retry = r.retry
 		l.acknowledge(r.acked)
 		err := l.catchUp(ctx)
 		// If more was acknowledged than the log yields, the store has gone back in time.
@@ -102,6 +103,17 @@ func (l *ledger) commit(ctx context.Context, seq uint64) error {
 	l.acknowledge(seq)
 	l.stored += overhead
 	return l.save(ctx, stateEntry{Type: typeAck, Seq: seq})
+}
+
+// retryThrough records the last event of a batch that has failed, so that another owner repeats the
+// same batch too.
+func (l *ledger) retryThrough(ctx context.Context, seq uint64) error {
+	if seq == l.retry {
+		return nil
+	}
+	l.retry = seq
+	l.stored += overhead
+	return l.save(ctx, stateEntry{Type: typeRetry, Retry: seq})
 }
 
 // compactionDue keeps the cost of snapshots proportional to that of the entries which they replace.

@@ -2,7 +2,9 @@ package webhooks
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sort"
 	"sync"
 	"time"
 
@@ -32,6 +34,7 @@ type owner struct {
 	members   *members
 	partition int
 
+	size     batchSize
 	failures int       // of requests, in a row
 	retryAt  time.Time // no request is sent before
 	sentAt   time.Time
@@ -40,9 +43,10 @@ type owner struct {
 
 // outcome is the result of a request.
 type outcome struct {
-	events int
-	last   uint64
-	err    error
+	handled, left []uint64 // the numbers of its events
+	err           error    // nil if at least one event was handled, and none has failed
+	timedOut      bool
+	took          time.Duration
 }
 
 // run owns the partition until ctx ends.
@@ -80,7 +84,7 @@ func (o *owner) serve(ctx context.Context, l *ledger) error {
 			if wait := time.Until(o.nextRequest(l.state)); wait > 0 {
 				retry = time.After(wait)
 			} else {
-				inFlight = o.send(working, &tasks, Batch{o.partition, l.epoch, l.nextEvents()})
+				inFlight = o.send(working, &tasks, Batch{o.partition, l.epoch, l.nextEvents(o.size.events())})
 			}
 		}
 		o.stats.own(o.partition, l.backlog, o.failures)
@@ -107,7 +111,7 @@ func (o *owner) serve(ctx context.Context, l *ledger) error {
 
 // nextRequest returns when the backlog may be sent.
 func (o *owner) nextRequest(s *state) time.Time {
-	full := len(s.backlog) >= batchEvents || s.backlogBytes >= batchBytes
+	full := len(s.backlog) >= o.size.events() || s.backlogBytes >= batchBytes
 	if full || o.failures > 0 {
 		return o.retryAt
 	}
@@ -134,11 +138,19 @@ func (o *owner) follow(ctx context.Context, tasks *sync.WaitGroup, after stream.
 }
 
 func (o *owner) send(ctx context.Context, tasks *sync.WaitGroup, b Batch) <-chan outcome {
-	o.sentAt = time.Now()
+	began := time.Now()
+	o.sentAt = began
 	done := make(chan outcome, 1)
-	result := outcome{events: len(b.Events), last: b.Events[len(b.Events)-1].Seq}
+	seqs := make([]uint64, len(b.Events)) // The application may change the batch.
+	for i, e := range b.Events {
+		seqs[i] = e.Seq
+	}
 	tasks.Go(func() {
-		result.err = o.deliver(ctx, b)
+		ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+		defer cancel()
+		result := outcomeOf(seqs, o.deliver(ctx, b))
+		result.took = time.Since(began)
+		result.timedOut = result.err != nil && (isTimeout(result.err) || isTimeout(ctx.Err()))
 		done <- result
 	})
 	return done
@@ -151,23 +163,58 @@ func (o *owner) deliver(ctx context.Context, b Batch) (err error) {
 			err = fmt.Errorf("the webhook function panicked: %v", r)
 		}
 	}()
-	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
-	defer cancel()
 	return o.Deliver(ctx, b)
 }
 
+// outcomeOf interprets what the delivery of some events has returned.
+func outcomeOf(seqs []uint64, err error) outcome {
+	if err == nil {
+		return outcome{handled: seqs}
+	}
+	progress, ok := errors.AsType[*Progress](err)
+	if !ok {
+		return outcome{left: seqs, err: err}
+	}
+	n := sort.Search(len(seqs), func(i int) bool { return seqs[i] > progress.Seq })
+	if n > 0 && progress.Err == nil {
+		err = nil
+	}
+	return outcome{handled: seqs[:n], left: seqs[n:], err: err}
+}
+
+// settle records the outcome of a request, and decides on the time and size of the next.
 func (o *owner) settle(ctx context.Context, l *ledger, result outcome) error {
+	handled, left := len(result.handled), len(result.left)
+	if handled > 0 {
+		o.failures = 0
+		o.stats.delivered.Add(uint64(handled))
+	}
+	switch {
+	case result.timedOut:
+		o.size.timedOut(handled+left, result.took)
+	case handled > 0:
+		o.size.handled(handled, result.took)
+	}
 	if result.err != nil {
-		o.failures++
-		o.retryAt = time.Now().Add(retryDelays.Delay(o.failures))
-		o.stats.failures.Add(1)
-		o.stats.noteError(result.err)
-		o.warnings.Warn("webhook delivery failed; retrying", result.err.Error())
+		o.noteFailure(result.err)
+	}
+	if handled > 0 {
+		if err := l.commit(ctx, result.handled[handled-1]); err != nil {
+			return err
+		}
+	}
+	if result.err == nil || left == 0 {
 		return nil
 	}
-	o.failures = 0
-	o.stats.delivered.Add(uint64(result.events))
-	return l.commit(ctx, result.last)
+	return l.retryThrough(ctx, result.left[min(left, o.size.events())-1])
+}
+
+func (o *owner) noteFailure(err error) {
+	o.failures++
+	o.retryAt = time.Now().Add(retryDelays.Delay(o.failures))
+	o.stats.failures.Add(1)
+	o.stats.noteError(err)
+	o.warnings.Warn("webhook delivery failed; retrying", err.Error())
 }
 
 // finish waits briefly for the request in flight, if there is one.

@@ -24,6 +24,9 @@ type state struct {
 	at    stream.Position
 	seq   uint64 // of the newest event
 	acked uint64 // may be ahead of seq while the log is read again
+	// retry is the last event of the latest batch that has failed. No request goes past it until it
+	// is acknowledged, so a retry has the same events, and thus the same Webhook-Id.
+	retry uint64
 
 	nodes    map[string]bool // whose reports count
 	subjects map[Subject]*holding
@@ -194,15 +197,18 @@ func (s *state) acknowledge(seq uint64) {
 	}
 }
 
-// nextEvents returns a copy of the events for the next request.
-func (s *state) nextEvents() []Event {
+// nextEvents returns a copy of the events for the next request, at most limit.
+func (s *state) nextEvents(limit int) []Event {
 	n, size := 0, 0
 	for _, e := range s.backlog {
 		size += e.size()
-		if n == batchEvents || n > 0 && size > batchBytes {
+		if n == limit || n > 0 && size > batchBytes {
 			break
 		}
 		n++
+		if e.Seq == s.retry {
+			break
+		}
 	}
 	return slices.Clone(s.backlog[:n])
 }
@@ -211,7 +217,7 @@ func (s *state) nextEvents() []Event {
 func (s *state) snapshot() []stateEntry {
 	parts := []stateEntry{{
 		Type: typeSnapshot, Seq: s.seq, Epoch: s.epoch, Offset: s.at.Offset, LogEpoch: s.at.Epoch,
-		Nodes: slices.Sorted(maps.Keys(s.nodes)),
+		Nodes: slices.Sorted(maps.Keys(s.nodes)), Retry: s.retry,
 	}}
 	filled := 0
 	partFor := func(size int) *stateEntry {
@@ -242,6 +248,7 @@ type restorer struct {
 	partial  *state
 	nextPart int
 	acked    uint64
+	retry    uint64
 }
 
 func (r *restorer) read(data []byte) {
@@ -251,6 +258,9 @@ func (r *restorer) read(data []byte) {
 	}
 	if e.Type == typeAck {
 		r.acked = max(r.acked, e.Seq)
+	}
+	if e.Retry != 0 {
+		r.retry = e.Retry
 	}
 	if e.Type != typeSnapshot {
 		return

@@ -101,7 +101,10 @@ export interface HandlerOptions<Context = unknown> {
   readonly mutate?: (question: NamedQuestion<Context>) => Awaitable<Permission<'mutate'> | true | No>
   /** The `call` mutations by name. Each commits, deduplicates by `key`, and returns its result. */
   readonly mutations?: Readonly<Record<string, (call: MutationCall<Context>) => unknown>>
-  /** Gets each event in order, at least once. If it throws, the request's events come again. */
+  /**
+   * Gets each event of a partition in order, one at a time and at least once. If it throws, the
+   * event comes again.
+   */
   readonly webhook?: (event: WebhookEvent, source: Source<Context>) => unknown
   /** Gets the errors of callbacks and of the configuration. Default: `console.error`. */
   readonly onError?: (error: unknown) => void
@@ -115,6 +118,13 @@ export interface Exchange<Context> {
   readonly source: Source<Context>
   /** Calls `onError`, and never throws. */
   readonly report: (error: unknown) => void
+  /** When the request arrived, by `performance.now()`. */
+  readonly began: number
+  /**
+   * Its signal says that the server has given up. In Node that works only while the request is
+   * referenced.
+   */
+  readonly request: Request
 }
 
 /** Fills in what the server omits for an anonymous actor. */

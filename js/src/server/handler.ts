@@ -3,7 +3,7 @@ import { type CallBody, runMutation } from './mutations.js'
 import { answerAll } from './questions.js'
 import { parseObject } from './request.js'
 import { importSecrets, isRecent, signedOf, verify } from './signature.js'
-import { deliverEvents, type EventsBody } from './webhooks.js'
+import { type EventsBody, Webhooks } from './webhooks.js'
 
 /** The endpoint for `app.url` and the paths below it. It never rejects. */
 export type Handler<Context = unknown> = (request: Request, context?: Context) => Promise<Response>
@@ -15,6 +15,7 @@ export function createHandler<Context>(
   callbacks: HandlerOptions<Context>,
 ): Handler<Context> {
   const { onError = console.error, maxBodyBytes = MAX_BODY_BYTES } = callbacks
+  const webhooks = new Webhooks()
   let keys: CryptoKey[] | undefined
 
   function report(error: unknown): void {
@@ -26,6 +27,7 @@ export function createHandler<Context>(
   }
 
   async function handle(request: Request, context: Context): Promise<Response> {
+    const began = performance.now()
     if (request.method !== 'POST') return new Response(null, { status: 405, headers: { allow: 'POST' } })
     try {
       keys ??= await importSecrets(secret)
@@ -40,7 +42,8 @@ export function createHandler<Context>(
     if (!body) return problem(413, `the body has more than ${maxBodyBytes} bytes (maxBodyBytes)`)
     if (!(await verify(keys, signed, body))) return problem(401, 'the signature is wrong')
     const source = { headers: request.headers, context }
-    return dispatch(parseObject(await body.text()) ?? {}, { callbacks, source, report })
+    const exchange = { callbacks, source, report, began, request }
+    return dispatch(parseObject(await body.text()) ?? {}, exchange, webhooks)
   }
 
   return (request, context) =>
@@ -51,9 +54,13 @@ export function createHandler<Context>(
 }
 
 /** Tells requests apart by their body, because the signature does not cover the path. */
-function dispatch<Context>(body: object, exchange: Exchange<Context>): Promise<Response> | Response {
+function dispatch<Context>(
+  body: object,
+  exchange: Exchange<Context>,
+  webhooks: Webhooks,
+): Promise<Response> | Response {
   if ('ask' in body && Array.isArray(body.ask)) return answerAll(body.ask, exchange)
-  if ('events' in body && Array.isArray(body.events)) return deliverEvents(body as EventsBody, exchange)
+  if ('events' in body && Array.isArray(body.events)) return webhooks.deliver(body as EventsBody, exchange)
   if ('name' in body && 'key' in body) return runMutation(body as CallBody, exchange)
   return problem(400, 'the body is not an authorization request, a mutation or a webhook')
 }

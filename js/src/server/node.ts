@@ -14,6 +14,7 @@ export interface NodeResponse {
   statusCode: number
   setHeader(name: string, value: string): unknown
   end(body?: Uint8Array): unknown
+  once?(event: 'close', listener: () => void): unknown
 }
 
 /**
@@ -24,8 +25,10 @@ export function toNodeHandler<Incoming extends NodeRequest = NodeRequest>(
   handler: Handler<Incoming>,
 ): (request: Incoming, response: NodeResponse) => Promise<void> {
   return async (incoming, outgoing) => {
+    const closed = new AbortController()
+    outgoing.once?.('close', () => closed.abort())
     try {
-      const response = await handler(toRequest(incoming), incoming)
+      const response = await handler(toRequest(incoming, closed.signal), incoming)
       const body = new Uint8Array(await response.arrayBuffer())
       outgoing.statusCode = response.status
       for (const [name, value] of response.headers) outgoing.setHeader(name, value)
@@ -41,7 +44,7 @@ export function toNodeHandler<Incoming extends NodeRequest = NodeRequest>(
   }
 }
 
-function toRequest(incoming: NodeRequest): Request {
+function toRequest(incoming: NodeRequest, signal: AbortSignal): Request {
   const headers = new Headers()
   for (const [name, values = []] of Object.entries(incoming.headers)) {
     if (name.startsWith(':')) continue // a pseudo-header of HTTP/2
@@ -49,7 +52,7 @@ function toRequest(incoming: NodeRequest): Request {
   }
   // The handler reads no URL, and rejects all other methods alike.
   const init = incoming.method === 'POST' ? { method: 'POST', body: bodyOf(incoming), duplex: 'half' } : {}
-  return new Request('http://localhost/', { headers, ...init })
+  return new Request('http://localhost/', { headers, signal, ...init })
 }
 
 function bodyOf(incoming: NodeRequest): BodyInit {

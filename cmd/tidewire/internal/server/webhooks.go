@@ -42,8 +42,10 @@ func (d *Development) printWebhooks(opts *tidewire.Options) {
 	}
 	var printed sync.Map // the newest seq, by partition
 	opts.Webhook = func(ctx context.Context, b tidewire.WebhookBatch) error {
-		previous, _ := printed.Swap(b.Partition, b.Events[len(b.Events)-1].Seq)
+		previous, _ := printed.Load(b.Partition)
 		last, _ := previous.(uint64)
+		// A retry after a timeout has fewer events.
+		printed.Store(b.Partition, max(last, b.Events[len(b.Events)-1].Seq))
 		for _, e := range b.Events {
 			if e.Seq > last {
 				d.printWebhook(ctx, e)
