@@ -133,7 +133,7 @@ func (n *Node) flushEarlier(ctx context.Context) {
 	if n.cluster == nil || !n.cluster.Ready() {
 		return
 	}
-	_ = n.barrier.Wait(ctx, n.barrier.Take()) // The revocation matters more than those messages.
+	_ = n.barrier.Wait(ctx, n.barrier.Request()) // The revocation matters more than those messages.
 }
 
 // spread has every client connect again, each in its own slot, so that whatever was ordered holds

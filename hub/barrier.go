@@ -183,6 +183,7 @@ func (c *Conn) Hold() (release func()) {
 	defer c.mu.Unlock()
 	if c.withheld.holds == 0 {
 		c.withheld.heldAt = c.hub.opts.Barrier.Passed()
+		c.hub.opts.Barrier.EndLease() // Otherwise new data would get a ticket that has passed.
 	}
 	c.withheld.holds++
 	return c.release

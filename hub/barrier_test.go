@@ -2,6 +2,7 @@ package hub_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/barrier"
@@ -64,6 +65,19 @@ func TestBarrierWithholdsPublications(t *testing.T) {
 			g.conn.Leave("a")
 			second()
 			g.client.want("b2")
+		},
+		"not during a lease, but during a hold that begins then": func(g gated) {
+			round := g.barrier.Begin()
+			g.barrier.Pass(round)
+			g.barrier.Lease(round, time.Now().Add(time.Hour), time.Now().Add(time.Hour))
+			g.publish("a1")
+			g.client.want("a1")
+			release := g.conn.Hold()
+			g.publish("a2", "b3")
+			g.round()
+			g.conn.Leave("a")
+			release()
+			g.client.want("b3")
 		},
 		"for good if the connection closes": func(g gated) {
 			g.publish("a1")

@@ -443,6 +443,10 @@ func TestCostOfReadingTheControlLog(t *testing.T) {
 	testenv.SpeedOnly(t)
 	onEveryEngine(t, func(t *testing.T, open func() stream.Store) {
 		late := &lateControl{Store: open()}
+		// A node that does not wait for leases turns them off.
+		if _, err := late.Append(t.Context(), "cluster/nodes", []byte(`{"type":"here","node":"old"}`), stream.AppendOptions{}); err != nil {
+			t.Fatal(err)
+		}
 		a := start(t, tidewire.Options{Cluster: &tidewire.Cluster{Store: open()}}, kept)
 		b := start(t, tidewire.Options{Cluster: &tidewire.Cluster{Store: late}}, kept)
 		c := b.connect()

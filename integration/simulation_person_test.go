@@ -142,6 +142,10 @@ func (p *person) take(m message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.w.truth[m.Channel]
+	from, barred := p.w.barred[p.actor]
+	if barred && m.Type == "message" && m.Channel == liveChannel && !slices.Contains(r.all[:from], string(m.Data)) {
+		p.fail("got %s, which was published after its ban", m.Data)
+	}
 	switch {
 	case m.Type == "subscribed" && m.SID == "k":
 		now := stream.Position{Offset: *m.Offset, Epoch: m.Epoch}

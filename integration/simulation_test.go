@@ -42,6 +42,9 @@ type world struct {
 	nodes  []*place
 	names  int
 	banned map[string]bool
+	// barred has, for an actor whose ban is confirmed, the place in the record of the channel
+	// without history from which it must get nothing.
+	barred map[string]int
 	quiet  bool               // nobody publishes anything new
 	truth  map[string]*record // by channel
 }
@@ -300,11 +303,36 @@ func (w *world) ban(p *person) {
 			_, err := w.some(testenv.NewRand(w.seed, 7)).Disconnect(ctx, p.actor)
 			cancel()
 			if err == nil {
+				w.bar(p.actor)
 				return
 			}
 			time.Sleep(time.Second)
 		}
 	})
+}
+
+func (w *world) bar(actor string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, known := w.barred[actor]; !known {
+		w.barred[actor] = len(w.truth[liveChannel].all)
+	}
+}
+
+// chatter has a backend publish so often that the nodes take leases, and bans a person meanwhile.
+func (w *world) chatter(n *place, p *person) {
+	began := time.Now().UnixNano()
+	banAt := 35 + w.rnd.IntN(10)
+	for i := range 50 {
+		if i == banAt {
+			w.ban(p)
+		}
+		w.ended.Go(func() {
+			// A publication that fails is not in the record, and nobody expects it.
+			_, _ = n.Publish(context.Background(), liveChannel, fmt.Sprint("chatter ", began, i), tidewire.PublishOptions{})
+		})
+		time.Sleep(60 * time.Millisecond)
+	}
 }
 
 // step does something at random.
@@ -348,6 +376,8 @@ func (w *world) step() {
 		}
 	case k < 88:
 		n.door.lose()
+	case k < 91:
+		w.chatter(n, w.people[r.IntN(len(w.people))])
 	default:
 		time.Sleep(time.Duration(min(r.ExpFloat64()*3, 20) * float64(time.Second)))
 	}
@@ -369,6 +399,7 @@ func simulate(t *testing.T, seed uint64, log *slog.Logger, faults func(*world)) 
 		w := &world{
 			t: t, seed: seed, rnd: testenv.NewRand(seed, 0), log: log,
 			engine: stream.NewMemory(stream.MemoryOptions{}), banned: map[string]bool{}, truth: map[string]*record{},
+			barred: map[string]int{},
 		}
 		w.durable = w.engine
 		if seed%2 == 0 {
@@ -480,6 +511,35 @@ func TestSimulatedClusters(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A node with a lease gets no notification of a ban, and reads the control log only to renew.
+// Shows C11.
+func TestBanComesFirstOnANodeWithALease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		engine := stream.NewMemory(stream.MemoryOptions{})
+		w := &world{
+			t: t, rnd: testenv.NewRand(1, 0), log: slog.New(slog.DiscardHandler), engine: engine, durable: engine,
+			banned: map[string]bool{}, barred: map[string]int{}, truth: map[string]*record{},
+			network: func(p streamtest.Packet, log string) (time.Duration, int) {
+				if log == controlLog && (p == streamtest.Push || p == streamtest.Look) {
+					return 0, 0
+				}
+				return time.Millisecond, 1
+			},
+		}
+		w.run(func(w *world) {
+			for _, p := range w.people {
+				w.chatter(w.nodes[0], p)
+			}
+		})
+		page, err := stream.Last(t.Context(), engine, controlLog, 100)
+		granted := slices.ContainsFunc(page.Entries, func(e stream.Entry) bool { return strings.Contains(string(e.Data), `"grant"`) })
+		if err != nil || !granted {
+			t.Errorf("no lease was granted; error: %v", err)
+		}
+	})
 }
 
 // The engine is away for so long that every node could take every other for dead.

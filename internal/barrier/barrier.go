@@ -6,6 +6,8 @@
 // command that was confirmed before their data existed. All tickets that are taken during one round
 // share the next, so the number of reads does not grow with the number of messages or clients.
 //
+// While the barrier has a lease, tickets need no round: see [Barrier.Lease].
+//
 // A nil *Barrier belongs to a node that is alone. Its tickets are zero, which has always passed.
 package barrier
 
@@ -22,11 +24,13 @@ type Ticket uint64
 type Barrier struct {
 	begun  atomic.Uint64
 	passed atomic.Uint64
-	wanted chan struct{} // has an element while a ticket waits for a round to begin; never closed
+	lease  atomic.Pointer[lease] // nil if there is none; changed under mu
+	wanted chan struct{}         // has an element while a ticket waits for a round to begin; never closed
 
 	mu       sync.Mutex    // guards below
 	advanced chan struct{} // closed and replaced by Pass
 	onPass   func()
+	unleased Ticket // rounds up to this one get no lease
 }
 
 // New returns a barrier that no ticket has passed.
@@ -41,11 +45,21 @@ func (b *Barrier) OnPass(f func()) {
 	b.onPass = f
 }
 
-// Take returns a ticket for data that already exists, and requests its round. It does not block.
+// Take returns a ticket for data that already exists. Unless there is a lease, it requests the
+// ticket's round. It does not block.
 func (b *Barrier) Take() Ticket {
 	if b == nil {
 		return 0
 	}
+	if ticket, ok := b.takeLeased(); ok {
+		return ticket
+	}
+	return b.Request()
+}
+
+// Request requests a round that begins after the call, also during a lease, and returns its ticket.
+// It does not block.
+func (b *Barrier) Request() Ticket {
 	ticket := Ticket(b.begun.Load() + 1)
 	select {
 	case b.wanted <- struct{}{}:

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/barrier"
 )
@@ -40,4 +42,41 @@ func TestNilBarrierHoldsNothing(t *testing.T) {
 	if err := b.Wait(t.Context(), b.Take()); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestLeasePassesTicketsUntilItEnds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := barrier.New()
+		lease := func(round barrier.Ticket) {
+			b.Pass(round)
+			b.Lease(round, time.Now().Add(time.Second), time.Now().Add(2*time.Second))
+		}
+		want := func(when string, passed, wanted bool) {
+			t.Helper()
+			gotPassed := b.Take() <= b.Passed()
+			if gotWanted := len(b.Wanted()) > 0; gotPassed != passed || gotWanted != wanted {
+				t.Errorf("%s: passed = %t and a round is wanted = %t, want %t and %t", when, gotPassed, gotWanted, passed, wanted)
+			}
+		}
+		lease(b.Begin())
+		want("at first", true, false)
+		time.Sleep(time.Second)
+		want("when the renewal is due", true, true)
+		round := b.Begin()
+		want("during the renewal", true, false)
+		time.Sleep(time.Second)
+		want("after the end", false, true)
+
+		b.EndLease()
+		lease(round)
+		want("after a round that began before EndLease", false, true)
+		lease(b.Begin())
+		want("after a later round", true, false)
+		if b.Request() <= b.Passed() {
+			t.Error("a requested round has passed already")
+		}
+		b.EndLease()
+		want("after EndLease", false, true)
+	})
 }

@@ -10,6 +10,9 @@
 // it is out, and lives, takes a new name and says everything anew. A node that stops says `gone`.
 // Its clients count as there for ten seconds more: they are on their way to other nodes.
 //
+// A heartbeat that changes nothing is not announced if the store is a [stream.QuietAppender]. The
+// others read it with their own next heartbeat, which is also when they look for silent nodes.
+//
 // # Orders
 //
 // An order is an entry of the log "cluster/orders", in a store that keeps it through a crash. Every
@@ -18,7 +21,8 @@
 // [Config.Missed].
 //
 // Orders come before later data: a ticket of [Config.Barrier] passes only when [Config.Obey] has
-// returned for every order that was confirmed before the ticket was taken.
+// returned for every order that was confirmed before the ticket was taken. A busy
+// cluster uses short leases for that, and [Cluster.Give] waits until they have ended.
 //
 // # Without the store
 //
@@ -75,6 +79,7 @@ type Node struct {
 	Seen  time.Time `json:"seen"`
 	aside bool      // see Among
 	empty bool      // see Vacate
+	waits bool      // it waits for leases before it confirms an order
 	heard time.Time // when it was last heard of since this node is there, by this node's clock
 	twin  bool      // it says the address of this node: this was logged
 }
@@ -146,6 +151,7 @@ type Cluster struct {
 	read       barrier.Ticket  // the last round that read the control log to its end
 	unread     barrier.Ticket  // the first round since this node gave an order or another node left
 	failedAt   stream.Position // where this node stands while it cannot read the control log
+	grant      grant           // see lease.go
 	reloading  int             // orders to reload that are being applied
 	signs      []byte          // see secret
 	signsSince time.Time
@@ -156,6 +162,7 @@ type Cluster struct {
 type entry struct {
 	Type    string `json:"type"` // here, gone or out
 	Node    string `json:"node"`
+	Lease   bool   `json:"lease,omitempty"` // the node waits for leases: see lease.go
 	Address string `json:"address,omitempty"`
 	Build   string `json:"build,omitempty"`
 	Aside   bool   `json:"aside,omitempty"` // see Among
@@ -174,7 +181,7 @@ func New(c Config) *Cluster {
 	cl.http.Transport = &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
 	cl.absent = map[string]Node{}
 	cl.name = cl.newName()
-	cl.needed = c.Barrier.Take()
+	cl.needed = c.Barrier.Request()
 	cl.lost = time.AfterFunc(hold, c.Lost)
 	cl.lost.Stop() // until the node is there
 	return cl
@@ -250,7 +257,7 @@ func (c *Cluster) Among(ctx context.Context, n int) bool {
 
 // here is what the node says to be there.
 func (c *Cluster) here() entry {
-	return entry{Type: "here", Node: c.Name(), Address: c.Address, Build: c.Build, Aside: c.aside.Load(), Empty: c.empty.Load()}
+	return entry{Type: "here", Node: c.Name(), Lease: true, Address: c.Address, Build: c.Build, Aside: c.aside.Load(), Empty: c.empty.Load()}
 }
 
 // standing returns how many older nodes do not stand aside.
@@ -287,26 +294,42 @@ func (c *Cluster) Ready() bool {
 }
 
 // Give gives an order to all other nodes. It returns when the order is kept, so every node obeys
-// it, or is no longer there.
+// it, or is no longer there. In a busy cluster it also waits up to 275 ms for the leases of the
+// nodes to end.
 func (c *Cluster) Give(ctx context.Context, o Order) error {
-	data, err := json.Marshal(given{o, c.Name()})
+	round, err := c.appendOrder(ctx, given{Order: o, By: c.Name()}, nil)
+	if err == nil {
+		err = c.awaitLeases(ctx, round)
+	}
 	if err != nil {
-		return err
+		return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the other nodes could not be notified", Retry: wire.RetryLater, Err: err}
+	}
+	return nil
+}
+
+// appendOrder appends to the control log, and returns the round that reads the entry back.
+func (c *Cluster) appendOrder(ctx context.Context, entry given, expect *stream.Position) (barrier.Ticket, error) {
+	data, err := json.Marshal(entry)
+	if err != nil {
+		return 0, err
 	}
 	// Without an age the log is never forgotten, however seldom there are orders.
-	if _, err := c.Orders.Append(ctx, logOfOrders, data, stream.AppendOptions{Retain: stream.Retention{Count: kept.Count}, Lasting: true}); err != nil {
-		return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the other nodes could not be notified", Retry: wire.RetryLater, Err: err}
+	opts := stream.AppendOptions{Retain: stream.Retention{Count: kept.Count}, Lasting: true, Expect: expect}
+	if _, err := c.Orders.Append(ctx, logOfOrders, data, opts); err != nil {
+		return 0, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unread = c.Barrier.Take()
-	return nil
+	c.unread = c.Barrier.Request()
+	return c.unread, nil
 }
 
 // given is an order as it stands in the log.
 type given struct {
 	Order
 	By string `json:"by"`
+	// Grant allows leases while the entry is the last one. Its order is empty.
+	Grant bool `json:"grant,omitempty"`
 }
 
 // Run takes part until ctx ends. Then it says that the node is gone.
@@ -324,7 +347,7 @@ func (c *Cluster) Run(ctx context.Context) {
 			name = c.Name()
 			c.say(ctx, entry{Type: "gone", Node: was}, nil)
 		}
-		c.say(ctx, c.here(), nil)
+		c.heartbeat(ctx)
 		for waiting := true; waiting; {
 			select {
 			case <-c.back:
@@ -333,7 +356,7 @@ func (c *Cluster) Run(ctx context.Context) {
 					break
 				}
 				c.bury(ctx)
-				c.Barrier.Take() // Notifications of orders may have been lost.
+				c.Barrier.Request() // Notifications of orders may have been lost.
 			case <-tick.C:
 				c.part()
 				c.moveAway(ctx)
@@ -346,6 +369,33 @@ func (c *Cluster) Run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// heartbeat says that this node is here. The others are told at once only if that is news to them.
+func (c *Cluster) heartbeat(ctx context.Context) {
+	here := c.here()
+	store, canBeQuiet := c.Store.(stream.QuietAppender)
+	if !canBeQuiet || !c.isKnownAs(here) {
+		c.say(ctx, here, nil)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	data, err := json.Marshal(here)
+	if err == nil {
+		_, _, err = store.AppendQuietly(ctx, logOfNodes, data, kept, nil)
+	}
+	if err != nil && ctx.Err() == nil {
+		c.Logger.Debug("append to the cluster engine failed", "error", err)
+	}
+}
+
+// isKnownAs reports whether the log has a recent heartbeat that says the same as here.
+func (c *Cluster) isKnownAs(here entry) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	me := c.nodes[here.Node]
+	return me != nil && me.aside == here.Aside && me.empty == here.Empty && time.Since(c.confirmed) < beat+patience
 }
 
 func (c *Cluster) say(ctx context.Context, e entry, at *stream.Position) {
@@ -481,8 +531,12 @@ func (c *Cluster) heard(e stream.Entry) {
 	n, changed, back := c.nodes[said.Node], false, false
 	switch {
 	case said.Type == "here" && n == nil:
-		n = &Node{Name: said.Node, Address: said.Address, Build: said.Build, Since: e.Time}
+		n = &Node{Name: said.Node, Address: said.Address, Build: said.Build, Since: e.Time, waits: said.Lease}
 		c.nodes[said.Node] = n
+		if !n.waits {
+			c.Barrier.EndLease()
+			c.Barrier.Request() // The round closes the grant.
+		}
 		changed = true
 		fallthrough
 	case said.Type == "here":
@@ -498,7 +552,7 @@ func (c *Cluster) heard(e stream.Entry) {
 		}
 		if said.Node == c.name {
 			if time.Since(c.confirmed) > beat+patience {
-				c.needed = c.Barrier.Take() // There may be orders that this node does not know.
+				c.needed = c.Barrier.Request() // There may be orders that this node does not know.
 			}
 			c.confirmed = time.Now()
 			c.lost.Reset(hold)
@@ -511,7 +565,7 @@ func (c *Cluster) heard(e stream.Entry) {
 		}
 	case n != nil && (said.Type == "out" || said.Type == "gone"): // newer nodes may say more
 		delete(c.nodes, said.Node)
-		c.unread = c.Barrier.Take()                                  // It may have given an order, and can no longer be asked.
+		c.unread = c.Barrier.Request()                               // It may have given an order, and can no longer be asked.
 		if changed = true; said.Type == "gone" && e.Offset > c.old { // otherwise it may be long ago
 			c.parting[said.Node] = time.Now()
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/barrier"
@@ -37,6 +38,9 @@ type orderReader struct {
 	// Up to the offset replayed, orders from before replayedSince are skipped.
 	replayed      uint64
 	replayedSince time.Time
+
+	activity  activity
+	appending atomic.Bool // appendAtEnd is at work
 }
 
 // followOrders applies the orders of other nodes, from the start of this node on, until ctx ends.
@@ -51,7 +55,10 @@ func (c *Cluster) followOrders(ctx context.Context, tasks *sync.WaitGroup) {
 			beganCutOff = true
 			return r.at, err
 		}
-		stopWatch, err = c.Orders.Watch(logOfOrders, func(string, stream.Entry) { c.Barrier.Take() })
+		stopWatch, err = c.Orders.Watch(logOfOrders, func(string, stream.Entry) {
+			c.Barrier.EndLease() // The order may be from a node that does not wait for leases.
+			c.Barrier.Request()
+		})
 		return r.at, err
 	})
 	if !ok {
@@ -110,6 +117,7 @@ func (r *orderReader) start(ctx context.Context) error {
 	}
 	r.at = head.Position
 	r.last = last
+	r.noteJump(last)
 	return nil
 }
 
@@ -120,7 +128,7 @@ func (r *orderReader) head(ctx context.Context) (stream.Head, error) {
 	if err != nil || h.Offset > 0 {
 		return h, err
 	}
-	if err := r.Give(ctx, Order{}); err != nil {
+	if _, err := r.appendOrder(ctx, given{By: r.Name()}, nil); err != nil {
 		return h, err
 	}
 	return r.Orders.Head(ctx, logOfOrders)
@@ -145,6 +153,7 @@ func (r *orderReader) entryAt(ctx context.Context, at stream.Position) (stream.E
 // round applies every order that was confirmed before the call, and then lets the data pass that
 // has waited for it.
 func (r *orderReader) round(ctx context.Context) error {
+	began := time.Now()
 	ticket := r.Barrier.Begin()
 	for {
 		done, err := r.readPage(ctx)
@@ -164,6 +173,7 @@ func (r *orderReader) round(ctx context.Context) error {
 	}
 	r.mu.Unlock()
 	r.Barrier.Pass(ticket)
+	r.reviewLease(ctx, ticket, began)
 	return nil
 }
 
@@ -192,6 +202,8 @@ func (r *orderReader) readPage(running context.Context) (done bool, err error) {
 	for _, e := range page.Entries {
 		if e.Offset > r.replayed || e.Time.After(r.replayedSince) {
 			r.apply(running, e)
+		} else {
+			r.noteJump(e)
 		}
 		r.at.Offset = e.Offset
 		r.last = e
@@ -218,10 +230,12 @@ func (r *orderReader) resume(ctx context.Context) error {
 	r.Logger.Warn("cluster control commands may have been missed; reconnecting all clients")
 	if found.Offset > 0 && found.Time.Equal(r.last.Time) && bytes.Equal(found.Data, r.last.Data) {
 		r.at = same
+		r.noteJump(found)
 		r.Spread()
 		return nil
 	}
 	r.at = stream.Position{Offset: head.First - 1, Epoch: head.Epoch}
+	r.noteJump(stream.Entry{})
 	r.replayed = head.Offset
 	r.replayedSince = r.last.Time.Add(-overlap)
 	r.Missed()
@@ -231,6 +245,11 @@ func (r *orderReader) resume(ctx context.Context) error {
 func (r *orderReader) apply(ctx context.Context, e stream.Entry) {
 	var o given
 	err := json.Unmarshal(e.Data, &o)
+	if err == nil && o.Grant {
+		r.noteGrant()
+		return
+	}
+	r.noteOrder()
 	switch {
 	case err != nil:
 		r.Logger.Error("invalid cluster control command", "error", err)
@@ -265,6 +284,6 @@ func (r *orderReader) startReload(ctx context.Context, id string, late bool) {
 		r.mu.Lock()
 		r.reloading--
 		r.mu.Unlock()
-		r.Barrier.Take()
+		r.Barrier.Request()
 	})
 }

@@ -36,7 +36,7 @@ func (c *Cluster) outagePosition() string {
 // outage of the engine.
 func (c *Cluster) AnswerPeer(w http.ResponseWriter, r *http.Request) {
 	if c.Asked(r) {
-		c.Barrier.Take() // An idle node finds out only now that it cannot read the log.
+		c.Barrier.Request() // An idle node finds out only now that it cannot read the log.
 		w.Header().Set(outageHeader, c.outagePosition())
 	}
 }

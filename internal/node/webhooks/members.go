@@ -1,11 +1,8 @@
 package webhooks
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/json"
-	"errors"
 	"maps"
 	"strconv"
 	"sync"
@@ -15,17 +12,14 @@ import (
 )
 
 const (
-	heartbeatInterval = time.Second
 	// ownerTimeout is the silence after which other nodes take over a node's partitions.
 	ownerTimeout = 5 * time.Second
 	// handoffDelay gives the previous owner of a partition the time to notice and stop.
-	handoffDelay = 2 * heartbeatInterval
+	handoffDelay = 2 * time.Second
 	// deadAfter is the silence after which a node's clients count as lost, and their grace begins.
 	deadAfter = 10 * time.Second
 	// forgetAfter is how long a dead node is remembered.
 	forgetAfter = 5 * time.Minute
-	// heartbeatsKept bounds the log of nodes.
-	heartbeatsKept = 4096
 )
 
 // members knows the nodes that have webhooks. These are not the nodes of package cluster: during a
@@ -36,13 +30,21 @@ const (
 type members struct {
 	*Service
 	self string
-	at   stream.Position // owned by exchange
+	news chan struct{} // has an element if the next exchange should not wait; never closed
+
+	// Owned by exchange.
+	at        stream.Position
+	began     time.Time // of the last exchange
+	steady    bool      // the last exchange succeeded, and found no gap
+	stopWatch func()    // nil until the log is watched
 
 	mu        sync.Mutex // guards below
 	nodes     map[string]member
 	since     time.Time // the log has been read without interruption from here
 	confirmed time.Time // all heartbeats before this have been read
 	missing   [partitions][]string
+	inbox     []arrival     // the heartbeats that the next exchange reads
+	heads     []stream.Head // of the logs of changes, by partition; nil if the last exchange had none
 }
 
 type memberStatus int
@@ -58,78 +60,8 @@ type member struct {
 	heard  time.Time
 }
 
-// exchange sends a heartbeat and reads those of the others. A single node needs no log for it.
-func (m *members) exchange(ctx context.Context) error {
-	began := time.Now()
-	if !m.Clustered {
-		m.hear(m.heartbeat(), began)
-		m.confirm(began, false)
-		return nil
-	}
-	sent, err := m.send(ctx, m.heartbeat())
-	if err != nil {
-		return err
-	}
-	if m.at.Epoch == "" {
-		return m.recall(ctx, began)
-	}
-	err = m.readAll(ctx, nodesLog, &m.at, func(e stream.Entry) { m.read(e, time.Now()) })
-	gap := errors.Is(err, stream.ErrGap)
-	if gap {
-		m.at = stream.Position{Offset: sent.Offset - 1, Epoch: sent.Epoch}
-	} else if err != nil {
-		return err
-	}
-	m.confirm(began, gap)
-	return nil
-}
-
-func (m *members) send(ctx context.Context, h heartbeat) (stream.Appended, error) {
-	kept := stream.Retention{Count: heartbeatsKept, Age: time.Minute + max(m.Grace, 0)}
-	return m.append(ctx, nodesLog, h, stream.AppendOptions{Retain: kept})
-}
-
-// recall reads the heartbeats from before this node's start, dated by the store's clock. Otherwise
-// a node that takes over a partition would count the silence of a dead one from zero. A pause in
-// the log counts as an interruption.
-func (m *members) recall(ctx context.Context, began time.Time) error {
-	reading, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	page, err := stream.Last(reading, m.Store, nodesLog, heartbeatsKept)
-	if err != nil || len(page.Entries) == 0 {
-		return err
-	}
-	newest, now := page.Entries[len(page.Entries)-1], time.Now()
-	var since, previous time.Time
-	for _, e := range page.Entries {
-		at := now.Add(min(e.Time.Sub(newest.Time), 0))
-		if at.Sub(previous).Abs() > ownerTimeout {
-			since = at
-		}
-		previous = at
-		m.read(e, at)
-	}
-	m.at = stream.Position{Offset: newest.Offset, Epoch: page.Head.Epoch}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.since = since
-	m.confirmed = began
-	return nil
-}
-
-func (m *members) read(e stream.Entry, at time.Time) {
-	var h heartbeat
-	if json.Unmarshal(e.Data, &h) == nil {
-		m.hear(h, at)
-	}
-}
-
-// leave lets the others take over this node's partitions, and begins the grace of its clients.
-func (m *members) leave(ctx context.Context) {
-	if m.Clustered {
-		// Without this entry, the others notice the silence.
-		_, _ = m.send(ctx, heartbeat{Node: m.self, Leaving: true})
-	}
+func newMembers(s *Service, self string) *members {
+	return &members{Service: s, self: self, nodes: map[string]member{}, news: make(chan struct{}, 1)}
 }
 
 // heartbeat takes the owners' requests for full reports, which they repeat while they need them.
@@ -158,7 +90,14 @@ func (m *members) hear(h heartbeat, at time.Time) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.nodes[h.Node] = member{status, at}
+	m.nodes[h.Node] = member{status, later(at, m.nodes[h.Node].heard)}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 func (m *members) confirm(began time.Time, gap bool) {
@@ -171,7 +110,11 @@ func (m *members) confirm(began time.Time, gap bool) {
 	maps.DeleteFunc(m.nodes, func(_ string, n member) bool { return time.Since(n.heard) > m.Grace+forgetAfter })
 }
 
-func (n member) active() bool { return n.status == running && time.Since(n.heard) <= ownerTimeout }
+// activeLocked reports whether a node may own partitions. None may once this node has not read the
+// log for so long that the others take over.
+func (m *members) activeLocked(n member) bool {
+	return n.status == running && m.confirmed.Sub(n.heard) < ownerTimeout && time.Since(m.confirmed) <= ownerTimeout
+}
 
 // owns reports whether this node has the highest hash for a partition among the active nodes.
 func (m *members) owns(partition int) bool {
@@ -181,7 +124,7 @@ func (m *members) owns(partition int) bool {
 	var highest uint64
 	for name, n := range m.nodes {
 		sum := sha256.Sum256([]byte(name + "/" + strconv.Itoa(partition)))
-		if score := binary.BigEndian.Uint64(sum[:]); n.active() && score >= highest {
+		if score := binary.BigEndian.Uint64(sum[:]); m.activeLocked(n) && score >= highest {
 			owner = name
 			highest = score
 		}
@@ -198,11 +141,16 @@ func (m *members) dead(node string) bool {
 		n = member{unheard, time.Now()}
 		m.nodes[node] = n
 	}
+	return node != m.self && !m.confirmed.Before(m.evictionLocked(n))
+}
+
+// evictionLocked returns when a node is dead, if it says nothing more.
+func (m *members) evictionLocked(n member) time.Time {
 	limit := max(m.Grace, 0)
 	if m.Clustered && n.status != leaving {
 		limit += deadAfter
 	}
-	return node != m.self && m.confirmed.Sub(n.heard) >= limit && m.confirmed.Sub(m.since) >= limit
+	return later(n.heard, m.since).Add(limit)
 }
 
 // requestReports asks for a full report of each active node that a partition does not know.
@@ -211,8 +159,9 @@ func (m *members) requestReports(partition int, known map[string]bool) {
 	defer m.mu.Unlock()
 	m.missing[partition] = nil
 	for name, n := range m.nodes {
-		if n.active() && !known[name] {
+		if m.activeLocked(n) && !known[name] {
 			m.missing[partition] = append(m.missing[partition], name)
+			m.hurry()
 		}
 	}
 }

@@ -245,7 +245,7 @@ func (o *owner) upkeep(ctx context.Context, l *ledger) error {
 	if overdue(l.state) {
 		return o.giveUp(ctx, l)
 	}
-	if time.Since(o.verified) >= verifyInterval {
+	if time.Since(o.verified) >= verifyInterval && !o.members.vouchesFor(o.partition, l.at) {
 		o.verified = time.Now()
 		if err := l.verify(ctx); err != nil {
 			return err

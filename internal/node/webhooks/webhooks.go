@@ -218,15 +218,14 @@ func (s *Service) Run(ctx context.Context) {
 // participate takes part under a new name until ctx ends. What the node still holds then is
 // released by its eviction, after the grace, because its clients may be moving to other nodes.
 func (s *Service) participate(ctx context.Context) {
-	m := &members{Service: s, self: strings.ToLower(rand.Text()[:12]), nodes: map[string]member{}}
+	m := newMembers(s, strings.ToLower(rand.Text()[:12]))
+	defer m.stopWatching()
 	var tasks sync.WaitGroup
 	for partition := range partitions {
 		r := &reporter{Service: s, node: m.self, partition: partition, tracker: &s.trackers[partition]}
 		tasks.Go(func() { r.run(ctx) })
 	}
 	var owners [partitions]*task
-	beat := time.NewTicker(heartbeatInterval)
-	defer beat.Stop()
 	for ctx.Err() == nil {
 		if err := m.exchange(ctx); err != nil {
 			s.storeFailed(ctx, err)
@@ -241,10 +240,7 @@ func (s *Service) participate(ctx context.Context) {
 				owners[partition] = nil
 			}
 		}
-		select {
-		case <-beat.C:
-		case <-ctx.Done():
-		}
+		m.awaitExchange(ctx)
 	}
 	for _, current := range owners {
 		current.stop()
