@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 	"sync"
 	"time"
@@ -84,7 +85,8 @@ func (o *owner) serve(ctx context.Context, l *ledger) error {
 			if wait := time.Until(o.nextRequest(l.state)); wait > 0 {
 				retry = time.After(wait)
 			} else {
-				inFlight = o.send(working, &tasks, Batch{o.partition, l.epoch, l.nextEvents(o.size.events())})
+				b := Batch{o.partition, l.epoch, l.nextEvents(o.size.events())}
+				inFlight = o.send(withWaiting(working, l.backlog[len(b.Events):]), &tasks, b)
 			}
 		}
 		o.stats.own(o.partition, l.backlog, o.failures)
@@ -154,6 +156,20 @@ func (o *owner) send(ctx context.Context, tasks *sync.WaitGroup, b Batch) <-chan
 		done <- result
 	})
 	return done
+}
+
+type waitingKey struct{}
+
+// withWaiting shares a part of a backlog, whose events never change.
+func withWaiting(ctx context.Context, events []Event) context.Context {
+	return context.WithValue(ctx, waitingKey{}, slices.Clip(events))
+}
+
+// Waiting returns the events behind the batch whose delivery has the context. A retry does not
+// grow, so only this shows new events while the backend is down. They must not be changed.
+func Waiting(ctx context.Context) []Event {
+	events, _ := ctx.Value(waitingKey{}).([]Event)
+	return events
 }
 
 // deliver runs the application's code, where a panic is a failure like any other.

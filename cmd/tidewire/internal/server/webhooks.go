@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/tidewire/tidewire"
@@ -44,11 +45,10 @@ func (d *Development) printWebhooks(opts *tidewire.Options) {
 	opts.Webhook = func(ctx context.Context, b tidewire.WebhookBatch) error {
 		previous, _ := printed.Load(b.Partition)
 		last, _ := previous.(uint64)
-		// A retry after a timeout has fewer events.
-		printed.Store(b.Partition, max(last, b.Events[len(b.Events)-1].Seq))
-		for _, e := range b.Events {
+		for _, e := range slices.Concat(b.Events, webhooks.Waiting(ctx)) {
 			if e.Seq > last {
 				d.printWebhook(ctx, e)
+				printed.Store(b.Partition, e.Seq)
 			}
 		}
 		return send(ctx, b)
