@@ -94,7 +94,8 @@ func TestQueriesAreStaleAndRevocationsApplyWhileTheSlotIsBlocked(t *testing.T) {
 
 	eventually(t, "the finding", func() bool {
 		_, body := callAPI(t, "GET", s.url+"/v1/findings", "backend-key-0123456789", "", "")
-		return strings.Contains(body, "FEED_BLOCKED") && strings.Contains(body, "process "+pid) && strings.Contains(body, "migration")
+		namesCause := strings.Contains(body, "process "+pid) && strings.Contains(body, "migration")
+		return strings.Contains(body, "FEED_BLOCKED") && namesCause && strings.Contains(body, "Row guards decide by reads")
 	})
 	if _, metrics := callAPI(t, "GET", s.url+"/metrics", "backend-key-0123456789", "", ""); !strings.Contains(metrics, "tidewire_live_stale 1") {
 		t.Error("tidewire_live_stale is not 1")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/coder/websocket"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/tidewire/tidewire"
@@ -80,6 +81,22 @@ func TestRowGuardsDecideByReadsWhileASlotIsBlocked(t *testing.T) {
 	ann.wantEdit("afterwards")
 	for _, u := range []*user{oldAnn, ann} {
 		u.wantTold("afterwards")
+	}
+}
+
+func TestDocumentsArePolledOnSQLite(t *testing.T) {
+	testenv.Slow(t)
+	db, n := startWithTeams(t, tidewire.Options{})
+	ann, bob := n.join("ann"), n.join("bob")
+	defer n.feed.stall()()
+	db.exec(`UPDATE projects SET name = 'stalls the feed'`)
+	for i := range uint64(3) {
+		ann.edit(i, fmt.Sprint("edit", i))
+		bob.wantEdit(fmt.Sprint("edit", i))
+	}
+	db.exec(`DELETE FROM edits`)
+	if _, err := bob.readEdits("nothing"); websocket.CloseStatus(err) != 4205 {
+		t.Errorf("after the table has lost its edits: %v, want a close with 4205", err)
 	}
 }
 
