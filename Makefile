@@ -35,7 +35,7 @@ RACEFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false
 # The gate runs these packages without the race detector, and make long-race with it. They test
 # sequential code, a separate process, or concurrent packages whose own tests have the detector.
 PLAIN_PACKAGES = ./cmd/tidewire ./cmd/tidewire/internal/accesslint ./compat ./docs \
-	./integration/relations ./integration/rowsecurity ./live/query
+	./integration/relations ./integration/rowsecurity ./integration/writes ./live/query
 # These tests kill servers and cut connections under load.
 FAULT_PACKAGES = ./e2e
 # $(call EXCEPT,PATTERNS) lists all other packages.

@@ -133,6 +133,9 @@ type Mutation = mutations.Mutation
 // Write is a mutation without a function: see package write.
 type Write = write.Definition
 
+// Step is one write of [Write].Steps.
+type Step = write.Step
+
 // ObjectOptions declares objects.
 type ObjectOptions = objects.Options
 

@@ -41,6 +41,10 @@ type RefusalDetails struct {
 	Columns []string `json:"columns,omitempty"`
 	// Row is the current row after a CONFLICT. An outbox keeps only the columns of [Write.Before].
 	Row json.RawMessage `json:"row,omitempty"`
+	// Step is the rejected step of a mutation with steps, and Item the rejected item in its list.
+	// Both count from 0.
+	Step *int `json:"step,omitempty"`
+	Item *int `json:"item,omitempty"`
 }
 
 // Is makes a stalled write match [ErrUncertain].
@@ -228,6 +232,8 @@ type refusal struct {
 	RetryAfterMs int64     `json:"retryAfterMs"`
 	Columns      []string  `json:"columns"`
 	Record       Record    `json:"record"`
+	Step         *int      `json:"step"`
+	Item         *int      `json:"item"`
 }
 
 // decide tells a final no from what may be possible later.
@@ -244,8 +250,8 @@ func (r *refusal) decide() written {
 		return written{later: err}
 	}
 	refused := &Refused{Code: r.Code, Reason: r.Reason, Message: r.Detail}
-	if r.Columns != nil || r.Record.Row != nil {
-		refused.Details = &RefusalDetails{r.Columns, r.Record.Row}
+	if r.Columns != nil || r.Record.Row != nil || r.Step != nil {
+		refused.Details = &RefusalDetails{Columns: r.Columns, Row: r.Record.Row, Step: r.Step, Item: r.Item}
 	}
 	return written{refused: refused}
 }

@@ -411,6 +411,36 @@ paths:
       responses:
         "204": {description: It may.}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/mutations/{name}/as:
+    post:
+      summary: Write by a mutation, as a user
+      description: >
+        A backend runs a declared mutation with exactly the rights of one user, under its guard and its rules.
+        Idempotency keys are that user's.
+      operationId: mutateAs
+      security: [{key: []}]
+      parameters:
+        - {$ref: "#/components/parameters/Mutation"}
+        - {name: Idempotency-Key, in: header, required: true, schema: {type: string, minLength: 1, maxLength: 130}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [actor]
+              properties:
+                actor: {type: object, description: "The user, as `{id, claims}`. The id is null for an anonymous one."}
+                input: {type: object}
+                before: {type: object}
+                sentAgoMs: {type: integer}
+      responses:
+        "200":
+          description: Done, now or before.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Written"}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/mutations:
     get:
       summary: List mutations with their totals
@@ -1530,4 +1560,6 @@ components:
           properties: {offset: {type: integer}, epoch: {type: string}, first: {type: integer}}
         reason: {type: string, description: "With MUTATION_REFUSED, the application's own word."}
         columns: {type: array, items: {type: string}, description: "The columns of a violated constraint, unless they are hidden."}
+        step: {type: integer, description: "The rejected step of a mutation with steps, counted from 0."}
+        item: {type: integer, description: "The rejected item in that step's list, counted from 0."}
         record: {$ref: "#/components/schemas/Record", description: "With CONFLICT, the record as it is."}

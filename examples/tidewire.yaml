@@ -184,6 +184,14 @@ mutations: []
 #  - {name: addCard, entity: card, insert: {title: $title, lane: todo, org: $actor.org}, guard: public}
 #  - {name: renameCard, aliases: [retitleCard], entity: card, update: {title: $title}, conflict: server-wins, guard: public}
 #  - {name: deleteCard, entity: card, delete: true, guard: public}
+#  - {name: vote, entity: card, increment: {votes: 1}, guard: public}
+#  - {name: saveCard, entity: card, upsert: {slug: $slug, title: $title, org: $actor.org}, on: [slug], insert_only: [org], guard: public}
+#  - name: splitCard # all steps or none; a step may also have upsert, on, insert_only, update or increment
+#    guard: public
+#    steps:
+#      - {name: parent, entity: card, insert: {title: $title, org: $actor.org}}
+#      - {entity: card, each: $parts, insert: {title: $item.title, parent_id: $step.parent.id, org: $actor.org}}
+#      - {entity: card, key: {id: $old}, delete: true}
 #  - {name: like, sql: ["INSERT INTO likes (post, member) VALUES ($post, $actor.id) ON CONFLICT DO NOTHING"], guard: public}
 #  - {name: invite, sql: ["INSERT INTO invites (email) VALUES ($email) RETURNING *"], withhold_rows: true, guard: public}
 #  - {name: checkout, call: /checkout, guard: public} # the application does it

@@ -40,6 +40,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/exact"
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -112,6 +113,10 @@ type Refusal struct {
 	Record *Record `json:"-"`
 	// Violation is set if a constraint rejected the write and its columns may be named.
 	Violation *Violation `json:"violation,omitempty"`
+	// Step is the index of the step that was rejected, if the mutation has steps, and Item the
+	// index in that step's list, if it has one. Both count from 0.
+	Step *int `json:"step,omitempty"`
+	Item *int `json:"item,omitempty"`
 	// Err explains the refusal to operators. It is neither sent to the client nor kept.
 	Err error `json:"-"`
 }
@@ -197,6 +202,7 @@ func (m Mutation) Do(ctx context.Context, c *Call, keep time.Duration) (Answer, 
 		return Answer{}, err
 	}
 	a, before, err := m.once(ctx, c, hash, keep)
+	locate(err)
 	if refusal, ok := errors.AsType[*Refusal](err); ok && decided(refusal.Code) {
 		if m.Violated != nil {
 			if columns := m.Violated(err); len(columns) > 0 {
@@ -215,6 +221,20 @@ func (m Mutation) Do(ctx context.Context, c *Call, keep time.Duration) (Answer, 
 		f()
 	}
 	return a, nil
+}
+
+// locate adds the place of a failed step to its refusal, which the store may have made only now.
+func locate(err error) {
+	refusal, refused := errors.AsType[*Refusal](err)
+	place, placed := errors.AsType[*rejection.Step](err)
+	if !refused || !placed {
+		return
+	}
+	refusal.Step = &place.Index
+	refusal.Item = place.Item
+	if refusal.Reason != Raised { // The application has written that message for its users.
+		refusal.Message = place.Place() + ": " + refusal.Message
+	}
 }
 
 // decided reports whether a refusal has to be kept, because another try might be decided otherwise.

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, expectTypeOf, it, vi } from 'vitest'
 import * as generated from '../../cmd/tidewire/testdata/types-channels.gen.js'
-import { defineChannel, type QueryRef } from '../src/index.js'
+import { defineChannel, defineMutation, type QueryRef } from '../src/index.js'
 import { type Backend, createBackend } from '../src/server.js'
 
 const room = defineChannel('room.{id}').types<{
@@ -132,3 +132,26 @@ expectTypeOf(async (tw: Backend) => {
   })
   expectTypeOf(handler).toExtend<(request: Request) => Promise<Response>>()
 }).toBeFunction()
+
+it('retries a mutation as a user under one key, and rejects what the rules reject', async () => {
+  const add = defineMutation<{ title: string }, { id: number }>('add')
+  const actor = { id: 'ann', claims: { org: 'acme' } }
+  fetch.mockImplementationOnce(respond(503, { code: 'DATABASE_UNAVAILABLE' }))
+  fetch.mockImplementationOnce(respond(200, { result: null, row: { id: 7 } }))
+  const added = tw.mutate(add({ title: 'x' }), { actor })
+  expectTypeOf(added).toEqualTypeOf<Promise<{ id: number }>>()
+  expect(await outcome(added)).toEqual({ id: 7 })
+  const [first, second] = fetch.mock.calls.map(([url, { body, headers }]) => ({ url, body, headers }))
+  expect(second).toEqual(first)
+  expect(first).toMatchObject({
+    url: 'http://127.0.0.1:1/v1/mutations/add/as',
+    body: JSON.stringify({ actor, input: { title: 'x' } }),
+    headers: { 'idempotency-key': expect.stringMatching(/^[\w-]{36}$/) },
+  })
+
+  fetch.mockImplementationOnce(respond(403, { code: 'WRITE_FORBIDDEN' }))
+  expect(await outcome(tw.mutate(add({ title: 'x' }), { actor }))).toMatchObject({ code: 'WRITE_FORBIDDEN' })
+  // @ts-expect-error A write without an actor would be anonymous by mistake.
+  expect(await outcome(tw.mutate(add({ title: 'x' }), {}))).toMatchObject({ code: 'DATA_INVALID' })
+  expect(fetch).toHaveBeenCalledTimes(3)
+})

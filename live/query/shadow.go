@@ -203,6 +203,13 @@ func (s *statement) hides(rule Visibility, r *tableRead) bool {
 // entityOf returns the entity over a table, if any.
 func (s *statement) entityOf(t *row.Table) (string, error) {
 	over := slices.DeleteFunc(slices.Sorted(maps.Keys(s.catalog.Entities)), func(name string) bool { return !namesTable(s.catalog.Entities[name].From, t) })
+	// An entity that shows no row exists for writes alone, so a query cannot mean it by default.
+	readable := slices.DeleteFunc(slices.Clone(over), func(name string) bool {
+		return strings.EqualFold(strings.TrimSpace(s.catalog.Entities[name].Visible), "false") && !slices.Contains(s.spec.Entities, name)
+	})
+	if len(readable) > 0 {
+		over = readable
+	}
 	if len(over) == 0 {
 		return "", nil
 	}

@@ -46,7 +46,7 @@ func (r *run) exec(ctx context.Context, statements ...sqltx.Statement) ([]sqltx.
 // a row succeeds. A wrong guess, as for a key that is stored in another case, costs one statement.
 func (r *run) expectAnswer(key []row.Value) {
 	tx, ok := r.tx.(sqltx.Batcher)
-	if !ok {
+	if !ok || r.speculative {
 		return
 	}
 	id := r.table.AppendKey(nil, updated(make(row.Row, len(r.table.Columns)), r.table.Key, key))

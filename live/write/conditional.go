@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -40,8 +41,7 @@ func (r *run) updateConditionally(ctx context.Context, check *precheck, key json
 	if err != nil {
 		return mutation.Record{}, err
 	}
-	// Only the failures of a first batch are repeated stepwise.
-	if o.perStatement || r.checked {
+	if o.perStatement || !r.failureIsRepeated() {
 		return mutation.Record{}, errStepwise
 	}
 	statements, err := r.conditionalStatements(key, columns, values)
@@ -55,6 +55,47 @@ func (r *run) updateConditionally(ctx context.Context, check *precheck, key json
 	}
 	r.current = true
 	return r.conditionalOutcome(results[1:], len(o.triggers) > 0)
+}
+
+// failureIsRepeated reports whether the store repeats the write stepwise if its next batch fails.
+func (r *run) failureIsRepeated() bool { return !r.checked || r.speculative }
+
+// assertSchema returns a statement that fails unless the schema is the plan's.
+func (r *run) assertSchema() sqltx.Statement {
+	if r.current {
+		return command("SELECT")
+	}
+	return r.schemaAssertion()
+}
+
+// deleteConditionally deletes the record of a step in one batch, so that the items of a list can
+// share it. It returns errStepwise for other writes.
+func (r *run) deleteConditionally(ctx context.Context, key json.RawMessage) (mutation.Record, error) {
+	if !r.speculative || !r.decidedByWhere(&precheck{}) {
+		return mutation.Record{}, errStepwise
+	}
+	lock, err := r.lockStatement(key)
+	if err != nil {
+		return mutation.Record{}, err
+	}
+	rules, _, err := r.ruleAssertions(key)
+	if err != nil {
+		return mutation.Record{}, err
+	}
+	if rules == nil {
+		rules = []sqltx.Statement{lock}
+	}
+	r.checked = true
+	results, err := batch(ctx, r.tx, slices.Concat([]sqltx.Statement{r.assertSchema()}, rules, []sqltx.Statement{r.deleteSQL(r.keyed()).command()}))
+	if err != nil {
+		return mutation.Record{}, err
+	}
+	r.current = true
+	old := first(results[1].Rows)
+	if old == nil || results[len(results)-1].Changed != 1 {
+		return mutation.Record{}, sqltx.ErrUnbatched
+	}
+	return r.record(old, false), nil
 }
 
 // conditionalOutcome reads the results of the statements that follow the schema's assertion.
@@ -103,7 +144,7 @@ func (r *run) decidedByWhere(check *precheck) bool {
 }
 
 func (r *run) conditionalStatements(key json.RawMessage, columns []int, values []row.Value) ([]sqltx.Statement, error) {
-	statements := []sqltx.Statement{r.schemaAssertion()}
+	statements := []sqltx.Statement{r.assertSchema()}
 	if r.allows != nil {
 		lock, err := r.lockStatement(key)
 		if err != nil {

@@ -18,13 +18,21 @@ type Description struct {
 	// Key are the columns that name the record.
 	Key    []string
 	Params []Param
-	// Values are those of Insert or Update, with the form of $now that fits the column.
+	// Values are those of Insert, Upsert or Update, with the form of $now that fits the column.
 	Values map[string]any
 	// Defaults are what a new record has in columns for which there may be no value. Those that
 	// only the database can tell are missing.
 	Defaults map[string]any
 	// Returns has the columns of each statement with RETURNING. Only [Write.Inspect] sets it.
 	Returns [][]row.Column
+	// Increments are the amounts of Increment, in the form of Values. An upsert also has them among
+	// its Values, for a new record.
+	Increments map[string]any
+	// On are the columns by which an upsert finds its record, and InsertOnly those of its Values
+	// that an existing record keeps, including the keys.
+	On, InsertOnly []string
+	// Steps describe Definition.Steps. Params then has the inputs of all.
+	Steps []StepDescription
 }
 
 // Param is a parameter that the client gives.
@@ -33,10 +41,17 @@ type Param struct {
 	Type row.Type // Kind is Null if it is not known, as in a statement of SQL
 	// Optional means that it may be left out, and Null that it may be null.
 	Optional, Null bool
+	// List means that steps are repeated for its items. Items describes the members of those, or
+	// has one parameter without a name if they are plain values.
+	List  bool
+	Items []Param
 }
 
 // Describe describes the write. [Write.Prepare] has been called.
 func (w *Write) Describe() Description {
+	if w.steps != nil {
+		return w.describeSteps()
+	}
 	var d Description
 	for _, s := range w.sql {
 		for _, name := range s.params {
@@ -49,8 +64,10 @@ func (w *Write) Describe() Description {
 	if p == nil {
 		return d
 	}
-	d.Key = p.keys
-	if w.def.Insert == nil {
+	for _, c := range p.table.Key {
+		d.Key = append(d.Key, p.table.Columns[c].Name)
+	}
+	if w.def.Insert == nil && w.step == nil {
 		for i, name := range p.keys {
 			d.Params = append(d.Params, Param{Name: name, Type: p.table.Columns[p.table.Key[i]].Type})
 		}
@@ -61,27 +78,24 @@ func (w *Write) Describe() Description {
 		}
 		c := p.table.Columns[s.column]
 		null := !c.NotNull && !slices.Contains(p.table.Key, s.column)
-		d.Params = append(d.Params, Param{Name: s.param, Type: c.Type, Null: null, Optional: null || c.Default != "" || w.def.Update != nil})
+		param := Param{Name: s.param, Type: c.Type, Null: null, Optional: null || c.Default != "" || w.def.Update != nil}
+		if w.isAmount(c) {
+			param.Null, param.Optional = false, false
+		}
+		d.Params = append(d.Params, param)
 	}
 	d.Values, d.Defaults = map[string]any{}, map[string]any{}
 	always := map[int]bool{} // columns that the client cannot leave out
 	for _, s := range p.sets {
 		c := p.table.Columns[s.column]
+		v := describeValue(c, s.source)
 		switch {
-		case s.now == timeformat.Auto:
-			if c.Type.Kind != row.Opaque { // as a time without a date: the server will tell
-				d.Values[c.Name] = timeformat.Of(c)
-			}
-		case s.literal != nil:
-			if v, err := valueOf(c.Type, s.literal); err == nil {
-				d.Values[c.Name], _ = shownAs(c.Type, v)
-			}
-		case s.param != "":
-			d.Values[c.Name] = "$" + s.param
-		case w.def.Insert != nil:
-			d.Values[c.Name] = w.def.Insert[c.Name]
-		default:
-			d.Values[c.Name] = w.def.Update[c.Name]
+		case s.adds && d.Increments == nil:
+			d.Increments = map[string]any{c.Name: v}
+		case s.adds:
+			d.Increments[c.Name] = v
+		case v != nil:
+			d.Values[c.Name] = v
 		}
 		always[s.column] = !slices.ContainsFunc(d.Params, func(p Param) bool { return p.Name == s.param && p.Optional })
 	}
@@ -95,6 +109,27 @@ func (w *Write) Describe() Description {
 		}
 	}
 	return d
+}
+
+// describeValue returns a value in the form of [Description.Values]. It is nil if only the server
+// can tell, as for a time without a date.
+func describeValue(c row.Column, s source) any {
+	switch {
+	case s.now == timeformat.Auto && c.Type.Kind == row.Opaque:
+		return nil
+	case s.now == timeformat.Auto:
+		return timeformat.Of(c)
+	case s.now != "":
+		return s.now
+	case s.param != "":
+		return "$" + s.param
+	}
+	v, err := valueOf(c.Type, s.literal)
+	if err != nil {
+		return nil
+	}
+	shown, _ := shownAs(c.Type, v)
+	return shown
 }
 
 // Inspect is [Write.Describe] with the types that the database reports for statements of SQL.

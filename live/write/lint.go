@@ -17,6 +17,10 @@ var expression = regexp.MustCompile(`(?i)^"([a-z_][\w.]*\(('.*'|\d*)\)|current_(
 // Lint returns likely mistakes in the declaration, each with its fix. [Write.Prepare] has been
 // called.
 func (w *Write) Lint() (mistakes []string) {
+	if w.steps != nil {
+		mistakes, _ = w.ofParts(func(part *Write) ([]string, error) { return part.Lint(), nil })
+		return mistakes
+	}
 	p := w.plan.Load()
 	if p == nil {
 		return nil
@@ -34,6 +38,23 @@ func (w *Write) Lint() (mistakes []string) {
 		}
 	}
 	return mistakes
+}
+
+// ofParts collects the warnings of the writes of all steps, each once and with its place.
+func (w *Write) ofParts(warningsOf func(*Write) ([]string, error)) (all []string, err error) {
+	for _, part := range w.parts() {
+		warnings, err := warningsOf(part)
+		if err != nil {
+			return all, err
+		}
+		for _, warning := range warnings {
+			if part.inSteps {
+				warning = part.step.label() + ": " + warning
+			}
+			all = appendNew(all, warning)
+		}
+	}
+	return all, nil
 }
 
 // missingColumns describes the required columns that an insert omits, or returns "".
@@ -58,7 +79,7 @@ func (w *Write) verifyRequired(ctx context.Context, p *plan) error {
 	if missing == "" {
 		return nil
 	}
-	failure := fmt.Errorf("mutation %q: %w: %s", w.name, feed.ErrStatement, missing)
+	failure := fmt.Errorf("%s: %w: %s", w.title(), feed.ErrStatement, missing)
 	if p.table.Engine == row.SQLite {
 		return failure
 	}

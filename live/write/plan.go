@@ -10,7 +10,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +30,11 @@ type plan struct {
 	table  *row.Table
 	sets   []set
 	params []string // that the client may give
-	keys   []string // those that name the record, in the order of the primary key
+	// key has the columns that name the record: the primary key, or the unique key of an upsert.
+	// keys has the parameters for them, which a step fills from keySources.
+	key        []int
+	keys       []string
+	keySources []source
 	// seen finds a record by its key if the actor may see it, and ours if he may write it too.
 	seen, ours *query.Query
 	// result is ours for the row after the write. They differ only if there is an update check.
@@ -62,26 +65,35 @@ type plan struct {
 type set struct {
 	column int
 	source
+	adds bool // the value is an amount
 }
 
 func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set) (*plan, error) {
 	refuse := func(format string, args ...any) (*plan, error) {
-		return nil, fmt.Errorf("%w: %s", query.ErrDefinition, fmt.Sprintf(format, args...))
+		return nil, misdeclared(format, args...)
 	}
 	if w.entity.Policy != nil && slices.ContainsFunc(t.Columns, func(c row.Column) bool { return c.Unreadable }) {
 		return refuse("a policy needs SELECT on all columns of %s", t.Name)
 	}
 	p := &plan{table: t, policies: policies}
+	if err := w.compileKey(ctx, p); err != nil {
+		return nil, err
+	}
 	values := w.def.Insert
 	if w.def.Update != nil {
-		values = w.def.Update
+		values = maps.Clone(w.def.Update)
+		maps.Copy(values, w.def.Increment)
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		v, i := values[name], t.Column(name)
+		_, adds := w.def.Increment[name]
+		if !adds && w.keeps(p, name) {
+			continue
+		}
 		if at, ok := v.(time.Time); ok && i >= 0 {
 			v = timeText(t.Columns[i].Type, at)
 		}
-		s, err := sourceOf(v)
+		s, err := sourceOf(v, w.inSteps)
 		if err != nil {
 			return refuse("column %s: %v", name, err)
 		}
@@ -93,12 +105,14 @@ func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set
 			return refuse("column %s is computed by the database, which takes no other value", name)
 		case key && w.def.Update != nil:
 			return refuse("column %s is the key, which does not change", name)
+		case adds && (!isNumber(t.Columns[i].Type) || s.now != "" || isNew(s.param)):
+			return refuse("column %s cannot be incremented: both the column and the amount must be numbers", name)
 		case s.fromClient() && !key && !slices.Contains(w.entity.Writable, name):
 			return refuse("column %s is not writable: add it to the entity's writable, or set it from $actor or a literal", name)
 		}
 		if s.literal != nil {
-			if _, err := valueOf(t.Columns[i].Type, s.literal); err != nil {
-				return refuse("column %s: %v", name, err)
+			if _, err := w.valueFor(t.Columns[i], s.literal); err != nil {
+				return refuse("column %s: %v%s", name, err, w.incrementAdvice(t.Columns[i], v))
 			}
 		}
 		if typ := t.Columns[i].Type; isNew(s.param) {
@@ -111,13 +125,10 @@ func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set
 				return refuse("column %s does not accept %s: %v", name, s.now, err)
 			}
 		}
-		p.sets = append(p.sets, set{i, s})
+		p.sets = append(p.sets, set{i, s, adds})
 		if s.fromClient() && !slices.Contains(p.params, s.param) {
 			p.params = append(p.params, s.param)
 		}
-	}
-	for _, i := range t.Key {
-		p.keys = append(p.keys, t.Columns[i].Name)
 	}
 	if w.def.Insert == nil {
 		p.params = append(p.params, p.keys...)
@@ -153,10 +164,13 @@ type run struct {
 	checked bool       // the schema query was sent
 	fenced  bool       // the plan was when the write began
 	current bool       // it and the plan's locks succeeded
+
+	speculative    bool // any failure is repeated stepwise: see sequence
+	insertedUnread bool // the role could not have the new row returned
 }
 
 func (r *run) do(ctx context.Context) (mutation.Record, error) {
-	if err := r.in.known(r.params); err != nil {
+	if err := r.in.known(r.params); err != nil && r.w.step == nil { // a sequence has checked the names
 		return mutation.Record{}, invalid(r.w.name, err)
 	}
 	columns, values, err := r.values()
@@ -175,7 +189,7 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 	case r.w.def.Insert != nil:
 		return r.insert(ctx, columns, values)
 	}
-	key, err := r.key()
+	key, err := r.readKey()
 	if err != nil {
 		return mutation.Record{}, invalid(r.w.name, err)
 	}
@@ -186,10 +200,12 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 		return mutation.Record{}, err
 	}
 	if r.role != nil {
-		keyed := updated(make(row.Row, len(r.table.Columns)), r.table.Key, keyValues)
-		return r.changeAsRole(ctx, change{key: key, keyed: keyed, columns: columns, values: values, check: check})
+		return r.changeAsRole(ctx, change{key: key, keyed: r.keyed(), columns: columns, values: values, check: check})
 	}
 	record, err := r.updateConditionally(ctx, check, key, columns, values)
+	if r.w.def.Delete {
+		record, err = r.deleteConditionally(ctx, key)
+	}
 	if !errors.Is(err, errStepwise) {
 		return record, err
 	}
@@ -229,6 +245,9 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 
 // update changes a locked row, and checks what was stored.
 func (r *run) update(ctx context.Context, key json.RawMessage, old row.Row, columns []int, values []row.Value) (mutation.Record, error) {
+	if err := r.checkSums(ctx, old, columns, values); err != nil {
+		return mutation.Record{}, err
+	}
 	if r.allows != nil {
 		return r.writeUnderRules(ctx, r.updateSQL(columns, values, old).returning(), old, columns, values)
 	}
@@ -259,10 +278,10 @@ func (r *run) has(ctx context.Context, key json.RawMessage, columns []int, value
 	}
 	for i, c := range columns {
 		t := r.table.Columns[c].Type
-		if t.Ordered() == nil && row.Compare(values[i], record[c], t.Collation) == 0 {
+		if r.adds(c) && isZero(t, values[i]) || !r.adds(c) && t.Ordered() == nil && row.Compare(values[i], record[c], t.Collation) == 0 {
 			continue
 		}
-		if !bytes.Equal(row.AppendJSON(nil, t, values[i]), row.AppendJSON(nil, t, record[c])) {
+		if r.adds(c) || !bytes.Equal(row.AppendJSON(nil, t, values[i]), row.AppendJSON(nil, t, record[c])) {
 			return forbidden("the database did not change the record")
 		}
 	}
@@ -273,7 +292,7 @@ func (r *run) has(ctx context.Context, key json.RawMessage, columns []int, value
 func (r *run) values() (columns []int, values []row.Value, err error) {
 	for _, s := range r.sets {
 		t := r.table.Columns[s.column].Type
-		raw := s.literal
+		var raw json.RawMessage
 		switch {
 		case s.now != "":
 			v, err := timeValue(r.table.Columns[s.column], s.now, r.in.at)
@@ -289,12 +308,12 @@ func (r *run) values() (columns []int, values []row.Value, err error) {
 			}
 		case isNew(s.param):
 			raw = makeUUID(s.param, t.Kind, r.in.at)
-		case s.param != "":
-			raw, err = r.in.attribute(strings.TrimPrefix(s.param, actorPrefix))
+		default:
+			raw, err = s.json(&r.in)
 		}
 		var v row.Value
 		if err == nil {
-			v, err = valueOf(t, raw)
+			v, err = r.w.valueFor(r.table.Columns[s.column], raw)
 		}
 		if err != nil {
 			name := r.table.Columns[s.column].Name
@@ -308,15 +327,20 @@ func (r *run) values() (columns []int, values []row.Value, err error) {
 	return columns, values, nil
 }
 
-// key reads the key of the record from the input, as parameters of the queries that find it.
-func (r *run) key() (json.RawMessage, error) {
+// readKey reads the key of the record from the input, as parameters of the queries that find it.
+func (r *run) readKey() (json.RawMessage, error) {
 	key := map[string]json.RawMessage{}
-	for i, name := range r.keys {
-		raw := r.in.given[name]
-		if raw == nil {
+	for i, param := range r.keys {
+		name := param
+		if r.keySources != nil {
+			name = cmp.Or(r.keySources[i].param, param)
+			r.in.given[param], _ = r.keySources[i].json(&r.in) // compileKey has checked the path of a claim
+		}
+		raw := r.in.given[param]
+		if raw == nil || string(raw) == "null" && r.w.updatesForUpsert() {
 			return nil, fmt.Errorf("%s is missing, which names the record", name)
 		}
-		if _, err := query.ParseValue(r.table.Columns[r.table.Key[i]].Type, raw); err != nil {
+		if _, err := query.ParseValue(r.table.Columns[r.key[i]].Type, raw); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		key["k"+strconv.Itoa(i)] = raw
@@ -407,9 +431,30 @@ func (r *run) oldRow(found []sqltx.Result, n int, failure error) (_ row.Row, err
 		return nil, failure
 	}
 	if len(found[n-1].Rows) == 0 {
-		return nil, r.oldRowFails(forbidden("the record may not be changed"), old)
+		return nil, r.oldRowFails(forbidden(oldRowForbidden), old)
 	}
-	return old, nil
+	return r.withKey(old), nil
+}
+
+const oldRowForbidden = "the record may not be changed"
+
+// keyed returns a row that has only the columns that name the record.
+func (r *run) keyed() row.Row {
+	return updated(make(row.Row, len(r.table.Columns)), r.key, r.keyValues())
+}
+
+// withKey adds to a record the columns of a unique key, which the entity or the role may hide.
+func (r *run) withKey(record row.Row) row.Row {
+	if !r.hasUniqueKey() {
+		return record
+	}
+	record = slices.Clone(record)
+	for i, v := range r.keyValues() {
+		if record[r.key[i]].IsNull() {
+			record[r.key[i]] = v
+		}
+	}
+	return record
 }
 
 func forbidden(message string) error {
@@ -440,7 +485,7 @@ func (r *run) unchanged(columns []int, old row.Row) error {
 	}
 	for _, s := range r.sets {
 		c := s.column
-		if !slices.Contains(columns, c) || !s.fromClient() {
+		if !slices.Contains(columns, c) || !s.fromClient() || s.adds {
 			continue
 		}
 		saw := before[r.table.Columns[c].Name]
@@ -492,6 +537,9 @@ func (r *run) insertRow(ctx context.Context, columns []int, values []row.Value) 
 		return mutation.Record{}, forbidden(notInserted)
 	}
 	now, err := r.find(ctx, r.ours, r.keyOf(rows[0]))
+	if err == nil {
+		err = r.requireUnchanged(rows[0], now)
+	}
 	if err != nil {
 		return mutation.Record{}, err
 	}

@@ -106,7 +106,7 @@ func (r *run) propose(ctx context.Context, key []row.Value, columns []int, value
 // knownKey returns the key columns whose values the write names. The explanation of a rejection
 // shows them to operators.
 func (c *precheck) knownKey() []int {
-	return slices.DeleteFunc(slices.Clone(c.table.Key), func(column int) bool {
+	return slices.DeleteFunc(slices.Clone(c.plan.key), func(column int) bool {
 		_, given := c.given[column]
 		return c.origins.columns[column].generated || !given && c.key == nil
 	})
@@ -241,11 +241,15 @@ func (r *run) ruleDenial() error {
 
 // temporary reports whether an error says nothing about the write, so that it must be tried again.
 func (r *run) temporary(ctx context.Context, err error) bool {
+	return isTemporary(ctx, r.tx, err)
+}
+
+func isTemporary(ctx context.Context, tx Tx, err error) bool {
 	if ctx.Err() != nil || errors.Is(err, mutation.ErrAgain) {
 		return true
 	}
-	tx, ok := r.tx.(sqltx.Classifier)
-	return ok && tx.Temporary(err)
+	classifier, ok := tx.(sqltx.Classifier)
+	return ok && classifier.Temporary(err)
 }
 
 // concealing returns denial, and tells operators of the error that it replaces. It does not wrap
@@ -260,11 +264,11 @@ func concealing(denial, hidden error) error {
 	return denial
 }
 
-// keyValues returns the key of the row to update. [run.key] has checked it.
+// keyValues returns the key of the row to update. [run.readKey] has checked it.
 func (r *run) keyValues() []row.Value {
 	key := make([]row.Value, len(r.keys))
 	for i, name := range r.keys {
-		key[i], _ = query.ParseValue(r.table.Columns[r.table.Key[i]].Type, r.in.given[name])
+		key[i], _ = query.ParseValue(r.table.Columns[r.key[i]].Type, r.in.given[name])
 	}
 	return key
 }

@@ -118,7 +118,7 @@ func (p *proposal) relation(s *builder) {
 		v, given := p.given[c]
 		switch {
 		case given:
-			s.text(", ", p.stored(s, c, s.bind(v)), " AS ", name)
+			s.text(", ", p.stored(s, c, p.assigned(s, c, v)), " AS ", name)
 		case p.key == nil:
 			s.text(", ", p.stored(s, c, p.origins.columns[c].sql), " AS ", name)
 		case p.table.Columns[c].Unreadable:
@@ -128,9 +128,9 @@ func (p *proposal) relation(s *builder) {
 		}
 	}
 	if p.key != nil {
-		record := updated(make(row.Row, len(p.table.Columns)), p.table.Key, p.key)
+		record := updated(make(row.Row, len(p.table.Columns)), p.plan.key, p.key)
 		s.text(" FROM ", s.table())
-		s.where(p.table, record)
+		s.where(p.plan.key, record)
 	}
 	s.text(strings.Repeat(")"+alias, len(p.generated)+1))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
@@ -19,6 +20,9 @@ import (
 // entity is empty for [Definition.SQL]. Call Restrict before the write is used.
 func (w *Write) Restrict(shown func(entity string, table row.Name, column string) bool) {
 	w.shown = shown
+	for _, part := range w.parts() {
+		part.Restrict(shown)
+	}
 }
 
 func (w *Write) shows(c sqltx.Column) bool {
@@ -34,6 +38,13 @@ func (w *Write) shownColumns(p *plan) []int {
 
 // Violated is the [mutation.Mutation.Violated] of the write.
 func (w *Write) Violated(err error) (columns []string) {
+	if w.steps != nil {
+		failed := w.steps[0]
+		if place, ok := errors.AsType[*rejection.Step](err); ok {
+			failed = w.steps[place.Index]
+		}
+		return failed.writes()[0].Violated(err)
+	}
 	if v, ok := errors.AsType[*sqltx.Violation](err); ok {
 		for _, c := range v.Columns {
 			if w.mayName(c) {

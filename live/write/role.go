@@ -169,7 +169,7 @@ func (r *run) selectAsRole(record row.Row) sqltx.Statement {
 	}
 	s := &builder{t: r.table}
 	s.text("SELECT ", strings.Join(list, ", "), " FROM ", s.table())
-	s.where(r.table, record)
+	s.where(r.key, record)
 	return sqltx.Statement{Select: s.query()}
 }
 

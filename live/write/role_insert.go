@@ -75,6 +75,7 @@ const notInserted = "the database did not insert the record"
 // insertUnread inserts a row without RETURNING. Clients need its key all the same, so a default of
 // the key is computed beforehand, and a sequence is asked afterwards.
 func (r *run) insertUnread(ctx context.Context, columns []int, values []row.Value) (row.Row, error) {
+	r.insertedUnread = true
 	keyed := updated(make(row.Row, len(r.table.Columns)), columns, values)
 	defaults, err := r.keyDefaults(ctx, columns)
 	if err != nil {

@@ -78,7 +78,7 @@ func (r *run) changeAsRole(ctx context.Context, c change) (mutation.Record, erro
 	if readable == nil {
 		return mutation.Record{}, recordGone()
 	}
-	old := readable
+	old := r.withKey(readable)
 	if len(lock) > 0 {
 		if old, err = r.oldRow(results, len(lock), failure); err != nil {
 			return mutation.Record{}, err
@@ -118,14 +118,14 @@ func (r *run) changeAtOnce(ctx context.Context, c change) (mutation.Record, erro
 	if err != nil {
 		return mutation.Record{}, err
 	}
-	if o.perStatement || r.checked {
+	if o.perStatement || !r.failureIsRepeated() {
 		return mutation.Record{}, errStepwise
 	}
 	before, after, err := r.ruleAssertions(c.key)
 	if err != nil {
 		return mutation.Record{}, err
 	}
-	before = slices.Insert(before, 0, r.schemaAssertion())
+	before = slices.Insert(before, 0, r.assertSchema())
 	r.checked = true
 	results, err := tx.Batch(ctx, slices.Concat(before, r.role.around(r.statementOf(c), command(sqlrole.CheckDeferred), r.selectAsRole(c.keyed)), after))
 	if err != nil {

@@ -24,6 +24,9 @@ import (
 // UseCatalog lets the entity's conditions name rules and other entities. Call it before Prepare.
 func (w *Write) UseCatalog(catalog func(context.Context) query.Catalog) {
 	w.catalog = catalog
+	for _, part := range w.parts() {
+		part.UseCatalog(catalog)
+	}
 	w.noteStatements()
 }
 
@@ -105,7 +108,7 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 		return q
 	}
 	var key []string
-	for i, c := range p.table.Key {
+	for i, c := range p.key {
 		key = append(key, sqltext.Quote(p.table.Columns[c].Name)+" = $k"+strconv.Itoa(i))
 	}
 	byKey, required := strings.Join(key, " AND "), w.entity.Visible
@@ -209,6 +212,9 @@ func (r *run) writeUnderRules(ctx context.Context, s *builder, old row.Row, colu
 		return mutation.Record{}, forbidden(notInserted)
 	}
 	found, err := r.findEach(ctx, key, r.stored, r.seen)
+	if err == nil && old == nil {
+		err = r.requireUnchanged(checked, found[0])
+	}
 	if err != nil {
 		return mutation.Record{}, err
 	}
@@ -256,7 +262,7 @@ func (r *run) findEach(ctx context.Context, key json.RawMessage, queries ...*que
 // keyOf returns the key of a row as the input of the queries that find it.
 func (p *plan) keyOf(r row.Row) json.RawMessage {
 	var key []string
-	for i, c := range p.table.Key {
+	for i, c := range p.key {
 		key = append(key, `"k`+strconv.Itoa(i)+`":`+string(row.AppendJSON(nil, p.table.Columns[c].Type, r[c])))
 	}
 	return json.RawMessage("{" + strings.Join(key, ",") + "}")
@@ -289,6 +295,9 @@ func (r *run) fence(ctx context.Context, failure error) error {
 
 // Locks returns the inner tables in which a prepared write of a strict entity locks rows.
 func (w *Write) Locks() (tables []row.Name) {
+	for _, part := range w.parts() {
+		tables = append(tables, part.Locks()...)
+	}
 	if p := w.plan.Load(); p != nil && w.entity.Strict {
 		for _, q := range p.ruleQueries() {
 			for _, watch := range q.Watches() {

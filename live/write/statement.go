@@ -57,7 +57,7 @@ func (b *builder) returning() *builder {
 
 func (p *plan) updateSQL(columns []int, values []row.Value, old row.Row) *builder {
 	s := p.setSQL(columns, values)
-	s.where(p.table, old)
+	s.where(p.key, old)
 	return s
 }
 
@@ -69,8 +69,7 @@ func (p *plan) setSQL(columns []int, values []row.Value) *builder {
 		if i > 0 {
 			s.text(", ")
 		}
-		s.text(sqltext.Quote(p.table.Columns[c].Name), " = ")
-		s.arg(values[i])
+		s.text(sqltext.Quote(p.table.Columns[c].Name), " = ", p.assigned(s, c, values[i]))
 	}
 	return s
 }
@@ -78,7 +77,7 @@ func (p *plan) setSQL(columns []int, values []row.Value) *builder {
 func (p *plan) deleteSQL(old row.Row) *builder {
 	s := &builder{t: p.table}
 	s.text("DELETE FROM ", s.table())
-	s.where(p.table, old)
+	s.where(p.key, old)
 	return s
 }
 
@@ -124,9 +123,9 @@ func placeholder(e row.Engine, n int) string {
 }
 
 // where names the record by its key.
-func (b *builder) where(t *row.Table, record row.Row) {
-	for i, c := range t.Key {
-		b.text([]string{" WHERE ", " AND "}[min(i, 1)], sqltext.Quote(t.Columns[c].Name), " = ")
+func (b *builder) where(key []int, record row.Row) {
+	for i, c := range key {
+		b.text([]string{" WHERE ", " AND "}[min(i, 1)], sqltext.Quote(b.t.Columns[c].Name), " = ")
 		b.arg(record[c])
 	}
 }

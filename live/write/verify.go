@@ -17,6 +17,11 @@ func (w *Write) Verify(ctx context.Context) error {
 	if err := w.Prepare(ctx); err != nil {
 		return err
 	}
+	for _, part := range w.parts() {
+		if err := part.Verify(ctx); err != nil {
+			return err
+		}
+	}
 	db, ok := w.db.(checker)
 	p := w.plan.Load()
 	if !ok || p == nil { // Prepare checks the statements of Definition.SQL
@@ -37,13 +42,15 @@ func (w *Write) Verify(ctx context.Context) error {
 	switch {
 	case w.def.Insert != nil:
 		s = p.insertSQL(columns, values)
+	case w.def.Update != nil && len(columns) == 0: // An upsert may set only its key.
+		return nil
 	case w.def.Update != nil:
 		s = p.updateSQL(columns, values, old)
 	default:
 		s = p.deleteSQL(old)
 	}
 	if _, err := db.CheckSQL(ctx, s.String()); err != nil {
-		return fmt.Errorf("mutation %q: %w", w.name, err)
+		return fmt.Errorf("%s: %w", w.title(), err)
 	}
 	return w.verifyRequired(ctx, p)
 }
@@ -52,6 +59,9 @@ func (w *Write) Verify(ctx context.Context) error {
 func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 	if err := w.Prepare(ctx); err != nil {
 		return nil, err
+	}
+	if w.steps != nil {
+		return w.ofParts(func(part *Write) ([]string, error) { return part.Warnings(ctx) })
 	}
 	p := w.plan.Load()
 	out := w.Lint()

@@ -1,5 +1,5 @@
-// Package write makes mutations of declarations, without code: to insert, update or delete a record
-// of an entity, or to run statements of SQL.
+// Package write makes mutations of declarations, without code: to insert, upsert, update,
+// increment or delete a record of an entity, to do several such steps, or to run statements of SQL.
 //
 // # Rights
 //
@@ -41,6 +41,15 @@
 // In statements of SQL the same names stand for values, wherever a value may stand. They never
 // become text of the statement.
 //
+// # Steps
+//
+// A mutation with steps allows exactly what its steps would as single mutations, one after the
+// other, and is applied whole or not at all. Deferred constraints are checked after each step and
+// each item. Values in steps can also be:
+//
+//	$step.NAME.column   a column of the row that an earlier step has written
+//	$item, $item.name   the present item of the list in Each, or one of its members
+//
 // # Conflicts
 //
 // With Conflict the client says what the user saw in the columns that it sets. If one of them has
@@ -70,30 +79,6 @@ import (
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
-
-// Definition declares a write. It has one of Insert, Update, Delete and SQL.
-type Definition struct {
-	// Entity names the entity of the record that is written. It is empty with SQL.
-	Entity string
-	// Insert makes a record of these columns.
-	Insert map[string]any
-	// Update sets these columns of the record with the key that the client gives, in parameters
-	// that are called like the columns of the key.
-	Update map[string]any
-	// Delete deletes the record with that key.
-	Delete bool
-	// SQL are statements that are run one after another.
-	SQL []string
-	// Conflict makes an Update end with CONFLICT if somebody else has changed the same columns.
-	Conflict bool
-	// WithholdRows keeps the RETURNING rows of SQL from the client, whose result is then null.
-	WithholdRows bool
-	// RowSecurity runs SQL under the role and the settings of the actor: see [live.RowSecurity].
-	RowSecurity bool
-	// Unfiltered says that SQL is meant to get past PostgreSQL's policies. It only removes the
-	// [live.RowSecurityWarning].
-	Unfiltered bool
-}
 
 // Tx is what a write needs of a transaction, beside its key.
 type Tx interface {
@@ -126,6 +111,11 @@ type Write struct {
 	typed  atomic.Bool                  // transactions implement sqltx.Querier
 	shown  func(entity string, table row.Name, column string) bool
 
+	// steps do the work of an upsert or of Definition.Steps. step is set in their writes.
+	steps   []*step
+	step    *step
+	inSteps bool // step is one of Definition.Steps
+
 	catalog  func(context.Context) query.Catalog
 	policies atomic.Pointer[secure.Watcher] // behind the catalog, once it is known
 }
@@ -135,32 +125,22 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 	refuse := func(format string, args ...any) (*Write, error) {
 		return nil, fmt.Errorf("mutation %q: %s", name, fmt.Sprintf(format, args...))
 	}
-	kinds := 0
-	for _, given := range []bool{def.Insert != nil, def.Update != nil, def.Delete, def.SQL != nil} {
-		if given {
-			kinds++
-		}
-	}
-	w := &Write{name: name, def: def, entity: entity, db: db}
-	switch {
-	case kinds != 1:
-		return refuse("it has one of insert, update, delete and sql")
-	case def.Conflict && def.Update == nil:
-		return refuse("only an update can have a conflict")
-	case def.WithholdRows && def.SQL == nil:
-		return refuse("only a sql mutation can withhold its rows")
-	case def.RowSecurity && def.SQL == nil:
-		return refuse("only a sql mutation has row_security: set it on the entity")
-	case def.Unfiltered && def.SQL == nil:
-		return refuse("only a sql mutation can be unfiltered: set it on the entity")
+	switch err := def.Check(); {
+	case err != nil:
+		return refuse("%v", err)
+	case def.Steps != nil:
+		return refuse("steps name several entities, so they need NewSteps")
 	case def.RowSecurity && db.Engine() != row.PostgreSQL:
 		return refuse("row security needs a PostgreSQL database")
-	case def.SQL != nil && def.Entity != "":
-		return refuse("a sql mutation cannot have an entity")
-	case def.SQL == nil && def.Entity == "":
-		return refuse("it needs an entity")
-	case def.Update != nil && len(def.Update) == 0:
-		return refuse("an update must set at least one column")
+	}
+	w := newWrite(name, def, entity, db)
+	if def.Upsert != nil {
+		s := &step{Step: Step{Entity: def.Entity, Upsert: def.Upsert, Increment: def.Increment, On: def.On, InsertOnly: def.InsertOnly}}
+		if err := s.parseValues(nil); err != nil {
+			return refuse("%v", err)
+		}
+		w.addWrites(s, entity)
+		w.steps = []*step{s}
 	}
 	for _, text := range def.SQL {
 		s, err := parse(text, db.Engine())
@@ -170,13 +150,22 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		s.returning = s.returning && !def.WithholdRows
 		w.sql = append(w.sql, s)
 	}
-	w.table = row.ParseName(db.Engine(), entity.From)
 	return w, nil
+}
+
+func newWrite(name string, def Definition, entity live.Entity, db feed.Database) *Write {
+	if def.Increment != nil && def.Upsert == nil && def.Update == nil {
+		def.Update = map[string]any{} // An increment is an update in all other respects.
+	}
+	return &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
 }
 
 // Prepare describes the table, before a transaction begins. The error wraps [query.ErrDefinition]
 // if the declaration does not fit the table.
 func (w *Write) Prepare(ctx context.Context) error {
+	if w.steps != nil {
+		return w.prepareSteps(ctx)
+	}
 	if w.def.SQL != nil {
 		if err := w.requirePlans(ctx); err != nil {
 			return err
@@ -196,11 +185,11 @@ func (w *Write) Prepare(ctx context.Context) error {
 		if ran {
 			err = catalogError(ctx, err)
 		}
-		return fmt.Errorf("mutation %q: %w", w.name, err)
+		return fmt.Errorf("%s: %w", w.title(), err)
 	}
 	p, err := w.compile(ctx, table, policies)
 	if err != nil {
-		return fmt.Errorf("mutation %q: %w", w.name, err)
+		return fmt.Errorf("%s: %w", w.title(), err)
 	}
 	p.schema, p.replaces = schema, table.Engine == row.SQLite && replacesRows(schema)
 	w.compileAllowedRoles(ctx, p)
@@ -243,15 +232,28 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 		}
 		return rows, nil, err
 	}
+	if w.steps != nil {
+		return w.runSteps(ctx, tx.(Tx), in)
+	}
+	record, err := w.runOne(ctx, tx.(Tx), in, c.Before, nil)
+	if err != nil || record.ID == nil { // the role may not read the key that the database has chosen
+		return nil, nil, err
+	}
+	return nil, []mutation.Record{record}, nil
+}
+
+// runOne writes one record. within is nil unless the write belongs to a step.
+func (w *Write) runOne(ctx context.Context, tx Tx, in input, before json.RawMessage, within *sequence) (mutation.Record, error) {
 	p := w.plan.Load()
 	if p == nil {
-		return nil, nil, mutation.ErrAgain
+		return mutation.Record{}, mutation.ErrAgain
 	}
 	p, err := w.planFor(p, in.actor)
 	if err != nil {
-		return nil, nil, err
+		return mutation.Record{}, err
 	}
-	r := run{plan: p, w: w, tx: tx.(Tx), in: in, before: c.Before, shown: w.shownColumns(p), fenced: p.fenced.Load()}
+	r := run{plan: p, w: w, tx: tx, in: in, before: before, shown: w.shownColumns(p), fenced: p.fenced.Load()}
+	within.begin(&r)
 	record, err := r.do(ctx)
 	err = cmp.Or(r.checkSchema(ctx), err) // the input may be invalid only for an outdated plan
 	if errors.Is(err, feed.ErrAltered) {
@@ -260,19 +262,17 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 		if last := w.misfit.Swap(p); last == nil || last == p || !reflect.DeepEqual(last.table, p.table) {
 			err = fmt.Errorf("%w: %w", mutation.ErrAgain, err)
 		}
-		return nil, nil, err
+		return mutation.Record{}, err
 	}
 	if r.deniedForOutdatedPlan(ctx, err) {
-		return nil, nil, mutation.ErrAgain
+		return mutation.Record{}, mutation.ErrAgain
 	}
 	if err != nil {
-		return nil, nil, refusalOutermost(r.explainNullClaim(ctx, err))
+		return mutation.Record{}, refusalOutermost(r.explainNullClaim(ctx, err))
 	}
 	w.misfit.Store(nil)
-	if record.ID == nil { // the role may not read the key that the database has chosen
-		return nil, nil, nil
-	}
-	return nil, []mutation.Record{record}, nil
+	within.succeeded(&r)
+	return record, nil
 }
 
 func invalid(name string, err error) error {
@@ -332,7 +332,8 @@ type source struct {
 	literal json.RawMessage
 }
 
-func sourceOf(v any) (source, error) {
+// sourceOf reads a declared value. Only one that is inSteps can refer to an item or to a step.
+func sourceOf(v any, inSteps bool) (source, error) {
 	if text, ok := v.(string); ok {
 		if name, marked := strings.CutPrefix(text, "$"); marked {
 			switch {
@@ -349,6 +350,8 @@ func sourceOf(v any) (source, error) {
 					err = fmt.Errorf("%q is not a parameter: put a claim with special characters in double quotes", text)
 				}
 				return source{param: actorPrefix + claims.FormatPath(path)}, err
+			case inSteps && (strings.HasPrefix(name, stepPrefix) || isMember(name)):
+				return source{param: name}, nil
 			case !isName(name) && !isNew(name):
 				return source{}, fmt.Errorf("%q is not a parameter: want $name, $actor.name, $new.uuid or $new.uuid7, or $$ for a string that begins with $", text)
 			default:
@@ -376,5 +379,23 @@ func isName(name string) bool {
 // isInput reports whether the client supplies a parameter.
 func isInput(name string) bool { return isName(name) && name != now }
 
+// isMember reports whether a parameter is a member of the item of a list.
+func isMember(name string) bool {
+	member, ok := strings.CutPrefix(name, itemPrefix)
+	return ok && isName(member)
+}
+
 // fromClient reports whether the client chooses the value.
-func (s source) fromClient() bool { return isInput(s.param) }
+func (s source) fromClient() bool { return isInput(s.param) || isMember(s.param) }
+
+// json returns the value of a source that is neither a time nor a new UUID. It is nil if the client
+// has left it out.
+func (s source) json(in *input) (json.RawMessage, error) {
+	switch {
+	case s.param == "":
+		return s.literal, nil
+	case strings.HasPrefix(s.param, actorPrefix):
+		return in.attribute(strings.TrimPrefix(s.param, actorPrefix))
+	}
+	return in.given[s.param], nil
+}

@@ -34,6 +34,7 @@ func (ms *Mutations) Routes() []rest.Route {
 	return []rest.Route{
 		rest.ForClients(http.MethodPost, "/v1/mutations/{name}", ms.serve(ms.one), "identity"),
 		rest.ForClients(http.MethodPost, "/v1/mutations", ms.serve(ms.batch), "identity"),
+		rest.ForBackends(http.MethodPost, "/v1/mutations/{name}/as", ms.serveAs),
 		rest.ForClients(http.MethodOptions, "/v1/mutations/{name}", ms.preflight, "identity"),
 		rest.ForClients(http.MethodOptions, "/v1/mutations", ms.preflight, "identity"),
 	}
@@ -146,6 +147,7 @@ func (ms *Mutations) problem(err error) rest.Problem {
 	}
 	p := ms.Problems.Describe(wire.Errorf(refusal.Code, "%s", refusal.Message))
 	p.Reason = refusal.Reason
+	p.Step, p.Item = refusal.Step, refusal.Item
 	if refusal.Violation != nil {
 		p.Columns = &refusal.Violation.Columns
 	}
@@ -161,16 +163,20 @@ func (ms *Mutations) one(ctx context.Context, w http.ResponseWriter, r *http.Req
 	if err := rest.Decode(w, r, MaxBody, &in); err != nil {
 		return err
 	}
-	key := r.Header.Get("Idempotency-Key")
-	if len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"' {
-		key = key[1 : len(key)-1]
-	}
-	a, err := ms.run(ctx, c, keyedRequest{key, r.PathValue("name"), in})
+	a, err := ms.run(ctx, c, keyedRequest{idempotencyKey(r), r.PathValue("name"), in})
 	if err != nil {
 		return err
 	}
 	rest.Answer(w, a)
 	return nil
+}
+
+func idempotencyKey(r *http.Request) string {
+	key := r.Header.Get("Idempotency-Key")
+	if len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"' {
+		return key[1 : len(key)-1]
+	}
+	return key
 }
 
 // batch is POST /v1/mutations: several in their order, each in a transaction of its own. It stops

@@ -32,17 +32,28 @@ func (ms *Mutations) claimsOf(m Mutation) []string {
 	var keys []string
 	opaque := m.Write == nil || m.Guard != nil && reflect.ValueOf(m.Guard).Pointer() != reflect.ValueOf(access.Public).Pointer()
 	if m.Write != nil {
-		entity, _ := ms.Entity(m.Write.Entity)
-		keys = append(ms.ruleClaims(entity), ms.valueClaims(m.Write)...)
-		opaque = opaque || entity.Policy != nil
-		if entity.RowSecurity || m.Write.RowSecurity { // policies and triggers may read any
-			return append(keys, claims.All)
+		keys = ms.valueClaims(m.Write)
+		for _, name := range entitiesOf(m.Write) {
+			entity, _ := ms.Entity(name)
+			keys = append(keys, ms.ruleClaims(entity)...)
+			opaque = opaque || entity.Policy != nil
+			if entity.RowSecurity || m.Write.RowSecurity { // policies and triggers may read any
+				keys = append(keys, claims.All)
+			}
 		}
 	}
 	if opaque && m.Claims == nil {
 		return append(keys, claims.All)
 	}
 	return append(keys, m.Claims...)
+}
+
+func entitiesOf(w *write.Definition) []string {
+	names := []string{w.Entity}
+	for _, s := range w.Steps {
+		names = append(names, s.Entity)
+	}
+	return names
 }
 
 // ruleClaims returns the claims that an entity's conditions read. They are compiled without their
@@ -68,7 +79,11 @@ func (ms *Mutations) ruleClaims(entity live.Entity) (keys []string) {
 
 // valueClaims returns the claims that a write stores in columns or passes to its statements.
 func (ms *Mutations) valueClaims(w *write.Definition) (keys []string) {
-	for _, values := range []map[string]any{w.Insert, w.Update} {
+	all := []map[string]any{w.Insert, w.Upsert, w.Update, w.Increment}
+	for _, s := range w.Steps {
+		all = append(all, s.Key, s.Insert, s.Upsert, s.Update, s.Increment)
+	}
+	for _, values := range all {
 		for _, value := range values {
 			text, _ := value.(string)
 			keys = appendClaim(keys, text)

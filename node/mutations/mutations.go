@@ -25,6 +25,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/latency"
@@ -91,6 +92,9 @@ type writable interface {
 
 // Mutations are those of a node. Their methods may be called from any goroutine.
 type Mutations struct {
+	//lint:ignore U1000 attach.Of reaches it through a promoted method.
+	runner
+
 	Config
 	// Exposure has the columns that responses may contain. The node adds its entities and queries.
 	Exposure exposure.Columns
@@ -114,7 +118,9 @@ type declared struct {
 
 // New returns mutations of which none is declared.
 func New(c Config) *Mutations {
-	return &Mutations{Config: c, byName: map[string]*declared{}}
+	ms := &Mutations{Config: c, byName: map[string]*declared{}}
+	*attach.Of(ms) = ms.runAs
+	return ms
 }
 
 // Declare declares a mutation, before or during Run.
@@ -165,13 +171,7 @@ func (ms *Mutations) write(m Mutation) (run mutation.Mutation, w *write.Write, e
 	if !ok {
 		return run, nil, fmt.Errorf("mutation %q: there is no database to write to", m.Name)
 	}
-	var entity live.Entity
-	if name := m.Write.Entity; name != "" {
-		if entity, ok = ms.Entity(name); !ok {
-			return run, nil, fmt.Errorf("mutation %q: there is no entity %q", m.Name, name)
-		}
-	}
-	w, err = write.New(m.Name, *m.Write, entity, ms.Database)
+	w, err = write.NewSteps(m.Name, *m.Write, ms.Entity, ms.Database)
 	if err != nil {
 		return run, nil, err
 	}

@@ -37,6 +37,9 @@ type Problem struct {
 	Record any `json:"record,omitempty"`
 	// Columns are those of a violated constraint. The pointer keeps Problem comparable.
 	Columns *[]string `json:"columns,omitempty"`
+	// Step and Item are the place of a rejected write in a mutation with steps, counted from 0.
+	Step *int `json:"step,omitempty"`
+	Item *int `json:"item,omitempty"`
 }
 
 // Position is where a log is.

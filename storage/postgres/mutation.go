@@ -195,6 +195,7 @@ type writeTx struct {
 	answer     []byte // is kept with the commit
 	role       roleState
 	identity   sqlrole.Identity
+	boundaries boundaries
 }
 
 // commit keeps the answer and commits, in one round trip.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/hex"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -28,7 +27,8 @@ type batchTx struct {
 	d     *Database
 	begun bool
 	// asActor means that a statement has switched to a client role.
-	asActor bool
+	asActor    bool
+	boundaries boundaries
 
 	actor, key string
 	hash       []byte
@@ -71,26 +71,14 @@ func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f
 // batchSettings returns [Database.settings] as separate statements. A connection that is not shared
 // through a pooler keeps the fixed ones after its first commit, and then needs them no more. A
 // write under a client role begins anew, so that policies see nothing of earlier writes.
-func (d *Database) batchSettings(pipe *pipeline, asActor bool) (statements []sqltx.Statement) {
-	fixed, path, hasPath := strings.Cut(d.settings(), " SELECT ") // names in the path may have semicolons
-	if !d.pooled {
-		fixed = strings.ReplaceAll(fixed, "SET LOCAL", "SET")
+func (d *Database) batchSettings(pipe *pipeline, asActor bool) []sqltx.Statement {
+	switch {
+	case pipe.session == sessionClean:
+		return d.settingStatements(d.batchScope())
+	case asActor:
+		return append([]sqltx.Statement{command(resetSettings)}, d.settingStatements(d.batchScope())...)
 	}
-	if pipe.session == sessionConfigured && asActor {
-		statements = append(statements, command(resetSettings))
-	}
-	if pipe.session == sessionClean || asActor {
-		for sql := range strings.SplitSeq(strings.TrimSuffix(fixed, ";"), ";") {
-			statements = append(statements, command(sql))
-		}
-	}
-	if hasPath {
-		statements = append(statements, command("SELECT "+path))
-	}
-	if d.plansHoldState.Load() {
-		statements = append(statements, command(discardPlans))
-	}
-	return statements
+	return d.settingStatements(keptSettings)
 }
 
 // Claim implements [mutation.Tx]. The first batch does the work.
@@ -130,6 +118,9 @@ func (tx *batchTx) Keep(_ context.Context, answer []byte) error {
 
 // Batch implements [sqltx.Batcher].
 func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error) {
+	if slices.ContainsFunc(statements, func(s sqltx.Statement) bool { return s.Boundary != sqltx.NoBoundary }) {
+		return tx.batchWithBoundaries(ctx, statements)
+	}
 	first := !tx.begun
 	tx.begun = true
 	tx.asActor = tx.asActor || slices.ContainsFunc(statements, func(s sqltx.Statement) bool { return s.SwitchesRole })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
@@ -176,6 +177,15 @@ func (tx *writeTx) Claim(_ context.Context, actor, key string, hash []byte) (*mu
 func (tx *writeTx) Temporary(err error) bool {
 	_, unavailable := errors.AsType[*wire.Error](explain(err))
 	return unavailable
+}
+
+// EndStep implements [sqltx.Stepper]. SQLite defers only foreign keys, and counts their violations.
+func (tx *writeTx) EndStep(context.Context, sqltx.Boundary) error {
+	violated, _, err := tx.c.Status(sqlite3.DBSTATUS_DEFERRED_FKS, false)
+	if err == nil && violated > 0 {
+		return fmt.Errorf("sqlite: a deferred foreign key is violated: %w", sqlite3.CONSTRAINT_FOREIGNKEY)
+	}
+	return err
 }
 
 // Keep implements [mutation.Tx].

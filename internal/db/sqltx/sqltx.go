@@ -22,6 +22,28 @@ type Statement struct {
 	SwitchesRole bool
 	// Sink receives the rows in place of the [Result]. Nil means that the result has them.
 	Sink *rowstream.Sink
+	// Boundary makes the statement, which then has no SQL, stand for the end of one write of
+	// several.
+	Boundary Boundary
+}
+
+// Boundary is what happens between two writes of one transaction, so that each meets the database
+// as it would in a transaction of its own.
+type Boundary uint8
+
+const (
+	// NoBoundary marks an ordinary statement.
+	NoBoundary Boundary = iota
+	// CheckingBoundary checks the constraints and runs the triggers that wait for the commit.
+	CheckingBoundary
+	// IsolatingBoundary also resets the settings, which policies and triggers may read or cache.
+	IsolatingBoundary
+)
+
+// Stepper is a transaction that can hold several writes, and is no [Batcher].
+type Stepper interface {
+	// EndStep ends one write.
+	EndStep(ctx context.Context, kind Boundary) error
 }
 
 // Result holds the rows that a statement returned, or the number that it changed.

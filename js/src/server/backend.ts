@@ -1,6 +1,7 @@
 import type { InitialMessages } from '../channel/messages.js'
 import { TidewireError } from '../error.js'
 import type { ChannelRef, ChannelTypes, QueryRef, TypeOf } from '../held/definitions.js'
+import type { MutationRef } from '../mutation.js'
 import type { InitialRows } from '../query/query.js'
 import type { InitialStream } from '../stream/types.js'
 import type { HandlerOptions } from './callbacks.js'
@@ -16,6 +17,7 @@ import {
   publish,
 } from './channels.js'
 import { createHandler, type Handler } from './handler.js'
+import { type BackendMutateOptions, mutate } from './mutate.js'
 import { type ReadOptions, read } from './read.js'
 import { type Call, type Endpoint, request } from './request.js'
 import { createStream, readStream, type StreamWriter } from './stream.js'
@@ -37,7 +39,10 @@ export interface BackendOptions {
   readonly retryMs?: number | undefined
 }
 
-/** A backend's access to Tidewire. Guards do not apply. Requests fail with a `TidewireError`. */
+/**
+ * A backend's access to Tidewire. Guards apply only to `mutate`. Requests fail with a
+ * `TidewireError`.
+ */
 export interface Backend {
   /**
    * Publishes a message. Retries keep its id, so a channel with history stores it once. Without
@@ -60,6 +65,11 @@ export interface Backend {
   /** Reads a hook's `initial` option, like the function `read`. It is not retried. */
   read(query: QueryRef<unknown>, options?: Pick<ReadOptions, 'actor'>): Promise<InitialRows>
   read(channel: ChannelRef | string, options?: Pick<ReadOptions, 'last'>): Promise<InitialMessages>
+  /**
+   * Runs a declared mutation as a user, under its guard and its rules. It resolves with the result
+   * that `client.mutate` gives. Retries keep the idempotency key, so the write is applied once.
+   */
+  mutate<Result>(write: MutationRef<Result>, options: BackendMutateOptions): Promise<Result>
   /** Creates a durable stream of JSON values, and returns its writer. */
   createStream<Value = unknown>(name: string): Promise<StreamWriter<Value>>
   /** Reads what a durable stream has now, for the option `initial`. It is not retried. */
@@ -85,6 +95,7 @@ export function createBackend(options: BackendOptions): Backend {
     presence: async (channel) => presence(endpoint(), channel),
     history: async (channel, more) => history(endpoint(), channel, more),
     read: (async (of: ChannelRef, more?: ReadOptions) => read(of, { ...more, ...endpoint() })) as Backend['read'],
+    mutate: async (write, more) => mutate(endpoint(), write, more),
     createStream: async (name) => createStream(endpoint(), name),
     readStream: async (name) => readStream(endpoint(), name),
     reauthorize: (actor) => order(actor, 'reauthorize'),

@@ -43,7 +43,7 @@ type linter struct {
 // Check returns warnings in the order of the mutations.
 func Check(cfg config.Config) (warnings []Warning) {
 	l := newLinter(cfg)
-	for _, m := range cfg.Mutations {
+	for _, m := range plainWrites(cfg) {
 		i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == m.Entity })
 		if i < 0 || cfg.Entities[i].RowSecurity || cfg.Entities[i].ImportedPolicies != "" || !openGuard.MatchString(m.Guard) {
 			continue
@@ -73,7 +73,7 @@ func Check(cfg config.Config) (warnings []Warning) {
 			}
 		}
 	}
-	return warnings
+	return slices.Compact(warnings)
 }
 
 func tableOf(e config.Entity) string {
@@ -134,7 +134,7 @@ type write struct {
 	entity    config.Entity
 	operation string
 	inputs    []string // columns that the client sets
-	claims    []string // columns set from a claim other than the id
+	claims    []string // columns set from a claim other than the id, or from a fresh key
 	condition condition
 }
 
@@ -145,7 +145,7 @@ func newWrite(m config.Mutation, e config.Entity) write {
 		if w.operation, values, rule = "insert", m.Insert, e.Insert; rule != "" {
 			visible = ""
 		}
-	} else if len(m.Update) > 0 {
+	} else if m.Update != nil {
 		w.operation, rule = "update", e.Update
 	}
 	w.condition = conditionOf("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND")
@@ -155,7 +155,7 @@ func newWrite(m config.Mutation, e config.Entity) write {
 	for _, column := range slices.Sorted(maps.Keys(values)) {
 		if value, _ := values[column].(string); clientInput.MatchString(value) && value != "$now" {
 			w.inputs = append(w.inputs, column)
-		} else if isClaim(value) {
+		} else if isClaim(value) || value == freshKey {
 			w.claims = append(w.claims, column)
 		}
 	}

@@ -26,7 +26,7 @@ func Advise(cfg config.Config) (all []Advice) {
 		all = append(all, p.found...)
 		all = append(all, ambiguousIncludes(cfg, p.subject, q.Entity, q.Include)...)
 	}
-	for _, m := range cfg.Mutations {
+	for _, m := range plainWrites(cfg) {
 		all = append(all, probingWrite(cfg, m)...)
 	}
 	return append(all, Returned(cfg)...)

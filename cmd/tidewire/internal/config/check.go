@@ -226,7 +226,8 @@ func (c *Config) checkMutations() error {
 			names[name] = true
 		}
 		declared := 0
-		for _, given := range []bool{m.Insert != nil, m.Update != nil, m.Delete, len(m.SQL) > 0, m.Call != ""} {
+		changes := m.Update != nil || m.Increment != nil && m.Upsert == nil
+		for _, given := range []bool{m.Insert != nil, m.Upsert != nil, changes, m.Delete, len(m.Steps) > 0, len(m.SQL) > 0, m.Call != ""} {
 			if given {
 				declared++
 			}
@@ -235,7 +236,7 @@ func (c *Config) checkMutations() error {
 		case m.Name == "":
 			return Errorf("mutations[%d]: name is missing", i)
 		case declared != 1:
-			return refuse("want one of insert, update, delete, sql and call")
+			return refuse("want one of insert, upsert, update, increment, delete, steps, sql and call")
 		case strings.TrimSpace(m.Guard) == "":
 			return refuse("guard is missing; want public, authenticated or an expression")
 		case m.Call == "" && c.Database == "":
@@ -250,6 +251,11 @@ func (c *Config) checkMutations() error {
 			return refuse("withhold_rows needs sql: to keep columns of an entity from clients, use its hide")
 		case !slices.Contains([]string{"", lastWriteWins, ServerWins}, m.Conflict):
 			return refuse("conflict is %q, want %s or %s", m.Conflict, lastWriteWins, ServerWins)
+		}
+		if m.Upsert != nil || m.Increment != nil || len(m.Steps)+len(m.On)+len(m.InsertOnly) > 0 {
+			if err := m.Definition().Check(); err != nil {
+				return refuse("%v", err)
+			}
 		}
 	}
 	return nil

@@ -187,6 +187,12 @@ type Mutation struct {
 	Conflict string         `koanf:"conflict" yaml:"conflict"`
 	Guard    string         `koanf:"guard" yaml:"guard"`
 
+	Upsert     map[string]any `koanf:"upsert" yaml:"upsert,omitempty"`
+	On         []string       `koanf:"on" yaml:"on,omitempty"`
+	InsertOnly []string       `koanf:"insert_only" yaml:"insert_only,omitempty"`
+	Increment  map[string]any `koanf:"increment" yaml:"increment,omitempty"`
+	Steps      []Step         `koanf:"steps" yaml:"steps,omitempty"`
+
 	WithholdRows bool `koanf:"withhold_rows" yaml:"withhold_rows,omitempty"`
 	RowSecurity  bool `koanf:"row_security" yaml:"row_security,omitempty"`
 	Unfiltered   bool `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
@@ -201,6 +207,7 @@ const (
 func (m Mutation) Definition() *tidewire.Write {
 	return &tidewire.Write{
 		Entity: m.Entity, Insert: m.Insert, Update: m.Update, Delete: m.Delete, SQL: NoneIsNil(m.SQL),
+		Upsert: m.Upsert, On: NoneIsNil(m.On), InsertOnly: NoneIsNil(m.InsertOnly), Increment: m.Increment, Steps: m.steps(),
 		Conflict: m.Conflict == ServerWins, WithholdRows: m.WithholdRows, RowSecurity: m.RowSecurity, Unfiltered: m.Unfiltered,
 	}
 }

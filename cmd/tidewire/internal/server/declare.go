@@ -36,11 +36,27 @@ type DeclaredMutation struct {
 	Write *write.Write
 }
 
+// plainWrites returns each mutation once for each insert, update or delete that it may do.
+func (d Declared) plainWrites() (plain []DeclaredMutation) {
+	for _, m := range d.Mutations {
+		for _, single := range m.PlainWrites() {
+			plain = append(plain, DeclaredMutation{single, m.Write})
+		}
+	}
+	return plain
+}
+
+// entity finds an entity that was declared.
+func (d Declared) entity(name string) (tidewire.Entity, bool) {
+	e, found := d.entities[name]
+	return e, found
+}
+
 // Rights returns what the mutations of entities need on their tables in PostgreSQL. A record that
 // is deleted is locked first, which takes UPDATE.
 func (d Declared) Rights() map[row.Name][]string {
 	rights := map[row.Name][]string{}
-	for _, m := range d.Mutations {
+	for _, m := range d.plainWrites() {
 		if m.Entity == "" {
 			continue
 		}
@@ -138,10 +154,13 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 		}
 	}
 	for i, m := range cfg.Mutations {
-		if _, known := d.entities[m.Entity]; m.Entity != "" && !known && slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == m.Entity }) {
+		if slices.ContainsFunc(m.PlainWrites(), func(w config.Mutation) bool {
+			_, known := d.entities[w.Entity]
+			return w.Entity != "" && !known && slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == w.Entity })
+		}) {
 			continue // the entity was refused, not the mutation
 		}
-		w, err := declareMutation(ctx, env, node, db, catalog, m, d.entities[m.Entity], caller)
+		w, err := d.declareMutation(ctx, env, node, db, catalog, m, caller)
 		if err != nil {
 			refuse(err, "mutations", i, m.Name)
 		} else {
@@ -153,7 +172,7 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 }
 
 // declareMutation declares a mutation. It returns the write that it was compiled to, if it is one.
-func declareMutation(ctx context.Context, env guards, node *tidewire.Node, db feed.Database, catalog query.Catalog, m config.Mutation, e tidewire.Entity, caller *app.Caller) (*write.Write, error) {
+func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewire.Node, db feed.Database, catalog query.Catalog, m config.Mutation, caller *app.Caller) (*write.Write, error) {
 	guard, err := env.compile("mutate", m.Name, m.Guard, celrules.MutationActions)
 	if err != nil {
 		return nil, fmt.Errorf("guard: %w", err)
@@ -167,13 +186,13 @@ func declareMutation(ctx context.Context, env guards, node *tidewire.Node, db fe
 		return nil, nil
 	}
 	declared.Write = m.Definition()
-	if e.Policy == nil {
+	if !slices.ContainsFunc(m.PlainWrites(), func(w config.Mutation) bool { return d.entities[w.Entity].Policy != nil }) {
 		declared.Claims = env.claims(m.Guard)
 	}
 	if err := node.Mutation(declared); err != nil {
 		return nil, err
 	}
-	w, err := write.New(m.Name, *declared.Write, e, db)
+	w, err := write.NewSteps(m.Name, *declared.Write, d.entity, db)
 	if err == nil {
 		w.UseCatalog(func(context.Context) query.Catalog { return catalog })
 		if err = w.Prepare(ctx); err != nil && db.Engine() == row.PostgreSQL && Away(err) {

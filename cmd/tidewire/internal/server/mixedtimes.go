@@ -25,10 +25,11 @@ func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []str
 		return nil
 	}
 	seen := map[row.Name][]string{}
+	plain := d.plainWrites()
 	for _, entity := range slices.Sorted(maps.Keys(d.whole)) {
 		t := d.whole[entity].Table
 		for _, c := range t.Columns {
-			stamped := slices.ContainsFunc(d.Mutations, func(m DeclaredMutation) bool {
+			stamped := slices.ContainsFunc(plain, func(m DeclaredMutation) bool {
 				return m.Entity == entity && writesNow(m.Mutation, c) || sqlWritesNow(m.SQL, t, c)
 			})
 			if !stamped || slices.Contains(seen[t.Name], c.Name) {

@@ -50,10 +50,10 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 	}
 	blocked := map[string]error{}
 	for _, m := range d.Mutations {
-		if m.Write == nil || m.Entity == "" {
+		if m.Write == nil || len(m.SQL) > 0 {
 			continue
 		}
-		w, err := write.New(m.Name, *m.Definition(), d.entities[m.Entity], db)
+		w, err := write.NewSteps(m.Name, *m.Definition(), d.entity, db)
 		if err != nil {
 			return nil, err
 		}
@@ -63,18 +63,19 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 			blocked[m.Name] = unavailable.Err
 		} else if err != nil {
 			return nil, err
-		} else if missing := missingGrant(ctx, node, w, m.Entity); missing != nil {
+		} else if missing := missingGrant(ctx, node, w, m.PlainWrites()); missing != nil {
 			blocked[m.Name] = missing
 		}
 	}
 	return blocked, nil
 }
 
-// missingGrant returns the grant that a prepared write of an entity may have to wait for, or nil.
-func missingGrant(ctx context.Context, node *tidewire.Node, w *write.Write, entity string) *rlsplan.MissingGrant {
+// missingGrant returns the grant that a prepared write of entities may have to wait for, or nil.
+func missingGrant(ctx context.Context, node *tidewire.Node, w *write.Write, plain []config.Mutation) *rlsplan.MissingGrant {
 	aboutRole := func(f live.RowSecurityFinding) bool { return f.Code == rlsplan.CodeRole }
 	lacksRole := func(p live.RowSecurityPlan) bool {
-		return p.Entity == entity && slices.ContainsFunc(p.Findings, aboutRole)
+		written := slices.ContainsFunc(plain, func(m config.Mutation) bool { return m.Entity == p.Entity })
+		return written && slices.ContainsFunc(p.Findings, aboutRole)
 	}
 	// Verify asks the database, which is slow for hundreds of mutations.
 	if !slices.ContainsFunc(node.RowSecurityPlans(), lacksRole) {

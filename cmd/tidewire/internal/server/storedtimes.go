@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -16,7 +17,7 @@ import (
 // this: Prisma stores milliseconds in DATETIME DEFAULT CURRENT_TIMESTAMP. A column that cannot be
 // read is skipped.
 func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found []string) {
-	for _, m := range d.Mutations {
+	for _, m := range d.plainWrites() {
 		whole := d.whole[m.Entity]
 		if db == nil || whole == nil || db.Engine() != row.SQLite {
 			continue
@@ -32,7 +33,7 @@ func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found [
 			}
 		}
 	}
-	return found
+	return slices.Compact(found)
 }
 
 // impliedTimeFormat returns the format that a column gets from a plain $now or from its default, or

@@ -168,7 +168,7 @@ func capitalized(id string) string {
 // predictionOf returns the options of a mutation, by which a page knows what it will change.
 func predictionOf(m server.DeclaredMutation, w write.Description) string {
 	var options []string
-	if m.Entity != "" {
+	if m.Entity != "" && m.Upsert == nil && m.Increment == nil {
 		what := "delete: true"
 		switch {
 		case m.Insert != nil:

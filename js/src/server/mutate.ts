@@ -1,0 +1,35 @@
+import { TidewireError } from '../error.js'
+import type { MutationRef } from '../mutation.js'
+import type { ReadOptions } from './read.js'
+import { type Endpoint, request } from './request.js'
+
+/** Options of `Backend.mutate`. */
+export interface BackendMutateOptions {
+  /** The user who writes: `{ id, claims }`, as handlers get it. */
+  readonly actor: NonNullable<ReadOptions['actor']>
+  /**
+   * Makes a repeated call return the first one's result instead of writing again, as when a job or
+   * a tool call is retried. Up to 128 visible ASCII characters without quotes and commas. Default:
+   * a new key, which only this call's own retries share.
+   */
+  readonly key?: string | undefined
+}
+
+/** Runs a declared mutation as a user. */
+export async function mutate<Result>(
+  endpoint: Endpoint,
+  write: MutationRef<Result>,
+  options: BackendMutateOptions,
+): Promise<Result> {
+  const { actor, key = crypto.randomUUID() }: Partial<BackendMutateOptions> = options ?? {}
+  if (!actor)
+    throw new TidewireError('DATA_INVALID', { cause: 'mutate needs the option actor, such as { id, claims }' })
+  const { result, row } = await request<{ result: unknown; row?: unknown }>(endpoint, {
+    method: 'POST',
+    path: `mutations/${encodeURIComponent(write.mutation)}/as`,
+    headers: { 'idempotency-key': key },
+    body: JSON.stringify({ actor, input: write.input }),
+    expects: 'result',
+  })
+  return (row ?? result) as Result
+}

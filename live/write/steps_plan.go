@@ -1,0 +1,167 @@
+package write
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// prepareSteps prepares the writes of all steps, and checks the references between them.
+func (w *Write) prepareSteps(ctx context.Context) error {
+	for _, s := range w.steps {
+		for _, part := range s.writes() {
+			if err := part.Prepare(ctx); err != nil {
+				return err
+			}
+		}
+		for _, ref := range s.references {
+			if err := ref.check(); err != nil {
+				return fmt.Errorf("%s: %w: $%s: %w", s.writes()[0].title(), query.ErrDefinition, ref.param(), err)
+			}
+		}
+	}
+	return nil
+}
+
+func (r reference) check() error {
+	p := r.step.writes()[0].plan.Load()
+	if p == nil { // The table was just altered, so the write will be prepared again.
+		return nil
+	}
+	switch i := p.table.Column(r.column); {
+	case i < 0:
+		return fmt.Errorf("table %s has no column %q", p.table.Name, r.column)
+	case p.table.Columns[i].Unreadable:
+		return fmt.Errorf("the database does not let Tidewire read that column: GRANT SELECT on it")
+	case r.step.Delete && !slices.Contains(p.table.Key, i):
+		return fmt.Errorf("%s has deleted the row, so only its key is known", r.step.label())
+	}
+	return nil
+}
+
+// title names the write in errors.
+func (w *Write) title() string {
+	if w.inSteps {
+		return fmt.Sprintf("mutation %q: %s", w.name, w.step.label())
+	}
+	return fmt.Sprintf("mutation %q", w.name)
+}
+
+// updatesForUpsert reports whether the write is the half of an upsert for an existing record.
+func (w *Write) updatesForUpsert() bool {
+	return w.step != nil && w.step.Upsert != nil && w.def.Update != nil
+}
+
+// keeps reports whether the write leaves alone a column of its values, which only an insert sets.
+func (w *Write) keeps(p *plan, name string) bool {
+	column := p.table.Column(name)
+	isKey := slices.Contains(p.key, column) || slices.Contains(p.table.Key, column)
+	return w.updatesForUpsert() && (isKey || slices.Contains(w.step.InsertOnly, name))
+}
+
+// compileKey decides by which columns the write finds its record, and where their values come from.
+func (w *Write) compileKey(ctx context.Context, p *plan) error {
+	t := p.table
+	p.key = t.Key
+	if w.updatesForUpsert() && len(w.step.On) > 0 {
+		if err := w.useUniqueKey(ctx, p); err != nil {
+			return err
+		}
+	}
+	for _, i := range p.key {
+		p.keys = append(p.keys, t.Columns[i].Name)
+	}
+	if w.step == nil || w.def.Insert != nil {
+		return nil
+	}
+	values := w.step.Key
+	if w.updatesForUpsert() {
+		values = w.step.Upsert
+	}
+	given := map[int]any{}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		given[t.Column(name)] = values[name]
+		if !w.updatesForUpsert() && !slices.Contains(t.Key, t.Column(name)) {
+			return misdeclared("key has %q, but the primary key of %s is %s", name, t.Name, strings.Join(p.keys, ", "))
+		}
+	}
+	for n, i := range p.key {
+		v, ok := given[i]
+		from, err := sourceOf(v, w.inSteps)
+		switch {
+		case !ok && w.updatesForUpsert():
+			return misdeclared("the upsert does not set %s of the primary key: set it, or name a unique key in on", p.keys[n])
+		case !ok:
+			return misdeclared("key lacks %s of the primary key", p.keys[n])
+		case err != nil:
+			return misdeclared("column %s: %v", p.keys[n], err)
+		case from.now != "" || isNew(from.param):
+			return misdeclared("column %s finds the row, so it cannot be %v, which is new each time: for an upsert, name a unique key in on", p.keys[n], v)
+		}
+		p.keySources = append(p.keySources, from)
+		p.keys[n] = keyPrefix + p.keys[n]
+	}
+	return nil
+}
+
+func misdeclared(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", query.ErrDefinition, fmt.Sprintf(format, args...))
+}
+
+// The unique indexes of a table, with a row for each column. Partial indexes do not count, nor
+// those on expressions, and those that are checked only at the commit.
+const (
+	postgresUniqueKeys = `SELECT indexrelid::text, attname::text FROM pg_catalog.pg_index
+		JOIN pg_catalog.pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey[0:indnkeyatts - 1])
+		WHERE indrelid = $1::regclass AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL AND indexprs IS NULL`
+	sqliteUniqueKeys = `SELECT l.name, coalesce(c.name, '') FROM pragma_index_list(?1) AS l, pragma_index_info(l.name) AS c
+		WHERE l."unique" AND NOT l.partial`
+)
+
+// useUniqueKey makes the columns of On the key. Unless they are unique, one check of the rules
+// could allow the update of several rows.
+func (w *Write) useUniqueKey(ctx context.Context, p *plan) error {
+	t := p.table
+	var on []int
+	for _, name := range w.step.On {
+		on = appendNew(on, t.Column(name))
+	}
+	slices.Sort(on)
+	if slices.Equal(on, slices.Sorted(slices.Values(t.Key))) {
+		return nil
+	}
+	sql := postgresUniqueKeys
+	if t.Engine == row.SQLite {
+		sql = sqliteUniqueKeys
+	}
+	p.fingerprint = p.schemaQuery() // textRows takes the table's name from it
+	var rows []row.Row
+	err := w.db.Read(ctx, func(s feed.Snapshot) (err error) {
+		rows, err = p.textRows(ctx, s, 2, sql)
+		return err
+	})
+	if err != nil {
+		return catalogError(ctx, err)
+	}
+	indexes := map[string][]int{}
+	for _, r := range rows {
+		indexes[r[0].Text()] = append(indexes[r[0].Text()], t.Column(r[1].Text()))
+	}
+	for _, columns := range indexes {
+		if slices.Sort(columns); slices.Equal(columns, on) && on[0] >= 0 {
+			p.key = on
+			return nil
+		}
+	}
+	names := strings.Join(w.step.On, ", ")
+	return misdeclared("on is no unique key of %s: CREATE UNIQUE INDEX ON %s (%s), without WHERE and DEFERRABLE", t.Name, t.Table, names)
+}
+
+// hasUniqueKey reports whether the write finds its record by other columns than the primary key.
+func (p *plan) hasUniqueKey() bool { return !slices.Equal(p.key, p.table.Key) }
