@@ -84,6 +84,8 @@ type server struct {
 	addr string
 	conf string
 	cmd  *exec.Cmd
+	// binary replaces the one that was built from this checkout.
+	binary string
 
 	// Of the last process that was started.
 	output      *tail
@@ -104,7 +106,7 @@ func newServer(t *testing.T, config string) *server {
 // start runs the process and waits until it is ready.
 func (s *server) start() {
 	s.t.Helper()
-	s.cmd = exec.Command(binary, "serve", "-c", s.conf)
+	s.cmd = exec.Command(cmp.Or(s.binary, binary), "serve", "-c", s.conf)
 	s.cmd.Dir = filepath.Dir(s.conf)
 	stderr, err := s.cmd.StderrPipe()
 	if err != nil {
