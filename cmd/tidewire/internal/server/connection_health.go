@@ -70,8 +70,7 @@ func (s *Server) watchConnections(ctx context.Context) {
 		}
 		counts = append(counts, len(s.Node.Nodes()))
 		counts = counts[max(0, len(counts)-nodeCounts):]
-		// The additional node is that of a rollout, or the only one, which lists no nodes.
-		found := pg.CheckConnections(ctx, slices.Min(counts)+1, s.cfg.Connections().OnDatabaseServer())
+		found := pg.CheckConnections(ctx, nodesToPlanFor(counts), s.cfg.Connections().OnDatabaseServer())
 		switch {
 		case len(found) == 0:
 			s.connections.short.Store(nil)
@@ -81,4 +80,14 @@ func (s *Server) watchConnections(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// nodesToPlanFor returns the size of the cluster with one more node for a rollout. counts are the
+// latest numbers of nodes, which are zero without a cluster. A node that has just started may itself
+// be that additional one.
+func nodesToPlanFor(counts []int) int {
+	if len(counts) < nodeCounts {
+		return max(1, slices.Min(counts))
+	}
+	return slices.Min(counts) + 1
 }
