@@ -28,6 +28,11 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: The authorization backend is unavailable.}
+      - alert: TidewireDatabaseConnections
+        expr: tidewire_database_connections_short > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations: {summary: The nodes may need more connections than PostgreSQL has left.}
       - alert: TidewireWebhooksDelayed
         expr: tidewire_webhook_backlog_seconds > 120
         for: 1m

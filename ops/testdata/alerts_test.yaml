@@ -42,6 +42,14 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_database_connections_short', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireDatabaseConnections"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_webhook_backlog_seconds', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -324,6 +332,7 @@ tests:
       - {series: 'tidewire_panics_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_cluster_absent_nodes', values: 0x30}
       - {series: 'tidewire_app_unavailable', values: 0x30}
+      - {series: 'tidewire_database_connections_short', values: 0x30}
       - {series: 'tidewire_auth_keys_unavailable', values: 0x30}
       - {series: 'tidewire_auth_keys_age_seconds', values: 900x30}
       - {series: 'tidewire_config_info{job="staging",digest="1"}', values: 1x30}
