@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
@@ -236,7 +237,7 @@ func TestAWriteThatReturnsTooMuchIsRefusedAndUndone(t *testing.T) {
 		}}})
 		db.exec(`INSERT INTO teams VALUES (3), (4), (5)`)
 		// The rows are discarded, the statement is cancelled, and the first row is not received.
-		for _, size := range []int{100_000, 600_000, 18_000_000} {
+		for _, size := range testenv.Size([]int{100_000, 600_000}, []int{100_000, 600_000, 18_000_000}) {
 			if got := ask("touch", fmt.Sprintf(`{"size":%d}`, size)); got.Reason != "RESULT_TOO_LARGE" {
 				t.Errorf("rows of %d bytes: %+v, want RESULT_TOO_LARGE", size, got.Problem)
 			}

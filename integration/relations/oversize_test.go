@@ -118,6 +118,9 @@ func TestOversizedResultsAreNotReadWhole(t *testing.T) {
 			{"folder", query.Definition{Name: "include", Where: "id = $f", Include: map[string]query.Include{"notes": {Many: "note", On: inFolder}}}},
 			{"", query.Definition{Name: "sql", SQL: "SELECT id, body FROM notes WHERE folder_id = $f", Key: []string{"id"}}},
 		} {
+			if !testenv.Long() && c.Name != "plain" && c.Name != "include" && c.Name != "groups" {
+				continue
+			}
 			if c.entity == "" {
 				check(t, e.Declare(c.Definition))
 			} else {
@@ -133,7 +136,9 @@ func TestOversizedResultsAreNotReadWhole(t *testing.T) {
 					t.Errorf("%s of folder %d: %v after %d bytes, want ErrRows after at most %d", c.Name, folder, err, read, most)
 				}
 			}
-			wantOnlyOversizedMembersToFail(t, e, gate, c.Name)
+			if testenv.Long() || c.Name != "groups" {
+				wantOnlyOversizedMembersToFail(t, e, gate, c.Name)
+			}
 		}
 		if db.Engine() == row.PostgreSQL && m.batches.Load() == 0 {
 			t.Error("no statement served several inputs")

@@ -256,6 +256,9 @@ func TestAuthFunctionOfAnotherMeaningIsNotTranslated(t *testing.T) {
 
 // The changed row is first read by its key, for both actors in one round trip.
 func TestAnOversizedRowEndsOnlyTheEvaluatedResultsThatHaveIt(t *testing.T) {
+	if !testenv.Long() {
+		t.Skip("needs a row of 18 MB: run make long")
+	}
 	t.Parallel()
 	d := newDatabase(t, teams+policy("docs", "opaque(team)")+"INSERT INTO members VALUES (2, '"+uuid(2)+"')")
 	decl := docs()
