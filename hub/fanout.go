@@ -94,7 +94,11 @@ func (h *Hub) queueAll(ch *channel, m *Message, st *fanStats) error {
 		if f.policy == CatchUp && s.pos == nil {
 			f = enc.yielding(f)
 		}
-		if v := c.valveLocked(ch); v != nil {
+		if s.pos != nil && m.Tag != "" && m.Tag != s.pos.Tag {
+			// Offsets of two logs cannot be compared, so only a read can tell what comes next.
+			deliver = false
+			replay = !s.pos.Behind && c.behindLocked(s)
+		} else if v := c.valveLocked(ch); v != nil {
 			deliver = false
 			replay = v.holdLocked(s, f, st)
 		} else if s.pos != nil && m.Offset != 0 {

@@ -78,6 +78,9 @@ type Message struct {
 	// Offset is the place of the publication in the log of the channel, or zero if it is not in a
 	// log. Offsets must be published in rising order, each once.
 	Offset uint64
+	// Tag, if not empty, names the log that Offset belongs to: see [Position]. A member whose
+	// position is in another log does not get the publication live.
+	Tag string
 	// Instead, if not nil, is called for each member. It returns the payload that this connection
 	// gets in place of the message, nil if it gets the message, and an empty one if it gets
 	// nothing.

@@ -220,6 +220,24 @@ func TestRewindTellsEveryMember(t *testing.T) {
 	}
 }
 
+// A replay can move a member to a new log before the hub has published all of the lost one.
+func TestLatePublicationOfALostLogDoesNotReachMembersOfTheNewOne(t *testing.T) {
+	t.Parallel()
+	l := path{}.serveLog(t, hub.Options{})
+	l.epoch = "new"
+	c, sc := l.dial(t)
+	_ = sc.JoinLog("log", hub.Everyone, nil, hub.LogOptions{Tag: "new"})
+	eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
+
+	late := hub.Message{Offset: 1, Tag: "lost", Encode: func(hub.Form) []byte { return []byte("late") }}
+	if _, err := l.Publish("log", late); err != nil {
+		t.Fatal(err)
+	}
+	l.Rewind("log")
+	l.add(hub.CatchUp, "first")
+	c.want("first")
+}
+
 // Nothing is missed meanwhile.
 // Shows S10.
 func TestFailedReadOfALogIsRepeated(t *testing.T) {

@@ -26,7 +26,7 @@ func (f *follower) heldEntry(epoch string, e stream.Entry, rewound bool) deliver
 			if guarded {
 				f.clear(at)
 			}
-			f.deliverLogged(e, rewound)
+			f.deliverLogged(epoch, e, rewound)
 		},
 		dropped: func(uint64) {
 			f.clear(at)

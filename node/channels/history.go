@@ -234,11 +234,11 @@ func (f *follower) entry(epoch string, e stream.Entry) {
 		q.put(f.heldEntry(epoch, e, rewound))
 		return
 	}
-	f.deliverLogged(e, rewound)
+	f.deliverLogged(epoch, e, rewound)
 }
 
 // deliverLogged publishes an entry of a history. rewound means that it begins a new epoch.
-func (f *follower) deliverLogged(e stream.Entry, rewound bool) {
+func (f *follower) deliverLogged(epoch string, e stream.Entry, rewound bool) {
 	cs, r := f.channels, wire.Record(e.Data)
 	if rewound {
 		cs.Hub.Rewind(f.channel)
@@ -248,7 +248,7 @@ func (f *follower) deliverLogged(e stream.Entry, rewound bool) {
 		cs.Hub.Rewind(f.channel) // the replay tells each member
 		return
 	}
-	how := hub.Message{Policy: f.policy, FlushInterval: f.flush}
+	how := hub.Message{Policy: f.policy, Tag: epoch, FlushInterval: f.flush}
 	if r.Quiet() {
 		how.Instead = noteFor(f.channel, e.Offset, r)
 	}
