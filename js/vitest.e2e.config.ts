@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url'
 import { configDefaults, defineConfig } from 'vitest/config'
 import { filesWithoutTheirPrograms } from './e2e/programs.js'
 
@@ -17,6 +18,8 @@ const everything = process.env.TIDEWIRE_TEST_LONG === '1' || process.env.TIDEWIR
 const skipped = filesWithoutTheirPrograms()
 
 export const config = defineConfig({
+  // Generated definitions lie outside the package, and import it by name.
+  resolve: { alias: [{ find: /^tidewire$/, replacement: fileURLToPath(new URL('src/index.ts', import.meta.url)) }] },
   test: {
     include: ['e2e/**/*.test.ts'],
     exclude: [...configDefaults.exclude, ...(everything ? [] : LONG_ONLY), ...skipped],

@@ -178,3 +178,22 @@ func TestTypesRefuseWhatAServerRefuses(t *testing.T) {
 		t.Errorf("without a database: %q, %v", out, err)
 	}
 }
+
+// The browser package's tests compile the file, and run its definitions against this configuration.
+func TestTypesDescribeUpsertsIncrementsAndSteps(t *testing.T) {
+	t.Parallel()
+	ddl, err := os.ReadFile("testdata/desk/schema.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf, err := os.ReadFile("testdata/desk/tidewire.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	path, _ := sqliteFile(t, string(ddl))
+	out, _, err := tw(t, nil, "types", "--local", "-c", writeConfig(t, "database: sqlite:"+path+"\n"+string(conf)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	testenv.Written(t, "testdata/desk/tidewire.gen.ts", []byte(out), *update)
+}

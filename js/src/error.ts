@@ -30,6 +30,9 @@ export interface ErrorDetails {
   readonly reason?: string | undefined
   /** Of a constraint violation: its columns. */
   readonly columns?: readonly string[] | undefined
+  /** Of a rejected step: its index, and that of the item in its list. */
+  readonly step?: number | undefined
+  readonly item?: number | undefined
 }
 
 /**
@@ -48,15 +51,19 @@ export class TidewireError extends Error {
   declare readonly reason: string | undefined
   /** Of a constraint violation: its columns, unless they are hidden. */
   declare readonly columns?: readonly string[] | undefined
+  /** Of a mutation with steps: the index of the step that was rejected, from 0. */
+  declare readonly step?: number | undefined
+  /** Of a rejected step with `each`: the index of the item, from 0. */
+  declare readonly item?: number | undefined
 
   /** Also matches errors from another bundle's copy of this package. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     return this === TidewireError ? value instanceof Error && value.name === 'TidewireError' : super[Symbol.hasInstance](value)
   }
 
-  constructor(code: Code | (string & {}), { cause, fix, retryAfterMs, reason, columns }: ErrorDetails = {}) {
+  constructor(code: Code | (string & {}), { cause, fix, retryAfterMs, reason, columns, step, item }: ErrorDetails = {}) {
     cause ||= EXPLANATIONS[code as Code] ?? ''
     super(cause ? `${code}: ${cause}` : code)
-    Object.assign(this, { name: 'TidewireError', code, cause, fix, retryAfterMs, reason, columns })
+    Object.assign(this, { name: 'TidewireError', code, cause, fix, retryAfterMs, reason, columns, step, item })
   }
 }

@@ -15,16 +15,35 @@ export const editLine = defineMutation('editLine', {
   conflict: 'server-wins',
   write: { ...line, update: { note: '$note', tag: '$tag', at: '$now.ms' } },
 })
+const tally = { of: 'tally', key: ['id'] }
+/** Adds to the tally with a name, which is unique, and creates it if there is none. */
+export const count = defineMutation<Columns>('count', {
+  merge: 'last',
+  steps: [{ ...tally, insert: { name: '$name', n: '$by' }, where: { name: '$name' }, increment: { n: '$by' } }],
+})
+/** Creates an order with its lines, and counts each line in tally 0. */
+export const placeOrder = defineMutation<Columns>('placeOrder', {
+  steps: [
+    { of: 'order', key: ['id'], name: 'order', insert: { note: '$note' } },
+    { ...line, each: 'items', insert: { ord: '$step.order.id', item: '$item.name', note: '$note' } },
+    { ...tally, each: 'items', where: { id: 0 }, increment: { n: 1 } },
+  ],
+})
 export const broken = defineMutation('broken')
 
 const shapes = {
   orders: { of: 'order', key: ['id'], columns: ['id', 'note'], params: {} },
   lines: { ...line, columns: ['ord', 'item', 'note', 'tag', 'at'], params: {} },
+  tallies: { ...tally, columns: ['id', 'name', 'n'], params: {} },
 }
 type Table = keyof typeof shapes
 type Row = Record<string, unknown>
 type Call = { key: string; name: string; input: Row; before?: Row; rebase?: { from: Record<string, number> } }
-type Reply = { error?: { status: number; code: string; record?: object }; result?: null; records?: Row[] }
+type Reply = {
+  error?: { status: number; code: string; record?: object; step?: number; item?: number }
+  result?: null
+  records?: Row[]
+}
 
 export const tokenOf = (org: number, sub = 'ann') => `x.${btoa(JSON.stringify({ sub, org, jti: Math.random() }))}.x`
 const claimsOf = (token = '') =>
@@ -63,7 +82,11 @@ export class Shop {
   /** Responds in place of the server. */
   intercept: (body: string) => Response | undefined = () => undefined
   readonly #tenants = [0, 1].map(
-    (): Record<Table, Row[]> => ({ orders: [], lines: [{ ord: 0, item: 'a', note: '', tag: '', at: 0 }] }),
+    (): Record<Table, Row[]> => ({
+      orders: [],
+      lines: [{ ord: 0, item: 'a', note: '', tag: '', at: 0 }],
+      tallies: [{ id: 0, name: 'lines', n: 0 }],
+    }),
   )
   readonly #replies = new Map<string, Reply>()
   readonly #sessions = new WeakMap<FakeSocket, { read: number; sums: Map<Table, string> }>()
@@ -81,7 +104,7 @@ export class Shop {
     return this.#tenants[org]?.[table] ?? []
   }
 
-  /** Opens a page that shows both tables. */
+  /** Opens a page that shows all tables. */
   open(withLocal: boolean, token = () => tokenOf(0)) {
     const world = new World({
       token,
@@ -144,7 +167,7 @@ export class Shop {
     }
     const at = { offset: 1, epoch: 'e' }
     for (const { type, id } of frames)
-      if (type === 'reach') socket.reply({ type: 'reached', id, lists: { orders: at, lines: at } })
+      if (type === 'reach') socket.reply({ type: 'reached', id, lists: { orders: at, lines: at, tallies: at } })
   }
 
   readonly #fetch = async (url: string, { headers, body }: { headers: Record<string, string>; body: string }) => {
@@ -185,8 +208,34 @@ export class Shop {
       : Response.json(first?.error ?? first, { status: first?.error?.status ?? 200 })
   }
 
+  /** Adds to a tally, as this device or another one does. */
+  count(org: number, name: unknown, by: unknown): Row {
+    const tallies = this.rows(org, 'tallies')
+    if (!tallies.some((row) => row.name === name)) tallies.push({ id: ++this.#serial, name, n: 0 })
+    const row = tallies.find((row) => row.name === name) ?? {}
+    row.n = Number(row.n) + Number(by)
+    return { of: 'tally', id: row.id, row: { ...row } }
+  }
+
+  #placeOrder(org: number, note: unknown, items: Row[]): Reply {
+    const item = items.findIndex(({ name }) => !name)
+    if (item >= 0) return { error: { status: 422, code: 'MUTATION_REFUSED', step: 1, item } }
+    const order = { id: ++this.#serial, note }
+    const lines = items.map(({ name }) => ({ ord: order.id, item: name, note }))
+    this.rows(org, 'orders').push(order)
+    this.rows(org, 'lines').push(...lines)
+    const records = [
+      { of: 'order', id: order.id, row: order },
+      ...lines.map((row) => ({ of: 'line', id: [row.ord, row.item], row })),
+      ...lines.map(() => this.count(org, 'lines', 1)),
+    ]
+    return { result: null, records }
+  }
+
   #apply(org: number, { name, input, before = {} }: Call): Reply {
     if (name === 'broken') return { error: { status: 500, code: 'INTERNAL' } }
+    if (name === 'count') return { result: null, records: [this.count(org, input.name, input.by)] }
+    if (name === 'placeOrder') return this.#placeOrder(org, input.note, input.items as Row[])
     let record: Row
     if (name === 'addOrder') {
       const row = { id: ++this.#serial, ...input }

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { local } from '../src/local/index.js'
 import { generator } from './random.js'
 import { LONG, testSeed } from './settings.js'
-import { addLine, addOrder, broken, editLine, Shop, tokenOf, track } from './shop.js'
+import { addLine, addOrder, broken, count, editLine, placeOrder, Shop, tokenOf, track } from './shop.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -122,3 +122,107 @@ it.each([true, false])(
   },
   900_000,
 )
+
+/** One user who counts and places orders beside others, over the same network, with reloads. */
+async function playSteps(seed: number) {
+  const random = generator(seed)
+  Math.random = generator(seed)
+  const below = (n: number) => Math.floor(random() * n)
+  const shop = new Shop()
+  shop.latency = () => below(80)
+  shop.loseResponse = () => !below(4)
+  /** By tally: the sum of all amounts so far, and the greatest value that this page has shown. */
+  const totals = new Map<unknown, number>([['lines', 0]])
+  const shown = new Map<unknown, number>()
+  const shownOrders = new Set<unknown>()
+  const lines: string[] = []
+  const faults: string[] = []
+  let step = 0
+
+  function check(): void {
+    const fault = (what: string) => faults.push(`seed ${seed}, step ${step}: ${what}`)
+    const tallies = page.rows('tallies')
+    const orders = page.notes('orders')
+    if (new Set(tallies.map(({ name }) => name)).size < tallies.length) fault('a tally is shown twice')
+    if (new Set(orders).size < orders.length) fault('an order is shown twice')
+    if (new Set(page.rows('lines').map(({ item }) => item)).size < page.rows('lines').length)
+      fault('a line is shown twice')
+    for (const { name, n } of tallies) if (Number(n) > (totals.get(name) ?? 0)) fault(`${name} is ${n}, too much`)
+    for (const [name, before] of shown) {
+      const n = tallies.find((row) => row.name === name)?.n
+      if (!(Number(n) >= before)) fault(`${name} goes back from ${before} to ${n}`)
+    }
+    for (const note of shownOrders) if (!orders.includes(note)) fault(`order ${note} vanishes`)
+    for (const { name, n } of tallies) shown.set(name, Number(n))
+    for (const note of orders) shownOrders.add(note)
+  }
+
+  function open() {
+    shown.clear()
+    shownOrders.clear()
+    const opened = shop.open(true)
+    for (const table of ['tallies', 'orders', 'lines'])
+      opened.client.query(table).subscribe(() => step && opened === page && check())
+    return opened
+  }
+
+  function add(name: string, by: number): void {
+    totals.set(name, (totals.get(name) ?? 0) + by)
+  }
+
+  let page = open()
+  await shop.run()
+  for (step = 1; step <= 100; step++) {
+    const action = below(30)
+    const name = below(2) ? 'lines' : `t${step >> 4}`
+    const by = 1 + below(3)
+    const order = page.rows('orders').at(-1)
+    if (action < 10) {
+      const before = shown.get(name) ?? 0
+      add(name, by)
+      page.client.mutate(count({ name, by }))
+      expect(page.rows('tallies').find((row) => row.name === name)?.n, `seed ${seed}, step ${step}`).toBe(before + by)
+    } else if (action < 14) {
+      const items = Array.from({ length: by }, (_, i) => ({ name: `${step}.${i}` }))
+      add('lines', by)
+      lines.push(...items.map((item) => `${item.name} of ${step}`))
+      page.client.mutate(placeOrder({ note: step, items }))
+    } else if (action < 17 && order) {
+      lines.push(`${step} of ${order.note}`)
+      page.client.mutate(addLine({ ord: order.id, item: `${step}`, note: 0 }))
+    } else if (action < 22) {
+      add(name, by)
+      shop.count(0, name, by)
+    } else if (action < 24) shop.online = !!below(2)
+    else if (action < 26) shop.lagging = !below(2)
+    else if (action < 28) await shop.run(5000, 10)
+    else if (action < 29) {
+      await shop.run(2000, 4)
+      shop.crash()
+      const current = step
+      step = 0
+      page = open()
+      step = current
+      Object.assign(shop, { online: true, lagging: false })
+      await shop.run(100, 4)
+    }
+    await shop.run(below(60), 1)
+  }
+  Object.assign(shop, { online: true, lagging: false, loseResponse: () => false })
+  await shop.run(120_000, 60)
+  return { shop, page, totals, lines, faults }
+}
+
+it('increments, upserts and steps are shown once, never go back, and are applied once', async () => {
+  for (let seed = testSeed(); seed < testSeed() + (LONG ? 300 : 3); seed++) {
+    const { shop, page, totals, lines, faults } = await playSteps(seed)
+    const noteOf = (id: unknown) => shop.rows(0, 'orders').find((order) => order.id === id)?.note
+    const stored = shop.rows(0, 'lines').map(({ ord, item }) => `${item} of ${noteOf(ord)}`)
+    expect(faults.slice(0, 3)).toEqual([])
+    expect(page.outbox(), `seed ${seed}`).toMatchObject({ pending: [], failed: [] })
+    expect(new Map(shop.rows(0, 'tallies').map(({ name, n }) => [name, n])), `seed ${seed}`).toEqual(totals)
+    expect(stored.slice(1), `seed ${seed}`).toEqual(lines)
+    expect(page.rows('tallies'), `seed ${seed}`).toEqual(shop.rows(0, 'tallies'))
+    shop.crash()
+  }
+}, 900_000)

@@ -11,6 +11,8 @@ type StepDescription struct {
 	Name, Entity string
 	// List is the input that has its items, or "".
 	List string
+	// Inserts is set for an insert and an upsert, and Deletes for a delete.
+	Inserts, Deletes bool
 	// Description is that of the single write. Its Params include those of $item and $item.NAME.
 	Description
 	// KeyValues are those of [Step.Key], in the form of Values.
@@ -57,6 +59,8 @@ func withParam(params []Param, p Param) []Param {
 
 func (s *step) describe() StepDescription {
 	d := StepDescription{Name: s.Name, Entity: s.Entity, List: s.list(), Description: s.writes()[0].Describe()}
+	d.Inserts = s.insert != nil
+	d.Deletes = s.Delete
 	if s.change == nil {
 		return d
 	}

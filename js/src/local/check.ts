@@ -1,5 +1,6 @@
 import { canonical } from '../query/checksum.js'
-import type { Prediction, Shown, Store } from './store.js'
+import type { Shown, Store } from './store.js'
+import type { Update } from './types.js'
 
 // Bundlers replace it, and leave out what is for development. A page without one is a production.
 declare const process: { readonly env: { readonly NODE_ENV?: string } }
@@ -9,8 +10,9 @@ declare const process: { readonly env: { readonly NODE_ENV?: string } }
  * wrong with it: that it throws, or that it gives something else when it is run again, as it will
  * be with each change from the server.
  */
-export function checked(name: string, store: Store, prediction: Prediction): void {
-  if (typeof process !== 'undefined' && process.env.NODE_ENV !== 'production') {
+export function checked(name: string, store: Store, prediction: Update): void {
+  // A generated increment is not idempotent, and need not be.
+  if (!prediction._steps && typeof process !== 'undefined' && process.env.NODE_ENV !== 'production') {
     const say = (what: string) => console.warn(`tidewire: the prediction of ${name} ${what}`)
     const { now } = Date
     const { random } = Math

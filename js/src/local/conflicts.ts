@@ -49,7 +49,8 @@ export class Conflicts {
     const touched = this.#predicted.get(answer) ?? this.#overlay._updates.get(applied.key)?._touched
     if (touched) this.#predicted.set(answer, touched)
     const predicted = touched?.get(name)
-    const record = answer.records?.find(({ of, id }) => nameOf(of, id) === name) ?? predicted
+    // Several steps may have written the record.
+    const record = answer.records?.filter(({ of, id }) => nameOf(of, id) === name).pop() ?? predicted
     if (!record) return waiting
     const sets = applied.needs?.[0] === name ? applied.sets : undefined
     const written = (column: string) =>

@@ -18,10 +18,10 @@ export class Dependencies {
   }
 
   /** The records that a new write creates, and those that it needs. */
-  _of({ _touched, _write }: Update): { needs: string[]; creates: string[] } {
-    const needs = new Set<string>()
-    const creates: string[] = []
-    for (const [name, { row, _columns }] of _touched) {
+  _of({ _touched, _write, _steps }: Update): { needs: string[]; creates: string[] } {
+    const creates = [...new Set(_steps?._creates)]
+    const needs = new Set(_steps?._needs.filter((name) => !creates.includes(name)))
+    for (const [name, { row, _columns }] of _steps ? [] : _touched) {
       if (row && !_columns) creates.push(name)
       else needs.add(name)
     }
@@ -59,7 +59,8 @@ export class Dependencies {
   #note(creates: readonly string[]): void {
     for (const name of creates) {
       const { id } = parseName(name)
-      if (isTemporary(id)) this.#pending.set(id, name)
+      // A later record with the same key only refers to the first.
+      if (isTemporary(id) && !this.#pending.has(id)) this.#pending.set(id, name)
     }
   }
 }

@@ -29,7 +29,7 @@ import { isPending } from './pending-rows.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { Local, LocalOptions, OutboxView, RecordState } from './types.js'
 
-export type { DeclaredWrite } from '../write/declared.js'
+export type { DeclaredStep, DeclaredWrite } from '../write/declared.js'
 export type { FailedItem, LocalOptions, OutboxView, PendingItem, RecordState } from './types.js'
 export type { Before, Columns, Conflict, RecordId, RecordRef, Tx } from '../write/tx.js'
 export type { FailedWrite, OutboxStorage, Write } from './write.js'

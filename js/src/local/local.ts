@@ -172,12 +172,17 @@ class LocalClient implements Local {
     checked(name, this._store, update)
     const before = this.#conflicts._baseline(options, update)
     const [[record, touch] = []] = update._touched
+    const { steps } = options
+    const isSingle = !steps || (steps.length === 1 && !steps[0]?.each)
+    // A write that adds, or that may write other records, cannot stand for an earlier one.
+    const replaces = options.merge && isSingle && !steps?.[0]?.increment && (record || !steps)
     update._write = {
       ...update._write,
       ...this.#dependencies._of(update),
-      ...(touch?._columns && { sets: [...touch._columns] }),
+      ...(update._steps && { keys: { ...update._steps._keys }, sums: { ...update._steps._sums } }),
+      ...(touch?._columns && isSingle && { sets: [...touch._columns] }),
       ...(before && { before }),
-      ...(options.merge && { merge: `${name} ${record}` }),
+      ...(replaces && { merge: `${name} ${record}` }),
       ...(options.send && { custom: true }),
     }
     return update
@@ -251,7 +256,7 @@ class LocalClient implements Local {
       canSend: (write) => this.#sender._canSend(write),
       ready: () => this.#sender._ready(() => this.#queue._outbox?.wake()),
       rebases: () => this.#sender._rebases,
-      renew: (write) => this.#definitions._renew(write),
+      renew: (write) => this.#overlay._withSums(this.#definitions._renew(write)),
       send: (writes, signal) => this.#sender._send(writes, signal),
       accepted: (write, answer) =>
         this.#queue._applied(write, answer ?? {}, resultOf(this.#definitions._resolve(write).options, answer ?? {})),

@@ -5,12 +5,20 @@ import type { Columns, RecordId, RecordRef } from '../write/tx.js'
 import type { Write } from './write.js'
 
 /** Which records a write has made that had temporary keys, by these. */
-export function named({ creates = [], needs = [] }: Write, answer: unknown): ReadonlyMap<string, RecordRef> {
+export function named({ creates = [], needs = [], keys }: Write, answer: unknown): ReadonlyMap<string, RecordRef> {
   const names = new Map<string, RecordRef>()
   if (!creates.some((name) => name.includes(TEMPORARY))) return names
   const { records = [], result } = (answer ?? {}) as {
     readonly records?: readonly AnsweredRecord[]
     readonly result?: { readonly key?: RecordId } | null
+  }
+  if (keys) {
+    for (const [index, { of, id }] of records.entries()) {
+      const own = keys[index]
+      if (isTemporary(own) && id !== null && !names.has(own) && creates.includes(nameOf(of, own)))
+        names.set(own, { of, id })
+    }
+    return names
   }
   const free = records.filter(({ of, id, row }) => row !== null && ![...creates, ...needs].includes(nameOf(of, id)))
   for (const name of creates) {

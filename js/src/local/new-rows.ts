@@ -10,8 +10,8 @@ interface Carried extends Prediction {
 }
 
 /** The texts of the strings and numbers in an input. */
-const valuesOf = (input: unknown): string[] =>
-  input && typeof input === 'object' ? Object.values(input).flatMap(valuesOf) : [String(input)]
+export const textsOf = (input: unknown): string[] =>
+  input && typeof input === 'object' ? Object.values(input).flatMap(textsOf) : [String(input)]
 
 /**
  * Keeps showing the rows that settled writes have created, while later writes refer to them and no
@@ -43,7 +43,7 @@ export class NewRows {
   _neededBy(updates: readonly Update[]): Prediction[] {
     if (!this.#carried.size) return []
     const store = this.#store
-    const values = new Set(updates.flatMap(({ _write }) => valuesOf(_write.input).map(store._keyOf).map(String)))
+    const values = new Set(updates.flatMap(({ _write }) => textsOf(_write.input).map(store._keyOf).map(String)))
     const names = new Set(updates.flatMap(({ _touched }) => [..._touched.keys()]))
     for (const [name, { _of, _key }] of this.#carried) {
       const needed = values.has(_key) || names.has(name)

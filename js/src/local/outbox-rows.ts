@@ -87,6 +87,12 @@ export function withdrawn(rows: Rows, key: string): ReadonlySet<string> {
   return gone
 }
 
+/** The rows without a withdrawn write. The sums of unsent increments may have counted it. */
+export function cancelled(rows: Rows, key: string): Rows {
+  const gone = withdrawn(rows, key)
+  return rows.filter((row) => !gone.has(row.key)).map((row) => (gone.size && row.sums && !row.sentAt ? { ...row, sums: {} } : row))
+}
+
 /** The failed write of a key with those that follow it, or that it follows. */
 function group(rows: Rows, key: string): Rows {
   const head = rows.find((row) => row.key === key)?.follows ?? key
@@ -106,7 +112,7 @@ export function retried(rows: Rows, key: string, newKey: string, at: number, cha
   const again = new Map<Row, Row>()
   for (const row of group(rows, key)) {
     const { error, follows, tries, since, attempts, lastError, ...same } = { ...row, ...(row.key === key && changes), at }
-    const { sentAt, merges, ...fresh } = same
+    const { sentAt, merges, sums, ...fresh } = same
     again.set(row, error?.code === 'MUTATION_STALLED' && !follows ? same : { ...fresh, key: again.size ? `${newKey}.${again.size}` : newKey })
   }
   const next = rows.map((row) => again.get(row) ?? row)
@@ -114,7 +120,7 @@ export function retried(rows: Rows, key: string, newKey: string, at: number, cha
   return [...next.filter(stays), ...next.filter((row, i) => !stays(row, i))]
 }
 
-const failure = (row: Row, { code, cause, reason, columns }: TidewireError, at: number): Row => ({ ...row, error: { code, message: cause || code, ...(reason && { reason }), ...(columns && { columns }), at } })
+const failure = (row: Row, { code, cause, reason, columns, step, item }: TidewireError, at: number): Row => ({ ...row, error: { code, message: cause || code, ...(reason && { reason }), ...(columns && { columns }), ...(step !== undefined && { step }), ...(item !== undefined && { item }), at } })
 
 /** Gives up a write that is being retried. */
 export function abandoned(rows: Rows, key: string, at: number): Rows {

@@ -11,7 +11,7 @@ import { faultDelay, MAX_DELAY_MS, REQUEST_TIMEOUT_MS } from '../write/retry.js'
 import { handedOver } from './baseline.js'
 import { type Disk, kept as keep, nameOf, openDisk } from './disk.js'
 import { readLeftovers, type Tombstone, unstoredOutcomes } from './leftovers.js'
-import { abandoned, added, answered, batched, changed, discarded, evicted, failed, followed, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
+import { abandoned, added, answered, batched, cancelled, changed, discarded, evicted, failed, followed, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
 import type { Outbox, OutboxOptions, OutboxState } from './write.js'
 
 // An answer stays on disk for so long: every tab that runs has read it then.
@@ -386,10 +386,7 @@ export function createOutbox(options: OutboxOptions): Outbox {
     async cancel(key) {
       fold()
       if (!withdrawn(rows, key).size) return false
-      await change((rows) => {
-        const gone = withdrawn(rows, key)
-        return rows.filter((row) => !gone.has(row.key))
-      })
+      await change((rows) => cancelled(rows, key))
       return !known._rows.some((row) => row.key === key)
     },
     retry(key, input, before) {

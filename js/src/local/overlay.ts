@@ -10,8 +10,9 @@ import type { Columns, Tx } from '../write/tx.js'
 import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
 import { named } from './named.js'
-import { NewRows } from './new-rows.js'
-import { type Listed, Store, type Touch } from './store.js'
+import { NewRows, textsOf } from './new-rows.js'
+import { Steps } from './steps.js'
+import { type Listed, Store, type StoreTx, type Touch } from './store.js'
 import type { Update } from './types.js'
 import type { Write } from './write.js'
 
@@ -58,20 +59,29 @@ export class Overlay {
 
   /** Makes the update of a write, without showing it. */
   _predict(write: Update['_write']): Update {
-    const { input, options } = this.#definitions._resolve(write)
+    const update: Update = { _write: write, _at: write.at, _touched: new Map(), _marks: this.#marksPending, _run() {} }
+    this.#define(update)
+    return update
+  }
+
+  /** Makes an update run the present definition of its write. */
+  #define(update: Update): void {
+    const { input, options } = this.#definitions._resolve(update._write)
+    const { local, write, steps } = options
     const store = this._store
-    return {
-      _write: write,
-      _at: write.at,
-      _touched: new Map(),
-      _marks: this.#marksPending,
-      _run: (tx) => {
-        const current = renamed(input, store._keyOf)
-        if (options.local) options.local(tx, current)
-        else if (options.write)
-          predict(options.write, tx, current as Columns, store._shapeOf(options.write.of), this._user)
-      },
+    update._steps = steps && !local ? (update._steps ?? new Steps(store, () => update._write)) : undefined
+    update._run = (tx) => {
+      const current = renamed(input, store._keyOf) as Columns
+      if (local) local(tx, current)
+      else if (steps) update._steps?._run(steps, tx as StoreTx, current, this._user)
+      else if (write) predict(write, tx, current, store._shapeOf(write.of), this._user)
     }
+  }
+
+  /** A write with the sums that this tab shows, for tabs that first see it once it is sent. */
+  _withSums(write: Write): Write {
+    const sums = this._updates.get(write.key)?._steps?._sums
+    return sums ? { ...write, sums: { ...write.sums, ...sums } } : write
   }
 
   /** Adds an update that has been run. Later writes see it at once, queries after a replay. */
@@ -89,9 +99,20 @@ export class Overlay {
     }
     for (const write of pending) {
       const update = previous.get(write.key) ?? this._predict(write)
-      if (redefined || update._write.merges !== write.merges) update._run = this._predict(write)._run
+      const merged = update._write.merges !== write.merges
       update._write = write
+      if (redefined || merged) this.#define(update)
       this._updates.set(write.key, update)
+    }
+    if (previous !== this._updates && [...previous.keys()].some((key) => !this._updates.has(key))) this.#recount()
+  }
+
+  /** After a write was rejected or cancelled, unsent increments no longer count on top of it. */
+  #recount(): void {
+    for (const update of this._updates.values()) {
+      if (!update._steps || update._write.sentAt) continue
+      update._steps._sums = {}
+      update._saw = undefined
     }
   }
 
@@ -123,15 +144,19 @@ export class Overlay {
 
     const { records = [] } = answer
     const { _touched: predicted, _run: run } = update
+    const known = records.filter(({ id }) => id !== null)
+    const entities = new Set(known.map(({ of }) => of))
+    const answered = new Set(known.map(({ of, id }) => nameOf(of, id)))
+    const { steps = [] } = update._steps ? this.#definitions._resolve(write).options : {}
+    const isSum = (of: string, column: string) => steps.some((step) => step.of === of && step.increment?.[column])
+    if (update._steps) update._steps._records = records
     update._run = (tx) => {
       run(tx)
       // The database may spell a key differently: 7.50 for 7.5.
       for (const [name, { of, id, _columns }] of predicted) {
-        const answered = records.filter((record) => record.of === of)
-        if (!_columns && answered.length && !answered.some((record) => nameOf(of, record.id) === name))
-          tx.delete(of, id)
+        if (!_columns && entities.has(of) && !answered.has(name)) tx.delete(of, id)
       }
-      for (const record of records) this.#adopt(tx, record, predicted.get(nameOf(record.of, record.id)))
+      for (const record of known) this.#adopt(tx, record, predicted.get(nameOf(record.of, record.id)), isSum)
     }
     update._marks = false
     update._question = this.#reach._ask()
@@ -167,12 +192,23 @@ export class Overlay {
     }
   }
 
-  /** A query's row takes precedence over a response's, except in the predicted columns. */
-  #adopt(tx: Tx, { of, id, row }: AnsweredRecord, predicted: Touch | undefined): void {
+  /**
+   * A query's row takes precedence over a response's, except in the predicted columns. Incremented
+   * ones have the response's value already, unless the query's is newer.
+   */
+  #adopt(
+    tx: Tx,
+    { of, id, row }: AnsweredRecord,
+    predicted: Touch | undefined,
+    isSum: (of: string, column: string) => unknown,
+  ): void {
     if (row === undefined) return
     if (row === null) tx.delete(of, id)
     else if (!this._store._server(of, id)) tx.insert(of, id, row)
-    else if (predicted) tx.update(of, id, predicted._columns ? pick(row, [...predicted._columns]) : row)
+    else if (predicted) {
+      const columns = [...(predicted._columns ?? Object.keys(row))].filter((column) => !isSum(of, column))
+      tx.update(of, id, pick(row, columns))
+    }
   }
 
   #retire(settled: (key: string) => void): void {
@@ -202,11 +238,13 @@ function inserts({ _touched }: Update): boolean {
 }
 
 function unnamedRecords({ _touched, _write: { sentAt, input } }: Update): Unnamed[] {
+  const supplied = new Set(textsOf(input))
+  const isSupplied = (value: unknown) =>
+    !isTemporary(value) && (!value || typeof value !== 'object') && supplied.has(String(value))
   return [..._touched.values()]
     .filter(({ id, row, _columns }) => row && !_columns && [id].flat().some(isTemporary))
     .map(({ of, row }) => {
       if (!sentAt) return { of }
-      const supplied = Object.values(input ?? {}).filter((value) => !isTemporary(value))
-      return { of, _sent: Object.entries(row ?? {}).filter(([, value]) => supplied.includes(value)) }
+      return { of, _sent: Object.entries(row ?? {}).filter(([, value]) => isSupplied(value)) }
     })
 }

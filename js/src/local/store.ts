@@ -14,6 +14,12 @@ import { type Records, View } from './view.js'
 
 export type { Listed, Shown }
 
+/** A {@link Tx} as the store passes it. */
+export interface StoreTx extends Tx {
+  /** The records that this write and earlier ones have changed, by name. */
+  _written(): readonly ReadonlyMap<string, Shown>[]
+}
+
 /** A write whose effect is shown before the lists have it. */
 export interface Prediction {
   /** Changes the records. One that throws changes nothing. */
@@ -25,7 +31,7 @@ export interface Prediction {
   /** Whether the rows that it touches are marked as having a pending write. */
   _marks?: boolean
   /** What that depended on. */
-  _saw?: Saw
+  _saw?: Saw | undefined
 }
 
 /** What a prediction has seen: as long as it would see the same, it does the same. */
@@ -225,7 +231,7 @@ export class Store implements Records {
         _before: whole ? undefined : { ...before, ...known?._before },
       })
     }
-    const tx: Tx = {
+    const tx: StoreTx = {
       now: new Date(prediction._at + this._ahead).toISOString(),
       get: (of, id) => {
         const name = nameOf(of, id)
@@ -249,6 +255,11 @@ export class Store implements Records {
         put(of, id, { ...row, ...next }, Object.keys(next), Object.fromEntries(Object.keys(next).map((column) => [column, row[column]])))
       },
       delete: (of, id) => put(of, id, null),
+      _written() {
+        // It may now depend on any record, so each replay runs it.
+        prediction._saw = undefined
+        return [mine, beneath]
+      },
     }
     prediction._run(tx)
     addWrites(touched, mine, !!prediction._marks)

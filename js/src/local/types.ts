@@ -3,6 +3,7 @@ import type { Observable } from '../held/observable.js'
 import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
 import type { ServerFrame } from '../socket/frames.js'
 import type { Columns, RecordRef } from '../write/tx.js'
+import type { Steps } from './steps.js'
 import type { Prediction, Store } from './store.js'
 import type { FailedWrite, OutboxState, OutboxStorage, Write } from './write.js'
 
@@ -98,6 +99,8 @@ export interface Local {
 /** The optimistic update of one write. */
 export interface Update extends Prediction {
   _write: Omit<Write, 'key'>
+  /** Set if it is generated for an upsert, an increment or steps. */
+  _steps?: Steps | undefined
   /** The read-your-writes barrier that ends it. Undefined until the server applies the write. */
   _question?: number
 }

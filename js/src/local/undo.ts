@@ -31,12 +31,13 @@ export class UndoStack {
 
   /** Records a write before its update is shown. */
   _push(options: AnyOptions, update: Update, ticket: Ticket): void {
-    const { undo, write } = options
-    if (!undo && (!write || 'undo' in options)) return
+    const { undo, write, steps } = options
+    if (!undo && (!(write ?? steps) || 'undo' in options)) return
     const { name, input } = update._write
     const [touch] = update._touched.values()
     const before = touch?._before ?? (touch && this.#store._get(touch.of, touch.id)) ?? {}
-    const reversed = write && reverse(write, input as Columns, before)
+    // Writing the old values back would repeat an increment.
+    const reversed = write && !steps ? reverse(write, input as Columns, before) : undefined
     const entry: Entry = {
       _ticket: ticket,
       _update: update,

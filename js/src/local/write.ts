@@ -23,6 +23,10 @@ export interface Write {
   readonly sets?: readonly string[]
   /** The records that it makes, temporary keys included. */
   readonly creates?: readonly string[]
+  /** Of steps: the temporary keys of new rows, by the index of their records in the response. */
+  readonly keys?: Readonly<Record<number, string>>
+  /** Of increments: the values that are shown while the server's rows may or may not have it. */
+  readonly sums?: Readonly<Record<string, unknown>>
   /** `last`: it takes the place of a write with the same text that was never sent. */
   readonly merge?: string
   /** When it was first sent, if its answer has not come. */
@@ -43,7 +47,7 @@ export interface Write {
 
 /** A write that will not be sent again by itself. */
 export interface FailedWrite extends Write {
-  readonly error: { readonly code: string; readonly message: string; readonly reason?: string; readonly columns?: readonly string[]; readonly at: number }
+  readonly error: { readonly code: string; readonly message: string; readonly reason?: string; readonly columns?: readonly string[]; readonly step?: number; readonly item?: number; readonly at: number }
   /**
    * The key of the failed write that creates its record: this one was not sent. Both are retried
    * and discarded together.

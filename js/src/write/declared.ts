@@ -19,10 +19,21 @@ export interface DeclaredWrite {
 }
 
 /**
- * Predicts a declared write of a user, if it is known who that is. `shape` is that of any list of
- * the entity.
+ * One write of a mutation with `upsert`, `increment` or `steps`. Its values may also be `$item`,
+ * `$item.name` and `$step.NAME.column`. An upsert has both `insert` and `where`. `tidewire types`
+ * writes it.
  */
-export function predict({ of, key, insert, defaults, update }: DeclaredWrite, tx: Tx, input: Columns, shape: Shape | undefined, user: string | undefined): void {
+export interface DeclaredStep extends DeclaredWrite {
+  readonly name?: string
+  /** The input with the list for whose items it is repeated. */
+  readonly each?: string
+  /** The values of the primary key, or of an upsert's unique key, that find an existing record. */
+  readonly where?: Columns
+  readonly increment?: Columns
+}
+
+/** Resolves declared values, except those that the input omits or only the database knows. */
+export function valuesOf(declared: Columns | undefined, tx: Tx, input: Columns, shape: Shape | undefined, user: string | undefined): Columns {
   const valueOf = (value: unknown) => {
     if (typeof value !== 'string' || !value.startsWith('$')) return value
     if (value.startsWith('$$')) return value.slice(1)
@@ -32,8 +43,15 @@ export function predict({ of, key, insert, defaults, update }: DeclaredWrite, tx
     if (value === '$actor.id') return user === '' ? null : user
     return ((now === '$actor' ? shape?.params : input) ?? {})[value.slice(1)]
   }
-  // The row keeps what it has, or gets what only the database knows.
-  const given = (columns: Columns = {}) => Object.fromEntries(Object.entries(columns).map(([column, value]) => [column, valueOf(value)]).filter(([, value]) => value !== undefined))
+  return Object.fromEntries(Object.entries(declared ?? {}).map(([column, value]) => [column, valueOf(value)]).filter(([, value]) => value !== undefined))
+}
+
+/**
+ * Predicts a declared write of a user, if it is known who that is. `shape` is that of any list of
+ * the entity.
+ */
+export function predict({ of, key, insert, defaults, update }: DeclaredWrite, tx: Tx, input: Columns, shape: Shape | undefined, user: string | undefined): void {
+  const given = (columns: Columns | undefined) => valuesOf(columns, tx, input, shape, user)
   const row = given(insert ?? update)
   const ids = key.map((column) => row[column] ?? input[column])
   const id = (ids.length > 1 ? ids : ids[0]) as RecordId

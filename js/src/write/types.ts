@@ -1,5 +1,5 @@
 import type { MutationRef } from '../mutation.js'
-import type { DeclaredWrite } from './declared.js'
+import type { DeclaredStep, DeclaredWrite } from './declared.js'
 import type { Before, Conflict, Tx } from './tx.js'
 
 /** What a `send` function gets beside the input. */
@@ -45,11 +45,14 @@ export interface MutationOptions<Input, Result> {
   readonly local?: ((tx: Tx, input: Input) => void) | undefined
   /** What the server has declared that it does: then `local` is not needed. */
   readonly write?: DeclaredWrite | undefined
+  /** The same for an upsert, an increment or steps. It takes precedence over `write`. */
+  readonly steps?: readonly DeclaredStep[] | undefined
   /** What happens when somebody else has changed the same columns meanwhile. */
   readonly conflict?: Conflict<Input> | undefined
   /**
    * `last`: of several writes to one record that were never sent, only the newest is. For a
-   * mutation that sets all that it changes, as when a text is typed.
+   * mutation that sets all that it changes, as when a text is typed. It is ignored for an
+   * increment and for several steps.
    */
   readonly merge?: 'last' | undefined
   /**

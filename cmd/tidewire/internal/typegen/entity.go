@@ -55,8 +55,14 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 		if t.writes[m.Name], err = m.Write.Inspect(ctx); err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
-		if e := t.entities[m.Entity]; m.Insert != nil && e.addInsert(t.writes[m.Name]) {
-			generated[strings.ToLower(e.table.Table)] = true
+		steps := stepsOf(m, t.writes[m.Name])
+		if m.Insert != nil {
+			steps = []write.StepDescription{{Entity: m.Entity, Inserts: true, Description: t.writes[m.Name]}}
+		}
+		for _, s := range steps {
+			if e := t.entities[s.Entity]; s.Inserts && e.addInsert(s.Description, steps) {
+				generated[strings.ToLower(e.table.Table)] = true
+			}
 		}
 	}
 	foreignKeys := server.ForeignKeyReader(ctx, db)
@@ -115,7 +121,7 @@ func (t *typeModel) addEntities(ctx context.Context, db feed.Database) (*exposur
 }
 
 // addInsert notes what a client cannot predict, and reports whether that includes the key.
-func (e *entityType) addInsert(w write.Description) (generatesKey bool) {
+func (e *entityType) addInsert(w write.Description, steps []write.StepDescription) (generatesKey bool) {
 	for _, c := range e.table.Columns {
 		value, set := w.Values[c.Name]
 		_, hasDefault := w.Defaults[c.Name]
@@ -125,11 +131,22 @@ func (e *entityType) addInsert(w write.Description) (generatesKey bool) {
 		if slices.Equal(w.Key, []string{c.Name}) {
 			generatesKey = generated
 			e.temporary[c.Name] = e.temporary[c.Name] || generated
-		} else if generated || strings.HasPrefix(text, "$actor.") && text != "$actor.id" {
+		} else if generated || !predictable(text, steps) || strings.HasPrefix(text, "$actor.") && text != "$actor.id" {
 			e.unknown[c.Name] = true
 		}
 	}
 	return generatesKey
+}
+
+// predictable reports whether a client knows a value in advance. Of an earlier step's row, it can
+// count only on the key and on what that step always sets from the input.
+func predictable(value string, steps []write.StepDescription) bool {
+	reference, refers := strings.CutPrefix(value, "$step.")
+	name, column, _ := strings.Cut(reference, ".")
+	return !refers || slices.ContainsFunc(steps, func(s write.StepDescription) bool {
+		required := func(p write.Param) bool { return !p.Optional && isText(s.Values[column], "$"+p.Name) }
+		return s.Name == name && (slices.Contains(s.Key, column) || slices.ContainsFunc(s.Params, required))
+	})
 }
 
 // addReferences marks the foreign keys to tables whose keys may be temporary.
@@ -160,13 +177,18 @@ func fields(table *row.Table, columns []int, optimistic *entityType) (members []
 }
 
 func field(name, typ string, optional, null bool) string {
-	if null && typ != "unknown" {
-		typ += " | null"
-	}
+	typ = orNull(typ, null)
 	if optional {
 		return member(name) + "?: " + typ
 	}
 	return member(name) + ": " + typ
+}
+
+func orNull(typ string, null bool) string {
+	if null && typ != "unknown" {
+		return typ + " | null"
+	}
+	return typ
 }
 
 func orTemporary(typ string) string {
@@ -200,6 +222,9 @@ func (t *typeModel) optimistic(entity string) *entityType {
 func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 	var members []string
 	w, e := t.writes[m.Name], t.entities[m.Entity]
+	if steps := stepsOf(m, w); steps != nil {
+		return t.stepsInput(steps, w.Params)
+	}
 	for _, p := range w.Params {
 		typ := TypeOf(p.Type)
 		switch kind := p.Type.Kind; {
@@ -238,13 +263,24 @@ func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
 	switch e := t.entities[m.Entity]; {
 	case rows != nil:
 		return "ReadonlyArray<" + strings.Join(rows, " | ") + ">"
-	case m.Insert == nil:
-		return "null"
-	case t.local: // the stored row, unlike the entity's interface
-		return objectOf(fields(e.table, e.shown, nil))
+	case len(m.Steps) > 0:
+		return t.stepsResult(t.writes[m.Name].Steps)
+	case m.Upsert != nil:
+		return t.storedRow(e) + " | null"
+	case m.Insert != nil:
+		return t.storedRow(e)
 	default:
-		return e.name
+		return "null"
 	}
+}
+
+// storedRow returns the type of an entity's row in a response. Unlike the entity's interface, it
+// never allows for pending writes.
+func (t *typeModel) storedRow(e *entityType) string {
+	if t.local {
+		return objectOf(fields(e.table, e.shown, nil))
+	}
+	return e.name
 }
 
 // shapeOption returns the option with which a client answers a query from the rows that it has.

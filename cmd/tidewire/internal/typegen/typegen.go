@@ -134,7 +134,7 @@ func typescript(d *typeModel) ([]byte, error) {
 			fmt.Fprintf(&b, "\nexport const %s = defineMutation(%s)\n", id, quoted(m.Name))
 			continue
 		}
-		fmt.Fprintf(&b, "\nexport const %s = defineMutation<%s, %s>(%s%s)\n", id, d.mutationInput(m), d.mutationResult(m), quoted(m.Name), predictionOf(m, d.writes[m.Name]))
+		fmt.Fprintf(&b, "\nexport const %s = defineMutation<%s, %s>(%s%s)\n", id, d.mutationInput(m), d.mutationResult(m), quoted(m.Name), d.predictionOf(m, d.writes[m.Name]))
 	}
 	d.writeChannels(&b, patterns)
 	return b.Bytes(), nil
@@ -166,9 +166,9 @@ func capitalized(id string) string {
 }
 
 // predictionOf returns the options of a mutation, by which a page knows what it will change.
-func predictionOf(m server.DeclaredMutation, w write.Description) string {
+func (t *typeModel) predictionOf(m server.DeclaredMutation, w write.Description) string {
 	var options []string
-	if m.Entity != "" && m.Upsert == nil && m.Increment == nil {
+	if m.Insert != nil || m.Update != nil || m.Delete {
 		what := "delete: true"
 		switch {
 		case m.Insert != nil:
@@ -180,6 +180,9 @@ func predictionOf(m server.DeclaredMutation, w write.Description) string {
 			what = "update: " + literal(w.Values)
 		}
 		options = append(options, fmt.Sprintf("write: { of: %s, key: %s, %s }", quoted(m.Entity), literal(w.Key), what))
+	}
+	if steps := stepsOf(m, w); steps != nil {
+		options = append(options, t.stepsOption(steps, w.Params))
 	}
 	if m.Conflict == config.ServerWins {
 		options = append(options, "conflict: "+quoted(config.ServerWins))

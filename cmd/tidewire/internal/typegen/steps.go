@@ -1,0 +1,177 @@
+package typegen
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/live/write"
+)
+
+// stepsOf returns the writes of a mutation with an upsert, an increment or steps, and nil for any
+// other. A single write is one step.
+func stepsOf(m server.DeclaredMutation, w write.Description) []write.StepDescription {
+	if m.Upsert == nil && m.Increment == nil {
+		return w.Steps
+	}
+	step := write.StepDescription{Entity: m.Entity, Description: w, Inserts: m.Upsert != nil}
+	if m.Upsert == nil {
+		step.KeyValues = map[string]any{}
+		for _, column := range w.Key {
+			step.KeyValues[column] = "$" + column
+		}
+	}
+	return []write.StepDescription{step}
+}
+
+// stepsOption returns the option from which tidewire/local predicts such a mutation. It is not
+// part of the option write, because earlier clients take a write of an unknown kind for a delete.
+func (t *typeModel) stepsOption(steps []write.StepDescription, params []write.Param) string {
+	all := make([]string, len(steps))
+	for i, s := range steps {
+		all[i] = stepLiteral(s, t.keyInput(s, params))
+	}
+	return "steps: [" + strings.Join(all, ", ") + "]"
+}
+
+// keyInput returns the optional input through which a page gives a named step's new row a temporary
+// key, such as ticketId, or "" if the step has none.
+func (t *typeModel) keyInput(s write.StepDescription, params []write.Param) string {
+	if !t.local || s.Name == "" || s.List != "" || !s.Inserts || s.On != nil || len(s.Key) != 1 {
+		return ""
+	}
+	if value, set := s.Values[s.Key[0]]; set && !strings.HasPrefix(fmt.Sprint(value), "$new.") {
+		return ""
+	}
+	name := s.Name + "Id"
+	if slices.ContainsFunc(params, func(p write.Param) bool { return p.Name == name }) {
+		return ""
+	}
+	return name
+}
+
+func stepLiteral(s write.StepDescription, keyInput string) string {
+	members := []string{"of: " + quoted(s.Entity), "key: " + literal(s.Key)}
+	add := func(name string, values map[string]any) {
+		if len(values) > 0 {
+			members = append(members, name+": "+literal(values))
+		}
+	}
+	if s.Name != "" {
+		members = append(members, "name: "+quoted(s.Name))
+	}
+	if s.List != "" {
+		members = append(members, "each: "+quoted(s.List))
+	}
+	where, update := s.KeyValues, s.Values
+	if s.Inserts {
+		insert := maps.Clone(s.Values)
+		if keyInput != "" {
+			insert[s.Key[0]] = "$" + keyInput
+		}
+		members = append(members, "insert: "+literal(insert))
+		add("defaults", s.Defaults)
+		where, update = upsertValues(s.Description)
+	}
+	add("where", where)
+	add("update", update)
+	add("increment", s.Increments)
+	if s.Deletes {
+		members = append(members, "delete: true")
+	}
+	return "{ " + strings.Join(members, ", ") + " }"
+}
+
+// upsertValues returns the values that find an existing record, and those that are set in it. Both
+// are empty for an insert.
+func upsertValues(d write.Description) (where, update map[string]any) {
+	if d.On == nil {
+		return nil, nil
+	}
+	where, update = map[string]any{}, map[string]any{}
+	for _, column := range d.On {
+		where[column] = d.Values[column]
+	}
+	for column, value := range d.Values {
+		if _, added := d.Increments[column]; !added && !slices.Contains(d.InsertOnly, column) {
+			update[column] = value
+		}
+	}
+	return where, update
+}
+
+// stepsInput returns the input type of such a mutation.
+func (t *typeModel) stepsInput(steps []write.StepDescription, params []write.Param) string {
+	var members []string
+	for _, p := range params {
+		typ := t.stepValueType(steps, "$"+p.Name, p)
+		if p.List {
+			typ = "ReadonlyArray<" + t.itemType(steps, p) + ">"
+		}
+		members = append(members, field(p.Name, typ, p.Optional, p.Null))
+	}
+	for _, s := range steps {
+		if name := t.keyInput(s, params); name != "" {
+			members = append(members, field(name, "string", true, false))
+		}
+	}
+	return objectOf(members)
+}
+
+func (t *typeModel) itemType(steps []write.StepDescription, list write.Param) string {
+	readers := slices.DeleteFunc(slices.Clone(steps), func(s write.StepDescription) bool { return s.List != list.Name })
+	var members []string
+	for _, p := range list.Items {
+		if p.Name == "" {
+			return orNull(t.stepValueType(readers, "$item", p), p.Null)
+		}
+		members = append(members, field(p.Name, t.stepValueType(readers, "$item."+p.Name, p), p.Optional, p.Null))
+	}
+	if members == nil {
+		return "unknown"
+	}
+	return objectOf(members)
+}
+
+// stepValueType returns the type of a parameter, which allows for a temporary key if a step puts
+// the value into a column that may hold one.
+func (t *typeModel) stepValueType(steps []write.StepDescription, value string, p write.Param) string {
+	for _, s := range steps {
+		for column, temporary := range t.entities[s.Entity].temporary {
+			if temporary && (isText(s.Values[column], value) || isText(s.KeyValues[column], value)) {
+				return orTemporary(TypeOf(p.Type))
+			}
+		}
+	}
+	return TypeOf(p.Type)
+}
+
+func isText(value any, text string) bool {
+	own, ok := value.(string)
+	return ok && own == text
+}
+
+// stepsResult returns the result type of a mutation with steps. A row is null if it was deleted, or
+// if the user cannot see it.
+func (t *typeModel) stepsResult(steps []write.StepDescription) string {
+	var members []string
+	for _, s := range steps {
+		if s.Name == "" {
+			continue
+		}
+		typ := t.storedRow(t.entities[s.Entity]) + " | null"
+		if s.Deletes {
+			typ = "null"
+		}
+		if s.List != "" {
+			typ = "ReadonlyArray<" + typ + ">"
+		}
+		members = append(members, "readonly "+field(s.Name, typ, false, false))
+	}
+	if members == nil {
+		return "null"
+	}
+	return objectOf(members)
+}

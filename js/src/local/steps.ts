@@ -1,0 +1,122 @@
+import { type DeclaredStep, valuesOf } from '../write/declared.js'
+import { isTemporary, nameOf, temporary } from '../write/keys.js'
+import type { AnsweredRecord } from '../write/request.js'
+import type { Columns, RecordId } from '../write/tx.js'
+import type { Store, StoreTx } from './store.js'
+import { sumOf } from './sums.js'
+import { findUnique } from './unique.js'
+import type { Write } from './write.js'
+
+/** One step, or one item of it. */
+interface Turn {
+  readonly _tx: StoreTx
+  readonly _step: DeclaredStep
+  /** Its position among all of the write, which is also that of its record in the response. */
+  readonly _index: number
+  readonly _values: (declared: Columns | undefined) => Columns
+}
+
+/** The primary key in a row. Undefined if only the server knows a part of it. */
+function keyIn(key: readonly string[], row: Columns): RecordId | undefined {
+  const values = key.map((column) => row[column] ?? undefined)
+  return values.includes(undefined) ? undefined : ((key.length > 1 ? values : values[0]) as RecordId)
+}
+
+/** The optimistic update of one write with an upsert, an increment or steps. */
+export class Steps {
+  /** The temporary keys of its new rows, by the index of their records in the response. */
+  readonly _keys: Record<number, string>
+  /** See `sums.ts`. */
+  _sums: Record<string, unknown> = {}
+  /** The records of the response, once it has come. */
+  _records: readonly AnsweredRecord[] | undefined
+  /** The names of the records that the last run needed and created, whether shown or not. */
+  _needs: string[] = []
+  _creates: string[] = []
+  readonly #store: Store
+  readonly #write: () => Omit<Write, 'key'>
+
+  /** `write` returns the write as the outbox has it now. */
+  constructor(store: Store, write: () => Omit<Write, 'key'>) {
+    this.#store = store
+    this.#write = write
+    this._keys = { ...write().keys }
+  }
+
+  _run(steps: readonly DeclaredStep[], tx: StoreTx, input: Columns, user: string | undefined): void {
+    this._needs = []
+    this._creates = []
+    const scope: Record<string, unknown> = { ...input }
+    const note = (into: typeof scope, prefix: string, row: unknown) => {
+      for (const [name, value] of Object.entries(row ?? {})) into[`${prefix}.${name}`] = value
+    }
+    let index = 0
+    for (const step of steps) {
+      const shape = this.#store._shapeOf(step.of)
+      for (const item of step.each ? (input[step.each] as readonly unknown[]) : [input.item]) {
+        const own = { ...scope, item }
+        if (typeof item === 'object') note(own, 'item', item)
+        const _values: Turn['_values'] = (declared) => valuesOf(declared, tx, own, shape, user)
+        const row = this.#take({ _tx: tx, _step: step, _index: index, _values })
+        index++
+        if (step.name) note(scope, `step.${step.name}`, row)
+      }
+    }
+  }
+
+  /** Applies a turn, and returns what is known of its row. */
+  #take(turn: Turn): Columns {
+    const { _tx: tx, _step: step, _values: values } = turn
+    const { of, key, insert } = step
+    const where = values(step.where)
+    const row = insert ? values(insert) : where
+    const id = insert ? this.#target(turn, row, where) : keyIn(key, where)
+    if (id === undefined) return row
+    const shown = tx.get(of, id)
+    // An upsert does not depend on a pending write that creates its row: it would do that itself.
+    const exists = !insert || (step.where && this.#store._server(of, id))
+    if (exists) this._needs.push(nameOf(of, id))
+    else if (!isTemporary(id) || id === this._keys[turn._index]) this._creates.push(nameOf(of, id))
+    if (step.delete) tx.delete(of, id)
+    else if (step.where && shown) tx.update(of, id, { ...values(step.update), ...this.#sums(turn, id, shown) })
+    else if (insert) tx.insert(of, id, { ...(!shown && values(step.defaults)), ...row, ...this.#sums(turn, id) })
+    return { ...row, ...tx.get(of, id), ...Object.fromEntries(key.map((column, i) => [column, [id].flat()[i]])) }
+  }
+
+  /** The record that an insert or an upsert writes. Undefined if the page cannot tell. */
+  #target({ _tx: tx, _step: step, _index: index }: Turn, row: Columns, where: Columns): RecordId | undefined {
+    const store = this.#store
+    const { of, key } = step
+    const given = keyIn(key, row)
+    const unique = Object.keys(step.where ?? {})
+    if (unique.some((column) => where[column] === undefined)) return undefined
+    const found = unique.length && !keyIn(key, where) ? findUnique(store._results, tx, of, where) : undefined
+    if (found === null) return undefined
+    if (found !== undefined && store._server(of, found)) {
+      // The row has arrived before the response. Writes to the optimistic row now go to this one.
+      const own = this._keys[index]
+      if (own && store._keyOf(own) === own) store._name(of, own, found)
+      return found
+    }
+    if (given === undefined && key.length === 1) this._keys[index] ??= temporary()
+    if (isTemporary(given)) this._keys[index] ??= given
+    const id = given ?? store._keyOf(this._keys[index])
+    // The write that has made the found row may still be cancelled.
+    if (found !== undefined && id !== undefined) this._creates.push(nameOf(of, id))
+    return found ?? id
+  }
+
+  /** The incremented columns of a row. One that no query shows is left out. */
+  #sums({ _step: step, _index: index, _values: values }: Turn, id: RecordId, shown?: Columns): Columns {
+    const { sentAt, sums = {} } = this.#write()
+    const summed = { _sums: this._sums, _sent: sentAt || this._records ? sums : undefined }
+    const server = shown && this.#store._server(step.of, id)
+    const sum = (column: string, _amount: unknown) => {
+      const _answered = this._records?.[index]?.row?.[column]
+      const cell = { _beneath: shown?.[column], _server: server?.[column] }
+      return sumOf({ _name: `${index} ${column}`, _amount, _answered, ...cell }, summed)
+    }
+    const amounts = Object.entries(values(step.increment)).filter(([column]) => !shown || column in shown)
+    return Object.fromEntries(amounts.map(([column, amount]) => [column, sum(column, amount)]))
+  }
+}

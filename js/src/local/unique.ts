@@ -1,0 +1,30 @@
+import { parseName } from '../write/keys.js'
+import type { Columns, RecordId } from '../write/tx.js'
+import { joinKey } from './record-set.js'
+import type { Results } from './results.js'
+import type { StoreTx } from './store.js'
+
+/**
+ * Finds the shown record that has the values of a unique key. Undefined: there is none. Null: there
+ * may be one, in a query that lacks some of the key's columns.
+ */
+export function findUnique(results: Results, tx: StoreTx, of: string, values: Columns): RecordId | null | undefined {
+  const columns = Object.keys(values)
+  const matches = (row: Columns) => columns.every((column) => String(row[column]) === String(values[column]))
+  let unsure = false
+  for (const index of results._sources(of).flatMap(({ _indexes }) => _indexes)) {
+    const shown = columns.filter((column) => index._level.columns.includes(column))
+    for (const name of index._having(shown, joinKey(values, shown) ?? '')) {
+      const { id } = parseName(name)
+      const row = tx.get(of, id)
+      if (row && matches(row)) return id
+      if (row && columns.some((column) => !(column in row))) unsure = true
+    }
+  }
+  for (const records of tx._written()) {
+    for (const record of records.values()) {
+      if (record.of === of && record.row && matches(record.row) && tx.get(of, record.id)) return record.id
+    }
+  }
+  return unsure ? null : undefined
+}

@@ -1,0 +1,78 @@
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { local } from '../src/local/index.js'
+import { sumOf } from '../src/local/sums.js'
+import { count, placeOrder, Shop } from './shop.js'
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+async function open(shop = new Shop()) {
+  const page = shop.open(true)
+  await shop.run()
+  const add = (by: number) => page.client.mutate(count({ name: 'lines', by }))
+  return { shop, ...page, add, n: () => page.rows('tallies')[0]?.n }
+}
+
+it.each([
+  [5, 1, 6],
+  [null, 2, 2],
+  [5, -7, -2],
+  ['7.50', '0.125', '7.625'],
+  ['0.10', '0.2', '0.30'],
+  ['9007199254740993', 1, '9007199254740993'],
+])('%o plus %o is shown as %o', (value, _amount, sum) => {
+  const increment = { _name: 'n', _amount, _beneath: value, _server: value, _answered: undefined }
+  expect(sumOf(increment, { _sums: {}, _sent: undefined })).toBe(sum)
+})
+
+it('adds up offline increments despite merge, and takes back a cancelled or undone one', async () => {
+  const { shop, client, add, n } = await open()
+  shop.online = false
+  await shop.run()
+  const [first] = [add(1), add(10), add(100)]
+  first.accepted.catch(() => {})
+  expect(n()).toBe(111)
+  expect([await first.cancel(), n()]).toEqual([true, 110])
+  vi.spyOn(console, 'warn').mockImplementationOnce(() => {})
+  expect([await local.undo(client), n()]).toEqual([true, 10])
+  shop.online = true
+  await shop.run(40_000)
+  expect([await local.undo(client), n(), shop.rows(0, 'tallies')[0]?.n]).toEqual([false, 10, 10])
+})
+
+it('shows a vote and its withdrawal once each while their responses are lost', async () => {
+  const { shop, client, add, n } = await open()
+  const seen = new Set<unknown>()
+  add(1)
+  await shop.run(1, 1)
+  add(-1)
+  client.query('tallies').subscribe(() => seen.add(n()))
+  shop.loseResponse = () => shop.calls.length % 2 === 1
+  await shop.run(20_000, 200)
+  expect([shop.calls.length, ...seen]).toEqual([4, 0])
+})
+
+it.each([true, false])(
+  'shows an increment once after a reload that follows an attempt (applied: %s)',
+  async (applied) => {
+    const { shop, add } = await open()
+    shop.loseResponse = () => true
+    if (!applied) shop.intercept = () => new Response('', { status: 503 })
+    add(1)
+    await shop.run(2000)
+    shop.crash()
+    const { n, outbox } = await open(shop)
+    expect([n(), outbox().pending.length, shop.rows(0, 'tallies')[0]?.n]).toEqual([1, 1, +applied])
+  },
+)
+
+it.each([true, false])('names the step and the item of a rejection (local: %s)', async (withLocal) => {
+  const shop = new Shop()
+  const page = shop.open(withLocal)
+  await shop.run()
+  const rejection = page.client.mutate(placeOrder({ note: 1, items: [{ name: '' }] })).accepted.catch((error) => error)
+  await shop.run()
+  expect(await rejection).toMatchObject({ step: 1, item: 0 })
+  expect([page.rows('orders'), page.rows('tallies')[0]?.n]).toEqual([[], 0])
+  if (withLocal) expect(page.outbox().failed).toMatchObject([{ error: { step: 1, item: 0 } }])
+})
