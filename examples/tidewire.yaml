@@ -73,6 +73,7 @@ channels:
     #   key: {id: org}
     #   write: "TRUE"
     #   barrier: true
+    #   every: 10s # accepts this delay under policies that are only reread at an interval
     # state: app # the backend supplies initial data; needs history
     # For slow subscribers: drop-newest (default), drop-oldest, disconnect, latest, or catch-up
     # (default with history).
@@ -140,6 +141,7 @@ entities: []
 #    strict: false # true locks the memberships that allow a write
 #    row_security: false   # apply PostgreSQL's policies and grants
 #    evaluate_policies: false # true never translates them
+#    every: 1m # the longest delay of a rule with $now whose times are unknown
 #    unfiltered: false     # true says that it is meant to get past them
 #    imported_policies: "" # the fingerprint of policies that tidewire init has copied
 # Named conditions, called like functions: member(board_id).

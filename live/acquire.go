@@ -61,6 +61,7 @@ func (e *Engine) AcquireFor(ctx context.Context, client, name string, input, act
 var errReplanned = errors.New("live: the query was recompiled")
 
 func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, input, actor json.RawMessage) (*Entry, error) {
+	asked := time.Now()
 	tp, input, err := e.windowOf(ctx, tp, input, actor)
 	if err != nil {
 		return nil, err
@@ -130,6 +131,9 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		if err == nil {
 			err = p.strategy.awaitCurrent(ctx, en)
 		}
+	}
+	if err == nil && p.readsClock() {
+		err = en.awaitPresent(ctx, asked)
 	}
 	if err != nil {
 		en.release(errors.Is(err, context.DeadlineExceeded))
@@ -460,6 +464,7 @@ func (en *Entry) bury(err error) {
 		en.jobs, en.captured, en.result = nil, nil, nil
 	}
 	en.mu.Unlock()
+	en.e.expiries.remove(en)
 	p.table.remove(en)
 	p.strategy.end(en)
 	en.logMu.Lock()

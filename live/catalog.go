@@ -63,6 +63,7 @@ type resolved struct {
 	query.Catalog
 	def         query.Definition // that of the template, with the policies of its entity
 	secured     *secured         // nil unless it reads an entity with row-level security
+	intervals   intervals
 	tables      map[row.Name]*row.Table
 	analyses    map[string]analysis
 	foreignKeys map[row.Name][]sqlinfo.ForeignKey
@@ -79,6 +80,7 @@ func (e *Engine) resolve(ctx context.Context, def *row.Table, templates ...*temp
 	keys := map[row.Name][]sqlinfo.ForeignKey{}
 	for _, tp := range templates {
 		r, failures := &resolved{Catalog: e.declaredCatalog(ctx), def: tp.def, tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
+		r.intervals = e.intervalsOf(tp)
 		r.Table = func(name row.Name) (*row.Table, error) {
 			if _, asked := tables[name]; !asked {
 				tables[name], errs[name] = e.opts.Database.Table(ctx, name)
@@ -155,9 +157,8 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 	if tp.policy != nil && slices.ContainsFunc(t.def.Columns, func(c row.Column) bool { return c.Unreadable }) {
 		return nil, fmt.Errorf("%w: a policy needs SELECT on all columns of %s", query.ErrDefinition, t.name)
 	}
-	if plans.Of(q).ClockLiteral != "" {
-		tp.use.periodic.Store(true)
-	}
+	tp.use.always.shorten(q.Definition.Every)
+	tp.use.ifPartial.shorten(catalog.intervals.forUnknownBoundaries(q))
 	p := newPlan(tp, t, q)
 	p.catalog = catalog
 	if delegation != nil {

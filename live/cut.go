@@ -200,6 +200,7 @@ func (c *cut) join(rd *reading) error {
 			return err
 		}
 	}
+	rd.findBoundary()
 	en.e.dependents.mu.Lock()
 	defer en.e.dependents.mu.Unlock()
 	t.mu.Lock()
@@ -211,9 +212,11 @@ func (c *cut) join(rd *reading) error {
 	t.rerouteLocked(en, route)
 	c.replay(rd)
 	outageEnded := rd.detached && !en.e.outage.active.Load()
-	if !c.complete() || outageEnded {
+	expired := rd.res.valid.Passed(time.Now())
+	if !c.complete() || outageEnded || expired {
 		en.outdate(rd.tracker.Altered)
 	}
+	en.e.expiries.wakeBy(en, rd.res.valid.At) // An open gate may yet wait for its shared entry.
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	for _, m := range en.marks {
@@ -221,7 +224,7 @@ func (c *cut) join(rd *reading) error {
 			m.after = en.taken + uint64(len(en.jobs)) + 1
 		}
 	}
-	if late && (en.read.intake == dropping || len(en.jobs) > 0) {
+	if (late || expired) && (en.read.intake == dropping || len(en.jobs) > 0) {
 		rd.res.revoke = en.accessLocked()
 	}
 	return nil

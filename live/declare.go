@@ -43,6 +43,8 @@ type template struct {
 	whole *template
 	// checkedKey is set in the hidden query of row checks, to the columns of its key.
 	checkedKey []string
+	// guardEvery is the delay that the row guard of a hidden query accepts, or zero.
+	guardEvery time.Duration
 
 	generation uint64    // of the engine, when it came into force
 	cost       *readCost // shared with its windows

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -80,6 +81,9 @@ func (dependent) beginLocked(rd *reading) intake {
 	// The store knows nothing of the clock, of changes that a watch misses, or of an outage.
 	q := rd.plan.q
 	rd.mayBorrow = !en.inner.readsAllGroups && q.Definition.Every == 0 && !q.Audited() && !en.e.outage.active.Load()
+	if clock := plans.Of(q).Clock; clock != nil && clock.InIncludes {
+		rd.mayBorrow = false
+	}
 	en.inner.readsAllGroups = false
 	previous := en.inner.tracker
 	if en.viewer != nil && en.viewer.gate != nil { // its tracker has other watches
@@ -171,6 +175,9 @@ type joined struct {
 	timer   *time.Timer
 	revoke  *access // for the worker: remove the rows that this does not allow
 	revoked bool
+	// changed means that more than time has outdated the entry, so memory may lack rows that give
+	// access.
+	changed bool
 }
 
 // resetLocked discards what is shared between entries, because the feed has lost changes. The
@@ -212,6 +219,7 @@ func (en *Entry) outdate(altered bool) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	en.inner.audit = false
+	en.inner.changed = true
 	if altered {
 		en.e.checkTable(en.plan.table)
 	}
@@ -229,6 +237,7 @@ func (dependent) missLocked(en *Entry, jobs ...job) {
 		return
 	}
 	d.audit = false
+	d.changed = true
 	if d.missed == nil {
 		d.missed = map[nest.RowID]row.Row{}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/live/query"
@@ -52,6 +53,11 @@ type Entity struct {
 	// after a revocation. In PostgreSQL this needs the UPDATE privilege on the inner tables. Writes
 	// whose rules have NOT EXISTS, NOT IN, a scalar subquery or a set run one at a time.
 	Strict bool
+	// Every bounds how late access ends or begins where neither a change nor a time in a known row
+	// announces it. It applies to all queries and row guards that rest on the entity, and is at
+	// least a second. Zero means a minute, or five seconds for policies that read a table which the
+	// change feed lacks. Results whose times are all known are not reread at this interval.
+	Every time.Duration
 	// RowSecurity lets an actor read and write only what PostgreSQL allows the role and the
 	// settings of [Options.RowSecurity]: by policies, table grants and column grants. The other
 	// fields can narrow that. Declared writes run under the role, so triggers and defaults see the
@@ -74,6 +80,8 @@ type Entity struct {
 type entities struct {
 	byName map[string]Entity
 	tables map[string]string // by table, the query that names it itself; empty if the table belongs to an entity
+	// intervals has the Every of the entities that declare one. It is replaced, never changed.
+	intervals map[string]time.Duration
 }
 
 // DeclareEntity declares an entity. It comes before the queries over it. Several entities may be
@@ -91,6 +99,9 @@ func (e *Engine) DeclareEntity(en Entity) error {
 	}
 	if en.EvaluatePolicies && !en.RowSecurity {
 		return refuse("evaluate_policies needs row_security: true")
+	}
+	if en.Every != 0 && en.Every < time.Second {
+		return refuse("every is %v, but must be at least 1s", en.Every)
 	}
 	table := e.tableName(en.From)
 	e.mu.Lock()
@@ -113,6 +124,9 @@ func (e *Engine) DeclareEntity(en Entity) error {
 	}
 	en.Columns, en.Writable = slices.Clone(en.Columns), slices.Clone(en.Writable)
 	e.entities.byName[en.Name], e.entities.tables[table] = en, ""
+	if en.Every > 0 {
+		e.entities.intervals = with(e.entities.intervals, en.Name, en.Every)
+	}
 	e.names.Entities = with(e.names.Entities, en.Name, query.Visibility{From: en.From, Visible: en.Visible, Policy: en.Policy != nil, Columns: en.Columns})
 	return nil
 }

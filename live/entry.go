@@ -45,6 +45,7 @@ type Entry struct {
 	stale    atomic.Bool // see [Entry.Stale]
 	id       string
 	ident    ident
+	expiry   expiry
 
 	mu        sync.Mutex // guards below; taken after the table's mu
 	jobs      []job
@@ -89,6 +90,7 @@ type result struct {
 	sets     *query.Sets
 	tree     *nest.Tree
 	totals   *groupTotals
+	valid    validity
 	// borrowsGroups means that some of its includes come from the store, and were not read.
 	borrowsGroups bool
 	verdict       *gate.Verdict // nil unless a gate was read in place of the rows
@@ -244,6 +246,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 		en.e.stats.partial.Add(1)
 		en.stall(false)
 	}
+	en.noteBoundaries(touches)
 	if len(touches) == 0 {
 		return outcomeApply
 	}
@@ -290,7 +293,8 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	old := en.replaceWindowLocked(next)
 	newEpoch := res.newEpoch && (old == nil || !old.showsSame(next))
 	en.holders.setReading(en, false)
-	verdictChanged := en.setUndecidedLocked(res.undecided)
+	hadExpired := en.renewExpiryLocked(res)
+	verdictChanged := en.setUndecidedLocked(res.undecided) || hadExpired && en.ident.t.isRowCheck()
 	var f Frame
 	var ok bool
 	if old == nil || newEpoch {
@@ -299,6 +303,9 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		en.forgetLocked()
 	} else {
 		f, ok = en.patchLocked(old.succeed(next))
+		if hadExpired && ok { // A client that resumes must not be sent the rows that have expired.
+			en.forgetLocked()
+		}
 		if res.audit && old.sum != next.sum && !old.short() {
 			defer en.e.reportMiss(en.ident.t)
 		}

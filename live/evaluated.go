@@ -40,6 +40,9 @@ func (rd *reading) evaluateQueuedLocked() {
 	en := rd.en
 	rd.evaluation = &evaluation{win: en.win, jobs: slices.Clone(en.jobs)}
 	rd.res.fence = en.fence
+	if !rd.res.valid.readAt.IsZero() { // The rows that it keeps are as old as the last read.
+		rd.res.valid.readAt = time.UnixMicro(en.expiry.readAt.Load())
+	}
 	rd.res.through = en.taken + uint64(len(en.jobs))
 }
 

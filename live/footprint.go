@@ -25,6 +25,8 @@ type footprint struct {
 	reads    []plans.Read
 	invalid  bool // it does not compile
 	filtered bool
+	// takesNow means that $now would be one of its inputs.
+	takesNow bool
 	// needs are the plans for the other tables of a filtered query, or for its statement.
 	needs []rlsplan.Need
 }
@@ -43,8 +45,9 @@ func (e *Engine) footprintOf(tp *template, table *row.Table, catalog query.Catal
 	}
 	hooks.Statement = func(s sqlinfo.RoleStatement) { f.needs = []rlsplan.Need{rlsplan.StatementNeed(tp.def.Name, s)} }
 	f.noteEntity(tp.def.Entity)
-	_, err := query.CompileWith(tp.def, table, catalog)
+	q, err := query.CompileWith(tp.def, table, catalog)
 	f.invalid = err != nil
+	f.takesNow = err == nil && slices.Contains(q.Params(), "now")
 	if f.invalid { // the compiler may have stopped before it came to some
 		for _, en := range f.declared {
 			f.noteEntity(en.Name)

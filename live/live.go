@@ -203,6 +203,7 @@ type Engine struct {
 	checks     checks
 	warnings   warnings
 	outage     outage
+	expiries   expiries
 	stats      counters
 }
 
@@ -245,12 +246,13 @@ func New(o Options) *Engine {
 	e.pool = newPool(o.MaxEntries)
 	e.rowChecks = &rowChecks{Engine: e, byRule: map[rowcheck.Rule]*template{}}
 	*attach.Of(e) = e.rowChecks
-	e.entities = entities{map[string]Entity{}, map[string]string{}}
+	e.entities = entities{byName: map[string]Entity{}, tables: map[string]string{}}
 	e.following, e.stopped = make(chan struct{}), make(chan struct{})
 	e.room.L, e.workers.cond.L = &sync.Mutex{}, &e.workers.mu
 	e.reads.init(e)
 	e.checks.wake, e.probes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.warnings.wake = make(chan struct{}, 1)
+	e.expiries.sooner = make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
 	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows)
@@ -308,6 +310,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	all.Go(func() { e.runProbes(ctx) })
 	all.Go(func() { e.runLinger(ctx) })
 	all.Go(func() { e.runTicks(ctx) })
+	all.Go(func() { e.runExpiries(ctx) })
 	all.Go(func() { e.runAudits(ctx) })
 	all.Go(func() { e.dependents.router.OldRows.Run(ctx) })
 	all.Go(func() { e.runWatchdog(ctx) })

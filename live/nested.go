@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/nest"
@@ -206,6 +207,9 @@ func (en *Entry) nest(w *window, j job, touches []touch) ([]touch, outcome) {
 	defer w.tree.Rollback() // a revocation ahead of the read would show a part of the transaction
 	for _, u := range updates(j) {
 		w.tree.Stage(u)
+	}
+	if w.tree.Boundary().Passed(time.Now()) {
+		return nil, outcomeReread
 	}
 	touches = w.withChanged(touches)
 	enters := func(t touch) bool { return t.img != nil && w.knows(t.img.row) }

@@ -39,6 +39,7 @@ func (e *Engine) windowOf(ctx context.Context, tp *template, input, actor json.R
 		tp.windows[w] = e.newTemplate(tp.def.In(w.window), tp.policy, tp.def.Entity)
 		tp.windows[w].standing, tp.windows[w].use = w.standing, tp.use
 		tp.windows[w].checkedKey = tp.checkedKey
+		tp.windows[w].guardEvery = tp.guardEvery
 		tp.windows[w].generation, tp.windows[w].cost = tp.generation, tp.cost
 	}
 	return tp.windows[w], input, nil

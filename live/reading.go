@@ -53,6 +53,9 @@ type reading struct {
 // newReading plans the read of an entry. The caller holds the entry's mu.
 func newReading(en *Entry) *reading {
 	rd := &reading{en: en, plan: en.plan, bound: en.bound, res: &result{plan: en.plan}}
+	if en.plan.readsClock() {
+		rd.res.valid.readAt = time.Now()
+	}
 	if en.guarded {
 		rd.guarded = true
 		rd.bound = en.bound.Guarded()

@@ -141,6 +141,9 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 // finish gives the result to the entry, or plans the next attempt.
 func (r *reads) finish(rd *reading, err error) {
 	en, e := rd.en, r.e
+	if err == nil && rd.tracker == nil { // Other readings have found it when they joined the feed.
+		rd.findBoundary()
+	}
 	en.mu.Lock()
 	if en.dead.Load() {
 		en.mu.Unlock()

@@ -55,6 +55,7 @@ func (en *Entry) revokeInLocked(delay time.Duration) {
 			return
 		}
 		d.timer = nil
+		en.wakeAtNextBoundaryLocked(time.Now())
 		d.revoke = en.accessLocked()
 		d.revoked = true
 		en.e.workers.scheduleLocked(en)
@@ -103,6 +104,7 @@ func (en *Entry) withoutRevokedLocked(w *window) *window {
 	if w == nil || now == nil || now.sets == nil || w.q != now.sets.Query() || w.q != en.plan.q {
 		return w
 	}
+	en.e.expiries.wakeBy(en, w.tree.BoundaryAfter(time.Now()).At)
 	images := d.allowed(w, now)
 	if slices.EqualFunc(images, w.slots, func(img *image, s slot) bool { return img == s.img }) {
 		return w
@@ -119,12 +121,18 @@ func (en *Entry) publishRevoked(next *window) {
 		defer v.publishing.Unlock()
 		v.shows = nil
 	}
+	en.mu.Lock()
+	certain := en.expired() && !en.inner.changed
+	en.mu.Unlock()
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next)
-	if old.shown() > next.shown() {
+	if old.shown() > next.shown() && !certain {
 		en.setUndecidedLocked(true)
 	}
 	f, ok := en.patchLocked(old.succeed(next))
+	if en.expired() { // A client that resumes must not be sent the rows that have expired.
+		en.forgetLocked()
+	}
 	en.logMu.Unlock()
 	if ok {
 		en.publish(f, nil)

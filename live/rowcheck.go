@@ -79,6 +79,9 @@ func (c *rowChecks) template(ctx context.Context, rule rowcheck.Rule) (*template
 	if rule.Condition != "" {
 		def.Name += " with " + rule.Condition
 	}
+	if rule.Every > 0 {
+		def.Name += " every " + rule.Every.String()
+	}
 	var keyColumns, pins []string
 	for i, column := range table.Key {
 		keyColumns = append(keyColumns, table.Columns[column].Name)
@@ -89,6 +92,7 @@ func (c *rowChecks) template(ctx context.Context, rule rowcheck.Rule) (*template
 	tp := c.newTemplate(def, entity.Policy, entity.Name)
 	tp.generation = generation
 	tp.checkedKey = keyColumns
+	tp.guardEvery = rule.Every
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,7 +136,7 @@ func (c *rowChecks) plan(ctx context.Context, rule rowcheck.Rule) (*plan, error)
 		}
 	}
 	if literal := plans.Of(p.q).ClockLiteral; literal != "" {
-		return nil, fmt.Errorf("%w: the rule reads %s, but a row guard has no clock", rowcheck.ErrInvalid, literal)
+		return nil, fmt.Errorf("%w: the rule reads %s, which a row guard cannot follow: compare a column with $now in the rule itself", rowcheck.ErrInvalid, literal)
 	}
 	if err := p.checkPrompt(); err != nil {
 		return nil, fmt.Errorf("%w: %w", rowcheck.ErrClosed, err)
@@ -143,11 +147,6 @@ func (c *rowChecks) plan(ctx context.Context, rule rowcheck.Rule) (*plan, error)
 // compileProblem words the error of a hidden query for the author of the row guard, who has written
 // no query, and whose write condition the compiler calls visible.
 func compileProblem(tp *template, err error) string {
-	conditions := tp.def.Visible + "\n" + tp.def.EntityVisible
-	tokens, _ := sqltext.Lex(conditions, sqltext.DialectOf(row.PostgreSQL)) // the compiler has reported any error
-	if slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Param && t.Text == "now" }) {
-		return "the rule reads $now, but a row guard has no clock"
-	}
 	problem := err.Error()
 	if _, rest, named := strings.Cut(problem, fmt.Sprintf("query %q: ", tp.def.Name)); named {
 		problem = strings.TrimPrefix(rest, "query: ")
@@ -235,12 +234,16 @@ func (c *rowCheck) TokenClaims() []string { return (*tokenReader)(c).TokenClaims
 func (c *rowCheck) Ended() bool { return c.dead.Load() }
 
 func (c *rowCheck) Verdict(key rowcheck.Key) rowcheck.Verdict {
+	en := (*Entry)(c)
+	sharedExpired := en.sharedExpired()
 	c.logMu.Lock()
 	defer c.logMu.Unlock()
-	switch w := c.win; {
-	case w != nil && w.shown() > 0 && spellsKey(w.q.Table, w.slots[0].img.row, key):
+	w := c.win
+	shown := w != nil && w.shown() > 0 && spellsKey(w.q.Table, w.slots[0].img.row, key)
+	switch {
+	case shown && !sharedExpired && !en.expired():
 		return rowcheck.Visible
-	case c.undecided:
+	case shown, c.undecided:
 		return rowcheck.Undecided
 	}
 	return rowcheck.Hidden

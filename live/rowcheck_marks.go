@@ -65,7 +65,10 @@ func (c *rowCheck) Mark() rowcheck.Mark {
 	en := (*Entry)(c)
 	shared := en.sharedEntry()
 	switch {
-	case c.e.rowChecks.byReads.Load():
+	case c.e.rowChecks.byReads.Load(), en.expired():
+	case shared.expired():
+		shared.refresh()
+		return (*checkMark)(en.Mark())
 	case shared != nil && !shared.isSettled(), !en.isSettled():
 		return (*checkMark)(en.Mark())
 	case !en.isUndecided():

@@ -1,12 +1,12 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -48,7 +48,8 @@ type RowSecurityPlan struct {
 	// Reason is the construct that was not translated, or why the entity is closed.
 	Reason string
 	// Interval is what the policies depend on that no change announces, such as the clock. Results
-	// are then reread at an interval. It is empty if there is nothing.
+	// are then reread at an interval, unless a translation knows the times at which they change. It
+	// is empty if there is nothing.
 	Interval string
 	Findings []RowSecurityFinding
 }
@@ -87,31 +88,11 @@ func (e *Engine) RowSecurityPlans() (all []RowSecurityPlan) {
 	return all
 }
 
-// defaultInterval is how often results are reread whose policies depend on something that no change
-// announces.
-const defaultInterval = time.Minute
-
-// policyUse is what a query has to do with row-level security. Its windows share it.
+// policyUse is what a query has to do with row-level security and the clock. Its windows share it.
 type policyUse struct {
-	entities   []string    // the names of the plans that it uses; guarded by the engine's mu
-	periodic   atomic.Bool // it is reread at an interval
-	unfollowed atomic.Bool // its policies read a table that the feed lacks
-}
-
-// every returns the interval at which a template's results are reread, or zero.
-func (tp *template) every() time.Duration {
-	return rereadInterval(tp.def.Every, tp.use.periodic.Load(), tp.use.unfollowed.Load())
-}
-
-// rereadInterval returns the interval of a query that declares every, under its policies.
-func rereadInterval(every time.Duration, periodic, unfollowed bool) time.Duration {
-	if every == 0 && periodic {
-		every = defaultInterval
-	}
-	if unfollowed {
-		return min(every, rlsplan.UnfollowedInterval)
-	}
-	return every
+	entities []string // the names of the plans that it uses; guarded by the engine's mu
+	// All its results are reread at always, and those with unknown boundaries also at ifPartial.
+	always, ifPartial sharedInterval
 }
 
 // errPolicies marks a valid query that the present policies or grants rule out. It does not keep
@@ -129,7 +110,16 @@ type secured struct {
 	depends []watchedTable
 	// unfollowed are those of them that the feed cannot deliver.
 	unfollowed []row.Name
-	periodic   bool
+	// every is the interval at which its policies need a read, or zero, and cause says why.
+	every time.Duration
+	cause string
+}
+
+func (s *secured) periodic() bool { return s.every > 0 }
+
+func (s *secured) rereadEvery(every time.Duration, entity, dependency string) {
+	s.every = shortest(s.every, every)
+	s.cause = cmp.Or(s.cause, fmt.Sprintf("the policies of entity %q depend on %s", entity, dependency))
 }
 
 // secure limits a template's definition and catalog by the policies of the entities that it reads.
@@ -165,13 +155,7 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 			r.def, r.Catalog = s.apply(tp, declared)
 		}
 	}
-	s.describeDependencies(r.Table)
-	if s.periodic {
-		tp.use.periodic.Store(true)
-	}
-	if len(s.unfollowed) > 0 {
-		tp.use.unfollowed.Store(true)
-	}
+	s.describeDependencies(r.Table, r.intervals)
 	r.secured = s
 	return nil
 }
@@ -195,7 +179,10 @@ func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition,
 	}
 	plans.Of(&catalog).WholeRows = tp.policy != nil
 	hasClock := func(entity string) bool { return s.view.Set.Plan(entity).Clock }
-	if def.Every == 0 && !s.view.AsRole && slices.ContainsFunc(s.entities, hasClock) {
+	// A translated policy with now() has always stood in for the query's own every. A query that
+	// relies on that must neither stop compiling nor let clients choose its $now.
+	reliesOnPolicy := s.reads.invalid || s.reads.takesNow
+	if def.Every == 0 && reliesOnPolicy && !s.view.AsRole && slices.ContainsFunc(s.entities, hasClock) {
 		def.Every = defaultInterval
 	}
 	return def, catalog
@@ -216,11 +203,15 @@ func (s *secured) applyToStatement(tp *template, declared query.Catalog) query.C
 	return declared
 }
 
-// describeDependencies adds the tables that PostgreSQL's evaluation reads to the feed.
-func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, error)) {
+// describeDependencies adds the tables that PostgreSQL's evaluation reads to the feed, and finds
+// the interval for all that the feed does not announce.
+func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, error), declared intervals) {
 	for _, entity := range s.entities {
 		p := s.view.Set.Plan(entity)
-		s.periodic = s.periodic || p.Interval != "" && p.Readers&s.view.Roles != 0
+		followsClock := p.Clock && !s.view.Evaluates(entity) // The translation has boundaries.
+		if p.Interval != "" && p.Readers&s.view.Roles != 0 && !followsClock {
+			s.rereadEvery(declared.forClock(entity), entity, p.Interval)
+		}
 		if !s.view.Evaluates(entity) {
 			continue
 		}
@@ -233,7 +224,7 @@ func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, erro
 				}
 			}
 			s.unfollowed = append(s.unfollowed, d.Table)
-			s.periodic = true
+			s.rereadEvery(declared.forUnfollowed(entity), entity, d.Table.String()+", which cannot be followed")
 		}
 	}
 }
@@ -244,7 +235,7 @@ func (s *secured) finish(q *query.Query) (*delegation, error) {
 	if s.bypassed != nil {
 		return nil, s.bypassed
 	}
-	q.Definition.Every = rereadInterval(q.Definition.Every, s.periodic, len(s.unfollowed) > 0)
+	q.Definition.Every = shortest(q.Definition.Every, s.every)
 	for _, entity := range s.entities {
 		if unpoliced := rlsplan.IsNeed(entity) && s.view.Set.Plan(entity).Kind == rlsplan.Copied; !unpoliced {
 			q.RowSecurity = append(q.RowSecurity, s.describe(entity))
@@ -305,19 +296,11 @@ func (e *Engine) replaceReadersOf(entities []string) (end func()) {
 	return e.endUndeclaredLocked()
 }
 
-// checkPrompt returns an error if a revocation may reach the plan's results only at an interval.
+// checkPrompt returns an error if a revocation may reach the results of a row guard only at an
+// interval, and the guard has not accepted one.
 func (p *plan) checkPrompt() error {
-	s := p.catalog.secured
-	if s == nil {
+	if !p.periodic() || p.catalog.intervals.guard > 0 {
 		return nil
 	}
-	for _, entity := range s.entities {
-		if cause := s.view.Set.Plan(entity).Interval; cause != "" {
-			return fmt.Errorf("the policies of entity %q depend on %s, so they are only reread at an interval", entity, cause)
-		}
-	}
-	if s.periodic {
-		return fmt.Errorf("the policies read %v, which cannot be followed", s.unfollowed)
-	}
-	return nil
+	return fmt.Errorf("%s, so they are only reread at an interval: to accept that delay, add every to the row guard, such as every: 10s", p.catalog.secured.cause)
 }

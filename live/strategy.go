@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -57,7 +58,7 @@ func strategyOf(q *query.Query) strategy {
 	switch {
 	case q.Aggregation() != nil:
 		return aggregated{}
-	case len(q.InnerTables()) > 0:
+	case len(q.InnerTables()) > 0, plans.Of(q).Clock != nil:
 		return dependent{}
 	case q.Class == query.Rerun:
 		return evaluated{}

@@ -2,10 +2,12 @@ package live
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
-// runTicks rereads the results of queries that declare [query.Definition.Every], until ctx ends.
+// runTicks rereads the results that need an interval, until ctx ends: those of queries that declare
+// [query.Definition.Every], and those whose access can end without a change or a known boundary.
 // The results of one query are due together, so that they share statements.
 func (e *Engine) runTicks(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
@@ -29,21 +31,17 @@ func (e *Engine) runTicks(ctx context.Context) {
 }
 
 func (e *Engine) dueAt(seconds int64) (due []*Entry) {
-	isDue := func(tp *template) bool {
-		every := tp.every()
-		return every >= time.Second && seconds%int64(every/time.Second) == 0
-	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, tp := range e.templates {
-		if isDue(tp) {
-			for _, en := range e.everyEntryLocked() {
-				if isDue(en.ident.t) {
-					due = append(due, en)
-				}
-			}
-			break
+		if tp.use.always.dueAt(seconds) || tp.use.ifPartial.dueAt(seconds) {
+			return slices.DeleteFunc(e.everyEntryLocked(), func(en *Entry) bool { return !en.dueAt(seconds) })
 		}
 	}
-	return due
+	return nil
+}
+
+func (en *Entry) dueAt(seconds int64) bool {
+	use := en.ident.t.use
+	return use.always.dueAt(seconds) || use.ifPartial.dueAt(seconds) && en.expiry.partial.Load()
 }

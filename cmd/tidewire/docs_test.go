@@ -153,6 +153,7 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER
 	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE task_labels (task_id INTEGER, label_id INTEGER, PRIMARY KEY (task_id, label_id));
 	CREATE TABLE organizations (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE memberships (organization_id TEXT, user_id TEXT, role TEXT);
 	CREATE TABLE todos (id INTEGER PRIMARY KEY, user_id TEXT, title TEXT, done BOOLEAN);
+	CREATE TABLE share_links (id TEXT PRIMARY KEY, ticket_id INTEGER, expires_at TEXT);
 	CREATE TABLE tickets (id INTEGER PRIMARY KEY, org TEXT, title TEXT, votes INTEGER); CREATE TABLE items (id INTEGER PRIMARY KEY, ticket_id INTEGER, text TEXT);
 	CREATE TABLE markers (ticket_id INTEGER, user_id TEXT, seen INTEGER, PRIMARY KEY (ticket_id, user_id));
 	CREATE TABLE votes (ticket_id INTEGER, user_id TEXT, PRIMARY KEY (ticket_id, user_id));

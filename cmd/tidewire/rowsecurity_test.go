@@ -69,6 +69,10 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 	db.sql("CREATE POLICY timed ON memos AS RESTRICTIVE USING (now() > '2020-01-01')")
 	wantInText(t, mustRun(t, "doctor", "-c", writeConfig(t, guarded)), `warn  channels[0] "memo.{id}": the row guard admits nobody`,
 		`warn  mutation "addNote" always fails under the present row-level security`)
+	accepting := strings.Replace(guarded, "row: {entity: memo}", "row: {entity: memo, every: 10s}", 1)
+	if out := mustRun(t, "doctor", "-c", writeConfig(t, accepting)); strings.Contains(out, "admits nobody") {
+		t.Errorf("a row guard with every is closed:\n%s", out)
+	}
 	db.sql("DROP POLICY timed ON memos")
 
 	s := serveYAML(t, yaml)

@@ -290,7 +290,7 @@ func TestDeclarationsAreRejectedWithTheReason(t *testing.T) {
 		"not in the pattern":      {Entity: "project", Key: map[string]string{"id": "other"}},
 		`"id" has no placeholder`: {Entity: "project"},
 		`primary key of entity`:   {Entity: "project", Key: map[string]string{"id": "p", "name": "p"}},
-		"reads $now":              {Entity: "project", Key: map[string]string{"id": "p"}, Write: "name < $now"},
+		"must be at least 1s":     {Entity: "project", Key: map[string]string{"id": "p"}, Every: time.Millisecond},
 		`"missing"`:               {Entity: "project", Key: map[string]string{"id": "p"}, Write: "missing = 1"},
 	} {
 		n := must(tidewire.New(tidewire.Options{Database: db.open(), Logger: quiet, DrainWindow: -1}))

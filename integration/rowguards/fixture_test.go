@@ -25,6 +25,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
@@ -176,6 +177,12 @@ func (s *stallable) stallReads() (resume func()) {
 }
 
 func (s *stallable) Unwrap() feed.Database { return s.Database }
+
+func (s *stallable) Writes(ctx context.Context) (mutation.Store, error) {
+	return s.Database.(interface {
+		Writes(context.Context) (mutation.Store, error)
+	}).Writes(ctx)
+}
 
 func (s *stallable) Run(ctx context.Context, sink feed.Sink) error {
 	return s.Database.Run(ctx, stallableSink{sink, s})

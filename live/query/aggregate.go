@@ -82,7 +82,9 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 	groupBy := strings.Repeat(" GROUP BY ", bit(groups != nil)) + strings.Join(groups, ", ")
 	from := &derived{owner: c.q, sql: []any{"SELECT " + strings.Join(list, ", "), " FROM ", src, " WHERE ", where, groupBy}}
 	plan.GroupBy = c.q.groupBy
-	if plan.Feasible() {
+	// A difference would not show the boundary of a new row: only a read finds that.
+	timed := slices.ContainsFunc(c.q.clocks.tests, func(t *clockTest) bool { return t.source == src })
+	if plan.Feasible() && !timed {
 		from.aggregation = &Aggregation{Plan: plan, source: src, where: where}
 	}
 	return from, nil

@@ -77,8 +77,10 @@ func (c *compiler) clock(now, column operand) operand {
 	return now
 }
 
-func (k clock) read() (row.Value, error) {
-	at := k.shift.from(time.Now().UTC())
+func (k clock) read() (row.Value, error) { return k.valueAt(time.Now()) }
+
+func (k clock) valueAt(now time.Time) (row.Value, error) {
+	at := k.shift.from(now.UTC())
 	if k.typ.Kind == row.TimestampTZ {
 		return row.TimeValue(at), nil
 	}

@@ -115,6 +115,9 @@ type node struct {
 	optional bool   // a list that is NULL allows every row
 	bytes    bool   // text is compared by its bytes, as in [row.OrderKey]
 	role     string // of a constant: in a statement it holds only under this role
+	// clock is set if col2 is the clock and [Sets] can decide the leaf. Such a leaf is exact only
+	// in a watch, so that elsewhere a row is routed to a result whatever the time is.
+	clock *clockTest
 }
 
 // arg is a constant or a parameter, to be compared with a column of the type.
@@ -156,6 +159,7 @@ type compiler struct {
 	q         *Query
 	part      string
 	inexact   []string
+	timed     int // how many of inexact are about leaves that have a clock
 	catalog   Catalog
 	scope     *scope
 	expanding []string // the rules and entities around the current text
@@ -485,7 +489,9 @@ func (c *compiler) compare(left operand, o op, right operand) *node {
 		left, right, o = right, left, o.flipped()
 	}
 	if right.kind == isClock {
-		right = c.clock(right, left)
+		n := c.compare(left, o, c.clock(right, left))
+		c.noteClock(n)
+		return n
 	}
 	if c.depth > 0 && right.kind == isColumn && left.term == right.term {
 		c.fail(left.pos, "column %s is compared with itself: write outer.%[1]s for that of the outer table", left.text)

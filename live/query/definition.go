@@ -55,7 +55,8 @@ type Definition struct {
 	// actor, never from the input. They are NULL when the actor has no such attribute.
 	Input map[string]Param
 	// Every makes $now the server's clock, and has the query read again at this interval, which is
-	// at least a second. With zero, $now is an input like any other.
+	// at least a second. With zero, $now in Where is an input like any other. In Visible and in the
+	// rules of entities, $now is always the clock.
 	Every time.Duration
 	// Orders are orders by name, of which the input order chooses one. Order is the default, and
 	// may be one of these names.
@@ -117,8 +118,8 @@ type Class uint8
 const (
 	Routed   Class = iota // changes are matched in memory; there is no limit
 	Windowed              // changes are matched in memory; there is a limit
-	// Dependent has subqueries or includes, which are evaluated in memory. A change of the inner
-	// rows that a result depends on leads to a new read.
+	// Dependent has subqueries, includes or a rule with $now, which are evaluated in memory. A
+	// change of the inner rows that a result depends on leads to a new read.
 	Dependent
 	// Rerun means that only the database can decide the query. A change that may matter leads to a
 	// new read.
@@ -172,6 +173,7 @@ type Query struct {
 	route       *Watch // of the query's own table, if it has watches
 	sparse      bool   // statements select NULL for columns outside Reads
 
+	clocks      ruleClocks
 	accessRules []accessRule
 	groupBy     []int   // of an aggregate: the columns of its source that name a group
 	emptyTotals row.Row // of an aggregate without groups: its result over no rows
@@ -301,6 +303,12 @@ func (c *compiler) compile() error {
 	}
 	if len(q.sources) > 1 {
 		q.planWatches()
+	}
+	c.watchPendingRows()
+	onlyTimed := c.timed > 0 && c.timed == len(c.inexact) && q.Class != Rerun
+	if onlyTimed && def.Every == 0 && c.nested == nil {
+		q.Class = Dependent // [Sets] decide the comparisons with the clock.
+		return q.checkReadable()
 	}
 	q.classify(c.inexact)
 	return q.checkReadable()

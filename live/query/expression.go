@@ -28,6 +28,7 @@ func (c *compiler) markExpressions(n *node) *node {
 		if n.leaf() && col >= 0 && c.q.terms[col].source == nil {
 			c.spend(c.q.size(col), 0)
 			c.rerun(n, "the database evaluates %s", c.q.terms[col].Name)
+			c.timed += bit(n.clock != nil)
 		}
 	}
 	return n
@@ -131,7 +132,7 @@ func (c *compiler) expression(o operand) int {
 	case "to_tsquery":
 		c.fail(o.pos, "to_tsquery fails on what users type: use search(column, $text) or websearch_to_tsquery")
 	case "now", "datetime", "unixepoch":
-		c.fail(o.pos, "function %q is not supported: write $now, and declare every", name)
+		c.fail(o.pos, "function %q is not supported: write $now, and outside of access rules declare every", name)
 	}
 	if _, rule := c.catalog.Rules[o.text]; rule || name == "contains" || name == "search" {
 		c.fail(o.pos, "%s() is a condition: use it alone, or with NOT", o.text)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
@@ -54,6 +55,7 @@ type bound struct {
 	like    *pattern
 	kids    []*bound
 	sub     *boundSubquery
+	clock   *clockTest
 }
 
 // Bind gives a query its parameters. If the predicate cannot use the input, the error wraps
@@ -79,7 +81,7 @@ func (q *Query) Bind(in Input) (*Bound, error) {
 }
 
 func (in values) bind(n *node) (b *bound, err error) {
-	b = &bound{op: n.op, exact: n.exact, bare: n.bare, collate: n.collate, col: n.col, col2: n.col2}
+	b = &bound{op: n.op, exact: n.exact, bare: n.bare, collate: n.collate, col: n.col, col2: n.col2, clock: n.clock}
 	for _, kid := range n.kids {
 		k, err := in.bind(kid)
 		if err != nil {
@@ -212,6 +214,9 @@ func (b *bound) eval(r row.Row) Truth {
 		return True
 	}
 	v := &r[b.col]
+	if b.clock != nil {
+		return b.clock.holds(*v, time.Now())
+	}
 	if v.IsNull() {
 		return b.evalNull(r)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -41,6 +42,7 @@ func (s *Sets) RevokedSince(before *Sets) *Revocation {
 		owner = &Bound{Query: q.sources[0].derived.owner}
 	}
 	v := &Revocation{q: q, before: &Sets{bound: owner, sets: before.sets}, now: &Sets{bound: owner, sets: s.sets}, groups: map[row.Value]bool{}}
+	v.before.at = plans.Of(before).ReadAt
 	in, invalid := s.bound.Input.values()
 	for _, a := range owner.Query.accessRules {
 		where, err := in.bind(a.where)
@@ -71,6 +73,7 @@ func (v *Revocation) inspect(rule *boundRule, b *bound, negated bool) {
 			rule.reads = rule.reads.With(term - rule.source.base)
 		}
 	}
+	rule.narrowed = rule.narrowed || b.clock != nil && v.clockNarrows(b.clock)
 	if b.sub == nil {
 		return
 	}

@@ -129,10 +129,10 @@ func (c *compiler) resolve(o operand) operand {
 	case o.kind == isParam && isArg:
 		value.pos = o.pos
 		return value
-	case o.isNow() && c.q.Definition.Every > 0:
+	case o.isNow() && (c.q.Definition.Every > 0 || c.inAccessRule()):
 		o.kind = isClock
 	case o.isNow() && (c.part != "where" || c.scope.args != nil || o.shift != nil || o.text != "now"):
-		c.fail(o.pos, "$now is the server's clock only in a query that declares every, such as every: 1m")
+		c.fail(o.pos, "outside of access rules, $now is the server's clock only in a query that declares every, such as every: 1m")
 	case o.kind == isParam && c.scope.args != nil && !strings.HasPrefix(o.text, actorPrefix):
 		c.fail(o.pos, "$%s is neither an argument nor a claim of $actor", o.text)
 	case o.table == "parent" && c.nested != nil && c.part == "where" && c.scope.args == nil:

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -17,6 +19,19 @@ type Sets struct {
 
 	filter  *sourceFilter // of an aggregation, made on first use
 	updates []update      // of rows that sets lacks
+	at      time.Time     // the value of the clock; zero means the present time
+
+	//lint:ignore U1000 plans.Of reaches it through a promoted method.
+	setsPlan
+}
+
+type setsPlan = plans.Attachment[plans.Sets]
+
+func (s *Sets) now() time.Time {
+	if s.at.IsZero() {
+		return time.Now()
+	}
+	return s.at
 }
 
 type set struct {
@@ -142,6 +157,8 @@ func (e *evaluation) holds(b *bound) Truth {
 		return e.exists(b, 0)
 	case b.op == opNotExists:
 		return True - e.exists(b, 0)
+	case b.clock != nil:
+		return truth(b.clock.holds(e.terms[b.col], e.now()) == True)
 	case !b.exact && b.op != opConst:
 		return Unknown
 	}

@@ -1,5 +1,7 @@
 package access
 
+import "time"
+
 // RowGuard lets a row of the database decide who may use a channel or an object. An actor may
 // subscribe while an entity shows it the row whose key is in the name. Access follows the database
 // in both directions. The ordinary [Guard] is asked first, and both must allow. Backends bypass
@@ -16,4 +18,9 @@ type RowGuard struct {
 	// NoBarrier delivers the messages of backends at once. By default they wait until the node has
 	// applied every revocation that was committed before them.
 	NoBarrier bool
+	// Every accepts that access ends up to this late where only a read can find out: under policies
+	// that PostgreSQL evaluates and that read the clock, dynamic SQL or a table which the change
+	// feed lacks. The row is then reread at this interval, which is at least a second. With zero,
+	// such a guard admits nobody.
+	Every time.Duration
 }

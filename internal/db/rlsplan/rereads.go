@@ -13,7 +13,7 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// UnfollowedInterval is the longest time between two reads of a result whose policies read a table
+// UnfollowedInterval is the default time between two reads of a result whose policies read a table
 // that the change feed lacks. It is short, because a write to that table may revoke rows.
 const UnfollowedInterval = 5 * time.Second
 
@@ -34,9 +34,9 @@ func (pl *planner) planRereads(p *Plan, r *reach) error {
 	case p.Kind == Evaluated:
 		cause = r.dynamic
 	}
-	if cause != "" {
-		p.Interval = cmp.Or(p.Interval, cause)
-		p.reportInterval(cause, "minute", "set every on its queries for another interval, or rewrite the policy")
+	p.Interval = cmp.Or(p.Interval, cause)
+	if cause != "" && p.Kind == Evaluated { // A translation follows the clock by the times in its rows.
+		p.reportInterval(cause, "minute", "set every on the entity for another interval, or rewrite the policy")
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func (p *Plan) cannotFollow(table row.Name, cause, fix string) {
 
 func (p *Plan) reportInterval(cause, interval, fix string) {
 	p.report(CodeInterval, "its policies depend on "+cause+", so results are reread every "+interval+
-		", revoked rows may stay that long, and row guards that read it admit nobody", fix)
+		" unless every sets another interval, revoked rows may stay that long, and row guards that read it need every in their row", fix)
 }
 
 // unpublished reports whether a table stays out of the change feed until an operator adds it.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -28,7 +29,11 @@ type KeyError struct{ Reason string }
 func (e *KeyError) Error() string { return e.Reason }
 
 // Rule asks for a row that an entity shows, and that meets a condition if there is one.
-type Rule struct{ Entity, Condition string }
+type Rule struct {
+	Entity, Condition string
+	// Every is the delay of a revocation that is accepted where only a read can find it, or zero.
+	Every time.Duration
+}
 
 // Key gives the text of each column of a row's primary key.
 type Key interface {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/node/access"
@@ -44,6 +45,9 @@ func NewRule(what, pattern string, guard *access.RowGuard) (*Rule, error) {
 	if r.Write != "" && strings.TrimSpace(r.Write) == "" {
 		return nil, r.invalid(`write is empty: use "TRUE" to let all who see the row publish, or leave it out`)
 	}
+	if r.Every != 0 && r.Every < time.Second {
+		return nil, r.invalid("every is %v, but must be at least 1s", r.Every)
+	}
 	for _, column := range slices.Sorted(maps.Keys(r.Key)) {
 		if !slices.Contains(r.placeholders, r.Key[column]) {
 			return nil, r.invalid("key maps the column %q to {%s}, which is not in the pattern", column, r.Key[column])
@@ -61,7 +65,7 @@ func (r *Rule) Equal(o *Rule) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r.subject == o.subject && r.Entity == o.Entity && r.Write == o.Write && r.NoBarrier == o.NoBarrier && maps.Equal(r.Key, o.Key)
+	return r.subject == o.subject && r.Entity == o.Entity && r.Write == o.Write && r.NoBarrier == o.NoBarrier && r.Every == o.Every && maps.Equal(r.Key, o.Key)
 }
 
 // HasBarrier reports whether the data of backends waits for revocations. r may be nil.
@@ -70,9 +74,9 @@ func (r *Rule) HasBarrier() bool { return r != nil && !r.NoBarrier }
 // checkOf returns what the engine is asked for an action.
 func (r *Rule) checkOf(action access.Action) rowcheck.Rule {
 	if action == access.Publish {
-		return rowcheck.Rule{Entity: r.Entity, Condition: r.Write}
+		return rowcheck.Rule{Entity: r.Entity, Condition: r.Write, Every: r.Every}
 	}
-	return rowcheck.Rule{Entity: r.Entity}
+	return rowcheck.Rule{Entity: r.Entity, Every: r.Every}
 }
 
 // verify checks the rule against the entities and tables of an engine. An error that is no

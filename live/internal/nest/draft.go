@@ -2,6 +2,7 @@ package nest
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -17,6 +18,7 @@ type Draft struct {
 	Private func(include *query.Query) error
 
 	store    *Store
+	began    time.Time // before its statements
 	fence    feed.Fence
 	requests []*Request
 	changes  []Change // of the transactions that the snapshot lacked
@@ -24,7 +26,7 @@ type Draft struct {
 
 // NewDraft returns an empty draft.
 func NewDraft(limits Limits) *Draft {
-	d := &Draft{store: NewStore(limits, nil)}
+	d := &Draft{store: NewStore(limits, nil), began: time.Now()}
 	d.store.draft = d
 	return d
 }

@@ -2,6 +2,7 @@ package nest
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -223,9 +224,10 @@ func (s *Store) dropLevel(l *level) {
 	}
 }
 
-// newScope returns a scope whose tracker has its rows.
-func newScope(l *level, tracker *depend.Tracker) *scope {
+// newScope returns a scope whose tracker has its rows, from a read that began at a time.
+func newScope(l *level, tracker *depend.Tracker, readAt time.Time) *scope {
 	sc := &scope{level: l, tracker: tracker, sets: tracker.Sets(), loaded: tracker.Sets()}
+	plans.Of(sc.loaded).ReadAt = readAt
 	tracker.Owner = sc
 	return sc
 }
@@ -241,7 +243,7 @@ func (s *Store) anyParentScope(l *level) *scope {
 	}
 	b, err := unjoined.BindAll(l.root(), nil)
 	if err == nil && len(b.Query.Watches()) == 0 {
-		s.replaceScope(&l.scope, newScope(l, depend.New(nil, b, nil)))
+		s.replaceScope(&l.scope, newScope(l, depend.New(nil, b, nil), time.Now()))
 	}
 	return l.scope
 }

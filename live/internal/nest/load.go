@@ -100,6 +100,7 @@ func (d *Draft) treeOf(r *Request) *Tree {
 		}
 	}
 	t.kept = len(t.groups)
+	t.boundary = t.BoundaryAfter(d.began)
 	if d.Private != nil {
 		t.private = []*Store{d.store}
 	}
@@ -221,7 +222,7 @@ func (d *Draft) readScopes(ctx context.Context, s feed.Snapshot, cells []*wanted
 	}
 	scopes := map[*level]*scope{}
 	for i, w := range firsts {
-		scopes[w.level] = newScope(w.level, trackers[i])
+		scopes[w.level] = newScope(w.level, trackers[i], d.began)
 		if inc.plan.Unjoined != nil {
 			d.store.replaceScope(&w.level.scope, scopes[w.level])
 		}

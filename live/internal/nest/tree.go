@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -16,6 +17,8 @@ type Tree struct {
 	limits Limits
 	groups map[groupID]*Group
 	kept   int // the number of groups after the last trim
+
+	boundary plans.Boundary // see [Tree.Boundary]
 
 	private []*Store // those of the private drafts that the result's includes come from
 
@@ -38,6 +41,7 @@ func (t *Tree) Stage(u *Update) {
 	for _, g := range u.groups {
 		t.stage(g)
 	}
+	t.noteBoundaries(u.groups)
 }
 
 func (t *Tree) stage(g *Group) {

@@ -27,6 +27,8 @@ type Query[Q any] struct {
 	// ClockLiteral is a literal such as 'today' in a query that declares no interval, or empty. The
 	// compiled definition then has an assumed one.
 	ClockLiteral string
+	// Clock is nil unless an access rule of the query or of an include reads $now.
+	Clock *Clock
 	// Split divides the query. It returns nil if no two actors could share more by that. It
 	// compiles the query several times, with the catalog that the query was compiled with.
 	Split func() *Split[Q]

@@ -159,6 +159,8 @@ type Entity struct {
 	Columns []string `koanf:"columns" yaml:"columns,omitempty"`
 	Hide    []string `koanf:"hide" yaml:"hide,omitempty"`
 
+	Every time.Duration `koanf:"every" yaml:"every,omitempty"`
+
 	Writable []string `koanf:"writable" yaml:"writable"`
 	Write    string   `koanf:"write" yaml:"write,omitempty"`
 	Insert   string   `koanf:"insert" yaml:"insert,omitempty"`

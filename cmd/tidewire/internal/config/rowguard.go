@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire"
 )
@@ -13,6 +14,7 @@ type RowGuard struct {
 	Key     map[string]string `koanf:"key" yaml:"key,omitempty"`
 	Write   string            `koanf:"write" yaml:"write,omitempty"`
 	Barrier *bool             `koanf:"barrier" yaml:"barrier,omitempty"`
+	Every   time.Duration     `koanf:"every" yaml:"every,omitempty"`
 }
 
 // Options returns nil if there is no row guard.
@@ -20,7 +22,7 @@ func (r RowGuard) Options() *tidewire.RowGuard {
 	if r.Entity == "" {
 		return nil
 	}
-	return &tidewire.RowGuard{Entity: r.Entity, Key: r.Key, Write: r.Write, NoBarrier: r.Barrier != nil && !*r.Barrier}
+	return &tidewire.RowGuard{Entity: r.Entity, Key: r.Key, Write: r.Write, NoBarrier: r.Barrier != nil && !*r.Barrier, Every: r.Every}
 }
 
 // checkRowGuardValue looks at the file's own value, because after decoding an empty row could not

@@ -224,6 +224,7 @@ func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, c
 	entity.RowSecurity, entity.ImportedPolicies = e.RowSecurity, e.ImportedPolicies
 	entity.Unfiltered = e.Unfiltered
 	entity.EvaluatePolicies = e.EvaluatePolicies
+	entity.Every = e.Every
 	table, err := tableOf(ctx, db, e.From)
 	if err != nil {
 		return nil, entity, err
