@@ -293,6 +293,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	old := en.replaceWindowLocked(next)
 	newEpoch := res.newEpoch && (old == nil || !old.showsSame(next))
 	en.holders.setReading(en, false)
+	hadUnknownBoundaries := en.expiry.partial.Load()
 	hadExpired := en.renewExpiryLocked(res)
 	verdictChanged := en.setUndecidedLocked(res.undecided) || hadExpired && en.ident.t.isRowCheck()
 	var f Frame
@@ -303,10 +304,12 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		en.forgetLocked()
 	} else {
 		f, ok = en.patchLocked(old.succeed(next))
-		if hadExpired && ok { // A client that resumes must not be sent the rows that have expired.
+		// Time may explain the difference. A client that resumes must not be sent what has expired.
+		mayHaveExpired := hadExpired || hadUnknownBoundaries && res.through == 0
+		if mayHaveExpired && ok {
 			en.forgetLocked()
 		}
-		if res.audit && old.sum != next.sum && !old.short() {
+		if res.audit && !mayHaveExpired && old.sum != next.sum && !old.short() {
 			defer en.e.reportMiss(en.ident.t)
 		}
 	}

@@ -367,10 +367,14 @@ func TestNewSubscriberIsDecidedByThePresentTime(t *testing.T) {
 func TestEveryOfAnEntityBoundsAnUnknownBoundary(t *testing.T) {
 	withTime(t, fromTenToTwenty, func(w *timed) {
 		vague := w.acquire("vague", 1)
+		version := vague.Version()
 		w.at(19.9)
 		w.want(vague, "1")
 		w.at(28)
 		w.want(vague, "")
+		if frames, resumes := vague.Since(version, 0); resumes {
+			w.t.Errorf("a client resumes across the end with %d frames", len(frames))
+		}
 	})
 }
 
@@ -379,6 +383,16 @@ func TestClockOfAnEntityLeavesAnInputNamedNow(t *testing.T) {
 		en, err := w.e.Acquire(w.t.Context(), "before", []byte(`{"now":10}`), nil)
 		w.check(err)
 		w.want(en, "1")
+	})
+}
+
+func TestSetThatReadsTheClockGetsAdviceThatFitsARowGuard(t *testing.T) {
+	withTime(t, "", func(w *timed) {
+		w.check(w.e.DeclareSet(query.Set{Name: "open", SQL: "SELECT ticket FROM links WHERE ends > unixepoch()"}))
+		_, err := w.e.rowChecks.Compile(w.t.Context(), rowcheck.Rule{Entity: "ticket", Condition: "id IN SET open"})
+		if !errors.Is(err, rowcheck.ErrInvalid) || !strings.Contains(err.Error(), "compare a column with $now") {
+			w.t.Errorf("Compile = %v, want the advice to use $now", err)
+		}
 	})
 }
 

@@ -137,6 +137,8 @@ func (s *statement) checkFunctions() error {
 		return s.checkRoleFunctions()
 	case info.Volatile != "":
 		return fmt.Errorf("%s is volatile: a live result may depend only on tables and parameters%s", info.Volatile, s.roleHint())
+	case info.Clock != "" && s.q.Definition.Every == 0 && s.inAccessRule():
+		return fmt.Errorf("%s depends on the clock: compare a column with $now in the rule itself, or declare every on each query; a row guard needs $now", info.Clock)
 	case info.Clock != "" && s.q.Definition.Every == 0:
 		return fmt.Errorf("%s depends on the clock: declare every on the query, such as every: 1m", info.Clock)
 	case info.Opaque != "" && (!s.spec.Unfiltered || len(s.spec.Watch) == 0):
