@@ -1,9 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -21,7 +21,7 @@ type typesCmd struct {
 }
 
 // errOldTypes means that a file of types is not what the server declares.
-var errOldTypes = errors.New("types: the file is out of date; regenerate it with `tidewire types`")
+var errOldTypes = errors.New("types: the file is out of date")
 
 // Run writes the module.
 func (c *typesCmd) Run(ctx context.Context, p *program) error {
@@ -32,20 +32,26 @@ func (c *typesCmd) Run(ctx context.Context, p *program) error {
 	if err != nil {
 		return err
 	}
-	text, err := typegen.Generate(ctx, cfg, c.Local, c.Timeout)
+	var have []byte
+	if c.Check != "" {
+		if have, err = os.ReadFile(c.Check); err != nil {
+			return &usageError{err}
+		}
+	}
+	local := c.Local || typegen.IsLocal(have)
+	text, err := typegen.Generate(ctx, cfg, local, c.Timeout)
 	if err != nil {
 		return err
 	}
-	if c.Check == "" {
+	switch {
+	case c.Check == "":
 		_, err := p.stdout.Write(text)
 		return err
+	case typegen.IsCurrent(have, text):
+		return nil
+	case local:
+		return fmt.Errorf("%w; regenerate it with `tidewire types --local`", errOldTypes)
+	default:
+		return fmt.Errorf("%w; regenerate it with `tidewire types`", errOldTypes)
 	}
-	have, err := os.ReadFile(c.Check)
-	if err != nil {
-		return &usageError{err}
-	}
-	if !bytes.Equal(have, text) {
-		return errOldTypes
-	}
-	return nil
 }

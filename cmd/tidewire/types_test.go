@@ -68,13 +68,14 @@ func TestTypesDescribeOptimisticRows(t *testing.T) {
 	}
 	defer func() { _ = conn.Close(t.Context()) }()
 	if _, err := conn.Exec(t.Context(), `CREATE TYPE state AS ENUM ('open', 'done');
-		CREATE TABLE issues (id serial PRIMARY KEY, number serial, title text NOT NULL, state state NOT NULL DEFAULT 'open', org int, secret text DEFAULT 'x');
+		CREATE TABLE issues (id serial PRIMARY KEY, number serial, title text NOT NULL, state state NOT NULL DEFAULT 'open', org int, secret text DEFAULT 'x', meta jsonb);
+		CREATE TABLE issue_updates (id bigserial PRIMARY KEY, issue_id int NOT NULL REFERENCES issues, data bytea NOT NULL);
 		CREATE TABLE comments (id uuid PRIMARY KEY, "issueId" int NOT NULL REFERENCES issues)`); err != nil {
 		t.Fatal(err)
 	}
 	out, _, err := tw(t, nil, "types", "--local", "-c", writeConfig(t, "database: "+url+`
 entities:
-  - {name: issue, from: issues, visible: org = $actor.o.id, writable: [title]}
+  - {name: issue, from: issues, visible: org = $actor.o.id, writable: [title, meta]}
   - {name: comment, from: comments, writable: [issueId]}
 queries:
   - {name: issues, entity: issue, columns: [number, title, state], where: $state IS NULL OR state = $state, input: [{name: state, optional: true}], guard: public}
@@ -88,6 +89,13 @@ mutations:
   - {name: addIssue, entity: issue, insert: {title: $title, org: $actor.o.id}, guard: public}
   - {name: addComment, entity: comment, insert: {id: $new.uuid7, issueId: $issue}, guard: public}
   - {name: move, sql: ["UPDATE issues SET state = $state WHERE id = ANY($ids) RETURNING id, state, secret"], guard: public}
+  - {name: setMeta, entity: issue, update: {meta: $meta}, guard: public}
+  - {name: annotate, sql: ["UPDATE issues SET title = $title, meta = $meta, org = $org"], guard: public}
+  - {name: checkout, call: /checkout, guard: public}
+  - {name: send-mail, call: /mail, guard: public}
+app: {url: "http://localhost:1", secret: "0123456789abcdef"}
+durable_streams: [{pattern: 'reply.{issue}.{run}', guard: public}]
+documents: [{pattern: 'issue.{id}', guard: public, row: {entity: issue}, updates: issue_updates}]
 `))
 	if err != nil {
 		t.Fatal(err)
@@ -120,8 +128,8 @@ mutations:
 	for _, want := range []string{
 		"readonly tags: readonly string[]\n",
 		"readonly counts: readonly number[] | null\n",
-		"defineMutation<{ id: number | string; tags?: readonly string[] }, null>",
-		"defineMutation<{ tags?: readonly string[]; title: string; id?: string }, CardRecord>",
+		"defineMutation<{ id: number | string; tags?: readonly string[] }, null, Entities>",
+		"defineMutation<{ tags?: readonly string[]; title: string; id?: string }, CardRecord, Entities>",
 		"insert: { at: '$now.local', tags: '$tags', title: '$title' }, defaults: { cash: '$$5', counts: null, day: '$now.date', fee: '3.00', lane: 'it\\'s done', made: null, open: true, price: '-1.50', tags: [] } }",
 		"update: { at: '2026-01-02T03:04:05', cash: '$$5', counts: [], day: '2026-01-02', luck: 9007199254740992, made: '2026-01-02T00:00:00Z', number: 7, price: '1.25', tags: [\"a\",\"$5\"] }",
 	} {
@@ -196,4 +204,27 @@ func TestTypesDescribeUpsertsIncrementsAndSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Written(t, "testdata/desk/tidewire.gen.ts", []byte(out), *update)
+}
+
+func TestTypesCheckReadsLocalFromTheFile(t *testing.T) {
+	t.Parallel()
+	path, _ := sqliteFile(t, `CREATE TABLE cards(id INTEGER PRIMARY KEY)`)
+	conf := writeConfig(t, "database: sqlite:"+path+"\nentities: [{name: card, from: cards}]\nqueries: [{name: all, entity: card, guard: public}]\n")
+	local := mustRun(t, "types", "--local", "-c", conf)
+	unmarked := strings.Replace(local, "// Options: --local\n", "", 1)
+	for _, c := range []struct{ name, text, flag, advice string }{
+		{"marked", local, "--local=false", ""},
+		{"marked and stale", local + "\n", "--local=false", "`tidewire types --local`"},
+		{"unmarked, with the flag", unmarked, "--local", ""},
+		{"unmarked, without the flag", unmarked, "--local=false", "`tidewire types`"},
+	} {
+		file := filepath.Join(t.TempDir(), "types.gen.ts")
+		if err := os.WriteFile(file, []byte(c.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, _, err := tw(t, nil, "types", "-c", conf, c.flag, "--check", file)
+		if (err == nil) != (c.advice == "") || err != nil && !strings.HasSuffix(err.Error(), c.advice) {
+			t.Errorf("%s: %v, want the advice %q", c.name, err, c.advice)
+		}
+	}
 }

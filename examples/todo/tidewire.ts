@@ -1,4 +1,5 @@
 // Written by `tidewire types`. Do not edit.
+import type * as tw from 'tidewire'
 import { defineEntity, defineMutation, defineQuery } from 'tidewire'
 
 /** A record of todo. */
@@ -9,16 +10,21 @@ export interface TodoRecord {
 }
 export const todoRecord = defineEntity<TodoRecord>('todo')
 
+/** The records that an optimistic update can change. */
+export interface Entities {
+  readonly todo: TodoRecord
+}
+
 /** A row of todos. */
 export interface TodosRow {
   readonly id: number
   readonly title: string
   readonly done: boolean
 }
-export const todos = defineQuery<object, TodosRow>('todos')
+export const todos = defineQuery<tw.NoInput, TodosRow>('todos')
 
-export const addTodo = defineMutation<{ title: string; id?: string }, TodoRecord>('addTodo', { write: { of: 'todo', key: ['id'], insert: { done: false, title: '$title' } } })
+export const addTodo = defineMutation<{ title: string; id?: string }, TodoRecord, Entities>('addTodo', { write: { of: 'todo', key: ['id'], insert: { done: false, title: '$title' } } })
 
-export const changeTodo = defineMutation<{ id: number | string; done?: boolean; title?: string }, null>('changeTodo', { write: { of: 'todo', key: ['id'], update: { done: '$done', title: '$title' } } })
+export const changeTodo = defineMutation<{ id: number | string; done?: boolean; title?: string }, null, Entities>('changeTodo', { write: { of: 'todo', key: ['id'], update: { done: '$done', title: '$title' } } })
 
-export const deleteTodo = defineMutation<{ id: number | string }, null>('deleteTodo', { write: { of: 'todo', key: ['id'], delete: true } })
+export const deleteTodo = defineMutation<{ id: number | string }, null, Entities>('deleteTodo', { write: { of: 'todo', key: ['id'], delete: true } })

@@ -1,5 +1,7 @@
 // Written by `tidewire types`. Do not edit.
-import { defineChannel, defineEntity, defineMutation, defineQuery } from 'tidewire'
+// Options: --local
+import type * as tw from 'tidewire'
+import { defineChannel, defineDocument, defineEntity, defineMutation, defineQuery, defineStream } from 'tidewire'
 
 /** A record of conversation. */
 export interface ConversationRecord {
@@ -69,13 +71,25 @@ export interface WorkspaceRecord {
 }
 export const workspaceRecord = defineEntity<WorkspaceRecord>('workspace')
 
+/** The records that an optimistic update can change. */
+export interface Entities {
+  readonly conversation: ConversationRecord
+  readonly invitation: InvitationRecord
+  readonly invitingWorkspace: InvitingWorkspaceRecord
+  readonly member: MemberRecord
+  readonly message: MessageRecord
+  readonly user: UserRecord
+  readonly visit: VisitRecord
+  readonly workspace: WorkspaceRecord
+}
+
 /** A row of workspaces. */
 export interface WorkspacesRow {
   readonly id: string
   readonly name: string
   readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string }>
 }
-export const workspaces = defineQuery<object, WorkspacesRow>('workspaces', { shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"parent.id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50}}} })
+export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"parent.id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50}}} })
 
 /** A row of conversation. */
 export interface ConversationRow {
@@ -125,10 +139,14 @@ export interface MyInvitationsRow {
   readonly organization_id: string
   readonly workspace: { readonly id: string; readonly name: string } | null
 }
-export const myInvitations = defineQuery<object, MyInvitationsRow>('myInvitations')
+export const myInvitations = defineQuery<tw.NoInput, MyInvitationsRow>('myInvitations')
 
-export const startConversation = defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string }>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' } } })
+export const startConversation = defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' } } })
 
-export const sendMessage = defineMutation<{ body: string; conversation: string; id: string }, { readonly id: string; readonly number: number; readonly conversation_id: string; readonly author_id: string | null; readonly body: string; readonly stream: string | null; readonly created_at: string }>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author_id: '$actor.id', body: '$body', conversation_id: '$conversation', id: '$id' }, defaults: { created_at: '$now', stream: null } } })
+export const sendMessage = defineMutation<{ body: string; conversation: string; id: string }, { readonly id: string; readonly number: number; readonly conversation_id: string; readonly author_id: string | null; readonly body: string; readonly stream: string | null; readonly created_at: string }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author_id: '$actor.id', body: '$body', conversation_id: '$conversation', id: '$id' }, defaults: { created_at: '$now', stream: null } } })
 
 export const conversationChannel = defineChannel('conversation.{id}')
+
+export const replyStream = defineStream('reply.{id}.{message}')
+
+export const noteDocument = defineDocument('note.{id}')

@@ -53,7 +53,7 @@ function describe(path, type, depth) {
     // giving a name to an inline type is no break.
     if (!released.length) return
     // A type that extends the released one serves wherever that did.
-    for (const base of type.getBaseTypes() ?? []) facts.add(`${path}: ${base.symbol.name}`)
+    for (const base of (type.target ?? type).getBaseTypes() ?? []) facts.add(`${path}: ${base.symbol.name}`)
   }
   if (type.isUnion()) {
     for (const member of type.types) describe(path, member, depth)

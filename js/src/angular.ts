@@ -14,6 +14,7 @@
 import { afterNextRender, computed, effect, inject, Injector, type Signal, signal, untracked } from '@angular/core'
 import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PagedQueryOptions, PresenceHook } from './bind.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
+import type { StreamName } from './held/names.js'
 import type { Standing } from './held/hold.js'
 import type { OutboxView, RecordState } from './local/types.js'
 import type { RecordRef } from './write/tx.js'
@@ -108,7 +109,7 @@ export function useMutation<Input, Result>(mutation: MutationDefinition<Input, R
 }
 
 /** A durable stream from its start, with how it ended, while mounted. */
-export function useStream<Value = unknown>(name: MaybeGetter<string | Off>, options?: MaybeGetter<StreamHookOptions<Value>>): Signals<StreamHook<Value>> {
+export function useStream<Value = unknown>(name: MaybeGetter<StreamName<Value> | string | Off>, options?: MaybeGetter<StreamHookOptions<Value>>): Signals<StreamHook<Value>> {
   return make.useStream(hook)(name, options)
 }
 

@@ -19,6 +19,7 @@ import { encodeJSON } from './socket/json.js'
 import type { ConnectionState } from './socket/state.js'
 import type { Token } from './socket/token.js'
 import { type DurableStream, sharedStream } from './stream/stream.js'
+import type { StreamName } from './held/names.js'
 import type { InitialStream } from './stream/types.js'
 import { shareSockets, sharing } from './tabs.js'
 
@@ -139,7 +140,7 @@ export interface Client {
 /** What {@link createClient} makes. A test's own {@link Client} need not have these members. */
 export interface ClientWithStreams extends Client {
   /** The durable stream with a name. With `initial`, only what follows it is read. */
-  stream<Value = unknown>(name: string, options?: { readonly initial?: InitialStream<Value> | undefined }): DurableStream<Value>
+  stream<Value = unknown>(name: StreamName<Value> | string, options?: { readonly initial?: InitialStream<Value> | undefined }): DurableStream<Value>
 }
 
 /** A client as the other entries of this package see it. */

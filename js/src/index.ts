@@ -49,11 +49,14 @@ export {
 export type { Disposes, Unsubscribe } from './held/dispose.js'
 export type { Standing, Status } from './held/hold.js'
 export type { ChannelStatus } from './held/kind.js'
+export { type DocumentDefinition, defineDocument, defineStream, type StreamDefinition, type StreamName } from './held/names.js'
 export type { ListenOptions, Observable } from './held/observable.js'
 export type { LocalOption } from './link.js'
 export {
   defineMutation,
+  type ExtensibleMutation,
   type MutationDefinition,
+  type MutationExtension,
   type MutationOptions,
   type MutationRef,
   type SendContext,
@@ -70,4 +73,6 @@ export type { ConnectionState } from './socket/state.js'
 export type { Token, TokenRequest } from './socket/token.js'
 export type { DurableStream } from './stream/stream.js'
 export type { ClosedBy, InitialStream, StreamState } from './stream/types.js'
+export type { EntityTx } from './write/entity-tx.js'
+export type { DeclaredInput, DeclaredResult, JsonInput, JsonObject, NoInput } from './write/generated.js'
 export type { RecordRef } from './write/tx.js'

@@ -1,6 +1,8 @@
 import type { LinkedClient } from './client.js'
 import { writeDirectly } from './write/direct.js'
+import { type AnyEntities, type EntityTx, entityTx } from './write/entity-tx.js'
 import { register } from './write/registry.js'
+import type { Tx } from './write/tx.js'
 import type { AnyOptions, MutationOptions, Writing } from './write/types.js'
 
 export type { MutationOptions, SendContext, SendContextWithMutate, Writing } from './write/types.js'
@@ -23,6 +25,20 @@ export interface MutationDefinition<Input = never, Result = unknown> {
   readonly options: MutationOptions<Input, Result>
 }
 
+/** Options that an application adds to a mutation. */
+export interface MutationExtension<Input, Result, Entities = AnyEntities>
+  extends Omit<MutationOptions<Input, Result>, 'local' | 'write' | 'steps' | '_extends'> {
+  /** An optimistic update. It runs after the generated one, if there is one. */
+  readonly local?: ((tx: EntityTx<Entities>, input: Input) => void) | undefined
+}
+
+/** What {@link defineMutation} makes. */
+export interface ExtensibleMutation<Input = never, Result = unknown, Entities = AnyEntities>
+  extends MutationDefinition<Input, Result> {
+  /** Defines the same mutation with more options. Use the result in place of this definition. */
+  with(options: MutationExtension<Input, Result, Entities>): ExtensibleMutation<Input, Result, Entities>
+}
+
 /**
  * Defines a mutation. `tidewire types` writes these for all mutations that a server declares.
  *
@@ -31,12 +47,19 @@ export interface MutationDefinition<Input = never, Result = unknown> {
  * await client.mutate(addCard({ list: 7, title: 'x' })).accepted
  * ```
  */
-export function defineMutation<Input = Readonly<Record<string, unknown>>, Result = unknown>(
+export function defineMutation<Input = Readonly<Record<string, unknown>>, Result = unknown, Entities = AnyEntities>(
   mutation: string,
   options: MutationOptions<Input, Result> = {},
-): MutationDefinition<Input, Result> {
+): ExtensibleMutation<Input, Result, Entities> {
   register({ mutation, options: options as AnyOptions })
   const _write: MutationRef['_write'] = (client, { input }) =>
     writeDirectly(client, mutation, input, options as AnyOptions)
-  return Object.assign((input = {}) => ({ mutation, input, _write, _options: options }), { mutation, options }) as never
+  const extend = ({ local, ...more }: MutationExtension<Input, Result, never>) =>
+    defineMutation(mutation, {
+      ...options,
+      ...more,
+      ...(local && { local: (tx: Tx, input: Input) => local(entityTx(tx), input), _extends: true }),
+    })
+  const definition = (input = {}) => ({ mutation, input, _write, _options: options })
+  return Object.assign(definition, { mutation, options, with: extend }) as never
 }

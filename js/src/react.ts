@@ -28,6 +28,7 @@ import {
 } from './bind.js'
 import type { Channel, Lost, Message, Skipped } from './channel/channel.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
+import type { StreamName } from './held/names.js'
 import type { Standing } from './held/hold.js'
 import type { OutboxView, RecordState } from './local/types.js'
 import type { RecordRef } from './write/tx.js'
@@ -100,7 +101,7 @@ export function useMutation<Input, Result>(mutation: MutationDefinition<Input, R
 }
 
 /** A durable stream from its start, with how it ended, while mounted. */
-export function useStream<Value = unknown>(name: string | Off, options?: StreamHookOptions<Value>): StreamHook<Value> {
+export function useStream<Value = unknown>(name: StreamName<Value> | string | Off, options?: StreamHookOptions<Value>): StreamHook<Value> {
   return useView(streamHook, name, useOptions(options))
 }
 

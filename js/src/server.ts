@@ -7,13 +7,14 @@
  * export const POST = tw.handler({ subscribe: ({ actor, params }) => actor.id === params.id })
  * ```
  */
+import type { StreamName } from './held/names.js'
 import { type BackendOptions, createBackend } from './server/backend.js'
 import type { StreamWriter } from './server/stream.js'
 import type { InitialStream } from './stream/types.js'
 
 export { TidewireError } from './error.js'
 export { type Backend, type BackendOptions, createBackend } from './server/backend.js'
-export type { Actor, HandlerOptions, MutationCall } from './server/callbacks.js'
+export type { Actor, HandlerOptions, MutationCall, MutationHandlers } from './server/callbacks.js'
 export type { Handler } from './server/handler.js'
 export { toNodeHandler } from './server/node.js'
 export { type ReadOptions, read } from './server/read.js'
@@ -25,11 +26,11 @@ export type { ClosedBy, InitialStream } from './stream/types.js'
 /**
  * Creates a durable stream of JSON values, and returns its writer. Each needs a name of its own.
  */
-export function createStream<Value = unknown>(name: string, options: BackendOptions): Promise<StreamWriter<Value>> {
+export function createStream<Value = unknown>(name: StreamName<Value> | string, options: BackendOptions): Promise<StreamWriter<Value>> {
   return createBackend(options).createStream(name)
 }
 
 /** Reads what a durable stream has now: plain data for the option `initial`. */
-export function readStream<Value = unknown>(name: string, options: BackendOptions): Promise<InitialStream<Value>> {
+export function readStream<Value = unknown>(name: StreamName<Value> | string, options: BackendOptions): Promise<InitialStream<Value>> {
   return createBackend(options).readStream(name)
 }

@@ -22,6 +22,7 @@ import {
   textOf,
 } from './bind.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
+import type { StreamName } from './held/names.js'
 import type { Standing } from './held/hold.js'
 import type { OutboxView, RecordState } from './local/types.js'
 import type { RecordRef } from './write/tx.js'
@@ -67,7 +68,7 @@ export interface SignalHooks {
    */
   useMutation<Input, Result>(mutation: MutationDefinition<Input, Result>, options?: MaybeGetter<ClientOption>): MutationHook<Input, Result>
   /** A durable stream from its start, with how it ended, while mounted. */
-  useStream<Value = unknown>(name: MaybeGetter<string | Off>, options?: MaybeGetter<StreamHookOptions<Value>>): StreamHook<Value>
+  useStream<Value = unknown>(name: MaybeGetter<StreamName<Value> | string | Off>, options?: MaybeGetter<StreamHookOptions<Value>>): StreamHook<Value>
   /** A record as the page shows it, whichever list has it. With `tidewire/local`. */
   useRecord<Row = AnyRow>(record: MaybeGetter<RecordRef<Row> | Off>, options?: MaybeGetter<ClientOption>): RecordState<Row>
   /** What waits to be sent, and what was refused. With `tidewire/local`. */

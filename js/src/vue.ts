@@ -9,6 +9,7 @@
 import { computed, type ComputedRef, type MaybeRefOrGetter, onMounted, shallowRef, toValue, triggerRef, watch } from 'vue'
 import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PagedQueryOptions, PresenceHook } from './bind.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
+import type { StreamName } from './held/names.js'
 import type { Standing } from './held/hold.js'
 import type { OutboxView, RecordState } from './local/types.js'
 import type { RecordRef } from './write/tx.js'
@@ -94,7 +95,7 @@ export function useMutation<Input, Result>(mutation: MutationDefinition<Input, R
 }
 
 /** A durable stream from its start, with how it ended, while mounted. */
-export function useStream<Value = unknown>(name: MaybeRefOrGetter<string | Off>, options?: MaybeRefOrGetter<StreamHookOptions<Value>>): Refs<StreamHook<Value>> {
+export function useStream<Value = unknown>(name: MaybeRefOrGetter<StreamName<Value> | string | Off>, options?: MaybeRefOrGetter<StreamHookOptions<Value>>): Refs<StreamHook<Value>> {
   return make.useStream(hook)(name, options)
 }
 

@@ -137,16 +137,19 @@ async function playSteps(seed: number) {
   const shownOrders = new Set<unknown>()
   const lines: string[] = []
   const faults: string[] = []
+  /** A reloaded page cannot recognize the new rows of writes that were sent before. */
+  const sentEarlier = new Set<unknown>()
   let step = 0
 
   function check(): void {
     const fault = (what: string) => faults.push(`seed ${seed}, step ${step}: ${what}`)
     const tallies = page.rows('tallies')
     const orders = page.notes('orders')
-    if (new Set(tallies.map(({ name }) => name)).size < tallies.length) fault('a tally is shown twice')
-    if (new Set(orders).size < orders.length) fault('an order is shown twice')
-    if (new Set(page.rows('lines').map(({ item }) => item)).size < page.rows('lines').length)
-      fault('a line is shown twice')
+    const isTwice = (rows: readonly unknown[]) => new Set(rows).size < rows.length
+    const items = page.rows('lines').filter(({ note }) => !sentEarlier.has(note))
+    if (isTwice(tallies.map(({ name }) => name))) fault('a tally is shown twice')
+    if (isTwice(orders.filter((note) => !sentEarlier.has(note)))) fault('an order is shown twice')
+    if (isTwice(items.map(({ item }) => item))) fault('a line is shown twice')
     for (const { name, n } of tallies) if (Number(n) > (totals.get(name) ?? 0)) fault(`${name} is ${n}, too much`)
     for (const [name, before] of shown) {
       const n = tallies.find((row) => row.name === name)?.n
@@ -189,7 +192,7 @@ async function playSteps(seed: number) {
       page.client.mutate(placeOrder({ note: step, items }))
     } else if (action < 17 && order) {
       lines.push(`${step} of ${order.note}`)
-      page.client.mutate(addLine({ ord: order.id, item: `${step}`, note: 0 }))
+      page.client.mutate(addLine({ ord: order.id, item: `${step}`, note: step }))
     } else if (action < 22) {
       add(name, by)
       shop.count(0, name, by)
@@ -198,6 +201,7 @@ async function playSteps(seed: number) {
     else if (action < 28) await shop.run(5000, 10)
     else if (action < 29) {
       await shop.run(2000, 4)
+      for (const { input } of shop.calls) sentEarlier.add(input.note)
       shop.crash()
       const current = step
       step = 0

@@ -1,23 +1,24 @@
 // Written by `tidewire types`. Do not edit.
+import type * as tw from 'tidewire'
 import { defineChannel as defineChannel_, defineQuery } from 'tidewire'
 
 /** A row of room. */
 export interface RoomRow {
   readonly id: number
 }
-export const room = defineQuery<object, RoomRow>('room')
+export const room = defineQuery<tw.NoInput, RoomRow>('room')
 
 /** A row of newsChannel. */
 export interface NewsChannelRow {
   readonly id: number
 }
-export const newsChannel = defineQuery<object, NewsChannelRow>('newsChannel')
+export const newsChannel = defineQuery<tw.NoInput, NewsChannelRow>('newsChannel')
 
 /** A row of defineChannel. */
 export interface DefineChannelRow {
   readonly id: number
 }
-export const defineChannel = defineQuery<object, DefineChannelRow>('defineChannel')
+export const defineChannel = defineQuery<tw.NoInput, DefineChannelRow>('defineChannel')
 
 export const roomChannel = defineChannel_('room.{id}')
 

@@ -1,4 +1,5 @@
 // Written by `tidewire types`. Do not edit.
+import type * as tw from 'tidewire'
 import { defineEntity, defineMutation, defineQuery } from 'tidewire'
 
 /** A record of card. */
@@ -16,6 +17,11 @@ export interface CardRecord {
   readonly total: number | null
 }
 export const cardRecord = defineEntity<CardRecord>('card')
+
+/** The records that an optimistic update can change. */
+export interface Entities {
+  readonly card: CardRecord
+}
 
 /** A row of board. */
 export interface BoardRow {
@@ -54,26 +60,34 @@ export interface DeleteRow {
   readonly code: string | number | null
   readonly total: number | null
 }
-export const delete_ = defineQuery<object, DeleteRow>('delete')
+export const delete_ = defineQuery<tw.NoInput, DeleteRow>('delete')
 
 /** A row of übersicht. */
 export interface ÜbersichtRow {
   readonly id: number
 }
-export const übersicht = defineQuery<object, ÜbersichtRow>('übersicht')
+export const übersicht = defineQuery<tw.NoInput, ÜbersichtRow>('übersicht')
 
 /** A row of 日本. */
 export interface 日本Row {
   readonly id: number
 }
-export const 日本 = defineQuery<object, 日本Row>('日本')
+export const 日本 = defineQuery<tw.NoInput, 日本Row>('日本')
 
-export const addCard = defineMutation<{ id?: number | string; lane?: string; list: number; note?: string | null; title: string }, CardRecord>('addCard', { write: { of: 'card', key: ['id'], insert: { done: false, 'due-at': '$now', extra: '$$5 isn\'t much', id: '$id', lane: '$lane', list: '$list', note: '$note', title: '$title' }, defaults: { code: null, lane: 'todo', made: '$now.sql', note: null, total: null } } })
+export const addCard = defineMutation<{ id?: number | string; lane?: string; list: number; note?: string | null; title: string }, CardRecord, Entities>('addCard', { write: { of: 'card', key: ['id'], insert: { done: false, 'due-at': '$now', extra: '$$5 isn\'t much', id: '$id', lane: '$lane', list: '$list', note: '$note', title: '$title' }, defaults: { code: null, lane: 'todo', made: '$now.sql', note: null, total: null } } })
 
-export const changeCard = defineMutation<{ id: number | string; done?: boolean; note?: string | null; title?: string }, null>('changeCard', { write: { of: 'card', key: ['id'], update: { done: '$done', note: '$note', title: '$title' } }, conflict: 'server-wins', aliases: ['editCard'] })
+export const changeCard = defineMutation<{ id: number | string; done?: boolean; note?: string | null; title?: string }, null, Entities>('changeCard', { write: { of: 'card', key: ['id'], update: { done: '$done', note: '$note', title: '$title' } }, conflict: 'server-wins', aliases: ['editCard'] })
 
-export const removeCard = defineMutation<{ id: number | string }, null>('remove-card', { write: { of: 'card', key: ['id'], delete: true } })
+export const removeCard = defineMutation<{ id: number | string }, null, Entities>('remove-card', { write: { of: 'card', key: ['id'], delete: true } })
 
-export const sweep = defineMutation<{ list: unknown }, null>('sweep')
+export const sweep = defineMutation<tw.DeclaredInput<MutationTypes, 'sweep', { list: tw.JsonInput }>, tw.DeclaredResult<MutationTypes, 'sweep', null>, Entities>('sweep')
 
-export const checkout = defineMutation('checkout')
+export const checkout = defineMutation<tw.DeclaredInput<MutationTypes, 'checkout'>, tw.DeclaredResult<MutationTypes, 'checkout'>, Entities>('checkout')
+
+/** Augment this interface to give an `input` or a `result` to mutations with `sql` or `call`. */
+export interface MutationTypes {}
+
+/** The mutations of the backend, for `handler<Context, Calls>`. */
+export interface Calls {
+  readonly checkout: typeof checkout
+}

@@ -1,4 +1,6 @@
 // Written by `tidewire types`. Do not edit.
+// Options: --local
+import type * as tw from 'tidewire'
 import { defineChannel, defineEntity, defineMutation, defineQuery } from 'tidewire'
 
 /** A record of comment. */
@@ -70,12 +72,24 @@ export interface VisitRecord {
 }
 export const visitRecord = defineEntity<VisitRecord>('visit')
 
+/** The records that an optimistic update can change. */
+export interface Entities {
+  readonly comment: CommentRecord
+  readonly issue: IssueRecord
+  readonly label: LabelRecord
+  readonly membership: MembershipRecord
+  readonly project: ProjectRecord
+  readonly tag: TagRecord
+  readonly user: UserRecord
+  readonly visit: VisitRecord
+}
+
 /** A row of users. */
 export interface UsersRow {
   readonly id: string
   readonly name: string
 }
-export const users = defineQuery<object, UsersRow>('users', { shape: {"of":"user","key":["id"],"columns":["id","name"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}} })
+export const users = defineQuery<tw.NoInput, UsersRow>('users', { shape: {"of":"user","key":["id"],"columns":["id","name"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}} })
 
 /** A row of labels. */
 export interface LabelsRow {
@@ -83,7 +97,7 @@ export interface LabelsRow {
   readonly name: string
   readonly hue: number
 }
-export const labels = defineQuery<object, LabelsRow>('labels', { shape: {"of":"label","key":["id"],"columns":["id","name","hue"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}} })
+export const labels = defineQuery<tw.NoInput, LabelsRow>('labels', { shape: {"of":"label","key":["id"],"columns":["id","name","hue"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}} })
 
 /** A row of projects. */
 export interface ProjectsRow {
@@ -92,7 +106,7 @@ export interface ProjectsRow {
   readonly owner_id: string
   readonly members: ReadonlyArray<{ readonly project_id: string; readonly user_id: string }>
 }
-export const projects = defineQuery<object, ProjectsRow>('projects', { shape: {"of":"project","key":["id"],"columns":["id","name","owner_id","members"],"order":{"engine":"sqlite","columns":[{"name":"name","type":"text","affinity":"text"},{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"name","desc":false,"nulls":"first"},{"column":"id","desc":false,"nulls":"first"}]},"params":{},"include":{"members":{"kind":"many","on":{"project_id":"id"},"of":"membership","key":["project_id","user_id"],"columns":["project_id","user_id"],"where":{"engine":"sqlite","columns":{"project_id":{"type":"text","affinity":"text"}},"where":{"op":"=","column":"project_id","param":"parent.id"}},"order":{"engine":"sqlite","columns":[{"name":"project_id","type":"text","affinity":"text"},{"name":"user_id","type":"text","affinity":"text"}],"keys":[{"column":"project_id","desc":false,"nulls":"first"},{"column":"user_id","desc":false,"nulls":"first"}]}}}} })
+export const projects = defineQuery<tw.NoInput, ProjectsRow>('projects', { shape: {"of":"project","key":["id"],"columns":["id","name","owner_id","members"],"order":{"engine":"sqlite","columns":[{"name":"name","type":"text","affinity":"text"},{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"name","desc":false,"nulls":"first"},{"column":"id","desc":false,"nulls":"first"}]},"params":{},"include":{"members":{"kind":"many","on":{"project_id":"id"},"of":"membership","key":["project_id","user_id"],"columns":["project_id","user_id"],"where":{"engine":"sqlite","columns":{"project_id":{"type":"text","affinity":"text"}},"where":{"op":"=","column":"project_id","param":"parent.id"}},"order":{"engine":"sqlite","columns":[{"name":"project_id","type":"text","affinity":"text"},{"name":"user_id","type":"text","affinity":"text"}],"keys":[{"column":"project_id","desc":false,"nulls":"first"},{"column":"user_id","desc":false,"nulls":"first"}]}}}} })
 
 /** A row of issues. */
 export interface IssuesRow {
@@ -128,22 +142,22 @@ export interface IssueRow {
 }
 export const issue = defineQuery<{ id: string }, IssueRow>('issue', { shape: {"of":"issue","key":["id"],"columns":["id","project_id","title","body","state","priority","assignee_id","created","comments","labels","visit"],"where":{"engine":"sqlite","columns":{"id":{"type":"text","affinity":"text"}},"where":{"op":"=","column":"id","param":"id"}},"order":{"engine":"sqlite","columns":[{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{"id":null},"include":{"comments":{"kind":"many","on":{"issue_id":"id"},"of":"comment","key":["id"],"columns":["id","issue_id","author_id","body","created","author"],"where":{"engine":"sqlite","columns":{"issue_id":{"type":"text","affinity":"text"}},"where":{"op":"=","column":"issue_id","param":"parent.id"}},"order":{"engine":"sqlite","columns":[{"name":"created","type":"int","affinity":"integer"},{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"created","desc":false,"nulls":"first"},{"column":"id","desc":false,"nulls":"first"}]},"include":{"author":{"kind":"one","on":{"id":"author_id"},"of":"user","key":["id"],"columns":["id","name"],"where":{"engine":"sqlite","columns":{"id":{"type":"text","affinity":"text"}},"where":{"op":"=","column":"id","param":"parent.author_id"}},"order":{"engine":"sqlite","columns":[{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"limit":1}}},"labels":{"kind":"many","through":[{"of":"tag","key":["issue_id","label_id"],"parent":"issue_id","related":"label_id"}],"of":"label","key":["id"],"columns":["id","name","hue"],"where":{"engine":"sqlite","columns":{"id":{"type":"text","affinity":"text"}},"where":{"op":"set","column":"id","exact":false}},"order":{"engine":"sqlite","columns":[{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]}},"visit":{"kind":"one","on":{"issue_id":"id"},"of":"visit","key":["id"],"columns":["id","issue_id","user_id","seen"],"where":{"engine":"sqlite","columns":{"issue_id":{"type":"text","affinity":"text"},"user_id":{"type":"text","affinity":"text"}},"where":{"op":"and","args":[{"op":"=","column":"issue_id","param":"parent.id"},{"op":"=","column":"user_id","param":"actor.id"}]}},"order":{"engine":"sqlite","columns":[{"name":"seen","type":"int","affinity":"integer"},{"name":"id","type":"text","affinity":"text"}],"keys":[{"column":"seen","desc":true,"nulls":"last"},{"column":"id","desc":false,"nulls":"first"}]},"limit":1}}} })
 
-export const createProject = defineMutation<{ id: string; name: string }, { readonly id: string; readonly name: string; readonly owner_id: string }>('createProject', { write: { of: 'project', key: ['id'], insert: { id: '$id', name: '$name', owner_id: '$actor.id' } } })
+export const createProject = defineMutation<{ id: string; name: string }, { readonly id: string; readonly name: string; readonly owner_id: string }, Entities>('createProject', { write: { of: 'project', key: ['id'], insert: { id: '$id', name: '$name', owner_id: '$actor.id' } } })
 
-export const addMember = defineMutation<{ project_id: string; user_id: string }, { readonly project_id: string; readonly user_id: string }>('addMember', { write: { of: 'membership', key: ['project_id', 'user_id'], insert: { project_id: '$project_id', user_id: '$user_id' } } })
+export const addMember = defineMutation<{ project_id: string; user_id: string }, { readonly project_id: string; readonly user_id: string }, Entities>('addMember', { write: { of: 'membership', key: ['project_id', 'user_id'], insert: { project_id: '$project_id', user_id: '$user_id' } } })
 
-export const removeMember = defineMutation<{ project_id: string; user_id: string }, null>('removeMember', { write: { of: 'membership', key: ['project_id', 'user_id'], delete: true } })
+export const removeMember = defineMutation<{ project_id: string; user_id: string }, null, Entities>('removeMember', { write: { of: 'membership', key: ['project_id', 'user_id'], delete: true } })
 
-export const createIssue = defineMutation<{ id: string; project: string; title: string }, { readonly id: string; readonly project_id: string; readonly title: string; readonly body: string; readonly state: string; readonly priority: number; readonly assignee_id: string | null; readonly created: number }>('createIssue', { write: { of: 'issue', key: ['id'], insert: { created: '$now.ms', id: '$id', project_id: '$project', title: '$title' }, defaults: { assignee_id: null, body: '', priority: 1, state: 'open' } } })
+export const createIssue = defineMutation<{ id: string; project: string; title: string }, { readonly id: string; readonly project_id: string; readonly title: string; readonly body: string; readonly state: string; readonly priority: number; readonly assignee_id: string | null; readonly created: number }, Entities>('createIssue', { write: { of: 'issue', key: ['id'], insert: { created: '$now.ms', id: '$id', project_id: '$project', title: '$title' }, defaults: { assignee_id: null, body: '', priority: 1, state: 'open' } } })
 
-export const editIssue = defineMutation<{ id: string; assignee?: string | null; body?: string; priority?: number; state?: string; title?: string }, null>('editIssue', { write: { of: 'issue', key: ['id'], update: { assignee_id: '$assignee', body: '$body', priority: '$priority', state: '$state', title: '$title' } }, conflict: 'server-wins' })
+export const editIssue = defineMutation<{ id: string; assignee?: string | null; body?: string; priority?: number; state?: string; title?: string }, null, Entities>('editIssue', { write: { of: 'issue', key: ['id'], update: { assignee_id: '$assignee', body: '$body', priority: '$priority', state: '$state', title: '$title' } }, conflict: 'server-wins' })
 
-export const addTag = defineMutation<{ issue_id: string; label_id: string }, { readonly issue_id: string; readonly label_id: string }>('addTag', { write: { of: 'tag', key: ['issue_id', 'label_id'], insert: { issue_id: '$issue_id', label_id: '$label_id' } } })
+export const addTag = defineMutation<{ issue_id: string; label_id: string }, { readonly issue_id: string; readonly label_id: string }, Entities>('addTag', { write: { of: 'tag', key: ['issue_id', 'label_id'], insert: { issue_id: '$issue_id', label_id: '$label_id' } } })
 
-export const removeTag = defineMutation<{ issue_id: string; label_id: string }, null>('removeTag', { write: { of: 'tag', key: ['issue_id', 'label_id'], delete: true } })
+export const removeTag = defineMutation<{ issue_id: string; label_id: string }, null, Entities>('removeTag', { write: { of: 'tag', key: ['issue_id', 'label_id'], delete: true } })
 
-export const addComment = defineMutation<{ body: string; id: string; issue: string }, { readonly id: string; readonly issue_id: string; readonly author_id: string; readonly body: string; readonly created: number }>('addComment', { write: { of: 'comment', key: ['id'], insert: { author_id: '$actor.id', body: '$body', created: '$now.ms', id: '$id', issue_id: '$issue' } } })
+export const addComment = defineMutation<{ body: string; id: string; issue: string }, { readonly id: string; readonly issue_id: string; readonly author_id: string; readonly body: string; readonly created: number }, Entities>('addComment', { write: { of: 'comment', key: ['id'], insert: { author_id: '$actor.id', body: '$body', created: '$now.ms', id: '$id', issue_id: '$issue' } } })
 
-export const markRead = defineMutation<{ id: string; issue: string; seen: number }, { readonly id: string; readonly issue_id: string; readonly user_id: string; readonly seen: number }>('markRead', { write: { of: 'visit', key: ['id'], insert: { id: '$id', issue_id: '$issue', seen: '$seen', user_id: '$actor.id' } } })
+export const markRead = defineMutation<{ id: string; issue: string; seen: number }, { readonly id: string; readonly issue_id: string; readonly user_id: string; readonly seen: number }, Entities>('markRead', { write: { of: 'visit', key: ['id'], insert: { id: '$id', issue_id: '$issue', seen: '$seen', user_id: '$actor.id' } } })
 
 export const onlineChannel = defineChannel('online')

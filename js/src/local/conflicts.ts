@@ -1,3 +1,4 @@
+import { idOf } from '../query/included.js'
 import { comparedColumns, pick } from '../write/conflict.js'
 import { nameOf, parseName, renamed } from '../write/keys.js'
 import type { Answer } from '../write/request.js'
@@ -20,10 +21,13 @@ export class Conflicts {
   }
 
   /** For a new write: the server's values that the user has seen, beneath pending writes. */
-  _baseline(options: AnyOptions, { _touched }: Update): Columns | undefined {
+  _baseline(options: AnyOptions, { _touched, _write }: Update): Columns | undefined {
     const [[name = '', touch] = []] = _touched
     const shown = touch?._before
-    if (!options.conflict || !shown || _touched.size > 1) return undefined
+    const { conflict, write, _extends } = options
+    // An added `local` function may change other records than the one that the server compares.
+    const own = _extends && write && nameOf(write.of, idOf(write.key, _write.input as Columns))
+    if (!conflict || !shown || (own ? own !== name : _touched.size > 1)) return undefined
     const beneath = (column: string) => {
       for (const { _write, _touched } of this.#overlay._pendingOn(name)) {
         const before = { ..._touched.get(name)?._before, ...(_write.needs?.[0] === name && _write.before) }

@@ -67,14 +67,15 @@ export class Overlay {
   /** Makes an update run the present definition of its write. */
   #define(update: Update): void {
     const { input, options } = this.#definitions._resolve(update._write)
-    const { local, write, steps } = options
+    const { local, _extends } = options
+    const { write, steps } = local && !_extends ? {} : options
     const store = this._store
-    update._steps = steps && !local ? (update._steps ?? new Steps(store, () => update._write)) : undefined
+    update._steps = steps && (update._steps ?? new Steps(store, () => update._write))
     update._run = (tx) => {
       const current = renamed(input, store._keyOf) as Columns
-      if (local) local(tx, current)
-      else if (steps) update._steps?._run(steps, tx as StoreTx, current, this._user)
+      if (steps) update._steps?._run(steps, tx as StoreTx, current, this._user)
       else if (write) predict(write, tx, current, store._shapeOf(write.of), this._user)
+      local?.(tx, current)
     }
   }
 

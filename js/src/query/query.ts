@@ -12,7 +12,9 @@ import { digest, fromItems, fromSnapshot, type List, patched, shortSums } from '
 import type { QueryState } from './state.js'
 
 /** The rows of a live query as a server read them. Plain data. */
-export type InitialRows = Omit<SnapshotFrame, 'type' | 'qid'> & {
+export type InitialRows<Row = AnyRow> = Omit<SnapshotFrame, 'type' | 'qid' | 'rows'> & {
+  // Unlike an interface, the mapped type can be assigned to the rows of any query.
+  readonly rows: readonly (unknown extends Row ? AnyRow : { readonly [Column in keyof Row]: Row[Column] })[]
   /** Of a paginated query: the size of its window. A further row means that more follow. */
   readonly window?: number
 }

@@ -1,6 +1,7 @@
 import type { InitialMessages } from '../channel/messages.js'
 import { TidewireError } from '../error.js'
 import type { ChannelRef, ChannelTypes, QueryRef, TypeOf } from '../held/definitions.js'
+import type { StreamName } from '../held/names.js'
 import type { MutationRef } from '../mutation.js'
 import type { InitialRows } from '../query/query.js'
 import type { InitialStream } from '../stream/types.js'
@@ -63,7 +64,7 @@ export interface Backend {
     options?: HistoryOptions,
   ): Promise<HistoryPage<TypeOf<T, 'message'>>>
   /** Reads a hook's `initial` option, like the function `read`. It is not retried. */
-  read(query: QueryRef<unknown>, options?: Pick<ReadOptions, 'actor'>): Promise<InitialRows>
+  read<Row>(query: QueryRef<Row>, options?: Pick<ReadOptions, 'actor'>): Promise<InitialRows<Row>>
   read(channel: ChannelRef | string, options?: Pick<ReadOptions, 'last'>): Promise<InitialMessages>
   /**
    * Runs a declared mutation as a user, under its guard and its rules. It resolves with the result
@@ -71,17 +72,20 @@ export interface Backend {
    */
   mutate<Result>(write: MutationRef<Result>, options: BackendMutateOptions): Promise<Result>
   /** Creates a durable stream of JSON values, and returns its writer. */
-  createStream<Value = unknown>(name: string): Promise<StreamWriter<Value>>
+  createStream<Value = unknown>(name: StreamName<Value> | string): Promise<StreamWriter<Value>>
   /** Reads what a durable stream has now, for the option `initial`. It is not retried. */
-  readStream<Value = unknown>(name: string): Promise<InitialStream<Value>>
+  readStream<Value = unknown>(name: StreamName<Value> | string): Promise<InitialStream<Value>>
   /** Checks a user's session and guards again on all nodes, and ends what they now deny. */
   reauthorize(actor: string | number): Promise<void>
   /** Closes a user's connections on all nodes. The client may reconnect. */
   disconnect(actor: string | number): Promise<void>
   /** Ends a user's subscriptions to a channel on all nodes. The guard decides about new ones. */
   unsubscribe(actor: string | number, channel: ChannelRef | string): Promise<void>
-  /** Returns the endpoint for `app.url`: authorization, `call` mutations and webhooks. */
-  handler<Context = unknown>(options: HandlerOptions<Context>): Handler<Context>
+  /**
+   * Returns the endpoint for `app.url`: authorization, `call` mutations and webhooks. Pass the
+   * generated type `Calls` to have the names, inputs and results of `mutations` checked.
+   */
+  handler<Context = unknown, Calls = undefined>(options: HandlerOptions<Context, Calls>): Handler<Context>
 }
 
 /** Creates a backend. It opens no connection, and needs no closing. */
@@ -102,7 +106,7 @@ export function createBackend(options: BackendOptions): Backend {
     disconnect: (actor) => order(actor, 'disconnect', { expects: 'closed' }),
     unsubscribe: async (actor, channel) =>
       order(actor, 'unsubscribe', { query: { channel: nameOf(channel) }, expects: 'ended' }),
-    handler: (callbacks) => createHandler(options.secret, callbacks),
+    handler: (callbacks) => createHandler(options.secret, callbacks as never),
   }
 }
 

@@ -1,6 +1,10 @@
+import type { MutationDefinition } from '../mutation.js'
 import type { WebhookEvent } from './webhooks.js'
 
 type Awaitable<T> = T | PromiseLike<T>
+
+/** `NoInfer`, which TypeScript has only since 5.4. */
+type Uninferred<T> = [T][T extends unknown ? 0 : never]
 
 /** These reject with the reason NOT_ALLOWED. Throw a `Refusal` to give another. */
 type No = false | null | undefined
@@ -42,13 +46,20 @@ export interface NamedQuestion<Context> extends Source<Context> {
 }
 
 /** A `call` mutation that its guard has allowed. */
-export interface MutationCall<Context = unknown> extends NamedQuestion<Context> {
+export interface MutationCall<Context = unknown, Input = unknown> extends NamedQuestion<Context> {
   /** What the client sent, not validated. */
-  readonly input: unknown
+  readonly input: Input
   /** The idempotency key: the same for each retry, and different for each actor. */
   readonly key: string
   /** The values that the client saw before its write, if it sent them. */
   readonly before: unknown
+}
+
+/** A function for each of the `call` mutations that `tidewire types` lists in `Calls`. */
+export type MutationHandlers<Calls, Context = unknown> = {
+  readonly [Name in keyof Calls]: Calls[Name] extends MutationDefinition<infer Input, infer Result>
+    ? (call: MutationCall<Context, Input>) => Awaitable<Result>
+    : never
 }
 
 interface Cacheable {
@@ -78,7 +89,7 @@ export type Publication =
   { readonly data: unknown; readonly key?: string | undefined } | { readonly key: string } | { readonly handled: true }
 
 /** The callbacks of a handler. A request whose callback is missing fails, and allows nothing. */
-export interface HandlerOptions<Context = unknown> {
+export interface HandlerOptions<Context = unknown, Calls = undefined> {
   /** For `app.ask: connect`. Returns whose session the headers carry. */
   readonly connect?: (question: Source<Context>) => Awaitable<Identity | No>
   /** For a channel's `guard: app`. `true` allows subscribing and presence, but not publishing. */
@@ -100,7 +111,9 @@ export interface HandlerOptions<Context = unknown> {
   /** For a mutation's `guard: app`. */
   readonly mutate?: (question: NamedQuestion<Context>) => Awaitable<Permission<'mutate'> | true | No>
   /** The `call` mutations by name. Each commits, deduplicates by `key`, and returns its result. */
-  readonly mutations?: Readonly<Record<string, (call: MutationCall<Context>) => unknown>>
+  readonly mutations?: [Calls] extends [undefined]
+    ? Readonly<Record<string, (call: MutationCall<Context>) => unknown>>
+    : MutationHandlers<Uninferred<Calls>, Context>
   /**
    * Gets each event of a partition in order, one at a time and at least once. If it throws, the
    * event comes again.

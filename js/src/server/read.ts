@@ -30,7 +30,7 @@ export interface ReadOptions {
  * the option `initial`. The page goes on from there without a hole or a repetition. All errors are
  * `TidewireError`.
  */
-export function read(query: QueryRef<unknown>, options: ReadOptions): Promise<InitialRows>
+export function read<Row>(query: QueryRef<Row>, options: ReadOptions): Promise<InitialRows<Row>>
 export function read(channel: ChannelRef | string, options: ReadOptions): Promise<InitialMessages>
 export async function read(
   of: QueryRef<unknown> | ChannelRef | string,

@@ -43,6 +43,8 @@ export interface MutationOptions<Input, Result> {
    * each change from the server, so it gives the same when applied to its own result.
    */
   readonly local?: ((tx: Tx, input: Input) => void) | undefined
+  /** `local` runs after the update of `write` or `steps`, and not in its place. */
+  readonly _extends?: boolean
   /** What the server has declared that it does: then `local` is not needed. */
   readonly write?: DeclaredWrite | undefined
   /** The same for an upsert, an increment or steps. It takes precedence over `write`. */

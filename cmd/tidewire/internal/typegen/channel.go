@@ -11,25 +11,46 @@ import (
 
 var patternParameter = regexp.MustCompile(`\{[^}]*\}`)
 
-// channelPatterns returns the patterns that get a definition. One with * or ** gets none, because
-// it has no name for the part that varies.
-func channelPatterns(channels []config.Channel) (patterns []string) {
-	for _, c := range channels {
-		if !strings.Contains(c.Pattern, "*") {
-			patterns = append(patterns, c.Pattern)
-		}
-	}
-	return patterns
+// family is the channels, the durable streams or the documents of a configuration.
+type family struct {
+	kind     string // Channel, Stream or Document
+	patterns []string
 }
 
-// channelImport returns the local name of defineChannel, and its entry in the import. A query or
-// mutation of that name keeps it.
-func (t *typeModel) channelImport() (name, entry string) {
-	name = unused("defineChannel", t.declaredNames())
-	if name == "defineChannel" {
+// familiesOf returns the patterns that get a definition. One with * or ** gets none, because it has
+// no name for the part that varies.
+func familiesOf(cfg config.Config) (families []family) {
+	add := func(kind, pattern string) {
+		if strings.Contains(pattern, "*") {
+			return
+		}
+		if len(families) == 0 || families[len(families)-1].kind != kind {
+			families = append(families, family{kind: kind})
+		}
+		last := &families[len(families)-1]
+		last.patterns = append(last.patterns, pattern)
+	}
+	for _, c := range cfg.Channels {
+		add("Channel", c.Pattern)
+	}
+	for _, s := range cfg.DurableStreams {
+		add("Stream", s.Pattern)
+	}
+	for _, d := range cfg.Documents {
+		add("Document", d.Pattern)
+	}
+	return families
+}
+
+// familyImport returns the local name of a function such as defineChannel, and its entry in the
+// import. A query or mutation of that name keeps it.
+func (t *typeModel) familyImport(f family) (name, entry string) {
+	exported := "define" + f.kind
+	name = unused(exported, t.declaredNames())
+	if name == exported {
 		return name, name
 	}
-	return name, "defineChannel as " + name
+	return name, exported + " as " + name
 }
 
 // declaredNames returns the constants of the queries and mutations. Those of entities end in
@@ -45,23 +66,23 @@ func (t *typeModel) declaredNames() map[string]bool {
 	return names
 }
 
-// writeChannels names each channel after the literal parts of its pattern: org.{org}.feed becomes
+// writeFamily names each definition after the literal parts of its pattern: org.{org}.feed becomes
 // orgFeedChannel. Patterns that would share a name include their parameters in it.
-func (t *typeModel) writeChannels(b *bytes.Buffer, patterns []string) {
+func (t *typeModel) writeFamily(b *bytes.Buffer, f family) {
 	short := func(pattern string) string {
-		return identifier(patternParameter.ReplaceAllString(pattern, "") + ".channel")
+		return identifier(patternParameter.ReplaceAllString(pattern, "") + "." + f.kind)
 	}
 	uses := map[string]int{}
-	for _, pattern := range patterns {
+	for _, pattern := range f.patterns {
 		uses[short(pattern)]++
 	}
-	define, _ := t.channelImport()
+	define, _ := t.familyImport(f)
 	taken := t.declaredNames()
 	taken[define] = true
-	for _, pattern := range patterns {
+	for _, pattern := range f.patterns {
 		id := short(pattern)
 		if uses[id] > 1 {
-			id = identifier(pattern + ".channel")
+			id = identifier(pattern + "." + f.kind)
 		}
 		id = unused(id, taken)
 		taken[id] = true

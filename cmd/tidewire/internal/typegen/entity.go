@@ -25,6 +25,8 @@ type typeModel struct {
 	local    bool
 	entities map[string]*entityType
 	writes   map[string]write.Description
+	// namespace is the name under which the module imports the package's types, if it uses any.
+	namespace string
 }
 
 // entityType describes the rows of an entity.
@@ -208,6 +210,10 @@ func objectOf(members []string) string {
 // rowInterface declares a row type of an entity, whose name may be empty.
 func (t *typeModel) rowInterface(name, entity string, table *row.Table, columns []int, includes ...*query.Nested) string {
 	members := append(fields(table, columns, t.optimistic(entity)), t.includeFields(includes)...)
+	return interfaceOf(name, members)
+}
+
+func interfaceOf(name string, members []string) string {
 	return "export interface " + name + " {\n  " + strings.Join(members, "\n  ") + "\n}\n"
 }
 
@@ -226,7 +232,7 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 		return t.stepsInput(steps, w.Params)
 	}
 	for _, p := range w.Params {
-		typ := TypeOf(p.Type)
+		typ := t.valueType(p.Type)
 		switch kind := p.Type.Kind; {
 		case e != nil:
 			for column, temporary := range e.temporary {
@@ -238,15 +244,18 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 			typ = "number | string"
 		case kind == row.Timestamp, kind == row.TimestampTZ:
 			typ = "string | Date"
+		case kind == row.JSON: // A statement takes a document, or its text.
+			typ = "string | " + t.packageType("JsonObject")
 		}
-		members = append(members, field(p.Name, typ, p.Optional, p.Null))
+		// The database does not tell whether a statement means to take NULL. MutationTypes can.
+		members = append(members, field(p.Name, typ, p.Optional, p.Null && e != nil))
 	}
 	if m.Insert != nil && len(w.Key) == 1 && !slices.ContainsFunc(w.Params, func(p write.Param) bool { return p.Name == w.Key[0] }) {
 		if value, set := m.Insert[w.Key[0]]; !set || strings.HasPrefix(fmt.Sprint(value), "$new.") {
 			members = append(members, field(w.Key[0], "string", true, false)) // a temporary key, never sent
 		}
 	}
-	return objectOf(members)
+	return t.inputOf(members)
 }
 
 func (t *typeModel) mutationResult(m server.DeclaredMutation) string {

@@ -117,7 +117,7 @@ func (t *typeModel) stepsInput(steps []write.StepDescription, params []write.Par
 			members = append(members, field(name, "string", true, false))
 		}
 	}
-	return objectOf(members)
+	return t.inputOf(members)
 }
 
 func (t *typeModel) itemType(steps []write.StepDescription, list write.Param) string {
@@ -145,7 +145,7 @@ func (t *typeModel) stepValueType(steps []write.StepDescription, value string, p
 			}
 		}
 	}
-	return TypeOf(p.Type)
+	return t.valueType(p.Type)
 }
 
 func isText(value any, text string) bool {

@@ -76,27 +76,6 @@ func generate(ctx context.Context, db feed.Database, cfg config.Config, local bo
 // typescript returns the module for these declarations, in their order.
 func typescript(d *typeModel) ([]byte, error) {
 	var b bytes.Buffer
-	b.WriteString("// Written by `tidewire types`. Do not edit.\n")
-	var imports []string
-	patterns := channelPatterns(d.cfg.Channels)
-	if len(patterns) > 0 {
-		_, entry := d.channelImport()
-		imports = append(imports, entry)
-	}
-	if len(d.entities) > 0 {
-		imports = append(imports, "defineEntity")
-	}
-	if len(d.Mutations) > 0 {
-		imports = append(imports, "defineMutation")
-	}
-	if len(d.Queries) > 0 {
-		imports = append(imports, "defineQuery")
-	}
-	if len(imports) > 0 {
-		fmt.Fprintf(&b, "import { %s } from 'tidewire'\n", strings.Join(imports, ", "))
-	} else {
-		b.WriteString("export {}\n")
-	}
 	names := map[string]string{}
 	take := func(of string, ids ...string) error {
 		for _, id := range ids {
@@ -123,21 +102,20 @@ func typescript(d *typeModel) ([]byte, error) {
 			options = shapeOption(q, c)
 		}
 		fmt.Fprintf(&b, "\n/** A row of %s. */\n%s", name, d.rowInterface(rows, c.Entity, q.Table, q.Columns, q.Nested...))
-		fmt.Fprintf(&b, "export const %s = defineQuery<%s, %s>(%s%s)\n", id, inputOf(q, d.local), rows, quoted(name), options)
+		fmt.Fprintf(&b, "export const %s = defineQuery<%s, %s>(%s%s)\n", id, d.queryInput(q), rows, quoted(name), options)
 	}
 	for _, m := range d.Mutations {
 		id := identifier(m.Name)
 		if err := take(m.Name, id); err != nil {
 			return nil, err
 		}
-		if m.Write == nil { // what the application takes is not known here
-			fmt.Fprintf(&b, "\nexport const %s = defineMutation(%s)\n", id, quoted(m.Name))
-			continue
-		}
-		fmt.Fprintf(&b, "\nexport const %s = defineMutation<%s, %s>(%s%s)\n", id, d.mutationInput(m), d.mutationResult(m), quoted(m.Name), d.predictionOf(m, d.writes[m.Name]))
+		d.writeMutation(&b, m)
 	}
-	d.writeChannels(&b, patterns)
-	return b.Bytes(), nil
+	d.writeMutationTypes(&b)
+	for _, f := range familiesOf(d.cfg) {
+		d.writeFamily(&b, f)
+	}
+	return append(d.header(), b.Bytes()...), nil
 }
 
 // writeEntities defines each entity under a name that no query or mutation has.
@@ -149,6 +127,7 @@ func (t *typeModel) writeEntities(b *bytes.Buffer) {
 	for _, m := range t.Mutations {
 		taken[capitalized(identifier(m.Name))] = true
 	}
+	var members []string
 	for _, name := range slices.Sorted(maps.Keys(t.entities)) {
 		e, id := t.entities[name], identifier(name+"Record")
 		for taken[capitalized(id)] {
@@ -157,6 +136,10 @@ func (t *typeModel) writeEntities(b *bytes.Buffer) {
 		e.name, taken[capitalized(id)] = capitalized(id), true
 		fmt.Fprintf(b, "\n/** A record of %s. */\n%s", name, t.rowInterface(e.name, name, e.table, e.shown))
 		fmt.Fprintf(b, "export const %s = defineEntity<%s>(%s)\n", id, e.name, quoted(name))
+		members = append(members, "readonly "+field(name, e.name, false, false))
+	}
+	if members != nil {
+		fmt.Fprintf(b, "\n/** The records that an optimistic update can change. */\n%s", interfaceOf("Entities", members))
 	}
 }
 
@@ -224,12 +207,12 @@ func literal(v any) string {
 	return string(text)
 }
 
-// inputOf returns the type of what clients give a query.
-func inputOf(q *query.Query, local bool) string {
+// queryInput returns the type of what clients give a query.
+func (t *typeModel) queryInput(q *query.Query) string {
 	var members []string
 	for _, p := range q.InputParams() {
 		typ := TypeOf(p.Type)
-		if local && p.Type.Kind == row.Int {
+		if t.local && p.Type.Kind == row.Int {
 			typ = orTemporary(typ)
 		}
 		if p.List {
@@ -243,7 +226,7 @@ func inputOf(q *query.Query, local bool) string {
 	if q.Definition.Page != (query.Page{}) {
 		members = append(members, "limit?: number", "from?: object", "reverse?: boolean")
 	}
-	return objectOf(members)
+	return t.inputOf(members)
 }
 
 // TypeOf returns the TypeScript type of what clients get for a type of a column. A whole number

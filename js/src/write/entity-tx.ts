@@ -1,0 +1,43 @@
+import type { AnyRow } from '../held/definitions.js'
+import type { RecordId, RecordRef, Tx } from './tx.js'
+
+/** The row types of entities whose names and columns are not known to the type checker. */
+export type AnyEntities = Readonly<Record<string, AnyRow>>
+
+/** What `defineEntity` returns. */
+type Entity<Row> = (id: RecordId) => RecordRef<Row>
+
+type Change<Row> = Partial<Row> | ((row: Row) => Partial<Row>)
+
+/**
+ * A {@link Tx} that knows the entities' names and columns. A record is named by its entity's name
+ * or definition with a primary key, or by a reference such as `cardRecord(7)`.
+ */
+export interface EntityTx<Entities = AnyEntities> extends Pick<Tx, 'now'> {
+  /** The record as it is shown: frozen. Undefined if no list has it. */
+  get<Row>(record: RecordRef<Row>): Row | undefined
+  get<Row>(of: Entity<Row>, id: RecordId): Row | undefined
+  get<Name extends keyof Entities>(of: Name, id: RecordId): Entities[Name] | undefined
+  /** A new record. The columns of its primary key are set from the id. */
+  insert<Row>(record: RecordRef<Row>, row: Partial<Row>): void
+  insert<Row>(of: Entity<Row>, id: RecordId, row: Partial<Row>): void
+  insert<Name extends keyof Entities>(of: Name, id: RecordId, row: Partial<Entities[Name]>): void
+  /** Changes columns of a record. Does nothing if no list has it. */
+  update<Row>(record: RecordRef<Row>, change: Change<Row>): void
+  update<Row>(of: Entity<Row>, id: RecordId, change: Change<Row>): void
+  update<Name extends keyof Entities>(of: Name, id: RecordId, change: Change<Entities[Name]>): void
+  delete(record: RecordRef<unknown>): void
+  delete(of: Entity<unknown> | keyof Entities, id: RecordId): void
+}
+
+/** Lets a `Tx` take definitions and references. */
+export function entityTx(tx: Tx): EntityTx<never> {
+  const adapt =
+    (method: (of: string, id: RecordId, value: never) => unknown) =>
+    (first: string | Entity<unknown> | RecordRef, second: never, third: never) => {
+      if (typeof first === 'object') return method(first.of, first.id, second)
+      return method(typeof first === 'string' ? first : first(second).of, second, third)
+    }
+  const { now, get, insert, update } = tx
+  return { now, get: adapt(get), insert: adapt(insert), update: adapt(update), delete: adapt(tx.delete) } as never
+}

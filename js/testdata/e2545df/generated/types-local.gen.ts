@@ -1,0 +1,55 @@
+// Written by `tidewire types`. Do not edit.
+import { defineEntity, defineMutation, defineQuery } from 'tidewire'
+
+/** A record of comment. */
+export interface CommentRecord_ {
+  readonly id: string
+  readonly issueId: number | string
+}
+export const commentRecord_ = defineEntity<CommentRecord_>('comment')
+
+/** A record of issue. */
+export interface IssueRecord {
+  readonly id: number | string
+  readonly number?: number
+  readonly title: string
+  readonly state: 'open' | 'done'
+}
+export const issueRecord = defineEntity<IssueRecord>('issue')
+
+/** A row of issues. */
+export interface IssuesRow {
+  readonly id: number | string
+  readonly number?: number
+  readonly title: string
+  readonly state: 'open' | 'done'
+}
+export const issues = defineQuery<{ state?: 'open' | 'done' | null }, IssuesRow>('issues', { shape: {"of":"issue","key":["id"],"columns":["id","number","title","state"],"where":{"engine":"postgresql","columns":{"state":{"type":"enum","labels":["open","done"]}},"where":{"op":"or","args":[{"op":"param is null","param":"state"},{"op":"=","column":"state","param":"state"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"state":null}} })
+
+/** A row of pages. */
+export interface PagesRow {
+  readonly id: number | string
+  readonly title: string
+}
+export const pages = defineQuery<{ order?: 'newest' | 'oldest'; limit?: number }, PagesRow>('pages')
+
+/** A row of threads. */
+export interface ThreadsRow {
+  readonly id: string
+  readonly issueId: number | string
+  readonly issue: { readonly id: number | string; readonly title: string; readonly all: ReadonlyArray<{ readonly id: string; readonly issueId: number | string }>; readonly replies: number } | null
+}
+export const threads = defineQuery<object, ThreadsRow>('threads', { shape: {"of":"comment","key":["id"],"columns":["id","issueId","issue"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"issue":{"kind":"one","on":{"id":"issueId"},"of":"issue","key":["id"],"columns":["id","title","all","replies"],"where":{"engine":"postgresql","columns":{"id":{"type":"int"},"org":{"type":"int"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.issueId"},{"op":"=","column":"org","param":"actor.o.id"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"include":{"all":{"kind":"many","on":{"issueId":"id"},"of":"comment","key":["id"],"columns":["id","issueId"],"where":{"engine":"postgresql","columns":{"issueId":{"type":"int"}},"where":{"op":"=","column":"issueId","param":"parent.id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]}},"replies":{"kind":"count"}}}}} })
+
+/** A row of commentRecord. */
+export interface CommentRecordRow {
+  readonly id: string
+  readonly issueId: number | string
+}
+export const commentRecord = defineQuery<object, CommentRecordRow>('commentRecord')
+
+export const addIssue = defineMutation<{ title: string; id?: string }, { readonly id: number; readonly number: number; readonly title: string; readonly state: 'open' | 'done' }>('addIssue', { write: { of: 'issue', key: ['id'], insert: { org: '$actor.o.id', title: '$title' }, defaults: { state: 'open' } } })
+
+export const addComment = defineMutation<{ issue: number | string; id?: string }, { readonly id: string; readonly issueId: number }>('addComment', { write: { of: 'comment', key: ['id'], insert: { id: '$new.uuid7', issueId: '$issue' } } })
+
+export const move = defineMutation<{ state: 'open' | 'done' | null; ids: readonly number[] | null }, ReadonlyArray<{ readonly id: number; readonly state: 'open' | 'done' }>>('move')
