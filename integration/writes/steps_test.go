@@ -14,8 +14,8 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/write"
-	"github.com/tidewire/tidewire/query"
 )
 
 var openTicket = tidewire.Write{Steps: []tidewire.Step{
