@@ -8,7 +8,29 @@ import (
 
 // exceptions lists the recorded results that were wrong and have been corrected. Each entry needs a
 // comment that says why the released result was wrong. A failing replay prints the entry to add.
-var exceptions = []exception{}
+var exceptions = []exception{
+	// These messages named Go packages. The reference of errors says that messages may change.
+	{"e2545df/replay/errors.postgres.txt", 19, ".body.detail", `"query: invalid input: query \"tasks\": parameter project is missing"`, `"query \"tasks\": parameter project is missing"`},
+	{"e2545df/replay/errors.postgres.txt", 21, ".body.detail", `"query: invalid input: query \"tasks\": parameter project: row: not a value of the type integer: \"one\""`, `"query \"tasks\": parameter project: not a value of the type integer: \"one\""`},
+	{"e2545df/replay/errors.postgres.txt", 23, ".body.detail", `"query: invalid input: query \"tasks\": the query has no parameter \"extra\""`, `"query \"tasks\": the query has no parameter \"extra\""`},
+	{"e2545df/replay/errors.postgres.txt", 25, ".body.detail", `"query: invalid input: query \"search\": parameter lanes: more than 3 values"`, `"query \"search\": parameter lanes: more than 3 values"`},
+	{"e2545df/replay/errors.postgres.txt", 85, ".cause", `"query: invalid input: query \"tasks\": parameter project is missing"`, `"query \"tasks\": parameter project is missing"`},
+	{"e2545df/replay/errors.sqlite.txt", 19, ".body.detail", `"query: invalid input: query \"tasks\": parameter project is missing"`, `"query \"tasks\": parameter project is missing"`},
+	{"e2545df/replay/errors.sqlite.txt", 21, ".body.detail", `"query: invalid input: query \"tasks\": parameter project: int is expected"`, `"query \"tasks\": parameter project: int is expected"`},
+	{"e2545df/replay/errors.sqlite.txt", 23, ".body.detail", `"query: invalid input: query \"tasks\": the query has no parameter \"extra\""`, `"query \"tasks\": the query has no parameter \"extra\""`},
+	{"e2545df/replay/errors.sqlite.txt", 25, ".body.detail", `"query: invalid input: query \"search\": parameter lanes: more than 3 values"`, `"query \"search\": parameter lanes: more than 3 values"`},
+	{"e2545df/replay/errors.sqlite.txt", 85, ".cause", `"query: invalid input: query \"tasks\": parameter project is missing"`, `"query \"tasks\": parameter project is missing"`},
+	{"e2545df/replay/mutations.postgres.txt", 65, ".body.detail", `"the input of changeCard: id: row: not a value of the type integer: \"one\""`, `"the input of changeCard: id: not a value of the type integer: \"one\""`},
+	{"e2545df/replay/pages.postgres.txt", 34, ".body.detail", `"query: invalid input: query \"feed\": limit is a whole number from 1 to 4"`, `"query \"feed\": limit is a whole number from 1 to 4"`},
+	{"e2545df/replay/pages.postgres.txt", 36, ".body.detail", `"query: invalid input: query \"feed\": order is one of new, top"`, `"query \"feed\": order is one of new, top"`},
+	{"e2545df/replay/pages.postgres.txt", 38, ".body.detail", `"query: invalid input: query \"feed\": from needs a value for points"`, `"query \"feed\": from needs a value for points"`},
+	{"e2545df/replay/pages.sqlite.txt", 34, ".body.detail", `"query: invalid input: query \"feed\": limit is a whole number from 1 to 4"`, `"query \"feed\": limit is a whole number from 1 to 4"`},
+	{"e2545df/replay/pages.sqlite.txt", 36, ".body.detail", `"query: invalid input: query \"feed\": order is one of new, top"`, `"query \"feed\": order is one of new, top"`},
+	{"e2545df/replay/pages.sqlite.txt", 38, ".body.detail", `"query: invalid input: query \"feed\": from needs a value for points"`, `"query \"feed\": from needs a value for points"`},
+	// A forbidden delete was reported as a forbidden change.
+	{"e2545df/replay/mutations.postgres.txt", 101, ".body.results[1].error.detail", `"the record may not be changed"`, `"the record may not be deleted"`},
+	{"e2545df/replay/mutations.sqlite.txt", 101, ".body.results[1].error.detail", `"the record may not be changed"`, `"the record may not be deleted"`},
+}
 
 // exception allows one difference from one line of a recording.
 type exception struct {

@@ -1,5 +1,5 @@
 // Package rejection carries the cause of a rejected write or token to the admin API, without
-// changing what clients and logs get.
+// changing what clients and logs get. It also words the errors of inputs for clients.
 package rejection
 
 import (

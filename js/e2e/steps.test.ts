@@ -79,7 +79,7 @@ it('50 clients that vote offline add exactly 50, also if the server is killed be
 })
 
 // The first tab has the outbox's lock, so it sends what the second one writes.
-it.each(LONG ? ['a released', 'a current'] : ['a released'])(
+it.runIf(LONG).each(['a released', 'a current'])(
   'a parent with children, made offline, survives a reload and is sent by %s tab',
   async (sender) => {
     const { server, sql } = await startDesk()

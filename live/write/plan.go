@@ -431,7 +431,11 @@ func (r *run) oldRow(found []sqltx.Result, n int, failure error) (_ row.Row, err
 		return nil, failure
 	}
 	if len(found[n-1].Rows) == 0 {
-		return nil, r.oldRowFails(forbidden(oldRowForbidden), old)
+		message := oldRowForbidden
+		if r.w.def.Delete {
+			message = "the record may not be deleted"
+		}
+		return nil, r.oldRowFails(forbidden(message), old)
 	}
 	return r.withKey(old), nil
 }

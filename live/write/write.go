@@ -71,6 +71,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/secure"
@@ -276,7 +277,7 @@ func (w *Write) runOne(ctx context.Context, tx Tx, in input, before json.RawMess
 }
 
 func invalid(name string, err error) error {
-	return &mutation.Refusal{Code: wire.CodeInputInvalid, Message: fmt.Sprintf("the input of %s: %v", name, err)}
+	return &mutation.Refusal{Code: wire.CodeInputInvalid, Message: fmt.Sprintf("the input of %s: %s", name, rejection.InputText(err))}
 }
 
 // input is what a client gives, with the attributes of its actor.

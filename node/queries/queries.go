@@ -33,6 +33,7 @@ import (
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/ratelog"
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -301,7 +302,7 @@ func (qs *Queries) toldOf(err error) *wire.Error {
 	case errors.Is(err, live.ErrUnknown):
 		return wire.Errorf(wire.CodeQueryUnknown, "no live query of this name")
 	case errors.Is(err, query.ErrInput):
-		return wire.Errorf(wire.CodeInputInvalid, "%v", err)
+		return wire.Errorf(wire.CodeInputInvalid, "%s", rejection.InputText(err))
 	case errors.Is(err, live.ErrEntries):
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node or this client has reached its live query limit (limits.live_queries)", Retry: wire.RetryLater}
 	case errors.Is(err, live.ErrMemory):
