@@ -66,6 +66,7 @@ func TestWrongPoliciesAndEntitiesAreNamedWithTheirPlace(t *testing.T) {
 		{"entities: [{name: card}]", `entities[0] "card": from is missing`},
 		{"entities: [{name: card, from: cards}, {name: card, from: others}]", `entities[1] "card": declared twice`},
 		{"entities: [{name: card, from: cards, columns: [title], hide: [secret]}]", `entities[0] "card": columns and hide exclude each other`},
+		{"entities: [{name: card, from: cards, every: 30ms}]", `entities[0] "card": every is 30ms, but must be at least 1s`},
 		{"entities: [{name: card, from: cards, columns: [titel]}]", `entities[0] "card": table main.cards has no column "titel" to show`},
 		{"entities: [{name: card, from: cards, hide: [sceret]}]", `entities[0] "card": hide: table main.cards has no column "sceret"`},
 		{"entities: [{name: card, from: cards, hide: [id]}]", `entities[0] "card": hide: column "id" is of the primary key`},

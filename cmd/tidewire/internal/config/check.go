@@ -183,6 +183,8 @@ func (c *Config) checkQueries() error {
 			return Errorf("entities[%d] %q: from is missing: the table", i, e.Name)
 		case len(e.Columns) > 0 && len(e.Hide) > 0:
 			return Errorf("entities[%d] %q: columns and hide exclude each other", i, e.Name)
+		case e.Every != 0 && e.Every < time.Second:
+			return Errorf("entities[%d] %q: every is %v, but must be at least 1s", i, e.Name, e.Every)
 		}
 		entities[e.Name] = true
 	}
