@@ -441,6 +441,34 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Written"}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/entities/{name}/can:
+    post:
+      summary: Ask what a user may do with a record
+      description: >
+        Answers by the entity's rules and policy, and by PostgreSQL's policies. A missing record gives false,
+        like a hidden one.
+      operationId: can
+      security: [{key: []}]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}, description: "The name of the entity."}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [actor, operation, id]
+              properties:
+                actor: {type: object, description: "The user, as `{id, claims}`. The id is null for an anonymous one."}
+                operation: {enum: [read, update, delete]}
+                id: {description: "The primary key: a value, or an array for several columns."}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema: {type: object, required: [allowed], properties: {allowed: {type: boolean}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/mutations:
     get:
       summary: List mutations with their totals

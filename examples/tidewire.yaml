@@ -71,7 +71,7 @@ channels:
     # row: # only those who see a row of the database: docs/guides/row-guards.md
     #   entity: organization
     #   key: {id: org}
-    #   write: "TRUE"
+    #   write: id IN WRITABLE organization
     #   barrier: true
     #   every: 10s # accepts this delay under policies that are only reread at an interval
     # state: app # the backend supplies initial data; needs history
@@ -194,7 +194,10 @@ mutations: []
 #      - {name: parent, entity: card, insert: {title: $title, org: $actor.org}}
 #      - {entity: card, each: $parts, insert: {title: $item.title, parent_id: $step.parent.id, org: $actor.org}}
 #      - {entity: card, key: {id: $old}, delete: true}
-#  - {name: like, sql: ["INSERT INTO likes (post, member) VALUES ($post, $actor.id) ON CONFLICT DO NOTHING"], guard: public}
+#  - name: like
+#    guard: authenticated
+#    require: $card IN VISIBLE card # no rule applies to sql by itself
+#    sql: ["INSERT INTO likes (card, member) VALUES ($card, $actor.id) ON CONFLICT DO NOTHING"]
 #  - {name: invite, sql: ["INSERT INTO invites (email) VALUES ($email) RETURNING *"], withhold_rows: true, guard: public}
 #  - {name: checkout, call: /checkout, guard: public} # the application does it
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -29,6 +30,7 @@ type delegation struct {
 	unprepared bool     // see [rlsplan.Reads]
 	watched    []watchedTable
 	expected   []row.Name // all tables that a read may lock
+	probes     bool       // a read asks PostgreSQL whether rows may be updated
 	outdated   bool       // a read may lock others, because the present policies are unknown
 }
 
@@ -38,17 +40,18 @@ func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 	for _, entity := range s.entities {
 		if s.view.Evaluates(entity) {
 			d.entities = append(d.entities, entity)
+			d.probes = d.probes || len(s.view.Set.Plan(entity).Probes) > 0
 			d.unprepared = d.unprepared || s.view.Set.Plan(entity).Unprepared
 		}
 	}
-	if err := checkNegations(q, s.view.Set.Policed); err != nil {
+	if err := secure.CheckNegations(q, s.view.Set.Policed); err != nil {
 		return nil, err
 	}
 	for _, w := range q.Watches() {
 		d.watched = append(d.watched, watchedTable{kind: watchedByQuery, table: w.Query.Table, columns: w.Query.Filter, watch: w})
 	}
 	for _, n := range q.AllNested() {
-		if err := checkNegations(n.Query, s.view.Set.Policed); err != nil {
+		if err := secure.CheckNegations(n.Query, s.view.Set.Policed); err != nil {
 			return nil, err
 		}
 		for _, source := range plans.Of(n.Query).Sources() {
@@ -66,20 +69,12 @@ func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 	return d, nil
 }
 
-// checkNegations rejects a statement in which the role would widen a rule. Under the role, every
-// table has only the rows that its policies allow, so NOT EXISTS over it holds more often.
-func checkNegations(q *query.Query, policed []row.Name) error {
-	if !plans.Of(q).AsRole() {
-		return nil
+// readContext returns the context for a snapshot in which the plan's statements run.
+func (p *plan) readContext(ctx context.Context) context.Context {
+	if p.delegation != nil && p.delegation.probes {
+		return sqlrole.WithProbes(ctx)
 	}
-	for _, s := range plans.Of(q).Sources() {
-		if s.Negated && !s.Evaluated && slices.Contains(policed, s.Table.Identity()) {
-			return fmt.Errorf("%w: the query runs as the actor's role, to which the policies of %s apply, so a negation, "+
-				"a scalar subquery or a set over that table could allow too much: move the condition into a policy",
-				query.ErrDefinition, s.Table.Name)
-		}
-	}
-	return nil
+	return ctx
 }
 
 // delegate gives a new plan the strategy. Policies may read any column, so every update counts.

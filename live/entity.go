@@ -127,7 +127,10 @@ func (e *Engine) DeclareEntity(en Entity) error {
 	if en.Every > 0 {
 		e.entities.intervals = with(e.entities.intervals, en.Name, en.Every)
 	}
-	e.names.Entities = with(e.names.Entities, en.Name, query.Visibility{From: en.From, Visible: en.Visible, Policy: en.Policy != nil, Columns: en.Columns})
+	e.names.Entities = with(e.names.Entities, en.Name, query.Visibility{
+		From: en.From, Visible: en.Visible, Policy: en.Policy != nil, Columns: en.Columns,
+		Write: en.Write, Update: en.Update, UpdateCheck: en.UpdateCheck,
+	})
 	return nil
 }
 

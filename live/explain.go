@@ -52,7 +52,7 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
 	defer cancel()
 	x, matches := Explanation{Index: -1, Reason: NoRow}, false
-	r, err := e.readRow(ctx, q.Table, key, func(s feed.Snapshot, r row.Row) (err error) {
+	r, err := e.readRow(p.readContext(ctx), q.Table, key, func(s feed.Snapshot, r row.Row) (err error) {
 		matches, x.Steps, err = en.traceSecured(ctx, s, p, bound, r)
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -29,6 +30,8 @@ type footprint struct {
 	takesNow bool
 	// needs are the plans for the other tables of a filtered query, or for its statement.
 	needs []rlsplan.Need
+	// updates are the plans for the entities that it names with WRITABLE.
+	updates []rlsplan.Need
 }
 
 // footprintOf compiles a template without any policies. If that fails, it fails with them too.
@@ -39,6 +42,7 @@ func (e *Engine) footprintOf(tp *template, table *row.Table, catalog query.Catal
 	}
 	hooks := plans.Of(&catalog)
 	hooks.Uses = f.noteEntity
+	hooks.Updates = secure.NoteUpdates(f.declared, &f.updates)
 	hooks.Limit = func(read plans.Read) plans.Limit {
 		f.reads = append(f.reads, read)
 		return plans.Limit{}
@@ -105,7 +109,7 @@ func (f *footprint) limits(read plans.Read) bool {
 // planNames returns the keys of all plans that the template uses.
 func (f *footprint) planNames() []string {
 	names := slices.Clone(f.entities)
-	for _, need := range f.needs {
+	for _, need := range slices.Concat(f.needs, f.updates) {
 		names = append(names, need.Name)
 	}
 	return names

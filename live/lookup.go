@@ -194,7 +194,7 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 	e.stats.evaluations.Add(uint64(len(lookups)))
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
 	defer cancel()
-	return e.opts.Database.Read(ctx, func(s feed.Snapshot) error {
+	return e.opts.Database.Read(p.readContext(ctx), func(s feed.Snapshot) error {
 		snapshot, ok := s.(sqlrole.Snapshot)
 		if !ok {
 			return errNoRole

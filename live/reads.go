@@ -103,7 +103,7 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 	defer cancel()
 	late := e.now() + int64(e.opts.ReadTimeout/2)
 	began := false
-	err := e.opts.Database.Read(ctx, func(s feed.Snapshot) error {
+	err := e.opts.Database.Read(all[0].plan.readContext(ctx), func(s feed.Snapshot) error {
 		began = true
 		for _, b := range batches {
 			if e.now() > late { // the rest needs a snapshot with time left

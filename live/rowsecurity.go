@@ -80,7 +80,7 @@ func (e *Engine) RowSecurityPlans() (all []RowSecurityPlan) {
 		}
 		p := set.Plans[name]
 		plan := RowSecurityPlan{Entity: name, Plan: string(p.Kind), Reason: p.Reason, Interval: p.Interval}
-		for _, f := range p.Findings {
+		for _, f := range set.FindingsOf(name) {
 			plan.Findings = append(plan.Findings, RowSecurityFinding(f))
 		}
 		all = append(all, plan)
@@ -139,7 +139,7 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 	e.mu.Lock()
 	tp.use.entities = slices.Compact(slices.Sorted(slices.Values(slices.Concat(tp.use.entities, entities))))
 	e.mu.Unlock()
-	set, err := e.policies.PlansWith(ctx, reads.needs)
+	set, err := e.policies.PlansWith(ctx, slices.Concat(reads.needs, reads.updates))
 	if err != nil {
 		return err
 	}
@@ -199,6 +199,7 @@ func (s *secured) applyToStatement(tp *template, declared query.Catalog) query.C
 		s.bypassed = checkCalled(s.view.Set.Plan(plan).Called, declared.Entities)
 	}
 	plans.Of(&declared).Role = s.view.Set.RoleName(s.view.Roles)
+	plans.Of(&declared).Updates = s.view.Updates(s.reads.declared)
 	plans.Of(&declared).StatementClosed = !s.view.Evaluates(plan)
 	return declared
 }
@@ -208,9 +209,10 @@ func (s *secured) applyToStatement(tp *template, declared query.Catalog) query.C
 func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, error), declared intervals) {
 	for _, entity := range s.entities {
 		p := s.view.Set.Plan(entity)
+		owner := cmp.Or(p.Entity, entity)
 		followsClock := p.Clock && !s.view.Evaluates(entity) // The translation has boundaries.
 		if p.Interval != "" && p.Readers&s.view.Roles != 0 && !followsClock {
-			s.rereadEvery(declared.forClock(entity), entity, p.Interval)
+			s.rereadEvery(declared.forClock(owner), owner, p.Interval)
 		}
 		if !s.view.Evaluates(entity) {
 			continue
@@ -224,7 +226,7 @@ func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, erro
 				}
 			}
 			s.unfollowed = append(s.unfollowed, d.Table)
-			s.rereadEvery(declared.forUnfollowed(entity), entity, d.Table.String()+", which cannot be followed")
+			s.rereadEvery(declared.forUnfollowed(owner), owner, d.Table.String()+", which cannot be followed")
 		}
 	}
 }

@@ -87,6 +87,7 @@ func checkDeclarations(cfg config.Config) error {
 		parse("queries", i, q.Name, map[string]string{"where": q.Where, "visible": q.Visible})
 	}
 	for i, m := range cfg.Mutations {
+		parse("mutations", i, m.Name, map[string]string{"require": m.Require})
 		plain := m.PlainWrites()
 		if n := slices.IndexFunc(plain, func(w config.Mutation) bool { return !entities[w.Entity] }); n >= 0 {
 			errs = append(errs, config.Errorf("mutations[%d] %q: there is no entity %q", i, m.Name, plain[n].Entity))

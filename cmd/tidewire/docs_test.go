@@ -142,7 +142,8 @@ func TestBackendsOfTheDocumentationAreTheExamples(t *testing.T) {
 // documented is a table for the queries of the documentation.
 const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER, org TEXT, owner TEXT, labels TEXT, title TEXT,
 	position INTEGER, archived BOOLEAN, internal_note TEXT, lane TEXT, locked BOOLEAN);
-	CREATE TABLE posts (id INTEGER PRIMARY KEY, likes INTEGER, created INTEGER, score INTEGER, title TEXT); CREATE VIRTUAL TABLE posts_fts USING fts5(title);
+	CREATE TABLE posts (id INTEGER PRIMARY KEY, likes INTEGER, created INTEGER, score INTEGER, title TEXT, author TEXT, published BOOLEAN);
+	CREATE VIRTUAL TABLE posts_fts USING fts5(title);
 	CREATE TABLE chats (id INTEGER PRIMARY KEY); CREATE TABLE messages (id INTEGER PRIMARY KEY, chat_id INTEGER);
 	CREATE TABLE projects (id INTEGER PRIMARY KEY, owner_id TEXT, name TEXT); CREATE TABLE members (id INTEGER PRIMARY KEY, project_id INTEGER, user_id TEXT, last_read INTEGER, role TEXT);
 	CREATE TABLE pages (id INTEGER PRIMARY KEY, project_id INTEGER, edited_at DATETIME);

@@ -67,7 +67,8 @@ func TestInitSuggestsARowGuardAndExplainShowsItsVerdict(t *testing.T) {
 		return mustRun(t, append([]string{"explain", "--of", "channel", "--url", s.url, "--key", reloadKey}, args...)...)
 	}
 	wantInText(t, explain("project.7", "--actor", "ann"), "allowed by the row guard", "pass  ")
-	wantInText(t, explain("project.7", "--actor", "ann", "--write"), "allowed by the row guard")
+	// The generated entity lets nobody update a project.
+	wantInText(t, explain("project.7", "--actor", "ann", "--write"), "rejected: a condition excludes the row")
 	wantInText(t, explain("project.7", "--actor", "bob"), "rejected: a condition excludes the row", "FAIL  ", "project_members")
 	wantInText(t, explain("project.8", "--actor", "ann"), "rejected: there is no row with this key")
 }

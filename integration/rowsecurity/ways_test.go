@@ -85,6 +85,7 @@ var ways = []way{
 	{name: "total", query: over("docs", query.Definition{Values: map[string]string{"id": "sum(id)"}}), oracle: "SELECT sum(id) FROM docs"},
 	{name: "include", query: over("shelf", query.Definition{Include: map[string]query.Include{"doc": {One: "docs", By: "id"}}})},
 	{name: "subquery", query: over("shelf", query.Definition{Where: "id IN VISIBLE docs"})},
+	{name: "writable subquery", query: over("shelf", query.Definition{Where: "id IN WRITABLE docs"})},
 	{name: "set", query: over("shelf", query.Definition{Where: "id IN SET documents"})},
 	{name: "sql", query: sql("", "SELECT id FROM shelf JOIN docs USING (id)")},
 	{name: "sql over a view", query: sql("", "SELECT id FROM as_owner")},
@@ -94,6 +95,7 @@ var ways = []way{
 	{name: "server-sent events", see: (*visitor).streamed},
 	{name: "mutation response", see: each((*visitor).responds)},
 	{name: "sql mutation as the role", see: returnedBy("as role")},
+	{name: "can", see: each((*visitor).mayRead)},
 	{name: "channel", see: each((*visitor).subscribes)},
 	{name: "stream", see: each(gets("/v1/durable-streams/doc.%d?offset=-1"))},
 	{name: "object", see: each(gets("/v1/objects/doc.%d/log"))},
@@ -249,12 +251,13 @@ func (d *database) oracleOf(w way, rule string, claims object) (ids []int) {
 type visitor struct {
 	*user
 	url     string
+	node    *tidewire.Node
 	results map[string]*result
 	want    map[string][]int // by way
 }
 
 func newVisitor(t *testing.T, s *server, n int) *visitor {
-	v := &visitor{user: s.user(n), url: s.url, results: map[string]*result{}}
+	v := &visitor{user: s.user(n), url: s.url, node: s.Node, results: map[string]*result{}}
 	for _, w := range ways {
 		input := object{}
 		if w.name == "search" {
@@ -380,6 +383,12 @@ func (v *visitor) responds(id int) bool {
 		v.t.Errorf("touching document %d: %s %s", id, verdict, message)
 	}
 	return len(applied.Records) > 0 && len(applied.Records[0].Row) > 0
+}
+
+func (v *visitor) mayRead(id int) bool {
+	actor := tidewire.Actor{Claims: v.claims}
+	actor.ID, _ = v.claims["sub"].(string)
+	return must(v.node.Can(v.t.Context(), actor, "read", "docs", id))
 }
 
 func returnedBy(mutation string) func(*visitor) []int {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, expectTypeOf, it, vi } from 'vitest'
 import * as generated from '../../cmd/tidewire/testdata/types-channels.gen.js'
-import { defineChannel, defineMutation, type QueryRef } from '../src/index.js'
+import { defineChannel, defineEntity, defineMutation, type QueryRef } from '../src/index.js'
 import { type Backend, createBackend } from '../src/server.js'
 
 const room = defineChannel('room.{id}').types<{
@@ -132,6 +132,22 @@ expectTypeOf(async (tw: Backend) => {
   })
   expectTypeOf(handler).toExtend<(request: Request) => Promise<Response>>()
 }).toBeFunction()
+
+it('asks what a user may do with a record', async () => {
+  const card = defineEntity<{ id: number }>('card')
+  const actor = { id: 'ann' }
+  fetch.mockImplementationOnce(respond(200, { allowed: true }))
+  fetch.mockImplementationOnce(respond(200, { allowed: false }))
+  expect(await outcome(tw.can(card(7), 'update', { actor }))).toBe(true)
+  expect(await outcome(tw.can(card(8), 'delete', { actor }))).toBe(false)
+  expect(fetch.mock.calls[0]).toMatchObject([
+    'http://127.0.0.1:1/v1/entities/card/can',
+    { method: 'POST', body: JSON.stringify({ actor, operation: 'update', id: 7 }) },
+  ])
+  // @ts-expect-error A question without an actor would be about an anonymous user by mistake.
+  expect(await outcome(tw.can(card(7), 'read', {}))).toMatchObject({ code: 'DATA_INVALID' })
+  expect(fetch).toHaveBeenCalledTimes(2)
+})
 
 it('retries a mutation as a user under one key, and rejects what the rules reject', async () => {
   const add = defineMutation<{ title: string }, { id: number }>('add')

@@ -84,6 +84,7 @@ func (c *compiler) enclosingEntities() (names []string) {
 	}
 	for _, label := range c.expanding {
 		if name, isEntity := strings.CutPrefix(label, "entity "); isEntity {
+			name, _, _ = strings.Cut(name, " (") // see [partLabel]
 			names = append(names, name)
 		}
 	}

@@ -16,7 +16,7 @@ type Catalog struct {
 	Table func(row.Name) (*row.Table, error)
 	// Schema is that of unqualified tables in subqueries. Empty means public, or main.
 	Schema string
-	// Entities are what VISIBLE and includes can name.
+	// Entities are what VISIBLE, WRITABLE and includes can name.
 	Entities map[string]Visibility
 	Rules    map[string]Rule
 	Sets     map[string]Set
@@ -32,6 +32,8 @@ type Catalog struct {
 // Visibility says which rows and columns an entity shows.
 type Visibility struct {
 	From, Visible string
+	// Write, Update and UpdateCheck are the entity's rules of these names, for IN WRITABLE.
+	Write, Update, UpdateCheck string
 	// Policy means that the entity also has a policy, which SQL cannot apply.
 	Policy bool
 	// Columns are those that it shows, and nil means all but those in Hide.

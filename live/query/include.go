@@ -150,7 +150,8 @@ func (n *Nested) inherits(visible string, child *row.Table) bool {
 	if len(t.selects) != 1 || !t.selects[0].byKey || t.not || t.left.kind != isColumn || t.left.call != nil || len(parent.Key) != 1 {
 		return false
 	}
-	return t.selects[0].from[0].name.text == n.parent.Definition.Entity && slices.Contains(n.Links, Link{findColumn(child, t.left), parent.Key[0]})
+	from := t.selects[0].from[0]
+	return !from.writable && from.name.text == n.parent.Definition.Entity && slices.Contains(n.Links, Link{findColumn(child, t.left), parent.Key[0]})
 }
 
 // join returns the condition that relates a row to one parent (=), or to any of several (IN).

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/live/internal/plans"
 )
 
 // linker compiles conditions as far as that needs no database. It follows their syntax trees into
@@ -104,6 +106,9 @@ func (l *linker) selection(s *selection) {
 		if item.visible {
 			l.entity(item.name.text)
 		}
+		if item.writable {
+			l.writable(item.name.text)
+		}
 		l.expr(item.on)
 	}
 	l.expr(s.where)
@@ -113,6 +118,15 @@ func (l *linker) entity(name string) {
 	entity, declared := l.catalog.Entities[name]
 	l.require(declared, "entity "+name)
 	l.condition("entity "+name, entity.Visible)
+}
+
+func (l *linker) writable(name string) {
+	if note := plans.Of(&l.catalog).Updates; note != nil {
+		_, _ = note(name) // policies are not linked
+	}
+	for _, rule := range l.catalog.Entities[name].updateRules(name) {
+		l.condition(rule.label, rule.condition)
+	}
 }
 
 func (l *linker) set(name string) {

@@ -313,9 +313,9 @@ func (p *parser) in(e test) expr {
 		e.op, e.set = "set", p.name().text
 		return e
 	}
-	if p.accept("visible") {
+	if writable := p.accept("writable"); writable || p.accept("visible") {
 		name := p.name()
-		e.selects = []*selection{{from: []fromItem{{name: name, alias: name, visible: true}}, byKey: true, pos: name.pos}}
+		e.selects = []*selection{{from: []fromItem{{name: name, alias: name, visible: true, writable: writable}}, byKey: true, pos: name.pos}}
 		return e
 	}
 	p.expect("(")

@@ -18,7 +18,8 @@ type selection struct {
 // fromItem is a table or an entity in FROM.
 type fromItem struct {
 	schema, name, alias token
-	visible             bool
+	visible             bool // it names an entity
+	writable            bool // IN WRITABLE: the entity's rules for updates apply as well
 	on                  expr
 }
 

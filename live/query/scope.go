@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -101,6 +102,8 @@ func (c *compiler) lookup(o operand) int {
 	switch _, isArg := c.scope.args[o.text]; {
 	case isArg:
 		c.fail(o.pos, "write the argument as $%s", o.text)
+	case nearest != nil && nearest.Name == plans.NoTable:
+		c.fail(o.pos, "this condition is about no row, so it has no column %q: write an input as $%[1]s", o.text)
 	case nearest != nil:
 		c.fail(o.pos, "%s", noColumn(nearest, o.text))
 	case o.table != "":

@@ -39,6 +39,7 @@ func splitCatalog() Catalog {
 		Entities: map[string]Visibility{
 			"issue":   {From: "issue", Visible: memberRule},
 			"note":    {From: "note", Visible: "issue IN VISIBLE issue"},
+			"draft":   {From: "note", Visible: "issue IN WRITABLE issue"},
 			"public":  {From: "note"},
 			"private": {From: "note", Visible: "reader = $actor.id"},
 			"link":    {From: "issue_note", Visible: "issue IN VISIBLE issue"},
@@ -66,6 +67,7 @@ func TestSplitFindsWhatActorsShare(t *testing.T) {
 		"an include that inherits":   {Definition{Where: "project = $p", Include: notes(Include{Many: "note", By: "issue"})}, "p"},
 		"a junction that inherits":   {Definition{Where: "project = $p", Include: notes(Include{Many: "public", Through: "VISIBLE link (issue, note)"})}, "p"},
 		"an include of the actor":    {Definition{Where: "project = $p", Include: notes(Include{Many: "private", By: "issue"})}, unsplit},
+		"an include for writers":     {Definition{Where: "project = $p", Include: notes(Include{Many: "draft", By: "issue"})}, unsplit},
 		"not pinned":                 {Definition{Where: "owner = $p"}, unsplit},
 		"pinned in one branch":       {Definition{Where: "project = $p OR owner = 1"}, unsplit},
 		"pinned to a list":           {Definition{Where: "project IN $ps"}, unsplit},

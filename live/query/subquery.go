@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -32,6 +33,11 @@ func (c *compiler) subquery(s *selection, wanted bool) (*subquery, operand) {
 		if visible := c.from(item); visible != nil {
 			parts = append(parts, visible)
 			access = append(access, visible)
+		}
+		if item.writable {
+			rules := c.writableRule(item.name, c.scope.sources[len(c.scope.sources)-1])
+			parts = append(parts, rules...)
+			access = append(access, rules...)
 		}
 		if item.on != nil {
 			parts = append(parts, c.node(item.on, false))
@@ -71,6 +77,8 @@ func (c *compiler) from(item fromItem) *node {
 	switch {
 	case item.visible && !known:
 		c.fail(pos, "there is no entity %q", name)
+	case item.writable && entity.Policy:
+		c.fail(pos, "entity %q has a policy, which WRITABLE cannot apply: move the condition to its visible", name)
 	case item.visible && entity.Policy:
 		c.fail(pos, "entity %q has a policy, which VISIBLE cannot apply: move the condition to its visible", name)
 	case item.visible:
@@ -94,6 +102,9 @@ func (c *compiler) from(item fromItem) *node {
 func (c *compiler) selected(s *selection) operand {
 	own := &scope{aliases: c.scope.aliases, sources: c.scope.sources, args: c.scope.args}
 	if first := own.sources[0]; s.byKey {
+		if len(first.table.Key) != 1 && s.from[0].writable {
+			c.fail(s.pos, "the entity's key has several columns, and WRITABLE needs one: put its update rule in a named rule, and call that")
+		}
 		if len(first.table.Key) != 1 {
 			c.fail(s.pos, "the entity's key has several columns: use EXISTS (SELECT 1 FROM VISIBLE %s WHERE …)", own.aliases[0])
 		}
@@ -129,7 +140,8 @@ func (c *compiler) quantified(t test, not bool) *node {
 			}
 			n.sub.link = c.markExpressions(c.compare(t.left, opEq, result))
 		}
-		if c.part == "where" && c.depth == 0 && len(s.from) == 1 {
+		// A client cannot tell which of its records are writable.
+		if c.part == "where" && c.depth == 0 && len(s.from) == 1 && !s.from[0].writable {
 			var entity string
 			if s.from[0].visible {
 				entity = s.from[0].name.text
@@ -185,6 +197,9 @@ func (w *writer) quantified(n *node) {
 // finds these rows, where IN would make the database collect every key that the actor may see.
 func (w *writer) looksUp(n *node) bool {
 	q, link, s := w.q, n.sub.link, n.sub.sources[0]
+	if n.op == opExists && link != nil && link.col2 < 0 && q.Table.Name == plans.NoTable {
+		return true // a condition without a row asks about one value
+	}
 	if n.op != opExists || link == nil || s.derived != nil || !slices.Equal(s.table.Key, []int{link.col2 - s.base}) {
 		return false
 	}

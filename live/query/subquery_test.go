@@ -20,7 +20,8 @@ func catalogOf(t *row.Table) query.Catalog {
 		},
 		Entities: map[string]query.Visibility{
 			"post": {From: "posts", Visible: "mine(id)"}, "guarded": {From: "members", Policy: true}, "chosen": {From: "members", Visible: "who = $x"},
-			"a": {From: "members", Visible: "who IN VISIBLE b"}, "b": {From: "members", Visible: "who IN VISIBLE a"},
+			"self": {From: "members", Write: "who IN WRITABLE self"},
+			"a":    {From: "members", Visible: "who IN VISIBLE b"}, "b": {From: "members", Visible: "who IN VISIBLE a"},
 		},
 		Rules: map[string]query.Rule{
 			"mine": {Name: "mine", Args: []string{"x"}, Where: "$x = $actor.id"}, "peek": {Name: "peek", Where: "done"},
@@ -46,6 +47,9 @@ func TestBadSubqueriesAreRejectedWithAHint(t *testing.T) {
 		"(id, org) IN (SELECT id, org FROM posts)":                   "use EXISTS",
 		"id IN VISIBLE a":                   "cycle: entity a -> entity b -> entity a",
 		"id IN VISIBLE guarded":             "has a policy",
+		"id IN WRITABLE guarded":            "has a policy, which WRITABLE",
+		"id IN WRITABLE post":               "WRITABLE needs one",
+		"id IN WRITABLE self":               "cycle: entity self (update rule)",
 		"id IN VISIBLE chosen":              "$x is neither an argument nor a claim",
 		"id IN VISIBLE post":                "key has several columns",
 		"id IN VISIBLE typo":                `no entity "typo"`,

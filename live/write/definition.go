@@ -38,8 +38,8 @@ type Definition struct {
 	WithholdRows bool
 	// RowSecurity runs SQL under the role and the settings of the actor: see [live.RowSecurity].
 	RowSecurity bool
-	// Unfiltered says that SQL is meant to get past PostgreSQL's policies. It only removes the
-	// [live.RowSecurityWarning].
+	// Unfiltered says that SQL is meant to get past rules and PostgreSQL's policies. It only
+	// removes warnings, such as the [live.RowSecurityWarning].
 	Unfiltered bool
 }
 

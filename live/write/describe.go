@@ -49,6 +49,12 @@ type Param struct {
 
 // Describe describes the write. [Write.Prepare] has been called.
 func (w *Write) Describe() Description {
+	d := w.describe()
+	d.Params = w.withRequired(d.Params)
+	return d
+}
+
+func (w *Write) describe() Description {
 	if w.steps != nil {
 		return w.describeSteps()
 	}

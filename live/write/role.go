@@ -43,7 +43,7 @@ func (w *Write) watcher(ctx context.Context) *secure.Watcher {
 
 // noteStatements lets the engine warn of the policies that [Definition.SQL] gets past.
 func (w *Write) noteStatements() {
-	if w.def.SQL == nil || w.def.Unfiltered {
+	if w.def.SQL == nil || w.def.Unfiltered || w.requirement != nil && !w.def.RowSecurity {
 		return
 	}
 	if watcher := w.watcher(context.Background()); watcher != nil {
@@ -58,6 +58,26 @@ func (w *Write) policyPlans(ctx context.Context) (*rlsplan.Set, error) {
 		return nil, nil
 	}
 	set, err := watcher.Plans(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("mutation %q: %w", w.name, catalogError(ctx, err))
+	}
+	return set, nil
+}
+
+// withUpdatePlans returns the present plans together with those that WRITABLE needs in the rules
+// of the write.
+func (w *Write) withUpdatePlans(ctx context.Context, present *rlsplan.Set) (*rlsplan.Set, error) {
+	if present == nil {
+		return nil, nil
+	}
+	catalog := w.catalog(ctx)
+	source, _ := secure.Of(catalog)
+	_, resultRule := w.resultRule()
+	needs := source.UpdateNeeds(catalog, w.entity.Visible, w.rule(), resultRule)
+	if len(needs) == 0 {
+		return present, nil
+	}
+	set, err := source.PlansWith(ctx, needs)
 	if err != nil {
 		return nil, fmt.Errorf("mutation %q: %w", w.name, catalogError(ctx, err))
 	}

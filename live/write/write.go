@@ -117,6 +117,8 @@ type Write struct {
 	step    *step
 	inSteps bool // step is one of Definition.Steps
 
+	requirement *Requirement // nil if there is none
+
 	catalog  func(context.Context) query.Catalog
 	policies atomic.Pointer[secure.Watcher] // behind the catalog, once it is known
 }
@@ -164,6 +166,11 @@ func newWrite(name string, def Definition, entity live.Entity, db feed.Database)
 // Prepare describes the table, before a transaction begins. The error wraps [query.ErrDefinition]
 // if the declaration does not fit the table.
 func (w *Write) Prepare(ctx context.Context) error {
+	if w.requirement != nil {
+		if err := w.requirement.Prepare(ctx); err != nil {
+			return err
+		}
+	}
 	if w.steps != nil {
 		return w.prepareSteps(ctx)
 	}
@@ -180,6 +187,9 @@ func (w *Write) Prepare(ctx context.Context) error {
 	schema, ran := w.schema.Load().(string)
 	if p := w.plan.Load(); p != nil && p.schema == schema && p.policies == policies {
 		return nil
+	}
+	if policies, err = w.withUpdatePlans(ctx, policies); err != nil {
+		return err
 	}
 	table, err := w.db.Table(ctx, w.table)
 	if err != nil {
@@ -223,6 +233,7 @@ func (w *Write) check(ctx context.Context) error {
 // Run is the [mutation.Func] of the write.
 func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any, []mutation.Record, error) {
 	in := input{actor: claims.WithToken(query.Attributes(c.Actor.ID, c.Actor.Claims), c.Actor.Claims), at: time.Now()}
+	in.required = w.requirement.params()
 	if err := in.read(c.Input); err != nil {
 		return nil, nil, invalid(w.name, err)
 	}
@@ -287,6 +298,8 @@ type input struct {
 	size  int                        // of the input, in bytes
 	at    time.Time                  // the value of $now
 	ids   map[string]json.RawMessage // the UUIDs that statements of SQL share
+	// required are the inputs of the write's [Requirement].
+	required []query.InputParam
 }
 
 func (in *input) read(raw json.RawMessage) (err error) {
@@ -314,7 +327,8 @@ func (in *input) attribute(name string) (json.RawMessage, error) {
 // known refuses members that the write does not have.
 func (in *input) known(names []string) error {
 	for name := range in.given {
-		if !slices.Contains(names, name) {
+		isRequired := slices.ContainsFunc(in.required, func(p query.InputParam) bool { return p.Name == name })
+		if !isRequired && !slices.Contains(names, name) {
 			return fmt.Errorf("it has no parameter %.64q", name)
 		}
 	}

@@ -55,11 +55,7 @@ func (ms *Mutations) oneAs(w http.ResponseWriter, r *http.Request) error {
 	if err := rest.Decode(w, r, MaxBody, &in); err != nil {
 		return err
 	}
-	// A forgotten actor must not silently become an anonymous one.
-	if len(in.Actor) == 0 || string(in.Actor) == "null" {
-		return wire.Errorf(wire.CodeBodyInvalid, `actor is missing: want {"id": "7", "claims": {}}, with the id null for an anonymous user`)
-	}
-	actor, err := actorjson.Parse(in.Actor)
+	actor, err := userOf(in.Actor)
 	if err != nil {
 		return err
 	}
@@ -71,4 +67,13 @@ func (ms *Mutations) oneAs(w http.ResponseWriter, r *http.Request) error {
 		rest.Answer(w, a)
 	}
 	return err
+}
+
+// userOf reads the actor of a backend's request. A forgotten one must not silently become
+// anonymous.
+func userOf(actor json.RawMessage) (access.Actor, error) {
+	if len(actor) == 0 || string(actor) == "null" {
+		return access.Actor{}, wire.Errorf(wire.CodeBodyInvalid, `actor is missing: want {"id": "7", "claims": {}}, with the id null for an anonymous user`)
+	}
+	return actorjson.Parse(actor)
 }

@@ -35,6 +35,7 @@ func (ms *Mutations) Routes() []rest.Route {
 		rest.ForClients(http.MethodPost, "/v1/mutations/{name}", ms.serve(ms.one), "identity"),
 		rest.ForClients(http.MethodPost, "/v1/mutations", ms.serve(ms.batch), "identity"),
 		rest.ForBackends(http.MethodPost, "/v1/mutations/{name}/as", ms.serveAs),
+		rest.ForBackends(http.MethodPost, "/v1/entities/{name}/can", ms.serveCan),
 		rest.ForClients(http.MethodOptions, "/v1/mutations/{name}", ms.preflight, "identity"),
 		rest.ForClients(http.MethodOptions, "/v1/mutations", ms.preflight, "identity"),
 	}

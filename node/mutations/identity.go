@@ -42,6 +42,9 @@ func (ms *Mutations) claimsOf(m Mutation) []string {
 			}
 		}
 	}
+	if m.Require != "" {
+		keys = append(keys, ms.conditionClaims(m.Require)...)
+	}
 	if opaque && m.Claims == nil {
 		return append(keys, claims.All)
 	}
@@ -56,15 +59,20 @@ func entitiesOf(w *write.Definition) []string {
 	return names
 }
 
-// ruleClaims returns the claims that an entity's conditions read. They are compiled without their
-// table, because clients need the same fingerprint whether or not the database is available.
-func (ms *Mutations) ruleClaims(entity live.Entity) (keys []string) {
+// ruleClaims returns the claims that an entity's conditions read.
+func (ms *Mutations) ruleClaims(entity live.Entity) []string {
+	return ms.conditionClaims(entity.Visible, entity.Write, entity.Insert, entity.Update, entity.UpdateCheck, entity.Delete)
+}
+
+// conditionClaims returns the claims that conditions read. They are compiled without their table,
+// because clients need the same fingerprint whether or not the database is available.
+func (ms *Mutations) conditionClaims(conditions ...string) (keys []string) {
 	var catalog query.Catalog
 	if ms.Catalog != nil {
 		catalog = ms.Catalog(context.Background())
 	}
 	table := sqlinfo.Undescribed(ms.Database.Engine())
-	for _, condition := range []string{entity.Visible, entity.Write, entity.Insert, entity.Update, entity.UpdateCheck, entity.Delete} {
+	for _, condition := range conditions {
 		q, err := query.CompileWith(query.Definition{Visible: condition}, table, catalog)
 		if err != nil { // a rule that is declared after the mutation may read any claim
 			keys = append(keys, claims.All)

@@ -53,6 +53,12 @@ type Mutation struct {
 	Run mutation.Runner
 	// Write does it without a function, in place of Run.
 	Write *write.Definition
+	// Require is a condition over the input and the actor, in the language of an entity's rules,
+	// such as "$id IN WRITABLE ticket". Unless it is true, the response is WRITE_FORBIDDEN. It is
+	// checked first in the mutation's transaction, which must be one of the node's database. A Run
+	// that is no [mutation.Mutation] has none, so it is checked before each attempt. Empty means
+	// TRUE.
+	Require string
 	// Claims lists the claims that Guard, Run and the entity's policy read. A write runs only with
 	// the values that it was made with. Nil means all but those of the token itself, such as exp.
 	Claims []string
@@ -101,6 +107,8 @@ type Mutations struct {
 	// Latency times mutations. It may be nil, and is set before Run.
 	Latency *latency.Histogram
 	running places
+	// permissions is nil without a database.
+	permissions *write.Permissions
 
 	done, refused, failed, repeated atomic.Uint64
 
@@ -114,12 +122,38 @@ type declared struct {
 	Mutation
 	guard access.Declared
 	write *write.Write // nil for a function
+	// require is nil without a condition.
+	require *write.Requirement
+}
+
+// do runs the mutation for an actor whom its guard has admitted.
+func (d *declared) do(ctx context.Context, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
+	if d.require == nil {
+		return d.Run.Do(ctx, c, keep)
+	}
+	return d.require.Do(ctx, d.Run, c, keep)
+}
+
+// prepare compiles what the mutation declares.
+func (d *declared) prepare(ctx context.Context) error {
+	if d.require != nil {
+		if err := d.require.Prepare(ctx); err != nil {
+			return err
+		}
+	}
+	if m, ok := d.Run.(mutation.Mutation); ok && m.Prepare != nil {
+		return m.Prepare(ctx)
+	}
+	return nil
 }
 
 // New returns mutations of which none is declared.
 func New(c Config) *Mutations {
 	ms := &Mutations{Config: c, byName: map[string]*declared{}}
 	*attach.Of(ms) = ms.runAs
+	if c.Database != nil && c.Entity != nil {
+		ms.permissions = write.NewPermissions(c.Entity, c.Database, c.Catalog)
+	}
 	return ms
 }
 
@@ -131,10 +165,13 @@ func (ms *Mutations) Declare(m Mutation) error {
 			return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: a name has 1 to %d bytes", name, wire.MaxIDBytes)
 		}
 	}
+	require, err := ms.requirement(m)
+	if err != nil {
+		return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
+	}
 	var w *write.Write
 	if m.Write != nil {
-		var err error
-		if m.Run, w, err = ms.write(m); err != nil {
+		if m.Run, w, err = ms.write(m, require); err != nil {
 			return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
 		}
 	}
@@ -155,7 +192,7 @@ func (ms *Mutations) Declare(m Mutation) error {
 		}
 	}
 	ms.claims = slices.Compact(slices.Sorted(slices.Values(append(reads, ms.claims...))))
-	d := &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w}
+	d := &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require}
 	for _, name := range names {
 		ms.byName[name] = d
 	}
@@ -165,8 +202,19 @@ func (ms *Mutations) Declare(m Mutation) error {
 	return nil
 }
 
-// write returns what runs a declared write.
-func (ms *Mutations) write(m Mutation) (run mutation.Mutation, w *write.Write, err error) {
+// requirement returns nil if a mutation has no condition.
+func (ms *Mutations) requirement(m Mutation) (*write.Requirement, error) {
+	switch {
+	case m.Require == "":
+		return nil, nil
+	case ms.Database == nil:
+		return nil, fmt.Errorf("mutation %q: require needs a database", m.Name)
+	}
+	return write.NewRequirement(m.Name, m.Require, ms.Database, ms.Catalog)
+}
+
+// write returns what runs a declared write. require may be nil.
+func (ms *Mutations) write(m Mutation, require *write.Requirement) (run mutation.Mutation, w *write.Write, err error) {
 	db, ok := ms.Database.(writable)
 	if !ok {
 		return run, nil, fmt.Errorf("mutation %q: there is no database to write to", m.Name)
@@ -176,9 +224,11 @@ func (ms *Mutations) write(m Mutation) (run mutation.Mutation, w *write.Write, e
 		return run, nil, err
 	}
 	store, err := db.Writes(context.Background())
-	if s, ok := store.(interface{ Batched() mutation.Store }); ok && m.Write.SQL == nil {
+	// A batch claims the key together with the write, and a condition has to come between them.
+	if s, ok := store.(interface{ Batched() mutation.Store }); ok && m.Write.SQL == nil && require == nil {
 		store = s.Batched()
 	}
+	w.UseRequirement(require)
 	w.UseCatalog(ms.Catalog)
 	w.Restrict(ms.Exposure.Shown)
 	return mutation.Mutation{Store: store, Run: w.Run, Prepare: w.Prepare, Violated: w.Violated}, w, err
@@ -216,7 +266,7 @@ func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Cal
 		return mutation.Answer{}, err
 	}
 	defer ms.Latency.Since(m.Name, time.Now())
-	a, err := m.Run.Do(ctx, c, ms.Keep)
+	a, err := m.do(ctx, c, ms.Keep)
 	if refusal, ok := errors.AsType[*mutation.Refusal](err); ok && err != error(refusal) {
 		// The client is told no names of constraints or hidden columns.
 		ms.Logger.Debug("mutation rejected", "mutation", m.Name, "error", err)
@@ -289,11 +339,7 @@ func (ms *Mutations) check(ctx context.Context) error {
 	all := slices.Collect(maps.Values(ms.byName))
 	ms.mu.RUnlock()
 	for _, d := range all {
-		m, ok := d.Run.(mutation.Mutation)
-		if !ok || m.Prepare == nil {
-			continue
-		}
-		err := m.Prepare(ctx)
+		err := d.prepare(ctx)
 		for _, wrong := range []error{query.ErrDefinition, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement} {
 			if errors.Is(err, wrong) {
 				return err

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -31,8 +32,12 @@ const walPage, walPageHeader = 8192, 24
 
 // beginRead reads the end of the log after the snapshot is taken, so it is past everything that the
 // snapshot sees.
-func (d *Database) beginRead(conn *pgconn.PgConn) string {
-	return `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ` + d.clearLeftovers(conn) + `SET LOCAL array_nulls = on; ` +
+func (d *Database) beginRead(ctx context.Context, conn *pgconn.PgConn) string {
+	mode := "READ ONLY"
+	if sqlrole.Probes(ctx) {
+		mode = "READ WRITE"
+	}
+	return `BEGIN ISOLATION LEVEL REPEATABLE READ ` + mode + `; ` + d.clearLeftovers(conn) + `SET LOCAL array_nulls = on; ` +
 		d.rowSecuritySettings() + d.settings() + ` SELECT pg_current_snapshot(), pg_current_wal_insert_lsn()`
 }
 
@@ -59,7 +64,7 @@ func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error 
 func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot, error) {
 	warned := time.Now().Add(time.Second)
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
-		rows, err := script(ctx, conn, d.beginRead(conn))
+		rows, err := script(ctx, conn, d.beginRead(ctx, conn))
 		if err != nil {
 			return nil, err
 		}

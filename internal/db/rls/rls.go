@@ -84,15 +84,32 @@ type importer struct {
 // Import translates the policies of those tables that have an entity, and returns the rules that
 // they call.
 func Import(db *survey.Database, entities map[row.Name]string, o Options) (map[row.Name]*Table, []query.Rule) {
-	im := &importer{Options: o, db: db, entities: entities, tables: map[row.Name]*Table{}, used: map[string]query.Rule{}}
-	im.catalog = query.Catalog{Table: db.Describe, Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}}
+	im := newImporter(db, entities, o)
 	for _, t := range db.Tables {
 		if t.RowSecurity && entities[t.Name] != "" {
 			out := im.visible(t)
 			out.Insert, out.Update, out.Delete = im.access(t, "INSERT"), im.access(t, "UPDATE"), im.access(t, "DELETE")
 		}
 	}
-	return im.tables, slices.SortedFunc(maps.Values(im.used), func(a, b query.Rule) int { return cmp.Compare(a.Name, b.Name) })
+	return im.tables, im.usedRules()
+}
+
+// ImportCommand is [Import] for the policies of one command on one table, which has an entity.
+func ImportCommand(db *survey.Database, entities map[row.Name]string, t *survey.Table, command survey.Command, o Options) (Access, []query.Rule) {
+	im := newImporter(db, entities, o)
+	im.visible(t)
+	access := im.access(t, string(command))
+	return access, im.usedRules()
+}
+
+func newImporter(db *survey.Database, entities map[row.Name]string, o Options) *importer {
+	im := &importer{Options: o, db: db, entities: entities, tables: map[row.Name]*Table{}, used: map[string]query.Rule{}}
+	im.catalog = query.Catalog{Table: db.Describe, Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}}
+	return im
+}
+
+func (im *importer) usedRules() []query.Rule {
+	return slices.SortedFunc(maps.Values(im.used), func(a, b query.Rule) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // visible translates a table's SELECT policies, once.

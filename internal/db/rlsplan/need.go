@@ -14,13 +14,16 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Need is something other than an entity for which a query needs a plan. It is either a table that
-// the query reads beside an entity with row security, or the query's own statement.
+// Need is something other than an entity for which a query needs a plan: a table that the query
+// reads beside an entity with row security, the query's own statement, or a command on an entity.
 type Need struct {
 	// Name is the key in [Set.Plans], which no entity has.
 	Name      string
 	Table     row.Name
 	Statement *sqlinfo.RoleStatement
+	// Entity and Command are set by [CommandNeed].
+	Entity  string
+	Command survey.Command
 }
 
 // TableNeed asks for the policies of a table. Its plan is [Copied] if the table has no row-level
@@ -90,6 +93,9 @@ func (pl *planner) planNeeds(needs []Need) error {
 func (pl *planner) planNeed(need Need) (*Plan, error) {
 	if need.Statement != nil {
 		return pl.planStatement(need.Name, need.Statement)
+	}
+	if need.Command != "" {
+		return pl.planCommand(need)
 	}
 	if t := pl.db.Find(need.Table); t == nil || !t.RowSecurity {
 		return &Plan{Reads: Reads{Kind: Copied}, Writes: AsTidewire}, nil

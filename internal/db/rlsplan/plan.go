@@ -55,6 +55,8 @@ const (
 // Plan is how one entity is served. It is immutable.
 type Plan struct {
 	Reads
+	// Entity is set in the plan of a command.
+	Entity string
 	// Writes is the usual mode. [Set.ModeOf] has that of one statement.
 	Writes WriteMode
 	// AnonymousAsTidewire means that anonymous actors, whose role cannot be assumed, write by the
@@ -100,6 +102,10 @@ type Reads struct {
 	Unfollowed []row.Name
 	// Unprepared means that a cached plan of a statement could hold a value of another actor.
 	Unprepared bool
+	// Probes has, in the plan for updates, how PostgreSQL is asked for each role. Unprobed says why
+	// it cannot be.
+	Probes   map[survey.Roles]Probe
+	Unprobed map[survey.Roles]string
 }
 
 // Dependency is a table that policies read.

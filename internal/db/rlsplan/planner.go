@@ -189,17 +189,7 @@ func (pl *planner) describeReads(p *Plan, e Entity, t *survey.Table, readers sur
 	}
 	r := newReach(pl.db)
 	r.readPolicies(t, scope{})
-	var unknown []Dependency
-	for _, name := range pl.Observed[e.Name] {
-		observed := pl.db.Find(name)
-		if observed == nil { // a table of an extension
-			unknown = append(unknown, Dependency{Table: name})
-			continue
-		}
-		r.whole[observed] = true
-		r.table(observed, scope{})
-	}
-	p.Depends = append(r.dependencies(), unknown...)
+	p.Depends = pl.dependenciesOf(e.Name, r)
 	p.Token = pl.tokenUse(r)
 	writes := pl.reachOfAllPolicies(t)
 	p.readsRole = pl.tokenUse(writes).Role
@@ -208,6 +198,22 @@ func (pl *planner) describeReads(p *Plan, e Entity, t *survey.Table, readers sur
 	}
 	p.Unprepared = r.immutable || r.dynamic != "" || writes.immutable
 	return r
+}
+
+// dependenciesOf adds the tables that were observed for a plan to its reach, and returns all that
+// it reads.
+func (pl *planner) dependenciesOf(plan string, r *reach) []Dependency {
+	var unknown []Dependency
+	for _, name := range pl.Observed[plan] {
+		observed := pl.db.Find(name)
+		if observed == nil { // a table of an extension
+			unknown = append(unknown, Dependency{Table: name})
+			continue
+		}
+		r.whole[observed] = true
+		r.table(observed, scope{})
+	}
+	return append(r.dependencies(), unknown...)
 }
 
 // reachOfAllPolicies follows the policies of a table for all commands.

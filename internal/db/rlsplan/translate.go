@@ -28,6 +28,21 @@ func (pl *planner) translate(p *Plan, t *survey.Table, r *reach) (reason string,
 		p.Condition = "TRUE"
 		return "", nil
 	}
+	if reason, err := pl.obstacle(t, r); reason != "" || err != nil {
+		return reason, err
+	}
+	if pl.translation == nil {
+		pl.translateAll()
+	}
+	access := pl.translation.tables[t.Name].Select
+	if access.Problem != "" {
+		return pl.translation.readable(access.Problem), nil
+	}
+	return pl.adopt(p, t, r, pl.set.Inner[pl.translation.names[t.Name]].Visible, access.Casts), nil
+}
+
+// obstacle returns why the policies that a reach has followed must not be translated, or "".
+func (pl *planner) obstacle(t *survey.Table, r *reach) (reason string, err error) {
 	if name := pl.unconfiguredSetting(r); name != "" {
 		return "the policies read the setting " + name + ", which postgres.row_security.settings does not map", nil
 	}
@@ -43,25 +58,23 @@ func (pl *planner) translate(p *Plan, t *survey.Table, r *reach) (reason string,
 			return "the policies read " + inner.Name.String() + ", where " + tried.reason, err
 		}
 	}
-	if pl.translation == nil {
-		pl.translateAll()
-	}
-	if problem := pl.translation.tables[t.Name].Select.Problem; problem != "" {
-		return pl.translation.readable(problem), nil
-	}
-	condition := pl.set.Inner[pl.translation.names[t.Name]].Visible
+	return "", nil
+}
+
+// adopt gives a plan a translated condition, or returns why that would differ from the policies.
+func (pl *planner) adopt(p *Plan, t *survey.Table, r *reach, condition string, casts []rls.Cast) (reason string) {
 	definitions, params := pl.set.closure(condition)
 	if reason := pl.deviation(r, append([]string{condition}, definitions...)); reason != "" {
-		return reason, nil
+		return reason
 	}
 	if table := pl.unpublishedIn(r, t, condition); table != nil {
-		return "the policies read " + table.Name.String() + ", which is not in the publication", nil
+		return "the policies read " + table.Name.String() + ", which is not in the publication"
 	}
 	p.Condition, p.definitions = condition, definitions
-	p.casts = pl.translation.tables[t.Name].Select.Casts
+	p.casts = casts
 	p.Token = tokenUseOf(params)
 	p.Clock = slices.ContainsFunc(params, isClock)
-	return "", nil
+	return ""
 }
 
 // tokenUseOf returns what a translation with some parameters reads of a token.
@@ -147,7 +160,8 @@ func (pl *planner) translatorOptions() rls.Options {
 
 var notInName = regexp.MustCompile(`\W`)
 
-// translateAll gives the translator only the read policies, because PostgreSQL decides each write.
+// translateAll gives the translator only the read policies. See [planner.translateCommand] for
+// others.
 func (pl *planner) translateAll() {
 	reads, names := *pl.db, map[row.Name]string{}
 	reads.Tables = nil
@@ -177,11 +191,11 @@ func (pl *planner) translateAll() {
 	pl.translation = &translation{tables: tables, names: names}
 	pl.set.Rules, pl.set.Inner = map[string]query.Rule{}, map[string]query.Visibility{}
 	for _, rule := range rules {
-		rule.Name, rule.Where = Prefix+rule.Name, prefixCalls(rule.Where, rules)
+		rule.Name, rule.Where = Prefix+rule.Name, prefixCalls(Prefix, rule.Where, rules)
 		pl.set.Rules[rule.Name] = rule
 	}
 	for table, name := range names {
-		pl.set.Inner[name] = query.Visibility{From: table.String(), Visible: prefixCalls(tables[table].Select.Condition, rules)}
+		pl.set.Inner[name] = query.Visibility{From: table.String(), Visible: prefixCalls(Prefix, tables[table].Select.Condition, rules)}
 	}
 }
 
@@ -205,13 +219,13 @@ func lexCondition(condition string) text {
 	return tokens
 }
 
-// prefixCalls puts [Prefix] before the calls of rules.
-func prefixCalls(condition string, rules []query.Rule) string {
+// prefixCalls puts a prefix before the calls of rules.
+func prefixCalls(prefix, condition string, rules []query.Rule) string {
 	var out strings.Builder
 	s, copied := lexCondition(condition), 0
 	for i, t := range s {
 		if t.Kind == sqltext.Word && s.at(i+1).Is("(") && slices.ContainsFunc(rules, func(r query.Rule) bool { return r.Name == t.Text }) {
-			out.WriteString(condition[copied:t.Pos] + Prefix)
+			out.WriteString(condition[copied:t.Pos] + prefix)
 			copied = t.Pos
 		}
 	}

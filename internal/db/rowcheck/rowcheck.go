@@ -9,6 +9,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -72,6 +73,9 @@ type Engine interface {
 	Tap(sink feed.Sink)
 	// KeyValues returns the values of a key, in the order of the entity's primary key.
 	KeyValues(ctx context.Context, entity string, key Key) ([]row.Value, error)
+	// Writer returns the identity under which an actor writes an entity with row_security. It is
+	// nil for other entities, and if the actor has no role to write with.
+	Writer(ctx context.Context, entity string, actor json.RawMessage) (*sqlrole.Identity, error)
 }
 
 // Verdict says whether an actor sees a row.

@@ -175,7 +175,7 @@ func (s *Service) settleAll(batches []*batch, err error) {
 			s.stats.saves.Succeed(b.member.decl.Load().pattern, b.member.name)
 			s.stats.rows.Add(1)
 			s.stats.bytes.Add(uint64(len(b.data)))
-			s.touches.add(b.member.decl.Load(), b.member.doc.key[:len(b.layout.Reference)])
+			s.touches.add(b.member.decl.Load(), edit{b.member.doc.key[:len(b.layout.Reference)], b.member.grant()})
 		}
 		b.settle(err)
 	}

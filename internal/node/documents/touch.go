@@ -3,17 +3,21 @@ package documents
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/node/access"
 )
 
 const (
@@ -22,30 +26,50 @@ const (
 	lastTouchLimit = 2 * time.Second // for the touches of a node that stops
 )
 
+// edit is the last edit of a row's documents.
+type edit struct {
+	key    []row.Value
+	editor *access.Grant
+}
+
 // toucher collects the rows whose documents were edited.
 type toucher struct {
 	mu     sync.Mutex // guards edited
-	edited map[*declaration]map[string][]row.Value
+	edited map[*declaration]map[string]edit
 }
 
-func (t *toucher) add(d *declaration, keys ...[]row.Value) {
+func (t *toucher) add(d *declaration, e edit) {
 	if d.Touch == "" {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.edited == nil {
-		t.edited = map[*declaration]map[string][]row.Value{}
-	}
-	if t.edited[d] == nil {
-		t.edited[d] = map[string][]row.Value{}
-	}
-	for _, key := range keys {
-		t.edited[d][keyText(key)] = key
+	t.editsLocked(d)[keyText(e.key)] = e
+}
+
+// putBack adds the edits whose rows have had no later one.
+func (t *toucher) putBack(d *declaration, edits []edit) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	waiting := t.editsLocked(d)
+	for _, e := range edits {
+		if _, later := waiting[keyText(e.key)]; !later {
+			waiting[keyText(e.key)] = e
+		}
 	}
 }
 
-func (t *toucher) take() map[*declaration]map[string][]row.Value {
+func (t *toucher) editsLocked(d *declaration) map[string]edit {
+	if t.edited == nil {
+		t.edited = map[*declaration]map[string]edit{}
+	}
+	if t.edited[d] == nil {
+		t.edited[d] = map[string]edit{}
+	}
+	return t.edited[d]
+}
+
+func (t *toucher) take() map[*declaration]map[string]edit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	edited := t.edited
@@ -64,38 +88,91 @@ func (s *Service) touchAll(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for d, edited := range s.touches.take() {
-		for keys := range slices.Chunk(slices.Collect(maps.Values(edited)), keysPerTouch) {
-			s.touch(ctx, d, keys)
+		for _, group := range s.byWriter(ctx, d, edited) {
+			for edits := range slices.Chunk(group.edits, keysPerTouch) {
+				s.touch(ctx, d, group.writer, edits)
+			}
 		}
 	}
 }
 
-// touch singles out the rows that fail, and tries them again at the next interval unless the
-// database has rejected them.
-func (s *Service) touch(ctx context.Context, d *declaration, keys [][]row.Value) {
+// writerEdits are edits whose rows are touched under one identity.
+type writerEdits struct {
+	writer *sqlrole.Identity // nil for Tidewire's own
+	edits  []edit
+}
+
+// byWriter groups edits by the identity of their editors, so that under row-level security triggers
+// see who has edited. It puts back those whose identity is not known yet.
+func (s *Service) byWriter(ctx context.Context, d *declaration, edited map[string]edit) map[string]writerEdits {
+	groups := map[string]writerEdits{}
+	for _, e := range edited {
+		writer, err := s.writerOf(ctx, d, e.editor.Actor)
+		if err != nil {
+			s.touches.putBack(d, []edit{e})
+			continue
+		}
+		var key string
+		if writer != nil {
+			key = writer.Key()
+		}
+		groups[key] = writerEdits{writer, append(groups[key].edits, e)}
+	}
+	return groups
+}
+
+func (s *Service) writerOf(ctx context.Context, d *declaration, editor access.Actor) (*sqlrole.Identity, error) {
+	if access.Trusted(editor) {
+		return nil, nil
+	}
+	return s.cfg.Engine.Writer(ctx, d.Row.Entity, claims.WithToken(query.Attributes(editor.ID, editor.Claims), editor.Claims))
+}
+
+// errUntouched means that an editor's statement has missed a row, which the policies may hide.
+var errUntouched = errors.New("the editor may not update the row")
+
+// touch singles out the rows that fail. One that its editor may not update is touched as Tidewire.
+// The others are tried again at the next interval, unless the database has rejected them.
+func (s *Service) touch(ctx context.Context, d *declaration, writer *sqlrole.Identity, edits []edit) {
 	l, err := s.layoutOf(ctx, d)
 	if err == nil {
-		err = s.transact(ctx, func(tx write.Tx) error { return l.setTouch(ctx, tx, keys) })
+		err = s.transact(ctx, func(tx write.Tx) error { return l.touchAs(ctx, tx, writer, edits) })
 	}
+	_, unassumable := errors.AsType[*sqlrole.Unassumable](err)
 	switch {
 	case err == nil:
 		return
-	case len(keys) > 1 && l != nil && ctx.Err() == nil:
-		s.touch(ctx, d, keys[:len(keys)/2])
-		s.touch(ctx, d, keys[len(keys)/2:])
+	case len(edits) > 1 && l != nil && ctx.Err() == nil:
+		s.touch(ctx, d, writer, edits[:len(edits)/2])
+		s.touch(ctx, d, writer, edits[len(edits)/2:])
+		return
+	case writer != nil && (errors.Is(err, errUntouched) || isRefusal(err) || unassumable):
+		s.touch(ctx, d, nil, edits)
 		return
 	case !isRefusal(err):
-		s.touches.add(d, keys...)
+		s.touches.putBack(d, edits)
 	}
 	s.log.Warn("the touch column of a document could not be set", fmt.Sprintf("%q: %v", d.pattern, err))
 }
 
-func (l *layout) setTouch(ctx context.Context, tx write.Tx, keys [][]row.Value) error {
+// touchAs touches the rows of some edits under an identity, or as Tidewire for nil.
+func (l *layout) touchAs(ctx context.Context, tx write.Tx, writer *sqlrole.Identity, edits []edit) error {
+	if switcher, ok := tx.(sqlrole.Switcher); ok && writer != nil {
+		switcher.RunAs(*writer)
+	}
+	touched, err := l.setTouch(ctx, tx, edits)
+	if err == nil && writer != nil && touched < int64(len(edits)) {
+		return errUntouched
+	}
+	return err
+}
+
+func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touched int64, _ error) {
 	s := l.statement("UPDATE ", quoted(l.Entity.Name), " SET ", sqltext.Quote(l.touch), " = ")
 	if l.Entity.Engine == row.SQLite {
 		now, err := storedTime(l.Entity.Columns[l.Entity.Column(l.touch)], time.Now())
 		if err != nil {
-			return err
+			return 0, err
 		}
 		s.values(now)
 	} else {
@@ -108,17 +185,16 @@ func (l *layout) setTouch(ctx context.Context, tx write.Tx, keys [][]row.Value) 
 	}
 	key := strings.Join(list, ", ")
 	s.text(" WHERE (", key, ") IN (SELECT ", key, " FROM ", quoted(l.Entity.Name), " WHERE ")
-	for i, key := range keys {
+	for i, e := range edits {
 		s.separate(i, " OR ")
-		s.equals(columns, key)
+		s.equals(columns, e.key)
 	}
 	if l.Entity.Engine == row.PostgreSQL {
 		// Waiting for one row while holding others could deadlock the application.
 		s.text(" FOR NO KEY UPDATE NOWAIT")
 	}
 	s.text(")")
-	_, err := tx.Run(ctx, s.sql.String(), s.args)
-	return err
+	return tx.Run(ctx, s.sql.String(), s.args)
 }
 
 // storedTime returns a time as $now would store it in a column of SQLite.

@@ -5,7 +5,9 @@ import type { StreamName } from '../held/names.js'
 import type { MutationRef } from '../mutation.js'
 import type { InitialRows } from '../query/query.js'
 import type { InitialStream } from '../stream/types.js'
+import type { RecordRef } from '../write/tx.js'
 import type { HandlerOptions } from './callbacks.js'
+import { type CanOptions, can } from './can.js'
 import {
   type BackendPublished,
   type BackendPublishOptions,
@@ -71,6 +73,11 @@ export interface Backend {
    * that `client.mutate` gives. Retries keep the idempotency key, so the write is applied once.
    */
   mutate<Result>(write: MutationRef<Result>, options: BackendMutateOptions): Promise<Result>
+  /**
+   * Asks whether the rules of an entity, and PostgreSQL's policies, let a user read, update or
+   * delete a record. A missing record gives false, like a hidden one.
+   */
+  can(record: RecordRef<unknown>, operation: 'read' | 'update' | 'delete', options: CanOptions): Promise<boolean>
   /** Creates a durable stream of JSON values, and returns its writer. */
   createStream<Value = unknown>(name: StreamName<Value> | string): Promise<StreamWriter<Value>>
   /** Reads what a durable stream has now, for the option `initial`. It is not retried. */
@@ -100,6 +107,7 @@ export function createBackend(options: BackendOptions): Backend {
     history: async (channel, more) => history(endpoint(), channel, more),
     read: (async (of: ChannelRef, more?: ReadOptions) => read(of, { ...more, ...endpoint() })) as Backend['read'],
     mutate: async (write, more) => mutate(endpoint(), write, more),
+    can: async (record, operation, more) => can(endpoint(), record, operation, more),
     createStream: async (name) => createStream(endpoint(), name),
     readStream: async (name) => readStream(endpoint(), name),
     reauthorize: (actor) => order(actor, 'reauthorize'),

@@ -7,6 +7,9 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
+// NoTable names the stand-in for the table of a condition that is about no row.
+var NoTable = row.Name{Table: "no table"}
+
 // Read is one mention of a table by a query, outside the rules of entities.
 type Read struct {
 	Table row.Name

@@ -32,12 +32,22 @@ type Catalog struct {
 	// Limit, if not nil, is asked about each table that a query reads outside the rules of
 	// entities.
 	Limit func(Read) Limit
+	// Updates, if not nil, is asked about each entity that is named with WRITABLE.
+	Updates func(entity string) (Permit, error)
 	// Statement, if not nil, is told of a statement that has to run under the role.
 	Statement func(sqlinfo.RoleStatement)
 	// StatementClosed means that the role may not run that statement.
 	StatementClosed bool
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
+}
+
+// Permit is what policies require of a row that is updated. The zero value requires nothing.
+type Permit struct {
+	Condition string
+	// Before and After, if not empty, are the SQL around the columns of the row's key by which
+	// PostgreSQL decides. The statement has to run under the role, in a transaction that may write.
+	Before, After string
 }
 
 // Inner is a table with its translated policies.

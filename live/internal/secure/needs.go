@@ -1,6 +1,7 @@
 package secure
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"reflect"
@@ -12,6 +13,9 @@ import (
 // PlansWith is [Watcher.Plans] for a query that also needs other plans than those of entities. The
 // watcher keeps these current too, until [Watcher.Retain] drops them.
 func (w *Watcher) PlansWith(ctx context.Context, needs []rlsplan.Need) (*rlsplan.Set, error) {
+	if current := w.current(); current != w {
+		return current.PlansWith(ctx, needs)
+	}
 	if _, err := w.Plans(ctx); err != nil {
 		return nil, err
 	}
@@ -44,6 +48,13 @@ func (w *Watcher) PlansWith(ctx context.Context, needs []rlsplan.Need) (*rlsplan
 	return set, nil
 }
 
+// current returns the watcher that has taken over, or else w.
+func (w *Watcher) current() *Watcher {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return cmp.Or(w.successor, w)
+}
+
 // missing returns the present set, and the needs for which it has no plan.
 func (w *Watcher) missing(needs []rlsplan.Need) (*rlsplan.Set, []rlsplan.Need) {
 	w.mu.Lock()
@@ -61,12 +72,13 @@ func (w *Watcher) addNeedsLocked(needs []rlsplan.Need) {
 	w.rouse()
 }
 
-// Retain drops the needs that do not have one of some names.
+// Retain drops the needs that do not have one of some names. It keeps those of commands, which
+// writes use too. There are at most two for each entity.
 func (w *Watcher) Retain(names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	count := len(w.needs)
-	maps.DeleteFunc(w.needs, func(name string, _ rlsplan.Need) bool { return !slices.Contains(names, name) })
+	maps.DeleteFunc(w.needs, func(name string, need rlsplan.Need) bool { return need.Command == "" && !slices.Contains(names, name) })
 	if len(w.needs) < count {
 		w.edits++
 		w.rouse()

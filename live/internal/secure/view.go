@@ -2,6 +2,7 @@ package secure
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -68,6 +69,7 @@ func (v View) Catalog(c query.Catalog, entities []rlsplan.Entity) query.Catalog 
 	c.Entities = maps.Clone(c.Entities)
 	security := plans.Of(&c)
 	security.Granted = map[string][]string{}
+	security.Updates = v.Updates(entities)
 	for _, secured := range entities {
 		name := secured.Name
 		e, declared := c.Entities[name]
@@ -134,6 +136,11 @@ type Source struct {
 func Of(c query.Catalog) (s Source, ok bool) {
 	s, ok = plans.Of(&c).Watcher.(Source)
 	return s, ok
+}
+
+// Same reports whether two sources have the same entities. An engine never changes their map.
+func (s Source) Same(other Source) bool {
+	return s.Watcher == other.Watcher && reflect.ValueOf(s.declared).UnsafePointer() == reflect.ValueOf(other.declared).UnsafePointer()
 }
 
 // Declared returns the catalog as if no entity had row-level security.

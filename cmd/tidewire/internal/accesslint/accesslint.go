@@ -3,7 +3,7 @@
 //
 // It needs no database, and judges conditions by the names in them. It finds rules that are
 // missing, and cannot prove that a rule is right. Mutations with call are not examined, and
-// those with sql only for what they return.
+// those with sql only for what they return and for whether anything checks their rows.
 package accesslint
 
 import (
@@ -149,6 +149,9 @@ func newWrite(m config.Mutation, e config.Entity) write {
 		w.operation, rule = "update", e.Update
 	}
 	w.condition = conditionOf("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND")
+	if m.Require != "" {
+		w.condition = slices.Concat(condition{"("}, requiredOfColumns(m.Require, values), condition{")", "and"}, w.condition)
+	}
 	for _, token := range celrules.Outline(e.Policy) {
 		w.condition = append(w.condition, strings.ToLower(token))
 	}
@@ -160,6 +163,20 @@ func newWrite(m config.Mutation, e config.Entity) write {
 		}
 	}
 	return w
+}
+
+// requiredOfColumns returns the require of a mutation with each input replaced by the column that
+// it sets.
+func requiredOfColumns(require string, values map[string]any) condition {
+	c := conditionOf(require)
+	for i, t := range c {
+		for _, column := range slices.Sorted(maps.Keys(values)) {
+			if value, _ := values[column].(string); isInput(t) && strings.EqualFold(value, t) {
+				c[i] = strings.ToLower(column)
+			}
+		}
+	}
+	return c
 }
 
 func isActor(t string) bool { return strings.HasPrefix(t, "$actor.") }

@@ -28,7 +28,16 @@ func tokenize(sql string, dialect sqltext.Dialect) (c condition) {
 }
 
 // conditionOf tokenizes an access rule.
-func conditionOf(sql string) condition { return tokenize(sql, sqltext.Condition) }
+// IN WRITABLE becomes IN VISIBLE, which it implies.
+func conditionOf(sql string) condition {
+	c := tokenize(sql, sqltext.Condition)
+	for i := range c {
+		if c[i] == "writable" && c.at(i-1) == "in" {
+			c[i] = "visible"
+		}
+	}
+	return c
+}
 
 // statementOf tokenizes the SELECT of a set. The linter has no database, so it reads the text as
 // PostgreSQL unless that finds a backtick, which only SQLite has.

@@ -31,9 +31,7 @@ func Returned(cfg config.Config) (found []Advice) {
 func returnedRisks(cfg config.Config, statement condition) (risks []string) {
 	var target source
 	for i, t := range statement {
-		writes := t == "into" || t == "from" && statement.at(i-1) == "delete" ||
-			t == "update" && !slices.Contains([]string{"do", "for", "key", "then"}, statement.at(i-1))
-		if writes {
+		if statement.namesWrittenTable(i) {
 			target = writtenTable(cfg, statement[i+1:])
 		}
 		if t != "returning" {
@@ -54,6 +52,18 @@ func returnedRisks(cfg config.Config, statement condition) (risks []string) {
 		}
 	}
 	return risks
+}
+
+// namesWrittenTable reports whether the token at i is followed by a table that the statement
+// writes.
+func (c condition) namesWrittenTable(i int) bool {
+	switch c[i] {
+	case "from":
+		return c.at(i-1) == "delete"
+	case "update":
+		return !slices.Contains([]string{"do", "for", "key", "then"}, c.at(i-1))
+	}
+	return c[i] == "into"
 }
 
 // writtenTable reads [OR action | ONLY] [schema.]table [AS alias].

@@ -243,6 +243,8 @@ func (c *Config) checkMutations() error {
 			return refuse("guard is missing; want public, authenticated or an expression")
 		case m.Call == "" && c.Database == "":
 			return refuse("it needs database")
+		case m.Require != "" && c.Database == "":
+			return refuse("require needs database")
 		case m.Call != "" && (c.App.URL == "" || c.App.Secret == ""):
 			return refuse("call needs app.url, and app.secret or app.secret_env")
 		case m.Call != "" && (m.Entity != "" || m.Conflict != ""):

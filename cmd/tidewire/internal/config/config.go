@@ -188,6 +188,7 @@ type Mutation struct {
 	Call     string         `koanf:"call" yaml:"call"`
 	Conflict string         `koanf:"conflict" yaml:"conflict"`
 	Guard    string         `koanf:"guard" yaml:"guard"`
+	Require  string         `koanf:"require" yaml:"require,omitempty"`
 
 	Upsert     map[string]any `koanf:"upsert" yaml:"upsert,omitempty"`
 	On         []string       `koanf:"on" yaml:"on,omitempty"`

@@ -38,8 +38,8 @@ func (m Mutation) steps() (steps []tidewire.Step) {
 func (m Mutation) PlainWrites() (plain []Mutation) {
 	for _, s := range m.Steps {
 		single := Mutation{
-			Name: m.Name, Guard: m.Guard, Entity: s.Entity, Insert: s.Insert, Upsert: s.Upsert, On: s.On, InsertOnly: s.InsertOnly,
-			Update: s.Update, Increment: s.Increment, Delete: s.Delete,
+			Name: m.Name, Guard: m.Guard, Require: m.Require, Entity: s.Entity, Insert: s.Insert, Upsert: s.Upsert,
+			On: s.On, InsertOnly: s.InsertOnly, Update: s.Update, Increment: s.Increment, Delete: s.Delete,
 		}
 		plain = append(plain, single.PlainWrites()...)
 	}

@@ -3,6 +3,7 @@ package config
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -79,14 +80,18 @@ func rejectTags(n *yaml.Node, lines [][]rune) error {
 func rejectEmptyRules(root *yaml.Node) error {
 	var lists struct {
 		Entities, Queries []map[string]yaml.Node
+		Mutations         []map[string]yaml.Node
 		Auth              struct {
 			JWT     map[string]yaml.Node
 			Issuers []map[string]yaml.Node
 		}
 	}
-	_ = root.Decode(&lists) // checkKeys reports other shapes
+	_ = root.Decode(&lists)                    // checkKeys reports other shapes
+	for _, mutation := range lists.Mutations { // its insert, update and delete are no rules
+		maps.DeleteFunc(mutation, func(key string, _ yaml.Node) bool { return key != "require" })
+	}
 	var errs []error
-	for _, declaration := range slices.Concat(lists.Entities, lists.Queries, append(lists.Auth.Issuers, lists.Auth.JWT)) {
+	for _, declaration := range slices.Concat(lists.Entities, lists.Queries, lists.Mutations, append(lists.Auth.Issuers, lists.Auth.JWT)) {
 		for _, key := range []string{"visible", "policy", "write", "insert", "update", "delete", "columns", "hide", "require"} {
 			n, present := declaration[key]
 			line := n.Line

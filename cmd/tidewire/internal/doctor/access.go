@@ -11,7 +11,7 @@ import (
 // WarnOfAccess prints the declarations with which clients could widen their access or learn hidden
 // data. It counts those that fail a strict check, which advice does only for a certain leak.
 func WarnOfAccess(out io.Writer, cfg config.Config) int {
-	d, warnings := doctor{out: out}, accesslint.Check(cfg)
+	d, warnings := doctor{out: out}, append(accesslint.Check(cfg), accesslint.Unruled(cfg)...)
 	for _, w := range warnings {
 		d.say("warn", "mutation %q: %s", w.Mutation, scaffold.Printable(w.Problem))
 		d.say("", "fix: %s", scaffold.Printable(w.Fix))

@@ -71,7 +71,7 @@ func (d *doctor) token(ctx context.Context, s *server.Server, cfg config.Config,
 		rules = append(rules, set.SQL)
 	}
 	for _, m := range cfg.Mutations {
-		rules = append(rules, fmt.Sprint(m.Insert, m.Upsert, m.Update, m.Increment, m.Steps, m.SQL))
+		rules = append(rules, fmt.Sprint(m.Insert, m.Upsert, m.Update, m.Increment, m.Steps, m.SQL), m.Require)
 	}
 	for _, path := range claims.FindPaths(strings.Join(rules, " ")) {
 		if value, found := claims.Lookup(id.Claims, path); found {

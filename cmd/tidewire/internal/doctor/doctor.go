@@ -296,6 +296,7 @@ func (d *doctor) declarations(ctx context.Context, db feed.Database, cfg config.
 		d.plan(ctx, advisor, q)
 	}
 	d.rowGuards(ctx, db, cfg)
+	d.writeGuards(ctx, db, cfg)
 	d.documents(ctx, db, cfg)
 	d.times(cfg, declared.Queries)
 	for _, mismatch := range slices.Concat(declared.TimeMismatches(ctx, db), declared.MixedTimes(ctx, db)) {

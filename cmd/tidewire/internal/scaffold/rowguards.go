@@ -1,6 +1,9 @@
 package scaffold
 
-import "github.com/tidewire/tidewire/wire"
+import (
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/wire"
+)
 
 // suggestRowGuards writes a channel, as a comment, for each entity that has members.
 func (p *Plan) suggestRowGuards(w *writer) {
@@ -15,9 +18,10 @@ func (p *Plan) suggestRowGuards(w *writer) {
 			continue
 		}
 		if first {
-			w.line("\n# A row guard opens a channel to those who see a row, for presence or typing indicators:\n# channels:")
+			w.line("\n# A row guard opens a channel to those who see a row, for presence or typing indicators.\n# Those who may update the row can publish:\n# channels:")
 			first = false
 		}
-		w.line(`#   - {pattern: "%s.{%s}", guard: *guard, row: {entity: %s, write: "TRUE"}, presence: true}`, e.Name, key, scalar(e.Name))
+		write := survey.Quote(key) + " IN WRITABLE " + survey.Quote(e.Name)
+		w.line(`#   - {pattern: "%s.{%s}", guard: *guard, row: {entity: %s, write: %s}, presence: true}`, e.Name, key, scalar(e.Name), scalar(write))
 	}
 }

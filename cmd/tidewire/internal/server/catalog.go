@@ -33,7 +33,10 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 		return tables[name], err
 	}
 	for _, e := range cfg.Entities {
-		c.Entities[e.Name] = query.Visibility{From: e.From, Visible: e.Visible, Policy: e.Policy != "", Columns: config.NoneIsNil(e.Columns), Hide: e.Hide}
+		c.Entities[e.Name] = query.Visibility{
+			From: e.From, Visible: e.Visible, Policy: e.Policy != "", Columns: config.NoneIsNil(e.Columns), Hide: e.Hide,
+			Write: e.Write, Update: e.Update, UpdateCheck: e.UpdateCheck,
+		}
 	}
 	for _, r := range cfg.Rules {
 		c.Rules[r.Name] = query.Rule(r)

@@ -178,6 +178,13 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 		return nil, fmt.Errorf("guard: %w", err)
 	}
 	declared := tidewire.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard}
+	require, err := requirementOf(ctx, db, catalog, m)
+	if err != nil {
+		return nil, err
+	}
+	if require != nil {
+		declared.Require = m.Require
+	}
 	if m.Call != "" {
 		declared.Run = app.Mutation{Caller: caller, Path: m.Call}
 		return nil, node.Mutation(declared)
@@ -194,12 +201,29 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 	}
 	w, err := write.NewSteps(m.Name, *declared.Write, d.entity, db)
 	if err == nil {
+		w.UseRequirement(require)
 		w.UseCatalog(func(context.Context) query.Catalog { return catalog })
 		if err = w.Prepare(ctx); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
 			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
 	}
 	return w, err
+}
+
+// requirementOf compiles the condition of a mutation. It returns nil if there is none, or if there
+// is no database because the configuration is only checked.
+func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog, m config.Mutation) (*write.Requirement, error) {
+	if m.Require == "" || db == nil {
+		return nil, nil
+	}
+	require, err := write.NewRequirement(m.Name, m.Require, db, func(context.Context) query.Catalog { return catalog })
+	if err != nil {
+		return nil, err
+	}
+	if err = require.Prepare(ctx); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
+		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	return require, err
 }
 
 // reason returns the text of an error without the name, which the place contains already.

@@ -50,6 +50,10 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 	}
 	blocked := map[string]error{}
 	for _, m := range d.Mutations {
+		if why := whyUndecidable(ctx, node, db, m.Mutation); why != nil {
+			blocked[m.Name] = why
+			continue
+		}
 		if m.Write == nil || len(m.SQL) > 0 {
 			continue
 		}
@@ -68,6 +72,22 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 		}
 	}
 	return blocked, nil
+}
+
+// whyUndecidable returns an error if the present row-level security keeps the require of a mutation
+// from being decided.
+func whyUndecidable(ctx context.Context, node *tidewire.Node, db feed.Database, m config.Mutation) error {
+	if m.Require == "" {
+		return nil
+	}
+	require, err := write.NewRequirement(m.Name, m.Require, db, attach.Of(node).Catalog)
+	if err == nil {
+		err = require.Verify(ctx)
+	}
+	if unavailable, ok := errors.AsType[*wire.Error](err); ok && unavailable.Err != nil {
+		return unavailable.Err
+	}
+	return err
 }
 
 // missingGrant returns the grant that a prepared write of entities may have to wait for, or nil.

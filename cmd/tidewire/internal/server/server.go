@@ -119,6 +119,9 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 	for _, mismatch := range declared.TimeMismatches(ctx, db) {
 		s.Log.Warn("mutation may be declared incorrectly", "reason", mismatch)
 	}
+	for _, w := range accesslint.Unruled(cfg) {
+		s.Log.Warn("mutation writes without a rule", "mutation", w.Mutation, "reason", w.Problem, "fix", w.Fix)
+	}
 	for _, a := range accesslint.Returned(cfg) {
 		s.Log.Warn("mutation may return private data", "reason", a.Subject+": "+a.Problem, "fix", a.Fix)
 	}

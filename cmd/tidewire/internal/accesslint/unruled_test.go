@@ -1,0 +1,49 @@
+package accesslint_test
+
+import (
+	"testing"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+)
+
+var deskEntities = []config.Entity{
+	{Name: "ticket", From: "app.tickets", Visible: "owner = $actor.id"},
+	{Name: "comment", From: "comments"},
+	{Name: "tag", From: "tags", Write: "TRUE"},
+}
+
+func TestSQLThatWritesATableWithRulesNeedsACheck(t *testing.T) {
+	vote := []string{"UPDATE tickets SET votes = votes + 1 WHERE id = $id"}
+	for _, c := range []struct {
+		config.Mutation
+		warns bool
+	}{
+		{config.Mutation{SQL: vote}, true},
+		{config.Mutation{SQL: []string{"DELETE FROM tags", `INSERT OR IGNORE INTO app."tickets" (id) VALUES (1)`}}, true},
+		{config.Mutation{SQL: []string{"WITH gone AS (DELETE FROM ONLY tickets RETURNING id) SELECT 1"}}, true},
+		{config.Mutation{SQL: vote, Require: "$id IN VISIBLE ticket"}, false},
+		{config.Mutation{SQL: vote, RowSecurity: true}, false},
+		{config.Mutation{SQL: vote, Unfiltered: true}, false},
+		{config.Mutation{SQL: []string{"INSERT INTO comments SELECT id FROM tickets FOR UPDATE -- UPDATE tickets"}}, false},
+		{config.Mutation{SQL: []string{"DELETE FROM tags"}}, false},
+	} {
+		if got := accesslint.Unruled(config.Config{Entities: deskEntities, Mutations: []config.Mutation{c.Mutation}}); len(got) > 0 != c.warns {
+			t.Errorf("%+v: the warnings are %v, want any: %t", c.Mutation, got, c.warns)
+		}
+	}
+}
+
+func TestRequireCountsAsACheckOfAReference(t *testing.T) {
+	for require, warns := range map[string]bool{
+		"":                               true,
+		"$other IN WRITABLE ticket":      true,
+		"$t IN WRITABLE ticket OR $open": true,
+		"$t IN WRITABLE ticket":          false,
+	} {
+		m := config.Mutation{Entity: "comment", Insert: map[string]any{"ticket_id": "$t"}, Guard: "public", Require: require}
+		if got := accesslint.Check(config.Config{Entities: deskEntities, Mutations: []config.Mutation{m}}); len(got) > 0 != warns {
+			t.Errorf("require %q: the warnings are %v, want any: %t", require, got, warns)
+		}
+	}
+}

@@ -1,0 +1,322 @@
+package write
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/secure"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// describedFor is how long a decider keeps the descriptions of its tables. It has no other way to
+// learn of a migration.
+const describedFor = 10 * time.Second
+
+// question is a condition that the database decides once, for one actor.
+type question struct {
+	def   query.Definition
+	table *row.Table
+	// command is the one whose policies apply to the row of def.Entity as well, or empty.
+	command survey.Command
+	// policy is the function that is asked about that row, or nil.
+	policy live.Policy
+}
+
+// decider compiles a question under the present declarations and row-level security. Unlike the
+// rules of a write, the question may read entities whose policies PostgreSQL evaluates. A decider
+// is safe for concurrent use.
+type decider struct {
+	db      feed.Database
+	catalog func(context.Context) query.Catalog
+	define  func(context.Context) (question, error)
+
+	mu   sync.Mutex // guards last
+	last *declaredQuestion
+}
+
+// declaredQuestion is a question as it compiles without row-level security.
+type declaredQuestion struct {
+	question
+	at       time.Time
+	source   secure.Source // its Watcher is nil if the catalog is no engine's
+	compiled *query.Query
+	needs    []rlsplan.Need
+	secured  []string // the names of all plans that it uses
+
+	tables    sync.Map // row.Name to *row.Table
+	decisions sync.Map // secure.View to *decision
+}
+
+// decision is a question as it is asked for some actors.
+type decision struct {
+	question
+	q    *query.Query
+	view secure.View
+	// probes means that PostgreSQL is asked about the policies of updates or deletes.
+	probes bool
+	// permit is what the policies of the question's command require.
+	permit plans.Permit
+}
+
+// declared returns the question for the present declarations. The error wraps
+// [query.ErrDefinition] if it does not fit them.
+func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalog, error) {
+	var catalog query.Catalog
+	if d.catalog != nil {
+		catalog = d.catalog(ctx)
+	}
+	source, ofEngine := secure.Of(catalog)
+	if ofEngine {
+		catalog = source.Declared(catalog)
+	}
+	d.mu.Lock()
+	last := d.last
+	d.mu.Unlock()
+	if last != nil && time.Since(last.at) < describedFor && last.source.Same(source) {
+		return last, last.describing(ctx, d.db, catalog), nil
+	}
+	asked, err := d.define(ctx)
+	if err != nil {
+		return nil, catalog, err
+	}
+	next := &declaredQuestion{question: asked, at: time.Now(), source: source}
+	catalog = next.describing(ctx, d.db, catalog)
+	if err := next.compile(catalog); err != nil {
+		return nil, catalog, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.last = next
+	return next, catalog, nil
+}
+
+// describing returns a catalog that describes each table once.
+func (dq *declaredQuestion) describing(ctx context.Context, db feed.Database, c query.Catalog) query.Catalog {
+	c.Table = func(name row.Name) (*row.Table, error) {
+		if t, found := dq.tables.Load(name); found {
+			return t.(*row.Table), nil
+		}
+		t, err := db.Table(ctx, name)
+		if err != nil {
+			return nil, catalogError(ctx, err)
+		}
+		dq.tables.Store(name, t)
+		return t, nil
+	}
+	return c
+}
+
+// compile compiles the question without policies, and notes the plans that it needs.
+func (dq *declaredQuestion) compile(catalog query.Catalog) (err error) {
+	var entities []rlsplan.Entity
+	if dq.source.Watcher != nil {
+		entities = dq.source.Entities()
+	}
+	note := func(name string) {
+		if slices.ContainsFunc(entities, func(e rlsplan.Entity) bool { return e.Name == name }) {
+			dq.secured = appendNew(dq.secured, name)
+		}
+	}
+	note(dq.def.Entity)
+	if len(dq.secured) > 0 && dq.command != "" {
+		dq.needs = append(dq.needs, rlsplan.CommandNeed(dq.def.Entity, dq.command))
+	}
+	plans.Of(&catalog).Uses = note
+	plans.Of(&catalog).Updates = secure.NoteUpdates(entities, &dq.needs)
+	dq.compiled, err = query.CompileWith(dq.def, dq.table, catalog)
+	for _, need := range dq.needs {
+		dq.secured = append(dq.secured, need.Name)
+	}
+	return err
+}
+
+// decisionFor returns how the question is asked for the attributes of an actor. It may need a
+// connection, so it is called before a transaction begins. The error may be a
+// [*sqlrole.RefusedRole].
+func (d *decider) decisionFor(ctx context.Context, actor json.RawMessage) (*decision, error) {
+	dq, catalog, err := d.declared(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(dq.secured) == 0 {
+		return &decision{question: dq.question, q: dq.compiled}, nil
+	}
+	view, err := dq.viewOf(ctx, actor)
+	if err != nil {
+		return nil, err
+	}
+	if known, found := dq.decisions.Load(view); found {
+		return known.(*decision), nil
+	}
+	made, err := dq.under(view, catalog)
+	if errors.Is(err, query.ErrDefinition) && !view.AsRole { // translations may exceed the compiler's bounds together
+		made, err = dq.under(secure.View{Set: view.Set, Roles: view.Roles, AsRole: true}, catalog)
+	}
+	if err != nil { // The declaration is valid, so the cause may pass.
+		return nil, mutation.Unavailable(errors.New("under the present row-level security: " + err.Error()))
+	}
+	dq.decisions.Store(view, made)
+	return made, nil
+}
+
+// viewOf returns the plans and the role that apply to an actor.
+func (dq *declaredQuestion) viewOf(ctx context.Context, actor json.RawMessage) (view secure.View, err error) {
+	view.Set, err = dq.source.PlansWith(ctx, dq.needs)
+	if err != nil {
+		return view, catalogError(ctx, err)
+	}
+	if view.Set == nil {
+		return view, mutation.Unavailable(errors.New("a reload has replaced the entities"))
+	}
+	view.Roles = rlsplan.RoleOf(sqlrole.Anonymous(actor))
+	if !view.Set.Governs(dq.secured) {
+		return view, nil
+	}
+	if view.Set, err = view.Set.For(actor); err != nil {
+		return view, err
+	}
+	for _, name := range dq.secured {
+		p := view.Set.Plan(name)
+		lacksRole := slices.IndexFunc(p.Findings, func(f rlsplan.Finding) bool { return f.Code == rlsplan.CodeRole })
+		if p.Kind == rlsplan.Closed && lacksRole >= 0 {
+			f := p.Findings[lacksRole]
+			return view, mutation.Unavailable(&rlsplan.MissingGrant{Problem: f.Message, Fix: f.Fix})
+		}
+	}
+	view.AsRole = slices.ContainsFunc(dq.secured, view.Evaluates) || !view.Set.Translates(dq.secured, actor)
+	return view, nil
+}
+
+// under compiles the question under the policies of a view.
+func (dq *declaredQuestion) under(view secure.View, declared query.Catalog) (_ *decision, err error) {
+	made := &decision{question: dq.question, view: view}
+	def, catalog := dq.def, view.Catalog(declared, dq.source.Entities())
+	plans.Of(&catalog).WholeRows = dq.policy != nil
+	if slices.Contains(dq.secured, def.Entity) {
+		def = view.Definition(def, def.Entity)
+		if dq.command != "" {
+			if made.permit, err = view.Permit(def.Entity, dq.command); err != nil {
+				return nil, err
+			}
+		}
+		def.Visible = plans.Both(def.Visible, made.permit.Condition)
+	}
+	made.probes = slices.ContainsFunc(dq.needs, func(need rlsplan.Need) bool { return view.Evaluates(need.Name) })
+	if made.q, err = query.CompileWith(def, dq.table, catalog); err != nil {
+		return nil, err
+	}
+	return made, secure.CheckNegations(made.q, view.Set.Policed)
+}
+
+// bind returns the question for an input and an actor. The error wraps [query.ErrInput].
+func (d *decision) bind(input, actor json.RawMessage) (*query.Bound, error) {
+	in, err := d.q.Input(input, actor)
+	if err != nil {
+		return nil, err
+	}
+	b, err := d.q.Bind(in)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", query.ErrInput, err)
+	}
+	return b.Guarded(), nil
+}
+
+// identity returns the one under which the question is asked, or nil if that is Tidewire's own.
+func (d *decision) identity(actor json.RawMessage) *sqlrole.Identity {
+	if !plans.Of(d.q).AsRole() {
+		return nil
+	}
+	return new(d.view.Set.WriteIdentity("", actor))
+}
+
+// rowReader runs statements that return rows. Snapshots and transactions are such.
+type rowReader interface {
+	Select(ctx context.Context, s feed.Select) ([]row.Row, error)
+}
+
+// askAlone calls ask in a snapshot of its own, under the role if the decision needs that.
+func (d *decision) askAlone(ctx context.Context, db feed.Database, actor json.RawMessage, ask func(rowReader) (bool, error)) (yes bool, err error) {
+	if d.probes {
+		ctx = sqlrole.WithProbes(ctx)
+	}
+	id := d.identity(actor)
+	err = db.Read(ctx, func(s feed.Snapshot) (err error) {
+		if id == nil {
+			yes, err = ask(s)
+			return err
+		}
+		switcher, ok := s.(sqlrole.Snapshot)
+		if !ok {
+			return errors.New("the database cannot switch roles")
+		}
+		if err := switcher.Assume(ctx, id); err != nil {
+			return err
+		}
+		yes, err = orRejected(ask(s))
+		return err
+	})
+	if err != nil {
+		return false, catalogError(ctx, err)
+	}
+	return yes, nil
+}
+
+// askWithin is askAlone for the transaction of a write. After a no, that can only be rolled back.
+func (d *decision) askWithin(ctx context.Context, tx Tx, actor json.RawMessage, ask func(rowReader) (bool, error)) (bool, error) {
+	id := d.identity(actor)
+	if id == nil {
+		return ask(tx)
+	}
+	run := func(statements ...sqltx.Statement) error {
+		for _, s := range statements {
+			if _, err := tx.Run(ctx, s.SQL, s.Args); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := run(command("SAVEPOINT requirement"), id.Assume()); err != nil {
+		return false, err
+	}
+	if yes, err := orRejected(ask(tx)); !yes {
+		return false, err
+	}
+	// The rollback ends the role, and removes the settings that policies have cached.
+	err := run(command("ROLLBACK TO requirement"), command("RELEASE requirement"))
+	return err == nil, err
+}
+
+// orRejected turns an error with which PostgreSQL would also reject the actor's own statement into
+// a no: a missing privilege, a policy that raises, or a claim that it cannot cast.
+func orRejected(yes bool, err error) (bool, error) {
+	var raised interface{ SQLState() string }
+	if denied(err) || errors.As(err, &raised) && slices.Contains([]string{"P0", "22", "28"}, raised.SQLState()[:2]) {
+		return false, nil
+	}
+	return yes && err == nil, err
+}
+
+// oneNumber describes the result of SELECT 1.
+func oneNumber(engine row.Engine) *row.Table {
+	return &row.Table{Name: plans.NoTable, Engine: engine, Columns: []row.Column{{Type: row.Type{Kind: row.Int, Engine: engine}}}, Key: []int{0}}
+}
+
+// finds reports whether a SELECT 1 returns a row.
+func finds(ctx context.Context, s rowReader, engine row.Engine, sql string, args []any) (bool, error) {
+	rows, err := s.Select(ctx, feed.Select{Table: oneNumber(engine), SQL: sql, Args: args})
+	return len(rows) > 0, err
+}
