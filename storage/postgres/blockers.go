@@ -21,8 +21,8 @@ const (
 
 // writersSQL lists the open transactions that have written: transaction id, process (0 for a
 // prepared transaction), description, age in seconds, and whether a slot of Tidewire waits for it.
-// Without pg_read_all_stats, the age of another role's transaction is unknown, and so is the type of
-// its process. The replication connection may have another role, so it is known by its slot.
+// Without pg_read_all_stats, the age of another role's transaction is unknown, and so is the type
+// of its process. The replication connection may have another role, so it is known by its slot.
 const writersSQL = `WITH waited AS (
 		SELECT l.transactionid FROM pg_locks l JOIN pg_stat_activity w USING (pid)
 		WHERE l.locktype = 'transactionid' AND NOT l.granted AND l.pid IN (SELECT active_pid FROM pg_replication_slots)

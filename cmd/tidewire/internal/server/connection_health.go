@@ -83,8 +83,8 @@ func (s *Server) watchConnections(ctx context.Context) {
 }
 
 // nodesToPlanFor returns the size of the cluster with one more node for a rollout. counts are the
-// latest numbers of nodes, which are zero without a cluster. A node that has just started may itself
-// be that additional one.
+// latest numbers of nodes, which are zero without a cluster. A node that has just started may
+// itself be that additional one.
 func nodesToPlanFor(counts []int) int {
 	if len(counts) < nodeCounts {
 		return max(1, slices.Min(counts))
