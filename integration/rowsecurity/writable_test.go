@@ -279,3 +279,49 @@ func TestDocumentFollowsAnEvaluatedPolicyAndIsTouchedAsItsEditor(t *testing.T) {
 		})
 	}
 }
+
+func TestWritableHoldsInEveryPlaceOfAQuery(t *testing.T) {
+	t.Parallel()
+	for name, helper := range map[string]string{translated: "private.is_editor", evaluated: "private.edits"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := newDatabase(t, wiki+"INSERT INTO notes (page) VALUES (1), (2), (3), (4); CREATE POLICY updates ON pages FOR UPDATE USING ("+helper+"(team))")
+			named := func(name string, q tidewire.Query) tidewire.Query {
+				q.Name = name
+				return q
+			}
+			s := d.serve(declarations{
+				entities: []tidewire.Entity{secured("pages"), {Name: "notes", From: "notes", Visible: "page IN WRITABLE pages"}},
+				queries: []tidewire.Query{
+					list("notes"),
+					named("locked", over("pages", query.Definition{Where: "id NOT IN WRITABLE pages"})),
+					named("included", over("pages", query.Definition{Include: map[string]query.Include{"doc": {One: "notes", By: "id"}}})),
+					sql("sql", "SELECT id FROM notes"),
+					asRole("as role", "SELECT id FROM notes"),
+				},
+			})
+			u := s.user(1)
+			results := map[string]*result{}
+			for _, name := range []string{"notes", "locked", "included", "sql", "as role"} {
+				results[name] = u.follow(name, nil)
+			}
+			for _, step := range []struct{ change, writable, locked string }{
+				{"SELECT", "[1]", "[2 3]"},
+				{"UPDATE members SET role = CASE team WHEN 1 THEN 'viewer' ELSE 'editor' END", "[2 3]", "[1]"},
+				{"UPDATE pages SET team = 1 WHERE id = 3", "[2]", "[1 3]"},
+			} {
+				d.exec(step.change)
+				u.reach()
+				for name, r := range results {
+					want := step.writable
+					if name == "locked" {
+						want = step.locked
+					}
+					if got := fmt.Sprint(idsOf(r.Rows())); got != want || r.refused() {
+						t.Errorf("after %q, %s has %s (refused: %t), want %s", step.change, name, got, r.refused(), want)
+					}
+				}
+			}
+		})
+	}
+}

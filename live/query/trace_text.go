@@ -40,7 +40,7 @@ func (t *tracer) term(i int) string {
 	if slices.Contains(t.pinned, term.source) {
 		return fmt.Sprintf("%s.%s (%.80s)", term.source.table.Table, term.Name, row.AppendJSON(nil, term.Type, t.terms[i]))
 	}
-	if term.source != nil {
+	if term.source != nil || term.Name == probeName {
 		return term.Name
 	}
 	var text strings.Builder

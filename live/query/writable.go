@@ -46,6 +46,9 @@ func (v Visibility) updateRules(entity string) []labeledRule {
 	}
 }
 
+// probeName stands for a probe in explanations, where its SQL would tell an operator nothing.
+const probeName = "PostgreSQL's UPDATE policies"
+
 // probe compiles the expression by which PostgreSQL decides whether a row may be updated.
 func (c *compiler) probe(permit plans.Permit, s *source) *node {
 	sql := []any{permit.Before}
@@ -57,6 +60,6 @@ func (c *compiler) probe(permit plans.Permit, s *source) *node {
 	}
 	sql = append(sql, permit.After)
 	n := c.leaf(opTrue)
-	n.col = c.addTerm("the verdict of PostgreSQL's update policies", row.Type{Kind: row.Bool, Engine: row.PostgreSQL}, sql...)
+	n.col = c.addTerm(probeName, row.Type{Kind: row.Bool, Engine: row.PostgreSQL}, sql...)
 	return c.markExpressions(n)
 }
