@@ -181,10 +181,13 @@ async function playSteps(seed: number) {
     const by = 1 + below(3)
     const order = page.rows('orders').at(-1)
     if (action < 10) {
-      const before = shown.get(name) ?? 0
+      const before = shown.get(name)
       add(name, by)
       page.client.mutate(count({ name, by }))
-      expect(page.rows('tallies').find((row) => row.name === name)?.n, `seed ${seed}, step ${step}`).toBe(before + by)
+      const n = page.rows('tallies').find((row) => row.name === name)?.n
+      // Another user's new row may have been held back until now.
+      if (before === undefined) expect(n, `seed ${seed}, step ${step}`).toBeGreaterThanOrEqual(by)
+      else expect(n, `seed ${seed}, step ${step}`).toBe(before + by)
     } else if (action < 14) {
       const items = Array.from({ length: by }, (_, i) => ({ name: `${step}.${i}` }))
       add('lines', by)
@@ -203,6 +206,9 @@ async function playSteps(seed: number) {
       await shop.run(2000, 4)
       for (const { input } of shop.calls) sentEarlier.add(input.note)
       shop.crash()
+      // Otherwise a response that it is just reading would let the old page go on sending.
+      await vi.advanceTimersByTimeAsync(0)
+      vi.clearAllTimers()
       const current = step
       step = 0
       page = open()
@@ -218,7 +224,8 @@ async function playSteps(seed: number) {
 }
 
 it('increments, upserts and steps are shown once, never go back, and are applied once', async () => {
-  for (let seed = testSeed(); seed < testSeed() + (LONG ? 300 : 3); seed++) {
+  // Seed 306 has a backlog that is long enough to throttle replays.
+  for (const seed of [306, ...Array.from({ length: LONG ? 300 : 2 }, (_, i) => testSeed() + i)]) {
     const { shop, page, totals, lines, faults } = await playSteps(seed)
     const noteOf = (id: unknown) => shop.rows(0, 'orders').find((order) => order.id === id)?.note
     const stored = shop.rows(0, 'lines').map(({ ord, item }) => `${item} of ${noteOf(ord)}`)

@@ -148,6 +148,8 @@ export class Overlay {
     const known = records.filter(({ id }) => id !== null)
     const entities = new Set(known.map(({ of }) => of))
     const answered = new Set(known.map(({ of, id }) => nameOf(of, id)))
+    // In a long backlog, the update may end before a replay has run it with the real keys.
+    for (const name of answered) store._own(name)
     const { steps = [] } = update._steps ? this.#definitions._resolve(write).options : {}
     const isSum = (of: string, column: string) => steps.some((step) => step.of === of && step.increment?.[column])
     if (update._steps) update._steps._records = records

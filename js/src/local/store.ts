@@ -287,6 +287,11 @@ export class Store implements Records {
     this.#world = []
   }
 
+  /** A response has named a record, so its row is no duplicate of one that waits for its key. */
+  _own(name: string): void {
+    this.#arrivals._own(name)
+  }
+
   /** The real key in the place of a temporary one, or the same. */
   readonly _keyOf = <T>(id: T): T | RecordId => this.#real.get(id as string) ?? id
 

@@ -247,6 +247,9 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 		case kind == row.JSON: // A statement takes a document, or its text.
 			typ = "string | " + t.packageType("JsonObject")
 		}
+		if p.List { // Only require reads it.
+			typ = "ReadonlyArray<" + t.valueType(p.Items[0].Type) + ">"
+		}
 		// The database does not tell whether a statement means to take NULL. MutationTypes can.
 		members = append(members, field(p.Name, typ, p.Optional, p.Null && e != nil))
 	}
