@@ -57,6 +57,16 @@ func TestParentWithChildrenIsWrittenWholeAndOnce(t *testing.T) {
 	})
 }
 
+// A sequence is not rolled back, so it counts the attempts.
+func TestFirstCallOfManyStepsWritesEachRowOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPostgres, nil)
+	w.exec(`CREATE SEQUENCE attempts START 1000; ALTER TABLE items ALTER id SET DEFAULT nextval('attempts')`)
+	step := tidewire.Step{Entity: "item", Insert: object{"ticket_id": 1, "text": "a"}}
+	w.wantVerdict("ann", w.declare(tidewire.Write{Steps: slices.Repeat([]tidewire.Step{step}, 12)}), object{}, "ok")
+	w.want("SELECT min(id), max(id) FROM items WHERE id >= 1000", "1000, 1011")
+}
+
 func TestStepsReadHiddenColumnsWithoutShowingThem(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		found := w.declare(tidewire.Write{Steps: []tidewire.Step{

@@ -12,6 +12,8 @@ import (
 	"github.com/tidewire/tidewire/mutation"
 )
 
+var errSchemaChanged = fmt.Errorf("%w: the definition of a table changed", mutation.ErrAgain)
+
 // exec runs statements in order, in one round trip if the database can. The first call also checks
 // the schema and takes the plan's locks. It must not change rows, because the database runs it
 // whatever the schema is.
@@ -29,7 +31,7 @@ func (r *run) exec(ctx context.Context, statements ...sqltx.Statement) ([]sqltx.
 	}
 	if schema := results[0].Rows[0][0].Text(); schema != r.schema {
 		r.w.schema.Store(schema)
-		return nil, fmt.Errorf("%w: the definition of %s changed", mutation.ErrAgain, r.w.table)
+		return nil, fmt.Errorf("%w: %s", errSchemaChanged, r.w.table)
 	}
 	own := 1 + len(r.locks)
 	if len(results) < own {

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -49,10 +50,29 @@ func (w *Write) runSteps(ctx context.Context, tx Tx, in input) (any, []mutation.
 		q.tx = q.speculation
 	}
 	result, err := q.run(ctx, lists)
+	if errors.Is(err, errSchemaChanged) {
+		w.noteSchemas(ctx, tx)
+	}
 	if err != nil && q.speculation != nil && !isTemporary(ctx, tx, err) {
 		return nil, nil, sqltx.ErrUnbatched
 	}
 	return result, q.records, err
+}
+
+// noteSchemas reads the definitions of all steps' tables, so that the next attempt has plans for
+// them. Otherwise each step would find a new definition by itself, and restart those before it.
+func (w *Write) noteSchemas(ctx context.Context, tx Tx) {
+	for _, part := range w.parts() {
+		p := part.plan.Load()
+		if p == nil {
+			continue
+		}
+		results, err := batch(ctx, tx, []sqltx.Statement{{Select: p.fingerprint}})
+		if err != nil { // Each step still checks its own table.
+			return
+		}
+		part.schema.Store(results[0].Rows[0][0].Text())
+	}
 }
 
 func (q *sequence) run(ctx context.Context, lists map[string][]item) (result any, err error) {

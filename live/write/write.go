@@ -367,6 +367,8 @@ func sourceOf(v any, inSteps bool) (source, error) {
 				return source{param: actorPrefix + claims.FormatPath(path)}, err
 			case inSteps && (strings.HasPrefix(name, stepPrefix) || isMember(name)):
 				return source{param: name}, nil
+			case inSteps && !isName(name) && !isNew(name):
+				return source{}, fmt.Errorf("%q is not a parameter: want $name, $step.NAME.column, $item.name, $actor.name, $now or $new.uuid", text)
 			case !isName(name) && !isNew(name):
 				return source{}, fmt.Errorf("%q is not a parameter: want $name, $actor.name, $new.uuid or $new.uuid7, or $$ for a string that begins with $", text)
 			default:

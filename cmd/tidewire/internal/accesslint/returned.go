@@ -10,6 +10,7 @@ import (
 
 // Returned names each sql mutation whose RETURNING has * or a hidden column. The server omits plain
 // hidden columns, but not expressions over them, nor the columns of a table without an entity.
+// It also names the entities whose writes return what another entity hides.
 func Returned(cfg config.Config) (found []Advice) {
 	for _, m := range cfg.Mutations {
 		var risks []string
@@ -25,7 +26,7 @@ func Returned(cfg config.Config) (found []Advice) {
 			})
 		}
 	}
-	return found
+	return append(found, returnedBySecondEntities(cfg)...)
 }
 
 func returnedRisks(cfg config.Config, statement condition) (risks []string) {

@@ -8,10 +8,15 @@ import (
 )
 
 // Unruled names each sql mutation that writes a table with rules while nothing checks its rows: it
-// has neither require nor row_security, and does not say unfiltered.
+// has neither require nor row_security, and does not say unfiltered. A require counts only if it
+// reads an input of the statements, or none at all.
 func Unruled(cfg config.Config) (warnings []Warning) {
 	for _, m := range cfg.Mutations {
-		if m.Require != "" || m.RowSecurity || m.Unfiltered {
+		if m.RowSecurity || m.Unfiltered {
+			continue
+		}
+		if m.Require != "" {
+			warnings = append(warnings, unrelatedRequire(m)...)
 			continue
 		}
 		var written []config.Entity
@@ -28,6 +33,28 @@ func Unruled(cfg config.Config) (warnings []Warning) {
 		}
 	}
 	return warnings
+}
+
+// unrelatedRequire warns if a client can meet the condition with one input, and write with another.
+func unrelatedRequire(m config.Mutation) []Warning {
+	checked := inputsOf(conditionOf(m.Require))
+	var written []string
+	for _, sql := range m.SQL {
+		written = append(written, inputsOf(statementOf(sql))...)
+	}
+	shared := slices.ContainsFunc(checked, func(input string) bool { return slices.Contains(written, input) })
+	if shared || len(checked) == 0 || len(written) == 0 {
+		return nil
+	}
+	return []Warning{{
+		Mutation: m.Name,
+		Problem:  fmt.Sprintf("its require checks %s, but its sql uses only other inputs, such as %s", checked[0], written[0]),
+		Fix:      "check the input that selects the rows; set unfiltered: true if the condition is meant to allow any rows",
+	}}
+}
+
+func inputsOf(c condition) []string {
+	return slices.DeleteFunc(c, func(t string) bool { return !isInput(t) })
 }
 
 func unruledWarning(m config.Mutation, e config.Entity) Warning {

@@ -47,3 +47,40 @@ func TestRequireCountsAsACheckOfAReference(t *testing.T) {
 		}
 	}
 }
+
+func TestRequireMustReadAnInputOfTheStatements(t *testing.T) {
+	for require, warns := range map[string]bool{
+		"$ticket IN WRITABLE ticket":            true,
+		"$id IN WRITABLE ticket":                false,
+		"$id IN WRITABLE ticket AND $pin = '7'": false,
+		"$actor.role = 'admin'":                 false,
+	} {
+		m := config.Mutation{SQL: []string{"UPDATE tickets SET open = 0, at = $now WHERE id = $id"}, Require: require}
+		if got := accesslint.Unruled(config.Config{Entities: deskEntities, Mutations: []config.Mutation{m}}); len(got) > 0 != warns {
+			t.Errorf("require %q: the warnings are %v, want any: %t", require, got, warns)
+		}
+	}
+}
+
+func TestEntityForWritesAloneMustNotReturnWhatAnotherHides(t *testing.T) {
+	ticket := config.Entity{Name: "ticket", From: "tickets", Hide: []string{"secret"}}
+	vote := config.Mutation{Steps: []config.Step{{Entity: "counter", Increment: map[string]any{"votes": 1}}}}
+	for _, c := range []struct {
+		counter config.Entity
+		queries []config.Query
+		warns   bool
+	}{
+		{warns: true},
+		{counter: config.Entity{Columns: []string{"votes"}}},
+		{counter: config.Entity{Hide: []string{"secret"}}},
+		{counter: config.Entity{Visible: "FALSE"}},
+		{queries: []config.Query{{Entity: "counter"}}},
+		{queries: []config.Query{{Entity: "ticket", Include: map[string]config.Include{"c": {One: "counter"}}}}},
+	} {
+		c.counter.Name, c.counter.From = "counter", "tickets"
+		cfg := config.Config{Entities: []config.Entity{ticket, c.counter}, Queries: c.queries, Mutations: []config.Mutation{vote}}
+		if got := accesslint.Returned(cfg); len(got) > 0 != c.warns {
+			t.Errorf("%+v: the warnings are %v", c, got)
+		}
+	}
+}

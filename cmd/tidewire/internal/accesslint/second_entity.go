@@ -1,0 +1,48 @@
+package accesslint
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+)
+
+// returnedBySecondEntities names each entity that only writes use, and whose responses have a
+// column that another entity over its table hides. No query limits the columns of such an entity.
+func returnedBySecondEntities(cfg config.Config) (found []Advice) {
+	writes := cfg.PlainWrites()
+	for _, e := range cfg.Entities {
+		returnsRows := slices.ContainsFunc(writes, func(m config.Mutation) bool { return m.Entity == e.Name && !m.Delete })
+		showsNoRow := slices.Equal(conditionOf(e.Visible), condition{"false"})
+		if !returnsRows || showsNoRow || len(e.Columns) > 0 || isQueried(cfg, e.Name) {
+			continue
+		}
+		for _, other := range entitiesOver(cfg, tableOf(e)) {
+			shown := slices.DeleteFunc(slices.Clone(other.Hide), func(column string) bool { return hasName(e.Hide, column) })
+			if len(shown) == 0 {
+				continue
+			}
+			found = append(found, Advice{
+				Subject: fmt.Sprintf("entity %q", e.Name),
+				Problem: fmt.Sprintf("the responses to its writes have %s, which entity %q hides", strings.Join(shown, " and "), other.Name),
+				Fix:     "list the columns that its writers may see in its columns",
+				Leak:    true,
+			})
+		}
+	}
+	return found
+}
+
+func isQueried(cfg config.Config, entity string) bool {
+	return slices.ContainsFunc(cfg.Queries, func(q config.Query) bool { return q.Entity == entity || includes(q.Include, entity) })
+}
+
+func includes(all map[string]config.Include, entity string) bool {
+	for _, include := range all {
+		if include.One == entity || include.Many == entity || includes(include.Include, entity) {
+			return true
+		}
+	}
+	return false
+}
