@@ -74,38 +74,49 @@ func onDatabases(t *testing.T, test func(t *testing.T, db table)) {
 	})
 	t.Run("postgres", func(t *testing.T) {
 		t.Parallel()
-		url := testenv.Postgres(t)
-		conn, err := pgx.Connect(t.Context(), url)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = conn.Close(context.Background()) })
-		db, err := postgres.Open(t.Context(), postgres.Options{URL: url, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(db.Close)
-		test(t, table{
-			Database: db,
-			exec: func(sql string) {
-				t.Helper()
-				if _, err := conn.Exec(context.Background(), sql, pgx.QueryExecModeSimpleProtocol); err != nil {
-					t.Fatalf("%s: %v", sql, err)
-				}
-			},
-			text: func(sql string) string {
-				t.Helper()
-				var out *string
-				if err := conn.QueryRow(context.Background(), `SELECT string_agg(x::text, ' ') FROM (`+sql+`) AS q (x)`).Scan(&out); err != nil {
-					t.Fatalf("%s: %v", sql, err)
-				}
-				if out == nil {
-					return ""
-				}
-				return *out
-			},
-		})
+		test(t, postgresTable(t))
 	})
+}
+
+// postgresTable runs the setup before the pool connects, since the settings of a database reach
+// only the connections that are opened afterwards.
+func postgresTable(t *testing.T, setup ...string) table {
+	url := testenv.Postgres(t)
+	conn, err := pgx.Connect(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close(context.Background()) })
+	for _, sql := range setup {
+		if _, err := conn.Exec(t.Context(), sql); err != nil {
+			t.Fatalf("%s: %v", sql, err)
+		}
+	}
+	db, err := postgres.Open(t.Context(), postgres.Options{URL: url, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(db.Close)
+	return table{
+		Database: db,
+		exec: func(sql string) {
+			t.Helper()
+			if _, err := conn.Exec(context.Background(), sql, pgx.QueryExecModeSimpleProtocol); err != nil {
+				t.Fatalf("%s: %v", sql, err)
+			}
+		},
+		text: func(sql string) string {
+			t.Helper()
+			var out *string
+			if err := conn.QueryRow(context.Background(), `SELECT string_agg(x::text, ' ') FROM (`+sql+`) AS q (x)`).Scan(&out); err != nil {
+				t.Fatalf("%s: %v", sql, err)
+			}
+			if out == nil {
+				return ""
+			}
+			return *out
+		},
+	}
 }
 
 const cardsOfOrgs = `CREATE TABLE cards (id INTEGER PRIMARY KEY, title TEXT NOT NULL, lane TEXT NOT NULL DEFAULT 'todo', org TEXT NOT NULL, locked BOOLEAN NOT NULL DEFAULT FALSE, secret TEXT);
@@ -641,19 +652,19 @@ func TestWrongDeclarationsOfWritesAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for why, w := range map[string]tidewire.Write{
-		"one of insert, update, delete and sql": {Entity: "card"},
-		"it has one of insert":                  {Entity: "card", Delete: true, Update: map[string]any{"title": "x"}},
-		"there is no entity":                    {Entity: "none", Delete: true},
-		"it needs an entity":                    {Delete: true},
-		"cannot have an entity":                 {Entity: "card", SQL: []string{"DELETE FROM cards"}},
-		"only an update":                        {Entity: "card", Delete: true, Conflict: true},
-		"at least one column":                   {Entity: "card", Update: map[string]any{}},
-		"does not end":                          {SQL: []string{"DELETE FROM cards WHERE title = 'a"}},
-		"is not a parameter":                    {SQL: []string{"DELETE FROM cards WHERE id = $1"}},
-		"a statement is empty":                  {SQL: []string{"  "}},
-		`":id" is not a parameter`:              {SQL: []string{"DELETE FROM cards WHERE id = :id"}},
-		`"@id" is not a parameter`:              {SQL: []string{"DELETE FROM cards WHERE [a:b] = '?' AND id = @id"}},
-		`"?" is not a parameter`:                {SQL: []string{"DELETE FROM cards WHERE id = ?"}},
+		"increment, delete, steps and sql": {Entity: "card"},
+		"it has one of insert":             {Entity: "card", Delete: true, Update: map[string]any{"title": "x"}},
+		"there is no entity":               {Entity: "none", Delete: true},
+		"it needs an entity":               {Delete: true},
+		"cannot have an entity":            {Entity: "card", SQL: []string{"DELETE FROM cards"}},
+		"only an update":                   {Entity: "card", Delete: true, Conflict: true},
+		"at least one column":              {Entity: "card", Update: map[string]any{}},
+		"does not end":                     {SQL: []string{"DELETE FROM cards WHERE title = 'a"}},
+		"is not a parameter":               {SQL: []string{"DELETE FROM cards WHERE id = $1"}},
+		"a statement is empty":             {SQL: []string{"  "}},
+		`":id" is not a parameter`:         {SQL: []string{"DELETE FROM cards WHERE id = :id"}},
+		`"@id" is not a parameter`:         {SQL: []string{"DELETE FROM cards WHERE [a:b] = '?' AND id = @id"}},
+		`"?" is not a parameter`:           {SQL: []string{"DELETE FROM cards WHERE id = ?"}},
 	} {
 		err := n.Mutation(tidewire.Mutation{Name: "x", Write: &w})
 		if err == nil || !strings.Contains(err.Error(), why) || wire.AsError(err).Code != wire.CodeConfigInvalid {
@@ -744,31 +755,26 @@ func TestAnUpdateThatTheDatabaseDoesNotDoIsRefused(t *testing.T) {
 }
 
 // A database may be in another time zone than UTC. Times without a zone are then as other programs
-// write them.
+// write them. SQLite's own times are always in UTC.
 func TestTimesWithoutAZoneAreThoseOfTheDatabase(t *testing.T) {
 	t.Parallel()
-	onDatabases(t, func(t *testing.T, db table) {
-		if db.Engine() != row.PostgreSQL {
-			return // SQLite's own times are in UTC
+	db := postgresTable(t, `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET timezone = %L', current_database(), 'Asia/Kolkata'); END $$; SET timezone = 'Asia/Kolkata';
+		CREATE TABLE cards (id int PRIMARY KEY, org text, locked boolean DEFAULT false, title text, made timestamp DEFAULT now(), at timestamp, zoned timestamptz, day date, clock time, lane tstzrange DEFAULT '[2026-01-01 00:00+00,)')`)
+	s := start(t, ofAcme(tidewire.Options{}, db.Database), declareWrites(map[string]tidewire.Write{
+		"addCard": {Entity: "card", Insert: map[string]any{"id": "$id", "org": "$actor.org", "at": "$now", "zoned": "$now", "day": "$now", "clock": "$now"}},
+		"retitle": {Entity: "card", Update: map[string]any{"title": "$title", "lane": "$lane"}, Conflict: true},
+		"stamp":   {SQL: []string{`UPDATE cards SET at = $now, zoned = $now, day = $now, clock = $now`}},
+	}))
+	a := &notes{t: t, server: s}
+	for i, name := range []string{"/addCard", "/stamp"} {
+		want(t, a.mutate(name, "", name, []string{`{"input":{"id":1}}`, `{}`}[i]), 200, "")
+		if got := db.text(`SELECT abs(extract(epoch FROM made - at)) < 60 AND abs(extract(epoch FROM at - zoned)) < 1 AND day = zoned::date AND clock - zoned::time < '1 s' AND abs(extract(epoch FROM now() - zoned)) < 60 FROM cards`); got != "true" {
+			t.Errorf("%s: the times are %s", name, db.text(`SELECT concat_ws(' | ', made, at, zoned, day, now()) FROM cards`))
 		}
-		db.exec(`DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET timezone = %L', current_database(), 'Asia/Kolkata'); END $$; SET timezone = 'Asia/Kolkata';
-			CREATE TABLE cards (id int PRIMARY KEY, org text, locked boolean DEFAULT false, title text, made timestamp DEFAULT now(), at timestamp, zoned timestamptz, day date, clock time, lane tstzrange DEFAULT '[2026-01-01 00:00+00,)')`)
-		s := start(t, ofAcme(tidewire.Options{}, db.Database), declareWrites(map[string]tidewire.Write{
-			"addCard": {Entity: "card", Insert: map[string]any{"id": "$id", "org": "$actor.org", "at": "$now", "zoned": "$now", "day": "$now", "clock": "$now"}},
-			"retitle": {Entity: "card", Update: map[string]any{"title": "$title", "lane": "$lane"}, Conflict: true},
-			"stamp":   {SQL: []string{`UPDATE cards SET at = $now, zoned = $now, day = $now, clock = $now`}},
-		}))
-		a := &notes{t: t, server: s}
-		for i, name := range []string{"/addCard", "/stamp"} {
-			want(t, a.mutate(name, "", name, []string{`{"input":{"id":1}}`, `{}`}[i]), 200, "")
-			if got := db.text(`SELECT abs(extract(epoch FROM made - at)) < 60 AND abs(extract(epoch FROM at - zoned)) < 1 AND day = zoned::date AND clock - zoned::time < '1 s' AND abs(extract(epoch FROM now() - zoned)) < 60 FROM cards`); got != "true" {
-				t.Errorf("%s: the times are %s", name, db.text(`SELECT concat_ws(' | ', made, at, zoned, day, now()) FROM cards`))
-			}
-		}
-		before := `"before":{"lane":"[\"2026-01-01 05:30:00+05:30\",)"}`
-		want(t, a.mutate("/retitle", "", "range", `{"input":{"id":1,"lane":null,"title":"a"},`+before+`}`), 200, "")
-		want(t, a.mutate("/retitle", "", "other", `{"input":{"id":1,"lane":null,"title":"b"},`+before+`}`), 409, wire.CodeConflict)
-	})
+	}
+	before := `"before":{"lane":"[\"2026-01-01 05:30:00+05:30\",)"}`
+	want(t, a.mutate("/retitle", "", "range", `{"input":{"id":1,"lane":null,"title":"a"},`+before+`}`), 200, "")
+	want(t, a.mutate("/retitle", "", "other", `{"input":{"id":1,"lane":null,"title":"b"},`+before+`}`), 409, wire.CodeConflict)
 }
 
 // Many applications mark what is deleted, by a trigger.

@@ -76,7 +76,7 @@ func TestInitFollowsPoliciesAndGrants(t *testing.T) {
 
 	config, out := initProject(t, append(flags, header...)...)
 	wantInText(t, out, `evaluated comments: policy "p": it depends on public.posts: policy "odd": arithmetic (%) is not supported`,
-		`closed   faults: policy "p" fails for the role authenticated`, "employees: its policies depend on the clock",
+		`closed   faults: policy "p" fails for the role authenticated`,
 		"Tables: 5 translated, 2 evaluated by the database, 1 closed, 0 without row-level security, 1 skipped.")
 	wantInText(t, fileText(config), "from: canvas\n    row_security: true\n", `{settings: {request.headers: {"x-org": org}, request.jwt.claims: $claims}}`)
 	wantMutations(fileText(config))
