@@ -19,6 +19,7 @@ import (
 	"github.com/klauspost/compress/flate"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // compressing serves a hub with compression; a message from a client names a channel to join, or is
@@ -167,7 +168,7 @@ func squeeze(t *testing.T, payload []byte) []byte {
 // Shows H09.
 func TestCompressedFaultsEndOneConnection(t *testing.T) {
 	t.Parallel()
-	bomb := squeeze(t, bytes.Repeat([]byte("a"), 50<<20))
+	bomb := squeeze(t, bytes.Repeat([]byte("a"), testenv.Size(4<<20, 50<<20)))
 	small := squeeze(t, []byte("small"))
 	_, url := compressing(t, hub.Options{MaxMessageBytes: 64 << 10})
 	witness := dialGorilla(t, url, true) // it has 20 s for all that follows
