@@ -129,7 +129,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	default:
 		err = en.awaitWoken(ctx)
 		if err == nil {
-			err = p.strategy.awaitCurrent(ctx, en)
+			err = en.strategy().awaitCurrent(ctx, en)
 		}
 	}
 	if err == nil && p.readsClock() {
@@ -250,7 +250,8 @@ func (e *Engine) newEntry(id ident, p *plan, bound *query.Bound) *Entry {
 	en := &Entry{e: e, holders: &p.table.holders, ident: id, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
 	en.oweLocked() // nobody else has it yet
 	*attach.Of(en) = (*tokenReader)(en)
-	p.strategy.open(en)
+	en.outlet = outletOf(id.t)
+	en.current.Store(new(p.open(en)))
 	return en
 }
 
@@ -400,25 +401,8 @@ func (e *Engine) fail(en *Entry, err error) {
 	was := en.dead.Load()
 	e.forgetLocked(en)
 	e.mu.Unlock()
-	if was {
-		return
-	}
-	en.mu.Lock()
-	cold := en.ready != nil
-	en.mu.Unlock()
-	if en.audience != nil {
-		en.dismissViewers(err) // before its marks end, so that those of the viewers wait for their reads
-		en.bury(err)
-		return
-	}
-	en.bury(err)
-	if en.ident.t.isRowCheck() {
-		e.rowChecks.changed((*rowCheck)(en))
-		return
-	}
-	e.stats.failed.Add(1)
-	if !cold && e.opts.Failed != nil {
-		e.opts.Failed(en, err)
+	if !was {
+		en.outlet.fail(en, err)
 	}
 }
 
@@ -429,7 +413,7 @@ func (e *Engine) forgetLocked(en *Entry) {
 		delete(e.entries, en.ident)
 		e.poolOf(en.ident.t).size--
 	}
-	if e.shared[en.ident] == en {
+	if s := e.shared[en.ident]; s != nil && s.en == en {
 		delete(e.shared, en.ident)
 	}
 	if e.ids[en.id] == en {
@@ -466,7 +450,7 @@ func (en *Entry) bury(err error) {
 	en.mu.Unlock()
 	en.e.expiries.remove(en)
 	p.table.remove(en)
-	p.strategy.end(en)
+	en.strategy().end(en)
 	en.logMu.Lock()
 	en.forgetLocked()
 	_ = en.countLargeLocked(0) // only growth fails

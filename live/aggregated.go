@@ -17,7 +17,7 @@ import (
 //
 // The result is read again when an inner row of a subquery changes, when the old version of a row
 // is unknown, and when [tally.Totals.Apply] or the window cannot decide.
-type aggregated struct{ dependent }
+type aggregated struct{ *dependent }
 
 // spareGroups is the number of groups that a result with a limit keeps beyond its window. Any group
 // may enter a window that is ordered by an aggregate, so its totals have to be known.

@@ -52,11 +52,18 @@ func (e *Engine) auditable() map[*template][]*Entry {
 	defer e.mu.Unlock()
 	all := map[*template][]*Entry{}
 	for _, en := range e.everyEntryLocked() {
-		if tp := en.ident.t; en.inner != nil && en.Query().Definition.Every == 0 && en.Query().Audited() {
+		if tp := en.ident.t; en.audited() {
 			all[tp] = append(all[tp], en)
 		}
 	}
 	return all
+}
+
+// audited reports whether the entry's watches may miss changes, and no interval makes up for that.
+func (en *Entry) audited() bool {
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	return en.plan.kind.hasInnerRows() && en.plan.q.Definition.Every == 0 && en.plan.q.Audited()
 }
 
 // audit rereads those results of a query that were read longest ago.
@@ -73,7 +80,7 @@ func (e *Engine) audit(entries []*Entry) {
 	for _, en := range entries[:(len(entries)+auditRounds-1)/auditRounds] {
 		en.mu.Lock()
 		if en.read.phase == readNone && !en.read.blocked() && !en.scheduled {
-			en.inner.audit = true
+			en.strategy().auditLocked()
 			e.reads.requestLocked(en, 0)
 		}
 		en.mu.Unlock()

@@ -165,9 +165,6 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 		p.delegate(delegation)
 	}
 	p.sharing = newSharing(p)
-	if p.sharing != nil {
-		p.strategy = gated{p.strategy}
-	}
 	t.plans[tp] = p
 	tp.plan.Store(p)
 	return p, nil

@@ -66,7 +66,7 @@ func (r *reads) loadInner(ctx context.Context, s feed.Snapshot, b *readBatch) er
 	}
 	statements, err := depend.Load(ctx, s, trackers)
 	for _, rd := range b.readings() {
-		rd.en.inner.oversized.Or(rd.tracker.Oversized)
+		rd.inner.oversized.Or(rd.tracker.Oversized)
 	}
 	if r.e.stats.selects.Add(uint64(statements)); err != nil {
 		return failTogether(b.readings(), err)
@@ -122,7 +122,7 @@ func (e *Engine) closeCut(ctx context.Context, c *cut) {
 func (c *cut) finish(ctx context.Context, done []*reading) {
 	e := done[0].en.e
 	catchUp := e.catchUpOrOutage
-	if done[0].en.audience != nil {
+	if done[0].plan.t.isShared() {
 		catchUp = e.CatchUp
 	}
 	behind := catchUp(ctx)
@@ -136,11 +136,11 @@ func (c *cut) finish(ctx context.Context, done []*reading) {
 		case unconfirmed && (rd.gate != nil || rd.res.borrowsGroups):
 			err = errOthers
 		case unconfirmed || behind == nil:
-			rd.detached = unconfirmed && (rd.includes != nil || rd.en.viewer != nil)
+			rd.detached = unconfirmed && (rd.includes != nil || rd.viewer != nil)
 			err = c.join(rd)
 		}
 		if err == nil && rd.gate != nil {
-			e.finishGate(ctx, rd)
+			rd.viewer.finishGate(ctx, rd)
 		} else {
 			e.reads.finish(rd, err)
 		}
@@ -205,7 +205,7 @@ func (c *cut) join(rd *reading) error {
 	defer en.e.dependents.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	late, ok := en.adopt(rd, c.torn(rd))
+	late, ok := rd.inner.adopt(rd, c.torn(rd))
 	if !ok {
 		return errOthers
 	}
@@ -214,7 +214,7 @@ func (c *cut) join(rd *reading) error {
 	outageEnded := rd.detached && !en.e.outage.active.Load()
 	expired := rd.res.valid.Passed(time.Now())
 	if !c.complete() || outageEnded || expired {
-		en.outdate(rd.tracker.Altered)
+		rd.inner.outdate(rd.tracker.Altered)
 	}
 	en.e.expiries.wakeBy(en, rd.res.valid.At) // An open gate may yet wait for its shared entry.
 	en.mu.Lock()
@@ -225,7 +225,7 @@ func (c *cut) join(rd *reading) error {
 		}
 	}
 	if (late || expired) && (en.read.intake == dropping || len(en.jobs) > 0) {
-		rd.res.revoke = en.accessLocked()
+		rd.res.revoke = rd.inner.accessLocked()
 	}
 	return nil
 }
@@ -233,13 +233,13 @@ func (c *cut) join(rd *reading) error {
 // replay queues the transactions that a reading lacks. The includes are in their present state
 // already, so an entry that has some gets all of them as one job.
 func (c *cut) replay(rd *reading) {
-	en, lease := rd.en, rd.en.inner.lease
+	en, lease := rd.en, rd.inner.lease
 	for _, tx := range c.kept {
 		if rd.res.fence.Includes(tx) {
 			continue
 		}
 		if rd.tracker.Apply(tx) {
-			en.outdate(rd.tracker.Altered)
+			rd.inner.outdate(rd.tracker.Altered)
 			en.hurryForAccess(tx)
 		}
 		en.touchDeltas(rd.tracker.TakeDeltas())
@@ -248,7 +248,7 @@ func (c *cut) replay(rd *reading) {
 			en.enqueueReplayed(tx)
 		}
 	}
-	en.holdReplayed()
+	rd.inner.holdReplayed()
 	en.enqueueReplayed(nil)
 }
 
@@ -262,7 +262,7 @@ func (en *Entry) enqueueReplayed(tx *feed.Tx) {
 
 // advance applies the jobs that have waited for a read, so that its window neither lags behind
 // other entries nor brings back what was revoked since its snapshot.
-func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
+func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
 	var all gaps
 	en.mu.Lock()
 	defer en.mu.Unlock()
@@ -277,7 +277,7 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 		if !j.coveredBy(res.fence) {
 			var missing gaps
 			touches, missing = en.touches(nil, w, j, bound)
-			touches, needs = res.plan.strategy.decide(en, w, j, touches, missing)
+			touches, needs = res.strategy.decide(en, w, j, touches, missing)
 			all |= missing & gapPolicy // missing cells lead to a read of their own
 		}
 		if needs == outcomeFetch && mayRevoke(w.q, w.get, j) { // the window would be shown meanwhile
@@ -293,7 +293,7 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 		en.mu.Lock()
 	}
 	if mixed {
-		en.inner.readsAllGroups = true
+		d.readsAllGroups = true
 		en.abortReadLocked(res)
 		w.disown()
 		return nil, 0
@@ -301,14 +301,13 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 	if en.read.intake != dropping {
 		return w, all
 	}
-	d := en.inner
 	if d.timer != nil { // the change may be as old as the read
 		d.timer.Reset(revokeAfter - time.Duration(en.e.now()-en.read.began))
 	}
 	if d.revoke == nil {
 		d.revoke = res.revoke
 	}
-	next := en.withoutRevokedLocked(w)
+	next := d.withoutRevokedLocked(w)
 	if next != w {
 		w.disown()
 		res.audit = false
@@ -319,10 +318,11 @@ func (dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) 
 
 // adopt replaces the entry's tracker by that of a read. late means that revocations were due
 // meanwhile.
-func (en *Entry) adopt(rd *reading, torn bool) (late, ok bool) {
+func (d *dependent) adopt(rd *reading, torn bool) (late, ok bool) {
+	en := d.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	d, router := en.inner, &en.e.dependents.router
+	router := &en.e.dependents.router
 	d.torn++
 	// A torn snapshot has a commit but lacks an earlier one. It is read again, up to maxTorn times.
 	retry := torn && d.torn < maxTorn
@@ -335,14 +335,12 @@ func (en *Entry) adopt(rd *reading, torn bool) (late, ok bool) {
 	router.Remove(d.tracker)
 	router.Add(rd.tracker)
 	d.lease.Close()
-	d.joined = joined{tracker: rd.tracker, detached: rd.detached}
+	d.joined = joined{tracker: rd.tracker, gate: rd.gate}
+	en.read.detached = rd.detached
 	if rd.includes != nil && rd.includes.Lease != nil {
 		d.lease = rd.includes.Lease
-		d.lease.Owner = en
+		d.lease.Owner = d
 		rd.includes.Lease = nil
-	}
-	if en.viewer != nil {
-		en.viewer.gate = rd.gate
 	}
 	if !rd.detached {
 		en.read.join()

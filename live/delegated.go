@@ -79,7 +79,8 @@ func (p *plan) readContext(ctx context.Context) context.Context {
 
 // delegate gives a new plan the strategy. Policies may read any column, so every update counts.
 func (p *plan) delegate(d *delegation) {
-	p.strategy, p.delegation = delegated{}, d
+	p.kind = delegatedPlan
+	p.delegation = d
 	for i := range p.q.Table.Columns {
 		p.reads = p.reads.With(i)
 	}

@@ -87,7 +87,7 @@ func (en *Entry) Delta(sum string) (f Frame, ok bool) {
 	}
 	en.mu.Lock()
 	t, bound := en.plan.table, en.bound
-	reversible := en.plan.strategy.reversible()
+	reversible := en.strategy().reversible()
 	en.mu.Unlock()
 	en.snapMu.Lock() // callers with the same sum get the same frame
 	defer en.snapMu.Unlock()

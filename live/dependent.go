@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -22,45 +23,50 @@ import (
 // they decide in memory about changes of its own table. When they change, the entry is read again,
 // so that the whole transaction shows in one frame. If that takes longer than revokeAfter, the rows
 // that were revoked meanwhile leave first. Its includes come from a store that all entries share.
-type dependent struct{}
-
-func (dependent) open(en *Entry) {
-	en.inner = &innerState{}
-	en.pausing = &pausing{}
+type dependent struct {
+	en *Entry
+	joined
+	fetch fetching
+	// readsAllGroups means that the next read borrows nothing, because the last could not be shown
+	// for that reason. The entry's mu guards it.
+	readsAllGroups bool
+	// oversized is the [depend.Tracker.Oversized] of all reads so far. Trying those watches again
+	// would cost a connection each time.
+	oversized atomic.Uint64
 }
 
-func (dependent) end(en *Entry) {
+func (d *dependent) end(en *Entry) {
 	all := &en.e.dependents
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	all.router.Remove(en.inner.tracker)
-	en.inner.tracker = nil
-	en.inner.lease.Close()
-	en.inner.lease = nil
+	all.router.Remove(d.tracker)
+	d.tracker = nil
+	d.lease.Close()
+	d.lease = nil
 }
 
 // fileLocked does nothing, because only a read says under which values the entry belongs.
-func (dependent) fileLocked(*table, *Entry) {}
+func (d *dependent) fileLocked(*table, *Entry) {}
 
-func (dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
+func (d *dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
 	switch {
 	case missing.has(gapCells) || !w.decides(touches):
 		return nil, outcomeReread
 	case w.tree != nil:
-		return en.nest(w, j, touches)
+		return d.nest(w, j, touches)
 	}
 	return touches, outcomeApply
 }
 
-func (dependent) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked() }
+func (d *dependent) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked() }
 
-func (dependent) revokeLocked(en *Entry) *window {
-	if en.inner.revoke == nil {
+func (d *dependent) revokeLocked(en *Entry) *window {
+	if d.revoke == nil {
 		return nil
 	}
-	if next := en.withoutRevokedLocked(en.win); next != en.win {
+	if next := d.withoutRevokedLocked(en.win); next != en.win {
 		return next
 	}
 	return nil
@@ -68,11 +74,12 @@ func (dependent) revokeLocked(en *Entry) *window {
 
 // beginLocked drops transactions until the read has joined the feed: see [cut]. A fetch and a
 // refill keep them.
-func (dependent) beginLocked(rd *reading) intake {
+func (d *dependent) beginLocked(rd *reading) intake {
 	en := rd.en
+	rd.inner = d
 	switch partial := en.read.phase == evaluationQueued; {
-	case partial && en.inner.fetch.needed != nil:
-		rd.wanted = en.wantedLocked()
+	case partial && d.fetch.needed != nil:
+		rd.wanted = d.wantedLocked()
 		return holding
 	case partial:
 		rd.refill = en.newRefillLocked()
@@ -80,26 +87,26 @@ func (dependent) beginLocked(rd *reading) intake {
 	}
 	// The store knows nothing of the clock, of changes that a watch misses, or of an outage.
 	q := rd.plan.q
-	rd.mayBorrow = !en.inner.readsAllGroups && q.Definition.Every == 0 && !q.Audited() && !en.e.outage.active.Load()
+	rd.mayBorrow = !d.readsAllGroups && q.Definition.Every == 0 && !q.Audited() && !en.e.outage.active.Load()
 	if clock := plans.Of(q).Clock; clock != nil && clock.InIncludes {
 		rd.mayBorrow = false
 	}
-	en.inner.readsAllGroups = false
-	previous := en.inner.tracker
-	if en.viewer != nil && en.viewer.gate != nil { // its tracker has other watches
+	d.readsAllGroups = false
+	previous := d.tracker
+	if d.gate != nil { // its tracker has other watches
 		previous = nil
 	}
-	rd.tracker = depend.New(en, rd.bound, previous)
+	rd.tracker = depend.New(d, rd.bound, previous)
 	rd.tracker.OldRows = en.e.dependents.router.OldRows
 	rd.tracker.MaxBytes = en.e.opts.MaxEntryBytes
-	rd.tracker.Oversized = en.inner.oversized.Load()
+	rd.tracker.Oversized = d.oversized.Load()
 	return dropping
 }
 
-func (dependent) install(en *Entry, res *result) { en.renew(res) }
+func (d *dependent) install(en *Entry, res *result) { en.renew(res) }
 
 // load leaves the readings to [Engine.closeCut], which gives the entries their results.
-func (dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error {
+func (d *dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error {
 	if err := r.loadInner(ctx, s, b); err != nil {
 		return err
 	}
@@ -113,7 +120,7 @@ func (dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBat
 // awaitCurrent waits until the entry shows what it has received. If the database is slow or
 // unavailable, the caller gets the last result, as earlier callers have it. A query in SQL does not
 // wait, because its reads may take any time.
-func (dependent) awaitCurrent(ctx context.Context, en *Entry) error {
+func (d *dependent) awaitCurrent(ctx context.Context, en *Entry) error {
 	en.awaitOldRows(ctx)
 	return en.awaitReceived(ctx)
 }
@@ -130,7 +137,15 @@ func (en *Entry) awaitReceived(ctx context.Context) error {
 	return nil
 }
 
-func (dependent) reversible() bool { return false }
+func (d *dependent) auditLocked() { d.audit = true }
+
+func (d *dependent) usedLocked() {}
+
+func (d *dependent) mark(en *Entry) *Mark { return en.markOwn() }
+
+func (d *dependent) source() *Entry { return nil }
+
+func (d *dependent) reversible() bool { return false }
 
 // dependents connects the entries of the [dependent] strategy to the feed.
 type dependents struct {
@@ -146,28 +161,13 @@ type dependents struct {
 // maxMissed bounds the changed rows that a stale entry remembers, beyond its own.
 const maxMissed = 1024
 
-// innerState is what the [dependent] strategy keeps for one entry.
-type innerState struct {
-	joined
-	fetch fetching
-	// readsAllGroups means that the next read borrows nothing, because the last could not be shown
-	// for that reason. The entry's mu guards it.
-	readsAllGroups bool
-	// oversized is the [depend.Tracker.Oversized] of all reads so far. Trying those watches again
-	// would cost a connection each time.
-	oversized atomic.Uint64
-}
-
 // joined is the state that begins anew when a read joins the feed. The entry's mu guards it.
 type joined struct {
 	tracker *depend.Tracker // changed and used with dependents.mu
-	lease   *nest.Lease     // likewise; nil without includes
+	gate    *gate.Gate      // nil unless the read was that of a gate, whose tracker this is
+	lease   *nest.Lease     // used with dependents.mu; nil without includes
 	torn    int             // reads in a row whose snapshot was no point of the log
 	audit   bool            // it is being read although no change has reached it
-	// detached means that the read was shown during an outage, and that the entry cannot follow the
-	// feed from there. It drops transactions, and is read again for each [Mark]. The end of the
-	// outage sets one.
-	detached bool
 
 	// While the entry drops transactions. Included rows are missed under their include, and the
 	// entry's own under nil.
@@ -200,9 +200,10 @@ func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 		c.keep(tx)
 	}
 	for t, outdated := range d.router.Commit(tx) {
-		en := t.Owner.(*Entry)
+		owner := t.Owner.(*dependent)
+		en := owner.en
 		if outdated {
-			en.outdate(t.Altered)
+			owner.outdate(t.Altered)
 			en.hurryForAccess(tx)
 		}
 		en.touchDeltas(t.TakeDeltas())
@@ -215,23 +216,23 @@ func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 
 // outdate has the entry read again because its inner rows have changed. altered means that a
 // change did not fit the description of its table.
-func (en *Entry) outdate(altered bool) {
+func (d *dependent) outdate(altered bool) {
+	en := d.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	en.inner.audit = false
-	en.inner.changed = true
+	d.audit = false
+	d.changed = true
 	if altered {
 		en.e.checkTable(en.plan.table)
 	}
 	if en.read.intake != dropping {
 		en.rereadLocked()
 	}
-	en.revokeSoonLocked()
+	d.revokeSoonLocked()
 }
 
 // missLocked notes the changes that a dependent entry drops in favor of a read.
-func (dependent) missLocked(en *Entry, jobs ...job) {
-	d := en.inner
+func (d *dependent) missLocked(en *Entry, jobs ...job) {
 	d.fetch.needed = nil
 	if len(jobs) == 0 || en.dead.Load() {
 		return
@@ -253,7 +254,7 @@ func (dependent) missLocked(en *Entry, jobs ...job) {
 			d.missed[c.Row] = c.Latest
 		}
 	}
-	en.revokeSoonLocked()
+	d.revokeSoonLocked()
 }
 
 // denies reports whether the inner rows exclude a row. A held row has passed them already.

@@ -147,7 +147,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 		}
 		for _, en := range old {
 			en.place, en.first, en.others = -1, posting{}, nil
-			if en.audience != nil { // its viewers make a new one under their new plan
+			if en.ident.t.isShared() { // its viewers make a new one under their new plan
 				lost = append(lost, casualty{en, errReplanned})
 				continue
 			}
@@ -156,9 +156,8 @@ func (e *Engine) replan(t *table, def *row.Table) {
 				lost = append(lost, casualty{en, *en.ident.t.err.Load()})
 				continue
 			}
-			hasInner, hasGate := len(p.q.InnerTables()) > 0 && p.delegation == nil, p.sharing != nil
-			if hasInner != (en.inner != nil) || hasGate != (en.viewer != nil) || p.q.Role != en.plan.q.Role {
-				// The entry was opened for another strategy, as when a view begins to read a table.
+			next, fits := p.reopen(en.strategy())
+			if !fits || p.q.Role != en.plan.q.Role {
 				lost = append(lost, casualty{en, ErrRedeclared})
 				continue
 			}
@@ -169,6 +168,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 			}
 			en.mu.Lock()
 			en.plan, en.bound = p, bound
+			en.current.Store(&next)
 			en.mu.Unlock()
 			t.insertLocked(en)
 		}

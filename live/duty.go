@@ -90,7 +90,7 @@ func (en *Entry) hurryLocked() {
 // rescheduleLocked moves the next read forward after it has become urgent.
 func (en *Entry) rescheduleLocked() {
 	s := &en.read
-	fetching := s.phase == evaluationQueued && en.inner != nil
+	fetching := s.phase == evaluationQueued && en.plan.kind.hasInnerRows()
 	resting := (s.phase == readQueued || fetching) && s.due > en.e.now()
 	if resting || s.phase == readDeferred && en.markWaitsLocked() {
 		en.e.reads.requestLocked(en, max(en.debouncedLocked(), s.duty.failedUntil))

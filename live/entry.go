@@ -36,16 +36,15 @@ type Entry struct {
 	//lint:ignore U1000 attach.Of reaches it.
 	tokenPoint
 
-	e        *Engine
-	holders  *holders    // of the table
-	inner    *innerState // of the dependent strategy
-	viewer   *viewer     // of the gated strategy
-	audience *audience   // of a shared entry
-	pausing  *pausing    // nil if [Engine.Pause] ignores the entry
-	stale    atomic.Bool // see [Entry.Stale]
-	id       string
-	ident    ident
-	expiry   expiry
+	e       *Engine
+	holders *holders // of the table
+	outlet  outlet
+	current atomic.Pointer[strategy] // see [Entry.strategy]
+	pausing *pausing                 // nil if [Engine.Pause] ignores the entry
+	stale   atomic.Bool              // see [Entry.Stale]
+	id      string
+	ident   ident
+	expiry  expiry
 
 	mu        sync.Mutex // guards below; taken after the table's mu
 	jobs      []job
@@ -83,6 +82,7 @@ type ident struct {
 // result is the outcome of a read.
 type result struct {
 	plan     *plan
+	strategy strategy
 	fence    feed.Fence
 	images   []*image
 	complete bool
@@ -106,6 +106,12 @@ type result struct {
 	// undecided means that its window lacks rows which the next read may bring back.
 	undecided bool
 }
+
+// strategy returns the entry's strategy. It is replaced together with the plan.
+func (en *Entry) strategy() strategy { return *en.current.Load() }
+
+// sharedEntry returns the entry whose rows this one shows, or nil.
+func (en *Entry) sharedEntry() *Entry { return en.strategy().source() }
 
 // ID identifies the entry on the wire (qid). It is the hash of name and input in 16 hex digits,
 // with a suffix if another entry has the same hash.
@@ -137,7 +143,7 @@ func (en *Entry) enqueue(j job) (waits, idle bool) {
 		en.hurryForRowLocked(j)
 	}
 	if !en.acceptLocked(j) {
-		en.plan.strategy.missLocked(en, j)
+		en.strategy().missLocked(en, j)
 		j.group.leave()
 		en.releaseJobs(j)
 		return false, false
@@ -164,7 +170,7 @@ func (en *Entry) work(scratch []touch) (more bool) {
 	for range 64 {
 		en.mu.Lock()
 		en.passLocked()
-		kind, bound := en.plan.strategy, en.bound
+		kind, bound := en.strategy(), en.bound
 		if en.dead.Load() {
 			en.abandonLocked()
 			en.mu.Unlock()
@@ -179,7 +185,7 @@ func (en *Entry) work(scratch []touch) (more bool) {
 		}
 		if next := kind.revokeLocked(en); next != nil {
 			en.mu.Unlock()
-			en.publishRevoked(next)
+			kind.showRevoked(en, next)
 			continue
 		}
 		if len(en.jobs) == 0 || en.read.blocked() || en.pausedLocked() {
@@ -281,7 +287,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 func (en *Entry) renew(res *result) {
 	next := newOwnedWindow(en, res.plan.q, res.images, res.complete, res.boundary)
 	next.sets, next.tree = res.sets, res.tree
-	next, missing := res.plan.strategy.advance(en, next, res, res.bound)
+	next, missing := res.strategy.advance(en, next, res, res.bound)
 	if next != nil {
 		en.replace(next, res, missing)
 	}
@@ -321,10 +327,8 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		return
 	}
 	switch {
-	case en.audience != nil && (old == nil || newEpoch): // each viewer works out its own frame
-		en.forward(Frame{}, nil)
-	case old != nil && newEpoch:
-		en.publish(en.Snapshot(), nil)
+	case old == nil || newEpoch:
+		en.outlet.restart(en, old == nil)
 	case ok || verdictChanged:
 		en.publish(f, nil)
 	}
@@ -368,9 +372,6 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 		en.relayed = relayed{}
 		en.retainLocked(f)
 	}
-	if en.audience == nil {
-		en.e.stats.patches.Add(1)
-	}
 	if w.borrowed { // no client may resume from before a decision of the gate
 		en.forgetLocked()
 	}
@@ -393,14 +394,5 @@ func (en *Entry) boundsLocked() error {
 // publish passes a frame on. g is the group of its transaction, or nil.
 func (en *Entry) publish(f Frame, g *group) {
 	f.Commit = g.number()
-	switch {
-	case en.audience != nil:
-		en.forward(f, g)
-	case en.ident.t.isRowCheck():
-		en.e.rowChecks.changed((*rowCheck)(en))
-		return
-	case en.e.opts.Publish != nil:
-		en.e.opts.Publish(en, f)
-	}
-	g.published(en)
+	en.outlet.publish(en, f, g)
 }

@@ -193,23 +193,26 @@ func (en *Entry) reachBoundary() {
 	if en.dead.Load() {
 		return
 	}
-	if en.inner != nil {
-		en.inner.audit = false
-		en.revokeSoonLocked()
-	}
+	en.strategy().expireLocked()
 	if en.read.intake != dropping {
 		en.rereadLocked()
 	}
 	en.hurryLocked()
 }
 
+func (d *dependent) expireLocked() {
+	d.audit = false
+	d.revokeSoonLocked()
+}
+
 // wakeAtNextBoundaryLocked lets memory end access at each further boundary, for as long as no read
 // succeeds. The caller also holds the lock of the dependents.
-func (en *Entry) wakeAtNextBoundaryLocked(now time.Time) {
+func (d *dependent) wakeAtNextBoundaryLocked(now time.Time) {
+	en := d.en
 	if plans.Of(en.plan.q).Clock == nil {
 		return
 	}
-	sets := en.inner.tracker.Sets()
+	sets := d.tracker.Sets()
 	en.logMu.Lock()
 	own := en.win.ownBoundary(now)
 	en.logMu.Unlock()

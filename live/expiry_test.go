@@ -226,7 +226,7 @@ func TestAccessBeginsAndEndsAtItsTimeWithoutPolling(t *testing.T) {
 				w.t.Errorf("%d statements from %v s to %v s, want none", n, span.from, span.to)
 			}
 		}
-		if w.acquire("notesOf", 1).viewer == nil {
+		if _, isViewer := w.acquire("notesOf", 1).strategy().(gated); !isViewer {
 			w.t.Error("a rule with $now is no gate")
 		}
 	})

@@ -49,8 +49,9 @@ type fetching struct {
 
 // awaitFetchLocked puts back a job whose groups are not ready, and asks for a fetch. It returns
 // false, and does nothing, if the result should be read whole instead.
-func (en *Entry) awaitFetchLocked(j job) bool {
-	f := &en.inner.fetch
+func (d *dependent) awaitFetchLocked(j job) bool {
+	en := d.en
+	f := &d.fetch
 	f.rounds++
 	if f.rounds > maxFetchRounds || en.read.intake == dropping {
 		f.rounds = 0
@@ -59,38 +60,42 @@ func (en *Entry) awaitFetchLocked(j job) bool {
 	en.putBackLocked(j)
 	f.needed = f.found
 	f.found = nil
-	en.requestFetchLocked()
+	d.requestFetchLocked()
 	if f.timer == nil && en.plan.restricted {
-		f.timer = time.AfterFunc(revokeAfter, en.checkWaitingJobs)
+		f.timer = time.AfterFunc(revokeAfter, d.checkWaitingJobs)
 	}
 	return true
 }
 
+func (d *dependent) readEndedLocked() { d.requestFetchLocked() }
+
 // requestFetchLocked asks for the fetch that the entry needs, unless another read will serve it.
-func (en *Entry) requestFetchLocked() {
-	if en.inner == nil || en.inner.fetch.needed == nil || en.read.phase != readNone {
+func (d *dependent) requestFetchLocked() {
+	en := d.en
+	if d.fetch.needed == nil || en.read.phase != readNone {
 		return
 	}
 	var at int64
-	if d := &en.inner.fetch.duty; min(d.last, d.before) >= slowFetch {
-		at = d.restedAt(en.markWaitsLocked())
+	if duty := &d.fetch.duty; min(duty.last, duty.before) >= slowFetch {
+		at = duty.restedAt(en.markWaitsLocked())
 	}
 	en.e.reads.requestEvaluationLocked(en, at)
 }
 
 // checkWaitingJobs keeps a slow fetch from delaying a revocation. If a job that waits may have one,
 // the entry asks for a whole read, ahead of which revoked rows leave.
-func (en *Entry) checkWaitingJobs() {
+func (d *dependent) checkWaitingJobs() {
+	en := d.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	f := &en.inner.fetch
+	f := &d.fetch
 	switch {
 	case f.needed == nil || en.dead.Load():
 		f.timer = nil
 	case mayRevoke(en.plan.q, en.held, en.jobs...):
 		f.timer = nil
 		en.rereadLocked()
-		en.revokeInLocked(0)
+		d.revokeInLocked(0)
 	default:
 		f.timer.Reset(revokeAfter)
 	}
@@ -113,9 +118,9 @@ func mayRevoke(q *query.Query, held func(key row.Value) *image, jobs ...job) boo
 }
 
 // wantedLocked returns the groups that the entry's queue is known or likely to need.
-func (en *Entry) wantedLocked() []*nest.Group {
-	wanted := slices.Clone(en.inner.fetch.needed)
-	for _, u := range updates(en.jobs[1:]...) {
+func (d *dependent) wantedLocked() []*nest.Group {
+	wanted := slices.Clone(d.fetch.needed)
+	for _, u := range updates(d.en.jobs[1:]...) {
 		wanted = append(wanted, u.Unready()...)
 	}
 	return wanted
@@ -146,7 +151,7 @@ func (r *reads) fetch(ctx context.Context, all []*reading) {
 			<-done
 		}
 		for _, rd := range all {
-			r.finishFetch(rd.en, cost, err)
+			r.finishFetch(rd.inner, cost, err)
 		}
 	})
 }
@@ -189,10 +194,11 @@ func (e *Engine) joinFetch(ctx context.Context, f *nest.Fetch, c *cut, draft *ne
 
 // finishFetch lets the entry apply the jobs that have waited. After an error the result is read
 // whole, which also decides what the error means for it.
-func (r *reads) finishFetch(en *Entry, cost time.Duration, err error) {
+func (r *reads) finishFetch(d *dependent, cost time.Duration, err error) {
+	en := d.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	f := &en.inner.fetch
+	f := &d.fetch
 	f.duty.record(r.e.now(), cost)
 	if !r.endPartialLocked(en) {
 		return

@@ -20,6 +20,7 @@ type group struct {
 
 	mu      sync.Mutex // guards below
 	entries []*Entry   // those that have published a frame
+	shared  []*Entry   // those that have passed a version on to their viewers
 }
 
 // newGroup returns nil if the transaction concerns a single entry. The feed's goroutine calls it.
@@ -50,22 +51,32 @@ func (g *group) published(en *Entry) {
 	}
 }
 
+// forwarded is [group.published] for a shared entry, whose frames are those of its viewers.
+func (g *group) forwarded(en *Entry) {
+	if g != nil {
+		en.addUnsettled(1)
+		g.mu.Lock()
+		g.shared = append(g.shared, en)
+		g.mu.Unlock()
+	}
+}
+
 // leave is called once for each entry. The caller may hold the entry's mu, so a worker calls
 // [Options.Settled] later.
 func (g *group) leave() {
-	if g != nil && g.left.Add(-1) == 0 && len(g.entries) > 0 {
+	if g != nil && g.left.Add(-1) == 0 && len(g.entries)+len(g.shared) > 0 {
 		g.e.workers.settle(g)
 	}
 }
 
 func (g *group) tell() {
-	// The frames of a shared entry are those of its viewers.
-	published := slices.DeleteFunc(slices.Clone(g.entries), func(en *Entry) bool { return en.audience != nil })
-	if len(published) > 0 {
-		g.e.opts.Settled(g.commit, published)
+	if len(g.entries) > 0 {
+		g.e.opts.Settled(g.commit, slices.Clone(g.entries))
 	}
-	for _, en := range g.entries {
-		en.addUnsettled(-1)
+	for _, entries := range [][]*Entry{g.entries, g.shared} {
+		for _, en := range entries {
+			en.addUnsettled(-1)
+		}
 	}
 }
 

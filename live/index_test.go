@@ -245,6 +245,8 @@ func (c *crowd) add(tb testing.TB, p *plan, input string, i int) *Entry {
 	}
 	id := ident{t: p.t, text: in.Text, actor: fmt.Sprint(i)} // several entries may have the same input here
 	en := &Entry{holders: &p.table.holders, e: c.e, ident: id, id: fmt.Sprintf("%016x", i), plan: p, bound: b, place: -1}
+	en.outlet = subscribers{}
+	en.current.Store(new(p.open(en)))
 	c.e.entries[id], c.e.ids[en.id] = en, en
 	c.t.insertLocked(en)
 	en.win, en.fence, en.version = newWindow(p.q, nil, true, nil), never{}, 1

@@ -170,8 +170,8 @@ type Engine struct {
 	tables    map[row.Name]*table
 	entries   map[ident]*Entry
 	ids       map[string]*Entry
-	shared    map[ident]*Entry // the shared entries, which are not among the others
-	pool      pool             // of the entries of queries
+	shared    map[ident]*sharedResult // their entries are not among the others
+	pool      pool                    // of the entries of queries
 	running   bool
 
 	generation uint64 // counts the calls of Redeclare and the changes of policies
@@ -256,7 +256,7 @@ func New(o Options) *Engine {
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
 	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows)
-	e.shared = map[ident]*Entry{}
+	e.shared = map[ident]*sharedResult{}
 	e.large.above = largeEntryBytes
 	return e
 }

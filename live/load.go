@@ -79,7 +79,7 @@ func (q *question) ended() bool {
 // ask reads the results of a batch, and returns how long that took.
 func (r *reads) ask(ctx context.Context, s feed.Snapshot, b *readBatch) (time.Duration, error) {
 	began := time.Now()
-	err := b.plan().strategy.load(ctx, r, s, b)
+	err := b.questions[0].readings[0].res.strategy.load(ctx, r, s, b)
 	took := time.Since(began)
 	r.e.timed(b, began)
 	for _, rd := range b.readings() {

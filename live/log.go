@@ -49,7 +49,6 @@ func (en *Entry) relayLocked(from *Entry, f Frame) Frame {
 	en.forgetLocked()
 	en.relayed = relayed{from: from, version: f.Version, frames: frames}
 	en.version++
-	en.e.stats.patches.Add(1)
 	return en.readdress(f, en.version)
 }
 

@@ -110,16 +110,22 @@ func nestedImage(tree *nest.Tree, plain *image) *image {
 func (d *dependents) commitIncludesLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 	d.includes.Begin(tx)
 	for _, en := range touched {
-		if en.inner == nil || en.inner.lease == nil || en.isDropping() {
-			continue
-		}
-		for _, h := range append([]hit{en.hit}, en.more...) {
-			if h.mayAdd() {
-				en.inner.lease.Hold(h.img.row, h.inserted)
-			}
-		}
+		en.strategy().matchedLocked()
 	}
 	return takeUpdates(d.includes.Commit(), tx, touched)
+}
+
+// matchedLocked makes the entry's lease hold the groups of the rows that may enter the result.
+func (d *dependent) matchedLocked() {
+	en := d.en
+	if d.lease == nil || en.isDropping() {
+		return
+	}
+	for _, h := range append([]hit{en.hit}, en.more...) {
+		if h.mayAdd() {
+			d.lease.Hold(h.img.row, h.inserted)
+		}
+	}
 }
 
 func (en *Entry) isDropping() bool {
@@ -132,12 +138,13 @@ func (en *Entry) isDropping() bool {
 // had no job. tx is nil if the updates come from a read.
 func takeUpdates(leases []*nest.Lease, tx *feed.Tx, touched []*Entry) []*Entry {
 	for _, lease := range leases {
-		en, joined := lease.Owner.(*Entry)
+		owner, joined := lease.Owner.(*dependent)
 		if !joined { // the lease keeps its update until the entry joins the feed
 			continue
 		}
+		en := owner.en
 		hadJob := en.touched
-		en.takeUpdate(tx)
+		owner.takeUpdate(tx)
 		if en.touched && !hadJob {
 			touched = append(touched, en)
 		}
@@ -146,10 +153,11 @@ func takeUpdates(leases []*nest.Lease, tx *feed.Tx, touched []*Entry) []*Entry {
 }
 
 // takeUpdate adds what has happened to the entry's includes to its next job.
-func (en *Entry) takeUpdate(tx *feed.Tx) {
-	u := en.inner.lease.Take()
+func (d *dependent) takeUpdate(tx *feed.Tx) {
+	en := d.en
+	u := d.lease.Take()
 	if u.Outdated {
-		en.outdate(u.Altered)
+		d.outdate(u.Altered)
 	}
 	if u.Outdated && tx != nil {
 		en.hurryForAccess(tx)
@@ -166,8 +174,9 @@ func (en *Entry) takeUpdate(tx *feed.Tx) {
 }
 
 // holdReplayed completes the job that a replay is making with the groups of its rows.
-func (en *Entry) holdReplayed() {
-	if en.inner.lease == nil {
+func (d *dependent) holdReplayed() {
+	en := d.en
+	if d.lease == nil {
 		return
 	}
 	var entering []row.Row
@@ -176,8 +185,8 @@ func (en *Entry) holdReplayed() {
 			entering = append(entering, h.img.row)
 		}
 	}
-	en.inner.lease.HoldLate(entering)
-	en.takeUpdate(nil)
+	d.lease.HoldLate(entering)
+	d.takeUpdate(nil)
 }
 
 // adoptLocked moves the cells of a draft into the store, and sends the changes to the entries that
@@ -200,9 +209,10 @@ func updates(jobs ...job) (all []*nest.Update) {
 
 // nest applies a job to the includes, and returns the touches with the rows that change through
 // them. With another outcome than outcomeApply, the includes are unchanged.
-func (en *Entry) nest(w *window, j job, touches []touch) ([]touch, outcome) {
+func (d *dependent) nest(w *window, j job, touches []touch) ([]touch, outcome) {
+	en := d.en
 	if w.tree.NeedsTrim() {
-		en.trimIncludes(w, j)
+		d.trimIncludes(w, j)
 	}
 	defer w.tree.Rollback() // a revocation ahead of the read would show a part of the transaction
 	for _, u := range updates(j) {
@@ -224,7 +234,7 @@ func (en *Entry) nest(w *window, j job, touches []touch) ([]touch, outcome) {
 		}
 	}
 	if len(unready) > 0 {
-		en.inner.fetch.found = unready
+		d.fetch.found = unready
 		return nil, outcomeFetch
 	}
 	room := en.e.opts.MaxEntryBytes
@@ -241,7 +251,7 @@ func (en *Entry) nest(w *window, j job, touches []touch) ([]touch, outcome) {
 		en.holders.remove(en, t.key)
 	}
 	w.tree.Settle()
-	en.inner.fetch.rounds = 0
+	d.fetch.rounds = 0
 	return touches, outcomeApply
 }
 
@@ -258,7 +268,8 @@ func (w *window) withChanged(touches []touch) []touch {
 
 // trimIncludes releases the groups of the rows that have left a window. The worker is about to
 // apply a job to it.
-func (en *Entry) trimIncludes(w *window, next job) {
+func (d *dependent) trimIncludes(w *window, next job) {
+	en := d.en
 	rows := make([]row.Row, len(w.slots))
 	for i, s := range w.slots {
 		rows[i] = s.img.row
@@ -267,5 +278,5 @@ func (en *Entry) trimIncludes(w *window, next job) {
 	defer en.e.dependents.mu.Unlock()
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	en.inner.lease.Trim(w.tree, rows, append(updates(next), updates(en.jobs...)...))
+	d.lease.Trim(w.tree, rows, append(updates(next), updates(en.jobs...)...))
 }

@@ -12,23 +12,39 @@ import (
 // again to the result of the read.
 type plain struct{}
 
-func (plain) open(*Entry) {}
-
 func (plain) end(*Entry) {}
 
+func (plain) usedLocked() {}
+
+func (plain) mark(en *Entry) *Mark { return en.markOwn() }
+
+func (plain) source() *Entry { return nil }
+
 func (plain) fileLocked(t *table, en *Entry) { t.index.add(en, en.bound.Access()) }
+
+func (plain) matchedLocked() {}
 
 func (plain) decide(_ *Entry, _ *window, _ job, touches []touch, _ gaps) ([]touch, outcome) {
 	return touches, outcomeApply
 }
 
+func (plain) awaitFetchLocked(job) bool { return false }
+
 func (plain) missLocked(*Entry, ...job) {}
+
+func (plain) expireLocked() {}
 
 func (plain) rereadAtLocked(*Entry) int64 { return 0 }
 
 func (plain) refill(en *Entry) { en.rereadAfter(0) }
 
 func (plain) revokeLocked(*Entry) *window { return nil }
+
+func (plain) showRevoked(*Entry, *window) {}
+
+func (plain) auditLocked() {}
+
+func (plain) readEndedLocked() {}
 
 func (plain) beginLocked(*reading) intake { return applying }
 

@@ -150,18 +150,13 @@ var errEnded = errors.New("live: the entry has ended")
 // Mark sets a mark behind everything that the entry has received. Calls with nothing between them
 // share a mark, so an entry has no more marks than transactions that wait for it. A read that
 // the mark needs is made sooner than usual ([Options.Debounce]).
-func (en *Entry) Mark() *Mark {
-	if shared := en.sharedEntry(); shared != nil {
-		return en.markBehind(shared.markOwn())
-	}
-	return en.markOwn()
-}
+func (en *Entry) Mark() *Mark { return en.strategy().mark(en) }
 
 // markOwn is Mark without regard to a shared entry.
 func (en *Entry) markOwn() *Mark {
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	if en.inner != nil && en.inner.detached { // only a read brings it up to date
+	if en.read.detached { // only a read brings it up to date
 		en.oweLocked()
 		en.e.reads.requestLocked(en, en.debounceEndLocked())
 	}

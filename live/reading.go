@@ -22,14 +22,16 @@ type reading struct {
 	res   *result
 
 	evaluation *evaluation     // nil if the table is read
-	tracker    *depend.Tracker // of the dependent strategy
+	inner      *dependent      // nil unless the result has inner rows
+	viewer     *viewer         // nil unless the strategy is gated
+	tracker    *depend.Tracker // nil unless it reads inner rows
 	gate       *gate.Gate      // nil unless a viewer reads its gate alone
 	wanted     []*nest.Group   // nil unless it is a fetch
 	refill     *refill         // nil unless it is one
 	mayBorrow  bool            // it need not read the groups that the store of includes has
 	includes   *nest.Request   // once they are being read
 	draft      *nest.Draft     // that has read them
-	detached   bool            // see [joined]
+	detached   bool            // see [readState]
 
 	want   int     // the most rows that the window takes
 	page   int     // rows to ask for at once

@@ -30,6 +30,10 @@ type readState struct {
 	lost bool
 	// released means that all callers of Acquire have released the entry.
 	released bool
+	// detached means that the last read was shown during an outage, and that the entry cannot
+	// follow the feed from there. It drops transactions, and is read again for each [Mark]. The end
+	// of the outage sets one.
+	detached bool
 
 	seq   uint64 // names the entry's place among the reads that wait
 	due   int64  // when the next read may begin, on the engine's clock

@@ -28,7 +28,7 @@ type refill struct {
 }
 
 // refill asks for a refill, if memory can decide where its rows belong.
-func (dependent) refill(en *Entry) {
+func (*dependent) refill(en *Entry) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	switch {
@@ -71,7 +71,7 @@ func (r *reads) refill(ctx context.Context, all []*reading) {
 			if joins {
 				c.queueRefill(rd)
 			}
-			r.finishRefill(rd.en, joins)
+			r.finishRefill(rd.inner, joins)
 		}
 	})
 }
@@ -115,18 +115,19 @@ func (c *cut) queueRefill(rd *reading) {
 			t.replayLocked(en, tx)
 		}
 	}
-	en.holdReplayed()
+	rd.inner.holdReplayed()
 	en.e.dispatchLocked(nil, []*Entry{en})
 }
 
 // finishRefill ends a refill. If its rows have not reached the entry, the result is read whole.
-func (r *reads) finishRefill(en *Entry, joined bool) {
+func (r *reads) finishRefill(d *dependent, joined bool) {
+	en := d.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	if r.endPartialLocked(en) && !joined {
 		r.requestLocked(en, 0)
 	}
-	en.requestFetchLocked()
+	d.requestFetchLocked()
 }
 
 // extend moves the end of an entry's window behind the rows of a refill, which the same job puts

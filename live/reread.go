@@ -40,7 +40,7 @@ func (en *Entry) discardLocked() {
 	for i := range en.jobs {
 		en.weight -= en.jobs[i].weight()
 	}
-	en.plan.strategy.missLocked(en, en.jobs...)
+	en.strategy().missLocked(en, en.jobs...)
 	en.releaseJobs(en.jobs...)
 	en.jobs = nil
 	en.read.drop()
@@ -50,7 +50,7 @@ func (en *Entry) discardLocked() {
 // whole result. A running read still counts, so constant writes cannot starve the entry.
 func (en *Entry) rereadLocked() {
 	en.discardLocked()
-	en.e.reads.requestLocked(en, en.plan.strategy.rereadAtLocked(en))
+	en.e.reads.requestLocked(en, en.strategy().rereadAtLocked(en))
 }
 
 // invalidateLocked drops what the entry keeps for a read, after a loss of changes. Only a read that
@@ -60,7 +60,7 @@ func (en *Entry) invalidateLocked() {
 	en.dropLocked()
 	en.releaseJobs(en.jobs...)
 	en.jobs = nil
-	en.plan.strategy.missLocked(en)
+	en.strategy().missLocked(en)
 	en.captured = nil
 	en.weight = 0
 	en.afterLoss = en.owed
@@ -117,10 +117,10 @@ func (en *Entry) postpone(j job, needs outcome) {
 		en.awaitEvaluationLocked(j)
 		return
 	}
-	if needs == outcomeFetch && en.awaitFetchLocked(j) {
+	if needs == outcomeFetch && en.strategy().awaitFetchLocked(j) {
 		return
 	}
-	en.plan.strategy.missLocked(en, j)
+	en.strategy().missLocked(en, j)
 	en.releaseJobs(j)
 	en.rereadLocked()
 }
@@ -128,7 +128,8 @@ func (en *Entry) postpone(j job, needs outcome) {
 // beginReadLocked starts the queued read.
 func (en *Entry) beginReadLocked() *reading {
 	rd := newReading(en)
-	during := en.plan.strategy.beginLocked(rd)
+	rd.res.strategy = en.strategy()
+	during := rd.res.strategy.beginLocked(rd)
 	switch during {
 	case holding:
 		en.blockLocked()
@@ -201,9 +202,9 @@ func (en *Entry) endReadLocked(short, low bool, missing gaps) {
 	case repeat && en.read.due == 0:
 		en.e.reads.requestLocked(en, 0)
 	case repeat: // the cost of this read was unknown when the next was requested
-		en.e.reads.requestLocked(en, max(en.read.due, en.plan.strategy.rereadAtLocked(en)))
+		en.e.reads.requestLocked(en, max(en.read.due, en.strategy().rereadAtLocked(en)))
 	case missing.has(gapPolicy):
 		en.e.reads.requestLocked(en, en.e.now()+int64(en.e.opts.Retry))
 	}
-	en.requestFetchLocked()
+	en.strategy().readEndedLocked()
 }

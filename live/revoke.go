@@ -21,26 +21,26 @@ type access struct {
 
 // accessLocked returns the present state of the entry's inner rows. The caller also holds the lock
 // of the dependents.
-func (en *Entry) accessLocked() *access {
-	if v := en.viewer; v != nil && v.gate != nil {
-		return &access{closesGate: v.gate.Revoked()}
+func (d *dependent) accessLocked() *access {
+	if d.gate != nil {
+		return &access{closesGate: d.gate.Revoked()}
 	}
-	a := &access{sets: en.inner.tracker.Sets()}
-	if lease := en.inner.lease; lease != nil {
+	a := &access{sets: d.tracker.Sets()}
+	if lease := d.lease; lease != nil {
 		a.includes = lease.Access()
 	}
 	return a
 }
 
-func (en *Entry) revokeSoonLocked() {
-	if en.inner.timer == nil {
-		en.revokeInLocked(revokeAfter)
+func (d *dependent) revokeSoonLocked() {
+	if d.timer == nil {
+		d.revokeInLocked(revokeAfter)
 	}
 }
 
 // revokeInLocked has the worker remove what is revoked, unless a read arrives within the delay.
-func (en *Entry) revokeInLocked(delay time.Duration) {
-	d := en.inner
+func (d *dependent) revokeInLocked(delay time.Duration) {
+	en := d.en
 	if d.timer != nil {
 		d.timer.Reset(delay)
 		return
@@ -55,8 +55,8 @@ func (en *Entry) revokeInLocked(delay time.Duration) {
 			return
 		}
 		d.timer = nil
-		en.wakeAtNextBoundaryLocked(time.Now())
-		d.revoke = en.accessLocked()
+		d.wakeAtNextBoundaryLocked(time.Now())
+		d.revoke = d.accessLocked()
 		d.revoked = true
 		en.e.workers.scheduleLocked(en)
 	})
@@ -64,7 +64,7 @@ func (en *Entry) revokeInLocked(delay time.Duration) {
 
 // allowed returns what is left of a window's rows after the revocations that are known without a
 // read.
-func (d *innerState) allowed(w *window, now *access) (images []*image) {
+func (d *dependent) allowed(w *window, now *access) (images []*image) {
 	revocation := now.sets.RevokedSince(w.sets)
 	for _, s := range w.slots {
 		img := s.img
@@ -97,8 +97,8 @@ func (d *innerState) allowed(w *window, now *access) (images []*image) {
 
 // withoutRevokedLocked returns a window without what the entry's pending access no longer allows,
 // or w if there is no difference. Only the entry's worker calls it.
-func (en *Entry) withoutRevokedLocked(w *window) *window {
-	d := en.inner
+func (d *dependent) withoutRevokedLocked(w *window) *window {
+	en := d.en
 	now := d.revoke
 	d.revoke = nil
 	if w == nil || now == nil || now.sets == nil || w.q != now.sets.Query() || w.q != en.plan.q {
@@ -114,15 +114,10 @@ func (en *Entry) withoutRevokedLocked(w *window) *window {
 	return next
 }
 
-// publishRevoked shows a window without revoked rows, ahead of the read that the entry waits for.
-func (en *Entry) publishRevoked(next *window) {
-	if v := en.viewer; v != nil {
-		v.publishing.Lock()
-		defer v.publishing.Unlock()
-		v.shows = nil
-	}
+// showRevoked shows a window without revoked rows, ahead of the read that the entry waits for.
+func (d *dependent) showRevoked(en *Entry, next *window) {
 	en.mu.Lock()
-	certain := en.expired() && !en.inner.changed
+	certain := en.expired() && !d.changed
 	en.mu.Unlock()
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next)

@@ -84,9 +84,8 @@ func (c *rowCheck) Mark() rowcheck.Mark {
 func (en *Entry) isSettled() bool {
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	detached := en.inner != nil && en.inner.detached
 	working := en.scheduled || len(en.jobs) > 0
-	return !detached && !working && en.owed <= en.shown && !en.dead.Load()
+	return !en.read.detached && !working && en.owed <= en.shown && !en.dead.Load()
 }
 
 func (en *Entry) isUndecided() bool {

@@ -78,7 +78,7 @@ func newSharing(p *plan) *sharing {
 	shared := newPlan(tp, p.table, split.Shared)
 	shared.catalog = p.catalog
 	if split.Shared.Aggregation() == nil {
-		shared.strategy = dependent{}
+		shared.kind = dependentPlan
 	}
 	var none []*image
 	if split.Empty != nil {
@@ -89,128 +89,139 @@ func newSharing(p *plan) *sharing {
 	return &sharing{split: split, plan: shared, closed: closed}
 }
 
-// audience is the viewers of a shared entry.
-type audience struct {
+// isShared reports whether the template is that of shared entries.
+func (tp *template) isShared() bool { return tp.whole != nil }
+
+// sharedResult is a shared entry with its viewers. It is the [outlet] of that entry.
+type sharedResult struct {
+	en    *Entry
 	whole *query.Query // of the viewers
 	inUse atomic.Int32 // the viewers that somebody holds
 	// latest is the entry's last version. It is nil before the first read.
 	latest atomic.Pointer[sharedVersion]
 
 	mu      sync.Mutex // guards below; taken after the engine's mu
-	viewers map[*Entry]struct{}
+	viewers map[*viewer]struct{}
 }
 
 // sharedVersion is one version of a shared entry. It is immutable.
 type sharedVersion struct {
-	entry   *Entry
+	of      *sharedResult
 	version uint64
 	win     *window // has the shown rows alone
 	// undecided is that of the entry's [history].
 	undecided bool
 }
 
-func (a *audience) list() []*Entry {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.AppendSeq(make([]*Entry, 0, len(a.viewers)), maps.Keys(a.viewers))
+func (s *sharedResult) list() []*viewer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.AppendSeq(make([]*viewer, 0, len(s.viewers)), maps.Keys(s.viewers))
 }
 
-// joinShared adds a viewer to the shared entry for its input, which it makes if there is none. The
-// caller later passes the result to [Entry.leaveShared].
-func (e *Engine) joinShared(viewer *Entry, p *plan) (*Entry, error) {
-	s := p.sharing
-	text, err := plans.Only(viewer.ident.text, s.split.SharedParams)
+// joinShared adds a viewer to the shared result for its input, which it makes if there is none. The
+// caller later calls [sharedResult.leave].
+func (e *Engine) joinShared(v *viewer, p *plan) (*sharedResult, error) {
+	text, err := plans.Only(v.en.ident.text, p.sharing.split.SharedParams)
 	if err != nil {
 		return nil, err
 	}
-	id := ident{t: s.plan.t, text: text}
+	id := ident{t: p.sharing.plan.t, text: text}
 	e.mu.Lock()
-	en, existed := e.shared[id]
+	s, existed := e.shared[id]
 	if !existed {
-		en, err = e.newSharedLocked(id, p)
+		s, err = e.newSharedLocked(id, p)
 	}
 	if err == nil {
-		en.audience.mu.Lock()
-		en.audience.viewers[viewer] = struct{}{}
-		en.audience.mu.Unlock()
+		s.mu.Lock()
+		s.viewers[v] = struct{}{}
+		s.mu.Unlock()
 	}
 	e.mu.Unlock()
 	if err == nil && !existed {
-		e.file(en, 0, func(t *table) bool { return t.plans[p.t] == p })
+		e.file(s.en, 0, func(t *table) bool { return t.plans[p.t] == p })
 	}
-	return en, err
+	return s, err
 }
 
-func (e *Engine) newSharedLocked(id ident, whole *plan) (*Entry, error) {
+func (e *Engine) newSharedLocked(id ident, whole *plan) (*sharedResult, error) {
 	p := whole.sharing.plan
 	bound, err := p.q.Bind(query.Input{Text: id.text})
 	if err != nil {
 		return nil, fmt.Errorf("binding the shared result: %w", err)
 	}
 	en := e.newEntry(id, p, bound)
+	s := &sharedResult{en: en, whole: whole.q, viewers: map[*viewer]struct{}{}}
 	en.id = sharedID
 	en.read.released = true
-	en.audience = &audience{whole: whole.q, viewers: map[*Entry]struct{}{}}
-	e.shared[id] = en
-	return en, nil
+	en.outlet = s
+	e.shared[id] = s
+	return s, nil
 }
 
-// leaveShared removes a viewer from a shared entry, which may be nil.
-func (en *Entry) leaveShared(viewer *Entry) {
-	if en == nil {
-		return
-	}
-	e, a := en.e, en.audience
+// leave removes a viewer, and ends the entry with the last one.
+func (s *sharedResult) leave(v *viewer) {
+	e := s.en.e
 	e.mu.Lock()
-	a.mu.Lock()
-	delete(a.viewers, viewer)
-	last := len(a.viewers) == 0 && !en.dead.Load()
-	a.mu.Unlock()
+	s.mu.Lock()
+	delete(s.viewers, v)
+	last := len(s.viewers) == 0 && !s.en.dead.Load()
+	s.mu.Unlock()
 	if last {
-		e.forgetLocked(en)
+		e.forgetLocked(s.en)
 	}
 	e.mu.Unlock()
 	if last {
-		en.bury(nil)
+		s.en.bury(nil)
 	}
 }
 
-// forward gives the viewers of a shared entry its present version. f leads there, and g is the
-// group of its transaction. Only the entry's worker calls it.
-func (en *Entry) forward(f Frame, g *group) {
+func (s *sharedResult) watched() bool { return s.inUse.Load() > 0 }
+
+// publish gives the viewers the entry's present version. Only the entry's worker calls it.
+func (s *sharedResult) publish(en *Entry, f Frame, g *group) {
 	w := en.win
 	shown := &window{
-		q: en.audience.whole, borrowed: true, limit: w.limit, slots: slices.Clone(w.slots[:w.shown()]),
+		q: s.whole, borrowed: true, limit: w.limit, slots: slices.Clone(w.slots[:w.shown()]),
 		complete: w.limit == 0 || len(w.slots) < w.limit, sum: w.sum,
 	}
-	next := &sharedVersion{entry: en, version: en.version, win: shown, undecided: en.undecided}
-	en.audience.latest.Store(next)
-	for _, viewer := range en.audience.list() {
-		viewer.follow(next, f, g)
+	next := &sharedVersion{of: s, version: en.version, win: shown, undecided: en.undecided}
+	s.latest.Store(next)
+	for _, v := range s.list() {
+		v.follow(next, f, g)
 	}
+	g.forwarded(en)
 }
 
-// dismissViewers tells the viewers of a shared entry that it has failed. They do not get its error,
-// which may stem from rows that were written after their gates closed. Each reads its own result
-// instead, and fails if that does.
-func (en *Entry) dismissViewers(err error) {
-	for _, viewer := range en.audience.list() {
-		viewer.mu.Lock()
+// restart lets each viewer work out its own frame.
+func (s *sharedResult) restart(en *Entry, _ bool) { s.publish(en, Frame{}, nil) }
+
+// fail does not give the viewers the error, which may stem from rows that were written after their
+// gates closed. Each reads its own result instead, and fails if that does.
+func (s *sharedResult) fail(en *Entry, err error) {
+	for _, v := range s.list() {
+		v.en.mu.Lock()
 		if !errors.Is(err, errReplanned) {
-			viewer.viewer.alone = max(viewer.viewer.alone, 1)
+			v.alone = max(v.alone, 1)
 		}
-		viewer.rereadLocked()
-		viewer.mu.Unlock()
+		v.en.rereadLocked()
+		v.en.mu.Unlock()
 	}
+	en.bury(err) // Its marks end only now, so those of the viewers wait for their reads.
 }
 
 // everyEntryLocked returns the entries together with the shared ones. The caller holds mu.
 func (e *Engine) everyEntryLocked() []*Entry {
-	return slices.AppendSeq(slices.Collect(maps.Values(e.entries)), maps.Values(e.shared))
+	all := slices.Collect(maps.Values(e.entries))
+	for _, s := range e.shared {
+		all = append(all, s.en)
+	}
+	return all
 }
 
-// wakeShared queues the read that a shared entry has deferred for lack of users.
-func (en *Entry) wakeShared() {
+// wake queues the read that a shared entry has deferred for lack of users.
+func (s *sharedResult) wake() {
+	en := s.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	if en.read.phase == readDeferred {

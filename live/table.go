@@ -43,7 +43,7 @@ type plan struct {
 	table      *table
 	q          *query.Query
 	catalog    *resolved
-	strategy   strategy
+	kind       planKind
 	sharing    *sharing    // nil unless the strategy is gated
 	delegation *delegation // nil unless the strategy is delegated
 	// restricted means that an access rule applies to its rows, or to those of an include.
@@ -71,7 +71,7 @@ type shape struct {
 
 // newPlan makes a plan. The caller holds the table's mu.
 func newPlan(tp *template, t *table, q *query.Query) *plan {
-	p := &plan{t: tp, table: t, q: q, strategy: strategyOf(q), reads: tp.reads(q)}
+	p := &plan{t: tp, table: t, q: q, kind: kindOf(q), reads: tp.reads(q)}
 	p.restricted = plans.Of(q).Restricted || slices.ContainsFunc(q.AllNested(), func(n *query.Nested) bool {
 		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited
 	})
@@ -115,7 +115,7 @@ func (t *table) orderOf(other *row.Table) (layout.Order, bool) {
 func (t *table) insertLocked(en *Entry) {
 	en.place = int32(len(t.entries))
 	t.entries = append(t.entries, en)
-	en.plan.strategy.fileLocked(t, en)
+	en.strategy().fileLocked(t, en)
 }
 
 // remove takes an entry out. Its cost depends on the entry's own postings alone.

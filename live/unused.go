@@ -9,12 +9,12 @@ import "context"
 
 // inUseLocked reports whether anybody would see what the entry reads.
 func (en *Entry) inUseLocked() bool {
-	return !en.read.released || en.audience != nil && en.audience.inUse.Load() > 0
+	return !en.read.released || en.outlet.watched()
 }
 
 func (en *Entry) setReleasedLocked(released bool) {
 	en.read.released = released
-	en.countViewerLocked()
+	en.strategy().usedLocked()
 }
 
 // awaitedLocked reports whether the entry lacks the read without which Acquire does not return it.

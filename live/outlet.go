@@ -1,0 +1,74 @@
+package live
+
+// outlet is where the versions of an entry go: to [subscribers], to the [checkHolders] of a row
+// check, or to the viewers of a [sharedResult]. An entry keeps its outlet for life.
+type outlet interface {
+	// publish passes on the frame that leads to the entry's present version. g is the group of its
+	// transaction, or nil.
+	publish(en *Entry, f Frame, g *group)
+	// restart passes on a version to which no frame leads: the first, or that of a new epoch.
+	restart(en *Entry, first bool)
+	// fail buries an entry that cannot go on, and tells those who depend on it.
+	fail(en *Entry, err error)
+	// watched reports whether somebody sees the entry's versions without holding it.
+	watched() bool
+}
+
+func outletOf(tp *template) outlet {
+	if tp.isRowCheck() {
+		return checkHolders{}
+	}
+	return subscribers{}
+}
+
+// subscribers is the outlet of a query's result. It calls the functions in [Options].
+type subscribers struct{}
+
+func (s subscribers) publish(en *Entry, f Frame, g *group) {
+	en.e.stats.patches.Add(1)
+	s.send(en, f)
+	g.published(en)
+}
+
+func (s subscribers) restart(en *Entry, first bool) {
+	if !first { // The callers of Acquire ask for the first snapshot themselves.
+		s.send(en, en.Snapshot())
+	}
+}
+
+func (subscribers) send(en *Entry, f Frame) {
+	if publish := en.e.opts.Publish; publish != nil {
+		publish(en, f)
+	}
+}
+
+func (subscribers) fail(en *Entry, err error) {
+	en.mu.Lock()
+	cold := en.ready != nil
+	en.mu.Unlock()
+	en.bury(err)
+	en.e.stats.failed.Add(1)
+	if failed := en.e.opts.Failed; !cold && failed != nil {
+		failed(en, err)
+	}
+}
+
+func (subscribers) watched() bool { return false }
+
+// checkHolders is the outlet of a row check, whose holders look at the window when they are told.
+type checkHolders struct{}
+
+func (checkHolders) publish(en *Entry, _ Frame, _ *group) { en.e.rowChecks.changed((*rowCheck)(en)) }
+
+func (h checkHolders) restart(en *Entry, first bool) {
+	if !first {
+		h.publish(en, Frame{}, nil)
+	}
+}
+
+func (h checkHolders) fail(en *Entry, err error) {
+	en.bury(err)
+	h.publish(en, Frame{}, nil)
+}
+
+func (checkHolders) watched() bool { return false }
