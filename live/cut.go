@@ -125,7 +125,10 @@ func (c *cut) finish(ctx context.Context, done []*reading) {
 	if done[0].plan.t.isShared() {
 		catchUp = e.CatchUp
 	}
-	behind := catchUp(ctx)
+	var behind error
+	if !e.feedHasPassed(done[0].res.fence) { // The readings share one snapshot.
+		behind = catchUp(ctx)
+	}
 	if behind == nil {
 		c.adoptDrafts(e, done)
 	}

@@ -175,7 +175,7 @@ func (r *reads) loadFetch(ctx context.Context, f *nest.Fetch) (*nest.Draft, erro
 // the read.
 func (e *Engine) joinFetch(ctx context.Context, f *nest.Fetch, c *cut, draft *nest.Draft, err error) error {
 	if draft != nil && err == nil {
-		err = e.catchUpOrOutage(ctx)
+		err = e.awaitFeedPast(ctx, draft.Fence())
 	}
 	d := &e.dependents
 	d.mu.Lock()

@@ -61,7 +61,7 @@ func (r *reads) refill(ctx context.Context, all []*reading) {
 	err := r.loadRefills(ctx, all)
 	d.waiting.Go(func() {
 		if err == nil {
-			err = e.catchUpOrOutage(ctx)
+			err = e.awaitFeedPast(ctx, all[0].refill.fence)
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()

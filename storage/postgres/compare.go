@@ -142,8 +142,8 @@ func (d *Database) Probe(ctx context.Context) error {
 		return fmt.Errorf("postgres: probe: %w", err)
 	}
 	delivered := "'" + lsn(d.delivered.Load()).String() + "'::pg_lsn"
-	rows, err := script(ctx, conn.PgConn(), `BEGIN; SET LOCAL synchronous_commit = local;
-		SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+` ELSE pg_logical_emit_message(true, 'tidewire', '') END; COMMIT`)
+	rows, err := script(ctx, conn.PgConn(), `SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+`
+		ELSE pg_logical_emit_message(true, 'tidewire', '') END, `+setLocal("synchronous_commit", "'local'"))
 	conn.Release()
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)
@@ -153,13 +153,18 @@ func (d *Database) Probe(ctx context.Context) error {
 		return err
 	}
 	defer time.AfterFunc(probeLate, d.pulse.doubt).Stop()
-	// Without a stream the position says nothing: it may be that of a server that has failed.
-	for wait := time.Millisecond; !d.Stats().Connected || d.delivered.Load() < uint64(at); wait = min(2*wait, probeEvery) {
+	for wait := time.Millisecond; !d.hasDelivered(at); wait = min(2*wait, probeEvery) {
 		if err := sleep(ctx, wait); err != nil {
 			return fmt.Errorf("postgres: probe: the stream has not reached %s: %w", at, err)
 		}
 	}
 	return nil
+}
+
+// hasDelivered reports whether the sink has received everything before a place in the log. Without
+// a stream the position says nothing: it may be that of a server that has failed.
+func (d *Database) hasDelivered(at lsn) bool {
+	return d.Stats().Connected && d.delivered.Load() >= uint64(at)
 }
 
 // probeEvery is the longest time between two looks of a probe.

@@ -12,7 +12,8 @@
 // # Reads
 //
 // A read is one transaction (repeatable read, read only), which begins with pg_current_snapshot().
-// Its fence compares transaction ids, never positions.
+// Its fence compares transaction ids, never positions. It adds three statements to those of its
+// caller, and leaves nothing in the session.
 //
 // The stream can be ahead of a snapshot: a commit is in the log shortly before it is visible, and
 // long before with synchronous replication. Read therefore waits until its snapshot includes every

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
@@ -126,16 +125,16 @@ func (d *Database) batchScope() settingScope {
 
 // settingStatements returns [Database.settings] as separate statements.
 func (d *Database) settingStatements(scope settingScope) (statements []sqltx.Statement) {
-	fixed, path, hasPath := strings.Cut(d.settings(), " SELECT ") // names in the path may have semicolons
+	set := "SET LOCAL "
 	if scope == sessionSettings {
-		fixed = strings.ReplaceAll(fixed, "SET LOCAL", "SET")
+		set = "SET "
 	}
 	if scope != keptSettings {
-		for sql := range strings.SplitSeq(strings.TrimSuffix(fixed, ";"), ";") {
-			statements = append(statements, command(sql))
+		for _, s := range d.fixedSettings() {
+			statements = append(statements, command(set+s.name+" = "+s.value))
 		}
 	}
-	if hasPath {
+	if path := d.extendSearchPath(); path != "" {
 		statements = append(statements, command("SELECT "+path))
 	}
 	if d.plansHoldState.Load() {

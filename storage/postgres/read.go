@@ -19,7 +19,7 @@ import (
 // snapshot is a transaction that reads.
 type snapshot struct {
 	conn  *pgconn.PgConn
-	fence *fence
+	fence feed.Fence
 	d     *Database // nil within a write
 
 	actors actorState
@@ -30,15 +30,33 @@ func (s *snapshot) Fence() feed.Fence { return s.fence }
 
 const walPage, walPageHeader = 8192, 24
 
-// beginRead reads the end of the log after the snapshot is taken, so it is past everything that the
-// snapshot sees.
+// readFence is the fence of a read. It also knows where the log ended when its snapshot was taken.
+type readFence struct {
+	*fence
+	d   *Database
+	end lsn
+}
+
+// Delivered implements [sqlinfo.DeliveredFence].
+func (f *readFence) Delivered() bool { return f.d.hasDelivered(f.end) }
+
+// beginRead returns the statements that begin a read. One SELECT makes all settings and takes the
+// snapshot. The settings are local, so a direct connection and a pooler get the same text, and
+// neither keeps anything. The end of the log is read after the snapshot is taken, so it is past
+// everything that the snapshot sees.
 func (d *Database) beginRead(ctx context.Context, conn *pgconn.PgConn) string {
 	mode := "READ ONLY"
 	if sqlrole.Probes(ctx) {
 		mode = "READ WRITE"
 	}
-	return `BEGIN ISOLATION LEVEL REPEATABLE READ ` + mode + `; ` + d.clearLeftovers(conn) + `SET LOCAL array_nulls = on; ` +
-		d.rowSecuritySettings() + d.settings() + ` SELECT pg_current_snapshot(), pg_current_wal_insert_lsn()`
+	list := []string{"pg_current_snapshot()", "pg_current_wal_insert_lsn()", setLocal("array_nulls", "'on'"), setLocal("row_security", d.rowSecuritySetting())}
+	for _, s := range d.fixedSettings() {
+		list = append(list, setLocal(s.name, s.value))
+	}
+	if path := d.extendSearchPath(); path != "" {
+		list = append(list, path)
+	}
+	return "BEGIN ISOLATION LEVEL REPEATABLE READ " + mode + "; " + d.clearLeftovers(conn) + "SELECT " + strings.Join(list, ", ")
 }
 
 // Read implements [feed.Database].
@@ -83,7 +101,7 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 				end -= walPageHeader
 			}
 			raise(&d.readLSN, uint64(end))
-			return &snapshot{conn: conn, fence: fence, d: d}, nil
+			return &snapshot{conn: conn, fence: &readFence{fence: fence, d: d, end: end}, d: d}, nil
 		}
 		if _, err := script(ctx, conn, "ROLLBACK"); err != nil {
 			return nil, err

@@ -61,20 +61,19 @@ func (x *description) policyProblem() string {
 	return cause + bypass + ", or CREATE POLICY tidewire ON " + table + " TO " + role + " USING (true)"
 }
 
-// rowSecuritySettings returns the statements that make a read fail rather than miss rows.
+// rowSecuritySetting returns an expression for the value of row_security with which a read fails
+// rather than miss rows.
 //
 // With row_security off, the server rejects any read to which policies apply. If a table of the
-// feed has policies, it is turned on again, provided that the snapshot shows none that limits the
+// feed has policies, it is on, provided that the snapshot shows none that limits the
 // role. A policy that changes during the read causes a reset: see [moved].
-func (d *Database) rowSecuritySettings() string {
-	const off = `SET LOCAL row_security = off; `
+func (d *Database) rowSecuritySetting() string {
 	oids := d.tables.oidsIfSecured()
 	if oids == nil {
-		return off
+		return "'off'"
 	}
-	return off + `SELECT set_config('row_security', 'on', true) WHERE NOT EXISTS (
-		SELECT FROM unnest('` + oidArray(oids) + `'::oid[]) AS c (oid)
-		WHERE CASE WHEN row_security_active(c.oid) THEN EXISTS (` + policyLimitSQL + `) END); `
+	return `CASE WHEN EXISTS (SELECT FROM unnest('` + oidArray(oids) + `'::oid[]) AS c (oid)
+		WHERE CASE WHEN row_security_active(c.oid) THEN EXISTS (` + policyLimitSQL + `) END) THEN 'off' ELSE 'on' END`
 }
 
 // oidsIfSecured returns all tables of the feed if row security applies to one, and otherwise nil.

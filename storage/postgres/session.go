@@ -15,36 +15,59 @@ import (
 
 const applicationName = "tidewire"
 
+// setting is the name of a setting, and its value as an SQL literal.
+type setting struct{ name, value string }
+
 // formats fixes the output formats that package row parses. Settings that change what a value
-// means, such as TimeZone, lc_monetary or the order of day and month, stay the database's.
-// Behind a pooler all settings are local to a transaction, so none leaks to the application.
-const formats = `SET LOCAL DateStyle = ISO; SET LOCAL bytea_output = hex; SET LOCAL extra_float_digits = 3;`
+// means, such as TimeZone, lc_monetary or the order of day and month, stay the database's, except
+// that defaults such as CURRENT_TIMESTAMP have to agree with [Options.TimestampsUTC].
+func (d *Database) formats() []setting {
+	all := []setting{{"DateStyle", "'ISO'"}, {"bytea_output", "'hex'"}, {"extra_float_digits", "'3'"}}
+	if d.opts.TimestampsUTC {
+		all = append(all, setting{"TimeZone", "'UTC'"})
+	}
+	return all
+}
 
 // catalogSettings precedes each catalog query, so that names come schema-qualified.
 const catalogSettings = `SELECT pg_catalog.set_config(n, v, true) FROM (VALUES ('search_path', 'pg_catalog'), ('jit', 'off'),
 	('DateStyle', 'ISO'), ('TimeZone', 'UTC'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on')) AS s (n, v)`
 
-// settings returns the statements that follow BEGIN in a read or a write. JIT is off because
-// compiling a read with a thousand arguments takes longer than running it.
-//
-// The schemas of extension types are appended to the search path. Without its operators, a type
-// such as citext would silently be compared as text.
-func (d *Database) settings() string {
-	fixed := formats + ` SET LOCAL jit = off; SET LOCAL standard_conforming_strings = on;` + d.timeZone()
+// fixedSettings returns the settings of every read and write. JIT is off because compiling a read
+// with a thousand arguments takes longer than running it. Behind a pooler all settings are local to
+// a transaction, so none leaks to the application.
+func (d *Database) fixedSettings() []setting {
+	return append(d.formats(), setting{"jit", "'off'"}, setting{"standard_conforming_strings", "'on'"})
+}
+
+// setLocal returns a call that gives a setting the value of an expression until the transaction
+// ends.
+func setLocal(name, expression string) string {
+	return "pg_catalog.set_config('" + name + "', " + expression + ", true)"
+}
+
+// extendSearchPath returns a call that appends the schemas of extension types to the search path,
+// or "" if there are none. Without its operators, a type such as citext would silently be compared
+// as text.
+func (d *Database) extendSearchPath() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.typeSchemas) == 0 {
-		return fixed
+		return ""
 	}
-	return fixed + ` SELECT set_config('search_path', concat_ws(',', nullif(current_setting('search_path'), ''), ` + literal(strings.Join(d.typeSchemas, ",")) + `), true);`
+	return setLocal("search_path", `concat_ws(',', nullif(current_setting('search_path'), ''), `+literal(strings.Join(d.typeSchemas, ","))+`)`)
 }
 
-// timeZone makes defaults such as CURRENT_TIMESTAMP agree with [Options.TimestampsUTC].
-func (d *Database) timeZone() string {
-	if d.opts.TimestampsUTC {
-		return ` SET LOCAL TimeZone = 'UTC';`
+// settings returns the statements that follow BEGIN in a write.
+func (d *Database) settings() string {
+	var sql strings.Builder
+	for _, s := range d.fixedSettings() {
+		sql.WriteString("SET LOCAL " + s.name + " = " + s.value + "; ")
 	}
-	return ""
+	if path := d.extendSearchPath(); path != "" {
+		sql.WriteString("SELECT " + path + "; ")
+	}
+	return sql.String()
 }
 
 func (d *Database) addTypeSchema(name string) {
@@ -107,8 +130,13 @@ func (c *link) matchReads(ctx context.Context) error {
 	defer cancel()
 	rows, err := c.d.script(ctx, `SELECT format('SELECT pg_catalog.set_config(%L, %L, false);', n, current_setting(n))
 		FROM unnest('{TimeZone,IntervalStyle,lc_monetary,search_path}'::text[]) AS n`)
-	if err == nil {
-		_, err = script(ctx, c.pg, strings.Join(slices.Concat(rows...), "")+strings.ReplaceAll(formats+c.d.timeZone(), " LOCAL", ""))
+	if err != nil {
+		return err
 	}
+	statements := slices.Concat(rows...)
+	for _, s := range c.d.formats() {
+		statements = append(statements, "SET "+s.name+" = "+s.value+";")
+	}
+	_, err = script(ctx, c.pg, strings.Join(statements, ""))
 	return err
 }

@@ -200,3 +200,6 @@ func (a *adoption) scope(from *scope, l *level) *scope {
 	}
 	return a.scopes[from]
 }
+
+// Fence returns the fence of the snapshot in which the draft was read.
+func (d *Draft) Fence() feed.Fence { return d.fence }

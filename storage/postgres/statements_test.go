@@ -1,0 +1,267 @@
+package postgres_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/storage/postgres"
+)
+
+// statementLog is a proxy right in front of PostgreSQL. It keeps the tag of each statement that the
+// server completes, so it also counts those that share a message, and those of a pooler.
+type statementLog struct {
+	url string
+
+	mu   sync.Mutex // guards below
+	tags []string
+	busy map[net.Conn]bool // the sessions that are in a transaction
+}
+
+func newStatementLog(t *testing.T, database string) *statementLog {
+	u, err := url.Parse(database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	target := u.Host
+	u.Host = listener.Addr().String()
+	parameters := u.Query()
+	parameters.Set("sslmode", "disable")
+	u.RawQuery = parameters.Encode()
+	l := &statementLog{url: u.String(), busy: map[net.Conn]bool{}}
+	var work sync.WaitGroup
+	work.Go(func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			server, err := net.Dial("tcp", target)
+			if err != nil {
+				_ = client.Close()
+				continue
+			}
+			work.Go(func() {
+				defer server.Close()
+				_, _ = io.Copy(server, client)
+			})
+			work.Go(func() {
+				defer client.Close()
+				l.relay(client, server)
+			})
+		}
+	})
+	t.Cleanup(func() {
+		_ = listener.Close()
+		work.Wait()
+	})
+	return l
+}
+
+// relay notes each statement before the client learns of its end.
+func (l *statementLog) relay(client, server net.Conn) {
+	defer l.note(server, &pgproto3.ReadyForQuery{TxStatus: 'I'})
+	answers := pgproto3.NewFrontend(server, io.Discard)
+	for message, err := answers.Receive(); err == nil; message, err = answers.Receive() {
+		l.note(server, message)
+		encoded, _ := message.Encode(nil)
+		_, _ = client.Write(encoded)
+	}
+}
+
+func (l *statementLog) note(server net.Conn, message pgproto3.BackendMessage) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch message := message.(type) {
+	case *pgproto3.CommandComplete:
+		verb, _, _ := bytes.Cut(message.CommandTag, []byte(" "))
+		l.tags = append(l.tags, string(verb))
+		l.busy[server] = true
+	case *pgproto3.ErrorResponse:
+		l.tags = append(l.tags, "ERROR")
+	case *pgproto3.ReadyForQuery:
+		if message.TxStatus == 'I' {
+			delete(l.busy, server)
+		}
+	}
+}
+
+// settled returns all statements so far, once no transaction is open. A result may be shown before
+// its transaction has ended.
+func (l *statementLog) settled(t *testing.T) (tags []string) {
+	eventually(t, func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		tags = l.tags
+		return len(l.busy) == 0
+	})
+	return tags
+}
+
+// fewest returns the statements of the read, among several, that took the fewest. The others may
+// have met a new connection, or the engine's periodic statements.
+func (l *statementLog) fewest(t *testing.T, read func()) string {
+	var calls [][]string
+	for range 5 {
+		before := l.settled(t)
+		read()
+		calls = append(calls, l.settled(t)[len(before):])
+	}
+	return strings.Join(slices.MinFunc(calls, func(a, b []string) int { return len(a) - len(b) }), " ")
+}
+
+// unsure is a database whose fences never know that the feed has passed them, as when it lags.
+type unsure struct{ feed.Database }
+
+type unsureSnapshot struct{ feed.Snapshot }
+
+func (d unsure) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	return d.Database.Read(ctx, func(s feed.Snapshot) error { return f(unsureSnapshot{s}) })
+}
+
+func (s unsureSnapshot) Fence() feed.Fence { return struct{ feed.Fence }{s.Snapshot.Fence()} }
+
+// caughtUp is a database whose feed has passed each snapshot when its read ends. That takes one
+// statement.
+type caughtUp struct{ feed.Database }
+
+func (d caughtUp) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	if err := d.Database.Read(ctx, f); err != nil {
+		return err
+	}
+	return d.Probe(ctx)
+}
+
+const chatSchema = `CREATE TABLE member (room int, person int, PRIMARY KEY (room, person));
+	CREATE TABLE message (id int PRIMARY KEY, room int, sent date DEFAULT '2030-01-02');
+	INSERT INTO member SELECT 1, n FROM generate_series(1, 50) n;
+	INSERT INTO message SELECT n, 1 FROM generate_series(1, 5) n;
+	DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET DateStyle = German', current_database()); END $$`
+
+// openChat runs an engine, and returns a function that opens another result of a query.
+func openChat(t *testing.T, db feed.Database) (_ *live.Engine, open func(name string)) {
+	engine := live.New(live.Options{Database: db, Logger: options(t, "").Logger})
+	for name, where := range map[string]string{"plain": "id <> $n", "joined": "room IN (SELECT room FROM member WHERE person = $n)"} {
+		if err := engine.Declare(query.Definition{Name: name, From: "message", Where: where}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = engine.Run(ctx) })
+	t.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
+	n := 5
+	return engine, func(name string) {
+		n++
+		en, err := engine.Acquire(t.Context(), name, fmt.Appendf(nil, `{"n":%d}`, n), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rows := en.Snapshot(); bytes.Count(rows.Payload, []byte("2030-01-02")) != 5 {
+			t.Fatalf("%s = %s, want five rows with ISO dates", name, rows.Payload)
+		}
+	}
+}
+
+func TestSmallReadTakesAtMostSixStatements(t *testing.T) {
+	t.Parallel()
+	for _, way := range []string{"direct", "PgBouncer"} {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			server := testenv.Postgres(t)
+			exec(t, connect(t, server), chatSchema)
+			log := newStatementLog(t, server)
+			o := options(t, log.url)
+			o.ReplicationURL = server
+			if way == "PgBouncer" {
+				o.URL = testenv.PgBouncer(t, log.url, "transaction")
+			}
+			_, openResult := openChat(t, unsure{open(t, o)})
+			for name, want := range map[string]string{
+				"plain":  "BEGIN SELECT SELECT ROLLBACK",
+				"joined": "BEGIN SELECT SELECT SELECT ROLLBACK SELECT", // The last one is the probe.
+			} {
+				if got := log.fewest(t, func() { openResult(name) }); got != want {
+					t.Errorf("%s: PostgreSQL ran %s, want %s", name, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestReadLeavesNoSettingBehindAPooler(t *testing.T) {
+	t.Parallel()
+	server := testenv.Postgres(t)
+	exec(t, connect(t, server), chatSchema)
+	o := options(t, testenv.PgBouncer(t, server, "transaction"))
+	o.TimestampsUTC = true
+	db, application := open(t, o), connect(t, o.URL).PgConn()
+	session := func() string {
+		results, err := application.Exec(t.Context(), `SELECT pg_backend_pid() || string_agg(name || '=' || setting, ' ') FROM pg_settings`).ReadAll()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(results[0].Rows[0][0])
+	}
+	before := session()
+	if err := db.Read(t.Context(), func(feed.Snapshot) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if after := session(); after != before {
+		t.Errorf("after a read the application has the session\n%s\nwant\n%s", after, before)
+	}
+}
+
+func TestReadThatTheFeedHasPassedNeedsNoProbe(t *testing.T) {
+	t.Parallel()
+	e := prepare(t, chatSchema)
+	engine, openResult := openChat(t, caughtUp{e.db})
+	openResult("joined")
+	before := engine.Stats().Probes
+	openResult("joined")
+	if n := engine.Stats().Probes - before; n != 0 {
+		t.Errorf("the engine made %d probes, want none", n)
+	}
+}
+
+func TestFenceKnowsWhetherTheFeedHasPassedIt(t *testing.T) {
+	t.Parallel()
+	e := start(t, "CREATE TABLE t (id int PRIMARY KEY)", func(o *postgres.Options) { o.Tables = append(o.Tables, named("t")) })
+	blocked := make(chan struct{})
+	release := sync.OnceFunc(func() { close(blocked) })
+	defer release()
+	e.sink.mu.Lock()
+	e.sink.block = blocked
+	e.sink.mu.Unlock()
+	e.exec("INSERT INTO t VALUES (1)")
+	e.sink.tx(t)
+	var fence sqlinfo.DeliveredFence
+	err := e.db.Read(t.Context(), func(s feed.Snapshot) error {
+		fence = s.Fence().(sqlinfo.DeliveredFence)
+		return nil
+	})
+	if err != nil || fence.Delivered() {
+		t.Fatalf("Read = %v, or its fence is delivered while the sink still holds a commit", err)
+	}
+	release()
+	if err := e.db.Probe(t.Context()); err != nil || !fence.Delivered() {
+		t.Errorf("Probe = %v, or the fence is not delivered after it", err)
+	}
+}
