@@ -61,10 +61,9 @@ type audience struct {
 // viewer is one client of an audience.
 type viewer struct {
 	subscription
-	conn      *websocket.Conn
+	socket
 	subscribe string       // the frame to repeat after a retryable error
 	newest    atomic.Int64 // the highest stamp received
-	sending   sync.Mutex   // allows one writer of conn at a time
 
 	mu     sync.Mutex // guards below
 	frames []timedFrame
@@ -101,10 +100,8 @@ func (a *audience) connect(ctx context.Context, clients int, subscribe func(user
 		v.conn = conn
 		v.subscribe = say[len(say)-1]
 		a.viewers = append(a.viewers, v)
-		for _, frame := range say {
-			if err := v.send(frame); err != nil {
-				return err
-			}
+		if err := v.sendAll(say); err != nil {
+			return err
 		}
 		a.readers.Go(func() {
 			err := fmt.Errorf("user %d: %w", v.user, a.read(v))
@@ -153,25 +150,6 @@ func (a *audience) retry(v *viewer, frame []byte) error {
 	a.retries.Add(1)
 	time.Sleep(time.Duration(failure.RetryAfterMs) * time.Millisecond)
 	return v.send(v.subscribe)
-}
-
-func (v *viewer) send(frame string) error {
-	v.sending.Lock()
-	defer v.sending.Unlock()
-	return v.conn.WriteMessage(websocket.TextMessage, []byte(frame))
-}
-
-// sendHeartbeats keeps the connection open. They are rarer than those of real clients, so that a
-// short measurement has only the cost of its writes.
-func (v *viewer) sendHeartbeats(frame string, ended <-chan struct{}) {
-	for {
-		select {
-		case <-ended:
-			return
-		case <-time.After(90 * time.Second):
-			_ = v.send(frame) // the reader reports a broken connection
-		}
-	}
 }
 
 func highestStamp(frame []byte) (highest int64) {

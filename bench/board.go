@@ -103,7 +103,7 @@ func pacedWrites(ctx context.Context, title string, kinds []string, length time.
 	printHeading(fmt.Sprintf("%s: %d clients, %g writes a second, %s", title, clients, *writeRate, *databaseKind),
 		"server | write | "+sampleColumns+" | "+latencyColumns)
 	defer fmt.Println()
-	return eachTrial(ctx, db, setup{config: configOf("board"), withZero: true}, func(t *trial) error {
+	return eachTrial(ctx, db, setup{config: configOf("board"), zeroQuery: zeroBoardQuery}, func(t *trial) error {
 		return t.withBoards(ctx, "boards", clients, byProject("board"), func(b *boardTrial, _ sample) error {
 			if err := b.warmUp(ctx); err != nil {
 				return err

@@ -28,6 +28,12 @@
 // The first four also run with -database sqlite, and the first two beside Zero with -zero. The
 // first six fail unless every client ends with the rows that the database has. -baseline adds an
 // older binary to the run.
+//
+// A team chat has five queries on each client, and a rule on every table. Its scenarios check the
+// clients' rows too.
+//
+//	chat      opening -clients screens with -queries, then each of -actions, and their mix at -rate
+//	chatzero  the mix without the unread counts, beside Zero with -zero
 package main
 
 import (
@@ -58,16 +64,16 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
-	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix and kinds")
+	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix, kinds and chatzero")
 	otherBinary  = flag.String("tidewire", "", "a binary that the application scenarios measure instead of this checkout")
 	baseline     = flag.String("baseline", "", "a second binary that the application scenarios measure")
 	databaseKind = flag.String("database", "postgres", "postgres or sqlite, for the scenarios mix, kinds, viewers and open")
 	clientCount  = flag.Int("clients", 0, "clients of an application scenario; zero means its default")
-	writeRate    = flag.Float64("rate", 20, "writes a second in mix, kinds, totals and search")
+	writeRate    = flag.Float64("rate", 20, "writes a second in mix, kinds, totals and search; if given, also in chat and chatzero")
 	seconds      = flag.Int("seconds", 0, "length of each measurement of an application scenario; zero means its default")
 	kindNames    = flag.String("kinds", "edit,issue,label,delete", "writes of the scenario kinds; also comment, reassign, close, member and rename")
 	bin          = flag.String("bin", "bin", "folder for built servers")
@@ -122,6 +128,8 @@ func run(ctx context.Context) error {
 		{"imports", imports},
 		{"tables", tables},
 		{"pgbench", pgbench},
+		{"chat", chat},
+		{"chatzero", chatBesideZero},
 	} {
 		if slices.Contains(strings.Split(*only, ","), s.name) {
 			if err := s.run(ctx, targets); err != nil {

@@ -13,13 +13,17 @@ import (
 type postgresStore struct{ *tracker }
 
 func startPostgresStore(ctx context.Context) (*postgresStore, error) {
+	return startPostgresStoreWith(ctx, postgresBoardSchema())
+}
+
+func startPostgresStoreWith(ctx context.Context, schema string) (*postgresStore, error) {
 	if *databaseKind != "postgres" {
 		return nil, fmt.Errorf("this scenario cannot run with -database %s", *databaseKind)
 	}
 	if err := buildCurrent(ctx); err != nil {
 		return nil, err
 	}
-	t, err := startTracker(ctx, postgresBoardSchema())
+	t, err := startTracker(ctx, schema)
 	return &postgresStore{t}, err
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// trial is one server on a fresh copy of the issue tracker.
+// trial is one server on a fresh copy of the database.
 type trial struct {
 	name   string
 	db     store
@@ -19,9 +19,9 @@ type trial struct {
 
 // setup says what a scenario needs of each trial.
 type setup struct {
-	config   string      // for Tidewire
-	prepare  []statement // run before the server starts
-	withZero bool        // whether Zero takes part if -zero is given
+	config    string      // for Tidewire
+	prepare   []statement // run before the server starts
+	zeroQuery zeroQuery   // if not nil, Zero takes part when -zero is given
 }
 
 // eachTrial calls run with each server in turn.
@@ -52,10 +52,10 @@ func eachTrial(ctx context.Context, db store, s setup, run func(*trial) error) e
 			return err
 		}
 	}
-	if !s.withZero || *zeroDir == "" || *databaseKind != "postgres" {
+	if s.zeroQuery == nil || *zeroDir == "" || *databaseKind != "postgres" {
 		return nil
 	}
-	return try("zero", func(url string) (*syncServer, error) { return startZero(ctx, url) })
+	return try("zero", func(url string) (*syncServer, error) { return startZero(ctx, url, s.zeroQuery) })
 }
 
 // sample is what some operations took.
@@ -136,7 +136,11 @@ func lengthOr(standard time.Duration) time.Duration {
 // paced calls write -rate times a second for a while, and returns how often. It catches up after a
 // slow call.
 func paced(length time.Duration, write func() error) (int, error) {
-	count := max(1, int(length.Seconds()**writeRate))
+	return pacedAt(*writeRate, length, write)
+}
+
+func pacedAt(rate float64, length time.Duration, write func() error) (int, error) {
+	count := max(1, int(length.Seconds()*rate))
 	start := time.Now()
 	for n := range count {
 		if err := write(); err != nil {

@@ -25,47 +25,44 @@ Server.prototype.listen = function (first, ...rest) {
   return listen.call(this, first?.port === undefined ? first : { ...first, host: '127.0.0.1' }, ...rest)
 }`
 
-// zeroTables is the client's schema. The first columns of a table are its key.
-var zeroTables = map[string]struct {
-	keyColumns       int
-	numbers, strings []string
-}{
-	"issue":       {1, []string{"id", "project_id", "points", "assignee_id", "creator_id", "stamp"}, []string{"title", "body", "state"}},
-	"person":      {1, []string{"id"}, []string{"name"}},
-	"label":       {1, []string{"id"}, []string{"name"}},
-	"comment":     {1, []string{"id", "issue_id"}, []string{"body"}},
-	"member":      {2, []string{"person_id", "project_id"}, nil},
-	"issue_label": {2, []string{"issue_id", "label_id"}, nil},
+// zeroSchema is a client's schema, by table.
+type zeroSchema map[string]struct{ key, numbers, strings, booleans []string }
+
+var zeroBoardTables = zeroSchema{
+	"issue": {
+		key:     []string{"id"},
+		numbers: []string{"id", "project_id", "points", "assignee_id", "creator_id", "stamp"},
+		strings: []string{"title", "body", "state"},
+	},
+	"person":      {key: []string{"id"}, numbers: []string{"id"}, strings: []string{"name"}},
+	"label":       {key: []string{"id"}, numbers: []string{"id"}, strings: []string{"name"}},
+	"comment":     {key: []string{"id"}, numbers: []string{"id", "issue_id"}, strings: []string{"body"}},
+	"member":      {key: []string{"person_id", "project_id"}, numbers: []string{"person_id", "project_id"}},
+	"issue_label": {key: []string{"issue_id", "label_id"}, numbers: []string{"issue_id", "label_id"}},
 }
 
-func zeroKey(table string) []string {
-	t := zeroTables[table]
-	return t.numbers[:t.keyColumns]
-}
-
-func zeroSchema() []byte {
+func (s zeroSchema) encode() []byte {
 	tables := record{}
-	for name, t := range zeroTables {
+	for name, t := range s {
 		columns := record{}
-		for _, column := range t.numbers {
-			columns[column] = record{"type": "number"}
+		for kind, names := range map[string][]string{"number": t.numbers, "string": t.strings, "boolean": t.booleans} {
+			for _, column := range names {
+				columns[column] = record{"type": kind}
+			}
 		}
-		for _, column := range t.strings {
-			columns[column] = record{"type": "string"}
-		}
-		tables[name] = record{"primaryKey": zeroKey(name), "columns": columns}
+		tables[name] = record{"primaryKey": t.key, "columns": columns}
 	}
 	schema, _ := json.Marshal(record{"tables": tables}) // maps of strings always encode
 	return schema
 }
 
 // startZero starts zero-cache with an empty environment and without telemetry.
-func startZero(ctx context.Context, databaseURL string) (*syncServer, error) {
+func startZero(ctx context.Context, databaseURL string, queries zeroQuery) (*syncServer, error) {
 	dir, err := os.MkdirTemp("", "bench-zero-")
 	if err != nil {
 		return nil, err
 	}
-	api := httptest.NewServer(http.HandlerFunc(zeroQueries))
+	api := httptest.NewServer(queries)
 	cleanUp := func() {
 		api.Close()
 		_ = os.RemoveAll(dir)
@@ -93,15 +90,25 @@ func startZero(ctx context.Context, databaseURL string) (*syncServer, error) {
 	return s, s.await(ctx, "/")
 }
 
-// zeroProtocol is version 53 of Zero's protocol. Its only query is the board.
+// zeroProtocol is version 53 of Zero's protocol. A single subscription is to the board.
 type zeroProtocol struct{}
 
 func (zeroProtocol) connect(addr string, s subscription) (url string, subprotocols, say []string) {
+	hash := fmt.Sprintf("%s-%d-%d", s.query, s.project, s.user)
+	return zeroConnect(addr, zeroBoardTables, zeroPut(hash, s.query, s.project, s.user))
+}
+
+// zeroConnect returns where a new client connects, and the frame that asks for its first queries.
+func zeroConnect(addr string, schema zeroSchema, puts ...string) (url string, subprotocols, say []string) {
 	url = fmt.Sprintf("ws://%s/sync/v53/connect?clientID=c%[2]x&clientGroupID=g%[2]x&baseCookie=&ts=1&lmid=0&wsid=w%[2]x", addr, rand.Uint64())
 	const noCredentials = "e30%3D" // "{}" in base64
-	return url, []string{noCredentials}, []string{fmt.Sprintf(
-		`["initConnection",{"clientSchema":%s,"desiredQueriesPatch":[{"op":"put","hash":"%[2]s-%[3]d-%[4]d","name":%[2]q,"args":[%[3]d,%[4]d],"ttl":0}]}]`,
-		zeroSchema(), s.query, s.project, s.user)}
+	first := fmt.Sprintf(`["initConnection",{"clientSchema":%s,"desiredQueriesPatch":[%s]}]`, schema.encode(), strings.Join(puts, ","))
+	return url, []string{noCredentials}, []string{first}
+}
+
+// zeroPut returns the operation that asks for a query.
+func zeroPut(hash, name string, input, user int) string {
+	return fmt.Sprintf(`{"op":"put","hash":%q,"name":%q,"args":[%d,%d],"ttl":0}`, hash, name, input, user)
 }
 
 func (zeroProtocol) heartbeat() string { return `["ping",{}]` }
@@ -112,10 +119,16 @@ func (zeroProtocol) completes(frame []byte) bool {
 
 // result joins the rows that Zero has synced, as its client does.
 func (zeroProtocol) result(s subscription, frames [][]byte) ([]record, error) {
+	rows, err := zeroBoardTables.synced(frames)
+	return rows.board(s.project), err
+}
+
+// synced returns the rows that a client has after these frames.
+func (s zeroSchema) synced(frames [][]byte) (tableRows, error) {
 	type rowKey struct{ table, key string }
 	keyOf := func(table string, r record) rowKey {
 		k := rowKey{table: table}
-		for _, column := range zeroKey(table) {
+		for _, column := range s[table].key {
 			k.key += fmt.Sprint(r[column], " ")
 		}
 		return k
@@ -139,7 +152,7 @@ func (zeroProtocol) result(s subscription, frames [][]byte) ([]record, error) {
 	for k, r := range synced {
 		rows[k.table] = append(rows[k.table], r)
 	}
-	return rows.board(s.project), nil
+	return rows, nil
 }
 
 type zeroChange struct {
@@ -178,9 +191,11 @@ func zeroChanges(frames [][]byte) (changes []zeroChange, err error) {
 	return changes, nil
 }
 
-// zeroQueries is the application's endpoint, which defines the board for Zero. The three access
-// rules come down to one test of membership. Zero has no counts, so it syncs the comments.
-func zeroQueries(w http.ResponseWriter, r *http.Request) {
+// zeroQuery returns the syntax tree of a user's query. It is the application's endpoint, which
+// defines queries for Zero.
+type zeroQuery func(name string, input, user int) string
+
+func (define zeroQuery) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var asked []struct {
 		ID, Name string
 		Args     [2]int
@@ -189,27 +204,43 @@ func zeroQueries(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	equals := func(column string, value int) string {
-		return fmt.Sprintf(`{"type":"simple","left":{"type":"column","name":%q},"op":"=","right":{"type":"literal","value":%d}}`, column, value)
-	}
-	related := func(alias, parentField, table, childField, more string) string {
-		return fmt.Sprintf(`{"correlation":{"parentField":[%q],"childField":[%q]},"subquery":{"table":%q,"alias":%q%s}}`, parentField, childField, table, alias, more)
-	}
 	var queries []string
 	for _, q := range asked {
-		project, user := q.Args[0], q.Args[1]
-		membership := related("members", "project_id", "member", "project_id", `,"where":`+equals("person_id", user))
-		where := equals("project_id", project) + `,{"type":"correlatedSubquery","op":"EXISTS","related":` + membership + "}"
-		include := strings.Join([]string{
-			related("assignee", "assignee_id", "person", "id", ""),
-			related("creator", "creator_id", "person", "id", ""),
-			related("labels", "id", "issue_label", "issue_id", `,"related":[`+related("label", "label_id", "label", "id", "")+"]"),
-			related("comments", "id", "comment", "issue_id", ""),
-		}, ",")
-		queries = append(queries, fmt.Sprintf(
-			`{"id":%q,"name":%q,"ast":{"table":"issue","where":{"type":"and","conditions":[%s]},"orderBy":[["id","desc"]],"related":[%s],"limit":%d}}`,
-			q.ID, q.Name, where, include, boardLimit))
+		queries = append(queries, fmt.Sprintf(`{"id":%q,"name":%q,"ast":%s}`, q.ID, q.Name, define(q.Name, q.Args[0], q.Args[1])))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = fmt.Fprintf(w, `["transformed",[%s]]`, strings.Join(queries, ","))
+}
+
+// zeroBoardQuery defines the board. The three access rules come down to one test of membership.
+// Zero has no counts, so it syncs the comments.
+func zeroBoardQuery(_ string, project, user int) string {
+	membership := zeroRelated("members", "project_id", "member", "project_id", `,"where":`+zeroEquals("person_id", user))
+	where := zeroJoin("and", zeroEquals("project_id", project), zeroExists(membership))
+	include := strings.Join([]string{
+		zeroRelated("assignee", "assignee_id", "person", "id", ""),
+		zeroRelated("creator", "creator_id", "person", "id", ""),
+		zeroRelated("labels", "id", "issue_label", "issue_id", `,"related":[`+zeroRelated("label", "label_id", "label", "id", "")+"]"),
+		zeroRelated("comments", "id", "comment", "issue_id", ""),
+	}, ",")
+	return fmt.Sprintf(`{"table":"issue","where":%s,"orderBy":[["id","desc"]],"related":[%s],"limit":%d}`, where, include, boardLimit)
+}
+
+// zeroEquals compares a column with a number or a boolean.
+func zeroEquals(column string, value any) string {
+	return fmt.Sprintf(`{"type":"simple","left":{"type":"column","name":%q},"op":"=","right":{"type":"literal","value":%v}}`, column, value)
+}
+
+// zeroJoin joins conditions with "and" or "or".
+func zeroJoin(operator string, conditions ...string) string {
+	return fmt.Sprintf(`{"type":%q,"conditions":[%s]}`, operator, strings.Join(conditions, ","))
+}
+
+func zeroExists(related string) string {
+	return `{"type":"correlatedSubquery","op":"EXISTS","related":` + related + "}"
+}
+
+// zeroRelated returns a subquery. More has its further members, each after a comma.
+func zeroRelated(alias, parentField, table, childField, more string) string {
+	return fmt.Sprintf(`{"correlation":{"parentField":[%q],"childField":[%q]},"subquery":{"table":%q,"alias":%q%s}}`, parentField, childField, table, alias, more)
 }

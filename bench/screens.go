@@ -1,0 +1,325 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/gorilla/websocket"
+
+	"github.com/tidewire/tidewire/internal/load"
+)
+
+// noInput is the input of a query that has none.
+const noInput = -1
+
+// openingAtOnce is how many screens may be waiting for their first results.
+const openingAtOnce = 50
+
+// view is one subscription of a screen. Its id is never used again on that screen.
+type view struct {
+	id, query string
+	input     int
+}
+
+// screenProtocol is one connection's side of a server's protocol, with several subscriptions. It is
+// not safe for concurrent use.
+type screenProtocol interface {
+	// connect returns where the client connects, and the frames that open its first views.
+	connect(addr string, views []view) (url string, subprotocols, say []string)
+	// replace returns the frames that end one view and open another.
+	replace(old, next view) []string
+	// receive keeps a frame, and decodes only as much of it as a measurement needs.
+	receive(frame []byte) (update, error)
+	// rows replays the frames so far, and returns the rows of each view.
+	rows(views []view) ([][]record, error)
+}
+
+// update is what a frame means for a screen.
+type update struct {
+	opened []string // the ids of the views that have got a whole result
+	text   []byte   // JSON with the rows that have arrived
+	view   string   // the id of the view that the rows are for; empty means all
+
+	retry      string // a frame to send again
+	retryAfter time.Duration
+}
+
+// post is a message that was written during the run. Its body begins with its mark.
+type post struct{ channel, id int }
+
+const postMarker = "~p~"
+
+func (p post) mark() string { return fmt.Sprintf("%s%d:%d ", postMarker, p.channel, p.id) }
+
+// postsIn returns the posts whose marks are in a text.
+func postsIn(text []byte) (posts []post) {
+	for _, rest := range bytes.Split(text, []byte(postMarker))[1:] {
+		channelText, idText, _ := bytes.Cut(upTo(rest, ' '), []byte(":"))
+		channel, _ := strconv.Atoi(string(channelText)) // mark wrote both numbers
+		id, _ := strconv.Atoi(string(idText))
+		posts = append(posts, post{channel, id})
+	}
+	return posts
+}
+
+// screens is a set of clients of the chat, each with several subscriptions. Like those of an
+// [audience], they store their frames, and decode the rows after the measurement.
+type screens struct {
+	server  *syncServer
+	all     []*screen // by user
+	readers sync.WaitGroup
+
+	deliveries load.Histogram // from a post to each view that shows it
+	openings   load.Histogram // from a subscription to its whole result
+
+	opening   atomic.Int64 // views that wait for their result
+	awaited   atomic.Int64 // deliveries that have not arrived
+	lastFrame atomic.Int64 // when any screen last received one, in Unix microseconds
+	closing   atomic.Bool
+	firstErr  atomic.Pointer[error]
+}
+
+// screen is one user's client.
+type screen struct {
+	socket
+	set *screens
+
+	mu         sync.Mutex // guards below
+	protocol   screenProtocol
+	views      []view
+	viewCount  int                  // how many it has had
+	asked      map[string]time.Time // when each view that waits for its result was opened, by id
+	deliveries []delivery           // that have not arrived
+}
+
+// delivery is a post that a view has to show.
+type delivery struct {
+	post
+	view    string
+	written time.Time
+}
+
+// open connects users with the given queries, and waits for all results.
+func (s *screens) open(ctx context.Context, clients int, queries []string, inputOf func(user int, query string) int) error {
+	for user := range clients {
+		err := s.until(ctx, "room for another screen", func() bool { return s.opening.Load() < int64(openingAtOnce*len(queries)) })
+		if err != nil {
+			return err
+		}
+		c := &screen{set: s, protocol: s.server.newScreen(user), asked: map[string]time.Time{}}
+		for _, query := range queries {
+			c.views = append(c.views, c.newViewLocked(query, inputOf(user, query)))
+		}
+		url, subprotocols, say := c.protocol.connect(s.server.addr, c.views)
+		c.conn, _, err = (&websocket.Dialer{Subprotocols: subprotocols}).DialContext(ctx, url, nil)
+		if err != nil {
+			return err
+		}
+		s.all = append(s.all, c)
+		s.readers.Go(func() {
+			err := fmt.Errorf("user %d: %w", user, c.read())
+			if !s.closing.Load() {
+				s.firstErr.CompareAndSwap(nil, &err)
+			}
+		})
+		if err := c.sendAll(say); err != nil {
+			return err
+		}
+	}
+	return s.awaitAll(ctx)
+}
+
+func (s *screens) close() {
+	s.closing.Store(true)
+	for _, c := range s.all {
+		_ = c.conn.Close()
+	}
+	s.readers.Wait()
+}
+
+// until waits for a condition, and fails as soon as a client does.
+func (s *screens) until(ctx context.Context, what string, done func() bool) error {
+	err := until(ctx, what, patience, func() bool { return s.firstErr.Load() != nil || done() })
+	if failed := s.firstErr.Load(); failed != nil {
+		return *failed
+	}
+	return err
+}
+
+// awaitAll waits until every view has its result and all posts.
+func (s *screens) awaitAll(ctx context.Context) error {
+	err := s.until(ctx, "all clients are current", func() bool { return s.opening.Load() == 0 && s.awaited.Load() == 0 })
+	if err != nil {
+		return fmt.Errorf("%w (%d results and %d deliveries are missing)", err, s.opening.Load(), s.awaited.Load())
+	}
+	return nil
+}
+
+// awaitSilence waits until no frame has arrived for a while. Only posts and openings are awaited
+// one by one, so this covers the effects of the other actions.
+func (s *screens) awaitSilence(ctx context.Context) error {
+	return s.until(ctx, "the last frame", func() bool { return time.Since(time.UnixMicro(s.lastFrame.Load())) > 200*time.Millisecond })
+}
+
+// expect notes a post that is about to be written. The people who have joined its channel get it in
+// their sidebar, and among their messages if the channel is open.
+func (s *screens) expect(p post, people []int) {
+	now := time.Now()
+	for _, user := range people {
+		if user < len(s.all) {
+			s.all[user].expect(p, now)
+		}
+	}
+}
+
+func (c *screen) expect(p post, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, v := range c.views {
+		_, opening := c.asked[v.id]
+		shows := v.query == "sidebar" || v.query == "messages" && v.input == p.channel
+		if shows && !opening {
+			c.deliveries = append(c.deliveries, delivery{p, v.id, now})
+			c.set.awaited.Add(1)
+		}
+	}
+}
+
+func (c *screen) newViewLocked(query string, input int) view {
+	c.viewCount++
+	v := view{id: strconv.Itoa(c.viewCount), query: query, input: input}
+	c.asked[v.id] = time.Now()
+	c.set.opening.Add(1)
+	return v
+}
+
+func (c *screen) isOpening() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.asked) > 0
+}
+
+// replace gives a query another input, if the screen has that query. No view may be opening.
+func (c *screen) replace(query string, input int) error {
+	var say []string
+	c.mu.Lock()
+	if i := slices.IndexFunc(c.views, func(v view) bool { return v.query == query }); i >= 0 {
+		old := c.views[i]
+		c.views[i] = c.newViewLocked(query, input)
+		// Deliveries that the user no longer waits for count with the time that they have taken.
+		c.endDeliveriesLocked(time.Now(), func(d delivery) bool { return d.view == old.id })
+		say = c.protocol.replace(old, c.views[i])
+	}
+	c.mu.Unlock()
+	return c.sendAll(say)
+}
+
+func (c *screen) endDeliveriesLocked(now time.Time, ended func(delivery) bool) {
+	var remaining []delivery
+	for _, d := range c.deliveries {
+		if !ended(d) {
+			remaining = append(remaining, d)
+			continue
+		}
+		c.set.deliveries.Add(now.Sub(d.written))
+		c.set.awaited.Add(-1)
+	}
+	c.deliveries = remaining
+}
+
+// read handles frames until the connection or a subscription ends.
+func (c *screen) read() error {
+	ended := make(chan struct{})
+	defer close(ended)
+	c.set.readers.Go(func() { c.sendHeartbeats(c.set.server.heartbeat(), ended) })
+	for {
+		_, frame, err := c.conn.ReadMessage()
+		if err != nil {
+			return err
+		}
+		u, err := c.receive(frame, time.Now())
+		if err != nil {
+			return err
+		}
+		if u.retry != "" {
+			time.AfterFunc(u.retryAfter, func() { _ = c.send(u.retry) }) // this loop reports a broken connection
+		}
+	}
+}
+
+func (c *screen) receive(frame []byte, now time.Time) (update, error) {
+	c.set.lastFrame.Store(now.UnixMicro())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u, err := c.protocol.receive(frame)
+	if err != nil {
+		return u, err
+	}
+	for _, id := range u.opened {
+		if asked, ok := c.asked[id]; ok {
+			delete(c.asked, id)
+			c.set.openings.Add(now.Sub(asked))
+			c.set.opening.Add(-1)
+		}
+	}
+	if len(c.deliveries) == 0 {
+		return u, nil
+	}
+	// A view that has a post is also past the earlier ones of that channel.
+	for _, p := range postsIn(u.text) {
+		c.endDeliveriesLocked(now, func(d delivery) bool {
+			return d.channel == p.channel && d.id <= p.id && (u.view == "" || u.view == d.view)
+		})
+	}
+	return u, nil
+}
+
+// verify fails unless every view has the rows that want returns. The last frames may still be on
+// their way, so a screen that differs gets some time.
+func (s *screens) verify(ctx context.Context, want func(user int, v view) ([]record, error)) error {
+	for user, c := range s.all {
+		wanted := make([][]record, len(c.views))
+		for i, v := range c.views {
+			rows, err := want(user, v)
+			if err != nil {
+				return err
+			}
+			wanted[i] = rows
+		}
+		if err := c.verify(ctx, wanted); err != nil {
+			return fmt.Errorf("user %d: %w", user, err)
+		}
+	}
+	return nil
+}
+
+func (c *screen) verify(ctx context.Context, wanted [][]record) error {
+	sameRows := func(a, b []record) bool { return slices.EqualFunc(a, b, sameRecord) }
+	var got [][]record
+	var replayErr error
+	err := until(ctx, "the database's rows", 30*time.Second, func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		got, replayErr = c.protocol.rows(c.views)
+		return replayErr != nil || slices.EqualFunc(got, wanted, sameRows)
+	})
+	if replayErr != nil {
+		return replayErr
+	}
+	for i, rows := range got {
+		if !sameRows(rows, wanted[i]) {
+			fmt.Fprintf(os.Stderr, "-database +client:\n%s", cmp.Diff(wanted[i], rows, cmpopts.EquateEmpty()))
+			return fmt.Errorf("the query %s differs from the database", c.views[i].query)
+		}
+	}
+	return err
+}
