@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -206,11 +207,13 @@ func (m *matcher) consider(en *Entry, v verdict) {
 	}
 }
 
-// image returns the new row as a plan shows it.
+// image returns the new row as a plan shows it, with only the columns that the plan reads.
 func (m *matcher) image(p *plan) *image {
 	s := p.shape
 	if s.seq != m.seq {
-		s.seq, s.img = m.seq, imageOf(m.now, m.key, s.projection)
+		kept := held.Row(m.now, p.reads)
+		s.seq = m.seq
+		s.img = imageOf(kept, m.t.def.KeyOf(kept), s.projection)
 	}
 	return s.img
 }

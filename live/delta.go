@@ -16,23 +16,25 @@ type recent struct {
 	changes []past
 	bytes   int
 	tx      *feed.Tx // the last one
+	number  uint64   // of tx
 	skip    bool     // tx is not recorded, because it cannot be recorded as a whole
 }
 
 // past is one change, with the columns in the table's order.
 type past struct {
-	tx       *feed.Tx
+	tx       uint64 // the number of its transaction, which itself would keep the rows of other tables
 	old, now row.Row
 	bytes    int
 }
 
 // forget drops all changes, and those that are still to come of the transaction tx.
-func (r *recent) forget(tx *feed.Tx) { *r = recent{tx: tx, skip: true} }
+func (r *recent) forget(tx *feed.Tx) { *r = recent{tx: tx, number: r.number, skip: true} }
 
 // add records a change. It keeps a transaction as a whole or not at all, within a bound in bytes.
 func (r *recent) add(tx *feed.Tx, op feed.Op, old, now row.Row, most int) {
 	if tx != r.tx {
 		r.tx, r.skip = tx, false
+		r.number++
 	}
 	if op == feed.Truncate || op == feed.Invalidate { // the feed does not say which rows there were
 		r.forget(tx)
@@ -40,7 +42,7 @@ func (r *recent) add(tx *feed.Tx, op feed.Op, old, now row.Row, most int) {
 	if r.skip {
 		return
 	}
-	p := past{tx, old, now, 2 * cellSize}
+	p := past{r.number, old, now, 2 * cellSize}
 	for _, x := range [...]row.Row{old, now} {
 		for i := range x {
 			p.bytes += cellSize + len(x[i].Text())
@@ -49,7 +51,7 @@ func (r *recent) add(tx *feed.Tx, op feed.Op, old, now row.Row, most int) {
 	r.changes, r.bytes = append(r.changes, p), r.bytes+p.bytes
 	for r.bytes > most {
 		first := r.changes[0].tx
-		if first == tx {
+		if first == r.number {
 			r.forget(tx)
 			return
 		}

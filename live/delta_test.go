@@ -251,7 +251,7 @@ func TestRecentChangesAreBounded(t *testing.T) {
 	const most = 4000
 	var r recent
 	kept := func() (n int, txs int) {
-		var last *feed.Tx
+		var last uint64
 		for _, c := range r.changes {
 			if n += c.bytes; c.tx != last {
 				last = c.tx

@@ -56,20 +56,25 @@ func (h *holders) add(en *Entry, img *image) *image {
 	if slices.Contains(r.images, img) {
 		return img
 	}
-	if len(r.images) > 0 && !slices.Equal(r.images[0].row, img.row) {
-		r.images = slices.Delete(r.images, 0, len(r.images))
-	}
+	r.images = slices.DeleteFunc(r.images, func(other *image) bool { return contradicts(other.row, img.row) })
 	for i, other := range r.images {
 		if other.projection != img.projection {
 			continue
 		}
-		if img.projection == nil && !bytes.Equal(other.json, img.json) { // includes depend on the actor
+		otherIncludes := img.projection == nil && !bytes.Equal(other.json, img.json) // They depend on the actor.
+		if otherIncludes || !slices.Equal(other.row, img.row) {
 			r.images[i] = img
 		}
 		return r.images[i]
 	}
 	r.images = append(r.images, img)
 	return img
+}
+
+// contradicts reports whether two rows are certain to be different versions. A NULL proves nothing,
+// because it also stands for a column that a query does not read.
+func contradicts(a, b row.Row) bool {
+	return !slices.EqualFunc(a, b, func(x, y row.Value) bool { return x == y || x.IsNull() || y.IsNull() })
 }
 
 // image returns the shared image of a row, or else a new one. Sharing while rows arrive keeps a
@@ -80,7 +85,7 @@ func (h *holders) image(r row.Row, key row.Value, p *row.Projection) *image {
 	if held := h.rows[key]; held != nil {
 		for _, img := range held.images {
 			if !slices.Equal(img.row, r) {
-				break
+				continue
 			}
 			if r, key = img.row, img.key; img.projection == p {
 				return img

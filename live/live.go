@@ -255,7 +255,7 @@ func New(o Options) *Engine {
 	e.expiries.sooner = make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
-	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows)
+	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows, nil)
 	e.shared = map[ident]*sharedResult{}
 	e.large.above = largeEntryBytes
 	return e

@@ -187,7 +187,7 @@ func (q *question) fail(err error) {
 func (q *question) add(rw row.Row) {
 	first := q.readings[0]
 	first.en.e.stats.rowsRead.Add(1)
-	img := first.en.holders.image(rw, first.plan.q.Table.KeyOf(rw), first.plan.shape.projection)
+	img := first.plan.imageOfRead(rw)
 	for _, rd := range q.readings {
 		rd.add(img)
 	}

@@ -113,7 +113,7 @@ func (l *lookup) take(found []row.Row, copies *batch.Copies) {
 			return
 		}
 		if w.knows(r) {
-			rd.res.images = append(rd.res.images, rd.en.holders.image(r, key, rd.plan.shape.projection))
+			rd.res.images = append(rd.res.images, rd.plan.imageOfRead(r))
 		}
 	}
 }

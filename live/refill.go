@@ -108,7 +108,7 @@ func (c *cut) queueRefill(rd *reading) {
 	m := matcher{t: t}
 	m.touch(en, hit{kind: hitRefill, refill: rd.refill})
 	for _, r := range rd.refill.rows {
-		m.touch(en, hit{kind: hitPut, img: imageOf(r, t.def.KeyOf(r), rd.plan.shape.projection)})
+		m.touch(en, hit{kind: hitPut, img: rd.plan.imageOfRead(r)})
 	}
 	for _, tx := range c.kept {
 		if !rd.refill.fence.Includes(tx) {

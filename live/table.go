@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/layout"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -61,7 +62,8 @@ type plan struct {
 	shape       *shape
 }
 
-// shape is the image of the current change, shared by all plans that show the same columns.
+// shape is the image of the current change, shared by all plans that show and read the same
+// columns.
 type shape struct {
 	columns    []int
 	projection *row.Projection
@@ -76,13 +78,22 @@ func newPlan(tp *template, t *table, q *query.Query) *plan {
 		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited
 	})
 	for _, o := range t.plans {
-		if o.q.Table == q.Table && slices.Equal(o.shape.columns, q.Columns) {
+		if o.q.Table == q.Table && slices.Equal(o.shape.columns, q.Columns) && slices.Equal(o.reads, p.reads) {
 			p.shape = o.shape
 			return p
 		}
 	}
 	p.shape = &shape{columns: q.Columns, projection: q.Projection}
 	return p
+}
+
+// imageOfRead returns the image of a row that a statement has returned, without the columns that
+// the plan does not read. A derived row stays whole, because revocations compare its groups.
+func (p *plan) imageOfRead(r row.Row) *image {
+	if !p.q.Definition.Derived() {
+		r = held.ReadRow(r, p.reads)
+	}
+	return p.table.holders.image(r, p.q.Table.KeyOf(r), p.shape.projection)
 }
 
 // tableOf returns the table of a change, or nil if no query reads it. The feed's goroutine calls

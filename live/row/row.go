@@ -308,6 +308,9 @@ func AbsentValue() Value { return Value{kind: Absent} }
 // EnumValue makes an Enum; ok is false for a label that the type does not have.
 func EnumValue(t Type, label string) (v Value, ok bool) {
 	i := slices.Index(t.Labels, label)
+	if i >= 0 {
+		label = t.Labels[i] // The argument may be a part of a large message.
+	}
 	return Value{kind: Enum, s: label, n: uint64(i)}, i >= 0
 }
 

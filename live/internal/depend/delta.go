@@ -48,9 +48,11 @@ func (w *watcher) keepDelta(c change) (outdated bool) {
 		d.Old = old
 	}
 	if w.mayMatch(now) {
+		now = w.keep(c, now)
+		d.Key = w.Query.Table.KeyOf(now)
 		d.New = now
 	}
-	w.remember(c.key, now, d.New != nil)
+	w.remember(c, now, d.New != nil)
 	if d.Old == nil && d.New == nil {
 		return false
 	}
@@ -65,7 +67,8 @@ func (w *watcher) keepDelta(c change) (outdated bool) {
 // remember updates the rows of an aggregation's source. A row that has left the watch stays in its
 // last version, because [query.Sets.RevokedSince] needs it if the result is read again. When the
 // rows become too many, the watcher forgets them all.
-func (w *watcher) remember(key row.Value, now row.Row, matches bool) {
+func (w *watcher) remember(c change, now row.Row, matches bool) {
+	key := c.key
 	_, held := w.rows[key]
 	if w.rows == nil || !held && !matches {
 		return
@@ -73,12 +76,12 @@ func (w *watcher) remember(key row.Value, now row.Row, matches bool) {
 	w.ownRows()
 	switch {
 	case now == nil:
-		delete(w.rows, key)
+		w.deleteRow(key)
 		w.unpost(posting(byKey, key))
 	case held:
-		w.rows[key] = now
+		w.putRow(w.keep(c, now))
 	case len(w.rows) < sqlinfo.MaxWatchedRows:
-		w.rows[key] = now
+		w.putRow(w.keep(c, now))
 		w.post(posting(byKey, key))
 	default:
 		w.forgetRows()
@@ -94,6 +97,6 @@ func (w *watcher) forgetRows() {
 		w.index.postings.remove(p, w)
 	}
 	w.postings = slices.Clone(slices.DeleteFunc(w.postings, func(p uint64) bool { return byKeys[p] }))
-	w.rows = nil
+	w.clearRows(nil)
 	w.postWithoutRows()
 }

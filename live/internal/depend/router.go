@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/oldrows"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -18,6 +19,8 @@ type Router struct {
 	// OldRows is asked for the old rows that watchers without rows rely on. It may be nil. The
 	// caller passes transactions through it before [Router.Commit].
 	OldRows *oldrows.Store
+	// Ledger counts the memory of the trackers. It may be nil.
+	Ledger *held.Ledger
 
 	tables map[row.Name]map[*row.Table]*index // by the description that queries were compiled for
 }
@@ -57,6 +60,7 @@ func (r *Router) Add(t *Tracker) {
 	for _, w := range t.watchers {
 		x := r.index(w.Query.Table)
 		w.index = x
+		w.countIn(r.Ledger)
 		w.post(everyWatcher)
 		w.postKeys()
 		for _, a := range w.bound.Access() {
@@ -133,6 +137,7 @@ func (r *Router) Remove(t *Tracker) {
 			w.release()
 			w.release = nil
 		}
+		w.countIn(nil)
 		x := w.index
 		x.copies -= w.copies
 		w.copies = 0
@@ -152,9 +157,10 @@ func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 		return nil
 	}
 	affected, candidates := map[*Tracker]bool{}, map[*watcher]struct{}{}
+	kept := copies{}
 	for _, ch := range tx.Changes {
 		for _, x := range r.tables[ch.Table.Identity()] {
-			c := changeOf(ch, x.table)
+			c := changeOf(ch, x.table, kept)
 			x.candidates(c, candidates)
 			for w := range candidates {
 				if outdated := w.apply(c); outdated || len(w.tracker.deltas) > 0 {

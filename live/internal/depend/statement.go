@@ -2,6 +2,7 @@ package depend
 
 import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -43,14 +44,17 @@ func (w *watcher) noteMoved(c change) {
 	known := c.Old.Complete(w.Query.Filter) && w.mayMatch(c.Old)
 	switch {
 	case noted:
-		m.latest = Filled(w.Query, c.New, m.latest)
+		w.ledger.Release(m.latest, rowBytes)
+		m.latest = w.keep(c, Filled(w.Query, c.New, m.latest))
 	case known && len(w.moved) < sqlinfo.MaxWatchedRows:
-		m = movedRow{c.Old, Filled(w.Query, c.New, c.Old)}
+		m = movedRow{held.Row(c.Old, w.Query.Reads), w.keep(c, Filled(w.Query, c.New, c.Old))}
+		w.ledger.Hold(m.old, rowBytes)
 	default:
 		return
 	}
 	if w.moved == nil {
 		w.moved = map[row.Value]movedRow{}
 	}
-	w.moved[c.key] = m
+	w.ledger.Hold(m.latest, rowBytes)
+	w.moved[w.Query.Table.KeyOf(m.latest)] = m
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/layout"
 	"github.com/tidewire/tidewire/live/internal/oldrows"
 	"github.com/tidewire/tidewire/live/query"
@@ -45,8 +46,9 @@ type watcher struct {
 	shared   bool                  // rows must be copied before a change
 	postings []uint64
 	index    *index
-	release  func() // ends its need for old rows; nil if it has none
-	copies   int    // the rows that old rows could replace, when it was added
+	ledger   *held.Ledger // that of its router, while it has one
+	release  func()       // ends its need for old rows; nil if it has none
+	copies   int          // the rows that old rows could replace, when it was added
 	moved    map[row.Value]movedRow
 }
 
@@ -79,9 +81,10 @@ func (t *Tracker) Sets() *query.Sets {
 
 // Apply applies a transaction that the router did not, and reports whether it affects the rows.
 func (t *Tracker) Apply(tx *feed.Tx) (affected bool) {
+	kept := copies{}
 	for _, ch := range tx.Changes {
 		for _, w := range t.watchers {
-			if table := w.Query.Table; ch.Table.Identity() == table.Identity() && w.apply(changeOf(ch, table)) {
+			if table := w.Query.Table; ch.Table.Identity() == table.Identity() && w.apply(changeOf(ch, table, kept)) {
 				affected = true
 			}
 		}
@@ -94,15 +97,16 @@ type change struct {
 	feed.Change
 	key     row.Value
 	altered bool
+	copies  copies
 }
 
-func changeOf(ch feed.Change, t *row.Table) change {
+func changeOf(ch feed.Change, t *row.Table, kept copies) change {
 	order, fits := layout.Of(t, ch.Table)
 	if !fits {
 		return change{altered: true}
 	}
 	ch.Old, ch.New = order.Apply(ch.Old), order.Apply(ch.New)
-	c := change{Change: ch}
+	c := change{Change: ch, copies: kept}
 	if ch.New != nil {
 		c.key = t.KeyOf(ch.New)
 	} else if ch.Old != nil {
@@ -115,7 +119,7 @@ func changeOf(ch feed.Change, t *row.Table) change {
 func (w *watcher) apply(c change) bool {
 	if c.Old == nil && c.New == nil {
 		if c.Op == feed.Truncate {
-			w.rows = map[row.Value]row.Row{}
+			w.clearRows(map[row.Value]row.Row{})
 		}
 		w.tracker.Altered = w.tracker.Altered || c.altered
 		return true
@@ -144,10 +148,10 @@ func (w *watcher) apply(c change) bool {
 	if w.rows != nil {
 		w.ownRows()
 		if !stays {
-			delete(w.rows, c.key)
+			w.deleteRow(c.key)
 		}
 		if enters && c.New != nil && c.New.Complete(reads) && len(w.postings) < 8*sqlinfo.MaxWatchedRows {
-			w.rows[c.key] = c.New
+			w.putRow(w.keep(c, c.New))
 			w.post(posting(byKey, c.key))
 		}
 	}

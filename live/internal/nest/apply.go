@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/layout"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/internal/tally"
@@ -17,6 +18,15 @@ import (
 type change struct {
 	key      row.Value
 	old, now row.Row // nil for an insert and for a delete
+	copied   bool    // now has passed [change.keep]
+}
+
+// keep cuts the new row down to what the include reads, before the first cell takes it.
+func (c *change) keep(q *query.Query) {
+	if !c.copied {
+		c.now = held.Row(c.now, q.Reads)
+		c.copied = true
+	}
 }
 
 // apply applies a change of an include's related table or junction. One table may be both.
@@ -73,6 +83,7 @@ func (s *Store) applyRelated(inc *include, c change) {
 	}
 	unmoved := c.leaves(q.Filter) && c.now.Complete(q.Reads) && q.SameOrder(c.old, c.now)
 	for _, holder := range holders {
+		c.keep(q)
 		s.applyHeld(holder, c, unmoved)
 	}
 	if c.old != nil && len(inc.uncounted) > 0 {
@@ -92,6 +103,7 @@ func (s *Store) applyRelated(inc *include, c change) {
 		switch verdict := candidate.accepts(c.now); {
 		case verdict == query.False:
 		case verdict == query.True && c.now.Complete(q.Reads):
+			c.keep(q)
 			s.add(candidate, c.now, born)
 		default:
 			s.markStale(candidate)

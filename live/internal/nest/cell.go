@@ -55,6 +55,14 @@ type cell struct {
 // record is a row of a junction.
 type record struct{ key, target row.Value }
 
+// These estimate what a cell takes without rows, and what it spends on each row and junction row,
+// with their places in the indexes.
+const (
+	cellBytes   = 480
+	memberBytes = 180
+	recordBytes = 260
+)
+
 func (c *cell) nested() *nested { return c.level.include.nested }
 
 // cellOf returns the cell of a parent, or nil if a link is NULL. A new cell is stale, unless born
@@ -86,6 +94,7 @@ func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
 	l.cells[key] = c
 	l.include.byLink.add(l.include.linkOfParent(parent), c)
 	s.cells++
+	s.ledger.Add(cellBytes)
 	s.edited[l.include.depth] = append(s.edited[l.include.depth], c)
 	s.released = append(s.released, c)
 	return c
@@ -134,6 +143,7 @@ func (s *Store) insertMember(c *cell, at int, m member) {
 	g, l := s.edit(c), c.level
 	g.rows = slices.Insert(g.rows, at, m)
 	l.include.byMember.add(m.key, c)
+	s.ledger.Hold(m.row, memberBytes)
 	for _, lower := range m.below {
 		if lower != nil {
 			lower.cell.uppers.add(c)
@@ -166,6 +176,7 @@ func (s *Store) deleteMembers(c *cell) {
 func (s *Store) unindex(c *cell, m member) {
 	l := c.level
 	l.include.byMember.remove(m.key, c)
+	s.ledger.Release(m.row, memberBytes)
 	for _, lower := range m.below {
 		if lower != nil {
 			lower.cell.uppers.remove(c)
@@ -259,6 +270,7 @@ func (s *Store) freeReleased() {
 		l.include.byLink.remove(l.include.linkOfParent(c.parent), c)
 		delete(l.cells, c.key)
 		s.cells--
+		s.ledger.Add(-cellBytes)
 		if len(l.cells) == 0 {
 			s.dropLevel(l)
 		}

@@ -26,7 +26,7 @@ type Draft struct {
 
 // NewDraft returns an empty draft.
 func NewDraft(limits Limits) *Draft {
-	d := &Draft{store: NewStore(limits, nil), began: time.Now()}
+	d := &Draft{store: NewStore(limits, nil, nil), began: time.Now()}
 	d.store.draft = d
 	return d
 }
@@ -157,7 +157,7 @@ func (a *adoption) member(inc *include, m member) member {
 	return m
 }
 
-// sameCells compares the columns that an include reads. A row from the feed has others too.
+// sameCells compares the columns that an include reads.
 func sameCells(inc *include, a, b row.Row) bool { return !inc.Query.Reads.Differs(a, b) }
 
 // sameMember reports whether two members share their row and have the same cells below.

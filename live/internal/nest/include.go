@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -17,6 +18,7 @@ type include struct {
 	*nested
 	plan   *plans.Include[nested]
 	depth  int
+	ledger *held.Ledger      // that of its store
 	levels map[string]*level // by input; those that are not retired
 	size   int               // levels, also retired ones
 
@@ -126,7 +128,7 @@ func (s *Store) includeOf(n *nested, depth int) *include {
 		return inc
 	}
 	inc := &include{
-		nested: n, plan: plans.Of(n), depth: depth, levels: map[string]*level{},
+		nested: n, plan: plans.Of(n), depth: depth, ledger: s.ledger, levels: map[string]*level{},
 		byLink: index[row.Value, *cell]{}, byMember: index[row.Value, *cell]{},
 		byRecord: index[row.Value, *cell]{}, byTarget: index[row.Value, *cell]{},
 		uncounted: map[*cell]bool{}, unlinked: map[*cell]bool{},

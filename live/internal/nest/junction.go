@@ -3,6 +3,7 @@ package nest
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -39,7 +40,8 @@ func (s *Store) applyJunction(inc *include, c change) {
 func (inc *include) recordOf(r row.Row) record {
 	j := inc.plan.Junction
 	table := j.Rows.Query.Table
-	return record{key: table.KeyOf(r), target: row.Canonical(r[j.Related], table.Columns[j.Related].Type.Collation)}
+	target := row.Canonical(r[j.Related], table.Columns[j.Related].Type.Collation)
+	return record{key: held.Value(table.KeyOf(r)), target: held.Value(target)}
 }
 
 // holdsAsIs reports whether an update leaves a junction row with the same parent and target.
@@ -114,6 +116,7 @@ func (c *cell) addRecord(r record) {
 		inc.byTarget.add(r.target, c)
 	}
 	inc.byRecord.add(r.key, c)
+	inc.ledger.Add(recordBytes)
 	c.records = append(c.records, r)
 }
 
@@ -121,6 +124,7 @@ func (c *cell) deleteRecord(at int) {
 	inc, r := c.level.include, c.records[at]
 	c.records = slices.Delete(c.records, at, at+1)
 	inc.byRecord.remove(r.key, c)
+	inc.ledger.Add(-recordBytes)
 	if !c.refersTo(r.target) {
 		inc.byTarget.remove(r.target, c)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -71,6 +72,9 @@ func (d *Draft) cellOf(r *Request, n *nested, depth int, parent row.Row) *cell {
 // reads an include for all parents of all results. A group that several results have is read once.
 func (d *Draft) Load(ctx context.Context, s feed.Snapshot, requests []*Request) error {
 	d.requests = requests
+	if d.Private != nil { // Its cells stay where they are: see [Tree.PrivateBytes].
+		d.store.ledger = &held.Ledger{}
+	}
 	d.fence = s.Fence()
 	q := requests[0].bound.Query
 	var parents []parentsOf

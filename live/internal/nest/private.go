@@ -24,6 +24,17 @@ func (t *Tree) Concerns(tx *feed.Tx) bool {
 	return false
 }
 
+// PrivateBytes estimates the memory of the includes that only this tree has. The tree may be nil.
+func (t *Tree) PrivateBytes() (bytes int64) {
+	if t == nil {
+		return 0
+	}
+	for _, store := range t.private {
+		bytes += store.ledger.Bytes()
+	}
+	return bytes
+}
+
 // maxDrafts bounds the private drafts behind one result. They also have the includes of rows that
 // have left it.
 const maxDrafts = 16

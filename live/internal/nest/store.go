@@ -39,6 +39,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/oldrows"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -55,6 +56,7 @@ type Store struct {
 	router   depend.Router             // of the scopes
 	oldRows  *oldrows.Store            // nil in a draft
 	cells    int
+	ledger   *held.Ledger // nil in a draft that will be adopted
 	// draft is set in the store of a draft, which frees nothing.
 	draft *Draft
 
@@ -71,11 +73,13 @@ type Store struct {
 }
 
 // NewStore returns an empty store. The caller passes transactions through oldRows, which may be
-// nil, before it gives them to the store.
-func NewStore(limits Limits, oldRows *oldrows.Store) *Store {
+// nil, before it gives them to the store. The ledger, which may be nil too, counts its memory.
+func NewStore(limits Limits, oldRows *oldrows.Store, ledger *held.Ledger) *Store {
 	s := &Store{limits: limits, oldRows: oldRows, includes: map[*nested]*include{}, tables: index[row.Name, *include]{}}
 	s.changes = map[*cell][]Change{}
+	s.ledger = ledger
 	s.router.OldRows = oldRows
+	s.router.Ledger = ledger
 	return s
 }
 
