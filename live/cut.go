@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -49,6 +50,12 @@ func (e *Engine) openCut(all []*reading) *cut {
 	e.dependents.mu.Lock()
 	defer e.dependents.mu.Unlock()
 	e.dependents.cuts = append(e.dependents.cuts, c)
+	loan := e.dependents.lender.Loan()
+	for _, rd := range c.readings {
+		if rd.mayBorrow {
+			rd.tracker.Loan = loan
+		}
+	}
 	return c
 }
 
@@ -140,7 +147,7 @@ func (c *cut) finish(ctx context.Context, done []*reading) {
 			err = errOthers
 		case unconfirmed || behind == nil:
 			rd.detached = unconfirmed && (rd.includes != nil || rd.viewer != nil)
-			err = c.join(rd)
+			err = c.join(rd, behind == nil)
 		}
 		if err == nil && rd.gate != nil {
 			rd.viewer.finishGate(ctx, rd)
@@ -174,7 +181,7 @@ func (c *cut) torn(rd *reading) bool {
 	}
 	tables := append(rd.plan.q.InnerTables(), rd.plan.q.Table)
 	if rd.gate != nil {
-		tables = rd.plan.sharing.split.Gate.InnerTables()
+		tables = rd.plan.sharing.gateTables
 	}
 	concerns := func(ch feed.Change) bool {
 		return slices.ContainsFunc(tables, func(t *row.Table) bool { return t.Identity() == ch.Table.Identity() })
@@ -192,7 +199,8 @@ func (c *cut) torn(rd *reading) bool {
 }
 
 // join routes the feed to an entry by the inner rows of a read, and queues what the read lacks.
-func (c *cut) join(rd *reading) error {
+// confirmed means that the feed has passed the read.
+func (c *cut) join(rd *reading, confirmed bool) error {
 	en, t := rd.en, rd.plan.table
 	var route *query.Bound
 	if rd.gate == nil {
@@ -208,12 +216,18 @@ func (c *cut) join(rd *reading) error {
 	defer en.e.dependents.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	rd.shareInnerRowsLocked()
 	late, ok := rd.inner.adopt(rd, c.torn(rd))
 	if !ok {
 		return errOthers
 	}
 	t.rerouteLocked(en, route)
 	c.replay(rd)
+	if confirmed && c.complete() {
+		for _, tracker := range trackersOf(rd.tracker, rd.gate) {
+			en.e.dependents.lender.Offer(tracker)
+		}
+	}
 	outageEnded := rd.detached && !en.e.outage.active.Load()
 	expired := rd.res.valid.Passed(time.Now())
 	if !c.complete() || outageEnded || expired {
@@ -230,20 +244,47 @@ func (c *cut) join(rd *reading) error {
 	if (late || expired) && (en.read.intake == dropping || len(en.jobs) > 0) {
 		rd.res.revoke = rd.inner.accessLocked()
 	}
+	if rd.res.checks.Any() && en.ready == nil {
+		// The checks may hide something that is shown, and the shared entry may be slow to follow.
+		rd.inner.revokeInLocked(revokeAfter - time.Duration(en.e.now()-en.read.began))
+	}
 	return nil
+}
+
+// shareInnerRowsLocked makes a reading keep its inner rows together with the results that have the
+// same. The caller holds the lock of the dependents.
+func (rd *reading) shareInnerRowsLocked() {
+	replaced := false
+	for _, t := range trackersOf(rd.tracker, rd.gate) {
+		if rd.en.e.dependents.lender.Share(t) {
+			replaced = true
+		}
+	}
+	switch {
+	case rd.gate != nil:
+		rd.res.checks = rd.gate.Checks()
+	case replaced:
+		sets := rd.tracker.Sets()
+		plans.Of(sets).ReadAt = plans.Of(rd.res.sets).ReadAt
+		rd.res.sets = sets
+	}
 }
 
 // replay queues the transactions that a reading lacks. The includes are in their present state
 // already, so an entry that has some gets all of them as one job.
 func (c *cut) replay(rd *reading) {
 	en, lease := rd.en, rd.inner.lease
+	trackers := trackersOf(rd.tracker, rd.gate)
 	for _, tx := range c.kept {
-		if rd.res.fence.Includes(tx) {
-			continue
+		included := rd.res.fence.Includes(tx)
+		for _, t := range trackers {
+			if included && t.CatchUpLoans(tx) || !included && t.Apply(tx) {
+				rd.inner.outdate(t.Altered)
+				en.hurryForAccess(tx)
+			}
 		}
-		if rd.tracker.Apply(tx) {
-			rd.inner.outdate(rd.tracker.Altered)
-			en.hurryForAccess(tx)
+		if included {
+			continue
 		}
 		en.touchDeltas(rd.tracker.TakeDeltas())
 		rd.plan.table.replayLocked(en, tx)
@@ -325,7 +366,6 @@ func (d *dependent) adopt(rd *reading, torn bool) (late, ok bool) {
 	en := d.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	router := &en.e.dependents.router
 	d.torn++
 	// A torn snapshot has a commit but lacks an earlier one. It is read again, up to maxTorn times.
 	retry := torn && d.torn < maxTorn
@@ -335,8 +375,10 @@ func (d *dependent) adopt(rd *reading, torn bool) (late, ok bool) {
 	}
 	late = d.revoked || en.e.now()-en.read.began > int64(revokeAfter)
 	rd.res.audit = d.audit
-	router.Remove(d.tracker)
-	router.Add(rd.tracker)
+	d.unrouteLocked()
+	for _, t := range trackersOf(rd.tracker, rd.gate) {
+		en.e.dependents.router.Add(t)
+	}
 	d.lease.Close()
 	d.joined = joined{tracker: rd.tracker, gate: rd.gate}
 	en.read.detached = rd.detached

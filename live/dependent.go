@@ -41,10 +41,30 @@ func (d *dependent) end(en *Entry) {
 	defer all.mu.Unlock()
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	all.router.Remove(d.tracker)
+	d.unrouteLocked()
 	d.tracker = nil
+	d.gate = nil
 	d.lease.Close()
 	d.lease = nil
+}
+
+// trackersOf returns the tracker of a read, which may be nil, and those of its gate's checks.
+func trackersOf(own *depend.Tracker, g *gate.Gate) []*depend.Tracker {
+	switch {
+	case own == nil:
+		return nil
+	case g == nil:
+		return []*depend.Tracker{own}
+	}
+	return append(g.CheckTrackers(), own)
+}
+
+// unrouteLocked takes the trackers of the last read off the feed. The caller also holds the lock of
+// the dependents.
+func (d *dependent) unrouteLocked() {
+	for _, t := range trackersOf(d.tracker, d.gate) {
+		d.en.e.dependents.router.Remove(t)
+	}
 }
 
 // fileLocked does nothing, because only a read says under which values the entry belongs.
@@ -77,6 +97,7 @@ func (d *dependent) revokeLocked(en *Entry) *window {
 func (d *dependent) beginLocked(rd *reading) intake {
 	en := rd.en
 	rd.inner = d
+	rd.mayBorrow = d.mayBorrowLocked()
 	switch partial := en.read.phase == evaluationQueued; {
 	case partial && d.fetch.needed != nil:
 		rd.wanted = d.wantedLocked()
@@ -84,12 +105,6 @@ func (d *dependent) beginLocked(rd *reading) intake {
 	case partial:
 		rd.refill = en.newRefillLocked()
 		return applying
-	}
-	// The store knows nothing of the clock, of changes that a watch misses, or of an outage.
-	q := rd.plan.q
-	rd.mayBorrow = !d.readsAllGroups && q.Definition.Every == 0 && !q.Audited() && !en.e.outage.active.Load()
-	if clock := plans.Of(q).Clock; clock != nil && clock.InIncludes {
-		rd.mayBorrow = false
 	}
 	d.readsAllGroups = false
 	previous := d.tracker
@@ -101,6 +116,15 @@ func (d *dependent) beginLocked(rd *reading) intake {
 	rd.tracker.MaxBytes = en.e.opts.MaxEntryBytes
 	rd.tracker.Oversized = d.oversized.Load()
 	return dropping
+}
+
+// mayBorrowLocked reports whether the next read may take includes and inner rows from memory. That
+// knows nothing of the clock, of changes that a watch misses, or of an outage.
+func (d *dependent) mayBorrowLocked() bool {
+	q := d.en.plan.q
+	clock := plans.Of(q).Clock
+	timed := q.Definition.Every > 0 || clock != nil && clock.InIncludes
+	return !d.readsAllGroups && !timed && !q.Audited() && !d.en.e.outage.active.Load()
 }
 
 func (d *dependent) install(en *Entry, res *result) { en.renew(res) }
@@ -154,6 +178,7 @@ type dependents struct {
 	mu       sync.Mutex
 	router   depend.Router
 	includes *nest.Store
+	lender   *depend.Lender // over the routers of both
 	cuts     []*cut
 	waiting  sync.WaitGroup // cuts that wait for the feed
 }
@@ -183,6 +208,7 @@ type joined struct {
 // resetLocked discards what is shared between entries, because the feed has lost changes. The
 // caller has all entries read again.
 func (d *dependents) resetLocked() {
+	d.lender.Reset()
 	for _, c := range d.cuts {
 		c.lost = true
 	}
@@ -199,6 +225,7 @@ func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 	for _, c := range d.cuts {
 		c.keep(tx)
 	}
+	d.lender.Advance()
 	for t, outdated := range d.router.Commit(tx) {
 		owner := t.Owner.(*dependent)
 		en := owner.en

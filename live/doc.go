@@ -53,7 +53,8 @@
 //
 // Where the input pins every column that a rule reads, the rule is one truth value for each actor.
 // Each actor still has an entry, with versions of its own, but it holds only that gate and shows a
-// result that all of them share ([Stats.Shared]).
+// result that all of them share ([Stats.Shared]). The rules of includes are applied to that result
+// for each actor, in memory. Entries take inner rows from each other, in place of reading them.
 //
 // An entry of a query with group or values adds and removes changed rows from its totals. Where the
 // feed sends only the key of an old row, an index of the table that all entries share restores the

@@ -94,6 +94,7 @@ type result struct {
 	// borrowsGroups means that some of its includes come from the store, and were not read.
 	borrowsGroups bool
 	verdict       *gate.Verdict // nil unless a gate was read in place of the rows
+	checks        gate.Checks   // of that gate
 	audit         bool          // it must equal the present window
 	through       uint64        // of an evaluation: it includes the jobs up to this value of taken
 
@@ -271,6 +272,8 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	en.logMu.Unlock()
 	if ok {
 		en.publish(f, j.group)
+	} else {
+		en.outlet.keep(en, j.group)
 	}
 	switch {
 	case err != nil:
@@ -312,7 +315,8 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		f, ok = en.patchLocked(old.succeed(next))
 		// Time may explain the difference. A client that resumes must not be sent what has expired.
 		mayHaveExpired := hadExpired || hadUnknownBoundaries && res.through == 0
-		if mayHaveExpired && ok {
+		// Nor may it resume from before a decision of a gate.
+		if (mayHaveExpired || next.borrowed) && ok {
 			en.forgetLocked()
 		}
 		if res.audit && !mayHaveExpired && old.sum != next.sum && !old.short() {
@@ -331,6 +335,8 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		en.outlet.restart(en, old == nil)
 	case ok || verdictChanged:
 		en.publish(f, nil)
+	default:
+		en.outlet.keep(en, nil)
 	}
 	en.mu.Lock()
 	en.endReadLocked(short, low, missing)
@@ -371,9 +377,6 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 		f = en.encodePatchLocked(ops)
 		en.relayed = relayed{}
 		en.retainLocked(f)
-	}
-	if w.borrowed { // no client may resume from before a decision of the gate
-		en.forgetLocked()
 	}
 	return f, true
 }

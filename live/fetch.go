@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -140,10 +141,14 @@ func (r *reads) fetch(ctx context.Context, all []*reading) {
 		others = append(others, f.Claim(rd.wanted)...)
 	}
 	d.cuts = append(d.cuts, c)
+	var loan *depend.Loan
+	if !slices.ContainsFunc(all, func(rd *reading) bool { return !rd.mayBorrow }) {
+		loan = d.lender.Loan()
+	}
 	d.mu.Unlock()
 
 	began := time.Now()
-	draft, err := r.loadFetch(ctx, f)
+	draft, err := r.loadFetch(ctx, f, loan)
 	cost := time.Since(began) / time.Duration(len(all))
 	d.waiting.Go(func() {
 		err := e.joinFetch(ctx, f, c, draft, err)
@@ -157,7 +162,7 @@ func (r *reads) fetch(ctx context.Context, all []*reading) {
 }
 
 // loadFetch returns no draft if the fetch has nothing to read.
-func (r *reads) loadFetch(ctx context.Context, f *nest.Fetch) (*nest.Draft, error) {
+func (r *reads) loadFetch(ctx context.Context, f *nest.Fetch, loan *depend.Loan) (*nest.Draft, error) {
 	if f.Empty() {
 		return nil, nil
 	}
@@ -166,6 +171,7 @@ func (r *reads) loadFetch(ctx context.Context, f *nest.Fetch) (*nest.Draft, erro
 	defer cancel()
 	e.stats.reads.Add(1)
 	draft := nest.NewDraft(e.nestLimits())
+	draft.Loan = loan
 	err := e.opts.Database.Read(ctx, func(s feed.Snapshot) error { return f.Load(ctx, s, draft) })
 	e.countDraft(draft)
 	return draft, err

@@ -19,7 +19,8 @@ import (
 //
 // A viewer can also be alone, and then is an entry of the strategy that gated embeds. That is the
 // fallback when a gate cannot serve: during an outage, when memory cannot decide it, when it
-// changes faster than it is read, and when the shared entry has failed.
+// changes faster than it is read, when its checks cannot decide a [view], and when the shared entry
+// has failed.
 type gated struct {
 	strategy
 	viewer *viewer
@@ -62,10 +63,17 @@ func (kind gated) revokeLocked(en *Entry) *window {
 	if w != nil && !w.borrowed && d.revoke.sets != nil {
 		return kind.strategy.revokeLocked(en)
 	}
-	closes := d.revoke.closesGate
+	now := d.revoke
 	d.revoke = nil
-	if closed := en.plan.sharing.closed; closes && w != nil && w != closed {
+	closed := en.plan.sharing.closed
+	switch {
+	case w == nil || w == closed:
+		return nil
+	case now.closesGate:
 		return closed
+	case now.checks.Any() && en.read.blocked() && w.q == en.plan.q:
+		kind.viewer.revoking = now.checks // Filtering takes a lock that comes before the entry's.
+		return w
 	}
 	return nil
 }
@@ -74,7 +82,16 @@ func (kind gated) showRevoked(en *Entry, next *window) {
 	v := kind.viewer
 	v.publishing.Lock()
 	defer v.publishing.Unlock()
-	v.shows = nil
+	outdated := v.revoking
+	v.revoking = gate.Checks{}
+	if outdated.Any() {
+		next = v.withoutRevoked(outdated)
+	} else {
+		v.shows = view{}
+	}
+	if outdated.Any() && next.showsSame(en.win) {
+		return
+	}
 	kind.strategy.showRevoked(en, next)
 }
 
@@ -91,6 +108,7 @@ func (kind gated) beginLocked(rd *reading) intake {
 		return kind.strategy.beginLocked(rd)
 	}
 	rd.inner = v.inner
+	rd.mayBorrow = v.inner.mayBorrowLocked()
 	rd.gate = g
 	rd.tracker = g.Tracker
 	return dropping
@@ -112,18 +130,36 @@ func (kind gated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBa
 		return failTogether(readings, err)
 	}
 	for _, rd := range readings {
-		verdict := rd.gate.Verdict()
-		if verdict == gate.Undecidable {
+		if !rd.decideGate(s.Fence()) {
 			rd.viewer.readAlone(undecidableReads)
 			rd.err = errOthers
-			continue
 		}
-		rd.res.fence = s.Fence()
-		rd.res.verdict = &verdict
-		rd.done = true
 	}
 	return nil
 }
+
+// decideGate completes the reading of a gate that has its inner rows, unless memory cannot decide.
+func (rd *reading) decideGate(fence feed.Fence) (decided bool) {
+	verdict := rd.gate.Verdict()
+	if verdict == gate.Undecidable {
+		return false
+	}
+	rd.res.fence = fence
+	rd.res.verdict = &verdict
+	rd.done = true
+	return true
+}
+
+// borrowGate completes the reading of a gate without a snapshot, if memory has all its inner rows.
+// Like any other, it then waits for the feed, so it sees what was committed before it began.
+func (rd *reading) borrowGate() (done bool) {
+	return rd.gate != nil && rd.gate.Borrow() && rd.decideGate(noSnapshot{})
+}
+
+// noSnapshot is the fence of a reading that has only borrowed rows.
+type noSnapshot struct{}
+
+func (noSnapshot) Includes(*feed.Tx) bool { return false }
 
 // install shows what a verdict allows, or else a whole result.
 func (kind gated) install(en *Entry, res *result) {
@@ -131,28 +167,28 @@ func (kind gated) install(en *Entry, res *result) {
 	v.publishing.Lock()
 	defer v.publishing.Unlock()
 	if res.verdict == nil {
-		v.shows = nil
+		v.shows = view{}
 		v.setShared(nil)
 		kind.strategy.install(en, res)
 		return
 	}
 	if *res.verdict == gate.Closed {
-		v.shows = nil
+		v.shows = view{}
 		v.setShared(nil)
 		en.replace(res.plan.sharing.closed, res, 0)
 		return
 	}
-	next := v.admit(res)
-	if next == nil {
+	next, admitted := v.admit(res)
+	if !admitted {
 		return
 	}
-	if v.shows != next {
+	if v.shows.of != next.of || !v.shows.whole() || !next.whole() {
 		en.forgetRelayed()
 	}
 	v.shows = next
 	// The shared entry may have changed meanwhile, and has audits of its own.
 	res.audit = res.audit && en.win == res.plan.sharing.closed
-	res.undecided = next.undecided
+	res.undecided = next.of.undecided
 	en.replace(next.win, res, 0)
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
@@ -256,6 +257,7 @@ func New(o Options) *Engine {
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
 	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows, nil)
+	e.dependents.lender = depend.NewLender(&e.dependents.mu, &e.dependents.router, e.dependents.includes.Router())
 	e.shared = map[ident]*sharedResult{}
 	e.large.above = largeEntryBytes
 	return e

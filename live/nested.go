@@ -39,6 +39,9 @@ func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *readBatch) e
 		together := rest[:len(requests)]
 		rest = rest[len(requests):]
 		draft := nest.NewDraft(r.e.nestLimits())
+		if !slices.ContainsFunc(together, func(rd *reading) bool { return !rd.mayBorrow }) {
+			draft.Loan = together[0].tracker.Loan
+		}
 		err := draft.Load(ctx, s, requests)
 		r.e.countDraft(draft)
 		if err != nil {

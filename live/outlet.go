@@ -6,6 +6,8 @@ type outlet interface {
 	// publish passes on the frame that leads to the entry's present version. g is the group of its
 	// transaction, or nil.
 	publish(en *Entry, f Frame, g *group)
+	// keep is called when the rows or includes have changed, but not what the entry shows of them.
+	keep(en *Entry, g *group)
 	// restart passes on a version to which no frame leads: the first, or that of a new epoch.
 	restart(en *Entry, first bool)
 	// fail buries an entry that cannot go on, and tells those who depend on it.
@@ -29,6 +31,8 @@ func (s subscribers) publish(en *Entry, f Frame, g *group) {
 	s.send(en, f)
 	g.published(en)
 }
+
+func (subscribers) keep(*Entry, *group) {}
 
 func (s subscribers) restart(en *Entry, first bool) {
 	if !first { // The callers of Acquire ask for the first snapshot themselves.
@@ -59,6 +63,8 @@ func (subscribers) watched() bool { return false }
 type checkHolders struct{}
 
 func (checkHolders) publish(en *Entry, _ Frame, _ *group) { en.e.rowChecks.changed((*rowCheck)(en)) }
+
+func (checkHolders) keep(*Entry, *group) {}
 
 func (h checkHolders) restart(en *Entry, first bool) {
 	if !first {

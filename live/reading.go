@@ -28,7 +28,7 @@ type reading struct {
 	gate       *gate.Gate      // nil unless a viewer reads its gate alone
 	wanted     []*nest.Group   // nil unless it is a fetch
 	refill     *refill         // nil unless it is one
-	mayBorrow  bool            // it need not read the groups that the store of includes has
+	mayBorrow  bool            // it need not read the includes and inner rows that memory has
 	includes   *nest.Request   // once they are being read
 	draft      *nest.Draft     // that has read them
 	detached   bool            // see [readState]

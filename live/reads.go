@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -97,6 +98,10 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 		return 0, 0
 	}
 	defer e.closeCut(ctx, e.openCut(all))
+	all = slices.DeleteFunc(all, (*reading).borrowGate)
+	if len(all) == 0 {
+		return 0, 0
+	}
 	batches := batchesOf(all)
 	e.stats.reads.Add(1)
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -17,13 +18,14 @@ type access struct {
 	includes *nest.Access // nil if the entry has none that follow the feed
 	// closesGate means that the entry's gate is known to be closed.
 	closesGate bool
+	checks     gate.Checks // of an open gate
 }
 
 // accessLocked returns the present state of the entry's inner rows. The caller also holds the lock
 // of the dependents.
 func (d *dependent) accessLocked() *access {
 	if d.gate != nil {
-		return &access{closesGate: d.gate.Revoked()}
+		return &access{closesGate: d.gate.Revoked(), checks: d.gate.Checks()}
 	}
 	a := &access{sets: d.tracker.Sets()}
 	if lease := d.lease; lease != nil {
@@ -60,6 +62,16 @@ func (d *dependent) revokeInLocked(delay time.Duration) {
 		d.revoked = true
 		en.e.workers.scheduleLocked(en)
 	})
+}
+
+// cancelRevocationLocked is called when the entry shows a read, and has no revocation to make.
+func (d *dependent) cancelRevocationLocked() {
+	if d.timer != nil {
+		d.timer.Stop()
+	}
+	d.timer = nil
+	d.revoke = nil
+	d.revoked = false
 }
 
 // allowed returns what is left of a window's rows after the revocations that are known without a
@@ -125,12 +137,15 @@ func (d *dependent) showRevoked(en *Entry, next *window) {
 		en.setUndecidedLocked(true)
 	}
 	f, ok := en.patchLocked(old.succeed(next))
-	if en.expired() { // A client that resumes must not be sent the rows that have expired.
+	// A client that resumes must not be sent rows that have expired, or that a gate now hides.
+	if en.expired() || next.borrowed && ok {
 		en.forgetLocked()
 	}
 	en.logMu.Unlock()
 	if ok {
 		en.publish(f, nil)
+	} else {
+		en.outlet.keep(en, nil)
 	}
 	en.hurry() // the window may show too little until the read
 }

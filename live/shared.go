@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // A shared entry is the result of a query without the rules that gates decide. It has no id on the
@@ -27,6 +28,8 @@ const sharedID = "shared"
 type sharing struct {
 	split *plans.Split[query.Query]
 	plan  *plan // of the shared entries
+	// gateTables are those that a gate and its checks read.
+	gateTables []*row.Table
 	// closed is what a closed gate shows.
 	closed *window
 
@@ -86,7 +89,13 @@ func newSharing(p *plan) *sharing {
 	}
 	closed := newWindow(p.q, none, true, nil)
 	closed.borrowed = true
-	return &sharing{split: split, plan: shared, closed: closed}
+	tables := split.Gate.InnerTables()
+	for _, check := range split.Checks {
+		if check != nil {
+			tables = append(tables, check.InnerTables()...)
+		}
+	}
+	return &sharing{split: split, plan: shared, gateTables: tables, closed: closed}
 }
 
 // isShared reports whether the template is that of shared entries.
@@ -94,9 +103,10 @@ func (tp *template) isShared() bool { return tp.whole != nil }
 
 // sharedResult is a shared entry with its viewers. It is the [outlet] of that entry.
 type sharedResult struct {
-	en    *Entry
-	whole *query.Query // of the viewers
-	inUse atomic.Int32 // the viewers that somebody holds
+	en      *Entry
+	whole   *query.Query // of the viewers
+	checked bool         // the viewers have checks
+	inUse   atomic.Int32 // the viewers that somebody holds
 	// latest is the entry's last version. It is nil before the first read.
 	latest atomic.Pointer[sharedVersion]
 
@@ -104,13 +114,32 @@ type sharedResult struct {
 	viewers map[*viewer]struct{}
 }
 
-// sharedVersion is one version of a shared entry. It is immutable.
+// sharedVersion is one state of a shared entry. It is immutable.
 type sharedVersion struct {
-	of      *sharedResult
-	version uint64
-	win     *window // has the shown rows alone
+	of *sharedResult
+	// seq counts the states. Several have the same version if they differ only in what checks read.
+	seq      uint64
+	version  uint64
+	win      *window      // has the shown rows alone
+	checked  *checkedRows // nil unless the viewers have checks
+	maxBytes int          // of a row
 	// undecided is that of the entry's [history].
 	undecided bool
+}
+
+// follows reports whether the version is the next after another, which may be nil.
+func (v *sharedVersion) follows(previous *sharedVersion) bool {
+	return previous != nil && previous.of == v.of && previous.seq+1 == v.seq
+}
+
+// versionOf returns the present state of an entry's own window, for viewers of a query.
+func versionOf(en *Entry, whole *query.Query) *sharedVersion {
+	w := en.win
+	shown := &window{
+		q: whole, borrowed: true, limit: w.limit, slots: slices.Clone(w.slots[:w.shown()]),
+		complete: w.limit == 0 || len(w.slots) < w.limit, sum: w.sum,
+	}
+	return &sharedVersion{version: en.version, win: shown, maxBytes: en.e.opts.MaxEntryBytes, undecided: en.undecided}
 }
 
 func (s *sharedResult) list() []*viewer {
@@ -151,7 +180,7 @@ func (e *Engine) newSharedLocked(id ident, whole *plan) (*sharedResult, error) {
 		return nil, fmt.Errorf("binding the shared result: %w", err)
 	}
 	en := e.newEntry(id, p, bound)
-	s := &sharedResult{en: en, whole: whole.q, viewers: map[*viewer]struct{}{}}
+	s := &sharedResult{en: en, whole: whole.q, checked: whole.sharing.split.Checks != nil, viewers: map[*viewer]struct{}{}}
 	en.id = sharedID
 	en.read.released = true
 	en.outlet = s
@@ -180,17 +209,28 @@ func (s *sharedResult) watched() bool { return s.inUse.Load() > 0 }
 
 // publish gives the viewers the entry's present version. Only the entry's worker calls it.
 func (s *sharedResult) publish(en *Entry, f Frame, g *group) {
-	w := en.win
-	shown := &window{
-		q: s.whole, borrowed: true, limit: w.limit, slots: slices.Clone(w.slots[:w.shown()]),
-		complete: w.limit == 0 || len(w.slots) < w.limit, sum: w.sum,
+	next := versionOf(en, s.whole)
+	next.of = s
+	var previousRows *checkedRows
+	if previous := s.latest.Load(); previous != nil {
+		next.seq = previous.seq + 1
+		previousRows = previous.checked
 	}
-	next := &sharedVersion{of: s, version: en.version, win: shown, undecided: en.undecided}
+	if s.checked {
+		next.checked = checkedRowsOf(en.win, previousRows)
+	}
 	s.latest.Store(next)
 	for _, v := range s.list() {
 		v.follow(next, f, g)
 	}
 	g.forwarded(en)
+}
+
+// keep tells viewers with checks, because a hidden column or a spare row may decide what they see.
+func (s *sharedResult) keep(en *Entry, g *group) {
+	if s.checked {
+		s.publish(en, Frame{}, g)
+	}
 }
 
 // restart lets each viewer work out its own frame.
@@ -199,11 +239,16 @@ func (s *sharedResult) restart(en *Entry, _ bool) { s.publish(en, Frame{}, nil) 
 // fail does not give the viewers the error, which may stem from rows that were written after their
 // gates closed. Each reads its own result instead, and fails if that does.
 func (s *sharedResult) fail(en *Entry, err error) {
+	alone := 1
+	switch {
+	case errors.Is(err, errReplanned):
+		alone = 0
+	case s.checked: // The cause is probably in rows that the checks hide, and so will last.
+		alone = undecidableReads
+	}
 	for _, v := range s.list() {
 		v.en.mu.Lock()
-		if !errors.Is(err, errReplanned) {
-			v.alone = max(v.alone, 1)
-		}
+		v.alone = max(v.alone, alone)
 		v.en.rereadLocked()
 		v.en.mu.Unlock()
 	}

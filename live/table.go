@@ -75,7 +75,7 @@ type shape struct {
 func newPlan(tp *template, t *table, q *query.Query) *plan {
 	p := &plan{t: tp, table: t, q: q, kind: kindOf(q), reads: tp.reads(q)}
 	p.restricted = plans.Of(q).Restricted || slices.ContainsFunc(q.AllNested(), func(n *query.Nested) bool {
-		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited
+		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited || plans.Of(n).Checked != nil
 	})
 	for _, o := range t.plans {
 		if o.q.Table == q.Table && slices.Equal(o.shape.columns, q.Columns) && slices.Equal(o.reads, p.reads) {

@@ -15,7 +15,12 @@ type viewer struct {
 	// publishing is held from a change of the window until its frame is published, because the
 	// workers of the viewer and of the shared entry both do that. It is the outermost lock.
 	publishing sync.Mutex
-	shows      *sharedVersion // nil if the window is another; guarded by publishing
+	// shows is what the viewer has last taken from its shared entry, or else the zero value. Unless
+	// it is lacking, or rows were revoked since, its window is the entry's. Guarded by publishing.
+	shows view
+	// revoking are the checks of an outdated gate, on their way from revokeLocked to showRevoked.
+	// Only the entry's worker uses them.
+	revoking gate.Checks
 
 	// Guarded by the entry's mu.
 	shared    *sharedResult // that has it as a viewer, or nil
@@ -105,58 +110,103 @@ func (v *viewer) finishGate(ctx context.Context, rd *reading) {
 	}
 }
 
-// admit makes a viewer follow its shared entry, and returns the version to begin with. If the gate
-// was outdated since it was read, admit returns nil and ends the read without a result.
-func (v *viewer) admit(res *result) *sharedVersion {
+// admit makes a viewer follow its shared entry, and returns the view to begin with. If the gate was
+// outdated since it was read, or if the checks cannot decide, admit ends the read without a result.
+func (v *viewer) admit(res *result) (first view, ok bool) {
 	en := v.en
-	var latest *sharedVersion
 	if shared := v.joinedShared(); shared != nil {
 		// The version is taken before the gate is checked, so the gate has seen all its commits.
-		latest = shared.latest.Load()
+		if latest := shared.latest.Load(); latest != nil {
+			first = newView(latest, res.checks)
+		}
 	}
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	if latest != nil && !en.read.blocked() {
+	switch {
+	case first.lacking:
+		v.alone = max(v.alone, undecidableReads)
+	case first.of != nil && !en.read.blocked():
 		v.following = true
 		v.overtaken = 0
-		return latest
+		v.inner.cancelRevocationLocked()
+		return first, true
+	default:
+		v.overtaken++
 	}
-	v.overtaken++
 	if v.overtaken >= maxOvertaken {
 		v.alone = max(v.alone, 1)
 	}
 	en.abortReadLocked(res)
-	return nil
+	return view{}, false
 }
 
 // follow shows the next version of the shared entry, if the gate is open and has decided it. f
 // leads there from the shared entry's last version, and g is the group of its transaction.
-func (v *viewer) follow(next *sharedVersion, f Frame, g *group) {
+func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 	en := v.en
 	v.publishing.Lock()
 	defer v.publishing.Unlock()
 	en.mu.Lock()
-	follows := v.following && v.shared == next.of && !en.read.blocked()
+	follows := v.following && v.shared == version.of && !en.read.blocked()
 	en.mu.Unlock()
 	previous := v.shows
-	if !follows || previous == next {
+	if !follows || previous.of == version {
 		return
 	}
+	next := previous.next(version)
 	v.shows = next
+	if next.lacking {
+		v.leaveToDatabase()
+		return
+	}
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next.win)
-	verdictChanged := en.setUndecidedLocked(next.undecided)
+	verdictChanged := en.setUndecidedLocked(version.undecided)
+	continuous := version.follows(previous.of) && old == previous.win
 	changed := true
-	if f.Payload != nil && !f.Snapshot && previous != nil && previous.of == next.of && previous.version+1 == next.version {
-		f = en.relayLocked(next.of.en, f)
-	} else {
+	switch identical := continuous && previous.whole() && next.whole(); {
+	case identical && version.version == previous.of.version:
+		changed = false
+	case identical && f.Payload != nil && !f.Snapshot:
+		f = en.relayLocked(version.of.en, f)
+	default:
 		en.relayed = relayed{}
 		f, changed = en.patchLocked(old.succeed(next.win))
+		if changed && (identical || !continuous) { // Only a reduced view has a log of its own.
+			en.forgetLocked()
+		}
 	}
 	en.logMu.Unlock()
 	if changed || verdictChanged {
 		en.publish(f, g)
 	}
+}
+
+// leaveToDatabase has the viewer read its own result, because its checks cannot decide a version.
+// If that read is slow, it shows as much of the version as they allow.
+func (v *viewer) leaveToDatabase() {
+	en := v.en
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	v.alone = max(v.alone, undecidableReads)
+	en.rereadLocked()
+	en.hurryLocked()
+	v.inner.revokeSoonLocked()
+}
+
+// withoutRevoked returns the window without the included rows that the checks of an outdated gate
+// deny. The caller holds publishing.
+func (v *viewer) withoutRevoked(outdated gate.Checks) *window {
+	en := v.en
+	if v.shows.of == nil && !en.win.borrowed && en.win.tree != nil { // It was read alone.
+		own := versionOf(en, en.win.q)
+		own.checked = checkedRowsOf(en.win, nil)
+		v.shows = view{of: own}
+	}
+	if v.shows.of == nil {
+		return en.win
+	}
+	return newView(v.shows.of, v.shows.checks.RevokedBy(outdated)).win
 }
 
 // markBehind returns a mark that a viewer passes after a mark of its shared entry. The gate may

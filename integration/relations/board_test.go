@@ -3,6 +3,7 @@ package relations_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -51,25 +52,30 @@ type board struct {
 	rows       atomic.Int64
 	feed       sync.Mutex // locked: the feed stands still
 	people     sync.Mutex // locked: statements on person wait
+	tables     sync.Map   // the names of those that were read
 	published  map[*live.Entry][]live.Frame
+}
+
+func newBoard(t *testing.T, db *database, o live.Options, tables ...string) *board {
+	for _, name := range tables {
+		db.table(name)
+	}
+	b := &board{engine: &engine{t: t}, db: db, published: map[*live.Entry][]live.Frame{}}
+	o.Database = counting{gated{delayed{db.Database, &b.feed}, &b.gate, &b.held}, b}
+	o.Debounce, o.Linger = time.Millisecond, -1
+	o.Publish = func(en *live.Entry, f live.Frame) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.published[en] = append(b.published[en], f)
+	}
+	b.Engine = run(t, o)
+	return b
 }
 
 func withBoard(t *testing.T, o live.Options, test func(t *testing.T, b *board)) {
 	onBoth(t, func(t *testing.T, db *database) {
 		db.exec(boardDDL)
-		for _, name := range []string{"person", "label", "member", "issue", "issue_label", "comment", "visit"} {
-			db.table(name)
-		}
-		b := &board{engine: &engine{t: t}, db: db, published: map[*live.Entry][]live.Frame{}}
-		o := o
-		o.Database = counting{gated{delayed{db.Database, &b.feed}, &b.gate, &b.held}, b}
-		o.Debounce, o.Linger = time.Millisecond, -1
-		o.Publish = func(en *live.Entry, f live.Frame) {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			b.published[en] = append(b.published[en], f)
-		}
-		b.Engine = run(t, o)
+		b := newBoard(t, db, o, "person", "label", "member", "issue", "issue_label", "comment", "visit")
 		check(t,
 			b.DeclareEntity(live.Entity{Name: "issue", From: "issue", Visible: "project_id IN (SELECT project_id FROM member WHERE person_id = $actor.id)"}),
 			b.DeclareEntity(live.Entity{Name: "comment", From: "comment", Visible: "issue_id IN VISIBLE issue"}),
@@ -97,6 +103,17 @@ func (b *board) costOf(f func()) cost {
 	before := cost{b.statements.Load(), b.rows.Load()}
 	f()
 	return cost{b.statements.Load() - before.statements, b.rows.Load() - before.rows}
+}
+
+// tablesRead returns the sorted names of the tables whose rows f causes to be read.
+func (b *board) tablesRead(f func()) (names []string) {
+	b.tables.Clear()
+	f()
+	for name := range b.tables.Range {
+		names = append(names, name.(string))
+	}
+	slices.Sort(names)
+	return names
 }
 
 // write commits a transaction, and waits until the entries show it.
@@ -143,6 +160,7 @@ func (s countingSnapshot) Select(ctx context.Context, read feed.Select) ([]row.R
 		s.board.people.Lock()
 		defer s.board.people.Unlock()
 	}
+	s.board.tables.Store(read.Table.Table, true)
 	rows, err := s.Snapshot.Select(ctx, read)
 	s.board.statements.Add(1)
 	s.board.rows.Add(int64(len(rows)))
@@ -155,6 +173,7 @@ type countingBatches struct {
 }
 
 func (s countingBatches) SelectMany(ctx context.Context, b feed.Batch, f func(int, row.Row)) error {
+	s.board.tables.Store(b.Table.Table, true)
 	s.board.statements.Add(1)
 	return s.batches.SelectMany(ctx, b, func(i int, r row.Row) {
 		s.board.rows.Add(1)

@@ -27,9 +27,10 @@ func TestViewersShareOneResult(t *testing.T) {
 		check(t, b.DeclareOver("issue", query.Definition{Name: "total", Where: "project_id = $p", Values: map[string]string{"n": "count(*)"}}, nil))
 		entries := []*live.Entry{b.open("board", project1, 1), b.open("total", project1, 1)}
 		for user := 2; user <= 8; user++ {
-			for _, name := range []string{"board", "total"} {
+			// The second gate borrows the membership that the first has read.
+			for i, name := range []string{"board", "total"} {
 				got := b.costOf(func() { entries = append(entries, b.open(name, project1, user)) })
-				if want := (cost{statements: 1, rows: 1}); got != want {
+				if want := []cost{{statements: 1, rows: 1}, {}}[i]; got != want {
 					t.Errorf("opening %s for user %d read %+v, want %+v", name, user, got, want)
 				}
 			}
@@ -120,13 +121,13 @@ func TestGrantShowsNoRowThatWasDeletedBefore(t *testing.T) {
 	withBoard(t, live.Options{}, func(t *testing.T, b *board) {
 		member, newcomer := b.open("board", project1, 1), b.open("board", project1, stranger)
 		b.write([]*live.Entry{member}, "UPDATE issue SET title = 'secret' WHERE id = 400")
-		gatesRead := b.Stats().Reads
+		readsBefore := b.Stats().Reads
 		b.people.Lock()
 		release := sync.OnceFunc(b.people.Unlock)
 		defer release()
 		b.db.exec("UPDATE issue SET title = 'public', assignee_id = 99 WHERE id = 400")
 		b.db.exec(fmt.Sprintf("INSERT INTO member VALUES (%d, 1)", stranger))
-		testenv.Eventually(t, patience, "both reads", func() bool { return b.Stats().Reads >= gatesRead+2 })
+		testenv.Eventually(t, patience, "the fetch", func() bool { return b.Stats().Reads > readsBefore })
 		for range 5 { // each lets the gate's read join the feed, if it has not yet
 			check(t, b.CatchUp(t.Context()))
 		}

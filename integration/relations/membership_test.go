@@ -61,7 +61,7 @@ func TestOnlyAffectedResultsAreRead(t *testing.T) {
 			{"UPDATE tasks SET project_id = 3 WHERE id = 11; UPDATE tasks SET project_id = 2 WHERE id = 30", "10 20 30", 0},
 			{"INSERT INTO members VALUES (9, 9, 1); INSERT INTO projects (id) VALUES (9)", "10 20 30", 0},
 			{"DELETE FROM members WHERE id = 9", "10 20 30", 0},
-			{"DELETE FROM members WHERE id = 2", "10", 3}, // members, projects and tasks, for one result
+			{"DELETE FROM members WHERE id = 2", "10", 1}, // Memory has the remaining members and projects.
 		} {
 			before := e.Stats().Selects
 			db.exec(step.sql)

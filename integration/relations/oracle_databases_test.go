@@ -3,8 +3,11 @@ package relations_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -12,6 +15,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // opener opens an empty database for the [trial] with a seed.
@@ -68,4 +72,31 @@ func (withoutFeed) Run(ctx context.Context, sink feed.Sink) error {
 	sink.Reset("", "start")
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+// failingShared fails every other statement for the rows of a shared board. That is the board's
+// statement without its rule.
+type failingShared struct {
+	feed.Database
+	statements atomic.Int64
+}
+
+func (d *failingShared) Unwrap() feed.Database { return d.Database }
+
+func (d *failingShared) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	return d.Database.Read(ctx, func(s feed.Snapshot) error { return f(failingSnapshot{s, d}) })
+}
+
+type failingSnapshot struct {
+	feed.Snapshot
+	of *failingShared
+}
+
+func (s failingSnapshot) Select(ctx context.Context, read feed.Select) ([]row.Row, error) {
+	ofBoard := strings.Contains(fmt.Sprint(read.SQL, read.Args), boardMarker)
+	shared := ofBoard && read.Table.Table == "issue" && !strings.Contains(read.SQL, "member")
+	if shared && s.of.statements.Add(1)%2 == 1 {
+		return nil, errors.New("a failure of the shared result")
+	}
+	return s.Snapshot.Select(ctx, read)
 }

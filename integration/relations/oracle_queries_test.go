@@ -70,14 +70,22 @@ func (w *workspace) list(name string) query.Definition {
 	return def
 }
 
+// boardMarker is a value that only the statements of the board have.
+const boardMarker = "-7707"
+
 // board returns the list that most applications have: the issues of one project. Whether its actors
 // share a result depends only on the rules.
 func (w *workspace) board(name string) query.Definition {
-	def := query.Definition{Name: name, Entity: "issue", Where: "project_id = $p", Order: w.order(), Limit: pick(w.Rand, 2, 5), Columns: w.columns()}
+	def := query.Definition{Name: name, Entity: "issue", Where: "project_id = $p AND v <> " + boardMarker, Order: w.order(), Limit: pick(w.Rand, 2, 5), Columns: w.columns()}
 	def.Include = map[string]query.Include{
 		"assignee": {One: "person", By: "person_id"},
 		"labels":   {Many: "label", Through: "issue_label (issue_id, label_id)", Order: w.order()},
 		"comments": {Count: "comment", By: "issue_id"},
+	}
+	if w.IntN(3) == 0 { // A window has one row more than its page.
+		def.Page = query.Page{Size: def.Limit - 1, Max: 8}
+		def.Limit = 0
+		def.Order = pick(w.Rand, "id", "id DESC")
 	}
 	return def
 }
@@ -349,7 +357,11 @@ func (o *oracleSQL) result(def query.Definition) string {
 			rows = "SELECT *, " + o.aggregate(parent, def.Entity, def.Include["i0"]) + " AS sort FROM (" + rows + ") " + parent
 			order = "sort" + direction
 		}
-		return o.forAll(o.array(object, rows+orderAndLimit(order, []string{"id"}, def.Limit), alias))
+		limit := def.Limit
+		if def.Page.Size > 0 {
+			limit = def.Page.Size + 1
+		}
+		return o.forAll(o.array(object, rows+orderAndLimit(order, []string{"id"}, limit), alias))
 	}
 	names, list := slices.Clone(def.Group), slices.Clone(def.Group)
 	for _, name := range slices.Sorted(maps.Keys(def.Values)) {

@@ -110,6 +110,7 @@ func newWorkspace(r *rand.Rand, engine row.Engine, shareable bool) *workspace {
 func (w *workspace) chooseRules() {
 	const memberships = "(SELECT project_id FROM member WHERE person_id = $actor.id"
 	const inProject = "project_id IN VISIBLE project"
+	const colleague = "id IN (SELECT person_id FROM member WHERE " + inProject + ")"
 	w.rules = map[string]string{
 		"project": pick(w.Rand,
 			"id IN "+memberships+")",
@@ -130,7 +131,7 @@ func (w *workspace) chooseRules() {
 		"issue_label": pick(w.Rand, "", "issue_id IN VISIBLE issue", "points < 3", "label_id IN VISIBLE label"),
 		"member":      pick(w.Rand, inProject, "person_id = $actor.id"),
 		"label":       pick(w.Rand, "", "", inProject),
-		"person":      pick(w.Rand, "", "", "", "id IN (SELECT person_id FROM member WHERE "+inProject+")"),
+		"person":      pick(w.Rand, "", "", "", colleague),
 	}
 	if !w.shareable && w.IntN(4) == 0 { // only the database can decide this rule
 		w.rules["project"] = "id IN " + memberships + " AND coalesce(points, 1) > 0)"
@@ -139,8 +140,8 @@ func (w *workspace) chooseRules() {
 		w.rules["issue"] = pick(w.Rand, inProject, "project_id IN "+memberships+")", inProject+" AND (points < 4 OR points IS NULL)")
 		w.rules["comment"] = pick(w.Rand, "", "issue_id IN VISIBLE issue", "issue_id IN VISIBLE issue")
 		w.rules["issue_label"] = pick(w.Rand, "", "issue_id IN VISIBLE issue", "points < 3")
-		w.rules["label"] = ""
-		w.rules["person"] = pick(w.Rand, "", "", "points < 4")
+		w.rules["label"] = pick(w.Rand, "", inProject, inProject+" AND (points < 4 OR points = $actor.id)")
+		w.rules["person"] = pick(w.Rand, "", "points < 4", colleague, colleague, "points < 3 OR id = $actor.id", "points < 4 AND "+colleague)
 	}
 }
 
@@ -202,9 +203,12 @@ func (w *workspace) addBulk() {
 		w.large = "comment"
 	case n < 12:
 		w.large = "issue"
-	case n < 13:
+	case n < 14:
 		w.large = "issue"
 		rows = 1996
+		if !w.shareable { // The inner rows of gates and checks cross the bound of what memory keeps.
+			w.rules["project"] += " AND EXISTS (SELECT 1 FROM issue i WHERE i.project_id = project.id AND i.v > 0)"
+		}
 	default:
 		return
 	}

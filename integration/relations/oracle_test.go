@@ -50,6 +50,7 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 type trialCounts struct {
 	Schemas, Commits int
 	SharedResults    int // that actors saw through gates when they had all joined
+	SharedFailures   int // statements of a shared result that were made to fail
 	Frames           int // that equal a state of the database
 	EarlyRevocations int // frames that do not, and could only be checked for hidden rows
 	Resumes          int
@@ -69,6 +70,7 @@ type trial struct {
 	db, rehearsal *database
 	e, fresh      *engine
 	feed          *lagging
+	failing       *failingShared // nil unless shared results fail
 	lingers       bool
 	staleAfter    time.Duration
 	queries       []query.Definition
@@ -164,6 +166,10 @@ func (tr *trial) startEngines() {
 		tr.staleAfter = 400 * time.Millisecond
 		options.StaleAfter = tr.staleAfter
 	}
+	if tr.IntN(5) == 0 {
+		tr.failing = &failingShared{Database: options.Database}
+		options.Database = tr.failing
+	}
 	if tr.lingers {
 		options.Linger = time.Hour
 	}
@@ -196,6 +202,9 @@ func (tr *trial) run(rounds int) {
 	}
 	for range rounds / 8 {
 		tr.concurrentRound()
+	}
+	if tr.failing != nil {
+		tr.counts.SharedFailures += int(tr.failing.statements.Load()+1) / 2
 	}
 }
 

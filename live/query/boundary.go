@@ -214,6 +214,7 @@ func (c *compiler) watchPendingRows() {
 	}
 	w, _ := q.watch(own, implied(q.where, nil))
 	inner, pending := w.Query, &node{op: opOr}
+	plans.Of(inner).Implies = nil // Its rows depend on the time of the read.
 	for _, t := range admitting {
 		notPassed := *t
 		notPassed.op = opGe

@@ -101,7 +101,15 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 		n.inherited = true
 		def.EntityVisible = ""
 	}
-	return n, c.compileNested(n, def, inc, table)
+	check := c.checkFor(n)
+	if check != nil {
+		def.EntityVisible = ""
+	}
+	err = c.compileNested(n, def, inc, table)
+	if err == nil && check != nil {
+		n.readChecked(check)
+	}
+	return n, err
 }
 
 // show chooses the columns, and for min and max the one row that has the value.

@@ -2,6 +2,7 @@ package query
 
 import (
 	"encoding/json"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -188,7 +189,7 @@ func (e *evaluation) exists(b *bound, i int) Truth {
 	}
 	rows := maps.Values(set.rows)
 	if src.lookup != nil {
-		rows = slices.Values(set.find(src, e.terms[src.lookup.term]))
+		rows = set.find(src, e.terms[src.lookup.term])
 	}
 	out := False
 	for r := range rows {
@@ -234,9 +235,24 @@ func conjuncts(n *node) (out []*node) {
 	return out
 }
 
-func (s *set) find(of *source, v row.Value) []row.Row {
+// maxScanned is the number of rows up to which a set has no index. Many results share the rows of
+// such a set, but each would keep an index of its own.
+const maxScanned = 128
+
+// find returns the rows that have a value in the column of the source's lookup.
+func (s *set) find(of *source, v row.Value) iter.Seq[row.Row] {
 	column := of.lookup.column
 	collation := of.table.Columns[column].Type.Collation
+	v = row.Canonical(v, collation)
+	if len(s.rows) <= maxScanned {
+		return func(yield func(row.Row) bool) {
+			for _, r := range s.rows {
+				if row.Canonical(r[column], collation) == v && !yield(r) {
+					return
+				}
+			}
+		}
+	}
 	if s.index == nil {
 		s.index = make(map[row.Value][]row.Row, len(s.rows))
 		for _, r := range s.rows {
@@ -244,7 +260,7 @@ func (s *set) find(of *source, v row.Value) []row.Row {
 			s.index[key] = append(s.index[key], r)
 		}
 	}
-	return s.index[row.Canonical(v, collation)]
+	return slices.Values(s.index[v])
 }
 
 // boundSubquery is a subquery with its values.

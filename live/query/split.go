@@ -41,6 +41,7 @@ type excerpt struct {
 	whole   *Query
 	clauses []clause        // those that are compiled
 	rules   []clause        // those of them that count as access rules, wherever they stand
+	checks  []*Query        // by include: those that take the place of rules, or nil
 	reads   map[string]bool // the parameters and value tests that the compiler has met
 }
 
@@ -101,12 +102,14 @@ type splitter struct {
 	def     Definition // as it was declared
 	table   *row.Table // as it was given to the compiler
 	catalog Catalog
+	// lifted are the checks that the compiled queries leave the rules of their includes to, or nil.
+	lifted []*Query
 }
 
 // compile compiles some clauses of a definition. It returns nil if that fails, in which case the
 // query is simply not split.
 func (s splitter) compile(def Definition, table *row.Table, clauses, rules []clause) *Query {
-	def.excerpt = &excerpt{whole: s.whole, clauses: clauses, rules: rules, reads: map[string]bool{}}
+	def.excerpt = &excerpt{whole: s.whole, clauses: clauses, rules: rules, checks: s.lifted, reads: map[string]bool{}}
 	for _, condition := range def.conditions() {
 		if !slices.ContainsFunc(clauses, func(cl clause) bool { return cl.part == condition.part }) {
 			*condition.text = ""
@@ -145,60 +148,98 @@ func (s splitter) clauses() (all []clause) {
 	return all
 }
 
+// split prefers to keep the rules of includes in the shared query, because checks cost each viewer
+// memory and time.
 func (s splitter) split() *plans.Split[Query] {
 	if s.def.SQL != "" || len(s.whole.InnerTables()) == 0 || len(s.whole.ActorParams()) == 0 {
 		return nil
 	}
-	all := s.clauses()
-	if len(all) < 2 {
+	checks := s.checks()
+	if len(s.clauses()) < 2 && checks == nil {
 		return nil
 	}
+	d, ok := s.divide()
+	if !ok {
+		return nil
+	}
+	var gatedOnly *plans.Split[Query]
+	if len(d.gated) > 0 {
+		gatedOnly = s.assemble(d)
+	}
+	if checks == nil || gatedOnly != nil && !perActor(gatedOnly) {
+		return gatedOnly
+	}
+	s.lifted = checks
+	if checked := s.assemble(d); checked != nil && !perActor(checked) {
+		return checked
+	}
+	return gatedOnly
+}
+
+// perActor reports whether no two actors can have the same shared result.
+func perActor(split *plans.Split[Query]) bool {
+	return slices.Contains(split.SharedParams, actorPrefix+"id")
+}
+
+// division sorts the clauses of a query.
+type division struct {
+	pins    []*node // the compiled form of pinning
+	pinning []clause
+	gated   []clause
+	rest    []clause // those of the shared query, which include pinning
+	rules   []clause // those of pinning that count as access rules
+}
+
+// divide returns false if a clause does not compile on its own.
+func (s splitter) divide() (d division, ok bool) {
+	all := s.clauses()
 	filters := map[clause]*Query{}
-	var pins []*node
-	var pinning []clause
 	for _, cl := range all {
 		q := s.filter(cl)
 		switch {
 		case q == nil:
-			return nil
+			return d, false
 		case q.pinsColumn():
-			pins = append(pins, q.where)
-			pinning = append(pinning, cl)
+			d.pins = append(d.pins, q.where)
+			d.pinning = append(d.pinning, cl)
 		default:
 			filters[cl] = q
 		}
 	}
-	var gated, rest []clause
 	for _, cl := range all {
-		if q := filters[cl]; q != nil && q.gatedBy(pins) {
-			gated = append(gated, cl)
+		if q := filters[cl]; q != nil && q.gatedBy(d.pins) {
+			d.gated = append(d.gated, cl)
 		} else {
-			rest = append(rest, cl)
+			d.rest = append(d.rest, cl)
 		}
 	}
-	if len(gated) == 0 {
-		return nil
-	}
-	gate := s.filter(slices.Concat(pinning, gated)...)
 	// A row whose pinned columns change may be hidden by the gate's rules. The shared query has to
 	// treat that as a revocation, although it lacks these rules.
-	var rules []clause
-	for i, cl := range pinning {
-		if slices.ContainsFunc(gated, func(g clause) bool { return g.part != "where" && filters[g].Filter.Has(pins[i].col) }) {
-			rules = append(rules, cl)
+	for i, cl := range d.pinning {
+		readsPin := func(g clause) bool { return g.part != "where" && filters[g].Filter.Has(d.pins[i].col) }
+		if slices.ContainsFunc(d.gated, readsPin) {
+			d.rules = append(d.rules, cl)
 		}
 	}
-	shared := s.compile(s.def, s.table, rest, rules)
+	return d, true
+}
+
+// assemble returns nil if the shared query still tells apart all actors that the gate and the
+// checks do. A gate without gated clauses is open, unless the input contradicts itself.
+func (s splitter) assemble(d division) *plans.Split[Query] {
+	gate := s.filter(slices.Concat(d.pinning, d.gated)...)
+	shared := s.compile(s.def, s.table, d.rest, d.rules)
 	if gate == nil || shared == nil {
 		return nil
 	}
-	return s.describe(gate, shared, pins)
-}
-
-// describe returns nil if the shared query still tells apart all actors that the gate does.
-func (s splitter) describe(gate, shared *Query, pins []*node) *plans.Split[Query] {
+	private := gate.Definition.excerpt.actorReads()
+	for _, check := range s.lifted {
+		if check != nil {
+			private = append(private, check.Definition.excerpt.actorReads()...)
+		}
+	}
 	reads := shared.Definition.excerpt.reads
-	if !slices.ContainsFunc(gate.Definition.excerpt.actorReads(), func(name string) bool { return !reads[name] }) {
+	if !slices.ContainsFunc(private, func(name string) bool { return !reads[name] }) {
 		return nil
 	}
 	for _, p := range s.whole.InputParams() {
@@ -211,9 +252,10 @@ func (s splitter) describe(gate, shared *Query, pins []*node) *plans.Split[Query
 	return &plans.Split[Query]{
 		Empty:        empty,
 		Gate:         gate,
-		Pinned:       func(input string) (row.Row, error) { return pinnedRow(gate.Table, pins, Input{Text: input}) },
+		Pinned:       func(input string) (row.Row, error) { return pinnedRow(gate.Table, d.pins, Input{Text: input}) },
 		Shared:       shared,
 		SharedParams: slices.Sorted(maps.Keys(reads)),
+		Checks:       s.lifted,
 	}
 }
 

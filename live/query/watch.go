@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -155,6 +156,9 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 		inner.Reads = inner.Reads.With(k)
 		inner.order = append(inner.order, row.OrderKey{Column: k, NullsFirst: s.table.Engine == row.SQLite})
 		keyed = keyed && pinned(where, k, true)
+	}
+	if timeless(where) && s.derived == nil {
+		plans.Of(inner).Implies = boundImplies
 	}
 	w.Query, w.Selective = inner, pinned(where, -1, false) || s.derived != nil
 	return w, bit(keyed) + bit(pinned(where, -1, true)) + bit(w.Selective)

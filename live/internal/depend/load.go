@@ -25,16 +25,18 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 		var wanted []*watcher
 		var bounds []*query.Bound
 		for _, t := range trackers {
-			w := &watcher{Watch: watch, tracker: t}
-			if w.bound, err = t.Sets().Bind(watch); err != nil {
+			if i < len(t.watchers) { // It was borrowed before the snapshot began.
+				continue
+			}
+			w, filled, err := t.nextWatcher()
+			if err != nil {
 				return statements, err
 			}
 			t.watchers = append(t.watchers, w)
-			if none := len(w.bound.Access()) == 0; none || (t.skip|t.Oversized)>>i&1 == 0 {
+			if !filled && (t.skip|t.Oversized)>>i&1 == 0 {
 				w.rows = map[row.Value]row.Row{}
-				if !none {
-					wanted, bounds = append(wanted, w), append(bounds, w.bound)
-				}
+				wanted = append(wanted, w)
+				bounds = append(bounds, w.bound)
 			}
 		}
 		bit := uint64(1) << i
@@ -49,6 +51,34 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 		}
 	}
 	return statements, nil
+}
+
+// Borrow takes as many watches as it can from the tracker's loan, and reports whether those are
+// all. Otherwise [Load] reads the rest.
+func (t *Tracker) Borrow() bool {
+	for len(t.watchers) < len(t.bound.Query.Watches()) {
+		w, filled, err := t.nextWatcher()
+		if err != nil || !filled { // Load will meet the same error.
+			return false
+		}
+		t.watchers = append(t.watchers, w)
+	}
+	return true
+}
+
+// nextWatcher binds the first watch that has no watcher. filled means that its rows need no read.
+func (t *Tracker) nextWatcher() (w *watcher, filled bool, err error) {
+	watch := t.bound.Query.Watches()[len(t.watchers)]
+	w = &watcher{Watch: watch, tracker: t}
+	w.bound, err = t.Sets().Bind(watch)
+	if err != nil {
+		return nil, false, err
+	}
+	if len(w.bound.Access()) == 0 {
+		w.rows = map[row.Value]row.Row{}
+		return w, true, nil
+	}
+	return w, t.Loan.fill(w, t.maxRows(watch)), nil
 }
 
 // mayCancel reports whether the next load would leave out the watch with a bit. Only the first 64

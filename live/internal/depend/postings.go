@@ -1,6 +1,7 @@
 package depend
 
 import (
+	"iter"
 	"maps"
 	"slices"
 )
@@ -53,4 +54,23 @@ func (ps postings) collect(p uint64, out map[*watcher]struct{}) {
 		out[w] = struct{}{}
 	}
 	maps.Copy(out, set.many)
+}
+
+// some returns at most so many watchers of a posting.
+func (ps postings) some(p uint64, most int) iter.Seq[*watcher] {
+	return func(yield func(*watcher) bool) {
+		set := ps[p]
+		for _, w := range set.few {
+			if !yield(w) {
+				return
+			}
+		}
+		left := most - len(set.few)
+		for w := range set.many {
+			left--
+			if left < 0 || !yield(w) {
+				return
+			}
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/oldrows"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -22,6 +23,7 @@ type Router struct {
 	// Ledger counts the memory of the trackers. It may be nil.
 	Ledger *held.Ledger
 
+	lender *Lender                            // nil unless it lends the rows of its trackers
 	tables map[row.Name]map[*row.Table]*index // by the description that queries were compiled for
 }
 
@@ -55,6 +57,9 @@ func posting(on columns, values ...row.Value) uint64 {
 	return maphash.Comparable(seed, key)
 }
 
+// Lender returns the lender that was made over the router, or nil.
+func (r *Router) Lender() *Lender { return r.lender }
+
 // Add begins to route changes to a tracker.
 func (r *Router) Add(t *Tracker) {
 	for _, w := range t.watchers {
@@ -62,8 +67,9 @@ func (r *Router) Add(t *Tracker) {
 		w.index = x
 		w.countIn(r.Ledger)
 		w.post(everyWatcher)
-		w.postKeys()
-		for _, a := range w.bound.Access() {
+		access := w.bound.Access()
+		w.postKeys(access)
+		for _, a := range access {
 			var on columns
 			for i, c := range a.Columns {
 				on[i] = c + 1
@@ -78,10 +84,15 @@ func (r *Router) Add(t *Tracker) {
 	}
 }
 
-// postKeys files a watcher under the keys of its rows.
-func (w *watcher) postKeys() {
-	for key := range w.rows {
-		w.post(posting(byKey, key))
+// postKeys files a watcher under the keys of its rows. That is needless if its access reads only
+// columns of the key, which every change has.
+func (w *watcher) postKeys(access []query.Access) {
+	outsideKey := func(column int) bool { return !slices.Contains(w.Query.Table.Key, column) }
+	needed := slices.ContainsFunc(access, func(a query.Access) bool { return slices.ContainsFunc(a.Columns, outsideKey) })
+	if needed {
+		for key := range w.rows {
+			w.post(posting(byKey, key))
+		}
 	}
 	if w.rows == nil {
 		w.postWithoutRows()
@@ -163,7 +174,11 @@ func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 			c := changeOf(ch, x.table, kept)
 			x.candidates(c, candidates)
 			for w := range candidates {
-				if outdated := w.apply(c); outdated || len(w.tracker.deltas) > 0 {
+				outdated := w.apply(c)
+				if outdated && r.lender != nil {
+					w.offer.unchanged = r.lender.now
+				}
+				if outdated || len(w.tracker.deltas) > 0 {
 					affected[w.tracker] = affected[w.tracker] || outdated
 				}
 			}

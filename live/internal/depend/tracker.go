@@ -30,6 +30,8 @@ type Tracker struct {
 	MaxBytes int
 	// Oversized has a bit for each watch that is not loaded because of the size of its rows.
 	Oversized uint64
+	// Loan lets [Load] and [Tracker.Borrow] take rows from other trackers. It may be nil.
+	Loan *Loan
 
 	bound    *query.Bound
 	watchers []*watcher
@@ -50,6 +52,7 @@ type watcher struct {
 	release  func()       // ends its need for old rows; nil if it has none
 	copies   int          // the rows that old rows could replace, when it was added
 	moved    map[row.Value]movedRow
+	offer    offer
 }
 
 // retryLargeAfter is the number of loads that skip a watch that had too many rows.
@@ -79,11 +82,24 @@ func (t *Tracker) Sets() *query.Sets {
 	return sets
 }
 
+// HasRows reports whether the tracker keeps the rows of all its watches.
+func (t *Tracker) HasRows() bool {
+	return !slices.ContainsFunc(t.watchers, func(w *watcher) bool { return w.rows == nil })
+}
+
 // Apply applies a transaction that the router did not, and reports whether it affects the rows.
-func (t *Tracker) Apply(tx *feed.Tx) (affected bool) {
+func (t *Tracker) Apply(tx *feed.Tx) (affected bool) { return apply(tx, t.watchers) }
+
+// CatchUpLoans is [Tracker.Apply] for a transaction that the snapshot of the read includes. Only
+// borrowed rows can lack it. If it affects them, they were not those that the snapshot had.
+func (t *Tracker) CatchUpLoans(tx *feed.Tx) (affected bool) {
+	return apply(tx, slices.DeleteFunc(slices.Clone(t.watchers), func(w *watcher) bool { return !w.offer.borrowed }))
+}
+
+func apply(tx *feed.Tx, watchers []*watcher) (affected bool) {
 	kept := copies{}
 	for _, ch := range tx.Changes {
-		for _, w := range t.watchers {
+		for _, w := range watchers {
 			if table := w.Query.Table; ch.Table.Identity() == table.Identity() && w.apply(changeOf(ch, table, kept)) {
 				affected = true
 			}
@@ -122,6 +138,7 @@ func (w *watcher) apply(c change) bool {
 			w.clearRows(map[row.Value]row.Row{})
 		}
 		w.tracker.Altered = w.tracker.Altered || c.altered
+		w.offer.lossy = true
 		return true
 	}
 	if w.aggregated() {
@@ -153,6 +170,8 @@ func (w *watcher) apply(c change) bool {
 		if enters && c.New != nil && c.New.Complete(reads) && len(w.postings) < 8*sqlinfo.MaxWatchedRows {
 			w.putRow(w.keep(c, c.New))
 			w.post(posting(byKey, c.key))
+		} else if enters {
+			w.offer.lossy = true
 		}
 	}
 	return true

@@ -5,16 +5,19 @@
 // all issues of one project. A gate holds the few inner rows that decide this value, such as the
 // one membership, and a [depend.Tracker] notices when they change.
 //
+// An open gate may also have [Checks]: the rules of includes, which the shared result leaves out.
+//
 // # Ordering
 //
-// A gate has decided a commit if the commit has not outdated its tracker. After one that has, only
-// a new gate can open again, and its owner must hold back everything that is shared until then.
+// A gate has decided a commit if the commit has outdated none of its trackers. After one that has,
+// only a new gate can open again, and its owner must hold back all that is shared until then.
 //
 // A gate is not safe for concurrent use.
 package gate
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
@@ -30,7 +33,7 @@ type Verdict uint8
 const (
 	Closed Verdict = iota
 	Open
-	// Undecidable means that the rule has too many inner rows to be decided in memory.
+	// Undecidable means that the rule or a check has too many inner rows to be decided in memory.
 	Undecidable
 )
 
@@ -39,8 +42,10 @@ type Gate struct {
 	// Tracker follows the inner rows. The caller routes the feed to it.
 	Tracker *depend.Tracker
 
-	pinned     row.Row
-	restricted bool
+	split  *plans.Split[query.Query]
+	input  query.Input
+	pinned row.Row
+	checks []*depend.Tracker // like [plans.Split.Checks]; nil unless the gate was read as open
 }
 
 // New returns a gate for [Load]. owner becomes that of its tracker.
@@ -53,7 +58,7 @@ func New(owner any, split *plans.Split[query.Query], in query.Input) (*Gate, err
 	if err != nil {
 		return nil, err
 	}
-	return &Gate{Tracker: depend.New(owner, bound, nil), pinned: pinned, restricted: plans.Of(split.Gate).Restricted}, nil
+	return &Gate{Tracker: depend.New(owner, bound, nil), split: split, input: in, pinned: pinned}, nil
 }
 
 // Load reads the inner rows of new gates of one query, and returns the number of statements. Where
@@ -63,11 +68,33 @@ func Load(ctx context.Context, s feed.Snapshot, gates []*Gate) (statements int, 
 	for i, g := range gates {
 		trackers[i] = g.Tracker
 	}
-	return depend.Load(ctx, s, trackers)
+	statements, err = depend.Load(ctx, s, trackers)
+	if err != nil {
+		return statements, err
+	}
+	more, err := loadChecks(ctx, s, gates)
+	return statements + more, err
 }
 
-// Verdict evaluates the rule. It is exact until the tracker is outdated.
+// Borrow takes a new gate's inner rows from the loan of its tracker, and reports whether those are
+// all. Otherwise [Load] reads the rest.
+func (g *Gate) Borrow() bool {
+	if !g.Tracker.Borrow() || g.bindChecks() != nil { // Load will meet the same error.
+		return false
+	}
+	return !slices.ContainsFunc(g.CheckTrackers(), func(t *depend.Tracker) bool { return !t.Borrow() })
+}
+
+// Verdict evaluates the rule. It is exact until a tracker is outdated.
 func (g *Gate) Verdict() Verdict {
+	if slices.ContainsFunc(g.checks, func(t *depend.Tracker) bool { return t != nil && !t.HasRows() }) {
+		return Undecidable
+	}
+	return g.own()
+}
+
+// own is the verdict without regard to the checks.
+func (g *Gate) own() Verdict {
 	switch g.Tracker.Sets().Match(g.pinned) {
 	case query.True:
 		return Open
@@ -79,4 +106,4 @@ func (g *Gate) Verdict() Verdict {
 
 // Revoked reports whether an access rule closes the gate by the inner rows that are known. An
 // outdated tracker lacks the rows that a new row leads to, so the next read may open it again.
-func (g *Gate) Revoked() bool { return g.restricted && g.Verdict() == Closed }
+func (g *Gate) Revoked() bool { return plans.Of(g.split.Gate).Restricted && g.own() == Closed }

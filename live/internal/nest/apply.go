@@ -134,7 +134,8 @@ func (s *Store) applyHeld(c *cell, ch change, unmoved bool) {
 		s.insertMember(c, at, s.newMember(c, ch.now, false))
 	}
 	s.recount(c)
-	if mayRevoke := inc.plan.Inherited || plans.Of(inc.Query).Restricted; mayRevoke && !ch.leaves(inc.Query.Filter) {
+	mayRevoke := inc.plan.Inherited || inc.plan.Checked != nil || plans.Of(inc.Query).Restricted
+	if mayRevoke && !ch.leaves(inc.Query.Filter) {
 		s.noteChanges(c, Change{Row: RowID{inc.nested, ch.key}, Latest: ch.now})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -17,7 +18,11 @@ type Draft struct {
 	// request and is never adopted, so it reads no inner rows: see [Tree.Concerns].
 	Private func(include *query.Query) error
 
+	// Loan lets it borrow the inner rows of its includes. It may be nil.
+	Loan *depend.Loan
+
 	store    *Store
+	scopes   []*scope
 	began    time.Time // before its statements
 	fence    feed.Fence
 	requests []*Request
@@ -42,6 +47,12 @@ func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
 		if !d.fence.Includes(tx) {
 			d.store.Begin(tx)
 			d.store.Commit()
+			continue
+		}
+		for _, sc := range d.scopes {
+			if sc.tracker.CatchUpLoans(tx) {
+				d.store.retire(sc.level, sc.tracker.Altered)
+			}
 		}
 	}
 	a := adoption{store: s, draft: d, cells: map[*cell]*cell{}, levels: map[*level]*level{}, scopes: map[*scope]*scope{}}
@@ -184,18 +195,19 @@ func (a *adoption) level(from *level) *level {
 	return l
 }
 
-// scope moves a scope from the draft to a level of the store. One without inner rows is the same as
-// the level's own.
+// scope moves a scope from the draft to a level of the store. The level's own takes its place if
+// both are the same.
 func (a *adoption) scope(from *scope, l *level) *scope {
 	switch {
 	case from == nil:
 		return nil
-	case l.scope != nil && !from.hasInnerRows():
+	case l.scope != nil && (!from.hasInnerRows() || from.equals(l.scope)):
 		return l.scope
 	case a.scopes[from] == nil:
 		a.draft.store.router.Remove(from.tracker)
 		sc := &scope{level: l, tracker: from.tracker, sets: from.sets, loaded: from.loaded}
 		sc.tracker.Owner = sc
+		sc.shareRows(a.store.router.Lender())
 		a.scopes[from] = sc
 	}
 	return a.scopes[from]

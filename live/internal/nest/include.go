@@ -237,6 +237,27 @@ func newScope(l *level, tracker *depend.Tracker, readAt time.Time) *scope {
 // hasInnerRows reports whether the scope depends on any table.
 func (sc *scope) hasInnerRows() bool { return len(sc.sets.Query().Watches()) > 0 }
 
+// equals reports whether a scope of a draft decides as the store's scope of the same level does.
+func (sc *scope) equals(other *scope) bool {
+	return sc == sc.level.scope && !sc.level.retired && plans.Of(sc.sets.Query()).Clock == nil && sc.tracker.SameRows(other.tracker)
+}
+
+// shareRows makes a scope that has caught up with the feed keep its rows together with others. The
+// lender may be nil.
+func (sc *scope) shareRows(lender *depend.Lender) {
+	if lender == nil {
+		return
+	}
+	// The tracker of a retired level no longer has the rows that were read.
+	if !sc.level.retired && lender.Share(sc.tracker) {
+		readAt := plans.Of(sc.loaded).ReadAt
+		sc.sets = sc.tracker.Sets()
+		sc.loaded = sc.tracker.Sets()
+		plans.Of(sc.loaded).ReadAt = readAt
+	}
+	lender.Offer(sc.tracker)
+}
+
 // anyParentScope returns a scope that serves a new parent, or nil if that takes a read.
 func (s *Store) anyParentScope(l *level) *scope {
 	unjoined := l.include.plan.Unjoined

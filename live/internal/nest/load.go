@@ -220,6 +220,7 @@ func (d *Draft) readScopes(ctx context.Context, s feed.Snapshot, cells []*wanted
 			return err
 		}
 		trackers[i] = depend.New(nil, b, nil)
+		trackers[i].Loan = d.Loan
 	}
 	if err := d.count(depend.Load(ctx, s, trackers)); err != nil {
 		return err
@@ -227,6 +228,7 @@ func (d *Draft) readScopes(ctx context.Context, s feed.Snapshot, cells []*wanted
 	scopes := map[*level]*scope{}
 	for i, w := range firsts {
 		scopes[w.level] = newScope(w.level, trackers[i], d.began)
+		d.scopes = append(d.scopes, scopes[w.level])
 		if inc.plan.Unjoined != nil {
 			d.store.replaceScope(&w.level.scope, scopes[w.level])
 		}

@@ -128,6 +128,11 @@ func (v *revoker) remainder(n *nested, g *Group, siblings []*Group) (rows []memb
 	switch {
 	case plans.Of(n).Inherited:
 		denied = func(m member) bool { return movedAway(n, m.row, v.latest(n, m), siblings) }
+	case plans.Of(n).Checked != nil: // Only the viewers know whether they may see the new version.
+		denied = func(m member) bool {
+			latest := v.latest(n, m)
+			return latest != nil && plans.Of(n).Checked.Differs(m.row, latest)
+		}
 	case !plans.Of(n.Query).Restricted || g.scope == nil:
 		return nil, total, false
 	default:

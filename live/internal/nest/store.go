@@ -83,6 +83,9 @@ func NewStore(limits Limits, oldRows *oldrows.Store, ledger *held.Ledger) *Store
 	return s
 }
 
+// Router returns the router of the inner rows of includes, for a [depend.Lender].
+func (s *Store) Router() *depend.Router { return &s.router }
+
 // Cells returns the number of cells.
 func (s *Store) Cells() int { return s.cells }
 

@@ -1,7 +1,6 @@
 package nest
 
 import (
-	"bytes"
 	"maps"
 	"slices"
 	"strconv"
@@ -120,15 +119,7 @@ func (t *Tree) Unready(unready []*Group, r row.Row) (_ []*Group, known bool) {
 // Render returns a result row as JSON, with its includes, which must be ready. If they exceed the
 // limit of bytes, so does the object, but it may lack some of them.
 func (t *Tree) Render(r row.Row) []byte {
-	groups := make([]*Group, len(t.query.Nested))
-	for i, n := range t.query.Nested {
-		if key, linked := parentKey(n, r); linked {
-			groups[i] = t.lookup(groupID{n, key})
-		}
-	}
-	w := renderer{out: make([]byte, 0, 1024), most: t.limits.Bytes}
-	w.object(t.query, r, groups)
-	return bytes.Clone(w.out) // without spare capacity, as results keep it
+	return t.Related(r).Render(t.query, r, t.limits.Bytes)
 }
 
 type renderer struct {

@@ -36,11 +36,15 @@ type Query[Q any] struct {
 	Sources func() []Source
 	// WholeAsRole means that the statement runs under the role, whatever its sources are.
 	WholeAsRole bool
+	// Implies is set for the query of a watch whose condition memory decides exactly. Given the
+	// *query.Bound of two such queries over one table, it reports whether all rows of the first are
+	// known to be among those of the second.
+	Implies func(narrow, wide any) bool
 }
 
 // Split divides a query whose inputs pin every column that some of its rules read. Those rules are
-// then one truth value for each actor. If it is true, the query's result is that of Shared;
-// otherwise the query selects no row.
+// then one truth value for each actor. If it is true, the query's result is that of Shared, less
+// the included rows that fail Checks; otherwise the query selects no row.
 type Split[Q any] struct {
 	// Gate has those rules, and the conditions that pin the columns. It takes the query's input.
 	Gate *Q
@@ -49,6 +53,9 @@ type Split[Q any] struct {
 	// Shared is the query without those rules. It reads only SharedParams of the input.
 	Shared       *Q
 	SharedParams []string
+	// Checks has, by the index of each include, the rule that Shared leaves out of it, or nil. Each
+	// takes the query's input. The slice is nil if Shared has the rules of all includes.
+	Checks []*Q
 	// Empty is the one row that the query returns if it selects none, or nil. Only totals have one.
 	Empty row.Row
 }
@@ -73,6 +80,9 @@ type Include[N any] struct {
 	Owned bool
 	// Inherited means that the join takes the place of the entity's rule, which says no more.
 	Inherited bool
+	// Checked is nil unless one of [Split.Checks] takes the place of the entity's rule. It has the
+	// columns that the check reads.
+	Checked row.Mask
 }
 
 // Link is a column of the related table and the parent's column that it equals.
