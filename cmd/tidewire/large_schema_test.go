@@ -217,7 +217,7 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 		output := make(chan string)
 		go func() { output <- command(ctx) }()
 		eventually(t, name+" waits for the lock", func() bool {
-			return orPanic(psql(database, fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE %d = ANY (pg_blocking_pids(pid))", locker.PID()))) != "0"
+			return orPanic(psql(database, fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND %d = ANY (pg_blocking_pids(pid))", locker.PID()))) != "0"
 		})
 		cancel(&server.TimeLimit{Limit: time.Minute})
 		if out := <-output; !strings.Contains(out, wanted) || !strings.Contains(out, "--timeout") || strings.Contains(out, "UNREACHABLE") {

@@ -252,7 +252,7 @@ func TestUpdateThatWaitsForARevocationFiresNoTrigger(t *testing.T) {
 		_, err := c.rename(99, 1, "late")
 		done <- err
 	}()
-	waiters := fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE %d = ANY (pg_blocking_pids(pid))", admin.PgConn().PID())
+	waiters := fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND %d = ANY (pg_blocking_pids(pid))", admin.PgConn().PID())
 	for c.sql(waiters) == "0" && len(done) == 0 {
 		time.Sleep(time.Millisecond)
 	}
