@@ -61,6 +61,9 @@ type incoming struct {
 	Items  []rowedit.Item              `json:"items"`
 	Ops    []incomingOp                `json:"ops"`
 
+	// Of a snapshot with items.
+	OrderSum string `json:"orderSum"`
+
 	// Of a part.
 	Text  string `json:"text"`
 	First bool   `json:"first"`
@@ -121,6 +124,7 @@ type outgoing struct {
 	Parts    bool              `json:"parts,omitempty"`
 	Edits    bool              `json:"edits,omitempty"`
 	Have     string            `json:"have,omitempty"`
+	OrderSum bool              `json:"orderSum,omitempty"`
 	Standby  bool              `json:"standby,omitempty"`
 }
 

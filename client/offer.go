@@ -4,11 +4,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // offerLocked returns the member "have" of a subscribe, and keeps the rows that it lists. They are
 // those of the newest live window of the same paginated list, which the server then leaves out.
 func (r *rows) offerLocked() string {
+	r.offered = nil
+	if r.afresh {
+		return ""
+	}
 	var source *rows
 	for other := range r.c.liveRowsLocked() {
 		usable := other != r && other.name == r.name && other.page.Page.Max > 0 && !other.behind
@@ -25,11 +31,25 @@ func (r *rows) offerLocked() string {
 		return ""
 	}
 	r.offered = source.list.rows[:count]
-	have := make([]byte, 0, 8*count)
-	for _, sum := range source.list.sums[:count] {
-		have = fmt.Appendf(have, "%08x", uint32(sum))
+	return string(shortSums(source.list.sums[:count]))
+}
+
+// shortSums returns the last 8 hex digits of each checksum.
+func shortSums(sums []uint64) []byte {
+	digits := make([]byte, 0, 8*len(sums))
+	for _, sum := range sums {
+		digits = fmt.Appendf(digits, "%08x", uint32(sum))
 	}
-	return string(have)
+	return digits
+}
+
+// fits reports whether a list has the checksums of the snapshot from whose items it was made. Older
+// servers send none for the order.
+func (l list) fits(m *incoming) bool {
+	if m.Sum != l.digest() {
+		return false
+	}
+	return m.OrderSum == "" || m.OrderSum == fmt.Sprintf("%016x", row.Checksum(shortSums(l.sums)))
 }
 
 // sameList reports whether two inputs differ at most in the window that they choose.

@@ -123,9 +123,9 @@ func (r *rows) changedLocked(ops []Op) func() {
 
 // requestLocked asks for what has changed since the rows that are known, or for all rows.
 func (r *rows) requestLocked() outgoing {
-	out := outgoing{Query: r.name, Input: r.input, Shape: true, Parts: true, Edits: true}
-	r.offered = nil
-	if !r.afresh {
+	out := outgoing{Query: r.name, Input: r.input, Shape: true, Parts: true, Edits: true, OrderSum: true}
+	// A repeated request leaves the offer as it is, because its answer may be on the way.
+	if r.phase != asked && r.phase != live {
 		out.Have = r.offerLocked()
 	}
 	switch {
@@ -212,7 +212,7 @@ func (c *Client) statusLocked(m *incoming) func() {
 func (r *rows) snapshotLocked(m *incoming) func() {
 	r.parts = nil
 	next, err := r.listOfLocked(m)
-	if m.Items != nil && (err != nil || m.Sum != next.digest()) {
+	if m.Items != nil && (err != nil || !next.fits(m)) {
 		// The server has referred to other rows than these: short checksums can collide.
 		r.behind = true
 		r.afresh = true

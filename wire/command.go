@@ -60,6 +60,8 @@ type Command struct {
 	// Have lists rows that a subscriber with Edits has from another result: for each, the last 8
 	// hex digits of its checksum.
 	Have string `json:"have"`
+	// OrderSum asks that a snapshot which refers to such rows has a checksum of its order.
+	OrderSum bool `json:"orderSum"`
 	// Standby keeps a subscription that a row guard rejects or ends, until the client unsubscribes.
 	// The client gets [TypeGranted] when it may subscribe again.
 	Standby bool `json:"standby"`

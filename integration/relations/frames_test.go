@@ -271,3 +271,33 @@ func TestOfferedRowsAreNotConfirmedWithoutAccess(t *testing.T) {
 		}
 	}
 }
+
+// shortSums returns the member "have" for the rows of a snapshot.
+func shortSums(f rawFrame) (have string) {
+	for _, r := range f.Rows {
+		have += fmt.Sprintf("%08x", uint32(row.Checksum(row.CanonicalRow(r))))
+	}
+	return have
+}
+
+func TestItemsHaveAnOrderSumOnRequestAndNeverAnswerARepeat(t *testing.T) {
+	t.Parallel()
+	_, n := startChat(t, 2, 10, tidewire.Limits{})
+	first := n.subscribe("ann", "messages", inChat)
+	first.want("subscribed")
+	inOrder := shortSums(first.want("snapshot"))
+	offer := fmt.Sprintf(`%s,"have":%q`, inChat+acceptsAll, inOrder[8:]+inOrder[:8])
+	for request, want := range map[string]string{"": "", `,"orderSum":true`: fmt.Sprintf("%016x", row.Checksum([]byte(inOrder)))} {
+		c := n.subscribe("bob", "messages", offer+request)
+		c.want("subscribed")
+		if f := c.want("snapshot"); len(f.Items) != 2 || f.OrderSum != want {
+			t.Errorf("got %d items and the orderSum %q, want 2 and %q", len(f.Items), f.OrderSum, want)
+		}
+		// A client whose repeat crosses that snapshot has used up its offer when the answer comes.
+		c.send(`{"type":"subscribe","sid":"1","query":"messages"` + offer + request + "}")
+		c.want("subscribed")
+		if f := c.want("snapshot"); shortSums(f) != inOrder {
+			t.Errorf("a repeat got %d items and the rows %s, want all rows", len(f.Items), f.Rows)
+		}
+	}
+}

@@ -114,6 +114,7 @@ type rawClient struct {
 
 type rawFrame struct {
 	Type, Code, Cause, Text string
+	OrderSum                string
 	Last                    bool
 	Rows, Items             []json.RawMessage
 	Ops                     []map[string]json.RawMessage

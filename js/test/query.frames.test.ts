@@ -102,22 +102,24 @@ describe('parts', () => {
 
 describe('the next window of a list', () => {
   const first = [{ id: 1 }, { id: 2 }]
+  const shape = { of: 'chat', key: ['id'], columns: ['id'], params: {}, limit: 2, page: { size: 1, max: 8 } }
+  const haveOf = (rows: readonly object[]) =>
+    rows
+      .map((row) =>
+        BigInt.asUintN(32, checksum(canonical(row)))
+          .toString(16)
+          .padStart(8, '0'),
+      )
+      .join('')
 
   async function stepped(input: object) {
-    const { world, socket, rows } = await subscribed({
-      of: 'chat',
-      key: ['id'],
-      columns: ['id'],
-      params: {},
-      limit: 2,
-      page: { size: 1, max: 8 },
-    })
+    const { world, socket, rows } = await subscribed(shape)
     socket.reply(snapshot(first))
     const next = world.client.query({ query: 'chat', input: { limit: 2, ...input } })
     next.subscribe(() => {})
     await settle()
     socket.reply({ type: 'subscribed', sid: '2', qid: 'next' })
-    return { socket, next, rows }
+    return { world, socket, next, rows }
   }
   const withItems = (items: readonly unknown[]) => ({
     ...snapshot([...first, { id: 3 }], 'next'),
@@ -127,17 +129,42 @@ describe('the next window of a list', () => {
 
   it('offers the rows that are shown, and keeps their objects', async () => {
     const { socket, next, rows } = await stepped({})
-    const have = first
-      .map((row) =>
-        BigInt.asUintN(32, checksum(canonical(row)))
-          .toString(16)
-          .padStart(8, '0'),
-      )
-      .join('')
-    expect(socket.of('subscribe')[1]).toMatchObject({ have })
+    expect(socket.of('subscribe')[1]).toMatchObject({ have: haveOf(first) })
     socket.reply(withItems([[0, 2], { put: { id: 3 } }]))
     expect(next.getSnapshot()).toEqual({ status: 'live', rows: [...first, { id: 3 }] })
     expect(next.getSnapshot().rows[1]).toBe(rows()[1])
+  })
+
+  it('keeps its offer until it is answered', async () => {
+    const { world, socket, next } = await stepped({})
+    world.client.query({ query: 'chat', input: { reverse: true } }).subscribe(() => {})
+    await settle()
+    socket.reply({ type: 'subscribed', sid: '3', qid: 'reversed', shape })
+    socket.reply(snapshot([...first].reverse(), 'reversed'))
+    await vi.advanceTimersByTimeAsync(15_000)
+    socket.reply(withItems([[0, 2], { put: { id: 3 } }]))
+    expect(next.getSnapshot()).toEqual({ status: 'live', rows: [...first, { id: 3 }] })
+    const requests = socket.of('subscribe').filter((frame) => frame['sid'] === '2')
+    expect(requests.map((frame) => 'have' in frame)).toEqual([true, false])
+  })
+
+  it.each([
+    ['live', [[0, 2]]],
+    [
+      'loading',
+      [
+        [1, 1],
+        [0, 1],
+      ],
+    ],
+  ])('is %s after the items %j, by the checksum of their order', async (status, runs) => {
+    const { socket, next } = await stepped({})
+    const orderSum = checksum(haveOf([...first, { id: 3 }]))
+      .toString(16)
+      .padStart(16, '0')
+    socket.reply({ ...withItems([...runs, { put: { id: 3 } }]), orderSum })
+    expect(next.getSnapshot().status).toBe(status)
+    expect(socket.of('subscribe')).toHaveLength(status === 'live' ? 2 : 3)
   })
 
   it('offers no rows of another list', async () => {

@@ -527,6 +527,8 @@ describe('pages that share a connection', () => {
     expect(current.getSnapshot()).toEqual({ status: 'live', rows: [{ id: 1, n: 'b' }] })
     const subscribes = world.server.sockets.flatMap((socket) => socket.of('subscribe')).filter((frame) => 'query' in frame)
     expect(subscribes.map((frame) => frame['edits'])).toEqual([true, undefined])
+    // A page that joins later may hold other rows than the first page has offered.
+    expect(subscribes[0]).toMatchObject({ orderSum: true })
   })
 
   it('every page gets a snapshot when the server skips versions after a reconnect', async () => {

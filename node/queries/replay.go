@@ -125,7 +125,12 @@ func (s *subscription) encodeSnapshot(e *live.Entry, have []uint32, wantSums boo
 	if len(have) == 0 && !wantSums {
 		return e.Snapshot(), nil
 	}
-	return e.SnapshotFor(have)
+	f, sums := e.SnapshotFor(have)
+	// Without sums the entry has just changed, and the snapshot has all of its rows.
+	if s.orderSum && len(have) > 0 && sums != nil {
+		f.Payload = withOrderSum(f.Payload, sums)
+	}
+	return f, sums
 }
 
 // checkSize returns an error, and logs it, if the subscriber cannot receive a result of this size.

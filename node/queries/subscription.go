@@ -3,8 +3,6 @@ package queries
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"math"
@@ -21,14 +19,15 @@ import (
 // subscription is one client's subscription to a live query. But for what the lock of its lists
 // guards, its fields are owned by its lane.
 type subscription struct {
-	queries *Queries
-	client  source.Client
-	lists   *lists
-	sid     string
-	name    string
-	input   json.RawMessage
-	parts   bool // see [wire.Command]; fixed by the first subscribe
-	edits   bool // likewise
+	queries  *Queries
+	client   source.Client
+	lists    *lists
+	sid      string
+	name     string
+	input    json.RawMessage
+	parts    bool // see [wire.Command]; fixed by the first subscribe
+	edits    bool // likewise
+	orderSum bool // likewise
 
 	actor json.RawMessage // the attributes under which the entry was read
 	since *wire.Since     // what the client has, until the first answer
@@ -102,6 +101,7 @@ func (qs *Queries) Subscribe(cl source.Client, c wire.Command) (source.Subscript
 	s := &subscription{queries: qs, client: cl, sid: c.SID, name: c.Query, input: c.Input, since: c.Since, shape: c.Shape}
 	s.parts = c.Parts
 	s.edits = c.Edits
+	s.orderSum = c.OrderSum
 	s.have = s.offered(c)
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -117,19 +117,6 @@ func (qs *Queries) Subscribe(cl source.Client, c wire.Command) (source.Subscript
 		qs.several++
 	}
 	return s, nil
-}
-
-// offered returns the checksums of [wire.Command.Have].
-func (s *subscription) offered(c wire.Command) []uint32 {
-	if !s.edits {
-		return nil
-	}
-	raw, _ := hex.DecodeString(c.Have) // wire.Decode has checked the digits
-	sums := make([]uint32, len(raw)/4)
-	for i := range sums {
-		sums[i] = binary.BigEndian.Uint32(raw[4*i:])
-	}
-	return sums
 }
 
 func (qs *Queries) forget(s *subscription) {
@@ -334,9 +321,11 @@ func (s *subscription) shapeOf(e *live.Entry) json.RawMessage {
 func (s *subscription) Repeat(c wire.Command) error {
 	s.shape = s.shape || c.Shape
 	if s.held() == nil { // the answer is on its way
+		s.dropReplacedOffer(c)
 		return nil
 	}
-	return s.place(c.Since, s.offered(c))
+	// A snapshot that is still on its way to the client would end a new offer before its answer.
+	return s.place(c.Since, nil)
 }
 
 // Recheck implements [source.Subscription]. It reads anew what depends on the actor's attributes.

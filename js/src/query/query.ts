@@ -50,7 +50,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       name,
       _wanted: () => +(listening > 0),
       _ask(level) {
-        if (level) ask()
+        if (level) ask(true)
         else {
           queue._control({ type: 'unsubscribe', sid })
           leaving++
@@ -76,14 +76,18 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     else store._set({ ...standing, rows: list ? (self._shown ?? list._rows) : NONE })
   }
 
-  /** Subscribes, or asks for what is missing. */
-  function ask(): void {
+  /**
+   * Subscribes, or asks for what is missing. Only the first request offers rows. A later one leaves
+   * that offer as it is, because its answer may be on the way.
+   */
+  function ask(first?: boolean): void {
     repair._cancel()
     waiting = true
     const resolved = link._local ? link._local._resolve(input) : input
     self._blocked = resolved === undefined
     if (self._blocked) return show()
-    offered = afresh ? undefined : hub._windowOf(name, listName)
+    const offer = first && !afresh ? hub._windowOf(name, listName) : undefined
+    if (first) offered = offer
     queue._control(
       {
         type: 'subscribe',
@@ -94,8 +98,9 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
         shape: true,
         parts: true,
         edits: true,
+        orderSum: true,
         // A row takes 8 bytes, and the list at most half of a frame.
-        have: offered && shortSums(offered, queue._limits.frameBytes >> 4),
+        have: offer && shortSums(offer, queue._limits.frameBytes >> 4),
         since: afresh ? { offset: 0, epoch: '' } : list && { offset: list._version, epoch: list._epoch, sum: digest(list) },
       },
       hold._refused,

@@ -202,7 +202,8 @@ export class Uplink {
         page._end(4004, 'full')
         return
       }
-      sub = this.#add(key, query === undefined ? { channel: channel as string } : { query, input, shape, parts: true, edits })
+      // All pages get the items for the first page's offer, so each has to check their order.
+      sub = this.#add(key, query === undefined ? { channel: channel as string } : { query, input, shape, parts: true, edits, orderSum: edits })
       // A list may go on from what the page has; a channel says at first where it is.
       this.#ask(sub, BEAT, sub._channel === undefined ? since : undefined, undefined, have)
     }

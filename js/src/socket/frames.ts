@@ -59,6 +59,8 @@ export interface QueryFrame {
   readonly edits?: true | undefined
   /** Rows of another result: the last 8 hex digits of each one's checksum. */
   readonly have?: string | undefined
+  /** Asks for {@link ItemsFrame.orderSum}. */
+  readonly orderSum?: true | undefined
 }
 
 /** What decides which rows of an entity a live query shows, and where. */
@@ -270,6 +272,8 @@ export interface SnapshotFrame {
 /** A snapshot that refers to the rows in `have`, or else to the present ones. */
 export interface ItemsFrame extends Omit<SnapshotFrame, 'rows'> {
   readonly items: readonly WireItem[]
+  /** A checksum of the resulting rows that depends on their order. */
+  readonly orderSum?: string
 }
 
 /** A piece of the text of a snapshot or a patch that is too large for one message. */
