@@ -24,6 +24,7 @@
 //	imports  one large INSERT beside the clients of another table
 //	tables   starting with 1,000 tables
 //	pgbench  a declared update beside the same UPDATE from pgbench
+//	policy   a stranger's new membership, with 1,000 subscribers under an evaluated policy
 //
 // The first four also run with -database sqlite, and the first two beside Zero with -zero. The
 // first six fail unless every client ends with the rows that the database has. -baseline adds an
@@ -64,7 +65,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -130,6 +131,7 @@ func run(ctx context.Context) error {
 		{"pgbench", pgbench},
 		{"chat", chat},
 		{"chatzero", chatBesideZero},
+		{"policy", evaluatedPolicy},
 	} {
 		if slices.Contains(strings.Split(*only, ","), s.name) {
 			if err := s.run(ctx, targets); err != nil {
