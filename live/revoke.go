@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // revokeAfter is how long revoked rows wait for the read that would remove them.
@@ -16,6 +17,10 @@ const revokeAfter = 150 * time.Millisecond
 type access struct {
 	sets     *query.Sets  // nil for a gate
 	includes *nest.Access // nil if the entry has none that follow the feed
+	// ofDeleted takes the place of includes for the result's rows that were deleted. These wait for
+	// the read, and their own deletion must not count as a revocation of their related rows.
+	ofDeleted *nest.Access
+	deleted   []row.Value
 	// closesGate means that the entry's gate is known to be closed.
 	closesGate bool
 	checks     gate.Checks // of an open gate
@@ -28,8 +33,17 @@ func (d *dependent) accessLocked() *access {
 		return &access{closesGate: d.gate.Revoked(), checks: d.gate.Checks()}
 	}
 	a := &access{sets: d.tracker.Sets()}
-	if lease := d.lease; lease != nil {
-		a.includes = lease.Access()
+	if d.lease == nil {
+		return a
+	}
+	a.includes = d.lease.Access(nil)
+	for id, latest := range d.missed {
+		if id.Include == nil && latest == nil {
+			a.deleted = append(a.deleted, id.Key)
+		}
+	}
+	if a.deleted != nil {
+		a.ofDeleted = d.lease.Access(a.deleted)
 	}
 	return a
 }
@@ -97,7 +111,18 @@ func (d *dependent) allowed(w *window, now *access) (images []*image) {
 	if w.tree == nil || now.includes == nil {
 		return images
 	}
-	w.tree.Revoke(rowsOfImages(images), now.includes, d.missed)
+	var present, deleted []row.Row
+	for _, img := range images {
+		if slices.Contains(now.deleted, img.key) {
+			deleted = append(deleted, img.row)
+		} else {
+			present = append(present, img.row)
+		}
+	}
+	w.tree.Revoke(present, now.includes, d.missed)
+	if deleted != nil {
+		w.tree.Revoke(deleted, now.ofDeleted, d.missed)
+	}
 	defer w.tree.Settle()
 	for i, img := range images {
 		if w.tree.Changed(img.row) {

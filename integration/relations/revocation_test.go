@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -252,5 +253,28 @@ func TestRowThatMovesToAHiddenParentLeavesWithoutARead(t *testing.T) {
 		e.revoke(db, "UPDATE comments SET task_id = 30 WHERE id = 100; INSERT INTO tasks VALUES (11, 1, '')", []revocationCase{
 			{def: def, held: "[{c:[],id:10},{c:[],id:20}]", read: "[{c:[],id:10},{c:[],id:11},{c:[],id:20}]"},
 		})
+	})
+}
+
+// The comments' rule reads their issue, so its deletion takes one of the rule's inner rows.
+func TestDeletedRowKeepsItsIncludesUntilTheRead(t *testing.T) {
+	withBoard(t, live.Options{}, func(t *testing.T, b *board) {
+		const unvisited = "issue_id IN VISIBLE issue AND NOT EXISTS (SELECT 1 FROM visit v WHERE v.issue_id = comment.issue_id AND v.person_id = $actor.id)"
+		check(t,
+			b.DeclareEntity(live.Entity{Name: "unseen", From: "comment", Visible: unvisited}),
+			b.DeclareOver("issue", query.Definition{
+				Name: "busy", Where: "project_id = $p AND id <= 2", Order: "n DESC", Columns: keyOnly,
+				Include: map[string]query.Include{"n": {Count: "unseen", By: "issue_id"}},
+			}, nil))
+		busy := b.open("busy", project1, 1)
+		release := b.holdReads()
+		// The visit revokes the other issue's comments, which shows that revocations are due.
+		b.db.exec("DELETE FROM comment WHERE issue_id = 1; DELETE FROM issue_label WHERE issue_id = 1; DELETE FROM issue WHERE id = 1; INSERT INTO visit VALUES (1, 2)")
+		testenv.Eventually(t, patience, "the revocation", func() bool { return strings.Contains(brief(busy), "{id:2,n:0}") })
+		if got, want := brief(busy), "[{id:1,n:3},{id:2,n:0}]"; got != want {
+			t.Errorf("ahead of the read: %s, want %s", got, want)
+		}
+		release()
+		b.wantRows(busy, "[{id:2,n:0}]")
 	})
 }

@@ -55,7 +55,9 @@ func (s splitter) checkOf(n *Nested) *Query {
 	// Rows that belong to a protected parent are mostly of the same tenant. Without a subquery, a
 	// rule rather picks the actor's own rows, such as one vote among many.
 	sameTenant := plans.Of(s.whole).Restricted && len(check.InnerTables()) > 0
-	if !n.joinsByKey() && !sameTenant {
+	// A rule that looks at the parent would have each viewer keep all parents that it may see.
+	readsParents := slices.Contains(check.InnerTables(), n.parent.Table)
+	if !n.joinsByKey() && (!sameTenant || readsParents) {
 		return nil
 	}
 	return check

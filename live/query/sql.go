@@ -64,12 +64,14 @@ func (b *Bound) Many(limit int) (m Many, ok bool) {
 	}
 	w := newWriter(b)
 	w.many, w.row = true, "r."
+	w.Grow(usualStatement)
 	w.read(Read{Limit: limit})
 	if len(w.each) == 0 || slices.Contains(w.casts, "") || w.pattern && slices.ContainsFunc(b.Access(), func(a Access) bool { return len(a.Columns) == 0 }) {
 		return m, false
 	}
 	read := w.String()
 	w.Reset()
+	w.Grow(len(read) + usualStatement)
 	// The casts are in a subquery of their own, so that each is done once. Its ORDER BY keeps the
 	// database from merging it with the reads.
 	w.text(" FROM (SELECT u.n")
@@ -472,6 +474,8 @@ func (w *writer) inList(n *node) {
 	w.text(")")
 }
 
+var arrayEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
 // ArrayText writes an array for PostgreSQL.
 func ArrayText(values []row.Value) string {
 	b := []byte{'{'}
@@ -484,7 +488,7 @@ func ArrayText(values []row.Value) string {
 			continue
 		}
 		b = append(b, '"')
-		b = append(b, strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(v.String())...)
+		b = append(b, arrayEscapes.Replace(v.String())...)
 		b = append(b, '"')
 	}
 	return string(append(b, '}'))
@@ -572,3 +576,6 @@ func (w *writer) beyond(k row.OrderKey, r row.Row) {
 		w.text(" IS NULL)")
 	}
 }
+
+// usualStatement is the number of bytes that most statements stay below.
+const usualStatement = 512

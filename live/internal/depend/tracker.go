@@ -52,6 +52,7 @@ type watcher struct {
 	release  func()       // ends its need for old rows; nil if it has none
 	copies   int          // the rows that old rows could replace, when it was added
 	moved    map[row.Value]movedRow
+	deleted  map[row.Value]row.Row // those of rows that were deleted since the read
 	offer    offer
 }
 
@@ -164,6 +165,9 @@ func (w *watcher) apply(c change) bool {
 	}
 	if w.rows != nil {
 		w.ownRows()
+		if c.New == nil {
+			w.noteDeleted(c.key)
+		}
 		if !stays {
 			w.deleteRow(c.key)
 		}

@@ -16,8 +16,9 @@ type Access struct {
 	revoking *sync.Mutex
 }
 
-// Access returns the present inner rows of the includes that have access rules.
-func (l *Lease) Access() *Access {
+// Access returns the present inner rows of the includes that have access rules. The rows of the
+// result's own table that have the keys in undeleted count as if they had not been deleted.
+func (l *Lease) Access(undeleted []row.Value) *Access {
 	a := &Access{sets: map[groupID]*query.Sets{}, revoking: &l.store.revoking}
 	byScope, seen := map[*scope]*query.Sets{}, map[*cell]bool{}
 	var visit func(c *cell)
@@ -28,7 +29,7 @@ func (l *Lease) Access() *Access {
 		seen[c] = true
 		if c.scope != nil && plans.Of(c.nested().Query).Restricted {
 			if byScope[c.scope] == nil {
-				byScope[c.scope] = c.scope.tracker.Sets()
+				byScope[c.scope] = c.scope.tracker.SetsWith(l.query.Table, undeleted)
 			}
 			a.sets[c.id()] = byScope[c.scope]
 		}
