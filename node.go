@@ -202,7 +202,7 @@ func (n *Node) initSources(table dialect.Table) {
 			RowSecurity:   o.RowSecurity,
 			PerConnection: l.LiveQueriesPerConnection, Entries: l.LiveQueries,
 			QueueMessages: l.QueueMessages, MaxMessage: l.largestMessage(),
-			ResultBytes: l.ResultBytes, TotalResultBytes: l.TotalResultBytes,
+			ResultBytes: l.ResultBytes, TotalResultBytes: l.TotalResultBytes, RelatedBytes: l.RelatedBytes,
 			ReachTimeout: o.CommandTimeout, OptionalClaims: o.OptionalClaims,
 		})
 		sources = append(sources, n.queries)

@@ -172,6 +172,10 @@ type Limits struct {
 	// ones wait. Results over 16 MiB may together take three times as much memory. Zero means
 	// 256 MiB.
 	TotalResultBytes int
+	// RelatedBytes is the budget for the includes, totals and inner rows of the live queries on
+	// this node. At the budget, subscriptions that need a new result with any of these get a
+	// retryable error, and open ones continue. Zero means no bound.
+	RelatedBytes int
 	// RowGuards bounds the pairs of a row and an actor that row guards follow on this node. They do
 	// not count toward LiveQueries, and one client may hold half of them. Zero means 50,000.
 	RowGuards int

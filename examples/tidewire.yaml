@@ -247,6 +247,7 @@ limits:
   object_waits_per_client: 256
   result_bytes: 33554432
   total_result_bytes: 268435456
+  related_bytes: 0 # no limit; without this key, half of the memory limit if there is one
   row_guards: 50000
   document_bytes: 512MiB
 

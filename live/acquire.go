@@ -454,6 +454,7 @@ func (en *Entry) bury(err error) {
 	en.logMu.Lock()
 	en.forgetLocked()
 	_ = en.countLargeLocked(0) // only growth fails
+	en.countOwnLocked(nil)
 	en.win.disown()
 	en.logMu.Unlock()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -13,12 +14,20 @@ import (
 // auditRounds is the number of audits within which every result is read.
 const auditRounds = 60
 
-// runAudits rereads results that rely on a declared watch, until ctx ends. If one differs although
-// no change reached it, its watch is too narrow.
+// auditRestFactor is how many times the duration of a round of comparisons passes before the next.
+const auditRestFactor = 20
+
+// runAudits compares results with the database until ctx ends. It rereads those that rely on a
+// declared watch: if one differs although no change reached it, its watch is too narrow.
 func (e *Engine) runAudits(ctx context.Context) {
 	if e.opts.Audit < 0 {
 		return
 	}
+	var comparisons sync.WaitGroup
+	defer comparisons.Wait()
+	totals := &totalsAuditor{e: e, audited: map[*Entry]int64{}}
+	comparisons.Go(func() { e.runRounds(ctx, totals.round) })
+	comparisons.Go(func() { e.runRounds(ctx, e.auditIncludes) })
 	tick := time.NewTicker(e.opts.Audit)
 	defer tick.Stop()
 	for {
@@ -32,6 +41,30 @@ func (e *Engine) runAudits(ctx context.Context) {
 		}
 		e.checkForeignKeys()
 	}
+}
+
+// runRounds runs rounds of comparisons until ctx ends. Slow ones become rare, so that they keep a
+// connection busy for a small part of the time. Without a feed, nothing can be compared.
+func (e *Engine) runRounds(ctx context.Context, round func(context.Context)) {
+	timer := time.NewTimer(e.opts.Audit)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+			return
+		}
+		began := time.Now()
+		if !e.outage.active.Load() {
+			round(ctx)
+		}
+		timer.Reset(max(e.opts.Audit, auditRestFactor*time.Since(began)))
+	}
+}
+
+// auditedEnough reports whether the comparisons that began at a time have used their share of it.
+func (e *Engine) auditedEnough(began time.Time) bool {
+	return auditRestFactor*time.Since(began) > e.opts.Audit
 }
 
 // checkForeignKeys has the tables described again whose includes rely on a foreign key. The feed

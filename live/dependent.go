@@ -28,7 +28,7 @@ type dependent struct {
 	joined
 	fetch fetching
 	// readsAllGroups means that the next read borrows nothing, because the last could not be shown
-	// for that reason. The entry's mu guards it.
+	// for that reason, or because an audit needs it. The entry's mu guards it.
 	readsAllGroups bool
 	// oversized is the [depend.Tracker.Oversized] of all reads so far. Trying those watches again
 	// would cost a connection each time.

@@ -385,6 +385,7 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 // logMu.
 func (en *Entry) boundsLocked() error {
 	w, o := en.win, &en.e.opts
+	en.countOwnLocked(w)
 	switch {
 	case w.limit == 0 && len(w.slots) > o.MaxRows:
 		return fmt.Errorf("%w: %s: more than %d rows", ErrRows, en.ident.t.def.Name, o.MaxRows)

@@ -19,6 +19,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
+	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
@@ -101,6 +102,10 @@ type Options struct {
 	// not fit fails with [ErrMemory]. They linger only while they use at most half of it. Zero
 	// means no bound.
 	LargeBytes int
+	// RelatedBytes is the budget for the includes, totals and inner rows of all entries, as
+	// [Stats.Related] estimates them. At the budget, a new entry that would add to them fails with
+	// [ErrBudget]. Existing entries continue, and may grow. Zero means no bound.
+	RelatedBytes int
 	// RingFrames and RingBytes bound the frames that an entry retains for [Entry.Since].
 	// RetainBytes bounds what all entries retain together, encoded snapshots included. Zero means
 	// 256, 1 MiB and 64 MiB.
@@ -130,7 +135,9 @@ type Options struct {
 	// Retry is the delay before an entry is read again after a failure. Zero means 1 s.
 	Retry time.Duration
 	// Audit is how often a sixtieth of the results that rely on a declared watch are reread, to
-	// find changes that it misses. Zero means a minute, negative never.
+	// find changes that it misses. As often, includes that were presumed empty are compared with
+	// the database, and some of the includes and totals that have not been read for sixty such
+	// periods. Zero means a minute, negative never.
 	Audit time.Duration
 
 	// Buffer bounds the transactions that an entry keeps during a read. With more, it drops them
@@ -195,6 +202,7 @@ type Engine struct {
 	pending    atomic.Int64
 	retained   atomic.Int64
 	large      largeEntries
+	related    held.Ledger // its rows are guarded by the mu of dependents
 	epochs     atomic.Uint64
 	workers    workers
 	reads      reads
@@ -256,7 +264,8 @@ func New(o Options) *Engine {
 	e.expiries.sooner = make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
-	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows, nil)
+	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows, &e.related)
+	e.dependents.router.Ledger = &e.related
 	e.dependents.lender = depend.NewLender(&e.dependents.mu, &e.dependents.router, e.dependents.includes.Router())
 	e.shared = map[ident]*sharedResult{}
 	e.large.above = largeEntryBytes

@@ -30,6 +30,7 @@ type history struct {
 	undecided bool
 
 	largeBytes atomic.Int64 // its share of the engine's large entries; changed under logMu
+	ownBytes   int          // see [Entry.countOwnLocked]
 
 	// snapMu is held while a snapshot or a delta is made, so that callers share it. It is taken
 	// before the table's mu and logMu.

@@ -76,6 +76,9 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 	e := r.e
 	var all, evaluations, lookups, fetches, refills []*reading
 	for _, w := range group {
+		if e.refuseAtBudget(w.en) {
+			continue
+		}
 		switch rd := r.begin(w); {
 		case rd == nil:
 		case rd.evaluation != nil && rd.plan.delegation != nil:

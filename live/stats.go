@@ -12,6 +12,9 @@ type Stats struct {
 	Lingering int   // now: about how many of Entries linger
 	Pending   int   // now: transactions that wait for a worker, counted once for each entry
 	Retained  int64 // now: bytes of patches and encoded snapshots
+	// Related estimates the bytes that includes, totals and inner rows take now, and RelatedLimit
+	// is [Options.RelatedBytes].
+	Related, RelatedLimit int64
 	// Outage says that the feed is down or behind now: see [Options.StaleAfter].
 	Outage bool
 
@@ -34,15 +37,19 @@ type Stats struct {
 	Outages     uint64
 	Probes      uint64 // of the feed, for [Engine.CatchUp]
 	Refused     uint64 // calls of Acquire beyond MaxEntries
+	OverBudget  uint64 // entries that were refused with ErrBudget
 	Failed      uint64 // entries that ended with an error
 
 	Denied       uint64 // rows that policies hid
 	PolicyErrors uint64
 	WatchMisses  uint64 // see [QueryInfo]
+
+	Audits      uint64 // background reads that compared includes or totals with the database
+	Differences uint64 // includes of one parent, and totals, that these found wrong
 }
 
 type counters struct {
-	rowsRead, evaluations, watchMisses, outages atomic.Uint64
+	rowsRead, evaluations, watchMisses, outages, overBudget, audits, differences atomic.Uint64
 
 	transactions, changes, candidates, affected, patches, partialRows, partial, held             atomic.Uint64
 	reads, selects, readErrors, overflows, resets, refused, failed, denied, policyErrors, probes atomic.Uint64
@@ -62,6 +69,8 @@ func (e *Engine) Stats() Stats {
 	e.mu.Unlock()
 	return Stats{
 		Entries: entries, Shared: shared, Lingering: lingering, Pending: int(e.pending.Load()), Retained: e.retained.Load(),
+		Related: e.related.Bytes(), RelatedLimit: int64(e.opts.RelatedBytes), OverBudget: c.overBudget.Load(),
+		Audits: c.audits.Load(), Differences: c.differences.Load(),
 		Outage: e.outage.active.Load(), Outages: c.outages.Load(),
 		Transactions: c.transactions.Load(), Changes: c.changes.Load(), Candidates: c.candidates.Load(), Affected: c.affected.Load(), Patches: c.patches.Load(),
 		PartialRows: c.partialRows.Load(), Partial: c.partial.Load(), Held: c.held.Load(),

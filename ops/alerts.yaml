@@ -103,6 +103,21 @@ groups:
         for: 0m
         labels: {severity: ticket}
         annotations: {summary: A query has changed without a watched change.}
+      - alert: TidewireResultsDiffered
+        expr: rate(tidewire_live_audit_differences_total[1h]) > 0
+        for: 0m
+        labels: {severity: ticket}
+        annotations: {summary: An include or a total differed from the database.}
+      - alert: TidewireQueryMemoryLow
+        expr: tidewire_live_related_bytes * sgn(tidewire_live_related_limit_bytes) - 0.8 * tidewire_live_related_limit_bytes > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations: {summary: Live queries use most of their memory budget.}
+      - alert: TidewireQueriesRefused
+        expr: rate(tidewire_live_related_refused_total[5m]) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations: {summary: Subscriptions are refused for lack of memory.}
       - alert: TidewireRefreshesFailing
         expr: rate(tidewire_refresh_failures_total[5m]) > 0
         for: 10m

@@ -39,6 +39,7 @@ var countersWithoutAlert = map[string]string{
 	"durable_streams_idle":     "the application's writer has stopped, and the readers are told",
 	"encodings":                ordinaryWork,
 	"frames_written":           ordinaryWork,
+	"live_audits":              ordinaryWork,
 	"live_candidates":          ordinaryWork,
 	"live_changes":             ordinaryWork,
 	"live_denied":              ordinaryWork,

@@ -45,6 +45,9 @@ func (c *serveCmd) fitMemory(p *program, cfg *config.Config, logger *slog.Logger
 	for _, l := range fit.Lowered {
 		logger.Info("a default is lowered to fit the memory limit", "key", l.Key, "from", l.From, "to", l.To, "memory", memory, "source", source)
 	}
+	if fit.RelatedBytes > 0 {
+		logger.Info("a default follows the memory limit", "key", "limits.related_bytes", "to", fit.RelatedBytes, "memory", memory, "source", source)
+	}
 	if len(fit.Excessive) > 0 {
 		logger.Warn("these settings allow more memory than the process may use; lower them, or raise its limit",
 			"keys", fit.Excessive, "need", fit.Need, "memory", memory, "source", source)

@@ -1,6 +1,7 @@
 package relations_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -71,7 +72,8 @@ func (e *engine) awaitHeldRead() {
 }
 
 func run(t testing.TB, o live.Options) *live.Engine {
-	o.Logger, o.ReadTimeout = quiet, 2*patience
+	o.Logger = cmp.Or(o.Logger, quiet)
+	o.ReadTimeout = 2 * patience
 	e := live.New(o)
 	done := make(chan error)
 	go func() { done <- e.Run(t.Context()) }()

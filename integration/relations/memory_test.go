@@ -1,11 +1,16 @@
 package relations_test
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
@@ -63,4 +68,77 @@ func TestMemoryHoldsOnlyTheColumnsThatAreRead(t *testing.T) {
 	if grown > written/3 {
 		t.Errorf("the heap has grown by more than %d bytes", written/3)
 	}
+}
+
+// The test measures the heap, so it does not run in parallel.
+func TestRelatedBytesFollowTheHeap(t *testing.T) {
+	testenv.Slow(t)
+	db := openPostgres(t, testenv.Postgres(t))
+	s := openShop(t, db, live.Options{Linger: -1})
+	db.exec(`INSERT INTO orders SELECT generate_series(3, 100); INSERT INTO line SELECT i, 1 + i % 100, 1 + i % 2, i FROM generate_series(2, 5000) i;
+		CREATE INDEX ON line (order_id)`)
+	check(t,
+		s.DeclareOver("order", query.Definition{Name: "inner", Where: "id IN (SELECT order_id FROM line WHERE n < 3000 AND tag_id = $tag)"}, nil),
+		s.DeclareOver("line", query.Definition{Name: "many", Group: []string{"n"}, Values: map[string]string{"rows": "count(*)"}}, nil),
+	)
+	s.settle()
+	for name, inputs := range map[string][]string{"orders": {""}, "inner": {`{"tag":1}`, `{"tag":2}`}, "many": {""}} {
+		before := liveHeap()
+		var entries []*live.Entry
+		for _, input := range inputs {
+			entries = append(entries, s.open(name, input, 1))
+		}
+		grown, counted := liveHeap()-before, s.Stats().Related
+		t.Logf("%s: the heap has grown by %d bytes, and %d are counted", name, grown, counted)
+		if counted < grown/5 || counted > 2*grown {
+			t.Errorf("%s: the count is far from the heap", name)
+		}
+		db.exec("UPDATE line SET n = n + 1 WHERE id < 50")
+		s.settle(entries...)
+		for _, en := range entries {
+			en.Release()
+		}
+		testenv.Eventually(t, patience, "no bytes without results", func() bool { return s.Stats().Related == 0 })
+	}
+}
+
+func TestAtTheBudgetOnlyNewResultsWithRelatedRowsAreRefused(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		s := openShop(t, db, live.Options{RelatedBytes: 1, Linger: time.Hour})
+		check(t, s.DeclareOver("line", query.Definition{Name: "plain"}, nil))
+		orders := s.open("orders", "", 1)
+		if _, err := s.Acquire(t.Context(), "total", nil, nil); !errors.Is(err, live.ErrBudget) || s.Stats().OverBudget != 1 {
+			t.Errorf("a new total: %v with %d refusals, want one with ErrBudget", err, s.Stats().OverBudget)
+		}
+		s.open("plain", "", 1)
+		s.open("orders", "", 2).Release()
+		db.exec("INSERT INTO orders VALUES (3); INSERT INTO line VALUES (3, 3, 1, 9)")
+		s.awaitText(orders, `{"id":3,"count":1`)
+		orders.Release() // It lingers, and has to make room.
+		s.awaitText(s.open("total", "", 1), `{"sum":14}`)
+	})
+}
+
+// The viewer is admitted, and its gate then uses up the budget.
+func TestSharedResultIsRefusedAtTheBudget(t *testing.T) {
+	withBoard(t, live.Options{RelatedBytes: 1}, func(t *testing.T, b *board) {
+		if _, err := b.Acquire(t.Context(), "board", json.RawMessage(project1), json.RawMessage(claimsOf(1))); !errors.Is(err, live.ErrBudget) {
+			t.Errorf("Acquire: %v, want ErrBudget", err)
+		}
+		testenv.Eventually(t, patience, "no bytes without results", func() bool { return b.Stats().Related == 0 })
+	})
+}
+
+func TestClientRetriesUntilTheBudgetHasRoom(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	_, n := startChat(t, 1, 1, tidewire.Limits{RelatedBytes: 1})
+	first := follow(n, "ann", "chats", nil)
+	second := must(n.client("bob").Query("chats", nil, client.QueryOptions{}))
+	testenv.Eventually(t, patience, "the refusal", func() bool { return strings.Contains(n.logged(), "limits.related_bytes") })
+	if !first.Live() || second.Live() {
+		t.Errorf("the open query is live: %v, and the new one: %v", first.Live(), second.Live())
+	}
+	first.Close()
+	testenv.Eventually(t, patience, "the retry", second.Live)
 }

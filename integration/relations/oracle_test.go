@@ -54,6 +54,7 @@ type trialCounts struct {
 	Frames           int // that equal a state of the database
 	EarlyRevocations int // frames that do not, and could only be checked for hidden rows
 	Resumes          int
+	Audits           int
 	Comparisons      int // of a maintained result, a fresh read and the database
 	NonEmpty         int // comparisons with rows
 }
@@ -173,7 +174,15 @@ func (tr *trial) startEngines() {
 	if tr.lingers {
 		options.Linger = time.Hour
 	}
+	options.Audit = testenv.Size(0, 2*time.Millisecond)
 	tr.e.Engine = run(t, options)
+	t.Cleanup(func() {
+		stats := tr.e.Stats()
+		tr.counts.Audits += int(stats.Audits)
+		if stats.Differences > 0 {
+			t.Errorf("audits have found %d differences", stats.Differences)
+		}
+	})
 	tr.fresh = &engine{t: t, Engine: run(t, live.Options{Database: withoutFeed{tr.db.Database}, Linger: -1})}
 	for _, e := range []*engine{tr.e, tr.fresh} {
 		for _, table := range slices.Concat(entityTables, junctionTables) {

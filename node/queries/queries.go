@@ -85,6 +85,8 @@ type Config struct {
 	// TotalResultBytes bounds the frames that are being sent in parts together; further ones
 	// wait. Large results may take three times as much memory. Zero means one at a time.
 	TotalResultBytes int
+	// RelatedBytes is that of [live.Options]. It may be zero.
+	RelatedBytes int
 
 	// OptionalClaims are the claims that are never reported as missing. It may be empty.
 	OptionalClaims []string
@@ -130,6 +132,7 @@ func New(c Config) *Queries {
 		Edits:         true,
 		MaxEntryBytes: qs.entryBytes(),
 		LargeBytes:    qs.largeBytes(),
+		RelatedBytes:  c.RelatedBytes,
 
 		StaleAfter:     staleAfter,
 		StaleChanged:   qs.staleChanged,
@@ -283,6 +286,9 @@ func (qs *Queries) explain(name string, err error) error {
 	if errors.Is(err, live.ErrRows) || errors.Is(err, live.ErrMemory) {
 		qs.warnTooLarge(name, err)
 	}
+	if errors.Is(err, live.ErrBudget) {
+		qs.tooLarge.Warn("a subscription is refused at limits.related_bytes; raise it, or add a node", fmt.Sprintf("query %q", name))
+	}
 	if e.Err != nil {
 		qs.Logger.Error("a live query could not be served", "query", name, "error", e.Err)
 	}
@@ -307,6 +313,8 @@ func (qs *Queries) toldOf(err error) *wire.Error {
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node or this client has reached its live query limit (limits.live_queries)", Retry: wire.RetryLater}
 	case errors.Is(err, live.ErrMemory):
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another large result (limits.total_result_bytes)", Retry: wire.RetryLater}
+	case errors.Is(err, live.ErrBudget):
+		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another live query (limits.related_bytes)", Retry: wire.RetryLater}
 	case errors.Is(err, live.ErrRows):
 		return wire.Errorf(wire.CodeResultTooLarge,
 			"the result exceeds the row limit of a live query, or the %d bytes of memory that limits.result_bytes allows it", qs.entryBytes())

@@ -162,6 +162,31 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_live_audit_differences_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireResultsDiffered"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_live_related_bytes{instance="a"}', values: 90x30}
+      - {series: 'tidewire_live_related_limit_bytes{instance="a"}', values: 100x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireQueryMemoryLow"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_live_related_refused_total{instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireQueriesRefused"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_refresh_failures_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -310,6 +335,10 @@ tests:
       - {series: 'tidewire_row_guard_dropped_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_live_policy_errors_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_live_watch_misses_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_live_audit_differences_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_live_related_refused_total{instance="a"}', values: 5x30}
+      - {series: 'tidewire_live_related_bytes{instance="a"}', values: 90x30}
+      - {series: 'tidewire_live_related_limit_bytes{instance="a"}', values: 0x30}
       - {series: 'tidewire_refresh_failures_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_webhook_dropped_total{instance="a"}', values: 5x30}
       - {series: 'tidewire_history_failures_total{instance="a"}', values: 5x30}

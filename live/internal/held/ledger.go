@@ -9,7 +9,7 @@ import (
 
 // Ledger estimates the memory of rows and of the structures around them. A row that several holders
 // share counts once. The zero value is ready, and a nil ledger counts nothing. Only [Ledger.Bytes]
-// may be called concurrently.
+// and [Ledger.Add] may be called concurrently.
 type Ledger struct {
 	holders map[*row.Value]int32 // by the first cell of a row
 	bytes   atomic.Int64

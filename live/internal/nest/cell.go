@@ -50,6 +50,7 @@ type cell struct {
 
 	leases bag[*Lease]
 	uppers bag[*cell]
+	turn
 }
 
 // record is a row of a junction.
@@ -66,7 +67,8 @@ const (
 func (c *cell) nested() *nested { return c.level.include.nested }
 
 // cellOf returns the cell of a parent, or nil if a link is NULL. A new cell is stale, unless born
-// says that the parent is new and a foreign key rules out older rows.
+// says that the parent is new and a foreign key rules out older rows. The key may not have been
+// enforced at all times, so an [Audit] verifies such a cell.
 func (s *Store) cellOf(n *nested, depth int, in inputs, parent row.Row, born bool) *cell {
 	key, linked := parentKey(n, parent)
 	if !linked {
@@ -80,6 +82,7 @@ func (s *Store) cellOf(n *nested, depth int, in inputs, parent row.Row, born boo
 	if born && l.include.plan.Owned && s.anyParentScope(l) != nil {
 		s.setScope(c, l.scope)
 		c.group.stale = false
+		s.enqueue(c, true)
 	}
 	return c
 }
@@ -93,6 +96,8 @@ func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
 	}
 	l.cells[key] = c
 	l.include.byLink.add(l.include.linkOfParent(parent), c)
+	c.round = s.round
+	s.verified.push(c)
 	s.cells++
 	s.ledger.Add(cellBytes)
 	s.edited[l.include.depth] = append(s.edited[l.include.depth], c)
@@ -269,6 +274,7 @@ func (s *Store) freeReleased() {
 		delete(l.include.uncounted, c)
 		l.include.byLink.remove(l.include.linkOfParent(c.parent), c)
 		delete(l.cells, c.key)
+		s.queueOf(c).remove(c)
 		s.cells--
 		s.ledger.Add(-cellBytes)
 		if len(l.cells) == 0 {

@@ -43,18 +43,7 @@ func NewDraft(limits Limits) *Draft {
 // The tree of a request stays in the state of the snapshot. The first update of its lease leads
 // from there to the present.
 func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
-	for _, tx := range since {
-		if !d.fence.Includes(tx) {
-			d.store.Begin(tx)
-			d.store.Commit()
-			continue
-		}
-		for _, sc := range d.scopes {
-			if sc.tracker.CatchUpLoans(tx) {
-				d.store.retire(sc.level, sc.tracker.Altered)
-			}
-		}
-	}
+	d.catchUp(since)
 	a := adoption{store: s, draft: d, cells: map[*cell]*cell{}, levels: map[*level]*level{}, scopes: map[*scope]*scope{}}
 	for _, inc := range d.store.includes {
 		for _, c := range inc.allCells() {
@@ -73,6 +62,22 @@ func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
 	s.released = released
 	s.freeReleased()
 	return touched
+}
+
+// catchUp applies the transactions that the draft's snapshot or its borrowed rows lack.
+func (d *Draft) catchUp(since []*feed.Tx) {
+	for _, tx := range since {
+		if !d.fence.Includes(tx) {
+			d.store.Begin(tx)
+			d.store.Commit()
+			continue
+		}
+		for _, sc := range d.scopes {
+			if sc.tracker.CatchUpLoans(tx) {
+				d.store.retire(sc.level, sc.tracker.Altered)
+			}
+		}
+	}
 }
 
 // adoption maps what a draft has to its counterparts in the store.
@@ -125,6 +130,7 @@ func (a *adoption) adopt(from *cell) *cell {
 	if g.stale && !c.group.stale {
 		return c
 	}
+	s.enqueue(c, from.presumed)
 	rows := make([]member, len(g.rows))
 	for i, m := range g.rows {
 		rows[i] = a.member(l.include, m)

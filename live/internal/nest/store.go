@@ -60,6 +60,10 @@ type Store struct {
 	// draft is set in the store of a draft, which frees nothing.
 	draft *Draft
 
+	// The queues of cells for an [Audit], and the number of its round.
+	presumed, verified queue
+	round              int32
+
 	// Of the present step, which is a transaction or the adoption of a draft.
 	tx       *feed.Tx
 	removals map[row.Name]bool  // the tables in which tx removes rows; nil until it is needed

@@ -46,6 +46,38 @@ func (t *Totals) Bytes() int { return t.bytes }
 // Has reports whether the totals hold the group of a result row.
 func (t *Totals) Has(result row.Row) bool { return t.groups[t.keyer.KeyOf(result)] != nil }
 
+// Agree reports whether two totals of one plan have equal aggregates in the groups that both hold.
+// With whole, they must also hold the same groups. Equal values may be spelled differently.
+func (t *Totals) Agree(other *Totals, whole bool) bool {
+	for key, g := range t.groups {
+		o := other.groups[key]
+		if o == nil && whole || o != nil && !t.sameAggregates(g, o) {
+			return false
+		}
+	}
+	return !whole || t.Len() == other.Len()
+}
+
+func (t *Totals) sameAggregates(a, b *group) bool {
+	for i, aggregate := range t.plan.Aggregates {
+		x, y := a.cells[i], b.cells[i]
+		if x.count != y.count {
+			return false
+		}
+		// The database may return either of two values that only it knows to be equal, and the
+		// digits of a floating-point sum depend on the order of its rows.
+		column := t.plan.columnType(aggregate)
+		inexact := aggregate.Function == Sum && x.value.Kind() == row.Float && y.value.Kind() == row.Float
+		if !aggregate.nullable() || inexact || column.Equatable() != nil {
+			continue
+		}
+		if row.Canonical(x.value, column.Collation) != row.Canonical(y.value, column.Collation) {
+			return false
+		}
+	}
+	return a.rows == b.rows
+}
+
 // Load adds a group as the database has computed it: the columns of the result, followed by
 // [Plan.Counters].
 func (t *Totals) Load(r row.Row) {

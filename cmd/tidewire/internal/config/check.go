@@ -268,7 +268,7 @@ func (c *Config) checkMutations() error {
 // mayBeZero are the numbers and durations for which zero means none. All others must be positive.
 var mayBeZero = []string{
 	"limits.subscriptions_per_tenant", "timing.presence_grace", "timing.drain_window", "auth.jwt.leeway",
-	"postgres.read_connections", "postgres.write_connections",
+	"postgres.read_connections", "postgres.write_connections", keyRelatedBytes,
 }
 
 // atLeast and atMost bound values whose limits are not zero.

@@ -339,6 +339,7 @@ type limitsConfig struct {
 	ObjectWaitsPerClient     int `koanf:"object_waits_per_client" yaml:"object_waits_per_client"`
 	ResultBytes              int `koanf:"result_bytes" yaml:"result_bytes"`
 	TotalResultBytes         int `koanf:"total_result_bytes" yaml:"total_result_bytes"`
+	RelatedBytes             int `koanf:"related_bytes" yaml:"related_bytes"`
 	RowGuards                int `koanf:"row_guards" yaml:"row_guards"`
 	DocumentBytes            int `koanf:"document_bytes" yaml:"document_bytes"`
 }
