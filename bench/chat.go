@@ -125,11 +125,31 @@ func eachChat(ctx context.Context, title string, clients int, queries []string, 
 			return err
 		}
 		c.printRow("screen", opening)
+		if err := c.awaitSteadyMemory(ctx); err != nil {
+			return err
+		}
 		if err := run(c); err != nil {
 			return err
 		}
 		return c.screens.verify(ctx, chatRowsOf(ctx, db))
 	})
+}
+
+// awaitSteadyMemory waits while the server returns the memory that opening the screens took, for at
+// most 40 seconds. That work would otherwise count as the cost of the first actions.
+func (c *chatTrial) awaitSteadyMemory(ctx context.Context) error {
+	for range 10 {
+		_, before := treeUsage(c.server.pid)
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(4 * time.Second):
+		}
+		if _, after := treeUsage(c.server.pid); after > before-before/50 {
+			break
+		}
+	}
+	return nil
 }
 
 // act performs actions at a rate, and waits for their effects. It returns their number, and the

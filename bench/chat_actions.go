@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -128,14 +127,21 @@ func (d *chatDriver) act(ctx context.Context, name string) error {
 		return fmt.Errorf("no action is named %q", name)
 	}
 	action := chatActions[i]
-	first := d.random.IntN(len(d.users))
-	for n := range d.users {
-		user := (first + n) % len(d.users)
-		if action.possible == nil || action.possible(d, user) {
-			return action.do(d, ctx, user)
+	user := d.random.IntN(len(d.users))
+	// An overloaded server may leave all users waiting for a channel. The rate then falls.
+	err := d.screens.until(ctx, "a user who can "+name, func() bool {
+		for range d.users {
+			if action.possible == nil || action.possible(d, user) {
+				return true
+			}
+			user = (user + 1) % len(d.users)
 		}
+		return false
+	})
+	if err != nil {
+		return err
 	}
-	return errors.New("no user can " + name + " now; use more -clients or a lower -rate")
+	return action.do(d, ctx, user)
 }
 
 // drawAction deals from a shuffled deck of 100, so that even a short run has the shares of the mix.
