@@ -20,7 +20,8 @@ import (
 //
 // The feed only removes rows and names keys: every value that is shown was read under the role. A
 // changed row that meets the query's where is read by its key ([lookup]). A change of a table that
-// the policies, the subqueries or the includes read causes a read of the result ([delegates]).
+// the policies, the subqueries or the includes read causes a read of the results that it may
+// concern ([delegates]), or a lookup of the rows that are tied to it ([tie]).
 type delegated struct{ plain }
 
 // delegation is what the [delegated] strategy keeps with a plan.
@@ -37,6 +38,9 @@ type delegation struct {
 func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 	d := &delegation{config: s.view.Set.Config, watched: slices.Clone(s.depends), expected: slices.Clone(s.unfollowed)}
 	d.outdated = s.view.Set.Outdated
+	for i := range d.watched {
+		d.watched[i].ties = tiesFor(q, d.watched[i], s.searchable)
+	}
 	for _, entity := range s.entities {
 		if s.view.Evaluates(entity) {
 			d.entities = append(d.entities, entity)
@@ -97,11 +101,12 @@ func (delegated) fileLocked(t *table, en *Entry) {
 
 func (delegated) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
 	related := func(h hit) bool { return h.kind == hitRelated }
+	tied := func(h hit) bool { return h.kind == hitTied }
 	enters := func(t touch) bool { return t.img != nil && w.knows(t.img.row) }
 	switch {
 	case (related(j.hit) || slices.ContainsFunc(j.more, related)) && w.tree.Concerns(j.tx):
 		return nil, outcomeReread
-	case missing == 0 && !slices.ContainsFunc(touches, enters):
+	case missing == 0 && !tied(j.hit) && !slices.ContainsFunc(j.more, tied) && !slices.ContainsFunc(touches, enters):
 		if !w.decides(touches) {
 			return nil, outcomeReread
 		}

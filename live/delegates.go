@@ -21,7 +21,8 @@ type delegates struct {
 // delegate is what is kept of one entry.
 type delegate struct {
 	bounds   map[*query.Watch]*query.Bound // a watch without one matches every row
-	releases []func()                      // end its need for old rows
+	filters  map[*tie]tieFilter
+	releases []func() // end its need for old rows
 }
 
 // watchedTable is a table whose changes may concern the results of a plan.
@@ -31,6 +32,8 @@ type watchedTable struct {
 	// columns are those whose old values can show that a change concerns nobody.
 	columns row.Mask
 	watch   *query.Watch // of watchedByQuery
+	// ties, unless nil, limit the results that a change of the first two kinds concerns.
+	ties []tie
 }
 
 type watchKind uint8
@@ -59,7 +62,8 @@ func dependencyOn(t *row.Table, columns []string) watchedTable {
 // add files an entry under its present plan. The caller holds the table's mu.
 func (d *delegates) add(en *Entry) {
 	p := en.plan
-	filed := &delegate{bounds: map[*query.Watch]*query.Bound{}}
+	filed := &delegate{bounds: map[*query.Watch]*query.Bound{}, filters: map[*tie]tieFilter{}}
+	identity := p.delegation.config.Identity(en.actor)
 	for _, w := range p.delegation.watched {
 		if w.table.Schema == "" { // a named set, whose tables have watches of their own
 			continue
@@ -67,6 +71,9 @@ func (d *delegates) add(en *Entry) {
 		filed.releases = append(filed.releases, en.e.dependents.router.OldRows.Need(w.table, w.columns))
 		if w.watch != nil {
 			filed.bounds[w.watch], _ = en.bound.NewSets().Bind(w.watch)
+		}
+		for i := range w.ties {
+			filed.filters[&w.ties[i]] = w.ties[i].filterOf(en.bound, identity)
 		}
 	}
 	d.remove(en)
@@ -124,6 +131,7 @@ type effect struct {
 	altered bool // a change did not fit the description of its table
 	related bool // it has changed the table of an include
 	rows    []watchedRow
+	tied    tiedValues
 }
 
 // watchedRow is a version of a changed row in a table of a subquery.
@@ -143,19 +151,21 @@ func (d *delegation) effectOf(tx *feed.Tx) (out effect) {
 			if !fits || ch.Old == nil && ch.New == nil || len(tx.Changes) > maxCompared {
 				return effect{all: true, altered: !fits}
 			}
-			out.note(w, order.Apply(ch.Old), order.Apply(ch.New))
+			out.note(w, ch.Op, order.Apply(ch.Old), order.Apply(ch.New))
 		}
 	}
 	return out
 }
 
-func (e *effect) note(w watchedTable, old, now row.Row) {
+func (e *effect) note(w watchedTable, op feed.Op, old, now row.Row) {
 	switch w.kind {
 	case watchedWhole:
-		e.all = true
+		e.noteDependency(w, op, old, now)
 	case watchedColumns:
 		known := old != nil && now != nil && old.Complete(w.columns) && now.Complete(w.columns)
-		e.all = e.all || !known || w.columns.Differs(old, now)
+		if !known || w.columns.Differs(old, now) {
+			e.noteDependency(w, op, old, now)
+		}
 	case watchedByInclude:
 		e.related = true
 	case watchedByQuery:
@@ -167,6 +177,14 @@ func (e *effect) note(w watchedTable, old, now row.Row) {
 	}
 }
 
+// noteDependency notes a change that the policies may read. Unless both of its versions have the
+// values of all ties, it concerns all results.
+func (e *effect) noteDependency(w watchedTable, op feed.Op, old, now row.Row) {
+	oldIsTied := op == feed.Insert || e.tied.add(w.ties, old)
+	newIsTied := op == feed.Delete || e.tied.add(w.ties, now)
+	e.all = e.all || w.ties == nil || !oldIsTied || !newIsTied
+}
+
 func (f *delegate) watches(r watchedRow) bool {
 	b := f.bounds[r.watch]
 	return b == nil || !r.row.Complete(r.watch.Query.Filter) || b.Match(r.row) == query.True
@@ -176,7 +194,7 @@ func (f *delegate) watches(r watchedRow) bool {
 type concerned struct {
 	en      *Entry
 	table   *table
-	kind    hitKind
+	hit     hit
 	altered bool
 }
 
@@ -185,15 +203,21 @@ func (d *delegates) concernedBy(tx *feed.Tx) (all []concerned) {
 	defer d.mu.Unlock()
 	for p, entries := range d.byPlan {
 		effect := p.delegation.effectOf(tx)
-		if !effect.all && !effect.related && len(effect.rows) == 0 {
+		if !effect.all && !effect.related && len(effect.rows) == 0 && effect.tied.byTie == nil {
 			continue
 		}
+		tied := new(effect.tied)
 		for en, filed := range entries {
-			switch {
-			case effect.all || slices.ContainsFunc(effect.rows, filed.watches):
-				all = append(all, concerned{en, p.table, hitReread, effect.altered})
-			case effect.related:
-				all = append(all, concerned{en, p.table, hitRelated, false})
+			byTies := effect.tied.hitFor(filed)
+			if effect.all || byTies == hitReread || slices.ContainsFunc(effect.rows, filed.watches) {
+				all = append(all, concerned{en, p.table, hit{kind: hitReread}, effect.altered})
+				continue
+			}
+			if byTies == hitTied {
+				all = append(all, concerned{en, p.table, hit{kind: hitTied, tied: tied}, false})
+			}
+			if effect.related {
+				all = append(all, concerned{en, p.table, hit{kind: hitRelated}, false})
 			}
 		}
 	}
@@ -210,11 +234,11 @@ func (d *delegates) commit(tx *feed.Tx, touched []*Entry) []*Entry {
 		c.table.mu.Lock()
 		if c.en.place >= 0 && !c.table.broken.Load() {
 			m := matcher{t: c.table, touched: touched}
-			m.touch(c.en, hit{kind: c.kind})
+			m.touch(c.en, c.hit)
 			touched = m.touched
 		}
 		c.table.mu.Unlock()
-		if c.kind == hitReread { // it may revoke rows, and memory cannot tell
+		if c.hit.kind != hitRelated { // it may revoke rows, and memory cannot tell
 			c.en.hurry()
 		}
 	}

@@ -30,6 +30,7 @@ type hit struct {
 	img      *image       // for hitGone, the key with the new row, which is nil after a delete
 	includes *nest.Update // of hitIncludes
 	refill   *refill      // of hitRefill
+	tied     *tiedValues  // of hitTied
 }
 
 func (h hit) mayAdd() bool { return h.kind == hitPut || h.kind == hitPartial }
@@ -48,6 +49,7 @@ const (
 	hitAdded                   // a row has entered the source of an aggregate
 	hitRemoved                 // a row has left it; an update is both
 	hitRelated                 // the table of an include has changed, which a delegated result compares with its own
+	hitTied                    // a table of the policies has changed, which concerns only some rows of a delegated result
 )
 
 // touches appends what a transaction does to the rows of a window, once for each key. missing
@@ -84,7 +86,7 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 			return
 		}
 		switch h.kind {
-		case hitIncludes, hitNone, hitAdded, hitRemoved, hitRelated:
+		case hitIncludes, hitNone, hitAdded, hitRemoved, hitRelated, hitTied:
 			return
 		case hitRefill:
 			en.extend(w, h.refill)

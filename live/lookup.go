@@ -28,6 +28,8 @@ type lookup struct {
 	// changed has the last version that the feed has of each row, and nil for those that are gone.
 	changed map[row.Value]row.Row
 	asked   []row.Row
+	// tied has the values of the rows that a change of a policy's table may have shown or hidden.
+	tied tiedCells
 	// undecided means that the rows which were found do not give the next window.
 	undecided bool
 }
@@ -52,6 +54,8 @@ func newLookup(rd *reading) *lookup {
 				l.changed[h.img.key] = h.img.row
 			case h.kind == hitGone:
 				l.changed[h.img.key] = nil
+			case h.kind == hitTied:
+				l.noteTied(h.tied)
 			case h.kind != hitRelated || rd.evaluation.win.tree.Concerns(j.tx):
 				return nil
 			}
@@ -68,16 +72,22 @@ func newLookup(rd *reading) *lookup {
 	return l
 }
 
-// selectByKeys returns the statement that selects those of some rows which are in a result. Keys
-// are repeated up to a power of two, so that few statements serve all cases.
-func selectByKeys(b *query.Bound, rows []row.Row) feed.Select {
-	q, t := b.Query, b.Query.Table
-	list := slices.Repeat([]string{"NULL"}, len(t.Columns))
-	for i, c := range t.Columns {
+// selectReadColumns returns SELECT and FROM for the columns of its table that a query reads.
+func selectReadColumns(q *query.Query) string {
+	list := slices.Repeat([]string{"NULL"}, len(q.Table.Columns))
+	for i, c := range q.Table.Columns {
 		if q.Reads.Has(i) {
 			list[i] = sqltext.Quote(c.Name)
 		}
 	}
+	name := q.Table.Identity()
+	return "SELECT " + strings.Join(list, ", ") + " FROM " + sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
+}
+
+// selectByKeys returns the statement that selects those of some rows which are in a result. Keys
+// are repeated up to a power of two, so that few statements serve all cases.
+func selectByKeys(b *query.Bound, rows []row.Row) feed.Select {
+	t := b.Query.Table
 	var args []any
 	var keys []string
 	for n := range 1 << bits.Len(uint(len(rows)-1)) {
@@ -93,9 +103,8 @@ func selectByKeys(b *query.Bound, rows []row.Row) feed.Select {
 		}
 		keys = append(keys, strings.Join(parts, " AND "))
 	}
-	where, name := b.Condition(args, false), t.Identity()
-	sql := "SELECT " + strings.Join(list, ", ") + " FROM " + sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table) +
-		" WHERE (" + strings.Join(keys, " OR ") + ") AND " + where.SQL
+	where := b.Condition(args, false)
+	sql := selectReadColumns(b.Query) + " WHERE (" + strings.Join(keys, " OR ") + ") AND " + where.SQL
 	return feed.Select{Table: t, SQL: sql, Args: where.Args}
 }
 
@@ -172,7 +181,7 @@ func (r *reads) lookUp(ctx context.Context, all []*reading) {
 			continue
 		}
 		lookups = append(lookups, l)
-		if len(l.asked) > 0 {
+		if len(l.asked) > 0 || l.tied != nil {
 			asking = append(asking, l)
 		}
 	}
@@ -191,7 +200,6 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 		return nil
 	}
 	e, p := r.e, lookups[0].rd.plan
-	e.stats.evaluations.Add(uint64(len(lookups)))
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
 	defer cancel()
 	return e.opts.Database.Read(p.readContext(ctx), func(s feed.Snapshot) error {
@@ -199,6 +207,14 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 		if !ok {
 			return errNoRole
 		}
+		if err := r.findTied(ctx, s, lookups); err != nil {
+			return err
+		}
+		lookups = slices.DeleteFunc(lookups, func(l *lookup) bool { return l.undecided || len(l.asked) == 0 })
+		if len(lookups) == 0 {
+			return nil
+		}
+		e.stats.evaluations.Add(uint64(len(lookups)))
 		var copies batch.Copies // Most actors get the same rows.
 		for trip := range slices.Chunk(lookups, lookupsPerTrip) {
 			var reads []sqlrole.Read

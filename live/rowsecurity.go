@@ -26,8 +26,9 @@ type RowSecurity struct {
 	AnonymousRole string
 	// Settings maps the names that policies pass to current_setting to their values. A value is the
 	// path of a claim, where sub is the actor's id, or the same as in rules ($actor.id,
-	// $actor.org); "$claims" for all claims as JSON; or a map[string]any of these, which becomes a
-	// JSON object. Empty means that request.jwt.claims is "$claims".
+	// $actor.org); "$claims" for all claims as JSON; an SQL string such as "'off'" for a constant;
+	// "$unset" for no value; or a map[string]any of these, which becomes a JSON object. If no
+	// setting holds a claim, request.jwt.claims is "$claims".
 	Settings map[string]any
 	// AllowedRoles are the roles that the claim role may choose, at most 16. An actor whose claim
 	// names another role of the database, which may have less access than Role, is refused.
@@ -108,7 +109,9 @@ type secured struct {
 	bypassed error
 	// depends has the tables that the policies read, if the query runs as the role.
 	depends []watchedTable
-	// unfollowed are those of them that the feed cannot deliver.
+	// searchable are the columns of the query's table by which tied rows can be found.
+	searchable []string
+	// unfollowed are those of depends that the feed cannot deliver.
 	unfollowed []row.Name
 	// every is the interval at which its policies need a read, or zero, and cause says why.
 	every time.Duration
@@ -156,6 +159,9 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 		}
 	}
 	s.describeDependencies(r.Table, r.intervals)
+	if tp.def.From != "" {
+		s.searchable = searchableColumns(ctx, e.opts.Database, table, s.depends)
+	}
 	r.secured = s
 	return nil
 }
@@ -221,7 +227,9 @@ func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, erro
 			// The plan has reported its unfollowed tables, and trying to publish one would lock it.
 			if !slices.Contains(p.Unfollowed, d.Table) {
 				if t, err := describe(d.Table); err == nil {
-					s.depends = append(s.depends, dependencyOn(t, d.Columns))
+					w := dependencyOn(t, d.Columns)
+					w.tieTo(d.Ties)
+					s.depends = append(s.depends, w)
 					continue
 				}
 			}
@@ -248,7 +256,12 @@ func (s *secured) finish(q *query.Query) (*delegation, error) {
 	}
 	q.Role = s.view.Set.RoleName(s.view.Roles)
 	q.Class, q.Reason = query.Rerun, "PostgreSQL evaluates row-level security for each actor"
-	return newDelegation(s, q)
+	d, err := newDelegation(s, q)
+	if err != nil {
+		return nil, err
+	}
+	q.RowSecurity = append(q.RowSecurity, describeTies(d.watched[:len(s.depends)])...)
+	return d, nil
 }
 
 // describe says how the policies of an entity apply to the query.

@@ -131,8 +131,30 @@ func BenchmarkPlans(b *testing.B) {
 					a.settle()
 				}
 			})
+			a.measure(b, "stranger", moves, func() {
+				for n := range moves {
+					a.exec(fmt.Sprintf("INSERT INTO members VALUES (3, '%s')", uuid(crowdUsers+1+n)))
+					a.settle()
+				}
+			})
 		})
 	}
+}
+
+// BenchmarkNewParent inserts rows into a table that an evaluated policy reads for each row. No
+// query's input rules the new rows out. Run it with -benchtime 1x.
+func BenchmarkNewParent(b *testing.B) {
+	a := newAudience(b, "opaque", nil)
+	a.exec("CREATE TABLE locks (doc int PRIMARY KEY); CREATE POLICY q ON docs AS RESTRICTIVE USING (NOT EXISTS (SELECT FROM locks WHERE doc = id))")
+	check(a.engine.RefreshRowSecurity(b.Context()))
+	a.open()
+	const rows = 20
+	a.measure(b, "row", rows, func() {
+		for n := range rows {
+			a.exec(fmt.Sprintf("INSERT INTO locks VALUES (%d)", a.lastID+1+n))
+			a.settle()
+		}
+	})
 }
 
 // BenchmarkNewRow inserts single rows into a table whose policy PostgreSQL evaluates, each after

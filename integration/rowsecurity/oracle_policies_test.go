@@ -3,6 +3,7 @@ package rowsecurity_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 )
 
@@ -17,12 +18,27 @@ var (
 		"role_in(team) IN ('lead', 'member')", "role_in(team) <> 'lead'", "in_parent(team)", "in_parent(team, strict_only => true) IS NOT FALSE",
 		"NOT EXISTS (SELECT FROM revoked r WHERE r.jti = auth.jwt() ->> 'jti')", "(auth.jwt() ->> 'exp')::bigint > 1500", "auth.jwt() ->> 'id' <> 'b'",
 		"team::text = auth.jwt() -> 'app' ->> 'team'", "auth.jwt() ->> 'trial' <> 'true'", "auth.role() <> 'viewer'", "is_staff()", "is_public_staff()",
+		"EXISTS (SELECT FROM members m WHERE m.team = team AND m.who = who AND m.rank > 1)",
+		"EXISTS (SELECT FROM teams t LEFT JOIN members m ON m.team = t.id AND m.who = auth.uid() WHERE t.id = @.team AND (t.parent = 2 OR m.rank > 0))",
+		"team IN (SELECT t.id FROM teams t LEFT JOIN members m ON m.team = t.id AND m.rank = 2 WHERE m.id IS NULL)",
+		"current_setting('app.bypass', true) = 'on' OR points < 5", "status = current_setting('app.status')",
 	}
 	proceduralConditions = []string{
 		"inherited(team)", "whole_row(team)", "team ~>~> 0", "id % 3 <> 0",
 		"EXISTS (SELECT FROM leads l WHERE l.team = @.team AND l.who = auth.uid())", "current_user = 'anon'",
 		"length(secret) = 1", "NOT is_revoked()", "auth.jwt() ->> 'role' <> 'guest'", "auth.role() NOT IN ('guest', 'viewer')",
 		`NOT auth.jwt() @> '{"jti": "t1"}'`, "team = cached_team('app.local', true)", "team = cached_team('app.session', false)",
+	}
+	// PostgreSQL evaluates these, and their reads of members are tied to the actor or to the row.
+	tiedToActor = []string{
+		"best_rank(team) > 0", "best_rank(team, person => auth.uid()) IS NULL", "team IN (SELECT r.team FROM ranks_of_mine() r WHERE r.total > 1)",
+		"(SELECT sum(m.rank) FROM members m WHERE m.team = (auth.jwt() -> 'app' ->> 'team')::int) > points",
+	}
+	tiedToRow = []string{"team_rank(team) % 2 = 0", "best_rank(team, owner) > 0", "(SELECT max(m.rank) FROM members m WHERE m.who = @.owner) = 2"}
+	// These look tied, and are not.
+	seeminglyTied = []string{
+		"next_team_rank(team) % 2 = 0", "(SELECT sum(m.rank) FROM members m WHERE m.who = auth.uid() OR m.team = @.team) % 2 = 0",
+		"(SELECT count(*) FROM members m LEFT JOIN teams t ON m.who = auth.uid() AND t.id = m.team WHERE m.rank > 0) % 2 = 0",
 	}
 	memberPolicies = []string{"true", "who = auth.uid()", "private.is_member(team)", "counted(team) OR rank = 0", "inherited(team)"}
 )
@@ -49,7 +65,7 @@ func (g generator) condition(depth int) string {
 	case g.testsSignedIn && n == 4 && g.IntN(4) == 0:
 		text = "auth.role() = 'authenticated'"
 	case g.procedural && n > 3:
-		text = oneOf(g.Rand, proceduralConditions...)
+		text = oneOf(g.Rand, slices.Concat(proceduralConditions, tiedToActor, tiedToRow, seeminglyTied)...)
 	}
 	return g.written(text)
 }
@@ -61,11 +77,21 @@ func (g generator) written(text string) string {
 
 const maxPolicies = 6
 
-// policies returns the statements that replace the table's policies.
-func (g generator) policies() (sql string) {
+func (g generator) dropPolicies() (sql string) {
 	for i := range maxPolicies {
 		sql += fmt.Sprintf("DROP POLICY IF EXISTS p%d ON %s;\n", i, g.table)
 	}
+	return sql
+}
+
+// onlyPolicy returns the statements that give the table one policy, and all roles their grants.
+func (g generator) onlyPolicy(condition string) string {
+	return fmt.Sprintf("%sCREATE POLICY p0 ON %s USING (%s); GRANT ALL ON %[2]s TO anon, authenticated, viewer;\n", g.dropPolicies(), g.table, g.written(condition))
+}
+
+// policies returns the statements that replace the table's policies.
+func (g generator) policies() (sql string) {
+	sql = g.dropPolicies()
 	if g.table == "members" {
 		return sql + "CREATE POLICY p0 ON members FOR SELECT USING (" + oneOf(g.Rand, memberPolicies...) + ");\n"
 	}

@@ -31,7 +31,8 @@ import (
 //
 // The reference runs each user in a transaction of its own, under the role and the claims of the
 // token. The policies also read revoked tokens and the claim role, find tables by the search path,
-// and call helpers that keep state in settings.
+// and call helpers that keep state in settings. Each trial ends with policies whose reads are tied
+// to the actor or to the row.
 //
 // TIDEWIRE_TEST_CONVERGENCE is the minutes of a longer run. Each trial is named by its seed, with
 // which TIDEWIRE_TEST_SEED makes it the first. Every fourth goes through PgBouncer.
@@ -49,7 +50,10 @@ func TestRowsVerdictsAndStoredValuesArePostgreSQLs(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, counts).run(rounds) })
 	}
 	t.Log(counts)
-	for _, kind := range []string{"rows, translated", "rows, evaluated", "rows, allowed role", "write ok", "write WRITE_FORBIDDEN", "write RECORD_GONE"} {
+	for _, kind := range []string{
+		"rows, translated", "rows, evaluated", "rows, allowed role", "rows, tied to the actor", "rows, tied to the row",
+		"write ok", "write WRITE_FORBIDDEN", "write RECORD_GONE",
+	} {
 		if counts[kind] == 0 && first == 1 && !t.Failed() {
 			t.Errorf("nothing was compared of the kind %q", kind)
 		}
@@ -148,6 +152,7 @@ type trial struct {
 func oracleDeclarations() declarations {
 	decl := declarations{writes: map[string]tidewire.Write{}}
 	decl.options.AllowedRoles = []string{"viewer"}
+	decl.options.Settings = object{"app.bypass": "$unset", "app.status": "'open'"}
 	for _, table := range oracleTables[1:] {
 		values := object{}
 		for column := range (generator{Rand: rand.New(rand.NewPCG(0, 0)), table: table}).values() {
@@ -241,14 +246,51 @@ func (tr *trial) run(rounds int) {
 		}
 		tr.compareResults(newRules)
 	}
+	for round := 0; round < max(2, rounds/5) && !tr.t.Failed(); round++ {
+		tr.runTied(round)
+	}
 	tr.counts["trials"]++
+}
+
+// runTied compares the results after each transaction, under policies with few reads. Otherwise a
+// later change that rereads all results would hide a change that has not reached one.
+func (tr *trial) runTied(round int) {
+	forTasks, forNotes := tiedToActor, tiedToRow
+	if round%2 == 1 {
+		forTasks, forNotes = tiedToRow, []string{"EXISTS (SELECT FROM tasks t WHERE t.id = notes.task_id AND t.points % 2 = 0)"}
+	}
+	if round > 1 && tr.r.IntN(2) == 0 {
+		forNotes = slices.Concat(tiedToActor, seeminglyTied)
+	}
+	tr.setRules("members", generator{Rand: tr.r, table: "members"}.dropPolicies()+"CREATE POLICY p0 ON members USING (true);\n")
+	tr.setRules("tasks", generator{Rand: tr.r, table: "tasks"}.onlyPolicy(oneOf(tr.r, forTasks...)))
+	tr.setRules("notes", generator{Rand: tr.r, table: "notes"}.onlyPolicy(oneOf(tr.r, forNotes...)))
+	tr.s.plan("tasks")
+	tr.compareResults(true)
+	for range testenv.Size(5, 15) {
+		g := generator{Rand: tr.r, table: "members"}
+		id := tr.r.IntN(oracleRows / 3)
+		sql := statement("update", "members", id, some(tr.r, g.values()))
+		if tr.r.IntN(2) == 0 {
+			sql = statement("delete", "members", id, nil) + ";" + statement("insert", "members", id, g.values())
+		}
+		if tr.r.IntN(2) == 0 {
+			sql += ";" + transaction(tr.r)
+		}
+		tr.exec(sql)
+		tr.compareResults(false)
+	}
 }
 
 const deadlock = "40P01"
 
 func (tr *trial) changeRules(table string, procedural bool) {
 	g := generator{Rand: tr.r, table: table, procedural: procedural, testsSignedIn: !tr.hasGuest}
-	tr.rules[table] = g.policies() + g.grants()
+	tr.setRules(table, g.policies()+g.grants())
+}
+
+func (tr *trial) setRules(table, sql string) {
+	tr.rules[table] = sql
 	for _, _, err := run(tr.owner, tr.rules[table]); err != nil; _, _, err = run(tr.owner, tr.rules[table]) {
 		if sqlState(err) != deadlock {
 			tr.t.Fatal(err)
@@ -338,7 +380,7 @@ func (tr *trial) become(u *user) {
 	if role == "guest" { // it is no role of the database
 		role = "authenticated"
 	}
-	tr.exec(fmt.Sprintf("BEGIN; SET LOCAL ROLE %s; SET LOCAL request.jwt.claims = %s", role, literal(canonical(claims))))
+	tr.exec(fmt.Sprintf("BEGIN; SET LOCAL ROLE %s; SET LOCAL app.status = 'open'; SET LOCAL request.jwt.claims = %s", role, literal(canonical(claims))))
 }
 
 // readable returns the rows and columns of a table that the current role reads. denied means that
@@ -375,9 +417,15 @@ func (tr *trial) compareResults(replaced bool) {
 				tr.t.Fatalf("query %s for %v:\n got %s\nwant %s\n%s", q.Name, u.claims, got.text(), want, tr.describe())
 			}
 			if len(rows) > 0 {
+				compiled := must(tr.s.CompiledQuery(tr.t.Context(), q.Name))
 				plan := "translated"
-				if must(tr.s.CompiledQuery(tr.t.Context(), q.Name)).Role != "" {
+				if compiled.Role != "" {
 					plan = "evaluated"
+				}
+				for kind, words := range map[string]string{"actor": "concerns the actors", "row": "concerns the rows"} {
+					if strings.Contains(strings.Join(compiled.RowSecurity, " "), words) {
+						tr.counts["rows, tied to the "+kind]++
+					}
 				}
 				if u.claims["role"] == "viewer" { // it has plans of its own
 					plan = "allowed role"

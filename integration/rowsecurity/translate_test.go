@@ -22,6 +22,12 @@ var threeValuedForms = []string{
 	"CASE label WHEN 'a' THEN open ELSE team IN (1, NULL) END", "coalesce(auth.jwt() ->> 'plan', 'free') = 'free'",
 	"coalesce(team = 1, true)", "coalesce((SELECT level FROM profiles p WHERE p.who = auth.uid()), 0) < 2",
 	"at < now()", "now() - interval '90 minutes' < at", "label = current_setting('request.headers', true)::json ->> 'x-label'",
+	"label = label", "EXISTS (SELECT FROM members m WHERE m.rank = rank AND m.team = #.team AND m.who = auth.uid())",
+	"current_setting('app.bypass', true) = 'on' OR open", "label = current_setting('app.constant') AND current_setting('app.bypass', true) IS NULL",
+	"EXISTS (SELECT FROM members m LEFT JOIN profiles p ON p.who = m.who AND p.level > 1 WHERE m.team = #.team AND (m.open OR p.level = 2))",
+	"EXISTS (SELECT FROM members m LEFT JOIN profiles p ON p.who = m.who WHERE m.team = #.team AND p.admin IS NULL)",
+	"EXISTS (SELECT FROM profiles p LEFT JOIN members m ON m.who = p.who AND m.team = #.team LEFT JOIN profiles q ON q.level = m.team " +
+		"WHERE p.who = auth.uid() AND (q.who IS NULL OR m.open))",
 }
 
 var positiveForms = []string{
@@ -86,6 +92,7 @@ func TestTranslatedFormsGivePostgreSQLsRows(t *testing.T) {
 	}
 	var decl declarations
 	decl.options.Settings = object{"request.jwt.claims": "$claims", "request.headers": object{"x-label": "label"}, "app.label": "label", "app.team": "team"}
+	maps.Copy(decl.options.Settings, object{"app.bypass": "$unset", "app.constant": "'a'"})
 	for _, f := range forms {
 		decl.entities, decl.queries = append(decl.entities, secured(f.table)), append(decl.queries, list(f.table))
 	}
@@ -108,14 +115,17 @@ func TestTranslatedFormsGivePostgreSQLsRows(t *testing.T) {
 		label, _ := claims["label"].(string)
 		d.exec(fmt.Sprintf("BEGIN; SET LOCAL ROLE %s; SET LOCAL request.jwt.claims = %s; SET LOCAL request.headers = %s; SET LOCAL app.label = %s",
 			claims["role"], literal(canonical(claims)), literal(canonical(headers)), literal(label)))
+		d.exec("SET LOCAL app.constant = 'a'")
 		if team, ok := claims["team"]; ok {
 			d.exec("SET LOCAL app.team = " + literal(team))
 		}
 		results := map[string]*result{}
-		for _, f := range forms {
-			results[f.table] = u.follow(f.table, nil)
-		}
-		for _, f := range forms {
+		for i, f := range forms {
+			for _, next := range forms[i:min(len(forms), i+64)] { // A connection holds only so many.
+				if results[next.table] == nil {
+					results[next.table] = u.follow(next.table, nil)
+				}
+			}
 			want, got := d.exec("SELECT string_agg(id::text, ' ' ORDER BY id) FROM "+f.table), results[f.table]
 			testenv.Eventually(t, patience, "a result for "+f.table, func() bool { return got.Live() || got.refused() })
 			ids := got.ids()
@@ -123,6 +133,7 @@ func TestTranslatedFormsGivePostgreSQLsRows(t *testing.T) {
 			if extra || !slices.Contains(mistyped, u) && (ids != want || got.refused()) {
 				t.Errorf("%s %s for %v (refused: %t):\n got %s\nwant %s", f.table, f.condition, u.claims, got.refused(), ids, want)
 			}
+			got.Close()
 		}
 		d.exec("ROLLBACK")
 	}

@@ -75,6 +75,7 @@ SELECT json_build_object('roles', ` + clientRoles("true") + `, 'user', current_u
 'functions', ARRAY(SELECT json_build_object('schema', n.nspname, 'name', proname, 'language', lanname, 'returns', format_type(prorettype, NULL),
 		'body', CASE prosrc WHEN '' THEN substring(pg_get_functiondef(p.oid) FROM '\n((?:RETURN |BEGIN ATOMIC).*)') ELSE prosrc END,
 		'args', ARRAY(SELECT proargnames[i] FROM generate_series(1, pronargs) i), 'set', proretset, 'strict', proisstrict, 'modes', proargmodes IS NOT NULL,
+		'outputs', ARRAY(SELECT proargnames[i] FROM generate_subscripts(proargmodes, 1) i WHERE proargmodes[i] IN ('o', 't')),
 		'definer', CASE WHEN prosecdef THEN pg_get_userbyid(proowner) END, 'settings', proconfig, 'immutable', provolatile = 'i',
 		'defaults', pg_get_expr(proargdefaults, 0), 'optional', pronargdefaults,
 		'argTypes', ARRAY(SELECT format_type(proargtypes[i], NULL) FROM generate_series(0, pronargs - 1) i),

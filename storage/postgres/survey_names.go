@@ -40,7 +40,10 @@ SELECT json_build_object('searchPath', (SELECT coalesce(nullif(reset_val, ''), '
 'builtins', ARRAY(SELECT DISTINCT proname FROM functions WHERE proname IN (SELECT proname FROM pg_proc WHERE pronamespace = 'pg_catalog'::regnamespace)),
 'operators', ARRAY(SELECT json_build_object('schema', q.nspname, 'name', oprname, 'functionSchema', f.nspname, 'function', proname)
 	FROM (SELECT nspname, oprname, oprcode::oid FROM pg_operator o JOIN schemas n ON n.oid = oprnamespace WHERE o.` + fmt.Sprintf(ofNoExtension, "pg_operator") + `
-		UNION ALL SELECT '', '', castfunc FROM pg_cast WHERE oid >= 16384 AND ` + fmt.Sprintf(ofNoExtension, "pg_cast") + `) q
+		UNION ALL SELECT '', '', castfunc FROM pg_cast WHERE oid >= 16384 AND ` + fmt.Sprintf(ofNoExtension, "pg_cast") + `
+		UNION ALL SELECT '', '', step FROM (SELECT aggfnoid::oid AS oid, * FROM pg_aggregate) a,
+			unnest(ARRAY[aggtransfn, aggfinalfn, aggcombinefn, aggmtransfn, aggminvtransfn, aggmfinalfn]::oid[]) step
+			WHERE oid >= 16384 AND step >= 16384 AND ` + fmt.Sprintf(ofNoExtension, "pg_proc") + `) q
 	LEFT JOIN functions f ON f.oid = oprcode ORDER BY q.nspname, oprname, proname),
 'allRoles', ARRAY(SELECT json_build_object('name', rolname, 'bypasses', rolsuper OR rolbypassrls,
 		'inherits', ` + clientRoles(`pg_has_role(o.oid, r.oid, 'USAGE')`) + `,

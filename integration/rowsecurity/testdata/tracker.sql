@@ -98,3 +98,13 @@ CREATE FUNCTION cached_team(setting text, is_local boolean) RETURNS int SECURITY
     END IF;
     RETURN current_setting(setting);
   END $$;
+
+-- PostgreSQL has to evaluate these. Their reads are tied to the actor or to the row, or only seem so.
+CREATE FUNCTION best_rank(wanted int, person uuid DEFAULT auth.uid()) RETURNS int STABLE SECURITY DEFINER LANGUAGE sql AS $$
+  SELECT max(rank) FROM members WHERE team = wanted AND who = person $$;
+CREATE FUNCTION ranks_of_mine() RETURNS TABLE (team int, total bigint) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+  DECLARE me text := auth.jwt() ->> 'sub';
+  BEGIN RETURN QUERY SELECT m.team, sum(m.rank) FROM members m WHERE m.who::text = me GROUP BY m.team; END $$;
+CREATE FUNCTION team_rank(wanted int) RETURNS bigint STABLE SECURITY DEFINER LANGUAGE sql AS 'SELECT sum(rank) FROM members WHERE team = wanted';
+CREATE FUNCTION next_team_rank(wanted int) RETURNS bigint STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+  BEGIN wanted := wanted % 4 + 1; RETURN (SELECT sum(rank) FROM members WHERE team = wanted); END $$;

@@ -84,6 +84,7 @@ func rewrite(x value, operator string, y value) (v value, ok bool) {
 	case x.isLookup() && x.sub.result.kind == isColumn && operator == "=" && y.kind == isColumn && y.sub == nil:
 		v = in(y, x.sub) // unlike a scalar subquery, this is maintained in memory
 		v.precision = partial
+		v.falseForNull = false
 		return v, true
 	}
 	return value{}, false

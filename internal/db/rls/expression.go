@@ -24,6 +24,7 @@ type translation struct {
 	grantees     survey.Roles // that may run the command
 	denied       survey.Roles
 	casts        []Cast
+	warnings     []string
 	usesPath     bool // see [Access]
 	depth, terms int
 }
@@ -55,6 +56,7 @@ func (im *importer) translate(t *survey.Table, policy survey.Policy, text string
 	a.denied |= p.denied & policy.Roles
 	a.usesPath = a.usesPath || p.usesPath
 	a.Casts = addCasts(a.Casts, p.casts)
+	a.Warnings = union(a.Warnings, p.warnings)
 	for _, name := range p.rules {
 		im.used[name] = im.catalog.Rules[name]
 	}
@@ -150,7 +152,7 @@ func (p *parser) comparison() value {
 		return v
 	}
 	p.next()
-	return compare(v, operator, p.operation())
+	return p.compareValues(v, operator, p.operation())
 }
 
 // contains translates @> for an array column and an array of one value.
@@ -159,6 +161,7 @@ func contains(column, array value) value {
 		fail("@> is supported only with an array of one value")
 	}
 	v := anyOf(array.items[0], column)
+	v.falseForNull = false
 	v.precision = partial // with a NULL element, @> is false and ANY is NULL
 	return v
 }

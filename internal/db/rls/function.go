@@ -56,6 +56,9 @@ func (p *parser) builtin(name string, args []value) (v value, ok bool) {
 		return value{kind: isColumn, sql: name + "(" + args[0].operand() + ")", typ: "text", precision: args[0].claimPrecision()}, true
 	case "nullif/2":
 		v = args[0]
+		if v.kind == isString && v.typ == "text" && !v.parameter && args[1].sql == "''" {
+			return choose(truth(v.text == ""), null, v), true
+		}
 		if v.kind == isClaim && v.path[0] != "id" {
 			v.kind = isNonEmpty
 		}

@@ -73,7 +73,10 @@ var functions = []survey.Function{
 	function("plpython3u", "foreign_code", "boolean", "return True"),
 }
 
-var options = rls.Options{Clock: true, Settings: map[string]any{"request.jwt.claims": "$claims", "app.label": "label", "app.team": "team"}}
+var options = rls.Options{Clock: true, Settings: map[string]any{
+	"request.jwt.claims": "$claims", "app.label": "label", "app.team": "team",
+	"app.mode": "'it''s'", "app.flag": "'off'", "app.bypass": "$unset",
+}}
 
 // importItems translates a table in a database that also has members without policies, own with a
 // policy that can be translated, and odd with one that cannot.
@@ -106,10 +109,43 @@ func TestImportTranslatesExpressions(t *testing.T) {
 		{"public.branching(team)", "branching(team)"},
 		{"(team IN ( SELECT members.team FROM public.members WHERE (members.who = auth.uid())))", "team IN (SELECT members.team FROM public.members WHERE members.who = $actor.id)"},
 		{"(EXISTS ( SELECT 1 FROM public.own o WHERE (o.id = items.team)))", "EXISTS (SELECT 1 FROM VISIBLE own o WHERE o.id = items.team)"},
+		{"(label = current_setting('app.mode'::text))", "label = 'it''s'"},
+		{"(open OR (current_setting('app.flag'::text, true) = 'on'::text))", "open"},
+		{"(open OR (NULLIF(current_setting('app.flag'::text), ''::text))::boolean)", "open"},
+		{"(open OR (current_setting('app.bypass'::text, true) = 'on'::text))", "open"},
+		{"(open AND (current_setting('app.bypass'::text, true) IS NULL))", "open"},
+		{
+			"(EXISTS ( SELECT FROM (public.members m LEFT JOIN public.own o ON ((o.id = m.id))) WHERE (m.team = items.team)))",
+			"EXISTS (SELECT 1 FROM public.members m WHERE m.team = items.team)",
+		},
+		{
+			"(EXISTS ( SELECT FROM (public.members m LEFT JOIN public.own o ON ((o.id = m.id))) WHERE ((m.team = items.team) AND (m.open OR o.open))))",
+			"EXISTS (SELECT 1 FROM public.members m WHERE m.team = items.team AND (EXISTS (SELECT 1 FROM VISIBLE own o WHERE o.id = m.id AND (m.open OR o.open))" +
+				" OR (m.open AND NOT (EXISTS (SELECT 1 FROM VISIBLE own o WHERE o.id = m.id)))))",
+		},
 	} {
 		got, _ := importItems(newTable("items", permissive("SELECT", c.policy)), options)
 		if got.Select.Condition != c.want || got.Select.Problem != "" {
 			t.Errorf("%s\n got %s (%s)\nwant %s", c.policy, got.Select.Condition, got.Select.Problem, c.want)
+		}
+	}
+}
+
+func TestColumnComparedWithItselfIsTranslatedWithAWarning(t *testing.T) {
+	served := options
+	served.Token = true
+	for condition, want := range map[string]string{
+		"(m.team = m.team)":                " WHERE m.team IS NOT NULL",
+		"((m.team >= m.team) IS NOT TRUE)": " WHERE m.team IS NULL",
+		"((m.team < m.team) IS NOT TRUE)":  "",
+		"(NOT (m.team <> m.team))":         " WHERE m.team IS NOT NULL",
+	} {
+		got, _ := importItems(newTable("items", permissive("SELECT", "(EXISTS ( SELECT FROM public.members m WHERE "+condition+"))")), served)
+		if want = "EXISTS (SELECT 1 FROM public.members m" + want + ")"; got.Select.Condition != want {
+			t.Errorf("%s\n got %s (%s)\nwant %s", condition, got.Select.Condition, got.Select.Problem, want)
+		}
+		if w := got.Select.Warnings; len(w) != 1 || !strings.HasPrefix(w[0], "m.team is compared with itself") {
+			t.Errorf("%s has the warnings %q, want one about m.team", condition, w)
 		}
 	}
 }
@@ -140,6 +176,14 @@ func TestImportClosesWhatItCannotTranslate(t *testing.T) {
 		{"(NOT (team = ANY (public.my_teams())))", "the negation of"},
 		{"(at > (now() - '1 day'::interval))", "the interval '1 day' is not in hours"},
 		{"(current_setting('app.label'::text, true) IS NULL)", "whether $actor.label is NULL could differ"},
+		{"(label = current_setting('app.bypass'::text))", "is declared unset"},
+		{"(team IN ( SELECT o.team FROM (public.members m LEFT JOIN public.own o ON (true))))", "selecting team from the right side"},
+		{"(( SELECT count(*) AS count FROM (public.members m LEFT JOIN public.own o ON (true))) > 1)", "count() over an outer join"},
+		{"(team = ( SELECT m.team FROM (public.members m LEFT JOIN public.own o ON (true))))", "in a subquery for one value"},
+		{"(EXISTS ( SELECT FROM ((public.members m LEFT JOIN public.own o ON (true)) JOIN public.own p ON (o.open))))", "an inner join after"},
+		{"(EXISTS ( SELECT FROM (public.members m LEFT JOIN public.own o ON (true)), public.own p))", "a table after an outer join"},
+		{"(EXISTS ( SELECT FROM (public.members m FULL JOIN public.own o ON (true))))", "FULL JOIN is not supported"},
+		{"(EXISTS ( SELECT FROM public.members m WHERE (m.team = m.team)))", "is compared with itself"},
 		{"(label = current_setting('app.unmapped'::text))", "app.unmapped"},
 		{"(EXISTS ( SELECT FROM public.odd))", `it depends on public.odd: policy "p": arithmetic (%) is not supported`},
 	} {

@@ -103,7 +103,7 @@ func (t *tokens) expect(word string) {
 
 // constructs names what begins with a token that the translator does not know.
 var constructs = map[string]string{
-	"": "an incomplete statement", "with": "WITH", "left": "an outer join", "right": "an outer join", "full": "an outer join",
+	"": "an incomplete statement", "with": "WITH", "right": "RIGHT JOIN", "full": "FULL JOIN",
 	"order": "ORDER BY", "group": "GROUP BY", "limit": "a LIMIT other than 1", "exception": "an EXCEPTION handler",
 	"distinct": "DISTINCT in an aggregate",
 	"%":        "arithmetic (%)", "*": "arithmetic (*)", "/": "arithmetic (/)", "||": "concatenation (||)",

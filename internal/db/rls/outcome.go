@@ -79,7 +79,24 @@ func (v value) isExactly(b bool) bool { return v.total && v.sql == truth(b).sql 
 var null = value{kind: isConstant, sql: "NULL"}
 
 func nullCondition() value {
-	return fromOutcomes(func(o outcome) value { return truth(o.hasNull()) })
+	v := fromOutcomes(func(o outcome) value { return truth(o.hasNull()) })
+	v.falseForNull = true
+	return v
+}
+
+// isTrueAlike reports whether a condition is true exactly if the original is.
+func (v value) isTrueAlike() bool { return v.precision == exact || v.falseForNull }
+
+// asFilter returns a condition for WHERE or ON, which do not tell false from NULL.
+func (v value) asFilter() value {
+	switch v = v.condition(); {
+	case !v.falseForNull:
+	case v.sql == Closed:
+		return truth(false)
+	default:
+		v.precision = exact
+	}
+	return v
 }
 
 // nullWith completes a test that is NULL exactly if one of its operands is.
@@ -207,6 +224,7 @@ func join(a value, operator string, b value, decisive bool) value {
 		return truth(decisive)
 	}
 	v := value{precision: max(a.precision, b.precision), total: a.total && b.total}
+	v.falseForNull = v.precision == partial && a.isTrueAlike() && b.isTrueAlike()
 	var texts []string
 	seen := map[string]bool{}
 	for _, term := range slices.Concat(a.termsOf(operator), b.termsOf(operator)) {
@@ -250,5 +268,6 @@ func both(a, b value) value {
 		}
 	}
 	v.precision, v.total, v.nonNull = all.precision, all.total, all.nonNull
+	v.falseForNull = all.falseForNull
 	return v
 }

@@ -26,8 +26,8 @@ const Closed = "FALSE"
 
 // Options configures [Import].
 type Options struct {
-	// Settings maps the names in current_setting() to the path of a claim, to "$claims", or to a
-	// map of these for a setting that is a JSON object.
+	// Settings maps the names in current_setting() to the path of a claim, to "$claims", to
+	// "$unset", to an SQL string, or to a map of these for a setting that is a JSON object.
 	Settings map[string]any
 	// Clock allows $now in conditions. The caller must then reread results at an interval.
 	Clock bool
@@ -57,6 +57,9 @@ type Access struct {
 	Problem string
 	// Casts are those that the conditions leave out.
 	Casts []Cast
+	// Warnings name the columns that the policies compare with themselves, also those of the tables
+	// that they read.
+	Warnings []string
 
 	root      string       // the table and the problem from which Problem stems
 	denied    survey.Roles // for which PostgreSQL reports a missing privilege

@@ -14,6 +14,8 @@ type source struct {
 	alias string // in the translation
 	table *survey.Table
 	own   bool // the policy's table, whose columns need no privilege
+
+	presence presence
 }
 
 // selection is a translated SELECT.
@@ -25,6 +27,8 @@ type selection struct {
 	limited       bool      // by LIMIT 1
 	results       []value   // all of the select list, unless that is *
 	aggregated    bool      // the select list has an aggregate
+	// leftJoins have become a part of where, so a row has no copies for its partners.
+	leftJoins []leftJoin
 }
 
 // hasOneValue reports whether the result is known as soon as any row is.
@@ -88,6 +92,8 @@ func (s *selection) scalar() value {
 		return s.result
 	case s.hasOneValue() && s.result.kind == isCondition:
 		return s.test(value.condition)
+	case s.leftJoins != nil && !s.hasOneValue():
+		fail("an outer join is not supported in a subquery for one value")
 	}
 	return value{kind: isColumn, sql: s.rows(), typ: s.result.typ, enum: s.result.enum, sub: s, precision: s.precision()}
 }
@@ -136,9 +142,7 @@ func (p *parser) selection() *selection {
 		for s.from = p.joined(s); p.accept(","); {
 			s.from += ", " + p.joined(s)
 		}
-		if p.accept("where") {
-			s.where = and(s.where, p.expression())
-		}
+		s.where = and(s.where, p.whereClause(s.leftJoins))
 	}
 	s.limited = p.accept("limit", "1")
 	end := p.at
@@ -172,6 +176,9 @@ func (p *parser) selection() *selection {
 func (p *parser) aggregate(name string) *selection {
 	if p.selecting == nil || p.selecting.from == "" {
 		fail("%s() is supported only in the select list of a subquery", name)
+	}
+	if p.selecting.leftJoins != nil {
+		fail("%s() over an outer join is not supported", name)
 	}
 	p.selecting.aggregated = true
 	rows := *p.selecting
@@ -214,6 +221,9 @@ func (p *parser) skipResult() {
 
 func (p *parser) joined(s *selection) (sql string) {
 	defer p.enter()()
+	if s.leftJoins != nil {
+		fail("a table after an outer join is not supported")
+	}
 	if p.accept("(") {
 		sql = p.joined(s)
 		p.expect(")")
@@ -221,10 +231,19 @@ func (p *parser) joined(s *selection) (sql string) {
 		sql = p.source(s)
 	}
 	for p.accept("join") || p.accept("inner", "join") {
+		if s.leftJoins != nil {
+			fail("an inner join after an outer join is not supported")
+		}
 		sql += " JOIN " + p.source(s)
 		p.expect("on")
 		on := p.expression().condition()
 		sql, s.sources = sql+" ON "+on.sql, max(s.sources, on.precision)
+	}
+	for p.accept("left", "join") || p.accept("left", "outer", "join") {
+		p.leftJoin(s)
+	}
+	if p.is("join") || p.is("inner") {
+		fail("an inner join after an outer join is not supported")
 	}
 	return sql
 }
@@ -263,6 +282,7 @@ func (p *parser) source(s *selection) string {
 		p.denied |= inner.denied
 		p.casts = append(p.casts, inner.Casts...)
 		p.usesPath = p.usesPath || inner.usesPath
+		p.warnings = union(p.warnings, inner.Warnings)
 		s.sources = max(s.sources, inner.precision)
 		return "VISIBLE " + p.entities[t.Name] + " " + survey.Quote(from.alias)
 	}
@@ -353,11 +373,16 @@ func (p *parser) column(qualifier, name string) value {
 		switch {
 		case len(found) > 1:
 			fail("the column %s is ambiguous", name)
+		case s.presence == outOfReach:
+			fail("selecting %s from the right side of an outer join is not supported", name)
 		case p.function == nil:
 		case strings.HasSuffix(v.typ, "citext") || v.typ == "character": // function bodies do not show implicit casts
 			fail("the type of %s is not supported in a function", name)
 		case p.function.Language == "plpgsql" && qualifier == "" && (isVariable || slices.Contains(p.function.Args, name)):
 			fail("%s is both a column and an argument or a variable", name)
+		}
+		if s.presence == nullRow {
+			return null
 		}
 		return v
 	}

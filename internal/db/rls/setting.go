@@ -19,6 +19,9 @@ func (p *parser) setting(name value, optional bool) value {
 	}
 	for configured, source := range p.Settings {
 		if strings.EqualFold(configured, name.text) {
+			if source == sqlrole.Unset && !optional {
+				fail("the setting %q is declared unset, and current_setting() raises an error without its second argument", name.text)
+			}
 			v := p.mapped(name.text, source)
 			v.blank = v.kind == isClaim && (v.path[0] != "id" || p.roles != survey.SignedIn)
 			return v
@@ -53,6 +56,12 @@ func (p *parser) mapped(name string, source any) value {
 	if spelled == allClaims {
 		return value{kind: isJSON, sql: name}
 	}
+	if spelled == sqlrole.Unset {
+		return null
+	}
+	if text, ok := sqlrole.Constant(source); ok {
+		return value{kind: isString, sql: literal(text), text: text, typ: "text"}
+	}
 	path, ok := sqlrole.SourcePath(spelled)
 	if !ok {
 		fail("%s is mapped to %q, which is not the path of a claim", name, spelled)
@@ -67,7 +76,7 @@ func (p *parser) member(object value, operator, key string) value {
 		fail("%s has no member %q, only %s", object.sql, key, strings.Join(slices.Sorted(maps.Keys(object.fields)), ", "))
 	}
 	v := p.mapped(object.sql+" -> "+literal(key), source)
-	if operator != map[kind]string{isClaim: "->>", isJSON: "->"}[v.kind] {
+	if operator != map[kind]string{isClaim: "->>", isString: "->>", isConstant: "->>", isJSON: "->"}[v.kind] {
 		fail("%s %s %s is not supported", object.sql, operator, literal(key))
 	}
 	return v

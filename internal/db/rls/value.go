@@ -64,13 +64,14 @@ type value struct {
 	branches int
 
 	// Of a condition.
-	joins    string              // AND or OR, if that is the outermost operator
-	terms    []value             // that it joins
-	total    bool                // it is exact, and never NULL
-	opposite string              // its negation, if that needs no NOT
-	fixes    []string            // columns that it compares with one value
-	nonNull  []string            // operands that are not NULL if it is true
-	outcomes func(outcome) value // see [value.when]; nil if they are unknown
+	joins        string              // AND or OR, if that is the outermost operator
+	terms        []value             // that it joins
+	total        bool                // it is exact, and never NULL
+	falseForNull bool                // it is partial only because it may be false in place of NULL
+	opposite     string              // its negation, if that needs no NOT
+	fixes        []string            // columns that it compares with one value
+	nonNull      []string            // operands that are not NULL if it is true
+	outcomes     func(outcome) value // see [value.when]; nil if they are unknown
 }
 
 // condition returns a boolean value as a condition.
@@ -180,6 +181,8 @@ func (p *parser) cast(v value, typ string) value {
 	case v.kind == isClaim && v.typ == "uuid" && v.path[0] == "id" && typ == "text":
 		p.casts = append(p.casts, Cast{v.path, uuidAsText})
 	case v.kind == isString && (typ == "text" || typ == "jsonb" || enum || typ == "uuid" && v.text == strings.ToLower(v.text)):
+	case v.kind == isString && typ == "boolean" && !v.parameter && slices.Contains([]string{"true", "on", "false", "off"}, v.text):
+		return truth(v.text == "true" || v.text == "on")
 	case v.kind == isString && numeric && number.MatchString(v.text):
 		v.kind, v.sql = isConstant, v.text
 	case v.kind == isString && slices.Contains([]string{"date", "timestamp", "timestamptz"}, typ) && fixedTime.MatchString(v.text):

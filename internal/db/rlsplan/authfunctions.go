@@ -54,5 +54,5 @@ func onlyReadsItsClaim(f *survey.Function, config sqlrole.Config) bool {
 func holdsClaim(source any, claim string) bool {
 	spelled, _ := source.(string)
 	path, _ := sqlrole.SourcePath(spelled)
-	return source == nil || spelled == sqlrole.AllClaims || slices.Equal(path, []string{claim})
+	return source == nil || spelled == sqlrole.Unset || spelled == sqlrole.AllClaims || slices.Equal(path, []string{claim})
 }

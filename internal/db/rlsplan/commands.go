@@ -150,13 +150,20 @@ func (pl *planner) tryCommand(t *survey.Table, command survey.Command, role surv
 
 // describeCommand notes in a plan what the policies of its command read.
 func (pl *planner) describeCommand(p *Plan, need Need, t *survey.Table) *reach {
-	r := newReach(pl.db)
+	var texts []string
 	for _, policy := range policiesFor(t, need.Command, p.Readers) {
-		for _, text := range expressionsOf(policy, need.Command) {
-			r.follow(text, scope{})
-		}
+		texts = append(texts, expressionsOf(policy, need.Command)...)
+	}
+	r := newReach(pl.db)
+	for _, text := range texts {
+		r.follow(text, scope{})
 	}
 	p.Depends = pl.dependenciesOf(need.Name, r)
+	pl.tie(need.Name, p.Depends, func(tr *tracer) {
+		for _, text := range texts {
+			tr.expression(t, text)
+		}
+	})
 	p.Token = pl.tokenUse(r)
 	p.Unprepared = r.immutable || r.dynamic != ""
 	return r
@@ -175,6 +182,7 @@ func (pl *planner) translateCommand(p *Plan, t *survey.Table, command survey.Com
 	options := pl.translatorOptions()
 	options.Clock = true
 	access, rules := rls.ImportCommand(pl.db, pl.translation.names, t, command, options)
+	p.reportWarnings(access)
 	if access.Problem != "" {
 		return pl.translation.readable(access.Problem), nil
 	}

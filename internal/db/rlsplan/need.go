@@ -109,6 +109,7 @@ func (pl *planner) planStatement(name string, s *sqlinfo.RoleStatement) (*Plan, 
 		return &Plan{Reads: Reads{Kind: Closed, Reason: f.Message}, Findings: []Finding{f}}, nil
 	}
 	r, depends := pl.reachOfStatement(name, s)
+	pl.tie(name, depends, func(tr *tracer) { tr.statement(s) })
 	for _, t := range r.policed {
 		for _, role := range bothRoles {
 			if t.Exempt&role != 0 {

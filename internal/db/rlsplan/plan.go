@@ -112,6 +112,8 @@ type Reads struct {
 type Dependency struct {
 	Table   row.Name
 	Columns []string // nil means any
+	// Ties has one of the ties of each read of the table. It is nil if any read may lack one.
+	Ties []Tie
 }
 
 // Finding is a problem with its fix.
@@ -127,8 +129,9 @@ const (
 	CodeOutdated = "ROW_SECURITY_OUTDATED"
 	CodeBypassed = "ROW_SECURITY_BYPASSED"
 
-	CodeAllowedRole = "ROW_SECURITY_ALLOWED_ROLE"
-	CodeSearchPath  = "ROW_SECURITY_SEARCH_PATH"
+	CodeAllowedRole    = "ROW_SECURITY_ALLOWED_ROLE"
+	CodeSearchPath     = "ROW_SECURITY_SEARCH_PATH"
+	CodeSelfComparison = "ROW_SECURITY_SELF_COMPARISON"
 )
 
 // Set is the plans of all entities for one state of the catalog. It is immutable.
@@ -207,6 +210,10 @@ func (s *Set) Distrusted(cause error) *Set {
 		}
 		if p.Kind == Evaluated {
 			p.Condition, p.casts = "", nil
+			p.Depends = slices.Clone(p.Depends)
+			for i := range p.Depends {
+				p.Depends[i].Ties = nil
+			}
 			p.Token.Claims = claims.OfToken
 			p.Interval, p.Unprepared = "a catalog that cannot be read", true
 		}

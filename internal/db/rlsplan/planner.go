@@ -38,6 +38,7 @@ type planner struct {
 
 	unassumable map[survey.Roles]Finding
 	unusual     []*survey.Function // see tryAuthFunctions
+	notUnset    []string           // see tryUnsetSettings
 	trials      map[*survey.Table]trial
 	passed      map[attempt]bool   // see tryTogether
 	followed    map[row.Name]error // the outcome of adding a table to the feed
@@ -88,6 +89,9 @@ func newPlanner(ctx context.Context, req Request) (*planner, error) {
 	pl.set.Chosen = req.chosen
 	pl.compareRoles()
 	if err := pl.tryRoles(); err != nil {
+		return nil, err
+	}
+	if err := pl.tryUnsetSettings(); err != nil {
 		return nil, err
 	}
 	return pl, pl.tryAuthFunctions()
@@ -190,6 +194,7 @@ func (pl *planner) describeReads(p *Plan, e Entity, t *survey.Table, readers sur
 	r := newReach(pl.db)
 	r.readPolicies(t, scope{})
 	p.Depends = pl.dependenciesOf(e.Name, r)
+	pl.tie(e.Name, p.Depends, func(tr *tracer) { tr.readPolicies(t) })
 	p.Token = pl.tokenUse(r)
 	writes := pl.reachOfAllPolicies(t)
 	p.readsRole = pl.tokenUse(writes).Role

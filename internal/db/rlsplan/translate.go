@@ -35,10 +35,19 @@ func (pl *planner) translate(p *Plan, t *survey.Table, r *reach) (reason string,
 		pl.translateAll()
 	}
 	access := pl.translation.tables[t.Name].Select
+	p.reportWarnings(access)
 	if access.Problem != "" {
 		return pl.translation.readable(access.Problem), nil
 	}
 	return pl.adopt(p, t, r, pl.set.Inner[pl.translation.names[t.Name]].Visible, access.Casts), nil
+}
+
+// reportWarnings reports the likely mistakes that the translator has met.
+func (p *Plan) reportWarnings(access rls.Access) {
+	for _, warning := range access.Warnings {
+		p.report(CodeSelfComparison, "its policies may allow other rows than intended: "+warning,
+			"qualify the column of the outer table with that table's name, or rename the argument of the function")
+	}
 }
 
 // obstacle returns why the policies that a reach has followed must not be translated, or "".
@@ -95,6 +104,9 @@ func isClock(param string) bool { return param == "now" || strings.HasPrefix(par
 func (pl *planner) deviation(r *reach, conditions []string) string {
 	if reason := pl.unusualFunction(r); reason != "" {
 		return reason
+	}
+	if name := pl.wronglyUnset(r); name != "" {
+		return "the setting " + name + " is declared unset, but has a value in Tidewire's sessions"
 	}
 	paths := claimPaths(pl.set.Config)
 	bare := slices.IndexFunc(r.settings, func(s settingRead) bool { return s.bare && paths[s.name] != "" })
@@ -203,7 +215,7 @@ func (pl *planner) translateAll() {
 func claimPaths(c sqlrole.Config) map[string]string {
 	paths := map[string]string{}
 	for name, source := range c.Settings {
-		if path, ok := source.(string); ok && path != sqlrole.AllClaims && !strings.Contains(path, `"`) {
+		if path, ok := source.(string); ok && path != sqlrole.AllClaims && !sqlrole.IsFixed(path) && !strings.Contains(path, `"`) {
 			paths[name], paths[strings.ToLower(name)] = path, path
 		}
 	}

@@ -56,8 +56,12 @@ func (c Config) IsDefault() bool {
 func (c Config) WithDefaults() Config {
 	c.Role = cmp.Or(c.Role, DefaultRole)
 	c.AnonymousRole = cmp.Or(c.AnonymousRole, DefaultAnonymousRole)
-	if len(c.Settings) == 0 {
-		c.Settings = map[string]any{ClaimsSetting: AllClaims}
+	// Constant and unset settings alone do not replace the default.
+	mapsClaims := slices.ContainsFunc(slices.Collect(maps.Values(c.Settings)), func(source any) bool { return !IsFixed(source) })
+	if !mapsClaims && c.Source(ClaimsSetting) == nil {
+		settings := map[string]any{ClaimsSetting: AllClaims}
+		maps.Copy(settings, c.Settings)
+		c.Settings = settings
 	}
 	return c
 }
@@ -103,8 +107,9 @@ func (c Config) Check() error {
 func checkSource(source any, depth int) error {
 	switch source := source.(type) {
 	case string:
-		if _, ok := SourcePath(source); source != AllClaims && !ok {
-			return fmt.Errorf("%q is neither %s nor the path of a claim, such as sub, $actor.id or app_metadata.org", source, AllClaims)
+		if _, ok := SourcePath(source); source != AllClaims && !ok && !IsFixed(source) {
+			return fmt.Errorf("%q is neither %s nor the path of a claim, such as sub, $actor.id or app_metadata.org; "+
+				"a constant is written 'off', and no value %s", source, AllClaims, Unset)
 		}
 		return nil
 	case map[string]any:
@@ -227,6 +232,9 @@ func (c Config) Identity(attributes json.RawMessage) Identity {
 	maps.Copy(given, token)
 	given["sub"] = all["sub"]
 	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
+		if c.Settings[name] == Unset {
+			continue
+		}
 		id.Settings = append(id.Settings, name, text(value(c.Settings[name], all, given)))
 	}
 	return id
@@ -245,6 +253,9 @@ func value(source any, all, given map[string]any) any {
 	}
 	if source == AllClaims {
 		return all
+	}
+	if constant, ok := Constant(source); ok {
+		return constant
 	}
 	spelled, _ := source.(string)
 	path, ok := SourcePath(spelled)

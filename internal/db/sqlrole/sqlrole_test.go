@@ -36,6 +36,12 @@ func TestIdentity(t *testing.T) {
 			`{"id":"ann","org":{"id":7},"tidewire.token":{"id":"other","jti":"a"}}`,
 			[]string{"authenticated", "a.a", "ann", "a.b", "ann", "a.c", "7", "a.d", "a"},
 		},
+		{
+			sqlrole.Config{Settings: object{"a.constant": "'it''s'", "a.unset": "$unset"}},
+			`{"id":"ann"}`,
+			[]string{"authenticated", "a.constant", "it's", "request.jwt.claims", `{"role":"authenticated","sub":"ann"}`},
+		},
+		{sqlrole.Config{Settings: object{"a.a": object{"b": "'c'", "d": "$unset"}}}, `{}`, []string{"anon", "a.a", `{"b":"c"}`}},
 		{custom, `{"sub":"bob","org":"a"}`, []string{"guest", "app.org", "", "app.role", "", "app.user", "", "request.headers", `{}`}},
 	} {
 		id := c.config.WithDefaults().Identity([]byte(c.attributes))
@@ -59,6 +65,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		`allowed_roles: ""`:                 {AllowedRoles: []string{""}},
 		"allowed_roles: more than 16":       {AllowedRoles: slices.Repeat([]string{"a"}, 17)},
 		"remove one of the two":             {AllowedRoles: []string{"a"}, IgnoreRoleClaim: true},
+		`app.mode: "'it's'" is neither`:     {Settings: object{"app.mode": "'it's'"}},
 		`app.user: "" is neither`:           {Settings: object{"app.user": ""}},
 		"request.headers: x-org: 7 is not ": {Settings: object{"request.headers": object{"x-org": 7}}},
 		"more than 8 levels":                {Settings: object{"app.deep": nested}},

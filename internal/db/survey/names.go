@@ -23,7 +23,7 @@ type Names struct {
 	Shadows []row.Name
 	// Builtins are the names of Functions that pg_catalog has too.
 	Builtins []string
-	// Operators are the operators and casts that belong to no extension.
+	// Operators are the operators, casts and aggregates that belong to no extension.
 	Operators []Operator
 }
 
@@ -31,7 +31,8 @@ type Names struct {
 // have the form schema.name.
 type Denied struct{ Schemas, Tables, Functions []string }
 
-// Operator is an operator, or a cast if it has no Name, with the function that implements it.
+// Operator is an operator with the function that implements it. Without a Name, it is a cast or a
+// step of an aggregate.
 type Operator struct{ Schema, Name, FunctionSchema, Function string }
 
 // UserSchema stands in a search path for the schema that has the name of the current role.

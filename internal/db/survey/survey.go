@@ -126,6 +126,7 @@ type Function struct {
 	Schema, Name, Language, Body, Returns string
 
 	Args        []string // unnamed ones are empty
+	Outputs     []string // the names of its OUT and TABLE arguments, likewise
 	Set, Strict bool
 	Modes       bool   // it has OUT or VARIADIC arguments
 	Definer     string // the owner, if it is SECURITY DEFINER
