@@ -43,6 +43,9 @@ func every[T any](all []T, holds func(T) bool) bool {
 }
 
 func (b *bound) leafImplies(other *bound) bool {
+	if b.sub != nil || other.sub != nil { // Only bounds of one include and input come with subqueries.
+		return b.sub != nil && other.sub != nil && b.op == other.op && slices.Equal(b.sub.sources, other.sub.sources)
+	}
 	if b.col != other.col || b.col2 != other.col2 || b.collate != other.collate || b.bare != other.bare {
 		return false
 	}
@@ -54,8 +57,20 @@ func (b *bound) leafImplies(other *bound) bool {
 		return allows(b.value)
 	case b.op == opIn:
 		return every(b.list, allows)
+	case b.op != other.op:
+		return false
+	case b.comparesWithValue(opGt, opGe) && !other.value.IsNull():
+		return row.Compare(b.value, other.value, b.collate) >= 0
+	case b.comparesWithValue(opLt, opLe) && !other.value.IsNull():
+		return row.Compare(b.value, other.value, b.collate) <= 0
 	case b.op == opLike, b.op == opNotLike: // A pattern also depends on its escape and its case.
 		return false
 	}
-	return b.op == other.op && b.value == other.value && b.null == other.null && slices.Equal(b.list, other.list)
+	return b.value == other.value && b.null == other.null && slices.Equal(b.list, other.list)
+}
+
+// comparesWithValue reports whether a leaf has one of some operators, and a value on its other
+// side.
+func (b *bound) comparesWithValue(ops ...op) bool {
+	return slices.Contains(ops, b.op) && b.col2 < 0 && !b.value.IsNull()
 }

@@ -31,6 +31,8 @@ func TestImplicationsThatLoansNeed(t *testing.T) {
 		{"project IN (2, 3) AND team IS NULL", "team IS NULL AND project IN (1, 2, 3)", true},
 		{"person = 1 OR person = 2", "person IN (1, 2)", true},
 		{"person = 1", "TRUE", true},
+		{"person > 2 AND project <= 1", "person > 1 AND project <= 2", true},
+		{"person > 1", "person > 2", false},
 		{"person = 1", "person = 1 AND team IS NULL", false},
 		{"project IN (2, 3)", "project = 2", false},
 		{"person = 1", "project = 1", false},
@@ -51,7 +53,7 @@ func TestNoRowContradictsAnImplication(t *testing.T) {
 		}
 		a, b := r.IntN(2), r.IntN(3)
 		tests := []string{
-			fmt.Sprint("= ", a), fmt.Sprint("<> ", a), fmt.Sprint("> ", a), "IS NULL", "= id", "= NULL",
+			fmt.Sprint("= ", a), fmt.Sprint("<> ", a), fmt.Sprint("> ", a), fmt.Sprint("<= ", b), "IS NULL", "= id", "= NULL",
 			fmt.Sprintf("IN (%d, %d)", a, b), fmt.Sprintf("NOT IN (%d, NULL)", a), fmt.Sprintf("NOT IN (%d)", a),
 		}
 		return []string{"person ", "project "}[r.IntN(2)] + tests[r.IntN(len(tests))]

@@ -26,6 +26,9 @@ func (c *compiler) planUpkeep(n *Nested, inc Include, each *compiler, unjoined *
 			plan.Comparable = append(plan.Comparable, plans.Link(l))
 		}
 	}
+	if plan.ReadsParent && plan.Decided && !n.Through && len(plan.Comparable) == len(n.Links) {
+		plan.Implies = boundImplies
+	}
 	for _, below := range n.Query.Nested {
 		plan.Params = append(plan.Params, plans.Of(below).Params...)
 	}

@@ -68,7 +68,8 @@ func (c *cell) nested() *nested { return c.level.include.nested }
 
 // cellOf returns the cell of a parent, or nil if a link is NULL. A new cell is stale, unless born
 // says that the parent is new and a foreign key rules out older rows. The key may not have been
-// enforced at all times, so an [Audit] verifies such a cell.
+// enforced at all times, so an [Audit] verifies such a cell. Other cells may be derived: see
+// [Store.derive].
 func (s *Store) cellOf(n *nested, depth int, in inputs, parent row.Row, born bool) *cell {
 	key, linked := parentKey(n, parent)
 	if !linked {
@@ -83,6 +84,8 @@ func (s *Store) cellOf(n *nested, depth int, in inputs, parent row.Row, born boo
 		s.setScope(c, l.scope)
 		c.group.stale = false
 		s.enqueue(c, true)
+	} else {
+		s.derive(c)
 	}
 	return c
 }

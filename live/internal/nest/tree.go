@@ -88,8 +88,9 @@ func (t *Tree) Changed(r row.Row) bool {
 	return false
 }
 
-// minTrim is the number of groups that a tree gains, at least, between two trims.
-const minTrim = 32
+// minTrim is the number of groups that a tree gains, at least, between two trims. It is small,
+// because a cell that no row needs still collects the related rows that are written.
+const minTrim = 4
 
 // NeedsTrim reports whether the tree has grown enough for [Lease.Trim] to pay.
 func (t *Tree) NeedsTrim() bool { return len(t.groups) > t.kept+t.kept/4+minTrim }

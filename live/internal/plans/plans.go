@@ -76,6 +76,10 @@ type Include[N any] struct {
 	Decided bool
 	// ReadsParent means that the include's where reads a column of the parent.
 	ReadsParent bool
+	// Implies is nil unless the where reads the parent, and memory decides the whole join. Given
+	// the bounds of two parents with the same links and input, it reports whether the rows of the
+	// first are known to be among those of the second.
+	Implies func(narrow, wide any) bool
 	// Owned means that a foreign key rules out related rows that are older than their parent.
 	Owned bool
 	// Inherited means that the join takes the place of the entity's rule, which says no more.

@@ -1,0 +1,58 @@
+package nest
+
+import (
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+// maxSiblings bounds the cells whose conditions are compared with that of a new one.
+const maxSiblings = 16
+
+// derive fills a new cell from a sibling that has all its rows, if there is one. Siblings have the
+// same links and input, and differ in what the include's where reads of the parent. For example,
+// the messages with id > parent.last_read are among those of every lower last_read.
+//
+// The sibling has not yet received the present transaction, which is then applied to both.
+func (s *Store) derive(c *cell) {
+	inc := c.level.include
+	if inc.plan.Implies == nil || plans.Of(inc.Query).Clock != nil || s.draft != nil {
+		return
+	}
+	narrow, err := inc.Bind(c.level.root(), c.parent)
+	if err != nil {
+		return
+	}
+	from := c.widerSibling(narrow)
+	if from == nil {
+		return
+	}
+	s.setScope(c, from.scope)
+	s.enqueue(c, from.presumed)
+	c.group.stale = false
+	for _, m := range from.group.rows {
+		if narrow.Match(m.row) == query.True {
+			s.insertMember(c, len(c.group.rows), s.newMember(c, m.row, false))
+		}
+	}
+	s.recount(c)
+}
+
+// widerSibling returns a cell that is known to have all rows of a condition, or nil.
+func (c *cell) widerSibling(narrow *query.Bound) *cell {
+	inc := c.level.include
+	compared := 0
+	for other := range inc.byLink[inc.linkOfParent(c.parent)].all() {
+		if other.level != c.level || other.group.stale || !other.group.complete {
+			continue
+		}
+		wide, err := inc.Bind(c.level.root(), other.parent)
+		if err == nil && inc.plan.Implies(narrow, wide) {
+			return other
+		}
+		compared++
+		if compared == maxSiblings {
+			break
+		}
+	}
+	return nil
+}
