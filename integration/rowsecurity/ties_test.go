@@ -7,11 +7,15 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 
@@ -29,9 +33,37 @@ ALTER TABLE threads ENABLE ROW LEVEL SECURITY; ALTER TABLE messages ENABLE ROW L
 CREATE POLICY p ON threads USING (tenant IN (SELECT m.tenant FROM members m WHERE m.who = auth.uid() GROUP BY 1));
 CREATE POLICY p ON messages USING (EXISTS (SELECT FROM threads t WHERE t.id = thread));`
 
+// actorReads counts the reads that run under an actor's role, before they do.
+type actorReads struct {
+	feed.Database
+	whole, lookups atomic.Uint64
+}
+
+type countedSnapshot struct {
+	sqlrole.Snapshot
+	reads *actorReads
+}
+
+func (d *actorReads) Unwrap() feed.Database { return d.Database }
+
+func (d *actorReads) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	return d.Database.Read(ctx, func(s feed.Snapshot) error { return f(countedSnapshot{s.(sqlrole.Snapshot), d}) })
+}
+
+func (s countedSnapshot) Assume(ctx context.Context, id *sqlrole.Identity) error {
+	s.reads.whole.Add(1)
+	return s.Snapshot.Assume(ctx, id)
+}
+
+func (s countedSnapshot) SelectAs(ctx context.Context, reads []sqlrole.Read, maxBytes int) ([][]row.Row, error) {
+	s.reads.lookups.Add(uint64(len(reads)))
+	return s.Snapshot.SelectAs(ctx, reads, maxBytes)
+}
+
 // forumUsers is the users of forum, each of whom follows one query.
 type forumUsers struct {
 	*database
+	reads   actorReads
 	engine  *live.Engine
 	entries []*live.Entry
 }
@@ -41,7 +73,8 @@ func followForum(t *testing.T, schema string, def query.Definition) *forumUsers 
 	quiet := slog.New(slog.DiscardHandler)
 	db := must(postgres.Open(t.Context(), postgres.Options{URL: f.url, Logger: quiet}))
 	t.Cleanup(db.Close)
-	f.engine = live.New(live.Options{Database: db, Logger: quiet, Debounce: time.Millisecond})
+	f.reads.Database = db
+	f.engine = live.New(live.Options{Database: &f.reads, Logger: quiet, Debounce: time.Millisecond})
 	def.Name = "messages"
 	check(f.engine.DeclareEntity(secured("messages")))
 	check(f.engine.DeclareOver("messages", def, nil))
@@ -68,17 +101,13 @@ type cost struct {
 	lookups uint64 // results for which rows were read by key
 }
 
-func (f *forumUsers) spent() (c cost) {
+func (f *forumUsers) spent() cost {
 	check(f.engine.CatchUp(context.Background()))
 	for _, en := range f.entries {
 		_, _, err := en.Mark().Wait(context.Background())
 		check(err)
 	}
-	for _, q := range f.engine.Queries() {
-		c.whole += q.Reads
-	}
-	c.lookups = f.engine.Stats().Evaluations
-	return c
+	return cost{whole: f.reads.whole.Load(), lookups: f.reads.lookups.Load()}
 }
 
 // ids returns the rows of all users.
