@@ -46,8 +46,13 @@ func (r *reordered) Read(ctx context.Context, f func(feed.Snapshot) error) error
 		must(0, r.Probe(ctx))
 		defer func() { must(0, r.try(r.missed)) }()
 	}
-	return r.database.Read(ctx, f)
+	return r.database.Read(ctx, func(s feed.Snapshot) error { return f(withoutPosition{s}) })
 }
+
+// withoutPosition hides where the real log stood at a snapshot, since the reordered log differs.
+type withoutPosition struct{ feed.Snapshot }
+
+func (s withoutPosition) Fence() feed.Fence { return struct{ feed.Fence }{s.Snapshot.Fence()} }
 
 // In the log, a task enters a project after its member has left. The member never sees it.
 func TestSnapshotThatIsNoPointOfTheLogIsNotShown(t *testing.T) {
