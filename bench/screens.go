@@ -33,7 +33,8 @@ type view struct {
 // screenProtocol is one connection's side of a server's protocol, with several subscriptions. It is
 // not safe for concurrent use.
 type screenProtocol interface {
-	// connect returns where the client connects, and the frames that open its first views.
+	// connect returns where the client connects, and the frames to send at once. These, or a
+	// later reply, open its first views.
 	connect(addr string, views []view) (url string, subprotocols, say []string)
 	// replace returns the frames that end one view and open another.
 	replace(old, next view) []string
@@ -49,8 +50,8 @@ type update struct {
 	text   []byte   // JSON with the rows that have arrived
 	view   string   // the id of the view that the rows are for; empty means all
 
-	retry      string // a frame to send again
-	retryAfter time.Duration
+	reply      string // a frame to send, if any
+	replyAfter time.Duration
 }
 
 // post is a message that was written during the run. Its body begins with its mark.
@@ -250,8 +251,8 @@ func (c *screen) read() error {
 		if err != nil {
 			return err
 		}
-		if u.retry != "" {
-			time.AfterFunc(u.retryAfter, func() { _ = c.send(u.retry) }) // this loop reports a broken connection
+		if u.reply != "" {
+			time.AfterFunc(u.replyAfter, func() { _ = c.send(u.reply) }) // this loop reports a broken connection
 		}
 	}
 }

@@ -84,7 +84,7 @@ func (t *tidewireScreen) ended(frame []byte) (update, error) {
 		delete(t.requests, end.SID)
 		return update{}, nil
 	case end.Type == "refused" && end.RetryAfterMs > 0:
-		return update{retry: t.requests[end.SID], retryAfter: time.Duration(end.RetryAfterMs) * time.Millisecond}, nil
+		return update{reply: t.requests[end.SID], replyAfter: time.Duration(end.RetryAfterMs) * time.Millisecond}, nil
 	default:
 		return update{}, fmt.Errorf("the server sent %.300s", frame)
 	}

@@ -55,6 +55,7 @@ func zeroChatQuery(name string, input, user int) string {
 // zeroScreen is a client of Zero with the chat's queries.
 type zeroScreen struct {
 	user   int
+	first  string // the frame that asks for the first views
 	frames [][]byte
 	poke   []byte // the chunks of the poke that has not ended
 }
@@ -66,7 +67,10 @@ func (z *zeroScreen) connect(addr string, views []view) (url string, subprotocol
 	for _, v := range views {
 		puts = append(puts, zeroPut(v.id, v.query, v.input, z.user))
 	}
-	return zeroConnect(addr, zeroChatTables, puts...)
+	url, subprotocols, say = zeroConnect(addr, zeroChatTables, puts...)
+	// Zero passes a new socket between its processes, so its client waits for "connected".
+	z.first = say[0]
+	return url, subprotocols, nil
 }
 
 func (z *zeroScreen) replace(old, next view) []string {
@@ -82,6 +86,9 @@ func (z *zeroScreen) receive(frame []byte) (update, error) {
 	}
 	if bytes.HasPrefix(frame, []byte(`["error"`)) || bytes.HasPrefix(frame, []byte(`["transformError"`)) {
 		return update{}, fmt.Errorf("the server sent %.300s", frame)
+	}
+	if bytes.HasPrefix(frame, []byte(`["connected"`)) {
+		return update{reply: z.first}, nil
 	}
 	if !bytes.HasPrefix(frame, []byte(`["pokeEnd"`)) {
 		return update{}, nil
