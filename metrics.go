@@ -228,6 +228,7 @@ var objectMetrics = []metric[object.Stats]{
 }
 
 var queryMetrics = []metric[live.Stats]{
+	{"tidewire_live_shared_results", "Results whose rows are kept once for all users who may see them.", func(s live.Stats) float64 { return float64(s.Shared) }},
 	{"tidewire_live_entries", "Live query results that are kept up to date.", func(s live.Stats) float64 { return float64(s.Entries) }},
 	{"tidewire_live_stale", "1 while the change feed is down or behind, so that live queries are stale.", func(s live.Stats) float64 {
 		if s.Outage {

@@ -97,7 +97,7 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 	if err := cmp.Or(n.show(&def, entity, table, inc.Columns, column), c.relate(n, inc, table)); err != nil {
 		return nil, err
 	}
-	if n.inherits(entity.Visible, table) {
+	if c.inherits(n, entity.Visible, table) {
 		n.inherited = true
 		def.EntityVisible = ""
 	}
@@ -148,18 +148,6 @@ func (n *Nested) show(def *Definition, entity Visibility, t *row.Table, columns 
 		n.Type = wide(n.Type)
 	}
 	return nil
-}
-
-// inherits reports whether an entity's rule says no more than that the parent row is visible.
-func (n *Nested) inherits(visible string, child *row.Table) bool {
-	e, _ := parseWhere("", visible)
-	t, _ := e.(test)
-	parent := n.parent.Table
-	if len(t.selects) != 1 || !t.selects[0].byKey || t.not || t.left.kind != isColumn || t.left.call != nil || len(parent.Key) != 1 {
-		return false
-	}
-	from := t.selects[0].from[0]
-	return !from.writable && from.name.text == n.parent.Definition.Entity && slices.Contains(n.Links, Link{findColumn(child, t.left), parent.Key[0]})
 }
 
 // join returns the condition that relates a row to one parent (=), or to any of several (IN).

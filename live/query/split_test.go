@@ -102,3 +102,37 @@ func TestSplitFindsWhatActorsShare(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheParentsVisibilityIsInherited(t *testing.T) {
+	for rule, want := range map[string]bool{
+		"issue IN VISIBLE issue":                                                     true,
+		"issue IN (SELECT id FROM VISIBLE issue)":                                    true,
+		"EXISTS (SELECT 1 FROM VISIBLE issue i WHERE note.issue = i.id)":             true,
+		"issue NOT IN VISIBLE issue":                                                 false,
+		"NOT issue IN VISIBLE issue":                                                 false,
+		"reader IN VISIBLE issue":                                                    false,
+		"issue IN VISIBLE note":                                                      false,
+		"issue IN WRITABLE issue":                                                    false,
+		"issue IN VISIBLE issue AND reader = 1":                                      false,
+		"issue IN VISIBLE issue AND $actor.id IS NOT NULL":                           false,
+		"issue IN (SELECT id FROM issue)":                                            false,
+		"issue IN (SELECT owner FROM VISIBLE issue)":                                 false,
+		"issue IN (SELECT id FROM VISIBLE issue WHERE org = 1)":                      false,
+		"issue IN (SELECT i.id FROM VISIBLE issue i JOIN member m ON m.id = i.id)":   false,
+		"NOT EXISTS (SELECT 1 FROM VISIBLE issue i WHERE i.id = note.issue)":         false,
+		"EXISTS (SELECT 1 FROM VISIBLE issue i WHERE i.id <> note.issue)":            false,
+		"EXISTS (SELECT 1 FROM VISIBLE issue i WHERE i.owner = note.issue)":          false,
+		"EXISTS (SELECT 1 FROM VISIBLE issue i WHERE i.id = note.issue AND org = 1)": false,
+	} {
+		catalog := splitCatalog()
+		catalog.Entities["child"] = Visibility{From: "note", Visible: rule}
+		table, _ := catalog.Table(row.Name{Schema: "main", Table: "issue"})
+		def := Definition{Name: "q", Entity: "issue", EntityVisible: memberRule, Include: map[string]Include{"notes": {Many: "child", By: "issue"}}}
+		q, err := CompileWith(def, table, catalog)
+		if err != nil {
+			t.Errorf("%s: %v", rule, err)
+		} else if got := plans.Of(q.Nested[0]).Inherited; got != want {
+			t.Errorf("%s: inherited = %t, want %t", rule, got, want)
+		}
+	}
+}

@@ -97,7 +97,7 @@ func (c *compiler) junctionFrom(n *Nested, from string, table *row.Table, toPare
 	_, visible := junctionEntity(from)
 	name, ok := qualified(table)
 	rows := Nested{Links: []Link{toParent}, parent: n.parent}
-	if !visible || !ok || !rows.inherits(c.junctionRule(from, table), table) {
+	if !visible || !ok || !c.inherits(&rows, c.junctionRule(from, table), table) {
 		return from
 	}
 	return name

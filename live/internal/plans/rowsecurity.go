@@ -51,7 +51,11 @@ type Permit struct {
 }
 
 // Inner is a table with its translated policies.
-type Inner struct{ From, Visible string }
+type Inner struct {
+	From, Visible string
+	// AppliedBy are the entities that show only rows which pass Visible.
+	AppliedBy []string
+}
 
 // Source is one mention of a stored table in a statement.
 type Source struct {

@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // View is the entities as the policies let some roles see them.
@@ -95,9 +96,21 @@ func (v View) Catalog(c query.Catalog, entities []rlsplan.Entity) query.Catalog 
 	c.Rules = rules
 	security.Inner = map[string]plans.Inner{}
 	for name, inner := range v.Set.Inner {
-		security.Inner[name] = plans.Inner{From: inner.From, Visible: inner.Visible}
+		security.Inner[name] = plans.Inner{From: inner.From, Visible: inner.Visible, AppliedBy: v.applying(inner, entities)}
 	}
 	return c
+}
+
+// applying returns the entities whose condition includes the translated policies of a table.
+func (v View) applying(inner query.Visibility, entities []rlsplan.Entity) (names []string) {
+	table := row.ParseName(row.PostgreSQL, inner.From)
+	for _, e := range entities {
+		p := v.Set.Plan(e.Name)
+		if e.Table == table && p.Kind == rlsplan.Translated && !v.Evaluates(e.Name) && p.Condition == inner.Visible {
+			names = append(names, e.Name)
+		}
+	}
+	return names
 }
 
 // Definition limits a query by the plan for the table that it is over.
