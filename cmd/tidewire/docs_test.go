@@ -35,6 +35,7 @@ var notRun = map[string]string{
 	`docs/guides/webhooks.md: {"partition": 12, "epoch": "kq3x7a2m", "events": [`:                                                           "a request, as webhooks_test.go receives them",
 	"docs/operations/monitoring.md: go tool pprof -top heap.pprof":                                                                          "profiles_test.go sends the same requests",
 	`docs/operations/sqlite.md: drops=$(sqlite3 app.db "SELECT 'DROP TRIGGER ' || name || ';' FROM sqlite_master`:                           "storage/sqlite/guest_test.go runs the same statements",
+	"docs/benchmarks.md: go run . -rivals none -only chat                                # 2,000 clients":                                   "a benchmark",
 	"docs/guides/quickstart.md: tidewire dev":                                                                                               "make test runs it in browsers",
 	"docs/guides/quickstart.md: <script type=\"module\">":                                                                                   "js/e2e/dev.test.ts runs it",
 	"docs/guides/init.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                          "TestInitGuideAllowsMovesWithinATenant runs it",
