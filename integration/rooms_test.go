@@ -165,7 +165,7 @@ func TestSubscribersWithoutPresenceGetNoRoster(t *testing.T) {
 // Shows S11 and P23.
 func TestLostConnectionIsNotSeenWithinTheGrace(t *testing.T) {
 	t.Parallel()
-	s := start(t, tidewire.Options{PresenceGrace: 700 * time.Millisecond})
+	s := start(t, tidewire.Options{PresenceGrace: time.Hour})
 	watch, o := s.observe("open.room")
 	secret := `"client":"0123456789abcdef-alice"`
 	come := func() *client {
@@ -180,15 +180,26 @@ func TestLostConnectionIsNotSeenWithinTheGrace(t *testing.T) {
 	frames, id := o.frames, o.members[0].ID
 	_ = a.conn.CloseNow() // no close frame
 	eventually(t, "the connection is gone", func() bool { return s.Stats().Connections == 1 })
-	b := come()
+	come()
 	watch.send(`{"type":"subscribe","sid":"o","channel":"open.room","presence":{"observe":true,"resync":true}}`)
 	watch.until(o, "resynced", func() bool { return o.frames > frames })
 	if len(o.members) != 1 || o.members[0].ID != id || o.frames != frames+1 {
 		t.Fatalf("others saw her go: %+v after %d frames", o.members, o.frames-frames)
 	}
-	// Nobody comes back: the grace ends.
-	_ = b.conn.CloseNow()
+}
+
+// Shows S11.
+func TestLostConnectionIsSeenAfterTheGrace(t *testing.T) {
+	t.Parallel()
+	s := start(t, tidewire.Options{PresenceGrace: 700 * time.Millisecond})
+	watch, o := s.observe("open.room")
+	c := s.dial(dialOptions{})
+	c.send(`{"type":"hello","protocol":1,"client":"0123456789abcdef-alice"}`)
+	c.want("welcome")
+	c.join("1", "open.room", `{"n":1}`)
+	watch.until(o, "she is there", func() bool { return o.total == 1 })
 	began := time.Now()
+	_ = c.conn.CloseNow() // no close frame
 	watch.until(o, "grace ends", func() bool { return o.total == 0 })
 	if took := time.Since(began); took < 500*time.Millisecond {
 		t.Fatalf("left after %s with a grace of 700 ms", took)

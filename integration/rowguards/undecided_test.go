@@ -35,7 +35,8 @@ func TestASlowReadHoldsBackOnlyItsUser(t *testing.T) {
 
 	resume := n.feed.stallReads()
 	defer resume()
-	db.exec(removeBob + ";" + moveMia)
+	// Memory alone could decide bob's removal, so he also joins a team that only a read can judge.
+	db.exec(removeBob + ";" + moveMia + "; INSERT INTO teams VALUES (3, NULL); INSERT INTO teammates VALUES (3, 'bob')")
 	for _, text := range []string{"secret1", "secret2"} {
 		n.tell(text)
 		ann.wantTold(text)
