@@ -257,7 +257,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
     // A listener may have closed the client.
     if (!self._connected) return
-    set({ status: 'connected', connection, session, limits: queue._limits, data: frame.data })
+    set({ status: 'connected', connection, session, transport: 'websocket', limits: queue._limits, data: frame.data })
   }
 
   /**

@@ -1,6 +1,9 @@
 import type { TidewireError } from '../error.js'
 import type { Limits } from './frames.js'
 
+/** What carries a connection: a WebSocket, HTTP streaming or long polling. */
+export type TransportName = 'websocket' | 'stream' | 'poll'
+
 /** Where the connection is, and who the user is. */
 export interface ConnectionState {
   /**
@@ -37,6 +40,8 @@ export interface ConnectionState {
   readonly session?: string
   /** While connected, the connection's name in the server's logs. */
   readonly connection?: string
+  /** While connected, what carries the connection. */
+  readonly transport?: TransportName
   /** While connected, what the server takes. */
   readonly limits?: Limits
   /** While connected, what the application's backend sent for this connection. */
