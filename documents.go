@@ -1,10 +1,13 @@
 package tidewire
 
 import (
+	"context"
+
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/node/documents"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
 // DocumentOptions declares collaborative documents.
@@ -26,7 +29,18 @@ type DocumentOptions struct {
 	// Columns maps columns of Updates to placeholders of the pattern, so that a row has a document
 	// for each of their values. Such a column is NOT NULL, and text, an integer, a uuid or an enum.
 	Columns map[string]string
+	// Seed returns the first content of a document that has no rows, as a Yjs update, or nil for
+	// none. Access has the name and the Params, but no actor. Several nodes may ask at once, and
+	// one answer is stored. After an error the document stays closed. Nil means that documents
+	// start empty.
+	Seed func(context.Context, Access) ([]byte, error)
+	// Webhooks may have [WebhookChanged], which needs Options.Webhook and two more columns in
+	// Updates: actor text, and notified boolean NOT NULL DEFAULT false.
+	Webhooks []WebhookType
 }
+
+// WebhookChanged follows the edits of a document, at least once and in no order.
+const WebhookChanged = webhooks.Changed
 
 // Document declares the Yjs documents whose names match a pattern, as [Node.Channel] does channels.
 // They are served at /v1/hocuspocus for @hocuspocus/provider, and under /v1/yjs/ for y-websocket.
@@ -42,7 +56,7 @@ func (n *Node) Document(pattern string, opts DocumentOptions) error {
 func (n *Node) initDocuments() {
 	o, l := &n.opts, &n.opts.Limits
 	cfg := documents.Config{
-		Barrier: n.barrier, Door: n.door, Gate: n.gate, Admissions: &n.arriving,
+		Barrier: n.barrier, Door: n.door, Gate: n.gate, Admissions: &n.arriving, Webhooks: n.webhooks,
 		Requests: budget.NewClients(l.FramesPerSecond, l.FrameBurst),
 		Hub: hub.Options{
 			HeartbeatInterval: o.PingInterval, PongTimeout: o.PongTimeout, WriteTimeout: o.WriteTimeout,

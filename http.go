@@ -38,7 +38,7 @@ func (n *Node) initRoutes() {
 	}
 	n.routes = slices.Concat(
 		n.routes, n.protocols.Routes(n.acceptor), n.acceptor.DocumentRoutes(), n.admin.Routes(), n.actorRoutes(),
-		ofChannels.Routes(), n.objectRoutes(), n.durable.Routes(), n.writes.Routes(),
+		ofChannels.Routes(), n.objectRoutes(), n.durable.Routes(), n.writes.Routes(), n.documents.Routes(n.problems),
 	)
 	byPath := map[string][]rest.Route{}
 	for _, r := range n.routes {

@@ -863,6 +863,56 @@ paths:
                 allOf: [{$ref: "#/components/schemas/List"}]
                 properties: {items: {type: array, items: {$ref: "#/components/schemas/OpenDocument"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/documents/{name}:
+    get:
+      summary: Read a document
+      operationId: readDocument
+      security: [{key: []}]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}, description: "The name of the document."}
+        - {name: actor, in: query, schema: {type: string}, description: "A user whose guards apply, as the JSON of `{id, claims}`."}
+      responses:
+        "200":
+          description: All that is committed, as one Yjs update.
+          content: {application/octet-stream: {}}
+        default: {$ref: "#/components/responses/Problem"}
+    post:
+      summary: Edit a document
+      operationId: editDocument
+      security: [{key: []}]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}, description: "The name of the document."}
+        - {name: actor, in: query, schema: {type: string}, description: "A user whose guards apply, as the JSON of `{id, claims}`."}
+      requestBody:
+        required: true
+        description: A Yjs update in format v1.
+        content: {application/octet-stream: {}}
+      responses:
+        "200":
+          description: Committed. `stored` is false if the document had all of the update.
+          content:
+            application/json:
+              schema: {type: object, required: [stored], properties: {stored: {type: boolean}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/documents/{name}/seed:
+    post:
+      summary: Give a document its first content
+      operationId: seedDocument
+      security: [{key: []}]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}, description: "The name of the document."}
+        - {name: actor, in: query, schema: {type: string}, description: "A user whose guards apply, as the JSON of `{id, claims}`."}
+      requestBody:
+        required: true
+        description: A Yjs update in format v1.
+        content: {application/octet-stream: {}}
+      responses:
+        "200":
+          description: "`stored` is false if the document already had rows."
+          content:
+            application/json:
+              schema: {type: object, required: [stored], properties: {stored: {type: boolean}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/connections:
     get:
       summary: List connections

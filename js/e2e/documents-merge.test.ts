@@ -140,8 +140,22 @@ it('converges to what Yjs makes of all edits', { timeout: 600_000 }, async () =>
     const { merged, vector, added } = await merge(rows)
     for (const updates of [[merged], added, rows])
       expect(contentOf(documentOf(updates)), `seed ${seed}`).toEqual(contentOf(oracle))
+    expect(merged.length, `seed ${seed}`).toBeLessThanOrEqual(1.2 * Y.encodeStateAsUpdate(oracle).length)
     expect(Y.decodeStateVector(vector)).toEqual(Y.decodeStateVector(Y.encodeStateVector(oracle)))
   }
+})
+
+it('is about as large as in Yjs after shapes were replaced and values pushed', async () => {
+  const doc = documentOf([], 2 ** 31)
+  const updates: Uint8Array[] = []
+  doc.on('update', (update: Uint8Array) => updates.push(update))
+  for (let i = 0; i < 600; i++) {
+    doc.getMap('map').set(`shape${i % 20}`, new Y.Map(Array.from('abcdefghijk', (key) => [key, i] as const)))
+  }
+  for (let i = 0; i < 600; i++) doc.getArray('array').push([i])
+  const { merged } = await merge(updates)
+  expect(contentOf(documentOf([merged]))).toEqual(contentOf(doc))
+  expect(merged.length).toBeLessThanOrEqual(1.2 * Y.encodeStateAsUpdate(doc).length)
 })
 
 it('keeps apart adjacent text that has different right origins', async () => {

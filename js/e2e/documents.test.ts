@@ -128,6 +128,10 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     for (const client of [bob, eve, stranger]) expect(textOf(client.doc)).not.toContain('secret')
     expect(textOf(stranger.doc)).toBe('')
 
+    database.sql(`INSERT INTO members VALUES (${page}, 'eve', 'reader')`)
+    await expect.poll(() => textOf(eve.doc)).toContain('secret')
+    expect(eve.closes).toEqual([4205])
+
     database.sql(`DELETE FROM pages WHERE id = ${page}`)
     await expect.poll(() => ann.denials).toHaveLength(1)
   })
@@ -185,23 +189,27 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     bob.provider.ws?.send(new Uint8Array([0, 2, 3, 1, 1, 5]))
     await expect.poll(() => bob.closes).toEqual([4400])
     const paster = yWebsocket(server.url, name, { user: 'bob' })
-    paster.text.insert(0, 'x'.repeat(13 << 20))
+    paster.text.insert(0, 'x'.repeat(33 << 20))
     await expect.poll(() => paster.closes).toEqual([4413])
     expect(database.rows(page)).toEqual([])
 
     const reader = yWebsocket(server.url, name, { user: 'eve' })
+    const notices: unknown[] = []
+    ann.provider.on('stateless', ({ payload }: { payload: string }) => notices.push(JSON.parse(payload)))
     ann.text.insert(0, 'a'.repeat(1500))
     await shows(reader, 'a'.repeat(1500))
     ann.text.insert(1500, 'b'.repeat(1000))
-    await expect.poll(() => ann.provider.authorizedScope).toBe('readonly')
+    await expect.poll(() => notices[0]).toEqual({ type: 'too-large', maxBytes: 2048 })
+    expect(ann.provider.authorizedScope).toBe('read-write')
     expect(textOf(database.rebuild(page))).toBe('a'.repeat(1500))
     ann.text.delete(0, 1400)
     await shows(reader, 'a'.repeat(100) + 'b'.repeat(1000))
     await stored(ann)
 
     // Deleting a paste that was rejected lets the later edits through.
+    notices.length = 0
     ann.text.insert(1100, 'c'.repeat(5000))
-    await expect.poll(() => ann.provider.authorizedScope).toBe('readonly')
+    await expect.poll(() => notices).toHaveLength(1)
     ann.text.delete(1100, 5000)
     ann.text.insert(1100, '.')
     await shows(reader, `${'a'.repeat(100)}${'b'.repeat(1000)}.`)

@@ -34,7 +34,7 @@ export async function bundle(name: string, { entry = 'source', nodePaths = [] }:
     write: false,
     define: { 'process.env.NODE_ENV': '"development"' },
     // Otherwise the package refers to itself, by what its package.json publishes.
-    ...(entry === 'source' && { alias: { tidewire: `${HERE}../src/index.ts`, 'tidewire/react': `${HERE}../src/react.ts` } }),
+    ...(entry === 'source' && { alias: { tidewire: `${HERE}../src/index.ts`, 'tidewire/react': `${HERE}../src/react.ts`, 'tidewire/yjs': `${HERE}../src/yjs/index.ts` } }),
     tsconfigRaw: {},
     nodePaths: [...nodePaths],
     logLevel: 'warning',

@@ -8,7 +8,7 @@ import { mangle } from './mangle.mjs'
 const shared = {
   bundle: true,
   target: 'es2022',
-  external: ['@angular/core', 'react', 'solid-js', 'svelte', 'vue', 'centrifuge', '@tanstack/db'],
+  external: ['@angular/core', 'react', 'solid-js', 'svelte', 'vue', 'centrifuge', '@tanstack/db', 'yjs', 'y-indexeddb', '@hocuspocus/provider'],
   // Whoever bundles the package says whether it is for development.
   define: { TIDEWIRE_BUILD: JSON.stringify(buildId()), 'process.env.NODE_ENV': 'process.env.NODE_ENV' },
   ...mangle,
@@ -48,6 +48,12 @@ const { metafile } = await build({
     // Beside worker.js, which it names.
     'create-worker': 'src/crosstab/worker/create.ts',
     'worker/host': 'src/crosstab/worker/serve.ts',
+    'yjs/index': 'src/yjs/index.ts',
+    'yjs/react': 'src/yjs/react.ts',
+    'yjs/vue': 'src/yjs/vue.ts',
+    'yjs/svelte': 'src/yjs/svelte.ts',
+    'yjs/solid': 'src/yjs/solid.ts',
+    'yjs/angular': 'src/yjs/angular.ts',
     'testing/index': 'src/testing/index.ts',
   },
   outdir: 'dist',

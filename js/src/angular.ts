@@ -11,7 +11,7 @@
  * // @for (message of chat.messages(); track message.id) { … }
  * ```
  */
-import { afterNextRender, computed, effect, inject, Injector, type Signal, signal, untracked } from '@angular/core'
+import type { Signal } from '@angular/core'
 import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PagedQueryOptions, PresenceHook } from './bind.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
 import type { StreamName } from './held/names.js'
@@ -21,6 +21,7 @@ import type { RecordRef } from './write/tx.js'
 import type { MutationDefinition } from './mutation.js'
 import type { PagedState } from './paginate.js'
 import type { QueryState } from './query/state.js'
+import { hook } from './makers/angular.js'
 import * as make from './signals.js'
 import type { MaybeGetter } from './signals.js'
 import type { ConnectionState } from './socket/state.js'
@@ -31,30 +32,6 @@ export type { StreamHook, StreamHookOptions } from './stream/hook.js'
 
 /** The members of T as signals; functions are as they are. */
 export type Signals<T> = { readonly [K in keyof T]-?: T[K] extends (...args: never) => unknown ? T[K] : Signal<T[K]> }
-
-const hook = make.createMaker({
-  _value: make.valueOf,
-  _signal() {
-    const changes = signal(0)
-    return [changes, () => changes.update((n) => n + 1)]
-  },
-  _watch(read, run) {
-    const injector = inject(Injector)
-    const value = computed(read)
-    // Not before: on a server nothing is followed, and the first render in the browser is equal.
-    afterNextRender(() =>
-      effect(
-        (onCleanup) => {
-          const now = value()
-          onCleanup(untracked(() => run(now)) ?? (() => {}))
-        },
-        { injector },
-      ),
-    )
-  },
-  _untracked: untracked,
-  _member: (get) => ({ value: computed(get) }),
-})
 
 /** Where the connection is, and who the user is. */
 export function useConnection(options?: MaybeGetter<ClientOption>): Signals<ConnectionState> {

@@ -1,5 +1,6 @@
 import type { Channel } from './channel/channel.js'
 import { type Core, createCore } from './core.js'
+import { copiesOf, deleteCopies } from './document-copies.js'
 import type { TidewireError } from './error.js'
 import type { LocalOption } from './link.js'
 import type { AnyRow, ChannelDefinition, ChannelRef, ChannelTypes, ParamNames, Params, QueryRef } from './held/definitions.js'
@@ -118,7 +119,8 @@ export interface Client {
    * Forgets the user, here and in the user's other tabs: rows, messages, rosters and the token are
    * gone when it returns. Returns how many messages, and writes of `tidewire/local`, were not sent,
    * or not confirmed. Those writes wait for the same user, unless they are discarded. A write
-   * without `tidewire/local` that is not confirmed rejects, or is done.
+   * without `tidewire/local` that is not confirmed rejects, or is done. The documents that
+   * `tidewire/yjs` keeps on the device are deleted, with their unsaved edits.
    */
   signOut(options?: { readonly unsent?: 'keep' | 'discard' | undefined }): number
   /**
@@ -224,6 +226,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
     },
     signOut({ unsent } = {}) {
       const count = publisher._waiting() + (link._local?._leave(unsent === 'discard') ?? 0)
+      deleteCopies(copiesOf(options.url, connection._me?.actor))
       tabs._tell(true)
       connection._signOut()
       return count

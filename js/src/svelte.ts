@@ -7,43 +7,11 @@
  * {#each chat.messages as message (message.id)}…
  * ```
  */
-import { onMount, untrack } from 'svelte'
-import { createSubscriber } from 'svelte/reactivity'
-import { toStore } from 'svelte/store'
+import { hook } from './makers/svelte.js'
 import * as make from './signals.js'
 
 export type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PagedQueryOptions, PresenceHook } from './bind.js'
 export type { StreamHook, StreamHookOptions } from './stream/hook.js'
-
-const hook = make.createMaker({
-  _value: make.valueOf,
-  _signal() {
-    let changed = () => {}
-    const follow = createSubscriber((update) => {
-      changed = update
-    })
-    return [follow, () => changed()]
-  },
-  _watch(read, run) {
-    const store = toStore(read)
-    onMount(() => {
-      let last: unknown
-      let stop: (() => void) | void
-      const off = store.subscribe((value) => {
-        if (stop && value === last) return
-        stop?.()
-        last = value
-        stop = run(value)
-      })
-      return () => {
-        off()
-        stop?.()
-      }
-    })
-  },
-  _untracked: untrack,
-  _member: (get) => ({ get }),
-})
 
 export const useConnection: make.SignalHooks['useConnection'] = /* @__PURE__ */ make.useConnection(hook)
 export const useEvents: make.SignalHooks['useEvents'] = /* @__PURE__ */ make.useEvents(hook)

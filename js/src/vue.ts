@@ -6,7 +6,7 @@
  * const { messages, send } = useMessages(() => chat({ room: props.room }), { last: 50 })
  * ```
  */
-import { computed, type ComputedRef, type MaybeRefOrGetter, onMounted, shallowRef, toValue, triggerRef, watch } from 'vue'
+import type { ComputedRef, MaybeRefOrGetter } from 'vue'
 import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PagedQueryOptions, PresenceHook } from './bind.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
 import type { StreamName } from './held/names.js'
@@ -16,6 +16,7 @@ import type { RecordRef } from './write/tx.js'
 import type { MutationDefinition } from './mutation.js'
 import type { PagedState } from './paginate.js'
 import type { QueryState } from './query/state.js'
+import { hook } from './makers/vue.js'
 import * as make from './signals.js'
 import type { ConnectionState } from './socket/state.js'
 import type { StreamHook, StreamHookOptions } from './stream/hook.js'
@@ -25,20 +26,6 @@ export type { StreamHook, StreamHookOptions } from './stream/hook.js'
 
 /** The members of T as refs; functions are as they are. */
 export type Refs<T> = { readonly [K in keyof T]-?: T[K] extends (...args: never) => unknown ? T[K] : ComputedRef<T[K]> }
-
-const hook = make.createMaker({
-  _value: toValue,
-  _signal() {
-    const signal = shallowRef()
-    return [() => signal.value, () => triggerRef(signal)]
-  },
-  _watch(read, run) {
-    // Not before: on a server nothing is followed, and the first render in the browser is equal.
-    onMounted(() => watch(read, (value, _, onCleanup) => onCleanup(run(value) ?? (() => {})), { immediate: true, flush: 'post' }))
-  },
-  _untracked: (run) => run(),
-  _member: (get) => ({ value: computed(get) }),
-})
 
 /** Where the connection is, and who the user is. */
 export function useConnection(options?: MaybeRefOrGetter<ClientOption>): Refs<ConnectionState> {

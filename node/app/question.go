@@ -82,7 +82,7 @@ func parseAnswer(q question, raw json.RawMessage) (_ *answer, err error) {
 	switch {
 	case a.Refuse != nil && q.Type == typeConnect:
 		a.expires = time.Time{} // a login may keep the cookie
-	case a.Refuse != nil, q.Type == typeState, q.Type == typePublish && a.Handled:
+	case a.Refuse != nil, q.Type == typeState, q.Type == typeSeed, q.Type == typePublish && a.Handled:
 	case q.Type == typeConnect && len(a.Data) > maxWelcomeBytes:
 		err = fmt.Errorf("data has more than %d bytes", maxWelcomeBytes)
 	case q.Type == typeConnect:

@@ -1,13 +1,25 @@
-import { HocuspocusProvider } from '@hocuspocus/provider'
+import type { HocuspocusProvider } from '@hocuspocus/provider'
 import { Collaboration } from '@tiptap/extension-collaboration'
 import { CollaborationCaret } from '@tiptap/extension-collaboration-caret'
 import { EditorContent, useEditor } from '@tiptap/react'
 import { StarterKit } from '@tiptap/starter-kit'
-import { useEffect, useState } from 'react'
+import { useEffect } from 'react'
+import { type DocumentStatus, useDocument } from 'tidewire/yjs/react'
+import { noteDocument } from '@/tidewire.gen'
 import { colorOf } from './Avatar'
 import type { User } from './client'
 
-function Editor({ provider, me }: { provider: HocuspocusProvider; me: User }) {
+const LABELS: Record<DocumentStatus, string> = {
+  connecting: 'Connecting…',
+  saving: 'Saving…',
+  saved: 'Saved',
+  offline: 'Offline',
+  'read-only': 'Read-only',
+  'too-large': 'Too large to save',
+  denied: 'No access',
+}
+
+function Editor({ provider, editable, me }: { provider: HocuspocusProvider; editable: boolean; me: User }) {
   const editor = useEditor(
     {
       immediatelyRender: false,
@@ -20,28 +32,19 @@ function Editor({ provider, me }: { provider: HocuspocusProvider; me: User }) {
     },
     [provider],
   )
+  useEffect(() => editor?.setEditable(editable), [editor, editable])
   return <EditorContent editor={editor} />
 }
 
 export function Note({ conversation, me }: { conversation: string; me: User }) {
-  const [provider, setProvider] = useState<HocuspocusProvider>()
-  const [unsaved, setUnsaved] = useState(0)
-  useEffect(() => {
-    const opened = new HocuspocusProvider({
-      url: `${location.origin.replace('http', 'ws')}/v1/hocuspocus`,
-      name: `note.${conversation}`,
-      onUnsyncedChanges: ({ number }) => setUnsaved(number),
-    })
-    setProvider(opened)
-    return () => opened.destroy()
-  }, [conversation])
+  const { provider, status, editable } = useDocument(noteDocument({ id: conversation }))
   return (
     <section className="note">
       <header>
         <h2>Shared note</h2>
-        <small>{unsaved > 0 ? 'Saving…' : 'Saved'}</small>
+        <small>{LABELS[status]}</small>
       </header>
-      {provider && <Editor provider={provider} me={me} />}
+      {provider && <Editor provider={provider} editable={editable} me={me} />}
     </section>
   )
 }

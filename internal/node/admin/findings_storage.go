@@ -25,6 +25,9 @@ func (a *API) storageFindings(r *http.Request) (found []Finding) {
 		if documents.IsMemoryFull(f.Err) {
 			fix = "Raise limits.document_bytes, or add a node."
 		}
+		if documents.IsUnreadable(f.Err) {
+			fix = "Convert the row to update format v1, or delete it. tidewire doctor lists such rows."
+		}
 		found = append(found, Finding{
 			Code: "DOCUMENT_LOAD_FAILING", Severity: critical, Subject: f.Group, Fix: fix,
 			Message: fmt.Sprintf("Node %s cannot open %s: %s.", a.node(), documentsOf(f), causeOf(r, f)),

@@ -106,9 +106,10 @@ func (k *socket) authenticate(address, token string) {
 	s := k.service
 	name, session, _ := strings.Cut(address, "\x00")
 	if len(session) > longestSession {
-		k.deny(address, "the session id is too long")
+		k.deny(address, closeForbidden, "the session id is too long")
 		return
 	}
+	k.endStandby(address)
 	r := k.request.Clone(k.request.Context())
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
@@ -191,31 +192,41 @@ func isFinal(err error) bool {
 	return ok && (e.Code == wire.CodeTopicForbidden || e.Code == wire.CodeSocketUnauthenticated || e.Code == wire.CodeChannelInvalid)
 }
 
+// refuse tells the client why an address has no member.
 func (k *socket) refuse(address string, err error) {
 	e, told := errors.AsType[*wire.Error](err)
 	switch {
+	case isFinal(err) && e.Code == wire.CodeSocketUnauthenticated && k.takesNotices:
+		k.deny(address, closeUnauthorized, e.Message)
 	case isFinal(err):
-		k.deny(address, e.Message)
+		k.deny(address, closeForbidden, e.Message)
 	case told:
-		k.close(closeTryAgain, e.Message)
+		k.interrupt(address, closeTryAgain, e.Message)
+	case IsUnreadable(err) && k.isHocuspocus(): // The other documents of the socket go on.
+		k.deny(address, closeForbidden, errUnreadable.Error())
+	case IsUnreadable(err):
+		k.close(closeTryAgain, errUnreadable.Error())
 	case errors.Is(err, errMemory):
-		k.close(closeTryAgain, err.Error())
+		k.interrupt(address, closeTryAgain, errMemory.Error())
 	default:
-		k.close(closeTryAgain, "the document could not be read")
+		k.interrupt(address, closeTryAgain, "the document could not be read")
 	}
 }
 
-func (k *socket) deny(address, reason string) {
+func (k *socket) deny(address string, code uint16, reason string) {
 	k.service.stats.denied.Add(1)
-	if k.isHocuspocus() {
+	if k.isHocuspocus() && !k.takesNotices {
 		k.send(address, authMessage(authDenied, reason))
 	} else {
-		k.close(closeForbidden, reason)
+		k.interrupt(address, code, reason)
 	}
 }
 
 // revoke ends a membership because of a guard's answer.
-func (m *member) revoke(err error) {
+func (m *member) revoke(err error) { m.revokeUnder(m.aliases, err) }
+
+// revokeUnder is [member.revoke] for the guards of aliases that may have been redeclared.
+func (m *member) revokeUnder(aliases []alias, err error) {
 	if m.gone.Load() {
 		return
 	}
@@ -224,9 +235,10 @@ func (m *member) revoke(err error) {
 	k := m.socket
 	m.reportRejection(err)
 	k.refuse(m.address, err)
-	if k.isHocuspocus() && isFinal(err) {
+	if k.isHocuspocus() && !k.takesNotices && isFinal(err) {
 		k.send(m.address, yupdate.AppendBytes([]byte{typeClose}, wire.AsError(err).Message))
 	}
+	m.standBy(aliases, err)
 }
 
 func (k *socket) open(address, name string, grant *access.Grant, arrival *clients.Arrival) {
@@ -243,8 +255,20 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 	if err != nil {
 		m.release()
 		m.reportRejection(err)
+		if isFinal(err) && !k.isHocuspocus() {
+			s.stats.denied.Add(1)
+			k.closeRefused(name, closeForbidden, wire.AsError(err).Message)
+			return
+		}
 		k.refuse(address, err)
+		m.standBy(m.aliases, err)
+		if arrival.TakeReauthorization(m.actor) { // The denial may be from before it.
+			k.wakeStandbys()
+		}
 		return
+	}
+	if k.takesNotices {
+		k.notify(address, notice{Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes})
 	}
 	m.scheduleCheck()
 	changed := rowguard.WatcherFunc(func() { k.conn.Must(laneAccess, m.review) })
@@ -257,12 +281,16 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 	m.sendAllCursors()
 }
 
+func errInvalidName(name string) error {
+	return wire.Errorf(wire.CodeChannelInvalid, "%.64q is not a valid document name", name)
+}
+
 // acquire asks the guards, and then loads the document.
 func (m *member) acquire() error {
 	k := m.socket
 	s := k.service
 	if !wire.ValidChannel(m.name) {
-		return wire.Errorf(wire.CodeChannelInvalid, "%.64q is not a valid document name", m.name)
+		return errInvalidName(m.name)
 	}
 	if len(k.allMembers()) >= documentsPerSocket {
 		return wire.Errorf(wire.CodeTopicForbidden, "a socket may have %d documents open", documentsPerSocket)
@@ -304,10 +332,11 @@ func (m *member) acquire() error {
 
 // askGuards asks the ordinary guards about reading, and notes their answer about writing.
 func (m *member) askGuards(ctx context.Context, aliases []alias) error {
-	if err := m.askAll(ctx, aliases, access.Subscribe); err != nil || !areWritable(aliases) {
+	s, actor := m.socket.service, m.grant().Actor
+	if err := s.askAll(ctx, actor, aliases, access.Subscribe); err != nil || !areWritable(aliases) {
 		return err
 	}
-	err := m.askAll(ctx, aliases, access.Publish)
+	err := s.askAll(ctx, actor, aliases, access.Publish)
 	if err != nil && !access.Denied(err) {
 		return err
 	}
@@ -316,10 +345,10 @@ func (m *member) askGuards(ctx context.Context, aliases []alias) error {
 }
 
 // askAll returns a no even if another guard could not decide, because a recheck ignores a failure.
-func (m *member) askAll(ctx context.Context, aliases []alias, action access.Action) (failure error) {
+func (s *Service) askAll(ctx context.Context, actor access.Actor, aliases []alias, action access.Action) (failure error) {
 	for _, a := range aliases {
-		question := access.Access{Actor: m.grant().Actor, Channel: a.name, Params: a.params}
-		err := m.socket.service.cfg.Gate.Ask(ctx, &a.decl.guard, "document", question, action)
+		question := access.Access{Actor: actor, Channel: a.name, Params: a.params}
+		err := s.cfg.Gate.Ask(ctx, &a.decl.guard, "document", question, action)
 		if access.Denied(err) {
 			return err
 		}
@@ -355,7 +384,7 @@ func (m *member) recheck(ctx context.Context) {
 	m.doc.decl.Store(decl)
 	aliases := redeclared(m.aliases, append(sharers, decl))
 	if err := m.askGuards(access.Again(ctx), aliases); access.Denied(err) {
-		m.revoke(err)
+		m.revokeUnder(aliases, err)
 		return
 	}
 	m.read.setActor(ctx, m.grant().Actor)
@@ -423,19 +452,16 @@ func (m *member) review() {
 		return
 	}
 	now := readOnly
-	writes := m.mayWrite()
-	m.doc.mu.Lock()
-	if writes && m.overflow == 0 {
+	if m.mayWrite() {
 		now = readWrite
 	}
+	m.doc.mu.Lock()
 	changed := now != m.scope
-	resend := now == readWrite && m.rejected
+	resend := now == readWrite && m.rejected && m.overflow == 0
 	m.scope = now
 	m.doc.mu.Unlock()
 	if resend {
-		// Another exchange of vectors on this socket would leave the provider's count of unsynced
-		// changes too high for good.
-		m.socket.close(closeResend, "write access was granted")
+		m.askToResend("write access was granted")
 	} else if changed {
 		m.announceScope()
 	}

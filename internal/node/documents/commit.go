@@ -153,7 +153,7 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 	var rows []newRow
 	for _, b := range batches {
 		if b.data != nil {
-			rows = append(rows, newRow{b.member.doc.key, b.data})
+			rows = append(rows, b.row())
 		}
 	}
 	if len(rows) == 0 {
@@ -169,12 +169,22 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 	return nil
 }
 
+func (b *batch) row() newRow {
+	r := newRow{key: b.member.doc.key, data: b.data}
+	if b.authored {
+		r.actor = b.member.actor
+	}
+	return r
+}
+
 func (s *Service) settleAll(batches []*batch, err error) {
 	for _, b := range batches {
 		if err == nil && b.data != nil {
 			s.stats.saves.Succeed(b.member.decl.Load().pattern, b.member.name)
 			s.stats.rows.Add(1)
 			s.stats.bytes.Add(uint64(len(b.data)))
+		}
+		if err == nil && b.authored {
 			s.touches.add(b.member.decl.Load(), edit{b.member.doc.key[:len(b.layout.Reference)], b.member.grant()})
 		}
 		b.settle(err)
@@ -187,7 +197,7 @@ func (b *batch) settle(err error) {
 	s := m.socket.service
 	switch {
 	case err == nil:
-		m.acknowledge(true, b.messages)
+		m.acknowledge(b.messages, b.hasDifference)
 	case access.Denied(err):
 		m.reportRejection(err)
 		m.reject(b.messages)

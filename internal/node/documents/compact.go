@@ -2,12 +2,10 @@ package documents
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
 )
 
 const (
@@ -50,11 +48,16 @@ func (d *document) compactIfDueLocked() {
 }
 
 func (d *document) compactFinallyLocked() {
-	switch u := &d.upkeep; {
-	case !u.edited:
-	case u.running:
+	u := &d.upkeep
+	if !u.edited {
+		return
+	}
+	if d.state != nil {
+		d.repackLocked() // The exact size tells whether the large rows are worth rewriting.
+	}
+	if u.running {
 		u.again = true
-	default:
+	} else {
 		d.startCompactionLocked()
 	}
 }
@@ -63,10 +66,7 @@ func (d *document) startCompactionLocked() {
 	d.upkeep = upkeep{running: true, edited: d.upkeep.edited}
 	size := d.size
 	d.service.spawn(func() {
-		if err := d.compact(size); err != nil && d.service.ctx.Err() == nil {
-			d.service.stats.failedCompactions.Add(1)
-			d.service.log.Warn("a document could not be compacted", fmt.Sprintf("%q: %v", d.name, err))
-		}
+		d.compactOrWarn(size)
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.upkeep.running = false
@@ -76,7 +76,12 @@ func (d *document) startCompactionLocked() {
 	})
 }
 
-var errInvalidRows = errors.New("some rows are not updates")
+func (d *document) compactOrWarn(size int) {
+	if err := d.compact(size); err != nil && d.service.ctx.Err() == nil {
+		d.service.stats.failedCompactions.Add(1)
+		d.service.log.Warn("a document could not be compacted", fmt.Sprintf("%q: %v", d.name, err))
+	}
+}
 
 // compact replaces rows by their union. size bounds the size of the whole document.
 func (d *document) compact(size int) error {
@@ -99,47 +104,30 @@ func (d *document) compact(size int) error {
 	if !slices.ContainsFunc(s.declarations(), decl.storesAlike) {
 		return nil
 	}
-	for _, ids := range transactionsOf(worthMerging(sizes, size), max(compactBytes, 4*decl.MaxBytes)) {
-		for len(ids) > 1 {
-			// Only what this transaction deleted is merged, so other nodes may compact meanwhile.
-			var invalid []row.Value
-			err := s.transact(ctx, func(tx write.Tx) error {
-				rows, err := tx.Select(ctx, l.deleteRows(d.key, ids))
-				if err != nil || len(rows) == 0 {
-					return err
-				}
-				merged, skipped := d.merge(rows)
-				invalid = skipped
-				if len(invalid) > 0 {
-					return errInvalidRows
-				}
-				return l.insert(ctx, tx, newRow{d.key, merged.Encode()})
-			})
-			if err == nil {
-				s.stats.compactions.Add(1)
-				break
-			}
-			if len(invalid) == 0 {
-				return err
-			}
-			ids = slices.DeleteFunc(ids, func(id row.Value) bool { return slices.Contains(invalid, id) })
+	for _, rows := range transactionsOf(worthMerging(sizes, size), max(compactBytes, 4*decl.MaxBytes)) {
+		if len(rows) == 1 {
+			continue
 		}
+		if err := d.rewrite(ctx, l, rows, nil); err != nil {
+			return err
+		}
+		s.stats.compactions.Add(1)
 	}
 	return nil
 }
 
 // worthMerging returns the rows to merge, of some pairs of id and size. A row stays while
 // it is more than twice as large as all smaller ones together. The rows thus form levels, and a
-// byte is rewritten only a logarithmic number of times. All rows are merged if most of their
-// content has been deleted.
+// byte is rewritten only a logarithmic number of times. All rows are merged if the largest exceeds
+// the whole document by a fifth, because that much of it has been deleted.
 func worthMerging(sizes []row.Row, documentSize int) []row.Row {
 	slices.SortStableFunc(sizes, func(a, b row.Row) int { return cmp.Compare(b[1].Int(), a[1].Int()) })
 	var total int64
 	for _, r := range sizes {
 		total += r[1].Int()
 	}
-	mostlyDeleted := len(sizes) > 0 && sizes[0][1].Int() > 2*int64(documentSize)
-	for !mostlyDeleted && len(sizes) > 0 {
+	shrinks := len(sizes) > 0 && sizes[0][1].Int() > int64(documentSize+documentSize/5)
+	for !shrinks && len(sizes) > 0 {
 		largest := sizes[0][1].Int()
 		total -= largest
 		if largest < smallRow || largest <= 2*total {
@@ -150,9 +138,9 @@ func worthMerging(sizes []row.Row, documentSize int) []row.Row {
 	return sizes
 }
 
-// transactionsOf divides pairs of id and size into the ids that are merged together. A row that is
+// transactionsOf divides pairs of id and size into those that are merged together. A row that is
 // larger than maxBytes stays alone, and so is not read.
-func transactionsOf(sizes []row.Row, maxBytes int) (all [][]row.Value) {
+func transactionsOf(sizes []row.Row, maxBytes int) (all [][]row.Row) {
 	var bytes int64
 	for _, r := range sizes {
 		bytes += r[1].Int()
@@ -160,7 +148,7 @@ func transactionsOf(sizes []row.Row, maxBytes int) (all [][]row.Value) {
 			all = append(all, nil)
 			bytes = r[1].Int()
 		}
-		all[len(all)-1] = append(all[len(all)-1], r[0])
+		all[len(all)-1] = append(all[len(all)-1], r)
 	}
 	return all
 }

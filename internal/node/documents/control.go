@@ -71,6 +71,7 @@ func (s *Service) recheck(ctx context.Context, sockets []*socket, check func(*me
 		places <- struct{}{}
 		all.Go(func() {
 			defer func() { <-places }()
+			k.wakeStandbys()
 			for _, m := range k.allMembers() {
 				check(m, ctx)
 			}

@@ -25,6 +25,7 @@ type document struct {
 	table  *table
 	users  int
 	anchor row.Value
+	rows   map[row.Value]struct{} // see [table.byRow]
 
 	inbox inbox
 
@@ -32,9 +33,10 @@ type document struct {
 	state   *yupdate.Update
 	members []*member // replaced, never changed
 	cursors cursors
-	size    int  // bounds the length of the state's encoding
-	packed  int  // that length when it was last measured
-	inexact bool // the state has changed since
+	size    int // bounds the length of the state's encoding
+	packed  int // that length when it was last measured
+	// encoded is that encoding, which the state's memory is. It is nil once the state has changed.
+	encoded []byte
 	// unsettled bounds the growth by edits that are accepted and not yet committed.
 	unsettled int
 	charged   int // what the state and the cursors count toward the node's memory
@@ -124,12 +126,12 @@ func (d *document) pump() {
 }
 
 // merge returns the union of rows. It skips those that a backend has filled with something else.
-func (d *document) merge(rows []row.Row) (merged *yupdate.Update, invalid []row.Value) {
+func (d *document) merge(rows []row.Row) (merged *yupdate.Update, unreadable []Unreadable) {
 	for _, r := range rows {
 		update, err := yupdate.Parse([]byte(r[1].Text()))
 		switch {
 		case err != nil:
-			invalid = append(invalid, r[0])
+			unreadable = append(unreadable, Unreadable{r[0], err, r[1].Text()})
 			d.service.stats.invalidRows.Add(1)
 			d.service.log.Warn("skipping a row that is not a Yjs update", fmt.Sprintf("document %q, row %v: %v", d.name, r[0], err))
 		case merged == nil:
@@ -141,7 +143,7 @@ func (d *document) merge(rows []row.Row) (merged *yupdate.Update, invalid []row.
 	if merged == nil {
 		merged = &yupdate.Update{}
 	}
-	return merged, invalid
+	return merged, unreadable
 }
 
 func (d *document) apply(rows []row.Row) {
@@ -156,7 +158,7 @@ func (d *document) apply(rows []row.Row) {
 	if !added.IsEmpty() {
 		d.upkeep.count(rows)
 		d.size += added.Growth()
-		d.inexact = true
+		d.encoded = nil
 	}
 	if d.size > 2*d.packed+repackSlack {
 		d.repackLocked()
@@ -190,16 +192,16 @@ const repackSlack = 16 << 10
 
 // repackLocked measures the state, and frees the content that was deleted.
 func (d *document) repackLocked() {
-	if !d.inexact {
-		return
+	if d.encoded == nil {
+		d.setStateLocked(d.service.pack(d.state))
 	}
-	data := d.state.Encode()
-	if state, err := yupdate.Parse(data); err == nil {
-		d.state = state
-	}
-	d.size = len(data)
-	d.packed = len(data)
-	d.inexact = false
+}
+
+func (d *document) setStateLocked(packed *yupdate.Update, encoded []byte) {
+	d.state = packed
+	d.encoded = encoded
+	d.size = len(encoded)
+	d.packed = len(encoded)
 	d.chargeLocked()
 }
 
@@ -277,10 +279,11 @@ func (d *document) load() error {
 	if d.isClosed() {
 		return nil
 	}
-	stored, err := d.readRows()
+	stored, err := d.readSeeded()
 	if err != nil {
 		return err
 	}
+	defer stored.release()
 	// A snapshot can be ahead of the feed, and so of the row guards.
 	guards := d.service.Rows.Guards
 	ctx, cancel := guards.Deadline(d.service.ctx)
@@ -293,7 +296,8 @@ func (d *document) load() error {
 
 // replace takes the state of a snapshot, which includes all that the feed has delivered.
 func (d *document) replace(stored *loader) error {
-	fresh := stored.merged
+	fresh, encoded := d.service.pack(stored.merged)
+	stored.merged = nil
 	d.mu.Lock()
 	old := d.state
 	switch {
@@ -311,15 +315,7 @@ func (d *document) replace(stored *loader) error {
 			missed = news.Encode()
 		}
 	}
-	d.state = fresh
-	d.inexact = true
-	if stored.rows == 1 { // it is compacted already, so opening need not wait for a measurement
-		d.size = stored.largest
-		d.packed = d.size
-		d.chargeLocked()
-	} else {
-		d.repackLocked()
-	}
+	d.setStateLocked(fresh, encoded)
 	d.upkeep.recount(stored.rows)
 	d.compactIfDueLocked()
 	members := d.members
@@ -346,6 +342,7 @@ func (d *document) discard() {
 	defer d.mu.Unlock()
 	d.closed = true
 	d.state = nil
+	d.encoded = nil
 	d.chargeLocked()
 }
 
@@ -423,6 +420,6 @@ func (d *document) sweep(now time.Time) {
 		d.cursorsMoved()
 	}
 	for _, m := range unblocked {
-		m.socket.close(closeResend, "the document has room again")
+		m.askToResend("the document has room again")
 	}
 }

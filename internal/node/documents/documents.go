@@ -11,11 +11,18 @@
 // committed. Updates are idempotent and commute, so no node owns a document, and after any failure
 // the socket is closed and its provider sends again what the table lacks.
 //
+// An acknowledgement means that an edit is stored with all that it depends on: see edits.go.
+//
 // # Access
 //
 // A batch is stored only if the row guard allows it after a barrier that began after its last edit
 // arrived. Data is sent only after the reader's row guard has applied all that was committed before
-// that data, and after the cluster's barrier.
+// that data, and after the cluster's barrier. A denied address waits as a [standby].
+//
+// # Backends
+//
+// A backend reads and edits the table through a [visit]. The table is also the queue of the changed
+// webhook: see queue.go.
 //
 // # Names
 //
@@ -25,8 +32,9 @@
 //
 // # Bounds
 //
-// Copies, batches and large messages count toward [Config.MemoryBytes]. A socket whose inbox or
-// queue holds more than three of the largest documents is closed with 1013.
+// Copies, batches, large messages and working memory count toward [Config.MemoryBytes]. A socket
+// whose inbox holds more than six of the largest documents, or whose queue holds more than three,
+// is closed with 1013.
 package documents
 
 import (
@@ -47,9 +55,11 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
@@ -63,6 +73,8 @@ type Options struct {
 	Touch    string
 	MaxBytes int
 	Columns  map[string]string
+	Seed     func(context.Context, access.Access) ([]byte, error)
+	Webhooks []webhooks.Type
 }
 
 const (
@@ -83,6 +95,11 @@ func (o Options) Check(pattern string) error {
 	case o.MaxBytes < 0 || o.MaxBytes > largestMaxBytes:
 		return fmt.Errorf("max_bytes is %d, want at most %d", o.MaxBytes, largestMaxBytes)
 	}
+	for _, t := range o.Webhooks {
+		if t != webhooks.Changed {
+			return fmt.Errorf("webhooks has %q, want changed", t)
+		}
+	}
 	for _, column := range o.MappedColumns() {
 		if name := o.Columns[column]; !slices.Contains(placeholdersOf(pattern), name) {
 			return fmt.Errorf("columns maps the column %q to the placeholder %q, which is not in the pattern; write it without braces, as in columns: {part: part}", column, name)
@@ -101,6 +118,7 @@ type Config struct {
 	Shared  stream.Store
 	Barrier *barrier.Barrier
 
+	Webhooks   *webhooks.Service
 	Door       *access.Door
 	Gate       *access.Gate
 	Admissions *access.Admissions
@@ -131,9 +149,17 @@ type Service struct {
 	needed   chan struct{} // closed by the first declaration
 	hub      *hub.Hub      // set before needed is closed
 	enable   sync.Once
-	loads    chan struct{} // has an element for each load or compaction in progress
-	largest  atomic.Int64  // the largest MaxBytes
-	memory   atomic.Int64
+	loads    chan struct{}   // has an element for each load or compaction in progress
+	largest  atomic.Int64    // the largest MaxBytes
+	memory   atomic.Int64    // what is kept: see memory.go
+	working  atomic.Int64    // the memory of the large steps in progress
+	outgoing atomic.Int64    // the large queues of sockets
+	encoding sync.Mutex      // see [Service.encodeAlone]; nothing is locked under it
+	refusals *budget.Clients // see [socket.closeRefused]
+	// queues are the tables that have the changed webhook, and inserted says that one has a new
+	// row.
+	queues   atomic.Pointer[[]row.Name]
+	inserted atomic.Bool
 	loading  atomic.Int64  // the memory of the large loads in progress
 	resets   atomic.Uint64 // of the feed
 	stats    counters
@@ -173,6 +199,7 @@ func New(cfg Config) *Service {
 		cfg: cfg, log: ratelog.New(cfg.Logger), rules: access.NewRules[*declaration]("document", cfg.Logger),
 		needed: make(chan struct{}), loads: make(chan struct{}, maxLoads), sockets: map[*socket]struct{}{},
 	}
+	s.refusals = budget.NewClients(refusalsPerSecond, refusalBurst)
 	s.Arrivals = clients.NewArrivals(cfg.Admissions)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.commits.wake = make(chan struct{}, 1)
@@ -189,9 +216,13 @@ func New(cfg Config) *Service {
 func (s *Service) Declare(pattern string, o Options) error {
 	o.MaxBytes = cmp.Or(o.MaxBytes, defaultMaxBytes)
 	o.Columns = maps.Clone(o.Columns)
+	o.Webhooks = slices.Clone(o.Webhooks)
 	d := &declaration{Options: o, pattern: pattern, segments: segmentsOf(pattern), guard: access.Declared{Guard: o.Guard}}
 	if err := o.Check(pattern); err != nil {
 		return d.invalid("%v", err)
+	}
+	if err := s.cfg.Webhooks.CanSend(); err != nil && o.Notifies() {
+		return d.invalid("webhooks %v", err)
 	}
 	// The caller may reuse its value for another declaration.
 	guard := *o.Row
@@ -272,6 +303,7 @@ func (s *Service) Redeclare(from *Service) {
 	}
 	s.setDeclared(all)
 	s.rules.Replace(from.rules)
+	s.inserted.Store(true)
 }
 
 // Run serves until ctx ends. It does nothing until there is a declaration.
@@ -289,6 +321,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.spawn(s.runCommits)
 	s.spawn(s.runTouches)
 	s.spawn(s.runPolls)
+	s.spawn(s.runNotifications)
 	s.spawn(func() { s.runSweeps(conflicts) })
 	defer context.AfterFunc(ctx, s.stop)() // the hub waits for tasks, which may wait for the database
 	return s.hub.Run(ctx)
@@ -338,18 +371,10 @@ func (s *Service) runSweeps(logged []Conflict) {
 		for _, d := range s.tables.documents() {
 			d.sweep(now)
 		}
-		for _, k := range s.allSockets() {
+		sockets := s.allSockets()
+		for _, k := range sockets {
 			k.sweep(now)
 		}
+		s.countOutgoing(sockets)
 	}
 }
-
-// hasRoom reports whether the node can hold more bytes.
-func (s *Service) hasRoom(bytes int) bool {
-	return s.memory.Load()+int64(bytes) <= int64(s.cfg.MemoryBytes)
-}
-
-// mayOpen keeps a quarter of the memory for the edits of the documents that are open.
-func (s *Service) mayOpen(bytes int) bool { return s.hasRoom(bytes + s.cfg.MemoryBytes/4) }
-
-var errMemory = errors.New("the node's memory for documents is full (limits.document_bytes)")

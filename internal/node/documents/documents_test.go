@@ -21,6 +21,7 @@ func TestCompactionLeavesRowsThatDwarfTheRest(t *testing.T) {
 		{[]int64{1e6, 1e5, 6e4, 20}, 1e6, []int64{1e5, 6e4, 20}},
 		{[]int64{1e6, 6e5, 20}, 1e6, []int64{1e6, 6e5, 20}},
 		{[]int64{1e6, 20}, 1e3, []int64{1e6, 20}}, // most of it was deleted
+		{[]int64{1e6, 20}, 8e5, []int64{1e6, 20}},
 	} {
 		var rows []row.Row
 		for _, size := range c.sizes {
@@ -98,7 +99,7 @@ func TestCompactionBoundsTheDataOfATransaction(t *testing.T) {
 	for _, size := range []int64{500, 60, 40, 30, 1} {
 		sizes = append(sizes, row.Row{row.IntValue(size), row.IntValue(size)})
 	}
-	if got, want := fmt.Sprint(transactionsOf(sizes, 100)), "[[500] [60 40] [30 1]]"; got != want {
+	if got, want := fmt.Sprint(transactionsOf(sizes, 100)), "[[[500 500]] [[60 60] [40 40]] [[30 30] [1 1]]]"; got != want {
 		t.Errorf("transactions = %s, want %s", got, want)
 	}
 }

@@ -36,9 +36,10 @@ func (s *Service) loadFailed(decl *declaration, name string, err error) {
 
 // reportRejection passes on why a member was not allowed in, or to edit. A failure of the database
 // has no code, and is reported as a failed load.
-func (m *member) reportRejection(err error) {
-	report := m.socket.service.Rejected
-	if _, hasCode := errors.AsType[*wire.Error](err); hasCode && report != nil {
-		report(clients.Rejection{Kind: "document", Name: m.name, Actor: m.actor, Err: err})
+func (m *member) reportRejection(err error) { m.socket.service.reportRejection(m.name, m.actor, err) }
+
+func (s *Service) reportRejection(name, actor string, err error) {
+	if _, hasCode := errors.AsType[*wire.Error](err); hasCode && s.Rejected != nil {
+		s.Rejected(clients.Rejection{Kind: "document", Name: name, Actor: actor, Err: err})
 	}
 }

@@ -43,7 +43,7 @@ func (s *Service) RefreshFailures() uint64 { return s.stats.refreshFailures.Load
 func (s *Service) Stats() Stats {
 	c := &s.stats
 	return Stats{
-		Open: s.tables.count(), Sockets: s.Sockets(), Memory: int(s.memory.Load()),
+		Open: s.tables.count(), Sockets: s.Sockets(), Memory: int(s.memoryInUse()),
 		Commits: c.commits.Load(), FailedCommits: c.failedCommits.Load(), Rows: c.rows.Load(), Bytes: c.bytes.Load(),
 		Compactions: c.compactions.Load(), FailedCompactions: c.failedCompactions.Load(),
 		Rejected: c.rejected.Load(), Denied: c.denied.Load(), InvalidRows: c.invalidRows.Load(),

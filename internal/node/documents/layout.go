@@ -79,6 +79,11 @@ func Describe(catalog query.Catalog, engine row.Engine, o Options) (t Tables, er
 	if err := t.checkColumns(); err != nil {
 		return t, err
 	}
+	if o.Notifies() {
+		if err := t.checkQueue(); err != nil {
+			return t, err
+		}
+	}
 	return t, t.checkTouch(o.Touch)
 }
 
@@ -188,6 +193,7 @@ type layout struct {
 	Tables
 	identity []string // see [Tables.Identity]
 	touch    string
+	queued   bool // the table is the queue of the changed webhook
 	resets   uint64
 }
 
@@ -196,9 +202,12 @@ type layout struct {
 type target struct {
 	table   row.Name
 	columns string
+	queued  bool
 }
 
-func (l *layout) target() target { return target{l.Updates.Name, strings.Join(l.identity, "\x00")} }
+func (l *layout) target() target {
+	return target{l.Updates.Name, strings.Join(l.identity, "\x00"), l.queued}
+}
 
 func (s *Service) layoutOf(ctx context.Context, d *declaration) (*layout, error) {
 	resets := s.resets.Load()
@@ -209,7 +218,7 @@ func (s *Service) layoutOf(ctx context.Context, d *declaration) (*layout, error)
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{Tables: tables, identity: tables.Identity(), touch: d.Touch, resets: resets}
+	l := &layout{Tables: tables, identity: tables.Identity(), touch: d.Touch, queued: d.Notifies(), resets: resets}
 	key := tables.EntityKey()
 	d.entityKey.Store(&key)
 	d.layout.Store(l)

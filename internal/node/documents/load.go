@@ -23,16 +23,18 @@ type loader struct {
 
 	unmerged      []row.Row
 	unmergedBytes int
-	charged       int // toward the loads of the service
+	charged       int // toward the loads and the working memory of the service
 
-	merged  *yupdate.Update
-	rows    int
-	largest int       // the size of the largest row
-	anchor  row.Value // its id
+	merged     *yupdate.Update
+	rows       int
+	largest    int         // the size of the largest row
+	anchor     row.Value   // its id
+	ids        []row.Value // of the first rows
+	unreadable []Unreadable
 }
 
-// readRows reads and merges the rows of the document.
-func (d *document) readRows() (*loader, error) {
+// readRows reads and merges the rows of the document. The caller must release the result.
+func (d *document) readRows() (_ *loader, err error) {
 	s := d.service
 	ctx, leave, err := s.enterLoad()
 	if err != nil {
@@ -46,7 +48,12 @@ func (d *document) readRows() (*loader, error) {
 	d.mu.Lock()
 	ld := &loader{doc: d, opens: d.state == nil}
 	d.mu.Unlock()
-	defer ld.charge(0)
+	defer func() {
+		if err != nil {
+			ld.release()
+		}
+	}()
+	s.tables.forgetAllRows(d)
 	sink := rowstream.Sink{Take: ld.take, RowLimit: func() int { return s.cfg.MemoryBytes }}
 	err = s.cfg.Database.Read(ctx, func(snapshot feed.Snapshot) error {
 		return rowstream.Select(ctx, snapshot, l.selectRows(d.key), sink)
@@ -58,9 +65,13 @@ func (d *document) readRows() (*loader, error) {
 		return nil, err
 	}
 	ld.merge()
-	if ld.rows > 0 {
-		s.tables.setAnchor(d, ld.anchor)
+	ld.charge(ld.merged.Footprint())
+	if ld.opens {
+		if err := ld.checkReadable(); err != nil {
+			return nil, err
+		}
 	}
+	s.tables.watchRows(d, ld.anchor, ld.ids)
 	return ld, nil
 }
 
@@ -71,6 +82,9 @@ func (ld *loader) take(_ int, r row.Row) error {
 		ld.anchor = r[0]
 	}
 	ld.rows++
+	if len(ld.ids) < watchedRows {
+		ld.ids = append(ld.ids, r[0])
+	}
 	ld.unmerged = append(ld.unmerged, r)
 	ld.unmergedBytes += size + rowOverhead
 	s := ld.doc.service
@@ -89,7 +103,12 @@ func (ld *loader) take(_ int, r row.Row) error {
 // merge begins with the largest row, into which the others are cheapest to merge.
 func (ld *loader) merge() {
 	slices.SortStableFunc(ld.unmerged, func(a, b row.Row) int { return len(b[1].Text()) - len(a[1].Text()) })
-	part, _ := ld.doc.merge(ld.unmerged)
+	part, unreadable := ld.doc.merge(ld.unmerged)
+	for _, u := range unreadable {
+		if len(ld.unreadable) == 0 || u.ID == ld.anchor {
+			ld.unreadable = append(ld.unreadable, Unreadable{ID: u.ID, Cause: u.Cause})
+		}
+	}
 	if ld.merged == nil {
 		ld.merged = part
 	} else {
@@ -102,6 +121,9 @@ func (ld *loader) merge() {
 // charge notes what this load holds, and returns what all loads in progress hold.
 func (ld *loader) charge(bytes int) int {
 	all := ld.doc.service.loading.Add(int64(bytes - ld.charged))
+	ld.doc.service.working.Add(int64(bytes - ld.charged))
 	ld.charged = bytes
 	return int(all)
 }
+
+func (ld *loader) release() { ld.charge(0) }

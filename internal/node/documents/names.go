@@ -66,6 +66,18 @@ func (o Options) placeholderOf(keyColumn string) string {
 // MappedColumns returns the keys of Columns, in the order in which they identify a document.
 func (o Options) MappedColumns() []string { return slices.Sorted(maps.Keys(o.Columns)) }
 
+// paramsOf returns the values of the placeholders for the values of [Tables.Identity].
+func (d *declaration) paramsOf(l *layout, identity []row.Value) map[string]string {
+	params := map[string]string{}
+	for i, column := range l.EntityKey() {
+		params[d.placeholderOf(column)] = string(row.AppendText(nil, identity[i]))
+	}
+	for i, column := range l.Mapped {
+		params[d.Columns[column]] = string(row.AppendText(nil, identity[len(l.Reference)+i]))
+	}
+	return params
+}
+
 // identityOf returns the values of [Tables.Identity] for a name that matches a declaration.
 func (s *Service) identityOf(ctx context.Context, d *declaration, l *layout, name string) ([]row.Value, error) {
 	values, err := s.cfg.Engine.KeyValues(ctx, d.Row.Entity, d.rule.KeyOf(name))

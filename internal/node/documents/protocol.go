@@ -12,8 +12,15 @@ const (
 	typeAwareness      = 1 // a byte array: see [parseCursors]
 	typeAuth           = 2 // a step, and a string
 	typeQueryAwareness = 3
+	typeStateless      = 5 // a string: see [notice]
 	typeClose          = 7 // a string from the server, nothing from the client
-	typeStatus         = 8 // 1 if a difference or an update was stored, or else 0
+	typeStatus         = 8 // one of the statuses, for a difference or an update
+)
+
+// The statuses of typeStatus.
+const (
+	statusRejected = 0
+	statusStored   = 1
 )
 
 // The steps of typeSync.

@@ -3,6 +3,7 @@ package documents
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -27,6 +28,11 @@ const (
 	keepalive = 10 * time.Second
 	// emptyFor is how long a socket stays open without a document.
 	emptyFor = time.Minute
+	// refusalsPerSecond and refusalBurst are how often an address is refused a name without a
+	// delay.
+	refusalsPerSecond = 1
+	refusalBurst      = 10
+	refusalDelay      = time.Second
 )
 
 // socket is one connection. It implements [hub.Handler].
@@ -38,10 +44,16 @@ type socket struct {
 	address string        // whose share of limits it takes while it is anonymous
 	paceKey string        // its own bucket in [Config].Requests
 	request *http.Request // the handshake of a Hocuspocus socket, or nil for y-websocket
+	// takesNotices means that the client understands every [notice].
+	takesNotices bool
 
 	opened   atomic.Bool  // it has had a member
 	expelled atomic.Bool  // what it has sent must not be stored any more
 	spoke    atomic.Int64 // when the last message was sent, in Unix seconds
+
+	// hasClosed means that the client has closed an address. It is owned by the task that reads the
+	// inbox.
+	hasClosed bool
 
 	// Owned by the hub's reader.
 	received  bool // a message was completed by the present read
@@ -50,6 +62,7 @@ type socket struct {
 	mu         sync.Mutex // guards below; taken after the mu of a document
 	actor      *string    // nil until it has authenticated
 	members    map[string]*member
+	standbys   map[string]*standby
 	inbox      [][]byte
 	inboxBytes int
 	incomplete int  // the size of the message that the hub is collecting
@@ -69,6 +82,7 @@ func (s *Service) AcceptHocuspocus(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 	k.request = r.Clone(context.WithoutCancel(r.Context()))
+	k.takesNotices = r.URL.Query().Has("notices")
 	k.conn.CloseAfter(s.cfg.HelloTimeout, closeIdle, "no token was sent in time")
 	k.start()
 	return nil
@@ -104,8 +118,19 @@ func (s *Service) RejectYjs(w http.ResponseWriter, r *http.Request, reason strin
 		return err
 	}
 	k.start()
-	k.close(closeUnauthorized, reason)
+	k.closeRefused(r.PathValue("name"), closeUnauthorized, reason)
 	return nil
+}
+
+// closeRefused closes a y-websocket client that never had its document. It delays repeated
+// refusals, because versions before 3.1 reconnect at once after any close.
+func (k *socket) closeRefused(name string, code uint16, reason string) {
+	k.expelled.Store(true)
+	if prompt, _ := k.service.refusals.Take(fmt.Sprintf("%s %.255s", k.address, name)); prompt {
+		k.close(code, reason)
+	} else {
+		k.conn.CloseAfter(refusalDelay, code, reason)
+	}
 }
 
 func (s *Service) accept(w http.ResponseWriter, r *http.Request) (*socket, error) {
@@ -135,9 +160,22 @@ func (k *socket) isHocuspocus() bool { return k.request != nil }
 
 func (k *socket) close(code uint16, reason string) { k.conn.Close(code, reason) }
 
+// isStranger reports whether the socket has shown no right to any document.
+func (k *socket) isStranger() bool {
+	return !k.opened.Load() && (k.isHocuspocus() || k.expelled.Load())
+}
+
+// uploadLimit bounds a message of the client.
+func (k *socket) uploadLimit() int {
+	if k.isStranger() {
+		return strangerBytes
+	}
+	return uploadBytes(int(k.service.largest.Load()))
+}
+
 // messageLimit leaves room for a whole document that is encoded less tightly than it is stored.
 func (k *socket) messageLimit() int {
-	if k.isHocuspocus() && !k.opened.Load() {
+	if k.isStranger() {
 		return strangerBytes
 	}
 	largest := int(k.service.largest.Load())
@@ -162,7 +200,10 @@ func (k *socket) countIncomplete(taken, rest int) *hub.Reason {
 	}
 	k.mu.Unlock()
 	switch {
-	case size > k.messageLimit():
+	case size > strangerBytes && k.isStranger():
+		// A provider sends what it loads from the device while it waits for its token.
+		return &hub.Reason{Code: closeTryAgain, Text: "a large message arrived before a document was open"}
+	case size > k.uploadLimit():
 		k.service.stats.rejected.Add(1)
 		return &hub.Reason{Code: closeTooLarge, Text: "the message is larger than a document may be (max_bytes)"}
 	case excess(size) > 0 && !k.service.hasRoom(0):
@@ -193,7 +234,7 @@ func (k *socket) Message(_ *hub.Conn, binary bool, data []byte) {
 	k.mu.Lock()
 	charge := excess(k.inboxBytes+size) - excess(k.inboxBytes)
 	fits := charge == 0 || k.service.hasRoom(int(charge-excess(k.incomplete)))
-	full := !fits || k.inboxBytes+size > 2*k.messageLimit()
+	full := !fits || k.inboxBytes+size > k.uploadLimit()+k.messageLimit()
 	idle := !k.reading
 	if !full {
 		k.inbox = append(k.inbox, bytes.Clone(data))
@@ -226,8 +267,7 @@ func (k *socket) readInbox() {
 				continue
 			}
 			if err := k.handle(message); err != nil {
-				k.service.stats.rejected.Add(1)
-				k.service.log.Warn("closing a document's socket after an invalid message", err.Error())
+				k.countInvalid(err)
 				k.expelled.Store(true)
 				k.close(closeInvalid, err.Error())
 			}
@@ -237,6 +277,11 @@ func (k *socket) readInbox() {
 		k.inboxBytes -= size
 		k.mu.Unlock()
 	}
+}
+
+func (k *socket) countInvalid(err error) {
+	k.service.stats.rejected.Add(1)
+	k.service.log.Warn("closing a document's socket after an invalid message", err.Error())
 }
 
 // handle returns an error if a message is malformed. It ignores types that it does not know, and
@@ -258,8 +303,12 @@ func (k *socket) handle(message []byte) error {
 		return r.Err()
 	}
 	m := k.member(address)
-	if r.Err() != nil || m == nil {
+	if r.Err() != nil {
 		return r.Err()
+	}
+	if m == nil {
+		k.handleUnopened(address, kind, r)
+		return nil
 	}
 	switch kind {
 	case typeSync:
@@ -270,17 +319,39 @@ func (k *socket) handle(message []byte) error {
 		if step == syncVector {
 			return m.answerVector(data)
 		}
-		return m.edit(data)
+		err := m.edit(data, step == syncDifference)
+		if err != nil && k.takesNotices { // The other documents of the socket go on.
+			k.countInvalid(err)
+			m.leave()
+			k.interrupt(address, closeInvalid, "an edit was rejected: "+err.Error())
+			return nil
+		}
+		return err
 	case typeAwareness:
 		return m.moveCursors(r.Bytes())
 	case typeQueryAwareness:
 		if k.pace() {
 			m.sendAllCursors()
 		}
+	case typeStateless:
+		k.service.log.Warn("a stateless message was dropped; send it on a channel instead", m.name)
 	case typeClose:
+		k.hasClosed = true
 		m.leave()
 	}
 	return nil
+}
+
+// handleUnopened takes a message for an address that has no member.
+func (k *socket) handleUnopened(address string, kind uint64, r *yupdate.Reader) {
+	switch {
+	case kind == typeClose:
+		k.endStandby(address)
+	case kind == typeSync && r.Number() == syncDifference && k.hasClosed && !k.takesNotices:
+		// Only a provider that takes itself for open answers our vector. The queued close of its
+		// predecessor has ended its membership, as happens in React's strict mode.
+		k.close(closeResend, "the document was closed by an earlier provider")
+	}
 }
 
 // pace delays an expensive request while the socket is over its rate, or has not taken the earlier
@@ -328,6 +399,9 @@ func (k *socket) send(address string, message []byte) {
 	if k.conn.Send(message) != nil {
 		k.close(closeTryAgain, "slow consumer")
 	}
+	if len(message) >= smallWork {
+		k.service.outgoing.Add(int64(len(message)))
+	}
 	k.spoke.Store(time.Now().Unix())
 }
 
@@ -349,6 +423,9 @@ func (k *socket) Closed(*hub.Conn, hub.Reason) {
 	k.closed = true
 	k.setIncompleteLocked(0)
 	k.mu.Unlock()
+	for _, st := range k.allStandbys() {
+		st.end()
+	}
 	s.mu.Lock()
 	delete(s.sockets, k)
 	s.mu.Unlock()
@@ -356,15 +433,20 @@ func (k *socket) Closed(*hub.Conn, hub.Reason) {
 }
 
 func (k *socket) sweep(now time.Time) {
-	members := k.allMembers()
-	for _, m := range members {
+	var addresses []string
+	for _, m := range k.allMembers() {
 		m.sweep(now)
+		addresses = append(addresses, m.address)
 	}
-	if len(members) > 0 && now.Sub(time.Unix(k.spoke.Load(), 0)) >= keepalive {
-		k.send(members[0].address, cursorMessage(nil))
+	for _, st := range k.allStandbys() {
+		st.sweep(now)
+		addresses = append(addresses, st.address)
+	}
+	if len(addresses) > 0 && now.Sub(time.Unix(k.spoke.Load(), 0)) >= keepalive {
+		k.send(addresses[0], cursorMessage(nil))
 	}
 	k.mu.Lock()
-	if len(members) > 0 || k.emptySince.IsZero() {
+	if len(addresses) > 0 || k.emptySince.IsZero() {
 		k.emptySince = now
 	}
 	idle := now.Sub(k.emptySince) > emptyFor

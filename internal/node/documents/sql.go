@@ -41,15 +41,19 @@ func (s *statement) separate(i int, separator string) {
 }
 
 func (s *statement) values(values ...row.Value) {
+	for i, v := range values {
+		s.separate(i, ", ")
+		s.argument(query.Arg(s.engine, v))
+	}
+}
+
+func (s *statement) argument(value any) {
 	mark := "$"
 	if s.engine == row.SQLite {
 		mark = "?"
 	}
-	for i, v := range values {
-		s.separate(i, ", ")
-		s.args = append(s.args, query.Arg(s.engine, v))
-		s.text(mark, strconv.Itoa(len(s.args)))
-	}
+	s.args = append(s.args, value)
+	s.text(mark, strconv.Itoa(len(s.args)))
 }
 
 func (s *statement) equals(columns []string, values []row.Value) {
@@ -64,13 +68,32 @@ func quoted(name row.Name) string {
 	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
 }
 
+func quotedList(names []string) string {
+	list := make([]string, len(names))
+	for i, name := range names {
+		list[i] = sqltext.Quote(name)
+	}
+	return strings.Join(list, ", ")
+}
+
 func (l *layout) idColumn() row.Column { return l.Updates.Columns[l.Updates.Key[0]] }
 
 // pairs returns the read of a statement that selects a row's id and a value of a kind.
 func (l *layout) pairs(s *statement, kind row.Kind) feed.Select {
-	engine := l.Updates.Engine
-	columns := []row.Column{l.idColumn(), {Name: dataColumn, Type: row.Type{Kind: kind, Engine: engine}}}
-	return feed.Select{Table: &row.Table{Name: l.Updates.Name, Engine: engine, Columns: columns}, SQL: s.sql.String(), Args: s.args}
+	return l.selection(s, l.idColumn(), l.computed(dataColumn, kind))
+}
+
+func (l *layout) selection(s *statement, columns ...row.Column) feed.Select {
+	return feed.Select{Table: &row.Table{Name: l.Updates.Name, Engine: l.Updates.Engine, Columns: columns}, SQL: s.sql.String(), Args: s.args}
+}
+
+// selectAny selects one row if a table has any with some values.
+func (l *layout) selectAny(table row.Name, columns []string, values []row.Value) feed.Select {
+	s := l.statement("SELECT 1 FROM ", quoted(table), " WHERE ")
+	s.equals(columns, values)
+	s.text(" LIMIT 1")
+	found := &row.Table{Name: table, Engine: l.Updates.Engine, Columns: []row.Column{l.computed("found", row.Int)}}
+	return feed.Select{Table: found, SQL: s.sql.String(), Args: s.args}
 }
 
 func (l *layout) selectOf(key []row.Value, expression string, kind row.Kind) feed.Select {
@@ -87,7 +110,8 @@ func (l *layout) selectSizes(key []row.Value) feed.Select {
 	return l.selectOf(key, "coalesce(length(data), 0)", row.Int)
 }
 
-// deleteRows names the document too, because SQLite may have given an id to another one's row.
+// deleteRows names the document too, because SQLite may have given an id to another one's row. It
+// returns the id and the data, and from a queue also notified, as a number, and the actor.
 func (l *layout) deleteRows(key, ids []row.Value) feed.Select {
 	id := sqltext.Quote(l.idColumn().Name)
 	s := l.statement("DELETE FROM ", quoted(l.Updates.Name), " WHERE ")
@@ -95,13 +119,20 @@ func (l *layout) deleteRows(key, ids []row.Value) feed.Select {
 	s.text(" AND ", id, " IN (")
 	s.values(ids...)
 	s.text(") RETURNING ", id, ", data")
-	return l.pairs(s, row.Bytes)
+	if !l.queued {
+		return l.pairs(s, row.Bytes)
+	}
+	s.text(", CASE WHEN notified THEN 1 ELSE 0 END, actor")
+	return l.selection(s, l.idColumn(), l.computed(dataColumn, row.Bytes), l.computed(notifiedColumn, row.Int), l.computed(actorColumn, row.Text))
 }
 
 // newRow is an update with the key of its document.
 type newRow struct {
 	key  []row.Value
 	data []byte
+	// These are stored only in a queue. The actor is empty if there is none.
+	notified bool
+	actor    string
 }
 
 func (l *layout) insert(ctx context.Context, tx write.Tx, rows ...newRow) error {
@@ -109,12 +140,20 @@ func (l *layout) insert(ctx context.Context, tx write.Tx, rows ...newRow) error 
 	for _, column := range l.identity {
 		s.text(sqltext.Quote(column), ", ")
 	}
+	if l.queued {
+		s.text("notified, actor, ")
+	}
 	s.text("data) VALUES ")
 	for i, r := range rows {
 		s.separate(i, ", ")
 		s.text("(")
 		s.values(r.key...)
 		s.text(", ")
+		if l.queued {
+			s.text(strconv.FormatBool(r.notified), ", ")
+			s.values(actorValue(r.actor))
+			s.text(", ")
+		}
 		s.values(row.BytesValue(r.data))
 		s.text(")")
 	}
@@ -123,6 +162,15 @@ func (l *layout) insert(ctx context.Context, tx write.Tx, rows ...newRow) error 
 		return mutation.Refuse("", "a trigger skipped the insert")
 	}
 	return err
+}
+
+// actorValue is NULL also for an id that a column of text cannot store, which must not fail an
+// edit.
+func actorValue(id string) row.Value {
+	if id == "" || !row.Valid(id) {
+		return row.Value{}
+	}
+	return row.TextValue(id)
 }
 
 // transact commits what f does, or nothing.

@@ -23,7 +23,13 @@ type table struct {
 	// byAnchor has each document under the id of one of its rows, at first the largest. PostgreSQL
 	// reports only the id of a deleted row, and this tells when a backend has emptied a document.
 	byAnchor map[row.Value]*document
+	// byRow has each document under the ids of its other rows too, so that the loss of any is
+	// noticed. Unlike the anchor, these may be replaced by a compaction without a new read.
+	byRow map[row.Value]*document
 }
+
+// watchedRows bounds the entries of a document in [table.byRow].
+const watchedRows = 2 * compactAbove
 
 // keyText is the same for equal keys whose columns have different types.
 func keyText(key []row.Value) string {
@@ -58,7 +64,7 @@ func (ts *tables) tableLocked(l *layout) *table {
 			return t
 		}
 	}
-	t := &table{identity: l.identity, byKey: map[string]*document{}, byAnchor: map[row.Value]*document{}}
+	t := &table{identity: l.identity, byKey: map[string]*document{}, byAnchor: map[row.Value]*document{}, byRow: map[row.Value]*document{}}
 	if ts.byName == nil {
 		ts.byName = map[row.Name][]*table{}
 	}
@@ -75,16 +81,68 @@ func (ts *tables) release(d *document) bool {
 		return false
 	}
 	d.setAnchorLocked(row.Value{})
+	d.forgetAllRowsLocked()
 	delete(d.table.byKey, keyText(d.key))
 	return true
 }
 
-func (ts *tables) setAnchor(d *document, id row.Value) {
+// watchRows notes the rows that a load has found.
+func (ts *tables) watchRows(d *document, anchor row.Value, ids []row.Value) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if d.users > 0 && !id.IsNull() {
-		d.setAnchorLocked(id)
+	if d.users == 0 || anchor.IsNull() {
+		return
 	}
+	d.setAnchorLocked(anchor)
+	for _, id := range ids {
+		d.watchRowLocked(id)
+	}
+}
+
+func (d *document) watchRowLocked(id row.Value) {
+	if d.rows == nil {
+		d.rows = map[row.Value]struct{}{}
+	}
+	if len(d.rows) < watchedRows {
+		d.rows[id] = struct{}{}
+		d.table.byRow[id] = d
+	}
+}
+
+func (ts *tables) forgetAllRows(d *document) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	d.forgetAllRowsLocked()
+}
+
+func (d *document) forgetAllRowsLocked() {
+	for id := range d.rows {
+		if d.table.byRow[id] == d {
+			delete(d.table.byRow, id)
+		}
+	}
+	d.rows = nil
+}
+
+// forgetRows is told of the rows that this node replaces by their union.
+func (ts *tables) forgetRows(l *layout, rows []row.Row) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for _, t := range ts.byName[l.Updates.Name] {
+		for _, r := range rows {
+			t.forgetRowLocked(r[0])
+		}
+	}
+}
+
+// forgetRowLocked returns the document of the row, or nil if it was not watched.
+func (t *table) forgetRowLocked(id row.Value) *document {
+	d := t.byRow[id]
+	if d != nil {
+		delete(t.byRow, id)
+		delete(d.rows, id)
+	}
+	return d
 }
 
 func (d *document) setAnchorLocked(id row.Value) {
@@ -114,6 +172,7 @@ type tap struct{ *Service }
 // Reset implements [feed.Sink].
 func (t tap) Reset(feed.Position, string) {
 	t.resets.Add(1)
+	t.inserted.Store(true)
 	for _, d := range t.tables.documents() {
 		d.reread()
 	}
@@ -123,19 +182,35 @@ func (t tap) Reset(feed.Position, string) {
 func (t tap) Commit(tx *feed.Tx) {
 	t.tables.mu.Lock()
 	defer t.tables.mu.Unlock()
+	queues := t.queues.Load()
+	// shrunk has the documents that have lost rows, and have not got the row of a compaction.
+	shrunk := map[*document]bool{}
 	for i := range tx.Changes {
 		change := &tx.Changes[i]
-		for _, table := range t.tables.byName[change.Table.Identity()] {
-			table.routeLocked(change)
+		name := change.Table.Identity()
+		if change.Op != feed.Delete && queues != nil && slices.Contains(*queues, name) {
+			t.inserted.Store(true)
 		}
+		for _, table := range t.tables.byName[name] {
+			table.routeLocked(change, shrunk)
+		}
+	}
+	for d := range shrunk {
+		d.reread()
 	}
 }
 
-func (t *table) routeLocked(change *feed.Change) {
+func (t *table) routeLocked(change *feed.Change, shrunk map[*document]bool) {
 	switch change.Op {
 	case feed.Insert:
-		t.routeInsertLocked(change)
+		// The feed of SQLite may join transactions, so an insert there can be an unrelated edit.
+		if d := t.routeInsertLocked(change); d != nil && change.Table.Engine == row.PostgreSQL {
+			delete(shrunk, d)
+		}
 	case feed.Delete:
+		if d := t.forgetRowLocked(change.Table.KeyOf(change.Old)); d != nil {
+			shrunk[d] = true
+		}
 		if d := t.byAnchor[change.Table.KeyOf(change.Old)]; d != nil {
 			d.setAnchorLocked(row.Value{})
 			d.reread()
@@ -154,26 +229,28 @@ func (t *table) routeLocked(change *feed.Change) {
 	}
 }
 
-func (t *table) routeInsertLocked(change *feed.Change) {
+// routeInsertLocked returns the open document of the row, or nil.
+func (t *table) routeInsertLocked(change *feed.Change) *document {
 	key, known := t.keyOf(change)
 	if !known {
 		t.rereadLocked()
-		return
+		return nil
 	}
 	d := t.byKey[key]
 	if d == nil {
-		return
+		return nil
 	}
 	id := change.Table.KeyOf(change.New)
 	if d.anchor.IsNull() {
 		d.setAnchorLocked(id)
 	}
-	column := change.Table.Column(dataColumn)
-	if column < 0 || change.New[column].Kind() == row.Absent {
+	d.watchRowLocked(id)
+	if column := change.Table.Column(dataColumn); column < 0 || change.New[column].Kind() == row.Absent {
 		d.reread()
-		return
+	} else {
+		d.arrive(row.Row{id, change.New[column]})
 	}
-	d.arrive(row.Row{id, change.New[column]})
+	return d
 }
 
 // keyOf returns the key of the document of a change's new row, if the feed has sent it.

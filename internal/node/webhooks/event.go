@@ -36,6 +36,11 @@ type Event struct {
 	Actor string `json:"actor,omitempty"`
 	// Data is the presence data that a member joined with. It must not be changed.
 	Data json.RawMessage `json:"data,omitempty"`
+	// Document, Params and Actors are set for changed: the document's name, the values of its
+	// placeholders, and the users who have edited it since the last such event.
+	Document string            `json:"document,omitempty"`
+	Params   map[string]string `json:"params,omitempty"`
+	Actors   []string          `json:"actors,omitzero"`
 	// Time is when the change was recorded, by the clock of the store.
 	Time time.Time `json:"time"`
 }

@@ -2,6 +2,8 @@ package webhooks
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +36,7 @@ type stats struct {
 
 	mu          sync.Mutex // guards below
 	owned       map[int]ownedStats
+	direct      map[int]ownedStats // see [Service.ReportBacklog]
 	lastError   string
 	lastErrorAt time.Time
 }
@@ -77,7 +80,7 @@ func (s *Service) Status() Status {
 		Partitions: len(s.stats.owned), LastError: s.stats.lastError, LastErrorAt: s.stats.lastErrorAt,
 		Delivered: s.stats.delivered.Load(), Dropped: s.stats.dropped.Load(), Failures: s.stats.failures.Load(),
 	}
-	for _, o := range s.stats.owned {
+	for _, o := range slices.AppendSeq(slices.Collect(maps.Values(s.stats.owned)), maps.Values(s.stats.direct)) {
 		if o.backlog > 0 {
 			status.Backlog += o.backlog
 			status.BacklogSeconds = max(status.BacklogSeconds, time.Since(o.oldest).Seconds())

@@ -19,6 +19,7 @@ import {
   presence,
   publish,
 } from './channels.js'
+import { type BackendDocument, createDocument, type Yjs } from './documents.js'
 import { createHandler, type Handler } from './handler.js'
 import { type BackendMutateOptions, mutate } from './mutate.js'
 import { type ReadOptions, read } from './read.js'
@@ -95,8 +96,20 @@ export interface Backend {
   handler<Context = unknown, Calls = undefined>(options: HandlerOptions<Context, Calls>): Handler<Context>
 }
 
+/** {@link BackendOptions} for a backend that uses collaborative documents. */
+export interface DocumentBackendOptions<Doc> extends BackendOptions {
+  /** The module `yjs`, from `import * as Y from 'yjs'`. Other backends need not install it. */
+  readonly yjs?: Yjs<Doc> | undefined
+}
+
+/** What {@link createBackend} makes. A test's own {@link Backend} need not have these members. */
+export interface BackendWithDocuments<Doc> extends Backend {
+  /** The collaborative document with a name. It needs the option `yjs`. */
+  document(name: string): BackendDocument<Doc>
+}
+
 /** Creates a backend. It opens no connection, and needs no closing. */
-export function createBackend(options: BackendOptions): Backend {
+export function createBackend<Doc = unknown>(options: DocumentBackendOptions<Doc>): BackendWithDocuments<Doc> {
   const endpoint = () => endpointOf(options)
   async function order(actor: string | number, verb: string, more?: Partial<Call>): Promise<void> {
     await request(endpoint(), { method: 'POST', path: `actors/${escapeActor(actor)}/${verb}`, ...more })
@@ -110,6 +123,7 @@ export function createBackend(options: BackendOptions): Backend {
     can: async (record, operation, more) => can(endpoint(), record, operation, more),
     createStream: async (name) => createStream(endpoint(), name),
     readStream: async (name) => readStream(endpoint(), name),
+    document: (name) => createDocument(endpoint, options.yjs, name),
     reauthorize: (actor) => order(actor, 'reauthorize'),
     disconnect: (actor) => order(actor, 'disconnect', { expects: 'closed' }),
     unsubscribe: async (actor, channel) =>

@@ -39,6 +39,13 @@ export interface PublishQuestion<Context> extends ChannelQuestion<Context> {
   readonly messageId: string | undefined
 }
 
+/** Asks for the first content of a document. It has no actor, because all users get the same. */
+export interface SeedQuestion<Context> extends Source<Context> {
+  readonly document: string
+  /** The values of the pattern's parameters, unescaped. */
+  readonly params: Readonly<Record<string, string>>
+}
+
 export interface NamedQuestion<Context> extends Source<Context> {
   readonly actor: Actor
   /** The name of the query or mutation. */
@@ -104,6 +111,8 @@ export interface HandlerOptions<Context = unknown, Calls = undefined> {
   readonly stream?: (question: ChannelQuestion<Context>) => Awaitable<Permission<'subscribe' | 'publish'> | true | No>
   /** For a document's `guard: app`. `true` allows reading, but not editing. */
   readonly document?: (question: ChannelQuestion<Context>) => Awaitable<Permission<'subscribe' | 'publish'> | true | No>
+  /** For a document's `seed: app`. Returns its first content as a Yjs update, or null for none. */
+  readonly seed?: (question: SeedQuestion<Context>) => Awaitable<Uint8Array | null>
   /** For a query's `guard: app`. Its input is not yet validated. */
   readonly query?: (
     question: NamedQuestion<Context> & { readonly input: unknown },

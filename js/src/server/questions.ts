@@ -67,6 +67,8 @@ async function answer<Context>(question: Question, { callbacks, source }: Exchan
       return publication(await (callbacks.publish ?? missing)({ ...aboutChannel, data, key, messageId }))
     case 'state':
       return { data: (await (callbacks.state ?? missing)(aboutChannel)) ?? null }
+    case 'seed':
+      return seed(await (callbacks.seed ?? missing)({ ...source, document: channel, params }))
     default:
       return missing()
   }
@@ -100,6 +102,14 @@ function publication(result: unknown): Answer {
   const changed = Object.hasOwn(result, 'data') ? data !== undefined : typeof key === 'string'
   if (!changed) throw wrongResult('publish', 'true, { data }, { key }, { handled: true }')
   return { allow: ['publish'], data, key }
+}
+
+/** A forgotten return is an error: an empty document would be edited, and then never be seeded. */
+function seed(result: unknown): Answer {
+  if (result === null) return { data: null }
+  if (!(result instanceof Uint8Array))
+    throw new TypeError("tidewire: the handler's seed callback must return a Yjs update as a Uint8Array, or null")
+  return { data: btoa(Array.from(result, (byte) => String.fromCharCode(byte)).join('')) }
 }
 
 function wrongResult(callback: string, expected: string): TypeError {

@@ -18,8 +18,8 @@ export interface Call {
   readonly path: string
   /** A string is sent as it is, any other value as JSON, and undefined not at all. */
   readonly query?: Readonly<Record<string, unknown>>
-  /** JSON text, so that every attempt sends the same bytes. */
-  readonly body?: string
+  /** JSON text or bytes, so that every attempt sends the same. */
+  readonly body?: string | Uint8Array<ArrayBuffer>
   readonly headers?: Readonly<Record<string, string>>
   /**
    * What every successful response has, which tells Tidewire from other servers: a member for

@@ -15,6 +15,15 @@ export type WebhookEvent = {
   | { readonly type: 'connected' | 'disconnected'; readonly actor: string }
   | { readonly type: 'joined' | 'left'; readonly channel: string; readonly actor: string; readonly data?: unknown }
   | { readonly type: 'occupied' | 'vacated'; readonly channel: string }
+  /** A document was edited. These events have no order, and a repeated one has a new `seq`. */
+  | {
+      readonly type: 'changed'
+      readonly document: string
+      /** The values of the pattern's parameters, unescaped. */
+      readonly params: Readonly<Record<string, string>>
+      /** The users who have edited it since its last event. */
+      readonly actors: readonly string[]
+    }
   /** Forget what this partition has reported. Events for its current state follow. */
   | { readonly type: 'reset' }
   /** Sent by `tidewire doctor`. */

@@ -26,14 +26,16 @@ func (c *Config) AsksApp() bool {
 		slices.ContainsFunc(c.Channels, func(ch Channel) bool { return byApp(ch.Guard) || byApp(ch.Publish) || byApp(ch.State) }) ||
 		slices.ContainsFunc(c.Objects, func(o Object) bool { return byApp(o.Guard) }) ||
 		slices.ContainsFunc(c.DurableStreams, func(s DurableStream) bool { return byApp(s.Guard) }) ||
-		slices.ContainsFunc(c.Documents, func(d Document) bool { return byApp(d.Guard) }) ||
+		slices.ContainsFunc(c.Documents, func(d Document) bool { return byApp(d.Guard) || byApp(d.Seed) }) ||
 		slices.ContainsFunc(c.Queries, func(q Query) bool { return byApp(q.Guard) }) ||
 		slices.ContainsFunc(c.Mutations, func(m Mutation) bool { return byApp(m.Guard) })
 }
 
 // HasWebhooks reports whether any webhook is declared.
 func (c *Config) HasWebhooks() bool {
-	return len(c.App.Webhooks) > 0 || slices.ContainsFunc(c.Channels, func(ch Channel) bool { return len(ch.Webhooks) > 0 })
+	return len(c.App.Webhooks) > 0 ||
+		slices.ContainsFunc(c.Documents, func(d Document) bool { return len(d.Webhooks) > 0 }) ||
+		slices.ContainsFunc(c.Channels, func(ch Channel) bool { return len(ch.Webhooks) > 0 })
 }
 
 func (c *Config) checkApp() error {
@@ -73,6 +75,10 @@ func (c *Config) checkApp() error {
 	}
 	for i, d := range c.Documents {
 		uses[fmt.Sprintf("documents[%d].guard", i)] = d.Guard
+		uses[fmt.Sprintf("documents[%d].seed", i)] = d.Seed
+		if len(d.Webhooks) > 0 {
+			uses[fmt.Sprintf("documents[%d].webhooks", i)] = ByApp
+		}
 	}
 	for i, s := range c.DurableStreams {
 		uses[fmt.Sprintf("durable_streams[%d].guard", i)] = s.Guard

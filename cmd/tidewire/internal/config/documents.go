@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	docs "github.com/tidewire/tidewire/internal/node/documents"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
 // Document declares collaborative documents: see tidewire.DocumentOptions.
@@ -16,11 +17,18 @@ type Document struct {
 	MaxBytes int      `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
 
 	Columns map[string]string `koanf:"columns" yaml:"columns,omitempty"`
+
+	Seed     string   `koanf:"seed" yaml:"seed,omitempty"`
+	Webhooks []string `koanf:"webhooks" yaml:"webhooks,omitempty"`
 }
 
-// Options returns the declaration without its guard.
+// Options returns the declaration without its guard and its seed.
 func (d Document) Options() docs.Options {
-	return docs.Options{Row: d.Row.Options(), Updates: d.Updates, Touch: d.Touch, MaxBytes: d.MaxBytes, Columns: d.Columns}
+	o := docs.Options{Row: d.Row.Options(), Updates: d.Updates, Touch: d.Touch, MaxBytes: d.MaxBytes, Columns: d.Columns}
+	for _, name := range d.Webhooks {
+		o.Webhooks = append(o.Webhooks, webhooks.Type(name))
+	}
+	return o
 }
 
 func (c *Config) checkDocuments() error {
@@ -30,6 +38,9 @@ func (c *Config) checkDocuments() error {
 		}
 		if strings.TrimSpace(d.Guard) == "" {
 			return Errorf("documents[%d] %q: guard is missing; want public, authenticated, readonly or an expression", i, d.Pattern)
+		}
+		if d.Seed != "" && d.Seed != ByApp {
+			return Errorf("documents[%d] %q: seed is %q, want app", i, d.Pattern, d.Seed)
 		}
 		if err := d.Options().Check(d.Pattern); err != nil {
 			return Errorf("documents[%d] %q: %v", i, d.Pattern, err)

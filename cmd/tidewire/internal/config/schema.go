@@ -23,6 +23,8 @@ var suggestions = map[string][]string{
 	"reload":              {ReloadManual, ReloadWatch},
 	"app.webhooks":        {"connected", "disconnected"},
 	"channels.webhooks":   {"joined", "left", "occupied", "vacated"},
+	"documents.webhooks":  {"changed"},
+	"documents.seed":      {ByApp},
 	"log.format":          {"text", "json"},
 	"postgres.timestamps": {"utc", "local"},
 	"mutations.conflict":  {lastWriteWins, ServerWins},

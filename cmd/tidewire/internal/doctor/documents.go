@@ -29,10 +29,15 @@ func (d *doctor) documents(ctx context.Context, db feed.Database, cfg config.Con
 				d.failDatabase(err)
 			}
 			d.exposedUpdates(cfg, subject, tables.Updates)
+		case doc.Options().Notifies() && tables.Reference != nil && len(documents.QueueDDL(tables)) > 0:
+			d.say("hint", "%s needs these columns for the changed webhook:", subject)
+			for _, line := range documents.QueueDDL(tables) {
+				d.say("", "%s", line)
+			}
 		case errors.Is(err, documents.ErrUnfit) && tables.Entity != nil: // the error itself is already reported
 			d.say("hint", "%s needs a table like this:", subject)
 			name := row.ParseName(db.Engine(), doc.Updates)
-			for _, line := range updatesDDL(name, tables.Entity, doc.Options().MappedColumns(), isSupabase(ctx, db)) {
+			for _, line := range updatesDDL(name, tables.Entity, doc.Options(), isSupabase(ctx, db)) {
 				d.say("", "%s", line)
 			}
 		}
@@ -51,7 +56,8 @@ func quoteAll(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-func updatesDDL(name row.Name, entity *row.Table, mapped []string, supabase bool) []string {
+func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase bool) []string {
+	mapped := o.MappedColumns()
 	table, target := qualified(name), qualified(entity.Name)
 	id, binary := "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "bytea"
 	if entity.Engine == row.SQLite {
@@ -70,10 +76,16 @@ func updatesDDL(name row.Name, entity *row.Table, mapped []string, supabase bool
 	for _, column := range mapped {
 		lines = append(lines, fmt.Sprintf("  %s text NOT NULL,", sqltext.Quote(column)))
 	}
+	if o.Notifies() {
+		lines = append(lines, "  actor text,", "  notified boolean NOT NULL DEFAULT false,")
+	}
 	lines = append(lines,
 		"  data "+binary+" NOT NULL,",
 		fmt.Sprintf("  FOREIGN KEY (%s) REFERENCES %s (%s) ON DELETE CASCADE);", quoteAll(columns), target, quoteAll(targets)),
 		indexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
+	if o.Notifies() {
+		lines = append(lines, documents.QueueIndexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
+	}
 	if entity.Engine == row.SQLite {
 		lines = append(lines, cascadeDDL(name, entity, columns))
 	}
@@ -169,6 +181,12 @@ func (d *doctor) updatesTable(ctx context.Context, db feed.Database, subject str
 		d.say("warn", "%s: opening a document reads all of %s", subject, name)
 		d.say("", "fix: %s", indexDDL(name, db.Engine(), t.Identity()))
 	}
+	if doc.Options().Notifies() {
+		if err := d.queueIndex(ctx, db, subject, table, t); err != nil {
+			return err
+		}
+	}
+	d.unreadableRows(ctx, db, subject, t)
 	if db.Engine() == row.SQLite {
 		return d.documentCascade(ctx, db, subject, t)
 	}
@@ -194,7 +212,11 @@ func (d *doctor) documentGrants(ctx context.Context, db feed.Database, subject s
 		{"INSERT", "has_column_privilege($1, 'data', 'INSERT')", t.Updates.Name, nil},
 		{"DELETE", "has_table_privilege($1, 'DELETE')", t.Updates.Name, nil},
 	}
-	for _, column := range t.Mapped {
+	inserted := t.Mapped
+	if doc.Options().Notifies() {
+		inserted = slices.Concat(inserted, []string{"actor", "notified"})
+	}
+	for _, column := range inserted {
 		grants = append(grants, grant{"INSERT (" + sqltext.Quote(column) + ")", "has_column_privilege($1, $2, 'INSERT')", t.Updates.Name, []any{column}})
 	}
 	if doc.Touch != "" {

@@ -24,6 +24,9 @@ func declareDocuments(node *tidewire.Node, env guards, cfg config.Config) error 
 		if opts.Row == nil { // the node only checks the configuration
 			continue
 		}
+		if d.Seed == config.ByApp {
+			opts.Seed = env.app.Seed
+		}
 		if err := node.Document(d.Pattern, opts); err != nil {
 			return config.Errorf("documents[%d]: %s", i, wire.AsError(err).Message)
 		}

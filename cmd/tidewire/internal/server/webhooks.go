@@ -67,5 +67,8 @@ func (d *Development) printWebhook(ctx context.Context, e tidewire.WebhookEvent)
 	if e.Actor != "" {
 		attrs = append(attrs, "actor", e.Actor)
 	}
+	if e.Document != "" {
+		attrs = append(attrs, "document", e.Document, "actors", e.Actors)
+	}
 	d.Log.Log(ctx, level, "webhook", attrs...)
 }

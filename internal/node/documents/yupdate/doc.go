@@ -25,6 +25,16 @@
 // origin, and all share the right origin. That is the rule by which runs are split and joined: "ab"
 // at clock 4 is the same as "a" at clock 4 and "b" at clock 5 with the origin 4.
 //
+// # Deleted content
+//
+// The encoder drops what Yjs's garbage collection drops. A deleted item keeps only its position and
+// its length, and all that is inside a deleted type becomes one collected range: see [tree].
+//
+// # Memory
+//
+// An [Update] keeps its structs encoded, so it takes little more memory than its encoding. Encoding
+// it needs a second copy, and 12 bytes for each struct if it has nested types.
+//
 // # Validation
 //
 // [Parse] rejects what Yjs could not decode, and references of an item to itself or to a later item

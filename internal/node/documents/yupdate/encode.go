@@ -1,6 +1,7 @@
 package yupdate
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"sort"
@@ -54,11 +55,11 @@ func (u *Update) EncodeVector() []byte {
 	var pairs list
 	for _, client := range u.descending() {
 		var clock uint32
-		for _, r := range u.clients[client].runs {
-			if r.start != clock {
+		for _, b := range u.clients[client].blocks {
+			if b.start != clock {
 				break
 			}
-			clock = r.end
+			clock = b.end
 		}
 		if clock > 0 {
 			pairs.count++
@@ -68,87 +69,149 @@ func (u *Update) EncodeVector() []byte {
 	return pairs.appendTo(nil)
 }
 
-// Encode returns the update with deleted content replaced by its length, and without the types that
-// are nested too deeply.
+// Encode returns the update as Yjs would keep it: deleted content is replaced by its length, and
+// all that is inside a deleted type by one range. So is a type that is nested too deeply.
 func (u *Update) Encode() []byte { return u.EncodeSince(nil) }
+
+// Pack returns the encoding of the update, and an equal update whose memory is that encoding.
+func (u *Update) Pack() (packed *Update, data []byte) {
+	data = u.Encode()
+	if cap(data) > len(data)+len(data)/8 {
+		data = bytes.Clone(data)
+	}
+	packed, err := Parse(data)
+	if err != nil {
+		return u, data
+	}
+	return packed, data
+}
 
 // EncodeSince is [Update.Encode] without the items that the owner of a vector has. A vector says
 // nothing about deletions, so the result has all of them.
 func (u *Update) EncodeSince(v Vector) []byte {
-	var structs, deletions list
-	tooDeep := u.tooDeep()
-	for _, client := range u.descending() {
+	var t *tree
+	if u.isNested() {
+		t = newTree(u, false)
+	}
+	clients := u.descending()
+	senders, capacity := 0, 2
+	for _, client := range clients {
 		h := u.clients[client]
-		if runs := h.runsSince(client, v[client]); len(runs) > 0 {
-			structs.count++
-			structs.data = appendRuns(structs.data, client, runs, h.deleted, tooDeep)
+		blocks := h.blocksSince(v[client])
+		if len(blocks) > 0 {
+			senders++
 		}
-		if len(h.deleted) > 0 {
+		capacity += maxHeader + 2*spanFootprint*len(h.deleted)
+		for i := range blocks {
+			if uint64(blocks[i].start) >= v[client] {
+				capacity += maxHeader + len(blocks[i].data)
+			}
+		}
+	}
+	data := AppendNumber(make([]byte, 0, capacity), uint64(senders))
+	var deletions list
+	for _, client := range clients {
+		h := u.clients[client]
+		w := structWriter{data: data, client: client, deleted: h.deleted, nodes: t.nodesOf(client)}
+		data = w.writeBlocks(h.blocksSince(v[client]), v[client])
+		deleted := h.deleted
+		if len(w.collected) > 0 { // Yjs lists them as deleted, and would take them for news.
+			deleted = normalize(append(w.collected, deleted...))
+		}
+		if len(deleted) > 0 {
 			deletions.count++
-			deletions.data = appendDeleted(deletions.data, client, h.deleted)
+			deletions.data = appendDeleted(deletions.data, client, deleted)
 		}
 	}
-	return deletions.appendTo(structs.appendTo(make([]byte, 0, len(structs.data)+len(deletions.data)+8)))
+	return deletions.appendTo(data)
 }
 
-func (h *history) runsSince(client, clock uint64) []run {
-	runs := h.runs[sort.Search(len(h.runs), func(i int) bool { return uint64(h.runs[i].end) > clock }):]
-	if len(runs) > 0 && uint64(runs[0].start) < clock {
-		runs = slices.Clone(runs)
-		_, runs[0] = runs[0].cut(client, uint32(clock))
+func (h *history) blocksSince(clock uint64) []block {
+	return h.blocks[sort.Search(len(h.blocks), func(i int) bool { return uint64(h.blocks[i].end) > clock }):]
+}
+
+// structWriter encodes the runs of one client. It holds the last one back, because the next may
+// continue it.
+type structWriter struct {
+	data   []byte
+	client uint64
+	// deleted and nodes lose their elements as the runs pass them. There are no nodes if nothing is
+	// collected.
+	deleted []span
+	nodes   []node
+
+	count     uint64
+	last      run    // empty before the first
+	joined    []byte // the content of last, if that is made of several runs
+	collected []span
+}
+
+// writeBlocks appends the structs from a clock on, with their header, and returns all data.
+func (w *structWriter) writeBlocks(blocks []block, since uint64) []byte {
+	if len(blocks) == 0 {
+		return w.data
 	}
-	return runs
-}
-
-func appendRuns(dst []byte, client uint64, runs []run, deleted []span, tooDeep map[id]bool) []byte {
-	w := structWriter{client: client}
-	for _, r := range runs {
-		if r.kind == kindType && tooDeep[id{client, r.start}] {
-			r = run{span: r.span, kind: kindCollected}
-		}
-		for {
-			for len(deleted) > 0 && deleted[0].end <= r.start {
-				deleted = deleted[1:]
+	first := max(blocks[0].start, uint32(since))
+	header := len(w.data)
+	for i := range blocks {
+		for r := range blocks[i].runs(w.client) {
+			if r.end <= first {
+				continue
 			}
-			// The part up to the next edge of a deletion is either all deleted or all kept.
-			isDeleted := len(deleted) > 0 && deleted[0].start <= r.start
-			edge := r.end
-			if isDeleted {
-				edge = deleted[0].end
-			} else if len(deleted) > 0 {
-				edge = deleted[0].start
+			if r.start < first {
+				_, *r = r.cut(w.client, first)
 			}
-			part, isLast := r, edge >= r.end
-			if !isLast {
-				part, r = r.cut(client, edge)
-			}
-			if isDeleted {
-				part = part.emptied()
-			}
-			w.add(part)
-			if isLast {
-				break
-			}
+			w.writeRun(r)
 		}
 	}
 	w.flush()
-	dst = AppendNumber(dst, w.count)
-	dst = appendID(dst, id{client, runs[0].start})
-	return append(dst, w.data...)
+	return slices.Insert(w.data, header, appendID(AppendNumber(nil, w.count), id{w.client, first})...)
 }
 
-// structWriter encodes the runs of one client. It holds the last one back, because deleted runs
-// that had different kinds may now be joined.
-type structWriter struct {
-	list
-	client uint64
-	last   run // empty before the first
+// writeRun may change r.
+func (w *structWriter) writeRun(r *run) {
+	for len(w.nodes) > 0 && w.nodes[0].end < r.end {
+		w.nodes = w.nodes[1:]
+	}
+	if len(w.nodes) > 0 && w.nodes[0].marks&markCollected != 0 {
+		w.add(&run{span: r.span, kind: kindCollected})
+		return
+	}
+	for {
+		for len(w.deleted) > 0 && w.deleted[0].end <= r.start {
+			w.deleted = w.deleted[1:]
+		}
+		// The part up to the next edge of a deletion is either all deleted or all kept.
+		isDeleted := len(w.deleted) > 0 && w.deleted[0].start <= r.start
+		edge := r.end
+		if isDeleted {
+			edge = w.deleted[0].end
+		} else if len(w.deleted) > 0 {
+			edge = w.deleted[0].start
+		}
+		part, isLast := *r, edge >= r.end
+		if !isLast {
+			part, *r = r.cut(w.client, edge)
+		}
+		if isDeleted {
+			part.empty()
+		}
+		w.add(&part)
+		if isLast {
+			return
+		}
+	}
 }
 
-func (w *structWriter) add(r run) {
+func (w *structWriter) add(r *run) {
 	switch {
 	case w.last.length() == 0:
-	case (r.kind == kindDeleted || r.kind == kindCollected) && w.last.continues(w.client, &r):
+	case w.last.continues(w.client, r):
+		if len(w.joined) == 0 {
+			w.joined = append(w.joined, w.last.content...)
+		}
+		w.joined = append(w.joined, r.content...)
+		w.last.content = w.joined
 		w.last.end = r.end
 		return
 	case w.last.end < r.start:
@@ -158,27 +221,34 @@ func (w *structWriter) add(r run) {
 	default:
 		w.flush()
 	}
-	w.last = r
+	w.last = *r
 }
 
 func (w *structWriter) flush() {
-	r := &w.last
+	if w.last.kind == kindCollected {
+		w.collected = append(w.collected, w.last.span)
+	}
 	w.count++
-	w.data = append(w.data, byte(r.kind)|r.flags)
+	w.data = appendStruct(w.data, &w.last)
+	w.joined = w.joined[:0]
+}
+
+func appendStruct(dst []byte, r *run) []byte {
+	dst = append(dst, byte(r.kind)|r.flags)
 	if r.flags&hasOrigin != 0 {
-		w.data = appendID(w.data, r.origin)
+		dst = appendID(dst, r.origin)
 	}
 	if r.flags&hasRight != 0 {
-		w.data = appendID(w.data, r.right)
+		dst = appendID(dst, r.right)
 	}
-	w.data = append(w.data, r.parent...)
+	dst = append(dst, r.parent...)
 	switch r.kind {
 	case kindCollected, kindSkip, kindDeleted, kindJSON, kindValues:
-		w.data = AppendNumber(w.data, uint64(r.length()))
+		dst = AppendNumber(dst, uint64(r.length()))
 	case kindText:
-		w.data = AppendNumber(w.data, uint64(len(r.content)))
+		dst = AppendNumber(dst, uint64(len(r.content)))
 	}
-	w.data = append(w.data, r.content...)
+	return append(dst, r.content...)
 }
 
 func appendID(dst []byte, i id) []byte {

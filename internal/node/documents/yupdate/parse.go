@@ -58,40 +58,52 @@ func (p *parser) readStructs() {
 	count := p.Count()
 	client := p.Number()
 	clock := p.clock()
-	var runs []run
+	var blocks []block
+	var r run
+	blockStart := p.at
 	for ; count > 0 && p.err == nil; count-- {
-		r := p.readStruct(id{client, clock})
+		structStart := p.at
+		p.readStruct(&r, id{client, clock})
 		clock = r.end
-		if r.kind != kindSkip {
-			runs = join(runs, client, r)
-			p.charge(r.footprint())
+		if r.kind == kindSkip {
+			continue
 		}
+		if len(blocks) == 0 || blocks[len(blocks)-1].end != r.start {
+			blockStart = structStart
+			blocks = append(blocks, block{span: r.span})
+			p.charge(blockFootprint)
+		}
+		b := &blocks[len(blocks)-1]
+		b.end = r.end
+		b.count++
+		b.nested = b.nested || r.isNested()
+		b.data = p.since(blockStart)
+		p.charge(p.at - structStart)
 	}
-	if len(runs) == 0 {
+	if len(blocks) == 0 {
 		return
 	}
 	h := p.update.historyOf(client)
-	if len(h.runs) > 0 {
+	if len(h.blocks) > 0 {
 		p.fail("client %d is listed twice", client)
 	}
-	h.runs = runs
+	h.blocks = blocks
 }
 
-func (p *parser) readStruct(at id) run {
+func (p *parser) readStruct(r *run, at id) {
 	info := p.byte()
-	r := run{kind: kind(info & kindBits)}
+	*r = run{kind: kind(info & kindBits)}
 	var length uint64
 	if r.kind == kindCollected || r.kind == kindSkip {
 		length = p.Number()
 	} else {
-		p.readPosition(&r, info, at)
+		p.readPosition(r, info, at)
 		r.content, length = p.readContent(r.kind)
 	}
 	if length == 0 {
 		p.fail("a struct is empty")
 	}
 	r.span = span{at.clock, p.advance(at.clock, length)}
-	return r
 }
 
 func (p *parser) readPosition(r *run, info byte, at id) {
@@ -118,7 +130,7 @@ func (p *parser) readPosition(r *run, info byte, at id) {
 		r.flags = hasKey
 		p.Text()
 	}
-	r.parent = string(p.since(start))
+	r.parent = p.since(start)
 }
 
 // reference reads the id of an item that existed before the item at another id.
@@ -163,8 +175,7 @@ func (p *parser) readContent(k kind) (content []byte, length uint64) {
 			p.fail("unknown type %d", number)
 		}
 	case kindSubdocument:
-		p.Text()
-		p.skipSubdocumentOptions()
+		return p.readSubdocument(), 1
 	default:
 		p.fail("unknown content %d", k)
 	}

@@ -40,6 +40,10 @@ func (r *Reader) fail(format string, args ...any) {
 
 // Number reads an unsigned integer.
 func (r *Reader) Number() uint64 {
+	if r.at < len(r.data) && r.data[r.at] < 0x80 {
+		r.at++
+		return uint64(r.data[r.at-1])
+	}
 	n, size := binary.Uvarint(r.data[r.at:])
 	if size <= 0 || size > 8 || n > maxNumber {
 		r.fail("a number is incomplete or too large")

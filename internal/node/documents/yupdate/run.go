@@ -47,10 +47,27 @@ type run struct {
 	kind          kind
 	flags         byte
 	origin, right id     // zero unless flags announce them
-	parent        string // encoded, with the key; empty if there is an origin or a right origin
-	// content is encoded, but without the leading count or length of text and lists. Only the run
-	// that is stored in an Update may have spare capacity, which join uses.
+	parent        []byte // encoded, with the key; empty if there is an origin or a right origin
+	// content is encoded, but without the leading count or length of text and lists.
 	content []byte
+}
+
+// parentID returns the id of the type that the run names as its parent. There is none if it has a
+// neighbor instead, or is in a root type.
+func (r *run) parentID() (parent id, named bool) {
+	if len(r.parent) == 0 {
+		return id{}, false
+	}
+	reader := Reader{data: r.parent}
+	if isRoot := reader.Number() == 1; isRoot {
+		return id{}, false
+	}
+	return id{reader.Number(), uint32(reader.Number())}, true
+}
+
+func (r *run) isNested() bool {
+	_, inType := r.parentID()
+	return inType || r.kind == kindCollected
 }
 
 // cut splits a run of a client before a clock that is inside it. It takes time in proportion to the
@@ -63,7 +80,7 @@ func (r run) cut(client uint64, clock uint32) (left, right run) {
 	if r.kind != kindCollected {
 		right.flags = hasOrigin | r.flags&hasRight
 		right.origin = id{client, clock - 1}
-		right.parent = ""
+		right.parent = nil
 	}
 	return left, right
 }
@@ -122,31 +139,17 @@ func (r *run) continues(client uint64, next *run) bool {
 	switch r.kind {
 	case kindCollected:
 		return true
-	case kindText, kindDeleted:
+	case kindText, kindDeleted, kindJSON, kindValues:
 		follows := next.flags&hasOrigin != 0 && next.origin == id{client, r.end - 1}
 		return follows && r.flags&hasRight == next.flags&hasRight && r.right == next.right
 	}
 	return false
 }
 
-// join appends a run that begins at or after the end of the last one, as a part of that if it can.
-func join(runs []run, client uint64, next run) []run {
-	if n := len(runs); n > 0 && runs[n-1].continues(client, &next) {
-		last := &runs[n-1]
-		last.end = next.end
-		last.content = append(last.content, next.content...)
-		return runs
-	}
-	next.content = slices.Clip(next.content)
-	return append(runs, next)
-}
-
-// emptied returns a run whose elements are deleted. A type stays, because items that have not
-// arrived yet may name it as their parent.
-func (r run) emptied() run {
-	if r.kind != kindCollected && r.kind != kindType {
+// empty drops the content of a run whose elements are deleted.
+func (r *run) empty() {
+	if r.kind != kindCollected {
 		r.kind = kindDeleted
 		r.content = nil
 	}
-	return r
 }

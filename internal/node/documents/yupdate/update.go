@@ -16,18 +16,24 @@ type Update struct {
 
 // history is what an update has of one client. Both lists are sorted and free of overlaps.
 type history struct {
-	runs    []run
+	blocks  []block
 	deleted []span
 }
 
 // The bytes of memory that the parts of an update take, beside their content.
 const (
 	historyFootprint = 96
-	runFootprint     = 96
+	blockFootprint   = 64
 	spanFootprint    = 8
 )
 
-func (r *run) footprint() int { return runFootprint + len(r.parent) + len(r.content) }
+func (h *history) footprint() int {
+	bytes := historyFootprint + spanFootprint*len(h.deleted)
+	for i := range h.blocks {
+		bytes += blockFootprint + len(h.blocks[i].data)
+	}
+	return bytes
+}
 
 func (u *Update) historyOf(client uint64) *history {
 	h := u.clients[client]
@@ -43,7 +49,7 @@ func (u *Update) historyOf(client uint64) *history {
 }
 
 // Footprint estimates the bytes of memory that the update takes. Deleted content counts until the
-// update is encoded and parsed again.
+// update is packed.
 func (u *Update) Footprint() int { return u.footprint }
 
 // IsEmpty reports whether the update has neither items nor deletions.
@@ -52,7 +58,7 @@ func (u *Update) IsEmpty() bool { return len(u.clients) == 0 }
 // Inserts reports whether the update has items.
 func (u *Update) Inserts() bool {
 	for _, h := range u.clients {
-		if len(h.runs) > 0 {
+		if len(h.blocks) > 0 {
 			return true
 		}
 	}
@@ -62,12 +68,12 @@ func (u *Update) Inserts() bool {
 // DeletesUnknown reports whether the update deletes an item that neither it nor known has.
 func (u *Update) DeletesUnknown(known *Update) bool {
 	for client, h := range u.clients {
-		var others []run
+		var others []block
 		if other := known.clients[client]; other != nil {
-			others = other.runs
+			others = other.blocks
 		}
 		for _, deleted := range h.deleted {
-			for _, gap := range gaps(deleted, h.runs) {
+			for _, gap := range gaps(deleted, h.blocks) {
 				if len(gaps(gap, others)) > 0 {
 					return true
 				}
@@ -77,17 +83,26 @@ func (u *Update) DeletesUnknown(known *Update) bool {
 	return false
 }
 
+func (u *Update) isDeleted(at id) bool {
+	h := u.clients[at.client]
+	if h == nil {
+		return false
+	}
+	i := sort.Search(len(h.deleted), func(i int) bool { return h.deleted[i].end > at.clock })
+	return i < len(h.deleted) && h.deleted[i].start <= at.clock
+}
+
 // maxHeader is the most that a struct takes beside its parent and content: the first byte, two ids
 // and a length.
 const maxHeader = 1 + 2*(8+5) + 5
 
-// Growth bounds the bytes that adding this update adds to the encoding of another. A run may need a
-// skip before it, and a deletion may cut a run in three.
+// Growth bounds the bytes that adding this update adds to the encoding of another. A block may need
+// a skip on each side, and a deletion may cut a run in three.
 func (u *Update) Growth() (n int) {
 	for _, h := range u.clients {
 		n += maxHeader + 3*maxHeader*len(h.deleted)
-		for i := range h.runs {
-			n += 2*maxHeader + len(h.runs[i].parent) + len(h.runs[i].content)
+		for i := range h.blocks {
+			n += 2*maxHeader + len(h.blocks[i].data)
 		}
 	}
 	return n
@@ -102,24 +117,31 @@ func (u *Update) Without(known *Update) *Update {
 		if other == nil {
 			other = &history{}
 		}
-		var runs []run
-		for _, r := range h.runs {
-			runs = appendUncovered(runs, client, r, other.runs)
+		var part history
+		for _, b := range h.blocks {
+			part.blocks = appendUncovered(part.blocks, client, b, other.blocks)
 		}
-		var deleted []span
 		for _, s := range h.deleted {
-			deleted = append(deleted, gaps(s, other.deleted)...)
+			part.deleted = append(part.deleted, gaps(s, other.deleted)...)
 		}
-		if len(runs)+len(deleted) == 0 {
-			continue
-		}
-		*rest.historyOf(client) = history{runs, deleted}
-		rest.footprint += spanFootprint * len(deleted)
-		for i := range runs {
-			rest.footprint += runs[i].footprint()
+		if len(part.blocks)+len(part.deleted) > 0 {
+			rest.put(client, part)
 		}
 	}
 	return rest
+}
+
+// put sets the history of a client that the update does not have.
+func (u *Update) put(client uint64, h history) {
+	*u.historyOf(client) = h
+	u.footprint += h.footprint() - historyFootprint
+}
+
+// Union returns the merge of two updates, and changes neither. It shares content with u.
+func (u *Update) Union(other *Update) *Update {
+	both := u.Without(&Update{})
+	both.Add(other)
+	return both
 }
 
 func (s span) bounds() span { return s }
@@ -140,57 +162,42 @@ func gaps[T interface{ bounds() span }](s span, covered []T) (open []span) {
 	return open
 }
 
-func appendUncovered(dst []run, client uint64, r run, covered []run) []run {
-	for _, gap := range gaps(r.span, covered) {
-		if gap.start > r.start {
-			_, r = r.cut(client, gap.start)
-		}
-		part := r
-		if gap.end < r.end {
-			part, r = r.cut(client, gap.end)
-		}
-		part.content = slices.Clip(part.content)
-		dst = append(dst, part)
-	}
-	return dst
-}
-
 // Add merges another update into u, and returns the part of it that was new. Where both have an
 // item for the same id, that of u stays. u keeps no reference to the other's memory.
 func (u *Update) Add(other *Update) (added *Update) {
 	added = other.Without(u)
 	for client, from := range added.clients {
 		h := u.historyOf(client)
-		u.footprint -= runFootprint*len(h.runs) + spanFootprint*len(h.deleted)
-		h.addRuns(client, from.runs)
+		u.footprint -= blockFootprint*len(h.blocks) + spanFootprint*len(h.deleted)
+		h.addBlocks(from.blocks)
 		h.addDeleted(from.deleted)
-		u.footprint += runFootprint*len(h.runs) + spanFootprint*len(h.deleted)
-		for i := range from.runs {
-			u.footprint += from.runs[i].footprint() - runFootprint
+		u.footprint += blockFootprint*len(h.blocks) + spanFootprint*len(h.deleted)
+		for i := range from.blocks {
+			u.footprint += len(from.blocks[i].data)
 		}
 	}
 	return added
 }
 
-// addRuns inserts sorted runs that overlap none of the present ones. They usually belong at the
-// end, and nothing is moved then.
-func (h *history) addRuns(client uint64, runs []run) {
-	if len(runs) == 0 {
+// addBlocks inserts copies of sorted blocks that overlap none of the present ones. They usually
+// belong at the end, and nothing is moved then.
+func (h *history) addBlocks(blocks []block) {
+	if len(blocks) == 0 {
 		return
 	}
-	at := sort.Search(len(h.runs), func(i int) bool { return h.runs[i].start > runs[0].start })
-	later := slices.Clone(h.runs[at:])
-	h.runs = h.runs[:at]
-	for _, r := range runs {
-		for len(later) > 0 && later[0].start < r.start {
-			h.runs = join(h.runs, client, later[0])
+	at := sort.Search(len(h.blocks), func(i int) bool { return h.blocks[i].start > blocks[0].start })
+	later := slices.Clone(h.blocks[at:])
+	h.blocks = h.blocks[:at]
+	for _, b := range blocks {
+		for len(later) > 0 && later[0].start < b.start {
+			h.blocks = appendBlock(h.blocks, later[0])
 			later = later[1:]
 		}
-		r.content = bytes.Clone(r.content)
-		h.runs = join(h.runs, client, r)
+		b.data = bytes.Clone(b.data)
+		h.blocks = appendBlock(h.blocks, b)
 	}
-	for _, r := range later {
-		h.runs = join(h.runs, client, r)
+	for _, b := range later {
+		h.blocks = appendBlock(h.blocks, b)
 	}
 }
 

@@ -69,19 +69,37 @@ func (r *Reader) skipInteger() {
 	r.fail("an integer is too large")
 }
 
-// subdocumentOptions are those that Yjs writes. It passes all that it reads to a constructor.
-var subdocumentOptions = []string{"gc", "autoLoad", "shouldLoad", "meta"}
+var (
+	// subdocumentOptions are those that Yjs writes. It passes all that it reads to a constructor.
+	subdocumentOptions = []string{"gc", "autoLoad", "shouldLoad", "meta"}
+	// yrsOptions are written only by Yrs. They are dropped, as Yjs drops them, because earlier
+	// versions of this package cannot read an update that has one.
+	yrsOptions = []string{"encoding", "collectionId"}
+)
 
-func (r *Reader) skipSubdocumentOptions() {
+// readSubdocument returns the guid and the options of a subdocument.
+func (r *Reader) readSubdocument() []byte {
+	start := r.at
+	r.Text()
 	if r.byte() != tagObject {
 		r.fail("the options of a subdocument are not an object")
 	}
+	head := r.since(start)
+	var kept list
 	for n := r.Count(); n > 0 && r.err == nil; n-- {
-		if name := string(r.Text()); !slices.Contains(subdocumentOptions, name) {
+		optionStart := r.at
+		name := string(r.Text())
+		isKept := slices.Contains(subdocumentOptions, name)
+		if !isKept && !slices.Contains(yrsOptions, name) {
 			r.fail("unknown subdocument option %.32q", name)
 		}
 		r.skipValue(1)
+		if isKept {
+			kept.count++
+			kept.data = append(kept.data, r.since(optionStart)...)
+		}
 	}
+	return kept.appendTo(head)
 }
 
 // JSON reads a string that holds a JSON text.

@@ -20,6 +20,15 @@ const (
 	// item is the start of an update with one item, whose kind follows.
 	item = "\x01\x01\x01\x00"
 	root = "\x01\x01t"
+	// paragraph is an array at clock 0 that holds "ab". inserted is a "c" of client 2 after those.
+	paragraph       = "\x01\x02\x01\x00\x07" + root + "\x00\x04\x00\x01\x00\x02ab\x00"
+	inserted        = "\x01\x01\x02\x00\x84\x01\x02\x01c\x00"
+	deleteParagraph = "\x00\x01\x01\x01\x00\x01"
+	// Clients 1 and 2 set the key "k" at once.
+	setByOne = item + "\x28" + root + "\x01k\x01\x78\x00"
+	setByTwo = "\x01\x01\x02\x00\x28" + root + "\x01k\x01\x79\x00"
+	// yrsSubdocument has the options gc and encoding.
+	yrsSubdocument = item + "\x09" + root + "\x01g\x76\x02\x02gc\x78\x08encoding\x7d\x01\x00"
 )
 
 func merge(t testing.TB, updates ...string) *yupdate.Update {
@@ -52,6 +61,17 @@ func TestMerge(t *testing.T) {
 			"\x01\x02\x01\x00\x04" + root + "\x03abc\xc4\x01\x02\x02\x00\x01d\x00", "\x01\x01\x04",
 		},
 		{
+			"values are joined",
+			[]string{item + "\x08" + root + "\x01\x78\x00", "\x01\x01\x01\x01\x88\x01\x00\x01\x79\x00"},
+			item + "\x08" + root + "\x02\x78\x79\x00", "\x01\x01\x02",
+		},
+		{
+			"all that is inside a deleted type is collected",
+			[]string{inserted, deleteParagraph, paragraph},
+			"\x02\x01\x02\x00\x00\x01" + "\x02\x01\x00\x01" + root + "\x01\x00\x02" + "\x02\x02\x01\x00\x01\x01\x01\x00\x03", "\x02\x02\x01\x01\x03",
+		},
+		{"the options of Yrs are dropped", []string{yrsSubdocument}, item + "\x09" + root + "\x01g\x76\x01\x02gc\x78\x00", "\x01\x01\x01"},
+		{
 			"half of a surrogate pair is replaced",
 			[]string{item + "\x04" + root + "\x04😀\x00", deleteB},
 			"\x01\x02\x01\x00\x04" + root + "\x03\uFFFD\x81\x01\x00\x01" + deleteB[1:], "\x01\x01\x02",
@@ -75,6 +95,40 @@ func TestDifferences(t *testing.T) {
 	}
 	if got := string(whole.Without(merge(t, abc, ghi)).Encode()); got != def {
 		t.Errorf("Without = %q, want %q", got, def)
+	}
+}
+
+func TestOnlyDeletionsThatYjsMakesByItselfAreImplied(t *testing.T) {
+	t.Parallel()
+	const deleteOne, deleteBoth = "\x00\x01\x01\x01\x00\x01", "\x00\x02\x02\x01\x00\x01\x01\x01\x00\x01"
+	for _, c := range []struct {
+		name     string
+		document []string
+		update   string
+		want     bool
+	}{
+		{"the losing value", []string{setByOne, setByTwo}, deleteOne, true},
+		{"an item in a deleted type", []string{paragraph, inserted, deleteParagraph}, "\x00\x01\x02\x01\x00\x01", true},
+		{"all values of a key", []string{setByOne, setByTwo}, deleteBoth, false},
+		{"the only value", []string{setByOne}, deleteOne, false},
+		{"text", []string{abc}, deleteB, false},
+		{"an unknown item", []string{setByTwo}, deleteOne, false},
+		{"an insertion", []string{abc}, def, false},
+	} {
+		if got := merge(t, c.document...).Implies(merge(t, c.update)); got != c.want {
+			t.Errorf("%s: Implies = %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestAnUpdateIsCompleteIfItHasAllThatItsItemsNeed(t *testing.T) {
+	t.Parallel()
+	for want, cases := range map[bool][][]string{true: {{abc, def}, {paragraph, inserted}}, false: {{abc, ghi}, {inserted}}} {
+		for _, updates := range cases {
+			if got := merge(t, updates...).IsComplete(); got != want {
+				t.Errorf("IsComplete of %q = %v, want %v", updates, got, want)
+			}
+		}
 	}
 }
 
@@ -120,7 +174,7 @@ func TestMemoryOfAnUpdateIsBounded(t *testing.T) {
 // FuzzMerge checks that whatever is accepted can be loaded again, in any combination.
 func FuzzMerge(f *testing.F) {
 	values := item + "\x08" + root + "\x03\x7d\x05\x77\x01x\x76\x01\x01k\x78\x00"
-	seeds := []string{abc, def, ghi, deleteB, values, item + "\x27" + root + "\x01k\x03\x01p\x00", item + "\x04" + root + "\x05😀a\x00"}
+	seeds := []string{abc, def, ghi, deleteB, values, paragraph, inserted, deleteParagraph, yrsSubdocument, item + "\x27" + root + "\x01k\x03\x01p\x00", item + "\x04" + root + "\x05😀a\x00"}
 	for _, a := range seeds {
 		for _, b := range seeds {
 			f.Add([]byte(a), []byte(b))

@@ -5,6 +5,7 @@ import { local } from '../../../src/local/index.js'
 import type { OutboxView, RecordState } from '../../../src/local/types.js'
 import type { StreamHook, StreamHookOptions } from '../../../src/stream/hook.js'
 import type { RecordRef } from '../../../src/write/tx.js'
+import type { DocumentState } from '../../../src/yjs/index.js'
 import { type FakeSocket, settle, snapshot, World } from '../../fake.js'
 import { type Card, Table } from '../../table.js'
 
@@ -23,6 +24,8 @@ export interface Hooks {
   useRecord(record: Get<RecordRef<Card> | Off>): RecordState<Card>
   useOutbox(): OutboxView
   useStream(name: Get<string | Off>, options?: StreamHookOptions): StreamHook
+  /** Absent where there are no hooks. */
+  useDocument?(name: Get<string | Off>): DocumentState
   /** Calls run when the component is in the page. */
   mounted(run: () => void): void
 }
@@ -78,6 +81,22 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
     await act(async () => (socket = await world.accept(welcome)))
     return socket
   }
+
+  it.runIf(hydrate)('open a document on one socket, say why it is offline, and drop it at sign-out', async () => {
+    const world = new World()
+    await mount(({ useDocument }) => {
+      const page = useDocument?.(() => 'page.7')
+      return () => `${page?.status} ${!!page?.doc} ${page?.reason}`
+    })
+    expect(text()).toBe('connecting false undefined')
+    await connected(world, { actor: 'ann' })
+    expect(text()).toBe('connecting true undefined')
+    expect(world.sockets.slice(1).map(({ url }) => url)).toEqual(['ws://server.test/v1/hocuspocus?notices'])
+    await act(() => world.socket.end(1006))
+    expect(text()).toBe('offline true the server cannot be reached')
+    await act(() => world.client.signOut())
+    expect(text()).toBe('denied false nobody is signed in')
+  })
 
   // Shows K02.
   it('use the newest client without a provider, and another one when it is given', async () => {

@@ -1,0 +1,282 @@
+// tidewire/yjs and backend.document against the binary.
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import WebSocket from 'ws'
+import * as Y from 'yjs'
+import { createClient, type WebSocketLike } from '../src/index.js'
+import { createBackend, toNodeHandler } from '../src/server.js'
+import { openDocument } from '../src/yjs/index.js'
+import { generator } from '../test/random.js'
+import { LONG } from '../test/settings.js'
+import { launch } from './browser.js'
+import { configuration, type Database, KEY, startDatabase, textOf } from './documents.js'
+import { Fixture } from './fixture.js'
+import { sign } from './jwt.js'
+import { Proxy as Network } from './proxy.js'
+import { DemoServer, until } from './server.js'
+
+const SECRET = 'secret-of-the-backend-0123456789abc'
+
+function updateOf(text: string): Uint8Array {
+  const doc = new Y.Doc()
+  doc.getText('text').insert(0, text)
+  return Y.encodeStateAsUpdate(doc)
+}
+
+async function open(url: string, name: string, user: string) {
+  const client = createClient({
+    url: `${url}/v1/socket`,
+    token: sign({ sub: user }),
+    WebSocket: WebSocket as unknown as WebSocketLike,
+    backoff: { minMs: 20, maxMs: 200 },
+  })
+  const handle = openDocument(name, { client })
+  onTestFinished(() => void client.signOut())
+  await until('the document', () => !!handle.getSnapshot().doc)
+  const doc = handle.getSnapshot().doc as Y.Doc
+  const status = () => handle.getSnapshot().status
+  return { client, handle, doc, text: doc.getText('text'), status }
+}
+
+describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
+  let database: Database
+  let server: DemoServer
+  const templates = new Set<string>()
+  const changes: { document: string; actors: readonly string[] }[] = []
+  let accepting = true
+  const app = createServer(
+    toNodeHandler(
+      createBackend({ secret: SECRET }).handler({
+        seed: ({ document }) => (templates.has(document) ? updateOf('template') : null),
+        webhook(event) {
+          if (!accepting) throw new Error('the backend is down')
+          if (event.type === 'changed') changes.push(event)
+        },
+        onError: () => {},
+      }),
+    ),
+  )
+  const backend = (page: number) => createBackend({ url: server.url, key: KEY, yjs: Y }).document(`page.${page}`)
+  const member = (page: number, role?: string) =>
+    database.sql(`BEGIN; DELETE FROM members WHERE page_id = ${page} AND user_id = 'ann';
+      ${role ? `INSERT INTO members VALUES (${page}, 'ann', '${role}');` : ''} COMMIT`)
+
+  beforeAll(async () => {
+    database = await startDatabase(engine)
+    database.sql(`ALTER TABLE page_updates ADD COLUMN actor text;
+      ALTER TABLE page_updates ADD COLUMN notified boolean NOT NULL DEFAULT false`)
+    await once(app.listen(0, '127.0.0.1'), 'listening')
+    const url = `http://127.0.0.1:${(app.address() as AddressInfo).port}/tidewire`
+    const config = configuration(database, `app: {url: '${url}', secret: ${SECRET}}`)
+      .replace(/.*'small\..*\n/, '')
+      .replace('touch: edited_at', 'seed: app\n    webhooks: [changed]\n    max_bytes: 64KiB')
+    server = await DemoServer.start(config)
+  })
+  afterAll(async () => {
+    app.close()
+    await server?.stop()
+    await database?.stop()
+  })
+
+  it('gives four first openers one template, and stores one of four seeds', async () => {
+    const page = database.page()
+    templates.add(`page.${page}`)
+    const all = await Promise.all(['ann', 'bob', 'ann', 'bob'].map((user) => open(server.url, `page.${page}`, user)))
+    for (const { status } of all) await expect.poll(status).toBe('saved')
+    expect(all.map(({ doc }) => textOf(doc))).toEqual(Array(4).fill('template'))
+    const other = backend(database.page())
+    const seeded = await Promise.all(all.map(() => other.seed(updateOf('once'))))
+    expect([seeded.filter(Boolean).length, textOf(await other.read())]).toEqual([1, 'once'])
+  })
+
+  it('edits as a user under the row guard, and restores for open and offline editors', async () => {
+    const page = database.page()
+    const type = (word: string) => (doc: Y.Doc) => doc.getText('text').insert(0, word)
+    await backend(page).edit(type('one'), { as: 'ann' })
+    await backend(page).edit((doc) => doc.getMap('map').set('shape', new Y.Map([['x', 1]])))
+    for (const as of ['eve', 'mallory'])
+      await expect(backend(page).edit(type('no'), { as })).rejects.toMatchObject({ code: 'TOPIC_FORBIDDEN' })
+    await expect(backend(page).edit(type('no'), { as: '' })).rejects.toMatchObject({ code: 'DATA_INVALID' })
+    await expect(backend(page).edit(type('x'.repeat(70_000)))).rejects.toMatchObject({ code: 'BODY_TOO_LARGE' })
+    await expect(backend(999).read()).rejects.toMatchObject({ code: 'RECORD_GONE' })
+    const version = await backend(page).read()
+
+    const [ann, bob] = [await open(server.url, `page.${page}`, 'ann'), await open(server.url, `page.${page}`, 'bob')]
+    await expect.poll(ann.status).toBe('saved')
+    ann.doc.getMap('map').delete('shape')
+    ann.text.delete(0, 2)
+    ann.text.insert(0, 'thre')
+    await expect.poll(() => textOf(bob.doc)).toBe('three')
+    bob.client.close()
+    bob.doc.getMap('map').set('offline', true)
+    expect(bob.status()).toBe('offline')
+    await backend(page).restore(version)
+    await expect.poll(() => textOf(ann.doc)).toBe('one')
+    bob.client.connect()
+    for (const { doc } of [ann, bob]) {
+      await expect.poll(() => doc.getMap('map').toJSON()).toEqual({ shape: { x: 1 }, offline: true })
+      expect(textOf(doc)).toBe('one')
+    }
+  })
+
+  it('sends changed with the authors, also after a crash', async () => {
+    const page = database.page()
+    accepting = false
+    for (const as of ['bob', 'ann']) await backend(page).edit((doc) => doc.getText('text').insert(0, as), { as })
+    await server.stop('SIGKILL')
+    accepting = true
+    await server.start()
+    await expect
+      .poll(() => changes.find(({ document }) => document === `page.${page}`)?.actors, { timeout: 60_000 })
+      .toEqual(['ann', 'bob'])
+    const waiting = () => database.sql(`SELECT id FROM page_updates WHERE page_id = ${page} AND NOT notified`)
+    await expect.poll(waiting, { interval: 200, timeout: 60_000 }).toEqual([])
+    expect(textOf(database.rebuild(page))).toBe('annbob')
+  })
+
+  it('does not open a document whose only row is unreadable', async () => {
+    const page = database.page()
+    database.insert(page, new Uint8Array([9, 9, 9]))
+    const { handle } = await open(server.url, `page.${page}`, 'ann')
+    await expect
+      .poll(handle.getSnapshot)
+      .toMatchObject({ status: 'denied', editable: false, reason: expect.stringContaining('not a Yjs update') })
+  })
+
+  it.runIf(LONG || engine === 'SQLite')('never says saved while the table lacks an edit', async () => {
+    const page = database.page()
+    const network = await Network.start(server.url)
+    onTestFinished(() => network.stop())
+    const ann = await open(network.url, `page.${page}`, 'ann')
+    const undo = new Y.UndoManager(ann.text, { captureTimeout: 0 })
+    const seen = new Set<string>()
+    const lies: string[] = []
+    const check = () => {
+      seen.add(ann.status())
+      if (ann.status() === 'saved' && textOf(database.rebuild(page)) !== textOf(ann.doc)) lies.push(textOf(ann.doc))
+    }
+    onTestFinished(ann.handle.subscribe(check))
+    const random = generator(1)
+    const type = async () => {
+      if (ann.text.length > 0 && random() < 0.3) ann.text.delete(0, 1)
+      else ann.text.insert(ann.text.length, 'k')
+      check()
+      await sleep(random() * 30)
+    }
+    const during = async (status: string, begin: () => unknown, end: () => unknown) => {
+      await begin()
+      await type()
+      await expect.poll(ann.status).toBe(status)
+      await type()
+      await end()
+    }
+    const paste = (length: number) =>
+      during(
+        'too-large',
+        () => ann.text.insert(ann.text.length, 'P'.repeat(length)),
+        () => {
+          while (textOf(ann.doc).includes('P')) undo.undo()
+        },
+      )
+    const revoke = (status: string, role?: string) =>
+      during(
+        status,
+        () => member(page, role),
+        () => member(page, 'editor'),
+      )
+    const faults = [
+      () => network.cut(),
+      () => paste(70_000),
+      () => paste(400_000),
+      () => revoke('denied'),
+      () => revoke('read-only', 'reader'),
+      () =>
+        during(
+          'offline',
+          () => server.stop('SIGKILL'),
+          () => server.start(),
+        ),
+    ]
+    for (let step = 0; step < (LONG ? 60 : 10); step++) {
+      await type()
+      await faults[step < faults.length ? step : Math.floor(random() * faults.length)]?.()
+      await type()
+      if (random() < 0.5) await expect.poll(ann.status).toBe('saved')
+    }
+    await expect.poll(ann.status).toBe('saved')
+    expect([lies, seen.size]).toEqual([[], 7])
+  })
+})
+
+it("the guide's editor tells the truth in Chromium", async () => {
+  const database = await startDatabase('SQLite')
+  database.sql(`INSERT INTO pages (id) VALUES (7); INSERT INTO members VALUES (7, 'ann', 'editor')`)
+  const server = await DemoServer.start(configuration(database))
+  onTestFinished(() => server.stop())
+  const guide = readFileSync(new URL('../../docs/guides/documents.md', import.meta.url), 'utf8')
+  writeFileSync(
+    server.file('page.ts'),
+    `import { createClient } from 'tidewire'
+    window.client = createClient({ url: '/v1/socket', token: '${sign({ sub: 'ann' })}' })
+    document.body.innerHTML = '<p id="status"></p><div id="editor"></div>'
+    const show = (text) => { document.querySelector('#status').textContent = text }
+    ${/^```ts\n(.*?)^```$/ms.exec(guide)?.[1]}`,
+  )
+  const nodePaths = [fileURLToPath(new URL('../node_modules', import.meta.url))]
+  const fixture = await Fixture.serve(server.url, server.file('page.ts'), { nodePaths })
+  onTestFinished(() => fixture.stop())
+  const browser = await launch()
+  onTestFinished(() => browser.close())
+  const tab = await browser.newPage()
+  const says = (status: string) => expect.poll(() => tab.textContent('#status'), { timeout: 60_000 }).toBe(status)
+  const type = (text: string) => tab.locator('.tiptap').pressSequentially(text)
+  const editor = `document.querySelector('.tiptap').editor`
+  async function saved(text: string): Promise<void> {
+    await says('saved')
+    expect(database.rebuild(7).getXmlFragment('default').toString()).toContain(text)
+  }
+  await tab.goto(fixture.url)
+  await says('saved')
+  await type('one')
+  await saved('one')
+
+  await server.stop()
+  await says('offline')
+  await type('two')
+  await tab.evaluate(`indexedDB.databases().then(([{ name }]) => new Promise((resolve) => {
+    indexedDB.open(name).onsuccess = ({ target: { result } }) => {
+      result.transaction('updates').objectStore('updates').count().onsuccess = () => resolve(result.close())
+    }
+  }))`)
+  await tab.reload()
+  await expect.poll(() => tab.textContent('.tiptap')).toContain('two')
+  await says('offline')
+  await server.start()
+  await saved('two')
+
+  for (const megabytes of [9, 14]) {
+    // A link's address is as large as an image's, and takes no time to lay out.
+    const link = `{ type: 'link', attrs: { href: 'https://example.com/' + 'x'.repeat(${megabytes} << 20) } }`
+    await tab.evaluate(`void ${editor}.commands.insertContent({ type: 'text', text: 'L', marks: [${link}] })`)
+    await says('too-large')
+    await tab.evaluate(`while (${editor}.getText().includes('L') && ${editor}.commands.undo());`)
+    await type(`later${megabytes}`)
+    await saved(`later${megabytes}`)
+  }
+
+  database.sql('DELETE FROM members')
+  await says('denied')
+  database.sql(`INSERT INTO members VALUES (7, 'ann', 'editor')`)
+  await says('saved')
+  await type('back')
+  await saved('back')
+
+  await tab.evaluate('client.signOut()')
+  await says('denied')
+  await expect.poll(() => tab.evaluate('indexedDB.databases()')).toEqual([])
+})

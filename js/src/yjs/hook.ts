@@ -1,0 +1,37 @@
+import type { Hook, Off, View } from '../bind.js'
+import { theClient } from '../client.js'
+import { CONNECTING, type Documents, documentsOf } from './documents.js'
+import type { DocumentOptions, DocumentState } from './types.js'
+
+const OFF_VIEW: View<DocumentState> = {
+  getSnapshot: () => CONNECTING,
+  _first: () => CONNECTING,
+  subscribe: () => () => {},
+}
+
+/** The members of what `useDocument` gives, for the frameworks with signals. */
+export const MEMBERS = [
+  'status',
+  'reason',
+  'editable',
+  'durable',
+  'doc',
+  'provider',
+  'awareness',
+] satisfies (keyof DocumentState)[]
+
+export function documentHook(): Hook<[string | Off, DocumentOptions?], DocumentState> {
+  let last: { readonly documents: Documents; readonly name: string; readonly view: View<DocumentState> } | undefined
+  return (name, { client, persist = true } = {}) => {
+    if (!name) return OFF_VIEW
+    const documents = documentsOf(theClient(client))
+    if (last?.documents === documents && last.name === name) return last.view
+    const view: View<DocumentState> = {
+      getSnapshot: () => documents.getSnapshot(name),
+      _first: () => CONNECTING,
+      subscribe: (run) => documents.watch(name, persist, run),
+    }
+    last = { documents, name, view }
+    return view
+  }
+}

@@ -1,0 +1,266 @@
+import { type HocuspocusProvider, WebSocketStatus } from '@hocuspocus/provider'
+import * as Y from 'yjs'
+import { TidewireError } from '../error.js'
+import type { Backoff } from '../socket/backoff.js'
+import { createTimer } from '../socket/timer.js'
+import { DeviceCopy } from './device.js'
+import * as wire from './messages.js'
+import { createProvider, setUnsynced } from './provider.js'
+import { Saver } from './saver.js'
+import type { DocumentSocket, Member, Outage } from './socket.js'
+import { absent, type DocumentState, type DocumentStatus } from './types.js'
+
+/** The server wakes most denied documents. The others are asked for again after this time. */
+const DENIED_RETRY_MS = 25_000
+
+export interface SessionOptions {
+  readonly name: string
+  /** Empty for an anonymous client. */
+  readonly user: string
+  readonly socket: DocumentSocket
+  readonly backoff: Backoff
+  /** The name of its database on the device, if it has one. */
+  readonly database: string | undefined
+  /** Edits that an earlier session could not save. */
+  readonly unsaved: Uint8Array | undefined
+  readonly changed: (state: DocumentState) => void
+  /** The server takes the client's credential for that of another user. */
+  readonly doubtUser: () => void
+}
+
+let lastAddress = 0
+
+/** One user's copy of one document, and its connections one after another. */
+export class Session implements Member {
+  /** Each connection has its own, so that a late message of an earlier one is not heard. */
+  address: string | undefined
+  readonly #options: SessionOptions
+  readonly #doc = new Y.Doc()
+  readonly #saver: Saver
+  readonly #retry = createTimer()
+  readonly #device: DeviceCopy | undefined
+  #provider: HocuspocusProvider | undefined
+  /** Undefined while the server has the document open for this page. */
+  #outage: Outage | undefined = { status: 'connecting' }
+  /** As the server said last. */
+  #writable: boolean | undefined
+  #token: string | undefined
+  #ended = false
+
+  constructor(options: SessionOptions) {
+    this.#options = options
+    this.#saver = new Saver(this.#doc, {
+      send: (step, update) => this.#send(wire.SYNC, step, update),
+      retry: () => this.#reopen(),
+    })
+    if (options.unsaved) Y.applyUpdate(this.#doc, options.unsaved)
+    this.#saver.dirty = !!options.unsaved
+    if (options.database && globalThis.indexedDB)
+      this.#device = new DeviceCopy(options.database, this.#doc, () => this.#publish())
+    void Promise.resolve(this.#device?.loaded).then(() => this.#start())
+  }
+
+  /** Whether it has edits that it can still save by itself. */
+  get isBusy(): boolean {
+    return this.#saver.dirty && ['connecting', 'saving', 'offline'].includes(this.#status())
+  }
+
+  /** Ends the session, and returns the document if this page has edits that are not saved. */
+  end(copy: 'keep' | 'delete'): Uint8Array | undefined {
+    const unsaved = this.#saver.dirty ? Y.encodeStateAsUpdate(this.#doc) : undefined
+    this.#ended = true
+    this.#disconnect({ status: 'offline' })
+    this.#options.socket.leave(this)
+    if (copy === 'delete') this.#device?.delete()
+    else this.#device?.close()
+    this.#provider?.destroy()
+    this.#doc.destroy()
+    return unsaved
+  }
+
+  #start(): void {
+    if (this.#ended) return
+    this.#writable = this.#device?.writable
+    // This listener comes first, so that no other sees an edit while the status is "saved".
+    this.#doc.on('update', (update, origin, _, transaction) => {
+      if (origin !== this.#provider) this.#saver.edited(update)
+      if (transaction.deleteSet.clients.size > 0) this.#saver.deleted()
+      this.#publish()
+    })
+    this.#provider = createProvider(this.#options.name, this.#doc, (...parts) => this.#outage || this.#send(...parts))
+    this.#options.socket.join(this)
+    this.#publish()
+  }
+
+  connected(): void {
+    this.#open()
+  }
+
+  lost(outage: Outage): void {
+    this.address = undefined
+    // An outage does not give access back.
+    this.#disconnect(this.#outage?.status === 'denied' ? this.#outage : outage)
+  }
+
+  #send(...parts: wire.Part[]): void {
+    if (this.address) this.#options.socket.send(this.address, ...parts)
+  }
+
+  #open(): void {
+    this.#retry._clear()
+    this.#send(wire.CLOSE)
+    lastAddress++
+    this.address = `${this.#options.name}\0${lastAddress}`
+    void this.#sendToken()
+  }
+
+  #reopen(): void {
+    this.#disconnect({ status: 'connecting' })
+    if (this.#options.socket.isOpen && !this.#ended) this.#open()
+  }
+
+  async #sendToken(): Promise<void> {
+    const { address } = this
+    try {
+      const token = await this.#options.socket.token()
+      if (address !== this.address) return
+      this.#token = token
+      this.#send(wire.AUTH, wire.TOKEN, token)
+    } catch (error) {
+      // A document that is open goes on until its token expires.
+      if (address !== this.address || !this.#outage) return
+      const signedOut = error instanceof TidewireError && error.code === 'SOCKET_UNAUTHENTICATED'
+      const reason = signedOut ? 'nobody is signed in' : 'no token could be fetched'
+      this.#fail({ status: signedOut ? 'denied' : 'offline', reason }, signedOut ? DENIED_RETRY_MS : undefined)
+    }
+  }
+
+  /**
+   * Ends the present connection of the document. A denied one keeps its address, for its standby.
+   */
+  #disconnect(outage: Outage): void {
+    const wasOpen = !this.#outage
+    if (outage.status !== 'denied') {
+      this.#send(wire.CLOSE)
+      this.address = undefined
+    }
+    this.#outage = outage
+    this.#retry._clear()
+    this.#saver.reset()
+    this.#publish()
+    if (!wasOpen) return
+    this.#provider?.onClose()
+    this.#provider?.forwardStatus({ status: WebSocketStatus.Disconnected })
+  }
+
+  #fail(outage: Outage, delayMs = this.#options.backoff._next(), retry = () => this.#open()): void {
+    this.#disconnect(outage)
+    if (!this.#ended && this.#options.socket.isOpen) this.#retry._set(delayMs, retry)
+  }
+
+  take(reader: wire.Reader): void {
+    const type = reader.number()
+    if (type === wire.AUTH) this.#takeAuth(reader.number(), reader.text())
+    else if (type === wire.STATELESS) this.#takeNotice(JSON.parse(reader.text()))
+    else if (this.#outage || type === wire.CLOSE) return
+    else if (type === wire.STATUS) this.#saver.answered(reader.number() === 1)
+    else if (type === wire.SYNC && reader.number() === wire.VECTOR) this.#takeVector(reader.bytes())
+    else this.#provider?.onMessage({ data: reader.message } as MessageEvent)
+    this.#publish()
+  }
+
+  #takeAuth(step: number, text: string): void {
+    if (step === wire.TOKEN) {
+      this.#options.socket.expireToken(this.#token)
+      void this.#sendToken()
+    } else if (step === wire.GRANTED) this.#granted(text)
+    else if (step === wire.DENIED) this.#closed(wire.FORBIDDEN, text) // from a server without notices
+  }
+
+  #granted(scope: string): void {
+    const isNew = !!this.#outage
+    const wasWritable = this.#writable
+    this.#writable = scope === 'read-write'
+    this.#device?.setWritable(this.#writable)
+    if (!isNew && this.#writable && !wasWritable) {
+      this.#reopen()
+      return
+    }
+    this.#outage = undefined
+    if (!this.#writable) this.#saver.reset()
+    const provider = this.#provider
+    provider?.authenticatedHandler(scope)
+    if (!isNew) return
+    provider?.forwardStatus({ status: WebSocketStatus.Connected })
+    // Peers ignore a cursor whose clock has not advanced since it was removed.
+    provider?.awareness?.setLocalState(provider.awareness.getLocalState())
+    provider?.startSync()
+  }
+
+  #takeVector(vector: Uint8Array): void {
+    const { socket, backoff } = this.#options
+    socket.synced()
+    if (this.#writable) this.#saver.sendDifference(vector, backoff._failures > 0)
+    else backoff._failures = 0
+  }
+
+  #takeNotice(notice: wire.Notice): void {
+    if (notice.type === 'closed') this.#closed(notice.code, notice.reason)
+    else if (notice.type === 'too-large') this.#saver.overflowed(notice.maxBytes)
+    else if (notice.type !== 'opened') return
+    else if (notice.actor === this.#options.user) this.#saver.maxBytes = notice.maxBytes
+    // One user's edits must never be stored as those of another.
+    else this.#fail({ status: 'offline', reason: 'another user has signed in' }, undefined, this.#options.doubtUser)
+  }
+
+  #closed(code: number, reason: string): void {
+    const { socket, backoff } = this.#options
+    const isFirstFailure = backoff._failures === 0
+    switch (code) {
+      case wire.FORBIDDEN:
+        backoff._failures = 0
+        this.#fail({ status: 'denied', reason }, DENIED_RETRY_MS)
+        this.#provider?.permissionDeniedHandler(reason)
+        break
+      case wire.UNAUTHORIZED:
+        socket.expireToken(this.#token)
+        this.#fail(isFirstFailure ? { status: 'connecting' } : { status: 'denied', reason })
+        break
+      case wire.RESEND:
+        // A standby that wakes may be denied again.
+        this.#fail(this.#outage ?? { status: 'connecting' })
+        break
+      default:
+        this.#fail({ status: 'offline', reason })
+    }
+  }
+
+  #status(): DocumentStatus {
+    if (this.#outage) return this.#outage.status
+    if (!this.#writable) return this.#provider?.synced ? 'read-only' : 'connecting'
+    const { state, dirty } = this.#saver
+    if (state.kind === 'too-large') return 'too-large'
+    if (state.kind === 'sending' && state.unacknowledged === 0) return 'saved'
+    return dirty ? 'saving' : 'connecting'
+  }
+
+  #publish(): void {
+    const provider = this.#provider
+    if (this.#ended || !provider) return
+    const { backoff, changed } = this.#options
+    const { state, dirty, maxBytes } = this.#saver
+    const status = this.#status()
+    if (status === 'saved') backoff._failures = 0
+    // A document that this device has never connected may be edited once connecting has failed.
+    if (status === 'offline') this.#writable ??= true
+    changed({
+      ...absent(status, status === 'too-large' ? `the document may have ${maxBytes} bytes` : this.#outage?.reason),
+      editable: status !== 'denied' && !!this.#writable,
+      durable: !!this.#device?.durable,
+      doc: this.#doc,
+      provider,
+      awareness: provider.awareness ?? undefined,
+    })
+    setUnsynced(provider, state.kind === 'sending' ? state.unacknowledged : Number(dirty))
+  }
+}

@@ -1,0 +1,43 @@
+import type { HocuspocusProvider } from '@hocuspocus/provider'
+import type { Doc } from 'yjs'
+import type { ClientOption } from '../bind.js'
+
+/**
+ * - `connecting`: the document is being opened.
+ * - `saving`: edits are on their way to the database.
+ * - `saved`: the database has every edit.
+ * - `offline`: the document is not connected. Edits wait on the device.
+ * - `read-only`: the user may not edit. Edits from before wait on the device.
+ * - `too-large`: the edits would exceed `max_bytes`. Saving resumes when enough is deleted.
+ * - `denied`: the user may not open the document. It opens by itself when that changes.
+ */
+export type DocumentStatus = 'connecting' | 'saving' | 'saved' | 'offline' | 'read-only' | 'too-large' | 'denied'
+
+/** A collaborative document, and whether its edits are saved. */
+export interface DocumentState {
+  readonly status: DocumentStatus
+  /** Why it is `offline`, `too-large` or `denied`, in English. */
+  readonly reason: string | undefined
+  /** Whether the editor should take input. It stays true while the document is too large. */
+  readonly editable: boolean
+  /** Whether edits that are not saved survive a reload. */
+  readonly durable: boolean
+  /**
+   * These three are there once the user is known and the copy on the device is loaded. They are
+   * replaced only when the user changes. Do not destroy them.
+   */
+  readonly doc: Doc | undefined
+  readonly provider: HocuspocusProvider | undefined
+  readonly awareness: NonNullable<HocuspocusProvider['awareness']> | undefined
+}
+
+/** Options of `useDocument` and `openDocument`. */
+export interface DocumentOptions extends ClientOption {
+  /** False keeps the document in memory only. The first to open it on a page decides. */
+  readonly persist?: boolean | undefined
+}
+
+/** The state of a document that is not there yet. */
+export function absent(status: DocumentStatus, reason?: string): DocumentState {
+  return { status, reason, editable: false, durable: false, doc: undefined, provider: undefined, awareness: undefined }
+}
