@@ -103,6 +103,8 @@ documents: []
 #    touch: edited_at
 #    max_bytes: 8MiB
 #    # columns: {part: part}   # with page.{id}.{part}: a document for each value of this column
+#    # seed: app               # asks the backend for the first content
+#    # webhooks: [changed]     # needs two more columns, which tidewire doctor prints
 
 # The application's database, and live queries over it: sqlite:FILE or postgres://…
 database: ""
