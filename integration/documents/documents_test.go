@@ -45,11 +45,12 @@ func check(t testing.TB, err error) {
 
 // app is a database, and what its nodes ask about users. A token is its user's name.
 type app struct {
-	t       *testing.T
-	path    string
-	db      *sqlite.Database
-	banned  atomic.Bool // the guard denies bob
-	revoked atomic.Bool // bob's credential
+	t        *testing.T
+	path     string
+	db       *sqlite.Database
+	banned   atomic.Bool // the guard denies bob
+	revoked  atomic.Bool // bob's credential
+	notifies bool        // the changed webhook is declared
 }
 
 func newApp(t *testing.T) *app {
@@ -106,7 +107,7 @@ func (a *app) declare(o tidewire.Options, updates string) *tidewire.Node {
 		return &tidewire.Grant{Actor: tidewire.Actor{ID: name}, Revoked: func() bool { return name == "bob" && a.revoked.Load() }}, nil
 	}
 	guard := func(_ context.Context, q tidewire.Access) error {
-		if q.Actor.ID == "bob" && a.banned.Load() {
+		if q.Actor.ID == "bob" && a.banned.Load() || q.Actor.ID == "reader" && q.Action == tidewire.ActionPublish {
 			return tidewire.ErrDenied
 		}
 		return nil
@@ -114,7 +115,11 @@ func (a *app) declare(o tidewire.Options, updates string) *tidewire.Node {
 	n := must(tidewire.New(o))
 	check(a.t, n.Entity(tidewire.Entity{Name: "page", From: "pages"}))
 	row := &tidewire.RowGuard{Entity: "page", Write: "TRUE"}
-	check(a.t, n.Document("{org}.{id}", tidewire.DocumentOptions{Guard: guard, Row: row, Updates: updates}))
+	options := tidewire.DocumentOptions{Guard: guard, Row: row, Updates: updates}
+	if a.notifies {
+		options.Webhooks = []tidewire.WebhookType{tidewire.WebhookChanged}
+	}
+	check(a.t, n.Document("{org}.{id}", options))
 	return n
 }
 

@@ -222,7 +222,9 @@ it("the guide's editor tells the truth in Chromium", async () => {
   writeFileSync(
     server.file('page.ts'),
     `import { createClient } from 'tidewire'
-    window.client = createClient({ url: '/v1/socket', token: '${sign({ sub: 'ann' })}' })
+    const tokens = ${JSON.stringify({ ann: sign({ sub: 'ann' }), bob: sign({ sub: 'bob' }) })}
+    window.user = 'ann'
+    window.client = createClient({ url: '/v1/socket', token: () => tokens[window.user] })
     document.body.innerHTML = '<p id="status"></p><div id="editor"></div>'
     const show = (text) => { document.querySelector('#status').textContent = text }
     ${/^```ts\n(.*?)^```$/ms.exec(guide)?.[1]}`,
@@ -276,7 +278,23 @@ it("the guide's editor tells the truth in Chromium", async () => {
   await type('back')
   await saved('back')
 
+  // An edit outlasts the end of its user's session, and the next user does not see it.
+  const signIn = (user: string) => tab.evaluate(`window.user = '${user}'; client.signIn()`)
+  await server.stop()
+  await says('offline')
+  await type('kept')
+  await signIn('nobody')
+  await says('denied')
+  await server.start()
+  await signIn('bob')
+  await expect.poll(() => tab.textContent('.tiptap')).toBe('')
+  await signIn('ann')
+  await expect.poll(() => tab.textContent('.tiptap')).toContain('kept')
+  await saved('kept')
+
   await tab.evaluate('client.signOut()')
   await says('denied')
-  await expect.poll(() => tab.evaluate('indexedDB.databases()')).toEqual([])
+  await expect
+    .poll(() => tab.evaluate('indexedDB.databases()'))
+    .toMatchObject([{ name: expect.stringContaining('\nbob\n') }])
 })

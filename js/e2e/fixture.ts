@@ -19,12 +19,14 @@ export interface FixtureOptions {
   readonly globals?: Readonly<Record<string, unknown>>
   /** Other folders with packages. */
   readonly nodePaths?: readonly string[]
+  /** Packages that every importer gets from one place. */
+  readonly alias?: Readonly<Record<string, string>>
   /** Whether the page can measure 5 µs instead of 100. */
   readonly precise?: boolean
 }
 
 /** Bundles a program of the folder fixtures, or of another by its whole path. */
-export async function bundle(name: string, { entry = 'source', nodePaths = [] }: FixtureOptions = {}): Promise<string> {
+export async function bundle(name: string, { entry = 'source', nodePaths = [], alias }: FixtureOptions = {}): Promise<string> {
   const { outputFiles } = await build({
     entryPoints: [resolve(HERE, 'fixtures', name)],
     bundle: true,
@@ -34,7 +36,7 @@ export async function bundle(name: string, { entry = 'source', nodePaths = [] }:
     write: false,
     define: { 'process.env.NODE_ENV': '"development"' },
     // Otherwise the package refers to itself, by what its package.json publishes.
-    ...(entry === 'source' && { alias: { tidewire: `${HERE}../src/index.ts`, 'tidewire/react': `${HERE}../src/react.ts`, 'tidewire/yjs': `${HERE}../src/yjs/index.ts` } }),
+    ...(entry === 'source' && { alias: { ...alias, tidewire: `${HERE}../src/index.ts`, 'tidewire/react': `${HERE}../src/react.ts`, 'tidewire/yjs': `${HERE}../src/yjs/index.ts` } }),
     tsconfigRaw: {},
     nodePaths: [...nodePaths],
     logLevel: 'warning',

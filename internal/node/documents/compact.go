@@ -17,6 +17,9 @@ const (
 	compactBytes = 32 << 20
 	// smallRow is the size below which rewriting a row costs no more than keeping it.
 	smallRow = 4 << 10
+	// largeRow is the size from which a row is rewritten only in order to shrink it. On its way to
+	// the database and back through the feed, a row takes many times its size in memory.
+	largeRow = 1 << 20
 )
 
 // upkeep says when a document is compacted. It is guarded by the document's mu.
@@ -116,21 +119,24 @@ func (d *document) compact(size int) error {
 	return nil
 }
 
-// worthMerging returns the rows to merge, of some pairs of id and size. A row stays while
-// it is more than twice as large as all smaller ones together. The rows thus form levels, and a
-// byte is rewritten only a logarithmic number of times. All rows are merged if the largest exceeds
-// the whole document by a fifth, because that much of it has been deleted.
+// worthMerging returns the rows to merge, of some pairs of id and size. A row stays if it is large,
+// or more than twice as large as all smaller ones together. The rows thus form levels, and a byte
+// is rewritten only a logarithmic number of times. All rows are merged if the first and the other
+// large ones exceed the whole document by a fifth, because that much of them has been deleted.
 func worthMerging(sizes []row.Row, documentSize int) []row.Row {
 	slices.SortStableFunc(sizes, func(a, b row.Row) int { return cmp.Compare(b[1].Int(), a[1].Int()) })
-	var total int64
-	for _, r := range sizes {
+	var total, large int64
+	for i, r := range sizes {
 		total += r[1].Int()
+		if i == 0 || r[1].Int() >= largeRow {
+			large += r[1].Int()
+		}
 	}
-	shrinks := len(sizes) > 0 && sizes[0][1].Int() > int64(documentSize+documentSize/5)
+	shrinks := large > int64(documentSize+documentSize/5)
 	for !shrinks && len(sizes) > 0 {
 		largest := sizes[0][1].Int()
 		total -= largest
-		if largest < smallRow || largest <= 2*total {
+		if largest < smallRow || largest < largeRow && largest <= 2*total {
 			break
 		}
 		sizes = sizes[1:]

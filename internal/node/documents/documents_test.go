@@ -21,6 +21,8 @@ func TestCompactionLeavesRowsThatDwarfTheRest(t *testing.T) {
 		{[]int64{1e6, 1e5, 6e4, 20}, 1e6, []int64{1e5, 6e4, 20}},
 		{[]int64{1e6, 6e5, 20}, 1e6, []int64{1e6, 6e5, 20}},
 		{[]int64{1e6, 20}, 1e3, []int64{1e6, 20}}, // most of it was deleted
+		{[]int64{2e6, 15e5, 30, 20}, 35e5, []int64{30, 20}},
+		{[]int64{2e6, 15e5, 20}, 25e5, []int64{2e6, 15e5, 20}},
 		{[]int64{1e6, 20}, 8e5, []int64{1e6, 20}},
 	} {
 		var rows []row.Row
