@@ -20,6 +20,7 @@ import (
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/node/fallback/fallbacktest"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
@@ -444,6 +445,26 @@ func subscribeOverSocket(what func(page int) string) func(*clientApp, string, in
 	}
 }
 
+// subscribeOverHTTP follows a channel by HTTP streaming or long polling.
+func subscribeOverHTTP(stream bool) func(*clientApp, string, int) *follower {
+	return func(a *clientApp, credential string, page int) *follower {
+		f, ctx := a.newFollower(endsByFrame), a.t.Context()
+		c := &fallbacktest.Client{HTTP: http.DefaultClient, URL: a.url}
+		err := c.Open(ctx, "tidewire.token."+credential)
+		if err == nil {
+			err = c.Send(ctx, `{"type":"hello","protocol":1}`, fmt.Sprintf(`{"type":"subscribe","sid":"s","channel":"page.%d"}`, page))
+		}
+		go func() {
+			defer close(f.received)
+			if err == nil {
+				err = c.Follow(ctx, stream, func(frame []byte) { f.received <- string(frame) })
+			}
+			f.received <- err.Error()
+		}()
+		return f
+	}
+}
+
 func getFrom(format, accept string) func(*clientApp, string, int) *follower {
 	return func(a *clientApp, credential string, page int) *follower {
 		return a.get(fmt.Sprintf(format, page), accept, credential)
@@ -517,4 +538,6 @@ var clientKinds = []clientKind{
 			return a.dial("/v1/hocuspocus", "tidewire.yjs", credential, denied, websocket.MessageBinary, address+authenticate, address+emptyVector)
 		},
 	},
+	{name: "HTTP streaming", protocol: "http-stream", subject: "channel", ready: `"subscribed"`, open: subscribeOverHTTP(true)},
+	{name: "long polling", protocol: "http-poll", subject: "channel", ready: `"subscribed"`, open: subscribeOverHTTP(false)},
 }

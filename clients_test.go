@@ -293,8 +293,8 @@ func testPagesOfTheList(t *testing.T, a *clientApp) {
 	if !slices.Equal(got, want) {
 		t.Errorf("the pages have %q, want %q", got, want)
 	}
-	if listed := a.list("/v1/connections?channel=page.1"); len(listed) != 2 {
-		t.Errorf("the channel has the connections %+v, want two", listed)
+	if listed := a.list("/v1/connections?channel=page.1"); len(listed) != 4 {
+		t.Errorf("the channel has the connections %+v, want four", listed)
 	}
 }
 

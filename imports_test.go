@@ -31,7 +31,7 @@ const root = "."
 var apart = [][][]string{
 	{{"node", "internal/node"}, {"storage"}},
 	// A source knows no other source and no protocol, and a protocol knows no source.
-	{{"node/channels"}, {"node/queries"}, {"node/native", "node/gows", "internal/node/sse"}},
+	{{"node/channels"}, {"node/queries"}, {"node/native", "node/gows", "internal/node/sse", "internal/node/fallback"}},
 	// A session serves any source in any protocol.
 	{{"node/session"}, {"node/channels", "node/queries", "node/native", "node/gows"}},
 }

@@ -151,6 +151,23 @@ func (n *Node) initMetrics() {
 	}
 }
 
+// transportCounts collects the connections of each transport in one pass.
+type transportCounts struct {
+	names []string
+	count func() map[string]int
+}
+
+var transportsDesc = prometheus.NewDesc("tidewire_connections_by_transport", "Open connections, by transport.", []string{"transport"}, nil)
+
+func (transportCounts) Describe(descs chan<- *prometheus.Desc) { descs <- transportsDesc }
+
+func (t transportCounts) Collect(metrics chan<- prometheus.Metric) {
+	counts := t.count()
+	for _, name := range t.names {
+		metrics <- prometheus.MustNewConstMetric(transportsDesc, prometheus.GaugeValue, float64(counts[name]), name)
+	}
+}
+
 // serveMetrics is GET /metrics.
 func (n *Node) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)

@@ -22,6 +22,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
+	"github.com/tidewire/tidewire/internal/node/fallback"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/sse"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
@@ -43,12 +44,19 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// protocolsOf lists the ways in which clients reach a session.
-func protocolsOf(l Limits) accept.Protocols {
-	return accept.Protocols{
-		accept.WebSocket("websocket", "/v1/socket", &native.Dialect{Limits: wire.Limits{PresenceBytes: l.PresenceBytes, StateBytes: l.StateBytes}}),
+// initProtocols lists the ways in which clients reach a session.
+func (n *Node) initProtocols() {
+	o, l := &n.opts, &n.opts.Limits
+	own := &native.Dialect{Limits: wire.Limits{PresenceBytes: l.PresenceBytes, StateBytes: l.StateBytes}}
+	n.fallback = fallback.New(fallback.Config{
+		Disabled: o.DisableHTTPFallback, Dialect: own, FrameBytes: l.FrameBytes,
+		PingInterval: o.PingInterval, PongTimeout: o.PongTimeout,
+	})
+	n.protocols = accept.Protocols{
+		accept.WebSocket("websocket", "/v1/socket", own),
 		accept.WebSocket("go-ws", "/ws", gows.Dialect{}),
 		sse.Protocol(),
+		n.fallback.Protocol(),
 	}
 }
 
@@ -86,6 +94,7 @@ type Node struct {
 	requests  *requests.Requests // those of objects and durable streams
 
 	protocols accept.Protocols
+	fallback  *fallback.Server
 	acceptor  *accept.Acceptor
 	holders   clients.Holders
 
@@ -119,7 +128,7 @@ func New(opts Options) (*Node, error) {
 	n.gate = &access.Gate{Timeout: opts.CommandTimeout, Logger: n.log, Waits: budget.NewWaits(waiting)}
 	n.problems = &rest.Problems{Refused: n.stats.refuse, Logger: n.log}
 
-	n.protocols = protocolsOf(opts.Limits)
+	n.initProtocols()
 	table := n.protocols.Dialects()
 	if opts.Cluster != nil {
 		n.barrier = barrier.New()
@@ -188,6 +197,7 @@ func (n *Node) initSources(table dialect.Table) {
 	}
 	if o.Cluster != nil {
 		n.cluster = n.newCluster()
+		n.fallback.Cluster = n.cluster
 		ofChannels.Shared, ofChannels.Nodes = o.Cluster.Store, n.cluster
 	}
 	n.channels = channels.New(ofChannels)
@@ -265,7 +275,8 @@ func (n *Node) initObjects() error {
 // initClients lists what holds connected clients, and makes what lets them in and shows them.
 func (n *Node) initClients() {
 	o := &n.opts
-	ofSessions := &sessions.Holder{Server: n.sessions, Arrivals: clients.NewArrivals(&n.arriving), Protocols: n.protocols.Names()}
+	ofSessions := &sessions.Holder{Server: n.sessions, Arrivals: clients.NewArrivals(&n.arriving), ProtocolOf: n.protocols.NameOf}
+	n.registry.MustRegister(transportCounts{n.protocols.Names(), ofSessions.CountByProtocol})
 	n.holders = clients.Holders{ofSessions, n.documents, n.requests}
 	n.admin = admin.New(admin.Config{
 		Door: n.door, Problems: n.problems, Logger: n.log, Sessions: ofSessions, Holders: n.holders,
@@ -289,6 +300,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.log.Warn("no authenticator: every client is anonymous")
 	}
 	defer n.objects.Stop()
+	defer n.fallback.Stop()
 	hubCtx, stopHub := context.WithCancel(context.Background())
 	defer stopHub()
 	hubDone := make(chan error, 1)

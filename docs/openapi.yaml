@@ -17,6 +17,68 @@ paths:
       responses:
         "101": {description: Upgraded.}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/connections/receive:
+    post:
+      summary: Receive frames of an HTTP connection, and acknowledge earlier ones
+      description: spec/protocol.md describes the events. An unknown id gets 410 `CONNECTION_UNKNOWN`.
+      operationId: receiveFrames
+      security: [{}]
+      parameters: [{$ref: "#/components/parameters/ConnectionId"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                after: {type: integer, minimum: 0, default: 0, description: How many frames the client has received.}
+                stream: {type: boolean, default: false, description: Keep the response open after the first frames.}
+                waitMs: {type: integer, minimum: 0, description: End the response sooner than the server would.}
+      responses:
+        "200":
+          description: The frames that follow `after`, or the close code.
+          content:
+            text/event-stream: {schema: {type: string}}
+            text/plain: {schema: {type: string}}
+        default: {$ref: "#/components/responses/Problem"}
+    options:
+      summary: CORS preflight
+      operationId: receiveFramesPreflight
+      security: [{}]
+      responses:
+        "204": {description: The origin is allowed.}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/connections/send:
+    post:
+      summary: Send frames on an HTTP connection, or close it
+      description: Frames that the server already has are ignored. An unknown id gets 410 `CONNECTION_UNKNOWN`.
+      operationId: sendFrames
+      security: [{}]
+      parameters: [{$ref: "#/components/parameters/ConnectionId"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                seq: {type: integer, minimum: 0, default: 0, description: How many frames the client sent before these.}
+                frames: {type: array, items: {type: string}}
+                close:
+                  type: object
+                  properties: {code: {type: integer}, reason: {type: string, maxLength: 123}}
+      responses:
+        "204": {description: The server has the frames.}
+        default: {$ref: "#/components/responses/Problem"}
+    options:
+      summary: CORS preflight
+      operationId: sendFramesPreflight
+      security: [{}]
+      responses:
+        "204": {description: The origin is allowed.}
+        default: {$ref: "#/components/responses/Problem"}
   /ws:
     get:
       summary: The WebSocket for go-ws clients
@@ -934,6 +996,38 @@ paths:
                 allOf: [{$ref: "#/components/schemas/List"}]
                 properties: {items: {type: array, items: {$ref: "#/components/schemas/Connection"}}}
         default: {$ref: "#/components/responses/Problem"}
+    post:
+      summary: Open a connection over HTTP, where WebSocket is blocked
+      description: It is admitted and rejected as a WebSocket is. With `http_fallback` off, the response is 404.
+      operationId: openConnection
+      security: [{token: []}, {}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [protocols]
+              properties:
+                protocols: {type: array, items: {type: string}, description: The subprotocols that a WebSocket would offer.}
+      responses:
+        "200":
+          description: Opened.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id]
+                properties: {id: {type: string, description: A secret that stands for the credential from now on.}}
+        default: {$ref: "#/components/responses/Problem"}
+    options:
+      summary: CORS preflight
+      operationId: openConnectionPreflight
+      security: [{}]
+      responses:
+        "204": {description: The origin is allowed.}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/connections/{connection}:
     get:
       summary: Describe a connection and its subscriptions
@@ -1228,6 +1322,7 @@ components:
     link: {type: http, scheme: bearer, description: "What follows `#link=` in the output of `tidewire console`. It works once, within a minute."}
     token: {type: http, scheme: bearer, description: "The token of a client, if the server asks for one."}
   parameters:
+    ConnectionId: {name: Tidewire-Connection, in: header, required: true, schema: {type: string}, description: The id of an HTTP connection.}
     Stream: {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 255}}
     After: {name: after, in: query, schema: {type: string}, description: "The value of next in the previous page."}
     Limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
@@ -1358,7 +1453,7 @@ components:
         session: {type: string, description: "Empty for documents, streams and objects."}
         actor: {type: string}
         node: {type: string}
-        protocol: {type: string, description: "websocket, go-ws or sse for a session; hocuspocus or y-websocket for documents; durable-stream or object for a request that waits."}
+        protocol: {type: string, description: "websocket, http-stream, http-poll, go-ws or sse for a session; hocuspocus or y-websocket for documents; durable-stream or object for a request that waits."}
         since: {type: string, format: date-time}
         queuedBytes: {type: integer}
         subscriptionCount: {type: integer}
@@ -1441,6 +1536,7 @@ components:
         connections: {type: integer}
         channels: {type: integer}
         results: {type: integer}
+        transports: {type: object, additionalProperties: {type: integer}, description: The connections by their protocol.}
         lagMs: {type: number, description: "Of the previous probe; each request starts the next."}
         webhooks:
           type: object

@@ -64,6 +64,7 @@ const (
 	CodePublishRefused        Code = "PUBLISH_REFUSED"
 	CodeAppUnavailable        Code = "APP_UNAVAILABLE"
 	CodeIdentityChanged       Code = "IDENTITY_CHANGED"
+	CodeConnectionUnknown     Code = "CONNECTION_UNKNOWN"
 )
 
 // CodeInfo describes a code for people.
@@ -112,6 +113,7 @@ var codes = []CodeInfo{
 	{CodeQueryInvalid, http.StatusBadRequest, "A URL parameter is unknown or malformed.", "Correct the parameter named in the error. See docs/openapi.yaml.", false},
 	{CodeConfigInvalid, http.StatusUnprocessableEntity, "The configuration is invalid.", "Correct the key named in the error. tidewire serve --print-config shows the effective configuration.", false},
 	{CodeInternal, http.StatusInternalServerError, "Internal server error.", "See the server log for the cause, and report it with the time.", true},
+	{CodeConnectionUnknown, http.StatusGone, "The HTTP connection has ended, or its node cannot be reached.", "Open a new connection. If it recurs, check that proxies forward the Tidewire-Connection header and that nodes reach each other.", false},
 	{CodeHandleUnknown, http.StatusNotFound, "The object subscription has ended, expired or belongs to another caller.", "Subscribe again. Use the object's log for messages that must not be missed.", false},
 	{CodeStreamUnknown, http.StatusNotFound, "The durable stream was never created, has expired or was deleted.", "Create it before you share its name. Keep finished replies in a table.", false},
 	{CodeStreamClosed, http.StatusConflict, "The durable stream is closed.", "Stop writing. Stream-Closed-By says who closed it.", false},

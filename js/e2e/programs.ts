@@ -25,7 +25,7 @@ const PROGRAMS = [
     installed: hasPostgres(),
     files: ['documents', 'documents-*', 'durable-chat', 'predictions', 'quickstart', 'stack', 'tracker', 'workspace'],
   },
-  { name: 'nginx', installed: inPath('nginx'), files: ['events', 'sessions', 'stack', 'workspace'] },
+  { name: 'nginx', installed: inPath('nginx'), files: ['events', 'fallback', 'sessions', 'stack', 'workspace'] },
   { name: 'php', installed: inPath('php'), files: ['dev', 'backend-languages'] },
   { name: 'python3', installed: inPath('python3'), files: ['dev', 'backend-languages'] },
   { name: 'curl', installed: inPath('curl'), files: ['dev'] },

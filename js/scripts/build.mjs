@@ -4,6 +4,7 @@ import { build } from 'esbuild'
 import { buildId } from './build-id.mjs'
 import { compress } from './compress.mjs'
 import { mangle } from './mangle.mjs'
+import { shortNames } from './short-names.mjs'
 
 const shared = {
   bundle: true,
@@ -18,8 +19,8 @@ const shared = {
 }
 
 rmSync('dist', { recursive: true, force: true })
-// The core gets the shortest names, however much there is beside it.
-const { mangleCache } = await build({ ...shared, entryPoints: ['src/index.ts'], outdir: 'dist', format: 'esm', write: false, mangleCache: {} })
+// The client gets the shortest names, however much there is beside it.
+const mangleCache = await shortNames(shared)
 const { metafile } = await build({
   ...shared,
   mangleCache,

@@ -14,8 +14,8 @@ for (const { name, entries, kilobytes } of budgets) {
     stdin: { contents: entries.map((entry) => `export * from './dist/${entry}.js'`).join('\n'), resolveDir: '.' },
     bundle: true,
     minifySyntax: true,
-    // Loaded on demand, and only with `tabs: 'share'`.
-    external: ['./open-*'],
+    // Loaded on demand: with `tabs: 'share'`, and where WebSocket fails.
+    external: ['./open-*', './race-*'],
     define: { 'process.env.NODE_ENV': '"production"' },
     format: 'esm',
     target: 'es2022',

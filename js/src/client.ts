@@ -17,7 +17,7 @@ import type { QueryState } from './query/state.js'
 import type { BackoffOptions } from './socket/backoff.js'
 import type { WebSocketLike } from './socket/connection.js'
 import { encodeJSON } from './socket/json.js'
-import type { ConnectionState } from './socket/state.js'
+import type { ConnectionState, TransportName } from './socket/state.js'
 import type { Token } from './socket/token.js'
 import { type DurableStream, sharedStream } from './stream/stream.js'
 import type { StreamName } from './held/names.js'
@@ -64,6 +64,11 @@ export interface ClientOptions {
    * Default: writes wait in memory and are sent in order.
    */
   readonly local?: LocalOption | undefined
+  /**
+   * What may carry the connection. The client prefers WebSocket, then HTTP streaming, then long
+   * polling, whatever the order here. Default: all three, or with the option `WebSocket` only that.
+   */
+  readonly transports?: readonly TransportName[] | undefined
   /** Default: the global WebSocket. */
   readonly WebSocket?: WebSocketLike | undefined
   /** Numbers from 0 up to 1, for jitter. Default Math.random. */
@@ -170,7 +175,11 @@ declare const TIDEWIRE_ALONE: true | undefined
  * WebSocket, as when rendering on a server. Writes that wait on the device are a use.
  */
 export function createClient(options: ClientOptions): ClientWithStreams & Disposes {
-  const core = createCore(options, freeze, typeof TIDEWIRE_ALONE === 'undefined' && options.tabs === 'share' ? shareSockets() : undefined)
+  const { cookies, transports = options.WebSocket && (['websocket'] as const) } = options
+  const core = createCore(options, freeze, {
+    _shared: typeof TIDEWIRE_ALONE === 'undefined' && options.tabs === 'share' ? shareSockets({ transports, cookies }) : undefined,
+    _fallback: `${transports}` === 'websocket' ? undefined : () => import('./fallback/race.js'),
+  })
   const { _link: link } = core
   const { _connection: connection, _publisher: publisher } = link
   const hub = createHub(link)
@@ -180,7 +189,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
     ...core,
     _hub: hub,
     // Other entries take a client without a token for anonymous.
-    _options: options.cookies ? { ...options, token: options.token ?? '' } : options,
+    _options: cookies ? { ...options, token: options.token ?? '' } : options,
     // The types of what a channel carries, and of rows, are the caller's word.
     channel(channel: ChannelRef | string | ((...params: never[]) => ChannelRef), ...params: unknown[]) {
       const ref = typeof channel === 'function' ? channel(...(params as never[])) : channel

@@ -39,6 +39,7 @@ export const codes = [
   'BODY_INVALID', // the body is not what the path takes
   'BODY_TOO_LARGE', // the body is too large
   'CONFIG_INVALID', // the configuration is wrong: it does not start
+  'CONNECTION_UNKNOWN', // the HTTP connection has ended, or its node cannot be reached
   'HANDLE_UNKNOWN', // the object has no such subscription, or no longer
   'STREAM_UNKNOWN', // the durable stream was never created, has expired or was deleted
   'STREAM_CLOSED', // the durable stream is closed

@@ -17,7 +17,7 @@ const RECENT = 16
  * A connection and the channels on it: what a client is made of. share makes what arrives safe for
  * all who get it.
  */
-export function createCore(options: ClientOptions, share: Link['_share'] = (value) => value, _shared?: ConnectionOptions['_shared']) {
+export function createCore(options: ClientOptions, share: Link['_share'] = (value) => value, loaders?: Pick<ConnectionOptions, '_shared' | '_fallback'>) {
   // Weakly, so that a page that visits many channels does not keep them all. Kept are those in use
   // (`active`), those that are watched, and those that were shown last.
   const known = new Map<string, WeakRef<Shared>>()
@@ -28,7 +28,7 @@ export function createCore(options: ClientOptions, share: Link['_share'] = (valu
   const each = (call: (active: Active) => void) => [...active.values()].forEach(call)
 
   const connection = createConnection(
-    { ...options, _shared },
+    { ...options, ...loaders },
     {
       _ready(session) {
         // Before anything is asked for: what a page began with may be of another user.

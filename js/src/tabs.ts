@@ -1,3 +1,4 @@
+import type { TransportOptions } from './fallback/types.js'
 import type { Connection, ConnectionOptions, WebSocketLike } from './socket/connection.js'
 
 interface Told {
@@ -54,11 +55,11 @@ export function openChannel(name: string): BroadcastChannel | undefined {
 }
 
 /** Loads what a page needs to share a connection with the others of its user. */
-export function shareSockets(): NonNullable<ConnectionOptions['_shared']> {
+export function shareSockets(options: TransportOptions): NonNullable<ConnectionOptions['_shared']> {
   let sockets: Promise<WebSocketLike | undefined> | undefined
   return (told) =>
     (sockets ??= import('./relay/open.js').then(
-      ({ openSockets }) => openSockets(told),
+      ({ openSockets }) => openSockets(told, options),
       // As after a deployment, when the old files are gone.
       (error) => void told(String(error)),
     ))

@@ -9,7 +9,12 @@ import (
 // Protocol is one way for a client to reach a session.
 type Protocol struct {
 	// Name is what operators see.
-	Name    string
+	Name string
+	// NameOf, if not nil, chooses between Name and OtherNames for a connection whose transport can
+	// change.
+	NameOf     func(*hub.Conn) string
+	OtherNames []string
+
 	Dialect dialect.Dialect
 	// Framing is how the hub frames messages. Nil means WebSocket.
 	Framing *hub.Framing
@@ -20,12 +25,22 @@ type Protocol struct {
 // Protocols are those of a node. The index of each is its [hub.Form].
 type Protocols []Protocol
 
-// Names returns the name of each form.
+// Names returns all that [Protocols.NameOf] can return.
 func (ps Protocols) Names() (names []string) {
 	for _, p := range ps {
 		names = append(names, p.Name)
+		names = append(names, p.OtherNames...)
 	}
 	return names
+}
+
+// NameOf returns what operators see as the protocol of a connection.
+func (ps Protocols) NameOf(c *hub.Conn) string {
+	p := &ps[c.Form()]
+	if p.NameOf != nil {
+		return p.NameOf(c)
+	}
+	return p.Name
 }
 
 // Dialects returns the dialect of each form.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
@@ -27,23 +29,19 @@ func (a *Acceptor) serveSocket(f hub.Form, subprotocol string) http.HandlerFunc 
 			a.refuseHandshake(w, err)
 			return
 		}
-		if subprotocol != "" && !offers(r, subprotocol) {
-			a.Problems.Write(w, wire.Errorf(wire.CodeProtocolVersion, "the client does not offer the subprotocol %s", subprotocol))
+		if err := CheckSubprotocol(r, subprotocol); err != nil {
+			a.Problems.Write(w, err)
 			return
 		}
 		arrival := a.Sessions.Arrivals.Begin()
 		defer arrival.End()
-		began := time.Now()
-		grant, err := a.Admit(r, arrival)
+		grant, err := a.AdmitSession(r, arrival)
 		if err != nil {
-			a.Connects.Since("rejected", began)
-			a.recordOverload(r, err)
 			if !a.tellsPage(r, err) || a.Sessions.Refuse(w, r, f, err) != nil {
 				a.Problems.Write(w, err)
 			}
 			return
 		}
-		a.Connects.Since("accepted", began)
 		s, err := a.Sessions.Open(w, r, f, grant)
 		if err != nil {
 			a.refuseHandshake(w, err)
@@ -54,6 +52,28 @@ func (a *Acceptor) serveSocket(f hub.Form, subprotocol string) http.HandlerFunc 
 			s.SendAway(0)
 		}
 	}
+}
+
+// AdmitSession is [Acceptor.Admit] for a client that stays to send commands. It also times the
+// decision, and lists an overload among the rejections.
+func (a *Acceptor) AdmitSession(r *http.Request, arrival *clients.Arrival) (*access.Grant, error) {
+	began := time.Now()
+	grant, err := a.Admit(r, arrival)
+	if err != nil {
+		a.Connects.Since("rejected", began)
+		a.recordOverload(r, err)
+		return nil, err
+	}
+	a.Connects.Since("accepted", began)
+	return grant, nil
+}
+
+// CheckSubprotocol rejects a handshake that does not offer a subprotocol, unless that is empty.
+func CheckSubprotocol(r *http.Request, subprotocol string) error {
+	if subprotocol != "" && !offers(r, subprotocol) {
+		return wire.Errorf(wire.CodeProtocolVersion, "the client does not offer the subprotocol %s", subprotocol)
+	}
+	return nil
 }
 
 // tellsPage reports whether a page is told on a connection that its credential is wrong: all that a

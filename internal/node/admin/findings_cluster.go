@@ -44,7 +44,7 @@ func (a *API) clusterFindings(r *http.Request, asked, unanswered int) (found []F
 		found = append(found, Finding{
 			Code: "NODE_UNREACHABLE", Severity: critical,
 			Message: fmt.Sprintf("%d of %d nodes did not reply.", silent, asked),
-			Fix:     "Check that every node is running, is reachable at its cluster address and has this key.",
+			Fix:     "Check that every node is running, is reachable at its cluster address and has this key. Until then, clients without WebSocket need sticky sessions.",
 		})
 	}
 	forConfig := r.Clone(r.Context())

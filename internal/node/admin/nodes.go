@@ -16,6 +16,8 @@ type Node struct {
 	Channels    int      `json:"channels"`
 	Results     int      `json:"results"`
 	LagMs       *float64 `json:"lagMs,omitempty"` // nil without a database
+	// Transports divides Connections by their protocol.
+	Transports map[string]int `json:"transports,omitempty"`
 	// Webhooks is nil unless a webhook is declared.
 	Webhooks *webhooks.Status `json:"webhooks,omitempty"`
 }
@@ -23,6 +25,7 @@ type Node struct {
 func (a *API) listNodes(r *http.Request) (any, error) {
 	stats := a.Sessions.Hub.Stats()
 	local := Node{Name: a.node(), Build: a.Sessions.Build, Reachable: true, Connections: stats.Conns, Channels: stats.Channels}
+	local.Transports = a.Sessions.CountByProtocol()
 	if a.Queries != nil {
 		local.Results, local.LagMs = a.Queries.Stats().Entries, new(milliseconds(a.Queries.Lag()))
 	}

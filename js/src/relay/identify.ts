@@ -1,6 +1,7 @@
 import { decode, PROTOCOL } from '../socket/frames.js'
 
-const TIMEOUT_MS = 5000
+// Behind a proxy, finding a transport can take more than 6 s.
+const TIMEOUT_MS = 8000
 
 /** Asks the server for the identity of a new socket, and closes it. Undefined if that fails. */
 export function identify(socket: WebSocket): Promise<string | undefined> {
@@ -16,6 +17,7 @@ export function identify(socket: WebSocket): Promise<string | undefined> {
     socket.onclose = () => end()
     socket.onmessage = ({ data }) => {
       const frame = decode(data)
+      if (frame?.type === 'transport') return
       end(frame?.type === 'welcome' ? (frame.claims ?? frame.identity) : undefined)
     }
   })

@@ -1,3 +1,4 @@
+import type { TransportOptions } from '../fallback/types.js'
 import type { Uplink } from './uplink.js'
 
 /** One end of a MessageChannel, or of anything that behaves the same. */
@@ -19,6 +20,8 @@ export type FromPage =
       readonly lock: string
       /** That of the connection before: the session goes on with it, also in another worker. */
       readonly secret?: string | undefined
+      /** They apply if the relay opens a connection for this page. Earlier clients send none. */
+      readonly options?: TransportOptions | undefined
     }
   | { readonly close: number }
   /** So many characters were taken. */

@@ -1,3 +1,4 @@
+import { withFallback } from '../fallback/race.js'
 import type { WebSocketLike } from '../socket/connection.js'
 import { identify } from './identify.js'
 import { type FromPage, Page, type Port } from './page.js'
@@ -66,14 +67,17 @@ export class Relay {
       else if ('read' in message) page?._read(message.read)
       else if ('close' in message) page?._leave(message.close)
       else {
-        const { open, protocols, tab, lock, secret } = message
+        const { open, protocols, tab, lock, secret, options } = message
+        const { WebSocket } = this.#options
+        const Socket = options ? withFallback({ ...options, WebSocket }) : WebSocket
+        const dial = () => new Socket(open, protocols)
         // A worker cannot see cookies, and they may have changed since a connection was opened.
         const byCookie = () => [...this.#uplinks].filter((one) => one._key === `${open} ` && one._open && one._cookieIdentity)
         if (!userOf(protocols) && byCookie().length) {
-          const identity = await identify(new this.#options.WebSocket(open, protocols))
+          const identity = await identify(dial())
           for (const uplink of byCookie()) uplink._open = uplink._cookieIdentity === identity
         }
-        const opened = (page = this.#uplink(open, protocols, secret)._join(port, tab))
+        const opened = (page = this.#uplink(`${open} ${userOf(protocols)}`, dial, secret)._join(port, tab))
         // The browser gives the lock when the page is gone, however it went.
         void this.#options.locks.request(lock, { mode: 'shared', signal: opened._signal }, () => opened._leave(1001)).catch(() => {})
       }
@@ -82,17 +86,16 @@ export class Relay {
   }
 
   /** The connection for a user, made if there is none that takes pages. */
-  #uplink(url: string, protocols: string[], secret: string | undefined): Uplink {
-    const key = `${url} ${userOf(protocols)}`
+  #uplink(key: string, dial: () => WebSocket, secret: string | undefined): Uplink {
     for (const uplink of this.#uplinks) if (uplink._key === key && uplink._open) return uplink
-    const { WebSocket, frames } = this.#options
+    const { frames } = this.#options
     const known = this.#secrets.get(key) ?? secret
     // Unless another connection has it.
     const taken = [...this.#uplinks].some(({ _secret, _draining }) => _secret === known && !_draining)
     const own = known === undefined || taken ? crypto.randomUUID() : known
     if (!taken) this.#secrets.set(key, own)
     trim(this.#secrets, SECRETS)
-    const uplink = new Uplink(key, new WebSocket(url, protocols), own, frames, () => this.#uplinks.delete(uplink))
+    const uplink = new Uplink(key, dial(), own, frames, () => this.#uplinks.delete(uplink))
     this.#uplinks.add(uplink)
     return uplink
   }

@@ -1,3 +1,4 @@
+import type { TransportOptions } from '../fallback/types.js'
 import type { WebSocketLike } from '../socket/connection.js'
 import type { FromPage, Port, ToPage } from './page.js'
 import type { Locks } from './relay.js'
@@ -14,6 +15,8 @@ export interface SharedSocketOptions {
   readonly connect: () => Port
   /** Hears whether the page shares a connection, or why it does not. */
   readonly told: (tabs: string) => void
+  /** How the relay may connect for this page. */
+  readonly options?: TransportOptions | undefined
   readonly locks?: Locks | undefined
   readonly WebSocket?: WebSocketLike | undefined
 }
@@ -22,7 +25,7 @@ export interface SharedSocketOptions {
  * A WebSocket whose other end is a relay, which shares one connection among the pages of a user.
  * Where no worker answers it is a plain WebSocket, and so are those after it.
  */
-export function sharedSocket({ connect, told, locks = globalThis.navigator?.locks as unknown as Locks | undefined, WebSocket: Plain = globalThis.WebSocket }: SharedSocketOptions): WebSocketLike {
+export function sharedSocket({ connect, told, options, locks = globalThis.navigator?.locks as unknown as Locks | undefined, WebSocket: Plain = globalThis.WebSocket }: SharedSocketOptions): WebSocketLike {
   const tab = String(Math.random()).slice(2, 14)
   let secret: string | undefined
   let alone = !locks && 'there is no navigator.locks'
@@ -61,7 +64,7 @@ export function sharedSocket({ connect, told, locks = globalThis.navigator?.lock
       const lock = `tidewire:page:${Math.random()}`
       void locks
         ?.request(lock, { signal }, () => {
-          this.#say({ open: url, protocols, tab, lock, secret })
+          this.#say({ open: url, protocols, tab, lock, secret, options })
           return new Promise((free) => (signal.aborted ? free(0) : signal.addEventListener('abort', free)))
         })
         .catch(() => {})

@@ -42,6 +42,8 @@ export class Uplink {
   readonly #muted = new Map<string, string>()
   readonly #renewing: Page[] = []
   #welcome: Welcome | undefined
+  /** The latest frame that names the transport, for pages that come later. */
+  #transport: string | undefined
   #expiresAt: number | undefined
   #beatAt = Date.now()
   #lastSid = 0
@@ -75,6 +77,7 @@ export class Uplink {
   _join(port: Port, tab: string): Page {
     const page = new Page(port, this, tab)
     this.#pages.add(page)
+    if (this.#transport) page._post(this.#transport)
     if (this.#socket.readyState === 1) page._say({ opened: this._secret })
     return page
   }
@@ -512,6 +515,9 @@ export class Uplink {
       case 'reconnect':
         this._draining = true
         this._open = false
+        break
+      case 'transport':
+        this.#transport = text
         break
       case 'update-available':
         return // each page has its own build

@@ -1,5 +1,7 @@
 import { createBackoff, type BackoffOptions } from './backoff.js'
 import { TidewireError } from '../error.js'
+import type { withFallback } from '../fallback/race.js'
+import type { Closed } from '../fallback/types.js'
 import { warn } from '../held/hold.js'
 import { defined } from '../held/defined.js'
 import { createStore } from '../held/observable.js'
@@ -8,7 +10,7 @@ import { createHeartbeat } from './heartbeat.js'
 import { randomId } from './id.js'
 import { createLogin } from './login.js'
 import { createQueue } from './queue.js'
-import type { ConnectionState } from './state.js'
+import type { ConnectionState, TransportName } from './state.js'
 import { createTimer } from './timer.js'
 import { subprotocols, type Token, createTokens } from './token.js'
 import { onWake, type Wake } from './wake.js'
@@ -22,6 +24,9 @@ export interface ConnectionOptions {
   readonly cookies?: boolean | undefined
   readonly build?: string | undefined
   readonly WebSocket?: WebSocketLike | undefined
+  readonly transports?: readonly TransportName[] | undefined
+  /** Loads the HTTP transports. Absent: only WebSocket is used. */
+  readonly _fallback?: (() => Promise<{ readonly withFallback: typeof withFallback }>) | undefined
   /** Goes before WebSocket: the sockets of a connection that pages share, if there are any. */
   readonly _shared?: ((told: (tabs: string) => void) => Promise<WebSocketLike | undefined>) | undefined
   readonly random?: (() => number) | undefined
@@ -53,6 +58,8 @@ export interface ConnectionHandler {
 // after a few.
 const DIALS_PER_TOKEN = 3
 const DIAL_TIMEOUT_MS = 10_000
+// A WebSocket without a welcome after this time may be blocked, so HTTP is tried beside it.
+const HEAD_START_MS = 3000
 // An attempt older than this is replaced when the network comes back: it may have started on the
 // old one.
 const STALE_DIAL_MS = 2000
@@ -88,6 +95,9 @@ export function createConnection(options: ConnectionOptions, handler: Connection
   let nextToken: string | undefined // sent, and not yet taken
   const timer = createTimer() // of the redial, the dial's timeout, or the slot
   const refreshTimer = createTimer()
+  const headStartTimer = createTimer()
+  let fallback: typeof withFallback | undefined // once it is loaded
+  let transport: TransportName | undefined // of the current socket, unless that is a WebSocket
   let more: Pick<ConnectionState, 'updateAvailable' | 'tabs'> = {}
   let stopWake: (() => void) | undefined
 
@@ -127,11 +137,11 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     return { type: 'hello', protocol: PROTOCOL, client: secret, build: options.build }
   }
 
-  function open(token: string | undefined, shared?: WebSocketLike): WebSocket {
+  function open(token: string | undefined, Socket = fallback?.(options)): WebSocket {
     const { url, WebSocket = globalThis.WebSocket } = options
     // Not every browser resolves the address by itself, and not every URL leaves one as it is.
     const address = /^\w+:/.test(url as string) ? url : new URL(url, globalThis.location?.href)
-    return new (shared ?? WebSocket)(String(address).replace(/^http/, 'ws'), [...subprotocols(token), ...login._protocols(token)])
+    return new (Socket ?? WebSocket)(String(address).replace(/^http/, 'ws'), [...subprotocols(token), ...login._protocols(token)])
   }
 
   /** Has the server replace its cached answer about the session. A handshake is enough. */
@@ -139,6 +149,14 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     const socket = open(grantToken)
     socket.onopen = () => socket.close(1000)
     socket.onerror = () => {} // a session that has ended is rejected
+  }
+
+  async function loadFallback(): Promise<void> {
+    try {
+      fallback = (await options._fallback?.())?.withFallback
+    } catch {
+      // The browser reports the file that it could not load, and WebSocket goes on alone.
+    }
   }
 
   async function dial(): Promise<void> {
@@ -157,39 +175,63 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     asked = true
 
     const shared = await options._shared?.((tabs) => add({ tabs }))
+    if (!shared && options.transports) await loadFallback()
     if (mine !== epoch) return
 
-    let socket: WebSocket
-    try {
-      socket = open(token, shared)
-    } catch (error) {
-      // The browser will not even try, and would not the next time: an address that is none, or is
-      // forbidden.
-      stop('stopped', new TidewireError('CONNECTION_FAILED', { cause: String(error) }))
-      return
-    }
-    current = socket
-    grantToken = token
+    // Sockets that are shared, or made once the fallback is loaded, choose their own transport.
+    const mayFallBack = !shared && !fallback && options._fallback
     let opened = false
-    socket.onopen = () => {
-      if (mine !== epoch) return
-      opened = true
-      socket.send(JSON.stringify(hello()))
-    }
-    socket.onmessage = ({ data }: MessageEvent<unknown>) => {
-      if (mine !== epoch) return
-      heartbeat._heard()
-      const frame = decode(data)
-      if (frame) take(frame)
-    }
-    socket.onclose = (event: CloseEvent) => {
-      if (mine === epoch) closed(event, opened)
-    }
-    socket.onerror = () => {
-      // A close follows in browsers; outside, a dial may fail without one.
-      if (!opened) socket.onclose?.({ code: 1006 } as CloseEvent)
-    }
+    let failure: Closed | undefined
+    grantToken = token
     timer._set(DIAL_TIMEOUT_MS, () => drop(4000, new TidewireError('CONNECTION_FAILED', { cause: 'the server did not complete the handshake in time' })))
+    if (mayFallBack) headStartTimer._set(HEAD_START_MS, fallBack)
+    listen(shared, !!mayFallBack)
+
+    function listen(Socket: WebSocketLike | undefined, isPlain?: boolean): void {
+      let socket: WebSocket
+      try {
+        socket = open(token, Socket)
+      } catch (error) {
+        // The browser will not even try, and would not the next time: an address that is none, or
+        // is forbidden.
+        stop('stopped', new TidewireError('CONNECTION_FAILED', { cause: String(error) }))
+        return
+      }
+      current = socket
+      socket.onopen = () => {
+        if (mine !== epoch) return
+        opened = true
+        socket.send(JSON.stringify(hello()))
+      }
+      socket.onmessage = ({ data }: MessageEvent<unknown>) => {
+        if (mine !== epoch) return
+        heartbeat._heard()
+        const frame = decode(data)
+        if (frame) take(frame)
+      }
+      socket.onclose = (event: Closed) => {
+        if (mine !== epoch) return
+        if (isPlain && !goodSince && (!opened || event.code === 1006)) {
+          failure = event
+          void fallBack()
+        } else closed(event, opened)
+      }
+      socket.onerror = () => {
+        // A close follows in browsers; outside, a dial may fail without one.
+        if (!opened) socket.onclose?.({ code: 1006 } as CloseEvent)
+      }
+    }
+
+    /** Hands a WebSocket that is late or has failed to a socket that also tries HTTP. */
+    async function fallBack(): Promise<void> {
+      const socket = current as WebSocket
+      headStartTimer._clear()
+      // A browser may remember for the life of the page that a module could not be loaded.
+      if (globalThis.navigator?.onLine !== false) await loadFallback()
+      if (socket !== current || goodSince) return
+      if (fallback) listen(fallback(options, { _socket: socket, _hello: opened ? JSON.stringify(hello()) : undefined, _failure: failure }))
+      else if (failure) closed(failure, opened)
+    }
   }
 
   function take(frame: ServerFrame): void {
@@ -211,6 +253,10 @@ export function createConnection(options: ConnectionOptions, handler: Connection
         // forward.
         slotAt = Date.now() + frame.afterMs
         timer._set(frame.afterMs, () => drop(4004, new TidewireError('DRAINING')))
+        return
+      case 'transport':
+        transport = frame.transport
+        if (goodSince) set({ ...store.getSnapshot(), transport })
         return
       case 'update-available':
         add({ updateAvailable: frame.build })
@@ -238,6 +284,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     heartbeat._answered()
     if (goodSince) return // the answer to a heartbeat
     timer._clear()
+    headStartTimer._clear()
     goodSince = Date.now()
     tokens._accepted(grantToken, frame.expiresInMs)
     heartbeat._begin(options.heartbeatMs ?? frame.heartbeatMs ?? 15_000)
@@ -257,7 +304,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
     // A listener may have closed the client.
     if (!self._connected) return
-    set({ status: 'connected', connection, session, transport: 'websocket', limits: queue._limits, data: frame.data })
+    set({ status: 'connected', connection, session, transport: transport ?? 'websocket', limits: queue._limits, data: frame.data })
   }
 
   /**
@@ -302,7 +349,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     else stop('signed-out', error)
   }
 
-  function closed(event: Pick<CloseEvent, 'code' | 'reason'>, opened: boolean): void {
+  function closed(event: Closed, opened: boolean): void {
     const cause = opened ? `closed with ${event.code} ${event.reason}`.trim() : ''
     if (!opened && backoff._failures % DIALS_PER_TOKEN === 2) tokens._lost()
     if (event.code === 1008 && !tokens._refused(grantToken)) {
@@ -365,8 +412,9 @@ export function createConnection(options: ConnectionOptions, handler: Connection
   /** Ends the current attempt: from here on its socket is not heard. */
   function release(): void {
     epoch++
-    current = nextToken = slotAt = goodSince = undefined
+    current = nextToken = slotAt = goodSince = transport = undefined
     timer._clear()
+    headStartTimer._clear()
     refreshTimer._clear()
     heartbeat._clear()
     queue._lost()

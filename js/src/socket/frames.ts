@@ -1,5 +1,6 @@
 // The messages of protocol version 1, as spec/protocol.md describes them.
 import type { Order, Predicate } from '../match/index.js'
+import type { TransportName } from './state.js'
 
 export const PROTOCOL = 1
 export const SUBPROTOCOL = 'tidewire.1'
@@ -341,6 +342,8 @@ export type ServerFrame =
   | { readonly type: 'granted'; readonly sid: string; readonly channel: string }
   | { readonly type: 'reconnect'; readonly afterMs: number }
   | { readonly type: 'update-available'; readonly build: string }
+  /** Made by the HTTP transports themselves. It never travels. */
+  | { readonly type: 'transport'; readonly transport: TransportName }
 
 /**
  * Reads one frame; undefined for what is not one. Types of a later version pass: whoever takes a

@@ -54,7 +54,8 @@ type Config struct {
 	Reload         string   `koanf:"reload" yaml:"reload"`
 	Profiling      bool     `koanf:"profiling" yaml:"profiling"`
 
-	HTTPConnections int `koanf:"http_connections" yaml:"http_connections"`
+	HTTPConnections int  `koanf:"http_connections" yaml:"http_connections"`
+	HTTPFallback    bool `koanf:"http_fallback" yaml:"http_fallback"`
 
 	TLS         TLS       `koanf:"tls" yaml:"tls"`
 	Auth        Auth      `koanf:"auth" yaml:"auth"`
@@ -381,7 +382,7 @@ const MemoryBytes = 256 << 20
 
 func Defaults() Config {
 	return Config{
-		Addr: ":8080", Reload: ReloadManual, HTTPConnections: 16_384,
+		Addr: ":8080", Reload: ReloadManual, HTTPConnections: 16_384, HTTPFallback: true,
 		Streams: streamsConfig{Channels: "memory", Objects: "sqlite:tidewire-objects.db", FileBytes: 4 << 30},
 		Limits: limitsConfig{
 			Connections: 250_000, AcceptsPerSecond: 1000, AcceptBurst: 2000, FrameBytes: 256 << 10, FramesPerSecond: 64, FrameBurst: 256,
@@ -456,6 +457,7 @@ func (c Config) NodeOptions() tidewire.Options {
 		TrustedProxies:      c.Proxies(),
 		OptionalClaims:      c.Auth.OptionalClaims,
 		Compression:         c.Compression,
+		DisableHTTPFallback: !c.HTTPFallback,
 		Profiling:           c.Profiling,
 		RowSecurity:         tidewire.RowSecurity(c.Postgres.RowSecurity),
 		Limits:              tidewire.Limits(c.Limits),

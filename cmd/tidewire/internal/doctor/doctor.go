@@ -215,8 +215,9 @@ func (d *doctor) cluster(ctx context.Context, cfg config.Config, log *slog.Logge
 	}
 	d.engineConnections(ctx, cfg, log)
 	address := s.Cluster.Address
-	if err := cfg.Trusted(address); err != nil {
-		d.say("warn", "cluster: the other nodes do not trust %s: %v", address, err)
+	untrusted := cfg.Trusted(address)
+	if untrusted != nil {
+		d.say("warn", "cluster: the other nodes do not trust %s: %v", address, untrusted)
 		d.say("", "fix: set cluster.address to a name of the certificate; for a CA of your own set SSL_CERT_FILE on the nodes")
 	}
 	if server.Local(address) {
@@ -224,6 +225,9 @@ func (d *doctor) cluster(ctx context.Context, cfg config.Config, log *slog.Logge
 		d.say("", "fix: set cluster.address if there are other machines")
 	} else if address != "" {
 		d.say("ok", "cluster: the other nodes reach this one at %s", address)
+	}
+	if cfg.HTTPFallback && (untrusted != nil || address == "" || server.Local(address)) {
+		d.say("", "while nodes cannot reach each other, clients without WebSocket need sticky sessions")
 	}
 }
 

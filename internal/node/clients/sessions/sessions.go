@@ -18,8 +18,15 @@ import (
 type Holder struct {
 	*session.Server
 	Arrivals *clients.Arrivals
-	// Protocols has the name of each form.
-	Protocols []string
+	// ProtocolOf names the protocol of a connection.
+	ProtocolOf func(*hub.Conn) string
+}
+
+// CountByProtocol counts the open connections. It visits each, so that none pays for a counter.
+func (h *Holder) CountByProtocol() map[string]int {
+	counts := map[string]int{}
+	h.Hub.Each(func(c *hub.Conn) { counts[h.ProtocolOf(c)]++ })
+	return counts
 }
 
 // Reauthorize implements [clients.Holder].
@@ -66,7 +73,7 @@ func (h *Holder) List(f clients.Filter) (found []clients.Connection) {
 func (h *Holder) Describe(s *session.Session, subscriptions int) clients.Connection {
 	conn, actor := s.Conn(), s.Actor()
 	c := clients.Connection{
-		Serial: conn.ID(), Actor: actor, Backend: access.Trusted(actor), Protocol: h.Protocols[conn.Form()],
+		Serial: conn.ID(), Actor: actor, Backend: access.Trusted(actor), Protocol: h.ProtocolOf(conn),
 		Since: s.Since(), Close: s.Disconnect,
 	}
 	c.Session, _ = s.Identity()

@@ -16,7 +16,7 @@ import {
   Table,
   time,
 } from './parts.js'
-import type { Connection, List, Subscription, TraceEvent } from './types.js'
+import type { ClusterNode, Connection, List, Subscription, TraceEvent } from './types.js'
 
 function Client({ of }: { of: Connection }) {
   if (!of.backend) return <ActorLink id={of.actor} />
@@ -66,6 +66,27 @@ export function ConnectionList({ filter }: { filter: string }) {
   )
 }
 
+const TRANSPORTS = {
+  websocket: 'WebSocket',
+  'http-stream': 'HTTP streaming',
+  'http-poll': 'Long polling',
+  sse: 'Server-sent events',
+  'go-ws': 'go-ws',
+}
+
+function Transports() {
+  const nodes = usePoll<List<ClusterNode>>('nodes')
+  // A node that is unreachable, or of an earlier version, does not divide its connections.
+  const count = (name: string) => (n: ClusterNode) =>
+    n.reachable && (n.transports || !n.connections) ? number(n.transports?.[name] ?? 0) : '–'
+  const counts = Object.fromEntries(Object.entries(TRANSPORTS).map(([name, title]) => [title, count(name)]))
+  return (
+    <Card title="Transports">
+      <ListTable list={nodes} empty="No nodes." columns={{ Node: (n) => n.name, ...counts }} />
+    </Card>
+  )
+}
+
 export function Connections() {
   const [slow, setSlow] = useState('false')
   const rejections = usePoll<List<TraceEvent>>('rejections?limit=25')
@@ -94,6 +115,7 @@ export function Connections() {
         </form>
         <ConnectionList key={slow} filter={`slow=${slow}`} />
       </Card>
+      <Transports />
       <Card title="Recent rejections">
         <Events list={rejections} empty="No rejections." />
       </Card>

@@ -113,6 +113,7 @@ export interface ClusterNode {
   build?: string
   reachable: boolean
   connections: number
+  transports?: Record<string, number>
   channels: number
   results: number
   lagMs?: number
