@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest'
 import type { Channel, Client, LiveQuery, Messages, Presence } from '../src/index.js'
+import { matrix } from '../test/settings.js'
 import { allowSlowWorker, launch, troubles } from './browser.js'
 import { Fixture } from './fixture.js'
 import { DemoServer } from './server.js'
@@ -41,7 +42,8 @@ const shown = (page: Page) =>
   })
 
 // What does not depend on whose connection it is.
-describe.each(['alone', 'share'])('a client with tabs: %s', (tabs) => {
+const CASES = [['alone', 'websocket'], ['share', 'websocket'], ['alone', 'stream'], ['share', 'poll'], ['alone', 'poll'], ['share', 'stream']]
+describe.each(matrix(CASES, 4))('a client with tabs: %s, by %s', (tabs, transport) => {
   let browser: Browser
   let server: DemoServer
   let fixture: Fixture
@@ -72,7 +74,7 @@ queries: [{name: cards, from: cards, columns: [title], order: id, limit: 100, gu
     const open = async (user: string) => {
       const page = await context.newPage()
       wrong.push(troubles(page))
-      await page.goto(`${fixture.url}/?user=${user}&tabs=${tabs}`)
+      await page.goto(`${fixture.url}/?user=${user}&tabs=${tabs}&transport=${transport}`)
       return page
     }
     const pages = [await open('ann'), await open('ann'), await open('bob')] as const

@@ -32,7 +32,7 @@ beforeAll(async () => {
   execFileSync('sqlite3', [database, 'CREATE TABLE cards (id INTEGER PRIMARY KEY, title TEXT)'])
   server = await DemoServer.start(`${CHANNELS}
 database: sqlite:${database}
-entities: [{name: card, from: cards}]
+entities: [{name: card, from: cards, writable: [title]}]
 queries: [{name: cards, entity: card, order: id, limit: 100, guard: public}]
 mutations: [{name: addCard, entity: card, insert: {title: $title}, guard: public}]
 `)
@@ -137,40 +137,44 @@ it('a wrong token signs the client out, as on a WebSocket', async () => {
   await expect.poll(() => client.connection.getSnapshot().status).toBe('signed-out')
 })
 
-it.runIf(LONG).each(['stream', 'poll'] as const)('%s loses nothing over three nodes and a faulty proxy', async (name) => {
-  const postgres = await startPostgres()
-  onTestFinished(() => postgres?.stop())
-  const config = `${CHANNELS}
+it.runIf(LONG).each(['stream', 'poll'] as const)(
+  '%s loses nothing over three nodes and a faulty proxy',
+  async (name) => {
+    const postgres = await startPostgres()
+    onTestFinished(() => postgres?.stop())
+    const config = `${CHANNELS}
 cluster: {engine: '${postgres?.url}'}
 limits: {frames_per_second: 100000, frame_burst: 4096, queue_messages: 4096}`
-  const nodes = await Promise.all([0, 1, 2].map((i) => DemoServer.start(`${config}\nname: node${i}`)))
-  onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))))
-  const random = generator(testSeed())
-  const fault = () => (['lose request', 'lose response', 'repeat'] as const)[Math.floor(random() * 30)]
-  const urls = nodes.map((node) => node.url)
-  const ann = nodeClient(await proxy({ fault }, urls), 'ann', { transports: [name] })
-  const room = ann.channel('room.1')
-  const heard: unknown[] = []
-  room.on('message', ({ data }) => heard.push(data))
-  room.presence('here').subscribe(() => {})
-  const numbers = Array.from({ length: 10_000 }, (_, i) => i)
-  for (let i = 0; i < numbers.length; i += 100) await Promise.all(numbers.slice(i, i + 100).map((n) => room.publish(n)))
-  await expect.poll(() => heard.length).toBe(numbers.length)
-  expect(heard).toEqual(numbers)
+    const nodes = await Promise.all([0, 1, 2].map((i) => DemoServer.start(`${config}\nname: node${i}`)))
+    onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))))
+    const random = generator(testSeed())
+    const fault = () => (['lose request', 'lose response', 'repeat'] as const)[Math.floor(random() * 30)]
+    const urls = nodes.map((node) => node.url)
+    const ann = nodeClient(await proxy({ fault }, urls), 'ann', { transports: [name] })
+    const room = ann.channel('room.1')
+    const heard: unknown[] = []
+    room.on('message', ({ data }) => heard.push(data))
+    room.presence('here').subscribe(() => {})
+    const numbers = Array.from({ length: 10_000 }, (_, i) => i)
+    for (let i = 0; i < numbers.length; i += 100)
+      await Promise.all(numbers.slice(i, i + 100).map((n) => room.publish(n)))
+    await expect.poll(() => heard.length).toBe(numbers.length)
+    expect(heard).toEqual(numbers)
 
-  const before = ann.connection.getSnapshot()
-  const owner = nodes.findIndex((_, i) => before.connection?.startsWith(`c-node${i}`))
-  const roster = nodeClient(urls.at(owner - 1) as string, 'bob', {})
-    .channel('room.1')
-    .presence('here')
-  const seen: boolean[] = []
-  roster.subscribe(({ members }) => seen.push(members.some(({ id }) => id === 'ann')))
-  await expect.poll(() => seen.at(-1)).toBe(true)
-  await nodes[owner]?.stop()
-  // A leave would come when the others have taken the node for dead.
-  const metrics = async () => (await fetch(`${urls.at(owner - 1)}/metrics`)).text()
-  await expect.poll(metrics, { timeout: 60_000, interval: 500 }).toContain('tidewire_cluster_nodes 2\n')
-  await room.publish('back')
-  expect(ann.connection.getSnapshot()).toMatchObject({ status: 'connected', session: before.session })
-  expect(seen.slice(seen.indexOf(true))).not.toContain(false)
-})
+    const before = ann.connection.getSnapshot()
+    const owner = nodes.findIndex((_, i) => before.connection?.startsWith(`c-node${i}`))
+    const roster = nodeClient(urls.at(owner - 1) as string, 'bob', {})
+      .channel('room.1')
+      .presence('here')
+    const seen: boolean[] = []
+    roster.subscribe(({ members }) => seen.push(members.some(({ id }) => id === 'ann')))
+    await expect.poll(() => seen.at(-1)).toBe(true)
+    await nodes[owner]?.stop()
+    // A leave would come when the others have taken the node for dead.
+    const metrics = async () => (await fetch(`${urls.at(owner - 1)}/metrics`)).text()
+    await expect.poll(metrics, { timeout: 60_000, interval: 500 }).toContain('tidewire_cluster_nodes 2\n')
+    await room.publish('back')
+    expect(ann.connection.getSnapshot()).toMatchObject({ status: 'connected', session: before.session })
+    expect(seen.slice(seen.indexOf(true))).not.toContain(false)
+  },
+)

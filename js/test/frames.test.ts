@@ -13,6 +13,7 @@ interface Vector {
 
 // What the code relies on in each message. Checked here and not at run time: the server is trusted.
 const required: { readonly [T in ServerFrame['type']]: Readonly<Record<string, string>> } = {
+  transport: { transport: 'string' },
   welcome: { session: 'string', connection: 'string', limits: 'object' },
   message: { channel: 'string', id: 'string' },
   presence: { channel: 'string', version: 'number', total: 'number' },

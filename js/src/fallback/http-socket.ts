@@ -30,7 +30,12 @@ export class HttpSocket implements Socket {
   #transport: TransportName | undefined
   #announced: TransportName | undefined
 
-  constructor(url: string, protocols: readonly string[], transports: readonly TransportName[], cookies: boolean | undefined) {
+  constructor(
+    url: string,
+    protocols: readonly string[],
+    transports: readonly TransportName[],
+    cookies: boolean | undefined,
+  ) {
     const lost = (error: unknown) => this.#lose(error)
     this.#requests = new Requests(url, cookies)
     this.#sender = new Sender(this.#requests, { _sent: () => this.#receiver._expectReply(), _failed: lost })

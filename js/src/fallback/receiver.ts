@@ -84,7 +84,9 @@ export class Receiver {
     const retries = new Retries()
     while (!this.#stopped) {
       const hasSlot = !this.#mayPoll || (await this.#slot._take())
-      const mode = hasSlot ? { stream: this.#streams } : { stream: false, waitMs: this.#expectsReply ? REPLY_WAIT_MS : 0 }
+      const mode = hasSlot
+        ? { stream: this.#streams }
+        : { stream: false, waitMs: this.#expectsReply ? REPLY_WAIT_MS : 0 }
       this.#expectsReply = false
       const startedAt = Date.now()
       const request = this.#begin('request')

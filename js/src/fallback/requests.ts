@@ -26,7 +26,12 @@ export class Requests {
   }
 
   /** Rejects unless the response has the expected status. A last request may outlive the page. */
-  async _post(operation: 'send' | 'receive', message: object, signal: AbortSignal | null, last = false): Promise<Response> {
+  async _post(
+    operation: 'send' | 'receive',
+    message: object,
+    signal: AbortSignal | null,
+    last = false,
+  ): Promise<Response> {
     const body = JSON.stringify(message)
     const keepalive = last && body.length < KEEPALIVE_CHARACTERS
     const response = await this.#fetch(`${this.#base}/${operation}`, body, { signal, keepalive })
