@@ -130,8 +130,8 @@ type Options struct {
 	Build string
 	// Compression offers permessage-deflate: see [hub.Options].
 	Compression bool
-	// DisableHTTPFallback rejects clients that connect by HTTP streaming or long polling, as they do
-	// where WebSocket is blocked.
+	// DisableHTTPFallback rejects clients that connect by HTTP streaming or long polling, as they
+	// do where WebSocket is blocked.
 	DisableHTTPFallback bool
 	// Portable makes every connection take the hub's portable path.
 	Portable bool

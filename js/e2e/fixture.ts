@@ -72,7 +72,8 @@ export class Fixture {
         const { method, headers } = request
         const far = ask(new URL(request.url ?? path, target), { method, headers }, (answer) => {
           response.writeHead(answer.statusCode ?? 502, answer.headers)
-          answer.pipe(response)
+          // A pipe alone would leave the page waiting for a response that was cut.
+          answer.on('error', () => response.destroy()).pipe(response)
         })
         far.on('error', () => response.destroy())
         request.pipe(far)

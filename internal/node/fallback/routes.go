@@ -24,7 +24,7 @@ const (
 	idHeader     = "Tidewire-Connection"
 	cacheControl = "no-store, no-transform"
 
-	// openBytes and receiveBytes bound the bodies of those requests. The first has room for a token.
+	// openBytes and receiveBytes bound the bodies of those requests. The first fits a token.
 	openBytes    = 32 << 10
 	receiveBytes = 1 << 10
 	// batchBytes is the room for small frames in the body of a send request.

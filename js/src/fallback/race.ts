@@ -213,5 +213,5 @@ class Race implements Socket {
   }
 }
 
-/** Runtimes report a failed handshake with 1006 or with a lower code, and TLS failures with 1015. */
+/** Runtimes report a failed handshake with 1006 or a lower code, and TLS failures with 1015. */
 const isFromServer = ({ code }: Closed) => code > LOST && code !== 1015
