@@ -43,3 +43,12 @@ func TestLoweredDefaultsAreLoggedAndNeedNoRestart(t *testing.T) {
 	wantInText(t, s.stderr.String(), "key=limits.related_bytes to=536870912")
 	reloadable{running: s}.want(reloadKey, "POST /v1/config/reload", 200, "!pending")
 }
+
+func TestALargerHeapGrowsByASmallerShare(t *testing.T) {
+	t.Parallel()
+	for live, want := range map[uint64]int{0: 200, 10 << 20: 200, 64 << 20: 200, 80 << 20: 160, 100 << 20: 120, 128 << 20: 100, 8 << 30: 100} {
+		if got := gcPercentFor(live); got != want {
+			t.Errorf("gcPercentFor(%d MiB) = %d, want %d", live>>20, got, want)
+		}
+	}
+}

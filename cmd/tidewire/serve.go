@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime/debug"
 	"sync"
 	"syscall"
 
@@ -80,11 +79,6 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 		return err
 	}
 	defer closeDB()
-	// Live queries consist of many small objects, and every garbage collection has to visit them
-	// all.
-	if db != nil && p.getenv("GOGC") == "" && p.getenv("GOMEMLIMIT") == "" {
-		debug.SetGCPercent(200)
-	}
 	s, err := server.New(ctx, cfg, nil, kept, db, logger)
 	if err != nil {
 		return c.locate(p, err)
@@ -95,10 +89,13 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	s.WarnEnv(p.environ, c.source)
 	s.Loaded, s.Level = loaded, level
 	ctx, cancel := context.WithCancel(ctx)
-	var reloads sync.WaitGroup
-	defer reloads.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	defer cancel()
-	reloads.Go(func() { c.reloadOn(ctx, hangups, p, s, file) })
+	background.Go(func() { c.reloadOn(ctx, hangups, p, s, file) })
+	if db != nil && p.getenv("GOGC") == "" && p.getenv("GOMEMLIMIT") == "" {
+		background.Go(func() { paceCollector(ctx) })
+	}
 	return s.Run(ctx, p.stdout)
 }
 

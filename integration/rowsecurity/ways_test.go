@@ -21,12 +21,14 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// library has four documents, of which the last is public. The table shelf has a row for each, and
-// no rule.
+// library has five documents. The fourth is public, and the fifth is hidden from all actors and too
+// large for a result. The table shelf has a row for each, and no rule. The table crowd has more
+// rows than a gate keeps.
 const library = `
 CREATE TABLE members (team int, who uuid, PRIMARY KEY (team, who));
-CREATE TABLE docs (id int PRIMARY KEY, team int, title text, touched int);
+CREATE TABLE docs (id int PRIMARY KEY, team int, title text, touched int, body text);
 CREATE TABLE shelf (id int PRIMARY KEY);
+CREATE TABLE crowd (id int PRIMARY KEY, who uuid);
 CREATE TABLE edits (n bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, doc int NOT NULL REFERENCES docs, data bytea NOT NULL);
 ALTER TABLE members ENABLE ROW LEVEL SECURITY;
 ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
@@ -42,11 +44,13 @@ CREATE FUNCTION cached_teams() RETURNS int[] SECURITY DEFINER LANGUAGE plpgsql A
 	RETURN current_setting('app.teams'); END $$;
 INSERT INTO members VALUES (1, '00000000-0000-4000-8000-000000000001'), (2, '00000000-0000-4000-8000-000000000002');
 INSERT INTO docs SELECT id, team, 'report' FROM (VALUES (1, 1), (2, 2), (4, 3), (8, NULL)) v (id, team);
+INSERT INTO docs VALUES (16, 4, 'report', NULL, repeat('x', 17 << 20));
+INSERT INTO crowd SELECT generate_series(0, 100);
 INSERT INTO shelf SELECT id FROM docs;
 `
 
 // libraryIDs are powers of two, so that a sum tells which of them it has.
-var libraryIDs = []int{1, 2, 4, 8}
+var libraryIDs = []int{1, 2, 4, 8, 16}
 
 // The kinds of rule.
 const (
@@ -71,7 +75,15 @@ type way struct {
 	past      []string
 }
 
-const isDocument = "id IN (SELECT id FROM docs)"
+const (
+	isDocument = "id IN (SELECT id FROM docs)"
+	inAnyCrowd = "EXISTS (SELECT 1 FROM crowd WHERE who IS DISTINCT FROM $actor.id)"
+	ofTeamOne  = "SELECT id FROM docs WHERE team = 1"
+)
+
+func including(columns ...string) tidewire.Query {
+	return over("shelf", query.Definition{Include: map[string]query.Include{"doc": {One: "docs", By: "id", Columns: columns}}})
+}
 
 func unfiltered(q tidewire.Query) tidewire.Query {
 	q.Unfiltered = true
@@ -83,7 +95,11 @@ var ways = []way{
 	{name: "page", query: over("docs", query.Definition{Order: "id", Page: query.Page{Size: 10}})},
 	{name: "search", query: over("docs", query.Definition{Where: "search(title, $q)"})},
 	{name: "total", query: over("docs", query.Definition{Values: map[string]string{"id": "sum(id)"}}), oracle: "SELECT sum(id) FROM docs"},
-	{name: "include", query: over("shelf", query.Definition{Include: map[string]query.Include{"doc": {One: "docs", By: "id"}}})},
+	{name: "include", query: including("id", "team")},
+	{name: "include whose shared result fails", query: including("id", "body")},
+	{name: "gated list", query: over("docs", query.Definition{Where: "team = 1"}), oracle: ofTeamOne},
+	{name: "gated page", query: over("docs", query.Definition{Where: "team = 1", Order: "id", Page: query.Page{Size: 10}}), oracle: ofTeamOne},
+	{name: "undecidable gate", query: over("docs", query.Definition{Where: "team = 1", Visible: inAnyCrowd}), oracle: ofTeamOne},
 	{name: "subquery", query: over("shelf", query.Definition{Where: "id IN VISIBLE docs"})},
 	{name: "writable subquery", query: over("shelf", query.Definition{Where: "id IN WRITABLE docs"})},
 	{name: "set", query: over("shelf", query.Definition{Where: "id IN SET documents"})},
@@ -147,9 +163,10 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 	const touchAll = "UPDATE docs SET touched = 1 WHERE id IN (SELECT id FROM docs ORDER BY id FOR NO KEY UPDATE) RETURNING id"
 	guard := &tidewire.RowGuard{Entity: "docs"}
 	decl := declarations{
-		entities: []tidewire.Entity{entity, {Name: "shelf", From: "shelf"}, {Name: "ruled", From: "shelf", Visible: isDocument}},
-		sets:     []query.Set{{Name: "documents", SQL: "SELECT id FROM docs"}, {Name: "all_documents", SQL: "SELECT id FROM docs", Unfiltered: true}},
-		channels: map[string]*tidewire.RowGuard{"doc.{id}": guard},
+		resultBytes: 1 << 20,
+		entities:    []tidewire.Entity{entity, {Name: "shelf", From: "shelf"}, {Name: "ruled", From: "shelf", Visible: isDocument}},
+		sets:        []query.Set{{Name: "documents", SQL: "SELECT id FROM docs"}, {Name: "all_documents", SQL: "SELECT id FROM docs", Unfiltered: true}},
+		channels:    map[string]*tidewire.RowGuard{"doc.{id}": guard},
 		writes: map[string]tidewire.Write{
 			"touch":       {Entity: "docs", Update: object{"touched": 2}},
 			"as role":     {SQL: []string{touchAll}, RowSecurity: true},

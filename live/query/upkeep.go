@@ -21,6 +21,7 @@ func (c *compiler) planUpkeep(n *Nested, inc Include, each *compiler, unjoined *
 	plan.Decided = len(each.inexact) == 0
 	plan.ReadsParent = each.whereReadsParent
 	plan.Inherited = n.inherited
+	plan.ParentColumns = make([]row.Column, len(n.parent.Table.Columns))
 	for _, l := range n.Links {
 		if comparesAlike(n.Query.Table.Columns[l.Child].Type, n.parent.Table.Columns[l.Parent].Type) {
 			plan.Comparable = append(plan.Comparable, plans.Link(l))

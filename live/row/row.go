@@ -186,7 +186,7 @@ func (t *Table) KeyOf(r Row) Value {
 		c := t.Key[0]
 		return Canonical(r[c], t.Columns[c].Type.Collation)
 	}
-	var b []byte
+	b := make([]byte, 0, 64) // A usual key is built on the stack.
 	for _, c := range t.Key {
 		v := Canonical(r[c], t.Columns[c].Type.Collation)
 		b = append(b, byte(v.kind))

@@ -62,7 +62,8 @@ func memberText(value json.RawMessage, path []string) (text string, known bool) 
 		if json.Unmarshal(value, &members) != nil {
 			return "", false
 		}
-		if value = members[name]; value == nil {
+		value = members[name]
+		if value == nil {
 			return "", true
 		}
 	}

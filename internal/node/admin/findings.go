@@ -33,7 +33,7 @@ type Finding struct {
 }
 
 func (a *API) listFindings(r *http.Request) (any, error) {
-	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.documentFindings(), a.storageFindings(r), a.webhookFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.engineFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
+	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.documentFindings(), a.storageFindings(r), a.webhookFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.memoryFindings(), a.engineFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
 	l.Items = append(l.Items, a.clusterFindings(r, l.Nodes.Asked, l.Nodes.Asked-l.Nodes.Answered)...)
 	l.Items = merge(l.Items, func(f Finding) string { return f.Severity + f.Code + f.Subject + f.Fix }, func(*Finding, Finding) {})
 	counts := map[string]int{}

@@ -3,6 +3,7 @@ package nest
 import (
 	"bytes"
 	"slices"
+	"sync"
 
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -40,10 +41,17 @@ func (t *Tree) Has(r row.Row, groups Related) bool {
 // Render returns a result row as JSON, with these groups. If they take more than most bytes, so
 // does the object, but it may lack some of them.
 func (groups Related) Render(q *query.Query, r row.Row, most int) []byte {
-	w := renderer{out: make([]byte, 0, 1024), most: most}
+	buffer := renderBuffers.Get().(*renderBuffer)
+	defer renderBuffers.Put(buffer)
+	w := renderer{out: buffer[:0], most: most}
 	w.object(q, r, groups)
 	return bytes.Clone(w.out) // without spare capacity, as results keep it
 }
+
+// renderBuffer holds a row while it is rendered. A larger row outgrows it, and leaves it unchanged.
+type renderBuffer [4096]byte
+
+var renderBuffers = sync.Pool{New: func() any { return new(renderBuffer) }}
 
 // Rules decides for one actor about related rows that were read without their access rules.
 type Rules interface {

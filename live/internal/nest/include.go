@@ -119,7 +119,7 @@ func parentKey(n *nested, parent row.Row) (key row.Value, ok bool) {
 	if len(n.Parent) == 1 {
 		return row.Canonical(parent[n.Parent[0]], row.C), true
 	}
-	keyer := row.Table{Key: n.Parent, Columns: make([]row.Column, len(parent))}
+	keyer := row.Table{Key: n.Parent, Columns: plans.Of(n).ParentColumns}
 	return keyer.KeyOf(parent), true
 }
 

@@ -71,6 +71,8 @@ type Include[N any] struct {
 	Junction *Junction[N]
 	// Comparable are the links whose equality memory can decide by the values alone.
 	Comparable []Link
+	// ParentColumns stand for those of the parent's table, but compare all values by their bytes.
+	ParentColumns []row.Column
 
 	// Decided means that memory can decide every condition, given the inner rows.
 	Decided bool

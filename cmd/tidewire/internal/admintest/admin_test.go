@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/live/query"
 )
 
 const noItems = `"items":[]`
@@ -102,6 +103,18 @@ func TestFindingsAppearAndDisappear(t *testing.T) {
 		time.Sleep(6 * time.Minute)
 		findings().want(noItems)
 	})
+}
+
+func TestQueriesThatUseUpTheirMemoryAreAFinding(t *testing.T) {
+	withNode(t, func(n *node) {
+		among := query.Definition{Name: "among", From: "public.cards", Where: "org IN (SELECT org FROM public.cards WHERE id = $id)"}
+		must(t, n.Query(tidewire.Query{Definition: among, Guard: tidewire.Public}))
+		n.call("key-view", "GET /findings").want("!QUERY_MEMORY_LOW")
+		n.call("user", `GET /queries/among/events?input={"id":"1"}`).want("snapshot")
+		n.call("key-view", "GET /findings").want("QUERY_MEMORY_LOW", "At the limit, it refuses")
+		n.call("user", `GET /queries/among/events?input={"id":"2"}`).want("limits.related_bytes")
+		n.call("key-view", "GET /findings").want("QUERY_MEMORY_LOW", "critical", "it has refused: 1")
+	}, func(o *tidewire.Options) { o.Limits.RelatedBytes = 1 })
 }
 
 func TestOverflowNamesTheChannel(t *testing.T) {
