@@ -42,10 +42,11 @@ func (u *upkeep) recount(rows int) {
 	u.bytes = 0
 }
 
-// compactIfDueLocked also counts bytes, so that pasting and deleting cannot fill the table.
+// compactIfDueLocked also counts bytes, so that a compaction stays small, and pasting and
+// deleting cannot fill the table.
 func (d *document) compactIfDueLocked() {
 	u := &d.upkeep
-	if !u.running && (u.rows > compactAbove || u.bytes > d.decl.Load().MaxBytes) {
+	if !u.running && (u.rows > compactAbove || u.bytes > min(largeRow, d.decl.Load().MaxBytes)) {
 		d.startCompactionLocked()
 	}
 }
