@@ -1,11 +1,13 @@
 // tidewire/yjs and backend.document against the binary.
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
 import WebSocket from 'ws'
 import * as Y from 'yjs'
 import { createClient, type WebSocketLike } from '../src/index.js'
@@ -66,15 +68,21 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     database.sql(`BEGIN; DELETE FROM members WHERE page_id = ${page} AND user_id = 'ann';
       ${role ? `INSERT INTO members VALUES (${page}, 'ann', '${role}');` : ''} COMMIT`)
 
+  let file: string
+  const doctor = () =>
+    new Promise<string>((resolve) => execFile(inject('binary'), ['doctor', '-c', file], (_, output) => resolve(output)))
+
   beforeAll(async () => {
     database = await startDatabase(engine)
-    database.sql(`ALTER TABLE page_updates ADD COLUMN actor text;
-      ALTER TABLE page_updates ADD COLUMN notified boolean NOT NULL DEFAULT false`)
     await once(app.listen(0, '127.0.0.1'), 'listening')
     const url = `http://127.0.0.1:${(app.address() as AddressInfo).port}/tidewire`
     const config = configuration(database, `app: {url: '${url}', secret: ${SECRET}}`)
       .replace(/.*'small\..*\n/, '')
       .replace('touch: edited_at', 'seed: app\n    webhooks: [changed]\n    max_bytes: 64KiB')
+    file = join(mkdtempSync(join(inject('folder'), 'doctor-')), 'tidewire.yaml')
+    writeFileSync(file, config)
+    // The table gets the columns of the webhook as doctor prints them.
+    database.sql((await doctor()).match(/(?<=^ +)(ALTER|UPDATE|CREATE INDEX) .*;$/gm)?.join('\n') ?? '')
     server = await DemoServer.start(config)
   })
   afterAll(async () => {
@@ -139,6 +147,25 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     expect(textOf(database.rebuild(page))).toBe('annbob')
   })
 
+  it.runIf(engine === 'SQLite')('says that WebSocket is blocked when only the client connects', async () => {
+    class Blocked extends WebSocket {
+      constructor(url: string, protocols: string[]) {
+        super(url.replace('/v1/', '/blocked/'), protocols)
+      }
+    }
+    const client = createClient({
+      url: `${server.url}/v1/socket`,
+      token: sign({ sub: 'ann' }),
+      transports: ['websocket', 'stream', 'poll'],
+      WebSocket: Blocked as unknown as WebSocketLike,
+    })
+    onTestFinished(() => void client.signOut())
+    const { getSnapshot } = openDocument(`page.${database.page()}`, { client })
+    await expect
+      .poll(getSnapshot, { timeout: 60_000 })
+      .toMatchObject({ status: 'offline', editable: true, reason: expect.stringContaining('WebSocket is blocked') })
+  })
+
   it('does not open a document whose only row is unreadable', async () => {
     const page = database.page()
     database.insert(page, new Uint8Array([9, 9, 9]))
@@ -146,6 +173,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     await expect
       .poll(handle.getSnapshot)
       .toMatchObject({ status: 'denied', editable: false, reason: expect.stringContaining('not a Yjs update') })
+    expect(await doctor()).toMatch(/warn .* row \d+ of \S*page_updates is not a Yjs update/)
   })
 
   it.runIf(LONG || engine === 'SQLite')('never says saved while the table lacks an edit', async () => {

@@ -1,6 +1,6 @@
 // Tidewire beside @hocuspocus/server under the same providers. It needs Linux and Node.js 22.18.
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -28,7 +28,9 @@ interface Subject {
 
 function cpuMs(pids: readonly number[]): number {
   const ticks = (pid: number) =>
-    readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ').slice(11, 13) ?? []
+    !existsSync(`/proc/${pid}`)
+      ? []
+      : (readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ').slice(11, 13) ?? [])
   return pids.flatMap(ticks).reduce((sum, n) => sum + 10 * Number(n), 0)
 }
 
@@ -128,12 +130,16 @@ async function measure(subject: Subject): Promise<Record<string, number>> {
     documents.push(...(await Promise.all(Array.from({ length: 20 }, (_, i) => openEditors(subject, first + i)))))
   }
   await type(documents, 15, KEY_INTERVAL_MS)
-  const others = subject.others()
-  const [serverBefore, othersBefore] = [cpuMs([subject.pid]), cpuMs(others)]
+  const othersBefore = new Map(subject.others().map((pid) => [pid, cpuMs([pid])]))
+  const serverBefore = cpuMs([subject.pid])
   const latencies = await type(documents, (SECONDS * 1000) / KEY_INTERVAL_MS, KEY_INTERVAL_MS)
+  // The database's processes come and go, and the time of one that has ended is not counted.
+  const othersMs = subject
+    .others()
+    .reduce((sum, pid) => sum + Math.max(0, cpuMs([pid]) - (othersBefore.get(pid) ?? 0)), 0)
   const figures: Record<string, number> = {
     'server CPU %': (cpuMs([subject.pid]) - serverBefore) / SECONDS / 10,
-    'database CPU %': (cpuMs(others) - othersBefore) / SECONDS / 10,
+    'database CPU %': othersMs / SECONDS / 10,
     'RSS MiB': residentMiB(subject.pid),
     'p50 ms': latencies[Math.floor(latencies.length * 0.5)] as number,
     'p99 ms': latencies[Math.floor(latencies.length * 0.99)] as number,

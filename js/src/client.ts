@@ -235,7 +235,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
     },
     signOut({ unsent } = {}) {
       const count = publisher._waiting() + (link._local?._leave(unsent === 'discard') ?? 0)
-      deleteCopies(copiesOf(options.url, connection._me?.actor))
+      void deleteCopies(copiesOf(options.url, connection._me?.actor))
       tabs._tell(true)
       connection._signOut()
       return count

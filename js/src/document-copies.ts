@@ -9,9 +9,10 @@ export const copiesOf = (url: string | URL, user?: string) =>
  * Deletes those databases. This belongs to the client, because the page on which the user signs out
  * may never load `tidewire/yjs`.
  */
-export function deleteCopies(prefix: string): void {
-  globalThis.indexedDB?.databases?.().then(
-    (all) => all.map(({ name }) => name?.startsWith(prefix) && indexedDB.deleteDatabase(name)),
-    () => {}, // The browser forbids storage, so nothing is stored.
-  )
+export async function deleteCopies(prefix: string): Promise<void> {
+  try {
+    for (const { name } of await indexedDB.databases()) if (name?.startsWith(prefix)) indexedDB.deleteDatabase(name)
+  } catch {
+    // There is no storage, or the browser forbids it.
+  }
 }
