@@ -226,7 +226,11 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       () =>
         during(
           'offline',
-          () => server.stop('SIGKILL'),
+          async () => {
+            // A denied document stays denied during an outage.
+            await expect.poll(ann.status).not.toBe('denied')
+            await server.stop('SIGKILL')
+          },
           () => server.start(),
         ),
     ]
