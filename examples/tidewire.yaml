@@ -19,6 +19,7 @@ env_file: [] # such as .env; the environment takes precedence
 reload: manual # watch also reloads when this file changes
 profiling: false # CPU and memory profiles for admin keys
 http_connections: 16384 # those without a WebSocket
+http_fallback: true # HTTP streaming and long polling where WebSocket is blocked
 
 # With both, the server speaks TLS only.
 tls:
