@@ -491,6 +491,10 @@ var clientKinds = []clientKind{
 		open: subscribeOverSocket(func(int) string { return `"query":"pages"` }),
 	},
 	{
+		name: "stream", protocol: "websocket", subject: "stream", ready: `"subscribed"`,
+		open: subscribeOverSocket(func(page int) string { return fmt.Sprintf(`"channel":"stream/page.%d"`, page) }),
+	},
+	{
 		name: "stream events", protocol: "durable-stream", subject: "stream", ready: "upToDate",
 		open: getFrom("/v1/durable-streams/page.%d?offset=now&live=sse", "text/event-stream"),
 	},

@@ -17,10 +17,15 @@ type DurableStreamOptions struct {
 	// TTL is how long a stream can be read after its creation. Zero means 24 hours.
 	TTL time.Duration
 	// Idle is the silence after which a reader's node closes a stream, because its writer has
-	// probably died. Zero means 5 minutes.
+	// probably died. It applies to writers without a lease. Zero means 5 minutes.
 	Idle time.Duration
 	// MaxBytes bounds the data of one stream. Zero means 16 MiB.
 	MaxBytes int64
+	// Lease is how long after its last sign of life one of Tidewire's own writers counts as dead.
+	// They send one every second, also while they have nothing to write. Zero means 20 seconds.
+	Lease time.Duration
+	// Webhooks may have [WebhookClosed], which needs Options.Webhook.
+	Webhooks []WebhookType
 }
 
 // DurableStream declares the streams whose names match a pattern, as [Node.Channel] does channels.
@@ -39,10 +44,10 @@ func (n *Node) initDurableStreams() {
 		store = o.Streams
 	}
 	n.durable = durable.New(durable.Config{
-		Store: store, Requests: n.requests, Origin: n.door.Origin, Problems: n.problems, Logger: n.log,
+		Store: store, Hub: n.hub, Gate: n.gate, Webhooks: n.webhooks, Origin: n.door.Origin, Problems: n.problems, Logger: n.log,
 		StoreTimeout: o.CommandTimeout, WriteTimeout: o.WriteTimeout, Heartbeat: min(o.HeartbeatInterval, maxStreamHeartbeat),
+		PerConnection: o.Limits.ObjectWaitsPerClient,
 	})
-	register(n.registry, n.durable.Stats, durableStreamMetrics)
 }
 
 // maxStreamHeartbeat lets clients tell a dead connection from a silent stream without being told

@@ -137,13 +137,14 @@ func New(opts Options) (*Node, error) {
 		return nil, err
 	}
 	n.hub = n.newHub(table)
+	n.initDurableStreams()
 	n.initSources(table)
 	if err := n.initObjects(); err != nil {
 		return nil, err
 	}
 	n.initWrites()
 	n.initMetrics()
-	n.initDurableStreams()
+	register(n.registry, n.durable.Stats, durableStreamMetrics)
 	n.initDocuments()
 	n.initRowGuards()
 	n.initClients()
@@ -169,7 +170,7 @@ func (n *Node) newHub(table dialect.Table) *hub.Hub {
 		FreePrefix:        queries.Prefix, // the engine bounds them
 		// Sessions hold the limits. What a client has left may be on its way out behind commands
 		// that wait.
-		MaxChannelsPerConn: l.ChannelsPerConnection + l.LiveQueriesPerConnection + l.FrameBurst,
+		MaxChannelsPerConn: l.ChannelsPerConnection + l.LiveQueriesPerConnection + l.ObjectWaitsPerClient + l.FrameBurst,
 		MaxTasks:           commands,
 		MaxTasksPerConn:    l.FrameBurst, // whatever the frame budget lets through may wait
 		Portable:           o.Portable,
@@ -201,7 +202,7 @@ func (n *Node) initSources(table dialect.Table) {
 		ofChannels.Shared, ofChannels.Nodes = o.Cluster.Store, n.cluster
 	}
 	n.channels = channels.New(ofChannels)
-	sources := []source.Source{n.channels}
+	sources := []source.Source{n.durable, n.channels}
 	if o.Database != nil {
 		database := o.Database
 		if n.cluster != nil {
@@ -232,6 +233,7 @@ func (n *Node) initSources(table dialect.Table) {
 		Cookies:     o.Cookies,
 		Webhooks:    n.webhooks,
 		Standby:     o.Database != nil,
+		Streams:     true,
 	})
 }
 
@@ -269,6 +271,7 @@ func (n *Node) initObjects() error {
 		Barrier: n.barrier,
 	})
 	n.requests = attach.Of(n.objects).Requests
+	n.durable.Requests = n.requests
 	return nil
 }
 
@@ -312,6 +315,7 @@ func (n *Node) Run(ctx context.Context) error {
 	var work sync.WaitGroup
 	work.Go(func() { n.sessions.Run(workCtx) })
 	work.Go(func() { n.channels.Run(workCtx) })
+	work.Go(func() { n.durable.Run(workCtx) })
 	work.Go(func() { n.admin.Run(workCtx) })
 	work.Go(func() { n.webhooks.Run(workCtx) })
 	work.Go(func() { n.logDropped(workCtx) })

@@ -11,7 +11,8 @@ import (
 type (
 	// WebhookType is the type of a [WebhookEvent].
 	WebhookType = webhooks.Type
-	// WebhookEvent says that an actor, a member or a channel's subscribers have come or gone.
+	// WebhookEvent says that an actor, a member or a channel's subscribers have come or gone, or
+	// that a durable stream has ended.
 	WebhookEvent = webhooks.Event
 	// WebhookBatch is 1 to 100 events of one partition, in order.
 	WebhookBatch = webhooks.Batch
@@ -31,6 +32,8 @@ const (
 	// WebhookOccupied and WebhookVacated are a channel's first and last subscriber.
 	WebhookOccupied = webhooks.Occupied
 	WebhookVacated  = webhooks.Vacated
+	// WebhookClosed is the end of a durable stream. It has no counterpart, and comes at once.
+	WebhookClosed = webhooks.Closed
 	// WebhookReset voids all earlier events of its partition. Events for all that is there follow.
 	// It is not declared: any partition can have it.
 	WebhookReset = webhooks.Reset

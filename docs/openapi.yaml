@@ -622,6 +622,34 @@ paths:
       responses:
         "204": {description: It may.}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/durable-streams:
+    get:
+      summary: List open durable streams
+      description: "Roles: view, read, admin."
+      operationId: listDurableStreams
+      security: [{key: []}]
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}, description: "The start of the name."}
+        - {$ref: "#/components/parameters/After"}
+        - {$ref: "#/components/parameters/Limit"}
+      responses:
+        "200":
+          description: A page of streams, each with name, bytes, maxBytes, created, written, leased and subscribers.
+          content: {application/json: {schema: {$ref: "#/components/schemas/List"}}}
+        default: {$ref: "#/components/responses/Problem"}
+    post:
+      summary: Write to many durable streams, and renew their leases
+      description: "See the reference of durable streams. Roles: backend, admin."
+      operationId: writeDurableStreams
+      security: [{key: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [writes], properties: {writes: {type: array, items: {type: object}}}}}}
+      responses:
+        "200":
+          description: One result for each write.
+          content: {application/json: {schema: {type: object, properties: {results: {type: array, items: {type: object}}}}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/durable-streams/{name}:
     put:
       summary: Create a durable stream (backends only; see reference/durable-streams.md for the headers)

@@ -93,6 +93,8 @@ durable_streams:
     guard: actor.id == params.user
     ttl: 24h
     idle: 5m
+    lease: 20s
+    # webhooks: [closed]
     max_bytes: 16MiB
 
 # Yjs documents. They need a database, and an entity for their row.

@@ -119,7 +119,7 @@ func (c Command) Named() Command {
 		return ""
 	}
 	n := Command{Type: id(c.Type), SID: id(c.SID), ID: id(c.ID), Run: c.Run}
-	if ValidChannel(c.Channel) {
+	if ValidChannel(c.Channel) || c.namesStream() {
 		n.Channel = c.Channel
 	}
 	if c.checkTab() == nil {
@@ -150,6 +150,9 @@ func (c *Command) check(limits Limits) error {
 	case TypeSubscribe:
 		if c.Query != "" {
 			return first(c.needSID(), c.checkQuery(), c.checkSince())
+		}
+		if c.namesStream() {
+			return first(c.needSID(), c.checkStream(), c.checkSince())
 		}
 		return first(c.needSID(), c.needChannel(), c.checkWish(limits), c.checkSince())
 	case TypeUnsubscribe:
@@ -211,6 +214,18 @@ func (c *Command) checkQuery() error {
 		return nil
 	}
 	return c.needData("input", c.Input, 0)
+}
+
+// namesStream also accepts malformed names, so that their refusal can repeat the channel.
+func (c *Command) namesStream() bool {
+	return strings.HasPrefix(c.Channel, StreamPrefix) && len(c.Channel) <= 4*MaxChannelBytes
+}
+
+func (c *Command) checkStream() error {
+	if c.Presence != nil || c.Ack || c.Since != nil && c.Since.Last > 0 {
+		return Errorf(CodeDataInvalid, "a stream has no presence, ack or last")
+	}
+	return nil
 }
 
 func (c *Command) checkSince() error {

@@ -68,6 +68,8 @@ type Welcome struct {
 	Ordered bool `json:"ordered,omitempty"`
 	// Standby says that the server honours [Command.Standby].
 	Standby bool `json:"standby,omitempty"`
+	// Streams says that durable streams can be subscribed to: see [StreamPrefix].
+	Streams bool `json:"streams,omitempty"`
 	// Cookies says that the server identifies clients without a token by their cookies.
 	Cookies bool `json:"cookies,omitempty"`
 	// Claims is a fingerprint of all claims, if Cookies is set. Tabs share a connection only while

@@ -39,6 +39,10 @@ const (
 // command that published the message.
 const AroundData = 1024
 
+// StreamPrefix and the name of a durable stream are the channel by which a client subscribes to it.
+// No other channel can have this prefix.
+const StreamPrefix = "stream/"
+
 // ValidChannel reports whether name is a channel name: segments of letters, digits and _-:@~=
 // joined by dots, no empty one, at most MaxChannelBytes.
 func ValidChannel(name string) bool {

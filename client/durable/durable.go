@@ -8,8 +8,9 @@
 //
 //	for value, err := range durable.Read(ctx, server, "reply.7.a1") { … }
 //
-// Both sides retry temporary failures on any node, without losing or repeating a value. Errors of
-// the server are [*wire.Error]s.
+// The writers of a process share one request every 50 ms, which also tells the server that they
+// live. Both sides retry temporary failures on any node, without losing or repeating a value.
+// Errors of the server are [*wire.Error]s.
 package durable
 
 import (
@@ -71,7 +72,17 @@ type call struct {
 
 // do makes one attempt. The caller closes the body of a response, which is always a success.
 func (o Options) do(ctx context.Context, c call) (*http.Response, error) {
-	address := strings.TrimSuffix(o.URL, "/") + "/v1/durable-streams/" + url.PathEscape(c.name)
+	response, err := o.send(ctx, c, "/v1/durable-streams/"+url.PathEscape(c.name))
+	if err != nil || response.StatusCode < http.StatusMultipleChoices {
+		return response, err
+	}
+	defer func() { _ = response.Body.Close() }()
+	return nil, errorOf(response)
+}
+
+// send returns the response of a path, whatever its status.
+func (o Options) send(ctx context.Context, c call, path string) (*http.Response, error) {
+	address := strings.TrimSuffix(o.URL, "/") + path
 	r, err := http.NewRequestWithContext(ctx, c.method, address, bytes.NewReader(c.body))
 	if err != nil || r.URL.Host == "" {
 		return nil, wire.Errorf(wire.CodeConfigInvalid, "Options.URL is %q, want an address such as https://example.com", o.URL)
@@ -79,22 +90,29 @@ func (o Options) do(ctx context.Context, c call) (*http.Response, error) {
 	r.URL.RawQuery = c.query.Encode()
 	r.Header.Set("Content-Type", "application/json")
 	maps.Copy(r.Header, c.header)
-	if o.Token != nil {
-		token, err := o.Token(ctx)
-		if err != nil {
-			return nil, temporaryError{fmt.Errorf("durable: token: %w", err)}
-		}
+	token, err := o.token(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	response, err := cmp.Or(o.HTTPClient, http.DefaultClient).Do(r)
 	if err != nil {
 		return nil, temporaryError{err}
 	}
-	if response.StatusCode < http.StatusMultipleChoices {
-		return response, nil
+	return response, nil
+}
+
+func (o Options) token(ctx context.Context) (string, error) {
+	if o.Token == nil {
+		return "", nil
 	}
-	defer func() { _ = response.Body.Close() }()
-	return nil, errorOf(response)
+	token, err := o.Token(ctx)
+	if err != nil {
+		return "", temporaryError{fmt.Errorf("durable: token: %w", err)}
+	}
+	return token, nil
 }
 
 // exchange makes one attempt that takes at most a time, and returns the response's headers.
@@ -121,20 +139,34 @@ func errorOf(response *http.Response) error {
 	if closed := errorOfClosing(response.Header.Get("Stream-Closed-By")); closed != nil {
 		return closed
 	}
-	var problem struct {
-		Code         wire.Code
-		Detail       string
-		RetryAfterMs int64
+	var p problem
+	if json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&p) != nil {
+		p = problem{}
 	}
-	err := fmt.Errorf("durable: the response has status %d", response.StatusCode)
-	if json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&problem) == nil && problem.Code != "" {
-		err = &wire.Error{Code: problem.Code, Message: problem.Detail, Retry: time.Duration(problem.RetryAfterMs) * time.Millisecond}
+	p.Status = response.StatusCode
+	return p.error()
+}
+
+// problem is an error of the server.
+type problem struct {
+	Status       int
+	Code         wire.Code
+	Detail       string
+	RetryAfterMs int64
+}
+
+func (p *problem) error() error {
+	err := fmt.Errorf("durable: the response has status %d", p.Status)
+	if p.Code != "" {
+		err = &wire.Error{Code: p.Code, Message: p.Detail, Retry: time.Duration(p.RetryAfterMs) * time.Millisecond}
 	}
-	if response.StatusCode >= http.StatusInternalServerError || response.StatusCode == http.StatusTooManyRequests {
+	if p.Status >= http.StatusInternalServerError || p.Status == http.StatusTooManyRequests {
 		return temporaryError{err}
 	}
 	return err
 }
+
+func hasCode(err error, code wire.Code) bool { return errors.Is(err, &wire.Error{Code: code}) }
 
 var retryDelay = backoff.Backoff{Initial: 100 * time.Millisecond, Max: 2 * time.Second, Jitter: true}
 

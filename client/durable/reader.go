@@ -7,17 +7,23 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
+	"hash/fnv"
 	"iter"
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/tidewire/tidewire/wire"
 )
 
 const (
 	// silence is how long a connection may be silent. The server sends something every 15 s.
 	silence = 40 * time.Second
-	// maxLineBytes has room for the largest batch.
-	maxLineBytes = 4 << 20
+	// maxLineBytes bounds a batch, which may be one value as large as its stream.
+	maxLineBytes = 1 << 30
+	// creationWait is how long a reader waits for a stream that does not exist yet.
+	creationWait = 5 * time.Second
 )
 
 // errLeft means that the consumer wants no more.
@@ -25,11 +31,11 @@ var errLeft = errors.New("durable: the reader has left")
 
 // Read yields the values of a stream from its start, and waits for more until it is closed. Unless
 // its writer has completed it, the last pair has an error: [ErrStopped], [ErrIncomplete], that of
-// ctx, or why the stream cannot be read.
+// ctx, or why the stream cannot be read. It waits five seconds for a stream to be created.
 func Read(ctx context.Context, opts Options, name string) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
-		r := reader{opts: opts, name: name, offset: "-1", yield: yield}
-		err := opts.retry(ctx, func() (bool, error) { return r.follow(ctx) })
+		r := reader{opts: opts, name: name, offset: "-1", yield: yield, sum: fnv.New64a()}
+		err := r.run(ctx)
 		if err != nil && !errors.Is(err, errLeft) {
 			yield(nil, err)
 		}
@@ -37,10 +43,60 @@ func Read(ctx context.Context, opts Options, name string) iter.Seq2[json.RawMess
 }
 
 type reader struct {
-	opts   Options
-	name   string
-	offset string // behind what has been yielded
-	yield  func(json.RawMessage, error) bool
+	opts  Options
+	name  string
+	yield func(json.RawMessage, error) bool
+
+	// offset is behind the values that have been read. count is their number, and sum their
+	// checksum.
+	offset string
+	count  int
+	sum    hash.Hash64
+	// yielded and yieldedSum are the same for the values that the consumer has. They are ahead
+	// while the stream is read again.
+	yielded    int
+	yieldedSum uint64
+}
+
+var errChanged = wire.Errorf(wire.CodeHistoryGap, "the stream no longer has the values that were read")
+
+// run reads the stream to its end. A failover of the store voids all offsets, even if nothing was
+// lost, so the reader then begins again and compares.
+func (r *reader) run(ctx context.Context) error {
+	began := time.Now()
+	for {
+		err := r.opts.retry(ctx, func() (bool, error) { return r.follow(ctx) })
+		switch {
+		case hasCode(err, wire.CodeStreamUnknown) && r.offset == "-1" && r.yielded == 0 && time.Since(began) < creationWait:
+			if !sleep(ctx, max(tick, time.Since(began)/2)) {
+				return context.Cause(ctx)
+			}
+		case hasCode(err, wire.CodeHistoryGap) && r.offset != "-1" && !errors.Is(err, errChanged):
+			r.offset = "-1"
+			r.count = 0
+			r.sum.Reset()
+		default:
+			return err
+		}
+	}
+}
+
+// take yields a value, unless the consumer has it already.
+func (r *reader) take(value json.RawMessage) error {
+	r.count++
+	_, _ = r.sum.Write(value) // A hash never fails.
+	_, _ = r.sum.Write([]byte{0})
+	if r.count == r.yielded && r.sum.Sum64() != r.yieldedSum {
+		return errChanged
+	}
+	if r.count <= r.yielded {
+		return nil
+	}
+	r.yielded, r.yieldedSum = r.count, r.sum.Sum64()
+	if !r.yield(value, nil) {
+		return errLeft
+	}
+	return nil
 }
 
 // follow reads one response of server-sent events. It returns nil if the stream is complete.
@@ -101,9 +157,12 @@ func (r *reader) deliver(batch, controlEvent []byte) (closed bool, err error) {
 	}
 	r.offset = control.StreamNextOffset
 	for _, value := range values {
-		if !r.yield(value, nil) {
-			return false, errLeft
+		if err := r.take(value); err != nil {
+			return false, err
 		}
+	}
+	if control.StreamClosed && r.count < r.yielded {
+		return true, errChanged
 	}
 	return control.StreamClosed, errorOfClosing(control.ClosedBy)
 }

@@ -2,26 +2,30 @@ package durable
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strconv"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/tidewire/tidewire/wire"
 )
 
 const (
-	// batchInterval is the least time between two appends, unless a batch is full.
-	batchInterval = 50 * time.Millisecond
-	// batchBytes bounds a batch of several values. As many may wait for it.
-	batchBytes = 512 << 10
-	// attemptTimeout bounds an append, and pollTimeout a long poll, which takes 20 s.
+	// batchBytes bounds a write of several values. As many may wait for it.
+	batchBytes = 256 << 10
+	// attemptTimeout bounds a request.
 	attemptTimeout = 5 * time.Second
-	pollTimeout    = 30 * time.Second
+	// A silent writer renews its lease, and learns of a stop, at growing intervals between these.
+	shortestRenewal = 250 * time.Millisecond
+	longestRenewal  = time.Second
+	// batchPause is how long a writer with a lease sends no batches after a node has taken none.
+	batchPause = 2 * time.Second
 )
 
 // ErrClosed is returned by [Writer.Write] after Close or Fail.
@@ -37,28 +41,39 @@ type Writer struct {
 	stop     context.CancelCauseFunc
 	work     sync.WaitGroup
 
+	// Owned by send.
+	leased     bool
+	aloneUntil time.Time // Until then, each write is a request of its own.
+	seq        int
+
+	wake chan struct{} // has an element if there may be something to send; never closed
+
 	mu      sync.Mutex // guards below
-	changed *sync.Cond // signals every change of these fields, and the end of ctx
+	drained *sync.Cond // signals room in the queue, and the end of ctx
 	queue   [][]byte
 	queued  int    // bytes
 	closing string // how the stream is to be closed behind the queue; empty before
 }
 
-// Create creates a stream of JSON values, which needs a name of its own. ctx bounds the writer's
-// whole life: if it ends first, readers learn that the stream is incomplete.
+// Create creates a stream of JSON values, which needs a name of its own: it fails with
+// STREAM_CONFLICT if another writer has written to it. ctx bounds the writer's whole life. If it
+// ends first, readers learn that the stream is incomplete.
 func Create(ctx context.Context, opts Options, name string) (*Writer, error) {
+	w := &Writer{opts: opts, name: name, producer: rand.Text(), wake: make(chan struct{}, 1)}
 	err := opts.retry(ctx, func() (bool, error) {
-		_, err := opts.exchange(ctx, attemptTimeout, call{method: http.MethodPut, name: name})
+		err := opts.postBatch(ctx, []write{{stream: name, writer: w.producer, create: true}})[0].err
+		w.leased = err == nil
+		if errors.Is(err, errNoBatches) {
+			err = opts.createAlone(ctx, name)
+		}
 		return false, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{opts: opts, name: name, producer: rand.Text()}
-	w.changed = sync.NewCond(&w.mu)
+	w.drained = sync.NewCond(&w.mu)
 	w.ctx, w.stop = context.WithCancelCause(ctx)
 	w.work.Go(w.send)
-	w.work.Go(w.watch)
 	return w, nil
 }
 
@@ -76,7 +91,7 @@ func (w *Writer) Write(value any) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for w.queued >= batchBytes && w.ctx.Err() == nil {
-		w.changed.Wait()
+		w.drained.Wait()
 	}
 	if w.ctx.Err() != nil {
 		return context.Cause(w.ctx)
@@ -86,7 +101,7 @@ func (w *Writer) Write(value any) error {
 	}
 	w.queue = append(w.queue, encoded)
 	w.queued += len(encoded) + len(",")
-	w.changed.Broadcast()
+	w.signal()
 	return nil
 }
 
@@ -102,7 +117,7 @@ func (w *Writer) end(how string) error {
 	if w.closing == "" {
 		w.closing = how
 	}
-	w.changed.Broadcast()
+	w.signal()
 	w.mu.Unlock()
 	w.work.Wait()
 	if cause := context.Cause(w.ctx); !errors.Is(cause, ErrClosed) {
@@ -111,103 +126,120 @@ func (w *Writer) end(how string) error {
 	return nil
 }
 
-// nextBatch waits for something to send. ok is false if the writer has ended.
-func (w *Writer) nextBatch() (body []byte, closing string, ok bool) {
+func (w *Writer) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// backlog returns the bytes that are queued, and whether there is anything to send.
+func (w *Writer) backlog() (queued int, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for len(w.queue) == 0 && w.closing == "" && w.ctx.Err() == nil {
-		w.changed.Wait()
-	}
+	return w.queued, w.queued > 0 || w.closing != ""
+}
+
+// take removes the next write from the queue. Only a write that travels alone takes a value that is
+// larger than a batch.
+func (w *Writer) take(seq int, alone bool) write {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	next := write{stream: w.name, writer: w.producer, seq: seq}
 	count, size := 0, 0
-	for count < len(w.queue) && (count == 0 || size+len(w.queue[count]) < batchBytes) {
+	for count < len(w.queue) && (alone && count == 0 || size+len(w.queue[count]) < batchBytes) {
 		size += len(w.queue[count]) + len(",")
 		count++
 	}
 	if count > 0 {
-		body = fmt.Appendf(nil, "[%s]", bytes.Join(w.queue[:count], []byte(",")))
+		next.data = slices.Concat([]byte("["), bytes.Join(w.queue[:count], []byte(",")), []byte("]"))
 	}
 	w.queue = w.queue[count:]
 	w.queued -= size
-	w.changed.Broadcast()
+	w.drained.Broadcast()
 	if len(w.queue) == 0 {
-		closing = w.closing
+		next.closing = w.closing
 	}
-	return body, closing, w.ctx.Err() == nil
+	return next
 }
 
-// send appends batches until the stream is closed or the writer fails.
+// send sends writes until the stream is closed or the writer fails.
 func (w *Writer) send() {
-	woken := make(chan struct{})
-	context.AfterFunc(w.ctx, func() {
-		defer close(woken)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.changed.Broadcast()
-	})
-	for seq := 0; w.ctx.Err() == nil; seq++ {
-		body, closing, ok := w.nextBatch()
-		if !ok {
-			break
+	renewal := shortestRenewal
+	for w.await(renewal) {
+		sent, result := w.sendNext()
+		renewal = min(2*renewal, longestRenewal)
+		if sent.changesStream() {
+			w.seq++
+			renewal = shortestRenewal
 		}
-		began := time.Now()
-		err := w.append(seq, body, closing)
 		switch {
-		case err != nil:
-			w.stop(err)
-		case closing != "":
+		case result.err != nil:
+			w.stop(result.err)
+		case sent.closing != "":
 			w.stop(ErrClosed)
-		case len(body) < batchBytes/2:
-			sleep(w.ctx, batchInterval-time.Since(began))
+		case result.closedBy != "":
+			w.stop(cmp.Or(errorOfClosing(result.closedBy), error(wire.Errorf(wire.CodeStreamClosed, "another backend has closed the stream"))))
 		}
 	}
-	<-woken
+	w.mu.Lock()
+	w.drained.Broadcast()
+	w.mu.Unlock()
 	w.tellFailure()
 }
 
-func closingHeader(how string) http.Header {
-	if how == "" {
-		return http.Header{}
+// await waits until there is something to send, or a time has passed. It reports whether the writer
+// goes on.
+func (w *Writer) await(renewal time.Duration) bool {
+	timer := time.NewTimer(renewal)
+	defer timer.Stop()
+	for _, due := w.backlog(); !due; _, due = w.backlog() {
+		select {
+		case <-w.wake:
+		case <-timer.C:
+			return true
+		case <-w.ctx.Done():
+			return false
+		}
 	}
-	return http.Header{"Stream-Closed": {"true"}, "Stream-Closed-By": {how}}
+	return w.ctx.Err() == nil
 }
 
-func (w *Writer) append(seq int, body []byte, closing string) error {
-	header := closingHeader(closing)
-	header.Set("Producer-Id", w.producer)
-	header.Set("Producer-Epoch", "0")
-	header.Set("Producer-Seq", strconv.Itoa(seq))
-	return w.opts.retry(w.ctx, func() (bool, error) {
-		_, err := w.opts.exchange(w.ctx, attemptTimeout, call{method: http.MethodPost, name: w.name, header: header, body: body})
-		return false, err
+// sendNext sends one write, and repeats it after temporary failures.
+func (w *Writer) sendNext() (sent write, result outcome) {
+	queued, _ := w.backlog()
+	seq, large := w.seq, queued >= batchBytes
+	take := sync.OnceValue(func() write { return w.take(seq, large) })
+	result.err = w.opts.retry(w.ctx, func() (bool, error) {
+		result = w.attempt(take, large)
+		return false, result.err
 	})
+	return take(), result
 }
 
-// tellFailure closes a stream that is still open. If that fails, the server closes it as idle.
+func (w *Writer) attempt(take func() write, large bool) outcome {
+	if !large && w.leased && time.Now().After(w.aloneUntil) {
+		result := w.opts.submit(w.ctx, take)
+		if !errors.Is(result.err, errNoBatches) {
+			return result
+		}
+		w.aloneUntil = time.Now().Add(batchPause)
+	}
+	began := time.Now()
+	result := w.opts.postAlone(w.ctx, take())
+	if !large && take().closing == "" {
+		sleep(w.ctx, tick-time.Since(began))
+	}
+	return result
+}
+
+// tellFailure closes a stream that is still open and its own. If that fails, the server closes it
+// as idle.
 func (w *Writer) tellFailure() {
 	cause := context.Cause(w.ctx)
-	if errors.Is(cause, ErrClosed) || errors.Is(cause, ErrStopped) || errors.Is(cause, ErrIncomplete) {
+	if errors.Is(cause, ErrClosed) || errors.Is(cause, ErrStopped) || errors.Is(cause, ErrIncomplete) || hasCode(cause, wire.CodeStreamConflict) {
 		return
 	}
 	closing := call{method: http.MethodPost, name: w.name, header: closingHeader("error")}
 	_, _ = w.opts.exchange(context.WithoutCancel(w.ctx), attemptTimeout, closing)
-}
-
-// watch waits for somebody else to close the stream, which a silent producer would not notice.
-func (w *Writer) watch() {
-	poll := call{method: http.MethodGet, name: w.name, query: url.Values{"offset": {"now"}, "live": {"closed"}}}
-	for w.ctx.Err() == nil {
-		header, err := w.opts.exchange(w.ctx, pollTimeout, poll)
-		if err != nil { // An append finds out whether it matters.
-			sleep(w.ctx, time.Second)
-			continue
-		}
-		by := header.Get("Stream-Closed-By")
-		if by == "" {
-			continue
-		}
-		if closed := errorOfClosing(by); closed != nil {
-			w.stop(closed)
-		}
-		return
-	}
 }

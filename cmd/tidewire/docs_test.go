@@ -162,6 +162,8 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER
 	CREATE TABLE markers (ticket_id INTEGER, user_id TEXT, seen INTEGER, PRIMARY KEY (ticket_id, user_id));
 	CREATE TABLE votes (ticket_id INTEGER, user_id TEXT, PRIMARY KEY (ticket_id, user_id));
 	CREATE TABLE orgs (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE org_members (org_id INTEGER, user_id TEXT, role TEXT, PRIMARY KEY (org_id, user_id));
+	CREATE TABLE chat_members (chat INTEGER, user_id TEXT, PRIMARY KEY (chat, user_id));
+	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER);
 	CREATE TABLE likes (post INTEGER, member TEXT, PRIMARY KEY (post, member));
 	INSERT INTO cards VALUES (1, 7, 'acme', 'ann', 'a,b', 'one', 1, 0, 'x', 'todo', 0)`
 
@@ -276,7 +278,7 @@ var (
 	node      *tidewire.Node
 	members   tidewire.Guard
 	pool      *pgxpool.Pool
-	backendKey func(context.Context) (string, error)
+	backendKey string
 	_         = fmt.Sprint
 	_         = time.Now
 	_         tidewire.Options

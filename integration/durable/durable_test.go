@@ -52,14 +52,22 @@ func check(t testing.TB, err error) {
 
 type node struct {
 	*tidewire.Node
-	t    *testing.T
-	http *httptest.Server
+	t      *testing.T
+	http   *httptest.Server
+	events <-chan tidewire.WebhookEvent
 }
 
 // start runs a node whose streams are in a store. A client's token is its name.
 func start(t *testing.T, store stream.Store, opts tidewire.DurableStreamOptions) *node {
+	events := make(chan tidewire.WebhookEvent, 1024)
 	n := must(tidewire.New(tidewire.Options{
 		DurableStreams: store, Logger: quiet, DrainWindow: -1,
+		Webhook: func(_ context.Context, b tidewire.WebhookBatch) error {
+			for _, e := range b.Events {
+				events <- e
+			}
+			return nil
+		},
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{
 			key:         {Subject: "backend"},
 			operatorKey: {Subject: "operator", Claims: map[string]any{access.RoleClaim: access.RoleView}},
@@ -82,7 +90,7 @@ func start(t *testing.T, store stream.Store, opts tidewire.DurableStreamOptions)
 		check(t, <-done)
 		server.Close()
 	})
-	return &node{n, t, server}
+	return &node{n, t, server, events}
 }
 
 func memory() stream.Store { return stream.NewMemory(stream.MemoryOptions{}) }
@@ -336,9 +344,8 @@ func TestAnExpiredStreamIsFreedWithoutARead(t *testing.T) {
 		ahead.Store(int64(d))
 		for must(store.Sweep(t.Context())) {
 		}
-		ahead.Store(0) // A read would hide expired entries, whether or not they are freed.
-		head := must(store.Head(t.Context(), "durable/reply.1"))
-		return head.Offset + 1 - head.First
+		ahead.Store(0)                                                 // A read would hide expired entries, whether or not they are freed.
+		return must(store.Head(t.Context(), "durable/reply.1")).Offset // It is 0 without the log's row.
 	}
 	n.want(http.StatusCreated, "PUT", "reply.1", key, "1")
 	n.want(http.StatusNoContent, "POST", "reply.1", key, "2")
@@ -417,7 +424,7 @@ func TestEach413HasAdviceForItsCause(t *testing.T) {
 		header []string
 		fix    string
 	}{
-		{strings.Repeat("1", 1<<20), nil, "Split the data"},
+		{strings.Repeat("1", 1<<20), nil, "Close the stream and continue"},
 		{strings.Repeat("1", 100), nil, "Close the stream and continue"},
 		{"1", producer(16), "Use one of the stream's Producer-Ids"},
 	} {

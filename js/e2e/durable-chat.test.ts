@@ -5,7 +5,7 @@ import { json } from 'node:stream/consumers'
 import { generateId, streamText, toUIMessageStream, type UIMessage } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import type { Browser, Page as Tab } from 'playwright-core'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { type ClosedBy, createStream } from '../src/server.js'
 import { launch } from './browser.js'
 import { bundle } from './fixture.js'
@@ -143,7 +143,7 @@ entities:
 queries: [{name: chat, entity: chat, where: id = $id, include: {saved: {many: message, by: chat_id, order: id}}, guard: authenticated}]
 mutations: [{name: rename, entity: chat, update: {title: $title}, guard: authenticated}]
 durable_streams:
-  - {pattern: 'reply.idle.{run}', guard: authenticated, idle: 1s}
+  - {pattern: 'reply.idle.{run}', guard: authenticated, lease: 2s}
   - {pattern: 'reply.{chat}.{run}', guard: authenticated, row: {entity: chat, key: {id: chat}, write: 'TRUE'}}
 `
   nodes = [await DemoServer.start(config), await DemoServer.start(config)]
@@ -233,9 +233,18 @@ it('each window shows the questions of the other, and a reply that ends at once'
   }
 })
 
-it('a writer that falls silent ends the reply with an error', async () => {
+it('a writer that dies ends the reply with an error', async () => {
+  const realFetch = fetch
+  // Only the first request gets through, which creates the stream.
+  let requests = 0
+  vi.stubGlobal('fetch', (...call: Parameters<typeof fetch>) =>
+    requests++ ? new Promise(() => {}) : realFetch(...call),
+  )
+  onTestFinished(() => void vi.unstubAllGlobals())
   const { reply, windows } = await ask('idle')
   await shows(windows[0], 'error').toBe('The reply is incomplete: the writer of the stream fell silent.')
+  // The writer also gives up a tick whose leader never answers.
+  vi.unstubAllGlobals()
   await expect(reply.closedBy).rejects.toMatchObject({ code: 'STREAM_CLOSED', reason: 'idle' })
 })
 

@@ -63,7 +63,7 @@ it('batches values, and stores each once although responses are lost', async () 
 })
 
 it('keeps arrays and large values whole', async () => {
-  const values = [[1, [2]], 'é'.repeat(300_000), null, 'x'.repeat(900_000), []]
+  const values = [[1, [2]], 'é'.repeat(300_000), null, '本'.repeat(400_000), []]
   const out = await createStream('reply.large', backend())
   for (const value of values) void out.write(value)
   await out.close()
@@ -92,7 +92,6 @@ it('tells readers that the source has failed', async () => {
 
 it.each([
   ['small.full', 'x'.repeat(2000), 'BODY_TOO_LARGE'],
-  ['reply.huge', 'x'.repeat(1 << 20), 'BODY_TOO_LARGE'],
   ['reply.bigint', 1n, 'DATA_INVALID'],
 ])('%s aborts, rejects, and ends visibly', async (name, value, code) => {
   const out = await createStream(name, backend())
@@ -104,8 +103,53 @@ it.each([
 
 it('rejects unknown and undeclared names with the reason', async () => {
   await expect(all('reply.never')).rejects.toMatchObject({ code: 'STREAM_UNKNOWN' })
+  await expect(all('reply..')).rejects.toMatchObject({ code: 'CHANNEL_INVALID' })
   await expect(createStream('other.1', backend())).rejects.toThrow('no pattern in durable_streams')
   await expect(createStream('reply.lossy', backend())).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
+})
+
+it('refuses a second writer, and lets a reader wait for the first', async () => {
+  const out = await createStream('reply.job', backend())
+  await out.write('The answer')
+  await expect.poll(async () => (await readStream(out.name, backend())).values).toEqual(['The answer'])
+  await expect(createStream(out.name, backend())).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
+  expect(await out.close()).toBe('writer')
+
+  const early = client.stream('reply.late')
+  const unsubscribe = early.subscribe(() => {})
+  await all(out.name) // The server has answered the earlier subscription, or soon will.
+  await (await createStream(early.name, backend())).pipe(numbers(2))
+  await expect.poll(() => early.getSnapshot().values).toEqual([0, 1])
+  unsubscribe()
+})
+
+it('writes and reads where the server has neither batches nor subscriptions to streams', async () => {
+  vi.stubGlobal('fetch', (url: string, request: RequestInit) =>
+    url.endsWith('/durable-streams') ? new Response(null, { status: 404 }) : realFetch(url, request),
+  )
+  const addresses: string[] = []
+  class Released extends WebSocket {
+    constructor(url: string, protocols: string[]) {
+      super(url, protocols)
+      addresses.push(url)
+    }
+    override emit(type: string, data?: unknown, ...rest: unknown[]): boolean {
+      const hidden = type === 'message' && !rest[0] ? String(data).replace('"streams":true', '"other":true') : data
+      return super.emit(type, hidden, ...rest)
+    }
+  }
+  const old = createClient({
+    url: `${server.url}/v1/socket`,
+    token: sign({ sub: 'ann' }),
+    WebSocket: Released as never,
+  })
+  const out = await createStream('reply.released', backend())
+  const writing = out.pipe(numbers(300))
+  const values = []
+  for await (const value of old.stream(out.name)) values.push(value)
+  old.close()
+  expect([values, await writing]).toEqual([upTo(300), 'writer'])
+  expect(addresses.at(-1)).toContain('/durable-streams/reply.released')
 })
 
 it('forgets a stream when the user signs out', async () => {

@@ -23,7 +23,17 @@ const PROGRAMS = [
   {
     name: 'PostgreSQL',
     installed: hasPostgres(),
-    files: ['documents', 'documents-*', 'durable-chat', 'predictions', 'quickstart', 'stack', 'tracker', 'workspace'],
+    files: [
+      'ai-chat',
+      'documents',
+      'documents-*',
+      'durable-chat',
+      'predictions',
+      'quickstart',
+      'stack',
+      'tracker',
+      'workspace',
+    ],
   },
   { name: 'nginx', installed: inPath('nginx'), files: ['events', 'fallback', 'sessions', 'stack', 'workspace'] },
   { name: 'php', installed: inPath('php'), files: ['dev', 'backend-languages'] },

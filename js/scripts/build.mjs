@@ -28,6 +28,7 @@ const { metafile } = await build({
   entryPoints: {
     index: 'src/index.ts',
     ai: 'src/ai.ts',
+    'ai/react': 'src/ai/react.ts',
     angular: 'src/angular.ts',
     react: 'src/react.ts',
     server: 'src/server.ts',

@@ -14,8 +14,8 @@ for (const { name, entries, kilobytes } of budgets) {
     stdin: { contents: entries.map((entry) => `export * from './dist/${entry}.js'`).join('\n'), resolveDir: '.' },
     bundle: true,
     minifySyntax: true,
-    // Loaded on demand: with `tabs: 'share'`, and where WebSocket fails.
-    external: ['./open-*', './race-*'],
+    // Loaded on demand: with `tabs: 'share'`, where WebSocket fails, and for rare uses of streams.
+    external: ['./open-*', './race-*', './stream-*'],
     define: { 'process.env.NODE_ENV': '"production"' },
     format: 'esm',
     target: 'es2022',

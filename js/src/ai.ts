@@ -1,17 +1,34 @@
 /**
- * A transport for `useChat` of the AI SDK. Replies are read from durable streams, so they survive a
- * reload or a lost connection, and any of the user's devices can stop them. It does not import the
- * SDK.
+ * Chats for the AI SDK, which this does not import. Replies are read from durable streams, so they
+ * survive a reload or a lost connection, and any of the user's devices can stop them.
+ *
+ * `createChatHandler` and `createChat` are a whole chat, with tools and several users.
+ * `chatTransport` only connects the SDK's own `useChat` to streams:
  *
  * ```ts
  * const transport = chatTransport({ client, api: '/api/chat' })
  * const { messages } = useChat({ id, transport, resume: true })
  * ```
  */
+import { resolve } from './ai/post.js'
 import { type Client, theClient } from './client.js'
 import { TidewireError } from './error.js'
-import { closeStream } from './stream/follow.js'
-import { iterate, sharedStream } from './stream/stream.js'
+import { sharedStream } from './stream/stream.js'
+import { closeStream } from './stream/stream-http.js'
+import { iterate } from './stream/stream-iterate.js'
+
+export {
+  type Chat,
+  type ChatActions,
+  type ChatEntry,
+  type ChatFile,
+  type ChatOptions,
+  type ChatState,
+  createChat,
+} from './ai/chat.js'
+export type { ClientTool } from './ai/client-tools.js'
+export { type ChatHandler, type ChatHandlerOptions, createChatHandler, type ReplyContext } from './ai/handler.js'
+export type { ChatMessage, ChatRow, ChatRowStatus, ChatStorage, StoredChatRow } from './ai/types.js'
 
 type MaybeFunction<T> = T | (() => T | PromiseLike<T>)
 
@@ -61,9 +78,6 @@ export interface DurableChatTransport {
    */
   stop(chatId: string): Promise<void>
 }
-
-const resolve = async <T>(value: MaybeFunction<T>): Promise<T> =>
-  typeof value === 'function' ? (value as () => T)() : value
 
 /** Makes a transport for `useChat`. */
 export function chatTransport(options: ChatTransportOptions = {}): DurableChatTransport {
@@ -121,12 +135,28 @@ export function chatTransport(options: ChatTransportOptions = {}): DurableChatTr
       if (!chunks) throw new TidewireError('DATA_INVALID', { cause: `${api} must answer { streamUrl: stream.url }` })
       return chunks
     },
-    reconnectToStream: (request) => open(request, find(request)),
+    reconnectToStream: (request) =>
+      open(
+        request,
+        find(request).then((name) => unlessExpired(options.client, name)),
+      ),
     async stop(chatId) {
       const name = (await replies.get(chatId)?.catch(() => undefined)) ?? (await find({ chatId }))
       if (name) await closeStream(theClient(options.client), name)
     },
   }
+}
+
+/** An application may still name a stream whose writer died long ago. */
+async function unlessExpired(given: Client | undefined, name: string | undefined): Promise<string | undefined> {
+  if (!name) return undefined
+  const stream = sharedStream(theClient(given), name)
+  let unsubscribe = () => {}
+  const code = await new Promise((resolve) => {
+    unsubscribe = stream.subscribe(({ status, error }) => status !== 'loading' && resolve(error?.code))
+  })
+  unsubscribe()
+  return code === 'STREAM_UNKNOWN' ? undefined : name
 }
 
 /**

@@ -30,6 +30,14 @@ declare global {
 }
 `
 
+/** What the guide to the AI chat imports from the application. */
+const CHAT_APP = `
+export { Conversation, chatMessages, locate } from '../e2e/fixtures/chat-app.js'
+export declare const model: import('ai').LanguageModel, tools: import('ai').ToolSet, storage: import('tidewire/ai').ChatStorage
+export declare function after(work: Promise<unknown>): void
+export declare function memberOf(request: Request, chat: string): Promise<string | undefined>
+`
+
 /** The examples in TypeScript of the README and of the pages in docs, by their name as a file. */
 function examples(): Map<string, string> {
   const found = new Map([[`${root}/js/test/docs.shared.ts`, SHARED]])
@@ -42,6 +50,7 @@ function examples(): Map<string, string> {
   }
   found.set(`${root}/js/test/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))
   found.set(`${root}/js/test/teams.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/tutorial.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/test/chat-app.ts`, CHAT_APP)
   // The first two of the package are a whole program.
   const guide = readFileSync(`${root}/js/README.md`, 'utf8')
   found.set(`${root}/js/test/tidewire.ts`, /^```ts\n(.*?)^```$/ms.exec(guide)?.[1] ?? '')

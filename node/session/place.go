@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
@@ -152,6 +153,8 @@ func (s *Session) reserve(c wire.Command) (p *place, repeated bool, err error) {
 		setting := "limits.channels_per_connection"
 		if c.Query != "" {
 			setting = "limits.live_queries_per_connection"
+		} else if strings.HasPrefix(c.Channel, wire.StreamPrefix) {
+			setting = "limits.object_waits_per_client"
 		}
 		return nil, false, wire.Errorf(wire.CodeSubscriptionLimit, "the connection has %d subscriptions of this kind (%s)", same, setting)
 	}

@@ -84,6 +84,8 @@ type Config struct {
 	Webhooks *webhooks.Service
 	// Standby is announced as [wire.Welcome.Standby].
 	Standby bool
+	// Streams is announced as [wire.Welcome.Streams].
+	Streams bool
 }
 
 // Server holds the sessions of a node. Its methods may be called from any goroutine.

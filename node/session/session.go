@@ -324,6 +324,7 @@ func (s *Session) welcome(first bool) {
 		Claims:      s.claimsDigest(),
 		Ordered:     true,
 		Standby:     sv.Standby,
+		Streams:     sv.Streams,
 	}
 	w.Session, _ = s.Identity()
 	if g := s.grant(); g != nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/tidewire/tidewire/internal/logs"
 )
 
 const (
@@ -62,11 +64,19 @@ UPDATE stream_logs SET weight = 1 + CAST(log2(bytes - gone + 32 * (head + 1 - ta
 CREATE INDEX stream_logs_weight ON stream_logs (weight);
 `
 
-// buckets is how many rows stream_state has.
-const buckets = 256
+// buckets is how many rows of stream_state the names are spread over. Transient logs have one more
+// to themselves, because its generation changes whenever one of them is forgotten.
+const (
+	buckets         = 256
+	transientBucket = buckets + 1
+)
 
-// bucket returns the row of stream_state that a name belongs to. It must never change for a name.
+// bucket returns the row of stream_state that a name belongs to. It must never change for a name
+// whose position somebody may keep while it has no log.
 func bucket(name string) int64 {
+	if logs.IsTransient(name) {
+		return transientBucket
+	}
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(name)) // never fails
 	return int64(h.Sum32()%buckets) + 1

@@ -232,44 +232,53 @@ func (s *Stream) Append(ctx context.Context, name string, data []byte, opts stre
 	if err := stream.Check(name, data, opts); err != nil {
 		return stream.Appended{}, err
 	}
-	if err := ctx.Err(); err != nil {
+	p := &pending{name: name, data: data, opts: opts, done: make(chan struct{})}
+	if err := s.commitAll(ctx, p); err != nil {
 		return stream.Appended{}, err
+	}
+	return p.result, p.err
+}
+
+// commitAll queues appends and waits for their results. After an error, only those that are done
+// have one.
+func (s *Stream) commitAll(ctx context.Context, appends ...*pending) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	select {
 	case s.slots <- struct{}{}:
 		defer func() { <-s.slots }()
 	case <-ctx.Done():
-		return stream.Appended{}, ctx.Err()
+		return ctx.Err()
 	case <-s.closing:
-		return stream.Appended{}, stream.ErrClosed
+		return stream.ErrClosed
 	}
-	p := &pending{name: name, data: data, opts: opts, done: make(chan struct{})}
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
-		return stream.Appended{}, stream.ErrClosed
+		return stream.ErrClosed
 	}
-	s.queue = append(s.queue, p)
+	s.queue = append(s.queue, appends...)
 	s.mu.Unlock()
 	for {
 		select {
-		case <-p.done:
-			return p.result, p.err
+		case <-appends[len(appends)-1].done: // Appends are done in the order of the queue.
+			return nil
 		case s.turn <- struct{}{}:
 			s.lead()
 		case <-ctx.Done():
-			s.takeBack(p)
-			return stream.Appended{}, ctx.Err()
+			s.takeBack(appends)
+			return ctx.Err()
 		}
 	}
 }
 
-func (s *Stream) takeBack(p *pending) {
+// takeBack removes what is still queued of some appends, which is a run that ends with the last.
+func (s *Stream) takeBack(appends []*pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.Index(s.queue, p); i >= 0 {
-		s.queue = slices.Delete(s.queue, i, i+1)
-	}
+	end := slices.Index(s.queue, appends[len(appends)-1]) + 1
+	s.queue = slices.Delete(s.queue, max(0, end-len(appends)), end)
 }
 
 // lead commits waiting appends, as many as fit, and gives the turn back.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -84,7 +85,7 @@ func newWriter(c *conn) (*writer, error) {
 		retire:     c.prepare(`UPDATE stream_logs SET name = NULL WHERE id = ?`),
 		remove:     c.prepare(`DELETE FROM stream_logs WHERE id = ?`),
 		regenerate: c.prepare(`UPDATE stream_state SET generation = ?2 WHERE rowid = ?1`),
-		dueLogs:    c.prepare(`SELECT name IS NULL, ` + logColumns + ` FROM stream_logs WHERE due <= ? ORDER BY due LIMIT 1`),
+		dueLogs:    c.prepare(`SELECT name, ` + logColumns + ` FROM stream_logs WHERE due <= ? ORDER BY due LIMIT 1`),
 
 		weigh:      c.prepare(`UPDATE stream_logs SET weight = ?2 WHERE id = ?1`),
 		empty:      c.prepare(`SELECT id, name FROM stream_logs WHERE weight = 0 LIMIT 1`),
@@ -111,17 +112,18 @@ func newWriter(c *conn) (*writer, error) {
 	return w, w.transaction(w.init)
 }
 
-// init adds missing rows of buckets: all in a new file, all but one in a file of an earlier
-// version.
+// init adds missing rows of buckets: all in a new file, some in a file of an earlier version.
+// Such a file may also have kept empty transient logs, which the next sweep then finds.
 func (w *writer) init() error {
-	found, err := w.state.ints(1, buckets).row()
+	found, err := w.state.ints(1, transientBucket).row()
 	if err != nil || found {
 		w.state.done()
 		return err
 	}
 	return w.Exec(fmt.Sprintf(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
 		INSERT OR IGNORE INTO stream_state (rowid, generation)
-		SELECT i, coalesce((SELECT generation FROM stream_state), '%s') FROM n`, buckets, stream.NewEpoch()))
+		SELECT i, coalesce((SELECT generation FROM stream_state), '%s') FROM n;
+		UPDATE stream_logs SET due = 1 WHERE weight = 0 AND due IS NULL`, transientBucket, stream.NewEpoch()))
 }
 
 // transaction runs f in a transaction, which commits if f returns nil.
@@ -442,9 +444,9 @@ func (w *writer) sweep(now int64) (more bool, err error) {
 		if !found {
 			return w.shrink()
 		}
-		reset, l := w.dueLogs.ColumnBool(0), scanLog(w.dueLogs, 1)
+		name, l := w.dueLogs.ColumnText(0), scanLog(w.dueLogs, 1)
 		w.dueLogs.done()
-		n, err := w.sweepLog(l, reset, now)
+		n, err := w.sweepLog(l, name, now)
 		if err != nil {
 			return false, err
 		}
@@ -453,8 +455,9 @@ func (w *writer) sweep(now int64) (more bool, err error) {
 	return true, nil
 }
 
-// sweepLog deletes trimmed entries of a log, and sets when it is due next.
-func (w *writer) sweepLog(l *log, reset bool, now int64) (n int64, err error) {
+// sweepLog deletes trimmed entries of a log, and sets when it is due next. The name of a log that
+// was reset is empty.
+func (w *writer) sweepLog(l *log, name string, now int64) (n int64, err error) {
 	if err := w.trim(l, stream.Retention{Age: time.Duration(l.age)}, now); err != nil {
 		return 0, err
 	}
@@ -465,8 +468,10 @@ func (w *writer) sweepLog(l *log, reset bool, now int64) (n int64, err error) {
 	switch {
 	case l.tail < l.first:
 		l.due = now
-	case reset:
+	case name == "":
 		return n, w.remove.ints(1, l.id).exec()
+	case l.first > l.head && logs.IsTransient(name):
+		return n, errors.Join(w.remove.ints(1, l.id).exec(), w.regenerate.ints(1, transientBucket).text(2, stream.NewEpoch()).exec())
 	case l.age > 0 && l.first <= l.head:
 		found, err := w.look.ints(1, l.id, l.first).row()
 		if err != nil {

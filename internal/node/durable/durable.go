@@ -11,6 +11,12 @@
 //
 // Only backends create, append and delete. Clients read with the action subscribe, and close with
 // the action publish. Package requests admits them, and ends a read when its access is revoked.
+//
+// # Tidewire's own clients
+//
+// They use two extensions, which cost less. A backend sends the writes of all its streams in one
+// request (batch.go), which also renews their leases (lease.go). A client subscribes to a stream on
+// its session (subscription.go), and one feed serves all subscribers of a stream (feed.go).
 package durable
 
 import (
@@ -23,10 +29,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/failing"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
@@ -44,6 +53,8 @@ type Options struct {
 	TTL      time.Duration
 	Idle     time.Duration
 	MaxBytes int64
+	Lease    time.Duration
+	Webhooks []webhooks.Type
 }
 
 type declared struct {
@@ -51,12 +62,16 @@ type declared struct {
 	pattern string
 	guard   access.Declared
 	row     *rowguard.Rule
+
+	reportsClosing bool // by a webhook
 }
 
 // Config is what [Streams] need. All of it is required.
 type Config struct {
 	Store    stream.Store
-	Requests *requests.Requests
+	Hub      *hub.Hub
+	Gate     *access.Gate
+	Webhooks *webhooks.Service
 	Problems *rest.Problems
 	Logger   *slog.Logger
 	// Origin rejects the pages that may not make requests.
@@ -65,17 +80,24 @@ type Config struct {
 	StoreTimeout, WriteTimeout time.Duration
 	// Heartbeat is the longest silence toward a live reader.
 	Heartbeat time.Duration
+	// PerConnection bounds the streams that one session subscribes to.
+	PerConnection int
 }
 
 // Streams are the durable streams of a node. Their methods may be called from any goroutine.
 type Streams struct {
 	Config
-	Rows rowguard.Link
+	// Requests and Rows.Guards are set by the node before the first request.
+	Requests *requests.Requests
+	Rows     rowguard.Link
 
 	rules *access.Rules[*declared]
 	log   *ratelog.Logger
-	tails tailCache
+	tails openTails
+	feeds feeds
 	stats counters
+	// lastOutage is when the node began to run or the store last failed, in Unix milliseconds.
+	lastOutage atomic.Int64
 
 	mu sync.Mutex // guards below
 	// declarations ends when they are replaced, which sends the readers to the new guards.
@@ -104,7 +126,19 @@ func New(c Config) *Streams {
 	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
 	s.declarations, s.replaced = context.WithCancel(context.Background())
+	s.feeds.byName = map[string]*feed{}
+	s.feeds.wake = make(chan struct{}, 1)
+	s.lastOutage.Store(time.Now().UnixMilli())
 	return s
+}
+
+// Run delivers to subscribers and ends abandoned streams, until ctx ends.
+func (s *Streams) Run(ctx context.Context) {
+	s.lastOutage.Store(time.Now().UnixMilli())
+	var work sync.WaitGroup
+	defer work.Wait()
+	work.Go(func() { s.patrol(ctx) })
+	s.dispatch(ctx)
 }
 
 // Stats returns the figures of this moment.
@@ -127,6 +161,14 @@ func (s *Streams) Declare(pattern string, o Options) error {
 	if o.TTL < 0 || o.TTL > maxTTL || o.Idle < 0 || o.MaxBytes < 0 {
 		return wire.Errorf(wire.CodeConfigInvalid, "stream %q: ttl, idle and max_bytes must not be negative, and ttl is at most 100 years", pattern)
 	}
+	if o.Lease != 0 && (o.Lease < minLease || o.Lease > maxTTL) {
+		return wire.Errorf(wire.CodeConfigInvalid, "stream %q: lease is %s, want %s to 100 years", pattern, o.Lease, minLease)
+	}
+	reportsClosing, err := s.Webhooks.ParseStream(o.Webhooks)
+	if err != nil {
+		return wire.Errorf(wire.CodeConfigInvalid, "stream %q: webhooks %v", pattern, err)
+	}
+	o.Lease = cmp.Or(o.Lease, 20*time.Second)
 	o.TTL = cmp.Or(o.TTL, 24*time.Hour)
 	o.Idle = cmp.Or(o.Idle, 5*time.Minute)
 	o.MaxBytes = cmp.Or(o.MaxBytes, 16<<20)
@@ -134,7 +176,14 @@ func (s *Streams) Declare(pattern string, o Options) error {
 	if err != nil {
 		return err
 	}
-	return s.rules.Declare(pattern, &declared{Options: o, pattern: pattern, guard: access.Declared{Guard: o.Guard}, row: row})
+	d := &declared{Options: o, pattern: pattern, guard: access.Declared{Guard: o.Guard}, row: row, reportsClosing: reportsClosing}
+	if err := s.rules.Declare(pattern, d); err != nil {
+		return err
+	}
+	if reportsClosing {
+		s.Webhooks.Enable()
+	}
+	return nil
 }
 
 // Redeclare takes the declarations of other streams. Live reads end, and their clients resume under
@@ -172,7 +221,7 @@ func (s *Streams) find(name string) target {
 }
 
 // logName cannot be that of a channel's or an object's log.
-func (t target) logName() string { return "durable/" + t.subject.Name }
+func (t target) logName() string { return logs.StreamPrefix + t.subject.Name }
 
 func (t target) readFailed(err error) error { return t.unavailable(&t.streams.stats.reads, err) }
 
@@ -183,6 +232,9 @@ func (t target) unavailable(failures *failing.Set, err error) error {
 	if !errors.Is(err, context.Canceled) {
 		t.streams.log.Warn("the store of durable streams failed", err.Error())
 		failures.Fail(t.declared.pattern, "", err)
+	}
+	if !errors.Is(err, context.Canceled) && !errors.Is(err, errFormat) {
+		t.streams.lastOutage.Store(time.Now().UnixMilli())
 	}
 	return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the stream could not be read or written", Retry: wire.Spread(wire.RetryLater), Err: err}
 }

@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/node/browser"
+	"github.com/tidewire/tidewire/stream"
 )
 
-// serveEvents sends a stream as server-sent events. After any failure the response just ends: the
-// client resumes from its last control event, and that request gets the error.
-func (x exchange) serveEvents(ctx context.Context, rd *reader, first batch) {
+// serveEvents sends what follows a position as server-sent events. After any failure the response
+// just ends: the client resumes from its last control event, and that request gets the error.
+func (x exchange) serveEvents(ctx context.Context, rd *reader, from stream.Position, first batch) {
 	media := mediaType(first.end.state.contentType)
 	isText := media == jsonType || strings.HasPrefix(media, "text/")
 	events := browser.BeginEvents(x.w, "private, no-cache", x.streams.WriteTimeout)
@@ -19,7 +20,14 @@ func (x exchange) serveEvents(ctx context.Context, rd *reader, first batch) {
 		x.w.Header().Set(headerEncoding, "base64")
 	}
 	cursor := nextCursor(x.r)
-	_ = x.follow(ctx, rd, first, func(b batch) error {
+	text := wholeCharacters{target: x.target, from: from}
+	_ = x.follow(ctx, rd, first, func(b batch) (err error) {
+		if strings.HasPrefix(media, "text/") {
+			b.pieces, err = text.next(ctx, b)
+			if err != nil {
+				return err
+			}
+		}
 		if err := events.Send(eventsOf(b, isText, cursor)...); err != nil {
 			return err
 		}

@@ -28,7 +28,18 @@ func (s *Streams) Routes() (routes []rest.Route) {
 		route.Open = true
 		routes = append(routes, route)
 	}
-	return routes
+	return append(routes, rest.ForBackends(http.MethodPost, "/v1/durable-streams", s.serveBatch))
+}
+
+func checkName(name string) error {
+	if !wire.ValidChannel(name) {
+		return wire.Errorf(wire.CodeChannelInvalid, "a stream's name is segments of A-Z a-z 0-9 _ - : @ ~ = joined by dots, at most %d bytes", wire.MaxChannelBytes)
+	}
+	return nil
+}
+
+func errUndeclared() error {
+	return wire.Errorf(wire.CodeTopicForbidden, "no pattern in durable_streams matches this name")
 }
 
 // exchange is an admitted request.
@@ -63,8 +74,8 @@ func (s *Streams) serve(w http.ResponseWriter, r *http.Request, action access.Ac
 		}
 	}
 	name := r.PathValue("name")
-	if !wire.ValidChannel(name) {
-		return wire.Errorf(wire.CodeChannelInvalid, "a stream's name is segments of A-Z a-z 0-9 _ - : @ ~ = joined by dots, at most %d bytes", wire.MaxChannelBytes)
+	if err := checkName(name); err != nil {
+		return err
 	}
 	t := s.find(name)
 	caller, err := s.Requests.Admit(r, t.subject, action)
@@ -73,7 +84,7 @@ func (s *Streams) serve(w http.ResponseWriter, r *http.Request, action access.Ac
 	}
 	defer caller.End()
 	if t.declared == nil {
-		return wire.Errorf(wire.CodeTopicForbidden, "no pattern in durable_streams matches this name")
+		return errUndeclared()
 	}
 	return serve(exchange{target: t, caller: caller, w: w, r: r})
 }
@@ -109,7 +120,7 @@ func (x exchange) rejectClient() error {
 
 // describeEnd sets the headers that say where a stream ends, and whether for good.
 func describeEnd(h http.Header, end tail) {
-	h.Set(headerNextOffset, formatOffset(end.at))
+	h.Set(headerNextOffset, formatOffset(end.resumeAt()))
 	if by := end.state.phase.closedBy(); by != "" {
 		h.Set(headerClosed, "true")
 		h.Set(headerClosedBy, by)
@@ -136,7 +147,6 @@ func serveCreate(x exchange) error {
 	describeEnd(h, end)
 	h.Set("Content-Type", end.state.contentType)
 	if created {
-		x.streams.stats.created.Add(1)
 		x.streams.stats.bytes.Add(uint64(len(c.data)))
 		h.Set("Location", locationOf(x.r))
 		x.w.WriteHeader(http.StatusCreated)
@@ -157,7 +167,11 @@ func serveAppend(x exchange) error {
 	if !x.caller.Backend && x.r.ContentLength > 0 {
 		return x.rejectClient()
 	}
-	a, err := parseAddition(x.w, x.r)
+	limit := int64(maxEntryData)
+	if x.caller.Backend { // The room beyond max_bytes is for brackets and white space.
+		limit += min(x.declared.MaxBytes, maxNumber)
+	}
+	a, err := parseAddition(x.w, x.r, limit)
 	if err != nil {
 		return err
 	}

@@ -79,6 +79,7 @@ func serveRead(x exchange) error {
 	defer x.streams.stats.readers.Add(-1)
 	// The server's limit for reading a request would otherwise end the wait.
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{})
+	from := rd.end.at
 	first, err := x.confirmed(rd.read(ctx))
 	switch {
 	case err != nil:
@@ -86,7 +87,7 @@ func serveRead(x exchange) error {
 	case socket:
 		x.serveSocket(ctx, rd, first)
 	case live == liveEvents:
-		x.serveEvents(ctx, rd, first)
+		x.serveEvents(ctx, rd, from, first)
 	default:
 		return x.servePoll(ctx, rd, first, live)
 	}
@@ -125,7 +126,7 @@ func (x exchange) servePage(ctx context.Context, rd *reader, offset string) erro
 		return err
 	}
 	// The tag changes when the stream is closed, because that appends an entry.
-	tag := fmt.Sprintf(`"%d:%s:%t"`, from.Offset, formatOffset(b.end.at), b.upToDate)
+	tag := fmt.Sprintf(`"%d:%s:%t"`, from.Offset, formatOffset(b.end.resumeAt()), b.upToDate)
 	x.writeBatch(b, "private, no-cache", tag)
 	return nil
 }
@@ -211,7 +212,7 @@ type control struct {
 
 func controlOf(b batch) control {
 	by := b.end.state.phase.closedBy()
-	return control{NextOffset: formatOffset(b.end.at), UpToDate: b.upToDate, Closed: by != "", ClosedBy: by}
+	return control{NextOffset: formatOffset(b.end.resumeAt()), UpToDate: b.upToDate, Closed: by != "", ClosedBy: by}
 }
 
 // follow sends a batch and all later ones, until the stream or the request ends. A silence is sent

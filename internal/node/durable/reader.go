@@ -3,6 +3,7 @@ package durable
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -55,6 +56,8 @@ type reader struct {
 	// end is what has been read. Before the first entry its state is that of the stream's tail,
 	// but open.
 	end tail
+	// unfinished has the fragments so far of a large append.
+	unfinished []byte
 
 	handed chan handedEntry // closed by nobody; nil unless the reader is live
 	missed atomic.Bool      // an entry was not handed over
@@ -72,9 +75,10 @@ func errGap() error {
 // seek places the reader at an offset of the protocol, given the stream's tail.
 func (rd *reader) seek(end tail, offset string) error {
 	rd.end = end
+	rd.end.state.more = false
 	switch offset {
 	case "now":
-		return nil
+		rd.end.at = end.resumeAt()
 	case "-1":
 		rd.end.at.Offset = end.state.start - 1
 	default:
@@ -112,8 +116,17 @@ func (rd *reader) watch() (stop func(), err error) {
 	return stop, nil
 }
 
-// read returns the next page of the log.
+// read returns the next page of the log, or as many as a large append takes.
 func (rd *reader) read(ctx context.Context) (batch, error) {
+	for {
+		b, err := rd.readPage(ctx)
+		if err != nil || b.upToDate || b.isNews() || !b.end.state.more {
+			return b, err
+		}
+	}
+}
+
+func (rd *reader) readPage(ctx context.Context) (batch, error) {
 	if rd.end.state.phase != open {
 		return batch{end: rd.end, upToDate: true}, nil
 	}
@@ -138,8 +151,8 @@ func (rd *reader) read(ctx context.Context) (batch, error) {
 }
 
 // explainGap tells a stream that was deleted meanwhile from one that has lost entries.
-func (rd *reader) explainGap(ctx context.Context) error {
-	if _, err := rd.current(ctx); err != nil {
+func (t target) explainGap(ctx context.Context) error {
+	if _, err := t.current(ctx); err != nil {
 		return err
 	}
 	return errGap()
@@ -157,10 +170,22 @@ func (rd *reader) take(b *batch, e stream.Entry) error {
 	if s.phase == deleted || s.start != rd.end.state.start {
 		return errUnknown()
 	}
+	if s.fragment > 1 && len(rd.unfinished) == 0 {
+		return errGap()
+	}
 	rd.end.at.Offset = e.Offset
 	rd.end.state = s
 	b.end = rd.end
-	if len(data) > 0 {
+	if s.fragment > 1 {
+		data = append(rd.unfinished, data...)
+	}
+	rd.unfinished = nil
+	switch {
+	case s.fragment == 1: // The store's memory must not be appended to.
+		rd.unfinished = slices.Clip(data)
+	case s.more:
+		rd.unfinished = data
+	case len(data) > 0:
 		b.pieces = append(b.pieces, data)
 	}
 	return nil
@@ -170,11 +195,7 @@ func (rd *reader) take(b *batch, e stream.Entry) error {
 // has happened by a time.
 func (rd *reader) await(ctx context.Context, until time.Time) (batch, error) {
 	s := &rd.end.state
-	for _, due := range []time.Time{rd.declared.idleAt(*s), s.deadline} {
-		if due.Before(until) {
-			until = due
-		}
-	}
+	until = earlier(until, rd.dueAt(*s))
 	if s.sliding > 0 { // The reader keeps the stream alive.
 		until = time.Now().Add(min(time.Until(until), s.sliding/2))
 	}
@@ -221,10 +242,7 @@ func (rd *reader) takeHanded(ctx context.Context, next handedEntry) (batch, erro
 // look asks the store after a silence. That closes an idle stream, notices an expired one, and
 // finds the entries whose notifications were lost.
 func (rd *reader) look(ctx context.Context) (batch, error) {
-	end, err := rd.current(ctx)
-	if err == nil {
-		err = rd.noteRead(ctx, end.state)
-	}
+	end, err := rd.currentForReader(ctx)
 	if err != nil {
 		return batch{}, err
 	}

@@ -71,18 +71,29 @@ func wholeNumber(h http.Header, name string, most uint64) (uint64, error) {
 
 func isTrue(h http.Header, name string) bool { return strings.EqualFold(h.Get(name), "true") }
 
+// bodyLimit bounds a body, and says what to do about a larger one.
+type bodyLimit struct {
+	bytes int64
+	fix   string
+}
+
+// explainBody returns what a client is told when its body could not be read.
+func explainBody(err error, fixSize string) error {
+	if exceeded, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return tooLarge(fixSize, "the body has more than %d bytes", exceeded.Limit)
+	}
+	return wire.Errorf(wire.CodeBodyInvalid, "the body could not be read: %v", err)
+}
+
 // readData returns a body as it is stored. For JSON that is its values with commas between them: an
 // array is flattened one level, and anything else is one value.
-func readData(w http.ResponseWriter, r *http.Request, contentType string) (data []byte, given bool, err error) {
+func readData(w http.ResponseWriter, r *http.Request, contentType string, limit bodyLimit) (data []byte, given bool, err error) {
 	if len(contentType) > maxContentTypeBytes {
 		return nil, false, invalid("Content-Type has more than %d bytes", maxContentTypeBytes)
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxAppendBytes))
-	if _, exceeded := errors.AsType[*http.MaxBytesError](err); exceeded {
-		return nil, false, tooLarge(fixLargeAppend, "one append has at most %d bytes", maxAppendBytes)
-	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit.bytes))
 	if err != nil {
-		return nil, false, wire.Errorf(wire.CodeBodyInvalid, "the body could not be read: %v", err)
+		return nil, false, explainBody(err, limit.fix)
 	}
 	if len(body) == 0 || mediaType(contentType) != jsonType {
 		return body, len(body) > 0, nil
@@ -117,11 +128,11 @@ func parseCreation(w http.ResponseWriter, r *http.Request) (c creation, err erro
 			return c, invalid("Stream-Expires-At must be a future time in RFC 3339")
 		}
 	}
-	c.data, _, err = readData(w, r, c.contentType)
+	c.data, _, err = readData(w, r, c.contentType, bodyLimit{maxEntryData, fixLargeCreation})
 	return c, err
 }
 
-func parseAddition(w http.ResponseWriter, r *http.Request) (a addition, err error) {
+func parseAddition(w http.ResponseWriter, r *http.Request, maxBytes int64) (a addition, err error) {
 	h := r.Header
 	a.contentType = h.Get("Content-Type")
 	a.seq = h.Get(headerSeq)
@@ -129,16 +140,20 @@ func parseAddition(w http.ResponseWriter, r *http.Request) (a addition, err erro
 		return a, invalid("Stream-Seq has more than %d bytes", maxTokenBytes)
 	}
 	if isTrue(h, headerClosed) {
-		a.closes = closedByWriter
-		if h.Get(headerClosedBy) == closedByError.closedBy() {
+		switch h.Get(headerClosedBy) {
+		case closedByError.closedBy():
 			a.closes = closedByError
+		case closedByClient.closedBy():
+			a.closes = closedByClient
+		default:
+			a.closes = closedByWriter
 		}
 	}
 	a.producer, err = parseProducer(h)
 	if err != nil {
 		return a, err
 	}
-	data, given, err := readData(w, r, a.contentType)
+	data, given, err := readData(w, r, a.contentType, bodyLimit{maxBytes, fixFullStream})
 	switch {
 	case err != nil:
 		return a, err

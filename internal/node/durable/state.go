@@ -16,7 +16,19 @@ import (
 //
 //	version, phase, start, size, created, written, deadline, expiresAt, slidingSeconds,
 //	contentType, seq, number of producers, then for each producer: id, epoch, seq
-const formatVersion = 1
+//
+// An append that is too large for one entry is stored as fragments. Only these have version 2,
+// which adds the fields fragment and more. A node that knows only version 1 then fails to read the
+// stream, rather than read a part of a value. All fragments but the last have the state from before
+// the append, so it takes effect atomically, and a reader discards those that are never completed.
+const (
+	formatVersion   = 1
+	fragmentVersion = 2
+)
+
+// leaseMarker is the id of a producer that is stored to say that the stream has a lease. Nodes that
+// know no leases keep it like any other. No header can have this value.
+const leaseMarker = "\x00"
 
 // Bounds of a state, which keep it below stateBytes.
 const (
@@ -62,6 +74,12 @@ type state struct {
 	contentType string
 	seq         string // the last Stream-Seq
 	producers   []producer
+	leased      bool
+
+	// fragment counts the entries of a large append from 1, and is 0 for any other entry. more says
+	// that the append continues in the next entry.
+	fragment uint64
+	more     bool
 }
 
 // withProducer returns the producers with one added or replaced. States share their slices.
@@ -81,8 +99,12 @@ func (s *state) producer(id string) (p producer, known bool) {
 // encode returns the entry that has this state and some data.
 func (s *state) encode(data []byte) []byte {
 	b := make([]byte, 0, 160+len(data))
+	version := uint64(formatVersion)
+	if s.fragment > 0 {
+		version = fragmentVersion
+	}
 	numbers := [...]uint64{
-		formatVersion, uint64(s.phase), s.start, s.size,
+		version, uint64(s.phase), s.start, s.size,
 		millis(s.created), millis(s.written), millis(s.deadline), millis(s.expiresAt), uint64(s.sliding / time.Second),
 	}
 	for _, n := range numbers {
@@ -90,13 +112,31 @@ func (s *state) encode(data []byte) []byte {
 	}
 	b = appendText(b, s.contentType)
 	b = appendText(b, s.seq)
-	b = binary.AppendUvarint(b, uint64(len(s.producers)))
+	b = binary.AppendUvarint(b, uint64(len(s.producers))+numberOf(s.leased))
+	if s.leased {
+		b = appendProducer(b, producer{id: leaseMarker})
+	}
 	for _, p := range s.producers {
-		b = appendText(b, p.id)
-		b = binary.AppendUvarint(b, p.epoch)
-		b = binary.AppendUvarint(b, p.seq)
+		b = appendProducer(b, p)
+	}
+	if version == fragmentVersion {
+		b = binary.AppendUvarint(b, s.fragment)
+		b = binary.AppendUvarint(b, numberOf(s.more))
 	}
 	return append(b, data...)
+}
+
+func appendProducer(b []byte, p producer) []byte {
+	b = appendText(b, p.id)
+	b = binary.AppendUvarint(b, p.epoch)
+	return binary.AppendUvarint(b, p.seq)
+}
+
+func numberOf(flag bool) uint64 {
+	if flag {
+		return 1
+	}
+	return 0
 }
 
 func appendText(b []byte, text string) []byte {
@@ -115,7 +155,8 @@ var errFormat = errors.New("durable: an entry is damaged, or was written by a la
 // decode reverses [state.encode]. The data shares the memory of the entry.
 func decode(entry []byte) (s state, data []byte, err error) {
 	d := decoder{rest: entry}
-	if d.number(formatVersion) != formatVersion {
+	version := d.number(fragmentVersion)
+	if version == 0 {
 		return s, nil, errFormat
 	}
 	s.phase = phase(d.number(uint64(deleted)))
@@ -129,9 +170,18 @@ func decode(entry []byte) (s state, data []byte, err error) {
 	s.contentType = d.text()
 	s.seq = d.text()
 	for range d.number(maxProducers) {
-		s.producers = append(s.producers, producer{id: d.text(), epoch: d.number(maxNumber), seq: d.number(maxNumber)})
+		p := producer{id: d.text(), epoch: d.number(maxNumber), seq: d.number(maxNumber)}
+		if p.id == leaseMarker {
+			s.leased = true
+		} else {
+			s.producers = append(s.producers, p)
+		}
 	}
-	if d.failed {
+	if version == fragmentVersion {
+		s.fragment = d.number(maxNumber)
+		s.more = d.number(1) == 1
+	}
+	if d.failed || version == fragmentVersion && s.fragment == 0 {
 		return state{}, nil, errFormat
 	}
 	return s, d.rest, nil

@@ -23,7 +23,7 @@ func TestAnEntryOfVersion1Opens(t *testing.T) {
 	if diff := cmp.Diff(want, got, exported); err != nil || diff != "" || string(data) != "hi" {
 		t.Errorf("decode = %q, %v, with the state (-want +got):\n%s", data, err, diff)
 	}
-	entry[0]++
+	entry[0] = fragmentVersion + 1
 	if _, _, err := decode(entry); err == nil {
 		t.Error("an entry of a later version was accepted")
 	}

@@ -3,9 +3,10 @@ package durable
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -24,63 +25,59 @@ func errUnknown() error {
 	return wire.Errorf(wire.CodeStreamUnknown, "the stream does not exist, or has expired")
 }
 
-// maxCachedTails bounds the memory of a [tailCache] to some megabytes.
-const maxCachedTails = 16_384
+func isUnknown(err error) bool { return errors.Is(err, &wire.Error{Code: wire.CodeStreamUnknown}) }
 
-// tailCache saves the writer of an open stream a read before each append. An entry may be stale,
-// which the conditional append detects.
-type tailCache struct {
-	mu     sync.Mutex
-	byName map[string]tail
-}
-
-func (c *tailCache) get(name string) (tail, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t, ok := c.byName[name]
-	return t, ok
-}
-
-func (c *tailCache) put(name string, t tail) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.byName, name)
-	if t.state.phase != open {
-		return
+// resumeAt returns the position behind the last whole append.
+func (t tail) resumeAt() stream.Position {
+	if t.state.more {
+		t.at.Offset -= t.state.fragment
 	}
-	if c.byName == nil || len(c.byName) >= maxCachedTails { // Most of them then have no writer.
-		c.byName = map[string]tail{}
-	}
-	c.byName[name] = t
+	return t.at
 }
 
 // load reads the tail from the store.
 func (t target) load(ctx context.Context) (tail, error) {
-	page, err := stream.Last(ctx, t.streams.Store, t.logName(), 1)
+	end, err := t.readTail(ctx)
 	if err != nil {
 		return tail{}, t.readFailed(err)
 	}
 	t.streams.stats.reads.Succeed(t.declared.pattern, "")
+	if end.exists() {
+		expired, err := t.isExpired(ctx, end.state)
+		if err != nil {
+			return tail{}, err
+		}
+		if expired {
+			end.state = state{phase: deleted}
+		}
+	}
+	t.remember(end)
+	return end, nil
+}
+
+// readTail reads the last entry, unless the head of the log shows that the cached one is right.
+func (t target) readTail(ctx context.Context) (tail, error) {
+	store := t.streams.Store
+	if cached, ok := t.streams.tails.get(t.subject.Name); ok {
+		head, err := store.Head(ctx, t.logName())
+		if err != nil || head.Position == cached.at && head.First <= head.Offset {
+			return cached, err
+		}
+	}
+	page, err := stream.Last(ctx, store, t.logName(), 1)
 	end := tail{at: page.Head.Position, state: state{phase: deleted}}
-	if len(page.Entries) == 0 {
-		return end, nil
+	if err != nil || len(page.Entries) == 0 {
+		return end, err
 	}
 	last := page.Entries[0]
-	s, _, err := decode(last.Data)
-	if err != nil {
-		return tail{}, t.readFailed(err)
-	}
 	end.at.Offset = last.Offset
-	expired, err := t.isExpired(ctx, s)
-	if !expired {
-		end.state = s
-	}
+	end.state, _, err = decode(last.Data)
 	return end, err
 }
 
 // A stream with Stream-TTL lives on while it is written or read. A read must not change its log, so
 // it leaves its time in a second one, which keeps only the newest entry.
-func (t target) readLogName() string { return "durable-read/" + t.subject.Name }
+func (t target) readLogName() string { return logs.ReadPrefix + t.subject.Name }
 
 func (t target) isExpired(ctx context.Context, s state) (bool, error) {
 	if !s.mayHaveExpired() {
@@ -112,10 +109,13 @@ func (t target) noteRead(ctx context.Context, s state) error {
 	return nil
 }
 
-// step is an entry to append.
+// step is an append, with the state after it.
 type step struct {
 	state state
 	data  []byte
+	// fragment and more are set for the entries of a large append, as in [state].
+	fragment uint64
+	more     bool
 }
 
 // decision returns the next step of a stream. Without a step and an error, nothing is to be done.
@@ -125,38 +125,99 @@ type decision func(end tail) (*step, error)
 // It returns the tail afterwards, also beside an error of the decision. key lets the store
 // recognize its own retry of an append that no producer identifies. It may be empty.
 func (t target) change(ctx context.Context, key string, decide decision) (end tail, appended bool, err error) {
-	s := t.streams
-	ctx, cancel := context.WithTimeout(ctx, s.StoreTimeout)
+	ctx, cancel := context.WithTimeout(ctx, t.streams.StoreTimeout)
 	defer cancel()
-	end, cached := s.tails.get(t.subject.Name)
-	for stale := !cached || end.state.mayHaveExpired(); ; stale = true {
-		if stale {
+	end, next := t.decideFromCache(decide)
+	for {
+		if next == nil {
 			end, err = t.load(ctx)
 			if err != nil {
 				return end, false, err
 			}
+			next, err = decide(end)
+			if next == nil {
+				return end, false, err
+			}
 		}
-		next, err := decide(end)
-		if next == nil && stale {
-			return end, false, err
-		}
-		if next == nil { // Only an append would show whether the cache is right.
-			continue
-		}
-		next.state.written = time.Now()
-		opts := stream.AppendOptions{Key: key, Expect: &end.at, Retain: next.state.retention(), Lasting: true}
-		done, err := s.Store.Append(ctx, t.logName(), next.state.encode(next.data), opts)
+		at, err := t.appendStep(ctx, key, end, next)
 		if errors.Is(err, stream.ErrMoved) {
+			t.streams.tails.forget(t.subject.Name)
+			next = nil
 			continue
 		}
 		if err != nil {
 			return end, false, t.writeFailed(err)
 		}
-		s.stats.writes.Succeed(t.declared.pattern, "")
-		end = tail{at: done.Position, state: next.state}
-		s.tails.put(t.subject.Name, end)
-		return end, true, nil
+		return t.stored(end, tail{at: at, state: next.state}), true, nil
 	}
+}
+
+// decideFromCache returns a step if the cached tail leads to one. No other outcome counts, because
+// only an append shows whether the cache is right.
+func (t target) decideFromCache(decide decision) (tail, *step) {
+	end, cached := t.streams.tails.get(t.subject.Name)
+	if !cached || end.state.mayHaveExpired() {
+		return tail{}, nil
+	}
+	next, _ := decide(end)
+	return end, next
+}
+
+// appendStep appends a step behind a tail, in fragments if its data is too large for one entry.
+func (t target) appendStep(ctx context.Context, key string, end tail, next *step) (stream.Position, error) {
+	at := end.at
+	for len(next.data) > maxEntryData {
+		next.fragment = max(next.fragment, 1)
+		e := t.entryOf(at, &step{state: end.state, data: next.data[:maxEntryData], fragment: next.fragment, more: true})
+		done, err := t.streams.Store.Append(ctx, e.Name, e.Data, e.Options)
+		if err != nil {
+			return at, err
+		}
+		at = done.Position
+		next.data = next.data[maxEntryData:]
+		next.fragment++
+	}
+	e := t.entryOf(at, next)
+	e.Options.Key = key
+	done, err := t.streams.Store.Append(ctx, e.Name, e.Data, e.Options)
+	return done.Position, err
+}
+
+// entryOf completes the state of a step, and returns its append behind a position.
+func (t target) entryOf(at stream.Position, next *step) stream.BatchEntry {
+	s := &next.state
+	s.written = time.Now()
+	s.fragment = next.fragment
+	s.more = next.more
+	return stream.BatchEntry{
+		Name: t.logName(), Data: s.encode(next.data),
+		Options: stream.AppendOptions{Expect: &at, Retain: s.retention(), Lasting: true},
+	}
+}
+
+// stored notes that a step has led from one tail to another, and returns the latter.
+func (t target) stored(before, after tail) tail {
+	s := t.streams
+	s.stats.writes.Succeed(t.declared.pattern, "")
+	t.remember(after)
+	if !before.exists() {
+		s.stats.created.Add(1)
+	}
+	if by := after.state.phase.closedBy(); by != "" && t.declared.reportsClosing {
+		s.Webhooks.Notify(webhooks.Event{Type: webhooks.Closed, Stream: t.subject.Name, ClosedBy: by})
+	}
+	return after
+}
+
+// currentForReader is [target.current] for a reader, who keeps a stream with Stream-TTL alive.
+func (t target) currentForReader(ctx context.Context) (tail, error) {
+	end, err := t.current(ctx)
+	if err != nil {
+		return end, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.streams.StoreTimeout)
+	defer cancel()
+	return end, t.noteRead(ctx, end.state)
 }
 
 // retentionMargin keeps entries a little longer than their stream, since the clocks of a node and

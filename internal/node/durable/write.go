@@ -1,7 +1,6 @@
 package durable
 
 import (
-	"context"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -9,14 +8,14 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// maxAppendBytes bounds the data of one entry.
-const maxAppendBytes = stream.MaxEntryBytes - stateBytes
+// maxEntryData bounds the data of one entry.
+const maxEntryData = stream.MaxEntryBytes - stateBytes
 
 // The advice for each cause of a 413.
 const (
-	fixLargeAppend = "Split the data into several appends."
-	fixFullStream  = "Close the stream and continue in a new one, or raise durable_streams.max_bytes."
-	fixProducers   = "Use one of the stream's Producer-Ids again, with a higher Producer-Epoch."
+	fixLargeCreation = "Create the stream without data, and append it."
+	fixFullStream    = "Close the stream and continue in a new one, or raise durable_streams.max_bytes."
+	fixProducers     = "Use one of the stream's Producer-Ids again, with a higher Producer-Epoch."
 )
 
 func tooLarge(fix, format string, args ...any) error {
@@ -59,7 +58,7 @@ func (d *declared) decideCreation(end tail, c creation) (*step, error) {
 	if err := d.checkSize(s.size); err != nil {
 		return nil, err
 	}
-	return &step{s, c.data}, nil
+	return &step{state: s, data: c.data}, nil
 }
 
 func (d *declared) checkSize(size uint64) error {
@@ -123,6 +122,9 @@ func (d *declared) decideAddition(end tail, a addition) (*step, error) {
 	}
 	s := end.state
 	if a.producer != nil {
+		if s.belongsToOther(a.producer.id) {
+			return nil, errSecondWriter()
+		}
 		duplicate, err := s.checkProducer(*a.producer)
 		if duplicate || err != nil {
 			return nil, err
@@ -147,7 +149,7 @@ func (d *declared) decideAddition(end tail, a addition) (*step, error) {
 			return nil, err
 		}
 	}
-	return &step{s, a.data}, nil
+	return &step{state: s, data: a.data}, nil
 }
 
 func decideDeletion(end tail) (*step, error) {
@@ -155,27 +157,4 @@ func decideDeletion(end tail) (*step, error) {
 		return nil, errUnknown()
 	}
 	return &step{state: state{phase: deleted}}, nil
-}
-
-// idleAt returns when a stream counts as abandoned, unless it is written before.
-func (d *declared) idleAt(s state) time.Time { return s.written.Add(d.Idle) }
-
-// current returns the tail of a stream that exists. If its writer has been silent for too long, it
-// closes the stream first, so that no reader waits for a process that has died.
-func (t target) current(ctx context.Context) (tail, error) {
-	end, idled, err := t.change(ctx, "", func(end tail) (*step, error) {
-		if !end.exists() {
-			return nil, errUnknown()
-		}
-		s := end.state
-		if s.phase != open || time.Now().Before(t.declared.idleAt(s)) {
-			return nil, nil
-		}
-		s.phase = closedByIdleness
-		return &step{state: s}, nil
-	})
-	if idled {
-		t.streams.stats.idled.Add(1)
-	}
-	return end, err
 }

@@ -19,6 +19,7 @@ const (
 	Vacated      Type = "vacated"
 	Joined       Type = "joined"
 	Left         Type = "left"
+	Closed       Type = "closed"
 	Reset        Type = "reset"
 	Test         Type = "test"
 )
@@ -41,6 +42,9 @@ type Event struct {
 	Document string            `json:"document,omitempty"`
 	Params   map[string]string `json:"params,omitempty"`
 	Actors   []string          `json:"actors,omitzero"`
+	// Stream and ClosedBy are set for closed. ClosedBy is writer, client, error or idle.
+	Stream   string `json:"stream,omitempty"`
+	ClosedBy string `json:"closedBy,omitempty"`
 	// Time is when the change was recorded, by the clock of the store.
 	Time time.Time `json:"time"`
 }
@@ -65,7 +69,9 @@ func eventTime(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond
 // overhead is roughly what an event or a subject takes besides its texts, as JSON and in memory.
 const overhead = 100
 
-func (e Event) size() int { return overhead + len(e.Channel) + len(e.Actor) + len(e.Data) }
+func (e Event) size() int {
+	return overhead + len(e.Channel) + len(e.Actor) + len(e.Data) + len(e.Stream)
+}
 
 // Subject is what a pair of events is about: a connected actor, an occupied channel, or with both
 // fields a member of a channel.

@@ -22,6 +22,7 @@ func stateLog(partition int) string   { return "webhooks/1/state/" + strconv.Ito
 // The types of entries.
 const (
 	typeReport   = "report"
+	typeNotices  = "notices"
 	typeEvict    = "evict"
 	typeReset    = "reset"
 	typeSnapshot = "snapshot"
@@ -36,6 +37,8 @@ type changeEntry struct {
 	// First begins a report of all that the node holds. Reports of a node count only after it.
 	First   bool     `json:"first,omitempty"`
 	Changes []change `json:"changes,omitempty"`
+	// Events are notices, which lack their numbers and times.
+	Events []Event `json:"events,omitempty"`
 }
 
 // change says that a node holds a subject, or has released it.

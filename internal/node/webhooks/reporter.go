@@ -57,7 +57,7 @@ func (r *reporter) flush(ctx context.Context) error {
 		return err
 	}
 	changes, full := r.tracker.take()
-	r.unsent = reportsOf(r.node, changes, full)
+	r.unsent = append(reportsOf(r.node, changes, full), r.tracker.takeNotices()...)
 	return r.send(ctx)
 }
 

@@ -81,6 +81,8 @@ func (s *state) apply(e stream.Entry) error {
 	switch entry.Type {
 	case typeReport:
 		s.report(entry, e.Time)
+	case typeNotices:
+		s.notify(entry.Events, e.Time)
 	case typeEvict:
 		s.evict(entry.Node, e.Time)
 	case typeReset:

@@ -22,6 +22,7 @@ type tracker struct {
 	mu       sync.Mutex // guards below
 	subjects map[Subject]*tracked
 	changed  map[Subject]*tracked
+	notices  []Event
 	graces   list.List // of *tracked, by deadline
 	full     bool      // the next report is a full one
 	fullAt   time.Time // when the last full one was taken

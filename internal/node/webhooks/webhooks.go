@@ -3,7 +3,8 @@
 //
 // All six events follow one rule: nodes hold a [Subject], and the first hold and the last release
 // count. Each node reports its own holds to the log of the subject's partition. The partition's
-// owner folds that log into numbered events, and delivers them.
+// owner folds that log into numbered events, and delivers them. Other events, such as the end of a
+// durable stream, are notices, which pass through the same logs: see [Service.Notify].
 //
 // # Delivery
 //

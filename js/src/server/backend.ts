@@ -24,7 +24,8 @@ import { createHandler, type Handler } from './handler.js'
 import { type BackendMutateOptions, mutate } from './mutate.js'
 import { type ReadOptions, read } from './read.js'
 import { type Call, type Endpoint, request } from './request.js'
-import { createStream, readStream, type StreamWriter } from './stream.js'
+import { createStream, type StreamWriter } from './stream.js'
+import { readStream } from './stream-requests.js'
 
 /**
  * Options of {@link createBackend}. A missing setting is reported by the first call that needs it,

@@ -26,8 +26,6 @@ export interface Call {
    * {@link request}, and a header for {@link exchange}.
    */
   readonly expects?: string
-  /** The code of an error that {@link exchange} returns as a reply. */
-  readonly accepts?: string
   readonly signal?: AbortSignal | undefined
 }
 
@@ -40,12 +38,14 @@ export interface Reply {
 }
 
 /** Returns what the caller gets of a reply, or undefined if the reply is not a success. */
-type Success = (reply: Reply) => unknown
+type Success<T> = (reply: Reply) => T | undefined
 
-type Outcome =
-  | { readonly kind: 'done'; readonly value: unknown }
-  | { readonly kind: 'temporary' | 'final'; readonly error: TidewireError }
+type Failure = { readonly kind: 'temporary' | 'final'; readonly error: TidewireError }
 
+/** The result of one attempt. */
+export type Outcome<T> = { readonly kind: 'done'; readonly value: T } | Failure
+
+export const TIMEOUT_MS = 5000
 const FIRST_DELAY_MS = 100
 const MAX_DELAY_MS = 2000
 // The server recognizes a message's id for two minutes. A later retry could publish it twice.
@@ -61,35 +61,44 @@ export function requestOnce<T>(endpoint: Endpoint, call: Call): Promise<T> {
  * that fails may have taken effect, so the call must be safe to repeat.
  */
 export function request<T>(endpoint: Endpoint, call: Call): Promise<T> {
-  return retry(endpoint, call, (reply) => {
+  const success = (reply: Reply) => {
     const body = reply.ok ? objectOf(reply) : undefined
-    return !call.expects || body?.[call.expects] !== undefined ? body : undefined
-  })
+    return !call.expects || body?.[call.expects] !== undefined ? (body as T | undefined) : undefined
+  }
+  return retry(endpoint, call.signal, () => attempt(endpoint, call, success))
 }
 
 /** Like {@link request}, for a response that says what matters in its headers. */
 export function exchange(endpoint: Endpoint, call: Call): Promise<Reply> {
-  return retry(endpoint, call, (reply) => {
-    const accepted = reply.ok || (call.accepts && objectOf(reply)?.code === call.accepts)
-    return accepted && (!call.expects || reply.headers.has(call.expects)) ? reply : undefined
-  })
+  const success = (reply: Reply) => (reply.ok && (!call.expects || reply.headers.has(call.expects)) ? reply : undefined)
+  return retry(endpoint, call.signal, () => attempt(endpoint, call, success))
 }
 
-const objectOf = ({ body }: Reply) => parseObject(new TextDecoder().decode(body))
+export const objectOf = ({ body }: Reply) => parseObject(new TextDecoder().decode(body))
 
-async function retry<T>(endpoint: Endpoint, call: Call, success: Success): Promise<T> {
+/** Repeats an attempt while it fails temporarily, for as long as the endpoint allows. */
+export async function retry<T>(
+  endpoint: Endpoint,
+  signal: AbortSignal | undefined,
+  once: () => Promise<Outcome<T>>,
+): Promise<T> {
   const deadline = Date.now() + Math.min(endpoint.retryMs ?? 10_000, MAX_RETRY_MS)
   for (let backoff = FIRST_DELAY_MS; ; backoff = Math.min(2 * backoff, MAX_DELAY_MS)) {
-    const outcome = await attempt(endpoint, call, success)
-    if (outcome.kind === 'done') return outcome.value as T
+    const outcome = await once()
+    if (outcome.kind === 'done') return outcome.value
     const delay = Math.max(outcome.error.retryAfterMs ?? 0, backoff * (0.5 + Math.random() / 2))
     const inTime = Date.now() + delay < deadline
     if (outcome.kind === 'final' || !inTime) throw outcome.error
-    await sleep(delay, call.signal)
+    await sleep(delay, signal)
   }
 }
 
-async function attempt({ url, key, timeoutMs = 5000 }: Endpoint, call: Call, success: Success): Promise<Outcome> {
+/** Makes one request. */
+export async function attempt<T>(
+  { url, key, timeoutMs = TIMEOUT_MS }: Endpoint,
+  call: Call,
+  success: Success<T>,
+): Promise<Outcome<T>> {
   let reply: Reply
   try {
     const timeout = AbortSignal.timeout(timeoutMs)
@@ -116,21 +125,20 @@ async function attempt({ url, key, timeoutMs = 5000 }: Endpoint, call: Call, suc
     throw error
   }
   const value = success(reply)
-  return value === undefined ? interpret(reply) : { kind: 'done', value }
+  return value === undefined ? outcomeOf(reply.status, reply.ok ? undefined : objectOf(reply)) : { kind: 'done', value }
 }
 
-function interpret(reply: Reply): Outcome {
-  const { ok, status } = reply
-  const body = objectOf(reply)
+/** Interprets a response that is no success. `body` is its problem document, if it has one. */
+export function outcomeOf(status: number, body: { readonly code?: unknown } | undefined): Failure {
   const kind = status >= 500 || status === 429 || status === 408 ? 'temporary' : 'final'
-  if (ok || body?.code === undefined) {
+  if (body?.code === undefined) {
     return failure(kind, 'CONNECTION_FAILED', `what answers is no Tidewire server (status ${status})`)
   }
   const { code, detail, ...rest } = body as unknown as ErrorDetails & { code: string; detail: string }
   return { kind, error: new TidewireError(code, { ...rest, cause: detail }) }
 }
 
-function failure(kind: 'temporary' | 'final', code: string, cause: string): Outcome {
+export function failure(kind: Failure['kind'], code: string, cause: string): Failure {
   return { kind, error: new TidewireError(code, { cause }) }
 }
 

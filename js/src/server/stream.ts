@@ -1,9 +1,13 @@
 import { TidewireError } from '../error.js'
-import { createDecoder } from '../stream/decode.js'
-import type { ClosedBy, InitialStream } from '../stream/types.js'
-import { type Call, type Endpoint, exchange, type Reply, sleep } from './request.js'
+import type { ClosedBy } from '../stream/types.js'
+import { type Endpoint, type Outcome, retry, sleep } from './request.js'
+import { submit, submitNow, TICK_MS, type Write, type Written } from './stream-batch.js'
+import { closeStream, createAlone, pathOf, postAlone } from './stream-requests.js'
 
-/** The writer of one durable stream of JSON values. */
+/**
+ * The writer of one durable stream of JSON values. It holds the stream's lease until it is ended by
+ * `close`, `fail` or `pipe`.
+ */
 export interface StreamWriter<Value = unknown> {
   readonly name: string
   /** The stream's address, which `chatTransport` expects as `streamUrl`. */
@@ -14,8 +18,9 @@ export interface StreamWriter<Value = unknown> {
    */
   readonly signal: AbortSignal
   /**
-   * Queues a value. Values are sent in order, in one batch every 50 ms, and retried without
-   * duplicates. The promise waits only while much is queued, and never rejects: see `signal`.
+   * Queues a value. Values are sent in order, and retried without duplicates. All streams of a
+   * process share one request every 50 ms. The promise waits only while much is queued, and never
+   * rejects: see `signal`.
    */
   write(value: Value): Promise<void>
   /**
@@ -31,30 +36,30 @@ export interface StreamWriter<Value = unknown> {
   pipe(source: ReadableStream<Value> | AsyncIterable<Value>): Promise<ClosedBy>
 }
 
-const BATCH_MS = 50
-// JSON takes at most three bytes for each of these units, and an append has at most 1 MiB.
-const BATCH_LENGTH = 256 << 10
+// A write of several values has at most this length. A larger backlog is sent without a tick.
+const BATCH_LENGTH = 128 << 10
 // A restart of a node should not cost a reply.
 const RETRY_MS = 60_000
-// The server answers a long poll after 20 s.
-const POLL_MS = 30_000
+// A silent writer renews its lease, and learns of a stop, at growing intervals between these.
+const SHORTEST_RENEWAL_MS = 250
+const LONGEST_RENEWAL_MS = 1000
+// A writer with a lease sends no batches for this long after a node has taken none.
+const BATCH_PAUSE_MS = 2000
 // After a stop, the source gets this long to end by itself, so that its own callbacks see the
 // abort.
 const DRAIN_MS = 1000
 
-const pathOf = (name: string) => `durable-streams/${encodeURIComponent(name)}`
-const closedByOf = ({ headers }: Reply) => (headers.get('stream-closed-by') ?? undefined) as ClosedBy | undefined
-
 /** Creates a stream of JSON values. Each stream needs a name of its own. */
 export async function createStream<Value>(given: Endpoint, name: string): Promise<StreamWriter<Value>> {
-  const endpoint = { ...given, retryMs: given.retryMs ?? RETRY_MS }
-  await exchange(given, {
-    method: 'PUT',
-    path: pathOf(name),
-    headers: { 'content-type': 'application/json' },
-    expects: 'stream-next-offset',
+  const id = crypto.randomUUID()
+  const leased = await retry(given, undefined, async (): Promise<Outcome<boolean>> => {
+    const outcome = await submitNow(given, { stream: name, writer: id, seq: 0, create: true })
+    const answered = outcome.kind === 'done' || outcome.kind === 'unsupported'
+    return answered ? { kind: 'done', value: outcome.kind === 'done' } : outcome
   })
-  const writer = new Writer<Value>(endpoint, name)
+  if (!leased) await createAlone(given, name)
+  const endpoint = { ...given, retryMs: Math.max(given.retryMs ?? 0, RETRY_MS) }
+  const writer = new Writer<Value>(endpoint, name, id, leased)
   return {
     name,
     url: `${String(endpoint.url).replace(/\/$/, '')}/v1/${pathOf(name)}`,
@@ -66,29 +71,35 @@ export async function createStream<Value>(given: Endpoint, name: string): Promis
   }
 }
 
-type Outcome = { readonly kind: 'closed'; readonly by: ClosedBy } | { readonly kind: 'failed'; readonly error: unknown }
+type Ending = { readonly kind: 'closed'; readonly by: ClosedBy } | { readonly kind: 'failed'; readonly error: unknown }
 
 class Writer<Value> {
   readonly #endpoint: Endpoint
-  readonly #path: string
-  readonly #producer = crypto.randomUUID()
+  readonly #name: string
+  readonly #id: string
   readonly #stopped = new AbortController()
-  /** Ends the requests and waits in progress once there is an outcome. */
-  readonly #done = new AbortController()
+  /** Settles when the writer has an ending, and has told the server. */
+  readonly #running: Promise<void>
+  /** Until then, each write is a request of its own. */
+  #aloneUntil: number
   #queue: string[] = []
   #queuedLength = 0
   #seq = 0
-  #sentAt = 0
   /** How the stream is to be closed behind the queue. */
   #closing: ClosedBy | undefined
-  #outcome: Outcome | undefined
-  /** Settles when nothing is left to send. */
-  #sending: Promise<void> | undefined
+  #ending: Ending | undefined
+  /** Why a value could not be queued. */
+  #invalid: TidewireError | undefined
+  #wake = () => {}
+  /** The calls of `write` that wait for room in the queue. */
+  #blocked: (() => void)[] = []
 
-  constructor(endpoint: Endpoint, name: string) {
+  constructor(endpoint: Endpoint, name: string, id: string, leased: boolean) {
     this.#endpoint = endpoint
-    this.#path = pathOf(name)
-    void this.#watch()
+    this.#name = name
+    this.#id = id
+    this.#aloneUntil = leased ? 0 : Number.POSITIVE_INFINITY
+    this.#running = this.#run().catch((error: unknown) => this.#abandon(error))
   }
 
   get signal(): AbortSignal {
@@ -96,27 +107,29 @@ class Writer<Value> {
   }
 
   async write(value: Value): Promise<void> {
-    if (this.#outcome || this.#closing) return
+    if (this.#ending || this.#closing) return
     try {
       const text = JSON.stringify(value) ?? 'null'
       this.#queue.push(text)
       this.#queuedLength += text.length
     } catch (error) {
-      await this.#abandon(new TidewireError('DATA_INVALID', { cause: `a value has no JSON form: ${error}` }))
+      this.#invalid = new TidewireError('DATA_INVALID', { cause: `a value has no JSON form: ${error}` })
+      this.#stopped.abort(this.#invalid)
+      await this.fail()
       return
     }
-    const sending = this.#send()
-    if (this.#queuedLength > BATCH_LENGTH) await sending
+    this.#wake()
+    if (this.#queuedLength > BATCH_LENGTH) await new Promise<void>((resolve) => this.#blocked.push(resolve))
   }
 
   async close(by: ClosedBy): Promise<ClosedBy> {
     this.#closing ??= by
-    while (!this.#outcome) await this.#send()
-    await this.#sending
-    const outcome = this.#outcome
-    if (outcome.kind === 'failed') throw outcome.error
-    if (outcome.by === 'idle') throw this.signal.reason
-    return outcome.by
+    this.#wake()
+    await this.#running
+    const ending = this.#ending as Ending
+    if (this.#invalid) throw this.#invalid
+    if (ending.kind === 'failed') throw ending.error
+    return ending.by
   }
 
   async fail(): Promise<void> {
@@ -156,72 +169,68 @@ class Writer<Value> {
     })
   }
 
-  #send(): Promise<void> {
-    this.#sending ??= this.#sendAll()
-    return this.#sending
-  }
-
-  async #sendAll(): Promise<void> {
-    do {
-      // Also without a delay this waits, so values that are written together are sent together.
-      const full = this.#queuedLength > BATCH_LENGTH
-      await sleep(full ? 0 : Math.max(0, this.#sentAt + BATCH_MS - Date.now()), this.#done.signal)
-      if (!this.#outcome) await this.#sendBatch()
-    } while (!this.#outcome && (this.#queue.length || this.#closing))
-    this.#sending = undefined
-  }
-
-  #takeBatch(): string[] {
-    let count = 0
-    let length = 0
-    for (const text of this.#queue) {
-      if (count && length + text.length > BATCH_LENGTH) break
-      length += text.length
-      count++
-    }
-    this.#queuedLength -= length
-    return this.#queue.splice(0, count)
-  }
-
-  async #sendBatch(): Promise<void> {
-    const batch = this.#takeBatch()
-    const closing = this.#queue.length ? undefined : this.#closing
-    this.#sentAt = Date.now()
-    try {
-      const reply = await this.#post({
-        ...(batch.length && { body: `[${batch.join(',')}]` }),
-        headers: {
-          'producer-id': this.#producer,
-          'producer-epoch': '0',
-          'producer-seq': String(this.#seq++),
-          ...(closing && { 'stream-closed': 'true', 'stream-closed-by': closing }),
-        },
-        accepts: 'STREAM_CLOSED',
-      })
-      this.#noteClosing(reply, !!closing && reply.ok)
-    } catch (error) {
-      await this.#abandon(error)
+  async #run(): Promise<void> {
+    let renewalMs = SHORTEST_RENEWAL_MS
+    while (!this.#ending) {
+      if (!this.#queue.length && !this.#closing) await this.#idle(renewalMs)
+      const large = this.#queuedLength > BATCH_LENGTH
+      let write: Write | undefined
+      const take = () => {
+        write ??= this.#takeWrite(large)
+        return write
+      }
+      const { stored, closedBy } = await retry(this.#endpoint, undefined, () => this.#attempt(take, large))
+      const { data, close } = take()
+      if (data || close) this.#seq++
+      renewalMs = data ? SHORTEST_RENEWAL_MS : Math.min(2 * renewalMs, LONGEST_RENEWAL_MS)
+      if (close && stored) this.#finish({ kind: 'closed', by: closedBy ?? close })
+      else if (closedBy) this.#noteClosing(closedBy)
     }
   }
 
-  #post(call: Partial<Call>): Promise<Reply> {
-    return exchange(this.#endpoint, {
-      method: 'POST',
-      path: this.#path,
-      expects: 'stream-next-offset',
-      signal: this.#done.signal,
-      ...call,
+  /** Waits until there is something to send, or a time has passed. */
+  #idle(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, ms)
+      this.#wake = () => {
+        clearTimeout(timer)
+        resolve()
+      }
     })
   }
 
-  /** `own` means that the reply answers this writer's closing. */
-  #noteClosing(reply: Reply, own: boolean): void {
-    const by = closedByOf(reply)
-    if (!by || this.#outcome) return
-    if (own) {
-      this.#finish({ kind: 'closed', by })
-      return
+  async #attempt(take: () => Write, large: boolean): Promise<Outcome<Written>> {
+    if (!large && Date.now() >= this.#aloneUntil) {
+      const outcome = await submit(this.#endpoint, take)
+      if (outcome.kind !== 'unsupported') return outcome
+      this.#aloneUntil = Date.now() + BATCH_PAUSE_MS
     }
+    if (!large) await sleep(TICK_MS, undefined)
+    return postAlone(this.#endpoint, take())
+  }
+
+  /** Only a write that travels alone takes a value that is longer than a batch. */
+  #takeWrite(alone: boolean): Write {
+    let count = 0
+    let length = 0
+    for (const text of this.#queue) {
+      if ((count || !alone) && length + text.length > BATCH_LENGTH) break
+      length += text.length
+      count++
+    }
+    const data = count ? `[${this.#queue.splice(0, count).join(',')}]` : undefined
+    this.#queuedLength -= length
+    if (this.#queuedLength <= BATCH_LENGTH) this.#unblock()
+    const close = this.#queue.length ? undefined : this.#closing
+    return { stream: this.#name, writer: this.#id, seq: this.#seq, data, close }
+  }
+
+  #unblock(): void {
+    for (const resolve of this.#blocked.splice(0)) resolve()
+  }
+
+  /** Somebody else has closed the stream. */
+  #noteClosing(by: ClosedBy): void {
     const error = new TidewireError('STREAM_CLOSED', { cause: `the stream was closed (by ${by})`, reason: by })
     this.#finish(by === 'client' ? { kind: 'closed', by } : { kind: 'failed', error })
     // Libraries recognize an abort by this name.
@@ -230,61 +239,27 @@ class Writer<Value> {
 
   /** Gives up, and tells the readers if the server can still be reached. */
   async #abandon(error: unknown): Promise<void> {
-    if (this.#outcome) return
     this.#finish({ kind: 'failed', error })
     this.#stopped.abort(error)
-    const headers = { 'stream-closed': 'true', 'stream-closed-by': 'error' }
-    await exchange({ ...this.#endpoint, retryMs: 0 }, { method: 'POST', path: this.#path, headers }).catch(() => {})
+    // After a conflict, the stream is that of another writer.
+    if ((error as TidewireError).code === 'STREAM_CONFLICT') return
+    await closeStream({ ...this.#endpoint, retryMs: 0 }, this.#name, 'error').catch(() => {})
   }
 
-  #finish(outcome: Outcome): void {
-    this.#outcome = outcome
+  #finish(ending: Ending): void {
+    this.#ending = ending
     this.#queue = []
     this.#queuedLength = 0
-    this.#done.abort()
-  }
-
-  /** Waits for somebody else to close the stream, which a silent model would not notice. */
-  async #watch(): Promise<void> {
-    const endpoint = { ...this.#endpoint, timeoutMs: POLL_MS }
-    const { signal } = this.#done
-    while (!this.#outcome && !this.#closing) {
-      try {
-        const reply = await exchange(endpoint, { path: this.#path, query: { offset: 'now', live: 'closed' }, signal })
-        // Once this writer is closing, the answer to its own request decides.
-        if (!this.#closing) this.#noteClosing(reply, false)
-      } catch (error) {
-        if ((error as TidewireError).code === 'STREAM_UNKNOWN') await this.#abandon(error)
-        else await sleep(DRAIN_MS, signal)
-      }
-    }
+    this.#unblock()
   }
 }
 
 /** Not every runtime can iterate over a ReadableStream. */
-function iteratorOf<Value>(source: ReadableStream<Value> | AsyncIterable<Value>): AsyncIterator<Value> {
+export function iteratorOf<Value>(source: ReadableStream<Value> | AsyncIterable<Value>): AsyncIterator<Value> {
   if (!('getReader' in source)) return source[Symbol.asyncIterator]()
   const reader = source.getReader()
   return {
     next: () => reader.read() as Promise<IteratorResult<Value>>,
     return: () => reader.cancel().then(() => ({ done: true, value: undefined })),
-  }
-}
-
-/** Reads all that a stream of JSON values or text has now. */
-export async function readStream<Value>(endpoint: Endpoint, name: string): Promise<InitialStream<Value>> {
-  let decode: ReturnType<typeof createDecoder> | undefined
-  let values: unknown[] = []
-  for (let offset = '-1'; ; ) {
-    const reply = await exchange(
-      { ...endpoint, retryMs: 0 },
-      { path: pathOf(name), query: { offset }, expects: 'stream-next-offset' },
-    )
-    decode ??= createDecoder(reply.headers.get('content-type') ?? '')
-    values = values.concat(decode(reply.body))
-    offset = reply.headers.get('stream-next-offset') as string
-    const closedBy = closedByOf(reply)
-    if (reply.headers.has('stream-up-to-date'))
-      return { name, values: values as Value[], offset, ...(closedBy && { closedBy }) }
   }
 }

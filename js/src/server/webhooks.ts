@@ -1,3 +1,4 @@
+import type { ClosedBy } from '../stream/types.js'
 import type { Exchange } from './callbacks.js'
 import { Lane, Run, within } from './webhook-runs.js'
 
@@ -24,6 +25,8 @@ export type WebhookEvent = {
       /** The users who have edited it since its last event. */
       readonly actors: readonly string[]
     }
+  /** A durable stream has ended. */
+  | { readonly type: 'closed'; readonly stream: string; readonly closedBy: ClosedBy }
   /** Forget what this partition has reported. Events for its current state follow. */
   | { readonly type: 'reset' }
   /** Sent by `tidewire doctor`. */

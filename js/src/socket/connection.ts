@@ -300,6 +300,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     login._welcomed(frame.cookies)
     self._ordered = !!frame.ordered
     self._standby = !!frame.standby
+    self._streams = !!frame.streams
     me = defined<NonNullable<typeof me>>({ session, actor })
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
     // A listener may have closed the client.
@@ -444,6 +445,8 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     /** Whether the server keeps a publisher's order across rejections. */
     _ordered: false,
     _standby: false,
+    /** Whether the server has subscriptions to durable streams. */
+    _streams: false,
 
     /** Returns a backoff with the client's bounds and a failure count of its own. */
     _newBackoff: () => createBackoff(random, options.backoff),

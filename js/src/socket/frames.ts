@@ -132,6 +132,8 @@ export interface Welcome {
   readonly ordered?: boolean
   /** The server honors {@link SubscribeFrame.standby}. */
   readonly standby?: boolean
+  /** Durable streams can be subscribed to, as the channels `stream/NAME`. */
+  readonly streams?: boolean
   /** The server identifies clients without a token by their cookies. */
   readonly cookies?: boolean
   /** With `cookies`: a fingerprint of all claims. */

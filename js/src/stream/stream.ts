@@ -2,8 +2,10 @@ import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import { belongsTo } from '../held/initial.js'
 import { createStore, type Observable } from '../held/observable.js'
+import type { Active } from '../link.js'
 import { createTimer } from '../socket/timer.js'
-import { type Batch, type Cursor, closeStream, follow } from './follow.js'
+import { cursorAt, type Follower, gap } from './cursor.js'
+import { type Attempt, subscribe } from './subscription.js'
 import type { ClosedBy, InitialStream, StreamState } from './types.js'
 
 /**
@@ -23,8 +25,14 @@ export interface DurableStream<Value = unknown> extends Observable<StreamState<V
   [Symbol.asyncIterator](): AsyncIterator<Value, ClosedBy>
 }
 
-// A rejected reader has no connection on which the server could announce new access.
-const FORBIDDEN_RETRY_MS = 5000
+// Only a row guard tells a rejected reader that it has access again.
+const REFUSED_RETRY_MS = 5000
+// A stream that does not exist is asked for at doubling intervals. The first misses, which take
+// about three seconds, are no error, because its writer may be about to create it.
+const CREATION_RETRY_MS = 50
+const CREATION_MISSES = 5
+// A gap may also be that of another tab on the same connection.
+const MAX_GAPS = 3
 
 export const NO_STREAM: StreamState<never> = { status: 'idle', values: [], text: '' }
 
@@ -41,82 +49,181 @@ export function sharedStream(client: LinkedClient, name: string, initial?: Initi
   return stream
 }
 
+/** The text by which values are compared. A text may be cut at other places when read again. */
+const traceOf = (value: unknown) => (typeof value === 'string' && value) || `${JSON.stringify(value)},`
+
+/** Iteration and the requests to a stream's address are loaded on demand: few pages need them. */
+function notLoaded(error: unknown): never {
+  throw new TidewireError('CONNECTION_FAILED', { cause: String(error), retryAfterMs: 0 })
+}
+
 function createSharedStream(client: LinkedClient, name: string) {
   const { _link: link } = client
   const { _connection: connection } = link
-  let cursor: Cursor = { _offset: '-1' }
-  let reading: AbortController | undefined
-  let unwatch = () => {}
+  const channel = `stream/${name}`
+  const backoff = connection._newBackoff()
   const retry = createTimer()
+  let cursor = cursorAt()
+  let attempt: Attempt | undefined
+  // A failover of the store voids all offsets, even if nothing was lost. The stream is then read
+  // again, and this is the trace of the known values that have yet to come.
+  let expected = ''
+  // These count HISTORY_GAP since the reader was last up to date, and STREAM_UNKNOWN.
+  let gaps = 0
+  let misses = 0
 
   const store = createStore<StreamState>(NO_STREAM, undefined, (watched) => {
     link._keep(store, self, watched)
-    unwatch()
     // A new subscriber gets another attempt.
-    if (watched && state().status === 'refused') store._set(NO_STREAM)
-    if (watched) unwatch = connection._state.subscribe(() => (connection._stopped ? pause() : read()))
+    if (watched && state().status === 'refused') reset(NO_STREAM)
+    if (watched) start()
     else pause()
   })
   const state = store.getSnapshot
   const isOver = () => state().status === 'closed' || state().status === 'refused'
 
+  const active: Active = {
+    _ready: read,
+    _again() {}, // What was refused is in standby, or has its timer.
+    _take: (frame) => attempt?._take?.(frame),
+    _beat: () => attempt?._beat?.(),
+    _lost: interrupt,
+  }
+
+  function start(): void {
+    if (state().closedBy || attempt) return
+    attach()
+    read()
+  }
+
+  /** From now on, the connection says when it is ready. */
+  function attach(): void {
+    link._use(channel, active, true)
+    interrupt()
+  }
+
   function read(): void {
-    const forbidden = state().error?.code === 'TOPIC_FORBIDDEN'
-    if (reading || (isOver() && !forbidden)) return
-    const mine = new AbortController()
-    reading = mine
-    if (!forbidden) store._set({ ...state(), status: 'loading' })
-    follow(client, name, cursor, { _take: take, _interrupted: interrupted }, mine.signal).catch(
-      (error: TidewireError) => {
-        if (reading !== mine || connection._stopped) return
-        // What was read goes too: it is either forbidden now, or a part that will never be whole.
-        reset({ ...NO_STREAM, status: 'refused', error })
-        if (store._busy()) retry._set(FORBIDDEN_RETRY_MS, read)
-      },
-    )
+    if (!connection._connected) return
+    endAttempt()
+    if (connection._streams) {
+      attempt = subscribe(link, channel, cursor, follower)
+      return
+    }
+    const ended = new AbortController()
+    attempt = { _end: () => ended.abort() }
+    import('./stream-socket.js')
+      .catch(notLoaded)
+      .then(({ followSocket }) => followSocket(client, name, cursor, follower, ended.signal))
+      .catch((error: TidewireError) => ended.signal.aborted || follower._failed(error))
   }
 
-  function take({ _values: added, _upToDate: upToDate, _closedBy: closedBy }: Batch): void {
-    const { values, text } = state()
-    store._set({
-      status: closedBy ? 'closed' : upToDate ? 'live' : 'loading',
-      values: added.length ? Object.freeze(values.concat(added)) : values,
-      text: text + textOf(added),
-      closedBy,
-    })
+  const follower: Follower = {
+    _take({ _values: arrived, _upToDate: upToDate, _closedBy: closedBy }) {
+      const { status, values, text } = state()
+      let known = 0
+      for (; expected && known < arrived.length; known++) {
+        const trace = traceOf(arrived[known])
+        if (!expected.startsWith(trace)) break
+        expected = expected.slice(trace.length)
+      }
+      const added = arrived.slice(known)
+      if (expected && (added.length || closedBy)) refuse(gap())
+      if (!attempt || expected) return
+      if (upToDate) {
+        backoff._failures = 0
+        gaps = 0
+      }
+      if (closedBy) leave()
+      store._set({
+        status: closedBy ? 'closed' : upToDate || status === 'live' ? 'live' : 'loading',
+        values: added.length ? Object.freeze(values.concat(added)) : values,
+        text: text + textOf(added),
+        closedBy,
+      })
+    },
+
+    _failed(error, standby) {
+      const { code, retryAfterMs } = error
+      if (retryAfterMs !== undefined) retryIn(retryAfterMs + backoff._next())
+      else if (code === 'HISTORY_GAP' && gaps < MAX_GAPS) {
+        gaps++
+        cursor = cursorAt()
+        expected = state().values.map(traceOf).join('')
+        retryIn(backoff._next())
+      } else if (code === 'STREAM_UNKNOWN') {
+        const waits = misses < CREATION_MISSES && !cursor._at && !expected
+        misses++
+        retryIn(CREATION_RETRY_MS * 2 ** misses)
+        if (!waits) clear({ ...NO_STREAM, status: 'refused', error })
+      } else refuse(error, standby)
+    },
   }
 
-  function interrupted(): void {
-    if (state().status === 'live') store._set({ ...state(), status: 'stale' })
+  function retryIn(ms: number): void {
+    endAttempt()
+    retry._set(ms, read)
+    showInterrupted()
   }
 
-  function stopReading(): void {
+  /** What was read goes too: it is either forbidden now, or a part that will never be whole. */
+  function refuse(error: TidewireError, standby?: boolean): void {
+    if (!standby) endAttempt()
+    if (!standby && (error.code === 'TOPIC_FORBIDDEN' || error.code === 'SUBSCRIPTION_LIMIT')) retryIn(REFUSED_RETRY_MS)
+    clear({ ...NO_STREAM, status: 'refused', error })
+  }
+
+  function interrupt(): void {
+    endAttempt()
+    showInterrupted()
+  }
+
+  function showInterrupted(): void {
+    const followed = state().status === 'live' || state().status === 'stale'
+    if (!isOver()) store._set({ ...state(), status: connection._stopped ? 'idle' : followed ? 'stale' : 'loading' })
+  }
+
+  function endAttempt(): void {
     retry._clear()
-    reading?.abort()
-    reading = undefined
+    attempt?._end()
+    attempt = undefined
+  }
+
+  function leave(): void {
+    endAttempt()
+    link._use(channel, active, false)
   }
 
   function pause(): void {
-    stopReading()
+    leave()
     if (!isOver()) store._set({ ...state(), status: 'idle' })
   }
 
-  function reset(next: StreamState): void {
-    stopReading()
-    cursor = { _offset: '-1' }
+  function clear(next: StreamState): void {
+    cursor = cursorAt()
+    expected = ''
     store._set(next)
+  }
+
+  function reset(next: StreamState): void {
+    endAttempt()
+    gaps = 0
+    misses = 0
+    clear(next)
   }
 
   const self = {
     name,
     getSnapshot: state,
     subscribe: store.subscribe,
-    stop: () => closeStream(client, name),
-    [Symbol.asyncIterator]: (): AsyncIterator<unknown, ClosedBy> => iterate(client, self),
+    stop: () => import('./stream-http.js').then(({ closeStream }) => closeStream(client, name), notLoaded),
+    async *[Symbol.asyncIterator](): AsyncGenerator<unknown, ClosedBy> {
+      const { iterate } = await import('./stream-iterate.js').catch(notLoaded)
+      return yield* iterate(client, self)
+    },
 
     _begin(initial: InitialStream): void {
-      if (reading || cursor._offset !== '-1') return
-      cursor = { _offset: initial.offset }
+      if (store._busy() || cursor._at || expected) return
+      cursor = cursorAt(initial.offset)
       store._set(stateOf(initial))
     },
 
@@ -127,49 +234,8 @@ function createSharedStream(client: LinkedClient, name: string) {
     _forget(): void {
       self._resets++
       reset(NO_STREAM)
-      if (store._busy() && !connection._stopped) read()
+      if (store._busy()) attach()
     },
   }
   return self
-}
-
-export type SharedStream = Observable<StreamState> & { readonly _resets: number }
-
-/** Throws unless a stream has ended as somebody meant it to. */
-function complete(closedBy: ClosedBy): ClosedBy {
-  if (closedBy === 'writer' || closedBy === 'client') return closedBy
-  const cause = closedBy === 'idle' ? 'the writer of the stream fell silent' : 'the writer of the stream failed'
-  throw new TidewireError('STREAM_INCOMPLETE', { cause, reason: closedBy })
-}
-
-/** Yields the values of a stream. `signal` makes it throw, also while it waits for the next. */
-export async function* iterate(
-  client: LinkedClient,
-  stream: SharedStream,
-  signal?: AbortSignal,
-): AsyncGenerator<unknown, ClosedBy> {
-  const { _connection: connection } = client._link
-  const resets = stream._resets
-  let wake = () => {}
-  const notify = () => wake()
-  const unsubscribe = stream.subscribe(notify)
-  signal?.addEventListener('abort', notify)
-  try {
-    for (let next = 0; ; ) {
-      const { values, closedBy, error } = stream.getSnapshot()
-      signal?.throwIfAborted()
-      if (stream._resets !== resets) throw new TidewireError('SIGNED_OUT')
-      if (error) throw error
-      if (next < values.length) yield values[next++]
-      else if (closedBy) return complete(closedBy)
-      else if (connection._stopped) throw connection._stopped
-      else
-        await new Promise<void>((resolve) => {
-          wake = resolve
-        })
-    }
-  } finally {
-    signal?.removeEventListener('abort', notify)
-    unsubscribe()
-  }
 }

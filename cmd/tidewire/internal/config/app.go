@@ -34,6 +34,7 @@ func (c *Config) AsksApp() bool {
 // HasWebhooks reports whether any webhook is declared.
 func (c *Config) HasWebhooks() bool {
 	return len(c.App.Webhooks) > 0 ||
+		slices.ContainsFunc(c.DurableStreams, func(s DurableStream) bool { return len(s.Webhooks) > 0 }) ||
 		slices.ContainsFunc(c.Documents, func(d Document) bool { return len(d.Webhooks) > 0 }) ||
 		slices.ContainsFunc(c.Channels, func(ch Channel) bool { return len(ch.Webhooks) > 0 })
 }
@@ -58,6 +59,11 @@ func (c *Config) checkApp() error {
 	}
 	if len(c.App.Webhooks) > 0 {
 		uses["app.webhooks"] = ByApp
+	}
+	for i, s := range c.DurableStreams {
+		if len(s.Webhooks) > 0 {
+			uses[fmt.Sprintf("durable_streams[%d].webhooks", i)] = ByApp
+		}
 	}
 	for i, ch := range c.Channels {
 		if len(ch.Webhooks) > 0 {

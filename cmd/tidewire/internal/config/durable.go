@@ -13,6 +13,8 @@ type DurableStream struct {
 	TTL      time.Duration `koanf:"ttl" yaml:"ttl,omitempty"`
 	Idle     time.Duration `koanf:"idle" yaml:"idle,omitempty"`
 	MaxBytes int64         `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
+	Lease    time.Duration `koanf:"lease" yaml:"lease,omitempty"`
+	Webhooks []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
 }
 
 func (c *Config) checkDurableStreams() error {

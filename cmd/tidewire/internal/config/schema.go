@@ -19,15 +19,16 @@ var descriptions string
 // suggestions are offered by editors. They are not enums, because variables and other spellings are
 // valid too.
 var suggestions = map[string][]string{
-	"log.level":           {"debug", "info", "warn", "error"},
-	"reload":              {ReloadManual, ReloadWatch},
-	"app.webhooks":        {"connected", "disconnected"},
-	"channels.webhooks":   {"joined", "left", "occupied", "vacated"},
-	"documents.webhooks":  {"changed"},
-	"documents.seed":      {ByApp},
-	"log.format":          {"text", "json"},
-	"postgres.timestamps": {"utc", "local"},
-	"mutations.conflict":  {lastWriteWins, ServerWins},
+	"log.level":                {"debug", "info", "warn", "error"},
+	"reload":                   {ReloadManual, ReloadWatch},
+	"app.webhooks":             {"connected", "disconnected"},
+	"channels.webhooks":        {"joined", "left", "occupied", "vacated"},
+	"documents.webhooks":       {"changed"},
+	"documents.seed":           {ByApp},
+	"durable_streams.webhooks": {"closed"},
+	"log.format":               {"text", "json"},
+	"postgres.timestamps":      {"utc", "local"},
+	"mutations.conflict":       {lastWriteWins, ServerWins},
 }
 
 // JSONSchema describes the file for editors. It is derived from the types, defaults and bounds that

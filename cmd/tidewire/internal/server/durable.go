@@ -14,7 +14,9 @@ func declareDurableStreams(node *tidewire.Node, env guards, cfg config.Config) e
 			return config.Errorf("durable_streams[%d] %q: guard: %v", i, s.Pattern, err)
 		}
 		guard, row := rowGuardOf(node, guard, s.Row)
-		opts := tidewire.DurableStreamOptions{Guard: guard, Row: row, TTL: s.TTL, Idle: s.Idle, MaxBytes: s.MaxBytes}
+		opts := tidewire.DurableStreamOptions{
+			Guard: guard, Row: row, TTL: s.TTL, Idle: s.Idle, MaxBytes: s.MaxBytes, Lease: s.Lease, Webhooks: webhookTypes(s.Webhooks),
+		}
 		if err := node.DurableStream(s.Pattern, opts); err != nil {
 			return config.Errorf("durable_streams[%d]: %s", i, wire.AsError(err).Message)
 		}

@@ -64,6 +64,9 @@ func (d *Development) printWebhook(ctx context.Context, e tidewire.WebhookEvent)
 	if e.Channel != "" {
 		attrs = append(attrs, "channel", e.Channel)
 	}
+	if e.Stream != "" {
+		attrs = append(attrs, "stream", e.Stream, "closedBy", e.ClosedBy)
+	}
 	if e.Actor != "" {
 		attrs = append(attrs, "actor", e.Actor)
 	}

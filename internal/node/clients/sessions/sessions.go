@@ -5,6 +5,7 @@ package sessions
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
@@ -12,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/internal/top"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/session"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // Holder holds the clients of channels and live queries, in any protocol.
@@ -81,9 +83,12 @@ func (h *Holder) Describe(s *session.Session, subscriptions int) clients.Connect
 	described, total := s.Subscriptions(subscriptions)
 	c.SubscriptionCount = total
 	for _, d := range described {
-		c.Subscriptions = append(c.Subscriptions, clients.Subscription{
-			Channel: d.Channel, Query: d.Query, Queued: d.Queued, Missed: d.Missed, Behind: d.Behind,
-		})
+		one := clients.Subscription{Channel: d.Channel, Query: d.Query, Queued: d.Queued, Missed: d.Missed, Behind: d.Behind}
+		if name, isStream := strings.CutPrefix(d.Channel, wire.StreamPrefix); isStream {
+			one.Channel = ""
+			one.Stream = name
+		}
+		c.Subscriptions = append(c.Subscriptions, one)
 	}
 	return c
 }

@@ -114,26 +114,29 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
 
   it('a stream continues behind its initial values, resumes, and says how it ended', async () => {
     const world = new World()
-    const initial = { name: 'reply.1', values: ['Hel'], offset: 'one' }
+    const initial = { name: 'reply.1', values: ['Hel'], offset: '0000000000000001_e' }
     const Page: Component = ({ useStream }, id) => {
       const reply = useStream(() => id() && `reply.${id()}`, { initial })
       return () => `${reply.status} ${reply.text} ${reply.closedBy}`
     }
-    const sockets = (offset: string) => world.sockets.filter(({ url }) => url.endsWith(`/durable-streams/reply.1?offset=${offset}`))
-    const receive = (offset: string, control: object, values: string[]) =>
+    const channel = 'stream/reply.1'
+    const receive = (socket: FakeSocket, after: number, message: object) =>
       act(() => {
-        const message = `${JSON.stringify({ contentType: 'application/json', upToDate: true, ...control })}\n${JSON.stringify(values)}`
-        sockets(offset)[0]?.onmessage?.({ data: new TextEncoder().encode(message).buffer })
+        const [{ sid, since } = {} as never] = socket.of('subscribe')
+        expect(since).toEqual({ offset: after, epoch: 'e' })
+        socket.reply({ type: 'subscribed', sid, channel, offset: after, epoch: 'e' })
+        socket.reply({ type: 'message', channel, after, offset: after + 64, ...message })
       })
     await mount(Page, '1')
     await pass(0)
     expect(text()).toBe('loading Hel undefined')
-    await receive('one', { streamNextOffset: 'two' }, ['lo'])
+    await act(() => world.connect({ streams: true }))
+    await receive(world.socket, 64, { data: ['lo'] })
     expect(text()).toBe('live Hello undefined')
-    await act(() => sockets('one')[0]?.end(1006))
+    await act(() => world.socket.end(1006))
     expect(text()).toBe('stale Hello undefined')
-    await pass(1000)
-    await receive('two', { streamNextOffset: 'end', closedBy: 'client' }, ['!'])
+    await act(() => world.reconnect({ streams: true }))
+    await receive(world.socket, 128, { data: ['!'], closedBy: 'client' })
     expect(text()).toBe('closed Hello! client')
     await mount(Page, '')
     expect(text()).toBe('idle  undefined')

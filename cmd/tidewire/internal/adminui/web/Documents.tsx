@@ -12,7 +12,8 @@ interface OpenDocument {
   actors: string[]
 }
 
-const size = (bytes: number) => (bytes < 2 ** 20 ? `${number(bytes / 2 ** 10)} KiB` : `${number(bytes / 2 ** 20)} MiB`)
+export const size = (bytes: number) =>
+  bytes < 2 ** 20 ? `${number(bytes / 2 ** 10)} KiB` : `${number(bytes / 2 ** 20)} MiB`
 
 export function Documents() {
   const [{ prefix, after }, setView] = useState({ prefix: '', after: '' })

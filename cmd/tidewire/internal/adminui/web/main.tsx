@@ -9,9 +9,10 @@ import { Nodes } from './Nodes.js'
 import { Overview } from './Overview.js'
 import { Queries, QueryDetail } from './Queries.js'
 import { LINK, SignIn } from './SignIn.js'
+import { Streams } from './Streams.js'
 import type { Key } from './types.js'
 
-const SECTIONS = { Overview, Channels, Connections, Queries, Mutations, Documents, Nodes }
+const SECTIONS = { Overview, Channels, Connections, Queries, Mutations, Documents, Streams, Nodes }
 
 function listen(type: string, listener: () => void): () => void {
   addEventListener(type, listener)

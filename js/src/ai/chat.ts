@@ -1,0 +1,328 @@
+import { type Client, type LinkedClient, theClient } from '../client.js'
+import { TidewireError } from '../error.js'
+import type { QueryRef } from '../held/definitions.js'
+import { createStore, type Observable, type Store } from '../held/observable.js'
+import type { QueryState } from '../query/state.js'
+import { randomId } from '../socket/id.js'
+import { type ClientTool, ClientTools } from './client-tools.js'
+import { changed, toolsOf } from './parts.js'
+import { type EndpointOptions, post } from './post.js'
+import { questionIdOf, replyIdOf } from './rows.js'
+import { Transcript } from './transcript.js'
+import type { Action, ChatMessage, ChatRow, ChatRowStatus, Question, StoredChatRow, ToolPart } from './types.js'
+
+/** Options of {@link createChat}. */
+export interface ChatOptions extends EndpointOptions {
+  readonly id: string | number
+  /** A live query of the chat's rows, with all their columns. */
+  readonly query: QueryRef<unknown>
+  /** The client tools, by name. One page of the user who has asked runs each call. */
+  readonly tools?: Readonly<Record<string, ClientTool>> | undefined
+  /** Default: the newest client that the page has made. */
+  readonly client?: Client | undefined
+}
+
+/** A message of the AI SDK, with what its row says about it. */
+export type ChatEntry<Message extends ChatMessage = ChatMessage> = Message & {
+  /** The user who has asked, also in a reply. */
+  readonly author: string
+  /** A question is `sending` until its row arrives. */
+  readonly status: ChatRowStatus | 'sending'
+}
+
+export interface ChatState<Message extends ChatMessage = ChatMessage> {
+  /** Each is the same object until it changes. */
+  readonly messages: readonly ChatEntry<Message>[]
+  /**
+   * - `loading`: the messages have not arrived yet.
+   * - `submitted`: an action of this page does not show yet.
+   * - `streaming`: a reply is being written, for any user.
+   */
+  readonly status: 'loading' | 'submitted' | 'streaming' | 'ready'
+  /** Why the last action has failed, or why the chat cannot be read. */
+  readonly error: TidewireError | undefined
+}
+
+/** A file of a question. `url` may be a data URL. */
+export interface ChatFile {
+  readonly mediaType: string
+  readonly url: string
+  readonly filename?: string | undefined
+}
+
+/**
+ * What a user can do. Each action resolves with whether it has succeeded, and otherwise sets
+ * `error`. Only the user who has asked can edit, regenerate, approve and add a result.
+ */
+export interface ChatActions {
+  /** Asks a question. With `messageId`, it replaces that question and all that follows it. */
+  sendMessage(message: {
+    readonly text?: string | undefined
+    readonly files?: readonly ChatFile[] | undefined
+    readonly metadata?: unknown
+    readonly messageId?: string | undefined
+  }): Promise<boolean>
+  /** Replaces a reply, by default the last, and removes all that follows it. */
+  regenerate(options?: { readonly messageId?: string | undefined }): Promise<boolean>
+  addToolApprovalResponse(response: {
+    readonly id: string
+    readonly approved: boolean
+    readonly reason?: string | undefined
+  }): Promise<boolean>
+  /** Gives the result of a client tool that is not in `tools`, such as a question to the user. */
+  addToolOutput(result: {
+    readonly toolCallId: string
+    readonly output?: unknown
+    readonly errorText?: string | undefined
+  }): Promise<boolean>
+  /** Stops a reply. By default that is all of the user's, or else all that are being written. */
+  stop(options?: { readonly messageId?: string | undefined }): Promise<boolean>
+}
+
+/** A chat. It follows its rows, and runs client tools, while somebody is subscribed to it. */
+export interface Chat<Message extends ChatMessage = ChatMessage> extends Observable<ChatState<Message>>, ChatActions {}
+
+/** An action, from its beginning until the rows show it. */
+interface Pending {
+  /** The id of its question. */
+  readonly _id: string
+  readonly _person: object
+  readonly _question: ChatEntry | undefined
+  _answered?: Promise<unknown>
+  /** The version of the reply that shows it, once the handler has answered. */
+  _version?: number
+}
+
+/** A row that has not shown an action after this time was removed, or is not in the query. */
+const SHOW_MS = 10_000
+
+export const LOADING: ChatState<never> = { messages: [], status: 'loading', error: undefined }
+
+/** Joins a live query of messages with their streams, and sends a user's actions to the handler. */
+export function createChat<Message extends ChatMessage = ChatMessage>(options: ChatOptions): Chat<Message> {
+  const chat = new LiveChat(options)
+  return {
+    getSnapshot: chat._store.getSnapshot,
+    subscribe: chat._store.subscribe,
+    sendMessage: (message) => chat._attempt(() => chat._sendMessage(message)),
+    regenerate: (options) => chat._attempt(() => chat._regenerate(options?.messageId)),
+    addToolApprovalResponse: (response) => chat._attempt(() => chat._approve(response)),
+    addToolOutput: (result) => chat._attempt(() => chat._addOutput(result)),
+    stop: (options) => chat._attempt(() => chat._stop(options?.messageId)),
+  } satisfies Chat as Chat<Message>
+}
+
+type ArgumentOf<Name extends keyof ChatActions> = NonNullable<Parameters<ChatActions[Name]>[0]>
+
+class LiveChat {
+  readonly _store: Store<ChatState> = createStore<ChatState>(LOADING, undefined, (watched) => this.#watch(watched))
+  readonly #options: ChatOptions
+  readonly #client: LinkedClient
+  readonly #transcript: Transcript
+  readonly #tools: ClientTools
+  readonly #entries = new WeakMap<ChatRow, ChatEntry>()
+  readonly #pending = new Set<Pending>()
+  /** The questions that this page has acted on. */
+  readonly #askedHere = new Set<string>()
+  #query: QueryState<unknown> = { status: 'idle', rows: [] }
+  #unsubscribe: (() => void) | undefined
+  #error: TidewireError | undefined
+
+  constructor(options: ChatOptions) {
+    this.#options = options
+    this.#client = theClient(options.client)
+    this.#transcript = new Transcript({
+      _client: this.#client,
+      _changed: () => this.#show(),
+      // A user who may only read is refused, and sees the same without the row.
+      _unsaved: ({ id }) => void this.#post({ type: 'settle', id: questionIdOf(id) }).catch(() => {}),
+    })
+    this.#tools = new ClientTools({
+      _tools: () => options.tools,
+      _post: (action) => (action.type === 'output' ? this.#act(action) : this.#post(action)),
+      _find: (id) => this.#find(id),
+      _failed: (error) => this.#fail(error),
+    })
+  }
+
+  get #user(): string | undefined {
+    return this.#client.connection.getSnapshot().user
+  }
+
+  #post(action: Action) {
+    return post(this.#options, String(this.#options.id), action)
+  }
+
+  #find(id: string): ChatRow | undefined {
+    return this.#transcript._rows.find((row) => row.id === id)
+  }
+
+  #isMine({ id, author }: ChatRow): boolean {
+    return author === this.#user || this.#askedHere.has(questionIdOf(id))
+  }
+
+  #watch(watched: boolean): void {
+    if (watched) {
+      this.#unsubscribe ??= this.#client.query(this.#options.query).subscribe((state) => this.#take(state))
+      return
+    }
+    this.#unsubscribe?.()
+    this.#unsubscribe = undefined
+    this.#take({ status: 'idle', rows: [] })
+  }
+
+  #take(query: QueryState<unknown>): void {
+    this.#query = query
+    this.#transcript._set(query.rows as readonly StoredChatRow[])
+    this.#show()
+  }
+
+  #show(): void {
+    const rows = this.#transcript._rows
+    const { status: standing, error } = this.#query
+    for (const pending of this.#pending) {
+      const version = rows.find(({ id }) => id === replyIdOf(pending._id))?.version ?? 0
+      const isShown = pending._version !== undefined && version >= pending._version
+      if (isShown || pending._person !== this.#client._link._connection._person) this.#pending.delete(pending)
+    }
+    const unsaved = [...this.#pending].flatMap(({ _id, _question }) =>
+      _question && !rows.some(({ id }) => id === _id) ? _question : [],
+    )
+    const messages = [...rows.map((row) => this.#entryOf(row)), ...unsaved]
+    const shown = this._store.getSnapshot().messages
+    const same = shown.length === messages.length && shown.every((message, i) => message === messages[i])
+    let status: ChatState['status'] = 'ready'
+    if (rows.some((row) => row.status === 'streaming')) status = 'streaming'
+    else if (this.#pending.size) status = 'submitted'
+    else if (!rows.length && (standing === 'idle' || standing === 'loading')) status = 'loading'
+    this._store._set({
+      messages: same ? shown : messages,
+      status,
+      error: error ?? this.#error ?? this.#transcript._error,
+    })
+    for (const row of rows) {
+      if (row.status === 'waiting' && this.#isMine(row))
+        this.#tools._offer(row, this.#askedHere.has(questionIdOf(row.id)))
+    }
+  }
+
+  #entryOf(row: ChatRow): ChatEntry {
+    const entry = this.#entries.get(row) ?? { ...row.message, author: row.author, status: row.status }
+    this.#entries.set(row, entry)
+    return entry
+  }
+
+  #fail(error: unknown): void {
+    this.#error = error instanceof TidewireError ? error : new TidewireError('DATA_INVALID', { cause: String(error) })
+    this.#show()
+  }
+
+  async _attempt(action: () => Promise<unknown>): Promise<boolean> {
+    this.#error = undefined
+    try {
+      await action()
+      return true
+    } catch (error) {
+      this.#fail(error)
+      return false
+    }
+  }
+
+  /** Sends an action, and keeps it pending until the rows show it. */
+  async #act(action: Action, question?: ChatEntry) {
+    const pending: Pending = { _id: action.id, _person: this.#client._link._connection._person, _question: question }
+    const answer = this.#post(action)
+    pending._answered = answer.catch(() => {})
+    this.#pending.add(pending)
+    this.#show()
+    try {
+      pending._version = (await answer).version
+      this.#expire(pending)
+    } catch {
+      this.#pending.delete(pending)
+    }
+    this.#show()
+    return answer
+  }
+
+  #expire(pending: Pending): void {
+    const timer = setTimeout(() => {
+      const isBehind = this.#query.status === 'stale' || this.#query.status === 'loading'
+      if (isBehind && this.#pending.has(pending)) return this.#expire(pending)
+      if (this.#pending.delete(pending)) this.#show()
+    }, SHOW_MS)
+    // Outside a browser, this must not keep the process alive.
+    ;(timer as { unref?: () => void }).unref?.()
+  }
+
+  /** Returns what an action needs to know about the turn of a message. */
+  #turnOf(messageId: string | undefined): { readonly id: string; readonly stream: string | null } {
+    if (messageId === undefined) throw new TidewireError('RECORD_GONE', { cause: 'the chat has no message' })
+    const id = questionIdOf(messageId)
+    return { id, stream: this.#find(replyIdOf(id))?.stream ?? null }
+  }
+
+  #actOnOwn(action: Action, question?: ChatEntry): Promise<unknown> {
+    // An action on another user's turn is refused, and must not make this page run their tools.
+    const author = this.#find(action.id)?.author
+    if (author === undefined || author === this.#user) this.#askedHere.add(action.id)
+    return this.#act(action, question)
+  }
+
+  _sendMessage({ text, files = [], metadata, messageId }: ArgumentOf<'sendMessage'>): Promise<unknown> {
+    const parts = [...files.map((file) => ({ ...file, type: 'file' })), ...(text ? [{ type: 'text', text }] : [])]
+    const question: Question = changed({ parts }, { metadata })
+    if (messageId !== undefined) return this.#actOnOwn({ type: 'edit', ...this.#turnOf(messageId), question })
+    const id = randomId()
+    const entry: ChatEntry = { id, role: 'user', ...question, author: this.#user ?? '', status: 'sending' }
+    return this.#actOnOwn({ type: 'send', id, question }, entry)
+  }
+
+  _regenerate(messageId = this.#transcript._rows.at(-1)?.id): Promise<unknown> {
+    return this.#actOnOwn({ type: 'regenerate', ...this.#turnOf(messageId) })
+  }
+
+  async _approve({ id, approved, reason }: ArgumentOf<'addToolApprovalResponse'>): Promise<unknown> {
+    const reply = await this.#pausedReply((call) => call.approval?.id === id)
+    return this.#actOnOwn({
+      type: 'approve',
+      id: questionIdOf(reply.id),
+      approval: changed({ id }, { approved, reason }),
+    })
+  }
+
+  async _addOutput({ toolCallId, output, errorText }: ArgumentOf<'addToolOutput'>): Promise<unknown> {
+    const reply = await this.#pausedReply((call) => call.toolCallId === toolCallId)
+    return this.#actOnOwn({ type: 'output', ...this.#turnOf(reply.id), toolCallId, output, errorText })
+  }
+
+  /**
+   * Returns the reply that has a tool call. A user can respond to a call while other tools of its
+   * step still run, and the response then waits for them.
+   */
+  async #pausedReply(fits: (call: ToolPart) => boolean): Promise<ChatRow> {
+    const found = this.#transcript._rows.filter(({ message }) => toolsOf(message).some(fits))
+    const reply = found.filter((row) => this.#isMine(row)).at(-1) ?? found.at(-1)
+    if (!reply) throw new TidewireError('RECORD_GONE', { cause: 'the chat has no such tool call' })
+    let unsubscribe = () => {}
+    await new Promise<void>((resolve) => {
+      unsubscribe = this._store.subscribe(() => {
+        const now = this.#find(reply.id)
+        if (now?.status !== 'streaming' || now.stream !== reply.stream) resolve()
+      })
+    })
+    unsubscribe()
+    return reply
+  }
+
+  async _stop(messageId: string | undefined): Promise<unknown> {
+    const pending = [...this.#pending]
+    const unfinished = this.#transcript._rows.filter(({ status }) => status === 'streaming' || status === 'waiting')
+    let ids = [...pending.map(({ _id }) => _id), ...unfinished.filter((row) => this.#isMine(row)).map(({ id }) => id)]
+    if (messageId !== undefined) ids = [messageId]
+    else if (!ids.length) ids = unfinished.filter(({ status }) => status === 'streaming').map(({ id }) => id)
+    // A stop must not overtake the request that starts the model.
+    await Promise.all(pending.map(({ _answered }) => _answered))
+    return Promise.all([...new Set(ids.map(questionIdOf))].map((id) => this.#act({ type: 'stop', id })))
+  }
+}

@@ -1,0 +1,34 @@
+/** The React hook of `tidewire/ai`. */
+import { useEffect, useMemo, useRef, useSyncExternalStore } from 'react'
+import { canonical } from '../query/checksum.js'
+import { useOptions } from '../react-provider.js'
+import { type ChatActions, type ChatOptions, type ChatState, createChat, LOADING } from './chat.js'
+import type { ChatMessage } from './types.js'
+
+/** What `useLiveChat` gives. */
+export interface LiveChatHook<Message extends ChatMessage = ChatMessage> extends ChatState<Message>, ChatActions {}
+
+/**
+ * The messages of a chat with their replies as they are written, and the user's actions. All
+ * options may be other objects in each render.
+ */
+export function useLiveChat<Message extends ChatMessage = ChatMessage>(options: ChatOptions): LiveChatHook<Message> {
+  const { id, query } = options
+  const { client } = useOptions(options)
+  const latest = useRef(options)
+  useEffect(() => {
+    latest.current = options
+  })
+  const queryKey = canonical([query.query, JSON.parse(JSON.stringify(query.input ?? {}))])
+  // biome-ignore lint/correctness/useExhaustiveDependencies: queryKey stands for the query.
+  const chat = useMemo(() => {
+    // An action that outlives a change of the chat must still go to the earlier one.
+    const fixed: Partial<ChatOptions> = { id, query, client }
+    const current = new Proxy(options, {
+      get: (_, name: keyof ChatOptions) => (name in fixed ? fixed[name] : latest.current[name]),
+    })
+    return createChat<Message>(current)
+  }, [id, queryKey, client])
+  const { getSnapshot, subscribe, ...actions } = chat
+  return { ...useSyncExternalStore(subscribe, getSnapshot, () => LOADING), ...actions }
+}

@@ -1,0 +1,79 @@
+/** What the rows of a chat mean. The server and the pages decide by the same functions. */
+import type { ClosedBy } from '../stream/types.js'
+import type { Draft } from './draft.js'
+import { awaitsUser, changed, hasResult, isTool, partsOf, toolsOf } from './parts.js'
+import type { ChatMessage, ChatRow, ChatRowStatus, Part, StoredChatRow, ToolPart } from './types.js'
+
+// No question's id has a dot, so nobody can take the id of another's reply.
+const REPLY = '.reply'
+
+export const replyIdOf = (questionId: string): string => questionId + REPLY
+
+export const questionIdOf = (id: string): string => (id.endsWith(REPLY) ? id.slice(0, -REPLY.length) : id)
+
+export function readRow(stored: StoredChatRow): ChatRow {
+  const { id, chat, position, author, message, status, stream, claim, version } = stored
+  return {
+    id: String(id),
+    chat: String(chat),
+    position: Number(position),
+    author: String(author),
+    message: typeof message === 'string' ? JSON.parse(message) : (message as ChatMessage),
+    status: status as ChatRowStatus,
+    stream: (stream ?? null) as string | null,
+    claim: (claim ?? null) as string | null,
+    version: Number(version),
+  }
+}
+
+const compareTexts = (a: string, b: string) => Number(a > b) - Number(a < b)
+
+/** Puts each reply behind its question. Questions asked at once have the same position. */
+export function compareRows(a: ChatRow, b: ChatRow): number {
+  return a.position - b.position || compareTexts(questionIdOf(a.id), questionIdOf(b.id)) || compareTexts(a.id, b.id)
+}
+
+/** The members of a row that change when its reply ends. */
+export type Ending = Pick<ChatRow, 'message' | 'status'>
+
+/** Returns what a reply is once its stream has been closed. */
+export function endingOf(draft: Draft, closedBy: ClosedBy): Ending {
+  const message = draft._message()
+  if (closedBy === 'client') return cutShort(message, 'stopped')
+  if (closedBy === 'error' || draft._failed) return cutShort(message, 'failed')
+  if (closedBy === 'idle' || draft._aborted) return cutShort(message, 'interrupted')
+  // After any other finish, a call without a result may be that of a server tool which was not run.
+  const pauses = draft._finish && ['tool-calls', 'stop', undefined].includes(draft._finish.finishReason as string)
+  if (pauses && toolsOf(message).some(awaitsUser)) return { message, status: 'waiting' }
+  // A provider may deliver the result of its own tool in a later reply.
+  const parts = partsOf(message).flatMap((part) => (isTool(part) && !part.providerExecuted ? settleCall(part) : part))
+  return { message: { ...message, parts }, status: 'complete' }
+}
+
+/** Ends all that is unfinished in a reply, because providers reject a call without a result. */
+export function cutShort(message: ChatMessage, status: ChatRowStatus): Ending {
+  const parts = partsOf(message).flatMap((part): Part[] => {
+    if (isTool(part)) return settleCall(part)
+    if (part.state !== 'streaming') return [part]
+    return part.text ? [{ ...part, state: 'done' }] : []
+  })
+  return { message: { ...message, parts }, status }
+}
+
+function settleCall(part: ToolPart): ToolPart[] {
+  if (hasResult(part)) return [part]
+  if (part.state === 'input-streaming' || part.providerExecuted) return []
+  if (part.approval?.approved === false) return [{ ...part, state: 'output-denied' }]
+  const errorText = 'The reply ended before this call had a result. The tool may or may not have run.'
+  const approval = part.approval?.approved ? part.approval : undefined
+  return [changed(part, { state: 'output-error', errorText, approval, output: undefined, preliminary: undefined })]
+}
+
+/** Returns the messages of earlier rows for a model, without what is still in progress. */
+export function historyOf(rows: readonly ChatRow[]): ChatMessage[] {
+  return rows.flatMap(({ message, status }) => {
+    const unfinished = status === 'streaming' || status === 'waiting'
+    const parts = partsOf(message).filter((part) => !unfinished || !isTool(part) || hasResult(part))
+    return parts.some(({ type }) => type !== 'step-start') ? { ...message, parts } : []
+  })
+}

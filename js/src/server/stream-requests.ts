@@ -1,0 +1,78 @@
+/**
+ * The requests of the Durable Streams protocol, which concern one stream each. They also carry
+ * large writes, and all writes to a server that takes no batches.
+ */
+import { TidewireError } from '../error.js'
+import { createDecoder } from '../stream/decode.js'
+import type { ClosedBy, InitialStream } from '../stream/types.js'
+import {
+  attempt,
+  type Call,
+  type Endpoint,
+  exchange,
+  type Outcome,
+  objectOf,
+  type Reply,
+  TIMEOUT_MS,
+} from './request.js'
+import type { Write, Written } from './stream-batch.js'
+
+/** The slowest upload that a large write gets the time for, in characters a millisecond. */
+const SLOWEST_UPLOAD = 256
+const OFFSET = 'stream-next-offset'
+
+export const pathOf = (name: string) => `durable-streams/${encodeURIComponent(name)}`
+const closedByOf = ({ headers }: Reply) => (headers.get('stream-closed-by') ?? undefined) as ClosedBy | undefined
+const closing = (by: ClosedBy) => ({ 'stream-closed': 'true', 'stream-closed-by': by })
+
+/** Creates a stream without a lease, unless it has data already. */
+export async function createAlone(endpoint: Endpoint, name: string): Promise<void> {
+  const headers = { 'content-type': 'application/json' }
+  const { status } = await exchange(endpoint, { method: 'PUT', path: pathOf(name), headers, expects: OFFSET })
+  if (status === 201 || !(await readStream(endpoint, name)).values.length) return
+  const cause = 'the stream has the data of another writer; give each attempt a stream of its own'
+  throw new TidewireError('STREAM_CONFLICT', { cause })
+}
+
+/** Makes one attempt at a write. For an empty one it asks whether the stream is closed. */
+export function postAlone(endpoint: Endpoint, { stream, writer, seq, data, close }: Write): Promise<Outcome<Written>> {
+  const path = pathOf(stream)
+  const headers = { 'producer-id': writer, 'producer-epoch': '0', 'producer-seq': String(seq) }
+  const call: Call =
+    data || close
+      ? { method: 'POST', path, headers: { ...headers, ...(close && closing(close)) }, ...(data && { body: data }) }
+      : { path, query: { offset: 'now' } }
+  const timeoutMs = (endpoint.timeoutMs ?? TIMEOUT_MS) + Math.round((data?.length ?? 0) / SLOWEST_UPLOAD)
+  return attempt({ ...endpoint, timeoutMs }, call, (reply) => {
+    const answered = reply.headers.has(OFFSET) && (reply.ok || objectOf(reply)?.code === 'STREAM_CLOSED')
+    return answered ? { stored: reply.ok, closedBy: closedByOf(reply) } : undefined
+  })
+}
+
+/** Closes a stream, whoever writes it. It succeeds also if the stream is closed already. */
+export async function closeStream(endpoint: Endpoint, name: string, by: ClosedBy): Promise<void> {
+  await exchange(endpoint, { method: 'POST', path: pathOf(name), headers: closing(by), expects: OFFSET })
+}
+
+/** Returns who has closed a stream, or undefined while it is open. */
+export async function closingOf(endpoint: Endpoint, name: string): Promise<ClosedBy | undefined> {
+  return closedByOf(await exchange(endpoint, { path: pathOf(name), query: { offset: 'now' }, expects: OFFSET }))
+}
+
+/** Reads all that a stream of JSON values or text has now. */
+export async function readStream<Value>(endpoint: Endpoint, name: string): Promise<InitialStream<Value>> {
+  let decode: ReturnType<typeof createDecoder> | undefined
+  let values: unknown[] = []
+  for (let offset = '-1'; ; ) {
+    const reply = await exchange(
+      { ...endpoint, retryMs: 0 },
+      { path: pathOf(name), query: { offset }, expects: OFFSET },
+    )
+    decode ??= createDecoder(reply.headers.get('content-type') ?? '')
+    values = values.concat(decode(reply.body))
+    offset = reply.headers.get(OFFSET) as string
+    const closedBy = closedByOf(reply)
+    if (reply.headers.has('stream-up-to-date'))
+      return { name, values: values as Value[], offset, ...(closedBy && { closedBy }) }
+  }
+}

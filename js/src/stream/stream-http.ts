@@ -1,0 +1,59 @@
+/** A client's requests to the address of a durable stream. */
+import type { LinkedClient } from '../client.js'
+import { TidewireError } from '../error.js'
+import { type Problem, requireUser } from '../write/request.js'
+
+const STOP_MS = 40_000
+
+/** The address of a stream on the client's own server. */
+export function addressOf(client: LinkedClient, name: string): URL {
+  const socket = String(client._options.url).replace(/^ws/, 'http')
+  return new URL(`durable-streams/${encodeURIComponent(name)}`, new URL(socket, globalThis.location?.href))
+}
+
+export const temporary = (cause: unknown) =>
+  new TidewireError('CONNECTION_FAILED', { cause: String(cause), retryAfterMs: 0 })
+
+/** Returns the token for a request. It throws while nobody knows whose the next token is. */
+export async function tokenOf({ _link: { _connection: connection } }: LinkedClient): Promise<string | undefined> {
+  connection._use()
+  try {
+    if (connection._stopped) throw connection._stopped
+    requireUser(connection)
+    return connection._tokens._taken ?? (await connection._tokens._take())
+  } catch (error) {
+    throw connection._stopped ?? temporary(error)
+  }
+}
+
+/** Returns the error of a response. It has `retryAfterMs` if another attempt can help. */
+export function errorOf(client: LinkedClient, token: string | undefined, problem: Problem): TidewireError {
+  const { status, code = 'CONNECTION_FAILED', detail } = problem
+  if (status === 401) client._link._connection._tokens._refused(token)
+  const temporary = status === 401 || status === 429 || status >= 500
+  return new TidewireError(code, { retryAfterMs: temporary ? 0 : undefined, ...problem, cause: detail })
+}
+
+/** Closes a stream for everybody. It succeeds also if the stream is closed already. */
+export async function closeStream(client: LinkedClient, name: string): Promise<void> {
+  const { _connection: connection } = client._link
+  const signal = AbortSignal.timeout(STOP_MS)
+  const backoff = connection._newBackoff()
+  for (;;) {
+    try {
+      const token = await tokenOf(client)
+      const response = await fetch(addressOf(client, name), {
+        method: 'POST',
+        credentials: connection._credentials,
+        headers: { 'Stream-Closed': 'true', ...(token && { Authorization: `Bearer ${token}` }) },
+        signal,
+      }).catch((error: unknown) => Promise.reject(temporary(error)))
+      if (response.ok) return
+      throw errorOf(client, token, { ...(await response.json().catch(() => {})), status: response.status })
+    } catch (error) {
+      const { retryAfterMs } = error as TidewireError
+      if (signal.aborted || connection._stopped || retryAfterMs === undefined) throw error
+      await new Promise((resolve) => setTimeout(resolve, retryAfterMs + backoff._next()))
+    }
+  }
+}
