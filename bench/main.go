@@ -9,6 +9,9 @@
 // The last six need PostgreSQL installed, of which they start a private server. All but cluster are
 // live queries or writes, and know no rivals. Writes fail where they are far from their target.
 //
+// -rivals none -only transports compares HTTP streaming with WebSocket, in Tidewire and Centrifugo.
+// -baseline adds the WebSocket of an older binary.
+//
 // # Applications
 //
 // These scenarios run the shipped binary over an en-US database. They need Linux and PostgreSQL 15
@@ -117,6 +120,7 @@ func run(ctx context.Context) error {
 		{"restart", restart},
 		{"cluster", cluster},
 		{"before", before},
+		{"transports", transports},
 		{"engines", engines},
 		{"writes", writes},
 		{"mix", boardMix},
@@ -197,6 +201,7 @@ func (s *server) fleet(ctx context.Context, conns int, channel func(i int) strin
 		URL: s.url, Subprotocols: s.subprotocols, Conns: conns, Retry: true, SayBinary: s.binary,
 		Say:   func(i int) []string { return s.subscribe(i, channel(i)) },
 		Ready: s.ready, ReadyCount: s.readyCount, Marker: []byte(marker), OnFrame: s.onFrame,
+		Transport: s.transport,
 	})
 }
 
@@ -248,6 +253,10 @@ func idle(ctx context.Context, targets []target) error {
 	if *quick {
 		conns = 2000
 	}
+	return idleConnections(ctx, targets, conns)
+}
+
+func idleConnections(ctx context.Context, targets []target, conns int) error {
 	fmt.Printf("## Idle connections: %d, one subscription each\n\n| server | bytes a connection | set-up a second | CPU µs a set-up |\n|---|---|---|---|\n", conns)
 	err := each(ctx, targets, func(s *server) error {
 		if strings.HasSuffix(s.name, "-http") || s.name == "history" || s.name == "kernel" {

@@ -34,6 +34,7 @@ type target struct {
 	url    string
 	share  float64 // of the deliveries to run, so that slow servers end too
 
+	transport     load.Transport // of the subscribers; nil means WebSocket
 	subprotocols  []string
 	binary        bool
 	subscribe     func(i int, channel string) []string

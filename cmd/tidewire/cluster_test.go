@@ -198,6 +198,21 @@ func TestDoctorTriesTheCertificateOfANode(t *testing.T) {
 	}
 }
 
+func TestDoctorSaysWhenTheFallbackNeedsStickySessions(t *testing.T) {
+	t.Parallel()
+	engine := env{"TIDEWIRE_CLUSTER": "redis://" + testenv.Redis(t).Addr}
+	for config, want := range map[string]bool{
+		"cluster: {address: 'http://127.0.0.1:8080'}\n":                       true,
+		"cluster: {address: 'http://127.0.0.1:8080'}\nhttp_fallback: false\n": false,
+		"cluster: {address: 'http://node.test:8080'}\n":                       false,
+	} {
+		out, _, err := tw(t, engine, "doctor", "-c", file(t, "c.yaml", openYAML+config))
+		if got := strings.Contains(out, "need sticky sessions"); err != nil || got != want {
+			t.Errorf("with %q: mentions sticky sessions = %v, want %v; error %v\n%s", config, got, want, err, out)
+		}
+	}
+}
+
 // What the servers lack is named, with what to do about it, by doctor and at the start.
 // Shows C18 and S40.
 func TestUnfitNATSIsNamed(t *testing.T) {

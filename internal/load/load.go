@@ -56,6 +56,8 @@ type Options struct {
 	// Sample says on how many connections deliveries are read in detail: one in Sample. Zero means
 	// SampleEvery.
 	Sample int
+	// Transport, if set, replaces WebSocket. It needs Say and ReadyCount, and its fleet only reads.
+	Transport Transport
 }
 
 // SampleEvery is the default of [Options].Sample.
@@ -81,7 +83,8 @@ type Fleet struct {
 
 type conn struct {
 	fleet   *Fleet
-	net     net.Conn
+	net     net.Conn // nil with a Transport
+	end     func()
 	sampled bool
 	ready   chan struct{}
 	seen    int
@@ -135,7 +138,21 @@ func Dial(ctx context.Context, o Options) (*Fleet, error) {
 
 var dialer = net.Dialer{Timeout: 10 * time.Second, KeepAlive: -1}
 
+func (f *Fleet) newConn(i int, end func()) *conn {
+	c := &conn{fleet: f, end: end, sampled: i%f.opts.Sample == 0, ready: make(chan struct{})}
+	if c.sampled {
+		c.next = map[string]uint64{}
+	}
+	if f.opts.ReadyCount == 0 {
+		close(c.ready)
+	}
+	return c
+}
+
 func (f *Fleet) dial(ctx context.Context, u *url.URL, i int) (*conn, error) {
+	if f.opts.Transport != nil {
+		return f.dialTransport(ctx, i)
+	}
 	for {
 		c, wait, err := f.try(ctx, u, i)
 		if err == nil || !f.opts.Retry || wait == 0 {
@@ -159,13 +176,8 @@ func (f *Fleet) try(ctx context.Context, u *url.URL, i int) (c *conn, wait time.
 		_ = nc.Close()
 		return nil, wait, err
 	}
-	c = &conn{fleet: f, net: nc, sampled: i%f.opts.Sample == 0, ready: make(chan struct{})}
-	if c.sampled {
-		c.next = map[string]uint64{}
-	}
-	if f.opts.ReadyCount == 0 {
-		close(c.ready)
-	}
+	c = f.newConn(i, func() { _ = nc.Close() })
+	c.net = nc
 	reading := c // c is a result, and an error return clears it
 	f.wg.Go(func() { reading.read(early) })
 	defer func() {
@@ -307,39 +319,47 @@ func (c *conn) take(data []byte) bool {
 		case 10:
 			continue
 		}
-		f.frames.Add(1)
-		n := uint64(0)
-		if f.opts.Marker != nil {
-			n = uint64(bytes.Count(payload, f.opts.Marker))
-		}
-		if n > 0 {
-			delivered += n
-			if c.sampled {
-				c.sample(payload)
-			}
-			continue
-		}
-		if c.seen < f.opts.ReadyCount && bytes.Contains(payload, f.opts.Ready) {
-			if c.seen++; c.seen == f.opts.ReadyCount {
-				close(c.ready)
-			}
-		}
-		if f.opts.OnFrame != nil {
+		n := c.inspect(payload)
+		delivered += n
+		if n == 0 && f.opts.OnFrame != nil {
 			if answer := f.opts.OnFrame(payload); answer != "" {
 				_, _ = c.net.Write(AppendFrame(nil, 0x81, []byte(answer)))
 			}
 		}
 	}
-	if delivered > 0 {
-		c.count.Add(delivered)
-		f.delivered.Add(delivered)
-	}
+	c.add(delivered)
 	if len(data) == 0 {
 		c.partial = nil
 	} else {
 		c.partial = append(c.partial[:0], data...)
 	}
 	return true
+}
+
+// inspect returns the number of deliveries in a frame, and notes when the connection is ready.
+func (c *conn) inspect(payload []byte) (deliveries uint64) {
+	f := c.fleet
+	f.frames.Add(1)
+	if f.opts.Marker != nil {
+		deliveries = uint64(bytes.Count(payload, f.opts.Marker))
+	}
+	if deliveries > 0 && c.sampled {
+		c.sample(payload)
+	}
+	if deliveries == 0 && c.seen < f.opts.ReadyCount && bytes.Contains(payload, f.opts.Ready) {
+		c.seen++
+		if c.seen == f.opts.ReadyCount {
+			close(c.ready)
+		}
+	}
+	return deliveries
+}
+
+func (c *conn) add(deliveries uint64) {
+	if deliveries > 0 {
+		c.count.Add(deliveries)
+		c.fleet.delivered.Add(deliveries)
+	}
 }
 
 // parseFrame returns the first frame of data, and zero if it is incomplete.
@@ -459,7 +479,7 @@ func (f *Fleet) Counts() (least, greatest uint64) {
 func (f *Fleet) Close() {
 	for _, c := range f.conns {
 		if c != nil {
-			_ = c.net.Close()
+			c.end()
 		}
 	}
 	f.wg.Wait()

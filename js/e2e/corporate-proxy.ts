@@ -23,11 +23,18 @@ export const PROXIES = {
   cuts: { cutsAfterMs: 5000 },
 } satisfies Record<string, Habits>
 
-/** Starts a proxy that lets no WebSocket through, and takes its targets in turn. */
+/**
+ * Starts a proxy that lets no WebSocket through, and takes its targets in turn. A browser can also
+ * use it as a forward proxy. Whatever host a request names, it goes to a target.
+ */
 export async function startCorporateProxy(targets: readonly string[], habits: Habits, port = 0) {
   let turn = 0
-  const forward = ({ url = '', method, headers }: IncomingMessage, body: Buffer) =>
-    request(new URL(url, targets[turn++ % targets.length]), { method, headers }).end(body)
+  const counts = { cutReceives: 0, subscribes: 0 }
+  function forward({ url = '', method, headers }: IncomingMessage, body: Buffer) {
+    const target = targets[turn++ % targets.length] as string
+    const { pathname, search } = new URL(url, target)
+    return request(target, { path: pathname + search, method, headers }).end(body)
+  }
 
   async function serve(near: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = await buffer(near)
@@ -35,7 +42,12 @@ export async function startCorporateProxy(targets: readonly string[], habits: Ha
     if (fault === 'lose request') throw new Error(fault)
     if (fault === 'repeat') forward(near, body).on('error', () => {})
     const far = forward(near, body).on('error', () => response.destroy())
-    const cut = habits.cutsAfterMs && setTimeout(() => response.destroy(), habits.cutsAfterMs)
+    if (near.url?.endsWith('/connections/send') && body.includes('subscribe')) counts.subscribes++
+    const cutOff = () => {
+      if (near.url?.endsWith('/connections/receive')) counts.cutReceives++
+      response.destroy()
+    }
+    const cut = habits.cutsAfterMs && setTimeout(cutOff, habits.cutsAfterMs)
     response.on('close', () => {
       clearTimeout(cut)
       if (!response.writableFinished) far.destroy()
@@ -50,16 +62,20 @@ export async function startCorporateProxy(targets: readonly string[], habits: Ha
 
   const server = createServer((near, response) => void serve(near, response).catch(() => response.destroy()))
   const swallowed = new Set<Duplex>()
-  server.on('upgrade', (_, socket) => {
+  const block = (_: IncomingMessage, socket: Duplex) => {
     socket.on('error', () => {})
     if (habits.upgrades === 'swallow') swallowed.add(socket)
     else socket.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n')
-  })
+  }
+  // A browser asks a forward proxy for a tunnel, in which it would then upgrade.
+  server.on('upgrade', block).on('connect', block)
   // Closing an idle connection races with a client's next POST on it.
   server.keepAliveTimeout = 0
   await once(server.listen(port, '127.0.0.1'), 'listening')
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    /** The receive requests that were cut, and the send requests that have a subscription. */
+    counts,
     stop() {
       for (const socket of swallowed) socket.destroy()
       server.close().closeAllConnections()

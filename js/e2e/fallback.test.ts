@@ -96,9 +96,14 @@ async function expectWorks(page: Page, title: string): Promise<void> {
 }
 
 it.each(Object.entries<Habits>(PROXIES))('a page connects behind a proxy that %s', async (name, habits) => {
-  const page = await open(await newContext(), await proxy(habits))
+  const { url, counts, stop } = await startCorporateProxy([server.url], habits)
+  onTestFinished(stop)
+  const page = await open(await newContext(), url)
   expectFast(await page.evaluate(() => window.connectedMs), 8000)
+  const { connection } = await stateOf(page)
+  if (habits.cutsAfterMs) await expect.poll(() => counts.cutReceives, { timeout: 60_000 }).toBeGreaterThan(0)
   await expectWorks(page, name)
+  expect(await stateOf(page)).toMatchObject({ connection })
   // On a busy machine, a stream can be late enough to look buffered.
   expect(habits.buffers ? ['poll'] : ['stream', 'poll']).toContain((await stateOf(page)).transport)
 })

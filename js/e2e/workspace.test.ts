@@ -5,8 +5,10 @@ import { createRequire } from 'node:module'
 import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, beforeAll, expect, inject, it, onTestFailed, vi } from 'vitest'
+import { afterAll, beforeAll, expect, inject, it, onTestFailed, onTestFinished, vi } from 'vitest'
+import { expectFast } from '../test/settings.js'
 import { launch, screenshotFolder } from './browser.js'
+import { type Habits, PROXIES, startCorporateProxy } from './corporate-proxy.js'
 import { installApplication } from './locked.js'
 import { proxyTo, runNginx } from './nginx.js'
 import { freePort } from './server.js'
@@ -225,3 +227,66 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await shows(people, '.people [data-online]').toEqual(['Online', expect.stringMatching(/^Last seen /)])
   expect(errors).toEqual([])
 })
+
+/** Signs up in a browser whose requests all pass a proxy of its own, and waits until it is live. */
+async function signUpBehind(habits: Habits, name: string, errors: string[]) {
+  const proxy = await startCorporateProxy([site], habits)
+  onTestFinished(proxy.stop)
+  const context = await browser.newContext({ viewport: DESKTOP, proxy: { server: proxy.url } })
+  onTestFinished(() => context.close())
+  const page = await context.newPage()
+  page.on('pageerror', (error) => errors.push(error.message))
+  await page.goto(site, { waitUntil: 'networkidle' })
+  const email = `${crypto.randomUUID()}@example.com`
+  await page.getByLabel('Name').fill(name)
+  await page.getByLabel('Email').fill(email)
+  await page.getByLabel('Password').fill('a long password')
+  await press(page, 'Create account')
+  await shows(page, 'h1').toEqual([`Welcome, ${name}`])
+  const shown = performance.now()
+  // A client subscribes only after the server's welcome.
+  await expect.poll(() => proxy.counts.subscribes, { timeout: 60_000 }).toBeGreaterThan(0)
+  expectFast(performance.now() - shown, 8000)
+  return { page, email, counts: proxy.counts }
+}
+
+it.each(Object.entries<Habits>(PROXIES))(
+  'all but the note works behind a proxy that %s',
+  { timeout: SLOW },
+  async (_, habits) => {
+    onTestFailed(() => console.error(output))
+    const errors: string[] = []
+    const [{ page: ann }, { page: bob, email, counts }] = await Promise.all([
+      signUpBehind(habits, 'Ann', errors),
+      signUpBehind(habits, 'Bob', errors),
+    ])
+    await enter(ann, 'Workspace name', 'Design team')
+    await enter(ann, 'Email', email)
+    await shows(bob, '.card strong').toEqual(['Design team'])
+    await press(bob, 'Join')
+    await shows(ann, '.people [data-online]').toEqual(['Online', 'Online'])
+
+    await enter(ann, 'New conversation', 'Launch plan')
+    await bob.getByRole('link', { name: 'Launch plan' }).click()
+    await expect.poll(() => ann.locator('.here .avatar').count()).toBe(2)
+    await bob.getByLabel('Message').fill('Hello')
+    await shows(ann, '.typing').toEqual(['Bob is typing…'])
+    await bob.keyboard.press('Enter')
+    await shows(ann, 'article p').toEqual(['Hello'])
+
+    // The reply is seen while it is written, and not only once it is a row.
+    const cutBefore = counts.cutReceives
+    await ask(ann, 'Does this pass the proxy?')
+    await shows(bob, REPLY).toEqual([expect.stringMatching(/^You asked(?!.*instead\.$)/s)])
+    for (const page of [ann, bob]) await shows(page, REPLY).toEqual([expect.stringMatching(/^You asked.*instead\.$/s)])
+    if (habits.cutsAfterMs) await expect.poll(() => counts.cutReceives).toBeGreaterThan(cutBefore)
+    await shows(bob, '.note').toEqual([expect.stringContaining('WebSocket is blocked')])
+    await lookAt(bob, 'blocked', [DESKTOP])
+
+    await ann.goBack()
+    await press(ann, 'Remove')
+    await bob.getByText('Nothing to see here').waitFor()
+    await shows(bob, 'article').toEqual([])
+    expect(errors).toEqual([])
+  },
+)

@@ -37,12 +37,12 @@ function Editor({ provider, editable, me }: { provider: HocuspocusProvider; edit
 }
 
 export function Note({ conversation, me }: { conversation: string; me: User }) {
-  const { provider, status, editable } = useDocument(noteDocument({ id: conversation }))
+  const { provider, status, reason, editable } = useDocument(noteDocument({ id: conversation }))
   return (
     <section className="note">
       <header>
         <h2>Shared note</h2>
-        <small>{LABELS[status]}</small>
+        <small>{status === 'offline' && reason ? `Offline: ${reason}` : LABELS[status]}</small>
       </header>
       {provider && <Editor provider={provider} editable={editable} me={me} />}
     </section>
