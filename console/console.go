@@ -30,7 +30,8 @@ var snippets embed.FS
 const ClientPath = "/tidewire.js"
 
 // ServeClient serves the browser client as an ES module, to the pages of every origin. It has no
-// secret.
+// secret. With the query part=fallback it serves the HTTP transports, which the client loads where
+// WebSocket fails.
 func ServeClient(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
@@ -38,6 +39,9 @@ func ServeClient(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m := module()
+	if r.URL.Query().Get("part") == "fallback" {
+		m = fallbackModule()
+	}
 	h := w.Header()
 	h.Set("Access-Control-Allow-Origin", "*")
 	h.Set("Cross-Origin-Resource-Policy", "cross-origin")
@@ -59,8 +63,13 @@ type client struct {
 	tag            string
 }
 
-var module = sync.OnceValue(func() client {
-	plain, err := dist.ReadFile("dist" + ClientPath)
+var (
+	module         = sync.OnceValue(func() client { return readModule(ClientPath) })
+	fallbackModule = sync.OnceValue(func() client { return readModule("/fallback.js") })
+)
+
+func readModule(path string) client {
+	plain, err := dist.ReadFile("dist" + path)
 	if err != nil {
 		panic(err) // it is embedded
 	}
@@ -70,7 +79,7 @@ var module = sync.OnceValue(func() client {
 	_ = z.Close()
 	sum := sha256.Sum256(plain)
 	return client{plain: plain, gzipped: b.Bytes(), tag: hex.EncodeToString(sum[:8])}
-})
+}
 
 // policy lets a page use what its own server has, and nobody put the page into a frame.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self' ws: wss:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"

@@ -183,3 +183,15 @@ limits: {frames_per_second: 100000, frame_burst: 4096, queue_messages: 4096}`
     expect(seen.slice(seen.indexOf(true))).not.toContain(false)
   },
 )
+
+it('lets the client at /tidewire.js load its HTTP transports from the server', async () => {
+  const page = await (await newContext()).newPage()
+  await page.goto(site.url)
+  const url = await proxy({ upgrades: 'reject' })
+  await page.evaluate(`import('${url}/tidewire.js').then(({ createClient }) => {
+    window.client = createClient({ token: '${sign({ sub: 'ann' })}' })
+    window.client.query('cards').subscribe(() => {})
+  })`)
+  await expect.poll(() => stateOf(page), { timeout: 60_000 }).toMatchObject({ status: 'connected' })
+  expect((await stateOf(page)).transport).not.toBe('websocket')
+})

@@ -41,9 +41,17 @@ async function pages(folder, entryPoints, copied, options = {}) {
 const demo = path('demo/web/')
 await pages('demo', { app: `${demo}main.ts`, tabs: `${demo}tabs.ts`, worker: path('js/src/crosstab/worker/index.ts'), style: `${demo}style.css` }, ['index.html', 'tabs.html', 'icon.svg'])
 
+// The served client loads its HTTP transports on demand, from its own path: see console.ServeClient.
+const fallbackApart = {
+  name: 'fallback-apart',
+  setup: (build) => build.onResolve({ filter: /^\.\/fallback\/race\.js$/ }, () => ({ path: './tidewire.js?part=fallback', external: true })),
+}
+
 const console = path('console/web/')
-await pages('console', { tidewire: `${console}tidewire.ts`, start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
+await pages('console', { tidewire: `${console}tidewire.ts`, fallback: path('js/src/fallback/race.ts'), start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
   ...mangle,
+  mangleCache: {}, // With it, the client and its transports give a member the same short name.
+  plugins: [fallbackApart],
   define: { ...shared.define, TIDEWIRE_ALONE: 'true' },
   // The page uses the client that everybody gets. There is no worker beside that one: its pages do not share a connection.
   external: ['./tidewire.js', './relay/open.js'],

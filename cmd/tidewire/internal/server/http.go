@@ -108,6 +108,8 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		adminui.Serve(w, r)
 	case r.URL.Path != console.ClientPath:
 		s.Node.ServeHTTP(w, r)
+	case r.URL.RawQuery == "part=fallback":
+		console.ServeClient(w, r)
 	case r.URL.RawQuery != "": // the key of `tidewire dev`, which the client would take for a token
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 		w.Header().Set("Location", "."+console.ClientPath) // also behind a proxy that adds to the path
