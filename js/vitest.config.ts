@@ -1,19 +1,21 @@
-import { realpathSync } from 'node:fs'
+import { readFileSync, realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { compile } from 'svelte/compiler'
 import { defineConfig, type Plugin } from 'vitest/config'
 
 /**
  * Svelte and Solid have a build for browsers and one for servers. Tests get the first, and modules
- * that are imported with ?server the second.
+ * that are imported with ?server the second. So do the modules that those import, if they use one.
  */
 const frameworks: Plugin = {
   name: 'frameworks',
   enforce: 'pre',
   config: () => ({ resolve: { conditions: ['browser'] }, test: { server: { deps: { inline: [/svelte|solid-js|esm-env/] } } } }),
-  resolveId(name, importer) {
-    if (importer?.endsWith('?server') && /^(svelte|solid-js)/.test(name)) return { id: import.meta.resolve(name), external: true }
-    return undefined
+  async resolveId(name, importer) {
+    if (!importer?.endsWith('?server')) return undefined
+    if (/^(svelte|solid-js)/.test(name)) return { id: import.meta.resolve(name), external: true }
+    const file = name.startsWith('.') && (await this.resolve(name, importer))?.id
+    return file && /from ?['"](svelte|solid-js)/.test(readFileSync(file, 'utf8')) ? `${file}?server` : undefined
   },
   transform(code, id) {
     if (!/\.svelte(\?server)?$/.test(id)) return undefined
