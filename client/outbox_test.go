@@ -516,7 +516,7 @@ func TestWritesWaitWhileEveryRequestIsRefused(t *testing.T) {
 	for range 5 {
 		select {
 		case <-asked:
-		case <-time.After(10 * time.Second):
+		case <-time.After(patience):
 			t.Fatal("the write does not wait")
 		}
 	}

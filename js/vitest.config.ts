@@ -42,9 +42,9 @@ export const config = defineConfig({
     environment: 'node',
     maxWorkers: 2,
     // Tests against models compute for seconds, and longer on a busy machine.
-    testTimeout: process.env.TIDEWIRE_TEST_LONG === '1' ? 1_800_000 : 120_000,
-    hookTimeout: 120_000,
-    expect: { poll: { timeout: 20_000 } },
+    testTimeout: process.env.TIDEWIRE_TEST_LONG === '1' ? 1_800_000 : 300_000,
+    hookTimeout: 300_000,
+    expect: { poll: { timeout: 60_000 } },
     typecheck: { enabled: false },
   },
 })

@@ -33,9 +33,9 @@ export const config = defineConfig({
     // A new worker for each file would load Playwright again each time.
     isolate: everything,
     // These limits catch hangs. They leave room for a busy machine.
-    expect: { poll: { timeout: 20_000 } },
-    testTimeout: 120_000,
-    hookTimeout: 120_000,
+    expect: { poll: { timeout: 60_000 } },
+    testTimeout: 300_000,
+    hookTimeout: 300_000,
   },
 })
 

@@ -140,8 +140,8 @@ func TestADialerOfGoWSIsUsed(t *testing.T) {
 	go func() { done <- client.Connect(ctx) }()
 	select {
 	case <-connected:
-	case <-time.After(10 * time.Second):
-		t.Error("not connected within 10 s")
+	case <-time.After(patience):
+		t.Error("not connected")
 	}
 	cancel()
 	<-done

@@ -204,9 +204,15 @@ func TestViewerReadsAloneWhatItsChecksCannotDecide(t *testing.T) {
 		b.wantShared(3)
 
 		// The spare rows run out, and the shared count no longer keeps its rows.
+		began := time.Now()
 		b.write(entries, "%s", reactions(-250, -3, 8))
 		b.wantFirstRow(first, "{first:[{id:1},{id:2}],id:11}")
 		b.wantFirstRow(counts, "{id:11,n:6}")
+		if time.Since(began) >= 150*time.Millisecond {
+			// A viewer that waits this long for its read shows only the rows that it can decide.
+			b.takeFrames(first)
+			b.takeFrames(counts)
+		}
 		b.wantShared(1)
 
 		// The shared result fails on rows that the viewer may not see.

@@ -129,10 +129,9 @@ func (s *Service) Start() {
 	if err := s.process.Start(); err != nil {
 		s.t.Fatal("testenv: ", err)
 	}
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		conn, err := net.DialTimeout("tcp", s.Addr, time.Second)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+		err := s.probe(deadline)
 		if err == nil {
-			_ = conn.Close()
 			return
 		}
 		if time.Now().After(deadline) {
@@ -140,6 +139,27 @@ func (s *Service) Start() {
 			s.t.Fatalf("testenv: %s did not start: %v\n%s", strings.Join(s.command, " "), err, log)
 		}
 	}
+}
+
+// probe connects to the server. Redis opens its ports one after another and answers only when it
+// has them all, so it also has to answer a command.
+func (s *Service) probe(deadline time.Time) error {
+	conn, err := net.DialTimeout("tcp", s.Addr, time.Second)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	if filepath.Base(s.command[0]) != filepath.Base(redisProgram()) {
+		return nil
+	}
+	if err := conn.SetDeadline(deadline); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(conn, "PING\r\n"); err != nil {
+		return err
+	}
+	_, err = conn.Read(make([]byte, 1))
+	return err
 }
 
 // PID is the process that runs the server, as its only child.

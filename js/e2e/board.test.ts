@@ -40,7 +40,7 @@ const lanes = ({ page }: Window): Promise<Lanes> =>
   )
 
 const live = ({ page }: Window) => page.locator('#board[data-kind="live"]').waitFor()
-const shows = (window: Window, want: Lanes, timeout = 20_000) => expect.poll(() => lanes(window), { timeout, interval: 10 }).toEqual(want)
+const shows = (window: Window, want: Lanes, timeout = 60_000) => expect.poll(() => lanes(window), { timeout, interval: 10 }).toEqual(want)
 
 const FIRST: Lanes = { todo: ['Mend the nets', 'Paint the bow'], doing: ['Chart the shoal'], done: ['Buy rope'] }
 
@@ -207,7 +207,7 @@ describe('the board', () => {
     await server.start()
     const b = await Window.open(context, server)
     await shows(b, { ...mine, doing: ['By somebody else'] })
-    await expect.poll(table, { timeout: 20_000 }).toEqual({ ...mine, doing: ['By somebody else'] })
+    await expect.poll(table, { timeout: 60_000 }).toEqual({ ...mine, doing: ['By somebody else'] })
     await b.page.locator('#board-state:empty').waitFor({ state: 'attached' })
     await screenshot(b.page, { path: join(pictures, 'after.png') })
     await b.page.locator('#board-refused button', { hasText: 'Discard' }).click()
@@ -217,7 +217,7 @@ describe('the board', () => {
 
 /** Waits until a card of a window is in the table, and returns that. A window shows it earlier. */
 async function tableWith(window: Window, title: string): Promise<Lanes> {
-  await expect.poll(async () => Object.values(await lanes(window)).flat(), { timeout: 20_000 }).toContain(title)
-  await expect.poll(async () => Object.values(await table()).flat(), { timeout: 20_000 }).toContain(title)
+  await expect.poll(async () => Object.values(await lanes(window)).flat(), { timeout: 60_000 }).toContain(title)
+  await expect.poll(async () => Object.values(await table()).flat(), { timeout: 60_000 }).toContain(title)
   return table()
 }

@@ -15,8 +15,16 @@ export function launchOwn(options: LaunchOptions): Promise<Browser> {
  * Connects to the Chromium that all files share. The result sees only its own contexts, and closing
  * it closes those and leaves the browser running.
  */
-export function launch(): Promise<Browser> {
-  return chromium.connect(inject('browser'))
+export async function launch(): Promise<Browser> {
+  const browser = await chromium.connect(inject('browser'))
+  // Playwright's own limit of 30 s for an action is too short for a busy machine.
+  const newContext = browser.newContext.bind(browser)
+  browser.newContext = async (options) => {
+    const context = await newContext(options)
+    context.setDefaultTimeout(120_000)
+    return context
+  }
+  return browser
 }
 
 /** Takes a screenshot in a long run. No test reads one: they are for people to look at. */

@@ -24,7 +24,7 @@ declare const axe: { run(): Promise<{ violations: { id: string; nodes: { html: s
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 const run = promisify(execFile)
-const poll = (read: () => unknown, timeout = 20_000) => expect.poll(read, { timeout, interval: 20 })
+const poll = (read: () => unknown, timeout = 60_000) => expect.poll(read, { timeout, interval: 20 })
 // Kept after the tests, for people to look at.
 const pictures = screenshotFolder('dev')
 

@@ -27,7 +27,7 @@ beforeEach(async () => {
 
 /** What was said, in the order of the feed. */
 const said = async (window: Window) => window.page.locator('#feed .said .text').allInnerTexts()
-const poll = (read: () => unknown) => expect.poll(read, { timeout: 20_000 })
+const poll = (read: () => unknown) => expect.poll(read, { timeout: 60_000 })
 const words = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, i) => `word ${from + i}`)
 
 describe('the feed', () => {

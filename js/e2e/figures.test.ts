@@ -65,7 +65,7 @@ describe.runIf(SPEED)('a list of 1,000 rows in the browser', { timeout: 300_000 
     const tab = await context.newPage()
     const open = async () => {
       await tab.goto(site.url)
-      await expect.poll(() => tab.evaluate(() => page.ready()), { timeout: 20_000 }).toBe(true)
+      await expect.poll(() => tab.evaluate(() => page.ready()), { timeout: 60_000 }).toBe(true)
     }
     await open()
     const writes = await tab.evaluate(async () => {

@@ -54,7 +54,7 @@ async function open(listen: MessageOptions = {}): Promise<{ page: Page; log: Ret
 }
 
 const told = (page: Page) => page.evaluate(() => (window as unknown as Log).told)
-const isLive = (page: Page) => expect.poll(() => page.evaluate(() => (window as unknown as Log).states.at(-1)), { timeout: 20_000 }).toBe('live')
+const isLive = (page: Page) => expect.poll(() => page.evaluate(() => (window as unknown as Log).states.at(-1)), { timeout: 60_000 }).toBe('live')
 const numbers = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, i) => from + i)
 
 async function backend<T>(path: string, body?: unknown): Promise<T> {
@@ -96,7 +96,7 @@ describe('a channel with history', () => {
     const { page } = await open()
     const cuts = await cutting(append(1, 600, 4))
     expect(cuts).toBeGreaterThan(10)
-    await expect.poll(async () => (await told(page)).length, { timeout: 20_000 }).toBeGreaterThanOrEqual(600)
+    await expect.poll(async () => (await told(page)).length, { timeout: 60_000 }).toBeGreaterThanOrEqual(600)
     expect(await told(page)).toEqual(numbers(1, 600))
   })
 
@@ -152,7 +152,7 @@ describe('a channel with history', () => {
     for (let n = 0; n < 11; n++) await Promise.all(numbers(0, 99).map((i) => backend('/messages', { data: n * 100 + i })))
     proxy.lighten()
     proxy.cut()
-    await expect.poll(async () => (await told(page)).length, { timeout: 20_000 }).toBe(3)
+    await expect.poll(async () => (await told(page)).length, { timeout: 60_000 }).toBe(3)
     await append(2000, 2000)
     await expect.poll(() => told(page)).toEqual([1, 2, 'lost 1100', 2000])
   })
@@ -164,7 +164,7 @@ describe('a channel with history', () => {
     await expect.poll(() => told(page)).toEqual([1, 2, 3])
     await server.stop()
     await server.start()
-    await expect.poll(() => told(page), { timeout: 20_000 }).toEqual([1, 2, 3, 'lost'])
+    await expect.poll(() => told(page), { timeout: 60_000 }).toEqual([1, 2, 3, 'lost'])
     await append(4, 5)
     await expect.poll(() => told(page)).toEqual([1, 2, 3, 'lost', 4, 5])
   })

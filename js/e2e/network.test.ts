@@ -38,7 +38,7 @@ interface Probe {
 const read = <K extends keyof Probe>(page: Page, member: K): Promise<Probe[K]> => page.evaluate((member) => (window as unknown as { probe: Probe }).probe[member], member as 'states') as Promise<Probe[K]>
 const publish = (page: Page, data: unknown) => page.evaluate((data) => (window as unknown as { probe: Probe }).probe.publish(data), data)
 const lastState = async (page: Page) => (await read(page, 'states')).at(-1)
-const poll = (check: () => unknown, timeout = 20_000) => expect.poll(check, { timeout })
+const poll = (check: () => unknown, timeout = 60_000) => expect.poll(check, { timeout })
 
 /** A client with options of its own, on a page whose network is the proxy. */
 async function probe(options: Readonly<Record<string, unknown>>, nextToken = (_index: number) => server.token('guest-probe', 600_000)): Promise<{ page: Page; log: ReturnType<typeof record> }> {

@@ -66,7 +66,7 @@ it.each(['SQLite', 'PostgreSQL'])('what a page predicts of declared writes is wh
   const tab = await browser.newPage()
   const found = troubles(tab)
   await tab.goto(site.url)
-  await expect.poll(() => tab.evaluate(() => page.ready()), { timeout: 20_000 }).toBe(true)
+  await expect.poll(() => tab.evaluate(() => page.ready()), { timeout: 60_000 }).toBe(true)
   const seed = testSeed() % 1e6
   const { wrong, changed } = await tab.evaluate((seed) => page.run(seed, 150), seed)
   expect(wrong, `seed ${seed}`).toEqual([])

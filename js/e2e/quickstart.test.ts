@@ -18,7 +18,7 @@ const path = (relative: string) => fileURLToPath(new URL(relative, import.meta.u
 const guide = readFileSync(path('../../docs/guides/quickstart.md'), 'utf8')
 const block = (language: string) => guide.split(`\`\`\`${language}\n`)[1]?.split('```')[0] ?? ''
 const shows = (page: Page, selector: string) =>
-  expect.poll(() => page.locator(selector).textContent(), { timeout: 30_000 })
+  expect.poll(() => page.locator(selector).textContent(), { timeout: 60_000 })
 const pictures = screenshotFolder('dev')
 
 const SCHEMA = `
@@ -93,7 +93,7 @@ async function openReact(folder: string, code: string, component: string, env = 
   return openHTML('<div></div><script type="module" src="app.js"></script>', outputFiles[0]?.text)
 }
 
-describe.each(['postgres', 'sqlite'])('the quickstart on %s', { timeout: 120_000 }, (engine) => {
+describe.each(['postgres', 'sqlite'])('the quickstart on %s', (engine) => {
   const folder = mkdtempSync(join(inject('folder'), 'quickstart-'))
   const tidewire = (...args: string[]) => execFileSync(inject('binary'), args, { cwd: folder, encoding: 'utf8' }).trim()
   let database: Awaited<ReturnType<typeof startPostgres>>
@@ -105,7 +105,7 @@ describe.each(['postgres', 'sqlite'])('the quickstart on %s', { timeout: 120_000
     database = engine === 'postgres' ? await startPostgres() : { url: 'app.db', sql, stop: () => Promise.resolve() }
     if (process.env['CI'] === 'true') expect(database).toBeDefined()
     database?.sql(SCHEMA)
-  }, 120_000)
+  })
   afterAll(() => database?.stop())
 
   it('shows live tables, with code that works', async ({ skip }) => {

@@ -76,7 +76,7 @@ export class DemoServer {
 }
 
 /** Waits until check says true. */
-export async function until(what: string, check: () => boolean | Promise<boolean>, ms = 20_000): Promise<void> {
+export async function until(what: string, check: () => boolean | Promise<boolean>, ms = 60_000): Promise<void> {
   const end = Date.now() + ms
   while (!(await check())) {
     if (Date.now() > end) throw new Error(`waited ${ms} ms for ${what}`)

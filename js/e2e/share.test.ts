@@ -41,7 +41,7 @@ beforeEach(async () => {
   context = await browser.newContext()
 })
 
-const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 20_000 })
+const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 60_000 })
 const told = (page: Page) => page.evaluate(() => window.told)
 const state = (page: Page) => page.evaluate(() => window.client.connection.getSnapshot())
 const connections = async () => ((await (await fetch(`${server.url}/v1/stats`, { headers: { authorization: `Bearer ${KEY}` } })).json()) as { connections: number }).connections

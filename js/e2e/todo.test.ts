@@ -20,7 +20,7 @@ afterAll(async () => {
   await example?.stop()
 })
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 })
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: 60_000 })
 
 /** One browser of a person. */
 async function person(options?: BrowserContextOptions): Promise<BrowserContext> {

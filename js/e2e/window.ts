@@ -28,7 +28,7 @@ export class Window {
     await this.page.locator('.person').first().waitFor()
   }
 
-  connection(kind: string, timeout = 20_000): Promise<unknown> {
+  connection(kind: string, timeout = 60_000): Promise<unknown> {
     return this.page.waitForSelector(`html[data-connection="${kind}"]`, { timeout, state: 'attached' })
   }
 

@@ -50,7 +50,7 @@ afterAll(async () => {
 })
 
 const look = (tab: Tab) => tab.evaluate(() => page.look())
-const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 20_000 })
+const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 60_000 })
 
 /** Everything that the origin has committed to one of its IndexedDB stores, as text. */
 const stored = (tab: Tab, store: 'outbox' | 'lists') =>

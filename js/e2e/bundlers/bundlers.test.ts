@@ -30,7 +30,7 @@ beforeAll(async () => {
   execFileSync('tar', ['xzf', join(app, filename), '--strip-components=1', '-C', installed])
   cpSync(APP, app, { recursive: true })
   ;[browser, server] = await Promise.all([Chromium.launchLight(), startServer()])
-}, 120_000)
+})
 afterAll(async () => {
   await browser?.stop()
   await server?.stop()

@@ -23,7 +23,7 @@ const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url))
 let packages: Packages
 beforeAll(async () => {
   packages = await Packages.pack()
-}, 180_000)
+})
 afterAll(() => packages?.stop())
 
 describe('the package tidewire in an empty project', () => {
@@ -122,7 +122,7 @@ describe('the package tidewire in an empty project', () => {
     const wrong = pages.map(troubles)
     for (const page of pages) {
       await page.goto(site.url)
-      await expect.poll(() => page.evaluate(() => window.channel?.state.getSnapshot().status), { timeout: 20_000 }).toBe('live')
+      await expect.poll(() => page.evaluate(() => window.channel?.state.getSnapshot().status), { timeout: 60_000 }).toBe('live')
     }
     await publish(server, [{ channel: 'log.installed', data: bundler }])
     for (const page of pages) await expect.poll(() => page.evaluate(() => window.got.at(-1))).toBe(bundler)

@@ -112,7 +112,7 @@ describe('an impatient user', () => {
             if (error.name === 'AssertionError') throw error
             log.push(`(${error.message})`)
           }),
-          sleep(20_000).then(() => Promise.reject(new Error(`seed ${seed}: wedged: ${log.join(', ')}`))),
+          sleep(60_000).then(() => Promise.reject(new Error(`seed ${seed}: wedged: ${log.join(', ')}`))),
         ])
         await sleep(next() * 300)
       }

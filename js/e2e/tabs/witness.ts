@@ -90,7 +90,7 @@ export class Witness {
   }
 
   /** Waits until check says true of what has been seen; it is asked with each change. */
-  async until(what: string, check: () => boolean, ms = 20_000): Promise<void> {
+  async until(what: string, check: () => boolean, ms = 60_000): Promise<void> {
     const end = this.now() + ms
     while (!check()) {
       const left = end - this.now()

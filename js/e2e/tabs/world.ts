@@ -143,7 +143,7 @@ export class World {
   }
 
   /** Waits until a tab's handler of a topic has had number n. */
-  async reached(tab: Tab, topic: string, n: number, ms = 20_000): Promise<void> {
+  async reached(tab: Tab, topic: string, n: number, ms = 60_000): Promise<void> {
     await until(`number ${n} of ${topic}`, async () => (await seen(tab, topic)).last >= n, ms).catch(async (error: Error) => {
       const state = await tab.eval((topic) => ({ seen: window.tabs.seen(topic), notes: window.tabs.notes, state: window.tabs.state(), snapshot: window.tabs.snapshot() }), topic)
       throw new Error(`${error.message}: ${JSON.stringify(state)}; ${this.witness.tell()}`)

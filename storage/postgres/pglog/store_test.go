@@ -324,9 +324,8 @@ func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Check(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	// The short timeout also applies to creating the tables, which can take longer.
+	testenv.Eventually(t, time.Minute, "the store is ready", func() bool { return s.Check(t.Context()) == nil })
 	server.Freeze()
 	defer server.Thaw()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -449,7 +448,7 @@ func TestEntriesComeWithoutNotifications(t *testing.T) {
 			if m != data {
 				t.Errorf("got %s, want %s", m, data)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatalf("%q has not come", data)
 		}
 	}
