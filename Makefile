@@ -36,6 +36,16 @@ RACEFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false
 # sequential code, a separate process, or concurrent packages whose own tests have the detector.
 PLAIN_PACKAGES = ./cmd/tidewire ./cmd/tidewire/internal/accesslint ./compat ./docs \
 	./integration/relations ./integration/rowsecurity ./integration/writes ./live/query
+# These tests of other packages run without it too. They simulate long times or move large amounts
+# of data, which the detector makes several times slower, and others run the same code with it.
+HEAVY_PACKAGES = ./client ./hub ./integration
+HEAVY_TESTS = TestRostersOfObserversEqualTheServers TestProgramRunsForAMonth \
+	TestStalledReadersHarmNoOther TestSimulatedMembersOfALogMissNothing \
+	TestTheLargestMessageReachesAllAndALargerOneNobody TestCatchUpMissesNothingAndHoldsNobodyUp \
+	TestNodeThatMissedALeaveForGoodForgetsWhoLeft TestRostersAreWholeAfterALongOutage \
+	TestTheLargestFrameOfAClientIsAnsweredAndReachesAll TestSlowFollowersAreCheap \
+	TestTheLargestTextOfAnObjectReachesFollowersAndALargerOneNobody TestJoinStormIsCoalesced
+HEAVY = '^($(subst $() ,|,$(strip $(HEAVY_TESTS))))$$'
 # These tests kill servers and cut connections under load.
 FAULT_PACKAGES = ./e2e
 # $(call EXCEPT,PATTERNS) lists all other packages.
@@ -47,7 +57,7 @@ RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
 GO_TEST   = $(GOTESTSUM) --format standard-quiet --hide-summary skipped $(if $(RUN_DIR),--jsonfile $(RUN_DIR)/$@.json) -- -vet=off -count=1 -timeout 25m
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
-.PHONY: build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test go-race go-plain go-faults js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
+.PHONY: build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test go-race go-plain go-heavy go-faults js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
 
 # Go keeps the results of tests, and runs those anew that a change can reach. So does Vitest for what
 # differs from BASE.
@@ -120,16 +130,19 @@ compat: go-api
 	$(GO) test -run '^TestReleased' . ./cmd/tidewire
 	$(GO) test ./compat
 
-go-test: go-race go-plain go-faults
+go-test: go-race go-plain go-heavy go-faults
 
 # By default, a program with the race detector sleeps for a second before it exits. This is the
 # longest stage, and with only two packages at a time it would end long after the other lanes.
 go-race: export GORACE = atexit_sleep_ms=0
 go-race:
-	@$(GO_TEST) -p 3 $(RACEFLAGS) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
+	@$(GO_TEST) -p 3 $(RACEFLAGS) -skip $(HEAVY) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
 
 go-plain:
 	$(GO_TEST) $(PLAIN_PACKAGES)
+
+go-heavy:
+	$(GO_TEST) -run $(HEAVY) $(HEAVY_PACKAGES)
 
 # These tests mostly wait, so more of them run at once than two cores would allow by default.
 go-faults:

@@ -267,7 +267,7 @@ func TestReconnectsUnderFiveThousandMessagesASecond(t *testing.T) {
 	eventually(t, "live", sub.Live)
 	const rate = 5000
 	times := testenv.Size[int64](10, 100)
-	cutting, stop := context.WithTimeout(t.Context(), time.Minute)
+	cutting, stop := context.WithTimeout(t.Context(), 5*patience)
 	defer stop()
 	var work sync.WaitGroup
 	cuts := 0
@@ -283,7 +283,8 @@ func TestReconnectsUnderFiveThousandMessagesASecond(t *testing.T) {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for cutting.Err() == nil {
-		for due := int64(time.Since(start).Seconds() * rate); n < due; {
+		// A machine that cannot keep this rate would otherwise fall ever further behind.
+		for due := min(int64(time.Since(start).Seconds()*rate), f.got.Load()+rate/5); n < due; {
 			n++
 			if _, err := s.Publish(t.Context(), "long.a", n, tidewire.PublishOptions{}); err != nil {
 				t.Fatal(err)

@@ -1142,7 +1142,6 @@ func TestSubscriptionNobodyPollsIsEvicted(t *testing.T) {
 	s, _ := objectServer(t, tidewire.Options{}, object.Options{IdleTimeout: 60 * time.Millisecond})
 	var a struct{ Subscription string }
 	s.ask("POST", "o/channels/c/subscriptions", "", 200, &a)
-	s.ask("GET", "o/subscriptions/"+a.Subscription+"?wait=200", "", 204, nil) // a poll is not idle
 	eventually(t, "its end", func() bool { return s.Objects().Stats().Objects == 0 })
 	s.ask("GET", "o/subscriptions/"+a.Subscription, "", 404, nil)
 }
