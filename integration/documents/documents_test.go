@@ -4,6 +4,7 @@ package documents_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -51,6 +52,7 @@ type app struct {
 	banned   atomic.Bool // the guard denies bob
 	revoked  atomic.Bool // bob's credential
 	notifies bool        // the changed webhook is declared
+	maxBytes int
 }
 
 func newApp(t *testing.T) *app {
@@ -100,8 +102,9 @@ type node struct {
 
 func (a *app) declare(o tidewire.Options, updates string) *tidewire.Node {
 	o.Database = a.open()
-	o.Logger = slog.New(slog.DiscardHandler)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.DrainWindow = -1
+	o.HelloTimeout = patience
 	o.Authenticate = func(r *http.Request) (*tidewire.Grant, error) {
 		name, _ := auth.Token(r)
 		return &tidewire.Grant{Actor: tidewire.Actor{ID: name}, Revoked: func() bool { return name == "bob" && a.revoked.Load() }}, nil
@@ -115,7 +118,7 @@ func (a *app) declare(o tidewire.Options, updates string) *tidewire.Node {
 	n := must(tidewire.New(o))
 	check(a.t, n.Entity(tidewire.Entity{Name: "page", From: "pages"}))
 	row := &tidewire.RowGuard{Entity: "page", Write: "TRUE"}
-	options := tidewire.DocumentOptions{Guard: guard, Row: row, Updates: updates}
+	options := tidewire.DocumentOptions{Guard: guard, Row: row, Updates: updates, MaxBytes: a.maxBytes}
 	if a.notifies {
 		options.Webhooks = []tidewire.WebhookType{tidewire.WebhookChanged}
 	}

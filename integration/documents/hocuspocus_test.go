@@ -33,15 +33,21 @@ type provider struct{ *client }
 
 const address = "\x06acme.1"
 
-// openProvider returns when the server has sent its vector.
-func (n *node) openProvider(user string) provider {
+func (n *node) dialProvider(parameters string) provider {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	n.t.Cleanup(cancel)
-	conn, _, err := websocket.Dial(ctx, n.url+"/v1/hocuspocus", nil)
+	conn, _, err := websocket.Dial(ctx, n.url+"/v1/hocuspocus"+parameters, nil)
 	check(n.t, err)
 	n.t.Cleanup(func() { _ = conn.CloseNow() })
-	p := provider{&client{n.t, ctx, conn}}
-	p.write(string(yupdate.AppendBytes([]byte{2, 0}, user)))
+	return provider{&client{n.t, ctx, conn}}
+}
+
+func token(user string) string { return string(yupdate.AppendBytes([]byte{2, 0}, user)) }
+
+// openProvider returns when the server has sent its vector.
+func (n *node) openProvider(user string) provider {
+	p := n.dialProvider("")
+	p.write(token(user))
 	p.statuses()
 	return p
 }

@@ -7,8 +7,9 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
 import WebSocket from 'ws'
+import { WebsocketProvider } from 'y-websocket'
 import * as Y from 'yjs'
 import { createClient, type WebSocketLike } from '../src/index.js'
 import { createBackend, toNodeHandler } from '../src/server.js'
@@ -23,6 +24,7 @@ import { Proxy as Network } from './proxy.js'
 import { DemoServer, until } from './server.js'
 
 const SECRET = 'secret-of-the-backend-0123456789abc'
+const GUIDE = readFileSync(new URL('../../docs/guides/documents.md', import.meta.url), 'utf8')
 
 function updateOf(text: string): Uint8Array {
   const doc = new Y.Doc()
@@ -69,6 +71,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       ${role ? `INSERT INTO members VALUES (${page}, 'ann', '${role}');` : ''} COMMIT`)
 
   let file: string
+  const everywhere = it.runIf(LONG || engine === 'SQLite')
   const doctor = () =>
     new Promise<string>((resolve) => execFile(inject('binary'), ['doctor', '-c', file], (_, output) => resolve(output)))
 
@@ -102,7 +105,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     expect([seeded.filter(Boolean).length, textOf(await other.read())]).toEqual([1, 'once'])
   })
 
-  it('edits as a user under the row guard, and restores for open and offline editors', async () => {
+  everywhere('edits as a user under the row guard, and restores for open and offline editors', async () => {
     const page = database.page()
     const type = (word: string) => (doc: Y.Doc) => doc.getText('text').insert(0, word)
     await backend(page).edit(type('one'), { as: 'ann' })
@@ -136,9 +139,10 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     const page = database.page()
     accepting = false
     for (const as of ['bob', 'ann']) await backend(page).edit((doc) => doc.getText('text').insert(0, as), { as })
-    await server.stop('SIGKILL')
+    const crashes = LONG || engine === 'SQLite'
+    if (crashes) await server.stop('SIGKILL')
     accepting = true
-    await server.start()
+    if (crashes) await server.start()
     await expect
       .poll(() => changes.find(({ document }) => document === `page.${page}`)?.actors, { timeout: 60_000 })
       .toEqual(['ann', 'bob'])
@@ -166,17 +170,48 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       .toMatchObject({ status: 'offline', editable: true, reason: expect.stringContaining('WebSocket is blocked') })
   })
 
-  it('does not open a document whose only row is unreadable', async () => {
+  everywhere('does not open a document whose only row is unreadable, until that is deleted', async () => {
     const page = database.page()
     database.insert(page, new Uint8Array([9, 9, 9]))
-    const { handle } = await open(server.url, `page.${page}`, 'ann')
+    const { handle, status } = await open(server.url, `page.${page}`, 'ann')
     await expect
       .poll(handle.getSnapshot)
-      .toMatchObject({ status: 'denied', editable: false, reason: expect.stringContaining('not a Yjs update') })
-    expect(await doctor()).toMatch(/warn .* row \d+ of \S*page_updates is not a Yjs update/)
+      .toMatchObject({ status: 'offline', editable: false, reason: expect.stringContaining('not a Yjs update') })
+    const report = await doctor()
+    expect(report).toContain(`page_updates (page_id = ${page}, 3 bytes) is not a Yjs update`)
+    expect(report).toMatch(/hint .* if a key of \S*pages is ever used again/)
+    database.sql(`DELETE FROM page_updates WHERE page_id = ${page}`)
+    await expect.poll(status).toBe('saved')
   })
 
-  it.runIf(LONG || engine === 'SQLite')('never says saved while the table lacks an edit', async () => {
+  it.runIf(engine === 'SQLite')("the guide's y-websocket gets a new token, and outlasts a denial", async () => {
+    const page = database.page()
+    member(page)
+    const answers = ['wrong', new Error('the backend is down')]
+    const fetchToken = async () => {
+      const answer = answers.shift() ?? sign({ sub: 'ann' })
+      if (answer instanceof Error) throw answer
+      return new Response(answer)
+    }
+    const recipe = (/^import \{ WebsocketProvider.*?\n\n(.*?)^```$/ms.exec(GUIDE)?.[1] ?? '')
+      .replace('wss://example.com', server.url.replace('http', 'ws'))
+      .replace('page.7', `page.${page}`)
+    const AsyncFunction = fetchToken.constructor as FunctionConstructor
+    const run = new AsyncFunction('WebsocketProvider', 'Y', 'fetch', `${recipe}; return provider`)
+    vi.stubGlobal('WebSocket', WebSocket)
+    onTestFinished(() => void vi.unstubAllGlobals())
+    const provider: WebsocketProvider = await run(WebsocketProvider, Y, fetchToken)
+    onTestFinished(() => provider.destroy())
+    const closes: unknown[] = []
+    provider.on('connection-close', (event) => closes.push(event?.code))
+    provider.doc.getText('text').insert(0, 'kept')
+    await expect.poll(() => closes.slice(0, 3), { timeout: 60_000 }).toEqual([4401, 4401, 4403])
+    member(page, 'editor')
+    await until('the document', () => provider.synced, 60_000)
+    await expect.poll(() => textOf(database.rebuild(page)), { interval: 200 }).toBe('kept')
+  })
+
+  everywhere('never says saved while the table lacks an edit', { timeout: 600_000 }, async () => {
     const page = database.page()
     const network = await Network.start(server.url)
     onTestFinished(() => network.stop())
@@ -234,7 +269,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
           () => server.start(),
         ),
     ]
-    for (let step = 0; step < (LONG ? 60 : 10); step++) {
+    for (let step = 0; step < (LONG ? 60 : faults.length); step++) {
       await type()
       await faults[step < faults.length ? step : Math.floor(random() * faults.length)]?.()
       await type()
@@ -245,12 +280,13 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
   })
 })
 
-it("the guide's editor tells the truth in Chromium", async () => {
+it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async () => {
+  // A long run pastes 9 and 14 MB against the default limit, and the gate keeps the proportions.
+  const unit = LONG ? 1 << 20 : 8 << 10
   const database = await startDatabase('SQLite')
   database.sql(`INSERT INTO pages (id) VALUES (7); INSERT INTO members VALUES (7, 'ann', 'editor')`)
-  const server = await DemoServer.start(configuration(database))
+  const server = await DemoServer.start(configuration(database).replace('touch: edited_at', `max_bytes: ${8 * unit}`))
   onTestFinished(() => server.stop())
-  const guide = readFileSync(new URL('../../docs/guides/documents.md', import.meta.url), 'utf8')
   writeFileSync(
     server.file('page.ts'),
     `import { createClient } from 'tidewire'
@@ -259,7 +295,7 @@ it("the guide's editor tells the truth in Chromium", async () => {
     window.client = createClient({ url: '/v1/socket', token: () => tokens[window.user] })
     document.body.innerHTML = '<p id="status"></p><div id="editor"></div>'
     const show = (text) => { document.querySelector('#status').textContent = text }
-    ${/^```ts\n(.*?)^```$/ms.exec(guide)?.[1]}`,
+    ${/^```ts\n(.*?)^```$/ms.exec(GUIDE)?.[1]}`,
   )
   const nodePaths = [fileURLToPath(new URL('../node_modules', import.meta.url))]
   const fixture = await Fixture.serve(server.url, server.file('page.ts'), { nodePaths })
@@ -293,14 +329,14 @@ it("the guide's editor tells the truth in Chromium", async () => {
   await server.start()
   await saved('two')
 
-  for (const megabytes of [9, 14]) {
+  for (const units of [9, 14]) {
     // A link's address is as large as an image's, and takes no time to lay out.
-    const link = `{ type: 'link', attrs: { href: 'https://example.com/' + 'x'.repeat(${megabytes} << 20) } }`
+    const link = `{ type: 'link', attrs: { href: 'https://example.com/' + 'x'.repeat(${units * unit}) } }`
     await tab.evaluate(`void ${editor}.commands.insertContent({ type: 'text', text: 'L', marks: [${link}] })`)
     await says('too-large')
     await tab.evaluate(`while (${editor}.getText().includes('L') && ${editor}.commands.undo());`)
-    await type(`later${megabytes}`)
-    await saved(`later${megabytes}`)
+    await type(`later${units}`)
+    await saved(`later${units}`)
   }
 
   database.sql('DELETE FROM members')

@@ -188,9 +188,11 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     const { page, name, ann, bob } = await open('small')
     bob.provider.ws?.send(new Uint8Array([0, 2, 3, 1, 1, 5]))
     await expect.poll(() => bob.closes).toEqual([4400])
-    const paster = yWebsocket(server.url, name, { user: 'bob' })
-    paster.text.insert(0, 'x'.repeat(33 << 20))
-    await expect.poll(() => paster.closes).toEqual([4413])
+    if (LONG) {
+      const paster = yWebsocket(server.url, name, { user: 'bob' })
+      paster.text.insert(0, 'x'.repeat(33 << 20))
+      await expect.poll(() => paster.closes).toEqual([4413])
+    }
     expect(database.rows(page)).toEqual([])
 
     const reader = yWebsocket(server.url, name, { user: 'eve' })
@@ -200,7 +202,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     await shows(reader, 'a'.repeat(1500))
     ann.text.insert(1500, 'b'.repeat(1000))
     await expect.poll(() => notices[0]).toEqual({ type: 'too-large', maxBytes: 2048 })
-    expect(ann.provider.authorizedScope).toBe('read-write')
+    await expect.poll(() => ann.provider.authorizedScope).toBe('readonly')
     expect(textOf(database.rebuild(page))).toBe('a'.repeat(1500))
     ann.text.delete(0, 1400)
     await shows(reader, 'a'.repeat(100) + 'b'.repeat(1000))
@@ -278,7 +280,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     expect(metrics).toMatch(/^tidewire_document_commits_total [1-9]/m)
   })
 
-  it('doctor prints a table that it then accepts', () => {
+  it('doctor prints a table that it then accepts', { timeout: 300_000 }, () => {
     const file = server.file('doctor.yaml')
     const onePattern = configuration(database).replace(/.*'small\..*\n/, '')
     writeFileSync(file, onePattern.replace('page_updates', 'drafts'))
@@ -299,6 +301,48 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     const report = doctor()
     expect(report).toMatch(/ok +documents\[0\] "page.{id}": table \w*\.?drafts/)
     expect(report).not.toMatch(/(FAIL|warn) +.*documents\[/)
+  })
+
+  it.runIf(engine === 'PostgreSQL')('obeys both kinds of row-level security', { timeout: 300_000 }, async () => {
+    const policies = {
+      translated: 'EXISTS (SELECT 1 FROM members WHERE page_id = translated.id AND user_id = me())',
+      evaluated: 'is_member(id)',
+    }
+    const tables = Object.keys(policies)
+    const ddl = Object.entries(policies).map(
+      ([table, policy]) => `CREATE TABLE ${table} (id bigint PRIMARY KEY); GRANT SELECT ON ${table} TO authenticated;
+      CREATE TABLE ${table}_updates (id bigserial PRIMARY KEY, page_id bigint REFERENCES ${table}, data bytea);
+      ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY; CREATE POLICY members ON ${table} FOR SELECT USING (${policy});`,
+    )
+    database.sql(`CREATE ROLE anon; CREATE ROLE authenticated; GRANT SELECT ON members TO authenticated;
+      CREATE FUNCTION me() RETURNS text LANGUAGE sql STABLE RETURN current_setting('request.jwt.claims', true)::jsonb ->> 'sub';
+      CREATE FUNCTION is_member(page bigint) RETURNS boolean LANGUAGE sql STABLE
+        RETURN (SELECT count(*) * 2 FROM members WHERE page_id = page AND user_id = me() GROUP BY user_id) > 1;
+      ${ddl.join('\n')}`)
+    const entities = tables.map((table) => `  - {name: ${table}, from: ${table}, row_security: true}\n`)
+    const documents = tables.map(
+      (table) =>
+        `  - {pattern: '${table}.{id}', guard: authenticated, row: {entity: ${table}, write: 'TRUE'}, updates: ${table}_updates}\n`,
+    )
+    const secured = await startServer(
+      configuration(database).replace('documents:\n', `${entities.join('')}documents:\n${documents.join('')}`),
+    )
+    for (const table of tables) {
+      const page = database.page()
+      database.sql(`INSERT INTO ${table} VALUES (${page})`)
+      const open = (user: string) => hocuspocus(secured.url, `${table}.${page}`, { user })
+      const [ann, bob, stranger] = [open('ann'), open('bob'), open('mallory')]
+      stranger.text.insert(0, 'stranger')
+      ann.text.insert(0, 'ann')
+      await shows(bob, 'ann')
+      database.sql(`DELETE FROM members WHERE page_id = ${page} AND user_id = 'bob'`)
+      bob.text.insert(0, 'bob')
+      ann.text.insert(3, ' secret')
+      await stored(ann)
+      await expect.poll(() => [bob.denials.length, stranger.denials.length]).toEqual([1, 1])
+      const saved = database.rebuild(page, `${table}_updates`)
+      expect([textOf(saved), textOf(bob.doc)], table).toEqual(['ann secret', 'bobann'])
+    }
   })
 
   everywhere('applies a reload to open documents', async () => {
@@ -338,33 +382,4 @@ it('takes cookie sessions, and asks the backend', async () => {
   ann.text.insert(0, 'by cookie')
   await shows(yWebsocket(server.url, name, { cookie: 'session=eve' }), 'by cookie')
   await expect.poll(() => bob.provider.authorizedScope).toBe('readonly')
-})
-
-it.each([
-  ['translated', `EXISTS (SELECT 1 FROM members WHERE page_id = pages.id AND user_id = me())`],
-  ['evaluated', 'is_member(id)'],
-])('obeys row-level security that is %s', async (_, policy) => {
-  const database = await startDatabase('PostgreSQL')
-  onTestFinished(() => database.stop())
-  const page = database.page()
-  database.sql(`CREATE ROLE anon; CREATE ROLE authenticated; GRANT SELECT ON pages, members TO authenticated;
-    CREATE FUNCTION me() RETURNS text LANGUAGE sql STABLE RETURN current_setting('request.jwt.claims', true)::jsonb ->> 'sub';
-    CREATE FUNCTION is_member(page bigint) RETURNS boolean LANGUAGE sql STABLE
-      RETURN (SELECT count(*) * 2 FROM members WHERE page_id = page AND user_id = me() GROUP BY user_id) > 1;
-    ALTER TABLE pages ENABLE ROW LEVEL SECURITY; CREATE POLICY members ON pages FOR SELECT USING (${policy})`)
-  const config = configuration(database)
-    .replace(/visible: .*\}/, 'row_security: true}')
-    .replace(/write: .*/, 'write: "TRUE"')
-  const server = await startServer(config)
-  const [ann, bob, stranger] = ['ann', 'bob', 'mallory'].map((user) => hocuspocus(server.url, `page.${page}`, { user }))
-  if (!ann || !bob || !stranger) throw new Error('a client is missing')
-  stranger.text.insert(0, 'stranger')
-  ann.text.insert(0, 'ann')
-  await shows(bob, 'ann')
-  database.sql(`DELETE FROM members WHERE user_id = 'bob'`)
-  bob.text.insert(0, 'bob')
-  ann.text.insert(3, ' secret')
-  await stored(ann)
-  await expect.poll(() => [bob.denials.length, stranger.denials.length]).toEqual([1, 1])
-  expect([textOf(database.rebuild(page)), textOf(bob.doc)]).toEqual(['ann secret', 'bobann'])
 })

@@ -24,7 +24,7 @@ export interface Database {
   insert(page: number, update: Uint8Array): void
   rows(page: number): Uint8Array[]
   /** The document that a backend builds from the table. */
-  rebuild(page: number): Y.Doc
+  rebuild(page: number, table?: string): Y.Doc
   stop(): Promise<void>
 }
 
@@ -47,8 +47,8 @@ export async function startDatabase(engine: 'PostgreSQL' | 'SQLite'): Promise<Da
     CREATE TABLE page_updates (id ${key}, page_id bigint NOT NULL REFERENCES pages ON DELETE CASCADE, data ${binary} NOT NULL);
     CREATE INDEX page_updates_page ON page_updates (page_id, id);`)
   let pages = 0
-  const rows = (page: number) =>
-    sql(`SELECT ${postgres ? "encode(data, 'hex')" : 'hex(data)'} FROM page_updates WHERE page_id = ${page}`).map(
+  const rows = (page: number, table = 'page_updates') =>
+    sql(`SELECT ${postgres ? "encode(data, 'hex')" : 'hex(data)'} FROM ${table} WHERE page_id = ${page}`).map(
       (hex) => new Uint8Array(Buffer.from(hex, 'hex')),
     )
   return {
@@ -65,9 +65,9 @@ export async function startDatabase(engine: 'PostgreSQL' | 'SQLite'): Promise<Da
       const hex = Buffer.from(update).toString('hex')
       sql(`INSERT INTO page_updates (page_id, data) VALUES (${page}, ${postgres ? `'\\x${hex}'` : `x'${hex}'`})`)
     },
-    rebuild(page) {
+    rebuild(page, table) {
       const doc = new Y.Doc()
-      Y.applyUpdate(doc, Y.mergeUpdates(rows(page)))
+      Y.applyUpdate(doc, Y.mergeUpdates(rows(page, table)))
       return doc
     },
     stop: async () => postgres?.stop(),

@@ -203,7 +203,7 @@ func (k *socket) refuse(address string, err error) {
 	case told:
 		k.interrupt(address, closeTryAgain, e.Message)
 	case IsUnreadable(err) && k.isHocuspocus(): // The other documents of the socket go on.
-		k.deny(address, closeForbidden, errUnreadable.Error())
+		k.deny(address, closeUnreadable, errUnreadable.Error())
 	case IsUnreadable(err):
 		k.close(closeTryAgain, errUnreadable.Error())
 	case errors.Is(err, errMemory):
@@ -260,6 +260,7 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 			k.closeRefused(name, closeForbidden, wire.AsError(err).Message)
 			return
 		}
+		m.awaitRepair(err)
 		k.refuse(address, err)
 		m.standBy(m.aliases, err)
 		if arrival.TakeReauthorization(m.actor) { // The denial may be from before it.
@@ -452,10 +453,12 @@ func (m *member) review() {
 		return
 	}
 	now := readOnly
-	if m.mayWrite() {
+	writes := m.mayWrite()
+	m.doc.mu.Lock()
+	// The scope is the only way in which a plain provider can show that its document is full.
+	if writes && (m.overflow == 0 || m.socket.takesNotices) {
 		now = readWrite
 	}
-	m.doc.mu.Lock()
 	changed := now != m.scope
 	resend := now == readWrite && m.rejected && m.overflow == 0
 	m.scope = now

@@ -131,7 +131,7 @@ func (d *document) merge(rows []row.Row) (merged *yupdate.Update, unreadable []U
 		update, err := yupdate.Parse([]byte(r[1].Text()))
 		switch {
 		case err != nil:
-			unreadable = append(unreadable, Unreadable{r[0], err, r[1].Text()})
+			unreadable = append(unreadable, Unreadable{ID: r[0], Cause: err, data: r[1].Text()})
 			d.service.stats.invalidRows.Add(1)
 			d.service.log.Warn("skipping a row that is not a Yjs update", fmt.Sprintf("document %q, row %v: %v", d.name, r[0], err))
 		case merged == nil:

@@ -167,6 +167,7 @@ type Service struct {
 	laggards laggards
 	touches  toucher
 	tables   tables
+	repairs  repairs
 
 	ctx   context.Context // ends with Run
 	stop  context.CancelFunc

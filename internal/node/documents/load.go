@@ -67,7 +67,7 @@ func (d *document) readRows() (_ *loader, err error) {
 	ld.merge()
 	ld.charge(ld.merged.Footprint())
 	if ld.opens {
-		if err := ld.checkReadable(); err != nil {
+		if err := ld.checkReadable(l.Updates.Name); err != nil {
 			return nil, err
 		}
 	}

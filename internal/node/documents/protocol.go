@@ -48,6 +48,7 @@ const (
 	closeForbidden    = 4403
 	closeIdle         = 4408
 	closeTooLarge     = 4413
+	closeUnreadable   = 4422 // only in a notice
 )
 
 // subprotocol is what a y-websocket client offers beside its token, which must not be echoed.

@@ -11,9 +11,9 @@ import (
 	"github.com/tidewire/tidewire/node/access"
 )
 
-// standby is an address of a Hocuspocus socket whose document a guard has denied. It gets nothing
-// of the document. When the answer may have turned to yes, the client is told to open the address
-// again, and everything is decided anew then.
+// standby is an address of a Hocuspocus socket whose document a guard has denied, or is unreadable.
+// It gets nothing of the document. When that may have changed, the client is told to open the
+// address again, and everything is decided anew then.
 type standby struct {
 	socket  *socket
 	address string
@@ -24,6 +24,8 @@ type standby struct {
 	read holds
 	// askAt is when that is next due. It is owned by the service's sweep.
 	askAt time.Time
+	// unreadable is the row that keeps the document from opening. It is nil after a denial.
+	unreadable *storedRow
 }
 
 // standBy keeps the address of a member that has been denied, unless the socket has too many.
@@ -98,6 +100,7 @@ func (st *standby) end() bool {
 	}
 	k.mu.Unlock()
 	st.read.release()
+	k.service.repairs.remove(st)
 	return waiting
 }
 
@@ -117,7 +120,7 @@ func (st *standby) sweep(now time.Time) {
 	s := st.socket.service
 	if st.grant.Expired(now) || clients.IsRevoked(st.grant) { // The next credential may be allowed.
 		st.wake()
-	} else if len(st.read) == 0 && now.After(st.askAt) {
+	} else if len(st.read) == 0 && st.unreadable == nil && now.After(st.askAt) {
 		st.askAt = now.Add(s.cfg.ReauthorizeInterval)
 		st.socket.conn.Go(laneAccess, func() { st.askGuards(access.Again(s.ctx)) })
 	}

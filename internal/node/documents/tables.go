@@ -176,10 +176,12 @@ func (t tap) Reset(feed.Position, string) {
 	for _, d := range t.tables.documents() {
 		d.reread()
 	}
+	t.repairs.wakeAll()
 }
 
 // Commit implements [feed.Sink].
 func (t tap) Commit(tx *feed.Tx) {
+	t.repairs.follow(tx)
 	t.tables.mu.Lock()
 	defer t.tables.mu.Unlock()
 	queues := t.queues.Load()

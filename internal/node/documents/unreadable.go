@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -16,7 +17,11 @@ import (
 type Unreadable struct {
 	ID    row.Value
 	Cause error
-	data  string // set only by [document.merge]
+	// Document has the values of [Tables.Identity], and Bytes is the size of the data. They are set
+	// only by [ScanTable]. They outlast the id, which changes whenever the row is put back.
+	Document []row.Value
+	Bytes    int
+	data     string // set only by [document.merge]
 }
 
 // errUnreadable is wrapped by the error of a document that must not be opened without such a row.
@@ -28,21 +33,29 @@ func IsUnreadable(err error) bool { return errors.Is(err, errUnreadable) }
 // checkReadable returns an error if the rows that were skipped may hold the document's content: if
 // one is the largest, or the others refer to something that is missing. Users would take what is
 // left for the document, and write into it.
-func (ld *loader) checkReadable() error {
+func (ld *loader) checkReadable(table row.Name) error {
 	for _, u := range ld.unreadable {
 		if u.ID == ld.anchor {
-			return u.asError()
+			return &unreadableError{u, table}
 		}
 	}
 	if len(ld.unreadable) > 0 && (!ld.merged.Inserts() || !ld.merged.IsComplete()) {
-		return ld.unreadable[0].asError()
+		return &unreadableError{ld.unreadable[0], table}
 	}
 	return nil
 }
 
-func (u Unreadable) asError() error {
-	return fmt.Errorf("%w: row %v: %w", errUnreadable, u.ID, u.Cause)
+// unreadableError names the row because of which a document does not open.
+type unreadableError struct {
+	Unreadable
+	table row.Name
 }
+
+func (e *unreadableError) Error() string {
+	return fmt.Sprintf("%v: row %v: %v", errUnreadable, e.ID, e.Cause)
+}
+
+func (e *unreadableError) Unwrap() []error { return []error{errUnreadable, e.Cause} }
 
 // Scan is the result of [ScanTable].
 type Scan struct {
@@ -59,7 +72,11 @@ var errScanEnded = errors.New("the scan has reached its bound")
 func ScanTable(ctx context.Context, db feed.Database, t Tables) (Scan, error) {
 	const mostBytes, mostFound = 256 << 20, 10
 	l := &layout{Tables: t}
-	all := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", data FROM ", quoted(t.Updates.Name))
+	all := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", data, ", quotedList(t.Identity()), " FROM ", quoted(t.Updates.Name))
+	columns := []row.Column{l.idColumn(), l.computed(dataColumn, row.Bytes)}
+	for _, name := range t.Identity() {
+		columns = append(columns, t.Updates.Columns[t.Updates.Column(name)])
+	}
 	var scan Scan
 	bytes := 0
 	take := func(_ int, r row.Row) error {
@@ -69,12 +86,12 @@ func ScanTable(ctx context.Context, db feed.Database, t Tables) (Scan, error) {
 		scan.Rows++
 		bytes += len(r[1].Text()) + rowOverhead
 		if _, err := yupdate.Parse([]byte(r[1].Text())); err != nil {
-			scan.Unreadable = append(scan.Unreadable, Unreadable{ID: r[0], Cause: err})
+			scan.Unreadable = append(scan.Unreadable, Unreadable{ID: r[0], Cause: err, Document: slices.Clone(r[2:]), Bytes: len(r[1].Text())})
 		}
 		return nil
 	}
 	err := db.Read(ctx, func(snapshot feed.Snapshot) error {
-		return rowstream.Select(ctx, snapshot, l.pairs(all, row.Bytes), rowstream.Sink{Take: take})
+		return rowstream.Select(ctx, snapshot, l.selection(all, columns...), rowstream.Sink{Take: take})
 	})
 	scan.Partial = errors.Is(err, errScanEnded)
 	if scan.Partial {

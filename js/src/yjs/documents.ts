@@ -5,9 +5,11 @@ import { pageWide } from '../held/page.js'
 import { Identity } from '../local/identity.js'
 import type { ConnectionState } from '../socket/state.js'
 import { createTimer, type Timer } from '../socket/timer.js'
+import { checkProvider } from './provider.js'
 import { Session } from './session.js'
 import { DocumentSocket, type Outage } from './socket.js'
 import { absent, type DocumentState } from './types.js'
+import { UnsavedDocuments } from './unsaved.js'
 
 /** A document outlasts its last user by this time, so that mounting again costs nothing. */
 const LINGER_MS = 100
@@ -37,11 +39,8 @@ export class Documents {
   readonly #client: LinkedClient
   readonly #socket: DocumentSocket
   readonly #entries = new Map<string, Entry>()
-  /**
-   * The documents of ended sessions that had unsaved edits, by the name of their database. The
-   * device may have no storage, and only a sign-out may discard edits.
-   */
-  readonly #unsaved = new Map<string, Uint8Array>()
+  /** Edits outlast their session here, because the device may have no storage. */
+  readonly #unsaved = new UnsavedDocuments()
   #identity: Identity | undefined
   /** Empty for an anonymous client, and undefined while it is not known. */
   #user: string | undefined
@@ -49,6 +48,7 @@ export class Documents {
   #absent = CONNECTING
 
   constructor(client: LinkedClient) {
+    checkProvider()
     this.#client = client
     this.#socket = new DocumentSocket(client)
   }
@@ -99,20 +99,19 @@ export class Documents {
       socket: this.#socket,
       backoff: connection._newBackoff(),
       database: entry.persist ? database : undefined,
-      unsaved: this.#unsaved.get(database),
+      unsaved: this.#unsaved.take(database),
       changed: (state) => {
         entry.store._set(state)
         if (!entry.store._busy()) this.#closeIfDone(entry)
       },
       doubtUser: connection._signIn,
     })
-    this.#unsaved.delete(database)
   }
 
   #end(entry: Entry, copy: 'keep' | 'delete'): void {
     const unsaved = entry.session?.end(copy)
     entry.session = undefined
-    if (unsaved && copy === 'keep') this.#unsaved.set(this.#databaseOf(entry), unsaved)
+    if (unsaved && copy === 'keep') this.#unsaved.keep(this.#databaseOf(entry), unsaved)
   }
 
   #follow(state: ConnectionState, identity: Identity): void {

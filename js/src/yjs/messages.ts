@@ -23,6 +23,7 @@ export const DISCONNECTED = 1008
 export const RESEND = 4205
 export const UNAUTHORIZED = 4401
 export const FORBIDDEN = 4403
+export const UNREADABLE = 4422
 
 /** What the server says in a stateless message. */
 export type Notice =

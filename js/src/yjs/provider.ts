@@ -3,6 +3,15 @@ import type { Doc } from 'yjs'
 import { AWARENESS, type Part, Reader, STATELESS, SYNC, VECTOR } from './messages.js'
 
 /**
+ * Throws if the installed provider is too old. The peer range cannot say so, because it must also
+ * admit the applications that use an older provider by itself.
+ */
+export function checkProvider(): void {
+  if ('effectiveName' in HocuspocusProvider.prototype) return
+  throw new Error('tidewire/yjs needs @hocuspocus/provider 4 or later; run npm install @hocuspocus/provider@4')
+}
+
+/**
  * Creates the provider that editors take. It applies what the server sends and shares cursors, but
  * has no socket: `send` gets its messages without their address. Its edits are left out, because
  * whoever sends those must count their acknowledgements.

@@ -9,8 +9,9 @@ import { createProvider, setUnsynced } from './provider.js'
 import { Saver } from './saver.js'
 import type { DocumentSocket, Member, Outage } from './socket.js'
 import { absent, type DocumentState, type DocumentStatus } from './types.js'
+import type { Unsaved } from './unsaved.js'
 
-/** The server wakes most denied documents. The others are asked for again after this time. */
+/** The server wakes most refused documents. The others are asked for again after this time. */
 const DENIED_RETRY_MS = 25_000
 
 export interface SessionOptions {
@@ -29,6 +30,9 @@ export interface SessionOptions {
 }
 
 let lastAddress = 0
+
+/** Whether the server has refused the document, and will say when to ask again. */
+const isRefusal = (outage: Outage | undefined) => outage?.status === 'denied' || !!outage?.unreadable
 
 /** One user's copy of one document, and its connections one after another. */
 export class Session implements Member {
@@ -62,12 +66,14 @@ export class Session implements Member {
 
   /** Whether it has edits that it can still save by itself. */
   get isBusy(): boolean {
+    if (isRefusal(this.#outage)) return false
     return this.#saver.dirty && ['connecting', 'saving', 'offline'].includes(this.#status())
   }
 
   /** Ends the session, and returns the document if this page has edits that are not saved. */
-  end(copy: 'keep' | 'delete'): Uint8Array | undefined {
-    const unsaved = this.#saver.dirty ? Y.encodeStateAsUpdate(this.#doc) : undefined
+  end(copy: 'keep' | 'delete'): Unsaved | undefined {
+    const durable = !!this.#device?.durable
+    const unsaved = this.#saver.dirty ? { update: Y.encodeStateAsUpdate(this.#doc), durable } : undefined
     this.#ended = true
     this.#disconnect({ status: 'offline' })
     this.#options.socket.leave(this)
@@ -99,7 +105,7 @@ export class Session implements Member {
   lost(outage: Outage): void {
     this.address = undefined
     // An outage does not give access back.
-    this.#disconnect(this.#outage?.status === 'denied' ? this.#outage : outage)
+    this.#disconnect(this.#outage && isRefusal(this.#outage) ? this.#outage : outage)
   }
 
   #send(...parts: wire.Part[]): void {
@@ -136,11 +142,11 @@ export class Session implements Member {
   }
 
   /**
-   * Ends the present connection of the document. A denied one keeps its address, for its standby.
+   * Ends the present connection of the document. A refused one keeps its address, for its standby.
    */
   #disconnect(outage: Outage): void {
     const wasOpen = !this.#outage
-    if (outage.status !== 'denied') {
+    if (!isRefusal(outage)) {
       this.#send(wire.CLOSE)
       this.address = undefined
     }
@@ -222,6 +228,10 @@ export class Session implements Member {
         this.#fail({ status: 'denied', reason }, DENIED_RETRY_MS)
         this.#provider?.permissionDeniedHandler(reason)
         break
+      case wire.UNREADABLE:
+        backoff._failures = 0
+        this.#fail({ status: 'offline', reason, unreadable: true }, DENIED_RETRY_MS)
+        break
       case wire.UNAUTHORIZED:
         socket.expireToken(this.#token)
         this.#fail(isFirstFailure ? { status: 'connecting' } : { status: 'denied', reason })
@@ -251,11 +261,12 @@ export class Session implements Member {
     const { state, dirty, maxBytes } = this.#saver
     const status = this.#status()
     if (status === 'saved') backoff._failures = 0
+    const refused = isRefusal(this.#outage)
     // A document that this device has never connected may be edited once connecting has failed.
-    if (status === 'offline') this.#writable ??= true
+    if (status === 'offline' && !refused) this.#writable ??= true
     changed({
       ...absent(status, status === 'too-large' ? `the document may have ${maxBytes} bytes` : this.#outage?.reason),
-      editable: status !== 'denied' && !!this.#writable,
+      editable: !refused && !!this.#writable,
       durable: !!this.#device?.durable,
       doc: this.#doc,
       provider,

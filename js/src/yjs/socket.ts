@@ -8,6 +8,8 @@ import { DISCONNECTED, encode, type Part, RESEND, Reader, UNAUTHORIZED } from '.
 export interface Outage {
   readonly status: 'connecting' | 'offline' | 'denied'
   readonly reason?: string | undefined
+  /** The server has the document, but cannot read it. */
+  readonly unreadable?: boolean
 }
 
 /** A document as its socket sees it. */

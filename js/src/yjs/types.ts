@@ -6,7 +6,8 @@ import type { ClientOption } from '../bind.js'
  * - `connecting`: the document is being opened.
  * - `saving`: edits are on their way to the database.
  * - `saved`: the database has every edit.
- * - `offline`: the document is not connected. Edits wait on the device.
+ * - `offline`: the document is not connected, or the server cannot read it. Edits wait on the
+ *   device.
  * - `read-only`: the user may not edit. Edits from before wait on the device.
  * - `too-large`: the edits would exceed `max_bytes`. Saving resumes when enough is deleted.
  * - `denied`: the user may not open the document. It opens by itself when that changes.

@@ -187,6 +187,9 @@ func (d *doctor) updatesTable(ctx context.Context, db feed.Database, subject str
 		}
 	}
 	d.unreadableRows(ctx, db, subject, t)
+	if err := d.reusedKeys(ctx, db, subject, t.Entity); err != nil {
+		return err
+	}
 	if db.Engine() == row.SQLite {
 		return d.documentCascade(ctx, db, subject, t)
 	}

@@ -151,7 +151,7 @@ func (s *Server) Warn() {
 	if !s.open {
 		s.Log.Warn("no client can connect: auth is not configured. Set auth.jwt, app.ask, auth.api_keys or auth.anonymous in tidewire.yaml, or use `tidewire dev`; see docs/guides/auth.md")
 	}
-	if len(s.cfg.Channels) == 0 {
+	if len(s.cfg.Channels)+len(s.cfg.Documents)+len(s.cfg.DurableStreams)+len(s.cfg.Objects)+len(s.cfg.Queries)+len(s.cfg.Mutations) == 0 {
 		s.Log.Warn("no channels are declared. Add channels to tidewire.yaml, or use `tidewire dev`")
 	}
 	if !s.cfg.HasClaims() {
