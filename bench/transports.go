@@ -22,6 +22,8 @@ const (
 	transportsConns     = 1000
 	// Streams count toward http_connections, which the limit on open files can lower.
 	transportsIdle = 4000
+	// longestTurn ends a turn whose window stays full, because a server has dropped subscribers.
+	longestTurn = 10 * time.Second
 )
 
 // transports compares the cost of a delivery over HTTP streaming with that over WebSocket. The
@@ -176,6 +178,7 @@ func (c *contender) takeTurn(ctx context.Context, run load.Run, counts bool) err
 	run.Marker = marker
 	run.Size = payloadSize
 	run.FanOut = transportsConns
+	run.Duration = longestTurn
 	before := cpuOf(c.server.cmd.Process.Pid)
 	result, err := c.fleet.Drive(ctx, run)
 	if err != nil || !counts {

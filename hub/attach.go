@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/gather"
 )
 
 // Attach makes a connection of a socket that is open already, such as one from an [http.Hijacker].
@@ -32,7 +34,7 @@ func (h *Hub) Attach(ctx context.Context, f Form, take func() (conn net.Conn, ea
 	}
 	_ = conn.SetDeadline(time.Time{})
 	made := h.newConn(f)
-	if err := made.attach(conn, early); err != nil {
+	if err := made.attach(gather.Plain(conn), early); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("hub: attach: %w", err)
 	}

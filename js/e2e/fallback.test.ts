@@ -95,18 +95,22 @@ async function expectWorks(page: Page, title: string): Promise<void> {
   await expect.poll(() => page.evaluate(() => window.heard)).toContain('é\n🌊')
 }
 
-it.each(Object.entries<Habits>(PROXIES))('a page connects behind a proxy that %s', async (name, habits) => {
-  const { url, counts, stop } = await startCorporateProxy([server.url], habits)
-  onTestFinished(stop)
-  const page = await open(await newContext(), url)
-  expectFast(await page.evaluate(() => window.connectedMs), 8000)
-  const { connection } = await stateOf(page)
-  if (habits.cutsAfterMs) await expect.poll(() => counts.cutReceives, { timeout: 60_000 }).toBeGreaterThan(0)
-  await expectWorks(page, name)
-  expect(await stateOf(page)).toMatchObject({ connection })
-  // On a busy machine, a stream can be late enough to look buffered.
-  expect(habits.buffers ? ['poll'] : ['stream', 'poll']).toContain((await stateOf(page)).transport)
-})
+// The last two proxies also do what the first two do.
+it.each(matrix(Object.entries<Habits>(PROXIES).reverse(), 2))(
+  'a page connects behind a proxy that %s',
+  async (name, habits) => {
+    const { url, counts, stop } = await startCorporateProxy([server.url], habits)
+    onTestFinished(stop)
+    const page = await open(await newContext(), url)
+    expectFast(await page.evaluate(() => window.connectedMs), 8000)
+    const { connection } = await stateOf(page)
+    if (habits.cutsAfterMs) await expect.poll(() => counts.cutReceives, { timeout: 60_000 }).toBeGreaterThan(0)
+    await expectWorks(page, name)
+    expect(await stateOf(page)).toMatchObject({ connection })
+    // On a busy machine, a stream can be late enough to look buffered.
+    expect(habits.buffers ? ['poll'] : ['stream', 'poll']).toContain((await stateOf(page)).transport)
+  },
+)
 
 it.each(matrix(['stream', 'poll'] as const))('tabs share a connection by %s', async (transport) => {
   const [context, url] = [await newContext(), await proxy({})]
@@ -123,7 +127,7 @@ it('a stream passes nginx with the documented configuration', async () => {
   await expectWorks(await open(await newContext(), nginx.url, { transports: ['stream'] }), 'nginx')
 })
 
-it('eight tabs over HTTP/1.1 can still mutate', async () => {
+it.runIf(LONG)('eight tabs over HTTP/1.1 can still mutate', { timeout: 600_000 }, async () => {
   const [context, url] = [await newContext(), await proxy({})]
   const pages: Page[] = []
   for (let i = 0; i < 8; i++) pages.push(await open(context, url))

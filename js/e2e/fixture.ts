@@ -9,6 +9,9 @@ const HERE = fileURLToPath(new URL('.', import.meta.url))
 const PAGE = '<!doctype html><meta charset="utf-8"><title>fixture</title><div id="root"></div><script src="/globals.js"></script><script type="module" src="/fixture.js"></script>'
 // The page's own things, and nothing else.
 const POLICY = "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'"
+/** With `stream` or `poll`, every page's client uses only that transport (`npm run e2e:http`). */
+const TRANSPORT = process.env.TIDEWIRE_TEST_TRANSPORT
+const CLIENT = TRANSPORT ? `${HERE}fixtures/over-http.ts` : `${HERE}../src/index.ts`
 
 export interface FixtureOptions {
   /** What the fixture imports as tidewire: the sources, or the built package. */
@@ -34,9 +37,9 @@ export async function bundle(name: string, { entry = 'source', nodePaths = [], a
     format: 'esm',
     target: 'es2022',
     write: false,
-    define: { 'process.env.NODE_ENV': '"development"' },
+    define: { 'process.env.NODE_ENV': '"development"', ...(TRANSPORT && { TRANSPORT: JSON.stringify(TRANSPORT) }) },
     // Otherwise the package refers to itself, by what its package.json publishes.
-    ...(entry === 'source' && { alias: { ...alias, tidewire: `${HERE}../src/index.ts`, 'tidewire/react': `${HERE}../src/react.ts`, 'tidewire/yjs': `${HERE}../src/yjs/index.ts` } }),
+    ...(entry === 'source' && { alias: { ...alias, tidewire: CLIENT, 'tidewire/react': `${HERE}../src/react.ts`, 'tidewire/yjs': `${HERE}../src/yjs/index.ts` } }),
     tsconfigRaw: {},
     nodePaths: [...nodePaths],
     logLevel: 'warning',
@@ -87,6 +90,7 @@ export class Fixture {
     })
     const sockets = new Set<Duplex>()
     server.on('upgrade', (request, near, head) => {
+      if (TRANSPORT) return void near.destroy()
       const far = connect(Number(new URL(target).port), '127.0.0.1')
       for (const [from, to] of [[near, far], [far, near]] as const) {
         sockets.add(from)

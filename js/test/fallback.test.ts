@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { HttpSocket } from '../src/fallback/http-socket.js'
+import { Slot } from '../src/fallback/slot.js'
 import { type ClientOptions, createClient } from '../src/index.js'
 import { openDocument } from '../src/yjs/index.js'
 import { type FakeSocket, settle, World } from './fake.js'
@@ -214,6 +215,24 @@ describe('in a page', () => {
 
     await become('visible')
     expect(http.receives.slice(3)).toMatchObject([{ stream: true, after: 1 }])
+  })
+
+  it('only four visible tabs keep a request open, and the next takes a place that is given up', async () => {
+    const held = new Set<string>()
+    async function request(name: string, _: unknown, hold: (lock: object | null) => Promise<void>) {
+      if (held.has(name)) return hold(null)
+      held.add(name)
+      await hold({})
+      held.delete(name)
+    }
+    vi.stubGlobal('isSecureContext', true)
+    vi.stubGlobal('navigator', { locks: { request } })
+    const slots = Array.from({ length: 5 }, () => new Slot('http://server.test/v1/connections'))
+    onTestFinished(() => slots.forEach((slot) => void slot._close()))
+    expect(await Promise.all(slots.map((slot) => slot._take()))).toEqual([true, true, true, true, false])
+    slots[0]?._close()
+    await settle()
+    expect(await slots[4]?._take()).toBe(true)
   })
 
   it('a hidden tab asks at once for the reply to what it sends', async () => {

@@ -73,7 +73,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, node string, bo
 	request.Header.Set(idHeader, r.Header.Get(idHeader))
 	request.Header.Set(forwardedHeader, "connection")
 
-	out := newResponse(w, s.responseTime(), s.acceptor.WriteTimeout)
+	out := newResponse(w, r, s.responseTime(), s.acceptor.WriteTimeout)
 	answer, err := s.Cluster.Transport().RoundTrip(request)
 	if failure, ok := errors.AsType[*net.OpError](err); ok && failure.Op == "dial" && ctx.Err() == nil {
 		return s.unreachable(node, err)

@@ -213,7 +213,7 @@ func (s *Server) receive(w http.ResponseWriter, r *http.Request, l *link) error 
 	defer cancel()
 	defer context.AfterFunc(ctx, from.expire)()
 
-	out := newResponse(w, wait, s.acceptor.WriteTimeout)
+	out := newResponse(w, r, wait, s.acceptor.WriteTimeout)
 	if body.Stream {
 		stream(out, from, openEvent(body.After))
 	} else {

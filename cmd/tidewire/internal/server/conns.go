@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/forwarded"
+	"github.com/tidewire/tidewire/internal/gather"
 	"github.com/tidewire/tidewire/node/access"
 )
 
@@ -105,7 +106,7 @@ type connKey struct{}
 func (p *plainConns) behind(proxies []netip.Prefix, srv *http.Server) {
 	next := srv.Handler
 	srv.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
-		return context.WithValue(ctx, connKey{}, conn)
+		return context.WithValue(gather.Context(ctx, conn), connKey{}, conn)
 	}
 	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn, _ := r.Context().Value(connKey{}).(net.Conn)

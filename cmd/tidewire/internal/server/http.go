@@ -19,6 +19,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/console"
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/gather"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -42,6 +43,7 @@ func (s *Server) Run(ctx context.Context, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
+	listener = gather.Listener{Listener: listener}
 	scheme := "http"
 	if s.pair != nil {
 		scheme = "https"
@@ -90,6 +92,7 @@ func NewHTTPServer(cfg config.Config, handler http.Handler, logger *slog.Logger)
 		WriteTimeout:      bodyTimeout,
 		IdleTimeout:       keepAlive,
 		MaxHeaderBytes:    MaxHeaderBytes,
+		ConnContext:       gather.Context,
 		ConnState:         conns.changed,
 		ErrorLog:          log.New(httpErrors{logger}, "", 0),
 	}
