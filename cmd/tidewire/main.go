@@ -74,6 +74,8 @@ type cli struct {
 
 	Token   tokenCmd   `cmd:"" help:"Sign a JWT for development."`
 	Version versionCmd `cmd:"" help:"Print the version, the commit and the protocol."`
+
+	TestServer testServerCmd `cmd:"" hidden:"" help:"Run a server for startTestServer of the npm package."`
 }
 
 // program is the environment of a command.

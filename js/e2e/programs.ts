@@ -31,6 +31,7 @@ const PROGRAMS = [
       'predictions',
       'quickstart',
       'stack',
+      'test-server',
       'tracker',
       'workspace',
     ],

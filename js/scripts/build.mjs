@@ -9,7 +9,7 @@ import { shortNames } from './short-names.mjs'
 const shared = {
   bundle: true,
   target: 'es2022',
-  external: ['@angular/core', 'react', 'solid-js', 'svelte', 'vue', 'centrifuge', '@tanstack/db', 'yjs', 'y-indexeddb', '@hocuspocus/provider'],
+  external: ['node:*', '@angular/core', 'react', 'solid-js', 'svelte', 'vue', 'centrifuge', '@tanstack/db', 'yjs', 'y-indexeddb', '@hocuspocus/provider'],
   // Whoever bundles the package says whether it is for development.
   define: { TIDEWIRE_BUILD: JSON.stringify(buildId()), 'process.env.NODE_ENV': 'process.env.NODE_ENV' },
   ...mangle,
@@ -57,6 +57,7 @@ const { metafile } = await build({
     'yjs/solid': 'src/yjs/solid.ts',
     'yjs/angular': 'src/yjs/angular.ts',
     'testing/index': 'src/testing/index.ts',
+    'testing/node': 'src/testing/node.ts',
   },
   outdir: 'dist',
   splitting: true,

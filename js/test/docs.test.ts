@@ -50,6 +50,7 @@ function examples(): Map<string, string> {
   }
   found.set(`${root}/js/test/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))
   found.set(`${root}/js/test/teams.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/tutorial.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/test/src/teams.gen.ts`, "export * from '../teams.gen.js'")
   found.set(`${root}/js/test/chat-app.ts`, CHAT_APP)
   // The first two of the package are a whole program.
   const guide = readFileSync(`${root}/js/README.md`, 'utf8')
@@ -82,6 +83,7 @@ it('the examples of the documentation have the right types', { timeout: 300_000 
   const { readFile, fileExists } = host
   host.readFile = (name) => files.get(name) ?? readFile(name)
   host.fileExists = (name) => files.has(name) || fileExists(name)
+  host.directoryExists = (name) => name === `${root}/js/test/src` || ts.sys.directoryExists(name)
   const program = ts.createProgram([...files.keys()], options, host)
   const wrong = [...files.keys()].flatMap((name) => ts.getPreEmitDiagnostics(program, program.getSourceFile(name)))
   expect(ts.formatDiagnostics(wrong, { getCanonicalFileName: (name) => name, getCurrentDirectory: () => root, getNewLine: () => '\n' })).toBe('')

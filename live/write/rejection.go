@@ -59,7 +59,7 @@ func (r *run) notFound(err error) error {
 	if strings.TrimSpace(r.w.entity.Visible) == "" {
 		return err
 	}
-	operands := r.actorOperands(r.seen)
+	operands := r.in.actorOperands(r.seen)
 	for _, name := range r.keys {
 		operands = append(operands, rejection.NewOperand("input."+name, r.in.given[name]))
 	}
@@ -90,7 +90,7 @@ func (r *run) newRowFails(err error, attempted row.Row) error {
 }
 
 func (r *run) rowFails(err error, cause, rule string, q *query.Query, record row.Row, blamed []string) error {
-	operands := append(r.actorOperands(q), r.rowOperands(record, q.Filter.Has)...)
+	operands := append(r.in.actorOperands(q), r.rowOperands(record, q.Filter.Has)...)
 	return &rejection.Write{Err: err, Cause: cause, Rule: rule, Operands: operands, Blamed: blamed}
 }
 
@@ -113,10 +113,10 @@ func (r *run) ruleLine(key, condition string) string {
 
 // actorOperands returns the attributes that a query reads, also through named rules. SQL treats a
 // null claim as a missing one.
-func (r *run) actorOperands(q *query.Query) (operands []rejection.Operand) {
+func (in *input) actorOperands(q *query.Query) (operands []rejection.Operand) {
 	for _, name := range q.ActorParams() {
 		path := strings.TrimPrefix(name, actorPrefix)
-		value, err := r.in.attribute(path)
+		value, err := in.attribute(path)
 		if err != nil || string(value) == "null" {
 			value = nil
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/mutation"
@@ -20,15 +21,16 @@ import (
 // Requirement is a condition over the input and the actor of a mutation, in the language of an
 // entity's rules. An input that the client leaves out is NULL.
 type Requirement struct {
-	name    string
-	decider decider
-	inputs  atomic.Pointer[[]query.InputParam] // nil until it is prepared
+	name      string
+	condition string
+	decider   decider
+	inputs    atomic.Pointer[[]query.InputParam] // nil until it is prepared
 }
 
 // NewRequirement checks the syntax of a mutation's condition. catalog returns what that can name,
 // and may be nil.
 func NewRequirement(name, condition string, db feed.Database, catalog func(context.Context) query.Catalog) (*Requirement, error) {
-	r := &Requirement{name: name}
+	r := &Requirement{name: name, condition: condition}
 	if err := (query.Rule{Name: "require", Where: condition}).Check(); err != nil {
 		return nil, r.named(err)
 	}
@@ -154,9 +156,23 @@ func (r *Requirement) check(ctx context.Context, d *decision, within mutation.Tx
 		holds, err = d.askAlone(ctx, r.decider.db, actor, ask)
 	}
 	if err == nil && !holds {
-		return forbidden(unmet)
+		return r.explainUnmet(d.q, read, actor)
 	}
 	return err
+}
+
+// explainUnmet returns the rejection with the condition and the values that it has read.
+func (r *Requirement) explainUnmet(q *query.Query, read, actor json.RawMessage) error {
+	in := input{actor: actor}
+	operands := in.actorOperands(q)
+	given, _ := members(read) // inputsOf has encoded it
+	for _, p := range q.InputParams() {
+		operands = append(operands, rejection.NewOperand("input."+p.Name, given[p.Name]))
+	}
+	return refusalOutermost(&rejection.Write{
+		Err: forbidden(unmet), Cause: "The mutation's require condition does not hold.",
+		Rule: r.name + ".require: " + strings.TrimSpace(r.condition), Operands: operands, Blamed: claimsOf(q),
+	})
 }
 
 // inputsOf returns the members of an input that a condition reads. It rejects another spelling of

@@ -1,15 +1,26 @@
-import { type Client, createClient } from '../client.js'
+import { type Client, type ClientWithStreams, createClient, type LinkedClient } from '../client.js'
 import { type ErrorDetails, TidewireError } from '../error.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from '../held/definitions.js'
 import type { Disposes } from '../held/dispose.js'
-import type { MutationDefinition, MutationRef } from '../mutation.js'
+import type { StreamName } from '../held/names.js'
+import type { LocalOptions } from '../local/types.js'
+import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
 import { randomId } from '../socket/id.js'
+import type { ClosedBy } from '../stream/types.js'
 import { copyInput, underway } from '../write/writing.js'
 import { StubServer } from './stub.js'
+import { shapeOf, stubLocal } from './stub-local.js'
 
 export interface TestClientOptions {
   /** The signed-in user. Default: anonymous. */
   readonly user?: string | undefined
+  /** The user's claims, for the optimistic updates that read them. */
+  readonly claims?: object | undefined
+  /**
+   * Gives the client `tidewire/local`, with these options. Queries need the definitions of
+   * `tidewire types --local`. An accepted write's update shows until the next `setRows`.
+   */
+  readonly local?: boolean | LocalOptions | undefined
 }
 
 export interface RecordedMutation {
@@ -33,7 +44,7 @@ export interface TestClient extends Client {
   setRows<Row = AnyRow>(query: QueryRef<Row> | string, rows: readonly Row[]): Promise<void>
   /** `code` is that of the error when refused. Default: TOPIC_FORBIDDEN. */
   setStatus(query: QueryRef<unknown> | string, status: 'live' | 'stale' | 'refused', code?: string): Promise<void>
-  /** Cuts or restores the connection. Mutations are not affected. */
+  /** Cuts or restores the connection. Mutations wait for it only with `local`. */
   setOnline(online: boolean): Promise<void>
   /** Replaces a channel's members. Joining does not add the client's own user. */
   setPresence<T extends ChannelTypes>(channel: ChannelRef<T> | string, members: readonly TestMember<T>[]): Promise<void>
@@ -53,28 +64,72 @@ export interface TestClient extends Client {
   flush(): Promise<void>
 }
 
+/** What {@link createTestClient} makes. */
+export interface TestClientWithStreams extends TestClient, ClientWithStreams {
+  /**
+   * Sets all values that a durable stream has so far; until then it is `loading`. They must begin
+   * with the earlier ones. `closedBy` ends the stream.
+   */
+  setStream<Value>(name: StreamName<Value> | string, values: readonly Value[], closedBy?: ClosedBy): Promise<void>
+}
+
 const channelOf = (ref: ChannelRef | string) => (typeof ref === 'string' ? ref : ref.channel)
 const mutationOf = (ref: { readonly mutation: string } | string) => (typeof ref === 'string' ? ref : ref.mutation)
 
 /** Creates a client for component tests. Hooks use it by default. Close it afterwards. */
-export function createTestClient({ user }: TestClientOptions = {}): TestClient & Disposes {
-  const server = new StubServer(user)
-  const client = createClient({ url: `ws://test.invalid/${randomId()}`, WebSocket: server._WebSocket })
+export function createTestClient({ user, claims, local }: TestClientOptions = {}): TestClientWithStreams & Disposes {
+  const actor = { ...claims, id: user }
+  const server: StubServer = new StubServer(user, (query, input) =>
+    local ? shapeOf(linked, query, input, actor) : undefined,
+  )
+  const client = createClient({
+    url: `ws://test.invalid/${randomId()}`,
+    WebSocket: server._WebSocket,
+    // The outbox takes a client without a token for anonymous.
+    token: local && user ? 'test' : undefined,
+    local: local ? stubLocal({ user, ...(local !== true && local) }, run) : undefined,
+  })
+  const linked = client as ClientWithStreams as LinkedClient
   const mutations: RecordedMutation[] = []
   const handlers = new Map<string, (input: never) => unknown>()
   const flush = () => server._settle()
 
-  async function run({ mutation, input }: MutationRef): Promise<unknown> {
+  async function run(mutation: string, input: unknown): Promise<unknown> {
     const copy = copyInput(input)
+    server._writeBegins()
     mutations.push({ mutation, input: copy })
     return (await handlers.get(mutation)?.(copy as never)) ?? null
   }
 
-  const controls: Omit<TestClient, Exclude<keyof Client, 'mutate'>> = {
+  function mutate(write: MutationRef): Writing {
+    const writing = linked._link._local?._mutate(write)
+    if (!writing) return underway(write.mutation, run(write.mutation, write.input))
+    // The rows get a write only when the test sets them, which nothing should have to wait for.
+    return Object.defineProperty(writing, 'settled', { get: () => writing.accepted })
+  }
+
+  // A stream's `stop` is an HTTP request, which the stub's socket would not see.
+  const { _shared: shared } = linked
+  linked._shared = (key, make) =>
+    shared(key, () => {
+      const made = make()
+      if (!key.startsWith('stream ')) return made
+      const stop = () => {
+        server._streams._stop(key.replace(' ', '/'))
+        return flush()
+      }
+      return Object.assign(made, { stop })
+    })
+
+  const controls: Omit<TestClientWithStreams, Exclude<keyof ClientWithStreams, 'mutate'>> = {
     mutations,
     published: server._published,
     flush,
-    mutate: (write) => underway(write.mutation, run(write)) as never,
+    mutate: mutate as Client['mutate'],
+    async setStream(name, values, closedBy) {
+      server._streams._set(`stream/${name}`, values, closedBy)
+      await flush()
+    },
     setRows(query, rows) {
       server._setQuery(query, { rows: JSON.parse(JSON.stringify(rows)), status: 'live' })
       return flush()

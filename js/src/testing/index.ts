@@ -23,7 +23,7 @@
  */
 export type { Latency, LifeState, Range } from './agent.js'
 export type { Hop } from './channel.js'
-export { createTestClient, type RecordedMutation, type TestClient, type TestClientOptions, type TestMember } from './client.js'
+export { createTestClient, type RecordedMutation, type TestClient, type TestClientOptions, type TestClientWithStreams, type TestMember } from './client.js'
 export type { TestClock } from './clock.js'
 export { createTestCluster, type Missing, type TestCluster, type TestClusterOptions, type TestTab, type TestTabOptions } from './cluster.js'
 export type { Theft } from './locks.js'

@@ -2,7 +2,8 @@ import type { AnyRow, QueryRef } from '../held/definitions.js'
 import { canonical } from '../query/checksum.js'
 import { digest, fromSnapshot } from '../query/list.js'
 import type { WebSocketLike } from '../socket/connection.js'
-import type { WireMember } from '../socket/frames.js'
+import type { Shape, WireMember } from '../socket/frames.js'
+import { StubStreams } from './stub-streams.js'
 
 /** What a test has said about a query. */
 export interface QueryFixture {
@@ -22,6 +23,7 @@ interface Command {
   readonly data?: unknown
   readonly key?: string
   readonly echo?: boolean
+  readonly since?: { readonly offset: number }
 }
 
 interface Socket {
@@ -30,7 +32,11 @@ interface Socket {
   onclose?: (event: { code: number; reason: string }) => void
 }
 
+type ShapeOf = (query: string, input: unknown) => Shape | undefined
+
 const SESSION = 'test-session'
+// The outbox takes many microtasks between a write and its first effect here.
+const SETTLE_TICKS = 256
 const UNLIMITED = { framesPerSecond: 1e9, frameBurst: 1e9 }
 
 const keyOf = (query: string, input: unknown = {}) => canonical(JSON.parse(JSON.stringify([query, input])))
@@ -38,16 +44,23 @@ const keyOf = (query: string, input: unknown = {}) => canonical(JSON.parse(JSON.
 /** The server's side of a test client: it answers from fixtures, in microtasks. */
 export class StubServer {
   readonly _published: { readonly channel: string; readonly data: unknown }[] = []
+  readonly _streams = new StubStreams((frame) => this.#send(frame))
   readonly #user: string | undefined
+  readonly #shapeOf: ShapeOf
   readonly #queries = new Map<string, QueryFixture>()
   readonly #rosters = new Map<string, readonly WireMember[]>()
   readonly #subscriptions = new Map<string, Command>()
   #socket: Socket | undefined
   #online = true
   #events = 0
+  /** No write has begun since the test last set rows. */
+  #rowsAreCurrent = true
+  /** The id of the `reach` that waits for current rows. Optimistic updates show until then. */
+  #reach: string | undefined
 
-  constructor(user: string | undefined) {
+  constructor(user: string | undefined, shapeOf: ShapeOf) {
     this.#user = user
+    this.#shapeOf = shapeOf
   }
 
   get _WebSocket(): WebSocketLike {
@@ -68,7 +81,7 @@ export class StubServer {
   async _settle(): Promise<void> {
     for (let seen = -1; seen !== this.#events; ) {
       seen = this.#events
-      for (let i = 0; i < 32; i++) await undefined
+      for (let i = 0; i < SETTLE_TICKS; i++) await undefined
     }
   }
 
@@ -85,6 +98,14 @@ export class StubServer {
     }
     // Makes the client ask again for what was rejected.
     if (fixture.status !== 'refused') this.#send({ type: 'authenticated' })
+    if (!fixture.rows) return
+    this.#rowsAreCurrent = true
+    this.#answerReach()
+  }
+
+  _writeBegins(): void {
+    this.#events++
+    this.#rowsAreCurrent = false
   }
 
   _setRoster(channel: string, members: readonly WireMember[]): void {
@@ -99,6 +120,7 @@ export class StubServer {
   #accept(socket: Socket): void {
     this.#socket = socket
     this.#subscriptions.clear()
+    this.#reach = undefined
     this.#later(() => (this.#online ? socket.onopen?.() : this._setOnline(false)))
   }
 
@@ -116,9 +138,13 @@ export class StubServer {
   #take(command: Command): void {
     const { type, sid, id, channel, data, key } = command
     const me = { session: SESSION, actor: this.#user }
-    if (type === 'hello') this.#send({ type: 'welcome', protocol: 1, connection: 'test', ...me, limits: UNLIMITED })
+    if (type === 'hello')
+      this.#send({ type: 'welcome', protocol: 1, connection: 'test', ...me, limits: UNLIMITED, streams: true })
     else if (type === 'subscribe') this.#subscribe(command)
-    else if (type === 'unsubscribe') {
+    else if (type === 'reach') {
+      this.#reach = id
+      this.#answerReach()
+    } else if (type === 'unsubscribe') {
       this.#subscriptions.delete(sid)
       this.#send({ type: 'unsubscribed', sid })
     } else if (type === 'publish') {
@@ -132,8 +158,16 @@ export class StubServer {
     const { sid, channel, query, presence } = command
     this.#subscriptions.set(sid, command)
     if (query) this.#answerQuery(command, query)
+    else if (channel.startsWith('stream/')) this._streams._subscribe(channel, sid, command.since?.offset ?? 0)
     else this.#send({ type: 'subscribed', sid, channel })
     if (presence) this._setRoster(channel, this.#rosters.get(channel) ?? [])
+  }
+
+  #answerReach(): void {
+    if (!this.#reach || !this.#rowsAreCurrent) return
+    const lists = [...this.#subscriptions.keys()].map((sid) => [sid, { offset: 0, epoch: 'test' }])
+    this.#send({ type: 'reached', id: this.#reach, lists: Object.fromEntries(lists) })
+    this.#reach = undefined
   }
 
   #answerQuery({ sid, input }: Command, query: string): void {
@@ -142,8 +176,9 @@ export class StubServer {
       this.#subscriptions.delete(sid)
       this.#send({ type: 'refused', re: 'subscribe', sid, code })
     } else if (rows) {
-      const subscribed = { type: 'subscribed', sid, qid: sid }
-      const list = { version: this.#events, epoch: 'test', key: ['id'], rows, sum: '' }
+      const shape = this.#shapeOf(query, input)
+      const subscribed = { type: 'subscribed', sid, qid: sid, shape }
+      const list = { version: this.#events, epoch: 'test', key: shape?.key ?? ['id'], rows, sum: '' }
       this.#send(subscribed)
       this.#send({ ...list, type: 'snapshot', qid: sid, sum: digest(fromSnapshot(list, undefined)) })
       // The client is stale while it waits for a snapshot.

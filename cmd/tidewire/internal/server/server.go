@@ -45,6 +45,8 @@ type Server struct {
 	pair    *keyPair        // nil without TLS
 	open    bool            // the configuration lets clients connect
 
+	Mutations []DeclaredMutation // as they were compiled at the start
+
 	apiKeys, backendKeys *keyring
 
 	// Owned by reload.
@@ -67,6 +69,11 @@ func Check(ctx context.Context, cfg config.Config) error {
 
 // New makes a server. dev is nil except for `tidewire dev`.
 func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams, db feed.Database, logger *slog.Logger) (*Server, error) {
+	return assemble(ctx, cfg, dev, kept, db, logger, func(opts *tidewire.Options) { dev.open(opts, cfg.Auth) })
+}
+
+// assemble makes a server. admit may change who can connect.
+func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *Streams, db feed.Database, logger *slog.Logger, admit func(*tidewire.Options)) (*Server, error) {
 	s := &Server{cfg: cfg, Log: logger, streams: kept, reloads: make(chan chan<- error)}
 	opts := cfg.NodeOptions()
 	opts.Logger = logger
@@ -83,7 +90,7 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 	}
 	s.useWebhooks(&opts, cfg)
 	dev.printWebhooks(&opts)
-	dev.open(&opts, cfg.Auth)
+	admit(&opts)
 	if dev == nil { // dev watches its file
 		opts.Reload = s.requestReload
 	}
@@ -116,6 +123,7 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 		return nil, errors.Join(refused...)
 	}
 	s.Queries = declared.Queries
+	s.Mutations = declared.Mutations
 	for _, mismatch := range declared.TimeMismatches(ctx, db) {
 		s.Log.Warn("mutation may be declared incorrectly", "reason", mismatch)
 	}

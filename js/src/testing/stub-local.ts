@@ -1,0 +1,50 @@
+import type { LinkedClient } from '../client.js'
+import { TidewireError } from '../error.js'
+import type { LocalOption } from '../link.js'
+import { createLocal } from '../local/local.js'
+import { createOutbox } from '../local/outbox.js'
+import type { LocalOptions } from '../local/types.js'
+import type { OutboxStorage, Outcome, Write } from '../local/write.js'
+import { queriesOf } from '../query/query.js'
+import type { Shape } from '../socket/frames.js'
+
+type Run = (mutation: string, input: unknown) => Promise<unknown>
+
+function memoryStorage(): OutboxStorage {
+  const texts = new Map<string, string>()
+  return {
+    get: (key) => texts.get(key),
+    set: (key, text) => texts.set(key, text),
+    delete: (key) => texts.delete(key),
+    keys: () => texts.keys(),
+  }
+}
+
+/** The real `tidewire/local`, whose outbox is in memory and hands its writes to a function. */
+export function stubLocal(options: LocalOptions, run: Run): LocalOption {
+  async function send([write]: readonly Write[]): Promise<Outcome[]> {
+    if (!write) return []
+    try {
+      return [{ done: { result: await run(write.name, write.input) } }]
+    } catch (error) {
+      const refused = new TidewireError('MUTATION_REFUSED', { cause: String(error) })
+      return [{ no: error instanceof TidewireError ? error : refused }]
+    }
+  }
+  return (client) => {
+    const ready = () => client._link._connection._connected
+    const outbox: typeof createOutbox = (real) => createOutbox({ ...real, send, ready })
+    return createLocal(client, { storage: memoryStorage(), ...options }, outbox)
+  }
+}
+
+/** The shape that a server would send for a query: that of its definition, with the values. */
+export function shapeOf(client: LinkedClient, query: string, input: unknown, actor: object): Shape | undefined {
+  const shape = queriesOf(client).find(({ name, _declared }) => name === query && _declared)?._declared
+  if (!shape) return undefined
+  const valueAt = (path: string) =>
+    path.split('.').reduce<unknown>((value, name) => Object(value)[name], { ...(input as object), actor })
+  const params = Object.entries(shape.params ?? {}).map(([name, value]) => [name, valueAt(name) ?? value])
+  const claims = Object.entries(actor).map(([name, value]) => [`actor.${name}`, value])
+  return { ...shape, params: Object.fromEntries([...claims, ...params]) }
+}
