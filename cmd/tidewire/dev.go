@@ -302,7 +302,7 @@ func (d *dev) replace(ctx context.Context, cfg config.Config) error {
 		end()
 		return err
 	}
-	application := describeApplication(declared, s.Queries)
+	application := describeApplication(ctx, declared, s)
 	if !tables.Private {
 		declared = cfg
 	}

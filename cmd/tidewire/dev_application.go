@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -16,13 +18,16 @@ type devApplication struct {
 	Anonymous    bool             `json:"anonymous"` // whether `tidewire serve` accepts such clients
 }
 
-// devDeclaration is a query, a channel, a stream or a document.
+// devDeclaration is a query, a mutation, a channel, a stream or a document.
 type devDeclaration struct {
 	Kind     string     `json:"kind"`
 	Name     string     `json:"name"` // or the pattern
 	Guard    string     `json:"guard"`
-	Entity   string     `json:"entity,omitempty"` // of the query or of the row guard
-	Inputs   []devInput `json:"inputs,omitempty"` // of a query
+	Entity   string     `json:"entity,omitempty"`  // of the query or of the row guard
+	Inputs   []devInput `json:"inputs,omitempty"`  // of a query or a mutation
+	Columns  []string   `json:"columns,omitempty"` // of a query, in the order of its table
+	Rules    []string   `json:"rules,omitempty"`   // of a mutation, beside its guard
+	Call     bool       `json:"call,omitempty"`    // the backend runs the mutation, so its inputs are not known
 	Presence bool       `json:"presence,omitempty"`
 	History  bool       `json:"history,omitempty"`
 }
@@ -32,18 +37,29 @@ type devInput struct {
 	Type     string `json:"type"` // in TypeScript
 	List     bool   `json:"list,omitempty"`
 	Optional bool   `json:"optional,omitempty"`
+	Null     bool   `json:"null,omitempty"`
 }
 
-// describeApplication returns nil if the configuration declares nothing. compiled may also have the
-// previews of --database, which are left out.
-func describeApplication(cfg config.Config, compiled []*query.Query) *devApplication {
+// describeApplication returns nil if the configuration declares nothing. The server may also have
+// the previews of --database, which are left out.
+func describeApplication(ctx context.Context, cfg config.Config, s *server.Server) *devApplication {
+	compiled := s.Queries
 	all := []devDeclaration{}
 	for _, q := range cfg.Queries {
 		d := devDeclaration{Kind: "query", Name: q.Name, Guard: q.Guard, Entity: q.Entity}
 		if i := slices.IndexFunc(compiled, func(c *query.Query) bool { return c.Definition.Name == q.Name }); i >= 0 {
 			d.Inputs = inputsOf(compiled[i])
+			for _, column := range compiled[i].Columns {
+				d.Columns = append(d.Columns, compiled[i].Table.Columns[column].Name)
+			}
 		}
 		all = append(all, d)
+	}
+	for _, m := range s.Mutations {
+		all = append(all, devDeclaration{
+			Kind: "mutation", Name: m.Name, Guard: m.Guard, Call: m.Write == nil,
+			Inputs: mutationInputs(ctx, m), Rules: mutationRules(cfg, m.Mutation),
+		})
 	}
 	for _, c := range cfg.Channels {
 		all = append(all, devDeclaration{
@@ -57,7 +73,7 @@ func describeApplication(cfg config.Config, compiled []*query.Query) *devApplica
 	for _, d := range cfg.Documents {
 		all = append(all, devDeclaration{Kind: "document", Name: d.Pattern, Guard: d.Guard, Entity: d.Row.Entity})
 	}
-	if len(all)+len(cfg.Entities)+len(cfg.Mutations)+len(cfg.Objects) == 0 {
+	if len(all)+len(cfg.Entities)+len(cfg.Objects) == 0 {
 		return nil
 	}
 	return &devApplication{Declarations: all, Anonymous: cfg.Auth.Anonymous}
@@ -73,6 +89,21 @@ func inputsOf(q *query.Query) (inputs []devInput) {
 	}
 	if q.Definition.Page != (query.Page{}) {
 		inputs = append(inputs, devInput{Name: "limit", Type: "number", Optional: true})
+	}
+	return inputs
+}
+
+func mutationInputs(ctx context.Context, m server.DeclaredMutation) (inputs []devInput) {
+	if m.Write == nil {
+		return nil
+	}
+	described, _ := m.Write.Inspect(ctx) // After an error, only the types of a statement are missing.
+	for _, p := range described.Params {
+		input := devInput{Name: p.Name, Type: typegen.TypeOf(p.Type), Optional: p.Optional, Null: p.Null}
+		if p.List {
+			input.Type = "JSON array"
+		}
+		inputs = append(inputs, input)
 	}
 	return inputs
 }

@@ -25,7 +25,7 @@ type testMutation struct {
 func describeMutations(cfg config.Config, declared []server.DeclaredMutation, engine row.Engine) map[string]testMutation {
 	all := map[string]testMutation{}
 	for _, m := range declared {
-		described := testMutation{Rules: mutationRules(cfg, m.Mutation)}
+		described := testMutation{Rules: append([]string{"guard: " + m.Guard}, mutationRules(cfg, m.Mutation)...)}
 		if m.Write != nil && m.Entity != "" && m.Insert == nil && m.Upsert == nil {
 			d := m.Write.Describe()
 			var tests []string
@@ -48,7 +48,7 @@ func entityNamed(cfg config.Config, name string) config.Entity {
 	return config.Entity{}
 }
 
-// mutationRules lists the conditions of a mutation as the configuration has them.
+// mutationRules lists the conditions of a mutation beside its guard, as the configuration has them.
 func mutationRules(cfg config.Config, m config.Mutation) (lines []string) {
 	add := func(key, condition string) {
 		line := key + ": " + strings.TrimSpace(condition)
@@ -56,7 +56,6 @@ func mutationRules(cfg config.Config, m config.Mutation) (lines []string) {
 			lines = append(lines, line)
 		}
 	}
-	add("guard", m.Guard)
 	add("require", m.Require)
 	for _, w := range m.PlainWrites() {
 		e := entityNamed(cfg, w.Entity)

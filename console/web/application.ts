@@ -8,6 +8,7 @@ import { onUserChange, showUser, userToken } from './user.js'
 import { showStatus, type View } from './view.js'
 import { viewChannel } from './view-channel.js'
 import { viewDocument } from './view-document.js'
+import { runMutation } from './view-mutation.js'
 import { viewQuery } from './view-query.js'
 import { viewStream } from './view-stream.js'
 
@@ -19,6 +20,7 @@ interface Secrets {
 
 const KINDS = {
   query: { one: 'Query', many: 'Queries', show: viewQuery },
+  mutation: { one: 'Mutation', many: 'Mutations', show: runMutation },
   channel: { one: 'Channel', many: 'Channels', show: viewChannel },
   stream: { one: 'Stream', many: 'Streams', show: viewStream },
   document: { one: 'Document', many: 'Documents', show: viewDocument },
@@ -34,10 +36,10 @@ let selected: Declaration | undefined
 let viewing = new AbortController()
 let polling = new AbortController()
 
-onUserChange(open)
+onUserChange(() => open())
 form.addEventListener('submit', (event) => {
   event.preventDefault()
-  open()
+  open('submitted')
 })
 
 /** Shows the application, or the tutorial if there is none. */
@@ -77,17 +79,17 @@ function showList(declarations: readonly Declaration[]): void {
     }
   }
   if (!declarations.length)
-    list.append(make('p', 'skipped', 'No queries, channels, streams or documents are declared.'))
+    list.append(make('p', 'skipped', 'No queries, mutations, channels, streams or documents are declared.'))
   select(declarations.find((declaration) => idOf(declaration) === recall('selected')) ?? declarations[0])
 }
 
 /** Shows a declaration's name, its rules and the fields for its inputs. */
 function showHeader(declaration: Declaration): void {
-  const { kind, name, guard, entity } = declaration
+  const { kind, name, guard, entity, rules = [] } = declaration
   write(byId('view-title', HTMLElement), KINDS[kind].one)
   write(byId('view-name', HTMLElement), name)
   const rows = entity ? ` · ${kind === 'query' ? 'Entity' : 'Row guard'}: ${entity}` : ''
-  write(byId('view-rules', HTMLElement), `Guard: ${guard}${rows}`)
+  write(byId('view-rules', HTMLElement), [`Guard: ${guard}${rows}`, ...rules].join('\n'))
   const labels = inputsOf(declaration).map((input) => {
     const label = make('label', '', input.optional ? `${input.name} (optional)` : input.name)
     const field = label.appendChild(make('input'))
@@ -99,17 +101,26 @@ function showHeader(declaration: Declaration): void {
     field.addEventListener('input', () => remember(item, field.value))
     return label
   })
-  form.replaceChildren(...labels, ...(labels.length ? [make('button', '', 'Show')] : []))
+  form.replaceChildren(...labels)
+  if (kind === 'mutation') form.append(make('button', 'primary', 'Run'))
+  else if (labels.length) form.append(make('button', '', 'Show'))
 }
 
-/** Opens the selected declaration as the chosen user, on a connection of its own. */
-function open(): void {
+/**
+ * Opens the selected declaration as the chosen user, on a connection of its own. A mutation runs
+ * only when its form is submitted.
+ */
+function open(cause?: 'submitted'): void {
   viewing.abort()
   viewing = new AbortController()
   showUser(application?.anonymous ?? false)
   body.replaceChildren()
   showStatus('')
   if (!selected) return
+  if (selected.kind === 'mutation' && !cause) {
+    body.append(make('p', 'note', 'Run writes to your database as this user, if the rules allow it.'))
+    return
+  }
   const fields = Array.from(form.querySelectorAll('input'))
   const typed = Object.fromEntries(fields.map((field) => [field.dataset['input'] ?? '', field.value]))
   const missing = inputsOf(selected).filter(({ name, optional }) => !optional && !typed[name])
@@ -120,7 +131,7 @@ function open(): void {
   const token = userToken(secrets.token)
   const client = createClient({ token })
   const view: View = { declaration: selected, typed, body, signal: viewing.signal, client, token, key: secrets.key }
-  KINDS[selected.kind].show(view)
+  void KINDS[selected.kind].show(view)
   // This comes last, so that the view has stopped listening when the client closes.
   view.signal.addEventListener('abort', () => client.close())
 }

@@ -8,12 +8,18 @@ export interface Application {
 }
 
 export interface Declaration {
-  readonly kind: 'query' | 'channel' | 'stream' | 'document'
-  /** A query's name, or a pattern. */
+  readonly kind: 'query' | 'mutation' | 'channel' | 'stream' | 'document'
+  /** The name of a query or a mutation, or a pattern. */
   readonly name: string
   readonly guard: string
   readonly entity?: string
   readonly inputs?: readonly Input[]
+  /** A query's columns, in the order of its table. */
+  readonly columns?: readonly string[]
+  /** The conditions that a mutation must meet, beside its guard. */
+  readonly rules?: readonly string[]
+  /** The backend runs this mutation, so its inputs are not known. */
+  readonly call?: boolean
   readonly presence?: boolean
   readonly history?: boolean
 }
@@ -24,6 +30,7 @@ export interface Input {
   readonly type: string
   readonly list?: boolean
   readonly optional?: boolean
+  readonly null?: boolean
 }
 
 /** What was typed, by the name of the input. */
@@ -32,8 +39,9 @@ export type Typed = Readonly<Record<string, string>>
 /** A wildcard has no parameter name, so such a pattern takes the whole name as its input. */
 const hasWildcard = (pattern: string) => pattern.includes('*')
 
-export function inputsOf({ kind, name, inputs = [] }: Declaration): readonly Input[] {
-  if (kind === 'query') return inputs
+export function inputsOf({ kind, name, inputs = [], call }: Declaration): readonly Input[] {
+  if (call) return [{ name: 'input', type: 'JSON', optional: true }]
+  if (kind === 'query' || kind === 'mutation') return inputs
   if (hasWildcard(name)) return [{ name: 'name', type: 'string' }]
   return Array.from(name.matchAll(/\{([^}]*)\}/g), ([, parameter = '']) => ({ name: parameter, type: 'string' }))
 }
@@ -64,5 +72,13 @@ export function queryInput(inputs: readonly Input[], typed: Typed): Record<strin
     const convert = (item: string) => (isText ? item : jsonOrText(item))
     values[name] = list ? text.split(',').map((item) => convert(item.trim())) : convert(text)
   }
+  return values
+}
+
+/** Converts what was typed to a mutation's input. A column that can be NULL takes `null`. */
+export function mutationInput({ inputs = [], call }: Declaration, typed: Typed): unknown {
+  if (call) return jsonOrText(typed.input || '{}')
+  const values = queryInput(inputs, typed)
+  for (const input of inputs) if (input.null && typed[input.name] === 'null') values[input.name] = null
   return values
 }

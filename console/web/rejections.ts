@@ -1,7 +1,7 @@
 import { byId, make } from '../../internal/web/dom.js'
 import { adminList, poll } from './admin.js'
 
-interface Rejection {
+export interface Rejection {
   readonly time: string
   readonly count: number
   readonly type: string
@@ -18,20 +18,23 @@ interface Rejection {
 const LISTED = 8
 
 function entry(rejection: Rejection): HTMLElement {
-  const { time, count, type, name = '', actor, unverified, code, message, detail, rule, operands = [] } = rejection
+  const { time, count, type, name = '', actor, unverified, code, message, detail, rule } = rejection
   const who = actor ? `${actor}${unverified ? ' (unverified)' : ''}` : 'anonymous'
   const when = `${count > 1 ? `${count} times, ` : ''}${new Date(time).toLocaleTimeString()}`
   const head = make('p')
   head.append(make('code', 'bad', code), make('strong', '', `${type} ${name}`), who, make('small', 'push', when))
   const item = make('li')
   item.append(head, make('small', '', detail ?? message))
-  const values = operands.map(({ name, value, missing }) => (missing ? `${name} is missing` : `${name} = ${value}`))
-  if (rule) {
-    const line = make('p')
-    line.append(make('code', '', `Rule: ${rule}`), ...values.map((value) => make('code', 'pill', value)))
-    item.append(line)
-  }
+  if (rule) item.append(ruleOf(rejection))
   return item
+}
+
+/** Shows a rejection's rule, and the values that it has read. */
+export function ruleOf({ rule, operands = [] }: Rejection): HTMLElement {
+  const values = operands.map(({ name, value, missing }) => (missing ? `${name} is missing` : `${name} = ${value}`))
+  const line = make('p')
+  line.append(make('code', '', `Rule: ${rule}`), ...values.map((value) => make('code', 'pill', value)))
+  return line
 }
 
 /** Keeps the list of the newest rejections current, until the signal aborts. */

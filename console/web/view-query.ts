@@ -1,4 +1,5 @@
 import { make, write } from '../../internal/web/dom.js'
+import { usefulFirst } from './columns.js'
 import { inputsOf, queryInput } from './declarations.js'
 import { cell } from './rows.js'
 import { defineQuery } from './tidewire.js'
@@ -22,7 +23,7 @@ export function viewQuery(view: View): void {
   const query = defineQuery<Record<string, unknown>, Row>(declaration.name)
   watch(view, client.query(query(queryInput(inputsOf(declaration), typed))), ({ rows, status, error }) => {
     showStatus(status, error)
-    const columns = Object.keys(rows[0] ?? {})
+    const columns = usefulFirst(rows[0] ?? {}, declaration.columns)
     frame.hidden = !rows.length
     head.replaceChildren(...columns.map((name) => make('th', '', name)))
     lines.replaceChildren(

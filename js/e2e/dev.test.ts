@@ -41,7 +41,8 @@ const TEAMS_YAML = `
 database: sqlite:app.db
 entities:
   - {name: team, from: teams, visible: id IN (SELECT team_id FROM members WHERE user_id = $actor.id)}
-  - {name: task, from: tasks, visible: team_id IN VISIBLE team}
+  - {name: task, from: tasks, visible: team_id IN VISIBLE team, writable: [team_id, title]}
+mutations: [{name: addTask, entity: task, insert: {team_id: $team, title: $title}, guard: authenticated}]
 queries: [{name: tasks, entity: task, where: team_id = $team, order: id, guard: authenticated}]
 channels: [{pattern: 'team.{id}', guard: authenticated, row: {entity: team, write: 'TRUE'}, presence: true}]
 durable_streams: [{pattern: 'reply.{id}', guard: authenticated, row: {entity: team}}]
@@ -374,8 +375,22 @@ describe('tidewire dev', () => {
     await page.reload()
     await shows('#view').toContain('Pick a font')
     await look('query')
+    expect(await page.locator('#view th').allInnerTexts()).toEqual(['title', 'id', 'team_id'])
     await enter('#view-inputs input', '2')
     await shows('#view').toContain('No rows')
+
+    await page.getByRole('button', { name: 'addTask' }).click()
+    await page.fill('[data-input=title]', 'Book a room')
+    await enter('[data-input=team]', '2')
+    await shows('#view-error').toContain('WRITE_FORBIDDEN')
+    await shows('#view').toMatch(/Rule: task.visible: team_id IN VISIBLE team.*row.team_id = 2/s)
+    await look('mutation-rejected')
+    await enter('[data-input=team]', '1')
+    await shows('#view').toContain('"title": "Book a room"')
+    await look('mutation')
+    await enter('#user-id', 'bob') // Choosing a user must not write again.
+    await shows('#view').toContain('Run writes to your database')
+    expect((await sql("SELECT team_id FROM tasks WHERE title = 'Book a room'")).stdout).toBe('1\n')
 
     await select('team.{id}', '1')
     await shows('#view').toContain('Present (0)')

@@ -48,7 +48,7 @@ CREATE TABLE notes (id ${key} PRIMARY KEY, ticket_id INTEGER NOT NULL REFERENCES
 -- The end.`
 const ROWS = `INSERT INTO agents VALUES ('ann', 'a'), ('bob', 'a'), ('eve', 'b'); INSERT INTO tickets VALUES (1, 'a', 'One')`
 
-const tickets = defineQuery('tickets')()
+const tickets = defineQuery('tickets')({})
 const add = defineMutation('add')
 const rename = defineMutation('rename')
 const escalate = defineMutation('escalate')
@@ -106,7 +106,7 @@ describe.each(['SQLite', 'PostgreSQL', 'PostgreSQL without replication'])('on %s
       /^expected "eve" to be allowed to see the row 1 of tickets\({}\), but it was denied:\n {2}FAIL {2}there is no row in agents/,
     )
     expect(await failure(app.as('ann').expectDenied(tickets, 1))).toContain('pass  there is a row in agents')
-    expect(await failure(app.as('ann').expectAllowed(defineQuery('audit')()))).toContain('actor.id == "root"')
+    expect(await failure(app.as('ann').expectAllowed(defineQuery('audit')({})))).toContain('actor.id == "root"')
   })
 
   it('decides writes, and explains both verdicts', async () => {
@@ -141,9 +141,9 @@ describe.each(['SQLite', 'PostgreSQL', 'PostgreSQL without replication'])('on %s
       [() => eve.expectDenied(rename({ id: 99, title: 'x' })), 'There is no row with this key.'],
       [() => eve.expectDenied({ channel: 'ticket.99' }), 'There is no row with this key.'],
       [() => eve.expectDenied(rename({ id: 1, titel: 'x' })), 'INPUT_INVALID'],
-      [() => eve.expectDenied(defineMutation('renam')()), 'MUTATION_UNKNOWN'],
-      [() => eve.expectDenied(defineQuery('tikets')()), 'LIVE_QUERY_UNKNOWN'],
-      [() => eve.expectDenied(escalate()), 'only at the option appUrl'],
+      [() => eve.expectDenied(defineMutation('renam')({})), 'MUTATION_UNKNOWN'],
+      [() => eve.expectDenied(defineQuery('tikets')({})), 'LIVE_QUERY_UNKNOWN'],
+      [() => eve.expectDenied(escalate({})), 'only at the option appUrl'],
     ] as const) {
       const message = await failure(assertion())
       expect(message).toContain('it failed for another reason')
@@ -182,7 +182,7 @@ it('reaches the backend at appUrl, and serves it', async () => {
   await once(site, 'listening')
   const appUrl = `http://127.0.0.1:${(site.address() as AddressInfo).port}`
   await using app = await startTestServer({ ...desk(), appUrl, env: { DESK_SECRET: secret } })
-  expect(await app.as(7).mutate(escalate()).accepted).toBe('7')
+  expect(await app.as(7).mutate(escalate({})).accepted).toBe('7')
   expect((await createBackend(app).read(tickets, { actor: editor })).rows).toHaveLength(1)
   expect(() => app.as({ id: 'ann', role: 'editor' } as never)).toThrow('move "role" into claims')
   expect(() => app.as(undefined as never)).toThrow('pass null for an anonymous client')

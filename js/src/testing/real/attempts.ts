@@ -12,7 +12,7 @@ import { publishOnce, readNow, subscribeOnce } from './probe.js'
 import type { ServerProcess } from './process.js'
 import type { Named } from './types.js'
 
-/** What became of an action. It has `failed` if something other than a permission was in its way. */
+/** What became of an action. It has `failed` if anything but a permission was in its way. */
 export interface Outcome {
   readonly _verdict: 'allowed' | 'denied' | 'failed'
   /** Completes "the actor was allowed to". */

@@ -39,7 +39,7 @@ export interface RunningTestServer {
   readonly databaseUrl: string
   /** Creates a real client for an actor. Hooks use the newest one. It closes with the server. */
   as(actor: TestActor, options?: Omit<ClientOptions, 'url' | 'token' | 'cookies' | 'tabs'>): ActorClient
-  /** Runs SQL without any rule, and returns the last statement's rows. Parameters are `$1`, `$2`. */
+  /** Runs SQL without rules, and returns the last statement's rows. Parameters are `$1`, `$2`. */
   sql<Row = AnyRow>(text: string, params?: readonly unknown[]): Promise<Row[]>
   /** Stops the server, and deletes the database. */
   readonly close: () => Promise<void>
