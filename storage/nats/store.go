@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -39,6 +41,9 @@ var ErrConfig = errors.New("nats: configuration")
 // Store keeps logs in a JetStream. It implements [stream.Store]. Its methods may be used
 // concurrently, while [Store.Run] runs.
 type Store struct {
+	//lint:ignore U1000 attach.Of reaches it.
+	batchPoint
+
 	opts   Options
 	target target
 	ears   string // the servers that push: those of target
@@ -145,6 +150,7 @@ func New(o Options) (*Store, error) {
 	}
 	s.cuts.Store(1)
 	s.life, s.end = context.WithCancel(context.Background())
+	*attach.Of(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
 	s.tails.Store = s
 	return s, nil
 }
@@ -356,16 +362,27 @@ func (s *Store) Append(ctx context.Context, name string, data []byte, opts strea
 	if err := stream.Check(name, data, opts); err != nil {
 		return stream.Appended{}, err
 	}
-	if err := ctx.Err(); err != nil {
+	a, err := s.begin(ctx, name, data, opts)
+	if err != nil {
 		return stream.Appended{}, err
+	}
+	return s.await(ctx, name, a)
+}
+
+// begin queues an append.
+func (s *Store) begin(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (*adding, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	a := &adding{entry: entry{data: data, size: len(data)}, retain: retained(opts.Retain), opts: opts, done: make(chan struct{})}
 	if opts.Key != "" {
 		a.keyed, a.key = true, hash(opts.Key)
 	}
-	if err := s.enqueue(name, a); err != nil {
-		return stream.Appended{}, err
-	}
+	return a, s.enqueue(name, a)
+}
+
+// await returns the result of an append that has begun.
+func (s *Store) await(ctx context.Context, name string, a *adding) (stream.Appended, error) {
 	select {
 	case <-a.done:
 	case <-ctx.Done():

@@ -22,6 +22,8 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/dial"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -51,6 +53,9 @@ var ErrConfig = errors.New("redis: configuration")
 // Store keeps logs in Redis. It implements [stream.Store]. Its methods may be used concurrently,
 // while [Store.Run] runs.
 type Store struct {
+	//lint:ignore U1000 attach.Of reaches it.
+	batchPoint
+
 	opts   Options
 	copies int64 // replicas that an append waits for
 	server rueidis.ClientOption
@@ -146,6 +151,7 @@ func New(o Options) (*Store, error) {
 	s := &Store{opts: o, copies: copies, server: server, log: o.Logger, dialing: make(chan struct{}, 1)}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.server.DialCtxFn = s.dial
+	*attach.Of(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
 	s.tails.Store = s
 	return s, nil
 }
@@ -239,19 +245,27 @@ type copying struct {
 
 // Do does cmd and waits, both on one connection that nobody else uses meanwhile.
 func (c copying) Do(ctx context.Context, cmd rueidis.Completed) rueidis.RedisResult {
-	// The context of run has a deadline. A server that does not know the script is asked twice.
+	return c.DoMulti(ctx, cmd)[0]
+}
+
+// DoMulti is Do for several commands, which share one wait.
+func (c copying) DoMulti(ctx context.Context, commands ...rueidis.Completed) []rueidis.RedisResult {
+	// The context has a deadline. A server that does not know the script is asked twice.
 	deadline, _ := ctx.Deadline()
 	patience := max(time.Until(deadline)/2, time.Millisecond)
-	r := c.DoMulti(ctx, cmd, c.B().Wait().Numreplicas(c.copies).Timeout(patience.Milliseconds()).Build())
-	if r[0].Error() != nil {
-		return r[0]
+	wait := c.B().Wait().Numreplicas(c.copies).Timeout(patience.Milliseconds()).Build()
+	results := c.Client.DoMulti(ctx, append(slices.Clip(commands), wait)...)
+	n, err := results[len(commands)].AsInt64()
+	if err == nil && n < c.copies {
+		err = fmt.Errorf("written, but only %d of %d replicas have it", n, c.copies)
 	}
-	if n, err := r[1].AsInt64(); err != nil {
-		return r[1]
-	} else if n < c.copies {
-		return rueidis.NewErrorResult(fmt.Errorf("written, but only %d of %d replicas have it", n, c.copies))
+	results = results[:len(commands)]
+	for i, r := range results {
+		if err != nil && r.Error() == nil {
+			results[i] = rueidis.NewErrorResult(err)
+		}
 	}
-	return r[0]
+	return results
 }
 
 var (
@@ -325,18 +339,27 @@ func (s *Store) run(ctx context.Context, do script, keys, args []string) (rueidi
 		}
 		r = do.lua.Exec(ctx, client, keys, args)
 		err = r.Error()
-		if err != nil && strings.Contains(err.Error(), "READONLY") && client.Mode() == rueidis.ClientModeStandalone {
-			s.conns.end()
-		}
+		s.leaveIfDemoted(client, err)
 	}
-	switch {
-	case err == nil || rueidis.IsRedisNil(err):
+	if err == nil || rueidis.IsRedisNil(err) {
 		return r, nil
-	case s.life.Err() != nil:
-		return r, stream.ErrClosed
-	default:
-		return r, fmt.Errorf("redis: %s: %w", do.what, err)
 	}
+	return r, s.failed(do, err)
+}
+
+// leaveIfDemoted ends the connections to a single server that has become a replica.
+func (s *Store) leaveIfDemoted(client rueidis.Client, err error) {
+	if err != nil && strings.Contains(err.Error(), "READONLY") && client.Mode() == rueidis.ClientModeStandalone {
+		s.conns.end()
+	}
+}
+
+// failed says what has failed.
+func (s *Store) failed(do script, err error) error {
+	if s.life.Err() != nil {
+		return stream.ErrClosed
+	}
+	return fmt.Errorf("redis: %s: %w", do.what, err)
 }
 
 // retention is r in numbers for a script.
@@ -364,23 +387,37 @@ func (s *Store) Append(ctx context.Context, name string, data []byte, opts strea
 	if err := stream.Check(name, data, opts); err != nil {
 		return stream.Appended{}, err
 	}
-	do, keys := appendScript, s.keys(name)
+	do := appendScript
 	if opts.Key != "" {
 		do = appendByKey
-		sum := sha256.Sum256([]byte(strconv.Itoa(len(name)) + " " + name + opts.Key))
-		keys = append(keys, s.key(part(name), "key:"+string(sum[:16])))
 	}
 	do.copied = opts.Lasting
-	expected, epoch := "", ""
-	if e := opts.Expect; e != nil {
-		expected, epoch = offset(e.Offset), e.Epoch
-	}
-	args := append(s.args(rueidis.BinaryString(data)), retention(opts.Retain)...)
-	args = append(args, expected, epoch, s.channel(part(name)), name, strconv.FormatInt(stream.KeyWindow.Milliseconds(), 10), strconv.Itoa(maxPush))
+	keys, args := s.appendCall(name, data, opts)
 	r, err := s.run(ctx, do, keys, args)
 	if err != nil {
 		return stream.Appended{}, err
 	}
+	return s.appended(ctx, name, data, r)
+}
+
+// appendCall returns the keys and the arguments of append.lua.
+func (s *Store) appendCall(name string, data []byte, opts stream.AppendOptions) (keys, args []string) {
+	keys = s.keys(name)
+	if opts.Key != "" {
+		sum := sha256.Sum256([]byte(strconv.Itoa(len(name)) + " " + name + opts.Key))
+		keys = append(keys, s.key(part(name), "key:"+string(sum[:16])))
+	}
+	expected, epoch := "", ""
+	if e := opts.Expect; e != nil {
+		expected, epoch = offset(e.Offset), e.Epoch
+	}
+	args = append(s.args(rueidis.BinaryString(data)), retention(opts.Retain)...)
+	args = append(args, expected, epoch, s.channel(part(name)), name, strconv.FormatInt(stream.KeyWindow.Milliseconds(), 10), strconv.Itoa(maxPush))
+	return keys, args
+}
+
+// appended decodes the answer of append.lua, and returns when the watchers have the entry.
+func (s *Store) appended(ctx context.Context, name string, data []byte, r rueidis.RedisResult) (stream.Appended, error) {
 	a, err := r.ToArray()
 	if err != nil || len(a) != 4 {
 		return stream.Appended{}, fmt.Errorf("redis: appending: the reply has %d parts: %w", len(a), err)

@@ -248,6 +248,11 @@ func (w *writer) append(p *pending, now int64) error {
 		p.result, p.err = stream.Appended{Position: at}, stream.ErrMoved
 		return nil
 	}
+	if logs.IsTransient(p.name) && now < l.due && l.age == int64(p.opts.Retain.Age) {
+		// A durable stream keeps its age bound, so none of its entries expires before its sweep is
+		// due. That saves each append a search for the oldest.
+		l.aged = l.age
+	}
 	switch {
 	case !l.grown: // expired entries must not come back when the age bound grows
 		err = w.trim(l, stream.Retention{Age: time.Duration(l.age)}, now)

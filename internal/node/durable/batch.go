@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
-	"sync"
 	"unicode/utf8"
 
+	"github.com/tidewire/tidewire/internal/db/logbatch"
+	"github.com/tidewire/tidewire/internal/workers"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
@@ -101,9 +101,11 @@ func (w *write) addition() (a addition, err error) {
 }
 
 func (s *Streams) serveBatch(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBatchBytes))
+	source := s.bodyOf(w, r)
+	defer source.release()
+	body, err := source.read(bodyLimit{maxBatchBytes, "Send fewer writes at once, and a large value in a request to its stream."})
 	if err != nil {
-		s.Problems.Write(w, explainBody(err, "Send fewer writes at once, and a large value in a request to its stream."))
+		s.Problems.Write(w, err)
 		return
 	}
 	writes, err := parseBatch(body)
@@ -167,7 +169,7 @@ func (s *Streams) writeAll(ctx context.Context, writes []pendingWrite) {
 	decideAll(ctx, writes)
 
 	var together, apart []*pendingWrite
-	entries := make([]stream.BatchEntry, 0, len(writes))
+	entries := make([]logbatch.Entry, 0, len(writes))
 	for i := range writes {
 		switch p := &writes[i]; {
 		case p.next == nil:
@@ -178,7 +180,7 @@ func (s *Streams) writeAll(ctx context.Context, writes []pendingWrite) {
 			entries = append(entries, p.entryOf(p.end.at, p.next))
 		}
 	}
-	stream.AppendAll(ctx, s.Store, entries)
+	logbatch.Append(ctx, s.Store, entries)
 	for i, p := range together {
 		switch e := &entries[i]; {
 		case errors.Is(e.Err, stream.ErrMoved):
@@ -191,7 +193,7 @@ func (s *Streams) writeAll(ctx context.Context, writes []pendingWrite) {
 			s.countAppend(p.bytes)
 		}
 	}
-	concurrently(apart, func(p *pendingWrite) {
+	workers.Each(apart, storeCalls, func(p *pendingWrite) {
 		var appended bool
 		p.end, appended, p.err = p.change(ctx, "", p.decide)
 		if appended {
@@ -214,7 +216,7 @@ func decideAll(ctx context.Context, writes []pendingWrite) {
 			undecided = append(undecided, p)
 		}
 	}
-	concurrently(undecided, func(p *pendingWrite) {
+	workers.Each(undecided, storeCalls, func(p *pendingWrite) {
 		p.end, p.err = p.load(ctx)
 		if p.err == nil {
 			p.next, p.err = p.decide(p.end)
@@ -229,18 +231,5 @@ func (s *Streams) countAppend(bytes int) {
 	}
 }
 
-// storeCalls bounds the calls that one [concurrently] has in the store at the same time.
+// storeCalls bounds the calls about single streams that one task has in the store at a time.
 const storeCalls = 32
-
-// concurrently calls f for each item, and returns when all calls have.
-func concurrently[T any](items []T, f func(T)) {
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	for first := range min(storeCalls, len(items)) {
-		workers.Go(func() {
-			for i := first; i < len(items); i += storeCalls {
-				f(items[i])
-			}
-		})
-	}
-}

@@ -29,6 +29,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/internal/node/clients"
@@ -96,6 +98,8 @@ type Streams struct {
 	tails openTails
 	feeds feeds
 	stats counters
+	// largeBodies counts bytes, up to largeBodyBytes.
+	largeBodies *semaphore.Weighted
 	// lastOutage is when the node began to run or the store last failed, in Unix milliseconds.
 	lastOutage atomic.Int64
 
@@ -126,6 +130,7 @@ func New(c Config) *Streams {
 	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
 	s.declarations, s.replaced = context.WithCancel(context.Background())
+	s.largeBodies = semaphore.NewWeighted(largeBodyBytes)
 	s.feeds.byName = map[string]*feed{}
 	s.feeds.wake = make(chan struct{}, 1)
 	s.lastOutage.Store(time.Now().UnixMilli())

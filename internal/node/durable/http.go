@@ -135,7 +135,9 @@ func serveCreate(x exchange) error {
 		x.streams.Problems.WriteStatus(x.w, http.StatusNotImplemented, invalid("forks are not supported"), nil)
 		return nil
 	}
-	c, err := parseCreation(x.w, x.r)
+	body := x.streams.bodyOf(x.w, x.r)
+	defer body.release()
+	c, err := parseCreation(body)
 	if err != nil {
 		return err
 	}
@@ -171,7 +173,9 @@ func serveAppend(x exchange) error {
 	if x.caller.Backend { // The room beyond max_bytes is for brackets and white space.
 		limit += min(x.declared.MaxBytes, maxNumber)
 	}
-	a, err := parseAddition(x.w, x.r, limit)
+	body := x.streams.bodyOf(x.w, x.r)
+	defer body.release()
+	a, err := parseAddition(body, limit)
 	if err != nil {
 		return err
 	}

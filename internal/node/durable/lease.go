@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/workers"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -73,8 +74,8 @@ func (s *Streams) patrol(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			due := s.tails.names(func(_ string, t *openTail) bool { return !now.Before(t.due) })
-			concurrently(due, func(name string) { s.find(name).closeIfAbandoned(ctx) })
-			concurrently(s.feeds.due(now), func(f *feed) { f.look(ctx) })
+			workers.Each(due, storeCalls, func(name string) { s.find(name).closeIfAbandoned(ctx) })
+			workers.Each(s.feeds.due(now), storeCalls, func(f *feed) { f.look(ctx) })
 		}
 	}
 }

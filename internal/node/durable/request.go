@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -71,12 +70,6 @@ func wholeNumber(h http.Header, name string, most uint64) (uint64, error) {
 
 func isTrue(h http.Header, name string) bool { return strings.EqualFold(h.Get(name), "true") }
 
-// bodyLimit bounds a body, and says what to do about a larger one.
-type bodyLimit struct {
-	bytes int64
-	fix   string
-}
-
 // explainBody returns what a client is told when its body could not be read.
 func explainBody(err error, fixSize string) error {
 	if exceeded, ok := errors.AsType[*http.MaxBytesError](err); ok {
@@ -87,13 +80,13 @@ func explainBody(err error, fixSize string) error {
 
 // readData returns a body as it is stored. For JSON that is its values with commas between them: an
 // array is flattened one level, and anything else is one value.
-func readData(w http.ResponseWriter, r *http.Request, contentType string, limit bodyLimit) (data []byte, given bool, err error) {
+func readData(source *requestBody, contentType string, limit bodyLimit) (data []byte, given bool, err error) {
 	if len(contentType) > maxContentTypeBytes {
 		return nil, false, invalid("Content-Type has more than %d bytes", maxContentTypeBytes)
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit.bytes))
+	body, err := source.read(limit)
 	if err != nil {
-		return nil, false, explainBody(err, limit.fix)
+		return nil, false, err
 	}
 	if len(body) == 0 || mediaType(contentType) != jsonType {
 		return body, len(body) > 0, nil
@@ -109,8 +102,8 @@ func readData(w http.ResponseWriter, r *http.Request, contentType string, limit 
 	return data, true, nil
 }
 
-func parseCreation(w http.ResponseWriter, r *http.Request) (c creation, err error) {
-	h := r.Header
+func parseCreation(source *requestBody) (c creation, err error) {
+	h := source.r.Header
 	c.contentType = cmp.Or(h.Get("Content-Type"), "application/octet-stream")
 	c.closed = isTrue(h, headerClosed)
 	switch hasTTL, hasExpiry := h[headerTTL] != nil, h[headerExpiresAt] != nil; {
@@ -128,12 +121,12 @@ func parseCreation(w http.ResponseWriter, r *http.Request) (c creation, err erro
 			return c, invalid("Stream-Expires-At must be a future time in RFC 3339")
 		}
 	}
-	c.data, _, err = readData(w, r, c.contentType, bodyLimit{maxEntryData, fixLargeCreation})
+	c.data, _, err = readData(source, c.contentType, bodyLimit{maxEntryData, fixLargeCreation})
 	return c, err
 }
 
-func parseAddition(w http.ResponseWriter, r *http.Request, maxBytes int64) (a addition, err error) {
-	h := r.Header
+func parseAddition(source *requestBody, maxBytes int64) (a addition, err error) {
+	h := source.r.Header
 	a.contentType = h.Get("Content-Type")
 	a.seq = h.Get(headerSeq)
 	if len(a.seq) > maxTokenBytes {
@@ -153,7 +146,7 @@ func parseAddition(w http.ResponseWriter, r *http.Request, maxBytes int64) (a ad
 	if err != nil {
 		return a, err
 	}
-	data, given, err := readData(w, r, a.contentType, bodyLimit{maxBytes, fixFullStream})
+	data, given, err := readData(source, a.contentType, bodyLimit{maxBytes, fixFullStream})
 	switch {
 	case err != nil:
 		return a, err

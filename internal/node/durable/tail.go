@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/stream"
@@ -184,12 +185,12 @@ func (t target) appendStep(ctx context.Context, key string, end tail, next *step
 }
 
 // entryOf completes the state of a step, and returns its append behind a position.
-func (t target) entryOf(at stream.Position, next *step) stream.BatchEntry {
+func (t target) entryOf(at stream.Position, next *step) logbatch.Entry {
 	s := &next.state
 	s.written = time.Now()
 	s.fragment = next.fragment
 	s.more = next.more
-	return stream.BatchEntry{
+	return logbatch.Entry{
 		Name: t.logName(), Data: s.encode(next.data),
 		Options: stream.AppendOptions{Expect: &at, Retain: s.retention(), Lasting: true},
 	}

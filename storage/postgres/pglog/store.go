@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -14,8 +15,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/storage/postgres/internal/connpool"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -62,12 +65,15 @@ var ErrConfig = errors.New("pglog: configuration")
 // Store keeps logs in PostgreSQL. It implements [stream.Store]. Its methods may be used
 // concurrently, while [Store.Run] runs.
 type Store struct {
+	//lint:ignore U1000 attach.Of reaches it.
+	batchPoint
+
 	opts  Options
 	log   *slog.Logger
 	conns *connections
 	reads connpool.Limit // leaves a connection to appends and heads
 	tails stream.Tails
-	in    chan *pending
+	in    chan []*pending
 	asks  chan *ask
 
 	closing chan struct{} // closed when Run ends
@@ -125,7 +131,7 @@ func New(o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		opts: o, log: o.Logger, in: make(chan *pending, o.MaxWaiting), asks: make(chan *ask, o.MaxWaiting),
+		opts: o, log: o.Logger, in: make(chan []*pending, o.MaxWaiting), asks: make(chan *ask, o.MaxWaiting),
 		closing: make(chan struct{}), claimant: make(chan struct{}, 1),
 	}
 	var err error
@@ -141,6 +147,7 @@ func New(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.reads = connpool.NewLimit(min(o.Reads, s.conns.size-1))
+	*attach.Of(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
 	s.tails.Store, s.tails.Rewound = s, s.renewEpochs
 	return s, nil
 }
@@ -203,31 +210,44 @@ func (s *Store) Append(ctx context.Context, name string, data []byte, opts strea
 	if err := stream.Check(name, data, opts); err != nil {
 		return stream.Appended{}, err
 	}
-	if err := ctx.Err(); err != nil {
+	p := &pending{ctx: ctx, name: name, data: data, opts: opts, done: make(chan struct{})}
+	if err := s.enqueue(ctx, []*pending{p}); err != nil {
 		return stream.Appended{}, err
 	}
-	if opts.Client != "" && s.full.Load() {
-		return stream.Appended{}, errFull
+	return s.await(p)
+}
+
+// enqueue hands appends to the goroutine that writes. They count as one toward MaxWaiting.
+func (s *Store) enqueue(ctx context.Context, appends []*pending) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
-	p := &pending{ctx: ctx, name: name, data: data, opts: opts, done: make(chan struct{})}
+	if s.full.Load() && slices.ContainsFunc(appends, func(p *pending) bool { return p.opts.Client != "" }) {
+		return errFull
+	}
 	select {
-	case s.in <- p:
+	case s.in <- appends:
+		return nil
 	case <-ctx.Done():
-		return stream.Appended{}, ctx.Err()
+		return ctx.Err()
 	case <-s.closing:
-		return stream.Appended{}, stream.ErrClosed
+		return stream.ErrClosed
 	}
+}
+
+// await returns the result of an append that is in the queue.
+func (s *Store) await(p *pending) (stream.Appended, error) {
 	select {
 	case <-p.done:
-	case <-ctx.Done():
-		return stream.Appended{}, ctx.Err()
+	case <-p.ctx.Done():
+		return stream.Appended{}, p.ctx.Err()
 	case <-s.closing:
 		return stream.Appended{}, stream.ErrClosed
 	}
 	if p.err != nil {
 		return p.result, p.err
 	}
-	return p.result, s.tails.Await(ctx, name, p.result.Position)
+	return p.result, s.tails.Await(p.ctx, p.name, p.result.Position)
 }
 
 // Bounds of a group.
@@ -238,9 +258,9 @@ const (
 
 // write appends what waits, until ctx ends.
 func (s *Store) write(ctx context.Context) {
-	var next *pending
+	var next []*pending
 	for {
-		if next == nil {
+		if len(next) == 0 {
 			select {
 			case next = <-s.in:
 			case <-ctx.Done():
@@ -248,12 +268,9 @@ func (s *Store) write(ctx context.Context) {
 			}
 		}
 		g := newGroup()
-		for next != nil && g.add(next) {
-			select {
-			case next = <-s.in:
-			default:
-				next = nil
-			}
+		next = g.addAll(next)
+		for len(next) == 0 && len(s.in) > 0 { // This is the only receiver.
+			next = g.addAll(<-s.in)
 		}
 		s.commit(ctx, g)
 	}
@@ -290,7 +307,7 @@ func (g *group) add(p *pending) bool {
 	w, known := g.logs[p.name]
 	key := p.name + "\x00" + p.opts.Key
 	switch {
-	case len(g.entries) == groupEntries || len(g.entries) > 0 && g.bytes+len(p.data) > groupBytes,
+	case len(g.entries) == batchEntries || len(g.entries) > 0 && g.bytes+len(p.data) > groupBytes,
 		known && (g.counts[w-1] != count || g.ages[w-1] != age || g.sizes[w-1] != size),
 		p.opts.Key != "" && g.keyed[key]:
 		return false

@@ -1,0 +1,20 @@
+package nats_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/logbatch/logbatchtest"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/storage/nats"
+	"github.com/tidewire/tidewire/stream"
+)
+
+func TestABatchTakesOneRoundTrip(t *testing.T) {
+	t.Parallel()
+	server := testenv.JetStream(t)
+	logbatchtest.Results(t, open(t, nats.Options{URL: url(server), Prefix: "results", Timeout: time.Minute}))
+	logbatchtest.OneRoundTrip(t, server.Addr, func(addr string) stream.Store {
+		return open(t, nats.Options{URL: "nats://" + addr, Timeout: 2 * time.Minute})
+	})
+}
