@@ -21,8 +21,8 @@ type DurableStreamOptions struct {
 	Idle time.Duration
 	// MaxBytes bounds the data of one stream. Zero means 16 MiB.
 	MaxBytes int64
-	// Lease is how long after its last sign of life one of Tidewire's own writers counts as dead.
-	// They send one every second, also while they have nothing to write. Zero means 20 seconds.
+	// Lease is how long after its last sign of life a writer with a lease counts as dead. It sends
+	// one every second, also while it has nothing to write. Zero means 20 seconds.
 	Lease time.Duration
 	// Webhooks may have [WebhookClosed], which needs Options.Webhook.
 	Webhooks []WebhookType

@@ -15,6 +15,9 @@ import (
 const (
 	// tick is the least time between two requests that carry the writes of a process.
 	tick = 50 * time.Millisecond
+	// gathering is how long the first tick waits for more writers. After an answer that took longer
+	// than a tick they all come back at once, and would otherwise miss it by a moment.
+	gathering = 4 * time.Millisecond
 	// A tick takes further requests beyond these bounds. Proxies often reject more than 1 MiB.
 	requestBytes  = 640 << 10
 	requestWrites = 4096
@@ -168,6 +171,7 @@ func (o Options) submit(ctx context.Context, take func() write) outcome {
 
 // runTicks sends what waits, until a tick finds nothing.
 func (to destination) runTicks() {
+	time.Sleep(gathering)
 	next := time.NewTicker(tick)
 	defer next.Stop()
 	for waiting := to.takeWaiting(); len(waiting) > 0; waiting = to.takeWaiting() {

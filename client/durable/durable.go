@@ -8,9 +8,9 @@
 //
 //	for value, err := range durable.Read(ctx, server, "reply.7.a1") { … }
 //
-// The writers of a process share one request every 50 ms, which also tells the server that they
-// live. Both sides retry temporary failures on any node, without losing or repeating a value.
-// Errors of the server are [*wire.Error]s.
+// With [Options].Lease, the writers of a process share one request every 50 ms, which also tells
+// the server that they live. Both sides retry temporary failures on any node, without losing or
+// repeating a value. Errors of the server are [*wire.Error]s.
 package durable
 
 import (
@@ -60,6 +60,10 @@ type Options struct {
 	HTTPClient *http.Client
 	// Retry is how long temporary failures in a row are retried. Zero means a minute.
 	Retry time.Duration
+	// Lease gives the writers of [Create] a lease. Such a writer may be silent for any time, but
+	// loses its stream if its process stalls for durable_streams.lease. No second writer can
+	// continue its stream. False means that a stream ends after a silence of durable_streams.idle.
+	Lease bool
 }
 
 // call is a request about a stream.

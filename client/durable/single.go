@@ -2,7 +2,8 @@ package durable
 
 import (
 	"context"
-	"encoding/json"
+	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -12,7 +13,7 @@ import (
 )
 
 // These are the requests of the Durable Streams protocol, which concern one stream each. They carry
-// large writes, and all writes to a server that takes no batches.
+// large writes, and all writes without a lease.
 
 // slowestUpload is the rate, in bytes a second, that a large write gets the time for.
 const slowestUpload = 256 << 10
@@ -37,24 +38,57 @@ func (o Options) postAlone(ctx context.Context, w write) outcome {
 	return outcome{header.Get("Stream-Closed-By"), err}
 }
 
-// createAlone creates a stream without a lease, unless it has data already.
+// createAlone creates a stream without a lease. If it has data already, that is an error for a
+// writer that has asked for a lease, and a warning for any other.
 func (o Options) createAlone(ctx context.Context, name string) error {
-	if _, err := o.exchange(ctx, attemptTimeout, call{method: http.MethodPut, name: name}); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	response, err := o.do(ctx, call{method: http.MethodGet, name: name})
-	if err != nil {
+	header, err := o.exchange(ctx, attemptTimeout, call{method: http.MethodPut, name: name})
+	if err != nil || header.Get("Location") != "" { // Only a new stream has a location.
 		return err
 	}
-	defer func() { _ = response.Body.Close() }()
-	var values []json.RawMessage
-	if err := json.NewDecoder(response.Body).Decode(&values); err != nil {
-		return temporaryError{err}
-	}
-	if len(values) > 0 {
+	used, err := o.hasData(ctx, name)
+	switch {
+	case used && o.Lease:
 		return wire.Errorf(wire.CodeStreamConflict, "the stream has the data of another writer; give each attempt a stream of its own")
+	case o.Lease:
+		return err
+	case used:
+		slog.WarnContext(ctx, "durable: appending to the data of another writer; give each attempt a stream of its own", "stream", name)
 	}
 	return nil
+}
+
+func (o Options) hasData(ctx context.Context, name string) (bool, error) {
+	response, err := o.do(ctx, call{method: http.MethodGet, name: name})
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = response.Body.Close() }()
+	start := make([]byte, len("[]"))
+	if _, err := io.ReadFull(response.Body, start); err != nil {
+		return false, temporaryError{err}
+	}
+	return string(start) != "[]", nil
+}
+
+// watch waits for somebody else to close the stream, which a silent writer without a lease would
+// not notice. As a reader, it also makes the server close the stream once that is idle.
+func (w *Writer) watch() {
+	poll := call{method: http.MethodGet, name: w.name, query: url.Values{"offset": {"now"}, "live": {"closed"}}}
+	for w.ctx.Err() == nil {
+		header, err := w.opts.exchange(w.ctx, pollTimeout, poll)
+		if err != nil { // An append finds out whether it matters.
+			sleep(w.ctx, time.Second)
+			continue
+		}
+		by := header.Get("Stream-Closed-By")
+		if by == "" {
+			continue
+		}
+		if closed := errorOfClosing(by); closed != nil {
+			w.stop(closed)
+		}
+		return
+	}
 }

@@ -19,8 +19,9 @@ import (
 const (
 	// batchBytes bounds a write of several values. As many may wait for it.
 	batchBytes = 256 << 10
-	// attemptTimeout bounds a request.
+	// attemptTimeout bounds a request, and pollTimeout a long poll, which takes 20 s.
 	attemptTimeout = 5 * time.Second
+	pollTimeout    = 30 * time.Second
 	// A silent writer renews its lease, and learns of a stop, at growing intervals between these.
 	shortestRenewal = 250 * time.Millisecond
 	longestRenewal  = time.Second
@@ -40,9 +41,9 @@ type Writer struct {
 	ctx      context.Context
 	stop     context.CancelCauseFunc
 	work     sync.WaitGroup
+	leased   bool
 
 	// Owned by send.
-	leased     bool
 	aloneUntil time.Time // Until then, each write is a request of its own.
 	seq        int
 
@@ -55,26 +56,35 @@ type Writer struct {
 	closing string // how the stream is to be closed behind the queue; empty before
 }
 
-// Create creates a stream of JSON values, which needs a name of its own: it fails with
-// STREAM_CONFLICT if another writer has written to it. ctx bounds the writer's whole life. If it
-// ends first, readers learn that the stream is incomplete.
+// Create creates a stream of JSON values, which needs a name of its own. With [Options].Lease, it
+// fails with STREAM_CONFLICT if another writer has written to it. ctx bounds the writer's whole
+// life. If it ends first, readers learn that the stream is incomplete.
 func Create(ctx context.Context, opts Options, name string) (*Writer, error) {
 	w := &Writer{opts: opts, name: name, producer: rand.Text(), wake: make(chan struct{}, 1)}
-	err := opts.retry(ctx, func() (bool, error) {
-		err := opts.postBatch(ctx, []write{{stream: name, writer: w.producer, create: true}})[0].err
-		w.leased = err == nil
-		if errors.Is(err, errNoBatches) {
-			err = opts.createAlone(ctx, name)
-		}
-		return false, err
-	})
+	err := opts.retry(ctx, func() (bool, error) { return false, w.create(ctx) })
 	if err != nil {
 		return nil, err
 	}
 	w.drained = sync.NewCond(&w.mu)
 	w.ctx, w.stop = context.WithCancelCause(ctx)
 	w.work.Go(w.send)
+	if !w.leased {
+		w.work.Go(w.watch)
+	}
 	return w, nil
+}
+
+// create makes one attempt. A server that is too old for leases gets a stream without one.
+func (w *Writer) create(ctx context.Context) error {
+	if w.opts.Lease {
+		err := w.opts.postBatch(ctx, []write{{stream: w.name, writer: w.producer, create: true}})[0].err
+		if !errors.Is(err, errNoBatches) {
+			w.leased = true
+			return err
+		}
+	}
+	w.leased = false
+	return w.opts.createAlone(ctx, w.name)
 }
 
 // Context ends when nothing more can be written. Pass it to whatever produces the values. Its cause
@@ -188,8 +198,8 @@ func (w *Writer) send() {
 	w.tellFailure()
 }
 
-// await waits until there is something to send, or a time has passed. It reports whether the writer
-// goes on.
+// await waits until there is something to send, or a lease is to be renewed. It reports whether
+// the writer goes on.
 func (w *Writer) await(renewal time.Duration) bool {
 	timer := time.NewTimer(renewal)
 	defer timer.Stop()
@@ -197,7 +207,9 @@ func (w *Writer) await(renewal time.Duration) bool {
 		select {
 		case <-w.wake:
 		case <-timer.C:
-			return true
+			if w.leased {
+				return true
+			}
 		case <-w.ctx.Done():
 			return false
 		}

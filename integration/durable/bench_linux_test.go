@@ -173,7 +173,7 @@ func followByEvents(p peer, client *http.Client) follower {
 // runReplies streams replies of 50 tokens a second, each to two readers. It returns the sorted
 // times from token to reader, and the server's CPU time meanwhile.
 func runReplies(b *testing.B, p peer, client *http.Client, follow follower, replies, tokens int) (delays []time.Duration, cpu, took time.Duration) {
-	writing := as(p.url, key)
+	writing := leasing(p.url)
 	writing.HTTPClient = client
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 	defer cancel()

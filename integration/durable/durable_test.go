@@ -3,6 +3,7 @@
 package durable_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,6 +81,7 @@ func start(t *testing.T, store stream.Store, opts tidewire.DurableStreamOptions)
 	if opts.Guard == nil {
 		opts.Guard = tidewire.Authenticated
 	}
+	opts.Lease = cmp.Or(opts.Lease, time.Hour) // A stalled machine must not end a writer.
 	check(t, n.DurableStream("reply.{id}", opts))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -99,8 +101,18 @@ func as(url, token string) durable.Options {
 	return durable.Options{URL: url, Token: func(context.Context) (string, error) { return token, nil }}
 }
 
-func (n *node) create(name string) *durable.Writer {
-	w := must(durable.Create(n.t.Context(), as(n.http.URL, key), name))
+// leasing returns the options of a backend whose writers hold a lease.
+func leasing(url string) durable.Options {
+	opts := as(url, key)
+	opts.Lease = true
+	return opts
+}
+
+// create returns a writer with a lease.
+func (n *node) create(name string) *durable.Writer { return n.createWith(leasing(n.http.URL), name) }
+
+func (n *node) createWith(opts durable.Options, name string) *durable.Writer {
+	w := must(durable.Create(n.t.Context(), opts, name))
 	n.t.Cleanup(w.Fail)
 	return w
 }
@@ -185,20 +197,21 @@ func TestNothingIsLostOrRepeatedBetweenNodesThatFail(t *testing.T) {
 		node.ServeHTTP(w, r)
 	}))
 	t.Cleanup(front.Close)
-	w := must(durable.Create(t.Context(), as(front.URL, key), "reply.1"))
-	defer w.Fail()
-	early := read(t, as(front.URL, "ann"), "reply.1")
-	var want []string
-	for i := range 1500 {
-		want = append(want, fmt.Sprint(i))
-		check(t, w.Write(i))
-		if i%200 == 0 {
-			early.await(t, int64(i+1))
+	for name, opts := range map[string]durable.Options{"reply.plain": as(front.URL, key), "reply.leased": leasing(front.URL)} {
+		w := nodes[0].createWith(opts, name)
+		early := read(t, as(front.URL, "ann"), name)
+		var want []string
+		for i := range testenv.Size(500, 1500) {
+			want = append(want, fmt.Sprint(i))
+			check(t, w.Write(i))
+			if i%100 == 0 {
+				early.await(t, int64(i+1))
+			}
 		}
+		check(t, w.Close())
+		early.wantEnd(t, nil, want...)
+		read(t, as(front.URL, "bob"), name).wantEnd(t, nil, want...)
 	}
-	check(t, w.Close())
-	early.wantEnd(t, nil, want...)
-	read(t, as(front.URL, "bob"), "reply.1").wantEnd(t, nil, want...)
 }
 
 func TestAWriterThatDiesEndsTheStreamVisibly(t *testing.T) {

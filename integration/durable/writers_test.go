@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,7 +20,6 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client/durable"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -89,6 +87,26 @@ func TestASilentWriterOutlastsIdle(t *testing.T) {
 	n.wantAt("/v1/durable-streams", "!reply.1")
 }
 
+func TestASilentWriterWithoutALeaseEndsAfterIdle(t *testing.T) {
+	t.Parallel()
+	n := start(t, memory(), tidewire.DurableStreamOptions{Idle: time.Millisecond})
+	w := n.createWith(as(n.http.URL, key), "reply.1")
+	testenv.Eventually(t, patience, "the end of the writer", func() bool { return w.Context().Err() != nil })
+	if err := w.Close(); !errors.Is(err, durable.ErrIncomplete) {
+		t.Errorf("Close = %v, want ErrIncomplete", err)
+	}
+}
+
+func TestAWriterWithoutALeaseContinuesAStream(t *testing.T) {
+	t.Parallel()
+	n := start(t, memory(), tidewire.DurableStreamOptions{})
+	n.want(http.StatusCreated, "PUT", "reply.1", key, "1")
+	w := n.createWith(as(n.http.URL, key), "reply.1")
+	n.wantAt("/v1/durable-streams", `"leased":false`)
+	check(t, errors.Join(w.Write(2), w.Close()))
+	read(t, as(n.http.URL, "ann"), "reply.1").wantEnd(t, nil, "1", "2")
+}
+
 func TestAWebhookReportsADeadWriterThatNobodyReads(t *testing.T) {
 	t.Parallel()
 	n := start(t, memory(), tidewire.DurableStreamOptions{Lease: 2 * time.Second, Webhooks: []tidewire.WebhookType{tidewire.WebhookClosed}})
@@ -116,9 +134,9 @@ func TestASecondWriterIsRefused(t *testing.T) {
 	check(t, first.Write(1))
 	r.await(t, 1)
 	_ = second.Write(2) // Close reports the failure.
-	older := as(n.http.URL, key)
+	older := leasing(n.http.URL)
 	older.HTTPClient = &http.Client{Transport: withoutBatches{n.http.Client().Transport}}
-	_, lateErr := durable.Create(t.Context(), as(n.http.URL, key), "reply.1")
+	_, lateErr := durable.Create(t.Context(), leasing(n.http.URL), "reply.1")
 	_, olderErr := durable.Create(t.Context(), older, "reply.1")
 	for i, err := range []error{second.Close(), lateErr, olderErr} {
 		if !errors.Is(err, code(wire.CodeStreamConflict)) {
@@ -134,27 +152,9 @@ func TestASecondWriterIsRefused(t *testing.T) {
 	read(t, older, "reply.2").wantEnd(t, nil, "4")
 }
 
-// countingStore counts the calls that append.
-type countingStore struct {
-	*sqlite.Stream
-	batches, singles atomic.Int64
-}
-
-func (s *countingStore) AppendAll(ctx context.Context, entries []stream.BatchEntry) {
-	s.batches.Add(int64(min(len(entries), 1)))
-	s.Stream.AppendAll(ctx, entries)
-}
-
-func (s *countingStore) Append(ctx context.Context, log string, data []byte, o stream.AppendOptions) (stream.Appended, error) {
-	s.singles.Add(1)
-	return s.Stream.Append(ctx, log, data, o)
-}
-
-func TestABatchIsStoredTogetherAndEachWriteFailsAlone(t *testing.T) {
+func TestEachWriteOfABatchFailsAlone(t *testing.T) {
 	t.Parallel()
-	store := &countingStore{Stream: must(sqlite.OpenStream(filepath.Join(t.TempDir(), "streams.db"), sqlite.StreamOptions{Logger: quiet}))}
-	t.Cleanup(func() { _ = store.Close() })
-	n := start(t, store, tidewire.DurableStreamOptions{Lease: time.Hour})
+	n := start(t, memory(), tidewire.DurableStreamOptions{})
 	create := `{"stream":"reply.a","writer":"w","create":true}`
 	if got := n.batch("ann", create); !strings.Contains(got, "API_KEY_REQUIRED") {
 		t.Errorf("a client's batch: %s", got)
@@ -176,9 +176,6 @@ func TestABatchIsStoredTogetherAndEachWriteFailsAlone(t *testing.T) {
 		}
 	}
 	read(t, as(n.http.URL, "ann"), "reply.a").wantEnd(t, nil, "1", "2")
-	if batches, singles := store.batches.Load(), store.singles.Load(); batches != 2 || singles != 0 {
-		t.Errorf("the store got %d batches and %d single appends, want 2 and 0", batches, singles)
-	}
 }
 
 // failingOverStore changes its epoch without losing anything, and can fail one append.

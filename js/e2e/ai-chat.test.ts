@@ -11,7 +11,11 @@ import { build, transform } from 'esbuild'
 import type { Browser, Page as Tab } from 'playwright-core'
 import postgres from 'postgres'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { WebSocket } from 'ws'
 import * as library from '../src/ai.js'
+import { createClient } from '../src/index.js'
+import { createStream } from '../src/server.js'
+import { LONG } from '../test/settings.js'
 import { allowSlowWorker, launch } from './browser.js'
 import type { Page } from './fixtures/chat-app.js'
 import { SECRET, sign } from './jwt.js'
@@ -43,7 +47,7 @@ let waiting: ((output: string) => void)[]
 const inputSchema = ai.jsonSchema<{ city: string }>({ type: 'object', properties: { city: { type: 'string' } } })
 const tools = {
   weather: ai.tool({ inputSchema, execute: async ({ city }) => `Rain in ${city}` }),
-  photo: ai.tool({ inputSchema, execute: async () => 'x'.repeat(1_200_000) }),
+  photo: ai.tool({ inputSchema, execute: async () => 'x'.repeat(1_100_000) }),
   pay: ai.tool({ inputSchema, needsApproval: true, execute: async () => ran.push('pay') && 'Paid' }),
   locate: ai.tool({ inputSchema, outputSchema: ai.jsonSchema<string>({ type: 'string' }) }),
   wait: ai.tool({
@@ -103,7 +107,7 @@ database: ${database.url}
 auth: {jwt: {secret: ${SECRET}}}
 backend_keys: [{name: app, key: ${KEY}}]
 allowed_origins: ['${appUrl()}']
-${config.replace('durable_streams:', "durable_streams:\n  - {pattern: 'reply.dead.*', guard: authenticated, idle: 100ms}")}`)
+${config.replace('durable_streams:', "durable_streams:\n  - {pattern: 'reply.dead.*', guard: authenticated, idle: 100ms}")}    lease: 1h`)
   for (const [name, value] of Object.entries({
     DATABASE_URL: database.url,
     TIDEWIRE_URL: server.url,
@@ -157,7 +161,8 @@ async function open(chat: string, user: string, count = 1): Promise<[Tab, ...Tab
 }
 
 const messagesOf = (tab: Tab) => tab.evaluate(() => page.chat.messages ?? [])
-const statusesOf = (tab: Tab) => expect.poll(async () => (await messagesOf(tab)).map(({ status }) => status).join())
+const statusesOf = (tab: Tab) =>
+  expect.poll(() => tab.evaluate(() => page.chat.messages?.map(({ status }) => status).join()))
 const ask = (tab: Tab, text: string) => tab.evaluate((text) => page.chat.sendMessage({ text }), text)
 
 /** Leaves out the ids that are random. */
@@ -227,6 +232,7 @@ it("gives the messages of the SDK's own transport in two windows, with a reload 
     for (const tab of windows) {
       const shown = expect.poll(async () => comparable(await messagesOf(tab)))
       await shown.toEqual(expected[i])
+      if (!LONG && tab !== windows[i % 2]) continue // The gate reloads the windows in turn.
       await tab.reload()
       await shown.toEqual(expected[i])
     }
@@ -253,7 +259,7 @@ it('shows two replies at once in shared tabs, stops one during its tool, and goe
   for (const tab of [ann, other, bob])
     await expect
       .poll(() => callsOf(tab))
-      .toEqual(['output-available 1200000', 'input-available 9', 'input-available 9'])
+      .toEqual(['output-available 1100000', 'input-available 9', 'input-available 9'])
   expect(
     await other.evaluate(() =>
       performance.getEntriesByType('resource').some(({ name }) => name.includes('durable-streams')),
@@ -268,6 +274,48 @@ it('shows two replies at once in shared tabs, stops one during its tool, and goe
   await ask(bob, 'Hello')
   await statusesOf(ann).toBe('complete,complete,complete,stopped,complete,complete')
 })
+
+it.each([true, false])(
+  'lets chatTransport follow a reply after the approval %s of another member',
+  async (approved) => {
+    const id = `followed-${approved}`
+    await create(id)
+    let streamUrl = ''
+    const fetch = async (_: unknown, request?: RequestInit) => {
+      if (request?.method === 'POST') {
+        const { messages } = JSON.parse(request.body as string)
+        const out = await createStream(`reply.${id}.${crypto.randomUUID()}`, { url: server.url, key: KEY })
+        const prompt = await ai.convertToModelMessages(messages)
+        const { stream } = ai.streamText({ model: provider.model, tools, prompt })
+        await out.pipe(ai.toUIMessageStream({ stream, originalMessages: messages, generateMessageId: ai.generateId }))
+        streamUrl = out.url
+      }
+      return Response.json({ streamUrl })
+    }
+    const onToolCall = vi.fn()
+    const [ann, bob] = ['ann', 'bob'].map((sub) => {
+      const client = createClient({
+        url: `${server.url}/v1/socket`,
+        token: sign({ sub }),
+        WebSocket: WebSocket as never,
+      })
+      onTestFinished(() => client.close())
+      return new SdkChat({ id, transport: library.chatTransport({ client, fetch }), onToolCall })
+    }) as [SdkChat<ai.UIMessage>, SdkChat<ai.UIMessage>]
+    await ann.sendMessage({ text: 'call pay' })
+    await bob.resumeStream()
+    onToolCall.mockClear()
+    await ann.addToolApprovalResponse({ id: approvalOf(ann.messages), approved })
+    await ann.sendMessage()
+    await bob.resumeStream()
+    expect([ann.error, bob.error]).toEqual([undefined, undefined])
+    const [call, ...rest] = bob.lastMessage?.parts ?? []
+    const result = approved ? { state: 'output-available', output: 'Paid' } : { state: 'output-denied' }
+    expect(call).toMatchObject({ ...result, input: { city: 'Oslo' }, approval: { approved } })
+    expect(rest).toEqual(ann.lastMessage?.parts.slice(-2))
+    expect(onToolCall).not.toHaveBeenCalled()
+  },
+)
 
 async function post(user: string, chat: string, action: object): Promise<number> {
   const headers = { cookie: `user=${user}`, 'content-type': 'application/json' }

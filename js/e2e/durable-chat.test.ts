@@ -7,6 +7,7 @@ import { MockLanguageModelV4 } from 'ai/test'
 import type { Browser, Page as Tab } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { type ClosedBy, createStream } from '../src/server.js'
+import { LONG } from '../test/settings.js'
 import { launch } from './browser.js'
 import { bundle } from './fixture.js'
 import type { Page } from './fixtures/ai-chat.js'
@@ -22,6 +23,8 @@ let postgres: NonNullable<Awaited<ReturnType<typeof startPostgres>>>
 let nodes: DemoServer[]
 let balancer: Awaited<ReturnType<typeof startBalancer>>
 let app: Server
+/** The windows of two users, which all tests share because loading a page is costly. */
+let windows: [Tab, Tab]
 const urlOf = (server: { address(): unknown }) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 
 /** Sends new connections to `target`, as a load balancer with one healthy node does. */
@@ -97,7 +100,8 @@ async function startReply({ id, messages }: { id: string; messages: UIMessage[] 
     postgres.sql(`INSERT INTO messages (chat_id, message) VALUES ('${id}', $json$${JSON.stringify(message)}$json$)`)
   save(messages.at(-1))
   const reply = replies.get(id) as Reply
-  const out = await createStream(`reply.${id}.${crypto.randomUUID()}`, { url: balancer.url, key: KEY })
+  const lease = id === 'idle' || id === 'long'
+  const out = await createStream(`reply.${id}.${crypto.randomUUID()}`, { url: balancer.url, key: KEY, lease })
   reply.stream = out.url
   postgres.sql(`UPDATE chats SET active_stream = '${out.name}' WHERE id = '${id}'`)
   const result = streamText({ model: reply.model, prompt: 'Count.', abortSignal: out.signal })
@@ -144,11 +148,12 @@ queries: [{name: chat, entity: chat, where: id = $id, include: {saved: {many: me
 mutations: [{name: rename, entity: chat, update: {title: $title}, guard: authenticated}]
 durable_streams:
   - {pattern: 'reply.idle.{run}', guard: authenticated, lease: 2s}
-  - {pattern: 'reply.{chat}.{run}', guard: authenticated, row: {entity: chat, key: {id: chat}, write: 'TRUE'}}
+  - {pattern: 'reply.{chat}.{run}', guard: authenticated, lease: 1h, row: {entity: chat, key: {id: chat}, write: 'TRUE'}}
 `
   nodes = [await DemoServer.start(config), await DemoServer.start(config)]
   balancer = await startBalancer(nodes[0] as DemoServer)
   browser = await launch()
+  windows = [await open('ann'), await open('bob')]
 })
 afterAll(async () => {
   await browser?.close()
@@ -161,32 +166,32 @@ afterAll(async () => {
 
 const shows = (tab: Tab, id: string) => expect.poll(() => tab.textContent(`#${id}`))
 
-/** Opens a new chat in the windows of two users, and has the first ask a question. */
-async function ask(chat: string): Promise<{ reply: Reply; windows: [Tab, Tab] }> {
+async function open(sub: string): Promise<Tab> {
+  const tab = await browser.newPage()
+  await tab.goto(`${urlOf(app)}/?${new URLSearchParams({ token: sign({ sub }), server: balancer.url, app: '' })}`)
+  return tab
+}
+
+/** Opens a new chat in both windows, and has the first ask a question. */
+async function ask(chat: string): Promise<Reply> {
   postgres.sql(
     `INSERT INTO chats VALUES ('${chat}'); INSERT INTO members VALUES ('${chat}', 'ann'), ('${chat}', 'bob')`,
   )
   const reply = new Reply()
   replies.set(chat, reply)
-  const windows: Tab[] = []
-  for (const sub of ['ann', 'bob']) {
-    const tab = await browser.newPage()
-    onTestFinished(() => tab.close())
-    await tab.goto(
-      `${urlOf(app)}/?${new URLSearchParams({ chat, token: sign({ sub }), server: balancer.url, app: '' })}`,
-    )
-    await shows(tab, 'status').toBe('ready')
-    windows.push(tab)
+  for (const tab of windows) {
+    await tab.evaluate((chat) => page.show(chat), chat)
+    await shows(tab, 'chat').toBe(chat)
   }
-  await windows[0]?.evaluate(() => page.send('Count.'))
+  await windows[0].evaluate(() => page.send('Count.'))
   await reply.say(20)
   if (chat !== 'idle') for (const tab of windows) await shows(tab, 'reply').toBe(reply.text)
-  return { reply, windows: windows as [Tab, Tab] }
+  return reply
 }
 
 it('a stop on another device aborts a model that is silent', async () => {
-  const { reply, windows } = await ask('stopped')
-  await windows[1].evaluate(() => page.stop())
+  const reply = await ask('stopped')
+  await windows[1].evaluate(() => page.stop('stopped'))
   expect(await reply.closedBy).toBe('client')
   expect(reply.aborted).toBe(true)
   for (const tab of windows) {
@@ -196,7 +201,7 @@ it('a stop on another device aborts a model that is silent', async () => {
 })
 
 it("a removed member's read ends, and resumes with the membership", async () => {
-  const { reply, windows } = await ask('private')
+  const reply = await ask('private')
   // No component subscribes to this stream anew when the chat's row returns.
   const name = 'reply.private.fixed'
   const fixed = await createStream(name, { url: balancer.url, key: KEY })
@@ -219,7 +224,7 @@ it("a removed member's read ends, and resumes with the membership", async () => 
 })
 
 it('each window shows the questions of the other, and a reply that ends at once', async () => {
-  const { reply: first, windows } = await ask('shared')
+  const first = await ask('shared')
   first.finish()
   await shows(windows[1], 'status').toBe('ready')
   const second = new Reply()
@@ -241,7 +246,7 @@ it('a writer that dies ends the reply with an error', async () => {
     requests++ ? new Promise(() => {}) : realFetch(...call),
   )
   onTestFinished(() => void vi.unstubAllGlobals())
-  const { reply, windows } = await ask('idle')
+  const reply = await ask('idle')
   await shows(windows[0], 'error').toBe('The reply is incomplete: the writer of the stream fell silent.')
   // The writer also gives up a tick whose leader never answers.
   vi.unstubAllGlobals()
@@ -249,7 +254,7 @@ it('a writer that dies ends the reply with an error', async () => {
 })
 
 it('ten open streams do not block a mutation', async () => {
-  const { reply, windows } = await ask('many')
+  const reply = await ask('many')
   const writers = await Promise.all(
     Array.from({ length: 10 }, (_, i) => createStream(`reply.many.${i}`, { url: balancer.url, key: KEY })),
   )
@@ -258,7 +263,7 @@ it('ten open streams do not block a mutation', async () => {
       const live = (name: string) =>
         new Promise((resolve) => page.client.stream(name).subscribe(({ status }) => status === 'live' && resolve(0)))
       await Promise.all(names.map(live))
-      await page.rename()
+      await page.rename('many')
     },
     writers.map(({ name }) => name),
   )
@@ -269,9 +274,9 @@ it('ten open streams do not block a mutation', async () => {
 })
 
 it('two windows show the exact text after a reload, a cut connection and kill -9 of their node', async () => {
-  const { reply, windows } = await ask('long')
+  const reply = await ask('long')
   const during = (fault: () => unknown) =>
-    Promise.all([reply.say(400), new Promise((resolve) => setTimeout(resolve, 50)).then(fault)])
+    Promise.all([reply.say(LONG ? 400 : 60), new Promise((resolve) => setTimeout(resolve, 10)).then(fault)])
   await during(() => windows[0].reload())
   await during(() => balancer.cut())
   for (const tab of windows) await shows(tab, 'reply').toBe(reply.text)

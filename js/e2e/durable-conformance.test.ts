@@ -4,7 +4,6 @@ import { createServer, request, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { runConformanceTests } from '@durable-streams/server-conformance-tests'
-import { configureGlobal } from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, inject } from 'vitest'
 import { ENGINES, type Engine } from './engines.js'
 import { DemoServer } from './server.js'
@@ -14,10 +13,17 @@ const THEIRS = '/v1/stream/'
 const OURS = '/v1/durable-streams/'
 const LONG = process.env.TIDEWIRE_TEST_LONG === '1'
 
-// One of its tests waits 5 s for a long poll that takes 20, and then asserts nothing.
-const SKIPPED = LONG ? /^Fork - / : /^Fork - |on 204 timeout$/
-
-if (!LONG) configureGlobal({ seed: 1 })
+/** These tests run only in `make long`. Each is a part of a test's full name. */
+const LONG_ONLY = [
+  // This one waits 5 s for a long poll that takes 20, and then asserts nothing.
+  'on 204 timeout',
+  // These race with lifetimes of a few seconds. Package durable checks them with a fake clock.
+  'TTL Expiration Behavior',
+  // These compute for seconds, and repeat other tests with more data.
+  'Property-Based Tests',
+  'chunk-size pagination',
+]
+const SKIPPED = ['Fork - ', ...(LONG ? [] : LONG_ONLY)]
 
 /** The suite has a fixed prefix and sends no key. Requests go to the nodes in turn. */
 async function startProxy(nodes: readonly DemoServer[]): Promise<Server> {
@@ -70,7 +76,7 @@ durable_streams: [{pattern: '**', guard: 'false'}]
     for (const node of nodes) await node.stop()
     await engine?.stop()
   })
-  beforeEach(({ task, skip }) => skip(SKIPPED.test(task.suite?.name ?? '') || SKIPPED.test(task.name)))
+  beforeEach(({ task, skip }) => skip(SKIPPED.some((part) => task.fullTestName.includes(part))))
 
   runConformanceTests(options)
 })

@@ -10,7 +10,9 @@
  * const { messages } = useChat({ id, transport, resume: true })
  * ```
  */
+import { Approvals } from './ai/approvals.js'
 import { resolve } from './ai/post.js'
+import type { Part } from './ai/types.js'
 import { type Client, theClient } from './client.js'
 import { TidewireError } from './error.js'
 import { sharedStream } from './stream/stream.js'
@@ -84,6 +86,8 @@ export function chatTransport(options: ChatTransportOptions = {}): DurableChatTr
   const { api = '/api/chat', credentials = 'same-origin' } = options
   /** By chat, the stream that this page is starting or reading. */
   const replies = new Map<string, Promise<string | undefined>>()
+  /** By chat, what its streams have shown since this page last sent a request. */
+  const approvals = new Map<string, Approvals>()
 
   /** Returns the name of the stream that the application answers with. */
   async function ask(url: string, request: ChatRequest, body?: object): Promise<string | undefined> {
@@ -122,7 +126,9 @@ export function chatTransport(options: ChatTransportOptions = {}): DurableChatTr
       forget()
       throw error
     })
-    if (name) return chunksOf(options.client, name, abortSignal, forget)
+    const known = approvals.get(chatId) ?? new Approvals()
+    approvals.set(chatId, known)
+    if (name) return chunksOf(options.client, name, abortSignal, forget, known._reader())
     forget()
     return null
   }
@@ -131,6 +137,7 @@ export function chatTransport(options: ChatTransportOptions = {}): DurableChatTr
     resumeStreamIsReplay: true,
     async sendMessages(request) {
       const { chatId: id, messages, trigger, messageId } = request
+      approvals.delete(id) // The SDK continues its own copy of the message.
       const chunks = await open(request, ask(api, request, { id, messages, trigger, messageId }))
       if (!chunks) throw new TidewireError('DATA_INVALID', { cause: `${api} must answer { streamUrl: stream.url }` })
       return chunks
@@ -168,6 +175,7 @@ function chunksOf(
   name: string,
   outer: AbortSignal | undefined,
   ended: () => void,
+  complete: (chunk: Part) => Part[],
 ): ReadableStream<never> {
   const client = theClient(given)
   const cancelled = new AbortController()
@@ -182,7 +190,10 @@ function chunksOf(
       try {
         const { done, value } = await values.next()
         // The SDK changes the chunks that it gets, and other readers share these.
-        if (!done) return controller.enqueue(structuredClone(value))
+        if (!done) {
+          for (const chunk of complete(value as Part)) controller.enqueue(structuredClone(chunk))
+          return
+        }
         signal.throwIfAborted()
         if (value === 'client') controller.enqueue({ type: 'abort' })
       } catch (error) {

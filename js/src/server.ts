@@ -9,7 +9,7 @@
  */
 import type { StreamName } from './held/names.js'
 import { type BackendOptions, createBackend } from './server/backend.js'
-import type { StreamWriter } from './server/stream.js'
+import type { StreamOptions, StreamWriter } from './server/stream.js'
 import type { InitialStream } from './stream/types.js'
 
 export { TidewireError } from './error.js'
@@ -20,15 +20,15 @@ export type { Handler } from './server/handler.js'
 export { toNodeHandler } from './server/node.js'
 export { type ReadOptions, read } from './server/read.js'
 export { Refusal } from './server/refusal.js'
-export type { StreamWriter } from './server/stream.js'
+export type { StreamOptions, StreamWriter } from './server/stream.js'
 export type { WebhookEvent } from './server/webhooks.js'
 export type { ClosedBy, InitialStream } from './stream/types.js'
 
 /**
  * Creates a durable stream of JSON values, and returns its writer. Each needs a name of its own.
  */
-export function createStream<Value = unknown>(name: StreamName<Value> | string, options: BackendOptions): Promise<StreamWriter<Value>> {
-  return createBackend(options).createStream(name)
+export function createStream<Value = unknown>(name: StreamName<Value> | string, options: BackendOptions & StreamOptions): Promise<StreamWriter<Value>> {
+  return createBackend(options).createStream(name, options)
 }
 
 /** Reads what a durable stream has now: plain data for the option `initial`. */

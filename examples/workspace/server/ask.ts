@@ -32,7 +32,7 @@ export async function askAssistant({ id, conversation, body }: Question): Promis
     const inserted = await tx.insert(messages).values(question).onConflictDoNothing().returning()
     // The client retries after a lost response. The question's id makes that harmless.
     if (inserted.length === 0) return
-    const out = await tw.createStream<string>(`reply.${conversation}.${replyId}`)
+    const out = await tw.createStream<string>(`reply.${conversation}.${replyId}`, { lease: true })
     await tx.insert(messages).values({ id: replyId, conversationId: conversation, body: '', stream: out.name })
     after(() => writeReply(out, conversation, replyId))
   })

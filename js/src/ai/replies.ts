@@ -73,7 +73,7 @@ export class Replies {
    */
   async _begin(row: ChatRow, message: ChatMessage): Promise<Run | undefined> {
     const { _endpoint: endpoint, _storage: storage } = this.#host
-    const writer = await createStream<Part>(endpoint, this.#host._streamName())
+    const writer = await createStream<Part>(endpoint, this.#host._streamName(), { lease: true })
     const next: ChatRow = {
       ...row,
       message,

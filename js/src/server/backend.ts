@@ -24,7 +24,7 @@ import { createHandler, type Handler } from './handler.js'
 import { type BackendMutateOptions, mutate } from './mutate.js'
 import { type ReadOptions, read } from './read.js'
 import { type Call, type Endpoint, request } from './request.js'
-import { createStream, type StreamWriter } from './stream.js'
+import { createStream, type StreamOptions, type StreamWriter } from './stream.js'
 import { readStream } from './stream-requests.js'
 
 /**
@@ -81,7 +81,7 @@ export interface Backend {
    */
   can(record: RecordRef<unknown>, operation: 'read' | 'update' | 'delete', options: CanOptions): Promise<boolean>
   /** Creates a durable stream of JSON values, and returns its writer. */
-  createStream<Value = unknown>(name: StreamName<Value> | string): Promise<StreamWriter<Value>>
+  createStream<Value = unknown>(name: StreamName<Value> | string, options?: StreamOptions): Promise<StreamWriter<Value>>
   /** Reads what a durable stream has now, for the option `initial`. It is not retried. */
   readStream<Value = unknown>(name: StreamName<Value> | string): Promise<InitialStream<Value>>
   /** Checks a user's session and guards again on all nodes, and ends what they now deny. */
@@ -122,7 +122,7 @@ export function createBackend<Doc = unknown>(options: DocumentBackendOptions<Doc
     read: (async (of: ChannelRef, more?: ReadOptions) => read(of, { ...more, ...endpoint() })) as Backend['read'],
     mutate: async (write, more) => mutate(endpoint(), write, more),
     can: async (record, operation, more) => can(endpoint(), record, operation, more),
-    createStream: async (name) => createStream(endpoint(), name),
+    createStream: async (name, more) => createStream(endpoint(), name, more),
     readStream: async (name) => readStream(endpoint(), name),
     document: (name) => createDocument(endpoint, options.yjs, name),
     reauthorize: (actor) => order(actor, 'reauthorize'),

@@ -1,6 +1,6 @@
 /**
  * The requests of the Durable Streams protocol, which concern one stream each. They also carry
- * large writes, and all writes to a server that takes no batches.
+ * large writes, and all writes without a lease.
  */
 import { TidewireError } from '../error.js'
 import { createDecoder } from '../stream/decode.js'
@@ -19,23 +19,46 @@ import type { Write, Written } from './stream-batch.js'
 
 /** The slowest upload that a large write gets the time for, in characters a millisecond. */
 const SLOWEST_UPLOAD = 256
+/** The server answers a long poll after 20 s. */
+const POLL_MS = 30_000
 const OFFSET = 'stream-next-offset'
 
 export const pathOf = (name: string) => `durable-streams/${encodeURIComponent(name)}`
 const closedByOf = ({ headers }: Reply) => (headers.get('stream-closed-by') ?? undefined) as ClosedBy | undefined
 const closing = (by: ClosedBy) => ({ 'stream-closed': 'true', 'stream-closed-by': by })
 
-/** Creates a stream without a lease, unless it has data already. */
-export async function createAlone(endpoint: Endpoint, name: string): Promise<void> {
+/**
+ * Creates a stream without a lease. If it has data already, that is an error for an `exclusive`
+ * writer, and a warning for any other.
+ */
+export async function createAlone(endpoint: Endpoint, name: string, exclusive: boolean): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const { status } = await exchange(endpoint, { method: 'PUT', path: pathOf(name), headers, expects: OFFSET })
-  if (status === 201 || !(await readStream(endpoint, name)).values.length) return
-  const cause = 'the stream has the data of another writer; give each attempt a stream of its own'
-  throw new TidewireError('STREAM_CONFLICT', { cause })
+  if (status === 201) return
+  const cause = `the stream ${name} has the data of another writer; give each attempt a stream of its own`
+  const hasData = exchange(endpoint, { path: pathOf(name), expects: OFFSET }).then(
+    ({ body }) => body.length > '[]'.length,
+  )
+  if (exclusive && (await hasData)) throw new TidewireError('STREAM_CONFLICT', { cause })
+  if (await hasData.catch(() => false)) console.warn(`tidewire: ${cause}`)
+}
+
+/** Waits a while for a stream to be closed. As a reader, it makes the server close an idle one. */
+export async function awaitClosing(
+  endpoint: Endpoint,
+  name: string,
+  signal: AbortSignal,
+): Promise<ClosedBy | undefined> {
+  const poll = { path: pathOf(name), query: { offset: 'now', live: 'closed' }, signal }
+  return closedByOf(await exchange({ ...endpoint, timeoutMs: POLL_MS }, poll))
 }
 
 /** Makes one attempt at a write. For an empty one it asks whether the stream is closed. */
-export function postAlone(endpoint: Endpoint, { stream, writer, seq, data, close }: Write): Promise<Outcome<Written>> {
+export function postAlone(
+  endpoint: Endpoint,
+  { stream, writer, seq, data, close }: Write,
+  signal: AbortSignal,
+): Promise<Outcome<Written>> {
   const path = pathOf(stream)
   const headers = { 'producer-id': writer, 'producer-epoch': '0', 'producer-seq': String(seq) }
   const call: Call =
@@ -43,7 +66,7 @@ export function postAlone(endpoint: Endpoint, { stream, writer, seq, data, close
       ? { method: 'POST', path, headers: { ...headers, ...(close && closing(close)) }, ...(data && { body: data }) }
       : { path, query: { offset: 'now' } }
   const timeoutMs = (endpoint.timeoutMs ?? TIMEOUT_MS) + Math.round((data?.length ?? 0) / SLOWEST_UPLOAD)
-  return attempt({ ...endpoint, timeoutMs }, call, (reply) => {
+  return attempt({ ...endpoint, timeoutMs }, { ...call, signal }, (reply) => {
     const answered = reply.headers.has(OFFSET) && (reply.ok || objectOf(reply)?.code === 'STREAM_CLOSED')
     return answered ? { stored: reply.ok, closedBy: closedByOf(reply) } : undefined
   })

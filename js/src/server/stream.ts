@@ -2,12 +2,20 @@ import { TidewireError } from '../error.js'
 import type { ClosedBy } from '../stream/types.js'
 import { type Endpoint, type Outcome, retry, sleep } from './request.js'
 import { submit, submitNow, TICK_MS, type Write, type Written } from './stream-batch.js'
-import { closeStream, createAlone, pathOf, postAlone } from './stream-requests.js'
+import { awaitClosing, closeStream, createAlone, pathOf, postAlone } from './stream-requests.js'
 
-/**
- * The writer of one durable stream of JSON values. It holds the stream's lease until it is ended by
- * `close`, `fail` or `pipe`.
- */
+/** Options of `createStream`. */
+export interface StreamOptions {
+  /**
+   * Gives the writer a lease. It may then be silent for any time, but loses its stream if its
+   * process stalls for `durable_streams.lease`. No second writer can continue the stream, and all
+   * such writers of a process share their requests. By default, a stream ends after a silence of
+   * `durable_streams.idle`.
+   */
+  readonly lease?: boolean | undefined
+}
+
+/** The writer of one durable stream of JSON values. End it with `close`, `fail` or `pipe`. */
 export interface StreamWriter<Value = unknown> {
   readonly name: string
   /** The stream's address, which `chatTransport` expects as `streamUrl`. */
@@ -18,9 +26,8 @@ export interface StreamWriter<Value = unknown> {
    */
   readonly signal: AbortSignal
   /**
-   * Queues a value. Values are sent in order, and retried without duplicates. All streams of a
-   * process share one request every 50 ms. The promise waits only while much is queued, and never
-   * rejects: see `signal`.
+   * Queues a value. Values are sent in order, in one batch every 50 ms, and retried without
+   * duplicates. The promise waits only while much is queued, and never rejects: see `signal`.
    */
   write(value: Value): Promise<void>
   /**
@@ -45,20 +52,24 @@ const SHORTEST_RENEWAL_MS = 250
 const LONGEST_RENEWAL_MS = 1000
 // A writer with a lease sends no batches for this long after a node has taken none.
 const BATCH_PAUSE_MS = 2000
+// A writer without a lease waits this long after a long poll has failed.
+const WATCH_PAUSE_MS = 1000
 // After a stop, the source gets this long to end by itself, so that its own callbacks see the
 // abort.
 const DRAIN_MS = 1000
 
 /** Creates a stream of JSON values. Each stream needs a name of its own. */
-export async function createStream<Value>(given: Endpoint, name: string): Promise<StreamWriter<Value>> {
+export async function createStream<Value>(
+  given: Endpoint,
+  name: string,
+  options?: StreamOptions,
+): Promise<StreamWriter<Value>> {
   const id = crypto.randomUUID()
-  const leased = await retry(given, undefined, async (): Promise<Outcome<boolean>> => {
-    const outcome = await submitNow(given, { stream: name, writer: id, seq: 0, create: true })
-    const answered = outcome.kind === 'done' || outcome.kind === 'unsupported'
-    return answered ? { kind: 'done', value: outcome.kind === 'done' } : outcome
-  })
-  if (!leased) await createAlone(given, name)
-  const endpoint = { ...given, retryMs: Math.max(given.retryMs ?? 0, RETRY_MS) }
+  const wantsLease = !!options?.lease
+  const leased = wantsLease && (await createLeased(given, name, id))
+  if (!leased) await createAlone(given, name, wantsLease)
+  const retryMs = given.retryMs ?? RETRY_MS
+  const endpoint = { ...given, retryMs: wantsLease ? Math.max(retryMs, RETRY_MS) : retryMs }
   const writer = new Writer<Value>(endpoint, name, id, leased)
   return {
     name,
@@ -71,6 +82,15 @@ export async function createStream<Value>(given: Endpoint, name: string): Promis
   }
 }
 
+/** Returns false, and creates nothing, if the server is too old for leases. */
+function createLeased(endpoint: Endpoint, stream: string, writer: string): Promise<boolean> {
+  return retry(endpoint, undefined, async (): Promise<Outcome<boolean>> => {
+    const outcome = await submitNow(endpoint, { stream, writer, seq: 0, create: true })
+    const answered = outcome.kind === 'done' || outcome.kind === 'unsupported'
+    return answered ? { kind: 'done', value: outcome.kind === 'done' } : outcome
+  })
+}
+
 type Ending = { readonly kind: 'closed'; readonly by: ClosedBy } | { readonly kind: 'failed'; readonly error: unknown }
 
 class Writer<Value> {
@@ -78,10 +98,14 @@ class Writer<Value> {
   readonly #name: string
   readonly #id: string
   readonly #stopped = new AbortController()
+  /** Ends the requests and waits in progress once there is an ending. */
+  readonly #ended = new AbortController()
+  readonly #leased: boolean
   /** Settles when the writer has an ending, and has told the server. */
   readonly #running: Promise<void>
   /** Until then, each write is a request of its own. */
   #aloneUntil: number
+  #postedAt = 0
   #queue: string[] = []
   #queuedLength = 0
   #seq = 0
@@ -98,8 +122,10 @@ class Writer<Value> {
     this.#endpoint = endpoint
     this.#name = name
     this.#id = id
+    this.#leased = leased
     this.#aloneUntil = leased ? 0 : Number.POSITIVE_INFINITY
     this.#running = this.#run().catch((error: unknown) => this.#abandon(error))
+    if (!leased) void this.#watch()
   }
 
   get signal(): AbortSignal {
@@ -173,13 +199,15 @@ class Writer<Value> {
     let renewalMs = SHORTEST_RENEWAL_MS
     while (!this.#ending) {
       if (!this.#queue.length && !this.#closing) await this.#idle(renewalMs)
+      if (this.#ending) return
       const large = this.#queuedLength > BATCH_LENGTH
       let write: Write | undefined
       const take = () => {
         write ??= this.#takeWrite(large)
         return write
       }
-      const { stored, closedBy } = await retry(this.#endpoint, undefined, () => this.#attempt(take, large))
+      const { stored, closedBy } = await retry(this.#endpoint, this.#ended.signal, () => this.#attempt(take, large))
+      if (this.#ending) return
       const { data, close } = take()
       if (data || close) this.#seq++
       renewalMs = data ? SHORTEST_RENEWAL_MS : Math.min(2 * renewalMs, LONGEST_RENEWAL_MS)
@@ -188,10 +216,25 @@ class Writer<Value> {
     }
   }
 
-  /** Waits until there is something to send, or a time has passed. */
+  /** Waits for somebody else to close the stream, which a silent writer would not notice. */
+  async #watch(): Promise<void> {
+    const { signal } = this.#ended
+    while (!this.#ending && !this.#closing) {
+      try {
+        const by = await awaitClosing(this.#endpoint, this.#name, signal)
+        // Once this writer is closing, the answer to its own request decides.
+        if (by && !this.#closing && !this.#ending) this.#noteClosing(by)
+      } catch (error) {
+        if ((error as TidewireError).code === 'STREAM_UNKNOWN') await this.#abandon(error)
+        else await sleep(WATCH_PAUSE_MS, signal)
+      }
+    }
+  }
+
+  /** Waits until there is something to send, or a lease is to be renewed. */
   #idle(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, ms)
+      const timer = this.#leased ? setTimeout(resolve, ms) : undefined
       this.#wake = () => {
         clearTimeout(timer)
         resolve()
@@ -205,8 +248,11 @@ class Writer<Value> {
       if (outcome.kind !== 'unsupported') return outcome
       this.#aloneUntil = Date.now() + BATCH_PAUSE_MS
     }
-    if (!large) await sleep(TICK_MS, undefined)
-    return postAlone(this.#endpoint, take())
+    // Also without a delay this waits, so values that are written together are sent together.
+    const delay = large ? 0 : Math.min(this.#postedAt + TICK_MS - Date.now(), TICK_MS)
+    await sleep(Math.max(delay, 0), this.#ended.signal)
+    this.#postedAt = Date.now()
+    return postAlone(this.#endpoint, take(), this.#ended.signal)
   }
 
   /** Only a write that travels alone takes a value that is longer than a batch. */
@@ -239,6 +285,7 @@ class Writer<Value> {
 
   /** Gives up, and tells the readers if the server can still be reached. */
   async #abandon(error: unknown): Promise<void> {
+    if (this.#ending) return
     this.#finish({ kind: 'failed', error })
     this.#stopped.abort(error)
     // After a conflict, the stream is that of another writer.
@@ -250,6 +297,8 @@ class Writer<Value> {
     this.#ending = ending
     this.#queue = []
     this.#queuedLength = 0
+    this.#ended.abort()
+    this.#wake()
     this.#unblock()
   }
 }
