@@ -101,7 +101,7 @@ async function startReply({ id, messages }: { id: string; messages: UIMessage[] 
   save(messages.at(-1))
   const reply = replies.get(id) as Reply
   const lease = id === 'idle' || id === 'long'
-  const out = await createStream(`reply.${id}.${crypto.randomUUID()}`, { url: balancer.url, key: KEY, lease })
+  const out = await createStream(`reply.${id}.${crypto.randomUUID()}`, { url: balancer.url, key: KEY }, { lease })
   reply.stream = out.url
   postgres.sql(`UPDATE chats SET active_stream = '${out.name}' WHERE id = '${id}'`)
   const result = streamText({ model: reply.model, prompt: 'Count.', abortSignal: out.signal })

@@ -10,7 +10,7 @@ const key = 'backend-key-0123456789abcdef'
 const realFetch = fetch
 let server: DemoServer
 let client: ReturnType<typeof createClient>
-const backend = (lease = false) => ({ url: server.url, key, lease })
+const backend = () => ({ url: server.url, key })
 
 beforeAll(async () => {
   server = await DemoServer.start(`
@@ -52,7 +52,7 @@ it.each([false, true])('stores each value once although responses are lost, with
     if (request.method === 'POST' && ++appends % 2) throw new TypeError('the response is lost')
     return response
   })
-  const out = await createStream(`reply.lossy-${lease}`, backend(lease))
+  const out = await createStream(`reply.lossy-${lease}`, backend(), { lease })
   const [values, closedBy] = await Promise.all([all(out.name), out.pipe(numbers(1500))])
   expect(values).toEqual(upTo(1500))
   expect(closedBy).toBe('writer')
@@ -65,7 +65,7 @@ it.each([false, true])('stores each value once although responses are lost, with
 
 it('keeps arrays and large values whole', async () => {
   const values = [[1, [2]], 'é'.repeat(300_000), null, '本'.repeat(400_000), []]
-  const out = await createStream('reply.large', backend(true))
+  const out = await createStream('reply.large', backend(), { lease: true })
   for (const value of values) void out.write(value)
   await out.close()
   expect(await all(out.name)).toEqual(values)
@@ -107,11 +107,11 @@ it('rejects unknown and undeclared names with the reason', async () => {
   await expect(all('reply..')).rejects.toMatchObject({ code: 'CHANNEL_INVALID' })
   await expect(createStream('other.1', backend())).rejects.toThrow('no pattern in durable_streams')
   for (const lease of [false, true])
-    await expect(createStream('reply.failing', backend(lease))).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
+    await expect(createStream('reply.failing', backend(), { lease })).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
 })
 
 it('ends a silent writer after idle, unless it has a lease', async () => {
-  const leased = await createStream('idle.leased', backend(true))
+  const leased = await createStream('idle.leased', backend(), { lease: true })
   const plain = await createStream('idle.plain', backend())
   await expect.poll(() => plain.signal.reason).toMatchObject({ code: 'STREAM_CLOSED', reason: 'idle' })
   await expect(plain.close()).rejects.toMatchObject({ reason: 'idle' })
@@ -132,10 +132,10 @@ it('lets a writer without a lease continue a stream, with a warning', async () =
 })
 
 it('refuses a second writer with a lease, and lets a reader wait for the first', async () => {
-  const out = await createStream('reply.job', backend(true))
+  const out = await createStream('reply.job', backend(), { lease: true })
   await out.write('The answer')
   await expect.poll(async () => (await readStream(out.name, backend())).values).toEqual(['The answer'])
-  await expect(createStream(out.name, backend(true))).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
+  await expect(createStream(out.name, backend(), { lease: true })).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
   expect(await out.close()).toBe('writer')
 
   const early = client.stream('reply.late')
@@ -166,7 +166,7 @@ it('writes and reads where the server has neither batches nor subscriptions to s
     token: sign({ sub: 'ann' }),
     WebSocket: Released as never,
   })
-  const out = await createStream('reply.released', backend(true))
+  const out = await createStream('reply.released', backend(), { lease: true })
   const writing = out.pipe(numbers(300))
   const values = []
   for await (const value of old.stream(out.name)) values.push(value)

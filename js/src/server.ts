@@ -27,8 +27,8 @@ export type { ClosedBy, InitialStream } from './stream/types.js'
 /**
  * Creates a durable stream of JSON values, and returns its writer. Each needs a name of its own.
  */
-export function createStream<Value = unknown>(name: StreamName<Value> | string, options: BackendOptions & StreamOptions): Promise<StreamWriter<Value>> {
-  return createBackend(options).createStream(name, options)
+export function createStream<Value = unknown>(name: StreamName<Value> | string, options: BackendOptions, more?: StreamOptions): Promise<StreamWriter<Value>> {
+  return createBackend(options).createStream(name, more)
 }
 
 /** Reads what a durable stream has now: plain data for the option `initial`. */

@@ -79,8 +79,8 @@ it('sends the writes of all streams in one request, and retries it also with ret
     const arrayBuffer = async () => new TextEncoder().encode(JSON.stringify({ results })).buffer
     return { ok: true, status: 200, headers: new Headers(), arrayBuffer }
   })
-  const server = { url: 'http://localhost', key: 'key', retryMs: 0, lease: true }
-  const writers = await Promise.all([0, 1, 2].map((i) => createStream(`reply.${i}`, server)))
+  const server = { url: 'http://localhost', key: 'key', retryMs: 0 }
+  const writers = await Promise.all([0, 1, 2].map((i) => createStream(`reply.${i}`, server, { lease: true })))
   for (const [i, writer] of writers.entries()) void writer.write(i)
   const closed = Promise.all(writers.map((writer) => writer.close()))
   await vi.advanceTimersByTimeAsync(1000)
