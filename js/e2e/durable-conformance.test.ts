@@ -20,7 +20,10 @@ const LONG_ONLY = [
   // These race with lifetimes of a few seconds. Package durable checks them with a fake clock.
   'TTL Expiration Behavior',
   // These compute for seconds, and repeat other tests with more data.
-  'Property-Based Tests',
+  'Byte-Exactness Property',
+  'Operation Sequence Properties',
+  'Immutability Properties',
+  'State Hash Verification',
   'chunk-size pagination',
 ]
 const SKIPPED = ['Fork - ', ...(LONG ? [] : LONG_ONLY)]
