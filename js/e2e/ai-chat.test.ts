@@ -312,7 +312,8 @@ it.each([true, false])(
     const [call, ...rest] = bob.lastMessage?.parts ?? []
     const result = approved ? { state: 'output-available', output: 'Paid' } : { state: 'output-denied' }
     expect(call).toMatchObject({ ...result, input: { city: 'Oslo' }, approval: { approved } })
-    expect(rest).toEqual(ann.lastMessage?.parts.slice(-2))
+    const whole = ann.lastMessage?.parts ?? []
+    expect(rest).toEqual(whole.slice(whole.findIndex(ai.isToolUIPart) + 1))
     expect(onToolCall).not.toHaveBeenCalled()
   },
 )
