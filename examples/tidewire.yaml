@@ -69,7 +69,7 @@ channels:
     presence_data: {name: $actor.name} # from claims, in place of what clients send
     # publish: app # the backend checks each message
     # webhooks: [joined, left, occupied, vacated] # reported to app.url
-    # row: # only those who see a row of the database: docs/guides/row-guards.md
+    # row: # only those who see a row of the database: docs/guides/permissions.md#row-guards
     #   entity: organization
     #   key: {id: org}
     #   write: id IN WRITABLE organization

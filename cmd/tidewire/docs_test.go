@@ -47,6 +47,9 @@ var notRun = map[string]string{
 // js/e2e/tutorial.test.ts runs it.
 const tutorial = "docs/guides/tutorial.md"
 
+// recipes has one application in all its blocks, which js/e2e/recipes.test.ts runs.
+const recipes = "docs/guides/recipes.md"
+
 // example is a block of code in the documentation.
 type example struct{ page, language, text string }
 
@@ -86,7 +89,7 @@ func examples(t *testing.T) (found []example) {
 func in(t *testing.T, languages string) (some []example) {
 	t.Helper()
 	for _, e := range examples(t) {
-		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.language != "" && strings.Contains(languages, e.language) {
+		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.language != "" && strings.Contains(languages, e.language) {
 			some = append(some, e)
 		}
 	}
@@ -155,17 +158,14 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER
 	CREATE TABLE tasks (id INTEGER PRIMARY KEY, project_id INTEGER, parent_id INTEGER, assignee_id TEXT, title TEXT, points INTEGER);
 	CREATE TABLE users (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE comments (id INTEGER PRIMARY KEY, task_id INTEGER, author_id TEXT);
 	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE task_labels (task_id INTEGER, label_id INTEGER, PRIMARY KEY (task_id, label_id));
-	CREATE TABLE organizations (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE memberships (organization_id TEXT, user_id TEXT, role TEXT);
 	CREATE TABLE todos (id INTEGER PRIMARY KEY, user_id TEXT, title TEXT, done BOOLEAN);
-	CREATE TABLE share_links (id TEXT PRIMARY KEY, ticket_id INTEGER, expires_at TEXT);
-	CREATE TABLE tickets (id INTEGER PRIMARY KEY, org TEXT, title TEXT, votes INTEGER); CREATE TABLE items (id INTEGER PRIMARY KEY, ticket_id INTEGER, text TEXT);
-	CREATE TABLE markers (ticket_id INTEGER, user_id TEXT, seen INTEGER, PRIMARY KEY (ticket_id, user_id));
-	CREATE TABLE votes (ticket_id INTEGER, user_id TEXT, PRIMARY KEY (ticket_id, user_id));
-	CREATE TABLE orgs (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE org_members (org_id INTEGER, user_id TEXT, role TEXT, PRIMARY KEY (org_id, user_id));
 	CREATE TABLE chat_members (chat INTEGER, user_id TEXT, PRIMARY KEY (chat, user_id));
 	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER);
 	CREATE TABLE likes (post INTEGER, member TEXT, PRIMARY KEY (post, member));
 	INSERT INTO cards VALUES (1, 7, 'acme', 'ann', 'a,b', 'one', 1, 0, 'x', 'todo', 0)`
+
+// usesMembership matches the examples that may rest on the entities of the permissions guide.
+var usesMembership = regexp.MustCompile(`entity: (project|task)\b|JOIN tasks`)
 
 // whole makes a configuration of an example that shows a part of one.
 func (e example) whole(database string) (yamls []string) {
@@ -181,6 +181,10 @@ func (e example) whole(database string) (yamls []string) {
 		return yamls
 	}
 	text := strings.ReplaceAll(e.text, "sqlite:app.db", database)
+	if usesMembership.MatchString(text) && !strings.Contains(text, "from: tasks") && !strings.Contains(text, "from: projects") {
+		membership := regexp.MustCompile("(?m)^rules:[^`]*").FindString(fileText("../../docs/guides/permissions.md"))
+		text = membership + strings.TrimPrefix(text, "entities:\n")
+	}
 	if (strings.Contains(text, "queries:") || strings.Contains(text, "entities:") || strings.Contains(text, "mutations:")) && !strings.Contains(text, "database:") {
 		text = "database: " + database + "\n" + text
 	}

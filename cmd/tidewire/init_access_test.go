@@ -134,16 +134,3 @@ func TestInitLeavesRailsItsOwnColumns(t *testing.T) {
 	wantInText(t, fileText(config), "writable: [name]", "#   active_storage_blobs", "id IN (SELECT account_id FROM users WHERE id = $actor.id)",
 		"from: projects\n    visible: \"FALSE\" # who may see")
 }
-
-func TestDocumentedOrganizationIsCreatedWithItsOwner(t *testing.T) {
-	_, section, _ := strings.Cut(fileText("../../docs/guides/permissions.md"), "### Create an organization")
-	yaml := strings.TrimPrefix(strings.Split(section, "```")[1], "yaml")
-	withEachDatabase(t, `CREATE TABLE organizations (id text PRIMARY KEY, name text);
-		CREATE TABLE memberships (organization_id text REFERENCES organizations, user_id text, role text, PRIMARY KEY (organization_id, user_id))`,
-		func(t *testing.T, url string, _ func(string)) {
-			config, _ := initProject(t, "--database", url)
-			s := serveProject(t, config, append([]string{"\nqueries:", yaml + "queries:"}, acceptSuggestions...)...)
-			applyMutation(t, s, "createOrganization", "first", `{"name":"Harbor"}`)
-			wantInText(t, orPanic(queryOnce(t, s, "memberships", token(t, "ann", nil))), "Harbor", "owner")
-		})
-}
