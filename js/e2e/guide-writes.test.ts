@@ -1,0 +1,190 @@
+// The writes that the guides print have the effects that their text says.
+import { readFileSync } from 'node:fs'
+import { Window } from 'happy-dom'
+import { createElement, type FunctionComponent } from 'react'
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import type { Client, ClientOptions } from '../src/index.js'
+import { local } from '../src/local/index.js'
+import { createBackend } from '../src/server.js'
+import type { RunningTestServer } from '../src/testing/node.js'
+import { joinConfigs, query, runPrinted, type Surroundings, servePrinted, write } from './printed.js'
+import { documented } from './site.js'
+
+const MORE = `entities:
+  - {name: todo, from: todos, writable: [title, done]}
+queries:
+  - {name: board, entity: card, where: board_id = $board, order: position, guard: public}
+  - {name: todos, entity: todo, guard: public}
+mutations:
+  - {name: renameCard, entity: card, update: {title: $title}, conflict: server-wins, guard: public}
+  - {name: attach, entity: card, key: {id: $card}, update: {title: $path}, guard: public}
+  - {name: createTodo, entity: todo, insert: {title: $title, done: $done}, guard: public}`
+const TABLES = `CREATE TABLE todos (id INTEGER PRIMARY KEY, title TEXT, done BOOLEAN);
+CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, org TEXT, board_id INTEGER, title TEXT, lane TEXT,
+  position INTEGER, locked BOOLEAN DEFAULT 0)`
+
+let app: RunningTestServer
+beforeAll(async () => {
+  app = await servePrinted(joinConfigs(documented('guides/mutations.md', 'deleteCard'), MORE), TABLES)
+})
+afterAll(() => app?.close())
+beforeEach(async () => {
+  await app.sql(`DELETE FROM cards; INSERT INTO cards (id, org, board_id, title, locked)
+    VALUES (1, 'acme', 7, 'Old', 0), (7, 'acme', 7, 'Old', 0), (12, 'acme', 7, 'Old', 0), (13, 'acme', 7, 'Old', 1)`)
+})
+
+function connect({ local }: Partial<ClientOptions> = {}): Client {
+  const client = app.as({ id: 'ann', claims: { org: 'acme' } }, { local })
+  onTestFinished(() => client.close())
+  return client
+}
+
+/** Runs a block whose clients and backends reach the test server. */
+function run(page: string, text: string, { given, modules }: Surroundings = {}) {
+  return runPrinted(documented(page, text), {
+    given: { url: '', userId: 'ann', ...given },
+    modules: {
+      tidewire: { createClient: connect },
+      'tidewire/server': { createBackend: () => createBackend(app) },
+      ...modules,
+    },
+  })
+}
+
+async function stored(id: number): Promise<unknown> {
+  const [card] = await app.sql('SELECT title FROM cards WHERE id = $1', [id])
+  return card?.['title']
+}
+
+/** Opens the board, and returns a function that finds a card as the page shows it. */
+async function openBoard(client: Client) {
+  const board = client.query(query('board', { board: 7 }))
+  board.subscribe(() => {})
+  const shown = (id: number) => (board.getSnapshot().rows as { id: number; title: string }[]).find((row) => row.id === id)
+  await expect.poll(() => shown(7)?.title).toBe('Old')
+  return shown
+}
+
+async function render<Props extends object>(component: FunctionComponent<Props>, props: Props) {
+  const window = new Window()
+  vi.stubGlobal('window', window)
+  const { createRoot } = await import('react-dom/client')
+  const root = createRoot(window.document.body as never)
+  root.render(createElement(component, props))
+  onTestFinished(async () => {
+    root.unmount()
+    await window.happyDOM.close()
+  })
+  return window.document.body
+}
+
+it('a declared mutation changes a card', async () => {
+  await run('../README.md', 'defineMutation', { given: { console: { log() {} } } })
+  await expect.poll(() => stored(1)).toBe('Ship it')
+  await run('guides/mutations.md', 'client.mutate', { given: { client: connect() } })
+  expect(await stored(12)).toBe('Ship it')
+})
+
+it('a backend writes and asks as a user', async () => {
+  const { card } = await run('guides/backend-library.md', 'job-42')
+  expect(await stored(card.id)).toBe('Call back')
+  expect((await run('guides/backend-library.md', 'job-42')).card).toEqual(card)
+  // That block passes no claims, and the rule needs one.
+  const { allowed, tw, card: record } = await run('guides/backend-library.md', 'tw.can')
+  expect(allowed).toBe(false)
+  expect(await tw.can(record(7), 'update', { actor: { id: 'ann', claims: { org: 'acme' } } })).toBe(true)
+})
+
+it('an optimistic update shows before the response', async () => {
+  const { client, renameCard } = await run('guides/offline.md', 'write.settled')
+  expect(await stored(7)).toBe('Ship it')
+  await app.sql(`UPDATE cards SET title = 'Old'`)
+  const shown = await openBoard(client)
+  const renamed = client.mutate(renameCard({ id: 7, title: 'Now' }))
+  expect(shown(7)?.title).toBe('Now')
+  await renamed.settled
+})
+
+it('a generated mutation takes a further optimistic update', async () => {
+  const generated = readFileSync(new URL('../../cmd/tidewire/testdata/quickstart.gen.ts.txt', import.meta.url), 'utf8')
+  const definitions = await runPrinted(generated)
+  const { addTodo } = await run('guides/offline.md', 'createTodo.with', { modules: { './tidewire.gen': definitions } })
+  const client = connect({ local: local() })
+  const todos = client.query(definitions.todos({}))
+  todos.subscribe(() => {})
+  await expect.poll(() => todos.getSnapshot().status).toBe('live')
+  const added = client.mutate(addTodo({ id: local.temporary(), title: ' Milk ', done: false }))
+  expect(todos.getSnapshot().rows).toMatchObject([{ title: 'Milk' }])
+  await added.settled
+})
+
+it('a pending row is marked, and a rejected write can be discarded', async () => {
+  let client!: Client
+  const createClient = (options: ClientOptions) => (client = connect(options))
+  const { CardItem } = await run('guides/offline.md', 'isPending', { modules: { tidewire: { createClient } } })
+  const { renameCard } = await run('guides/offline.md', 'undo:')
+  const { SyncStatus } = await run('guides/offline.md', 'SyncStatus')
+  const shown = await openBoard(client)
+  const rejected = client.mutate(renameCard({ id: 13, title: 'Locked' }))
+  expect(CardItem({ card: shown(13) }).props.className).toBe('saving')
+  await expect(rejected.accepted).rejects.toMatchObject({ code: 'WRITE_FORBIDDEN' })
+  await expect.poll(() => CardItem({ card: shown(13) }).props).toEqual({ className: undefined, children: 'Old' })
+
+  const page = await render(SyncStatus, {})
+  await expect.poll(() => page.textContent).toContain('Discard')
+  page.querySelectorAll('button')[1]?.click()
+  await expect.poll(() => page.textContent).toBe('')
+})
+
+it('a conflict is merged, and a write is undone', async () => {
+  const client = connect({ local: local() })
+  const shown = await openBoard(client)
+  const undoable = await run('guides/offline.md', 'undo:')
+  await client.mutate(undoable.renameCard({ id: 12, title: 'New' })).settled
+  expect(await local.undo()).toBe(true)
+  await expect.poll(() => stored(12)).toBe('Old')
+
+  // This change is not announced, so the client still shows the old title.
+  const triggers = await app.sql<{ name: string; sql: string }>(
+    `SELECT name, sql FROM sqlite_master WHERE type = 'trigger' AND tbl_name = 'cards'`,
+  )
+  const drops = triggers.map(({ name }) => `DROP TRIGGER "${name}";`).join('')
+  const creates = triggers.map(({ sql }) => `${sql};`).join('')
+  await app.sql(`BEGIN; ${drops} UPDATE cards SET title = 'Theirs' WHERE id = 7; ${creates} COMMIT`)
+  expect(shown(7)?.title).toBe('Old')
+  const merging = await run('guides/offline.md', 'conflict: {')
+  await client.mutate(merging.renameCard({ id: 7, title: 'Mine' })).accepted
+  expect(await stored(7)).toBe('Theirs / Mine')
+})
+
+it('a queued write of an older release is upgraded', async () => {
+  const { renameCard } = await run('guides/offline.md', 'undo:')
+  let upgrade!: (name: string, input: unknown) => never
+  const capture = (options: { upgrade: typeof upgrade }) => (upgrade = options.upgrade)
+  await run('guides/offline.md', 'upgrade(', { given: { renameCard }, modules: { 'tidewire/local': { local: capture } } })
+  expect(upgrade('other', {})).toBeUndefined()
+  await connect().mutate(upgrade('setText', { id: 7, text: 'Queued' })).accepted
+  expect(await stored(7)).toBe('Queued')
+})
+
+it('a mutation calls its own endpoint, and writes from there', async () => {
+  const client = connect()
+  const fetch = vi.fn(async (path: string, _: RequestInit) =>
+    path === '/import' ? new Response('a.pdf') : Response.json({ order: 1 }),
+  )
+  const { checkout } = await run('guides/backends.md', "'/checkout'", { given: { fetch } })
+  expect(await client.mutate(checkout({ cart: 3 })).accepted).toEqual({ order: 1 })
+  const headers = { 'Idempotency-Key': expect.any(String) }
+  expect(fetch.mock.lastCall?.[1]).toMatchObject({ body: '{"cart":3}', headers })
+
+  const { importFile } = await run('guides/backends.md', 'importFile', { given: { fetch } })
+  await client.mutate(importFile({ card: 7, source: 'text' })).accepted
+  expect(await stored(7)).toBe('a.pdf')
+
+  const askAction = async (text: string) => (text ? { id: 5 } : { error: 'EMPTY' })
+  const { ask } = await run('guides/backends.md', 'askAction', { given: { askAction } })
+  await expect(client.mutate(ask({ text: '' })).accepted).rejects.toMatchObject({ reason: 'EMPTY' })
+  expect(await client.mutate(ask({ text: 'Why?' })).accepted).toBe(5)
+  await client.mutate(write('deleteCard', { id: 7 })).accepted
+  expect(await stored(7)).toBeUndefined()
+})
