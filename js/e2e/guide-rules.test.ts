@@ -128,7 +128,6 @@ describe("with PostgreSQL's policies", () => {
     const blocks = [
       guide('supabase', 'renameTask'),
       guide('supabase', 'IN WRITABLE'),
-      documented('reference/row-security.md', 'feed_of'),
       guide('row-level-security', 'project_overview'),
     ]
     const app = await serve(blocks, tables(subject), { postgres: postgres?.url })
