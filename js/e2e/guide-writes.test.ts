@@ -17,7 +17,7 @@ queries:
   - {name: todos, entity: todo, guard: public}
 mutations:
   - {name: renameCard, entity: card, update: {title: $title}, conflict: server-wins, guard: public}
-  - {name: attach, entity: card, key: {id: $card}, update: {title: $path}, guard: public}
+  - {name: attach, steps: [{entity: card, key: {id: $card}, update: {title: $path}}], guard: public}
   - {name: createTodo, entity: todo, insert: {title: $title, done: $done}, guard: public}`
 const TABLES = `CREATE TABLE todos (id INTEGER PRIMARY KEY, title TEXT, done BOOLEAN);
 CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, org TEXT, board_id INTEGER, title TEXT, lane TEXT,
@@ -68,6 +68,8 @@ async function openBoard(client: Client) {
 async function render<Props extends object>(component: FunctionComponent<Props>, props: Props) {
   const window = new Window()
   vi.stubGlobal('window', window)
+  vi.stubGlobal('document', window.document)
+  vi.stubGlobal('navigator', window.navigator)
   const { createRoot } = await import('react-dom/client')
   const root = createRoot(window.document.body as never)
   root.render(createElement(component, props))
@@ -118,32 +120,18 @@ it('a generated mutation takes a further optimistic update', async () => {
   await added.settled
 })
 
-it('a pending row is marked, and a rejected write can be discarded', async () => {
-  let client!: Client
-  const createClient = (options: ClientOptions) => (client = connect(options))
-  const { CardItem } = await run('guides/offline.md', 'isPending', { modules: { tidewire: { createClient } } })
-  const { renameCard } = await run('guides/offline.md', 'undo:')
-  const { SyncStatus } = await run('guides/offline.md', 'SyncStatus')
-  const shown = await openBoard(client)
-  const rejected = client.mutate(renameCard({ id: 13, title: 'Locked' }))
-  expect(CardItem({ card: shown(13) }).props.className).toBe('saving')
-  await expect(rejected.accepted).rejects.toMatchObject({ code: 'WRITE_FORBIDDEN' })
-  await expect.poll(() => CardItem({ card: shown(13) }).props).toEqual({ className: undefined, children: 'Old' })
-
-  const page = await render(SyncStatus, {})
-  await expect.poll(() => page.textContent).toContain('Discard')
-  page.querySelectorAll('button')[1]?.click()
-  await expect.poll(() => page.textContent).toBe('')
-})
-
-it('a conflict is merged, and a write is undone', async () => {
+it('a write is undone', async () => {
   const client = connect({ local: local() })
-  const shown = await openBoard(client)
+  await openBoard(client)
   const undoable = await run('guides/offline.md', 'undo:')
   await client.mutate(undoable.renameCard({ id: 12, title: 'New' })).settled
   expect(await local.undo()).toBe(true)
   await expect.poll(() => stored(12)).toBe('Old')
+})
 
+it('a conflict is merged', async () => {
+  const client = connect({ local: local() })
+  const shown = await openBoard(client)
   // This change is not announced, so the client still shows the old title.
   const triggers = await app.sql<{ name: string; sql: string }>(
     `SELECT name, sql FROM sqlite_master WHERE type = 'trigger' AND tbl_name = 'cards'`,
@@ -187,4 +175,23 @@ it('a mutation calls its own endpoint, and writes from there', async () => {
   expect(await client.mutate(ask({ text: 'Why?' })).accepted).toBe(5)
   await client.mutate(write('deleteCard', { id: 7 })).accepted
   expect(await stored(7)).toBeUndefined()
+})
+
+// This test comes last, because it leaves the globals of a page until the file ends.
+it('a pending row is marked, and a rejected write can be discarded', async () => {
+  let client!: Client
+  const createClient = (options: ClientOptions) => (client = connect(options))
+  const { CardItem } = await run('guides/offline.md', 'isPending', { modules: { tidewire: { createClient } } })
+  const { renameCard } = await run('guides/offline.md', 'undo:')
+  const { SyncStatus } = await run('guides/offline.md', 'SyncStatus')
+  const shown = await openBoard(client)
+  const rejected = client.mutate(renameCard({ id: 13, title: 'Locked' }))
+  expect(CardItem({ card: shown(13) }).props.className).toBe('saving')
+  await expect(rejected.accepted).rejects.toMatchObject({ code: 'WRITE_FORBIDDEN' })
+  await expect.poll(() => CardItem({ card: shown(13) }).props).toEqual({ className: undefined, children: 'Old' })
+
+  const page = await render(SyncStatus, {})
+  await expect.poll(() => page.textContent).toContain('Discard')
+  page.querySelectorAll('button')[1]?.click()
+  await expect.poll(() => page.textContent).toBe('')
 })

@@ -1,7 +1,10 @@
-import { readFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import * as ai from 'ai'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest'
 import type { ActorClient, RunningTestServer } from '../src/testing/node.js'
+import { LONG } from '../test/settings.js'
 import { startPostgres } from './postgres.js'
 import { joinConfigs, query, runPrinted, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
@@ -57,10 +60,10 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
   })
 
   it('makes the creator of an organization its owner', async () => {
-    const { org } = (await app.as('founder').expectAllowed(write('createOrg', { name: 'C' }))) as {
-      org: { id: string }
+    const { founder } = (await app.as('founder').expectAllowed(write('createOrg', { name: 'C' }))) as {
+      founder: { org_id: string }
     }
-    expect(await app.sql('SELECT user_id, role FROM members WHERE org_id = $1', [org.id])).toEqual([
+    expect(await app.sql('SELECT user_id, role FROM members WHERE org_id = $1', [founder.org_id])).toEqual([
       { user_id: 'founder', role: 'owner' },
     ])
   })
@@ -153,7 +156,18 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
   })
 })
 
-it('each recipe works with the first alone', async () => {
+it('the recipes pass the strict check', () => {
+  const input = `database: sqlite:app.db\nauth: {jwt: {secret_env: SECRET}}\n${joinConfigs(...blocks('yaml'))}`
+  const config = join(mkdtempSync(join(inject('folder'), 'recipes-')), 'tidewire.yaml')
+  writeFileSync(config, input)
+  const { status, stdout, stderr } = spawnSync(inject('binary'), ['check', '--strict', '-c', config], {
+    encoding: 'utf8',
+    env: { SECRET: 'x'.repeat(32) },
+  })
+  expect(status, stdout + stderr).toBe(0)
+})
+
+it.runIf(LONG)('each recipe works with the first alone', async () => {
   const [roles = '', ...others] = blocks('yaml')
   const tables = blocks('sql').join('').replaceAll('timestamptz', 'text')
   for (const recipe of others) {
