@@ -1,16 +1,19 @@
 // The writes that the guides print have the effects that their text says.
 import { readFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
 import { Window } from 'happy-dom'
 import { createElement, type FunctionComponent } from 'react'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import type { Client, ClientOptions } from '../src/index.js'
 import { local } from '../src/local/index.js'
-import { createBackend } from '../src/server.js'
+import { createBackend, createStream } from '../src/server.js'
 import type { RunningTestServer } from '../src/testing/node.js'
 import { joinConfigs, query, runPrinted, type Surroundings, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
 
-const MORE = `entities:
+const MORE = `durable_streams:
+  - {pattern: "reply.{project}.{run}", guard: public}
+entities:
   - {name: todo, from: todos, writable: [title, done]}
 queries:
   - {name: board, entity: card, where: board_id = $board, order: position, guard: public}
@@ -53,14 +56,15 @@ function run(page: string, text: string, { given, modules }: Surroundings = {}) 
 
 async function stored(id: number): Promise<unknown> {
   const [card] = await app.sql('SELECT title FROM cards WHERE id = $1', [id])
-  return card?.['title']
+  return card?.title
 }
 
 /** Opens the board, and returns a function that finds a card as the page shows it. */
 async function openBoard(client: Client) {
   const board = client.query(query('board', { board: 7 }))
   board.subscribe(() => {})
-  const shown = (id: number) => (board.getSnapshot().rows as { id: number; title: string }[]).find((row) => row.id === id)
+  const shown = (id: number) =>
+    (board.getSnapshot().rows as { id: number; title: string }[]).find((row) => row.id === id)
   await expect.poll(() => shown(7)?.title).toBe('Old')
   return shown
 }
@@ -149,7 +153,10 @@ it('a queued write of an older release is upgraded', async () => {
   const { renameCard } = await run('guides/offline.md', 'undo:')
   let upgrade!: (name: string, input: unknown) => never
   const capture = (options: { upgrade: typeof upgrade }) => (upgrade = options.upgrade)
-  await run('guides/offline.md', 'upgrade(', { given: { renameCard }, modules: { 'tidewire/local': { local: capture } } })
+  await run('guides/offline.md', 'upgrade(', {
+    given: { renameCard },
+    modules: { 'tidewire/local': { local: capture } },
+  })
   expect(upgrade('other', {})).toBeUndefined()
   await connect().mutate(upgrade('setText', { id: 7, text: 'Queued' })).accepted
   expect(await stored(7)).toBe('Queued')
@@ -177,7 +184,7 @@ it('a mutation calls its own endpoint, and writes from there', async () => {
   expect(await stored(7)).toBeUndefined()
 })
 
-// This test comes last, because it leaves the globals of a page until the file ends.
+// These tests come last, because they leave the globals of a page until the file ends.
 it('a pending row is marked, and a rejected write can be discarded', async () => {
   let client!: Client
   const createClient = (options: ClientOptions) => (client = connect(options))
@@ -194,4 +201,19 @@ it('a pending row is marked, and a rejected write can be discarded', async () =>
   await expect.poll(() => page.textContent).toContain('Discard')
   page.querySelectorAll('button')[1]?.click()
   await expect.poll(() => page.textContent).toBe('')
+})
+
+it('a reply is written, and shown', async () => {
+  const { out } = await run('guides/ai-replies.md', 'createStream<string>', {
+    given: { save() {}, tokensOf: () => Readable.from(['Hello', ' there']) },
+    modules: {
+      'tidewire/server': {
+        createStream: (name: string, _: unknown, options: object) => createStream(name, app, options),
+      },
+    },
+  })
+  const { Reply } = await run('guides/ai-replies.md', 'function Reply')
+  connect()
+  const page = await render(Reply, { name: out.name })
+  await expect.poll(() => page.textContent).toBe('Hello there')
 })

@@ -40,7 +40,7 @@ export function runPrinted(code: string, { given = {}, modules = {} }: Surroundi
   return new AsyncFunction('require', 'exports', ...Object.keys(given), body)(require, {}, ...Object.values(given))
 }
 
-/** Joins blocks of a configuration by appending to its lists. A later item replaces one of its name. */
+/** Joins configurations by appending to their lists. A later item replaces one of its name. */
 export function joinConfigs(...blocks: string[]): string {
   const sections = new Map<string, Map<string, string>>()
   for (const section of blocks.flatMap((block) => block.trimEnd().split(/\n(?=\w)/))) {
