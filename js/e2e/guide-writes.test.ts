@@ -74,6 +74,8 @@ async function render<Props extends object>(component: FunctionComponent<Props>,
   vi.stubGlobal('window', window)
   vi.stubGlobal('document', window.document)
   vi.stubGlobal('navigator', window.navigator)
+  vi.stubGlobal('addEventListener', window.addEventListener.bind(window))
+  vi.stubGlobal('removeEventListener', window.removeEventListener.bind(window))
   const { createRoot } = await import('react-dom/client')
   const root = createRoot(window.document.body as never)
   root.render(createElement(component, props))
