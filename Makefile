@@ -8,6 +8,7 @@
 # make tracker runs the issue tracker of examples/tracker
 # make workspace runs the team chat of examples/workspace, with its own PostgreSQL
 # make bench  enforces the speed limits (make speed) and compares with other servers (make compare)
+# make docs   builds the documentation site in site/dist; a broken link fails
 # make web    builds the committed web files
 # make release-test  builds in dist what people install, and tries it; nothing is published
 
@@ -57,7 +58,7 @@ RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
 GO_TEST   = $(GOTESTSUM) --format standard-quiet --hide-summary skipped $(if $(RUN_DIR),--jsonfile $(RUN_DIR)/$@.json) -- -vet=off -count=1 -timeout 25m
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
-.PHONY: build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test go-race go-plain go-heavy go-faults js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
+.PHONY: docs build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test go-race go-plain go-heavy go-faults js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
 
 # Go keeps the results of tests, and runs those anew that a change can reach. So does Vitest for what
 # differs from BASE.
@@ -167,6 +168,9 @@ js-package: $(if $(RUN_DIR),,js-build)
 web: js/node_modules/.installed
 	cd js && $(NPM) run --silent web
 
+docs:
+	cd site && $(NPM) ci --no-audit --no-fund && $(NPM) run --silent build
+
 fresh: web
 	@if [ -n "$$(git status --porcelain -- demo/dist console/dist cmd/tidewire/internal/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- demo/dist console/dist cmd/tidewire/internal/adminui/dist; exit 1; fi
 
@@ -182,7 +186,7 @@ fuzz:
 # The tests that take minutes: churn of a million connections, thousands of stalled readers, a client
 # that runs for a thousand months. Each piece can run alone, and one that fails stops no other.
 LONG_SOAKS  = long-go long-integration long-faults long-js long-browser
-LONG_PIECES = long-cross long-race $(LONG_SOAKS) matrix
+LONG_PIECES = docs long-cross long-race $(LONG_SOAKS) matrix
 .PHONY: $(LONG_PIECES) long-deps
 
 long:
@@ -255,4 +259,4 @@ vuln:
 	$(call TOOL,vuln) govulncheck ./...
 
 clean:
-	rm -rf dist js/dist js/node_modules bench/bin tidewire
+	rm -rf dist site/dist site/node_modules js/llms.txt js/dist js/node_modules bench/bin tidewire

@@ -8,7 +8,7 @@ export const config = defineConfig({
   plugins: [sources.plugins, packedPackage()],
   test: {
     ...sources.test,
-    include: ['test/bindings/*.test.ts', 'test/react.test.tsx'],
+    include: ['test/bindings/*.test.ts', 'test/react.test.tsx', 'test/packed-manual.ts'],
     // This file tests no binding, and needs a function that the package does not export.
     exclude: [...configDefaults.exclude, 'test/bindings/plain.test.ts'],
     silent: 'passed-only',

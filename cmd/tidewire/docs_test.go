@@ -111,7 +111,7 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 	}
 	for _, e := range examples(t) {
 		_, skipped := notRun[e.String()]
-		known := strings.Contains("go yaml sh sql ts tsx "+frameworks, e.language) && e.language != ""
+		known := strings.Contains("go yaml sh sql ts tsx vue svelte "+frameworks, e.language) && e.language != ""
 		if !skipped && !known {
 			t.Errorf("no test runs %s", e)
 		}

@@ -45,7 +45,7 @@ function examples(): Map<string, string> {
   for (const page of ['README.md', ...pages]) {
     const blocks = [...readFileSync(`${root}/${page}`, 'utf8').matchAll(/^```(tsx?)\n(.*?)^```$/gms)]
     blocks.forEach(([, language, code = ''], i) => {
-      found.set(`${root}/js/test/${page.replaceAll('/', '.')}.${i}.${language}`, `${code}\n${GIVEN}\nexport {}`)
+      found.set(`${root}/js/test/${page.replaceAll('/', '.')}.${i}.${language}`, `${code.includes('tidewire/solid') ? '/** @jsxImportSource solid-js */' : ''}${code}\n${GIVEN}\nexport {}`)
     })
   }
   found.set(`${root}/js/test/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))

@@ -10,6 +10,13 @@ const SOURCES = join(ROOT, 'src/')
 // The fake server computes checksums with this module. It shares no state with the client.
 const CHECKSUM = join(SOURCES, 'query/checksum.ts')
 
+declare module 'vitest' {
+  export interface ProvidedContext {
+    /** The folder of the installed package. */
+    packedPackage: string
+  }
+}
+
 interface Manifest {
   readonly exports: Readonly<Record<string, string | { readonly types: string; readonly default: string }>>
 }
@@ -48,6 +55,7 @@ export function packedPackage(): Plugin {
       const folder = mkdtempSync(join(cache, 'packed-'))
       vitest.onClose(() => rmSync(folder, { recursive: true, force: true }))
       entries = install(folder)
+      vitest.provide('packedPackage', join(folder, 'node_modules/tidewire'))
     },
     async resolveId(name, importer) {
       if (!name.startsWith('.')) return undefined

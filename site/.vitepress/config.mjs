@@ -1,0 +1,55 @@
+import { fileURLToPath } from 'node:url'
+import { slug } from 'github-slugger'
+import { defineConfig } from 'vitepress'
+import { tabsMarkdownPlugin } from 'vitepress-plugin-tabs'
+import { INDEX, read, repository, sections, writeAll } from '../../js/scripts/manual.mjs'
+import { problemsOf } from '../check.mjs'
+import { writePages } from '../pages.mjs'
+
+const base = process.env.SITE_BASE ?? '/'
+const served = writePages(fileURLToPath(new URL('../.pages', import.meta.url)))
+const icon = `data:image/svg+xml,${encodeURIComponent(read('console/web/icon.svg'))}`
+const summary = read(INDEX).match(/^> .*/gm)
+
+const sidebar = sections().map(({ title, pages }, i) => ({
+  text: title,
+  collapsed: i > 0,
+  items: pages.map(({ title, path }) => ({ text: title.replaceAll('`', ''), link: `/${path}` })),
+}))
+
+/** Keeps Vue from evaluating {{ }} in code that has no fence. */
+function literalCode(md) {
+  for (const kind of ['code_inline', 'code_block']) {
+    const render = md.renderer.rules[kind]
+    md.renderer.rules[kind] = (...args) => render(...args).replace('<code', '<code v-pre')
+  }
+}
+
+export default defineConfig({
+  title: 'Tidewire',
+  description: summary.map((line) => line.slice(2)).join(' '),
+  base,
+  srcDir: '.pages',
+  outDir: 'dist',
+  head: [['link', { rel: 'icon', href: icon }]],
+  markdown: {
+    // The Markdown is GitHub's: it has that site's anchors, and braces mean nothing.
+    anchor: { slugify: slug },
+    attrs: { disable: true },
+    config: (md) => md.use(tabsMarkdownPlugin).use(literalCode),
+  },
+  themeConfig: {
+    logo: { src: icon, alt: '' },
+    nav: [{ text: 'Source', link: repository }],
+    sidebar,
+    outline: [2, 3],
+    search: { provider: 'local', options: { detailedView: true } },
+  },
+  // The size is that of the search index, which is loaded on demand.
+  vite: { build: { chunkSizeWarningLimit: 2000 } },
+  buildEnd({ outDir }) {
+    writeAll(outDir, served)
+    const problems = problemsOf(outDir, base)
+    if (problems.length) throw new Error(problems.join('\n'))
+  },
+})
