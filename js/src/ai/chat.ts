@@ -168,6 +168,7 @@ class LiveChat {
     }
     this.#unsubscribe?.()
     this.#unsubscribe = undefined
+    this.#tools._leave()
     this.#take({ status: 'idle', rows: [] })
   }
 

@@ -2,7 +2,7 @@ import type { TidewireError } from '../error.js'
 import { randomId } from '../socket/id.js'
 import { awaitsOutput, toolNameOf, toolsOf } from './parts.js'
 import { pause } from './post.js'
-import { questionIdOf } from './rows.js'
+import { questionIdOf, replyIdOf } from './rows.js'
 import type { Action, Answer, ChatRow, ToolPart } from './types.js'
 
 /** A tool that runs in the page. It gets the model's input, and returns the output or throws. */
@@ -35,6 +35,8 @@ export class ClientTools {
   readonly #attended = new Set<string | null>()
   /** What the tools of this page have returned, by stream and call, until the handler has it. */
   readonly #results = new Map<string, Promise<object>>()
+  /** Each ends the wait for the tools of one claim. */
+  readonly #interruptions = new Set<() => void>()
 
   constructor(host: ClientToolsHost) {
     this.#host = host
@@ -49,6 +51,11 @@ export class ClientTools {
       // The reply stays attended, so that a refusal is not asked for again and again.
       (error: unknown) => this.#host._failed(error),
     )
+  }
+
+  /** Gives up all claims, because a tool such as a dialog may never end once its chat is gone. */
+  _leave(): void {
+    for (const interrupt of this.#interruptions) interrupt()
   }
 
   #callsOf(reply: ChatRow | undefined): ToolPart[] {
@@ -77,11 +84,21 @@ export class ClientTools {
     const release = () => void this.#host._post({ ...claim, type: 'release' }).catch(() => {})
     const renewal = setInterval(() => this.#host._post(claim).catch(() => {}), RENEWAL_MS)
     globalThis.addEventListener?.('pagehide', release)
+    let interrupt = () => {}
+    const interrupted = new Promise<'interrupted'>((resolve) => {
+      interrupt = () => resolve('interrupted')
+    })
+    this.#interruptions.add(interrupt)
     try {
       const { calls: open = [] } = await this.#host._post(claim)
-      const mine = calls.filter(({ toolCallId }) => open.includes(toolCallId))
-      await Promise.all(mine.map((call) => this.#run(id, stream, call)))
+      const isShown = this.#host._find(replyIdOf(id)) !== undefined
+      const mine = calls.filter(({ toolCallId }) => isShown && open.includes(toolCallId))
+      // A tool that ends after an interruption still sends its result, which counts if it is first.
+      const runs = Promise.all(mine.map((call) => this.#run(id, stream, call)))
+      const outcome = await Promise.race([interrupted, runs])
+      if (outcome === 'interrupted') release()
     } finally {
+      this.#interruptions.delete(interrupt)
       clearInterval(renewal)
       globalThis.removeEventListener?.('pagehide', release)
     }
