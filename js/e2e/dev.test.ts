@@ -375,7 +375,7 @@ describe('tidewire dev', () => {
     await page.reload()
     await shows('#view').toContain('Pick a font')
     await look('query')
-    expect(await page.locator('#view th').allInnerTexts()).toEqual(['title', 'id', 'team_id'])
+    await poll(() => page.locator('#view th').allInnerTexts()).toEqual(['title', 'id', 'team_id'])
     await enter('#view-inputs input', '2')
     await shows('#view').toContain('No rows')
 
