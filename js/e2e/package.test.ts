@@ -41,7 +41,10 @@ describe('the package', () => {
   })
 
   it('leaves it to the application whether predictions are checked', () => {
-    expect(readFileSync(new URL('../dist/local/index.js', import.meta.url), 'utf8')).toContain('process.env.NODE_ENV')
+    const entry = new URL('../dist/local/index.js', import.meta.url)
+    const code = readFileSync(entry, 'utf8')
+    const chunks = Array.from(code.matchAll(/ from "(\.[^"]+)"/g), ([, path = '']) => readFileSync(new URL(path, entry), 'utf8'))
+    expect([code, ...chunks].some((text) => text.includes('process.env.NODE_ENV'))).toBe(true)
   })
 
   // Shows S45.
