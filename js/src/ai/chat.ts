@@ -1,21 +1,25 @@
 import { type Client, type LinkedClient, theClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import type { QueryRef } from '../held/definitions.js'
+import { belongsTo } from '../held/initial.js'
 import { createStore, type Observable, type Store } from '../held/observable.js'
+import type { InitialRows } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
 import { randomId } from '../socket/id.js'
 import { type ClientTool, ClientTools } from './client-tools.js'
 import { changed, toolsOf } from './parts.js'
 import { type EndpointOptions, post } from './post.js'
-import { questionIdOf, replyIdOf } from './rows.js'
-import { Transcript } from './transcript.js'
+import { compareRows, questionIdOf, replyIdOf } from './rows.js'
+import { type ShownRow, showRow, Transcript } from './transcript.js'
 import type { Action, ChatMessage, ChatRow, ChatRowStatus, Question, StoredChatRow, ToolPart } from './types.js'
 
 /** Options of {@link createChat}. */
-export interface ChatOptions extends EndpointOptions {
+export interface ChatOptions<Row = unknown> extends EndpointOptions {
   readonly id: string | number
   /** A live query of the chat's rows, with all their columns. */
-  readonly query: QueryRef<unknown>
+  readonly query: QueryRef<Row>
+  /** What `read` of `tidewire/server` gave for the query. The chat begins with these rows. */
+  readonly initial?: InitialRows | undefined
   /** The client tools, by name. One page of the user who has asked runs each call. */
   readonly tools?: Readonly<Record<string, ClientTool>> | undefined
   /** Default: the newest client that the page has made. */
@@ -23,16 +27,18 @@ export interface ChatOptions extends EndpointOptions {
 }
 
 /** A message of the AI SDK, with what its row says about it. */
-export type ChatEntry<Message extends ChatMessage = ChatMessage> = Message & {
+export type ChatEntry<Message extends ChatMessage = ChatMessage, Row = unknown> = Message & {
   /** The user who has asked, also in a reply. */
   readonly author: string
   /** A question is `sending` until its row arrives. */
   readonly status: ChatRowStatus | 'sending'
+  /** The query's row, for its other columns and its includes. It is missing while `sending`. */
+  readonly row?: Row
 }
 
-export interface ChatState<Message extends ChatMessage = ChatMessage> {
+export interface ChatState<Message extends ChatMessage = ChatMessage, Row = unknown> {
   /** Each is the same object until it changes. */
-  readonly messages: readonly ChatEntry<Message>[]
+  readonly messages: readonly ChatEntry<Message, Row>[]
   /**
    * - `loading`: the messages have not arrived yet.
    * - `submitted`: an action of this page does not show yet.
@@ -80,7 +86,9 @@ export interface ChatActions {
 }
 
 /** A chat. It follows its rows, and runs client tools, while somebody is subscribed to it. */
-export interface Chat<Message extends ChatMessage = ChatMessage> extends Observable<ChatState<Message>>, ChatActions {}
+export interface Chat<Message extends ChatMessage = ChatMessage, Row = unknown>
+  extends Observable<ChatState<Message, Row>>,
+    ChatActions {}
 
 /** An action, from its beginning until the rows show it. */
 interface Pending {
@@ -96,10 +104,27 @@ interface Pending {
 /** A row that has not shown an action after this time was removed, or is not in the query. */
 const SHOW_MS = 10_000
 
-export const LOADING: ChatState<never> = { messages: [], status: 'loading', error: undefined }
+const LOADING: ChatState = { messages: [], status: 'loading', error: undefined }
+
+const entryOf = ({ message, author, status, _stored }: ShownRow): ChatEntry => ({
+  ...message,
+  author,
+  status,
+  row: _stored,
+})
+
+/** Returns what a chat shows before anybody subscribes. It opens no stream, so a server can too. */
+function firstState(client: LinkedClient, initial: InitialRows | undefined): ChatState {
+  if (!initial || !belongsTo(initial, client._link._connection._person)) return LOADING
+  const rows = (initial.rows as readonly StoredChatRow[]).map(showRow).sort(compareRows)
+  const status = rows.some((row) => row.status === 'streaming') ? 'streaming' : 'ready'
+  return { messages: rows.map(entryOf), status, error: undefined }
+}
 
 /** Joins a live query of messages with their streams, and sends a user's actions to the handler. */
-export function createChat<Message extends ChatMessage = ChatMessage>(options: ChatOptions): Chat<Message> {
+export function createChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
+  options: ChatOptions<Row>,
+): Chat<Message, Row> {
   const chat = new LiveChat(options)
   return {
     getSnapshot: chat._store.getSnapshot,
@@ -109,13 +134,13 @@ export function createChat<Message extends ChatMessage = ChatMessage>(options: C
     addToolApprovalResponse: (response) => chat._attempt(() => chat._approve(response)),
     addToolOutput: (result) => chat._attempt(() => chat._addOutput(result)),
     stop: (options) => chat._attempt(() => chat._stop(options?.messageId)),
-  } satisfies Chat as Chat<Message>
+  } satisfies Chat as Chat<Message, Row>
 }
 
 type ArgumentOf<Name extends keyof ChatActions> = NonNullable<Parameters<ChatActions[Name]>[0]>
 
 class LiveChat {
-  readonly _store: Store<ChatState> = createStore<ChatState>(LOADING, undefined, (watched) => this.#watch(watched))
+  readonly _store: Store<ChatState>
   readonly #options: ChatOptions
   readonly #client: LinkedClient
   readonly #transcript: Transcript
@@ -131,6 +156,7 @@ class LiveChat {
   constructor(options: ChatOptions) {
     this.#options = options
     this.#client = theClient(options.client)
+    this._store = createStore(firstState(this.#client, options.initial), undefined, (watched) => this.#watch(watched))
     this.#transcript = new Transcript({
       _client: this.#client,
       _changed: () => this.#show(),
@@ -163,7 +189,8 @@ class LiveChat {
 
   #watch(watched: boolean): void {
     if (watched) {
-      this.#unsubscribe ??= this.#client.query(this.#options.query).subscribe((state) => this.#take(state))
+      const { query, initial } = this.#options
+      this.#unsubscribe ??= this.#client.query(query, { initial }).subscribe((state) => this.#take(state))
       return
     }
     this.#unsubscribe?.()
@@ -207,8 +234,8 @@ class LiveChat {
     }
   }
 
-  #entryOf(row: ChatRow): ChatEntry {
-    const entry = this.#entries.get(row) ?? { ...row.message, author: row.author, status: row.status }
+  #entryOf(row: ShownRow): ChatEntry {
+    const entry = this.#entries.get(row) ?? entryOf(row)
     this.#entries.set(row, entry)
     return entry
   }

@@ -8,6 +8,13 @@ import type { ChatRow, Part, StoredChatRow } from './types.js'
 /** A writer that lives saves its reply within this time after closing its stream. */
 const SAVE_MS = 3000
 
+/** A row for a page, which also shows the application's own columns and includes. */
+export interface ShownRow extends ChatRow {
+  readonly _stored: StoredChatRow
+}
+
+export const showRow = (stored: StoredChatRow): ShownRow => ({ ...readRow(stored), _stored: stored })
+
 export interface TranscriptHost {
   readonly _client: LinkedClient
   /** A reply has changed. */
@@ -19,16 +26,16 @@ export interface TranscriptHost {
 /** Joins the rows of a chat with the streams of those that are being written. */
 export class Transcript {
   readonly #host: TranscriptHost
-  readonly #read = new WeakMap<StoredChatRow, ChatRow>()
+  readonly #read = new WeakMap<StoredChatRow, ShownRow>()
   readonly #followed = new Map<string, FollowedReply>()
-  #saved: readonly ChatRow[] = []
+  #saved: readonly ShownRow[] = []
 
   constructor(host: TranscriptHost) {
     this.#host = host
   }
 
   /** The rows in order, with all that their streams have. Each is the same until it changes. */
-  get _rows(): ChatRow[] {
+  get _rows(): ShownRow[] {
     return this.#saved.map((row) => this.#followed.get(row.stream ?? '')?._row ?? row)
   }
 
@@ -53,8 +60,8 @@ export class Transcript {
     }
   }
 
-  #rowOf(stored: StoredChatRow): ChatRow {
-    const row = this.#read.get(stored) ?? readRow(stored)
+  #rowOf(stored: StoredChatRow): ShownRow {
+    const row = this.#read.get(stored) ?? showRow(stored)
     this.#read.set(stored, row)
     return row
   }
@@ -62,16 +69,16 @@ export class Transcript {
 
 /** A reply while its row says `streaming`. The row does not change meanwhile. */
 class FollowedReply {
-  _row: ChatRow
+  _row: ShownRow
   _error: TidewireError | undefined
   readonly #host: TranscriptHost
-  readonly #saved: ChatRow
+  readonly #saved: ShownRow
   readonly #unsubscribe: () => void
   #draft: Draft
   #applied = 0
   #unsavedTimer: ReturnType<typeof setTimeout> | undefined
 
-  constructor(host: TranscriptHost, saved: ChatRow, stream: string) {
+  constructor(host: TranscriptHost, saved: ShownRow, stream: string) {
     this.#host = host
     this.#saved = saved
     this._row = saved
