@@ -4,6 +4,8 @@ import type { NextConfig } from 'next'
 // reverse proxy routes that path before Next.js sees it.
 const config: NextConfig = {
   agentRules: false,
+  devIndicators: false, // The badge would cover the user's avatar.
+  serverExternalPackages: ['yjs'], // Yjs must be loaded once, and not by each route.
   experimental: { agentUpgrade: false },
   rewrites: () => [{ source: '/v1/:path*', destination: `${process.env.TIDEWIRE_URL}/v1/:path*` }],
 }

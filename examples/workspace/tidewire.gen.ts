@@ -3,6 +3,13 @@
 import type * as tw from 'tidewire'
 import { defineChannel, defineDocument, defineEntity, defineMutation, defineQuery, defineStream } from 'tidewire'
 
+/** A record of author. */
+export interface AuthorRecord {
+  readonly id: string
+  readonly name: string
+}
+export const authorRecord = defineEntity<AuthorRecord>('author')
+
 /** A record of conversation. */
 export interface ConversationRecord {
   readonly id: string
@@ -26,6 +33,22 @@ export interface InvitingWorkspaceRecord {
 }
 export const invitingWorkspaceRecord = defineEntity<InvitingWorkspaceRecord>('invitingWorkspace')
 
+/** A record of link. */
+export interface LinkRecord {
+  readonly id: string
+  readonly conversation_id: string
+  readonly expires_at: string
+}
+export const linkRecord = defineEntity<LinkRecord>('link')
+
+/** A record of marker. */
+export interface MarkerRecord {
+  readonly conversation_id: string
+  readonly user_id: string
+  readonly seen: string
+}
+export const markerRecord = defineEntity<MarkerRecord>('marker')
+
 /** A record of member. */
 export interface MemberRecord {
   readonly id: string
@@ -41,12 +64,26 @@ export interface MessageRecord {
   readonly id: string
   readonly number?: number
   readonly conversation_id: string
-  readonly author_id: string | null
+  readonly author_id: string
   readonly body: string
-  readonly stream: string | null
   readonly created_at: string
 }
 export const messageRecord = defineEntity<MessageRecord>('message')
+
+/** A record of turn. */
+export interface TurnRecord {
+  readonly id: string
+  readonly chat: string
+  readonly position: number
+  readonly author: string
+  readonly message: unknown
+  readonly status: string
+  readonly stream: string | null
+  readonly claim: string | null
+  readonly version: number
+  readonly created_at: string
+}
+export const turnRecord = defineEntity<TurnRecord>('turn')
 
 /** A record of user. */
 export interface UserRecord {
@@ -55,6 +92,15 @@ export interface UserRecord {
   readonly email: string
 }
 export const userRecord = defineEntity<UserRecord>('user')
+
+/** A record of version. */
+export interface VersionRecord {
+  readonly id: number
+  readonly conversation_id: string
+  readonly label: string
+  readonly created_at: string
+}
+export const versionRecord = defineEntity<VersionRecord>('version')
 
 /** A record of visit. */
 export interface VisitRecord {
@@ -73,12 +119,17 @@ export const workspaceRecord = defineEntity<WorkspaceRecord>('workspace')
 
 /** The records that an optimistic update can change. */
 export interface Entities {
+  readonly author: AuthorRecord
   readonly conversation: ConversationRecord
   readonly invitation: InvitationRecord
   readonly invitingWorkspace: InvitingWorkspaceRecord
+  readonly link: LinkRecord
+  readonly marker: MarkerRecord
   readonly member: MemberRecord
   readonly message: MessageRecord
+  readonly turn: TurnRecord
   readonly user: UserRecord
+  readonly version: VersionRecord
   readonly visit: VisitRecord
   readonly workspace: WorkspaceRecord
 }
@@ -87,9 +138,9 @@ export interface Entities {
 export interface WorkspacesRow {
   readonly id: string
   readonly name: string
-  readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string }>
+  readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string; readonly unreadMessages: number; readonly unreadTurns: number }>
 }
-export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"parent.id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50}}} })
+export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","unreadMessages","unreadTurns"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unreadMessages":{"kind":"count"},"unreadTurns":{"kind":"count"}}}}} })
 
 /** A row of conversation. */
 export interface ConversationRow {
@@ -104,13 +155,53 @@ export interface MessagesRow {
   readonly id: string
   readonly number?: number
   readonly conversation_id: string
-  readonly author_id: string | null
+  readonly author_id: string
   readonly body: string
-  readonly stream: string | null
   readonly created_at: string
-  readonly author: { readonly id: string; readonly name: string; readonly email: string } | null
+  readonly user: { readonly id: string; readonly name: string } | null
 }
-export const messages = defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { shape: {"of":"message","key":["id"],"columns":["id","number","conversation_id","author_id","body","stream","created_at","author"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"number","type":"int"},{"name":"id","type":"uuid"}],"keys":[{"column":"number","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"author":{"kind":"one","on":{"id":"author_id"},"of":"user","key":["id"],"columns":["id","name","email"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}} })
+export const messages = defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { shape: {"of":"message","key":["id"],"columns":["id","number","conversation_id","author_id","body","created_at","user"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"number","type":"int"},{"name":"id","type":"uuid"}],"keys":[{"column":"number","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"user":{"kind":"one","on":{"id":"author_id"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}} })
+
+/** A row of turns. */
+export interface TurnsRow {
+  readonly id: string
+  readonly chat: string
+  readonly position: number
+  readonly author: string
+  readonly message: unknown
+  readonly status: string
+  readonly stream: string | null
+  readonly claim: string | null
+  readonly version: number
+  readonly created_at: string
+  readonly user: { readonly id: string; readonly name: string } | null
+}
+export const turns = defineQuery<{ conversation: string }, TurnsRow>('turns', { shape: {"of":"turn","key":["id"],"columns":["id","chat","position","author","message","status","stream","claim","version","created_at","user"],"where":{"engine":"postgresql","columns":{"chat":{"type":"uuid"}},"where":{"op":"=","column":"chat","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"position","type":"int"},{"name":"id","type":"text"}],"keys":[{"column":"position","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":200,"params":{"conversation":null},"include":{"user":{"kind":"one","on":{"id":"author"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}} })
+
+/** A row of versions. */
+export interface VersionsRow {
+  readonly id: number
+  readonly conversation_id: string
+  readonly label: string
+  readonly created_at: string
+}
+export const versions = defineQuery<{ conversation: string }, VersionsRow>('versions', { shape: {"of":"version","key":["id"],"columns":["id","conversation_id","label","created_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":20,"params":{"conversation":null}} })
+
+/** A row of links. */
+export interface LinksRow {
+  readonly id: string
+  readonly conversation_id: string
+  readonly expires_at: string
+}
+export const links = defineQuery<{ conversation: string }, LinksRow>('links', { shape: {"of":"link","key":["id"],"columns":["id","conversation_id","expires_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"expires_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"expires_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"conversation":null}} })
+
+/** A row of shared. */
+export interface SharedRow {
+  readonly id: string
+  readonly organization_id: string
+  readonly title: string
+}
+export const shared = defineQuery<tw.NoInput, SharedRow>('shared', { shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"params":{}} })
 
 /** A row of people. */
 export interface PeopleRow {
@@ -143,10 +234,16 @@ export const myInvitations = defineQuery<tw.NoInput, MyInvitationsRow>('myInvita
 
 export const startConversation = defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' } } })
 
-export const sendMessage = defineMutation<{ body: string; conversation: string; id: string }, { readonly id: string; readonly number: number; readonly conversation_id: string; readonly author_id: string | null; readonly body: string; readonly stream: string | null; readonly created_at: string }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author_id: '$actor.id', body: '$body', conversation_id: '$conversation', id: '$id' }, defaults: { created_at: '$now', stream: null } } })
+export const sendMessage = defineMutation<{ body: string; conversation: string; id: string }, { readonly id: string; readonly number: number; readonly conversation_id: string; readonly author_id: string; readonly body: string; readonly created_at: string }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author_id: '$actor.id', body: '$body', conversation_id: '$conversation', id: '$id' }, defaults: { created_at: '$now' } } })
+
+export const markRead = defineMutation<{ conversation: string; seen: string }, { readonly conversation_id: string; readonly user_id: string; readonly seen: string } | null, Entities>('markRead', { steps: [{ of: 'marker', key: ['conversation_id', 'user_id'], insert: { conversation_id: '$conversation', seen: '$seen', user_id: '$actor.id' }, where: { conversation_id: '$conversation', user_id: '$actor.id' }, update: { seen: '$seen' } }] })
+
+export const share = defineMutation<{ conversation: string; until: string; id?: string }, { readonly id: string; readonly conversation_id: string; readonly expires_at: string }, Entities>('share', { write: { of: 'link', key: ['id'], insert: { conversation_id: '$conversation', expires_at: '$until', id: '$new.uuid' } } })
+
+export const revoke = defineMutation<{ id: string }, null, Entities>('revoke', { write: { of: 'link', key: ['id'], delete: true } })
 
 export const conversationChannel = defineChannel('conversation.{id}')
 
-export const replyStream = defineStream('reply.{id}.{message}')
+export const replyStream = defineStream('reply.{id}.{run}')
 
 export const noteDocument = defineDocument('note.{id}')

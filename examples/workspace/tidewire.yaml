@@ -1,5 +1,8 @@
 database: ${DATABASE_URL}
 allowed_origins: ${SITE_URL}
+auth: # Members have a cookie. The guest of a share link has a token, with a link and no email.
+  jwt: {secret_env: GUEST_SECRET}
+  optional_claims: [link, email]
 backend_keys: [{name: next, key_env: TIDEWIRE_KEY}]
 streams: {objects: "sqlite:.data/replies.db"}
 app:
@@ -15,14 +18,36 @@ entities:
     from: organizations
     visible: id IN (SELECT organization_id FROM members WHERE user_id = $actor.id)
     columns: [name]
+  # Members write in a conversation. A guest reads it while their link lasts.
   - name: conversation
     from: conversations
-    visible: organization_id IN VISIBLE workspace
+    visible: >-
+      organization_id IN VISIBLE workspace OR
+      id IN (SELECT conversation_id FROM links WHERE id = $actor.link AND expires_at > $now)
+    write: organization_id IN VISIBLE workspace
     writable: [organization_id, title]
   - name: message
     from: messages
     visible: conversation_id IN VISIBLE conversation
+    write: conversation_id IN WRITABLE conversation
     writable: [conversation_id, body]
+  - {name: turn, from: turns, visible: chat IN VISIBLE conversation}
+  - {name: version, from: note_versions, visible: conversation_id IN WRITABLE conversation, hide: [data]}
+  - name: link
+    from: links
+    visible: conversation_id IN WRITABLE conversation AND expires_at > $now
+    writable: [conversation_id, expires_at]
+  - name: marker
+    from: markers
+    visible: user_id = $actor.id
+    write: conversation_id IN WRITABLE conversation
+    writable: [seen]
+  - name: author # guests see names, but no addresses
+    from: users
+    visible: >-
+      id IN (SELECT user_id FROM members
+      WHERE organization_id IN (SELECT organization_id FROM VISIBLE conversation))
+    columns: [name]
   - name: member
     from: members
     visible: organization_id IN VISIBLE workspace
@@ -48,7 +73,24 @@ queries:
     entity: workspace
     order: name
     include:
-      conversations: {many: conversation, by: organization_id, order: id DESC, limit: 50}
+      conversations:
+        many: conversation
+        by: organization_id
+        order: id DESC
+        limit: 50
+        include:
+          unreadMessages:
+            count: message
+            by: conversation_id
+            where: >-
+              author_id <> $actor.id AND NOT EXISTS (SELECT 1 FROM markers m WHERE m.user_id = $actor.id
+              AND m.conversation_id = messages.conversation_id AND m.seen >= messages.created_at)
+          unreadTurns:
+            count: turn
+            by: chat
+            where: >-
+              author <> $actor.id AND NOT EXISTS (SELECT 1 FROM markers m WHERE m.user_id = $actor.id
+              AND m.conversation_id = turns.chat AND m.seen >= turns.created_at)
     guard: authenticated
   - {name: conversation, entity: conversation, where: id = $id, guard: authenticated}
   - name: messages
@@ -57,8 +99,19 @@ queries:
     order: number DESC
     page: {size: 50}
     include:
-      author: {one: user, by: author_id}
+      user: {one: author, by: author_id}
     guard: authenticated
+  - name: turns
+    entity: turn
+    where: chat = $conversation
+    order: position DESC
+    limit: 200
+    include:
+      user: {one: author, by: author}
+    guard: authenticated
+  - {name: versions, entity: version, where: conversation_id = $conversation, order: id DESC, limit: 20, guard: authenticated}
+  - {name: links, entity: link, where: conversation_id = $conversation, order: expires_at, guard: authenticated}
+  - {name: shared, entity: conversation, limit: 1, guard: authenticated} # all that a guest sees
   - name: people
     entity: member
     where: organization_id = $workspace
@@ -84,8 +137,17 @@ mutations:
     entity: message
     insert: {id: $id, conversation_id: $conversation, body: $body, author_id: $actor.id}
     guard: authenticated
+  - name: markRead
+    entity: marker
+    upsert: {conversation_id: $conversation, user_id: $actor.id, seen: $seen}
+    guard: authenticated
+  - name: share
+    entity: link
+    insert: {id: $new.uuid, conversation_id: $conversation, expires_at: $until}
+    guard: authenticated
+  - {name: revoke, entity: link, delete: true, guard: authenticated}
 
-# Who sees a conversation also sees who types in it, reads its replies, and edits its note.
+# Who sees a conversation also sees who is in it, its replies and its note.
 channels:
   - pattern: conversation.{id}
     guard: authenticated
@@ -93,11 +155,12 @@ channels:
     presence: true
     presence_data: {name: $actor.name}
 durable_streams:
-  - pattern: reply.{id}.{message}
+  - pattern: reply.{id}.{run}
     guard: authenticated
-    row: {entity: conversation, write: "TRUE"}
+    row: {entity: conversation}
 documents:
   - pattern: note.{id}
     guard: authenticated
-    row: {entity: conversation, write: "TRUE"}
+    row: {entity: conversation, write: id IN WRITABLE conversation}
     updates: note_updates
+    seed: app

@@ -1,9 +1,10 @@
-import { execFileSync, spawn } from 'node:child_process'
+import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, cpSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, inject, it, onTestFailed, onTestFinished, vi } from 'vitest'
 import { expectFast } from '../test/settings.js'
@@ -25,6 +26,7 @@ const cleanups: (() => unknown)[] = []
 let browser: Browser
 let site: string
 let output = ''
+let env: NodeJS.ProcessEnv
 
 beforeAll(async () => {
   const filter = (file: string) => !/\/(node_modules|\.data|\.next)$/.test(file)
@@ -42,7 +44,7 @@ beforeAll(async () => {
   )
   cleanups.push(nginx.stop)
   site = nginx.url
-  const env = {
+  env = {
     ...process.env,
     NODE_ENV: 'production',
     NEXT_TELEMETRY_DISABLED: '1',
@@ -74,6 +76,7 @@ beforeAll(async () => {
       DATABASE_URL: `postgres://postgres@127.0.0.1:${database}/postgres`,
       TIDEWIRE_KEY: 'k'.repeat(32),
       APP_SECRET: 's'.repeat(32),
+      GUEST_SECRET: 'g'.repeat(32),
     },
   })
   browser = await launch()
@@ -131,6 +134,118 @@ async function ask(page: Page, question: string): Promise<void> {
 
 const REPLY = '.assistant:first-child p'
 
+it("passes the example's own tests of its rules", { timeout: SLOW }, async () => {
+  await promisify(execFile)('npm', ['test'], { cwd: root, env: { ...env, NODE_ENV: 'test' } })
+})
+
+/** Presses Stop from inside the page. On a busy machine, a reply can end before a real click. */
+async function stopAt(page: Page, text: string): Promise<void> {
+  await page.waitForFunction((text) => {
+    const reply = document.querySelector('.assistant:first-child')
+    const stop = reply?.textContent.includes(text) ? reply.querySelector('button') : null
+    stop?.click()
+    return !!stop
+  }, text)
+}
+
+/** The assistant changes the note only with the approval of who has asked. A restore undoes it. */
+async function approveAndRestore(ann: Page, bob: Page): Promise<void> {
+  await press(ann, 'Versions')
+  await press(ann, 'Save this version')
+  await ann.getByText('Saved by Ann').waitFor()
+  await ann.keyboard.press('Escape')
+
+  await ask(ann, 'Add Order a cake to the note')
+  await press(ann, 'Decline')
+  await shows(bob, '.tool small').toEqual(['Declined'])
+  await shows(ann, REPLY).toEqual([expect.anything(), 'I have left the note as it is.'])
+  await ask(ann, 'Add Book a room to the note')
+  await bob.getByText('Waiting for Ann').waitFor()
+  await shows(bob, '.tool button').toEqual([])
+  await bob.locator('.tiptap li').first().click()
+  await shows(ann, '.collaboration-carets__label').toEqual(['Bob'])
+  await lookAt(ann, 'approval')
+  await shows(bob, '.tiptap').toEqual([expect.not.stringMatching(/cake|Book a room/)])
+  await press(ann, 'Approve')
+  await shows(bob, '.tiptap li').toContain('Book a room')
+  await shows(ann, REPLY).toEqual([expect.anything(), 'Done. It is in the note.'])
+
+  await press(bob, 'Versions')
+  await press(bob, 'Restore')
+  await shows(ann, '.tiptap').toEqual([expect.stringMatching(/mobile too.*announcement\s*$/s)])
+  await bob.getByText('Before Bob’s restore').waitFor()
+  await lookAt(bob, 'versions', [DESKTOP])
+  await bob.keyboard.press('Escape')
+  await bob.setViewportSize(PHONE)
+  await press(bob, 'Note')
+  await press(bob, 'Versions')
+  await lookAt(bob, 'versions', [PHONE])
+  await bob.keyboard.press('Escape')
+  await bob.setViewportSize(DESKTOP)
+}
+
+/** Waits for the writes to IndexedDB that have begun: a read gets its turn after them. */
+async function storedOnDevice(page: Page): Promise<void> {
+  await page.evaluate(async () => {
+    for (const { name = '' } of await indexedDB.databases()) {
+      const opening = indexedDB.open(name)
+      await new Promise((resolve) => opening.addEventListener('success', resolve))
+      const stores = [...opening.result.objectStoreNames]
+      const counts = stores.map((store) => opening.result.transaction(store).objectStore(store).count())
+      await Promise.all(counts.map((count) => new Promise((resolve) => count.addEventListener('success', resolve))))
+      opening.result.close()
+    }
+  })
+}
+
+/** Bob edits the note offline and leaves the page. He returns to his edit and to an unread mark. */
+async function leaveAndReturn(ann: Page, bob: Page): Promise<void> {
+  await bob.context().setOffline(true)
+  await bob.locator('.tiptap > p').first().click()
+  await bob.keyboard.press('End')
+  await bob.keyboard.type(' A date.')
+  await storedOnDevice(bob)
+  await bob.goto('about:blank')
+  expect(await ann.locator('.tiptap').innerText()).not.toContain('A date.')
+  await bob.context().setOffline(false)
+  await enter(ann, 'Message', 'Are we ready for Friday?')
+  await bob.goto(site)
+  await shows(bob, 'nav .unread').toEqual(['1'])
+  await lookAt(bob, 'unread')
+  await bob.getByRole('link', { name: 'Launch plan' }).click()
+  await shows(ann, '.tiptap').toEqual([expect.stringContaining('A date.')])
+
+  const home = await bob.context().newPage()
+  await home.goto(site)
+  await shows(home, 'nav a:has(span)').toEqual(['Launch plan'])
+  await home.close()
+}
+
+/** A guest reads along until the link is revoked. */
+async function shareAndRevoke(ann: Page, errors: string[]): Promise<void> {
+  await press(ann, 'Share')
+  await press(ann, 'Create link')
+  const link = await ann.getByLabel('Link').inputValue()
+  await lookAt(ann, 'share')
+  await ann.keyboard.press('Escape')
+  const guest = await (await browser.newContext({ viewport: DESKTOP })).newPage()
+  guest.on('pageerror', (error) => errors.push(error.message))
+  await guest.goto(link)
+  await shows(guest, '.note > header small').toEqual(['Read-only'])
+  await shows(guest, '.tiptap').toEqual([expect.stringContaining('(mobile too)')])
+  await ask(ann, 'Can a guest read this?')
+  await shows(guest, REPLY).toEqual([expect.stringMatching(/guest read this.*instead\.$/s)])
+  await shows(guest, 'main input, article button').toEqual([])
+  await lookAt(guest, 'guest')
+  await press(ann, 'Share')
+  await press(ann, 'Revoke')
+  await guest.getByText('Nothing to see here').waitFor()
+  await lookAt(guest, 'revoked')
+  expect(await (await guest.request.get(link)).text()).not.toContain('landing page')
+  await ann.keyboard.press('Escape')
+  await guest.context().close()
+}
+
 it('one membership governs rows, typing, replies and the note', { timeout: SLOW }, async () => {
   onTestFailed(() => console.error(output))
   const errors: string[] = []
@@ -140,7 +255,10 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await enter(ann, 'Email', 'bob@example.com')
   await shows(bob, '.card strong').toEqual(['Design team'])
   await lookAt(bob, 'home')
+  await bob.setViewportSize(PHONE)
   await press(bob, 'Join')
+  await bob.getByRole('heading', { name: 'Design team' }).waitFor()
+  await lookAt(bob, 'joined')
   await shows(ann, '.people [data-online]').toEqual(['Online', 'Online'])
   await lookAt(ann, 'people')
   const people = await ann.context().newPage()
@@ -152,11 +270,15 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await lookAt(ann, 'empty')
   await enter(bob, 'Message', 'The new landing page is ready for review.')
   await shows(ann, 'article p').toEqual(['The new landing page is ready for review.'])
-  await ann
-    .getByLabel('Shared note')
-    .pressSequentially('## Before Friday\n- Review the landing page\nWrite the announcement')
+  await shows(ann, 'article time').toEqual([expect.stringMatching(/\d:\d\d/)])
+
+  // Both have opened the note at once, and it has the template once.
+  for (const page of [ann, bob]) await shows(page, '.tiptap h2').toEqual(['Goal', 'Next steps'])
+  await ann.locator('.tiptap li').click()
+  await ann.keyboard.press('End')
+  await ann.keyboard.type('\nReview the landing page\nWrite the announcement')
   await shows(bob, '.tiptap').toEqual([expect.stringContaining('Write the announcement')])
-  await bob.locator('.tiptap li').first().click()
+  await bob.locator('.tiptap li').nth(1).click()
   await bob.keyboard.press('End')
   await bob.keyboard.type(' (mobile too)')
   await shows(ann, '.tiptap').toEqual([expect.stringContaining('(mobile too)')])
@@ -165,10 +287,6 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await ask(ann, 'How does a reply reach all of us?')
   await shows(bob, REPLY).toEqual([expect.stringContaining('stand-in')])
   await bob.reload()
-  await shows(ann, REPLY).toEqual([expect.stringContaining('Reload the page')])
-  await bob.locator('.tiptap li').first().click()
-  await shows(ann, '.collaboration-carets__label').toEqual(['Bob'])
-  await ann.screenshot({ path: join(pictures, 'streaming.png') })
   const whole = expect.stringMatching(/^You asked.*instead\.$/s)
   for (const page of [ann, bob]) await shows(page, REPLY).toEqual([whole])
   await expect.poll(async () => (await bob.request.get(bob.url())).text()).toContain('use a real model instead')
@@ -179,19 +297,25 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await press(ann, 'Menu')
   await lookAt(ann, 'menu', [PHONE])
   await press(ann, 'Menu')
+  await press(ann, 'Chat')
   await ann.setViewportSize(DESKTOP)
 
   // Another member can stop a reply.
-  await ask(ann, 'Say less')
-  await shows(bob, REPLY).toEqual([expect.stringMatching(/Say less.*stand-in/s)])
-  await press(bob, 'Stop')
-  await shows(ann, 'article button').toEqual([])
+  await Promise.all([stopAt(bob, 'Say less'), ask(ann, 'Say less')])
+  await shows(ann, 'article .badge').toEqual(['Stopped'])
   expect(await ann.locator(REPLY).innerText()).not.toContain('instead.')
+  await lookAt(ann, 'stopped')
+
+  await approveAndRestore(ann, bob)
+  await leaveAndReturn(ann, bob)
+  await shareAndRevoke(ann, errors)
 
   let stream = ''
   bob.on('websocket', (socket) => {
     if (socket.url().includes('durable-streams')) stream = new URL(socket.url()).pathname
   })
+  await bob.locator('.tiptap li').first().click()
+  await shows(ann, '.collaboration-carets__label').toEqual(['Bob'])
   await bob.getByLabel('Message').fill('One more')
   await shows(ann, '.typing').toEqual(['Bob is typing…'])
   await ask(ann, 'Is this private?')
@@ -203,7 +327,7 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   const removed = performance.now()
   await Promise.all([
     bob.getByText('Nothing to see here').waitFor(),
-    bob.getByText('Design team').waitFor({ state: 'detached' }),
+    bob.getByRole('heading', { name: 'Design team' }).waitFor({ state: 'detached' }),
     ann.getByText('Bob is typing').waitFor({ state: 'detached' }),
     ann.locator('.collaboration-carets__label').waitFor({ state: 'detached' }),
   ])
@@ -225,6 +349,7 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await expect.poll(() => ann.locator('.here .avatar').count()).toBe(2)
   await bob.context().close()
   await shows(people, '.people [data-online]').toEqual(['Online', expect.stringMatching(/^Last seen /)])
+  expect(output).not.toMatch(/status 500|lacks a claim|Yjs/)
   expect(errors).toEqual([])
 })
 

@@ -3,7 +3,7 @@ import { type ReactNode, useState } from 'react'
 interface Props {
   readonly className?: string
   readonly children: ReactNode
-  /** Calls Better Auth, which returns its errors instead of throwing them. */
+  /** Calls Better Auth or a server action, which return their errors instead of throwing them. */
   readonly onSubmit: (field: (name: string) => string) => Promise<{ error: { message?: string } | null }>
 }
 

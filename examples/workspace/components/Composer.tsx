@@ -2,18 +2,17 @@ import { useState } from 'react'
 import { local } from 'tidewire/local'
 import { useMutation, useOutbox } from 'tidewire/react'
 import { sendMessage } from '@/tidewire.gen'
-import { ask, type User } from './client'
+import type { Chat } from './Reply'
 
 interface Props {
   readonly conversation: string
-  readonly me: User
+  readonly chat: Chat
   readonly onTyping: (typing: boolean) => void
 }
 
-export function Composer({ conversation, me, onTyping }: Props) {
+export function Composer({ conversation, chat, onTyping }: Props) {
   const [draft, setDraft] = useState('')
   const send = useMutation(sendMessage)
-  const askAssistant = useMutation(ask)
   const { failed } = useOutbox()
   const body = draft.trim()
 
@@ -22,11 +21,10 @@ export function Composer({ conversation, me, onTyping }: Props) {
     onTyping(text !== '')
   }
 
-  function post(to: 'team' | 'assistant') {
-    const message = { id: local.id(), conversation, body }
-    if (to === 'team') send(message)
-    else askAssistant({ ...message, author: me.id })
+  async function ask() {
     edit('')
+    // A question does not wait in the outbox, so one that has failed returns to the field.
+    if (!(await chat.sendMessage({ text: body }))) setDraft((typed) => typed || body)
   }
 
   return (
@@ -34,9 +32,11 @@ export function Composer({ conversation, me, onTyping }: Props) {
       className="composer"
       onSubmit={(event) => {
         event.preventDefault()
-        post('team')
+        send({ id: local.id(), conversation, body })
+        edit('')
       }}
     >
+      {chat.error && <p role="alert">The request to the assistant failed: {chat.error.message}</p>}
       {failed.map((write) => (
         <p role="alert" key={write.key}>
           Not sent: {write.error.message}
@@ -56,7 +56,7 @@ export function Composer({ conversation, me, onTyping }: Props) {
         onChange={(event) => edit(event.target.value)}
         onBlur={() => onTyping(false)}
       />
-      <button type="button" disabled={!body} onClick={() => post('assistant')}>
+      <button type="button" disabled={!body} onClick={ask}>
         Ask assistant
       </button>
       <button type="submit" className="primary" disabled={!body}>

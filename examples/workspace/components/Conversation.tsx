@@ -2,23 +2,29 @@
 
 import { useState } from 'react'
 import type { InitialRows } from 'tidewire'
+import { useLiveChat } from 'tidewire/ai/react'
 import { useLiveQuery, usePresence } from 'tidewire/react'
-import { conversation } from '@/tidewire.gen'
+import { conversation, conversationChannel, type TurnsRow, turns } from '@/tidewire.gen'
 import { Avatar } from './Avatar'
 import { Composer } from './Composer'
-import { room, type User } from './client'
+import type { User } from './client'
 import { Gone } from './Gone'
 import { Messages } from './Messages'
 import { Note } from './Note'
+import type { ChatMessage } from './Reply'
+import { Share } from './Share'
+
+const room = conversationChannel.types<{ presence: { name: string }; state: { typing: boolean } }>()
 
 interface Props {
   readonly id: string
   readonly me: User
-  readonly initial: { readonly conversation: InitialRows; readonly messages: InitialRows }
+  readonly initial: Readonly<Record<'conversation' | 'messages' | 'turns', InitialRows>>
 }
 
 export function Conversation({ id, me, initial }: Props) {
   const [row] = useLiveQuery(conversation({ id }), { initial: initial.conversation }).rows
+  const chat = useLiveChat<ChatMessage, TurnsRow>({ id, query: turns({ conversation: id }), initial: initial.turns })
   const { members, setState } = usePresence(room({ id }), null)
   // A phone has room for one of the two.
   const [showsNote, setShowsNote] = useState(false)
@@ -36,16 +42,22 @@ export function Conversation({ id, me, initial }: Props) {
             <Avatar key={member.id} name={member.data?.name ?? ''} />
           ))}
         </div>
-        <button type="button" className="switch" onClick={() => setShowsNote(!showsNote)}>
-          {showsNote ? 'Chat' : 'Note'}
-        </button>
+        {!me.isGuest && <Share conversation={id} />}
       </header>
+      <div className="tabs">
+        <button type="button" aria-pressed={!showsNote} onClick={() => setShowsNote(false)}>
+          Chat
+        </button>
+        <button type="button" aria-pressed={showsNote} onClick={() => setShowsNote(true)}>
+          Note
+        </button>
+      </div>
       <section className="chat" aria-label="Chat">
-        <Messages conversation={id} me={me} initial={initial.messages} />
+        <Messages conversation={id} chat={chat} me={me} initial={initial.messages} />
         <output className="typing">
           {typing.length > 0 && `${typing.join(', ')} ${typing.length === 1 ? 'is' : 'are'} typing…`}
         </output>
-        <Composer conversation={id} me={me} onTyping={(typing) => setState({ typing })} />
+        {!me.isGuest && <Composer conversation={id} chat={chat} onTyping={(typing) => setState({ typing })} />}
       </section>
       <Note conversation={id} me={me} />
     </main>

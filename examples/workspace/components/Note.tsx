@@ -8,6 +8,7 @@ import { type DocumentStatus, useDocument } from 'tidewire/yjs/react'
 import { noteDocument } from '@/tidewire.gen'
 import { colorOf } from './Avatar'
 import type { User } from './client'
+import { Versions } from './Versions'
 
 const LABELS: Record<DocumentStatus, string> = {
   connecting: 'Connecting…',
@@ -25,7 +26,8 @@ function Editor({ provider, editable, me }: { provider: HocuspocusProvider; edit
       immediatelyRender: false,
       editorProps: { attributes: { role: 'textbox', 'aria-label': 'Shared note' } },
       extensions: [
-        StarterKit.configure({ undoRedo: false }),
+        // Each open editor would append a trailing paragraph of its own.
+        StarterKit.configure({ undoRedo: false, trailingNode: false }),
         Collaboration.configure({ document: provider.document }),
         CollaborationCaret.configure({ provider, user: { name: me.name, color: colorOf(me.name) } }),
       ],
@@ -37,12 +39,15 @@ function Editor({ provider, editable, me }: { provider: HocuspocusProvider; edit
 }
 
 export function Note({ conversation, me }: { conversation: string; me: User }) {
-  const { provider, status, reason, editable } = useDocument(noteDocument({ id: conversation }))
+  const { provider, status, reason, editable } = useDocument(noteDocument({ id: conversation }), {
+    persist: !me.isGuest,
+  })
   return (
     <section className="note">
       <header>
         <h2>Shared note</h2>
         <small>{status === 'offline' && reason ? `Offline: ${reason}` : LABELS[status]}</small>
+        {!me.isGuest && <Versions conversation={conversation} saved={status === 'saved'} />}
       </header>
       {provider && <Editor provider={provider} editable={editable} me={me} />}
     </section>

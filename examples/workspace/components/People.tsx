@@ -6,11 +6,16 @@ import { AuthForm } from './AuthForm'
 import { Avatar } from './Avatar'
 import { authClient } from './client'
 import { Gone } from './Gone'
+import { Time } from './Time'
 
-function lastSeen({ visit }: PeopleRow): string {
+function lastSeen({ visit }: PeopleRow) {
   if (!visit) return ''
   if (visit.online) return 'Online'
-  return `Last seen ${new Date(visit.at).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' })}`
+  return (
+    <>
+      Last seen <Time at={visit.at} />
+    </>
+  )
 }
 
 /** Better Auth changes the memberships. This page only shows its tables. */

@@ -2,7 +2,7 @@
 
 import Link from 'next/link'
 import { usePathname, useRouter } from 'next/navigation'
-import { useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import type { InitialRows } from 'tidewire'
 import { local } from 'tidewire/local'
 import { useConnection, useLiveQuery, useMutation } from 'tidewire/react'
@@ -10,7 +10,7 @@ import { startConversation, type WorkspacesRow, workspaces } from '@/tidewire.ge
 import { Avatar } from './Avatar'
 import { authClient, client, type User } from './client'
 
-function NavLink({ href, children }: { href: string; children: string }) {
+function NavLink({ href, children }: { href: string; children: ReactNode }) {
   return (
     <Link href={href} aria-current={usePathname() === href ? 'page' : undefined}>
       {children}
@@ -18,8 +18,24 @@ function NavLink({ href, children }: { href: string; children: string }) {
   )
 }
 
+function Unread({ count }: { count: number }) {
+  if (count === 0) return null
+  return (
+    <span className="unread" role="img" aria-label={`${count} unread`}>
+      {count}
+    </span>
+  )
+}
+
+/** The open conversation is being read, so its count would only flicker. */
+function unreadIn(conversations: WorkspacesRow['conversations'], path: string): number {
+  const others = conversations.filter(({ id }) => path !== `/c/${id}`)
+  return others.reduce((sum, { unreadMessages, unreadTurns }) => sum + unreadMessages + unreadTurns, 0)
+}
+
 function Workspace({ id, name, conversations }: WorkspacesRow) {
   const router = useRouter()
+  const path = usePathname()
   const start = useMutation(startConversation)
 
   function create(form: FormData) {
@@ -39,7 +55,8 @@ function Workspace({ id, name, conversations }: WorkspacesRow) {
       </header>
       {conversations.map((conversation) => (
         <NavLink key={conversation.id} href={`/c/${conversation.id}`}>
-          {conversation.title}
+          <span>{conversation.title}</span>
+          <Unread count={unreadIn([conversation], path)} />
         </NavLink>
       ))}
       <form action={create}>
@@ -63,15 +80,20 @@ export function Sidebar({ me, initial }: { me: User; initial: InitialRows }) {
   const path = usePathname()
   const [openOn, setOpenOn] = useState<string>()
   const open = openOn === path
+  const current = rows.find(
+    ({ id, conversations }) => path === `/w/${id}` || conversations.some(({ id }) => path === `/c/${id}`),
+  )
+  const all = rows.flatMap(({ conversations }) => conversations)
   return (
-    <aside className="sidebar" data-open={open}>
+    <aside className="sidebar" data-open={open} data-home={path === '/'}>
       <header>
         <Link className="brand" href="/">
           Workspace
         </Link>
+        {current && <strong className="current">{current.name}</strong>}
         {status === 'waiting' && <output className="badge">Offline</output>}
         <button type="button" className="menu" aria-expanded={open} onClick={() => setOpenOn(open ? undefined : path)}>
-          Menu
+          Menu <Unread count={unreadIn(all, path)} />
         </button>
       </header>
       <nav>

@@ -1,6 +1,8 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { chownSync, existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import pg from 'pg'
 
 /**
  * Debian keeps the server's programs out of the PATH.
@@ -35,4 +37,18 @@ export function startPostgres(folder, port) {
   const settings = [`port=${port}`, 'listen_addresses=127.0.0.1', 'unix_socket_directories=', 'wal_level=logical']
   const flags = [...settings, 'log_min_messages=fatal'].flatMap((setting) => ['-c', setting])
   return spawn(program('postgres'), ['-D', folder, ...flags], { ...user, stdio: 'inherit' })
+}
+
+/** @param {string} url */
+export async function waitForDatabase(url) {
+  for (let attemptsLeft = 100; ; attemptsLeft--) {
+    const client = new pg.Client(url)
+    try {
+      await client.connect()
+      return await client.end()
+    } catch (error) {
+      if (attemptsLeft === 0) throw error
+      await setTimeout(200)
+    }
+  }
 }

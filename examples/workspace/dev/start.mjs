@@ -4,9 +4,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
-import pg from 'pg'
-import { startPostgres } from './postgres.mjs'
+import { startPostgres, waitForDatabase } from './postgres.mjs'
 
 const { env } = process
 const production = process.argv.includes('--production')
@@ -38,19 +36,6 @@ function supervise(child) {
   })
 }
 
-async function waitForDatabase() {
-  for (let attemptsLeft = 100; ; attemptsLeft--) {
-    const client = new pg.Client(env.DATABASE_URL)
-    try {
-      await client.connect()
-      return await client.end()
-    } catch (error) {
-      if (attemptsLeft === 0) throw error
-      await setTimeout(200)
-    }
-  }
-}
-
 for (const event of ['SIGINT', 'SIGTERM', 'exit']) process.on(event, stop)
 mkdirSync('.data', { recursive: true })
 env.SITE_URL ??= `http://localhost:${port}`
@@ -58,13 +43,14 @@ env.TIDEWIRE_ADDR ??= '127.0.0.1:8080'
 env.TIDEWIRE_URL ??= `http://${env.TIDEWIRE_ADDR}`
 env.TIDEWIRE_KEY ??= secret('key')
 env.APP_SECRET ??= secret('app')
+env.GUEST_SECRET ??= secret('guest')
 env.BETTER_AUTH_SECRET ??= secret('auth')
 
 const databasePort = Number(env.DATABASE_PORT ?? 5433)
 // An exported DATABASE_URL probably belongs to another project, and drizzle-kit would drop its tables.
 env.DATABASE_URL = `postgres://postgres@127.0.0.1:${databasePort}/postgres?sslmode=disable`
 supervise(startPostgres(resolve('.data/postgres'), databasePort))
-await waitForDatabase()
+await waitForDatabase(env.DATABASE_URL)
 
 execFileSync('drizzle-kit', ['push'], { stdio: 'inherit' })
 if (production) execFileSync('next', ['build'], { stdio: 'inherit' })

@@ -1,33 +1,50 @@
-import { setTimeout } from 'node:timers/promises'
-import { streamText } from 'ai'
+import { type LanguageModel, simulateReadableStream } from 'ai'
 
-export interface Turn {
-  readonly role: 'user' | 'assistant'
-  readonly content: string
+type Model = Extract<LanguageModel, { specificationVersion: 'v4' }>
+type Prompt = Parameters<Model['doStream']>[0]['prompt']
+
+const WORD_MS = 120
+const USAGE = {
+  inputTokens: { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0 },
+  outputTokens: { total: 0, text: 0, reasoning: 0 },
 }
 
-const TOKEN_MS = 60
+/** Returns what the stand-in says, and the item that it wants to add to the note. */
+function answer(prompt: Prompt): { text: string; item?: string } {
+  const part = prompt.at(-1)?.content.at(-1)
+  if (typeof part === 'object' && part.type === 'tool-result')
+    return { text: part.output.type === 'text' ? 'Done. It is in the note.' : 'I have left the note as it is.' }
+  const question = typeof part === 'object' && part.type === 'text' ? part.text : ''
+  const item = /^add (.+) to the note/i.exec(question)?.[1]
+  if (item) return { text: 'I can do that, if you agree.', item }
+  return {
+    text: `You asked: “${question}”
 
-async function* fakeReply(question: string, signal: AbortSignal): AsyncIterable<string> {
-  const reply = `You asked: “${question}”
+I am a stand-in for a language model, so I cannot answer that. Reload the page, and this reply continues where it was. Other members read along, and any of them can stop me.
 
-I am a stand-in for a language model, so I cannot answer that. I can show how a reply travels, though.
-
-Each word is appended to a durable stream. Reload the page, and the reply continues where it was. Open this conversation as another member, and they read along. Either of you can stop me. If a member is removed meanwhile, their copy ends in mid-sentence.
-
-When I finish, the text is saved as an ordinary row. Set MODEL to use a real model instead.`
-  for (const token of reply.split(/(?= )/)) {
-    await setTimeout(TOKEN_MS, undefined, { signal })
-    yield token
+To see a tool that needs your approval, ask me: “Add Book a room to the note”. Set MODEL to use a real model instead.`,
   }
 }
 
-/** Yields the assistant's reply. MODEL names a model of the AI SDK's gateway. */
-export async function* replyTo(turns: Turn[], signal: AbortSignal): AsyncIterable<string> {
-  const model = process.env.MODEL
-  if (!model) return yield* fakeReply(turns.at(-1)?.content ?? '', signal)
-  for await (const part of streamText({ model, messages: turns, abortSignal: signal }).stream) {
-    if (part.type === 'error') throw part.error
-    if (part.type === 'text-delta') yield part.text
-  }
+const standIn: Model = {
+  specificationVersion: 'v4',
+  provider: 'workspace',
+  modelId: 'stand-in',
+  supportedUrls: {},
+  doGenerate: () => Promise.reject(new Error('The stand-in only streams.')),
+  async doStream({ prompt }) {
+    const { text, item } = answer(prompt)
+    const call = { toolCallId: crypto.randomUUID(), toolName: 'addToNote', input: JSON.stringify({ text: item }) }
+    const chunks = [
+      { type: 'text-start', id: '0' },
+      ...text.split(/(?= )/).map((delta) => ({ type: 'text-delta', id: '0', delta }) as const),
+      { type: 'text-end', id: '0' },
+      ...(item ? [{ type: 'tool-call', ...call } as const] : []),
+      { type: 'finish', finishReason: { unified: item ? 'tool-calls' : 'stop', raw: undefined }, usage: USAGE },
+    ] as const
+    return { stream: simulateReadableStream({ chunks: [...chunks], chunkDelayInMs: WORD_MS }) }
+  },
 }
+
+/** MODEL names a model of the AI SDK's gateway. */
+export const model: LanguageModel = process.env.MODEL || standIn

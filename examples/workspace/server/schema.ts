@@ -1,9 +1,22 @@
-import { bigint, boolean, customType, index, integer, pgTable, text, timestamp, uuid } from 'drizzle-orm/pg-core'
-import { organizationId, userId, users } from './auth-schema'
+import {
+  bigint,
+  boolean,
+  customType,
+  index,
+  integer,
+  json,
+  pgTable,
+  primaryKey,
+  text,
+  timestamp,
+  uuid,
+} from 'drizzle-orm/pg-core'
+import { organizationId, userId } from './auth-schema'
 
 export * from './auth-schema'
 
-const bytea = customType<{ data: Buffer }>({ dataType: () => 'bytea' })
+const bytea = customType<{ data: Uint8Array }>({ dataType: () => 'bytea' })
+const time = () => timestamp({ withTimezone: true }).notNull()
 
 const conversationId = () =>
   uuid()
@@ -22,15 +35,48 @@ export const messages = pgTable(
     id: uuid().primaryKey(),
     number: integer().generatedAlwaysAsIdentity(),
     conversationId: conversationId(),
-    // The assistant's messages have no author.
-    authorId: text().references(() => users.id),
+    authorId: userId(),
     body: text().notNull(),
-    // While a reply is being written, this names its durable stream and the body is empty.
-    stream: text(),
-    createdAt: timestamp({ withTimezone: true }).notNull().defaultNow(),
+    createdAt: time().defaultNow(),
   },
   (table) => [index('messages_by_conversation').on(table.conversationId, table.number)],
 )
+
+// The questions to the assistant and its replies. All columns but the last are the chat library's.
+export const turns = pgTable(
+  'turns',
+  {
+    id: text().primaryKey(),
+    chat: conversationId(),
+    position: integer().notNull(),
+    author: userId(),
+    message: json().notNull(),
+    status: text().notNull(),
+    stream: text(),
+    claim: text(),
+    version: integer().notNull(),
+    createdAt: time().defaultNow(),
+  },
+  (table) => [index('turns_by_chat').on(table.chat, table.position)],
+)
+
+// A marker has the time of the newest message that a user has seen.
+export const markers = pgTable(
+  'markers',
+  { conversationId: conversationId(), userId: userId(), seen: time() },
+  (table) => [primaryKey({ columns: [table.conversationId, table.userId] })],
+)
+
+// A link's id is its secret.
+export const links = pgTable('links', { id: text().primaryKey(), conversationId: conversationId(), expiresAt: time() })
+
+export const noteVersions = pgTable('note_versions', {
+  id: integer().primaryKey().generatedAlwaysAsIdentity(),
+  conversationId: conversationId(),
+  label: text().notNull(),
+  data: bytea().notNull(),
+  createdAt: time().defaultNow(),
+})
 
 // Tidewire stores the edits of each conversation's note here, and compacts them.
 export const noteUpdates = pgTable(
@@ -47,7 +93,7 @@ export const noteUpdates = pgTable(
 export const visits = pgTable('visits', {
   userId: userId().primaryKey(),
   online: boolean().notNull(),
-  at: timestamp({ withTimezone: true }).notNull(),
+  at: time(),
   partition: integer().notNull(),
   seq: bigint({ mode: 'number' }).notNull(),
 })

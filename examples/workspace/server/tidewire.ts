@@ -1,13 +1,13 @@
 import { headers } from 'next/headers'
 import { redirect } from 'next/navigation'
 import { createBackend } from 'tidewire/server'
+import * as Y from 'yjs'
+import { conversation, conversationRecord, messages, turns } from '@/tidewire.gen'
 import { auth } from './auth'
 
-export const tw = createBackend({
-  url: process.env.TIDEWIRE_URL,
-  key: process.env.TIDEWIRE_KEY,
-  secret: process.env.APP_SECRET,
-})
+export const server = { url: process.env.TIDEWIRE_URL, key: process.env.TIDEWIRE_KEY }
+
+export const tw = createBackend({ ...server, secret: process.env.APP_SECRET, yjs: Y })
 
 /** Returns the user of a session cookie. `connect` and `tw.read` both take this shape. */
 export async function actorOf(from: Headers) {
@@ -17,4 +17,20 @@ export async function actorOf(from: Headers) {
 
 export async function requireActor() {
   return (await actorOf(await headers())) ?? redirect('/sign-in')
+}
+
+/** Returns the request's user if they may write in a conversation. Tidewire's rules decide that. */
+export async function writerOf(from: Headers, id: string) {
+  const actor = await actorOf(from)
+  return actor && (await tw.can(conversationRecord(id), 'update', { actor })) ? actor : null
+}
+
+/** Reads what a user may see of a conversation. The page then gets only later changes. */
+export async function readConversation(id: string, actor: { id: string; claims: object }) {
+  const [row, written, asked] = await Promise.all([
+    tw.read(conversation({ id }), { actor }),
+    tw.read(messages({ conversation: id }), { actor }),
+    tw.read(turns({ conversation: id }), { actor }),
+  ])
+  return { conversation: row, messages: written, turns: asked }
 }

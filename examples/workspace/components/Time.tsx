@@ -1,0 +1,18 @@
+import { useSyncExternalStore } from 'react'
+
+function format(time: Date): string {
+  const isToday = time.toDateString() === new Date().toDateString()
+  return time.toLocaleString([], { dateStyle: isToday ? undefined : 'medium', timeStyle: 'short' })
+}
+
+const subscribe = () => () => {}
+
+/** Shows a time in the user's zone. The server does not know that zone, and renders no text. */
+export function Time({ at }: { at: string }) {
+  const text = useSyncExternalStore(
+    subscribe,
+    () => format(new Date(at)),
+    () => '',
+  )
+  return <time dateTime={at}>{text}</time>
+}
