@@ -13,6 +13,12 @@ const page = readFileSync(new URL('../../docs/guides/recipes.md', import.meta.ur
 const blocks = (language: string) =>
   [...page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms'))].map(([, code = '']) => code)
 
+const TABLES = blocks('sql').join('')
+const [, TIME_CHECK] = /`(CHECK \(expires_at.*?)`/.exec(page) ?? []
+const SQLITE_TABLES = TABLES.replace('expires_at timestamptz NOT NULL', `$&, ${TIME_CHECK}`).replaceAll(
+  'timestamptz',
+  'text',
+)
 const ROWS = `INSERT INTO orgs VALUES ('a', 'A'), ('b', 'B');
 INSERT INTO members VALUES ('a', 'owner', 'owner'), ('a', 'editor', 'editor'), ('a', 'viewer', 'viewer'),
   ('b', 'stranger', 'owner');
@@ -28,8 +34,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
 
   beforeAll(async () => {
     if (engine === 'PostgreSQL') postgres = await startPostgres()
-    const printed = blocks('sql').join('')
-    const tables = postgres ? printed : printed.replaceAll('timestamptz', 'text')
+    const tables = postgres ? TABLES : SQLITE_TABLES
     app = await servePrinted(joinConfigs(...blocks('yaml')), tables + ROWS, { postgres: postgres?.url })
     owner = app.as('owner')
     editor = app.as('editor')
@@ -104,10 +109,18 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     await guest.expectDenied({ channel: 'ticket.1' })
   })
 
+  it('opens no link whose end has passed, however that is written', async () => {
+    for (const until of ['Sat, 26 Dec 2020 13:05:50 GMT', '3/1/2020', '2020-12-27T14:05:50+02:00']) {
+      const shared = editor.mutate(write('share', { ticket: '2', until })).accepted
+      const link = (await shared.catch(() => ({ id: 'rejected' }))) as { id: string }
+      await app.as({ id: 'guest', claims: { link: link.id } }).expectDenied(query('tickets'), '2')
+    }
+  })
+
   it('creates a ticket with all of its items or not at all', async () => {
     const items = [
-      { id: 'x', text: 'First' },
-      { id: 'y', text: 'Second' },
+      { id: 'y', position: 1, text: 'First' },
+      { id: 'x', position: 2, text: 'Second' },
     ]
     const open = (id: string) => write('openTicket', { id, org: 'a', title: 'Desk', items })
     await viewer.expectDenied(open('3'))
@@ -169,9 +182,8 @@ it('the recipes pass the strict check', () => {
 
 it.runIf(LONG)('each recipe works with the first alone', async () => {
   const [roles = '', ...others] = blocks('yaml')
-  const tables = blocks('sql').join('').replaceAll('timestamptz', 'text')
   for (const recipe of others) {
-    const app = await servePrinted(joinConfigs(roles, recipe), tables + ROWS)
+    const app = await servePrinted(joinConfigs(roles, recipe), SQLITE_TABLES + ROWS)
     await app.as('viewer').expectAllowed(query('tickets'), '1').finally(app.close)
   }
 })
