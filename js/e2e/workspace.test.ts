@@ -310,16 +310,15 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await leaveAndReturn(ann, bob)
   await shareAndRevoke(ann, errors)
 
-  let stream = ''
-  bob.on('websocket', (socket) => {
-    if (socket.url().includes('durable-streams')) stream = new URL(socket.url()).pathname
-  })
   await bob.locator('.tiptap li').first().click()
   await shows(ann, '.collaboration-carets__label').toEqual(['Bob'])
   await bob.getByLabel('Message').fill('One more')
   await shows(ann, '.typing').toEqual(['Bob is typing…'])
   await ask(ann, 'Is this private?')
   await shows(bob, REPLY).toEqual([expect.stringContaining('Is this private?')])
+  // The rows that the server renders name the stream of the reply that is being written.
+  const rendered = await (await bob.request.get(bob.url())).text()
+  const stream = `/v1/durable-streams/${/reply\.[\w-]+\.[\da-f-]{36}/.exec(rendered)?.[0]}`
   expect((await bob.request.get(site + stream)).status()).toBe(200)
   const removal = people.waitForResponse(/remove-member/)
   await press(people, 'Remove')
