@@ -1,8 +1,10 @@
 // The rules that the guides print show and allow what their text says.
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import * as Y from 'yjs'
+import { createBackend } from '../src/server.js'
 import type { TestServerOptions } from '../src/testing/node.js'
 import { startPostgres } from './postgres.js'
-import { joinConfigs, query, servePrinted, write } from './printed.js'
+import { joinConfigs, query, runPrinted, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
 
 const guide = (page: string, text: string) => documented(`guides/${page}.md`, text)
@@ -100,6 +102,33 @@ it('a set shows a user their tasks and all below', async () => {
   const tasks = 'queries:\n  - {name: tasks, entity: task, guard: public}'
   const app = await serve([guide('sql', 'my_tree'), tasks], PROJECTS)
   expect(await app.as('bob').read(query('tasks'))).toMatchObject([{ id: 1 }, { id: 2 }])
+})
+
+it('the roles of a page govern its parts, and what a backend does for a user', async () => {
+  const app = await serve(
+    [guide('documents', 'page_updates\n'), guide('documents', 'columns: {part')],
+    `CREATE TABLE members (project_id INTEGER, user_id TEXT PRIMARY KEY, role TEXT);
+    CREATE TABLE pages (id INTEGER PRIMARY KEY, project_id INTEGER, edited_at DATETIME);
+    CREATE TABLE page_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, data BLOB);
+    CREATE TABLE part_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, part TEXT NOT NULL, data BLOB);
+    INSERT INTO members VALUES (1, 'ann', 'editor'), (1, 'bob', 'viewer'); INSERT INTO pages VALUES (7, 1, NULL)`,
+  )
+  await app.as('ann').expectAllowed({ document: 'part.7.title' }, 'write')
+  await app.as('bob').expectDenied({ document: 'part.7.title' }, 'write')
+  await app.as('ann').expectDenied({ document: 'part.7.other' })
+
+  const runAs = (userId: string) =>
+    runPrinted(guide('documents', 'page.restore'), {
+      given: { url: app.url, userId, process: { env: { TIDEWIRE_KEY: app.key, TIDEWIRE_SECRET: app.key } } },
+      modules: { yjs: { ...Y, __esModule: true } },
+    })
+  await runAs('ann')
+  const doc = await createBackend({ ...app, yjs: Y })
+    .document('page.7')
+    .read()
+  expect(doc.getText('title').toString()).toBe('Untitled')
+  expect(doc.getMap('meta').toJSON()).toEqual({})
+  await expect(runAs('bob')).rejects.toMatchObject({ code: expect.stringMatching(/FORBIDDEN/) })
 })
 
 describe("with PostgreSQL's policies", () => {
