@@ -4,7 +4,7 @@ import { replyIdOf } from '../src/ai/rows.js'
 import { defineQuery } from '../src/index.js'
 import { createTestClient } from '../src/testing/index.js'
 
-const query = defineQuery('chatMessages')()
+const query = defineQuery('chatMessages')({})
 const call = { type: 'tool-locate', toolCallId: 'c1', state: 'input-available', input: {} }
 const id = replyIdOf('q')
 const reply = {
