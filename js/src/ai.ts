@@ -19,17 +19,24 @@ import { sharedStream } from './stream/stream.js'
 import { closeStream } from './stream/stream-http.js'
 import { iterate } from './stream/stream-iterate.js'
 
-export {
-  type Chat,
-  type ChatActions,
-  type ChatEntry,
-  type ChatFile,
-  type ChatOptions,
-  type ChatState,
-  createChat,
-} from './ai/chat.js'
+export { createChat } from './ai/chat.js'
+export type {
+  Chat,
+  ChatActions,
+  ChatEntry,
+  ChatFile,
+  ChatOptions,
+  ChatState,
+  PagedChat,
+} from './ai/chat-types.js'
 export type { ClientTool } from './ai/client-tools.js'
-export { type ChatHandler, type ChatHandlerOptions, createChatHandler, type ReplyContext } from './ai/handler.js'
+export {
+  type ChatHandler,
+  type ChatHandlerOptions,
+  createChatHandler,
+  type ReplyAuthors,
+  type ReplyContext,
+} from './ai/handler.js'
 export type { ChatMessage, ChatRow, ChatRowStatus, ChatStorage, StoredChatRow } from './ai/types.js'
 
 type MaybeFunction<T> = T | (() => T | PromiseLike<T>)
@@ -81,6 +88,9 @@ export interface DurableChatTransport {
   stop(chatId: string): Promise<void>
 }
 
+/** Bounds the chats whose approvals a transport remembers. It keeps those opened last. */
+const MAX_CHATS = 64
+
 /** Makes a transport for `useChat`. */
 export function chatTransport(options: ChatTransportOptions = {}): DurableChatTransport {
   const { api = '/api/chat', credentials = 'same-origin' } = options
@@ -127,7 +137,9 @@ export function chatTransport(options: ChatTransportOptions = {}): DurableChatTr
       throw error
     })
     const known = approvals.get(chatId) ?? new Approvals()
+    approvals.delete(chatId)
     approvals.set(chatId, known)
+    for (const oldest of [...approvals.keys()].slice(0, -MAX_CHATS)) approvals.delete(oldest)
     if (name) return chunksOf(options.client, name, abortSignal, forget, known._reader())
     forget()
     return null

@@ -22,6 +22,11 @@ function Chat({ id, initial }: { id: string; initial?: InitialRows }) {
   return `${status}: ${messages.map(({ row, parts }) => `${row?.time}/${parts.length}`)}`
 }
 
+function Paged({ initial }: { initial: InitialRows }) {
+  const { messages, hasOlder } = useLiveChat({ id: 'a', query: turns({ chat: 'a' }), initial })
+  return `${hasOlder} ${messages.map(({ id }) => id)}`
+}
+
 function setUp() {
   const client = createTestClient({ user: 'ann' })
   const place = document.createElement('div')
@@ -51,4 +56,11 @@ it('renders the initial rows on a server and in the page, but not for another ch
   expect(place.textContent).toBe('ready: 9:00/0,9:01/0')
   await render({ id: 'b', initial })
   expect(place.textContent).toBe('loading: ')
+})
+
+it('renders only the window of initial rows that are paginated, and says that older ones follow', () => {
+  setUp()
+  const rows = [rowOf('q.reply', '9:01'), rowOf('q', '9:00'), { ...rowOf('p', '8:00'), position: 0 }]
+  const initial = { version: 1, epoch: 'e', key: ['id'], rows, sum: 0, window: 2 } as unknown as InitialRows
+  expect(renderToString(createElement(Paged, { initial }))).toBe('true q,q.reply')
 })

@@ -1,94 +1,19 @@
-import { type Client, type LinkedClient, theClient } from '../client.js'
+import { type LinkedClient, theClient } from '../client.js'
 import { TidewireError } from '../error.js'
-import type { QueryRef } from '../held/definitions.js'
 import { belongsTo } from '../held/initial.js'
-import { createStore, type Observable, type Store } from '../held/observable.js'
-import type { InitialRows } from '../query/query.js'
-import type { QueryState } from '../query/state.js'
+import { createStore, type Store } from '../held/observable.js'
+import { isPending } from '../local/pending-rows.js'
+import { type PagedQuery, type PagedState, paginate } from '../paginate.js'
 import { randomId } from '../socket/id.js'
-import { type ClientTool, ClientTools } from './client-tools.js'
+import { type Position, viewOf } from '../window.js'
+import type { ChatActions, ChatEntry, ChatOptions, ChatState, ChatWindow, PagedChat } from './chat-types.js'
+import { ClientTools } from './client-tools.js'
+import { inOrder } from './order.js'
 import { changed, toolsOf } from './parts.js'
-import { type EndpointOptions, post } from './post.js'
-import { compareRows, questionIdOf, replyIdOf } from './rows.js'
+import { post } from './post.js'
+import { isPlain, questionIdOf, replyIdOf } from './rows.js'
 import { type ShownRow, showRow, Transcript } from './transcript.js'
-import type { Action, ChatMessage, ChatRow, ChatRowStatus, Question, StoredChatRow, ToolPart } from './types.js'
-
-/** Options of {@link createChat}. */
-export interface ChatOptions<Row = unknown> extends EndpointOptions {
-  readonly id: string | number
-  /** A live query of the chat's rows, with all their columns. */
-  readonly query: QueryRef<Row>
-  /** What `read` of `tidewire/server` gave for the query. The chat begins with these rows. */
-  readonly initial?: InitialRows | undefined
-  /** The client tools, by name. One page of the user who has asked runs each call. */
-  readonly tools?: Readonly<Record<string, ClientTool>> | undefined
-  /** Default: the newest client that the page has made. */
-  readonly client?: Client | undefined
-}
-
-/** A message of the AI SDK, with what its row says about it. */
-export type ChatEntry<Message extends ChatMessage = ChatMessage, Row = unknown> = Message & {
-  /** The user who has asked, also in a reply. */
-  readonly author: string
-  /** A question is `sending` until its row arrives. */
-  readonly status: ChatRowStatus | 'sending'
-  /** The query's row, for its other columns and its includes. It is missing while `sending`. */
-  readonly row?: Row
-}
-
-export interface ChatState<Message extends ChatMessage = ChatMessage, Row = unknown> {
-  /** Each is the same object until it changes. */
-  readonly messages: readonly ChatEntry<Message, Row>[]
-  /**
-   * - `loading`: the messages have not arrived yet.
-   * - `submitted`: an action of this page does not show yet.
-   * - `streaming`: a reply is being written, for any user.
-   */
-  readonly status: 'loading' | 'submitted' | 'streaming' | 'ready'
-  /** Why the last action has failed, or why the chat cannot be read. */
-  readonly error: TidewireError | undefined
-}
-
-/** A file of a question. `url` may be a data URL. */
-export interface ChatFile {
-  readonly mediaType: string
-  readonly url: string
-  readonly filename?: string | undefined
-}
-
-/**
- * What a user can do. Each action resolves with whether it has succeeded, and otherwise sets
- * `error`. Only the user who has asked can edit, regenerate, approve and add a result.
- */
-export interface ChatActions {
-  /** Asks a question. With `messageId`, it replaces that question and all that follows it. */
-  sendMessage(message: {
-    readonly text?: string | undefined
-    readonly files?: readonly ChatFile[] | undefined
-    readonly metadata?: unknown
-    readonly messageId?: string | undefined
-  }): Promise<boolean>
-  /** Replaces a reply, by default the last, and removes all that follows it. */
-  regenerate(options?: { readonly messageId?: string | undefined }): Promise<boolean>
-  addToolApprovalResponse(response: {
-    readonly id: string
-    readonly approved: boolean
-    readonly reason?: string | undefined
-  }): Promise<boolean>
-  /** Gives the result of a client tool that is not in `tools`, such as a question to the user. */
-  addToolOutput(result: {
-    readonly toolCallId: string
-    readonly output?: unknown
-    readonly errorText?: string | undefined
-  }): Promise<boolean>
-  /** Stops a reply. By default that is all of the user's, or else all that are being written. */
-  stop(options?: { readonly messageId?: string | undefined }): Promise<boolean>
-}
-
-/** A chat. It follows its rows, and runs client tools, while somebody is subscribed to it. */
-export interface Chat<Message extends ChatMessage = ChatMessage, Row = unknown>
-  extends Observable<ChatState<Message, Row>>,
-    ChatActions {}
+import type { Action, ChatMessage, ChatRow, Question, StoredChatRow, ToolPart } from './types.js'
 
 /** An action, from its beginning until the rows show it. */
 interface Pending {
@@ -104,27 +29,38 @@ interface Pending {
 /** A row that has not shown an action after this time was removed, or is not in the query. */
 const SHOW_MS = 10_000
 
-const LOADING: ChatState = { messages: [], status: 'loading', error: undefined }
+type State = ChatState & ChatWindow
 
-const entryOf = ({ message, author, status, _stored }: ShownRow): ChatEntry => ({
-  ...message,
-  author,
-  status,
-  row: _stored,
+/** What a chat needs of its query. */
+type Rows = Pick<PagedState<unknown>, 'status' | 'error' | 'rows' | 'hasMore' | 'hasPrevious' | 'loadingMore'>
+
+const NO_ROWS: Rows = { status: 'idle', rows: [], hasMore: false, hasPrevious: false, loadingMore: false }
+
+const windowOf = ({ hasMore, hasPrevious, loadingMore }: Rows): ChatWindow => ({
+  hasOlder: hasMore,
+  hasNewer: hasPrevious,
+  loadingMore,
 })
 
+function entryOf(row: ShownRow): ChatEntry {
+  const status = isPlain(row) && isPending(row._stored) ? 'sending' : row.status
+  return { ...row.message, author: row.author, status, row: row._stored }
+}
+
 /** Returns what a chat shows before anybody subscribes. It opens no stream, so a server can too. */
-function firstState(client: LinkedClient, initial: InitialRows | undefined): ChatState {
-  if (!initial || !belongsTo(initial, client._link._connection._person)) return LOADING
-  const rows = (initial.rows as readonly StoredChatRow[]).map(showRow).sort(compareRows)
+function firstState(client: LinkedClient, { initial, query }: ChatOptions): State {
+  if (!initial || !belongsTo(initial, client._link._connection._person))
+    return { messages: [], status: 'loading', error: undefined, ...windowOf(NO_ROWS) }
+  const view = viewOf(initial.rows as readonly StoredChatRow[], initial.window, (query.input ?? {}) as Position)
+  const rows = inOrder(view.rows).map(showRow)
   const status = rows.some((row) => row.status === 'streaming') ? 'streaming' : 'ready'
-  return { messages: rows.map(entryOf), status, error: undefined }
+  return { messages: rows.map(entryOf), status, error: undefined, ...windowOf({ ...NO_ROWS, ...view }) }
 }
 
 /** Joins a live query of messages with their streams, and sends a user's actions to the handler. */
 export function createChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
   options: ChatOptions<Row>,
-): Chat<Message, Row> {
+): PagedChat<Message, Row> {
   const chat = new LiveChat(options)
   return {
     getSnapshot: chat._store.getSnapshot,
@@ -134,13 +70,18 @@ export function createChat<Message extends ChatMessage = ChatMessage, Row = unkn
     addToolApprovalResponse: (response) => chat._attempt(() => chat._approve(response)),
     addToolOutput: (result) => chat._attempt(() => chat._addOutput(result)),
     stop: (options) => chat._attempt(() => chat._stop(options?.messageId)),
-  } satisfies Chat as Chat<Message, Row>
+    loadOlder: () => chat._pages?.loadMore(),
+    loadNewer: () => chat._pages?.loadPrevious(),
+    jumpToNewest: () => chat._jumpToNewest(),
+  } satisfies PagedChat as PagedChat<Message, Row>
 }
 
 type ArgumentOf<Name extends keyof ChatActions> = NonNullable<Parameters<ChatActions[Name]>[0]>
 
 class LiveChat {
-  readonly _store: Store<ChatState>
+  readonly _store: Store<State>
+  /** The query, while somebody is subscribed. */
+  _pages: PagedQuery<unknown> | undefined
   readonly #options: ChatOptions
   readonly #client: LinkedClient
   readonly #transcript: Transcript
@@ -149,14 +90,14 @@ class LiveChat {
   readonly #pending = new Set<Pending>()
   /** The questions that this page has acted on. */
   readonly #askedHere = new Set<string>()
-  #query: QueryState<unknown> = { status: 'idle', rows: [] }
+  #query = NO_ROWS
   #unsubscribe: (() => void) | undefined
   #error: TidewireError | undefined
 
   constructor(options: ChatOptions) {
     this.#options = options
     this.#client = theClient(options.client)
-    this._store = createStore(firstState(this.#client, options.initial), undefined, (watched) => this.#watch(watched))
+    this._store = createStore(firstState(this.#client, options), undefined, (watched) => this.#watch(watched))
     this.#transcript = new Transcript({
       _client: this.#client,
       _changed: () => this.#show(),
@@ -189,17 +130,20 @@ class LiveChat {
 
   #watch(watched: boolean): void {
     if (watched) {
+      if (this._pages) return
       const { query, initial } = this.#options
-      this.#unsubscribe ??= this.#client.query(query, { initial }).subscribe((state) => this.#take(state))
+      this._pages = paginate(this.#client, query, { initial })
+      this.#unsubscribe = this._pages.subscribe((state) => this.#take(state))
       return
     }
     this.#unsubscribe?.()
     this.#unsubscribe = undefined
+    this._pages = undefined
     this.#tools._leave()
-    this.#take({ status: 'idle', rows: [] })
+    this.#take(NO_ROWS)
   }
 
-  #take(query: QueryState<unknown>): void {
+  #take(query: Rows): void {
     this.#query = query
     this.#transcript._set(query.rows as readonly StoredChatRow[])
     this.#show()
@@ -227,6 +171,7 @@ class LiveChat {
       messages: same ? shown : messages,
       status,
       error: error ?? this.#error ?? this.#transcript._error,
+      ...windowOf(this.#query),
     })
     for (const row of rows) {
       if (row.status === 'waiting' && this.#isMine(row))
@@ -301,12 +246,17 @@ class LiveChat {
     const parts = [...files.map((file) => ({ ...file, type: 'file' })), ...(text ? [{ type: 'text', text }] : [])]
     const question: Question = changed({ parts }, { metadata })
     if (messageId !== undefined) return this.#actOnOwn({ type: 'edit', ...this.#turnOf(messageId), question })
+    this._jumpToNewest()
     const id = randomId()
     const entry: ChatEntry = { id, role: 'user', ...question, author: this.#user ?? '', status: 'sending' }
     return this.#actOnOwn({ type: 'send', id, question }, entry)
   }
 
-  _regenerate(messageId = this.#transcript._rows.at(-1)?.id): Promise<unknown> {
+  _jumpToNewest(): void {
+    if (this.#query.hasPrevious) this._pages?.jumpToStart()
+  }
+
+  _regenerate(messageId = this.#transcript._rows.filter((row) => !isPlain(row)).at(-1)?.id): Promise<unknown> {
     return this.#actOnOwn({ type: 'regenerate', ...this.#turnOf(messageId) })
   }
 

@@ -3,7 +3,7 @@ import { channelName } from '../held/definitions.js'
 import { type BackendOptions, endpointOf } from '../server/backend.js'
 import { readRequest } from './action.js'
 import { type Chunks, type Host, Replies } from './replies.js'
-import { perform } from './turn.js'
+import { type ModelCall, perform } from './turn.js'
 import type { ChatMessage, ChatStorage } from './types.js'
 
 /** What a model call gets. */
@@ -20,6 +20,12 @@ export interface ReplyContext<Message extends ChatMessage = ChatMessage> {
   readonly request: Request
 }
 
+/** What a model call gets to tell several users apart. */
+export interface ReplyAuthors {
+  /** Returns the id of the user who has written one of `messages`, or has asked for it. */
+  readonly authorOf: (message: { readonly id: string }) => string
+}
+
 type UserId = string | number | null | undefined | false
 
 /** Options of {@link createChatHandler}. */
@@ -33,7 +39,7 @@ export interface ChatHandlerOptions<Message extends ChatMessage = ChatMessage> {
    */
   readonly authorize: (request: Request, chat: string) => UserId | PromiseLike<UserId>
   /** Calls the model, and returns the AI SDK's UI message stream. */
-  readonly reply: (context: ReplyContext<Message>) => Chunks | PromiseLike<Chunks>
+  readonly reply: (context: ReplyContext<Message> & ReplyAuthors) => Chunks | PromiseLike<Chunks>
   /** Keeps a serverless function running until a reply is saved, as `after` of Next.js does. */
   readonly waitUntil?: ((work: Promise<unknown>) => unknown) | undefined
   /** Streams are named `{streamPrefix}.{chat}.{run}`. Default `reply`. */
@@ -88,8 +94,8 @@ export function createChatHandler<Message extends ChatMessage = ChatMessage>(
     if ((typeof id !== 'string' && typeof id !== 'number') || id === '')
       throw new TidewireError('WRITE_FORBIDDEN', { cause: 'the user may not write to this chat' })
     const user = String(id)
-    const callModel = (messages: ChatMessage[], signal: AbortSignal) =>
-      options.reply({ messages: messages as Message[], signal, chat, user, body, request })
+    const callModel = (call: ModelCall) =>
+      options.reply({ ...call, messages: call.messages as Message[], chat, user, body, request })
     const context = { _chat: chat, _user: user, _storage: storage, _replies: repliesOf(chat), _callModel: callModel }
     return Response.json(await perform(context, action))
   }

@@ -1,11 +1,13 @@
 /** The React hook of `tidewire/ai`. */
 import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from 'react'
-import { canonical } from '../query/checksum.js'
 import { useOptions } from '../react-provider.js'
-import { type ChatActions, type ChatOptions, type ChatState, createChat } from './chat.js'
+import type { ChatActions, ChatOptions, ChatState, PagedChatHook } from './chat-types.js'
+import { createFollowingChat, keyOf } from './hook.js'
 import type { ChatMessage } from './types.js'
 
-/** What `useLiveChat` gives. */
+export type { PagedChatHook } from './chat-types.js'
+
+/** What `useLiveChat` gives, without its pagination. */
 export interface LiveChatHook<Message extends ChatMessage = ChatMessage, Row = unknown>
   extends ChatState<Message, Row>,
     ChatActions {}
@@ -16,25 +18,20 @@ export interface LiveChatHook<Message extends ChatMessage = ChatMessage, Row = u
  */
 export function useLiveChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
   options: ChatOptions<Row>,
-): LiveChatHook<Message, Row> {
+): PagedChatHook<Message, Row> {
   const { id, query } = options
   const { client } = useOptions(options)
   const latest = useRef(options)
   useEffect(() => {
     latest.current = options
   })
-  const queryKey = canonical([query.query, JSON.parse(JSON.stringify(query.input ?? {}))])
+  const queryKey = keyOf(query)
   // As in the other hooks, `initial` belongs to the query of the first render.
   const [first] = useState({ queryKey, initial: options.initial })
   // biome-ignore lint/correctness/useExhaustiveDependencies: queryKey stands for the query.
   const { chat, rendered } = useMemo(() => {
     const initial = queryKey === first.queryKey ? first.initial : undefined
-    // An action that outlives a change of the chat must still go to the earlier one.
-    const fixed: Partial<ChatOptions> = { id, query, client, initial }
-    const current = new Proxy(options, {
-      get: (_, name: keyof ChatOptions) => (name in fixed ? fixed[name] : latest.current[name]),
-    })
-    const chat = createChat<Message, Row>(current)
+    const chat = createFollowingChat<Message, Row>({ id, query, client, initial }, () => latest.current)
     return { chat, rendered: chat.getSnapshot() }
   }, [id, queryKey, client])
   const { getSnapshot, subscribe, ...actions } = chat

@@ -4,7 +4,8 @@ import { createStream, iteratorOf, type StreamWriter } from '../server/stream.js
 import { closeStream, closingOf, readStream } from '../server/stream-requests.js'
 import type { ClosedBy } from '../stream/types.js'
 import { Draft } from './draft.js'
-import { compareRows, endingOf, readRow } from './rows.js'
+import { createdAtOf, inOrder } from './order.js'
+import { endingOf, readRow } from './rows.js'
 import type { ChatMessage, ChatRow, ChatStorage, Part } from './types.js'
 
 /** The chunks of the AI SDK's UI message stream. */
@@ -58,7 +59,11 @@ export class Replies {
   }
 
   async #read(): Promise<ChatRow[]> {
-    return (await this.#host._storage.load(this.#chat)).map(readRow).sort(compareRows)
+    const stored = await this.#host._storage.load(this.#chat)
+    const unplaced = stored.find((row) => row.message == null && (!('body' in row) || createdAtOf(row) === undefined))
+    if (unplaced)
+      throw new Error(`the row "${unplaced.id}" has no message, so storage.load must return its body and created_at`)
+    return inOrder(stored).map(readRow)
   }
 
   /** Returns the row with changes, or undefined if somebody else has changed it first. */

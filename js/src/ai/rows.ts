@@ -2,7 +2,7 @@
 import type { ClosedBy } from '../stream/types.js'
 import type { Draft } from './draft.js'
 import { awaitsUser, changed, hasResult, isTool, partsOf, toolsOf } from './parts.js'
-import type { ChatMessage, ChatRow, ChatRowStatus, Part, StoredChatRow, ToolPart } from './types.js'
+import type { ChatMessage, ChatRow, ChatRowStatus, OwnColumns, Part, StoredChatRow, ToolPart } from './types.js'
 
 // No question's id has a dot, so nobody can take the id of another's reply.
 const REPLY = '.reply'
@@ -11,7 +11,23 @@ export const replyIdOf = (questionId: string): string => questionId + REPLY
 
 export const questionIdOf = (id: string): string => (id.endsWith(REPLY) ? id.slice(0, -REPLY.length) : id)
 
+/**
+ * Whether a row is a message between users. The application writes it with a mutation of its own,
+ * so it has no reply, and the library never changes it.
+ */
+export const isPlain = (row: ChatRow): boolean => row.version === 0
+
+/** Only the text of a plain message is read, so its author cannot pose as the model. */
+function readPlainRow(stored: StoredChatRow & OwnColumns): ChatRow {
+  const id = String(stored.id)
+  const text = String(stored.body ?? '')
+  const message: ChatMessage = { id, role: 'user', parts: text.trim() ? [{ type: 'text', text } as Part] : [] }
+  const owner = { chat: String(stored.chat), author: String(stored.author) }
+  return { id, ...owner, position: 0, message, status: 'complete', stream: null, claim: null, version: 0 }
+}
+
 export function readRow(stored: StoredChatRow): ChatRow {
+  if (stored.message == null) return readPlainRow(stored)
   const { id, chat, position, author, message, status, stream, claim, version } = stored
   return {
     id: String(id),
@@ -24,13 +40,6 @@ export function readRow(stored: StoredChatRow): ChatRow {
     claim: (claim ?? null) as string | null,
     version: Number(version),
   }
-}
-
-const compareTexts = (a: string, b: string) => Number(a > b) - Number(a < b)
-
-/** Puts each reply behind its question. Questions asked at once have the same position. */
-export function compareRows(a: ChatRow, b: ChatRow): number {
-  return a.position - b.position || compareTexts(questionIdOf(a.id), questionIdOf(b.id)) || compareTexts(a.id, b.id)
 }
 
 /** The members of a row that change when its reply ends. */

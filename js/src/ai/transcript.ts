@@ -2,7 +2,8 @@ import type { LinkedClient } from '../client.js'
 import type { TidewireError } from '../error.js'
 import type { StreamState } from '../stream/types.js'
 import { Draft } from './draft.js'
-import { compareRows, endingOf, readRow } from './rows.js'
+import { inOrder } from './order.js'
+import { endingOf, readRow } from './rows.js'
 import type { ChatRow, Part, StoredChatRow } from './types.js'
 
 /** A writer that lives saves its reply within this time after closing its stream. */
@@ -46,7 +47,7 @@ export class Transcript {
 
   /** Takes the rows of the live query. */
   _set(stored: readonly StoredChatRow[]): void {
-    this.#saved = stored.map((row) => this.#rowOf(row)).sort(compareRows)
+    this.#saved = inOrder(stored).map((row) => this.#rowOf(row))
     const streaming = new Map(
       this.#saved.filter(({ status }) => status === 'streaming').map((row) => [row.stream, row]),
     )

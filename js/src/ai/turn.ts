@@ -2,7 +2,7 @@ import { TidewireError } from '../error.js'
 import { canonical } from '../query/checksum.js'
 import { awaitsOutput, awaitsUser, toolsOf, withPart } from './parts.js'
 import type { Chunks, Replies, Run } from './replies.js'
-import { cutShort, historyOf, questionIdOf, replyIdOf } from './rows.js'
+import { cutShort, historyOf, isPlain, questionIdOf, replyIdOf } from './rows.js'
 import type { Action, Answer, Approval, ChatMessage, ChatRow, ChatStorage, Question, ToolPart } from './types.js'
 
 /** How long a page keeps the client tools of a reply without asking again. */
@@ -15,7 +15,13 @@ export interface TurnContext {
   readonly _user: string
   readonly _storage: ChatStorage
   readonly _replies: Replies
-  readonly _callModel: (messages: ChatMessage[], signal: AbortSignal) => Chunks | PromiseLike<Chunks>
+  readonly _callModel: (call: ModelCall) => Chunks | PromiseLike<Chunks>
+}
+
+export interface ModelCall {
+  readonly messages: ChatMessage[]
+  readonly signal: AbortSignal
+  readonly authorOf: (message: { readonly id: string }) => string
 }
 
 type ActionOf<Type extends Action['type']> = Action & { readonly type: Type }
@@ -49,6 +55,7 @@ class Turn {
   readonly #question: ChatRow | undefined
   readonly #reply: ChatRow | undefined
   readonly #earlier: readonly ChatRow[]
+  /** The questions and replies that follow. Plain messages do not depend on a turn. */
   readonly #later: readonly ChatRow[]
 
   constructor(context: TurnContext, id: string, rows: readonly ChatRow[]) {
@@ -58,7 +65,7 @@ class Turn {
     this.#reply = rows.find((row) => row.id === replyIdOf(id))
     const index = this.#question ? rows.indexOf(this.#question) : rows.length
     this.#earlier = rows.slice(0, index)
-    this.#later = rows.slice(index).filter((row) => questionIdOf(row.id) !== id)
+    this.#later = rows.slice(index).filter((row) => !isPlain(row) && questionIdOf(row.id) !== id)
   }
 
   _perform(action: Action): Result {
@@ -66,6 +73,8 @@ class Turn {
     if (action.type === 'stop') return this.#stop()
     if ([this.#question, this.#reply].some((row) => row && row.author !== this.#context._user))
       throw new TidewireError('WRITE_FORBIDDEN', { cause: 'the message is that of another user' })
+    if ([this.#question, this.#reply].some((row) => row && isPlain(row)))
+      throw conflict('the message is a plain one, and not a question to the model')
     if (action.type === 'send') return this.#send(action.question)
     const question = this.#question
     if (!question) throw new TidewireError('RECORD_GONE', { cause: 'the chat has no such message' })
@@ -107,15 +116,18 @@ class Turn {
 
   #run(run: Run, ...turn: ChatMessage[]): Answer {
     const messages = [...historyOf(this.#earlier), ...turn]
+    const { _replies: replies, _callModel: callModel, _user: user } = this.#context
+    const authors = new Map(this.#earlier.map(({ message, author }) => [message.id, author]))
+    const authorOf: ModelCall['authorOf'] = ({ id }) => authors.get(id) ?? user
     // The row's message must stay as it is, whatever the application does with its copy.
-    this.#context._replies._write(run, (signal) => this.#context._callModel(structuredClone(messages), signal))
+    replies._write(run, (signal) => callModel({ messages: structuredClone(messages), signal, authorOf }))
     return { version: run._row.version }
   }
 
   async #send(asked: Question): Result {
     if (this.#reply) return this.#unchanged()
     const { _chat: chat, _user: author, _storage: storage } = this.#context
-    const position = (this.#earlier.at(-1)?.position ?? 0) + 1
+    const position = this.#earlier.reduce((last, row) => Math.max(last, row.position), 0) + 1
     const message = this.#messageOf(asked)
     const question: ChatRow = this.#question ?? {
       id: this.#id,

@@ -39,16 +39,27 @@ export interface ChatRow<Message extends ChatMessage = ChatMessage> {
 
 /**
  * A {@link ChatRow} as a database returns it. `message` may be JSON text, and the numbers and ids
- * may be of either type.
+ * may be of either type. A row without `message` is a plain message between users, which has the
+ * columns `body` and `created_at` (or `createdAt`).
  */
 export type StoredChatRow = { readonly [Column in keyof ChatRow]: unknown }
+
+/** The further columns of a table that can have plain messages. */
+export interface OwnColumns {
+  readonly body?: unknown
+  readonly created_at?: unknown
+  readonly createdAt?: unknown
+}
 
 /**
  * The application's table of messages. No method needs a transaction, but `insert` and `update`
  * must each be one atomic statement: they are what lets only one of two requests call the model.
  */
 export interface ChatStorage<Message extends ChatMessage = ChatMessage> {
-  /** Returns the rows of a chat, in any order. It must see all earlier writes. */
+  /**
+   * Returns the rows of a chat, or its newest ones, in any order. It must see all earlier writes.
+   * The model sees only these rows, and users can act only on these.
+   */
   load(chat: string): Promise<readonly StoredChatRow[]>
   /** Inserts a row unless its id exists, and returns whether it has. */
   insert(row: ChatRow<Message>): Promise<boolean>

@@ -5,6 +5,7 @@ import { bootstrapApplication } from '@angular/platform-browser'
 import { provideServerRendering, renderApplication } from '@angular/platform-server'
 import { describe, vi } from 'vitest'
 import * as angular from '../../src/angular.js'
+import { useLiveChat } from '../../src/ai/angular.js'
 import { useDocument } from '../../src/yjs/angular.js'
 import { cases, type Component, type Hooks } from './cases/hooks.js'
 
@@ -18,6 +19,7 @@ function read(members: object): never {
 }
 
 const hooks: Hooks = {
+  useLiveChat: (options) => read(useLiveChat(options)),
   useDocument: (name) => read(useDocument(name)),
   useConnection: (options) => read(angular.useConnection(options)),
   useMessages: (channel, options) => read(angular.useMessages(channel, options)),

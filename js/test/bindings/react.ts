@@ -1,6 +1,7 @@
 import { createElement as h, StrictMode, useEffect } from 'react'
 import type { Root } from 'react-dom/client'
 import * as react from '../../src/react.js'
+import { useLiveChat } from '../../src/ai/react.js'
 import { useDocument } from '../../src/yjs/react.js'
 import type { Component, Driver, Hooks } from './cases/hooks.js'
 
@@ -12,6 +13,7 @@ interface ReactDom {
 }
 
 const hooks: Hooks = {
+  useLiveChat: (options) => useLiveChat(options()),
   useDocument: (name) => useDocument(name()),
   useConnection: react.useConnection,
   useMessages: (channel, options) => react.useMessages(channel(), options),

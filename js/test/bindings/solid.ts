@@ -1,10 +1,12 @@
 import { createEffect } from 'solid-js'
 import * as solid from '../../src/solid.js'
+import { useLiveChat } from '../../src/ai/solid.js'
 import { useDocument } from '../../src/yjs/solid.js'
 import type { Component, Driver, Hooks } from './cases/hooks.js'
 
 const hooks: Hooks = {
   useDocument,
+  useLiveChat,
   ...solid,
   // Solid 1 gives run to the first function, and Solid 2 calls it afterwards.
   mounted: (run) => createEffect((given: unknown) => void (given === run && run()), run),

@@ -4,6 +4,7 @@ import { render } from 'svelte/server'
 import { fromStore, writable } from 'svelte/store'
 import { describe } from 'vitest'
 import * as svelte from '../../src/svelte.js'
+import { useLiveChat } from '../../src/ai/svelte.js'
 import { useDocument } from '../../src/yjs/svelte.js'
 import { cases, type Component, type Hooks } from './cases/hooks.js'
 import Page from './page.svelte'
@@ -14,7 +15,7 @@ const { default: ServerPage } = (await import('./page.svelte?server' as string))
 
 const id = writable('')
 const current = fromStore(id)
-const props = (component: Component, hooks: Omit<Hooks, 'mounted'>) => ({ component, hooks: { ...hooks, useDocument, mounted: onMount }, id: () => current.current })
+const props = (component: Component, hooks: Omit<Hooks, 'mounted'>) => ({ component, hooks: { ...hooks, useDocument, useLiveChat, mounted: onMount }, id: () => current.current })
 let place = document.createElement('div')
 let page: object | undefined
 let shown: Component | undefined

@@ -3,10 +3,12 @@ import { describe } from 'vitest'
 import { type App, createSSRApp, createApp, h, nextTick, onMounted, proxyRefs, ref } from 'vue'
 import { renderToString } from 'vue/server-renderer'
 import * as vue from '../../src/vue.js'
+import { useLiveChat } from '../../src/ai/vue.js'
 import { useDocument } from '../../src/yjs/vue.js'
 import { cases, type Component, type Hooks } from './cases/hooks.js'
 
 const hooks: Hooks = {
+  useLiveChat: (options) => proxyRefs(useLiveChat(options)) as never,
   useDocument: (name) => proxyRefs(useDocument(name)) as never,
   useConnection: (options) => proxyRefs(vue.useConnection(options)) as never,
   useMessages: (channel, options) => proxyRefs(vue.useMessages(channel, options)) as never,

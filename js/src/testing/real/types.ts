@@ -21,7 +21,7 @@ export interface TestServerOptions {
   readonly appUrl?: string | undefined
   /** Variables for the configuration, beside those of this process. */
   readonly env?: Readonly<Record<string, string>> | undefined
-  /** The server's binary. Default: that of the package `tidewire-cli`, or `tidewire` in PATH. */
+  /** The server's binary. Default: that of the package `@tidewire/cli`, or `tidewire` in PATH. */
   readonly binary?: string | undefined
 }
 

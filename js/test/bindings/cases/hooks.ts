@@ -1,9 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import type { ChatOptions, PagedChatHook } from '../../../src/ai/chat-types.js'
 import type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PresenceHook } from '../../../src/bind.js'
 import { type ChannelRef, type ConnectionState, defineChannel, defineMutation, defineQuery, type InitialRows, type QueryRef, type QueryState, type Standing } from '../../../src/index.js'
 import { local } from '../../../src/local/index.js'
 import type { OutboxView, RecordState } from '../../../src/local/types.js'
 import type { StreamHook, StreamHookOptions } from '../../../src/stream/hook.js'
+import { createTestClient } from '../../../src/testing/index.js'
 import type { RecordRef } from '../../../src/write/tx.js'
 import type { DocumentState } from '../../../src/yjs/index.js'
 import { type FakeSocket, settle, snapshot, World } from '../../fake.js'
@@ -26,6 +28,7 @@ export interface Hooks {
   useStream(name: Get<string | Off>, options?: StreamHookOptions): StreamHook
   /** Absent where there are no hooks. */
   useDocument?(name: Get<string | Off>): DocumentState
+  useLiveChat?(options: Get<ChatOptions>): PagedChatHook
   /** Calls run when the component is in the page. */
   mounted(run: () => void): void
 }
@@ -96,6 +99,33 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
     expect(text()).toBe('offline true the server cannot be reached')
     await act(() => world.client.signOut())
     expect(text()).toBe('denied false nobody is signed in')
+  })
+
+  it.runIf(hydrate)('show a chat with its reply, follow another one, and act with the latest options', async () => {
+    const client = createTestClient({ user: 'ann' })
+    const turns = defineQuery<{ chat: string }>('turns')
+    const fetch = vi.fn(async (_: unknown, _request?: RequestInit) => new Response('{"version":1}'))
+    const reply = { id: 'q.reply', position: 1, message: { role: 'assistant', parts: [] }, status: 'streaming', stream: 'reply.a.1', version: 1 }
+    let chat: PagedChatHook | undefined
+    const component: Component = ({ useLiveChat }, id) => {
+      chat = useLiveChat?.(() => ({ id: id().charAt(0), query: turns({ chat: id().charAt(0) }), body: { model: id() }, fetch }))
+      const shown = chat
+      return () => `${shown?.status} ${shown?.hasOlder} ${shown?.messages.flatMap(({ parts }) => parts.map((part) => 'text' in part && part.text))}`
+    }
+    await mount(component, 'a1')
+    expect(text()).toBe('loading false ')
+    await act(() => client.setRows(turns({ chat: 'a' }), [reply]))
+    await act(() => client.setStream('reply.a.1', [{ type: 'text-start', id: '0' }, { type: 'text-delta', id: '0', delta: 'Hi' }]))
+    expect(text()).toBe('streaming false Hi')
+    await mount(component, 'a2')
+    expect(text()).toBe('streaming false Hi')
+    await act(() => chat?.stop())
+    expect(JSON.parse(fetch.mock.calls[0]?.[1]?.body as string)).toEqual({ chat: 'a', action: { type: 'stop', id: 'q' }, body: { model: 'a2' } })
+    await mount(component, 'b1')
+    await act(() => client.setRows(turns({ chat: 'b' }), []))
+    expect(text()).toBe('ready false ')
+    await unmount()
+    client.close()
   })
 
   // Shows K02.
