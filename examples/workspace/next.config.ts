@@ -6,7 +6,8 @@ const config: NextConfig = {
   agentRules: false,
   devIndicators: false, // The badge would cover the user's avatar.
   serverExternalPackages: ['yjs'], // Yjs must be loaded once, and not by each route.
-  experimental: { agentUpgrade: false },
+  // Without useOffline, a link that is clicked offline leads to the browser's error page.
+  experimental: { agentUpgrade: false, useOffline: true },
   rewrites: () => [{ source: '/v1/:path*', destination: `${process.env.TIDEWIRE_URL}/v1/:path*` }],
 }
 

@@ -41,7 +41,7 @@ await app.sql(`INSERT INTO users (id, name, email)
   VALUES ('ann', 'Ann', 'ann@example.com'), ('bob', 'Bob', 'bob@example.com'), ('eve', 'Eve', 'eve@example.com')`)
 
 // Each test has a new workspace of Ann and Bob. Eve is no member. The conversation's id is also
-// that of its message, its turn and its link.
+// that of its message and its link.
 beforeEach(async () => {
   conversation = crypto.randomUUID()
   workspace = crypto.randomUUID()
@@ -50,9 +50,7 @@ beforeEach(async () => {
     INSERT INTO members (id, organization_id, user_id, role, created_at)
       SELECT gen_random_uuid(), '${workspace}', unnest(ARRAY['ann', 'bob']), 'member', now();
     INSERT INTO conversations (id, organization_id, title) VALUES ('${conversation}', '${workspace}', 'Launch');
-    INSERT INTO messages (id, conversation_id, author_id, body) VALUES ('${conversation}', '${conversation}', 'ann', 'Hi');
-    INSERT INTO turns (id, chat, position, author, message, status, version)
-      VALUES ('${conversation}', '${conversation}', 1, 'ann', '{}', 'complete', 1);
+    INSERT INTO messages (id, chat, author, body) VALUES ('${conversation}', '${conversation}', 'ann', 'Hi');
     INSERT INTO links (id, conversation_id, expires_at) VALUES ('${conversation}', '${conversation}', now() + '1 day');
     INSERT INTO note_versions (conversation_id, label, data) VALUES ('${conversation}', 'First', '\\x0000');
     INSERT INTO note_updates (conversation_id, data) VALUES ('${conversation}', '\\x0000')`)
@@ -66,7 +64,6 @@ type Actor = ReturnType<typeof app.as>
 async function reading(check: Actor['expectDenied']) {
   await check(api.conversation({ id: conversation }), conversation)
   await check(api.messages({ conversation }), conversation)
-  await check(api.turns({ conversation }), conversation)
   await check(api.conversationChannel({ id: conversation }))
   await check({ stream: api.replyStream({ id: conversation, run: '1' }) })
   await check({ document: api.noteDocument({ id: conversation }) })
@@ -130,10 +127,10 @@ test("others' messages are unread until the user's marker passes them", async ()
   const unread = async (actor: Actor) =>
     (await actor.read(api.workspaces())).find(({ id }) => id === workspace)?.conversations
   const bob = app.as('bob')
-  expect(await unread(app.as('ann'))).toMatchObject([{ unreadMessages: 0, unreadTurns: 0 }])
+  expect(await unread(app.as('ann'))).toMatchObject([{ unread: 0 }])
   await bob.expectAllowed(api.markRead({ conversation, seen: '2020-01-01T00:00:00Z' }))
-  expect(await unread(bob)).toMatchObject([{ unreadMessages: 1, unreadTurns: 1 }])
+  expect(await unread(bob)).toMatchObject([{ unread: 1 }])
   const [message] = await bob.read(api.messages({ conversation }))
   await bob.expectAllowed(api.markRead({ conversation, seen: message.created_at }))
-  expect(await unread(bob)).toMatchObject([{ unreadMessages: 0, unreadTurns: 0 }])
+  expect(await unread(bob)).toMatchObject([{ unread: 0 }])
 })

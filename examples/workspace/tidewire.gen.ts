@@ -62,28 +62,18 @@ export const memberRecord = defineEntity<MemberRecord>('member')
 /** A record of message. */
 export interface MessageRecord {
   readonly id: string
-  readonly number?: number
-  readonly conversation_id: string
-  readonly author_id: string
-  readonly body: string
-  readonly created_at: string
-}
-export const messageRecord = defineEntity<MessageRecord>('message')
-
-/** A record of turn. */
-export interface TurnRecord {
-  readonly id: string
   readonly chat: string
-  readonly position: number
   readonly author: string
+  readonly created_at: string
+  readonly body: string | null
   readonly message: unknown
-  readonly status: string
+  readonly position: number | null
+  readonly status: string | null
   readonly stream: string | null
   readonly claim: string | null
-  readonly version: number
-  readonly created_at: string
+  readonly version: number | null
 }
-export const turnRecord = defineEntity<TurnRecord>('turn')
+export const messageRecord = defineEntity<MessageRecord>('message')
 
 /** A record of user. */
 export interface UserRecord {
@@ -127,7 +117,6 @@ export interface Entities {
   readonly marker: MarkerRecord
   readonly member: MemberRecord
   readonly message: MessageRecord
-  readonly turn: TurnRecord
   readonly user: UserRecord
   readonly version: VersionRecord
   readonly visit: VisitRecord
@@ -138,9 +127,9 @@ export interface Entities {
 export interface WorkspacesRow {
   readonly id: string
   readonly name: string
-  readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string; readonly unreadMessages: number; readonly unreadTurns: number }>
+  readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string; readonly unread: number }>
 }
-export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","unreadMessages","unreadTurns"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unreadMessages":{"kind":"count"},"unreadTurns":{"kind":"count"}}}}} })
+export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","unread"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unread":{"kind":"count"}}}}} })
 
 /** A row of conversation. */
 export interface ConversationRow {
@@ -153,30 +142,19 @@ export const conversation = defineQuery<{ id: string }, ConversationRow>('conver
 /** A row of messages. */
 export interface MessagesRow {
   readonly id: string
-  readonly number?: number
-  readonly conversation_id: string
-  readonly author_id: string
-  readonly body: string
-  readonly created_at: string
-  readonly user: { readonly id: string; readonly name: string } | null
-}
-export const messages = defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { shape: {"of":"message","key":["id"],"columns":["id","number","conversation_id","author_id","body","created_at","user"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"number","type":"int"},{"name":"id","type":"uuid"}],"keys":[{"column":"number","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"user":{"kind":"one","on":{"id":"author_id"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}} })
-
-/** A row of turns. */
-export interface TurnsRow {
-  readonly id: string
   readonly chat: string
-  readonly position: number
   readonly author: string
+  readonly created_at: string
+  readonly body: string | null
   readonly message: unknown
-  readonly status: string
+  readonly position: number | null
+  readonly status: string | null
   readonly stream: string | null
   readonly claim: string | null
-  readonly version: number
-  readonly created_at: string
+  readonly version: number | null
   readonly user: { readonly id: string; readonly name: string } | null
 }
-export const turns = defineQuery<{ conversation: string }, TurnsRow>('turns', { shape: {"of":"turn","key":["id"],"columns":["id","chat","position","author","message","status","stream","claim","version","created_at","user"],"where":{"engine":"postgresql","columns":{"chat":{"type":"uuid"}},"where":{"op":"=","column":"chat","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"position","type":"int"},{"name":"id","type":"text"}],"keys":[{"column":"position","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":200,"params":{"conversation":null},"include":{"user":{"kind":"one","on":{"id":"author"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}} })
+export const messages = defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { shape: {"of":"message","key":["id"],"columns":["id","chat","author","created_at","body","message","position","status","stream","claim","version","user"],"where":{"engine":"postgresql","columns":{"chat":{"type":"uuid"}},"where":{"op":"=","column":"chat","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"user":{"kind":"one","on":{"id":"author"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}} })
 
 /** A row of versions. */
 export interface VersionsRow {
@@ -234,7 +212,7 @@ export const myInvitations = defineQuery<tw.NoInput, MyInvitationsRow>('myInvita
 
 export const startConversation = defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' } } })
 
-export const sendMessage = defineMutation<{ body: string; conversation: string; id: string }, { readonly id: string; readonly number: number; readonly conversation_id: string; readonly author_id: string; readonly body: string; readonly created_at: string }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author_id: '$actor.id', body: '$body', conversation_id: '$conversation', id: '$id' }, defaults: { created_at: '$now' } } })
+export const sendMessage = defineMutation<{ body?: string | null; conversation: string; id: string }, { readonly id: string; readonly chat: string; readonly author: string; readonly created_at: string; readonly body: string | null; readonly message: unknown; readonly position: number | null; readonly status: string | null; readonly stream: string | null; readonly claim: string | null; readonly version: number | null }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author: '$actor.id', body: '$body', chat: '$conversation', id: '$id' }, defaults: { body: null, claim: null, created_at: '$now', message: null, position: null, status: null, stream: null, version: null } } })
 
 export const markRead = defineMutation<{ conversation: string; seen: string }, { readonly conversation_id: string; readonly user_id: string; readonly seen: string } | null, Entities>('markRead', { steps: [{ of: 'marker', key: ['conversation_id', 'user_id'], insert: { conversation_id: '$conversation', seen: '$seen', user_id: '$actor.id' }, where: { conversation_id: '$conversation', user_id: '$actor.id' }, update: { seen: '$seen' } }] })
 

@@ -28,10 +28,9 @@ entities:
     writable: [organization_id, title]
   - name: message
     from: messages
-    visible: conversation_id IN VISIBLE conversation
-    write: conversation_id IN WRITABLE conversation
-    writable: [conversation_id, body]
-  - {name: turn, from: turns, visible: chat IN VISIBLE conversation}
+    visible: chat IN VISIBLE conversation
+    write: chat IN WRITABLE conversation
+    writable: [chat, body]
   - {name: version, from: note_versions, visible: conversation_id IN WRITABLE conversation, hide: [data]}
   - name: link
     from: links
@@ -79,33 +78,19 @@ queries:
         order: id DESC
         limit: 50
         include:
-          unreadMessages:
+          unread:
             count: message
-            by: conversation_id
-            where: >-
-              author_id <> $actor.id AND NOT EXISTS (SELECT 1 FROM markers m WHERE m.user_id = $actor.id
-              AND m.conversation_id = messages.conversation_id AND m.seen >= messages.created_at)
-          unreadTurns:
-            count: turn
             by: chat
             where: >-
               author <> $actor.id AND NOT EXISTS (SELECT 1 FROM markers m WHERE m.user_id = $actor.id
-              AND m.conversation_id = turns.chat AND m.seen >= turns.created_at)
+              AND m.conversation_id = messages.chat AND m.seen >= messages.created_at)
     guard: authenticated
   - {name: conversation, entity: conversation, where: id = $id, guard: authenticated}
   - name: messages
     entity: message
-    where: conversation_id = $conversation
-    order: number DESC
-    page: {size: 50}
-    include:
-      user: {one: author, by: author_id}
-    guard: authenticated
-  - name: turns
-    entity: turn
     where: chat = $conversation
-    order: position DESC
-    limit: 200
+    order: created_at DESC
+    page: {size: 50}
     include:
       user: {one: author, by: author}
     guard: authenticated
@@ -135,7 +120,7 @@ mutations:
     guard: authenticated
   - name: sendMessage
     entity: message
-    insert: {id: $id, conversation_id: $conversation, body: $body, author_id: $actor.id}
+    insert: {id: $id, chat: $conversation, body: $body, author: $actor.id}
     guard: authenticated
   - name: markRead
     entity: marker

@@ -198,8 +198,22 @@ async function storedOnDevice(page: Page): Promise<void> {
   })
 }
 
-/** Bob edits the note offline and leaves the page. He returns to his edit and to an unread mark. */
+/**
+ * Bob writes a message offline. Then he edits the note offline and leaves the page. He returns to
+ * his edit and to an unread mark.
+ */
 async function leaveAndReturn(ann: Page, bob: Page): Promise<void> {
+  await bob.context().setOffline(true)
+  await bob.getByRole('link', { name: 'People' }).click() // The page stays until he is online.
+  await enter(bob, 'Message', 'Written on the train')
+  await shows(bob, 'article[data-pending=true] p').toEqual(['Written on the train'])
+  await lookAt(bob, 'offline')
+  await bob.context().setOffline(false)
+  await shows(ann, 'article:first-child p').toEqual(['Written on the train'])
+  await bob.locator('.people').waitFor()
+  await bob.getByRole('link', { name: 'Launch plan' }).click()
+  await shows(bob, '.note > header small').toContain('Saved')
+
   await bob.context().setOffline(true)
   await bob.locator('.tiptap > p').first().click()
   await bob.keyboard.press('End')

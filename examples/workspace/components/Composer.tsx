@@ -34,6 +34,7 @@ export function Composer({ conversation, chat, onTyping }: Props) {
         event.preventDefault()
         send({ id: local.id(), conversation, body })
         edit('')
+        chat.jumpToNewest()
       }}
     >
       {chat.error && <p role="alert">The request to the assistant failed: {chat.error.message}</p>}

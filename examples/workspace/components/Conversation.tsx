@@ -4,7 +4,7 @@ import { useState } from 'react'
 import type { InitialRows } from 'tidewire'
 import { useLiveChat } from 'tidewire/ai/react'
 import { useLiveQuery, usePresence } from 'tidewire/react'
-import { conversation, conversationChannel, type TurnsRow, turns } from '@/tidewire.gen'
+import { conversation, conversationChannel, type MessagesRow, messages } from '@/tidewire.gen'
 import { Avatar } from './Avatar'
 import { Composer } from './Composer'
 import type { User } from './client'
@@ -19,12 +19,13 @@ const room = conversationChannel.types<{ presence: { name: string }; state: { ty
 interface Props {
   readonly id: string
   readonly me: User
-  readonly initial: Readonly<Record<'conversation' | 'messages' | 'turns', InitialRows>>
+  readonly initial: Readonly<Record<'conversation' | 'messages', InitialRows>>
 }
 
 export function Conversation({ id, me, initial }: Props) {
   const [row] = useLiveQuery(conversation({ id }), { initial: initial.conversation }).rows
-  const chat = useLiveChat<ChatMessage, TurnsRow>({ id, query: turns({ conversation: id }), initial: initial.turns })
+  const query = messages({ conversation: id })
+  const chat = useLiveChat<ChatMessage, MessagesRow>({ id, query, initial: initial.messages })
   const { members, setState } = usePresence(room({ id }), null)
   // A phone has room for one of the two.
   const [showsNote, setShowsNote] = useState(false)
@@ -53,7 +54,7 @@ export function Conversation({ id, me, initial }: Props) {
         </button>
       </div>
       <section className="chat" aria-label="Chat">
-        <Messages conversation={id} chat={chat} me={me} initial={initial.messages} />
+        <Messages conversation={id} chat={chat} me={me} />
         <output className="typing">
           {typing.length > 0 && `${typing.join(', ')} ${typing.length === 1 ? 'is' : 'are'} typing…`}
         </output>

@@ -1,12 +1,12 @@
 import type { ToolUIPart, UIDataTypes, UIMessage } from 'ai'
-import type { LiveChatHook } from 'tidewire/ai/react'
-import type { TurnsRow } from '@/tidewire.gen'
+import type { PagedChatHook } from 'tidewire/ai/react'
+import type { MessagesRow } from '@/tidewire.gen'
 import type { User } from './client'
 import { Time } from './Time'
 
 type Tools = { addToNote: { input: { text: string }; output: string } }
 export type ChatMessage = UIMessage<unknown, UIDataTypes, Tools>
-export type Chat = LiveChatHook<ChatMessage, TurnsRow>
+export type Chat = PagedChatHook<ChatMessage, MessagesRow>
 
 interface Props {
   readonly chat: Chat

@@ -30,7 +30,7 @@ function Unread({ count }: { count: number }) {
 /** The open conversation is being read, so its count would only flicker. */
 function unreadIn(conversations: WorkspacesRow['conversations'], path: string): number {
   const others = conversations.filter(({ id }) => path !== `/c/${id}`)
-  return others.reduce((sum, { unreadMessages, unreadTurns }) => sum + unreadMessages + unreadTurns, 0)
+  return others.reduce((sum, { unread }) => sum + unread, 0)
 }
 
 function Workspace({ id, name, conversations }: WorkspacesRow) {

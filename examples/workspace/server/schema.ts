@@ -29,35 +29,24 @@ export const conversations = pgTable(
   (table) => [index('conversations_by_organization').on(table.organizationId, table.id)],
 )
 
+// A message to the team has a body. The chat library writes the other rows: the questions to the
+// assistant, and its replies.
 export const messages = pgTable(
   'messages',
   {
-    id: uuid().primaryKey(),
-    number: integer().generatedAlwaysAsIdentity(),
-    conversationId: conversationId(),
-    authorId: userId(),
-    body: text().notNull(),
-    createdAt: time().defaultNow(),
-  },
-  (table) => [index('messages_by_conversation').on(table.conversationId, table.number)],
-)
-
-// The questions to the assistant and its replies. All columns but the last are the chat library's.
-export const turns = pgTable(
-  'turns',
-  {
     id: text().primaryKey(),
     chat: conversationId(),
-    position: integer().notNull(),
     author: userId(),
-    message: json().notNull(),
-    status: text().notNull(),
+    createdAt: time().defaultNow(),
+    body: text(),
+    message: json(),
+    position: integer(),
+    status: text(),
     stream: text(),
     claim: text(),
-    version: integer().notNull(),
-    createdAt: time().defaultNow(),
+    version: integer(),
   },
-  (table) => [index('turns_by_chat').on(table.chat, table.position)],
+  (table) => [index('messages_by_chat').on(table.chat, table.createdAt, table.id)],
 )
 
 // A marker has the time of the newest message that a user has seen.

@@ -2,7 +2,7 @@ import { headers } from 'next/headers'
 import { redirect } from 'next/navigation'
 import { createBackend } from 'tidewire/server'
 import * as Y from 'yjs'
-import { conversation, conversationRecord, messages, turns } from '@/tidewire.gen'
+import { conversation, conversationRecord, messages } from '@/tidewire.gen'
 import { auth } from './auth'
 
 export const server = { url: process.env.TIDEWIRE_URL, key: process.env.TIDEWIRE_KEY }
@@ -27,10 +27,9 @@ export async function writerOf(from: Headers, id: string) {
 
 /** Reads what a user may see of a conversation. The page then gets only later changes. */
 export async function readConversation(id: string, actor: { id: string; claims: object }) {
-  const [row, written, asked] = await Promise.all([
+  const [row, chat] = await Promise.all([
     tw.read(conversation({ id }), { actor }),
     tw.read(messages({ conversation: id }), { actor }),
-    tw.read(turns({ conversation: id }), { actor }),
   ])
-  return { conversation: row, messages: written, turns: asked }
+  return { conversation: row, messages: chat }
 }
