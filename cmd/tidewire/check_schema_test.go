@@ -51,11 +51,10 @@ func TestJSONSchemaAgreesWithValidation(t *testing.T) {
 // The reference is the source of the descriptions. After changing it, run this test with -update.
 func TestJSONSchemaDescriptionsFollowTheReference(t *testing.T) {
 	t.Parallel()
-	rows := regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\| [^|]+ \\| (.+) \\|$")
 	link := regexp.MustCompile(`\[([^]]+)\]\([^)]+\)`)
 	text := "# Generated from docs/reference/configuration.md: go test ./cmd/tidewire -run JSONSchemaDescriptions -update\n"
-	for _, row := range rows.FindAllStringSubmatch(fileText("../../docs/reference/configuration.md"), -1) {
-		text += row[1] + "\t" + link.ReplaceAllString(row[2], "$1") + "\n"
+	for _, row := range documentedKeys() {
+		text += row.key + "\t" + link.ReplaceAllString(row.meaning, "$1") + "\n"
 	}
 	testenv.Written(t, "internal/config/descriptions.tsv", []byte(text), *update)
 	if !*update {

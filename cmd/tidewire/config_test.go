@@ -243,16 +243,37 @@ func allKeys(path string, t reflect.Type) []string {
 	return out
 }
 
+// documentedKey is a row of the configuration reference.
+type documentedKey struct{ key, defaultValue, meaning string }
+
+// documentedKeys returns the rows of the configuration reference. A row such as "`a.*`: As `b.*`."
+// stands for the keys of a that have no row of their own, and gives them the rows of b.
+func documentedKeys() (rows []documentedKey) {
+	page := fileText("../../docs/reference/configuration.md")
+	byKey := map[string]documentedKey{}
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z0-9_.]+)` \\| ([^|]*) \\| (.+) \\|$").FindAllStringSubmatch(page, -1) {
+		byKey[m[1]] = documentedKey{m[1], m[2], m[3]}
+		rows = append(rows, byKey[m[1]])
+	}
+	keys := allKeys("", reflect.TypeFor[config.Config]())
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)\\*` \\|.*As `([a-z_.]+)\\*`").FindAllStringSubmatch(page, -1) {
+		for _, key := range keys {
+			name, below := strings.CutPrefix(key, m[1])
+			_, hasRow := byKey[key]
+			if model, ok := byKey[m[2]+name]; ok && below && !hasRow {
+				rows = append(rows, documentedKey{key, model.defaultValue, "As `" + model.key + "`."})
+			}
+		}
+	}
+	return rows
+}
+
 // The documentation has a row for every key, with its default, and no other rows.
 func TestEveryKeyIsDocumented(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/reference/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	documented := map[string]string{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z0-9_.]+)` \\| ([^|]*) \\|").FindAllStringSubmatch(string(doc), -1) {
-		documented[m[1]] = m[2]
+	for _, row := range documentedKeys() {
+		documented[row.key] = row.defaultValue
 	}
 	var want, got []string
 	for _, k := range allKeys("", reflect.TypeFor[config.Config]()) {
