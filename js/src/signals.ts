@@ -93,7 +93,12 @@ export interface Signals {
   _member(get: () => unknown): PropertyDescriptor
 }
 
-const STANDING = ['status', 'error', 'retryAt']
+const STANDING = ['status', 'error', 'retryAt'] as const
+
+/** The public members of a state that a hook does not list, and so would leave undefined. */
+type Unlisted<S, Listed> = Exclude<keyof S, Listed | `_${string}`>
+/** Makes the compiler name an unlisted member. */
+type Complete<S, Listed> = [Unlisted<S, Listed>] extends [never] ? unknown : { unlisted: Unlisted<S, Listed> }
 
 /** Makes the hooks of a framework with signals. */
 export function createMaker({ _value, _signal, _watch, _untracked, _member }: Signals) {
@@ -102,7 +107,12 @@ export function createMaker({ _value, _signal, _watch, _untracked, _member }: Si
    * that `called` picks from the state, with the values as its members. That function is not named
    * by a string because the build renames private members.
    */
-  return <Args extends readonly unknown[], S>(make: () => Hook<Args, S>, values: readonly string[], functions: readonly string[] = [], called?: (state: S) => unknown) =>
+  return <Args extends readonly unknown[], S, Value extends string, Action extends string = never>(
+      make: () => Hook<Args, S>,
+      values: readonly Value[] & NoInfer<Complete<S, Value | Action>>,
+      functions: readonly Action[] = [],
+      called?: (state: S) => unknown,
+    ) =>
     (...given: readonly unknown[]): never => {
       const views = make()
       const view = () => views(...(given.map(_value) as unknown as Args))
@@ -148,10 +158,10 @@ export function createMaker({ _value, _signal, _watch, _untracked, _member }: Si
 type Maker = ReturnType<typeof createMaker>
 
 // One for each hook: a page has only those that it uses.
-export const useConnection = (hook: Maker) => hook(connectionHook, [...STANDING, 'user', 'attempt', 'updateAvailable', 'tabs', 'session', 'connection', 'limits'])
+export const useConnection = (hook: Maker) => hook(connectionHook, [...STANDING, 'user', 'attempt', 'updateAvailable', 'tabs', 'session', 'connection', 'transport', 'limits', 'data'])
 export const useMessages = (hook: Maker) => hook(messagesHook, [...STANDING, 'messages', 'hasMore', 'truncated'], ['send', 'retry', 'discard', 'more'])
-export const useLiveQuery = (hook: Maker) => hook(rowsHook, [...STANDING, 'rows'])
-export const usePagedQuery = (hook: Maker) => hook(pagesHook, [...STANDING, 'rows', 'hasMore', 'hasPrevious', 'loadingMore'], ['loadMore', 'loadPrevious', 'jumpToStart', 'jumpToEnd', 'jumpTo'])
+export const useLiveQuery = (hook: Maker) => hook(rowsHook, [...STANDING, 'rows', 'provisional'])
+export const usePagedQuery = (hook: Maker) => hook(pagesHook, [...STANDING, 'rows', 'provisional', 'hasMore', 'hasPrevious', 'loadingMore'], ['loadMore', 'loadPrevious', 'jumpToStart', 'jumpToEnd', 'jumpTo'])
 export const usePresence = (hook: Maker) => hook(presenceHook, [...STANDING, 'members', 'total', 'version'], ['setState'])
 export const useEvents = (hook: Maker) => hook(eventsHook, STANDING)
 // The definition is called, not followed.

@@ -142,6 +142,16 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
     expect(text()).toBe('connected ann idle')
   })
 
+  it("the connection has its transport and the backend's data", async () => {
+    const world = new World()
+    await mount(({ useConnection }) => {
+      const connection = useConnection()
+      return () => `${connection.transport} ${connection.data}`
+    })
+    await act(() => world.connect({ data: 'hello' }))
+    expect(text()).toBe('websocket hello')
+  })
+
   it('a stream continues behind its initial values, resumes, and says how it ended', async () => {
     const world = new World()
     const initial = { name: 'reply.1', values: ['Hel'], offset: '0000000000000001_e' }
