@@ -42,7 +42,10 @@ beforeAll(async () => {
   vi.stubEnv('TIDEWIRE_URL', app.url)
   vi.stubEnv('TIDEWIRE_KEY', app.key)
   const [storageCode = '', endpointCode = ''] = blocks('ts')
-  const printed = await runPrinted(storageCode, { modules: { postgres: { default: postgres } } })
+  const sqlStorage: typeof library.sqlStorage = (options) => library.sqlStorage({ ...options, newest: 8 })
+  const printed = await runPrinted(storageCode, {
+    modules: { postgres: { default: postgres }, 'tidewire/ai': { sqlStorage } },
+  })
   sql = printed.sql
   const createChatHandler: typeof library.createChatHandler = (options) =>
     library.createChatHandler({
@@ -52,9 +55,8 @@ beforeAll(async () => {
         return options.reply(context as never)
       },
     })
-  const load = (chat: string) => sql`SELECT * FROM chat_messages WHERE chat = ${chat} ORDER BY created_at DESC LIMIT 8`
   const memberOf = (request: Request) => request.headers.get('user')
-  const application = { memberOf, model: provider.model, storage: { ...printed.storage, load } }
+  const application = { memberOf, model: provider.model, storage: printed.storage }
   const modules = { ai, 'tidewire/ai': { createChatHandler }, './chat-app.js': application }
   POST = (await runPrinted(endpointCode, { modules })).POST
 })

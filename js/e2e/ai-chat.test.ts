@@ -114,7 +114,10 @@ ${config.replace('durable_streams:', "durable_streams:\n  - {pattern: 'reply.dea
     TIDEWIRE_KEY: KEY,
   }))
     vi.stubEnv(name, value)
-  ;({ sql, storage } = await run<{ sql: typeof sql; storage: typeof storage }>(storageCode, { postgres }))
+  ;({ sql, storage } = await run<{ sql: typeof sql; storage: typeof storage }>(storageCode, {
+    postgres,
+    'tidewire/ai': library,
+  }))
   const application = { after: () => {}, memberOf, model: provider.model, storage, tools }
   ;({ POST } = await run<{ POST: typeof POST }>(endpointCode, {
     ai,

@@ -37,6 +37,7 @@ export {
   type ReplyAuthors,
   type ReplyContext,
 } from './ai/handler.js'
+export { type SqlStorageOptions, sqlStorage } from './ai/sql-storage.js'
 export type { ChatMessage, ChatRow, ChatRowStatus, ChatStorage, StoredChatRow } from './ai/types.js'
 
 type MaybeFunction<T> = T | (() => T | PromiseLike<T>)

@@ -1,24 +1,14 @@
 import { convertToModelMessages, isStepCount, streamText, tool, toUIMessageStream, type UIMessage } from 'ai'
-import { and, desc, eq, inArray } from 'drizzle-orm'
+import { inArray } from 'drizzle-orm'
 import { after } from 'next/server'
-import { type ChatStorage, createChatHandler } from 'tidewire/ai'
+import { createChatHandler, sqlStorage } from 'tidewire/ai'
 import { z } from 'zod'
 import { db } from '@/server/db'
 import { model } from '@/server/model'
 import { addItem } from '@/server/note'
-import { messages as table, users } from '@/server/schema'
+import { users } from '@/server/schema'
 import { server, tw, writerOf } from '@/server/tidewire'
 import { noteDocument } from '@/tidewire.gen'
-
-const storage: ChatStorage = {
-  load: (chat) => db.select().from(table).where(eq(table.chat, chat)).orderBy(desc(table.createdAt)).limit(200),
-  insert: async (row) => (await db.insert(table).values(row).onConflictDoNothing()).rowCount === 1,
-  async update(row, version) {
-    const unchanged = and(eq(table.id, row.id), eq(table.version, version))
-    return (await db.update(table).set(row).where(unchanged)).rowCount === 1
-  },
-  remove: (ids) => db.delete(table).where(inArray(table.id, ids)),
-}
 
 /** The tools act as the user who has asked, so the model can do no more than they can. */
 const toolsOf = (id: string, user: string) => ({
@@ -34,7 +24,7 @@ const toolsOf = (id: string, user: string) => ({
 
 export const POST = createChatHandler<UIMessage>({
   server,
-  storage,
+  storage: sqlStorage({ table: 'messages', newest: 200, query: (text, values) => db.$client.query(text, values) }),
   authorize: async (request, chat) => (await writerOf(request.headers, chat))?.id,
   waitUntil: after,
   async reply({ messages, authorOf, signal, chat, user }) {
