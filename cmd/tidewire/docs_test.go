@@ -163,7 +163,7 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER
 	INSERT INTO cards VALUES (1, 7, 'acme', 'ann', 'a,b', 'one', 1, 0, 'x', 'todo', 0)`
 
 // usesMembership matches the examples that may rest on the entities of the permissions guide.
-var usesMembership = regexp.MustCompile(`entity: (project|task)\b|JOIN tasks`)
+var usesMembership = regexp.MustCompile(`entity: (project|task|page)\b|JOIN tasks`)
 
 // whole makes a configuration of an example that shows a part of one.
 func (e example) whole(database string) (yamls []string) {

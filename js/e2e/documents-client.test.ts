@@ -290,12 +290,20 @@ it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async
   writeFileSync(
     server.file('page.ts'),
     `import { createClient } from 'tidewire'
+    import { openDocument } from 'tidewire/yjs'
     const tokens = ${JSON.stringify({ ann: sign({ sub: 'ann' }), bob: sign({ sub: 'bob' }) })}
     window.user = 'ann'
     window.client = createClient({ url: '/v1/socket', token: () => tokens[window.user] })
     document.body.innerHTML = '<p id="status"></p><div id="editor"></div>'
-    const show = (text) => { document.querySelector('#status').textContent = text }
-    ${/^```ts\n(.*?)^```$/ms.exec(GUIDE)?.[1]}`,
+    ${/^```ts\n(.*?)^```$/ms.exec(GUIDE)?.[1]}
+    let shown, unmount
+    openDocument('page.7').subscribe((state) => {
+      document.querySelector('#status').textContent = state.status
+      if (state.provider === shown?.provider && state.editable === shown?.editable) return
+      shown = state
+      unmount?.()
+      unmount = mountEditor(document.querySelector('#editor'), state.provider, state.editable)
+    })`,
   )
   const nodePaths = [fileURLToPath(new URL('../node_modules', import.meta.url))]
   const fixture = await Fixture.serve(server.url, server.file('page.ts'), { nodePaths })

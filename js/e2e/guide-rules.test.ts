@@ -104,14 +104,14 @@ it('a set shows a user their tasks and all below', async () => {
   expect(await app.as('bob').read(query('tasks'))).toMatchObject([{ id: 1 }, { id: 2 }])
 })
 
-it('the roles of a page govern its parts, and what a backend does for a user', async () => {
+it('the rules of a page govern its parts, and what a backend does for a user', async () => {
   const app = await serve(
-    [guide('documents', 'page_updates\n'), guide('documents', 'columns: {part')],
-    `CREATE TABLE members (project_id INTEGER, user_id TEXT PRIMARY KEY, role TEXT);
+    [guide('permissions', 'rules:'), guide('documents', 'page_updates\n'), guide('documents', 'columns: {part')],
+    `${PROJECTS};
     CREATE TABLE pages (id INTEGER PRIMARY KEY, project_id INTEGER, edited_at DATETIME);
     CREATE TABLE page_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, data BLOB);
     CREATE TABLE part_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, part TEXT NOT NULL, data BLOB);
-    INSERT INTO members VALUES (1, 'ann', 'editor'), (1, 'bob', 'viewer'); INSERT INTO pages VALUES (7, 1, NULL)`,
+    INSERT INTO pages VALUES (7, 7, NULL)`,
   )
   await app.as('ann').expectAllowed({ document: 'part.7.title' }, 'write')
   await app.as('bob').expectDenied({ document: 'part.7.title' }, 'write')
@@ -153,10 +153,12 @@ describe("with PostgreSQL's policies", () => {
     INSERT INTO projects VALUES (7, 'ann', 'bob'), (8, 'eve', 'eve'); INSERT INTO tasks VALUES (1, 7, 'a', false)`
   const subject = `(current_setting('request.jwt.claims', true)::jsonb ->> 'sub')`
 
-  it('the declarations for Supabase, views and functions apply them', async () => {
+  it('entities, channels, views and functions apply them', async () => {
     const blocks = [
-      guide('supabase', 'renameTask'),
-      guide('supabase', 'IN WRITABLE'),
+      guide('row-level-security', 'name: task'),
+      'entities:\n  - {name: project, from: projects, row_security: true}',
+      'mutations:\n  - {name: renameTask, entity: task, update: {title: $title}, guard: authenticated}',
+      guide('permissions', 'announcements'),
       guide('row-level-security', 'project_overview'),
     ]
     const app = await serve(blocks, tables(subject), { postgres: postgres?.url })
@@ -164,8 +166,8 @@ describe("with PostgreSQL's policies", () => {
     await bob.expectAllowed(query('tasks', { project: 7 }), 1)
     await bob.expectAllowed(write('renameTask', { id: 1, title: 'b' }))
     await eve.expectDenied(write('renameTask', { id: 1, title: 'c' }))
-    await ann.expectAllowed({ channel: 'project.7' }, 'write')
-    await bob.expectDenied({ channel: 'project.7' }, 'write')
+    await ann.expectAllowed({ channel: 'announcements.7' }, 'write')
+    await bob.expectDenied({ channel: 'announcements.7' }, 'write')
     await eve.expectDenied({ channel: 'project.7' })
     expect(await bob.read(query('overview'))).toEqual([{ id: 7 }])
     expect(await bob.read(query('feed', { project: 7 }))).toMatchObject([{ title: 'b' }])

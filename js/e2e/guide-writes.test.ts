@@ -1,8 +1,6 @@
 // The writes that the guides print have the effects that their text says.
 import { readFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
-import { Window } from 'happy-dom'
-import { createElement, type FunctionComponent } from 'react'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import type { Client, ClientOptions } from '../src/index.js'
 import { local } from '../src/local/index.js'
@@ -28,7 +26,8 @@ CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, org TEXT, board_id INT
 
 let app: RunningTestServer
 beforeAll(async () => {
-  app = await servePrinted(joinConfigs(documented('guides/mutations.md', 'deleteCard'), MORE), TABLES)
+  const printed = [documented('guides/mutations.md', 'deleteCard'), documented('guides/channels.md', 'channels:')]
+  app = await servePrinted(joinConfigs(...printed, MORE), TABLES)
 })
 afterAll(() => app?.close())
 beforeEach(async () => {
@@ -67,23 +66,6 @@ async function openBoard(client: Client) {
     (board.getSnapshot().rows as { id: number; title: string }[]).find((row) => row.id === id)
   await expect.poll(() => shown(7)?.title).toBe('Old')
   return shown
-}
-
-async function render<Props extends object>(component: FunctionComponent<Props>, props: Props) {
-  const window = new Window()
-  vi.stubGlobal('window', window)
-  vi.stubGlobal('document', window.document)
-  vi.stubGlobal('navigator', window.navigator)
-  vi.stubGlobal('addEventListener', window.addEventListener.bind(window))
-  vi.stubGlobal('removeEventListener', window.removeEventListener.bind(window))
-  const { createRoot } = await import('react-dom/client')
-  const root = createRoot(window.document.body as never)
-  root.render(createElement(component, props))
-  onTestFinished(async () => {
-    root.unmount()
-    await window.happyDOM.close()
-  })
-  return window.document.body
 }
 
 it('a declared mutation changes a card', async () => {
@@ -186,25 +168,6 @@ it('a mutation calls its own endpoint, and writes from there', async () => {
   expect(await stored(7)).toBeUndefined()
 })
 
-// These tests come last, because they leave the globals of a page until the file ends.
-it('a pending row is marked, and a rejected write can be discarded', async () => {
-  let client!: Client
-  const createClient = (options: ClientOptions) => (client = connect(options))
-  const { CardItem } = await run('guides/offline.md', 'isPending', { modules: { tidewire: { createClient } } })
-  const { renameCard } = await run('guides/offline.md', 'undo:')
-  const { SyncStatus } = await run('guides/offline.md', 'SyncStatus')
-  const shown = await openBoard(client)
-  const rejected = client.mutate(renameCard({ id: 13, title: 'Locked' }))
-  expect(CardItem({ card: shown(13) }).props.className).toBe('saving')
-  await expect(rejected.accepted).rejects.toMatchObject({ code: 'WRITE_FORBIDDEN' })
-  await expect.poll(() => CardItem({ card: shown(13) }).props).toEqual({ className: undefined, children: 'Old' })
-
-  const page = await render(SyncStatus, {})
-  await expect.poll(() => page.textContent).toContain('Discard')
-  page.querySelectorAll('button')[1]?.click()
-  await expect.poll(() => page.textContent).toBe('')
-})
-
 it('a reply is written, and shown', async () => {
   const { out } = await run('guides/ai-replies.md', 'createStream<string>', {
     given: { save() {}, tokensOf: () => Readable.from(['Hello', ' there']) },
@@ -214,8 +177,17 @@ it('a reply is written, and shown', async () => {
       },
     },
   })
-  const { Reply } = await run('guides/ai-replies.md', 'function Reply')
-  connect()
-  const page = await render(Reply, { name: out.name })
-  await expect.poll(() => page.textContent).toBe('Hello there')
+  const show = vi.fn()
+  const loop = documented('guides/ai-replies.md', 'for await').replace('reply.7.a1', out.name)
+  await runPrinted(loop, { given: { client: connect(), show } })
+  expect(show.mock.calls).toEqual([['Hello'], [' there']])
+})
+
+it('a message is published, and sent through a list', async () => {
+  const show = vi.fn()
+  const { room } = await run('guides/channels.md', 'room.publish', { given: { show } })
+  await expect.poll(() => show.mock.calls).toEqual([['hello']])
+  const { list } = await run('guides/channels.md', 'list.send', { given: { room, show() {} } })
+  const sent = { state: 'sent', data: { text: 'hello' } }
+  await expect.poll(() => list.getSnapshot().messages).toMatchObject([sent, sent])
 })

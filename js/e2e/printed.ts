@@ -1,12 +1,10 @@
 // Runs the code blocks of the manual as they are printed.
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import * as jsx from 'react/jsx-runtime'
 import ts from 'typescript'
 import { inject } from 'vitest'
 import * as core from '../src/index.js'
 import * as local from '../src/local/index.js'
-import * as react from '../src/react.js'
 import * as server from '../src/server.js'
 import { type RunningTestServer, startTestServer, type TestServerOptions } from '../src/testing/node.js'
 
@@ -15,9 +13,7 @@ type Names = Readonly<Record<string, unknown>>
 const MODULES: Names = {
   tidewire: core,
   'tidewire/local': local,
-  'tidewire/react': react,
   'tidewire/server': server,
-  'react/jsx-runtime': jsx,
 }
 const AsyncFunction = (async () => {}).constructor as new (...source: string[]) => (...args: unknown[]) => never
 
@@ -31,9 +27,8 @@ export interface Surroundings {
 /** Runs a block of TypeScript, and returns its exports and its top-level declarations. */
 // biome-ignore lint/suspicious/noExplicitAny: The manual's types have a test of their own.
 export function runPrinted(code: string, { given = {}, modules = {} }: Surroundings = {}): Promise<any> {
-  const compilerOptions = { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022, jsx: ts.JsxEmit.ReactJSX }
-  const fileName = /\/>|<\/\w/.test(code) ? 'block.tsx' : 'block.ts'
-  const { outputText } = ts.transpileModule(code, { compilerOptions, fileName })
+  const compilerOptions = { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 }
+  const { outputText } = ts.transpileModule(code, { compilerOptions })
   const declared = [...code.matchAll(/^(?:const|function) (\w+)/gm)].map(([, name]) => name)
   const body = `{\n${outputText}\nreturn { ...exports, ${declared.join()} }\n}`
   const require = (name: string) => ({ ...(MODULES[name] as Names), ...modules[name] })

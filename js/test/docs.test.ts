@@ -10,6 +10,7 @@ const GIVEN = `
 declare function show(...shown: readonly unknown[]): void
 declare function draw(...drawn: readonly unknown[]): void
 declare function reload(): void
+declare function chime(): void
 declare function save(value: unknown): Promise<void>
 declare const expect: typeof import('vitest').expect
 declare const userId: string
@@ -19,20 +20,25 @@ interface Card { readonly id: number; readonly title: string }
 /** Names that one example defines and later ones use. An example can shadow these globals. */
 const SHARED = `
 /// <reference types="vite/client" />
-import { createClient, defineChannel, defineMutation, defineQuery } from 'tidewire'
+import { createClient, defineChannel, defineEntity, defineMutation, defineQuery } from 'tidewire'
 const aClient = createClient({ url: '' })
 const aChat = defineChannel('chat.{room}').types<{ message: { text: string } }>()
 const aRoom = aClient.channel(aChat({ room: '' }))
 const aBoard = defineQuery<{ board: number }, { id: number; title: string }>('board')
 const aRename = defineMutation<{ id: number; title: string }>('renameCard')
+const aFeed = defineQuery<{ order?: 'new' | 'top' }, { id: number; title: string }>('feed')
+const aCard = defineEntity<{ id: number; title: string }>('card')
 declare global {
+  const feed: typeof aFeed, cardRecord: typeof aCard
   const client: typeof aClient, chat: typeof aChat, room: typeof aRoom, board: typeof aBoard, renameCard: typeof aRename
 }
 `
 
 /** What the guide to the AI chat imports from the application. */
 const CHAT_APP = `
-export { Conversation, chatMessages, locate } from '../e2e/fixtures/chat-app.js'
+export { chatMessages, locate } from '../e2e/fixtures/chat-app.js'
+// It is a component of every framework.
+export declare const Conversation: ((chat: import('tidewire/ai/react').LiveChatHook<import('ai').UIMessage>) => null) & readonly []
 export declare const model: import('ai').LanguageModel, tools: import('ai').ToolSet, storage: import('tidewire/ai').ChatStorage
 export declare function after(work: Promise<unknown>): void
 export declare function memberOf(request: Request, chat: string): Promise<string | undefined>
@@ -45,7 +51,8 @@ function examples(): Map<string, string> {
   for (const page of ['README.md', ...pages]) {
     const blocks = [...readFileSync(`${root}/${page}`, 'utf8').matchAll(/^```(tsx?)\n(.*?)^```$/gms)]
     blocks.forEach(([, language, code = ''], i) => {
-      found.set(`${root}/js/test/${page.replaceAll('/', '.')}.${i}.${language}`, `${code.includes('tidewire/solid') ? '/** @jsxImportSource solid-js */' : ''}${code}\n${GIVEN}\nexport {}`)
+      if (code.startsWith('// editor.ts')) found.set(`${root}/js/test/editor.ts`, code)
+      found.set(`${root}/js/test/${page.replaceAll('/', '.')}.${i}.${language}`, `${code.includes("/solid'") ? '/** @jsxImportSource solid-js */' : ''}${code}\n${GIVEN}\nexport {}`)
     })
   }
   found.set(`${root}/js/test/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))
