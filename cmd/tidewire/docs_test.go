@@ -158,7 +158,7 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER
 	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE task_labels (task_id INTEGER, label_id INTEGER, PRIMARY KEY (task_id, label_id));
 	CREATE TABLE todos (id INTEGER PRIMARY KEY, user_id TEXT, title TEXT, done BOOLEAN);
 	CREATE TABLE chat_members (chat INTEGER, user_id TEXT, PRIMARY KEY (chat, user_id));
-	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER);
+	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER, author TEXT, body TEXT, created_at TEXT);
 	CREATE TABLE likes (post INTEGER, member TEXT, PRIMARY KEY (post, member));
 	INSERT INTO cards VALUES (1, 7, 'acme', 'ann', 'a,b', 'one', 1, 0, 'x', 'todo', 0)`
 
@@ -182,6 +182,9 @@ func (e example) whole(database string) (yamls []string) {
 	if usesMembership.MatchString(text) && !strings.Contains(text, "from: tasks") && !strings.Contains(text, "from: projects") {
 		membership := regexp.MustCompile("(?m)^rules:[^`]*").FindString(fileText("../../docs/guides/permissions.md"))
 		text = membership + strings.TrimPrefix(text, "entities:\n")
+	}
+	if strings.Contains(text, "VISIBLE chat") && !strings.Contains(text, "from: chats") {
+		text = strings.Replace(text, "entities:\n", "entities:\n  - {name: chat, from: chats}\n", 1)
 	}
 	if (strings.Contains(text, "queries:") || strings.Contains(text, "entities:") || strings.Contains(text, "mutations:")) && !strings.Contains(text, "database:") {
 		text = "database: " + database + "\n" + text

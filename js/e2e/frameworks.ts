@@ -72,10 +72,13 @@ export const FRAMEWORKS = {
   },
   Angular: {
     compile(code) {
-      // The just-in-time compiler finds signal inputs by a decorator, which Angular's CLI adds too.
-      const marked = code.replace(/\w+ = input\b/g, '@Input({ isSignal: true }) $&')
+      // The just-in-time compiler finds signal members by decorators, which Angular's CLI adds too.
+      const marked = code
+        .replace(/\w+ = input\b/g, '@Input({ isSignal: true }) $&')
+        .replace(/(\w+) = viewChild\b/g, "@ViewChild('$1', { isSignal: true }) $&")
       const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } }
-      return transformSync(`import { Input } from '@angular/core'\n${marked}`, { loader: 'ts', tsconfigRaw }).code
+      return transformSync(`import { Input, ViewChild } from '@angular/core'\n${marked}`, { loader: 'ts', tsconfigRaw })
+        .code
     },
     mount: `import '@angular/compiler'
       import { createComponent } from '@angular/core'

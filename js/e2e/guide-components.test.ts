@@ -3,11 +3,12 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import * as ai from 'ai'
-import type { Browser } from 'playwright-core'
+import type { Browser, Response } from 'playwright-core'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import * as Y from 'yjs'
 import * as library from '../src/ai.js'
+import { defineEntity } from '../src/index.js'
 import { type BackendWithDocuments, createBackend, toNodeHandler } from '../src/server.js'
 import { LONG } from '../test/settings.js'
 import { launch, troubles } from './browser.js'
@@ -85,7 +86,11 @@ allowed_origins: ['${site}']`)
   sql = stored.sql
   cleanups.push(() => sql.end({ timeout: 0 }))
   const tools = { locate: { inputSchema: ai.jsonSchema({ type: 'object' }) } }
-  const application = { memberOf: () => 'ann', model: provider.model, storage: stored.storage, tools }
+  const { memberOf } = await runPrinted(guide('ai-chat', 'tw.can'), {
+    given,
+    modules: { './chat-app.js': { actorOf: () => ({ id: 'ann' }), chatRecord: defineEntity('chat') } },
+  })
+  const application = { memberOf, model: provider.model, storage: stored.storage, tools }
   const { POST }: { POST: library.ChatHandler } = await runPrinted(guide('ai-chat', 'createChatHandler'), {
     given,
     modules: { ...modules, './chat-app.js': application },
@@ -197,7 +202,7 @@ describe.each<FrameworkName>(LONG ? frameworks : ['Vue'])('in %s', (framework) =
   })
 
   it('a reply is stopped or interrupted, and a chat runs a client tool', async () => {
-    const { render, shows, press } = await open()
+    const { page, render, shows, press } = await open()
     async function begin() {
       const out = await backend.createStream(`reply.${await createRows()}`)
       await out.write(out.name)
@@ -218,6 +223,10 @@ describe.each<FrameworkName>(LONG ? frameworks : ['Vue'])('in %s', (framework) =
     await shows('#Chat p').toMatch(/^call locate\|Request.*\|Oslo\|Request.*blocks\.$/)
     await render('Chat', { id: String(await createRows()) })
     await shows('#Chat p').toBe('')
+    await sql`DELETE FROM chat_members`
+    const isQuestion = (response: Response) => response.request().postDataJSON()?.chat === String(lastId)
+    const [response] = await Promise.all([page.waitForResponse(isQuestion), press('Ask')])
+    expect(response.status()).toBe(403)
   })
 
   it('an editor keeps the focus through saves and a reconnect, and follows its rule', async () => {
@@ -235,6 +244,8 @@ describe.each<FrameworkName>(LONG ? frameworks : ['Vue'])('in %s', (framework) =
       await expect.poll(stored).toBe('<paragraph>abc</paragraph>')
       await sql`UPDATE pages SET locked = true WHERE id = ${id}`
       await shows('output, .tiptap[contenteditable=false]').toBe('read-only,abc')
+      await sql`DELETE FROM pages WHERE id = ${id}`
+      await shows('#Page').toBe('denied')
     }
   })
 })

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 
 import type { Client, ClientOptions } from '../src/index.js'
 import { local } from '../src/local/index.js'
 import { createBackend, createStream } from '../src/server.js'
+import { createTestClient } from '../src/testing/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
 import { joinConfigs, query, runPrinted, type Surroundings, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
@@ -190,4 +191,12 @@ it('a message is published, and sent through a list', async () => {
   const { list } = await run('guides/channels.md', 'list.send', { given: { room, show() {} } })
   const sent = { state: 'sent', data: { text: 'hello' } }
   await expect.poll(() => list.getSnapshot().messages).toMatchObject([sent, sent])
+})
+
+it('the test client records a write', async () => {
+  const rename = "client.mutate(write('renameCard', { id: 1, title: 'New' })); await client.flush()"
+  const code = documented('guides/testing.md', 'createTestClient').replace(/\/\/ Render.*/, rename)
+  const board = (input: object) => query('board', input)
+  expect.assertions(1)
+  await runPrinted(code, { given: { board, write, expect }, modules: { 'tidewire/testing': { createTestClient } } })
 })

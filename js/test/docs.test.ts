@@ -40,6 +40,8 @@ export { chatMessages, locate } from '../e2e/fixtures/chat-app.js'
 // It is a component of every framework.
 export declare const Conversation: ((chat: import('tidewire/ai/react').LiveChatHook<import('ai').UIMessage>) => null) & readonly []
 export declare const model: import('ai').LanguageModel, tools: import('ai').ToolSet, storage: import('tidewire/ai').ChatStorage
+export declare const chatRecord: typeof cardRecord
+export declare function actorOf(request: Request): Promise<{ id: string } | null>
 export declare function after(work: Promise<unknown>): void
 export declare function memberOf(request: Request, chat: string): Promise<string | undefined>
 `
