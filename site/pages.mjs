@@ -12,6 +12,9 @@ const VARIANTS = new RegExp(`(?:${VARIANT.source})+`, 'g')
 const withTabs = (text) =>
   text.replace(VARIANTS, (group) => `:::tabs key:framework\n${group.replace(VARIANT, '== $1\n$2\n')}:::\n`)
 
+/** The generator has no task lists, and would print their brackets. */
+const withPlainLists = (text) => text.replace(/^- \[ \] /gm, '- ')
+
 /** The pages of the site beyond those of the index: what they link to, except folders' READMEs. */
 const isOnSite = (path) => /^(docs\/.*|spec\/.*|[A-Z]+)\.md$/.test(path)
 
@@ -24,7 +27,7 @@ export function writePages(folder) {
     if (!path.endsWith('.md')) return [path, content]
     // The generator takes an image's path for a package unless it begins with a dot.
     const relink = (target, anchor) => `./${posix.relative(posix.dirname(path), sourceOf(target))}${anchor}`
-    return [sourceOf(path), withTabs(mapLinks(path, content, relink))]
+    return [sourceOf(path), withTabs(withPlainLists(mapLinks(path, content, relink)))]
   })
   rmSync(folder, { recursive: true, force: true })
   writeAll(folder, sources)

@@ -25,6 +25,24 @@ function literalCode(md) {
   }
 }
 
+/** Tells the style which cells have a long text, and the heading of each cell's column. */
+function describeCells(md) {
+  md.core.ruler.push('describe-cells', ({ tokens }) => {
+    let headings = []
+    let column = 0
+    for (const [i, token] of tokens.entries()) {
+      const text = tokens[i + 1]?.children?.map((child) => child.content).join('')
+      if (token.type === 'table_open') headings = []
+      if (token.type === 'th_open') headings.push(text)
+      if (token.type === 'tr_open') column = 0
+      if (token.type !== 'td_open') continue
+      token.attrSet('data-heading', headings[column])
+      if (text.length > 40) token.attrJoin('class', 'long')
+      column += 1
+    }
+  })
+}
+
 export default defineConfig({
   title: 'Tidewire',
   description: summary.map((line) => line.slice(2)).join(' '),
@@ -36,13 +54,14 @@ export default defineConfig({
     // The Markdown is GitHub's: it has that site's anchors, and braces mean nothing.
     anchor: { slugify: slug },
     attrs: { disable: true },
-    config: (md) => md.use(tabsMarkdownPlugin).use(literalCode),
+    config: (md) => md.use(tabsMarkdownPlugin).use(literalCode).use(describeCells),
   },
   themeConfig: {
     logo: { src: icon, alt: '' },
     nav: [{ text: 'Source', link: repository }],
     sidebar,
     outline: [2, 3],
+    notFound: { quote: 'The page may have moved. Try the search.' },
     search: { provider: 'local', options: { detailedView: true } },
   },
   // The size is that of the search index, which is loaded on demand.
