@@ -46,8 +46,9 @@ export function Note({ conversation, me }: { conversation: string; me: User }) {
     <section className="note">
       <header>
         <h2>Shared note</h2>
-        <small>{status === 'offline' && reason ? `Offline: ${reason}` : LABELS[status]}</small>
+        <small>{LABELS[status]}</small>
         {!me.isGuest && <Versions conversation={conversation} saved={status === 'saved'} />}
+        {reason && <small className="reason">{reason}</small>}
       </header>
       {provider && <Editor provider={provider} editable={editable} me={me} />}
     </section>
