@@ -205,6 +205,7 @@ func TestDeclarationsThatDoNotFitTheirTablesNameThePlace(t *testing.T) {
 			"but the primary key of":               {Key: object{"text": "$text"}, Delete: true},
 			"cannot be incremented":                {Key: object{"id": 1}, Increment: object{"text": 1}},
 			"write increment: {ticket_id: 1}":      {Key: object{"id": 1}, Update: object{"ticket_id": "ticket_id + 1"}},
+			"for other expressions, use sql":       {Key: object{"id": 1}, Update: object{"ticket_id": "ticket_id * 2"}},
 			"does not set id of the primary key":   {Upsert: object{"text": "$text"}},
 			"which is new each time":               {Key: object{"id": "$now"}, Delete: true},
 			"on is no unique key":                  {Upsert: object{"text": "$text"}, On: []string{"text"}},

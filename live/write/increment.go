@@ -63,7 +63,7 @@ func (w *Write) isAmount(c row.Column) bool {
 // incrementAdvice completes the error for a value such as "votes + 1", or returns "".
 func (w *Write) incrementAdvice(c row.Column, v any) string {
 	if text, ok := v.(string); ok && isNumber(c.Type) && strings.HasPrefix(text, c.Name) {
-		return fmt.Sprintf("; to add to the column, write increment: {%s: 1}", c.Name)
+		return fmt.Sprintf("; to add to the column, write increment: {%s: 1}; for other expressions, use sql", c.Name)
 	}
 	return ""
 }
