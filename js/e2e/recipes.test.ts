@@ -110,10 +110,17 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
   })
 
   it('opens no link whose end has passed, however that is written', async () => {
-    for (const until of ['Sat, 26 Dec 2020 13:05:50 GMT', '3/1/2020', '2020-12-27T14:05:50+02:00']) {
+    const withOffset = '2020-12-27T14:05:50+02:00'
+    for (const until of ['Sat, 26 Dec 2020 13:05:50 GMT', '3/1/2020', withOffset]) {
       const shared = editor.mutate(write('share', { ticket: '2', until })).accepted
-      const link = (await shared.catch(() => ({ id: 'rejected' }))) as { id: string }
-      await app.as({ id: 'guest', claims: { link: link.id } }).expectDenied(query('tickets'), '2')
+      if (engine === 'SQLite') {
+        await expect(shared).rejects.toMatchObject({ code: 'MUTATION_REFUSED', reason: 'CHECK' })
+      } else if (until === withOffset) {
+        const link = (await shared) as { id: string }
+        await app.as({ id: 'guest', claims: { link: link.id } }).expectDenied(query('tickets'), '2')
+      } else {
+        await expect(shared).rejects.toMatchObject({ code: 'INPUT_INVALID' })
+      }
     }
   })
 

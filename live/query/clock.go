@@ -73,6 +73,11 @@ func (c *compiler) clock(now, column operand) operand {
 	if _, err := k.read(); err != nil {
 		c.fail(now.pos, "$%s cannot be compared with column %s, which is %s", now.text, col.Name, col.Type.Kind)
 	}
+	c.reportClockColumns(column.term, timeformat.Comparison{
+		Format:   k.format,
+		Explicit: "$"+now.text != timeformat.Auto,
+		AsText:   c.hasTextAffinity(column.term),
+	})
 	now.kind, now.term = isColumn, c.addTerm("$now", col.Type, k)
 	return now
 }

@@ -99,6 +99,9 @@ func (c *compiler) fragments(before string, list []operand, t row.Type, after st
 	return append(sql, after)
 }
 
+// coalesceTerm is the name of the term for a call of coalesce.
+const coalesceTerm = "coalesce()"
+
 // expression compiles a computed operand to a term.
 func (c *compiler) expression(o operand) int {
 	name, text := o.call.name, c.kind(row.Text)
@@ -118,7 +121,7 @@ func (c *compiler) expression(o operand) int {
 			c.fail(o.pos, "coalesce takes a column and at least one more argument")
 		}
 		typ := c.typ(args[i].term)
-		return c.addTerm("coalesce()", typ, c.fragments("coalesce(", args, typ, ")")...)
+		return c.addTerm(coalesceTerm, typ, c.fragments("coalesce(", args, typ, ")")...)
 	case "||":
 		return c.addTerm("||", text, "(", c.fragment(args[0], text), " || ", c.fragment(args[1], text), ")")
 	case "::":

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -15,7 +16,8 @@ const (
 	Unread = "_row_security_unread"
 )
 
-// Catalog is the attachment of a catalog. It carries row-level security to the compiler.
+// Catalog is the attachment of a catalog. It carries row-level security to the compiler, and
+// the callbacks by which the compiler says what a condition reads.
 type Catalog struct {
 	// Inner has the translated policies of the tables that other policies read. VISIBLE can name
 	// them like entities, but they are none.
@@ -38,6 +40,8 @@ type Catalog struct {
 	Statement func(sqlinfo.RoleStatement)
 	// StatementClosed means that the role may not run that statement.
 	StatementClosed bool
+	// ComparesClock, if not nil, is told of each comparison of a stored column with $now.
+	ComparesClock func(timeformat.Comparison)
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
 }

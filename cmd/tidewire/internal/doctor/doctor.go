@@ -306,6 +306,10 @@ func (d *doctor) declarations(ctx context.Context, db feed.Database, cfg config.
 	for _, mismatch := range slices.Concat(declared.TimeMismatches(ctx, db), declared.MixedTimes(ctx, db)) {
 		d.say("warn", "%s", mismatch)
 	}
+	for _, w := range server.RuleTimeWarnings(ctx, db, cfg) {
+		d.say("warn", "%s", w.Problem)
+		d.say("", "fix: %s", w.Fix)
+	}
 	blocked, err := declared.BlockedWrites(ctx, s.Node, db, cfg)
 	if err != nil {
 		d.failDatabase(err)

@@ -127,6 +127,9 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	for _, mismatch := range declared.TimeMismatches(ctx, db) {
 		s.Log.Warn("mutation may be declared incorrectly", "reason", mismatch)
 	}
+	for _, w := range RuleTimeWarnings(ctx, db, cfg) {
+		s.Log.Warn("access rule compares times in different formats", "reason", w.Problem, "fix", w.Fix)
+	}
 	for _, w := range accesslint.Unruled(cfg) {
 		s.Log.Warn("mutation writes without a rule", "mutation", w.Mutation, "reason", w.Problem, "fix", w.Fix)
 	}

@@ -1,0 +1,62 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/ruletimes"
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// RuleTimeWarnings returns a warning for each SQLite column that an access rule compares with $now
+// and that holds times in another format.
+func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) []ruletimes.Warning {
+	if db == nil || db.Engine() != row.SQLite {
+		return nil
+	}
+	return ruletimes.Check(ctx, db, clockComparisons(ctx, db, cfg))
+}
+
+// clockComparisons compiles each access rule by itself, and returns the distinct comparisons with
+// $now that the compiler meets. It ignores errors, which the rule's declaration reports.
+func clockComparisons(ctx context.Context, db feed.Database, cfg config.Config) (found []timeformat.Comparison) {
+	catalog := catalogOf(ctx, db, cfg)
+	attach.Of(&catalog).ComparesClock = func(c timeformat.Comparison) {
+		if !slices.Contains(found, c) {
+			found = append(found, c)
+		}
+	}
+	compileRule := func(from, condition string) {
+		if from == "" || condition == "" {
+			return
+		}
+		if table, err := catalog.Table(row.ParseName(row.SQLite, from)); err == nil {
+			_, _ = query.CompileWith(query.Definition{Name: "rule", Visible: condition, Every: withClock}, table, catalog)
+		}
+	}
+	for _, e := range cfg.Entities {
+		compileRule(e.From, e.Visible)
+		for _, rule := range writeRules(e) {
+			compileRule(e.From, rule[1])
+		}
+	}
+	for _, q := range cfg.Queries {
+		from := q.From
+		if q.Entity != "" {
+			from = catalog.Entities[q.Entity].From
+		}
+		compileRule(from, q.Visible)
+	}
+	for _, g := range cfg.RowGuards() {
+		compileRule(catalog.Entities[g.Row.Entity].From, g.Row.Write)
+	}
+	for _, m := range cfg.Mutations {
+		_, _ = requirementOf(ctx, db, catalog, m)
+	}
+	return found
+}
