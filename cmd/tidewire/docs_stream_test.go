@@ -1,0 +1,58 @@
+//go:build unix
+
+package main
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+// streamProgram has what the guide's block takes for granted. The block runs as a program of its
+// own, because it prints, and because its address must become that of the test's server.
+const streamProgram = `package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/tidewire/tidewire/client/durable"
+)
+
+const backendKey = "` + backendKey + `"
+
+func main() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	BLOCK
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+`
+
+func TestGoStreamOfTheDocumentationIsWrittenAndReadBack(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const printedURL = "http://localhost:8080"
+	_, printed, _ := strings.Cut(fileText("../../docs/guides/ai-replies.md"), "```go\n")
+	printed, _, _ = strings.Cut(printed, "\n```")
+	if !strings.Contains(printed, printedURL) {
+		t.Fatalf("the guide's block does not connect to %s:\n%s", printedURL, printed)
+	}
+
+	s := serve(t, openConfig+"durable_streams: [{pattern: 'reply.{project}.{run}', guard: authenticated}]", nil)
+	block := strings.ReplaceAll(printed, printedURL, s.url)
+	program := file(t, "main.go", strings.Replace(streamProgram, "BLOCK", block, 1))
+	run := exec.CommandContext(t.Context(), "go", "run", "-trimpath", program)
+	var stderr strings.Builder
+	run.Stderr = &stderr
+	out, err := run.Output()
+	if want := "\"Hello\" <nil>\n"; err != nil || string(out) != want {
+		t.Errorf("the block printed %q, %v, want %q\n%s", out, err, want, &stderr)
+	}
+}
