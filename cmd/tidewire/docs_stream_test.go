@@ -29,24 +29,14 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	BLOCK
-	if err != nil {
-		log.Fatal(err)
-	}
 }
 `
 
 func TestGoStreamOfTheDocumentationIsWrittenAndReadBack(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const printedURL = "http://localhost:8080"
-	_, printed, _ := strings.Cut(fileText("../../docs/guides/ai-replies.md"), "```go\n")
-	printed, _, _ = strings.Cut(printed, "\n```")
-	if !strings.Contains(printed, printedURL) {
-		t.Fatalf("the guide's block does not connect to %s:\n%s", printedURL, printed)
-	}
-
 	s := serve(t, openConfig+"durable_streams: [{pattern: 'reply.{project}.{run}', guard: authenticated}]", nil)
-	block := strings.ReplaceAll(printed, printedURL, s.url)
+	block := firstGoBlock(t, "guides/ai-replies.md", "http://localhost:8080", s.url)
 	program := file(t, "main.go", strings.Replace(streamProgram, "BLOCK", block, 1))
 	run := exec.CommandContext(t.Context(), "go", "run", "-trimpath", program)
 	var stderr strings.Builder

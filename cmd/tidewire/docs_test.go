@@ -257,6 +257,7 @@ const goNames = `package examples
 import (
 	"context"
 	"fmt"
+	"log"
 	"net/http"
 	"time"
 

@@ -10,7 +10,9 @@ import type { RunningTestServer } from '../src/testing/node.js'
 import { joinConfigs, query, runPrinted, type Surroundings, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
 
-const MORE = `durable_streams:
+const MORE = `channels:
+  - {pattern: "room.{id}", guard: public, presence: true}
+durable_streams:
   - {pattern: "reply.{project}.{run}", guard: public}
 entities:
   - {name: todo, from: todos, writable: [title, done]}
@@ -191,6 +193,18 @@ it('a message is published, and sent through a list', async () => {
   const { list } = await run('guides/channels.md', 'list.send', { given: { room, show() {} } })
   const sent = { state: 'sent', data: { text: 'hello' } }
   await expect.poll(() => list.getSnapshot().messages).toMatchObject([sent, sent])
+})
+
+it('a backend publishes, and reads who is present', async () => {
+  const room = connect().channel('room.7')
+  const list = room.messages()
+  list.subscribe(() => {})
+  const me = room.presence({ name: 'Ann' })
+  me.subscribe(() => {})
+  await expect.poll(() => [list.getSnapshot().status, me.getSnapshot().total]).toEqual(['live', 1])
+  const { members } = await run('guides/backend-library.md', 'tw.publish')
+  expect(members).toMatchObject([{ id: 'ann', data: { name: 'Ann' } }])
+  await expect.poll(() => list.getSnapshot().messages).toMatchObject([{ data: { text: 'hi' } }])
 })
 
 it('the test client records a write', async () => {

@@ -29,7 +29,7 @@ export interface Surroundings {
 export function runPrinted(code: string, { given = {}, modules = {} }: Surroundings = {}): Promise<any> {
   const compilerOptions = { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 }
   const { outputText } = ts.transpileModule(code, { compilerOptions })
-  const declared = [...code.matchAll(/^(?:const|function) (\w+)/gm)].map(([, name]) => name)
+  const declared = [...code.matchAll(/^(?:const|function) (?:\{ )?(\w+)/gm)].map(([, name]) => name)
   const body = `{\n${outputText}\nreturn { ...exports, ${declared.join()} }\n}`
   const require = (name: string) => ({ ...(MODULES[name] as Names), ...modules[name] })
   return new AsyncFunction('require', 'exports', ...Object.keys(given), body)(require, {}, ...Object.values(given))
