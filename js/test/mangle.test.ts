@@ -18,7 +18,7 @@ const isRenamed = (name: string) => mangle.mangleProps.test(name) && !mangle.res
 function renamedStrings(code: string): string[] {
   const found: string[] = []
   function visit(node: ts.Node): void {
-    if (ts.isLiteralTypeNode(node)) return
+    if (ts.isLiteralTypeNode(node) || ts.isTemplateLiteralTypeNode(node)) return
     if (ts.isStringLiteralLike(node) && isRenamed(node.text)) found.push(node.text)
     // A template such as `_${name}` computes such a name.
     if (ts.isTemplateHead(node) && node.text.startsWith('_')) found.push(node.text)
