@@ -38,8 +38,10 @@ const (
 // errKeysMoved means that the key tables are no longer those that the connection has cached.
 var errKeysMoved = errors.New("postgres: the table of idempotency keys was moved or dropped")
 
+// createKeysSQL returns a script that fails at once if the table exists. It must not go on to the
+// index then, because even IF NOT EXISTS waits for every open write to the table.
 func createKeysSQL(table string) string {
-	return `CREATE TABLE IF NOT EXISTS ` + table + ` (actor text COLLATE "C" NOT NULL, key text COLLATE "C" NOT NULL, hash bytea NOT NULL, ` +
+	return `CREATE TABLE ` + table + ` (actor text COLLATE "C" NOT NULL, key text COLLATE "C" NOT NULL, hash bytea NOT NULL, ` +
 		`answer text, at timestamptz NOT NULL DEFAULT now(), PRIMARY KEY (actor, key)); ` +
 		`CREATE INDEX IF NOT EXISTS tidewire_mutations_at ON ` + table + ` (at)`
 }
