@@ -24,10 +24,6 @@ GOTESTSUM = $(call TOOL,test) gotestsum
 RELEASER  = $(call TOOL,release) goreleaser
 GOFILES   = $(shell git ls-files -co --exclude-standard '*.go')
 
-# Without -trimpath, Go's build cache is keyed by the checkout's folder, so a new clone or worktree
-# would compile, vet and lint every package again.
-export GOFLAGS := $(shell $(GO) env GOFLAGS | sed 's/ *-trimpath//') -trimpath
-
 # SQLite is 222,000 lines of generated Go, which the race detector slows down most. make long
 # instruments it too. The detector needs a C compiler, whose absence scripts/install-deps reports.
 RACE      = $(if $(or $(filter true,$(CI)),$(shell command -v $$($(GO) env CC))),-race)
@@ -35,11 +31,11 @@ RACEFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false
 
 # The gate runs these packages without the race detector, and make long-race with it. They test
 # sequential code, a separate process, or concurrent packages whose own tests have the detector.
-PLAIN_PACKAGES = ./cmd/tidewire ./cmd/tidewire/internal/accesslint ./compat ./docs \
-	./integration/relations ./integration/rowsecurity ./integration/writes ./live/query
+PLAIN_PACKAGES = ./cmd/tidewire ./cmd/tidewire/internal/accesslint ./test/compat ./docs \
+	./integration/relations ./test/integration/rowsecurity ./test/integration/writes ./live/query
 # These tests of other packages run without it too. They simulate long times or move large amounts
 # of data, which the detector makes several times slower, and others run the same code with it.
-HEAVY_PACKAGES = ./client ./hub ./integration
+HEAVY_PACKAGES = ./client ./hub ./test/integration
 HEAVY_TESTS = TestRostersOfObserversEqualTheServers TestProgramRunsForAMonth \
 	TestStalledReadersHarmNoOther TestSimulatedMembersOfALogMissNothing \
 	TestTheLargestMessageReachesAllAndALargerOneNobody TestCatchUpMissesNothingAndHoldsNobodyUp \
@@ -48,7 +44,7 @@ HEAVY_TESTS = TestRostersOfObserversEqualTheServers TestProgramRunsForAMonth \
 	TestTheLargestTextOfAnObjectReachesFollowersAndALargerOneNobody TestJoinStormIsCoalesced
 HEAVY = '^($(subst $() ,|,$(strip $(HEAVY_TESTS))))$$'
 # These tests kill servers and cut connections under load.
-FAULT_PACKAGES = ./e2e
+FAULT_PACKAGES = ./test/faults
 # $(call EXCEPT,PATTERNS) lists all other packages.
 EXCEPT = $(filter-out $(shell $(GO) list $(1)),$(shell $(GO) list ./...))
 
@@ -78,7 +74,7 @@ build: js-build
 
 # A browser test builds this within a timeout, which an empty build cache can exceed.
 peers:
-	$(GO) build -o /dev/null ./e2e/ackbus
+	$(GO) build -o /dev/null ./test/peers/ackbus
 
 js-build: js/node_modules/.installed
 	cd js && $(NPM) run --silent build
@@ -115,7 +111,7 @@ go-lint: format
 	$(GO) vet ./...
 	cd bench && $(GO) vet ./...
 	cd scripts/apicheck && $(GO) vet .
-	cd e2e/centrifuge && $(GO) vet ./...
+	cd test/peers/centrifuge && $(GO) vet ./...
 	$(STATIC) ./...
 	$(ERRCHECK) -ignoretests -exclude .errcheck ./...
 	$(INEFF) ./...
@@ -125,11 +121,11 @@ go-lint: format
 	scripts/check-width
 
 go-api:
-	cd scripts/apicheck && $(GO) run . ../.. ../../compat/testdata/api.gz
+	cd scripts/apicheck && $(GO) run . ../.. ../../test/compat/testdata/api.gz
 
 compat: go-api
 	$(GO) test -run '^TestReleased' . ./cmd/tidewire
-	$(GO) test ./compat
+	$(GO) test ./test/compat
 
 go-test: go-race go-plain go-heavy go-faults
 
@@ -209,10 +205,10 @@ long-race:
 	env -u TIDEWIRE_TEST_LONG -u TIDEWIRE_TEST_CONVERGENCE $(GO) test -race -count=1 -timeout 1h ./...
 
 long-go:
-	@$(GO) test -count=1 -timeout 4h $(call EXCEPT,./integration/... $(FAULT_PACKAGES))
+	@$(GO) test -count=1 -timeout 4h $(call EXCEPT,./test/integration/... $(FAULT_PACKAGES))
 
 long-integration:
-	$(GO) test -count=1 -timeout 4h ./integration/...
+	$(GO) test -count=1 -timeout 4h ./test/integration/...
 
 long-faults:
 	$(GO) test -count=1 -timeout 4h $(FAULT_PACKAGES)
@@ -222,7 +218,7 @@ long-js: js-build
 
 # A browser test builds Centrifuge within a timeout, which an empty build cache can exceed.
 long-browser: peers
-	cd e2e/centrifuge && $(GO) build -o /dev/null .
+	cd test/peers/centrifuge && $(GO) build -o /dev/null .
 	cd js && $(NPM) run --silent e2e
 
 matrix: deps

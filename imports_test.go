@@ -171,7 +171,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			return nil
 		}
 		pkg := path.Dir(filepath.ToSlash(file))
-		if pkg == "cmd/tidewire" || strings.HasPrefix(pkg, "examples/") || strings.HasPrefix(pkg, "e2e") {
+		if pkg == "cmd/tidewire" || strings.HasPrefix(pkg, "examples/") || strings.HasPrefix(pkg, "test/") {
 			return nil
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)

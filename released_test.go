@@ -23,7 +23,7 @@ func TestReleasedRoutesExist(t *testing.T) {
 			routes = append(routes, route+" ?"+parameter)
 		}
 	}
-	testenv.Released(t, "compat/testdata/routes.txt", routes)
-	testenv.Released(t, "compat/testdata/e2545df/routes.txt", routes)
-	testenv.Released(t, "compat/testdata/084b307f/routes.txt", routes)
+	testenv.Released(t, "test/compat/testdata/routes.txt", routes)
+	testenv.Released(t, "test/compat/testdata/e2545df/routes.txt", routes)
+	testenv.Released(t, "test/compat/testdata/084b307f/routes.txt", routes)
 }

@@ -97,7 +97,7 @@ func in(t *testing.T, languages string) (some []example) {
 	return some
 }
 
-// frameworks are the languages of examples/backends, which e2e runs.
+// frameworks are the languages of examples/backends, which test/faults runs.
 const frameworks = "ruby python php js"
 
 // Every example is run, or has a reason. Those in TypeScript are checked by the tests in js.
@@ -120,7 +120,7 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 	}
 }
 
-// What a page shows of a backend stands in the program that e2e/backends_test.go runs.
+// What a page shows of a backend stands in the program that test/faults/backends_test.go runs.
 func TestBackendsOfTheDocumentationAreTheExamples(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../examples/backends/*/*")

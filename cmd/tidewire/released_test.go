@@ -18,9 +18,9 @@ func TestReleasedFlagsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	flags := commandSurface("tidewire", parser.Model.Node)
-	testenv.Released(t, "../../compat/testdata/flags.txt", flags)
-	testenv.Released(t, "../../compat/testdata/e2545df/flags.txt", flags)
-	testenv.Released(t, "../../compat/testdata/084b307f/flags.txt", flags)
+	testenv.Released(t, "../../test/compat/testdata/flags.txt", flags)
+	testenv.Released(t, "../../test/compat/testdata/e2545df/flags.txt", flags)
+	testenv.Released(t, "../../test/compat/testdata/084b307f/flags.txt", flags)
 }
 
 // commandSurface lists a command, its arguments and flags, and those of its subcommands.
@@ -46,9 +46,9 @@ func TestReleasedConfigKeysExist(t *testing.T) {
 	t.Parallel()
 	loaded := reflect.TypeOf((*serveCmd).load).Out(0) // the configuration that serve reads
 	keys := configSurface("", loaded)
-	testenv.Released(t, "../../compat/testdata/config-keys.txt", keys)
-	testenv.Released(t, "../../compat/testdata/e2545df/config-keys.txt", keys)
-	testenv.Released(t, "../../compat/testdata/084b307f/config-keys.txt", keys)
+	testenv.Released(t, "../../test/compat/testdata/config-keys.txt", keys)
+	testenv.Released(t, "../../test/compat/testdata/e2545df/config-keys.txt", keys)
+	testenv.Released(t, "../../test/compat/testdata/084b307f/config-keys.txt", keys)
 }
 
 func configSurface(prefix string, t reflect.Type) (keys []string) {

@@ -25,7 +25,7 @@ let address: string
 
 beforeAll(async () => {
   const binary = join(inject('folder'), 'ackbus')
-  execFileSync('go', ['build', '-o', binary, './e2e/ackbus'], { cwd: fileURLToPath(new URL('../..', import.meta.url)), stdio: 'inherit' })
+  execFileSync('go', ['build', '-o', binary, './test/peers/ackbus'], { cwd: fileURLToPath(new URL('../..', import.meta.url)), stdio: 'inherit' })
   peer = spawn(binary, { stdio: ['pipe', 'pipe', 'inherit'] })
   const [[line]] = await Promise.all([once(peer.stdout as NodeJS.ReadableStream, 'data'), launch().then((launched) => (browser = launched))])
   address = String(line).trim()

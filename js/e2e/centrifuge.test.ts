@@ -76,7 +76,7 @@ let origin: string
 beforeAll(async () => {
   const root = fileURLToPath(new URL('../..', import.meta.url))
   const binary = join(inject('folder'), 'centrifuge')
-  execFileSync('go', ['build', '-o', binary, '.'], { cwd: `${root}e2e/centrifuge`, stdio: 'inherit' })
+  execFileSync('go', ['build', '-o', binary, '.'], { cwd: `${root}test/peers/centrifuge`, stdio: 'inherit' })
   peer = spawn(binary, { stdio: ['pipe', 'pipe', 'inherit'] })
   const [[line]] = await Promise.all([once(peer.stdout as NodeJS.ReadableStream, 'data'), launch().then((launched) => (browser = launched))])
   address = String(line).trim()

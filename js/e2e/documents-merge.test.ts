@@ -19,7 +19,7 @@ let stop: () => void
 
 beforeAll(() => {
   const program = join(inject('folder'), 'yupdate')
-  execFileSync('go', ['build', '-o', program, './e2e/yupdate'], {
+  execFileSync('go', ['build', '-o', program, './test/peers/yupdate'], {
     cwd: fileURLToPath(new URL('../..', import.meta.url)),
   })
   const child = spawn(program, { stdio: ['pipe', 'pipe', 'inherit'] })

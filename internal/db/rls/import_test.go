@@ -13,7 +13,7 @@ import (
 )
 
 // These tests say what a policy becomes. Policies are written as PostgreSQL prints them. That the
-// translations select PostgreSQL's rows is shown in integration/rowsecurity.
+// translations select PostgreSQL's rows is shown in test/integration/rowsecurity.
 
 // newTable returns a table on which both client roles have every privilege.
 func newTable(name string, policies ...survey.Policy) *survey.Table {

@@ -9,7 +9,7 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// The comparison with PostgreSQL is in integration/rowsecurity and cmd/tidewire.
+// The comparison with PostgreSQL is in test/integration/rowsecurity and cmd/tidewire.
 func FuzzImport(f *testing.F) {
 	f.Add("public.f(id) AND NOT (id = ANY (ARRAY[1, '2'::integer]))", "SELECT EXISTS (SELECT 1 FROM t x JOIN t y ON x.id = $1 WHERE y.id IN (SELECT n))")
 	f.Add("(auth.jwt() -> 'a' ->> 'b')::int > 1 OR f(1) IS TRUE", "BEGIN RETURN f(n) OR f(n); END")
