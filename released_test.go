@@ -26,4 +26,5 @@ func TestReleasedRoutesExist(t *testing.T) {
 	testenv.Released(t, "test/compat/testdata/routes.txt", routes)
 	testenv.Released(t, "test/compat/testdata/e2545df/routes.txt", routes)
 	testenv.Released(t, "test/compat/testdata/084b307f/routes.txt", routes)
+	testenv.Released(t, "test/compat/testdata/bb17bb23/routes.txt", routes)
 }

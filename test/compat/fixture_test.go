@@ -30,12 +30,20 @@ func eachRelease(t *testing.T, test func(t *testing.T, prefix string)) {
 	t.Run("c5631c8", func(t *testing.T) { test(t, "") })
 	t.Run("e2545df", func(t *testing.T) { test(t, "e2545df/") })
 	t.Run("084b307f", func(t *testing.T) { test(t, "084b307f/") })
+	t.Run("bb17bb23", func(t *testing.T) { test(t, "bb17bb23/") })
 }
 
 // eachLaterRelease is eachRelease without c5631c8, for the formats that began with e2545df.
 func eachLaterRelease(t *testing.T, test func(t *testing.T, prefix string)) {
 	t.Run("e2545df", func(t *testing.T) { test(t, "e2545df/") })
 	t.Run("084b307f", func(t *testing.T) { test(t, "084b307f/") })
+	t.Run("bb17bb23", func(t *testing.T) { test(t, "bb17bb23/") })
+}
+
+// eachReleaseWithDocuments is eachRelease for the formats that began with 084b307f.
+func eachReleaseWithDocuments(t *testing.T, test func(t *testing.T, prefix string)) {
+	t.Run("084b307f", func(t *testing.T) { test(t, "084b307f/") })
+	t.Run("bb17bb23", func(t *testing.T) { test(t, "bb17bb23/") })
 }
 
 // fixture unpacks an archive into a temporary directory. write shows how its files were made, and

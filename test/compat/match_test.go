@@ -75,6 +75,10 @@ func (b bindings) normalize(field string, value any) any {
 	}
 	switch value := value.(type) {
 	case map[string]any:
+		// Only the response that opens an HTTP connection has nothing but an id.
+		if id, ok := value["id"].(string); ok && field == "body" && len(value) == 1 {
+			return map[string]any{"id": b.normalizeText("connection", id)}
+		}
 		normal := map[string]any{}
 		for _, key := range slices.Sorted(maps.Keys(value)) {
 			normal[key] = b.normalize(key, value[key])

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/coder/websocket"
 )
@@ -42,9 +43,18 @@ func (p *player) play(step string) []any {
 	case "GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS":
 		path, body, _ := strings.Cut(argument, " ")
 		return []any{p.describe(p.request(verb, name, path, body))}
+	case "upload":
+		path, literal, _ := strings.Cut(argument, " ")
+		body, err := strconv.Unquote(literal)
+		check(p.t, err)
+		return []any{p.describe(p.request(http.MethodPost, name, path, body))}
 	case "stream":
 		who, path, _ := strings.Cut(argument, " ")
 		response := p.request(http.MethodGet, who, path, "")
+		p.streams[name] = bufio.NewReader(response.Body)
+		return []any{describeHead(response)}
+	case "receive":
+		response := p.request(http.MethodPost, "anonymous", "/v1/connections/receive", argument)
 		p.streams[name] = bufio.NewReader(response.Body)
 		return []any{describeHead(response)}
 	case "read":
@@ -110,6 +120,9 @@ func (p *player) describe(response *http.Response) map[string]any {
 	check(p.t, err)
 	described := describeHead(response)
 	described["body"] = decode(string(body))
+	if !utf8.Valid(body) { // JSON would lose these bytes.
+		described["body"] = describeBytes(body)
+	}
 	return described
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,9 +21,14 @@ import (
 
 // The archives of these tests have the files that the released binary left when it was stopped.
 
-// playAll performs the steps of a script, and returns all that they received.
+// playAll performs the steps of a script, and returns all that they received. In a step, <next>
+// stands for the offset at which the previous response says that its stream continues.
 func (p *player) playAll(script string) (all []any) {
 	for line := range strings.SplitSeq(script, "\n") {
+		if strings.Contains(line, "<next>") {
+			headers := all[len(all)-1].(map[string]any)["headers"].(map[string]any)
+			line = strings.ReplaceAll(line, "<next>", headers["Stream-Next-Offset"].(string))
+		}
 		if isStep(line) {
 			all = append(all, p.play(line)...)
 		}
@@ -30,42 +36,73 @@ func (p *player) playAll(script string) (all []any) {
 	return all
 }
 
-// storedScript returns a file of the folder that says how the archives were written.
-func storedScript(t *testing.T, name string) string {
-	return readText(t, filepath.Join("testdata/084b307f/stored", name))
+// storedFolder has the scripts, the schema and the configuration by which archives were written.
+type storedFolder string
+
+const (
+	firstFormats storedFolder = "testdata/084b307f/stored"
+	laterFormats storedFolder = "testdata/bb17bb23/stored"
+)
+
+func (f storedFolder) read(t *testing.T, name string) string {
+	return readText(t, filepath.Join(string(f), name))
 }
 
-// serveStored runs the binary on the files of a directory.
-func serveStored(t *testing.T, dir string) *player {
-	return newPlayer(t, serveIn(t, dir, "sqlite:app.db", storedScript(t, "tidewire.yaml")))
+// serve runs the binary on the files of a directory.
+func (f storedFolder) serve(t *testing.T, dir string) *player {
+	return newPlayer(t, serveIn(t, dir, "sqlite:app.db", f.read(t, "tidewire.yaml")))
 }
 
-// serveEmpty is serveStored for a directory without files.
-func serveEmpty(t *testing.T, dir string) *player {
+// serveEmpty is serve for a directory without files.
+func (f storedFolder) serveEmpty(t *testing.T, dir string) *player {
 	if *binaryFlag == "" {
 		t.Fatal("recording needs the binary of the release: pass -binary")
 	}
-	command(t, "sqlite3", "-bail", filepath.Join(dir, "app.db"), storedScript(t, "schema.sql"))
-	return serveStored(t, dir)
+	command(t, "sqlite3", "-bail", filepath.Join(dir, "app.db"), f.read(t, "schema.sql"))
+	return f.serve(t, dir)
 }
 
-// The responses are compared without placeholders, because readers have kept their offsets.
-func TestDocumentsAndDurableStreamsOpen(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	dir := fixture(t, "084b307f/documents-and-streams", func(t *testing.T, dir string) {
-		writer := serveEmpty(t, dir)
-		writer.playAll(storedScript(t, "write.script"))
+// compareReads runs read.script on an archive, which write has filled. The responses are compared
+// without placeholders, because readers have kept their offsets.
+func (f storedFolder) compareReads(t *testing.T, archive string, write func(p *player, dir string)) {
+	dir := fixture(t, archive, func(t *testing.T, dir string) {
+		writer := f.serveEmpty(t, dir)
+		write(writer, dir)
 		writer.server.stop()
 		copied := t.TempDir()
 		check(t, os.CopyFS(copied, os.DirFS(dir)))
-		saveWant(t, dir, serveStored(t, copied).playAll(storedScript(t, "read.script")))
+		saveWant(t, dir, f.serve(t, copied).playAll(f.read(t, "read.script")))
 	})
 	released := decode(readText(t, filepath.Join(dir, "want.json")))
-	current := serveStored(t, dir).playAll(storedScript(t, "read.script"))
+	current := f.serve(t, dir).playAll(f.read(t, "read.script"))
 	for _, d := range (bindings{}).compare("", released, current, false) {
-		t.Errorf("%s was %s, and is %s", d.Path, d.Released, d.Current)
+		t.Errorf("%s was %.500s, and is %.500s", d.Path, d.Released, d.Current)
 	}
+}
+
+func TestDocumentsAndDurableStreamsOpen(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	eachReleaseWithDocuments(t, func(t *testing.T, prefix string) {
+		firstFormats.compareReads(t, prefix+"documents-and-streams", func(p *player, _ string) {
+			p.playAll(firstFormats.read(p.t, "write.script"))
+		})
+	})
+}
+
+func TestCollectedDocumentsAndFragmentedStreamsOpen(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	laterFormats.compareReads(t, "bb17bb23/collected-and-fragmented", func(p *player, dir string) {
+		// A value that exceeds one entry of a log is stored in fragments, which have format 2.
+		large := strings.Repeat("flöd 0123456789 ", 70_000)
+		p.playAll(strings.ReplaceAll(laterFormats.read(p.t, "write.script"), "<large>", large))
+		testenv.Eventually(p.t, patience, "the deleted text has left the table", func() bool {
+			const count = "SELECT count(*) FROM page_updates WHERE instr(data, CAST('secret' AS BLOB))"
+			out, err := exec.Command("sqlite3", filepath.Join(dir, "app.db"), count).Output()
+			return err == nil && string(out) == "0\n"
+		})
+	})
 }
 
 // webhookRequest is a request with one event, as [backend] keeps it.
@@ -74,17 +111,21 @@ type webhookRequest struct{ Body tidewire.WebhookBatch }
 // writeWebhookLogs leaves two members in a channel. The backend has acknowledged that the first one
 // joined, and has rejected the event of the second, which is saved as what must arrive again.
 func writeWebhookLogs(t *testing.T, dir string) {
-	p := serveEmpty(t, dir)
-	p.playAll(storedScript(t, "acknowledged.script"))
+	p := firstFormats.serveEmpty(t, dir)
+	p.playAll(firstFormats.read(t, "acknowledged.script"))
 	p.server.backend.failing.Store(true)
-	received := p.playAll(storedScript(t, "rejected.script"))
+	received := p.playAll(firstFormats.read(t, "rejected.script"))
 	saveWant(t, dir, received[len(received)-1])
 	p.server.stop()
 }
 
 // A backlog is dropped after a day, so this test sets its clock to just after the recording.
 func TestWebhookLogsOpen(t *testing.T) {
-	dir := fixture(t, "084b307f/webhook-logs", writeWebhookLogs)
+	eachReleaseWithDocuments(t, testWebhookLogsOpen)
+}
+
+func testWebhookLogsOpen(t *testing.T, prefix string) {
+	dir := fixture(t, prefix+"webhook-logs", writeWebhookLogs)
 	rejected := loadWant[webhookRequest](t, dir).Body
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(rejected.Events[0].Time) + time.Minute)
