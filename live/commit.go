@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/held"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -102,23 +103,23 @@ func (t *table) match(e *Engine, tx *feed.Tx, ch *feed.Change, touched []*Entry)
 		m.key = t.def.KeyOf(old)
 	}
 	switch {
-	case now != nil && !t.index.decides(now):
+	case now != nil && !t.index.Decides(now):
 		e.stats.partialRows.Add(1)
 		for _, en := range t.entries {
-			m.consider(en, unknown)
+			m.consider(en, route.Unknown)
 		}
-	case old != nil && !t.index.decides(old):
+	case old != nil && !t.index.Decides(old):
 		e.stats.partialRows.Add(1)
-		t.index.candidates(nil, now, m.consider)
+		t.index.Candidates(nil, now, m.consider)
 		e.holding = t.holders.appendOf(e.holding[:0], m.key)
 		for _, en := range e.holding {
 			if en.place >= 0 {
-				m.consider(en, left)
+				m.consider(en, route.Left)
 			}
 		}
 		clear(e.holding)
 	default:
-		t.index.candidates(old, now, m.consider)
+		t.index.Candidates(old, now, m.consider)
 	}
 	e.stats.candidates.Add(m.candidates)
 	return m.touched
@@ -179,7 +180,7 @@ func (m *matcher) study(p *plan) {
 
 // consider decides what the change means for an entry. The entry itself knows which rows it holds,
 // so consider only leaves out changes that cannot concern it.
-func (m *matcher) consider(en *Entry, v verdict) {
+func (m *matcher) consider(en *Entry, v route.Verdict) {
 	if en.seq == m.seq || en.hit.kind == hitReread {
 		return
 	}
@@ -193,13 +194,13 @@ func (m *matcher) consider(en *Entry, v verdict) {
 		return
 	}
 	switch {
-	case v == matches, v == unknown && m.now != nil && (!p.newDecides || en.mayMatch(m.now)):
+	case v == route.Matches, v == route.Unknown && m.now != nil && (!p.newDecides || en.mayMatch(m.now)):
 		kind := hitPut
 		if !p.newComplete {
 			kind = hitPartial
 		}
 		m.touch(en, hit{kind: kind, unmoved: p.unmoved, inserted: m.op == feed.Insert, img: m.image(p)})
-	case v == left, m.old != nil && (!p.oldComplete || en.mayMatch(m.old)):
+	case v == route.Left, m.old != nil && (!p.oldComplete || en.mayMatch(m.old)):
 		if m.gone == nil {
 			m.gone = &image{key: m.key, row: m.now}
 		}

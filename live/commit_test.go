@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -86,7 +87,7 @@ func newMill(tb testing.TB, n int) *mill {
 		},
 	}
 	m := &mill{crowd: &crowd{e: New(Options{Database: feed.NewMemory(), Workers: 2, MaxEntries: n})}}
-	m.t = &table{name: def.Identity(), def: def, index: newIndex(def), plans: map[*template]*plan{}}
+	m.t = &table{name: def.Identity(), def: def, index: route.New[Entry](def), plans: map[*template]*plan{}}
 	m.e.tables[m.t.name] = m.t
 	for _, x := range []struct {
 		share int

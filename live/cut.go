@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -412,6 +413,6 @@ func (t *table) replayLocked(en *Entry, tx *feed.Tx) {
 		} else {
 			m.key = t.def.KeyOf(m.old)
 		}
-		m.consider(en, unknown)
+		m.consider(en, route.Unknown)
 	}
 }

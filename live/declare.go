@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -210,7 +211,7 @@ func (e *Engine) compileNow(ctx context.Context, tp *template) (*plan, error) {
 	e.mu.Lock()
 	t := e.tables[def.Identity()]
 	if t == nil {
-		t = &table{name: def.Identity(), def: def, index: newIndex(def), plans: map[*template]*plan{}, refreshing: make(chan struct{}, 1)}
+		t = &table{name: def.Identity(), def: def, index: route.New[Entry](def), plans: map[*template]*plan{}, refreshing: make(chan struct{}, 1)}
 		e.tables[t.name] = t
 	}
 	e.mu.Unlock()

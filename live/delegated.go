@@ -94,7 +94,7 @@ func (delegated) end(en *Entry) { en.e.delegates.remove(en) }
 
 func (delegated) fileLocked(t *table, en *Entry) {
 	if !en.plan.q.Definition.Derived() {
-		t.index.add(en, en.bound.Access())
+		t.index.Add(en, &en.postings, en.bound.Access())
 	}
 	en.e.delegates.add(en)
 }

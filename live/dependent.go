@@ -292,7 +292,7 @@ func (w *window) denies(img *image) bool {
 
 // rerouteLocked files an entry under the values that its inner rows allow. A gate has no route.
 func (t *table) rerouteLocked(en *Entry, route *query.Bound) {
-	t.index.remove(en)
+	t.index.Remove(&en.postings)
 	en.route = route
 	en.gateOnly = route == nil
 	if en.gateOnly {
@@ -302,7 +302,7 @@ func (t *table) rerouteLocked(en *Entry, route *query.Bound) {
 	for i := range access {
 		access[i].Whole = false
 	}
-	t.index.add(en, access)
+	t.index.Add(en, &en.postings, access)
 }
 
 // mayMatch reports whether a row can be in the result. The caller holds the table's mu.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -137,7 +138,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 		}
 		t.def, t.leaf, t.order = def, nil, nil
 		old := t.entries
-		t.entries, t.index = nil, newIndex(def)
+		t.entries, t.index = nil, route.New[Entry](def)
 		plans := t.plans
 		t.plans = map[*template]*plan{}
 		for tp := range plans {
@@ -146,7 +147,8 @@ func (e *Engine) replan(t *table, def *row.Table) {
 			}
 		}
 		for _, en := range old {
-			en.place, en.first, en.others = -1, posting{}, nil
+			en.place = -1
+			en.postings = route.Postings[Entry]{}
 			if en.ident.t.isShared() { // its viewers make a new one under their new plan
 				lost = append(lost, casualty{en, errReplanned})
 				continue

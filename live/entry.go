@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -28,10 +29,10 @@ type Entry struct {
 	touched  bool   // the transaction that is being matched concerns the entry
 	gateOnly bool   // it is a viewer that reads no rows, so no change of the table concerns it
 	dead     atomic.Bool
-	first    posting // in the index; most entries have one posting, others has the rest
-	hit      hit     // the first hit of that transaction; more has the rest
+	hit      hit // the first hit of that transaction; more has the rest
 	more     []hit
-	route    *query.Bound // a narrower condition under which the entry is filed, or nil
+	route    *query.Bound          // a narrower condition under which the entry is filed, or nil
+	postings route.Postings[Entry] // its places in the table's index
 
 	//lint:ignore U1000 attach.Of reaches it.
 	tokenPoint
@@ -63,7 +64,6 @@ type Entry struct {
 
 	history
 
-	others     []posting       // guarded by the table's mu
 	actor      json.RawMessage // for the role
 	attributes json.RawMessage // for the policy: actor without the token's own claims
 	refs       int             // guarded by e.mu

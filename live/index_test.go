@@ -3,7 +3,6 @@ package live
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"runtime"
 	"slices"
@@ -14,168 +13,10 @@ import (
 
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
-
-// compareIndex compares the entries that the index names for a change with those that match. It
-// returns how many were named, how many match, and for how many the index could decide.
-func compareIndex(t *testing.T, x *index, entries []*Entry, old, now row.Row) (total, matching, decided int) {
-	t.Helper()
-	named := map[*Entry]verdict{}
-	x.candidates(old, now, func(en *Entry, v verdict) {
-		if _, ok := named[en]; !ok {
-			named[en] = v
-		}
-	})
-	for _, en := range entries {
-		did, does := old != nil && en.bound.Match(old) == query.True, now != nil && en.bound.Match(now) == query.True
-		v, ok := named[en]
-		if did || does {
-			matching++
-		}
-		if v != unknown {
-			decided++
-		}
-		if !ok && (did || does) || v == matches && !does || v == left && (does || !did) {
-			t.Fatalf("%s %s, named %v as %d for %v -> %v", en.bound.Query.Definition.Where, en.bound.Input.Text, ok, v, old, now)
-		}
-	}
-	for en := range named {
-		if !slices.Contains(entries, en) {
-			t.Fatal("an entry that was removed is named")
-		}
-	}
-	return len(named), matching, decided
-}
-
-// The index names the entries that a search through all entries finds, while entries come and go.
-// Shows S16.
-func TestTheIndexNamesEveryEntryThatMatches(t *testing.T) {
-	t.Parallel()
-	rng := random(t)
-	tb := items("items")
-	x := newIndex(tb)
-	var queries []*query.Query
-	for _, where := range []string{
-		"org = $org", "org = $org AND price = $p", "price BETWEEN $p AND $q", "price > $p", "price <= $q", "price < $p OR price > $q", "title LIKE 'a%'", "title LIKE 'ab%' OR title = 'c'", "done", "NOT done AND org IN (0, $org)",
-		"price IS NULL", "org = $org AND title IN ('a', 'b') AND price > $p", "price > $p AND price < $q", "", "org <> $org",
-	} {
-		q, err := query.Compile(query.Definition{Name: "q", From: "items", Where: where}, tb)
-		if err != nil {
-			t.Fatal(err)
-		}
-		queries = append(queries, q)
-	}
-	var entries []*Entry
-	total, matching, decided := 0, 0, 0
-	for step := range testenv.Size(1500, 20_000) {
-		switch k := rng.IntN(10); {
-		case k < 2:
-			q := pick(rng, queries...)
-			in, err := q.Input(json.RawMessage(inputFor(rng, q.Definition.Where)), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			b, err := q.Bind(in)
-			if err != nil {
-				t.Fatal(err)
-			}
-			en := &Entry{bound: b}
-			x.add(en, b.Access())
-			entries = append(entries, en)
-		case k < 4 && len(entries) > testenv.Size(150, 400) || k < 1 && len(entries) > 0:
-			i := rng.IntN(len(entries))
-			x.remove(entries[i])
-			entries = slices.Delete(entries, i, i+1)
-		default:
-			old, now := randomItem(rng, 1), randomItem(rng, 1)
-			switch rng.IntN(3) {
-			case 0:
-				old = nil
-			case 1:
-				now = nil
-			}
-			n, m, d := compareIndex(t, x, entries, old, now)
-			total, matching, decided = total+n, matching+m, decided+d
-			c, partial := rng.IntN(len(tb.Columns)), randomItem(rng, 1)
-			partial[c] = row.AbsentValue()
-			uses := slices.ContainsFunc(entries, func(en *Entry) bool {
-				return slices.ContainsFunc(en.bound.Access(), func(a query.Access) bool {
-					return slices.Contains(a.Columns, c) || a.Range != nil && a.Range.Column == c
-				})
-			})
-			if x.decides(partial) == uses {
-				t.Fatalf("step %d: the index looks at column %d: %v", step, c, uses)
-			}
-		}
-	}
-	t.Logf("%d candidates for %d that match, %d decided", total, matching, decided)
-	if 2*total > 3*matching || 2*decided < matching {
-		t.Errorf("%d candidates for %d that match, %d decided", total, matching, decided)
-	}
-	for _, en := range entries {
-		x.remove(en)
-	}
-	if len(x.keys) != 0 || x.rest.list.head != nil || x.rest.ranges != nil || slices.ContainsFunc(x.uses, func(n int) bool { return n != 0 }) {
-		t.Error("postings are left")
-	}
-}
-
-// Two tuples have the same hash.
-// Shows S16.
-func TestEqualHashesAreToldApart(t *testing.T) {
-	t.Parallel()
-	tb := items("items")
-	x := newIndex(tb)
-	q, err := query.Compile(query.Definition{Name: "q", From: "items", Where: "org = $org AND price = $p"}, tb)
-	if err != nil {
-		t.Fatal(err)
-	}
-	org := func(v int64) uint64 { return mix(x.hash([]row.Value{row.IntValue(v)}), uint64(row.Int)) }
-	p, o, inverse := org(1), org(2), uint64(1)
-	for range 6 { // of an odd number, modulo 2^64
-		inverse *= 2 - 0x9e3779b97f4a7c15*inverse
-	}
-	twin := int64(o ^ (mix(p, 3)^o>>29)*inverse)
-	var entries []*Entry
-	for _, input := range []string{`{"org":1,"p":3}`, fmt.Sprintf(`{"org":2,"p":"%d"}`, twin)} {
-		in, err := q.Input(json.RawMessage(input), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := q.Bind(in)
-		if err != nil {
-			t.Fatal(err)
-		}
-		entries = append(entries, &Entry{bound: b})
-		x.add(entries[len(entries)-1], b.Access())
-	}
-	if n := len(x.keys[0].buckets); n != 1 {
-		t.Fatalf("%d hashes", n)
-	}
-	a, b := item(1, 1, 3, ""), item(1, 2, twin, "")
-	for _, c := range []struct {
-		old, now row.Row
-		want     map[*Entry]verdict
-	}{
-		{nil, a, map[*Entry]verdict{entries[0]: matches}},
-		{b, nil, map[*Entry]verdict{entries[1]: left}},
-		{a, b, map[*Entry]verdict{entries[0]: left, entries[1]: matches}},
-	} {
-		got := map[*Entry]verdict{}
-		x.candidates(c.old, c.now, func(en *Entry, v verdict) { got[en] = v })
-		if !maps.Equal(got, c.want) {
-			t.Errorf("%v -> %v: %v, want %v", c.old, c.now, got, c.want)
-		}
-	}
-	for _, en := range entries {
-		x.remove(en)
-	}
-	if len(x.keys) != 0 {
-		t.Error("postings are left")
-	}
-}
 
 // crowd is an engine with many entries over one table, as if all had been read: 50 % two columns,
 // 20 % one column, 12 % equality and ranges, 6 % IN, 5 % by key, 4 % ranges alone, 3 % equality and
@@ -193,7 +34,7 @@ func (c *crowd) org() int64 { return c.rng.Int64N(int64(c.n)/10 + 1) }
 func newCrowd(tb testing.TB, n int) *crowd {
 	c := &crowd{e: New(Options{Database: feed.NewMemory(), Workers: 1}), n: n, rng: rand.New(rand.NewPCG(1, 2))}
 	def := items("items")
-	c.t = &table{name: def.Identity(), def: def, index: newIndex(def), plans: map[*template]*plan{}}
+	c.t = &table{name: def.Identity(), def: def, index: route.New[Entry](def), plans: map[*template]*plan{}}
 	c.e.tables[c.t.name] = c.t
 	wheres := []string{"org = $org AND price = $p", "org = $org", "org = $org AND price > $p AND price < $q", "org IN (1, $org)", "id = $org", "price > $p AND price < $q", "org = $org AND title IS NULL"}
 	var plans []*plan
@@ -394,7 +235,7 @@ func TestUnsubscribingDoesNotHoldChangesUp(t *testing.T) {
 			if p(0.99) > 50*time.Millisecond { // generous, as the machine may be busy
 				testenv.TooSlow(t, "a change took %v at p99", p(0.99))
 			}
-			if len(c.t.entries)+len(c.t.index.keys)+len(c.e.entries)+len(c.e.ids) != 0 {
+			if len(c.t.entries)+len(c.e.entries)+len(c.e.ids) != 0 || !c.t.index.Empty() {
 				t.Error("something is left")
 			}
 			return

@@ -336,8 +336,8 @@ func (s *storm) end() {
 		if h := &tb.holders; len(h.rows)+len(h.reading) != 0 {
 			s.t.Errorf("%s: %d keys and %d readers are left", tb.name, len(h.rows), len(h.reading))
 		}
-		if n := len(tb.entries) + len(tb.index.keys); n != 0 || tb.index.rest.list.head != nil || tb.index.rest.ranges != nil {
-			s.t.Errorf("%s: %d postings are left", tb.name, n)
+		if n := len(tb.entries); n != 0 || !tb.index.Empty() {
+			s.t.Errorf("%s: postings or %d entries are left", tb.name, n)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (plain) mark(en *Entry) *Mark { return en.markOwn() }
 
 func (plain) source() *Entry { return nil }
 
-func (plain) fileLocked(t *table, en *Entry) { t.index.add(en, en.bound.Access()) }
+func (plain) fileLocked(t *table, en *Entry) { t.index.Add(en, &en.postings, en.bound.Access()) }
 
 func (plain) matchedLocked() {}
 

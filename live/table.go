@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/layout"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -29,7 +30,7 @@ type table struct {
 
 	mu      sync.Mutex // guards below, and the fields of entries that say so; taken before an entry's mu
 	def     *row.Table
-	index   *index
+	index   *route.Index[Entry]
 	entries []*Entry
 	plans   map[*template]*plan
 	recent  recent
@@ -136,7 +137,7 @@ func (t *table) remove(en *Entry) {
 	if en.place < 0 {
 		return
 	}
-	t.index.remove(en)
+	t.index.Remove(&en.postings)
 	last := len(t.entries) - 1
 	moved := t.entries[last]
 	t.entries[en.place], moved.place = moved, en.place

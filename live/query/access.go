@@ -3,6 +3,7 @@ package query
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/live/internal/like"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -292,21 +293,21 @@ func (b *bound) narrow(t *row.Table) *Range {
 		if b.like == nil {
 			return nil
 		}
-		return b.like.narrow(g)
+		return narrowToPrefix(g, b.like)
 	default:
 		return nil
 	}
 	return g
 }
 
-// narrow makes a range of the prefix that every match has. It returns nil if the order of the
-// column does not keep such texts together.
-func (p *pattern) narrow(g *Range) *Range {
-	prefix := p.prefix
+// narrowToPrefix makes a range of the prefix that every match has. It returns nil if the order of
+// the column does not keep such texts together.
+func narrowToPrefix(g *Range, p *like.Pattern) *Range {
+	prefix := p.Prefix
 	if g.Collation == row.RTrim {
 		return nil
 	}
-	if p.fold && g.Collation != row.NoCase {
+	if p.Fold && g.Collation != row.NoCase {
 		for i := range len(prefix) {
 			if prefix[i] >= 'a' && prefix[i] <= 'z' {
 				prefix = prefix[:i]

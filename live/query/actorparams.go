@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 )
 
 // ActorParams returns the sorted names of the attributes that the query reads, such as actor.id.
@@ -12,9 +13,9 @@ import (
 func (q *Query) ActorParams() []string {
 	names := q.Params()
 	for _, t := range q.tests {
-		for _, side := range []operand{t.left, t.right} {
-			if side.kind == isParam {
-				names = append(names, side.text)
+		for _, side := range []syntax.Operand{t.left, t.right} {
+			if side.Kind == syntax.IsParam {
+				names = append(names, side.Text)
 			}
 		}
 	}

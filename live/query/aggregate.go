@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/tally"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -66,7 +67,7 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 			sql = aggregateSQL(src, a)
 			plan.Aggregates = append(plan.Aggregates, a)
 		}
-		if err == nil && (name == "" || findColumn(result, operand{text: col.Name}) >= 0) {
+		if err == nil && (name == "" || findColumn(result, syntax.Operand{Text: col.Name}) >= 0) {
 			err = errors.New("each needs a name of its own")
 		}
 		if err != nil {
@@ -115,7 +116,7 @@ func emptyTotals(result *row.Table) row.Row {
 
 // shownColumn finds a column whose values clients may learn.
 func (c *compiler) shownColumn(src *source, name string) (col row.Column, sql string, err error) {
-	i := findColumn(src.table, operand{text: strings.Trim(name, `"`), bare: !strings.HasPrefix(name, `"`)})
+	i := findColumn(src.table, syntax.Operand{Text: strings.Trim(name, `"`), Bare: !strings.HasPrefix(name, `"`)})
 	if i < 0 {
 		return col, "", errors.New(noColumn(src.table, name))
 	}

@@ -95,7 +95,7 @@ func (c *compiler) enclosingEntities() (names []string) {
 // database does, and whether the clock only rises in that order.
 func (k clock) comparesInMemory(column row.Type) bool {
 	switch {
-	case k.shift.months != 0: // January 29 to 31 all lead to the last day of February.
+	case k.shift.Months != 0: // January 29 to 31 all lead to the last day of February.
 		return false
 	case column.Engine == row.SQLite:
 		v, _ := k.read()

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -69,7 +70,7 @@ func (r Rule) Check() error {
 			return fmt.Errorf("%w: argument %q is reserved or repeated", ErrDefinition, name)
 		}
 	}
-	if name := strings.ToLower(r.Name); reserved[name] || name == "array" || slices.Contains(functionNames, name) {
+	if name := strings.ToLower(r.Name); syntax.IsReserved(name) || name == "array" || slices.Contains(functionNames, name) {
 		return fmt.Errorf("%w: %q is a keyword or a function", ErrDefinition, r.Name)
 	}
 	_, err := parseWhere("where", r.Where)
@@ -120,23 +121,23 @@ func (c *compiler) expand(label, text string, in *scope, not bool, pos int) *nod
 }
 
 // rule compiles the call of a rule. It returns nil if the operand is none.
-func (c *compiler) rule(o operand, not bool) *node {
-	if o.calls(plans.Evaluated) {
+func (c *compiler) rule(o syntax.Operand, not bool) *node {
+	if o.Calls(plans.Evaluated) {
 		return c.evaluatedByDatabase(o)
 	}
-	if o.calls(plans.Unread) {
+	if o.Calls(plans.Unread) {
 		return c.unreadByRole(o)
 	}
-	r, ok := c.catalog.Rules[o.text]
-	if o.call == nil || !ok {
+	r, ok := c.catalog.Rules[o.Text]
+	if o.Call == nil || !ok {
 		return nil
 	}
-	if len(o.call.args) != len(r.Args) {
-		c.fail(o.pos, "expected %s(%s)", r.Name, strings.Join(r.Args, ", "))
+	if len(o.Call.Args) != len(r.Args) {
+		c.fail(o.Pos, "expected %s(%s)", r.Name, strings.Join(r.Args, ", "))
 	}
-	in := &scope{args: map[string]operand{}}
+	in := &scope{args: map[string]syntax.Operand{}}
 	for i, name := range r.Args {
-		in.args[name] = c.resolve(o.call.args[i])
+		in.args[name] = c.resolve(o.Call.Args[i])
 	}
-	return c.expand("rule "+r.Name, r.Where, in, not, o.pos)
+	return c.expand("rule "+r.Name, r.Where, in, not, o.Pos)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -39,21 +40,21 @@ func descend(raw json.RawMessage, path []string) json.RawMessage {
 // boolean parameter, so actors with different claims and the same outcome share a result.
 type valueTest struct {
 	name        string
-	left, right operand
+	left, right syntax.Operand
 	op          op // opIn if right is a list
 }
 
-func (c *compiler) valueTest(left operand, o op, right operand) *node {
+func (c *compiler) valueTest(left syntax.Operand, o op, right syntax.Operand) *node {
 	t := valueTest{actorPrefix + "?" + strconv.Itoa(len(c.q.tests)), left, right, o}
-	for i, side := range []operand{left, right} {
+	for i, side := range []syntax.Operand{left, right} {
 		switch {
-		case side.kind == isClock, side.kind == isArray, side.kind == isTyped && side.typ != "text", side.kind == isParam && strings.HasPrefix(side.text, parentPrefix):
-			c.fail(side.pos, "this comparison needs a column")
-		case side.kind == isParam && !strings.HasPrefix(side.text, actorPrefix):
+		case side.Kind == syntax.IsClock, side.Kind == syntax.IsArray, side.Kind == syntax.IsTyped && side.Type != "text", side.Kind == syntax.IsParam && strings.HasPrefix(side.Text, parentPrefix):
+			c.fail(side.Pos, "this comparison needs a column")
+		case side.Kind == syntax.IsParam && !strings.HasPrefix(side.Text, actorPrefix):
 			t.name = strings.TrimPrefix(t.name, actorPrefix)
 			c.param(side, row.Type{}, o == opIn && i == 1)
-			p := &c.q.params[slices.IndexFunc(c.q.params, func(p param) bool { return p.name == side.text })]
-			p.hint = map[operandKind]row.Kind{isNumber: row.Numeric, isTrue: row.Bool, isFalse: row.Bool}[[]operand{right, left}[i].kind]
+			p := &c.q.params[slices.IndexFunc(c.q.params, func(p param) bool { return p.name == side.Text })]
+			p.hint = map[syntax.OperandKind]row.Kind{syntax.IsNumber: row.Numeric, syntax.IsTrue: row.Bool, syntax.IsFalse: row.Bool}[[]syntax.Operand{right, left}[i].Kind]
 		}
 	}
 	n := c.leaf(opParam)
@@ -66,7 +67,7 @@ func (c *compiler) valueTest(left operand, o op, right operand) *node {
 // tests among those of the first time.
 func (c *compiler) addTest(t valueTest) string {
 	if c.repeats || c.excerpt() != nil {
-		same := func(a, b operand) bool { return a.kind == b.kind && a.text == b.text }
+		same := func(a, b syntax.Operand) bool { return a.Kind == b.Kind && a.Text == b.Text }
 		for _, known := range c.q.tests {
 			if known.op == t.op && same(known.left, t.left) && same(known.right, t.right) {
 				return known.name
@@ -79,7 +80,7 @@ func (c *compiler) addTest(t valueTest) string {
 
 // decide returns the outcome as JSON.
 func (t valueTest) decide(input, actor values) string {
-	left, right := t.left.json(input, actor), t.right.json(input, actor)
+	left, right := operandJSON(t.left, input, actor), operandJSON(t.right, input, actor)
 	out := False
 	if t.op != opIn {
 		out = compareJSON(left, t.op, right)
@@ -95,16 +96,16 @@ func (t valueTest) decide(input, actor values) string {
 	return [...]string{"false", "null", "true"}[out]
 }
 
-func (o operand) json(input, actor values) json.RawMessage {
+func operandJSON(o syntax.Operand, input, actor values) json.RawMessage {
 	switch {
-	case o.kind == isString, o.kind == isTyped:
-		return row.AppendJSON(nil, row.Type{Kind: row.Text}, row.TextValue(o.text))
-	case o.kind != isParam:
-		return json.RawMessage(strings.ToLower(o.text))
-	case strings.HasPrefix(o.text, actorPrefix):
-		return actor.claim(o.text)
+	case o.Kind == syntax.IsString, o.Kind == syntax.IsTyped:
+		return row.AppendJSON(nil, row.Type{Kind: row.Text}, row.TextValue(o.Text))
+	case o.Kind != syntax.IsParam:
+		return json.RawMessage(strings.ToLower(o.Text))
+	case strings.HasPrefix(o.Text, actorPrefix):
+		return actor.claim(o.Text)
 	}
-	return input[o.text]
+	return input[o.Text]
 }
 
 // compareJSON compares two scalars. Text beside a number or a boolean is read as one. If that

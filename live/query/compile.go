@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/live/internal/like"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -200,31 +202,31 @@ func (c *compiler) condition(text string, not bool) (n *node, err error) {
 }
 
 // column finds a column of the query's own table.
-func (c *compiler) column(o operand, part string) (int, error) {
+func (c *compiler) column(o syntax.Operand, part string) (int, error) {
 	t := c.q.Table
-	if o.table != "" && !strings.EqualFold(o.table, t.Identity().Table) {
-		return -1, &SyntaxError{part, o.pos + 1, "expected a column of " + t.Name.String()}
+	if o.Table != "" && !strings.EqualFold(o.Table, t.Identity().Table) {
+		return -1, &SyntaxError{part, o.Pos + 1, "expected a column of " + t.Name.String()}
 	}
 	i := findColumn(t, o)
 	if i < 0 {
-		return i, &SyntaxError{part, o.pos + 1, noColumn(t, o.text)}
+		return i, &SyntaxError{part, o.Pos + 1, noColumn(t, o.Text)}
 	}
 	return i, nil
 }
 
-func (c *compiler) node(e expr, not bool) *node {
-	l, ok := e.(logical)
+func (c *compiler) node(e syntax.Expr, not bool) *node {
+	l, ok := e.(syntax.Logical)
 	if !ok {
-		return c.markExpressions(c.test(e.(test), not))
+		return c.markExpressions(c.test(e.(syntax.Test), not))
 	}
-	if l.op == "not" {
-		return c.node(l.args[0], !not)
+	if l.Op == "not" {
+		return c.node(l.Args[0], !not)
 	}
 	n := &node{op: opAnd}
-	if (l.op == "or") != not {
+	if (l.Op == "or") != not {
 		n.op = opOr
 	}
-	for _, a := range l.args {
+	for _, a := range l.Args {
 		kid := c.node(a, not)
 		if kid.op == n.op {
 			n.kids = append(n.kids, kid.kids...)
@@ -235,31 +237,31 @@ func (c *compiler) node(e expr, not bool) *node {
 	return n
 }
 
-func (c *compiler) test(t test, not bool) *node {
-	not = not != t.not
-	c.spend(1+len(t.args), t.pos)
-	if t.op == "" {
-		if t.left.calls("contains") {
-			return c.substring(t.left, not)
+func (c *compiler) test(t syntax.Test, not bool) *node {
+	not = not != t.Not
+	c.spend(1+len(t.Args), t.Pos)
+	if t.Op == "" {
+		if t.Left.Calls("contains") {
+			return c.substring(t.Left, not)
 		}
-		if n := c.rule(t.left, not); n != nil {
+		if n := c.rule(t.Left, not); n != nil {
 			return n
 		}
-		if t.left.calls("search") { // a declared rule of that name comes first
-			return c.search(t.left, not)
+		if t.Left.Calls("search") { // a declared rule of that name comes first
+			return c.search(t.Left, not)
 		}
 	}
-	t.left, t.args = c.resolve(t.left), c.resolveAll(t.args)
+	t.Left, t.Args = c.resolve(t.Left), c.resolveAll(t.Args)
 	switch {
-	case t.selects != nil:
+	case t.Selects != nil:
 		return c.quantified(t, not)
-	case !t.list || t.args[0].kind == isParam: // otherwise the list is an argument of a rule
-	case t.args[0].kind == isArray:
-		t.list, t.args = false, slices.Clone(t.args[0].call.args)
+	case !t.List || t.Args[0].Kind == syntax.IsParam: // otherwise the list is an argument of a rule
+	case t.Args[0].Kind == syntax.IsArray:
+		t.List, t.Args = false, slices.Clone(t.Args[0].Call.Args)
 	default:
-		t.op = "any"
+		t.Op = "any"
 	}
-	switch t.op {
+	switch t.Op {
 	case "":
 		return c.boolean(t, not)
 	case "set":
@@ -275,15 +277,15 @@ func (c *compiler) test(t test, not bool) *node {
 	case "like", "ilike":
 		return c.like(t, not)
 	case "distinct":
-		if o := t.args[0]; c.q.Table.Engine == row.SQLite && (o.kind == isTrue || o.kind == isFalse) {
-			c.fail(o.pos, "SQLite reads this as a test of truth: write 1 or 0")
+		if o := t.Args[0]; c.q.Table.Engine == row.SQLite && (o.Kind == syntax.IsTrue || o.Kind == syntax.IsFalse) {
+			c.fail(o.Pos, "SQLite reads this as a test of truth: write 1 or 0")
 		}
 	}
-	o := map[string]op{"=": opEq, "<>": opNe, "<": opLt, "<=": opLe, ">": opGt, ">=": opGe, "distinct": opDistinct}[t.op]
+	o := map[string]op{"=": opEq, "<>": opNe, "<": opLt, "<=": opLe, ">": opGt, ">=": opGe, "distinct": opDistinct}[t.Op]
 	if not {
 		o = o.negated()
 	}
-	return c.compare(t.left, o, t.args[0])
+	return c.compare(t.Left, o, t.Args[0])
 }
 
 func (c *compiler) leaf(o op) *node {
@@ -298,50 +300,50 @@ func (c *compiler) rerun(n *node, format string, args ...any) *node {
 }
 
 // boolean compiles an operand that stands alone.
-func (c *compiler) boolean(t test, not bool) *node {
-	o := t.left
+func (c *compiler) boolean(t syntax.Test, not bool) *node {
+	o := t.Left
 	flip := func(n *node) *node {
 		if not {
 			n.op = n.op.negated()
 		}
 		return n
 	}
-	switch o.kind {
-	case isTrue, isFalse:
+	switch o.Kind {
+	case syntax.IsTrue, syntax.IsFalse:
 		n := c.leaf(opConst)
-		n.arg.value = row.BoolValue((o.kind == isTrue) != not)
+		n.arg.value = row.BoolValue((o.Kind == syntax.IsTrue) != not)
 		return n
-	case isNull:
+	case syntax.IsNull:
 		return c.leaf(opConst)
-	case isParam:
+	case syntax.IsParam:
 		n := c.leaf(opParam)
 		n.arg = c.param(o, row.Type{Kind: row.Bool}, false)
 		return flip(n)
-	case isColumn:
+	case syntax.IsColumn:
 		n := c.leaf(opTrue)
 		n.col = c.use(o)
 		if typ := c.typ(n.col); typ.Engine == row.PostgreSQL && typ.Kind != row.Bool {
-			c.fail(o.pos, "column %s is %s, not boolean", o.text, typ.Kind)
+			c.fail(o.Pos, "column %s is %s, not boolean", o.Text, typ.Kind)
 		}
 		return flip(n)
 	}
-	c.fail(o.pos, "expected a comparison or a boolean")
+	c.fail(o.Pos, "expected a comparison or a boolean")
 	return nil
 }
 
-func (c *compiler) null(t test, not bool) *node {
+func (c *compiler) null(t syntax.Test, not bool) *node {
 	n := c.leaf(opIsNull)
-	switch t.left.kind {
-	case isColumn:
-		n.col = c.use(t.left)
-	case isParam:
+	switch t.Left.Kind {
+	case syntax.IsColumn:
+		n.col = c.use(t.Left)
+	case syntax.IsParam:
 		n.op = opParamNull
-		n.arg = c.param(t.left, row.Type{}, false)
+		n.arg = c.param(t.Left, row.Type{}, false)
 	default:
 		if c.scope.args == nil {
-			c.fail(t.left.pos, "IS NULL of a literal")
+			c.fail(t.Left.Pos, "IS NULL of a literal")
 		}
-		n.op, n.arg.value = opConst, row.BoolValue((t.left.kind == isNull) != not)
+		n.op, n.arg.value = opConst, row.BoolValue((t.Left.Kind == syntax.IsNull) != not)
 	}
 	if not {
 		n.op = n.op.negated()
@@ -349,26 +351,26 @@ func (c *compiler) null(t test, not bool) *node {
 	return n
 }
 
-func (c *compiler) between(t test, not bool) *node {
+func (c *compiler) between(t syntax.Test, not bool) *node {
 	lo, hi := opGe, opLe
 	n := &node{op: opAnd}
 	if not {
 		lo, hi, n.op = lo.negated(), hi.negated(), opOr
 	}
-	n.kids = []*node{c.compare(t.left, lo, t.args[0]), c.compare(t.left, hi, t.args[1])}
+	n.kids = []*node{c.compare(t.Left, lo, t.Args[0]), c.compare(t.Left, hi, t.Args[1])}
 	return n
 }
 
-func (c *compiler) in(t test, not bool) *node {
+func (c *compiler) in(t syntax.Test, not bool) *node {
 	n := c.leaf(opIn)
 	if not {
 		n.op = opNotIn
 	}
 	c.asReal(t)
-	byColumn := t.left.kind != isColumn || slices.ContainsFunc(t.args, func(o operand) bool { return o.kind == isColumn })
-	if t.list {
-		if t.left.kind != isColumn {
-			if n = c.valueTest(t.left, opIn, t.args[0]); not {
+	byColumn := t.Left.Kind != syntax.IsColumn || slices.ContainsFunc(t.Args, func(o syntax.Operand) bool { return o.Kind == syntax.IsColumn })
+	if t.List {
+		if t.Left.Kind != syntax.IsColumn {
+			if n = c.valueTest(t.Left, opIn, t.Args[0]); not {
 				n.op = opNotParam
 			}
 			return n
@@ -381,77 +383,77 @@ func (c *compiler) in(t test, not bool) *node {
 		if not {
 			o, n.op = opNe, opAnd
 		}
-		for _, a := range t.args {
-			n.kids = append(n.kids, c.member(t.left, o, a))
+		for _, a := range t.Args {
+			n.kids = append(n.kids, c.member(t.Left, o, a))
 		}
 		if len(n.kids) == 1 {
 			return n.kids[0]
 		}
 		return n
 	}
-	n.col = c.use(t.left)
+	n.col = c.use(t.Left)
 	typ := c.typ(n.col)
 	n.collate = typ.Collation
 	if n.byList {
-		n.arg = c.param(t.args[0], typ, true)
+		n.arg = c.param(t.Args[0], typ, true)
 	} else {
-		for _, a := range t.args {
+		for _, a := range t.Args {
 			n.list = append(n.list, c.arg(a, typ))
 		}
 	}
 	if err := typ.Equatable(); err != nil {
-		return c.rerun(n, "column %s: %v", t.left.text, err)
+		return c.rerun(n, "column %s: %v", t.Left.Text, err)
 	}
 	return n
 }
 
 // contains compiles value = ANY (column).
-func (c *compiler) contains(t test, not bool) *node {
-	array := t.args[0]
-	if array.kind != isColumn {
-		c.fail(array.pos, "expected column = ANY ($list), or value = ANY (column) with an array column")
+func (c *compiler) contains(t syntax.Test, not bool) *node {
+	array := t.Args[0]
+	if array.Kind != syntax.IsColumn {
+		c.fail(array.Pos, "expected column = ANY ($list), or value = ANY (column) with an array column")
 	}
-	if t.left.kind == isColumn || c.typ(array.term).Elem == nil {
-		return c.holds(c.element(t.left, array), not)
+	if t.Left.Kind == syntax.IsColumn || c.typ(array.Term).Elem == nil {
+		return c.holds(c.element(t.Left, array), not)
 	}
 	n := c.leaf(opContains)
 	if not {
 		n.op = opNotContains
 	}
 	n.col = c.use(array)
-	n.arg = c.arg(t.left, *c.typ(n.col).Elem)
-	return c.rerun(n, "column %s: the database searches arrays", array.text)
+	n.arg = c.arg(t.Left, *c.typ(n.col).Elem)
+	return c.rerun(n, "column %s: the database searches arrays", array.Text)
 }
 
 // asReal makes several numbers in a list real if the column is. So does PostgreSQL, whatever else
 // the list has; a single one is double precision.
-func (c *compiler) asReal(t test) {
-	if t.left.kind != isColumn {
+func (c *compiler) asReal(t syntax.Test) {
+	if t.Left.Kind != syntax.IsColumn {
 		return
 	}
 	values := 0
-	for _, a := range t.args {
-		if a.kind != isColumn {
+	for _, a := range t.Args {
+		if a.Kind != syntax.IsColumn {
 			values++
 		}
 	}
-	if typ := c.typ(c.use(t.left)); typ.Kind != row.Float || typ.Bits != 32 || values < 2 {
+	if typ := c.typ(c.use(t.Left)); typ.Kind != row.Float || typ.Bits != 32 || values < 2 {
 		return
 	}
-	for i := range t.args {
-		if t.args[i].kind == isNumber {
-			t.args[i].kind = isString
+	for i := range t.Args {
+		if t.Args[i].Kind == syntax.IsNumber {
+			t.Args[i].Kind = syntax.IsString
 		}
 	}
 }
 
 // member compares the left side of an IN with one of its values. If the value is a column, SQLite
 // treats it as an expression and follows the rules of the left side alone.
-func (c *compiler) member(left operand, o op, right operand) *node {
-	if c.q.Table.Engine == row.PostgreSQL || right.kind != isColumn {
+func (c *compiler) member(left syntax.Operand, o op, right syntax.Operand) *node {
+	if c.q.Table.Engine == row.PostgreSQL || right.Kind != syntax.IsColumn {
 		return c.compare(left, o, right)
 	}
-	if left.kind == isColumn {
+	if left.Kind == syntax.IsColumn {
 		n := c.compare(left, o, right)
 		n.bare = true
 		return n
@@ -461,14 +463,14 @@ func (c *compiler) member(left operand, o op, right operand) *node {
 	typ := c.typ(n.col)
 	n.arg = c.bareArg(left, typ)
 	if err := typ.Equatable(); err != nil {
-		return c.rerun(n, "column %s: %v", right.text, err)
+		return c.rerun(n, "column %s: %v", right.Text, err)
 	}
 	return n
 }
 
 // bareArg is like arg, for a column whose affinity does not apply.
-func (c *compiler) bareArg(o operand, t row.Type) arg {
-	if o.kind != isParam {
+func (c *compiler) bareArg(o syntax.Operand, t row.Type) arg {
+	if o.Kind != syntax.IsParam {
 		return c.arg(o, row.Type{Engine: row.SQLite, Kind: row.Dynamic})
 	}
 	a := c.param(o, t, false)
@@ -481,26 +483,26 @@ func (c *compiler) bareArg(o operand, t row.Type) arg {
 }
 
 // compare compiles a comparison or IS [NOT] DISTINCT FROM.
-func (c *compiler) compare(left operand, o op, right operand) *node {
-	if left.kind != isColumn {
-		if right.kind != isColumn {
+func (c *compiler) compare(left syntax.Operand, o op, right syntax.Operand) *node {
+	if left.Kind != syntax.IsColumn {
+		if right.Kind != syntax.IsColumn {
 			return c.valueTest(left, o, right)
 		}
 		left, right, o = right, left, o.flipped()
 	}
-	if right.kind == isClock {
+	if right.Kind == syntax.IsClock {
 		n := c.compare(left, o, c.clock(right, left))
 		c.noteClock(n)
 		return n
 	}
-	if c.depth > 0 && right.kind == isColumn && left.term == right.term {
-		c.fail(left.pos, "column %s is compared with itself: write outer.%[1]s for that of the outer table", left.text)
+	if c.depth > 0 && right.Kind == syntax.IsColumn && left.Term == right.Term {
+		c.fail(left.Pos, "column %s is compared with itself: write outer.%[1]s for that of the outer table", left.Text)
 	}
 	n := c.leaf(o)
 	n.col = c.use(left)
 	typ := c.typ(n.col)
 	n.collate = typ.Collation
-	if right.kind == isColumn {
+	if right.Kind == syntax.IsColumn {
 		n.col2 = c.use(right)
 		c.pair(n, left, right)
 	} else {
@@ -514,17 +516,17 @@ func (c *compiler) compare(left operand, o op, right operand) *node {
 		err = typ.Equatable()
 	}
 	if err != nil {
-		return c.rerun(n, "column %s: %v", left.text, err)
+		return c.rerun(n, "column %s: %v", left.Text, err)
 	}
 	return n
 }
 
 // pair checks the comparison of two columns.
-func (c *compiler) pair(n *node, left, right operand) {
+func (c *compiler) pair(n *node, left, right syntax.Operand) {
 	a, b := c.typ(n.col), c.typ(n.col2)
 	if a.Engine == row.SQLite {
 		if a.Affinity != b.Affinity && !(a.Affinity.Number() && b.Affinity.Number()) {
-			c.rerun(n, "columns %s and %s have different affinity, so one of them is converted", left.text, right.text)
+			c.rerun(n, "columns %s and %s have different affinity, so one of them is converted", left.Text, right.Text)
 		}
 		return
 	}
@@ -533,72 +535,72 @@ func (c *compiler) pair(n *node, left, right operand) {
 	case a.Kind == b.Kind && a.Kind != row.Enum && a.Kind != row.Text, a.Kind == row.Enum && b.Kind == row.Enum && a.Name == b.Name:
 	case a.Kind == row.Text && b.Kind == row.Text:
 		if a.Collation != b.Collation {
-			c.rerun(n, "columns %s and %s are compared by rules of the database", left.text, right.text)
+			c.rerun(n, "columns %s and %s are compared by rules of the database", left.Text, right.Text)
 		}
 	case number(a) && number(b):
 		if a.Kind == row.Float || b.Kind == row.Float {
-			c.rerun(n, "columns %s and %s: the database rounds one of them to float", left.text, right.text)
+			c.rerun(n, "columns %s and %s: the database rounds one of them to float", left.Text, right.Text)
 		}
 	case a.Kind >= row.Timestamp && a.Kind <= row.Date && b.Kind >= row.Timestamp && b.Kind <= row.Date:
-		c.rerun(n, "columns %s and %s: the comparison depends on the time zone of a session", left.text, right.text)
+		c.rerun(n, "columns %s and %s: the comparison depends on the time zone of a session", left.Text, right.Text)
 	case a.Kind == row.Opaque && b.Kind == row.Text, a.Kind == row.Text && b.Kind == row.Opaque:
-		c.rerun(n, "columns %s and %s are compared by rules of the database", left.text, right.text)
+		c.rerun(n, "columns %s and %s are compared by rules of the database", left.Text, right.Text)
 	default:
-		c.fail(right.pos, "column %s is %s and %s is %s", left.text, a.Kind, right.text, b.Kind)
+		c.fail(right.Pos, "column %s is %s and %s is %s", left.Text, a.Kind, right.Text, b.Kind)
 	}
 }
 
-func (c *compiler) like(t test, not bool) *node {
+func (c *compiler) like(t syntax.Test, not bool) *node {
 	n := c.leaf(opLike)
 	if not {
 		n.op = opNotLike
 	}
-	if t.left.kind != isColumn || t.args[0].kind == isColumn && c.q.terms[t.args[0].term].source != nil {
-		c.fail(t.left.pos, "LIKE needs a column before it and a pattern after it")
+	if t.Left.Kind != syntax.IsColumn || t.Args[0].Kind == syntax.IsColumn && c.q.terms[t.Args[0].Term].source != nil {
+		c.fail(t.Left.Pos, "LIKE needs a column before it and a pattern after it")
 	}
-	n.col = c.use(t.left)
+	n.col = c.use(t.Left)
 	typ := c.typ(n.col)
 	n.collate = typ.Collation
 	sqlite := typ.Engine == row.SQLite
 	citext := typ.Name == "citext" || strings.HasSuffix(typ.Name, ".citext")
-	n.fold = sqlite || t.op == "ilike"
+	n.fold = sqlite || t.Op == "ilike"
 	switch {
-	case sqlite && t.op == "ilike":
-		c.fail(t.pos, "SQLite has no ILIKE: its LIKE ignores the case of ASCII letters")
+	case sqlite && t.Op == "ilike":
+		c.fail(t.Pos, "SQLite has no ILIKE: its LIKE ignores the case of ASCII letters")
 	case !sqlite && typ.Kind != row.Text && !citext:
-		c.fail(t.pos, "column %s is %s, not text", t.left.text, typ.Kind)
+		c.fail(t.Pos, "column %s is %s, not text", t.Left.Text, typ.Kind)
 	}
 	if !sqlite {
 		n.escape = `\`
 	}
-	if t.escape != nil {
-		n.escape = *t.escape
+	if t.Escape != nil {
+		n.escape = *t.Escape
 		if utf8.RuneCountInString(n.escape) > 1 || sqlite && n.escape == "" || n.escape == "%" || n.escape == "_" {
-			c.fail(t.pos, "ESCAPE takes one character that is no wildcard")
+			c.fail(t.Pos, "ESCAPE takes one character that is no wildcard")
 		}
 	}
-	if o := t.args[0]; o.kind == isParam {
+	if o := t.Args[0]; o.Kind == syntax.IsParam {
 		n.arg = c.param(o, row.Type{Kind: row.Text}, false)
-	} else if o.kind == isColumn {
-		n.col2 = o.term
-	} else if o.kind == isString {
-		n.arg = arg{value: row.TextValue(o.text), typ: row.Type{Kind: row.Text}}
-		if _, err := newPattern(o.text, n.escape, n.fold); err != nil {
-			c.fail(o.pos, "%v", err)
+	} else if o.Kind == syntax.IsColumn {
+		n.col2 = o.Term
+	} else if o.Kind == syntax.IsString {
+		n.arg = arg{value: row.TextValue(o.Text), typ: row.Type{Kind: row.Text}}
+		if _, err := like.Compile(o.Text, n.escape, n.fold); err != nil {
+			c.fail(o.Pos, "%v", err)
 		}
-	} else if o.kind != isNull {
-		c.fail(o.pos, "a pattern must be a string")
+	} else if o.Kind != syntax.IsNull {
+		c.fail(o.Pos, "a pattern must be a string")
 	}
 	switch {
 	case sqlite && typ.Affinity != row.AffinityText:
-		return c.rerun(n, "column %s: LIKE converts values that are not text", t.left.text)
+		return c.rerun(n, "column %s: LIKE converts values that are not text", t.Left.Text)
 	case sqlite:
 	case citext:
-		return c.rerun(n, "column %s: citext folds case by the database's locale", t.left.text)
+		return c.rerun(n, "column %s: citext folds case by the database's locale", t.Left.Text)
 	case typ.Collation == row.RTrim || typ.Collation == row.Custom:
-		return c.rerun(n, "column %s: LIKE under collation %s", t.left.text, typ.Collation)
+		return c.rerun(n, "column %s: LIKE under collation %s", t.Left.Text, typ.Collation)
 	case n.fold && typ.Collation != row.C:
-		return c.rerun(n, "column %s: ILIKE folds case by the database's locale", t.left.text)
+		return c.rerun(n, "column %s: ILIKE folds case by the database's locale", t.Left.Text)
 	}
 	return n
 }

@@ -362,23 +362,23 @@ func (c *compiler) orderKeys(text string) (keys []row.OrderKey, err error) {
 	}
 	seen := map[int]bool{}
 	for _, it := range items {
-		i, err := c.orderTerm(it.column)
+		i, err := c.orderTerm(it.Column)
 		if i < 0 && err == nil {
-			i, err = c.column(it.column, "order")
+			i, err = c.column(it.Column, "order")
 		}
 		if err != nil {
 			return nil, err
 		}
 		if seen[i] {
-			return nil, &SyntaxError{"order", it.pos + 1, fmt.Sprintf("column %s is named twice", c.q.terms[i].Name)}
+			return nil, &SyntaxError{"order", it.Pos + 1, fmt.Sprintf("column %s is named twice", c.q.terms[i].Name)}
 		}
 		seen[i] = true
-		k := row.OrderKey{Column: i, Desc: it.desc, Bytes: it.bytes, NullsFirst: it.nulls == "first"}
-		if it.nulls == "" { // NULL is the largest value for PostgreSQL and the smallest for SQLite
-			k.NullsFirst = it.desc == (t.Engine == row.PostgreSQL)
+		k := row.OrderKey{Column: i, Desc: it.Desc, Bytes: it.Bytes, NullsFirst: it.Nulls == "first"}
+		if it.Nulls == "" { // NULL is the largest value for PostgreSQL and the smallest for SQLite
+			k.NullsFirst = it.Desc == (t.Engine == row.PostgreSQL)
 		}
 		if k.Bytes && t.Engine == row.PostgreSQL && c.typ(i).Kind != row.Text {
-			return nil, &SyntaxError{"order", it.pos + 1, "COLLATE is for columns of text"}
+			return nil, &SyntaxError{"order", it.Pos + 1, "COLLATE is for columns of text"}
 		}
 		keys = append(keys, k)
 	}

@@ -430,12 +430,11 @@ func FuzzCompile(f *testing.F) {
 		"id IN (SELECT a.id FROM posts a JOIN VISIBLE post b ON a.id = b.id UNION SELECT id FROM posts)", "NOT EXISTS (SELECT FROM posts WHERE id = outer.id)", "mine(id) OR id IN VISIBLE post",
 		"(SELECT count(*) FROM posts) > 1", "(meta->'a'->>0)::int = 1 AND tags && ARRAY['a']", "created < $now - interval '1 day'", `'a' IN $actor."x".y OR contains(lower(title), 'a')`,
 	} {
-		f.Add(s, "created DESC NULLS LAST, title COLLATE \"C\"", `{"org":1}`)
+		f.Add(s, `{"org":1}`)
 	}
 	pg, lite := posts(), notes()
-	f.Fuzz(func(t *testing.T, where, order, input string) {
+	f.Fuzz(func(t *testing.T, where, input string) {
 		for _, tab := range []*row.Table{pg, lite} {
-			_ = query.ParseOrder(order)
 			q, err := query.CompileWith(query.Definition{Name: "q", Where: where, Every: time.Minute}, tab, catalogOf(tab))
 			if err != nil {
 				if !errors.Is(err, query.ErrDefinition) {

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -80,18 +81,18 @@ func (c *compiler) sqlite() bool { return c.q.Table.Engine == row.SQLite }
 
 // fragment compiles an operand of an expression. Text literals stay in the SQL, so that the
 // expression equals that of an index.
-func (c *compiler) fragment(o operand, t row.Type) any {
+func (c *compiler) fragment(o syntax.Operand, t row.Type) any {
 	switch {
-	case o.kind == isColumn:
+	case o.Kind == syntax.IsColumn:
 		return c.use(o)
-	case o.kind == isString && t.Kind == row.Text && row.Valid(o.text):
-		return "'" + strings.ReplaceAll(o.text, "'", "''") + "'"
+	case o.Kind == syntax.IsString && t.Kind == row.Text && row.Valid(o.Text):
+		return "'" + strings.ReplaceAll(o.Text, "'", "''") + "'"
 	}
 	return c.arg(o, t)
 }
 
 // fragments compiles operands, with commas between them.
-func (c *compiler) fragments(before string, list []operand, t row.Type, after string) []any {
+func (c *compiler) fragments(before string, list []syntax.Operand, t row.Type, after string) []any {
 	sql := []any{before}
 	for i, o := range list {
 		sql = append(sql, strings.Repeat(", ", bit(i > 0)), c.fragment(o, t))
@@ -103,29 +104,29 @@ func (c *compiler) fragments(before string, list []operand, t row.Type, after st
 const coalesceTerm = "coalesce()"
 
 // expression compiles a computed operand to a term.
-func (c *compiler) expression(o operand) int {
-	name, text := o.call.name, c.kind(row.Text)
+func (c *compiler) expression(o syntax.Operand) int {
+	name, text := o.Call.Name, c.kind(row.Text)
 	if name == "select" {
-		return c.scalar(o.call.scalar)
+		return c.scalar(o.Call.Scalar)
 	}
-	args := c.resolveAll(o.call.args)
+	args := c.resolveAll(o.Call.Args)
 	switch name {
 	case "lower", "upper":
 		if len(args) != 1 {
-			c.fail(o.pos, "%s takes one argument", name)
+			c.fail(o.Pos, "%s takes one argument", name)
 		}
 		return c.addTerm(name+"()", text, c.fragments(name+"(", args, text, ")")...)
 	case "coalesce":
-		i := slices.IndexFunc(args, func(a operand) bool { return a.kind == isColumn })
+		i := slices.IndexFunc(args, func(a syntax.Operand) bool { return a.Kind == syntax.IsColumn })
 		if i < 0 || len(args) < 2 {
-			c.fail(o.pos, "coalesce takes a column and at least one more argument")
+			c.fail(o.Pos, "coalesce takes a column and at least one more argument")
 		}
-		typ := c.typ(args[i].term)
+		typ := c.typ(args[i].Term)
 		return c.addTerm(coalesceTerm, typ, c.fragments("coalesce(", args, typ, ")")...)
 	case "||":
 		return c.addTerm("||", text, "(", c.fragment(args[0], text), " || ", c.fragment(args[1], text), ")")
 	case "::":
-		return c.castTerm(args[0], o.call.typ)
+		return c.castTerm(args[0], o.Call.Type)
 	case "->", "->>", "?":
 		return c.jsonField(name, args[0], args[1])
 	case "@>", "<@", "&&":
@@ -133,24 +134,24 @@ func (c *compiler) expression(o operand) int {
 	case "@@", "to_tsvector", "websearch_to_tsquery", "plainto_tsquery", "phraseto_tsquery":
 		return c.fullText(o, args)
 	case "to_tsquery":
-		c.fail(o.pos, "to_tsquery fails on what users type: use search(column, $text) or websearch_to_tsquery")
+		c.fail(o.Pos, "to_tsquery fails on what users type: use search(column, $text) or websearch_to_tsquery")
 	case "now", "datetime", "unixepoch":
-		c.fail(o.pos, "function %q is not supported: write $now, and outside of access rules declare every", name)
+		c.fail(o.Pos, "function %q is not supported: write $now, and outside of access rules declare every", name)
 	}
-	if _, rule := c.catalog.Rules[o.text]; rule || name == "contains" || name == "search" {
-		c.fail(o.pos, "%s() is a condition: use it alone, or with NOT", o.text)
+	if _, rule := c.catalog.Rules[o.Text]; rule || name == "contains" || name == "search" {
+		c.fail(o.Pos, "%s() is a condition: use it alone, or with NOT", o.Text)
 	}
-	c.fail(o.pos, "function %q is not supported: use a declared rule, or %s", o.text, strings.Join(functionNames, ", "))
+	c.fail(o.Pos, "function %q is not supported: use a declared rule, or %s", o.Text, strings.Join(functionNames, ", "))
 	return -1
 }
 
-func (c *compiler) castTerm(o operand, name string) int {
-	typ := c.kind(typeKinds[name])
+func (c *compiler) castTerm(o syntax.Operand, name string) int {
+	typ := c.kind(syntax.KindOf(name))
 	sql := castName(typ)
 	if c.sqlite() {
 		sql = map[row.Kind]string{row.Int: "INTEGER", row.Bool: "INTEGER", row.Float: "REAL", row.Numeric: "NUMERIC", row.Text: "TEXT"}[typ.Kind]
 		if typ = row.SQLiteType(sql, "", false); sql == "" {
-			c.fail(o.pos, "SQLite has no type %s", name)
+			c.fail(o.Pos, "SQLite has no type %s", name)
 		}
 	} else if name == "int" || name == "integer" {
 		sql = "integer"
@@ -158,32 +159,32 @@ func (c *compiler) castTerm(o operand, name string) int {
 	return c.addTerm("a cast", typ, "CAST(", c.fragment(o, typ), " AS "+sql+")")
 }
 
-func (c *compiler) jsonField(operator string, object, key operand) int {
-	if object.kind != isColumn || !c.sqlite() && c.typ(object.term).Kind != row.JSON {
-		c.fail(object.pos, "%s needs a JSON column on its left; a nested claim is written $actor.a.b", operator)
+func (c *compiler) jsonField(operator string, object, key syntax.Operand) int {
+	if object.Kind != syntax.IsColumn || !c.sqlite() && c.typ(object.Term).Kind != row.JSON {
+		c.fail(object.Pos, "%s needs a JSON column on its left; a nested claim is written $actor.a.b", operator)
 	}
-	var field any = key.text
-	if _, err := strconv.ParseInt(key.text, 10, 32); key.kind != isNumber || err != nil {
+	var field any = key.Text
+	if _, err := strconv.ParseInt(key.Text, 10, 32); key.Kind != syntax.IsNumber || err != nil {
 		field = c.fragment(key, c.kind(row.Text))
 	}
 	kind := map[string]row.Kind{"->": row.JSON, "->>": row.Text, "?": row.Bool}[operator]
 	if c.sqlite() {
 		if kind = row.Dynamic; operator == "?" {
-			c.fail(key.pos, "SQLite has no operator ?: write column -> 'key' IS NOT NULL, or value = ANY (column)")
+			c.fail(key.Pos, "SQLite has no operator ?: write column -> 'key' IS NOT NULL, or value = ANY (column)")
 		}
 	}
 	return c.addTerm("JSON fields", c.kind(kind), "(", c.use(object), " "+operator+" ", field, ")")
 }
 
 // containment compiles @>, <@ and &&, for PostgreSQL's arrays and jsonb and SQLite's JSON arrays.
-func (c *compiler) containment(operator string, left, right operand) int {
+func (c *compiler) containment(operator string, left, right syntax.Operand) int {
 	column := left
-	if column.kind != isColumn {
+	if column.Kind != syntax.IsColumn {
 		column = right
 	}
-	typ := c.typ(column.term)
-	if column.kind != isColumn || !c.sqlite() && typ.Elem == nil && (typ.Kind != row.JSON || operator == "&&") {
-		c.fail(left.pos, "%s needs an array column, or for containment a jsonb column", operator)
+	typ := c.typ(column.Term)
+	if column.Kind != syntax.IsColumn || !c.sqlite() && typ.Elem == nil && (typ.Kind != row.JSON || operator == "&&") {
+		c.fail(left.Pos, "%s needs an array column, or for containment a jsonb column", operator)
 	}
 	a, b := c.collection(left, typ), c.collection(right, typ)
 	if !c.sqlite() {
@@ -198,65 +199,65 @@ func (c *compiler) containment(operator string, left, right operand) int {
 }
 
 // collection compiles one side of a containment test on a column of the type.
-func (c *compiler) collection(o operand, t row.Type) any {
+func (c *compiler) collection(o syntax.Operand, t row.Type) any {
 	switch {
-	case c.sqlite() && o.kind == isParam:
+	case c.sqlite() && o.Kind == syntax.IsParam:
 		return listArg(c.param(o, c.kind(row.Dynamic), true))
-	case c.sqlite() && o.kind == isArray:
-		return c.addTerm("ARRAY", t, c.fragments("json_array(", o.call.args, c.kind(row.Dynamic), ")")...)
-	case c.sqlite() && o.kind != isColumn && !strings.HasPrefix(o.text, "["):
-		c.fail(o.pos, "on SQLite, containment is for JSON arrays: write ARRAY['a'], or compare column ->> 'key'")
-	case t.Elem != nil && o.kind == isParam:
+	case c.sqlite() && o.Kind == syntax.IsArray:
+		return c.addTerm("ARRAY", t, c.fragments("json_array(", o.Call.Args, c.kind(row.Dynamic), ")")...)
+	case c.sqlite() && o.Kind != syntax.IsColumn && !strings.HasPrefix(o.Text, "["):
+		c.fail(o.Pos, "on SQLite, containment is for JSON arrays: write ARRAY['a'], or compare column ->> 'key'")
+	case t.Elem != nil && o.Kind == syntax.IsParam:
 		return c.addTerm("ARRAY", t, listArg(c.param(o, *t.Elem, true)), "::"+castName(t))
-	case t.Elem != nil && o.kind == isArray:
-		return c.addTerm("ARRAY", t, c.fragments("ARRAY[", o.call.args, *t.Elem, "]::"+castName(t))...)
+	case t.Elem != nil && o.Kind == syntax.IsArray:
+		return c.addTerm("ARRAY", t, c.fragments("ARRAY[", o.Call.Args, *t.Elem, "]::"+castName(t))...)
 	}
 	return c.fragment(o, t)
 }
 
 // element compiles value = ANY (array) for a JSON array, or for a value that is a column.
-func (c *compiler) element(value, array operand) int {
+func (c *compiler) element(value, array syntax.Operand) int {
 	a, boolean := c.use(array), c.kind(row.Bool)
 	switch typ := c.typ(a); {
 	case c.sqlite():
 		return c.addTerm("ANY", boolean, "(CASE WHEN json_type(", a, ") = 'array' THEN ", c.fragment(value, c.kind(row.Dynamic)), " IN (SELECT _a.value FROM json_each(", a, ") AS _a) END)")
 	case typ.Elem == nil:
-		c.fail(array.pos, "expected column = ANY ($list), or value = ANY (column) with an array column; for jsonb, write column ? value")
+		c.fail(array.Pos, "expected column = ANY ($list), or value = ANY (column) with an array column; for jsonb, write column ? value")
 	}
 	return c.addTerm("ANY", boolean, "(", c.use(value), " = ANY(", a, "))")
 }
 
-func (c *compiler) fullText(o operand, args []operand) int {
+func (c *compiler) fullText(o syntax.Operand, args []syntax.Operand) int {
 	const label = "full-text search"
-	name := o.call.name
+	name := o.Call.Name
 	switch {
 	case c.sqlite():
-		c.fail(o.pos, "full-text search needs PostgreSQL: use search(column, $text) or contains(column, $text)")
-	case name == "@@" && (args[0].kind != isColumn || args[1].kind != isColumn):
-		c.fail(o.pos, "expected column @@ websearch_to_tsquery('english', $text)")
+		c.fail(o.Pos, "full-text search needs PostgreSQL: use search(column, $text) or contains(column, $text)")
+	case name == "@@" && (args[0].Kind != syntax.IsColumn || args[1].Kind != syntax.IsColumn):
+		c.fail(o.Pos, "expected column @@ websearch_to_tsquery('english', $text)")
 	case name == "@@":
 		return c.addTerm(label, c.kind(row.Bool), "(", c.use(args[0]), " @@ ", c.use(args[1]), ")")
-	case len(args) != 1 && (len(args) != 2 || args[0].kind == isParam):
-		c.fail(o.pos, "expected %s('english', text)", name)
+	case len(args) != 1 && (len(args) != 2 || args[0].Kind == syntax.IsParam):
+		c.fail(o.Pos, "expected %s('english', text)", name)
 	}
 	return c.addTerm(label, c.kind(row.Opaque), c.fragments(name+"(", args, c.kind(row.Text), ")")...)
 }
 
 // substring compiles contains(column, text): a LIKE that ignores case and has no wildcards.
-func (c *compiler) substring(o operand, not bool) *node {
-	args := c.resolveAll(o.call.args)
-	if len(args) != 2 || args[0].kind != isColumn || args[1].kind != isParam && args[1].kind != isString {
-		c.fail(o.pos, "expected contains(column, $text)")
+func (c *compiler) substring(o syntax.Operand, not bool) *node {
+	args := c.resolveAll(o.Call.Args)
+	if len(args) != 2 || args[0].Kind != syntax.IsColumn || args[1].Kind != syntax.IsParam && args[1].Kind != syntax.IsString {
+		c.fail(o.Pos, "expected contains(column, $text)")
 	}
-	t := test{left: args[0], op: "ilike", args: args[1:], escape: new(`\`), pos: o.pos}
+	t := syntax.Test{Left: args[0], Op: "ilike", Args: args[1:], Escape: new(`\`), Pos: o.Pos}
 	if c.sqlite() {
-		t.op = "like"
+		t.Op = "like"
 	}
-	if args[1].kind == isString {
-		args[1].text = substringPattern(args[1].text)
+	if args[1].Kind == syntax.IsString {
+		args[1].Text = substringPattern(args[1].Text)
 	}
 	n := c.like(t, not)
-	n.arg.substring = args[1].kind == isParam
+	n.arg.substring = args[1].Kind == syntax.IsParam
 	return n
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -240,16 +241,16 @@ func asStored(t row.Type) row.Type {
 }
 
 // parentParam compiles a column of the parent row, which is a parameter of an include's query.
-func (c *compiler) parentParam(o operand, t row.Type) arg {
-	parent, name := c.nested.parent.Table, strings.TrimPrefix(o.text, parentPrefix)
-	col := findColumn(parent, operand{text: name, bare: true})
+func (c *compiler) parentParam(o syntax.Operand, t row.Type) arg {
+	parent, name := c.nested.parent.Table, strings.TrimPrefix(o.Text, parentPrefix)
+	col := findColumn(parent, syntax.Operand{Text: name, Bare: true})
 	if c.part == "by" {
 		col, _ = strconv.Atoi(name[1:])
 	} else if c.whereReadsParent = true; col < 0 {
-		c.fail(o.pos, "%s", noColumn(parent, name))
+		c.fail(o.Pos, "%s", noColumn(parent, name))
 	}
 	if kind := parent.Columns[col].Type.Kind; t.Kind != row.Null && t.Kind != kind && !c.sqlite() {
-		c.fail(o.pos, "column %s of the parent is %s, not %s", parent.Columns[col].Name, kind, t.Kind)
+		c.fail(o.Pos, "column %s of the parent is %s, not %s", parent.Columns[col].Name, kind, t.Kind)
 	}
 	if !slices.Contains(c.nested.Parent, col) {
 		c.nested.Parent = append(c.nested.Parent, col)

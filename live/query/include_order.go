@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -27,14 +28,14 @@ type includeKey struct {
 // orderTerm returns the term for an item of an order that names an include or the relevance, or -1
 // for a column. That of an include has no SQL until [compiler.compileOrderTerms], so an unused
 // order costs nothing.
-func (c *compiler) orderTerm(o operand) (int, error) {
-	q, name := c.q, cmp.Or(o.table, o.text)
+func (c *compiler) orderTerm(o syntax.Operand) (int, error) {
+	q, name := c.q, cmp.Or(o.Table, o.Text)
 	at := slices.IndexFunc(q.Nested, func(n *Nested) bool { return n.Name == name })
 	if at < 0 && c.isRelevance(o) {
-		return c.relevanceTerm(o.pos)
+		return c.relevanceTerm(o.Pos)
 	}
-	ownColumn := o.table == "" && findColumn(q.Table, o) >= 0 ||
-		strings.EqualFold(o.table, q.Table.Identity().Table) && findColumn(q.Table, o) >= 0
+	ownColumn := o.Table == "" && findColumn(q.Table, o) >= 0 ||
+		strings.EqualFold(o.Table, q.Table.Identity().Table) && findColumn(q.Table, o) >= 0
 	if at < 0 || ownColumn {
 		return -1, nil
 	}
@@ -44,7 +45,7 @@ func (c *compiler) orderTerm(o operand) (int, error) {
 		problem = "only the order of a query can name an include"
 	}
 	if problem != "" {
-		return -1, &SyntaxError{"order", o.pos + 1, problem}
+		return -1, &SyntaxError{"order", o.Pos + 1, problem}
 	}
 	for term, known := range q.includeKeys {
 		if known == key {
@@ -61,27 +62,27 @@ func (c *compiler) orderTerm(o operand) (int, error) {
 }
 
 // describe finds the value that an operand names, or says why rows cannot be sorted by it.
-func (k *includeKey) describe(o operand) (column row.Column, problem string) {
+func (k *includeKey) describe(o syntax.Operand) (column row.Column, problem string) {
 	n := k.nested
 	switch {
 	case n.Kind == "many":
 		return column, fmt.Sprintf("include %s has several rows: sort by an include with one, count, min or max", n.Name)
 	case n.Kind == "sum":
 		return column, fmt.Sprintf("include %s is a sum: sort by an include with one, count, min or max", n.Name)
-	case n.Aggregate() && o.table != "":
+	case n.Aggregate() && o.Table != "":
 		return column, fmt.Sprintf("include %s is a value: write %[1]s", n.Name)
 	case n.Aggregate():
 		return row.Column{Name: n.Name, Type: n.Type, NotNull: n.Kind == "count"}, ""
-	case o.table == "":
+	case o.Table == "":
 		return column, fmt.Sprintf("include %s is a row: write %[1]s.column", n.Name)
 	}
 	related := n.Query.Table
 	k.column = findColumn(related, o)
 	switch {
 	case k.column < 0:
-		return column, noColumn(related, o.text)
+		return column, noColumn(related, o.Text)
 	case !slices.Contains(n.Query.Columns, k.column):
-		return column, fmt.Sprintf("include %s does not show column %q, which the order would reveal", n.Name, o.text)
+		return column, fmt.Sprintf("include %s does not show column %q, which the order would reveal", n.Name, o.Text)
 	}
 	return row.Column{Name: n.Name + "." + related.Columns[k.column].Name, Type: related.Columns[k.column].Type}, ""
 }
@@ -112,11 +113,11 @@ func (c *compiler) compileOrderTerms() (err error) {
 			return err
 		}
 		n := key.nested
-		sub, _ := c.subquery(e.(test).selects[0], n.Kind != "count")
+		sub, _ := c.subquery(e.(syntax.Test).Selects[0], n.Kind != "count")
 		if n.Kind == "one" {
 			sub.first = n.Query.order
 			for _, k := range sub.first {
-				c.use(operand{term: sub.sources[0].base + k.Column})
+				c.use(syntax.Operand{Term: sub.sources[0].base + k.Column})
 			}
 		}
 		q.terms[k.Column].sql = []any{sub}

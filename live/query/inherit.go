@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -21,13 +22,13 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 	if len(clauses) != 1 || len(n.parent.Table.Key) != 1 {
 		return false
 	}
-	t, _ := clauses[0].(test)
-	if len(t.selects) != 1 || len(t.selects[0].from) != 1 || t.not {
+	t, _ := clauses[0].(syntax.Test)
+	if len(t.Selects) != 1 || len(t.Selects[0].From) != 1 || t.Not {
 		return false
 	}
-	from := t.selects[0].from[0]
-	ofParent := from.name.text == parentEntity || slices.Contains(c.security().Inner[from.name.text].AppliedBy, parentEntity)
-	if !from.visible || from.writable || from.on != nil || !ofParent {
+	from := t.Selects[0].From[0]
+	ofParent := from.Name.Text == parentEntity || slices.Contains(c.security().Inner[from.Name.Text].AppliedBy, parentEntity)
+	if !from.Visible || from.Writable || from.On != nil || !ofParent {
 		return false
 	}
 	column, ok := referenceIn(t, n.parent.Table)
@@ -35,9 +36,9 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 }
 
 // asksSignedIn reports whether a condition is $actor.id IS NOT NULL.
-func asksSignedIn(e expr) bool {
-	t, _ := e.(test)
-	return t.op == "null" && t.not && t.left.kind == isParam && t.left.text == actorPrefix+"id"
+func asksSignedIn(e syntax.Expr) bool {
+	t, _ := e.(syntax.Test)
+	return t.Op == "null" && t.Not && t.Left.Kind == syntax.IsParam && t.Left.Text == actorPrefix+"id"
 }
 
 // referenceIn returns the outer column that a test looks for among the keys of its subquery's one
@@ -46,27 +47,27 @@ func asksSignedIn(e expr) bool {
 //	issue_id IN VISIBLE issue
 //	issue_id IN (SELECT id FROM VISIBLE issue)
 //	EXISTS (SELECT 1 FROM VISIBLE issue i WHERE i.id = comment.issue_id)
-func referenceIn(t test, inner *row.Table) (column operand, ok bool) {
-	s := t.selects[0]
-	alias := s.from[0].alias.text
-	isKey := func(o operand) bool { return isPlainColumn(o) && findColumn(inner, o) == inner.Key[0] }
-	if s.aggregate != "" {
+func referenceIn(t syntax.Test, inner *row.Table) (column syntax.Operand, ok bool) {
+	s := t.Selects[0]
+	alias := s.From[0].Alias.Text
+	isKey := func(o syntax.Operand) bool { return isPlainColumn(o) && findColumn(inner, o) == inner.Key[0] }
+	if s.Aggregate != "" {
 		return column, false
 	}
-	if t.op == "in" {
-		selectsKey := s.byKey || s.result != nil && isKey(*s.result)
-		return t.left, selectsKey && s.where == nil && isPlainColumn(t.left)
+	if t.Op == "in" {
+		selectsKey := s.ByKey || s.Result != nil && isKey(*s.Result)
+		return t.Left, selectsKey && s.Where == nil && isPlainColumn(t.Left)
 	}
-	join, _ := s.where.(test)
-	if t.op != "exists" || join.op != "=" || join.not || join.list || len(join.args) != 1 || join.selects != nil {
+	join, _ := s.Where.(syntax.Test)
+	if t.Op != "exists" || join.Op != "=" || join.Not || join.List || len(join.Args) != 1 || join.Selects != nil {
 		return column, false
 	}
-	key, outer := join.left, join.args[0]
-	if outer.table == alias {
+	key, outer := join.Left, join.Args[0]
+	if outer.Table == alias {
 		key, outer = outer, key
 	}
-	isOuter := outer.table != "" && !strings.EqualFold(outer.table, alias)
-	return outer, key.table == alias && isKey(key) && isOuter && isPlainColumn(outer)
+	isOuter := outer.Table != "" && !strings.EqualFold(outer.Table, alias)
+	return outer, key.Table == alias && isKey(key) && isOuter && isPlainColumn(outer)
 }
 
-func isPlainColumn(o operand) bool { return o.kind == isColumn && o.call == nil }
+func isPlainColumn(o syntax.Operand) bool { return o.Kind == syntax.IsColumn && o.Call == nil }

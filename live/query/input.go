@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -387,23 +388,23 @@ func (c *compiler) declare() error {
 }
 
 // param notes that a parameter is compared with a column of the type.
-func (c *compiler) param(o operand, t row.Type, list bool) arg {
-	name := o.text
+func (c *compiler) param(o syntax.Operand, t row.Type, list bool) arg {
+	name := o.Text
 	if c.nested != nil && strings.HasPrefix(name, parentPrefix) && c.part != "entity" && (!list || c.part == "by") {
 		return c.parentParam(o, t)
 	}
 	if c.part != "where" && !strings.HasPrefix(name, actorPrefix) {
-		c.fail(o.pos, "$%s is the subscriber's choice, and what it may see is not: $actor.%s?", name, name)
+		c.fail(o.Pos, "$%s is the subscriber's choice, and what it may see is not: $actor.%s?", name, name)
 	}
 	params := c.q.params
 	i := slices.IndexFunc(params, func(p param) bool { return p.name == name })
 	if i < 0 {
 		actor := strings.HasPrefix(name, actorPrefix)
 		if !actor && (strings.ContainsRune(name, '.') || len(name) > 64) {
-			c.fail(o.pos, "a parameter is called $name or $actor.name")
+			c.fail(o.Pos, "a parameter is called $name or $actor.name")
 		}
 		if len(params) == MaxParams {
-			c.fail(o.pos, "more than %d parameters", MaxParams)
+			c.fail(o.Pos, "more than %d parameters", MaxParams)
 		}
 		i = len(params)
 		params = append(params, param{name: name, list: list, spec: Param{Optional: actor}})
@@ -413,7 +414,7 @@ func (c *compiler) param(o operand, t row.Type, list bool) arg {
 		p.list = true // $ids IS NULL came first
 	}
 	if p.list != list && t.Kind != row.Null {
-		c.fail(o.pos, "parameter $%s is used as a list and as a value", name)
+		c.fail(o.Pos, "parameter $%s is used as a list and as a value", name)
 	}
 	if t.Kind != row.Null && !p.known {
 		p.typ, p.known = wide(t), true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -21,7 +22,7 @@ type Junction struct {
 // junctionColumn finds a column as [Include].Through spells it.
 func junctionColumn(t *row.Table, text string) int {
 	name := strings.Trim(text, `"`)
-	return findColumn(t, operand{text: name, bare: name == text})
+	return findColumn(t, syntax.Operand{Text: name, Bare: name == text})
 }
 
 // junctionEntity returns the entity that the table of [Include].Through names with VISIBLE.

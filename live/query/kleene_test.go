@@ -202,50 +202,6 @@ func TestABooleanColumnIsAPredicate(t *testing.T) {
 	}
 }
 
-// Shows S15.
-func TestLikeMatchesAsTheDatabaseDoes(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		text, pattern, escape string
-		fold, want            bool
-	}{
-		{"", "", "", false, true},
-		{"", "%", "", false, true},
-		{"a", "", "", false, false},
-		{"abc", "a%", "", false, true},
-		{"abc", "%c", "", false, true},
-		{"abc", "%b%", "", false, true},
-		{"abc", "a_c", "", false, true},
-		{"aéc", "a_c", "", false, true},
-		{"a\nc", "a_c", "", false, true},
-		{"a\nbc", "a%c", "", false, true},
-		{"ABC", "abc", "", false, false},
-		{"ABC", "abc", "", true, true},
-		{"É", "é", "", true, false},
-		{"a%", `a\%`, `\`, false, true},
-		{"ab", `a\%`, `\`, false, false},
-		{"a_", "a!_", "!", false, true},
-		{`a\`, `a\`, "", false, true},
-		{"aXbXc", "%X%X%", "", false, true},
-		{"aaaaab", "%a_b", "", false, true},
-		{"ab", "%a_b", "", false, false},
-		{"日本語", "_本_", "", false, true},
-		{"日本語", "__", "", false, false},
-	} {
-		got, err := query.PatternMatch(c.text, c.pattern, c.escape, c.fold)
-		if err != nil || got != c.want {
-			t.Errorf("%q LIKE %q ESCAPE %q = %v, %v", c.text, c.pattern, c.escape, got, err)
-		}
-	}
-	if _, err := query.PatternMatch("a", `a\`, `\`, false); err == nil {
-		t.Error("a pattern that ends in its escape character is taken")
-	}
-	// Matching only goes back to the last %, so a pattern with many of them is fast.
-	if ok, _ := query.PatternMatch(strings.Repeat("a", 20000), strings.Repeat("%a", 50)+"%b", "", false); ok {
-		t.Error("a text without b matches")
-	}
-}
-
 // Negation and De Morgan's laws hold for random predicates and rows.
 // Shows S15.
 func TestPredicatesObeyThreeValuedLogic(t *testing.T) {

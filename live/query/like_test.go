@@ -2,7 +2,6 @@ package query_test
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -55,26 +54,6 @@ func TestAPatternCostsNoMoreThanTheTextIsLong(t *testing.T) {
 		}
 		if took > most {
 			testenv.TooSlow(t, "%s: a text takes %s, and a short pattern %s for each", name, took, most/1000)
-		}
-	}
-}
-
-// Patterns of few letters cover all ways in which a pattern can contain parts of itself.
-func TestPatternsMatchAsRegularExpressionsDo(t *testing.T) {
-	t.Parallel()
-	rng := random(t)
-	build := func(most int, atoms ...string) (out string) {
-		for range rng.IntN(most) {
-			out += pick(rng, atoms)
-		}
-		return out
-	}
-	for range quickly(100_000) {
-		pattern := build(12, "a", "a", "a", "b", "é", "%", "_")
-		text := build(24, "a", "a", "a", "b", "é")
-		re := regexp.MustCompile("^" + strings.NewReplacer("%", ".*", "_", ".").Replace(pattern) + "$")
-		if got, err := query.PatternMatch(text, pattern, "", false); err != nil || got != re.MatchString(text) {
-			t.Fatalf("%q LIKE %q = %v, %v", text, pattern, got, err)
 		}
 	}
 }

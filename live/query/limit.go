@@ -3,6 +3,7 @@ package query
 import (
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -45,7 +46,7 @@ func (c *compiler) entityRule(label, condition string, s *source, pos int) *node
 		return nil
 	}
 	in := scopeOf(s)
-	in.args = map[string]operand{}
+	in.args = map[string]syntax.Operand{}
 	c.entityRules++
 	defer func() { c.entityRules-- }()
 	return c.expand(label, condition, in, false, pos)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 )
 
@@ -50,41 +51,41 @@ func (l *linker) condition(label, text string) {
 	l.expr(tree)
 }
 
-func (l *linker) expr(e expr) {
+func (l *linker) expr(e syntax.Expr) {
 	switch e := e.(type) {
-	case logical:
-		for _, arg := range e.args {
+	case syntax.Logical:
+		for _, arg := range e.Args {
 			l.expr(arg)
 		}
-	case test:
-		l.operand(e.left)
-		for _, arg := range e.args {
+	case syntax.Test:
+		l.operand(e.Left)
+		for _, arg := range e.Args {
 			l.operand(arg)
 		}
-		for _, s := range e.selects {
+		for _, s := range e.Selects {
 			l.selection(s)
 		}
-		if e.op == "set" {
-			l.set(e.set)
+		if e.Op == "set" {
+			l.set(e.Set)
 		}
 	}
 }
 
-func (l *linker) operand(o operand) {
-	if o.kind == isParam {
-		l.param(o.text)
+func (l *linker) operand(o syntax.Operand) {
+	if o.Kind == syntax.IsParam {
+		l.param(o.Text)
 	}
-	if o.call == nil {
+	if o.Call == nil {
 		return
 	}
-	for _, arg := range o.call.args {
+	for _, arg := range o.Call.Args {
 		l.operand(arg)
 	}
-	if o.call.scalar != nil {
-		l.selection(o.call.scalar)
+	if o.Call.Scalar != nil {
+		l.selection(o.Call.Scalar)
 	}
-	name := o.call.name
-	if slices.Contains(slices.Concat(functionNames, binaryOperators, []string{"::", "array", "select"}), name) {
+	name := o.Call.Name
+	if syntax.IsOperator(name) || slices.Contains(slices.Concat(functionNames, []string{"::", "array", "select"}), name) {
 		return
 	}
 	rule, declared := l.catalog.Rules[name]
@@ -98,20 +99,20 @@ func (l *linker) param(name string) {
 	}
 }
 
-func (l *linker) selection(s *selection) {
-	if s.result != nil {
-		l.operand(*s.result)
+func (l *linker) selection(s *syntax.Selection) {
+	if s.Result != nil {
+		l.operand(*s.Result)
 	}
-	for _, item := range s.from {
-		if item.visible {
-			l.entity(item.name.text)
+	for _, item := range s.From {
+		if item.Visible {
+			l.entity(item.Name.Text)
 		}
-		if item.writable {
-			l.writable(item.name.text)
+		if item.Writable {
+			l.writable(item.Name.Text)
 		}
-		l.expr(item.on)
+		l.expr(item.On)
 	}
-	l.expr(s.where)
+	l.expr(s.Where)
 }
 
 func (l *linker) entity(name string) {
@@ -140,8 +141,8 @@ func (l *linker) set(name string) {
 		panic(err)
 	}
 	for _, t := range text {
-		if t.kind == tokParam {
-			l.param(t.text)
+		if t.Kind == syntax.TokenParam {
+			l.param(t.Text)
 		}
 	}
 	if set.Unfiltered {

@@ -7,64 +7,59 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// typeKinds are the types that a literal can name, in PostgreSQL only.
-var typeKinds = map[string]row.Kind{
-	"date": row.Date, "timestamp": row.Timestamp, "timestamptz": row.TimestampTZ, "uuid": row.UUID, "numeric": row.Numeric, "decimal": row.Numeric,
-	"int": row.Int, "integer": row.Int, "bigint": row.Int, "double": row.Float, "float8": row.Float, "text": row.Text, "bool": row.Bool, "boolean": row.Bool, "bytea": row.Bytes,
-}
-
 // arg compiles a literal or a parameter that is compared with a column of the type.
-func (c *compiler) arg(o operand, t row.Type) arg {
-	if o.kind == isParam {
+func (c *compiler) arg(o syntax.Operand, t row.Type) arg {
+	if o.Kind == syntax.IsParam {
 		return c.param(o, t, false)
 	}
-	if o.kind == isClock || o.kind == isArray {
-		c.fail(o.pos, "$now is compared with a column by =, < or >, and an ARRAY by ANY, @>, <@ or &&")
+	if o.Kind == syntax.IsClock || o.Kind == syntax.IsArray {
+		c.fail(o.Pos, "$now is compared with a column by =, < or >, and an ARRAY by ANY, @>, <@ or &&")
 	}
 	v, err := literal(o, t)
 	if err != nil {
-		c.fail(o.pos, "%v", err)
+		c.fail(o.Pos, "%v", err)
 	}
 	return arg{value: v, typ: t}
 }
 
-func literal(o operand, t row.Type) (row.Value, error) {
-	if o.kind == isNull {
+func literal(o syntax.Operand, t row.Type) (row.Value, error) {
+	if o.Kind == syntax.IsNull {
 		return row.Value{}, nil
 	}
-	if (o.kind == isString || o.kind == isTyped) && !row.Valid(o.text) {
+	if (o.Kind == syntax.IsString || o.Kind == syntax.IsTyped) && !row.Valid(o.Text) {
 		return row.Value{}, fmt.Errorf("not UTF-8")
 	}
 	if t.Engine == row.SQLite {
 		return sqliteLiteral(o, t)
 	}
 	mismatch := fmt.Errorf("a column of type %s cannot be compared with this literal", t.Kind)
-	switch o.kind {
-	case isTrue, isFalse:
+	switch o.Kind {
+	case syntax.IsTrue, syntax.IsFalse:
 		if t.Kind != row.Bool {
 			return row.Value{}, mismatch
 		}
-		return row.BoolValue(o.kind == isTrue), nil
-	case isNumber:
+		return row.BoolValue(o.Kind == syntax.IsTrue), nil
+	case syntax.IsNumber:
 		switch t.Kind {
 		case row.Int: // the database compares an integer with a decimal as decimals
-			if v, err := row.ParseText(row.Type{Kind: row.Int}, o.text); err == nil {
+			if v, err := row.ParseText(row.Type{Kind: row.Int}, o.Text); err == nil {
 				return v, nil
 			}
-			return row.ParseText(row.Type{Kind: row.Numeric}, o.text)
+			return row.ParseText(row.Type{Kind: row.Numeric}, o.Text)
 		case row.Float:
-			return row.ParseText(row.Type{Kind: row.Float}, o.text)
+			return row.ParseText(row.Type{Kind: row.Float}, o.Text)
 		case row.Numeric:
-			return row.ParseText(t, o.text)
+			return row.ParseText(t, o.Text)
 		}
 		return row.Value{}, mismatch
-	case isTyped:
+	case syntax.IsTyped:
 		return typedLiteral(o, t, mismatch)
 	}
-	return row.ParseText(wide(t), o.text)
+	return row.ParseText(wide(t), o.Text)
 }
 
 // wide returns the type of a literal or parameter that is compared with a column of the type. It
@@ -76,14 +71,14 @@ func wide(t row.Type) row.Type {
 	return t
 }
 
-func typedLiteral(o operand, t row.Type, mismatch error) (row.Value, error) {
-	kind := typeKinds[o.typ]
+func typedLiteral(o syntax.Operand, t row.Type, mismatch error) (row.Value, error) {
+	kind := syntax.KindOf(o.Type)
 	switch {
 	case kind == t.Kind, kind == row.Int && (t.Kind == row.Numeric || t.Kind == row.Float), kind == row.Numeric && t.Kind == row.Float, kind == row.Numeric && t.Kind == row.Int:
 	case t.Zoneless() && (kind == row.Date || kind == row.Timestamp):
-		return row.ParseText(t, o.text)
+		return row.ParseText(t, o.Text)
 	case kind == row.Date && t.Kind == row.Timestamp:
-		v, err := row.ParseText(row.Type{Kind: row.Date}, o.text)
+		v, err := row.ParseText(row.Type{Kind: row.Date}, o.Text)
 		if err != nil || v.Int() == row.Infinity || v.Int() == row.NegInfinity {
 			return row.TimestampValue(v.Int()), err
 		}
@@ -92,7 +87,7 @@ func typedLiteral(o operand, t row.Type, mismatch error) (row.Value, error) {
 	default:
 		return row.Value{}, mismatch
 	}
-	v, err := row.ParseText(row.Type{Kind: kind}, o.text)
+	v, err := row.ParseText(row.Type{Kind: kind}, o.Text)
 	if err != nil || t.Kind == kind {
 		return v, err
 	}
@@ -109,25 +104,25 @@ func bit(b bool) int {
 	return 0
 }
 
-func sqliteLiteral(o operand, t row.Type) (row.Value, error) {
+func sqliteLiteral(o syntax.Operand, t row.Type) (row.Value, error) {
 	var v row.Value
-	switch o.kind {
-	case isTrue, isFalse:
-		v = row.IntValue(int64(bit(o.kind == isTrue)))
-	case isNumber:
-		if i, err := strconv.ParseInt(o.text, 10, 64); err == nil {
+	switch o.Kind {
+	case syntax.IsTrue, syntax.IsFalse:
+		v = row.IntValue(int64(bit(o.Kind == syntax.IsTrue)))
+	case syntax.IsNumber:
+		if i, err := strconv.ParseInt(o.Text, 10, 64); err == nil {
 			v = row.IntValue(i)
 			break
 		}
-		f, err := strconv.ParseFloat(o.text, 64)
+		f, err := strconv.ParseFloat(o.Text, 64)
 		if err != nil {
 			return v, fmt.Errorf("the number is too large")
 		}
 		v = row.FloatValue(f)
-	case isTyped:
-		return v, fmt.Errorf("SQLite has no literals of type %s: write the text or the number that is stored", o.typ)
+	case syntax.IsTyped:
+		return v, fmt.Errorf("SQLite has no literals of type %s: write the text or the number that is stored", o.Type)
 	default:
-		v = row.TextValue(o.text)
+		v = row.TextValue(o.Text)
 	}
 	return applyAffinity(v, t)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/internal/like"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -52,7 +53,7 @@ type bound struct {
 	col2    int
 	value   row.Value
 	list    []row.Value // sorted, without NULL
-	like    *pattern
+	like    *like.Pattern
 	kids    []*bound
 	sub     *boundSubquery
 	clock   *clockTest
@@ -138,10 +139,10 @@ func (in values) bind(n *node) (b *bound, err error) {
 			}
 			break
 		}
-		if b.like, err = newPattern(b.value.Text(), n.escape, n.fold); err != nil {
+		if b.like, err = like.Compile(b.value.Text(), n.escape, n.fold); err != nil {
 			return nil, fmt.Errorf("%w: parameter %s: %w", ErrInput, n.arg.param, err)
 		}
-		b.like.cut = n.sqlite
+		b.like.Cut = n.sqlite
 	}
 	return b, nil
 }
@@ -236,7 +237,7 @@ func (b *bound) eval(r row.Row) Truth {
 			return Unknown
 		}
 		// A blob in a text column of SQLite matches no pattern, NULL included.
-		return truth((v.Kind() == row.Text && b.like.match(v.Text())) == (b.op == opLike))
+		return truth((v.Kind() == row.Text && b.like.Match(v.Text())) == (b.op == opLike))
 	}
 	other := &b.value
 	if b.col2 >= 0 {

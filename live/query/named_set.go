@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -32,29 +33,29 @@ func (s Set) Check() error {
 
 // inNamedSet compiles IN SET as a subquery over a derived table. The values are thus loaded like
 // other inner rows, and decide in memory about changes of the query's own table.
-func (c *compiler) inNamedSet(t test, not bool) *node {
+func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	defer c.negate()() // its statement may have any form
-	from, typ, err := c.namedSet(t.set)
+	from, typ, err := c.namedSet(t.Set)
 	if at, ok := err.(*SyntaxError); ok {
 		err = errors.New(at.Text)
 	}
 	if _, temporary := err.(tableError); temporary {
 		panic(err)
 	} else if err != nil {
-		c.fail(t.pos, "set %s: %v", t.set, err)
+		c.fail(t.Pos, "set %s: %v", t.Set, err)
 	}
 	value := "v"
-	if t.left.kind == isColumn {
-		value, typ = comparedAs(c.typ(t.left.term), typ)
+	if t.Left.Kind == syntax.IsColumn {
+		value, typ = comparedAs(c.typ(t.Left.Term), typ)
 	} else if c.sqlite() {
 		value, typ = comparedAs(typ, typ)
 	}
 	from.sql = slices.Concat([]any{"WITH _set(v) AS ("}, from.sql, []any{") SELECT DISTINCT " + value + ` AS "value" FROM _set`})
-	src := c.sourceOf(&row.Table{Name: row.Name{Table: "set " + t.set}, Engine: c.q.Table.Engine, Columns: []row.Column{{Name: "value", Type: typ}}, Key: []int{0}}, nil)
+	src := c.sourceOf(&row.Table{Name: row.Name{Table: "set " + t.Set}, Engine: c.q.Table.Engine, Columns: []row.Column{{Name: "value", Type: typ}}, Key: []int{0}}, nil)
 	src.derived = from
 	n := c.leaf([]op{opExists, opNotExists}[bit(not)])
 	n.exact, n.sub = false, &subquery{sources: []*source{src}, where: conjunction(nil), result: src.base, presumed: c.part != "where"}
-	n.sub.link = c.markExpressions(c.compare(t.left, opEq, operand{kind: isColumn, text: src.table.Table, pos: t.pos, resolved: true, term: src.base}))
+	n.sub.link = c.markExpressions(c.compare(t.Left, opEq, syntax.Operand{Kind: syntax.IsColumn, Text: src.table.Table, Pos: t.Pos, Resolved: true, Term: src.base}))
 	c.q.planLookups(n)
 	return n
 }
@@ -68,7 +69,7 @@ func (c *compiler) namedSet(name string) (_ *derived, typ row.Type, err error) {
 		return nil, typ, fmt.Errorf("cycle through %s: give the set unfiltered: true, so that it reads whole tables", strings.Join(c.expanding, " -> "))
 	}
 	outer, expanding, sources := c.scope, c.expanding, len(c.q.sources)
-	c.scope, c.expanding = &scope{args: map[string]operand{}}, append(c.expanding, "set "+name)
+	c.scope, c.expanding = &scope{args: map[string]syntax.Operand{}}, append(c.expanding, "set "+name)
 	from, columns, err := c.statement(set, !set.Unfiltered)
 	c.scope, c.expanding = outer, expanding
 	if err != nil {

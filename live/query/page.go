@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -154,7 +155,7 @@ func (c *compiler) past(k row.OrderKey, o op, null bool) *node {
 	col := c.q.terms[k.Column].Column
 	leaf := func(o op) *node {
 		n := c.leaf(o)
-		n.col = c.use(operand{term: k.Column})
+		n.col = c.use(syntax.Operand{Term: k.Column})
 		return c.markExpressions(n)
 	}
 	switch {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -94,7 +95,7 @@ func (c *compiler) relateThrough(n *Nested, through string, child *row.Table) er
 		target *int
 	}{{m[2], parent, &n.junctionLink.Parent}, {m[3], child, &n.junctionLink.Child}} {
 		name := strings.Trim(side.column, `"`)
-		i := findColumn(junction, operand{text: name, bare: name == side.column})
+		i := findColumn(junction, syntax.Operand{Text: name, Bare: name == side.column})
 		if i < 0 {
 			return errors.New(noColumn(junction, name))
 		}

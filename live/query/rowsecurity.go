@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -32,9 +33,9 @@ func (c *compiler) entity(name string) (Visibility, bool) {
 }
 
 // evaluatedByDatabase compiles the call of [plans.Evaluated] in the condition of an entity.
-func (c *compiler) evaluatedByDatabase(o operand) *node {
+func (c *compiler) evaluatedByDatabase(o syntax.Operand) *node {
 	if c.security().Role == "" || len(c.scope.sources) != 1 {
-		c.fail(o.pos, "PostgreSQL evaluates the policies of this entity, so only a live query can read it")
+		c.fail(o.Pos, "PostgreSQL evaluates the policies of this entity, so only a live query can read it")
 	}
 	s := c.scope.sources[0]
 	s.evaluated = true
@@ -48,9 +49,9 @@ func (c *compiler) evaluatedByDatabase(o operand) *node {
 
 // unreadByRole compiles the call of [plans.Unread]. PostgreSQL checks privileges even under a
 // condition that is false, so the statement must not name the table.
-func (c *compiler) unreadByRole(o operand) *node {
+func (c *compiler) unreadByRole(o syntax.Operand) *node {
 	if len(c.scope.sources) != 1 {
-		c.fail(o.pos, "%s belongs in the condition of an entity", o.text)
+		c.fail(o.Pos, "%s belongs in the condition of an entity", o.Text)
 	}
 	c.scope.sources[0].unread = true
 	n := c.leaf(opConst)

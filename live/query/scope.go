@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -46,7 +47,7 @@ type scope struct {
 	outer   *scope
 	aliases []string
 	sources []*source
-	args    map[string]operand // not nil inside a rule or an entity, where inputs are out of reach
+	args    map[string]syntax.Operand // not nil inside a rule or an entity, where inputs are out of reach
 }
 
 func (q *Query) addSource(t *row.Table) *source {
@@ -65,24 +66,24 @@ func scopeOf(s *source) *scope {
 
 // findColumn applies the database's rule for names: PostgreSQL lowers unquoted ones, and SQLite
 // ignores case. If that finds nothing, the name counts as written, so createdAt needs no quotes.
-func findColumn(t *row.Table, o operand) int {
-	if i := t.Column(strings.ToLower(o.text)); i >= 0 && o.bare && t.Engine == row.PostgreSQL {
+func findColumn(t *row.Table, o syntax.Operand) int {
+	if i := t.Column(strings.ToLower(o.Text)); i >= 0 && o.Bare && t.Engine == row.PostgreSQL {
 		return i
 	}
-	if i := t.Column(o.text); i >= 0 || t.Engine == row.PostgreSQL {
+	if i := t.Column(o.Text); i >= 0 || t.Engine == row.PostgreSQL {
 		return i
 	}
-	return slices.IndexFunc(t.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, o.text) })
+	return slices.IndexFunc(t.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, o.Text) })
 }
 
 // lookup finds the term of a column, from the innermost scope outwards.
-func (c *compiler) lookup(o operand) int {
+func (c *compiler) lookup(o syntax.Operand) int {
 	var nearest *row.Table
-	for in := c.scope; in != nil && (o.table == "" || nearest == nil); in = in.outer {
+	for in := c.scope; in != nil && (o.Table == "" || nearest == nil); in = in.outer {
 		found := -1
 		for i, s := range in.sources {
-			outer := strings.EqualFold(o.table, "outer") && in != c.scope
-			if o.table != "" && !strings.EqualFold(o.table, in.aliases[i]) && !outer {
+			outer := strings.EqualFold(o.Table, "outer") && in != c.scope
+			if o.Table != "" && !strings.EqualFold(o.Table, in.aliases[i]) && !outer {
 				continue
 			}
 			if nearest == nil {
@@ -90,7 +91,7 @@ func (c *compiler) lookup(o operand) int {
 			}
 			if col := findColumn(s.table, o); col >= 0 {
 				if found >= 0 {
-					c.fail(o.pos, "column %q is ambiguous: write %s.%s", o.text, in.aliases[i], o.text)
+					c.fail(o.Pos, "column %q is ambiguous: write %s.%s", o.Text, in.aliases[i], o.Text)
 				}
 				found = s.base + col
 			}
@@ -99,17 +100,17 @@ func (c *compiler) lookup(o operand) int {
 			return found
 		}
 	}
-	switch _, isArg := c.scope.args[o.text]; {
+	switch _, isArg := c.scope.args[o.Text]; {
 	case isArg:
-		c.fail(o.pos, "write the argument as $%s", o.text)
+		c.fail(o.Pos, "write the argument as $%s", o.Text)
 	case nearest != nil && nearest.Name == plans.NoTable:
-		c.fail(o.pos, "this condition is about no row, so it has no column %q: write an input as $%[1]s", o.text)
+		c.fail(o.Pos, "this condition is about no row, so it has no column %q: write an input as $%[1]s", o.Text)
 	case nearest != nil:
-		c.fail(o.pos, "%s", noColumn(nearest, o.text))
-	case o.table != "":
-		c.fail(o.pos, "there is no table or alias %q here", o.table)
+		c.fail(o.Pos, "%s", noColumn(nearest, o.Text))
+	case o.Table != "":
+		c.fail(o.Pos, "there is no table or alias %q here", o.Table)
 	}
-	c.fail(o.pos, "a rule cannot see column %q: pass it as an argument", o.text)
+	c.fail(o.Pos, "a rule cannot see column %q: pass it as an argument", o.Text)
 	return -1
 }
 
@@ -125,34 +126,34 @@ func noColumn(t *row.Table, name string) string {
 
 // resolve replaces the argument of a rule by its value, and gives a column or an expression its
 // term. The result means the same in every scope.
-func (c *compiler) resolve(o operand) operand {
-	switch value, isArg := c.scope.args[o.text]; {
-	case o.resolved:
+func (c *compiler) resolve(o syntax.Operand) syntax.Operand {
+	switch value, isArg := c.scope.args[o.Text]; {
+	case o.Resolved:
 		return o
-	case o.kind == isParam && isArg:
-		value.pos = o.pos
+	case o.Kind == syntax.IsParam && isArg:
+		value.Pos = o.Pos
 		return value
-	case o.isNow() && (c.q.Definition.Every > 0 || c.inAccessRule()):
-		o.kind = isClock
-	case o.isNow() && (c.part != "where" || c.scope.args != nil || o.shift != nil || o.text != "now"):
-		c.fail(o.pos, "outside of access rules, $now is the server's clock only in a query that declares every, such as every: 1m")
-	case o.kind == isParam && c.scope.args != nil && !strings.HasPrefix(o.text, actorPrefix):
-		c.fail(o.pos, "$%s is neither an argument nor a claim of $actor", o.text)
-	case o.table == "parent" && c.nested != nil && c.part == "where" && c.scope.args == nil:
-		o.kind, o.text = isParam, parentPrefix+o.text
-	case o.calls("array"):
-		o.kind, o.call = isArray, &call{name: "array", args: c.resolveAll(o.call.args)}
-	case o.call != nil:
-		o.term, o.call = c.expression(o), nil
-	case o.kind == isColumn:
-		o.term = c.lookup(o)
+	case o.IsNow() && (c.q.Definition.Every > 0 || c.inAccessRule()):
+		o.Kind = syntax.IsClock
+	case o.IsNow() && (c.part != "where" || c.scope.args != nil || o.Shift != nil || o.Text != "now"):
+		c.fail(o.Pos, "outside of access rules, $now is the server's clock only in a query that declares every, such as every: 1m")
+	case o.Kind == syntax.IsParam && c.scope.args != nil && !strings.HasPrefix(o.Text, actorPrefix):
+		c.fail(o.Pos, "$%s is neither an argument nor a claim of $actor", o.Text)
+	case o.Table == "parent" && c.nested != nil && c.part == "where" && c.scope.args == nil:
+		o.Kind, o.Text = syntax.IsParam, parentPrefix+o.Text
+	case o.Calls("array"):
+		o.Kind, o.Call = syntax.IsArray, &syntax.Call{Name: "array", Args: c.resolveAll(o.Call.Args)}
+	case o.Call != nil:
+		o.Term, o.Call = c.expression(o), nil
+	case o.Kind == syntax.IsColumn:
+		o.Term = c.lookup(o)
 	}
-	o.resolved = true
+	o.Resolved = true
 	return o
 }
 
-func (c *compiler) resolveAll(list []operand) []operand {
-	out := make([]operand, len(list))
+func (c *compiler) resolveAll(list []syntax.Operand) []syntax.Operand {
+	out := make([]syntax.Operand, len(list))
 	for i, o := range list {
 		out[i] = c.resolve(o)
 	}
@@ -160,14 +161,14 @@ func (c *compiler) resolveAll(list []operand) []operand {
 }
 
 // use returns the term of a resolved operand, and notes that the predicate reads it.
-func (c *compiler) use(o operand) int {
-	if s := c.q.terms[o.term].source; s != nil {
-		s.reads = s.reads.With(o.term - s.base)
+func (c *compiler) use(o syntax.Operand) int {
+	if s := c.q.terms[o.Term].source; s != nil {
+		s.reads = s.reads.With(o.Term - s.base)
 		if s.index == 0 {
-			c.q.Reads, c.q.Filter = c.q.Reads.With(o.term), c.q.Filter.With(o.term)
+			c.q.Reads, c.q.Filter = c.q.Reads.With(o.Term), c.q.Filter.With(o.Term)
 		}
 	}
-	return o.term
+	return o.Term
 }
 
 func (c *compiler) typ(col int) row.Type { return c.q.terms[col].Type }

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -93,19 +94,19 @@ func (q *Query) searchesNothing(given values) bool {
 }
 
 // search compiles search(['name',] column, …, $text).
-func (c *compiler) search(o operand, not bool) *node {
-	args := c.resolveAll(o.call.args)
+func (c *compiler) search(o syntax.Operand, not bool) *node {
+	args := c.resolveAll(o.Call.Args)
 	name := ""
-	if len(args) > 0 && args[0].kind == isString {
-		name, args = args[0].text, args[1:]
+	if len(args) > 0 && args[0].Kind == syntax.IsString {
+		name, args = args[0].Text, args[1:]
 	}
-	if len(args) < 2 || args[len(args)-1].kind != isParam {
-		c.fail(o.pos, "expected search(column, …, $text)")
+	if len(args) < 2 || args[len(args)-1].Kind != syntax.IsParam {
+		c.fail(o.Pos, "expected search(column, …, $text)")
 	}
 	var columns []int
 	for _, a := range args[:len(args)-1] {
-		if a.kind != isColumn || c.q.terms[a.term].source == nil || c.q.terms[a.term].source != c.q.terms[args[0].term].source {
-			c.fail(a.pos, "search takes columns of one table, and then the text")
+		if a.Kind != syntax.IsColumn || c.q.terms[a.Term].source == nil || c.q.terms[a.Term].source != c.q.terms[args[0].Term].source {
+			c.fail(a.Pos, "search takes columns of one table, and then the text")
 		}
 		columns = append(columns, c.use(a))
 	}
@@ -115,7 +116,7 @@ func (c *compiler) search(o operand, not bool) *node {
 	if c.sqlite() {
 		compile = c.searchFTS5
 	}
-	matches, relevance := compile(name, columns, text, o.pos)
+	matches, relevance := compile(name, columns, text, o.Pos)
 	if c.q.search == nil && !not && c.depth == 0 && c.part == "where" {
 		c.q.search = &search{param: text.param, relevance: relevance}
 	}
@@ -128,7 +129,7 @@ func (c *compiler) searchPostgres(config string, columns []int, text arg, pos in
 	if config == "" {
 		config = "simple" // stems do not begin with what the user has typed so far
 	}
-	literal := c.fragment(operand{kind: isString, text: config, pos: pos}, c.kind(row.Text))
+	literal := c.fragment(syntax.Operand{Kind: syntax.IsString, Text: config, Pos: pos}, c.kind(row.Text))
 	notText := slices.IndexFunc(columns, func(column int) bool { return c.typ(column).Kind != row.Text })
 	text.parted = notText < 0
 	document := []any{columns[0]}
@@ -165,8 +166,8 @@ func (c *compiler) searchFTS5(table string, columns []int, text arg, pos int) (m
 	}
 	fts := sqltext.Quote(table)
 	ftsKey := c.ftsKey(src.table, fts, names, pos)
-	key := c.use(operand{term: src.base + src.table.Key[0]})
-	filter := c.fragment(operand{kind: isString, text: "{" + strings.Join(names, " ") + "} : (", pos: pos}, c.kind(row.Text))
+	key := c.use(syntax.Operand{Term: src.base + src.table.Key[0]})
+	filter := c.fragment(syntax.Operand{Kind: syntax.IsString, Text: "{" + strings.Join(names, " ") + "} : (", Pos: pos}, c.kind(row.Text))
 	found := []any{" FROM " + fts + " WHERE " + fts + " MATCH ", filter, " || ", text, " || ')'"}
 	matches = slices.Concat([]any{"(", key, " IN (SELECT " + ftsKey}, found, []any{"))"})
 	// The matches are found once for the statement, and not for each row.
@@ -200,8 +201,8 @@ func (c *compiler) ftsKey(t *row.Table, fts string, columns []string, pos int) s
 }
 
 // isRelevance reports whether an item of an order names the relevance of the query's search.
-func (c *compiler) isRelevance(o operand) bool {
-	return o.table == "" && strings.EqualFold(o.text, relevanceName) && findColumn(c.q.Table, o) < 0
+func (c *compiler) isRelevance(o syntax.Operand) bool {
+	return o.Table == "" && strings.EqualFold(o.Text, relevanceName) && findColumn(c.q.Table, o) < 0
 }
 
 // relevanceTerm returns the term by which an order ranks the rows.

@@ -252,7 +252,7 @@ func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 			continue
 		}
 		text, err := lexStatement(rel.View, s.q.Table.Engine)
-		as := slices.IndexFunc(text, func(t sqlToken) bool { return t.is("as") })
+		as := slices.IndexFunc(text, func(t sqlToken) bool { return t.Is("as") })
 		if err != nil || as < 0 {
 			return nil, fmt.Errorf("the definition of view %s is too long or cannot be read", rel.Name)
 		}

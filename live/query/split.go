@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -46,13 +47,13 @@ type excerpt struct {
 }
 
 // clausesOf returns the operands of a top-level AND.
-func clausesOf(e expr) []expr {
-	and, ok := e.(logical)
-	if !ok || and.op != "and" {
-		return []expr{e}
+func clausesOf(e syntax.Expr) []syntax.Expr {
+	and, ok := e.(syntax.Logical)
+	if !ok || and.Op != "and" {
+		return []syntax.Expr{e}
 	}
-	var all []expr
-	for _, operand := range and.args {
+	var all []syntax.Expr
+	for _, operand := range and.Args {
 		all = append(all, clausesOf(operand)...)
 	}
 	return all
@@ -62,7 +63,7 @@ func clausesOf(e expr) []expr {
 func (c *compiler) excerpt() *excerpt { return cmp.Or(c.root, c.q).Definition.excerpt }
 
 // excerptOf compiles the chosen clauses of one of the query's own conditions.
-func (c *compiler) excerptOf(e expr) *node {
+func (c *compiler) excerptOf(e syntax.Expr) *node {
 	var parts []*node
 	for i, operand := range clausesOf(e) {
 		if slices.Contains(c.excerpt().clauses, clause{c.part, i}) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -40,7 +41,7 @@ func (c *compiler) statement(spec Set, shadowed bool) (_ *derived, _ []row.Colum
 	if s.text, err = lexStatement(spec.SQL, c.q.Table.Engine); err != nil {
 		return nil, nil, err
 	}
-	if !slices.ContainsFunc([]string{"select", "with", "values", "table", "("}, s.text.at(0).is) {
+	if !slices.ContainsFunc([]string{"select", "with", "values", "table", "("}, s.text.at(0).Is) {
 		return nil, nil, errors.New("sql is a single SELECT")
 	}
 	if s.info, err = s.analyze(s.body()); err != nil {
@@ -71,16 +72,16 @@ func (s *statement) bodyOf(text sqlText) []any {
 // fragmentsOf turns text into fragments. It rewrites IN $list for the database.
 func (s *statement) fragmentsOf(text sqlText) (sql []any) {
 	for i, t := range text {
-		if t.kind != tokParam {
+		if t.Kind != syntax.TokenParam {
 			sql = append(sql, t.raw)
 			continue
 		}
-		switch p := s.paramOf(t.token); {
-		case !text.at(i - 1).is("in"):
+		switch p := s.paramOf(t.Token); {
+		case !text.at(i - 1).Is("in"):
 			sql = append(sql, " ", p)
 		case s.sqlite():
 			p.list, sql = true, append(sql, " (SELECT +value FROM json_each(", p, "))")
-		case text.at(i - 2).is("not"):
+		case text.at(i - 2).Is("not"):
 			p.list, sql = true, append(sql[:len(sql)-2], " <> ALL(", p, ")")
 		default:
 			p.list, sql = true, append(sql[:len(sql)-1], " = ANY(", p, ")")
@@ -89,15 +90,15 @@ func (s *statement) fragmentsOf(text sqlText) (sql []any) {
 	return sql
 }
 
-func (s *statement) paramOf(t token) *sqlParam {
-	if i := slices.IndexFunc(s.params, func(p *sqlParam) bool { return p.param == t.text }); i >= 0 {
+func (s *statement) paramOf(t syntax.Token) *sqlParam {
+	if i := slices.IndexFunc(s.params, func(p *sqlParam) bool { return p.param == t.Text }); i >= 0 {
 		return s.params[i]
 	}
-	if (operand{kind: isParam, text: t.text}).isNow() {
-		panic(&SyntaxError{"sql", t.pos + 1, "for the time, use the database's own functions and declare every"})
+	if (syntax.Operand{Kind: syntax.IsParam, Text: t.Text}).IsNow() {
+		panic(&SyntaxError{"sql", t.Pos + 1, "for the time, use the database's own functions and declare every"})
 	}
-	spec := s.q.Definition.Input[t.text]
-	p := &sqlParam{arg: arg{param: t.text}, pos: t.pos, list: spec.List}
+	spec := s.q.Definition.Input[t.Text]
+	p := &sqlParam{arg: arg{param: t.Text}, pos: t.Pos, list: spec.List}
 	if spec.Type != "" && !s.sqlite() {
 		p.cast = castName(row.Type{Kind: paramTypes[spec.Type]}) + strings.Repeat("[]", bit(spec.List))
 	}
@@ -163,7 +164,7 @@ func (s *statement) bindParams() {
 				p.typ = known.typ
 			}
 		}
-		if s.param(s.resolve(operand{kind: isParam, text: p.param, pos: p.pos}), p.typ, p.list); p.list {
+		if s.param(s.resolve(syntax.Operand{Kind: syntax.IsParam, Text: p.param, Pos: p.pos}), p.typ, p.list); p.list {
 			s.dependOn(listArg(p.arg))
 		} else {
 			s.dependOn(p.arg)

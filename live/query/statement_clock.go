@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 )
 
@@ -32,7 +33,7 @@ func (s *statement) clockLiteral() string {
 		return ""
 	}
 	for i, t := range s.text {
-		if t.kind != tokString || !relativeTime.MatchString(t.raw) {
+		if t.Kind != syntax.TokenString || !relativeTime.MatchString(t.raw) {
 			continue
 		}
 		accepts := func(replace func(word string) string) bool {

@@ -2,66 +2,70 @@ package query
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // sqlToken is a token of SQL that only the database parses.
 type sqlToken struct {
-	token
+	syntax.Token
 	raw string // as written, after a space if white space or a comment precedes it
 }
 
 type sqlText []sqlToken
 
 // at returns the end token for an index out of range.
-func (s sqlText) at(i int) token {
+func (s sqlText) at(i int) syntax.Token {
 	if i < 0 || i >= len(s) {
-		return token{}
+		return syntax.Token{}
 	}
-	return s[i].token
+	return s[i].Token
 }
-
-func (t token) isName() bool { return t.kind == tokWord || t.kind == tokQuoted }
-
-func (t token) names(name string) bool { return t.isName() && strings.EqualFold(t.text, name) }
 
 // lexStatement splits one statement with balanced parentheses, which is therefore safe to nest.
 func lexStatement(s string, engine row.Engine) (out sqlText, err error) {
 	defer catch(&err)
-	p := &parser{part: "sql"}
-	if len(s) > maxText || !row.Valid(s) {
-		p.fail(0, "a statement is valid text of at most %d bytes", maxText)
+	fail := func(pos int, format string, args ...any) {
+		panic(&SyntaxError{"sql", pos + 1, fmt.Sprintf(format, args...)})
+	}
+	if len(s) > syntax.MaxText || !row.Valid(s) {
+		fail(0, "a statement is valid text of at most %d bytes", syntax.MaxText)
 	}
 	tokens, err := sqltext.Lex(s, sqltext.DialectOf(engine))
 	if invalid, ok := errors.AsType[*sqltext.Error](err); ok {
-		p.fail(invalid.Pos, "%v", invalid)
+		fail(invalid.Pos, "%v", invalid)
 	}
 	tokens = slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment })
 	if last := len(tokens) - 1; last >= 0 && tokens[last].Is(";") {
 		tokens = tokens[:last]
 	}
-	end := 0
+	end, depth := 0, 0
 	for _, t := range tokens {
 		if engine == row.SQLite && slices.ContainsFunc([]string{"?", ":", "@", "#"}, t.Is) {
-			p.fail(t.Pos, "a parameter is $name or $actor.name, and a cast is CAST(value AS type)")
+			fail(t.Pos, "a parameter is $name or $actor.name, and a cast is CAST(value AS type)")
 		}
-		next := sqlToken{p.tokenOf(t), t.Raw}
+		token, err := syntax.TokenOf(t)
+		if err != nil {
+			return nil, inPart("sql", err)
+		}
+		next := sqlToken{token, t.Raw}
 		if t.Pos > end {
 			next.raw = " " + t.Raw
 		}
 		end = t.End()
-		p.depth += bit(t.Is("(")) - bit(t.Is(")"))
-		if p.depth < 0 || t.Is(";") {
-			p.fail(t.Pos, "unexpected %s: expected a single SELECT", next)
+		depth += bit(t.Is("(")) - bit(t.Is(")"))
+		if depth < 0 || t.Is(";") {
+			fail(t.Pos, "unexpected %s: expected a single SELECT", next)
 		}
 		out = append(out, next)
 	}
-	if p.depth > 0 {
-		p.fail(len(s), "expected )")
+	if depth > 0 {
+		fail(len(s), "expected )")
 	}
 	return out, nil
 }
@@ -69,7 +73,7 @@ func lexStatement(s string, engine row.Engine) (out sqlText, err error) {
 // unqualify removes the schema from each mention of a relation.
 func (s sqlText) unqualify(name row.Name) sqlText {
 	for i := 0; i < len(s); i++ {
-		if s[i].names(name.Schema) && s.at(i+1).is(".") && s.at(i+2).names(name.Table) {
+		if s[i].Names(name.Schema) && s.at(i+1).Is(".") && s.at(i+2).Names(name.Table) {
 			s = slices.Delete(s, i, i+2)
 			s[i].raw = " " + s[i].raw
 		}
@@ -82,18 +86,18 @@ func (s sqlText) unqualify(name row.Name) sqlText {
 func (s sqlText) producer(column string) string {
 	depth, open := 0, 0
 	for i, t := range s {
-		if t.is("(") && depth == 0 {
+		if t.Is("(") && depth == 0 {
 			open = i
 		}
-		if depth += bit(t.is("(")) - bit(t.is(")")); depth > 0 || !t.is(")") || !s.at(i+1).is("as") || !s.at(i+2).names(column) {
+		if depth += bit(t.Is("(")) - bit(t.Is(")")); depth > 0 || !t.Is(")") || !s.at(i+1).Is("as") || !s.at(i+2).Names(column) {
 			continue
 		}
 		first, function := open-1, open-1
-		if s.at(open+1).is("select") && s.at(open+3).is("(") {
+		if s.at(open+1).Is("select") && s.at(open+3).Is("(") {
 			first, function = open, open+2
 		}
-		if before := s.at(first - 1); before.is(",") || before.is("select") {
-			return strings.ToLower(s.at(function).text)
+		if before := s.at(first - 1); before.Is(",") || before.Is("select") {
+			return strings.ToLower(s.at(function).Text)
 		}
 	}
 	return ""
@@ -104,21 +108,21 @@ func (s sqlText) producer(column string) string {
 func (s sqlText) compared(t *row.Table) []int {
 	aliases := []string{t.Table}
 	for i := range s {
-		if s[i].names(t.Table) {
-			aliases = append(aliases, s.at(i+1+bit(s.at(i+1).is("as"))).text)
+		if s[i].Names(t.Table) {
+			aliases = append(aliases, s.at(i+1+bit(s.at(i+1).Is("as"))).Text)
 		}
 	}
 	var byParam, byJoin []int
 	for i := range s {
-		col, qualified := findColumn(t, operand{text: s[i].text, bare: true}), s.at(i-1).is(".")
-		if col < 0 || !s[i].isName() || qualified && !slices.ContainsFunc(aliases, s.at(i-2).names) {
+		col, qualified := findColumn(t, syntax.Operand{Text: s[i].Text, Bare: true}), s.at(i-1).Is(".")
+		if col < 0 || !s[i].IsName() || qualified && !slices.ContainsFunc(aliases, s.at(i-2).Names) {
 			continue
 		}
 		before, after := i-1-2*bit(qualified), i+1
-		switch left, right := s.at(before).is("="), s.at(after).is("=") || s.at(after).is("in"); {
-		case left && s.at(before-1).kind == tokParam, right && s.at(after+1).kind == tokParam:
+		switch left, right := s.at(before).Is("="), s.at(after).Is("=") || s.at(after).Is("in"); {
+		case left && s.at(before-1).Kind == syntax.TokenParam, right && s.at(after+1).Kind == syntax.TokenParam:
 			byParam = append(byParam, col)
-		case left && s.at(before-2).is("."), right && s.at(after+2).is("."):
+		case left && s.at(before-2).Is("."), right && s.at(after+2).Is("."):
 			byJoin = append(byJoin, col)
 		}
 	}

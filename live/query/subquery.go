@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -23,35 +24,35 @@ type subquery struct {
 }
 
 // subquery compiles a SELECT. The result is compiled only if it is wanted.
-func (c *compiler) subquery(s *selection, wanted bool) (*subquery, operand) {
+func (c *compiler) subquery(s *syntax.Selection, wanted bool) (*subquery, syntax.Operand) {
 	if c.depth++; c.depth > maxSubqueries {
-		c.fail(s.pos, "more than %d levels of subqueries", maxSubqueries)
+		c.fail(s.Pos, "more than %d levels of subqueries", maxSubqueries)
 	}
 	c.scope = &scope{outer: c.scope, args: c.scope.args}
 	var parts, access []*node
-	for _, item := range s.from {
+	for _, item := range s.From {
 		if visible := c.from(item); visible != nil {
 			parts = append(parts, visible)
 			access = append(access, visible)
 		}
-		if item.writable {
-			rules := c.writableRule(item.name, c.scope.sources[len(c.scope.sources)-1])
+		if item.Writable {
+			rules := c.writableRule(item.Name, c.scope.sources[len(c.scope.sources)-1])
 			parts = append(parts, rules...)
 			access = append(access, rules...)
 		}
-		if item.on != nil {
-			parts = append(parts, c.node(item.on, false))
+		if item.On != nil {
+			parts = append(parts, c.node(item.On, false))
 		}
 	}
-	if s.where != nil {
-		parts = append(parts, c.node(s.where, false))
+	if s.Where != nil {
+		parts = append(parts, c.node(s.Where, false))
 	}
-	sub := &subquery{sources: c.scope.sources, where: conjunction(parts), result: -1, aggregate: s.aggregate, presumed: c.part != "where" && c.part != "by"}
+	sub := &subquery{sources: c.scope.sources, where: conjunction(parts), result: -1, aggregate: s.Aggregate, presumed: c.part != "where" && c.part != "by"}
 	c.q.guard(access, slices.DeleteFunc(slices.Clone(parts), func(n *node) bool { return slices.Contains(access, n) }))
 	if len(access) > 0 {
 		sub.visible = conjunction(access)
 	}
-	var result operand
+	var result syntax.Operand
 	if wanted {
 		result = c.selected(s)
 		sub.result = c.use(result)
@@ -62,89 +63,89 @@ func (c *compiler) subquery(s *selection, wanted bool) (*subquery, operand) {
 }
 
 // from adds a table to the scope, and returns the rule of its entity or its limit, or nil.
-func (c *compiler) from(item fromItem) *node {
-	name, pos := item.name.text, item.name.pos
+func (c *compiler) from(item syntax.FromItem) *node {
+	name, pos := item.Name.Text, item.Name.Pos
 	if len(c.q.sources) > maxSources {
 		c.fail(pos, "more than %d tables in subqueries", maxSources)
 	}
-	if slices.ContainsFunc(c.scope.aliases, func(a string) bool { return strings.EqualFold(a, item.alias.text) }) {
-		c.fail(pos, "%s is named twice: give it an alias", item.alias)
+	if slices.ContainsFunc(c.scope.aliases, func(a string) bool { return strings.EqualFold(a, item.Alias.Text) }) {
+		c.fail(pos, "%s is named twice: give it an alias", item.Alias)
 	}
 	entity, known := c.entity(name)
-	if item.visible {
+	if item.Visible {
 		entity, known = c.limitedEntity(name)
 	}
 	switch {
-	case item.visible && !known:
+	case item.Visible && !known:
 		c.fail(pos, "there is no entity %q", name)
-	case item.writable && entity.Policy:
+	case item.Writable && entity.Policy:
 		c.fail(pos, "entity %q has a policy, which WRITABLE cannot apply: move the condition to its visible", name)
-	case item.visible && entity.Policy:
+	case item.Visible && entity.Policy:
 		c.fail(pos, "entity %q has a policy, which VISIBLE cannot apply: move the condition to its visible", name)
-	case item.visible:
+	case item.Visible:
 		name = entity.From
-	case item.schema.text != "":
-		name = item.schema.text + "." + name
+	case item.Schema.Text != "":
+		name = item.Schema.Text + "." + name
 	case c.catalog.Schema != "":
 		name = c.catalog.Schema + "." + name
 	}
-	s := c.q.addSource(c.table(name, item.name.kind == tokWord && !item.visible, pos))
+	s := c.q.addSource(c.table(name, item.Name.Kind == syntax.TokenWord && !item.Visible, pos))
 	s.negated = c.negations > 0
-	c.scope.aliases, c.scope.sources = append(c.scope.aliases, item.alias.text), append(c.scope.sources, s)
-	if item.visible {
-		return c.entityRule("entity "+item.name.text, entity.Visible, s, pos)
+	c.scope.aliases, c.scope.sources = append(c.scope.aliases, item.Alias.Text), append(c.scope.sources, s)
+	if item.Visible {
+		return c.entityRule("entity "+item.Name.Text, entity.Visible, s, pos)
 	}
 	return c.entityRule(policiesLabel(s.table), c.limitOf(s.table.Identity(), "").Condition, s, pos)
 }
 
 // selected resolves the result of a subquery. SQL would also accept a column of the outer table,
 // which turns a typing mistake into a rule that allows every row.
-func (c *compiler) selected(s *selection) operand {
+func (c *compiler) selected(s *syntax.Selection) syntax.Operand {
 	own := &scope{aliases: c.scope.aliases, sources: c.scope.sources, args: c.scope.args}
-	if first := own.sources[0]; s.byKey {
-		if len(first.table.Key) != 1 && s.from[0].writable {
-			c.fail(s.pos, "the entity's key has several columns, and WRITABLE needs one: put its update rule in a named rule, and call that")
+	if first := own.sources[0]; s.ByKey {
+		if len(first.table.Key) != 1 && s.From[0].Writable {
+			c.fail(s.Pos, "the entity's key has several columns, and WRITABLE needs one: put its update rule in a named rule, and call that")
 		}
 		if len(first.table.Key) != 1 {
-			c.fail(s.pos, "the entity's key has several columns: use EXISTS (SELECT 1 FROM VISIBLE %s WHERE …)", own.aliases[0])
+			c.fail(s.Pos, "the entity's key has several columns: use EXISTS (SELECT 1 FROM VISIBLE %s WHERE …)", own.aliases[0])
 		}
 		key := first.table.Key[0]
-		return operand{kind: isColumn, text: first.table.Columns[key].Name, pos: s.pos, resolved: true, term: first.base + key}
+		return syntax.Operand{Kind: syntax.IsColumn, Text: first.table.Columns[key].Name, Pos: s.Pos, Resolved: true, Term: first.base + key}
 	}
-	if s.result == nil || s.result.kind != isColumn || s.result.calls("array") {
-		c.fail(s.pos, "this subquery must select a column")
+	if s.Result == nil || s.Result.Kind != syntax.IsColumn || s.Result.Calls("array") {
+		c.fail(s.Pos, "this subquery must select a column")
 	}
 	outer := c.scope
 	c.scope = own
-	result := c.resolve(*s.result)
+	result := c.resolve(*s.Result)
 	c.scope = outer
 	return result
 }
 
 // quantified compiles IN and EXISTS. A UNION becomes an OR.
-func (c *compiler) quantified(t test, not bool) *node {
+func (c *compiler) quantified(t syntax.Test, not bool) *node {
 	all, o := &node{op: opOr}, opExists
 	if not {
 		all.op, o = opAnd, opNotExists
 		defer c.negate()()
 	}
-	for _, s := range t.selects {
-		if s.aggregate != "" {
-			c.fail(s.pos, "%s() always gives one row: compare the subquery with =, < or >", s.aggregate)
+	for _, s := range t.Selects {
+		if s.Aggregate != "" {
+			c.fail(s.Pos, "%s() always gives one row: compare the subquery with =, < or >", s.Aggregate)
 		}
 		n := c.leaf(o)
-		var result operand
-		if n.sub, result = c.subquery(s, t.op == "in"); t.op == "in" {
-			if t.left.kind == isClock {
-				c.fail(t.left.pos, "compare $now inside the subquery")
+		var result syntax.Operand
+		if n.sub, result = c.subquery(s, t.Op == "in"); t.Op == "in" {
+			if t.Left.Kind == syntax.IsClock {
+				c.fail(t.Left.Pos, "compare $now inside the subquery")
 			}
-			n.sub.link = c.markExpressions(c.compare(t.left, opEq, result))
+			n.sub.link = c.markExpressions(c.compare(t.Left, opEq, result))
 		}
 		// A client cannot tell which of its records are writable.
-		if c.part == "where" && c.depth == 0 && len(s.from) == 1 && !s.from[0].writable {
+		if c.part == "where" && c.depth == 0 && len(s.From) == 1 && !s.From[0].Writable {
 			var entity string
-			if s.from[0].visible {
-				entity = s.from[0].name.text
+			if s.From[0].Visible {
+				entity = s.From[0].Name.Text
 			}
 			n.sub.described = c.describe(n.sub, entity)
 		}
@@ -159,11 +160,11 @@ func (c *compiler) quantified(t test, not bool) *node {
 }
 
 // scalar compiles a subquery that gives one value.
-func (c *compiler) scalar(s *selection) int {
+func (c *compiler) scalar(s *syntax.Selection) int {
 	defer c.negate()()
-	sub, _ := c.subquery(s, s.aggregate != "count" || s.result != nil)
+	sub, _ := c.subquery(s, s.Aggregate != "count" || s.Result != nil)
 	typ := row.Type{Kind: row.Int, Engine: c.q.Table.Engine}
-	if s.aggregate != "count" {
+	if s.Aggregate != "count" {
 		typ = c.typ(sub.result)
 	}
 	return c.addTerm("a scalar subquery", typ, sub)

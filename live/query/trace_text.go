@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -64,7 +65,7 @@ func (t *tracer) term(i int) string {
 func (t *tracer) arg(a arg) string {
 	for _, v := range t.Query.tests {
 		if v.name == a.param {
-			return v.left.written() + " " + strings.ToUpper(opNames[v.op]) + " " + v.right.written()
+			return operandText(v.left) + " " + strings.ToUpper(opNames[v.op]) + " " + operandText(v.right)
 		}
 	}
 	if value, param := a.json(); param == "" {
@@ -73,9 +74,9 @@ func (t *tracer) arg(a arg) string {
 	return fmt.Sprintf("$%s (%.80s)", a.param, t.in[a.param])
 }
 
-func (o operand) written() string {
-	if o.kind == isParam {
-		return "$" + o.text
+func operandText(o syntax.Operand) string {
+	if o.Kind == syntax.IsParam {
+		return "$" + o.Text
 	}
-	return string(o.json(nil, nil))
+	return string(operandJSON(o, nil, nil))
 }

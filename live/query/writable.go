@@ -4,24 +4,25 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // writableRule compiles what IN WRITABLE requires beyond IN VISIBLE: the entity's rules for the row
 // before and after an update, and PostgreSQL's policies. s is the source of the entity's table.
-func (c *compiler) writableRule(entity token, s *source) (parts []*node) {
-	name := entity.text
+func (c *compiler) writableRule(entity syntax.Token, s *source) (parts []*node) {
+	name := entity.Text
 	var permit plans.Permit
 	if ask := c.security().Updates; ask != nil {
 		var err error
 		if permit, err = ask(name); err != nil {
-			c.fail(entity.pos, "WRITABLE %s: %v", name, err)
+			c.fail(entity.Pos, "WRITABLE %s: %v", name, err)
 		}
 	}
 	rules := append(c.catalog.Entities[name].updateRules(name), labeledRule{partLabel(name, "update policies"), permit.Condition})
 	for _, rule := range rules {
-		if n := c.entityRule(rule.label, rule.condition, s, entity.pos); n != nil {
+		if n := c.entityRule(rule.label, rule.condition, s, entity.Pos); n != nil {
 			parts = append(parts, n)
 		}
 	}
@@ -56,7 +57,7 @@ func (c *compiler) probe(permit plans.Permit, s *source) *node {
 		if i > 0 {
 			sql = append(sql, ", ")
 		}
-		sql = append(sql, c.use(operand{term: s.base + k}))
+		sql = append(sql, c.use(syntax.Operand{Term: s.base + k}))
 	}
 	sql = append(sql, permit.After)
 	n := c.leaf(opTrue)

@@ -1,4 +1,4 @@
-package live
+package route
 
 import (
 	"math/rand/v2"
@@ -9,36 +9,36 @@ import (
 
 // rangeIndex is the ranges on one column. It is a treap, ordered by the lower end; each node knows
 // the highest upper end below it.
-type rangeIndex struct {
+type rangeIndex[T any] struct {
 	column    int
 	collation row.Collation
-	root      *rangeNode
-	next      *rangeIndex // on another column
+	root      *rangeNode[T]
+	next      *rangeIndex[T] // on another column
 }
 
-type rangeNode struct {
+type rangeNode[T any] struct {
 	ends        // copied into the node, because a walk spends most of its time waiting for memory
 	maxHi       query.End
-	left, right *rangeNode
-	postings    list
-	ranges      *rangeIndex
+	left, right *rangeNode[T]
+	postings    list[T]
+	ranges      *rangeIndex[T]
 	priority    uint32
 }
 
 type ends struct{ lo, hi query.End }
 
-func (b *bucket) rangesOn(g *query.Range) *rangeIndex {
+func (b *bucket[T]) rangesOn(g *query.Range) *rangeIndex[T] {
 	for r := b.ranges; r != nil; r = r.next {
 		if r.column == g.Column {
 			return r
 		}
 	}
-	b.ranges = &rangeIndex{column: g.Column, collation: g.Collation, next: b.ranges}
+	b.ranges = &rangeIndex[T]{column: g.Column, collation: g.Collation, next: b.ranges}
 	return b.ranges
 }
 
 // trim returns the list without empty indexes.
-func (r *rangeIndex) trim() *rangeIndex {
+func (r *rangeIndex[T]) trim() *rangeIndex[T] {
 	if r == nil {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (r *rangeIndex) trim() *rangeIndex {
 }
 
 // stab calls f for the entries whose range holds a value.
-func (x *rangeIndex) stab(n *rangeNode, v *row.Value, is verdict, f func(*Entry, verdict)) {
+func (x *rangeIndex[T]) stab(n *rangeNode[T], v *row.Value, is Verdict, f func(*T, Verdict)) {
 	for n != nil && !v.IsNull() && x.reaches(&n.maxHi, v) {
 		x.stab(n.left, v, is, f)
 		if n.lo.Set {
@@ -65,7 +65,7 @@ func (x *rangeIndex) stab(n *rangeNode, v *row.Value, is verdict, f func(*Entry,
 }
 
 // reaches reports whether a value is below an upper end.
-func (x *rangeIndex) reaches(hi *query.End, v *row.Value) bool {
+func (x *rangeIndex[T]) reaches(hi *query.End, v *row.Value) bool {
 	if !hi.Set {
 		return true
 	}
@@ -73,7 +73,7 @@ func (x *rangeIndex) reaches(hi *query.End, v *row.Value) bool {
 	return c < 0 || c == 0 && !hi.Open
 }
 
-func (x *rangeIndex) compareHi(a, b *query.End) int {
+func (x *rangeIndex[T]) compareHi(a, b *query.End) int {
 	if !a.Set || !b.Set {
 		return bit(!a.Set) - bit(!b.Set)
 	}
@@ -84,7 +84,7 @@ func (x *rangeIndex) compareHi(a, b *query.End) int {
 }
 
 // compare orders ranges by their lower end, then by their upper end.
-func (x *rangeIndex) compare(a, b *ends) int {
+func (x *rangeIndex[T]) compare(a, b *ends) int {
 	switch {
 	case a.lo.Set != b.lo.Set:
 		return bit(a.lo.Set) - bit(b.lo.Set)
@@ -107,9 +107,9 @@ func bit(b bool) int {
 }
 
 // lift computes maxHi of a node from its children.
-func (x *rangeIndex) lift(n *rangeNode) {
+func (x *rangeIndex[T]) lift(n *rangeNode[T]) {
 	n.maxHi = n.hi
-	for _, kid := range [...]*rangeNode{n.left, n.right} {
+	for _, kid := range [...]*rangeNode[T]{n.left, n.right} {
 		if kid != nil && x.compareHi(&kid.maxHi, &n.maxHi) > 0 {
 			n.maxHi = kid.maxHi
 		}
@@ -117,14 +117,14 @@ func (x *rangeIndex) lift(n *rangeNode) {
 }
 
 // insert returns the node of a range, and makes it if there is none.
-func (x *rangeIndex) insert(g ends) (node *rangeNode) {
+func (x *rangeIndex[T]) insert(g ends) (node *rangeNode[T]) {
 	x.root, node = x.insertAt(x.root, &g)
 	return node
 }
 
-func (x *rangeIndex) insertAt(n *rangeNode, g *ends) (root, node *rangeNode) {
+func (x *rangeIndex[T]) insertAt(n *rangeNode[T], g *ends) (root, node *rangeNode[T]) {
 	if n == nil {
-		n = &rangeNode{ends: *g, maxHi: g.hi, ranges: x, priority: rand.Uint32()}
+		n = &rangeNode[T]{ends: *g, maxHi: g.hi, ranges: x, priority: rand.Uint32()}
 		return n, n
 	}
 	switch c := x.compare(g, &n.ends); {
@@ -149,9 +149,9 @@ func (x *rangeIndex) insertAt(n *rangeNode, g *ends) (root, node *rangeNode) {
 	return n, node
 }
 
-func (x *rangeIndex) remove(node *rangeNode) { x.root = x.removeAt(x.root, node) }
+func (x *rangeIndex[T]) remove(node *rangeNode[T]) { x.root = x.removeAt(x.root, node) }
 
-func (x *rangeIndex) removeAt(n, node *rangeNode) *rangeNode {
+func (x *rangeIndex[T]) removeAt(n, node *rangeNode[T]) *rangeNode[T] {
 	if n == node {
 		return x.join(n.left, n.right)
 	}
@@ -164,7 +164,7 @@ func (x *rangeIndex) removeAt(n, node *rangeNode) *rangeNode {
 	return n
 }
 
-func (x *rangeIndex) join(a, b *rangeNode) *rangeNode {
+func (x *rangeIndex[T]) join(a, b *rangeNode[T]) *rangeNode[T] {
 	switch {
 	case a == nil:
 		return b

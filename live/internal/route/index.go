@@ -1,4 +1,8 @@
-package live
+// Package route finds the results that a change of a row can concern, without visiting the others.
+//
+// A result, here called an entry, is filed under the conditions of [query.Bound.Access]: in a hash
+// table by the values that columns must equal, and below that in a tree of ranges.
+package route
 
 import (
 	"hash/maphash"
@@ -9,41 +13,50 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// index finds the entries of one table that a row can concern. It may name an entry several times,
-// and may name entries that the row does not concern. The table's mu guards it.
-type index struct {
+// Index finds the entries of one table that a row can concern. It may name an entry several times,
+// and may name entries that the row does not concern. It is not safe for concurrent use.
+type Index[T any] struct {
 	table *row.Table
 	seed  maphash.Seed
 	salt  uint64
-	keys  []*keyIndex
-	rest  bucket      // postings without equal values
+	keys  []*keyIndex[T]
+	rest  bucket[T]   // postings without equal values
 	uses  []int       // by column: how many postings read it
 	tuple []row.Value // memory for find
 }
 
-// verdict is what the index knows about an entry that it names. If it names an entry several times
+// Verdict is what the index knows about an entry that it names. If it names an entry several times
 // for one change, the first verdict holds.
-type verdict uint8
+type Verdict uint8
 
+// The verdicts.
 const (
-	unknown verdict = iota // the predicate has to decide
-	matches                // the new row matches
-	left                   // the old row matched, and the new row does not match or does not exist
+	Unknown Verdict = iota // the predicate has to decide
+	Matches                // the new row matches
+	Left                   // the old row matched, and the new row does not match or does not exist
 )
 
+// Postings are the places of one entry in an index. Most entries have one place, which needs no
+// allocation if the entry contains its Postings. The zero value is in no index. The index points
+// into the value, so it must not be copied.
+type Postings[T any] struct {
+	first  posting[T]
+	others []posting[T]
+}
+
 // posting is one place of an entry in the index.
-type posting struct {
-	entry      *Entry
-	prev, next *posting
-	bucket     *bucket
-	node       *rangeNode // nil if the condition has no range
-	whole      bool       // the condition is the entry's whole predicate
+type posting[T any] struct {
+	entry      *T
+	prev, next *posting[T]
+	bucket     *bucket[T]
+	node       *rangeNode[T] // nil if the condition has no range
+	whole      bool          // the condition is the entry's whole predicate
 }
 
 // list is the postings of one condition. Adding and removing take constant time.
-type list struct{ head *posting }
+type list[T any] struct{ head *posting[T] }
 
-func (l *list) add(p *posting) {
+func (l *list[T]) add(p *posting[T]) {
 	p.prev, p.next = nil, l.head
 	if l.head != nil {
 		l.head.prev = p
@@ -51,7 +64,7 @@ func (l *list) add(p *posting) {
 	l.head = p
 }
 
-func (l *list) remove(p *posting) {
+func (l *list[T]) remove(p *posting[T]) {
 	if p.next != nil {
 		p.next.prev = p.prev
 	}
@@ -63,49 +76,50 @@ func (l *list) remove(p *posting) {
 }
 
 // keyIndex is the postings of all conditions on the same columns, by the hash of their values.
-type keyIndex struct {
+type keyIndex[T any] struct {
 	columns []int
-	buckets map[uint64]*bucket
+	buckets map[uint64]*bucket[T]
 }
 
 // bucket is the postings of conditions with the same values. Those without a range are in list, the
 // others in ranges.
-type bucket struct {
-	keys   *keyIndex
+type bucket[T any] struct {
+	keys   *keyIndex[T]
 	hash   uint64
 	tuple  []row.Value
-	next   *bucket // for another tuple with the same hash
-	list   list
-	ranges *rangeIndex
+	next   *bucket[T] // for another tuple with the same hash
+	list   list[T]
+	ranges *rangeIndex[T]
 }
 
-func newIndex(t *row.Table) *index {
-	return &index{table: t, seed: maphash.MakeSeed(), salt: rand.Uint64(), uses: make([]int, len(t.Columns))}
+// New returns an empty index for the rows of a table.
+func New[T any](t *row.Table) *Index[T] {
+	return &Index[T]{table: t, seed: maphash.MakeSeed(), salt: rand.Uint64(), uses: make([]int, len(t.Columns))}
 }
 
-// add makes the postings of an entry.
-func (x *index) add(en *Entry, access []query.Access) {
+// Add files an entry, and records its places in at, which must be empty.
+func (x *Index[T]) Add(en *T, at *Postings[T], access []query.Access) {
 	n := 0
 	for i := range access {
 		n += max(1, len(access[i].Keys))
 	}
 	if n > 1 {
-		en.others = make([]posting, 0, n-1)
+		at.others = make([]posting[T], 0, n-1)
 	}
 	for i := range access {
 		a := &access[i]
 		if len(a.Columns) == 0 {
-			x.put(&x.rest, x.posting(en), a)
+			x.put(&x.rest, at.next(en), a)
 			continue
 		}
 		k := x.keysOn(a.Columns)
 		for _, tuple := range a.Keys {
-			x.put(x.bucketOf(k, tuple), x.posting(en), a)
+			x.put(x.bucketOf(k, tuple), at.next(en), a)
 		}
 	}
 }
 
-func (x *index) put(b *bucket, p *posting, a *query.Access) {
+func (x *Index[T]) put(b *bucket[T], p *posting[T], a *query.Access) {
 	p.bucket, p.whole = b, a.Whole
 	if a.Range == nil {
 		b.list.add(p)
@@ -117,7 +131,7 @@ func (x *index) put(b *bucket, p *posting, a *query.Access) {
 }
 
 // count adds n to the uses of the columns that a posting reads.
-func (x *index) count(p *posting, n int) {
+func (x *Index[T]) count(p *posting[T], n int) {
 	if p.bucket.keys != nil {
 		for _, c := range p.bucket.keys.columns {
 			x.uses[c] += n
@@ -128,28 +142,28 @@ func (x *index) count(p *posting, n int) {
 	}
 }
 
-func (x *index) posting(en *Entry) *posting {
-	if en.first.entry == nil {
-		en.first.entry = en
-		return &en.first
+func (at *Postings[T]) next(en *T) *posting[T] {
+	if at.first.entry == nil {
+		at.first.entry = en
+		return &at.first
 	}
-	en.others = append(en.others, posting{entry: en})
-	return &en.others[len(en.others)-1]
+	at.others = append(at.others, posting[T]{entry: en})
+	return &at.others[len(at.others)-1]
 }
 
-// remove removes the postings of an entry.
-func (x *index) remove(en *Entry) {
-	if en.first.entry == nil {
+// Remove removes the postings of an entry.
+func (x *Index[T]) Remove(at *Postings[T]) {
+	if at.first.entry == nil {
 		return
 	}
-	x.removePosting(&en.first)
-	for i := range en.others {
-		x.removePosting(&en.others[i])
+	x.removePosting(&at.first)
+	for i := range at.others {
+		x.removePosting(&at.others[i])
 	}
-	en.first, en.others = posting{}, nil
+	*at = Postings[T]{}
 }
 
-func (x *index) removePosting(p *posting) {
+func (x *Index[T]) removePosting(p *posting[T]) {
 	x.count(p, -1)
 	b := p.bucket
 	if p.node == nil {
@@ -172,34 +186,34 @@ func (x *index) removePosting(p *posting) {
 	if first != nil {
 		k.buckets[b.hash] = first
 	} else if delete(k.buckets, b.hash); len(k.buckets) == 0 {
-		x.keys = slices.DeleteFunc(x.keys, func(o *keyIndex) bool { return o == k })
+		x.keys = slices.DeleteFunc(x.keys, func(o *keyIndex[T]) bool { return o == k })
 	}
 }
 
-func (x *index) keysOn(columns []int) *keyIndex {
+func (x *Index[T]) keysOn(columns []int) *keyIndex[T] {
 	for _, k := range x.keys {
 		if slices.Equal(k.columns, columns) {
 			return k
 		}
 	}
-	k := &keyIndex{columns: columns, buckets: map[uint64]*bucket{}}
+	k := &keyIndex[T]{columns: columns, buckets: map[uint64]*bucket[T]{}}
 	x.keys = append(x.keys, k)
 	return k
 }
 
 // bucketOf returns the bucket of a tuple, and makes it if there is none.
-func (x *index) bucketOf(k *keyIndex, tuple []row.Value) *bucket {
+func (x *Index[T]) bucketOf(k *keyIndex[T], tuple []row.Value) *bucket[T] {
 	h := x.hash(tuple)
 	if b := k.buckets[h].of(tuple); b != nil {
 		return b
 	}
-	b := &bucket{keys: k, hash: h, tuple: tuple, next: k.buckets[h]}
+	b := &bucket[T]{keys: k, hash: h, tuple: tuple, next: k.buckets[h]}
 	k.buckets[h] = b
 	return b
 }
 
 // of returns the bucket of a tuple among those with the same hash, or nil.
-func (b *bucket) of(tuple []row.Value) *bucket {
+func (b *bucket[T]) of(tuple []row.Value) *bucket[T] {
 	for b != nil && !slices.Equal(b.tuple, tuple) {
 		b = b.next
 	}
@@ -209,7 +223,7 @@ func (b *bucket) of(tuple []row.Value) *bucket {
 // mix joins two hashes.
 func mix(h, v uint64) uint64 { return (h^v)*0x9e3779b97f4a7c15 ^ h>>29 }
 
-func (x *index) hash(tuple []row.Value) uint64 {
+func (x *Index[T]) hash(tuple []row.Value) uint64 {
 	h := x.salt
 	for i := range tuple {
 		v := &tuple[i]
@@ -222,7 +236,7 @@ func (x *index) hash(tuple []row.Value) uint64 {
 }
 
 // find returns the bucket of a row, or nil.
-func (x *index) find(k *keyIndex, r row.Row) *bucket {
+func (x *Index[T]) find(k *keyIndex[T], r row.Row) *bucket[T] {
 	x.tuple = x.tuple[:0]
 	for _, c := range k.columns {
 		x.tuple = append(x.tuple, row.Canonical(r[c], x.table.Columns[c].Type.Collation))
@@ -230,8 +244,13 @@ func (x *index) find(k *keyIndex, r row.Row) *bucket {
 	return k.buckets[x.hash(x.tuple)].of(x.tuple)
 }
 
-// decides reports whether every cell that the index reads is known.
-func (x *index) decides(r row.Row) bool {
+// Empty reports whether no entry is filed.
+func (x *Index[T]) Empty() bool {
+	return len(x.keys) == 0 && x.rest.list.head == nil && x.rest.ranges == nil
+}
+
+// Decides reports whether every cell that the index reads is known.
+func (x *Index[T]) Decides(r row.Row) bool {
 	for i := range r {
 		if r[i].Kind() == row.Absent && x.uses[i] > 0 {
 			return false
@@ -240,11 +259,11 @@ func (x *index) decides(r row.Row) bool {
 	return true
 }
 
-// candidates calls f for each entry that a change from old to r can concern. One of the rows may be
-// nil. [index.decides] must be true for both.
-func (x *index) candidates(old, r row.Row, f func(*Entry, verdict)) {
+// Candidates calls f for each entry that a change from old to r can concern. One of the rows may be
+// nil. [Index.Decides] must be true for both.
+func (x *Index[T]) Candidates(old, r row.Row, f func(*T, Verdict)) {
 	for _, k := range x.keys {
-		var now, was *bucket
+		var now, was *bucket[T]
 		if r != nil {
 			now = x.find(k, r)
 		}
@@ -257,7 +276,7 @@ func (x *index) candidates(old, r row.Row, f func(*Entry, verdict)) {
 		}
 		candidates(now, was, old, r, f)
 	}
-	var now, was *bucket
+	var now, was *bucket[T]
 	if r != nil {
 		now = &x.rest
 	}
@@ -269,20 +288,20 @@ func (x *index) candidates(old, r row.Row, f func(*Entry, verdict)) {
 
 // candidates calls f for the entries in now, the bucket of the new row, and in was, the bucket of
 // the old one. now comes first, because both may name an entry.
-func candidates(now, was *bucket, old, r row.Row, f func(*Entry, verdict)) {
+func candidates[T any](now, was *bucket[T], old, r row.Row, f func(*T, Verdict)) {
 	if now != nil {
-		now.list.name(matches, f)
+		now.list.name(Matches, f)
 		for g := now.ranges; g != nil; g = g.next {
-			g.stab(g.root, &r[g.column], matches, f)
+			g.stab(g.root, &r[g.column], Matches, f)
 		}
 	}
 	if was != nil {
 		if was != now {
-			was.list.name(left, f)
+			was.list.name(Left, f)
 		}
 		for g := was.ranges; g != nil; g = g.next {
 			if was != now || old[g.column] != r[g.column] {
-				g.stab(g.root, &old[g.column], left, f)
+				g.stab(g.root, &old[g.column], Left, f)
 			}
 		}
 	}
@@ -298,13 +317,13 @@ func sameCells(columns []int, a, b row.Row) bool {
 }
 
 // name calls f for all postings. Where the posting's condition is not the whole predicate, the
-// verdict is unknown.
-func (l *list) name(v verdict, f func(*Entry, verdict)) {
+// Verdict is unknown.
+func (l *list[T]) name(v Verdict, f func(*T, Verdict)) {
 	for p := l.head; p != nil; p = p.next {
 		if p.whole {
 			f(p.entry, v)
 		} else {
-			f(p.entry, unknown)
+			f(p.entry, Unknown)
 		}
 	}
 }

@@ -1,4 +1,8 @@
-package query
+// Package like matches text with the patterns of LIKE and ILIKE, as PostgreSQL and SQLite do.
+//
+// Clients choose patterns, so the time of a match is bounded by the length of the text, and
+// [Compile] rejects a pattern for which it would not be.
+package like
 
 import (
 	"errors"
@@ -6,13 +10,13 @@ import (
 	"unicode/utf8"
 )
 
-// pattern is the compiled pattern of a LIKE.
-type pattern struct {
+// Pattern is the compiled pattern of a LIKE.
+type Pattern struct {
 	tokens []uint16 // bytes, one and many
 	back   []uint16 // where to continue when a token does not match: see study
-	prefix string   // every match begins with it
-	fold   bool     // ignores the case of ASCII letters; the tokens are in lower case
-	cut    bool     // SQLite: text ends at a NUL byte
+	Prefix string   // every match begins with it
+	Fold   bool     // ignores the case of ASCII letters; the tokens are in lower case
+	Cut    bool     // SQLite: text ends at a NUL byte
 }
 
 const (
@@ -29,9 +33,9 @@ var (
 	errLoose     = errors.New("a part of a pattern behind a % has a _ and is longer than 256 bytes")
 )
 
-// newPattern compiles a pattern. escape is empty if there is no escape character.
-func newPattern(text, escape string, fold bool) (*pattern, error) {
-	p := &pattern{fold: fold}
+// Compile compiles a pattern. escape is empty if there is no escape character.
+func Compile(text, escape string, fold bool) (*Pattern, error) {
+	p := &Pattern{Fold: fold}
 	plain := true
 	literal := func(s string) {
 		for i := range len(s) {
@@ -41,7 +45,7 @@ func newPattern(text, escape string, fold bool) (*pattern, error) {
 			}
 			p.tokens = append(p.tokens, uint16(b))
 			if plain {
-				p.prefix += string([]byte{b})
+				p.Prefix += string([]byte{b})
 			}
 		}
 	}
@@ -73,7 +77,7 @@ func newPattern(text, escape string, fold bool) (*pattern, error) {
 // study prepares each part behind a % for a search that never goes back in the text (Knuth, Morris
 // and Pratt). When a token does not match, back says which token to compare next. In a part with a
 // _ it is 0: the search starts over, one character further on.
-func (p *pattern) study() error {
+func (p *Pattern) study() error {
 	p.back = make([]uint16, len(p.tokens)+1)
 	for star, token := range p.tokens {
 		if token != many {
@@ -127,16 +131,16 @@ func char(s string, i int) int {
 	return i
 }
 
-// match reports whether a text matches. It only ever goes back to the last %, which is enough. Its
+// Match reports whether a text matches. It only ever goes back to the last %, which is enough. Its
 // time is proportional to the length of the text, whatever the pattern is. It allocates nothing.
-func (p *pattern) match(s string) bool {
+func (p *Pattern) Match(s string) bool {
 	at, star, retry := 0, -1, 0
 	for i := 0; i < len(s); {
 		b := s[i]
-		if p.cut && b == 0 {
+		if p.Cut && b == 0 {
 			break
 		}
-		if p.fold {
+		if p.Fold {
 			b = lower(b)
 		}
 		switch {
