@@ -14,7 +14,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -40,10 +39,8 @@ func (e *Engine) AcquireFor(ctx context.Context, client, name string, input, act
 	ctx, cancel := context.WithTimeoutCause(ctx, e.opts.ReadTimeout, ErrTimeout)
 	defer cancel()
 	for {
-		e.mu.Lock()
-		tp := e.templates[name]
-		e.mu.Unlock()
-		if tp == nil || tp.isRowCheck() {
+		tp := e.declared.query(name)
+		if tp == nil {
 			return nil, ErrUnknown
 		}
 		en, err := e.acquireOnce(ctx, client, tp, input, actor)
@@ -70,9 +67,9 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	if err != nil {
 		return nil, err
 	}
-	if tp.isRowCheck() { // the actor's variant may have other policies than the one that was checked
-		if err := p.checkPrompt(); err != nil {
-			return nil, fmt.Errorf("%w: %w", rowcheck.ErrClosed, err)
+	if tp.admit != nil {
+		if err := tp.admit(p); err != nil {
+			return nil, err
 		}
 	}
 	in, err := p.q.Input(input, actor)
@@ -89,7 +86,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	if tp.policy != nil || p.delegation != nil {
 		canonical := []byte("null")
 		if len(actor) > 0 {
-			if canonical, err = sortedJSON(e.shownTo(p, actor)); err != nil {
+			if canonical, err = sortedJSON(e.declared.shownTo(p, actor)); err != nil {
 				return nil, fmt.Errorf("%w: actor: %w", query.ErrInput, err)
 			}
 		}
@@ -167,7 +164,7 @@ func (e *Engine) holdLocked(id ident, client string) (en *Entry, ready chan stru
 	if en == nil {
 		return nil, nil, nil
 	}
-	if pool := e.poolOf(id.t); en.refs == 0 && !pool.shares.take(en, client, pool.most) {
+	if pool := id.t.pool; en.refs == 0 && !pool.shares.take(en, client, pool.most) {
 		return nil, nil, e.errEntries()
 	}
 	en.refs++
@@ -198,14 +195,14 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 		return nil, nil, ErrStopped
 	default:
 	}
-	if !e.declaredLocked(id.t) {
+	if !e.declared.inForceLocked(id.t) {
 		e.mu.Unlock()
 		return nil, nil, ErrRedeclared
 	}
 	en := e.newEntry(id, p, bound)
 	en.refs = 1
 	en.stale.Store(e.outage.active.Load())
-	pool := e.poolOf(id.t)
+	pool := id.t.pool
 	if !pool.shares.take(en, client, pool.most) {
 		e.mu.Unlock()
 		return nil, nil, e.errEntries()
@@ -218,9 +215,7 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 		en.actor = json.RawMessage(id.actor)
 		en.attributes = claims.WithoutToken(en.actor)
 	}
-	if !id.t.isRowCheck() {
-		e.nameLocked(en)
-	}
+	id.t.outlet.registerLocked(en)
 	e.entries[id] = en
 	pool.size++
 	ready := en.ready
@@ -250,7 +245,7 @@ func (e *Engine) newEntry(id ident, p *plan, bound *query.Bound) *Entry {
 	en := &Entry{e: e, holders: &p.table.holders, ident: id, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
 	en.oweLocked() // nobody else has it yet
 	*attach.Of(en) = (*tokenReader)(en)
-	en.outlet = outletOf(id.t)
+	en.outlet = id.t.outlet
 	en.current.Store(new(p.open(en)))
 	return en
 }
@@ -293,7 +288,7 @@ func (en *Entry) release(timedOut bool) {
 		e.mu.Unlock()
 		return
 	}
-	e.poolOf(en.ident.t).shares.free(en)
+	en.ident.t.pool.shares.free(en)
 	en.mu.Lock()
 	en.setReleasedLocked(true)
 	cold := en.ready != nil
@@ -313,7 +308,7 @@ func (en *Entry) release(timedOut bool) {
 
 // lingerLocked adds an entry to the lingerers, in the order in which they expire.
 func (e *Engine) lingerLocked(en *Entry) {
-	pool := e.poolOf(en.ident.t)
+	pool := en.ident.t.pool
 	place := sort.Search(len(pool.lingerers), func(i int) bool { return pool.lingerers[i].at > en.expires })
 	pool.lingerers = slices.Insert(pool.lingerers, place, lingerer{en, en.expires})
 	en.lingering = true
@@ -411,7 +406,7 @@ func (e *Engine) fail(en *Entry, err error) {
 func (e *Engine) forgetLocked(en *Entry) {
 	if e.entries[en.ident] == en {
 		delete(e.entries, en.ident)
-		e.poolOf(en.ident.t).size--
+		en.ident.t.pool.size--
 	}
 	if s := e.shared[en.ident]; s != nil && s.en == en {
 		delete(e.shared, en.ident)
@@ -420,7 +415,7 @@ func (e *Engine) forgetLocked(en *Entry) {
 		delete(e.ids, en.id)
 	}
 	if !en.dead.Swap(true) && en.refs > 0 {
-		e.poolOf(en.ident.t).shares.free(en)
+		en.ident.t.pool.shares.free(en)
 	}
 }
 

@@ -72,7 +72,7 @@ func (e *Engine) auditedEnough(began time.Time) bool {
 func (e *Engine) checkForeignKeys() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, tp := range e.templates {
+	for tp := range e.declared.allLocked {
 		p := tp.plan.Load()
 		if p != nil && slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return plans.Of(n).Owned }) {
 			e.checkTable(p.table)

@@ -17,15 +17,19 @@ import (
 
 // DeclareRule declares a named condition, before the queries that call it are compiled.
 func (e *Engine) DeclareRule(r query.Rule) error {
+	return e.declared.declareRule(r)
+}
+
+func (d *declarations) declareRule(r query.Rule) error {
 	if err := r.Check(); err != nil {
 		return fmt.Errorf("rule %q: %w", r.Name, err)
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if _, twice := e.names.Rules[r.Name]; twice {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, twice := d.names.Rules[r.Name]; twice {
 		return fmt.Errorf("rule %q: declared twice", r.Name)
 	}
-	e.names.Rules = with(e.names.Rules, r.Name, r)
+	d.names.Rules = with(d.names.Rules, r.Name, r)
 	return nil
 }
 
@@ -42,18 +46,18 @@ func with[V any](m map[string]V, key string, value V) map[string]V {
 // not be changed. A condition that reads an entity with [Entity.RowSecurity] compiles only within
 // the engine and in declared writes.
 func (e *Engine) Catalog(ctx context.Context) query.Catalog {
-	return e.policies.Unplanned(e.declaredCatalog(ctx))
+	return e.policies.Unplanned(e.declared.catalog(ctx))
 }
 
-// declaredCatalog is the catalog without row-level security.
-func (e *Engine) declaredCatalog(ctx context.Context) query.Catalog {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	c := e.names
-	c.Table = func(name row.Name) (*row.Table, error) { return e.opts.Database.Table(ctx, name) }
-	if db, ok := feed.As[sqlinfo.Analyzer](e.opts.Database); ok {
+// catalog is the catalog without row-level security.
+func (d *declarations) catalog(ctx context.Context) query.Catalog {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.names
+	c.Table = func(name row.Name) (*row.Table, error) { return d.db.Table(ctx, name) }
+	if db, ok := feed.As[sqlinfo.Analyzer](d.db); ok {
 		c.Analyze = func(sql string) (*sqlinfo.Select, error) { return db.AnalyzeSelect(ctx, sql) }
-		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) { return foreignKeys(ctx, e.opts.Database, name) }
+		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) { return foreignKeys(ctx, d.db, name) }
 	}
 	return c
 }
@@ -75,15 +79,15 @@ func (r *resolved) equal(o *resolved) bool {
 
 // resolve describes the inner tables of templates over one table. A template gets a new catalog
 // only if a description has changed. The error is temporary: others show when it is compiled.
-func (e *Engine) resolve(ctx context.Context, def *row.Table, templates ...*template) (unavailable error) {
+func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ...*template) (unavailable error) {
 	tables, errs := map[row.Name]*row.Table{}, map[row.Name]error{}
 	keys := map[row.Name][]sqlinfo.ForeignKey{}
 	for _, tp := range templates {
-		r, failures := &resolved{Catalog: e.declaredCatalog(ctx), def: tp.def, tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
-		r.intervals = e.intervalsOf(tp)
+		r, failures := &resolved{Catalog: d.catalog(ctx), def: tp.def, tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
+		r.intervals = d.intervalsOf(tp)
 		r.Table = func(name row.Name) (*row.Table, error) {
 			if _, asked := tables[name]; !asked {
-				tables[name], errs[name] = e.opts.Database.Table(ctx, name)
+				tables[name], errs[name] = d.db.Table(ctx, name)
 			}
 			if err := errs[name]; err != nil && !errors.Is(err, feed.ErrNoTable) && !errors.Is(err, feed.ErrTableUnfit) {
 				unavailable = err
@@ -94,7 +98,7 @@ func (e *Engine) resolve(ctx context.Context, def *row.Table, templates ...*temp
 		r.foreignKeys = map[row.Name][]sqlinfo.ForeignKey{}
 		stopKeys := r.recordForeignKeys(keys, &unavailable)
 		stop := r.recordAnalyses(&unavailable)
-		if err := e.secure(ctx, tp, def, r); err != nil {
+		if err := d.secure(ctx, tp, def, r); err != nil {
 			return err
 		}
 		if q, err := query.CompileWith(r.def, def, r.Catalog); err == nil {

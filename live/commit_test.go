@@ -108,7 +108,7 @@ func newMill(tb testing.TB, n int) *mill {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		p := newPlan(&template{def: q.Definition}, m.t, q)
+		p := newPlan(&template{service: m.e.declared.forQueries, def: q.Definition}, m.t, q)
 		m.t.plans[p.t] = p
 		for k := range n * x.share / 100 {
 			m.add(tb, p, x.input(k), len(m.e.entries))

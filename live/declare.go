@@ -18,6 +18,8 @@ import (
 
 // template is a declared query.
 type template struct {
+	service
+
 	def       query.Definition
 	table     row.Name
 	policy    Policy
@@ -75,16 +77,20 @@ func (e *Engine) Declare(def query.Definition) error { return e.DeclareWith(def,
 // DeclareWith declares a query whose rows also pass a policy. Each actor has entries of its own:
 // the JSON of the actor is part of an entry's identity.
 func (e *Engine) DeclareWith(def query.Definition, policy Policy) error {
-	e.mu.Lock()
-	err := e.ownTableLocked(def)
-	e.mu.Unlock()
+	return e.declared.declareWith(def, policy)
+}
+
+func (d *declarations) declareWith(def query.Definition, policy Policy) error {
+	d.mu.Lock()
+	err := d.ownTableLocked(def)
+	d.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return e.declare(def, policy, "")
+	return d.declare(def, policy, "")
 }
 
-func (e *Engine) declare(def query.Definition, policy Policy, entity string) error {
+func (d *declarations) declare(def query.Definition, policy Policy, entity string) error {
 	if def.Name == "" || def.From == "" && def.SQL == "" {
 		return fmt.Errorf("%w: a query needs a name and a table", query.ErrDefinition)
 	}
@@ -94,22 +100,22 @@ func (e *Engine) declare(def query.Definition, policy Policy, entity string) err
 	if err := checkPage(def, entity); err != nil {
 		return err
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.templates[def.Name] != nil {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.namedLocked(def.Name) != nil {
 		return fmt.Errorf("%w: %s is declared twice", query.ErrDefinition, def.Name)
 	}
-	e.templates[def.Name] = e.newTemplate(def, policy, entity)
+	d.templates[def.Name] = d.newTemplate(def, policy, entity, d.forQueries)
 	return nil
 }
 
-func (e *Engine) newTemplate(def query.Definition, policy Policy, entity string) *template {
+func (d *declarations) newTemplate(def query.Definition, policy Policy, entity string, s service) *template {
 	def.Entity = entity
-	table := row.ParseName(e.opts.Database.Engine(), def.From)
+	table := row.ParseName(d.db.Engine(), def.From)
 	if def.Derived() { // its rows are no records of the entity
 		table, entity = row.Name{Schema: derivedSchema, Table: def.Name}, ""
 	}
-	return &template{def: def, table: table, policy: policy, entity: entity, compiling: make(chan struct{}, 1), cost: &readCost{}, use: &policyUse{}}
+	return &template{service: s, def: def, table: table, policy: policy, entity: entity, compiling: make(chan struct{}, 1), cost: &readCost{}, use: &policyUse{}}
 }
 
 // QueryInfo describes a declared query to operators.
@@ -134,13 +140,10 @@ func (e *Engine) Queries() []QueryInfo {
 	defer e.mu.Unlock()
 	counts := map[*template]int{}
 	for id := range e.entries {
-		counts[e.templates[id.t.def.Name]]++
+		counts[e.declared.templates[id.t.def.Name]]++
 	}
 	out := []QueryInfo{}
-	for _, tp := range e.templates {
-		if tp.isRowCheck() {
-			continue
-		}
+	for _, tp := range e.declared.templates {
 		q := QueryInfo{Name: tp.def.Name, Table: tp.table.String(), Policy: tp.policy != nil, Entries: counts[tp]}
 		q.WatchMisses = tp.watchMisses.Load()
 		for _, window := range tp.windows {
@@ -160,10 +163,8 @@ func (e *Engine) Queries() []QueryInfo {
 
 // Compiled returns a declared query as it is compiled now.
 func (e *Engine) Compiled(ctx context.Context, name string) (*query.Query, error) {
-	e.mu.Lock()
-	tp := e.templates[name]
-	e.mu.Unlock()
-	if tp == nil || tp.isRowCheck() {
+	tp := e.declared.query(name)
+	if tp == nil {
 		return nil, ErrUnknown
 	}
 	p, err := e.compile(ctx, tp)
@@ -190,7 +191,7 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 	p, err := e.compileNow(ctx, tp)
 	switch {
 	case err == nil:
-		if literal := plans.Of(p.q).ClockLiteral; literal != "" && !tp.isRowCheck() {
+		if literal := plans.Of(p.q).ClockLiteral; literal != "" && !tp.unreported {
 			e.log.Warn("a query depends on the clock but declares no every; assuming every: 1m", "query", tp.def.Name, "literal", literal)
 		}
 		return p, nil
@@ -204,7 +205,7 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 }
 
 func (e *Engine) compileNow(ctx context.Context, tp *template) (*plan, error) {
-	def, err := e.describe(ctx, tp.table)
+	def, err := e.declared.describe(ctx, tp.table)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +216,7 @@ func (e *Engine) compileNow(ctx context.Context, tp *template) (*plan, error) {
 		e.tables[t.name] = t
 	}
 	e.mu.Unlock()
-	if err := e.resolve(ctx, def, tp); err != nil {
+	if err := e.declared.resolve(ctx, def, tp); err != nil {
 		return nil, err
 	}
 	e.replan(t, def)

@@ -15,15 +15,19 @@ import (
 
 // DeclareSet declares a named set, before the queries that use it are compiled.
 func (e *Engine) DeclareSet(s query.Set) error {
+	return e.declared.declareSet(s)
+}
+
+func (d *declarations) declareSet(s query.Set) error {
 	if err := s.Check(); err != nil {
 		return fmt.Errorf("set %q: %w", s.Name, err)
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if _, twice := e.names.Sets[s.Name]; twice {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, twice := d.names.Sets[s.Name]; twice {
 		return fmt.Errorf("set %q: declared twice", s.Name)
 	}
-	e.names.Sets = with(e.names.Sets, s.Name, s)
+	d.names.Sets = with(d.names.Sets, s.Name, s)
 	return nil
 }
 
@@ -32,11 +36,11 @@ func (e *Engine) DeclareSet(s query.Set) error {
 const derivedSchema = "(query)"
 
 // describe describes a table, or returns the placeholder of a derived query.
-func (e *Engine) describe(ctx context.Context, name row.Name) (*row.Table, error) {
+func (d *declarations) describe(ctx context.Context, name row.Name) (*row.Table, error) {
 	if name.Schema != derivedSchema {
-		return e.opts.Database.Table(ctx, name)
+		return d.db.Table(ctx, name)
 	}
-	t, _ := e.placeholders.LoadOrStore(name, &row.Table{Name: name, Engine: e.opts.Database.Engine()})
+	t, _ := d.placeholders.LoadOrStore(name, &row.Table{Name: name, Engine: d.db.Engine()})
 	return t.(*row.Table), nil
 }
 
@@ -67,10 +71,10 @@ func (r *resolved) recordAnalyses(unavailable *error) (stop func()) {
 }
 
 // sqlReaderLocked names a compiled SQL query that reads a table, and so would miss a new entity.
-func (e *Engine) sqlReaderLocked(table string) string {
-	for name, tp := range e.templates {
+func (d *declarations) sqlReaderLocked(table string) string {
+	for name, tp := range d.templates {
 		p := tp.plan.Load()
-		if p != nil && tp.def.SQL != "" && slices.ContainsFunc(p.q.InnerTables(), func(t *row.Table) bool { return e.tableName(t.Name.String()) == table }) {
+		if p != nil && tp.def.SQL != "" && slices.ContainsFunc(p.q.InnerTables(), func(t *row.Table) bool { return d.tableName(t.Name.String()) == table }) {
 			return name
 		}
 	}

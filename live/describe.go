@@ -93,7 +93,7 @@ func (e *Engine) prefetch(ctx context.Context, tables []*table) (context.Context
 func (e *Engine) check(ctx context.Context, t *table) error {
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
 	defer cancel()
-	def, err := e.describe(ctx, t.name)
+	def, err := e.declared.describe(ctx, t.name)
 	switch {
 	case errors.Is(err, feed.ErrNoTable), errors.Is(err, feed.ErrTableUnfit):
 		e.dropTable(t, err)
@@ -101,7 +101,7 @@ func (e *Engine) check(ctx context.Context, t *table) error {
 	case err != nil:
 		return err
 	}
-	if err := e.resolve(ctx, def, t.dependentTemplates()...); err != nil {
+	if err := e.declared.resolve(ctx, def, t.dependentTemplates()...); err != nil {
 		return err
 	}
 	e.replan(t, def)

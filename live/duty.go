@@ -68,7 +68,7 @@ func (en *Entry) debouncedLocked() int64 {
 func (en *Entry) debounceEndLocked() int64 {
 	debounce := int64(en.e.opts.Debounce)
 	end := en.read.began + debounce
-	if debounce > 0 && en.e.outage.active.Load() && en.ident.t.isRowCheck() {
+	if debounce > 0 && en.e.outage.active.Load() && en.ident.t.priority == polling {
 		return end - end%debounce
 	}
 	return end

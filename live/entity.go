@@ -87,14 +87,18 @@ type entities struct {
 // DeclareEntity declares an entity. It comes before the queries over it. Several entities may be
 // over one table.
 func (e *Engine) DeclareEntity(en Entity) error {
+	return e.declared.declareEntity(en)
+}
+
+func (d *declarations) declareEntity(en Entity) error {
 	refuse := func(format string, args ...any) error {
 		return fmt.Errorf("entity %q: %s", en.Name, fmt.Sprintf(format, args...))
 	}
 	if en.Name == "" || en.From == "" {
 		return refuse("an entity needs a name and a table")
 	}
-	secured := en.RowSecurity || en.ImportedPolicies != "" && e.opts.Database.Engine() == row.PostgreSQL
-	if err := e.policies.Check(); secured && err != nil {
+	secured := en.RowSecurity || en.ImportedPolicies != "" && d.db.Engine() == row.PostgreSQL
+	if err := d.policies.Check(); secured && err != nil {
 		return refuse("%v", err)
 	}
 	if en.EvaluatePolicies && !en.RowSecurity {
@@ -103,16 +107,16 @@ func (e *Engine) DeclareEntity(en Entity) error {
 	if en.Every != 0 && en.Every < time.Second {
 		return refuse("every is %v, but must be at least 1s", en.Every)
 	}
-	table := e.tableName(en.From)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if _, twice := e.entities.byName[en.Name]; twice {
+	table := d.tableName(en.From)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, twice := d.entities.byName[en.Name]; twice {
 		return refuse("declared twice")
 	}
-	if q := e.entities.tables[table]; q != "" {
+	if q := d.entities.tables[table]; q != "" {
 		return refuse("query %q names the table %s itself", q, en.From)
 	}
-	if q := e.sqlReaderLocked(table); q != "" {
+	if q := d.sqlReaderLocked(table); q != "" {
 		return refuse("query %q already reads the table %s: declare entities first", q, en.From)
 	}
 	if secured {
@@ -120,14 +124,14 @@ func (e *Engine) DeclareEntity(en Entity) error {
 		if !en.RowSecurity {
 			planned.Imported = en.ImportedPolicies
 		}
-		e.policies.Declare(planned)
+		d.policies.Declare(planned)
 	}
 	en.Columns, en.Writable = slices.Clone(en.Columns), slices.Clone(en.Writable)
-	e.entities.byName[en.Name], e.entities.tables[table] = en, ""
+	d.entities.byName[en.Name], d.entities.tables[table] = en, ""
 	if en.Every > 0 {
-		e.entities.intervals = with(e.entities.intervals, en.Name, en.Every)
+		d.entities.intervals = with(d.entities.intervals, en.Name, en.Every)
 	}
-	e.names.Entities = with(e.names.Entities, en.Name, query.Visibility{
+	d.names.Entities = with(d.names.Entities, en.Name, query.Visibility{
 		From: en.From, Visible: en.Visible, Policy: en.Policy != nil, Columns: en.Columns,
 		Write: en.Write, Update: en.Update, UpdateCheck: en.UpdateCheck,
 	})
@@ -136,16 +140,24 @@ func (e *Engine) DeclareEntity(en Entity) error {
 
 // Entity returns a declared entity.
 func (e *Engine) Entity(name string) (Entity, bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	en, known := e.entities.byName[name]
+	return e.declared.entity(name)
+}
+
+func (d *declarations) entity(name string) (Entity, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	en, known := d.entities.byName[name]
 	return en, known
 }
 
 // DeclareOver declares a query over an entity, which names the table. Otherwise it is like
 // [Engine.DeclareWith].
 func (e *Engine) DeclareOver(entity string, def query.Definition, policy Policy) error {
-	en, known := e.Entity(entity)
+	return e.declared.declareOver(entity, def, policy)
+}
+
+func (d *declarations) declareOver(entity string, def query.Definition, policy Policy) error {
+	en, known := d.entity(entity)
 	if !known {
 		return fmt.Errorf("query %q: there is no entity %q", def.Name, entity)
 	}
@@ -161,24 +173,24 @@ func (e *Engine) DeclareOver(entity string, def query.Definition, policy Policy)
 			return fmt.Errorf("query %q: entity %q does not show column %q", def.Name, entity, c)
 		}
 	}
-	return e.declare(def, both(en.Policy, policy), entity)
+	return d.declare(def, both(en.Policy, policy), entity)
 }
 
 // ownTableLocked notes that a query names its table itself. It returns an error if the table
 // belongs to an entity.
-func (e *Engine) ownTableLocked(def query.Definition) error {
-	table := e.tableName(def.From)
-	if of, known := e.entities.tables[table]; known && of == "" {
+func (d *declarations) ownTableLocked(def query.Definition) error {
+	table := d.tableName(def.From)
+	if of, known := d.entities.tables[table]; known && of == "" {
 		return fmt.Errorf("query %q: the table %s belongs to an entity: name the entity instead", def.Name, def.From)
 	}
-	e.entities.tables[table] = def.Name
+	d.entities.tables[table] = def.Name
 	return nil
 }
 
 // tableName returns one text for all ways to name a table.
-func (e *Engine) tableName(from string) string {
+func (d *declarations) tableName(from string) string {
 	schema := "public."
-	if e.opts.Database.Engine() == row.SQLite {
+	if d.db.Engine() == row.SQLite {
 		schema, from = "main.", strings.ToLower(from)
 	}
 	if !strings.Contains(from, ".") {

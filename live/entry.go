@@ -304,7 +304,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	en.holders.setReading(en, false)
 	hadUnknownBoundaries := en.expiry.partial.Load()
 	hadExpired := en.renewExpiryLocked(res)
-	verdictChanged := en.setUndecidedLocked(res.undecided) || hadExpired && en.ident.t.isRowCheck()
+	verdictChanged := en.setUndecidedLocked(res.undecided) || hadExpired && en.ident.t.verdictOnly
 	var f Frame
 	var ok bool
 	if old == nil || newEpoch {
@@ -365,7 +365,7 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 	}
 	w := en.win
 	en.version++
-	if en.ident.t.isRowCheck() { // its holders look at the window
+	if en.ident.t.verdictOnly { // its holders look at the window
 		return Frame{Version: en.version}, true
 	}
 	en.knowSumLocked(w.sum)

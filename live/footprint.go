@@ -35,8 +35,8 @@ type footprint struct {
 }
 
 // footprintOf compiles a template without any policies. If that fails, it fails with them too.
-func (e *Engine) footprintOf(tp *template, table *row.Table, catalog query.Catalog) *footprint {
-	f := &footprint{declared: e.policies.Entities(), unfiltered: e.unfilteredEntities()}
+func (d *declarations) footprintOf(tp *template, table *row.Table, catalog query.Catalog) *footprint {
+	f := &footprint{declared: d.policies.Entities(), unfiltered: d.unfilteredEntities()}
 	if own, found := ownRead(tp.def); found {
 		f.reads = append(f.reads, own)
 	}
@@ -57,7 +57,7 @@ func (e *Engine) footprintOf(tp *template, table *row.Table, catalog query.Catal
 			f.noteEntity(en.Name)
 		}
 	}
-	exempt := tp.def.Unfiltered || tp.def.RowSecurity || tp.isRowCheck()
+	exempt := tp.def.Unfiltered || tp.def.RowSecurity || tp.unfiltered
 	f.filtered = !exempt && slices.ContainsFunc(f.reads, f.touchesRowSecurity)
 	for _, read := range f.reads {
 		if need := rlsplan.TableNeed(read.Table); f.limits(read) && !slices.Contains(f.needs, need) {
@@ -67,10 +67,10 @@ func (e *Engine) footprintOf(tp *template, table *row.Table, catalog query.Catal
 	return f
 }
 
-func (e *Engine) unfilteredEntities() (names []string) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for name, entity := range e.entities.byName {
+func (d *declarations) unfilteredEntities() (names []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, entity := range d.entities.byName {
 		if entity.Unfiltered {
 			names = append(names, name)
 		}

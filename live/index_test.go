@@ -43,7 +43,7 @@ func newCrowd(tb testing.TB, n int) *crowd {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		p := newPlan(&template{def: q.Definition}, c.t, q)
+		p := newPlan(&template{service: c.e.declared.forQueries, def: q.Definition}, c.t, q)
 		c.t.plans[p.t] = p
 		plans = append(plans, p)
 	}

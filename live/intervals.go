@@ -46,10 +46,10 @@ type intervals struct {
 	entities     map[string]time.Duration
 }
 
-func (e *Engine) intervalsOf(tp *template) intervals {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return intervals{query: tp.def.Every, guard: tp.guardEvery, entities: e.entities.intervals}
+func (d *declarations) intervalsOf(tp *template) intervals {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return intervals{query: tp.def.Every, guard: tp.guardEvery, entities: d.entities.intervals}
 }
 
 // forClock returns the interval for something that only a read can find, and that the template

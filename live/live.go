@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"runtime"
 	"slices"
@@ -15,14 +14,12 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/secure"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -168,21 +165,15 @@ type Engine struct {
 
 	evaluator feed.Evaluator // nil if the database is none
 	policies  *secure.Watcher
+	declared  *declarations
 
-	placeholders sync.Map // of derived queries: *row.Table by row.Name
-
-	mu        sync.Mutex // guards below; never held during a wait
-	templates map[string]*template
-	entities  entities
-	names     query.Catalog // its maps are replaced, never changed
-	tables    map[row.Name]*table
-	entries   map[ident]*Entry
-	ids       map[string]*Entry
-	shared    map[ident]*sharedResult // their entries are not among the others
-	pool      pool                    // of the entries of queries
-	running   bool
-
-	generation uint64 // counts the calls of Redeclare and the changes of policies
+	mu      sync.Mutex // guards below; never held during a wait
+	tables  map[row.Name]*table
+	entries map[ident]*Entry
+	ids     map[string]*Entry
+	shared  map[ident]*sharedResult // their entries are not among the others
+	pool    pool                    // of the entries of queries
+	running bool
 
 	// Guarded by the mu of dependents, which the feed's goroutine holds during a commit.
 	seq       uint64
@@ -210,7 +201,6 @@ type Engine struct {
 	dependents dependents
 	delegates  delegates
 	checks     checks
-	warnings   warnings
 	outage     outage
 	expiries   expiries
 	stats      counters
@@ -250,17 +240,15 @@ func New(o Options) *Engine {
 	e.evaluator, _ = feed.As[feed.Evaluator](o.Database)
 	e.policies = secure.NewWatcher(secure.Options{Database: o.Database, Config: sqlrole.Config(o.RowSecurity), Logger: o.Logger, Changed: e.policiesChanged})
 	e.epoch = strconv.FormatUint(rand.Uint64(), 36)
-	e.templates, e.tables, e.entries, e.ids = map[string]*template{}, map[row.Name]*table{}, map[ident]*Entry{}, map[string]*Entry{}
-	e.names.Schema = o.SubquerySchema
+	e.declared = newDeclarations(o, &e.mu, e.policies, queryService(&e.pool))
+	e.tables, e.entries, e.ids = map[row.Name]*table{}, map[ident]*Entry{}, map[string]*Entry{}
 	e.pool = newPool(o.MaxEntries)
-	e.rowChecks = &rowChecks{Engine: e, byRule: map[rowcheck.Rule]*template{}}
+	e.rowChecks = &rowChecks{Engine: e}
 	*attach.Of(e) = e.rowChecks
-	e.entities = entities{byName: map[string]Entity{}, tables: map[string]string{}}
 	e.following, e.stopped = make(chan struct{}), make(chan struct{})
 	e.room.L, e.workers.cond.L = &sync.Mutex{}, &e.workers.mu
 	e.reads.init(e)
 	e.checks.wake, e.probes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
-	e.warnings.wake = make(chan struct{}, 1)
 	e.expiries.sooner = make(chan struct{}, 1)
 	e.outage.begun = make(chan struct{})
 	e.dependents.router.OldRows = e.newOldRows()
@@ -289,7 +277,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		return errors.New("live: Run called twice")
 	}
 	e.running = true
-	templates := slices.Collect(maps.Values(e.templates))
+	templates := slices.Collect(e.declared.allLocked)
 	e.mu.Unlock()
 	defer close(e.stopped)
 	var names []row.Name
@@ -317,7 +305,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	all.Go(func() { e.reads.run(ctx) })
 	all.Go(func() { e.runChecks(ctx) })
 	all.Go(func() { e.policies.Run(ctx) })
-	all.Go(func() { e.runWarnings(ctx) })
+	all.Go(func() { e.declared.runWarnings(ctx) })
 	all.Go(func() { e.runProbes(ctx) })
 	all.Go(func() { e.runLinger(ctx) })
 	all.Go(func() { e.runTicks(ctx) })

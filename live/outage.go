@@ -49,8 +49,8 @@ func (en *Entry) Stale() bool { return en.stale.Load() }
 // setStale tells the holders of an entry if its state changes.
 func (en *Entry) setStale(stale bool) {
 	changed := en.stale.Swap(stale) != stale
-	if tell := en.e.opts.StaleChanged; changed && tell != nil && !en.dead.Load() && !en.ident.t.isRowCheck() {
-		tell(en)
+	if changed && !en.dead.Load() {
+		en.ident.t.outlet.staleChanged(en)
 	}
 }
 

@@ -16,11 +16,13 @@ type outlet interface {
 	watched() bool
 }
 
-func outletOf(tp *template) outlet {
-	if tp.isRowCheck() {
-		return checkHolders{}
-	}
-	return subscribers{}
+// audience is the outlet of entries that callers hold, which a shared entry is not.
+type audience interface {
+	outlet
+	// registerLocked lets holders find a new entry. The caller holds the engine's mu.
+	registerLocked(en *Entry)
+	// staleChanged is called when [Entry.Stale] has changed.
+	staleChanged(en *Entry)
 }
 
 // subscribers is the outlet of a query's result. It calls the functions in [Options].
@@ -59,6 +61,14 @@ func (subscribers) fail(en *Entry, err error) {
 
 func (subscribers) watched() bool { return false }
 
+func (subscribers) registerLocked(en *Entry) { en.e.nameLocked(en) }
+
+func (subscribers) staleChanged(en *Entry) {
+	if tell := en.e.opts.StaleChanged; tell != nil {
+		tell(en)
+	}
+}
+
 // checkHolders is the outlet of a row check, whose holders look at the window when they are told.
 type checkHolders struct{}
 
@@ -78,3 +88,7 @@ func (h checkHolders) fail(en *Entry, err error) {
 }
 
 func (checkHolders) watched() bool { return false }
+
+func (checkHolders) registerLocked(*Entry) {}
+
+func (checkHolders) staleChanged(*Entry) {}

@@ -26,23 +26,28 @@ func (e *Engine) windowOf(ctx context.Context, tp *template, input, actor json.R
 	if err != nil {
 		return nil, nil, err
 	}
-	w.standing, err = e.standingOf(ctx, p, input, actor)
+	w.standing, err = e.declared.standingOf(ctx, p, input, actor)
 	if err != nil || w == (variant{}) {
 		return tp, input, err
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	return e.declared.variantOf(tp, w), input, nil
+}
+
+// variantOf returns a variant of a template, which it makes if there is none.
+func (d *declarations) variantOf(tp *template, w variant) *template {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if tp.windows == nil {
 		tp.windows = map[variant]*template{}
 	}
 	if tp.windows[w] == nil {
-		tp.windows[w] = e.newTemplate(tp.def.In(w.window), tp.policy, tp.def.Entity)
+		tp.windows[w] = d.newTemplate(tp.def.In(w.window), tp.policy, tp.def.Entity, tp.service)
 		tp.windows[w].standing, tp.windows[w].use = w.standing, tp.use
 		tp.windows[w].checkedKey = tp.checkedKey
 		tp.windows[w].guardEvery = tp.guardEvery
 		tp.windows[w].generation, tp.windows[w].cost = tp.generation, tp.cost
 	}
-	return tp.windows[w], input, nil
+	return tp.windows[w]
 }
 
 // checkPage rejects a page without an entity: clients learn the columns of a cursor from the shape.

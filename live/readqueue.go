@@ -188,11 +188,11 @@ func (r *reads) backlog() (waiting int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.order {
-		if !l.t.isRowCheck() {
+		if l.t.priority == foreground {
 			waiting += l.len()
 		}
 	}
-	if len(r.later) > 0 && r.later[0].at <= r.e.now() && !r.later[0].en.ident.t.isRowCheck() {
+	if len(r.later) > 0 && r.later[0].at <= r.e.now() && r.later[0].en.ident.t.priority == foreground {
 		return waiting + 1 // at least: only readers move entries that are due
 	}
 	return waiting

@@ -37,8 +37,6 @@ type rowChecks struct {
 	byReads atomic.Bool
 	// answered is when the database was last found to answer. Advance owns it.
 	answered time.Time
-
-	byRule map[rowcheck.Rule]*template // guarded by the engine's mu
 }
 
 func (c *rowChecks) Configure(limit int, changed func(rowcheck.Check)) {
@@ -52,26 +50,26 @@ func (c *rowChecks) Count() int {
 	return c.pool.size
 }
 
-// declared returns the hidden query of a rule, or nil.
-func (c *rowChecks) declared(rule rowcheck.Rule) *template {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.byRule[rule]
+// checkOf returns the hidden query of a rule, or nil.
+func (d *declarations) checkOf(rule rowcheck.Rule) *template {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.byRule[rule]
 }
 
-// template returns the hidden query of a rule, which it declares if there is none.
-func (c *rowChecks) template(ctx context.Context, rule rowcheck.Rule) (*template, error) {
-	if tp := c.declared(rule); tp != nil {
+// declareCheck returns the hidden query of a rule, which it declares if there is none.
+func (d *declarations) declareCheck(ctx context.Context, rule rowcheck.Rule, s service) (*template, error) {
+	if tp := d.checkOf(rule); tp != nil {
 		return tp, nil
 	}
-	c.mu.Lock()
-	entity, known := c.entities.byName[rule.Entity]
-	generation := c.generation
-	c.mu.Unlock()
+	d.mu.Lock()
+	entity, known := d.entities.byName[rule.Entity]
+	generation := d.generation
+	d.mu.Unlock()
 	if !known {
 		return nil, fmt.Errorf("%w: there is no entity %q", rowcheck.ErrInvalid, rule.Entity)
 	}
-	table, err := c.describe(ctx, row.ParseName(c.opts.Database.Engine(), entity.From))
+	table, err := d.describe(ctx, row.ParseName(d.db.Engine(), entity.From))
 	if err != nil {
 		return nil, err
 	}
@@ -89,34 +87,29 @@ func (c *rowChecks) template(ctx context.Context, rule rowcheck.Rule) (*template
 	}
 	def.Where = strings.Join(pins, " AND ")
 	def.From, def.EntityVisible = entity.From, entity.Visible
-	tp := c.newTemplate(def, entity.Policy, entity.Name)
+	tp := d.newTemplate(def, entity.Policy, entity.Name, s)
 	tp.generation = generation
 	tp.checkedKey = keyColumns
 	tp.guardEvery = rule.Every
 
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	switch {
-	case c.generation != generation:
+	case d.generation != generation:
 		return nil, ErrRedeclared
-	case c.byRule[rule] != nil:
-		return c.byRule[rule], nil
-	case c.templates[def.Name] != nil:
+	case d.byRule[rule] != nil:
+		return d.byRule[rule], nil
+	case d.namedLocked(def.Name) != nil:
 		return nil, fmt.Errorf("%w: a query has the reserved name %q", rowcheck.ErrInvalid, def.Name)
 	}
-	c.templates[def.Name] = tp
-	c.byRule[rule] = tp
+	d.hidden[def.Name] = tp
+	d.byRule[rule] = tp
 	return tp, nil
-}
-
-// isRowCheck reports whether the template is a hidden query, or the shared part of one.
-func (tp *template) isRowCheck() bool {
-	return tp.checkedKey != nil || tp.whole != nil && tp.whole.isRowCheck()
 }
 
 // plan returns the compiled hidden query of a rule.
 func (c *rowChecks) plan(ctx context.Context, rule rowcheck.Rule) (*plan, error) {
-	tp, err := c.template(ctx, rule)
+	tp, err := c.declared.declareCheck(ctx, rule, rowCheckService(&c.pool))
 	if err != nil {
 		return nil, invalidIfRefused(err)
 	}
@@ -139,7 +132,7 @@ func (c *rowChecks) plan(ctx context.Context, rule rowcheck.Rule) (*plan, error)
 		return nil, fmt.Errorf("%w: the rule reads %s, which a row guard cannot follow: compare a column with $now in the rule itself", rowcheck.ErrInvalid, literal)
 	}
 	if err := p.checkPrompt(); err != nil {
-		return nil, fmt.Errorf("%w: %w", rowcheck.ErrClosed, err)
+		return nil, err
 	}
 	return p, nil
 }
@@ -168,7 +161,7 @@ func invalidIfRefused(err error) error {
 
 func (c *rowChecks) Compile(ctx context.Context, rule rowcheck.Rule) ([]string, error) {
 	p, err := c.plan(ctx, rule)
-	if tp := c.declared(rule); tp != nil && errors.Is(err, rowcheck.ErrClosed) {
+	if tp := c.declared.checkOf(rule); tp != nil && errors.Is(err, rowcheck.ErrClosed) {
 		return tp.checkedKey, err
 	}
 	if err != nil {
@@ -178,7 +171,7 @@ func (c *rowChecks) Compile(ctx context.Context, rule rowcheck.Rule) ([]string, 
 }
 
 func (c *rowChecks) CheckKey(rule rowcheck.Rule, key rowcheck.Key) error {
-	tp := c.declared(rule)
+	tp := c.declared.checkOf(rule)
 	if tp == nil {
 		return nil
 	}

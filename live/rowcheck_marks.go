@@ -97,7 +97,7 @@ func (en *Entry) isUndecided() bool {
 // setUndecidedLocked reports whether the state of a row check has changed, which its holders must
 // be told even if its window is the same. It ignores other entries. The caller holds logMu.
 func (en *Entry) setUndecidedLocked(undecided bool) (changed bool) {
-	if en.undecided == undecided || !en.ident.t.isRowCheck() {
+	if en.undecided == undecided || !en.ident.t.verdictOnly {
 		return false
 	}
 	en.undecided = undecided

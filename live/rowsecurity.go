@@ -65,7 +65,7 @@ func (e *Engine) RefreshRowSecurity(ctx context.Context) error {
 	if err := e.policies.Refresh(ctx); err != nil {
 		return err
 	}
-	return e.checkDeclarations(ctx)
+	return e.declared.check(ctx)
 }
 
 // RowSecurityPlans returns the plans that are in force, by entity. It does not ask the database, so
@@ -127,11 +127,11 @@ func (s *secured) rereadEvery(every time.Duration, entity, dependency string) {
 
 // secure limits a template's definition and catalog by the policies of the entities that it reads.
 // The error is temporary.
-func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *resolved) error {
-	if len(e.policies.Entities()) == 0 && !tp.def.RowSecurity {
+func (d *declarations) secure(ctx context.Context, tp *template, table *row.Table, r *resolved) error {
+	if len(d.policies.Entities()) == 0 && !tp.def.RowSecurity {
 		return nil
 	}
-	reads := e.footprintOf(tp, table, r.Catalog)
+	reads := d.footprintOf(tp, table, r.Catalog)
 	tp.invalid.Store(reads.invalid)
 	entities := reads.planNames()
 	if len(entities) == 0 {
@@ -139,10 +139,10 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 	}
 	// From here on, a change of one of these plans replaces the template. Any earlier one is in
 	// set.
-	e.mu.Lock()
+	d.mu.Lock()
 	tp.use.entities = slices.Compact(slices.Sorted(slices.Values(slices.Concat(tp.use.entities, entities))))
-	e.mu.Unlock()
-	set, err := e.policies.PlansWith(ctx, slices.Concat(reads.needs, reads.updates))
+	d.mu.Unlock()
+	set, err := d.policies.PlansWith(ctx, slices.Concat(reads.needs, reads.updates))
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (e *Engine) secure(ctx context.Context, tp *template, table *row.Table, r *
 	}
 	s.describeDependencies(r.Table, r.intervals)
 	if tp.def.From != "" {
-		s.searchable = searchableColumns(ctx, e.opts.Database, table, s.depends)
+		s.searchable = searchableColumns(ctx, d.db, table, s.depends)
 	}
 	r.secured = s
 	return nil
@@ -289,26 +289,14 @@ func (e *Engine) policiesChanged(entities []string) {
 		e.replaceReadersOf(entities)()
 	}
 	e.delegates.rereadAll()
-	e.warnings.rouse()
+	e.declared.warnings.rouse()
 }
 
 func (e *Engine) replaceReadersOf(entities []string) (end func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.generation++
-	for name, tp := range e.templates {
-		switch {
-		case !slices.ContainsFunc(tp.use.entities, func(entity string) bool { return slices.Contains(entities, entity) }):
-		case tp.isRowCheck(): // it is declared again when it is next used
-			delete(e.templates, name)
-			maps.DeleteFunc(e.rowChecks.byRule, func(_ rowcheck.Rule, other *template) bool { return other == tp })
-		default:
-			next := e.newTemplate(tp.def, tp.policy, tp.def.Entity)
-			next.generation, next.cost = e.generation, tp.cost
-			e.templates[name] = next
-		}
-	}
-	return e.endUndeclaredLocked()
+	e.declared.replaceReadersLocked(entities)
+	return e.endUninForceLocked()
 }
 
 // checkPrompt returns an error if a revocation may reach the results of a row guard only at an
@@ -317,5 +305,6 @@ func (p *plan) checkPrompt() error {
 	if !p.periodic() || p.catalog.intervals.guard > 0 {
 		return nil
 	}
-	return fmt.Errorf("%s, so they are only reread at an interval: to accept that delay, add every to the row guard, such as every: 10s", p.catalog.secured.cause)
+	return fmt.Errorf("%w: %s, so they are only reread at an interval: to accept that delay, add every to the row guard, such as every: 10s",
+		rowcheck.ErrClosed, p.catalog.secured.cause)
 }

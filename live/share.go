@@ -39,10 +39,3 @@ type pool struct {
 }
 
 func newPool(most int) pool { return pool{most: most, shares: shares{of: map[string]int{}}} }
-
-func (e *Engine) poolOf(tp *template) *pool {
-	if tp.isRowCheck() {
-		return &e.rowChecks.pool
-	}
-	return &e.pool
-}

@@ -77,7 +77,7 @@ func newSharing(p *plan) *sharing {
 		return nil
 	}
 	// A template of their own gives the shared entries their own line among the reads.
-	tp := &template{def: p.t.def, table: p.t.table, generation: p.t.generation, cost: p.t.cost, use: p.t.use, whole: p.t}
+	tp := &template{service: p.t.service, def: p.t.def, table: p.t.table, generation: p.t.generation, cost: p.t.cost, use: p.t.use, whole: p.t}
 	shared := newPlan(tp, p.table, split.Shared)
 	shared.catalog = p.catalog
 	if split.Shared.Aggregation() == nil {

@@ -23,7 +23,7 @@ type standing struct {
 
 // standingOf returns the standing of an actor towards the entities of a plan. The error may be a
 // [*sqlrole.RefusedRole].
-func (e *Engine) standingOf(ctx context.Context, p *plan, input, actor json.RawMessage) (standing, error) {
+func (d *declarations) standingOf(ctx context.Context, p *plan, input, actor json.RawMessage) (standing, error) {
 	s := p.catalog.secured
 	if s == nil {
 		return standing{}, nil
@@ -32,7 +32,7 @@ func (e *Engine) standingOf(ctx context.Context, p *plan, input, actor json.RawM
 	if !s.view.Set.Governs(s.entities) {
 		return st, nil
 	}
-	set, err := e.policies.Admit(ctx, actor)
+	set, err := d.policies.Admit(ctx, actor)
 	if err != nil || set == nil { // without a set, a reload has removed all row-level security
 		return st, err
 	}
@@ -47,13 +47,13 @@ func (e *Engine) standingOf(ctx context.Context, p *plan, input, actor json.RawM
 
 // shownTo returns the attributes of an actor with as much of its token as a plan's policies can
 // read when PostgreSQL evaluates them.
-func (e *Engine) shownTo(p *plan, actor json.RawMessage) json.RawMessage {
+func (d *declarations) shownTo(p *plan, actor json.RawMessage) json.RawMessage {
 	if p.delegation == nil {
 		return claims.WithoutToken(actor)
 	}
 	s := p.catalog.secured
 	// The plan may be older than a role that the claim names.
-	present := e.policies.Last()
+	present := d.policies.Last()
 	if present == nil {
 		present = s.view.Set
 	}

@@ -62,7 +62,7 @@ func (e *Engine) Stats() Stats {
 	entries, lingering := len(e.entries)-e.rowChecks.pool.size, len(e.pool.lingerers)
 	shared := 0
 	for id := range e.shared {
-		if !id.t.isRowCheck() {
+		if id.t.pool == &e.pool {
 			shared++
 		}
 	}
@@ -88,7 +88,7 @@ func (e *Engine) timed(b *readBatch, began time.Time) {
 	tp := b.plan().t
 	tp.cost.reads.Add(uint64(len(b.questions)))
 	tp.cost.time.Add(uint64(time.Since(began)))
-	if e.opts.Timed != nil && !tp.isRowCheck() {
+	if e.opts.Timed != nil && !tp.unreported {
 		e.opts.Timed(tp.def.Name, began)
 	}
 }

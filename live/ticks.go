@@ -33,7 +33,7 @@ func (e *Engine) runTicks(ctx context.Context) {
 func (e *Engine) dueAt(seconds int64) (due []*Entry) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, tp := range e.templates {
+	for tp := range e.declared.allLocked {
 		if tp.use.always.dueAt(seconds) || tp.use.ifPartial.dueAt(seconds) {
 			return slices.DeleteFunc(e.everyEntryLocked(), func(en *Entry) bool { return !en.dueAt(seconds) })
 		}

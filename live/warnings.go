@@ -31,9 +31,13 @@ type RowSecurityWarning struct {
 // running engine checks its declarations at the start, after [Engine.Redeclare], and when the plans
 // of row security change. [Engine.RefreshRowSecurity] checks them too.
 func (e *Engine) RowSecurityWarnings() []RowSecurityWarning {
-	e.warnings.mu.Lock()
-	defer e.warnings.mu.Unlock()
-	return slices.Clone(e.warnings.last)
+	return e.declared.rowSecurityWarnings()
+}
+
+func (d *declarations) rowSecurityWarnings() []RowSecurityWarning {
+	d.warnings.mu.Lock()
+	defer d.warnings.mu.Unlock()
+	return slices.Clone(d.warnings.last)
 }
 
 // warnings keeps the outcome of the last check.
@@ -55,38 +59,38 @@ func (w *warnings) rouse() {
 const warningsRetry = 30 * time.Second
 
 // runWarnings checks the declarations whenever they or the policies may have changed.
-func (e *Engine) runWarnings(ctx context.Context) {
+func (d *declarations) runWarnings(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
-		if err := e.checkDeclarations(ctx); err != nil { // the outage is reported elsewhere
+		if err := d.check(ctx); err != nil { // the outage is reported elsewhere
 			retry = time.After(warningsRetry)
 		}
 		select {
 		case <-retry:
-		case <-e.warnings.wake:
+		case <-d.warnings.wake:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// checkDeclarations replaces the warnings, and logs the new ones.
-func (e *Engine) checkDeclarations(ctx context.Context) error {
-	db, err := e.policies.Survey(ctx)
+// check replaces the warnings, and logs the new ones.
+func (d *declarations) check(ctx context.Context) error {
+	db, err := d.policies.Survey(ctx)
 	if err != nil {
 		return err
 	}
 	var found []RowSecurityWarning
 	if db != nil {
-		found = e.newDeclarationCheck(ctx, db).run()
+		found = d.newDeclarationCheck(ctx, db).run()
 	}
-	e.warnings.mu.Lock()
-	before := e.warnings.last
-	e.warnings.last = found
-	e.warnings.mu.Unlock()
+	d.warnings.mu.Lock()
+	before := d.warnings.last
+	d.warnings.last = found
+	d.warnings.mu.Unlock()
 	for _, w := range found {
 		if !slices.Contains(before, w) {
-			e.log.Warn("row-level security needs attention", w.Kind, w.Name, "reason", w.Message, "fix", w.Fix)
+			d.log.Warn("row-level security needs attention", w.Kind, w.Name, "reason", w.Message, "fix", w.Fix)
 		}
 	}
 	return nil
@@ -95,7 +99,7 @@ func (e *Engine) checkDeclarations(ctx context.Context) error {
 // declarationCheck compiles the declarations against a survey of the catalog, so that it adds no
 // table to the change feed.
 type declarationCheck struct {
-	e         *Engine
+	declared  *declarations
 	db        *survey.Database
 	set       *rlsplan.Set // nil if nothing has row security
 	catalog   query.Catalog
@@ -104,8 +108,8 @@ type declarationCheck struct {
 	found     []RowSecurityWarning
 }
 
-func (e *Engine) newDeclarationCheck(ctx context.Context, db *survey.Database) *declarationCheck {
-	c := &declarationCheck{e: e, db: db, set: e.policies.Last(), catalog: e.declaredCatalog(ctx)}
+func (d *declarations) newDeclarationCheck(ctx context.Context, db *survey.Database) *declarationCheck {
+	c := &declarationCheck{declared: d, db: db, set: d.policies.Last(), catalog: d.catalog(ctx)}
 	c.catalog.Table = db.Describe
 	c.catalog.ForeignKeys = func(name row.Name) (keys []sqlinfo.ForeignKey, _ error) {
 		t := db.Find(name)
@@ -117,10 +121,10 @@ func (e *Engine) newDeclarationCheck(ctx context.Context, db *survey.Database) *
 		}
 		return keys, nil
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	c.entities = slices.Collect(maps.Values(e.entities.byName))
-	c.templates = slices.DeleteFunc(slices.Collect(maps.Values(e.templates)), (*template).isRowCheck)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c.entities = slices.Collect(maps.Values(d.entities.byName))
+	c.templates = slices.Collect(maps.Values(d.templates))
 	return c
 }
 
@@ -133,7 +137,7 @@ func (c *declarationCheck) run() []RowSecurityWarning {
 	for _, tp := range c.templates {
 		c.checkQuery(tp)
 	}
-	for name, w := range c.e.policies.Writes() {
+	for name, w := range c.declared.policies.Writes() {
 		c.checkWrite(name, w)
 	}
 	slices.SortFunc(c.found, func(a, b RowSecurityWarning) int {
@@ -217,7 +221,7 @@ func (c *declarationCheck) checkQuery(tp *template) {
 	if err != nil || tp.def.Unfiltered {
 		return
 	}
-	f := c.e.footprintOf(tp, table, c.catalog)
+	f := c.declared.footprintOf(tp, table, c.catalog)
 	for _, need := range f.needs {
 		c.reportPlan(name, need)
 	}
