@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/cluster"
 	"github.com/tidewire/tidewire/node/rest"
@@ -129,7 +129,7 @@ const flushTimeout = time.Second
 func (n *Node) flushEarlier(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	attach.Of(n.channels).Flush(ctx)
+	rowguard.LinkOf(n.channels).Flush(ctx)
 	if n.cluster == nil || !n.cluster.Ready() {
 		return
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
@@ -67,7 +67,7 @@ func (n *Node) initDocuments() {
 	}
 	if n.queries != nil {
 		cfg.Database = o.Database
-		cfg.Engine = *attach.Of(n.queries)
+		cfg.Engine = *rowcheck.EngineOf(n.queries)
 		cfg.Catalog = n.queries.Catalog
 	}
 	if o.Cluster != nil {

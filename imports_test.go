@@ -1,6 +1,8 @@
 package tidewire_test
 
 import (
+	"fmt"
+	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -155,8 +157,9 @@ var drivers = map[string][]string{
 	"github.com/nats-io/nats.go":    {"storage/nats", "ws/natsbridge"},
 }
 
-func TestImportsPointOneWay(t *testing.T) {
-	t.Parallel()
+// goFiles returns the Go files of the product and its tests.
+func goFiles(t *testing.T) (files []string) {
+	t.Helper()
 	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -167,16 +170,30 @@ func TestImportsPointOneWay(t *testing.T) {
 			}
 			return nil
 		}
-		if !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
-			return nil
+		if strings.HasSuffix(file, ".go") {
+			files = append(files, file)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+func TestImportsPointOneWay(t *testing.T) {
+	t.Parallel()
+	for _, file := range goFiles(t) {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
 		}
 		pkg := path.Dir(filepath.ToSlash(file))
 		if pkg == "cmd/tidewire" || strings.HasPrefix(pkg, "examples/") || strings.HasPrefix(pkg, "test/") {
-			return nil
+			continue
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
 		if err != nil {
-			return err
+			t.Fatal(err)
 		}
 		for _, spec := range f.Imports {
 			imported := strings.Trim(spec.Path.Value, `"`)
@@ -196,9 +213,37 @@ func TestImportsPointOneWay(t *testing.T) {
 				}
 			}
 		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
+	}
+}
+
+// accessors are the functions that may call attach.Of, in alphabetical order.
+var accessors = []string{
+	"barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.MutatorOf", "logbatch.AppenderOf", "plans.Of",
+	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "sqlinfo.SelectCheckerOf", "timeformat.ObserverOf",
+}
+
+func TestOnlyNamedAccessorsReachAttachedValues(t *testing.T) {
+	t.Parallel()
+	var users []string
+	for _, file := range goFiles(t) {
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, decl := range f.Decls {
+			user := file
+			if function, ok := decl.(*ast.FuncDecl); ok {
+				user = f.Name.Name + "." + function.Name.Name
+			}
+			for node := range ast.Preorder(decl) {
+				if s, ok := node.(*ast.SelectorExpr); ok && s.Sel.Name == "Of" && fmt.Sprint(s.X) == "attach" {
+					users = append(users, user)
+				}
+			}
+		}
+	}
+	slices.Sort(users)
+	if !slices.Equal(users, accessors) {
+		t.Errorf("attach.Of is used in\n%q, want\n%q", users, accessors)
 	}
 }

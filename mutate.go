@@ -6,8 +6,8 @@ import (
 	"crypto/rand"
 	"encoding/json"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -30,6 +30,6 @@ func (n *Node) Mutate(ctx context.Context, actor Actor, name string, input any, 
 	if err != nil {
 		return mutation.Answer{}, wire.Errorf(wire.CodeInputInvalid, "the input of %s: %v", name, err)
 	}
-	run := *attach.Of(n.writes)
+	run := *clients.MutatorOf(n.writes)
 	return run(ctx, actorjson.New(actor.ID, actor.Claims), name, cmp.Or(o.Key, rand.Text()), raw)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/node/accept"
@@ -70,7 +69,7 @@ const (
 // Node is a Tidewire server. It is an [http.Handler] for all its paths. Its methods may be called
 // from any goroutine.
 type Node struct {
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 rowguard.LinkOf reaches it.
 	rowGuardPoint
 	opts     Options
 	log      *slog.Logger
@@ -270,7 +269,7 @@ func (n *Node) initObjects() error {
 		WriteTimeout: n.opts.WriteTimeout, HeartbeatInterval: n.opts.HeartbeatInterval, Nodes: nodes,
 		Barrier: n.barrier,
 	})
-	n.requests = attach.Of(n.objects).Requests
+	n.requests = requests.LinksOf(n.objects).Requests
 	n.durable.Requests = n.requests
 	return nil
 }

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
+	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
@@ -22,18 +23,18 @@ type RowGuard = access.RowGuard
 // rowGuardPoint holds the row guards of the node, which are nil without a database.
 type rowGuardPoint = rowguard.Point
 
-func (n *Node) rowGuards() *rowguard.Guards { return attach.Of(n).Guards }
+func (n *Node) rowGuards() *rowguard.Guards { return rowguard.LinkOf(n).Guards }
 
 func (n *Node) initRowGuards() {
 	if n.queries == nil {
 		return
 	}
 	guards := rowguard.New(rowguard.Options{
-		Engine: *attach.Of(n.queries), Limit: n.opts.Limits.RowGuards, Waits: n.gate.Waits,
+		Engine: *rowcheck.EngineOf(n.queries), Limit: n.opts.Limits.RowGuards, Waits: n.gate.Waits,
 		Timeout: n.opts.CommandTimeout, Silence: n.opts.ReauthorizeInterval, Logger: n.log,
 	})
-	attach.Of(n).Guards = guards
-	attach.Of(n).Catalog = n.queries.Catalog
+	rowguard.LinkOf(n).Guards = guards
+	rowguard.LinkOf(n).Catalog = n.queries.Catalog
 	for _, link := range n.rowGuardUsers() {
 		link.Guards = guards
 	}
@@ -43,7 +44,7 @@ func (n *Node) initRowGuards() {
 // rowGuardUsers returns the parts of the node whose patterns may have row guards, by their kind.
 func (n *Node) rowGuardUsers() map[string]*rowguard.Link {
 	return map[string]*rowguard.Link{
-		"channel": attach.Of(n.channels), "object": &attach.Of(n.objects).Rows, "stream": &n.durable.Rows, "document": &n.documents.Rows,
+		"channel": rowguard.LinkOf(n.channels), "object": &requests.LinksOf(n.objects).Rows, "stream": &n.durable.Rows, "document": &n.documents.Rows,
 	}
 }
 

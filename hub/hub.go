@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 )
 
@@ -127,7 +126,7 @@ var (
 
 // Hub has connections and channels. Its methods may be called from any goroutine.
 type Hub struct {
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 barrier.ValveCloserOf reaches it.
 	valvePoint
 
 	opts     Options
@@ -156,7 +155,7 @@ type Hub struct {
 // New makes a hub. It starts nothing: see [Hub.Run].
 func New(opts Options) *Hub {
 	h := &Hub{opts: opts.withDefaults(), started: time.Now(), none: make(chan struct{}), ready: make(chan struct{})}
-	*attach.Of(h) = (*Conn).closeValve
+	*barrier.ValveCloserOf(h) = (*Conn).closeValve
 	h.framings = newFramings(opts.Framings)
 	h.pool.max = h.opts.MaxTasks
 	h.pool.idle = sync.NewCond(&h.pool.mu)

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 )
 
@@ -60,7 +59,7 @@ func TestValveHoldsBackOneChannelOfOneConnection(t *testing.T) {
 				g.client, g.conn = g.server.dial(t)
 				g.must(g.conn.Join("a", hub.Everyone, nil))
 				g.must(g.conn.Join("b", hub.Everyone, nil))
-				closeValve := *attach.Of(g.server.Hub)
+				closeValve := *barrier.ValveCloserOf(g.server.Hub)
 				test(g, closeValve(g.conn, "a"))
 			})
 		})

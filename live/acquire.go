@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -244,7 +243,7 @@ func (e *Engine) nameLocked(en *Entry) {
 func (e *Engine) newEntry(id ident, p *plan, bound *query.Bound) *Entry {
 	en := &Entry{e: e, holders: &p.table.holders, ident: id, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
 	en.oweLocked() // nobody else has it yet
-	*attach.Of(en) = (*tokenReader)(en)
+	*claims.TokenReaderOf(en) = (*tokenReader)(en)
 	en.outlet = id.t.outlet
 	en.current.Store(new(p.open(en)))
 	return en

@@ -34,7 +34,7 @@ type Entry struct {
 	route    *query.Bound          // a narrower condition under which the entry is filed, or nil
 	postings route.Postings[Entry] // its places in the table's index
 
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 claims.TokenReaderOf reaches it.
 	tokenPoint
 
 	e       *Engine

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
@@ -153,7 +153,7 @@ type Options struct {
 
 // Engine keeps live queries up to date. Its methods may be used concurrently.
 type Engine struct {
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 rowcheck.EngineOf reaches it.
 	rowCheckPoint
 	rowChecks *rowChecks
 	tap       atomic.Pointer[feed.Sink] // see [rowChecks.Tap]
@@ -244,7 +244,7 @@ func New(o Options) *Engine {
 	e.tables, e.entries, e.ids = map[row.Name]*table{}, map[ident]*Entry{}, map[string]*Entry{}
 	e.pool = newPool(o.MaxEntries)
 	e.rowChecks = &rowChecks{Engine: e}
-	*attach.Of(e) = e.rowChecks
+	*rowcheck.EngineOf(e) = e.rowChecks
 	e.following, e.stopped = make(chan struct{}), make(chan struct{})
 	e.room.L, e.workers.cond.L = &sync.Mutex{}, &e.workers.mu
 	e.reads.init(e)

@@ -1,7 +1,9 @@
 // Package attach lets a public type share a value with Tidewire's other packages without exporting
 // a name, which could never be removed again.
 //
-// The type embeds a [Point] under an unexported alias, and the other package calls [Of].
+// The type embeds a [Point] under an unexported alias, and other packages reach the value through
+// one named accessor, such as rowcheck.EngineOf. Only these accessors call [Of]; imports_test.go
+// lists them.
 package attach
 
 // Point holds a value that only [Of] can reach.

@@ -1,5 +1,7 @@
 package barrier
 
+import "github.com/tidewire/tidewire/internal/attach"
+
 // Valve holds back what one channel publishes to one connection, while the other members get it.
 // Package hub implements it. Its methods may be called from any goroutine.
 //
@@ -15,4 +17,9 @@ type Valve interface {
 	Open()
 	// Discard removes the valve, and drops what it holds.
 	Discard()
+}
+
+// ValveCloserOf returns the slot for a hub's function that closes a valve on a connection.
+func ValveCloserOf[Conn any](hub attach.Holder[func(Conn, string) Valve]) *func(c Conn, channel string) Valve {
+	return attach.Of(hub)
 }

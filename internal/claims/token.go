@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+
+	"github.com/tidewire/tidewire/internal/attach"
 )
 
 // The attributes of an actor leave out the claims that change with each token, and their id is the
@@ -94,3 +96,6 @@ type TokenReader interface {
 	// SameStanding reports whether two actors get the same role and the same kind of plan.
 	SameStanding(a, b json.RawMessage) bool
 }
+
+// TokenReaderOf returns the slot in which a live result says what it reads of a token.
+func TokenReaderOf(holder attach.Holder[TokenReader]) *TokenReader { return attach.Of(holder) }

@@ -33,7 +33,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
@@ -145,7 +144,7 @@ type Config struct {
 // Channels are the channels of a node. Their methods may be called from any goroutine.
 type Channels struct {
 	Config
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 rowguard.LinkOf reaches it.
 	rowGuardPoint
 	// Latency times publications. It may be nil, and is set before Run.
 	Latency *latency.Histogram
@@ -177,7 +176,7 @@ func New(c Config) *Channels {
 	cs := &Channels{Config: c, rules: access.NewRules[*declared]("channel", c.Logger), idPrefix: "m-" + rand.Text()[:13] + "-"}
 	cs.rooms.init(cs)
 	cs.held.init(cs)
-	attach.Of(cs).RuleOf = cs.rowRuleOf
+	rowguard.LinkOf(cs).RuleOf = cs.rowRuleOf
 	cs.histories.channels = cs
 	return cs
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
@@ -60,7 +59,7 @@ type heldQueue struct {
 
 func (hs *heldQueues) init(cs *Channels) {
 	hs.channels = cs
-	attach.Of(cs).Flush = hs.flush
+	rowguard.LinkOf(cs).Flush = hs.flush
 	hs.ctx, hs.stop = context.WithCancel(context.Background())
 }
 

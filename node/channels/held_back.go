@@ -1,7 +1,7 @@
 package channels
 
 import (
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
 
@@ -59,7 +59,7 @@ func (p *pass) holdBackLocked() {
 	}
 	s := p.sub
 	if p.valve == nil {
-		closeValve := *attach.Of(s.channels.Hub)
+		closeValve := *barrier.ValveCloserOf(s.channels.Hub)
 		p.valve = closeValve(s.client.Conn(), s.name)
 	}
 	p.flow = heldBack

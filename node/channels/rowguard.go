@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -16,7 +15,7 @@ import (
 // rowGuardPoint holds the row guards of the node, which are nil without a database.
 type rowGuardPoint = rowguard.Point
 
-func (cs *Channels) rowGuards() *rowguard.Guards { return attach.Of(cs).Guards }
+func (cs *Channels) rowGuards() *rowguard.Guards { return rowguard.LinkOf(cs).Guards }
 
 func (cs *Channels) rowRuleOf(channel string) *rowguard.Rule {
 	if o, _, ok := cs.rules.Match(channel); ok {

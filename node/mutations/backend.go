@@ -20,7 +20,7 @@ import (
 // idempotency keys and bound on concurrent writes, as if the user's own client had sent it.
 
 // runner gives the node [Mutations.runAs].
-type runner = attach.Point[func(ctx context.Context, actor access.Actor, name, key string, input json.RawMessage) (mutation.Answer, error)]
+type runner = attach.Point[clients.Mutator]
 
 // onBehalfOf returns the client that stands for a backend's user.
 func onBehalfOf(actor access.Actor) client {

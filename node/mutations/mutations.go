@@ -25,10 +25,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/latency"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -98,7 +98,7 @@ type writable interface {
 
 // Mutations are those of a node. Their methods may be called from any goroutine.
 type Mutations struct {
-	//lint:ignore U1000 attach.Of reaches it through a promoted method.
+	//lint:ignore U1000 clients.MutatorOf reaches it through a promoted method.
 	runner
 
 	Config
@@ -150,7 +150,7 @@ func (d *declared) prepare(ctx context.Context) error {
 // New returns mutations of which none is declared.
 func New(c Config) *Mutations {
 	ms := &Mutations{Config: c, byName: map[string]*declared{}}
-	*attach.Of(ms) = ms.runAs
+	*clients.MutatorOf(ms) = ms.runAs
 	if c.Database != nil && c.Entity != nil {
 		ms.permissions = write.NewPermissions(c.Entity, c.Database, c.Catalog)
 	}

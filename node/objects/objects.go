@@ -19,7 +19,6 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/node/requests"
@@ -75,7 +74,7 @@ type Config struct {
 // goroutine.
 type Objects struct {
 	Config
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 requests.LinksOf reaches it.
 	linkPoint
 	rules    *access.Rules[*declared]
 	requests *requests.Requests
@@ -93,8 +92,8 @@ func New(c Config) *Objects {
 		Door: c.Door, Gate: c.Gate, Admissions: c.Admissions, Logger: c.Logger, Barrier: c.Barrier,
 		Places: c.Waits, PlacesPerClient: c.WaitsPerClient, Writes: c.Writes, AnonymousWrites: c.Offices,
 	})
-	attach.Of(o).Rows.RuleOf = func(id string) *rowguard.Rule { return o.subjectOf(id).Row }
-	attach.Of(o).Requests = o.requests
+	requests.LinksOf(o).Rows.RuleOf = func(id string) *rowguard.Rule { return o.subjectOf(id).Row }
+	requests.LinksOf(o).Requests = o.requests
 	o.tenure, o.endTenure = context.WithCancel(o.requests.Running())
 	return o
 }

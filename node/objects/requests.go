@@ -9,17 +9,10 @@ import (
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
 
-// links is what the objects share with the rest of their node.
-type links struct {
-	Rows rowguard.Link
-	// Requests are made from the [Config]. The node's durable streams use them too.
-	Requests *requests.Requests
-}
-
-type linkPoint = attach.Point[links]
+type linkPoint = attach.Point[requests.Links]
 
 // rowGuards returns nil if the node has no database.
-func (o *Objects) rowGuards() *rowguard.Guards { return attach.Of(o).Rows.Guards }
+func (o *Objects) rowGuards() *rowguard.Guards { return requests.LinksOf(o).Rows.Guards }
 
 var objectKind = requests.Kind{
 	Name: "object", Protocol: "object",

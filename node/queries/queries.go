@@ -95,7 +95,7 @@ type Config struct {
 // Queries are the live queries of a node. Their methods may be called from any goroutine.
 type Queries struct {
 	Config
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 rowcheck.EngineOf reaches it.
 	rowCheckPoint
 	// Latency times reads. It may be nil, and is set before Run.
 	Latency *latency.Histogram
@@ -140,7 +140,7 @@ func New(c Config) *Queries {
 		RowSecurity:    c.RowSecurity,
 		Timed:          func(query string, began time.Time) { qs.Latency.Since(query, began) },
 	})
-	*attach.Of(qs) = *attach.Of(qs.engine)
+	*rowcheck.EngineOf(qs) = *rowcheck.EngineOf(qs.engine)
 	return qs
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/access"
@@ -59,7 +58,7 @@ func (s *subscription) outdated(e *live.Entry) bool {
 	switch {
 	case bytes.Equal(now, s.actor):
 		return false
-	case !claims.SameToken(now, s.actor, (*attach.Of(e)).TokenClaims()):
+	case !claims.SameToken(now, s.actor, (*claims.TokenReaderOf(e)).TokenClaims()):
 		return true
 	case bytes.Equal(claims.WithoutToken(now), claims.WithoutToken(s.actor)):
 		return false
@@ -70,7 +69,7 @@ func (s *subscription) outdated(e *live.Entry) bool {
 		slices.ContainsFunc(names, func(name string) bool { return !bytes.Equal(before[name], after[name]) }) {
 		return true
 	}
-	if len(e.Query().RowSecurity) > 0 && !(*attach.Of(e)).SameStanding(s.actor, now) {
+	if len(e.Query().RowSecurity) > 0 && !(*claims.TokenReaderOf(e)).SameStanding(s.actor, now) {
 		return true
 	}
 	_, input, err := e.Query().Window(s.input)

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -41,7 +40,7 @@ var ErrConfig = errors.New("nats: configuration")
 // Store keeps logs in a JetStream. It implements [stream.Store]. Its methods may be used
 // concurrently, while [Store.Run] runs.
 type Store struct {
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 logbatch.AppenderOf reaches it.
 	batchPoint
 
 	opts   Options
@@ -150,7 +149,7 @@ func New(o Options) (*Store, error) {
 	}
 	s.cuts.Store(1)
 	s.life, s.end = context.WithCancel(context.Background())
-	*attach.Of(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
 	s.tails.Store = s
 	return s, nil
 }

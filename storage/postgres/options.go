@@ -13,9 +13,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -74,7 +74,7 @@ var namePattern = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 
 // Database is one PostgreSQL database. It may be used concurrently.
 type Database struct {
-	//lint:ignore U1000 attach.Of reaches it through a promoted method.
+	//lint:ignore U1000 sqlinfo.SelectCheckerOf reaches it through a promoted method.
 	selectChecker
 
 	opts        Options
@@ -188,7 +188,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	d := &Database{opts: o, log: o.Logger, replication: replication, life: life, end: end, look: make(chan struct{}, 1)}
 	d.pulse.doubts = make(chan struct{}, 1)
 	d.tables.describing = make(chan struct{}, 1)
-	*attach.Of(d) = d.validSelects
+	*sqlinfo.SelectCheckerOf(d) = d.validSelects
 	d.configure(replication)
 	if d.pool, err = d.openConnections(ctx, share); err != nil {
 		end()

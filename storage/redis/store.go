@@ -22,7 +22,6 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/dial"
 	"github.com/tidewire/tidewire/stream"
@@ -53,7 +52,7 @@ var ErrConfig = errors.New("redis: configuration")
 // Store keeps logs in Redis. It implements [stream.Store]. Its methods may be used concurrently,
 // while [Store.Run] runs.
 type Store struct {
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 logbatch.AppenderOf reaches it.
 	batchPoint
 
 	opts   Options
@@ -151,7 +150,7 @@ func New(o Options) (*Store, error) {
 	s := &Store{opts: o, copies: copies, server: server, log: o.Logger, dialing: make(chan struct{}, 1)}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.server.DialCtxFn = s.dial
-	*attach.Of(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
 	s.tails.Store = s
 	return s, nil
 }

@@ -15,7 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -43,7 +42,7 @@ type StreamOptions struct {
 
 // Stream keeps logs in a file. It implements [stream.Store]. Its methods may be used concurrently.
 type Stream struct {
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 logbatch.AppenderOf reaches it.
 	batchPoint
 
 	now      func() time.Time
@@ -174,7 +173,7 @@ func openStream(path string, opts StreamOptions) (*Stream, error) {
 		closing:  make(chan struct{}),
 		watchers: map[string][]*watcher{},
 	}
-	*attach.Of(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
 	db, lock, file, err := open(path, opts.BusyTimeout)
 	if err != nil {
 		return nil, err

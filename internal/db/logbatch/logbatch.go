@@ -34,6 +34,9 @@ type Appender struct {
 // Point is embedded by the stores that take batches.
 type Point = attach.Point[Appender]
 
+// AppenderOf returns the slot for a store's appender.
+func AppenderOf(holder attach.Holder[Appender]) *Appender { return attach.Of(holder) }
+
 // Append appends entries, each of which succeeds or fails by itself. Entries of the same log have
 // no order.
 func Append(ctx context.Context, s stream.Store, entries []Entry) {
@@ -46,8 +49,8 @@ func Append(ctx context.Context, s stream.Store, entries []Entry) {
 		}
 	}
 	holder, ok := s.(attach.Holder[Appender])
-	if ok && len(valid) > 0 && attach.Of(holder).Store == s {
-		attach.Of(holder).Append(ctx, valid)
+	if ok && len(valid) > 0 && AppenderOf(holder).Store == s {
+		AppenderOf(holder).Append(ctx, valid)
 		return
 	}
 	AppendEach(ctx, s, valid)

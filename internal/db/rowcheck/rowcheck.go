@@ -9,6 +9,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -114,3 +115,6 @@ type Check interface {
 	// Release must be called once for each successful Acquire.
 	Release()
 }
+
+// EngineOf returns the slot for the row checks of a live query engine, or of a node's queries.
+func EngineOf(holder attach.Holder[Engine]) *Engine { return attach.Of(holder) }

@@ -59,6 +59,9 @@ type Link struct {
 // Point holds a [Link].
 type Point = attach.Point[Link]
 
+// LinkOf returns the link of a node, or of its channels.
+func LinkOf(holder attach.Holder[Link]) *Link { return attach.Of(holder) }
+
 // Options configure [Guards]. All are required.
 type Options struct {
 	Engine rowcheck.Engine

@@ -46,6 +46,9 @@ type Catalog struct {
 	Watcher any
 }
 
+// ClockObserver serves [timeformat.ObserverOf].
+func (c *Catalog) ClockObserver() *func(timeformat.Comparison) { return &c.ComparesClock }
+
 // Permit is what policies require of a row that is updated. The zero value requires nothing.
 type Permit struct {
 	Condition string

@@ -15,7 +15,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
@@ -65,7 +64,7 @@ var ErrConfig = errors.New("pglog: configuration")
 // Store keeps logs in PostgreSQL. It implements [stream.Store]. Its methods may be used
 // concurrently, while [Store.Run] runs.
 type Store struct {
-	//lint:ignore U1000 attach.Of reaches it.
+	//lint:ignore U1000 logbatch.AppenderOf reaches it.
 	batchPoint
 
 	opts  Options
@@ -147,7 +146,7 @@ func New(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.reads = connpool.NewLimit(min(o.Reads, s.conns.size-1))
-	*attach.Of(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
 	s.tails.Store, s.tails.Rewound = s, s.renewEpochs
 	return s, nil
 }

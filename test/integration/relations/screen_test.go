@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/testenv"
@@ -234,7 +233,7 @@ func TestViewerReadsAloneWhatItsChecksCannotDecide(t *testing.T) {
 
 func TestMembershipsAreReadOnceForAllResultsAndRowGuards(t *testing.T) {
 	withChat(t, live.Options{}, func(t *testing.T, b *board) {
-		guards := *attach.Of(b.Engine)
+		guards := *rowcheck.EngineOf(b.Engine)
 		guards.Configure(10, func(rowcheck.Check) {})
 		b.open("messages", channel2, 2)
 		b.open("messages", channel1, 1)

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/ruletimes"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -35,7 +34,7 @@ func check(t *testing.T, script, rule string) []ruletimes.Warning {
 	}
 	var compared []timeformat.Comparison
 	catalog := query.Catalog{Table: func(row.Name) (*row.Table, error) { return table, nil }}
-	attach.Of(&catalog).ComparesClock = func(c timeformat.Comparison) { compared = append(compared, c) }
+	*timeformat.ObserverOf(&catalog) = func(c timeformat.Comparison) { compared = append(compared, c) }
 	if _, err := query.CompileWith(query.Definition{Name: "q", Visible: rule}, table, catalog); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -15,7 +14,7 @@ import (
 // rowGuardOf returns the guard and the row guard of a pattern. A node without a database only
 // checks the configuration. It cannot declare a row guard, so it gets a pattern that is closed.
 func rowGuardOf(node *tidewire.Node, guard tidewire.Guard, row config.RowGuard) (tidewire.Guard, *tidewire.RowGuard) {
-	if row.Options() != nil && attach.Of(node).Guards == nil {
+	if row.Options() != nil && rowguard.LinkOf(node).Guards == nil {
 		return nil, nil
 	}
 	return guard, row.Options()
@@ -24,7 +23,7 @@ func rowGuardOf(node *tidewire.Node, guard tidewire.Guard, row config.RowGuard) 
 // verifyRowGuards returns an error for each row guard that does not fit its pattern or its entity.
 // It passes over those whose entity is not among the declared ones, which has its own error.
 func verifyRowGuards(ctx context.Context, node *tidewire.Node, cfg config.Config, declared map[string]tidewire.Entity) (refused []error) {
-	guards := attach.Of(node).Guards
+	guards := rowguard.LinkOf(node).Guards
 	for _, g := range cfg.RowGuards() {
 		if _, known := declared[g.Row.Entity]; !known {
 			continue
@@ -47,5 +46,5 @@ func WhyRowGuardIsClosed(ctx context.Context, node *tidewire.Node, pattern strin
 	if err != nil { // it was refused with the declarations
 		return nil
 	}
-	return attach.Of(node).Guards.WhyClosed(ctx, rule)
+	return rowguard.LinkOf(node).Guards.WhyClosed(ctx, rule)
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -61,7 +61,7 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 		if err != nil {
 			return nil, err
 		}
-		w.UseCatalog(attach.Of(node).Catalog)
+		w.UseCatalog(rowguard.LinkOf(node).Catalog)
 		err = w.Prepare(ctx)
 		if unavailable, ok := errors.AsType[*wire.Error](err); ok && unavailable.Err != nil {
 			blocked[m.Name] = unavailable.Err
@@ -80,7 +80,7 @@ func whyUndecidable(ctx context.Context, node *tidewire.Node, db feed.Database, 
 	if m.Require == "" {
 		return nil
 	}
-	require, err := write.NewRequirement(m.Name, m.Require, db, attach.Of(node).Catalog)
+	require, err := write.NewRequirement(m.Name, m.Require, db, rowguard.LinkOf(node).Catalog)
 	if err == nil {
 		err = require.Verify(ctx)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/ruletimes"
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -26,7 +25,7 @@ func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) 
 // $now that the compiler meets. It ignores errors, which the rule's declaration reports.
 func clockComparisons(ctx context.Context, db feed.Database, cfg config.Config) (found []timeformat.Comparison) {
 	catalog := catalogOf(ctx, db, cfg)
-	attach.Of(&catalog).ComparesClock = func(c timeformat.Comparison) {
+	*timeformat.ObserverOf(&catalog) = func(c timeformat.Comparison) {
 		if !slices.Contains(found, c) {
 			found = append(found, c)
 		}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -66,7 +66,7 @@ func tryTogether(ctx context.Context, db feed.Database, catalog query.Catalog, c
 	if !ok {
 		return ctx
 	}
-	check := *attach.Of(pg)
+	check := *sqlinfo.SelectCheckerOf(pg)
 	found, _ := check(ctx, declaredStatements(catalog, cfg))
 	valid := map[string]bool{}
 	for _, sql := range found {
