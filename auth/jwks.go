@@ -313,9 +313,9 @@ func (k *keySet) run(ctx context.Context) {
 		}
 		failures++
 		if status.Usable {
-			sleep(ctx, retry.Delay(failures))
+			backoff.Sleep(ctx, retry.Delay(failures))
 		} else {
-			sleep(ctx, retry.Delay(1))
+			backoff.Sleep(ctx, retry.Delay(1))
 		}
 	}
 }
@@ -325,14 +325,7 @@ func (k *keySet) awaitRefresh(ctx context.Context) {
 	select {
 	case <-time.After(k.refresh):
 	case <-k.failed:
-		sleep(ctx, k.minRefresh)
-	case <-ctx.Done():
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
+		backoff.Sleep(ctx, k.minRefresh)
 	case <-ctx.Done():
 	}
 }

@@ -296,7 +296,7 @@ func (c *Client) run(ctx context.Context) error {
 		}
 		c.log.Debug("connection lost", "error", end.err, "retry", wait)
 		c.setState(State{Status: Waiting, Err: end.err, Retry: wait})
-		if !sleep(ctx, wait) {
+		if !backoff.Sleep(ctx, wait) {
 			return nil
 		}
 	}
@@ -311,18 +311,6 @@ func (c *Client) once(ctx context.Context) ending {
 	conn := newConnection(c, ws)
 	conn.authorization = authorization
 	return conn.serve(ctx)
-}
-
-// sleep waits, and reports false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // State returns the present state of the client.

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/fault"
 	"github.com/tidewire/tidewire/internal/nested"
 	"github.com/tidewire/tidewire/wire"
@@ -172,7 +173,7 @@ func (c *Client) deliver(ctx context.Context, w Write) (Applied, error) {
 		if !errors.Is(err, ErrNoToken) {
 			if ctx.Err() != nil { // the attempt was cut short, so its error does not name the outage
 				err = withEarlier(err, earlier)
-			} else if sleep(ctx, c.pause(err, failures, faulty)) {
+			} else if backoff.Sleep(ctx, c.pause(err, failures, faulty)) {
 				earlier = err
 				continue
 			}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -49,7 +50,7 @@ func (c *Client) Reach(ctx context.Context) error {
 		case errors.Is(err, errAskAgain):
 			continue
 		case errors.As(err, &refused) && refused.Retry > 0:
-			if sleep(ctx, refused.Retry) {
+			if backoff.Sleep(ctx, refused.Retry) {
 				continue
 			}
 			err = ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
@@ -205,10 +206,8 @@ func (e *Engine) refresh(ctx context.Context, t *table) {
 	if t.refreshed.After(called) {
 		return
 	}
-	select {
-	case <-time.After(refreshInterval - time.Since(t.refreshed)):
+	if backoff.Sleep(ctx, refreshInterval-time.Since(t.refreshed)) {
 		t.refreshed = time.Now()
 		_ = e.check(ctx, t) // on failure the last description stands
-	case <-ctx.Done():
 	}
 }

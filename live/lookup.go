@@ -81,7 +81,7 @@ func selectReadColumns(q *query.Query) string {
 		}
 	}
 	name := q.Table.Identity()
-	return "SELECT " + strings.Join(list, ", ") + " FROM " + sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
+	return "SELECT " + strings.Join(list, ", ") + " FROM " + sqltext.QuoteTable(name)
 }
 
 // selectByKeys returns the statement that selects those of some rows which are in a result. Keys

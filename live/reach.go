@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
 )
 
 // probes passes one probe at a time through the feed, for all that wait. Whoever comes while a
@@ -86,9 +88,7 @@ func (e *Engine) runProbes(ctx context.Context) {
 		}
 		close(p.done)
 		if p.err != nil { // a database that is down is not asked in a loop
-			select {
-			case <-time.After(e.opts.Retry):
-			case <-ctx.Done():
+			if !backoff.Sleep(ctx, e.opts.Retry) {
 				return
 			}
 		}

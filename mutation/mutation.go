@@ -39,6 +39,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/exact"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/wire"
@@ -282,21 +283,12 @@ var errBefore = errors.New("mutation: done before")
 // pauses between them grow, so that writes to the same rows get out of each other's way.
 const attempts = 10
 
-func pause(ctx context.Context, attempt int) {
-	timer := time.NewTimer(rand.N(time.Millisecond << min(attempt, 6)))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
 // claim runs f in a transaction that has taken the key. If it was taken before, claim returns what
 // is kept under it, and does not call f.
 func (m Mutation) claim(ctx context.Context, c *Call, hash []byte, f func(Tx) error) (before *Kept, err error) {
 	for attempt := range attempts {
 		if attempt > 0 {
-			pause(ctx, attempt)
+			backoff.Sleep(ctx, rand.N(time.Millisecond<<min(attempt, 6)))
 		}
 		if m.Prepare != nil {
 			if err := m.Prepare(ctx); err != nil {

@@ -276,18 +276,9 @@ func (c *ReconnectingClient) loop(ctx context.Context) error {
 		if failures++; c.cfg.MaxRetries > 0 && failures > c.cfg.MaxRetries {
 			return fmt.Errorf("%w: %w", ErrMaxRetries, err)
 		}
-		wait(ctx, max(c.backoff.Delay(failures), min(after, c.cfg.MaxBackoff)))
+		backoff.Sleep(ctx, max(c.backoff.Delay(failures), min(after, c.cfg.MaxBackoff)))
 	}
 	return ctx.Err()
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 func call(f func()) {

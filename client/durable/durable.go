@@ -191,18 +191,8 @@ func (o Options) retry(ctx context.Context, attempt func() (progressed bool, err
 		if time.Since(since) >= cmp.Or(o.Retry, time.Minute) {
 			return failure.error
 		}
-		if !sleep(ctx, max(retryDelay.Delay(failures), wire.AsError(failure.error).Retry)) {
+		if !backoff.Sleep(ctx, max(retryDelay.Delay(failures), wire.AsError(failure.error).Retry)) {
 			return context.Cause(ctx)
 		}
-	}
-}
-
-// sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -68,7 +69,7 @@ func (r *reader) run(ctx context.Context) error {
 		err := r.opts.retry(ctx, func() (bool, error) { return r.follow(ctx) })
 		switch {
 		case hasCode(err, wire.CodeStreamUnknown) && r.offset == "-1" && r.yielded == 0 && time.Since(began) < creationWait:
-			if !sleep(ctx, max(tick, time.Since(began)/2)) {
+			if !backoff.Sleep(ctx, max(tick, time.Since(began)/2)) {
 				return context.Cause(ctx)
 			}
 		case hasCode(err, wire.CodeHistoryGap) && r.offset != "-1" && !errors.Is(err, errChanged):

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -79,7 +80,7 @@ func (w *Writer) watch() {
 	for w.ctx.Err() == nil {
 		header, err := w.opts.exchange(w.ctx, pollTimeout, poll)
 		if err != nil { // An append finds out whether it matters.
-			sleep(w.ctx, time.Second)
+			backoff.Sleep(w.ctx, time.Second)
 			continue
 		}
 		by := header.Get("Stream-Closed-By")

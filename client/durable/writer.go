@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -175,13 +176,14 @@ func (w *Writer) take(seq int, alone bool) write {
 
 // send sends writes until the stream is closed or the writer fails.
 func (w *Writer) send() {
-	renewal := shortestRenewal
-	for w.await(renewal) {
+	renewal := backoff.Backoff{Initial: shortestRenewal, Max: longestRenewal}
+	round := 1 // since the stream last changed
+	for w.await(renewal.Delay(round)) {
 		sent, result := w.sendNext()
-		renewal = min(2*renewal, longestRenewal)
+		round++
 		if sent.changesStream() {
 			w.seq++
-			renewal = shortestRenewal
+			round = 1
 		}
 		switch {
 		case result.err != nil:
@@ -240,7 +242,7 @@ func (w *Writer) attempt(take func() write, large bool) outcome {
 	began := time.Now()
 	result := w.opts.postAlone(w.ctx, take())
 	if !large && take().closing == "" {
-		sleep(w.ctx, tick-time.Since(began))
+		backoff.Sleep(w.ctx, tick-time.Since(began))
 	}
 	return result
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/demo"
+	"github.com/tidewire/tidewire/internal/backoff"
 )
 
 // The nodes of `tidewire demo --cluster` are processes of their own, so that one can be killed. The
@@ -126,10 +127,8 @@ func (ns *demoNodes) keep(ctx context.Context, n *demoNode, started chan<- error
 		if ctx.Err() == nil {
 			ns.say("%s has ended: %v\n", n.name, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, demoNodeRest) {
 			return
-		case <-time.After(demoNodeRest):
 		}
 	}
 }

@@ -175,14 +175,10 @@ func (o *objectRemote) again(ctx context.Context, failures int, err error) error
 		return fmt.Errorf("no server for %v: %w", o.RetryFor, err)
 	}
 	o.log.Warn("not connected", "error", err, "retry", wait)
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !backoff.Sleep(ctx, wait) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // channelPath returns the path of a channel of the object.

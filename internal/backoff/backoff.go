@@ -1,7 +1,8 @@
-// Package backoff computes how long to wait before another attempt.
+// Package backoff computes how long to wait before another attempt, and waits.
 package backoff
 
 import (
+	"context"
 	"math"
 	"math/rand/v2"
 	"time"
@@ -49,4 +50,20 @@ func (b Backoff) Delay(attempt int) time.Duration {
 		random = rand.Float64
 	}
 	return time.Duration(random() * float64(d))
+}
+
+// Sleep waits for d, and reports false if ctx ends first. If d is not positive, it reports at once
+// whether ctx is still active.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

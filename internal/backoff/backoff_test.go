@@ -1,8 +1,10 @@
 package backoff_test
 
 import (
+	"context"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
@@ -55,4 +57,26 @@ func TestJitterIsFull(t *testing.T) {
 	if low > 200*time.Millisecond || high < 1800*time.Millisecond {
 		t.Errorf("1000 delays lie between %v and %v, want nearly all of [0, 2 s)", low, high)
 	}
+}
+
+func TestSleepEndsWithItsTimeOrItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for _, step := range []struct {
+			asked, slept time.Duration
+			want         bool
+		}{
+			{-time.Second, 0, true},
+			{time.Second, time.Second, true},
+			{time.Hour, 59 * time.Second, false},
+			{0, 0, false},
+		} {
+			began := time.Now()
+			got := backoff.Sleep(ctx, step.asked)
+			if slept := time.Since(began); got != step.want || slept != step.slept {
+				t.Errorf("Sleep(%v) = %v after %v, want %v after %v", step.asked, got, slept, step.want, step.slept)
+			}
+		}
+	})
 }

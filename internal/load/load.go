@@ -25,6 +25,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
 )
 
 // Options describes a fleet.
@@ -158,9 +160,7 @@ func (f *Fleet) dial(ctx context.Context, u *url.URL, i int) (*conn, error) {
 		if err == nil || !f.opts.Retry || wait == 0 {
 			return c, err
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return nil, ctx.Err()
 		}
 	}

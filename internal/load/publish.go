@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
 )
 
 // Run describes what is published.
@@ -66,7 +68,7 @@ func (f *Fleet) Drive(ctx context.Context, r Run) (Result, error) {
 					return
 				}
 				if r.Rate > 0 {
-					pause(ctx, start.Add(time.Duration(float64(n-1)/r.Rate*float64(time.Second))))
+					backoff.Sleep(ctx, time.Until(start.Add(time.Duration(float64(n-1)/r.Rate*float64(time.Second)))))
 				}
 				for r.Window > 0 && !done() && n > uint64(r.Window)+(f.Delivered()-base)/uint64(r.FanOut) {
 					time.Sleep(20 * time.Microsecond)
@@ -104,17 +106,4 @@ func (f *Fleet) Drive(ctx context.Context, r Run) (Result, error) {
 		return res, *err
 	}
 	return res, ctx.Err()
-}
-
-func pause(ctx context.Context, until time.Time) {
-	d := time.Until(until)
-	if d <= 0 {
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -130,7 +130,7 @@ func (w *writer) table(s *source) {
 	}
 	if s.derived == nil {
 		name := s.table.Identity()
-		w.text(sqltext.Quote(name.Schema), ".", sqltext.Quote(name.Table))
+		w.text(sqltext.QuoteTable(name))
 		return
 	}
 	q, lock, single, placeholders := w.q, w.lock, w.single, map[*sqlParam]string{}

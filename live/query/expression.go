@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -86,7 +87,7 @@ func (c *compiler) fragment(o syntax.Operand, t row.Type) any {
 	case o.Kind == syntax.IsColumn:
 		return c.use(o)
 	case o.Kind == syntax.IsString && t.Kind == row.Text && row.Valid(o.Text):
-		return "'" + strings.ReplaceAll(o.Text, "'", "''") + "'"
+		return sqltext.Literal(o.Text)
 	}
 	return c.arg(o, t)
 }

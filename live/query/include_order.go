@@ -163,5 +163,5 @@ func relatedFrom(n *Nested) string {
 // qualified returns the name of a table for FROM. ok is false if the parser would misread it.
 func qualified(t *row.Table) (_ string, ok bool) {
 	name := t.Identity()
-	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table), !strings.Contains(name.Schema+name.Table, ".")
+	return sqltext.QuoteTable(name), !strings.Contains(name.Schema+name.Table, ".")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -20,7 +21,7 @@ import (
 func quoted(items ...string) []string {
 	out := slices.Clone(items)
 	for i := range out {
-		out[i] = "'" + strings.ReplaceAll(out[i], "'", "''") + "'"
+		out[i] = sqltext.Literal(out[i])
 	}
 	return out
 }

@@ -3,7 +3,6 @@ package query
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
@@ -62,11 +61,11 @@ func (c *compiler) unreadByRole(o syntax.Operand) *node {
 // noRowsOf writes a subquery that has the columns of a table.
 func (w *writer) noRowsOf(t *row.Table) {
 	name := t.Identity()
-	w.text("(SELECT * FROM pg_catalog.unnest(NULL::", sqltext.Quote(name.Schema), ".", sqltext.Quote(name.Table), "[]))")
+	w.text("(SELECT * FROM pg_catalog.unnest(NULL::", sqltext.QuoteTable(name), "[]))")
 }
 
 func (w *writer) roleTest(role string) {
-	w.text("CURRENT_USER = '", strings.ReplaceAll(role, "'", "''"), "'")
+	w.text("CURRENT_USER = ", sqltext.Literal(role))
 }
 
 // checkGranted rejects the use of columns that the actor's role may not select, as PostgreSQL does.

@@ -512,7 +512,7 @@ func (w *writer) like(n *node) {
 	if n.sqlite && n.escape == "" || !n.sqlite && n.escape == `\` {
 		return
 	}
-	w.text(" ESCAPE '", strings.ReplaceAll(n.escape, "'", "''"), "'")
+	w.text(" ESCAPE ", sqltext.Literal(n.escape))
 }
 
 // after writes the condition that a row comes after r: its first key is greater, or that is equal

@@ -199,7 +199,7 @@ func sqliteOrigin(c row.Column, ddl string) origin {
 	case c.Default == "" || constant.MatchString(c.Default):
 		return origin{sql: c.Default}
 	case len(tokens) == 1 && isBareDefault(tokens[0]):
-		return origin{sql: "'" + strings.ReplaceAll(tokens[0].Text, "'", "''") + "'"}
+		return origin{sql: sqltext.Literal(tokens[0].Text)}
 	}
 	return origin{sql: c.Default, varies: true}
 }

@@ -100,7 +100,7 @@ func (b *builder) text(parts ...string) {
 
 func (b *builder) table() string {
 	name := b.t.Identity()
-	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
+	return sqltext.QuoteTable(name)
 }
 
 func (b *builder) arg(v row.Value) { b.text(b.bind(v)) }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/presence"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
@@ -514,10 +515,7 @@ func (rs *rooms) tell(ctx context.Context) {
 		if failed.Load() {
 			wait = time.Second
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, wait)
 	}
 }
 

@@ -48,6 +48,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
@@ -482,10 +483,7 @@ func (c *Cluster) each(ctx context.Context, s stream.Store, log string, at strea
 				}
 			}
 			if err != nil {
-				select {
-				case <-time.After(retry):
-				case <-ctx.Done():
-				}
+				backoff.Sleep(ctx, retry)
 				break
 			}
 			at.Offset = e.Offset
@@ -605,9 +603,7 @@ func (c *Cluster) first(ctx context.Context, begin func() (stream.Position, erro
 		if err == nil {
 			return at, true
 		}
-		select {
-		case <-time.After(retry):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, retry) {
 			return at, false
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -158,7 +159,7 @@ func (c *Cluster) awaitLeases(ctx context.Context, round barrier.Ticket) error {
 		end = earlier(end, c.grant.closed.Add(leaseWait))
 	}
 	c.mu.Unlock()
-	sleep(ctx, time.Until(end))
+	backoff.Sleep(ctx, time.Until(end))
 	if time.Now().Before(end) {
 		return ctx.Err()
 	}

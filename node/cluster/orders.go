@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -79,24 +80,14 @@ func (c *Cluster) followOrders(ctx context.Context, tasks *sync.WaitGroup) {
 		paid = paid.Add(roundInterval)
 		if err := r.round(ctx); err != nil {
 			c.Logger.Debug("reading cluster control commands failed", "error", err)
-			sleep(ctx, retry)
+			backoff.Sleep(ctx, retry)
 			continue
 		}
-		sleep(ctx, time.Until(paid)-roundBurst*roundInterval)
+		backoff.Sleep(ctx, time.Until(paid)-roundBurst*roundInterval)
 		select {
 		case <-c.Barrier.Wanted():
 		case <-ctx.Done():
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }
 

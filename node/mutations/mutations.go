@@ -25,6 +25,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/latency"
@@ -317,12 +318,8 @@ func (ms *Mutations) Run(ctx context.Context) error {
 		return err
 	}
 	for wait := time.Duration(0); ; wait = forgetEvery/2 + rand.N(forgetEvery) {
-		timer := time.NewTimer(wait)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !backoff.Sleep(ctx, wait) {
 			return nil
-		case <-timer.C:
 		}
 		ms.mu.RLock()
 		stores := ms.stores

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -146,7 +147,7 @@ func (s *Store) write(l *log) {
 			}
 		}
 		if l.turn > 0 {
-			rest(ctx, l.turn)
+			backoff.Sleep(ctx, l.turn)
 		}
 		cancel()
 		s.mu.Lock()
@@ -210,7 +211,7 @@ func (s *Store) add(ctx context.Context, l *log, group []*adding) (tidy bool, er
 			if fresh = false; err != errNoStream && s.wait(ctx, l) {
 				continue
 			}
-			if attempt > 2 && !rest(ctx, rand.N(20*time.Millisecond)) {
+			if attempt > 2 && !backoff.Sleep(ctx, rand.N(20*time.Millisecond)) {
 				return false, s.failed("appending", ctx.Err())
 			}
 		} else if fresh {

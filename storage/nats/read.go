@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -28,20 +29,10 @@ func (s *Store) last(ctx context.Context, name string) (*link, *record, error) {
 			now := s.now()
 			return l, &record{mark: mark{number: ^uint64(0), time: now}, epoch: born(now), first: 1}, nil
 		}
-		if !errors.Is(err, errNoStream) || !rest(ctx, 10*time.Millisecond) {
+		if !errors.Is(err, errNoStream) || !backoff.Sleep(ctx, 10*time.Millisecond) {
 			return nil, nil, err
 		}
 		s.changed()
-	}
-}
-
-// rest waits. It returns false when ctx ends.
-func rest(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

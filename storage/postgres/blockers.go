@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -100,7 +101,7 @@ func (d *Database) Obstacles(ctx context.Context) ([]feed.Obstacle, error) {
 func (c *check) transactions(ctx context.Context) {
 	writers, err := c.d.openWriters(ctx)
 	unknownAge := func(w writer) bool { return w.seconds == "" && !w.blocking }
-	if err == nil && slices.ContainsFunc(writers, unknownAge) && sleep(ctx, secondLook) == nil {
+	if err == nil && slices.ContainsFunc(writers, unknownAge) && backoff.Sleep(ctx, secondLook) {
 		first := writers
 		writers, err = c.d.openWriters(ctx)
 		writers = slices.DeleteFunc(writers, func(w writer) bool {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
@@ -111,7 +112,8 @@ func (d *Database) catalog(ctx context.Context, sql string, args ...string) ([][
 	if d.opts.Inspect && !d.running.Load() { // There is no stream.
 		return d.query(ctx, sql, args...)
 	}
-	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
+	wait := backoff.Backoff{Initial: time.Millisecond, Max: 50 * time.Millisecond}
+	for attempt := 1; ; attempt++ {
 		f, err := d.fence(ctx)
 		if err != nil {
 			return nil, err
@@ -119,8 +121,8 @@ func (d *Database) catalog(ctx context.Context, sql string, args ...string) ([][
 		if _, hidden := d.begun.hiddenFrom(f); !hidden {
 			return d.query(ctx, sql, args...)
 		}
-		if err := sleep(ctx, wait); err != nil {
-			return nil, err
+		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -298,7 +300,7 @@ func (x *description) key() []string {
 // unfit returns why the table cannot be followed, and what to do about it. It is empty if the table
 // can be followed.
 func (x *description) unfit() string {
-	q := quoteName(x.name())
+	q := sqltext.QuoteTable(x.name())
 	switch {
 	case x.Partition:
 		return "it is a partition: query its root " + x.Root
@@ -493,11 +495,6 @@ func (d *Database) find(ctx context.Context, name row.Name) (*description, *layo
 	}
 	return x, d.tables.put(x), nil
 }
-
-func quoteName(n row.Name) string { return sqltext.Quote(n.Schema) + "." + sqltext.Quote(n.Table) }
-
-// literal returns a text as an SQL literal.
-func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 
 func indexOf(columns []relationColumn, name string) int {
 	return slices.IndexFunc(columns, func(c relationColumn) bool { return c.name == name })

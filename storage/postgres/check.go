@@ -265,7 +265,7 @@ func replicationRefused(err error) Finding {
 func (d *Database) noPublication() Finding {
 	var tables []string
 	for _, f := range d.tables.all() { // only tables that are safe to publish
-		tables = append(tables, quoteName(f.last.name()))
+		tables = append(tables, sqltext.QuoteTable(f.last.name()))
 	}
 	slices.Sort(tables)
 	return Finding{
@@ -374,7 +374,7 @@ func (c *check) slot(ctx context.Context) {
 		c.add(CodeSlotHeld, false, fmt.Sprintf("slot %s is read by process %d of the server (%s)", s.name, s.pid, s.by), "none, if that is another node: this one stands by")
 	}
 	if s.retained >= retainedMuch {
-		c.add(CodeRetained, false, fmt.Sprintf("slot %s retains %d MiB of WAL (%s)", s.name, s.retained>>20, s.status), "start a node that reads it, or SELECT pg_drop_replication_slot("+literal(s.name)+")")
+		c.add(CodeRetained, false, fmt.Sprintf("slot %s retains %d MiB of WAL (%s)", s.name, s.retained>>20, s.status), "start a node that reads it, or SELECT pg_drop_replication_slot("+sqltext.Literal(s.name)+")")
 	} else if s.unlimited {
 		c.add(CodeRetained, false, "an inactive slot can retain unlimited WAL", "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB', and reload the server"+seeHosted)
 	}
@@ -390,7 +390,7 @@ type slot struct {
 }
 
 func (d *Database) foreignSlot(s *slot) Finding {
-	return Finding{CodeSlot, true, "slot " + s.name + " " + s.foreign, "choose another name, or SELECT pg_drop_replication_slot(" + literal(s.name) + ")"}
+	return Finding{CodeSlot, true, "slot " + s.name + " " + s.foreign, "choose another name, or SELECT pg_drop_replication_slot(" + sqltext.Literal(s.name) + ")"}
 }
 
 // slotState returns the state of the durable slot, or nil if there is none.

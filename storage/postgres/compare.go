@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
 )
 
 // compare compares the catalog with what the feed knows about its tables. It does so at every
@@ -22,7 +24,7 @@ func (d *Database) compare(ctx context.Context, alarm *alarm, wake chan<- struct
 		case <-d.look:
 			// wait a little, because every TRUNCATE and ANALYZE makes the stream describe the table
 			// again
-			if sleep(ctx, d.opts.Heartbeat/20) != nil {
+			if !backoff.Sleep(ctx, d.opts.Heartbeat/20) {
 				return
 			}
 		}
@@ -38,7 +40,7 @@ func (d *Database) compare(ctx context.Context, alarm *alarm, wake chan<- struct
 		if reason != "" { // the reason is found only once, so the alarm must keep it
 			// The catalog shows an ATTACH PARTITION shortly before every session of the server
 			// reads the partition.
-			_ = sleep(ctx, d.opts.Heartbeat/20)
+			backoff.Sleep(ctx, d.opts.Heartbeat/20)
 			alarm.set(reason)
 			select {
 			case wake <- struct{}{}: // the server answers the status, which wakes the reader
@@ -153,9 +155,10 @@ func (d *Database) Probe(ctx context.Context) error {
 		return err
 	}
 	defer time.AfterFunc(probeLate, d.pulse.doubt).Stop()
-	for wait := time.Millisecond; !d.hasDelivered(at); wait = min(2*wait, probeEvery) {
-		if err := sleep(ctx, wait); err != nil {
-			return fmt.Errorf("postgres: probe: the stream has not reached %s: %w", at, err)
+	wait := backoff.Backoff{Initial: time.Millisecond, Max: probeEvery}
+	for attempt := 1; !d.hasDelivered(at); attempt++ {
+		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
+			return fmt.Errorf("postgres: probe: the stream has not reached %s: %w", at, ctx.Err())
 		}
 	}
 	return nil

@@ -124,7 +124,7 @@ func (f *follower) read(ctx context.Context, s *stream, after logs.Position, wak
 			attempt = 0
 		default:
 			f.d.log.Warn("the log of the change feed cannot be read", "attempt", attempt, "error", err)
-			if sleep(ctx, delay.Delay(attempt)) != nil {
+			if !backoff.Sleep(ctx, delay.Delay(attempt)) {
 				return ctx.Err()
 			}
 		}

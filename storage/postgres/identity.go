@@ -11,7 +11,7 @@ import (
 // blocksWrites returns why the server rejects the application's UPDATE and DELETE while the table
 // is published, followed by the fix. It is empty if publishing is harmless.
 func (x *description) blocksWrites() string {
-	for _, n := range append([]node{{Name: quoteName(x.name()), Identity: x.Identity, Leaf: true}}, x.Nodes...) {
+	for _, n := range append([]node{{Name: sqltext.QuoteTable(x.name()), Identity: x.Identity, Leaf: true}}, x.Nodes...) {
 		const harm = ", so publishing it would make every UPDATE and DELETE fail: "
 		alter := "ALTER TABLE " + n.Name
 		switch {
@@ -65,7 +65,7 @@ func (d *Database) unblock(ctx context.Context, x *description) {
 	if x == nil || d.opts.Inspect || !strings.HasPrefix(x.Published, "table ") || x.blocksWrites() == "" {
 		return
 	}
-	drop := "ALTER PUBLICATION " + d.opts.Publication + " DROP TABLE " + quoteName(x.name())
+	drop := "ALTER PUBLICATION " + d.opts.Publication + " DROP TABLE " + sqltext.QuoteTable(x.name())
 	if _, err := d.script(ctx, "BEGIN; SET LOCAL lock_timeout = '1s'; "+drop+"; COMMIT"); err != nil && sqlState(err) != "42704" {
 		d.log.Error("the publication blocks writes to a table", "table", x.name().String(), "reason", x.blocksWrites(), "fix", drop, "error", err)
 		return

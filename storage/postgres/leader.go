@@ -47,7 +47,7 @@ func (d *Database) lead(ctx context.Context, store logs.Store, log string) error
 		}
 		reason = "the connection that all processes share was lost"
 		d.log.Warn("shared change feed disconnected; retrying", "attempt", attempt, "error", err)
-		if sleep(ctx, wait) != nil {
+		if !backoff.Sleep(ctx, wait) {
 			return nil
 		}
 	}
@@ -208,14 +208,16 @@ func (l *leader) await(ctx context.Context) error {
 
 // pause waits until the server should be asked again, which it need not be while a leader is heard.
 func (l *leader) pause(ctx context.Context, led bool) error {
-	err := sleep(ctx, standbyEvery/2)
+	backoff.Sleep(ctx, standbyEvery/2)
+	err := ctx.Err()
 	if err == nil && led {
 		err = l.d.pulse.awaitDoubt(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	return sleep(ctx, rand.N(standbyEvery)) // not all at once: servers allow few connections for replication
+	backoff.Sleep(ctx, rand.N(standbyEvery)) // not all at once: servers allow few connections for replication
+	return ctx.Err()
 }
 
 func (l *leader) read(ctx context.Context, c *link) error {
@@ -475,7 +477,7 @@ func (l *leader) insist(ctx context.Context, data []byte, o logs.AppendOptions) 
 		if a, err = l.store.Append(ctx, l.log, data, o); err == nil {
 			return a, nil
 		}
-		if errors.Is(err, logs.ErrMoved) || errors.Is(err, logs.ErrInvalid) || sleep(ctx, delay.Delay(attempt)) != nil {
+		if errors.Is(err, logs.ErrMoved) || errors.Is(err, logs.ErrInvalid) || !backoff.Sleep(ctx, delay.Delay(attempt)) {
 			return a, fmt.Errorf("postgres: the log of the feed: %w", err)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
@@ -65,8 +66,8 @@ func (c *link) hold(ctx context.Context) error {
 			c.d.log.Info("another process has the slot; this one waits for it", "code", CodeSlotHeld, "slot", c.d.opts.Slot)
 			c.d.count(func(s *Stats) { s.StandingBy = true })
 		}
-		if err := sleep(ctx, min(standbyEvery, c.d.opts.Heartbeat)); err != nil {
-			return err
+		if !backoff.Sleep(ctx, min(standbyEvery, c.d.opts.Heartbeat)) {
+			return ctx.Err()
 		}
 	}
 }

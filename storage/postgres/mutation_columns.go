@@ -42,7 +42,7 @@ func withColumns(ctx context.Context, conn *pgx.Conn, err error) error {
 			OR attnum IN (SELECT unnest(conkey) FROM pg_constraint WHERE conrelid = attrelid AND conname = $3)
 			OR EXISTS (SELECT FROM pg_index JOIN pg_class i ON i.oid = indexrelid WHERE indrelid = attrelid AND i.relname = $3
 				AND (attnum = ANY (indkey[0:indnkeyatts - 1]) OR indexprs::text LIKE '%:varattno ' || attnum || ' %')))`,
-		sqltext.Quote(e.SchemaName)+"."+sqltext.Quote(e.TableName), e.ColumnName, e.ConstraintName)
+		sqltext.QuoteTable(row.Name{Schema: e.SchemaName, Table: e.TableName}), e.ColumnName, e.ConstraintName)
 	if failed != nil {
 		return err
 	}

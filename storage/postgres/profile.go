@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -90,7 +91,7 @@ func (x *description) fullIdentity() string {
 		return ""
 	}
 	var sql []string
-	for _, n := range append([]node{{Name: quoteName(x.name()), Identity: x.Identity}}, x.Nodes...) {
+	for _, n := range append([]node{{Name: sqltext.QuoteTable(x.name()), Identity: x.Identity}}, x.Nodes...) {
 		if n.Identity == "d" {
 			sql = append(sql, "ALTER TABLE "+n.Name+" REPLICA IDENTITY FULL")
 		}

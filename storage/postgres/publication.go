@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -31,7 +32,7 @@ func (d *Database) ensurePublication(ctx context.Context) error {
 	case len(rows) == 1:
 		return nil
 	}
-	_, err = d.script(ctx, d.createPublication()+"; COMMENT ON PUBLICATION "+d.opts.Publication+" IS "+literal(publicationComment))
+	_, err = d.script(ctx, d.createPublication()+"; COMMENT ON PUBLICATION "+d.opts.Publication+" IS "+sqltext.Literal(publicationComment))
 	switch sqlState(err) {
 	case "":
 		if err == nil {
@@ -58,7 +59,7 @@ func (d *Database) createPublication(tables ...string) string {
 }
 
 func (d *Database) addToPublication(table row.Name) string {
-	return "ALTER PUBLICATION " + d.opts.Publication + " ADD TABLE " + quoteName(table)
+	return "ALTER PUBLICATION " + d.opts.Publication + " ADD TABLE " + sqltext.QuoteTable(table)
 }
 
 // mayPublishSQL tests whether this role may add the table c to a publication.
@@ -126,7 +127,7 @@ func (d *Database) cover(ctx context.Context, x *description) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, coverFor)
 	defer cancel()
-	table := quoteName(x.name())
+	table := sqltext.QuoteTable(x.name())
 	sql := "BEGIN; SET LOCAL lock_timeout = '1s'; LOCK TABLE " + table + " IN SHARE ROW EXCLUSIVE MODE; ALTER PUBLICATION " + d.opts.Publication + " ADD TABLE " + table + "; COMMIT"
 	for attempt := 1; ; attempt++ {
 		_, err := d.script(ctx, sql)
@@ -137,7 +138,7 @@ func (d *Database) cover(ctx context.Context, x *description) error {
 			return fmt.Errorf("%w: %s is not in publication %s, and this role may not add it: ALTER PUBLICATION %s ADD TABLE %s", feed.ErrNoTable, x.name(), d.opts.Publication, d.opts.Publication, table)
 		case "55P03": // no lock within a second
 			d.log.Info("waiting for a lock to add the table to the publication", "table", x.name().String())
-			if sleep(ctx, backoff.Backoff{Initial: 100 * time.Millisecond, Max: 3 * time.Second}.Delay(attempt)) != nil {
+			if !backoff.Sleep(ctx, backoff.Backoff{Initial: 100 * time.Millisecond, Max: 3 * time.Second}.Delay(attempt)) {
 				return fmt.Errorf("postgres: %s cannot be added to the publication while transactions that have written to it are open: %w", x.name(), err)
 			}
 			continue
@@ -174,18 +175,6 @@ func (d *Database) script(ctx context.Context, sql string) ([][]string, error) {
 	}
 	defer conn.Release() // the pool closes a connection whose transaction has failed
 	return script(ctx, conn.PgConn(), sql)
-}
-
-// sleep waits, and returns early with the error of ctx.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // Error is a problem that Run cannot solve by itself.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
@@ -81,7 +82,8 @@ func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error 
 // snapshot begins a transaction that sees everything that the stream has begun to deliver.
 func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot, error) {
 	warned := time.Now().Add(time.Second)
-	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
+	wait := backoff.Backoff{Initial: time.Millisecond, Max: 50 * time.Millisecond}
+	for attempt := 1; ; attempt++ {
 		rows, err := script(ctx, conn, d.beginRead(ctx, conn))
 		if err != nil {
 			return nil, err
@@ -110,8 +112,8 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 			warned = now.Add(10 * time.Second)
 			d.log.Warn("a read waits for a commit that is in the log but not visible: check whether the synchronous standby responds", "xid", xid)
 		}
-		if err := sleep(ctx, wait); err != nil {
-			return nil, err
+		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
+			return nil, ctx.Err()
 		}
 	}
 }

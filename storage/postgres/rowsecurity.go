@@ -49,7 +49,7 @@ type policyLimit struct {
 
 // policyProblem returns why row security keeps the table out of the feed, with the fix, or "".
 func (x *description) policyProblem() string {
-	limit, table, role := x.RowSecurity.Limit, quoteName(x.name()), sqltext.Quote(x.Role)
+	limit, table, role := x.RowSecurity.Limit, sqltext.QuoteTable(x.name()), sqltext.Quote(x.Role)
 	if limit.Command == "" {
 		return ""
 	}

@@ -70,7 +70,7 @@ func (r *runner) run(ctx context.Context, connection func(context.Context) (esta
 		r.broken = established && sqlState(err) == "42704"
 		d.log.Warn("change feed disconnected; retrying", "attempt", attempt, "error", err)
 		d.count(func(s *Stats) { s.Reconnects++ })
-		if sleep(ctx, delay.Delay(attempt)) != nil {
+		if !backoff.Sleep(ctx, delay.Delay(attempt)) {
 			return ctx.Err()
 		}
 	}
@@ -256,8 +256,8 @@ func (r *runner) settle(ctx context.Context) error {
 		if !slices.ContainsFunc(first.running, func(x uint64) bool { return !now.sees(x) }) || time.Now().After(deadline) {
 			return nil
 		}
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
-			return err
+		if !backoff.Sleep(ctx, 5*time.Millisecond) {
+			return ctx.Err()
 		}
 	}
 }

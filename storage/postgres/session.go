@@ -55,7 +55,7 @@ func (d *Database) extendSearchPath() string {
 	if len(d.typeSchemas) == 0 {
 		return ""
 	}
-	return setLocal("search_path", `concat_ws(',', nullif(current_setting('search_path'), ''), `+literal(strings.Join(d.typeSchemas, ","))+`)`)
+	return setLocal("search_path", `concat_ws(',', nullif(current_setting('search_path'), ''), `+sqltext.Literal(strings.Join(d.typeSchemas, ","))+`)`)
 }
 
 // settings returns the statements that follow BEGIN in a write.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/live/feed"
 	logs "github.com/tidewire/tidewire/stream"
 )
@@ -104,7 +105,7 @@ func (d *Database) awaitSlotRequest(ctx context.Context, store logs.Store, log s
 		if err == nil && d.answerSlotRequests(ctx, store, log, head.Position) {
 			return true
 		}
-		if sleep(ctx, standbyEvery) != nil {
+		if !backoff.Sleep(ctx, standbyEvery) {
 			return false
 		}
 	}

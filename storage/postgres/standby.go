@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // PostgreSQL counts any replication client whose name matches synchronous_standby_names as a
@@ -18,7 +20,7 @@ var errSynchronous = errors.New(string(CodeSynchronous))
 
 func synchronous(names string) Finding {
 	return Finding{
-		CodeSynchronous, true, "synchronous_standby_names is " + literal(names) + ", which would count Tidewire as a synchronous standby",
+		CodeSynchronous, true, "synchronous_standby_names is " + sqltext.Literal(names) + ", which would count Tidewire as a synchronous standby",
 		"list the standbys by their application_name in pg_stat_replication: ALTER SYSTEM SET synchronous_standby_names = 'standby1, standby2', and reload the server",
 	}
 }

@@ -40,16 +40,6 @@ func (s *Store) Run(ctx context.Context) error {
 // again is how soon what has failed is tried again.
 var again = backoff.Backoff{Initial: 100 * time.Millisecond, Max: 2 * time.Second, Jitter: true}
 
-// pause waits before another attempt. It returns false when ctx ends.
-func pause(ctx context.Context, attempt int) bool {
-	select {
-	case <-time.After(again.Delay(attempt)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // listener connects a client for the pushes. It has a connection of its own, so that a flood of
 // pushes does not delay the answers.
 func (s *Store) listener(ctx context.Context) (rueidis.Client, error) {
@@ -63,7 +53,7 @@ func (s *Store) listener(ctx context.Context) (rueidis.Client, error) {
 		if attempt == 1 {
 			s.log.Warn("cluster engine unavailable", "error", err)
 		}
-		if !pause(ctx, attempt) {
+		if !backoff.Sleep(ctx, again.Delay(attempt)) {
 			return nil, ctx.Err()
 		}
 	}
@@ -82,7 +72,7 @@ func (s *Store) follow(ctx context.Context, ears rueidis.Client, part int) {
 				s.log.Warn("cluster engine unavailable", "error", err)
 			}
 		}
-		if !pause(ctx, attempt) {
+		if !backoff.Sleep(ctx, again.Delay(attempt)) {
 			return
 		}
 	}

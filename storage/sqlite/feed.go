@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -81,21 +82,22 @@ type follower struct {
 }
 
 func (f *follower) run(ctx context.Context) error {
-	delay := f.d.opts.Poll
+	retry := backoff.Backoff{Initial: 2 * f.d.opts.Poll, Max: 5 * time.Second}
+	failures := 0
 	for {
 		err := f.once(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
-			delay = f.d.opts.Poll
+			failures = 0
 		case !transient(err):
 			return err
 		default:
 			f.d.opts.Logger.Warn("sqlite: reading the change log failed; retrying", "error", err)
-			delay = min(2*delay, 5*time.Second)
+			failures++
 			select {
-			case <-time.After(delay):
+			case <-time.After(retry.Delay(failures)):
 			case <-f.d.closing:
 				return ErrClosed
 			case <-ctx.Done():
@@ -226,9 +228,10 @@ var errNullKey = errors.New("a row has NULL in its primary key")
 func (d *Database) Probe(ctx context.Context) error {
 	look := d.looks.Load() + 1
 	d.notify()
-	for wait := time.Millisecond; d.looked.Load() < look; wait = min(2*wait, 5*time.Millisecond) {
+	wait := backoff.Backoff{Initial: time.Millisecond, Max: 5 * time.Millisecond}
+	for attempt := 1; d.looked.Load() < look; attempt++ {
 		select {
-		case <-time.After(wait):
+		case <-time.After(wait.Delay(attempt)):
 		case <-d.closing:
 			return ErrClosed
 		case <-ctx.Done():

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -109,9 +110,7 @@ func (l *Link) compare(ctx context.Context) {
 func (l *Link) send(ctx context.Context, p Packet, log string) error {
 	takes, times := l.network(p, log)
 	if takes > 0 {
-		select {
-		case <-time.After(takes):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, takes) {
 			return ctx.Err()
 		}
 	}

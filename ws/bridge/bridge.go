@@ -202,10 +202,8 @@ func (b *Bridge) run(ctx context.Context, started chan<- error) {
 		}
 		for conn = nil; conn == nil; {
 			failures++
-			select {
-			case <-ctx.Done():
+			if !backoff.Sleep(ctx, max(100*time.Millisecond, delay.Delay(failures))) {
 				return
-			case <-time.After(max(100*time.Millisecond, delay.Delay(failures))):
 			}
 			if conn, err = b.join(ctx); err != nil {
 				b.opts.Logger.Debug("the bridge cannot connect", "error", err)

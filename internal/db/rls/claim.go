@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // claim returns a claim as an attribute of the actor, with its JSON type.
@@ -113,7 +114,7 @@ func (p *parser) userID() value {
 // userRole translates auth.role().
 func (p *parser) userRole() value {
 	if p.Role != "" {
-		return value{kind: isString, sql: literal(p.Role), text: p.Role, typ: "text"}
+		return value{kind: isString, sql: sqltext.Literal(p.Role), text: p.Role, typ: "text"}
 	}
 	return value{kind: isRole, sql: "auth.role()", typ: "text", decides: p.DecidesRole}
 }

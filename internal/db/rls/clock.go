@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 const now = "$now"
@@ -35,9 +37,9 @@ func shift(clock value, operator string, interval value) value {
 		}
 		text = strconv.Itoa(seconds) + " seconds"
 	} else if !numberOfUnit.MatchString(text) {
-		fail("the interval %s is not in hours, minutes or seconds", literal(interval.text))
+		fail("the interval %s is not in hours, minutes or seconds", sqltext.Literal(interval.text))
 	}
-	clock.sql += " " + operator + " interval " + literal(text)
+	clock.sql += " " + operator + " interval " + sqltext.Literal(text)
 	return clock
 }
 

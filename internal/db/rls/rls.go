@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -264,5 +263,3 @@ func roleTest(roles survey.Roles) value {
 	anonymous := isNull(claim("sub"))
 	return [...]value{truth(false), negation(anonymous), anonymous, truth(true)}[roles]
 }
-
-func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
 )
 
@@ -60,7 +61,7 @@ func (p *parser) mapped(name string, source any) value {
 		return null
 	}
 	if text, ok := sqlrole.Constant(source); ok {
-		return value{kind: isString, sql: literal(text), text: text, typ: "text"}
+		return value{kind: isString, sql: sqltext.Literal(text), text: text, typ: "text"}
 	}
 	path, ok := sqlrole.SourcePath(spelled)
 	if !ok {
@@ -75,9 +76,9 @@ func (p *parser) member(object value, operator, key string) value {
 	if !found {
 		fail("%s has no member %q, only %s", object.sql, key, strings.Join(slices.Sorted(maps.Keys(object.fields)), ", "))
 	}
-	v := p.mapped(object.sql+" -> "+literal(key), source)
+	v := p.mapped(object.sql+" -> "+sqltext.Literal(key), source)
 	if operator != map[kind]string{isClaim: "->>", isString: "->>", isConstant: "->>", isJSON: "->"}[v.kind] {
-		fail("%s %s %s is not supported", object.sql, operator, literal(key))
+		fail("%s %s %s is not supported", object.sql, operator, sqltext.Literal(key))
 	}
 	return v
 }

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 type kind uint8
@@ -161,7 +163,7 @@ func (p *parser) cast(v value, typ string) value {
 	case v.kind == isString && strings.HasSuffix(typ, "[]") && plainArray.MatchString(v.text) && !strings.Contains(strings.ToLower(v.text), "null"):
 		array := value{kind: isArray, sql: "an array"}
 		for _, text := range strings.FieldsFunc(v.text, func(r rune) bool { return strings.ContainsRune("{,}", r) }) {
-			array.items = append(array.items, value{kind: isString, sql: literal(text), text: text})
+			array.items = append(array.items, value{kind: isString, sql: sqltext.Literal(text), text: text})
 		}
 		return p.cast(array, typ)
 	case v.kind == isArray && v.sub != nil && strings.HasSuffix(typ, "[]"):
@@ -186,7 +188,7 @@ func (p *parser) cast(v value, typ string) value {
 	case v.kind == isString && numeric && number.MatchString(v.text):
 		v.kind, v.sql = isConstant, v.text
 	case v.kind == isString && slices.Contains([]string{"date", "timestamp", "timestamptz"}, typ) && fixedTime.MatchString(v.text):
-		v.kind, v.sql = isConstant, strings.ToUpper(typ)+" "+literal(v.text)
+		v.kind, v.sql = isConstant, strings.ToUpper(typ)+" "+sqltext.Literal(v.text)
 	case slices.Contains(numericTypes, v.typ) && slices.Index(numericTypes, v.typ) < slices.Index(numericTypes, typ):
 	case v.kind == isColumn && slices.Contains([]string{"text", "uuid", "boolean", "integer", "bigint", "numeric"}, typ):
 		v.sql, v.sub = "CAST("+v.operand()+" AS "+strings.Replace(typ, "integer", "int", 1)+")", nil

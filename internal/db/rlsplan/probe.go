@@ -41,7 +41,7 @@ func updateProbe(t *survey.Table, check string) Probe {
 		columns = append(columns, alias+"."+sqltext.Quote(t.Def.Columns[k].Name))
 		equal = append(equal, columns[i]+" = _tidewire_key."+names[i])
 	}
-	from, isRow := "SELECT FROM "+quoted(t)+" AS "+alias+" WHERE ", strings.Join(equal, " AND ")
+	from, isRow := "SELECT FROM "+sqltext.QuoteTable(t.Name)+" AS "+alias+" WHERE ", strings.Join(equal, " AND ")
 	passesCheck := "TRUE"
 	if check != "" {
 		passesCheck = "EXISTS (" + from + isRow + " AND " + check + " OFFSET 0)"
@@ -60,9 +60,9 @@ func updateProbe(t *survey.Table, check string) Probe {
 // read-only transaction.
 func explainSQL(t *survey.Table, command survey.Command) string {
 	if command == survey.Delete {
-		return "EXPLAIN DELETE FROM " + quoted(t)
+		return "EXPLAIN DELETE FROM " + sqltext.QuoteTable(t.Name)
 	}
-	return "EXPLAIN SELECT FROM " + quoted(t) + " FOR KEY SHARE"
+	return "EXPLAIN SELECT FROM " + sqltext.QuoteTable(t.Name) + " FOR KEY SHARE"
 }
 
 // planProbe gives a plan for updates the probe of a role, or notes why there is none. Unlike a
@@ -77,7 +77,7 @@ func (pl *planner) planProbe(p *Plan, t *survey.Table, command survey.Command, r
 	}
 	check := checkOf(policiesFor(t, command, role))
 	if check != "" {
-		failure, err := pl.run(role, "SELECT FROM "+quoted(t)+" AS "+sqltext.Quote(t.Table)+" WHERE "+check+" LIMIT 0")
+		failure, err := pl.run(role, "SELECT FROM "+sqltext.QuoteTable(t.Name)+" AS "+sqltext.Quote(t.Table)+" WHERE "+check+" LIMIT 0")
 		if err != nil {
 			return err
 		}

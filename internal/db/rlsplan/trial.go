@@ -153,7 +153,7 @@ func (pl *planner) tryAs(role survey.Roles, t *survey.Table) (what string, _ *sq
 
 // readSQL makes PostgreSQL apply the policies of a table, and reads no row.
 func readSQL(t *survey.Table) string {
-	return "SELECT " + sqltext.Quote(t.Def.Columns[t.Def.Key[0]].Name) + " FROM " + quoted(t) + " LIMIT 0"
+	return "SELECT " + sqltext.Quote(t.Def.Columns[t.Def.Key[0]].Name) + " FROM " + sqltext.QuoteTable(t.Name) + " LIMIT 0"
 }
 
 // needsTrial reports whether a policy decides what a role reads, and may call a function.
@@ -163,7 +163,7 @@ func needsTrial(role survey.Roles, t *survey.Table, p survey.Policy) bool {
 
 // policySQL evaluates a policy for a row of NULLs, because the table may be empty.
 func policySQL(t *survey.Table, p survey.Policy) string {
-	return "SELECT (" + p.Using + ") FROM pg_catalog.unnest(ARRAY[NULL::" + quoted(t) + "]) AS " + sqltext.Quote(t.Table)
+	return "SELECT (" + p.Using + ") FROM pg_catalog.unnest(ARRAY[NULL::" + sqltext.QuoteTable(t.Name) + "]) AS " + sqltext.Quote(t.Table)
 }
 
 // tryPolicy returns the failure of a policy, unless another row or another actor might pass.
@@ -190,8 +190,6 @@ func (pl *planner) tryPolicy(role survey.Roles, t *survey.Table, p survey.Policy
 func isMistake(f *sqlrole.Failure) bool {
 	return f != nil && slices.Contains([]string{"0A", "25", "3F", "42", "54"}, f.State[:2])
 }
-
-func quoted(t *survey.Table) string { return sqltext.Quote(t.Schema) + "." + sqltext.Quote(t.Table) }
 
 // supabaseFunctions has, for each function that the translator knows by its name alone, a condition
 // that holds for supabaseActor if the function does what Supabase's does.

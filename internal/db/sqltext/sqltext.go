@@ -80,3 +80,9 @@ func (e *Error) Error() string { return e.Message }
 
 // Quote returns a name as an identifier that is valid in every dialect.
 func Quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+// QuoteTable returns the name of a table with its schema, both quoted.
+func QuoteTable(name row.Name) string { return Quote(name.Schema) + "." + Quote(name.Table) }
+
+// Literal returns a text as a standard SQL string, in which a backslash is an ordinary character.
+func Literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

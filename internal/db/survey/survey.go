@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -166,7 +167,7 @@ func Quote(name string) string {
 	if plainName.MatchString(name) && !slices.Contains(keywords, name) {
 		return name
 	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+	return sqltext.Quote(name)
 }
 
 // SQL returns the table's name with its schema, because a URL can change the default one.

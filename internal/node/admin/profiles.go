@@ -7,6 +7,7 @@ import (
 	"runtime/pprof"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
@@ -82,11 +83,6 @@ func recordCPU(w http.ResponseWriter, r *http.Request, into *bytes.Buffer) error
 	duration := time.Duration(seconds) * time.Second
 	// A writer that does not support deadlines has none to extend.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(duration + profileWriteTime))
-	timer := time.NewTimer(duration)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-r.Context().Done():
-	}
+	backoff.Sleep(r.Context(), duration)
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
 )
 
 const (
@@ -42,10 +44,8 @@ func (a *API) Run(ctx context.Context) {
 	before, since := a.totals(), time.Now()
 	for {
 		due := time.Now().Add(sampleInterval / 10).Truncate(sampleInterval).Add(sampleInterval)
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, time.Until(due)) {
 			return
-		case <-time.After(time.Until(due)):
 		}
 		totals, values := a.totals(), map[string]float64{"connections": float64(a.Sessions.Hub.Stats().Conns)}
 		for name, total := range totals {

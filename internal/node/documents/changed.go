@@ -69,7 +69,7 @@ func (c *changedDocument) isDue(now time.Time) bool {
 
 func (s *Service) runNotifications() {
 	n := &notifier{service: s, epoch: rand.Text(), batchSize: eventsPerRequest}
-	for s.sleep(notifyInterval) {
+	for backoff.Sleep(s.ctx, notifyInterval) {
 		inserted := s.inserted.Swap(false)
 		if inserted || len(n.waiting) > 0 || s.Rows.Guards.WithoutFeed() || time.Since(n.scannedAt) >= idleScanInterval {
 			n.scan()

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -60,7 +61,7 @@ func (s *Service) runCommits() {
 		began := time.Now()
 		if members := s.commits.take(); len(members) > 0 {
 			s.commitGroup(members)
-			s.sleep(commitInterval - time.Since(began))
+			backoff.Sleep(s.ctx, commitInterval-time.Since(began))
 		}
 	}
 }

@@ -55,7 +55,7 @@ func FindConflicts(engine row.Engine, all []Declared) (found []Conflict) {
 
 // addColumnDDL returns the statement that gives a table a mapped column and keeps its rows.
 func addColumnDDL(table row.Name, column string) string {
-	return fmt.Sprintf("ALTER TABLE %s ADD COLUMN %s text NOT NULL DEFAULT 'main';", quoted(table), sqltext.Quote(column))
+	return fmt.Sprintf("ALTER TABLE %s ADD COLUMN %s text NOT NULL DEFAULT 'main';", sqltext.QuoteTable(table), sqltext.Quote(column))
 }
 
 func sameTable(engine row.Engine, a, b string) bool {

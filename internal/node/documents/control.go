@@ -3,10 +3,11 @@ package documents
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/workers"
 )
 
 // This file has what a node does to all sockets, or to those of an actor.
@@ -65,22 +66,15 @@ func (s *Service) recheck(ctx context.Context, sockets []*socket, check func(*me
 	const atOnce = 256
 	ctx, cancel := context.WithTimeout(ctx, 2*s.cfg.Timeout)
 	defer cancel()
-	places := make(chan struct{}, atOnce)
-	var all sync.WaitGroup
-	for _, k := range sockets {
-		places <- struct{}{}
-		all.Go(func() {
-			defer func() { <-places }()
-			k.wakeStandbys()
-			for _, m := range k.allMembers() {
-				check(m, ctx)
-			}
-			if ctx.Err() != nil {
-				k.expel(closeTryAgain, "the guards did not answer in time")
-			}
-		})
-	}
-	all.Wait()
+	workers.Each(sockets, atOnce, func(k *socket) {
+		k.wakeStandbys()
+		for _, m := range k.allMembers() {
+			check(m, ctx)
+		}
+		if ctx.Err() != nil {
+			k.expel(closeTryAgain, "the guards did not answer in time")
+		}
+	})
 }
 
 // Hold withholds documents from an actor's sockets until release is called. What was withheld from
@@ -153,12 +147,12 @@ func (s *Service) Drain(window time.Duration) {
 	sockets := s.allSockets()
 	began := time.Now()
 	for i, k := range sockets {
-		s.sleep(time.Until(began.Add(window / time.Duration(len(sockets)) * time.Duration(i))))
+		backoff.Sleep(s.ctx, time.Until(began.Add(window/time.Duration(len(sockets))*time.Duration(i))))
 		k.close(closeRestart, "service restart")
 	}
 	deadline := time.Now().Add(patience)
 	for len(s.tables.documents()) > 0 && time.Now().Before(deadline) {
-		if !s.sleep(poll) {
+		if !backoff.Sleep(s.ctx, poll) {
 			return
 		}
 	}

@@ -50,6 +50,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
@@ -344,18 +345,6 @@ func (s *Service) stopTasks() {
 	s.tasks.Wait()
 }
 
-// sleep reports false if the service stops first.
-func (s *Service) sleep(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-s.ctx.Done():
-		return false
-	}
-}
-
 func (s *Service) allSockets() []*socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -366,7 +355,7 @@ func (s *Service) allSockets() []*socket {
 const sweepInterval = time.Second
 
 func (s *Service) runSweeps(logged []Conflict) {
-	for s.sleep(sweepInterval) {
+	for backoff.Sleep(s.ctx, sweepInterval) {
 		logged = s.logConflicts(logged)
 		now := time.Now()
 		for _, d := range s.tables.documents() {

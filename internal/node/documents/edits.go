@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -95,7 +96,7 @@ func (m *member) admit(o offer) verdict {
 		if v != editUndecided {
 			return v
 		}
-		if !d.service.sleep(commitInterval) {
+		if !backoff.Sleep(d.service.ctx, commitInterval) {
 			return editQueued
 		}
 	}

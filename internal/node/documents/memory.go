@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 )
 
@@ -48,7 +49,7 @@ func (s *Service) reserve(ctx context.Context, bytes int) (release func(), err e
 		working := s.working.Load()
 		alone := working == 0 && s.outgoing.Load() == 0
 		if !alone && s.memoryInUse()+need > int64(s.cfg.MemoryBytes) {
-			if ctx.Err() != nil || !s.sleep(roomPoll) {
+			if ctx.Err() != nil || !backoff.Sleep(s.ctx, roomPoll) {
 				return nil, errMemory
 			}
 		} else if s.working.CompareAndSwap(working, working+need) {

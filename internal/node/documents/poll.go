@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -73,7 +74,7 @@ type change struct {
 
 func (s *Service) runPolls() {
 	var seen map[*document]*polled
-	for pause := pollInterval; s.sleep(pause); {
+	for pause := pollInterval; backoff.Sleep(s.ctx, pause); {
 		pause = pollInterval
 		if !s.Rows.Guards.WithoutFeed() {
 			seen = nil // The feed delivers all that the polls have not found, or has everything reread.
@@ -205,7 +206,7 @@ func (l *layout) selectEach(group []*document, expressions string, columns ...ro
 	s := l.statement()
 	for i, d := range group {
 		s.separate(i, " UNION ALL ")
-		s.text("SELECT ", strconv.Itoa(i), ", ", expressions, " FROM ", quoted(l.Updates.Name), " WHERE ")
+		s.text("SELECT ", strconv.Itoa(i), ", ", expressions, " FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
 		s.equals(l.identity, d.key)
 	}
 	table := &row.Table{Name: l.Updates.Name, Engine: l.Updates.Engine, Columns: slices.Insert(columns, 0, l.computed("document", row.Int))}
@@ -218,7 +219,7 @@ func (l *layout) computed(name string, kind row.Kind) row.Column {
 
 func (l *layout) selectByID(ids []row.Value) feed.Select {
 	id := sqltext.Quote(l.idColumn().Name)
-	s := l.statement("SELECT ", id, ", data FROM ", quoted(l.Updates.Name), " WHERE ", id, " IN (")
+	s := l.statement("SELECT ", id, ", data FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ", id, " IN (")
 	s.values(ids...)
 	s.text(")")
 	return l.pairs(s, row.Bytes)

@@ -41,7 +41,7 @@ func (o Options) Notifies() bool { return slices.Contains(o.Webhooks, webhooks.C
 // QueueDDL returns the statements that give a table the columns that the changed webhook lacks. The
 // present rows count as notified.
 func QueueDDL(t Tables) (statements []string) {
-	table := quoted(t.Updates.Name)
+	table := sqltext.QuoteTable(t.Updates.Name)
 	isSQLite := t.Updates.Engine == row.SQLite
 	if isSQLite {
 		table = sqltext.Quote(t.Updates.Name.Table)
@@ -63,7 +63,7 @@ func QueueDDL(t Tables) (statements []string) {
 
 // QueueIndexDDL returns the statement that creates the index by which changed documents are found.
 func QueueIndexDDL(table row.Name, engine row.Engine, identity []string) string {
-	on := "ON " + quoted(table)
+	on := "ON " + sqltext.QuoteTable(table)
 	if engine == row.SQLite {
 		on = sqltext.Quote(table.Table+"_changed") + " ON " + sqltext.Quote(table.Table)
 	}
@@ -90,7 +90,7 @@ func (t Tables) checkQueue() error {
 // rows.
 func (l *layout) selectUnnotifiedCounts() feed.Select {
 	list := quotedList(l.identity)
-	s := l.statement("SELECT ", list, ", count(*) FROM ", quoted(l.Updates.Name), " WHERE NOT notified GROUP BY ", list, " LIMIT ", strconv.Itoa(documentsPerScan))
+	s := l.statement("SELECT ", list, ", count(*) FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE NOT notified GROUP BY ", list, " LIMIT ", strconv.Itoa(documentsPerScan))
 	var columns []row.Column
 	for _, name := range l.identity {
 		columns = append(columns, l.Updates.Columns[l.Updates.Column(name)])
@@ -109,7 +109,7 @@ type notification struct {
 func (s *Service) readNotification(ctx context.Context, c *changedDocument) (*notification, error) {
 	l := c.layout
 	id := sqltext.Quote(l.idColumn().Name)
-	q := l.statement("SELECT ", id, ", coalesce(length(data), 0), substr(data, 1, ", strconv.Itoa(prefixBytes), "), actor FROM ", quoted(l.Updates.Name), " WHERE NOT notified AND ")
+	q := l.statement("SELECT ", id, ", coalesce(length(data), 0), substr(data, 1, ", strconv.Itoa(prefixBytes), "), actor FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE NOT notified AND ")
 	q.equals(l.identity, c.key)
 	q.text(" ORDER BY ", id, " LIMIT ", strconv.Itoa(compactAtOnce))
 	rows, err := s.read(ctx, l.selection(q, l.idColumn(), l.computed("size", row.Int), l.computed("prefix", row.Bytes), l.computed(actorColumn, row.Text)))
@@ -163,7 +163,7 @@ func (s *Service) claim(ctx context.Context, n *notification) bool {
 	if s.cfg.Shared == nil {
 		return true
 	}
-	subject := fmt.Sprint(quoted(n.of.layout.Updates.Name), keyText(n.of.key), n.rows[0][0], time.Now().Truncate(claimPeriod).Unix())
+	subject := fmt.Sprint(sqltext.QuoteTable(n.of.layout.Updates.Name), keyText(n.of.key), n.rows[0][0], time.Now().Truncate(claimPeriod).Unix())
 	sum := sha256.Sum256([]byte(subject))
 	key := hex.EncodeToString(sum[:16])
 	if key == n.of.claim {

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -48,7 +50,7 @@ type note struct {
 
 // roomLog names the log of a document. The number is the version of [note].
 func roomLog(table row.Name, key []row.Value) string {
-	sum := sha256.Sum256([]byte(quoted(table) + keyText(key)))
+	sum := sha256.Sum256([]byte(sqltext.QuoteTable(table) + keyText(key)))
 	return "cursors/1/" + hex.EncodeToString(sum[:16])
 }
 
@@ -58,7 +60,7 @@ func (s *Service) roomKey(d *declaration, l *layout, key []row.Value) []row.Valu
 	if !slices.ContainsFunc(s.sharersOf(d), func(o *declaration) bool { return o.Row.Entity != d.Row.Entity }) {
 		return key
 	}
-	return append(slices.Clone(key), row.TextValue(quoted(l.Entity.Name)))
+	return append(slices.Clone(key), row.TextValue(sqltext.QuoteTable(l.Entity.Name)))
 }
 
 func (d *document) enterRoom() {
@@ -116,7 +118,7 @@ func (d *document) runAnnouncements() {
 		if err := d.sendNotes(); err != nil {
 			d.service.log.Warn("cursors could not be sent to the other nodes", fmt.Sprint(err))
 		}
-		d.service.sleep(announceInterval)
+		backoff.Sleep(d.service.ctx, announceInterval)
 	}
 }
 

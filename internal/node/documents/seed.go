@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
@@ -91,7 +92,7 @@ func (l *layout) lockDocument(ctx context.Context, tx write.Tx, key []row.Value)
 		return err
 	}
 	hash := fnv.New64a()
-	_, _ = hash.Write([]byte("tidewire seed " + quoted(l.Updates.Name) + keyText(key))) // never fails
+	_, _ = hash.Write([]byte("tidewire seed " + sqltext.QuoteTable(l.Updates.Name) + keyText(key))) // never fails
 	_, err := tx.Run(ctx, fmt.Sprintf("SELECT pg_advisory_xact_lock(%d)", hash.Sum64()>>1), nil)
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/node/access"
@@ -367,7 +368,7 @@ func (k *socket) pace() bool {
 			}
 			wait = max(retry, poll)
 		}
-		if !k.service.sleep(wait) {
+		if !backoff.Sleep(k.service.ctx, wait) {
 			break
 		}
 	}

@@ -64,10 +64,6 @@ func (s *statement) equals(columns []string, values []row.Value) {
 	}
 }
 
-func quoted(name row.Name) string {
-	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
-}
-
 func quotedList(names []string) string {
 	list := make([]string, len(names))
 	for i, name := range names {
@@ -89,7 +85,7 @@ func (l *layout) selection(s *statement, columns ...row.Column) feed.Select {
 
 // selectAny selects one row if a table has any with some values.
 func (l *layout) selectAny(table row.Name, columns []string, values []row.Value) feed.Select {
-	s := l.statement("SELECT 1 FROM ", quoted(table), " WHERE ")
+	s := l.statement("SELECT 1 FROM ", sqltext.QuoteTable(table), " WHERE ")
 	s.equals(columns, values)
 	s.text(" LIMIT 1")
 	found := &row.Table{Name: table, Engine: l.Updates.Engine, Columns: []row.Column{l.computed("found", row.Int)}}
@@ -97,7 +93,7 @@ func (l *layout) selectAny(table row.Name, columns []string, values []row.Value)
 }
 
 func (l *layout) selectOf(key []row.Value, expression string, kind row.Kind) feed.Select {
-	s := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", ", expression, " FROM ", quoted(l.Updates.Name), " WHERE ")
+	s := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", ", expression, " FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
 	s.equals(l.identity, key)
 	return l.pairs(s, kind)
 }
@@ -114,7 +110,7 @@ func (l *layout) selectSizes(key []row.Value) feed.Select {
 // returns the id and the data, and from a queue also notified, as a number, and the actor.
 func (l *layout) deleteRows(key, ids []row.Value) feed.Select {
 	id := sqltext.Quote(l.idColumn().Name)
-	s := l.statement("DELETE FROM ", quoted(l.Updates.Name), " WHERE ")
+	s := l.statement("DELETE FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
 	s.equals(l.identity, key)
 	s.text(" AND ", id, " IN (")
 	s.values(ids...)
@@ -136,7 +132,7 @@ type newRow struct {
 }
 
 func (l *layout) insert(ctx context.Context, tx write.Tx, rows ...newRow) error {
-	s := l.statement("INSERT INTO ", quoted(l.Updates.Name), " (")
+	s := l.statement("INSERT INTO ", sqltext.QuoteTable(l.Updates.Name), " (")
 	for _, column := range l.identity {
 		s.text(sqltext.Quote(column), ", ")
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -78,7 +79,7 @@ func (t *toucher) take() map[*declaration]map[string]edit {
 }
 
 func (s *Service) runTouches() {
-	for s.sleep(touchInterval) {
+	for backoff.Sleep(s.ctx, touchInterval) {
 		s.touchAll(s.ctx, touchInterval)
 	}
 	s.touchAll(context.Background(), lastTouchLimit)
@@ -168,7 +169,7 @@ func (l *layout) touchAs(ctx context.Context, tx write.Tx, writer *sqlrole.Ident
 }
 
 func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touched int64, _ error) {
-	s := l.statement("UPDATE ", quoted(l.Entity.Name), " SET ", sqltext.Quote(l.touch), " = ")
+	s := l.statement("UPDATE ", sqltext.QuoteTable(l.Entity.Name), " SET ", sqltext.Quote(l.touch), " = ")
 	if l.Entity.Engine == row.SQLite {
 		now, err := storedTime(l.Entity.Columns[l.Entity.Column(l.touch)], time.Now())
 		if err != nil {
@@ -184,7 +185,7 @@ func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touch
 		list = append(list, sqltext.Quote(l.Entity.Columns[c].Name))
 	}
 	key := strings.Join(list, ", ")
-	s.text(" WHERE (", key, ") IN (SELECT ", key, " FROM ", quoted(l.Entity.Name), " WHERE ")
+	s.text(" WHERE (", key, ") IN (SELECT ", key, " FROM ", sqltext.QuoteTable(l.Entity.Name), " WHERE ")
 	for i, e := range edits {
 		s.separate(i, " OR ")
 		s.equals(columns, e.key)

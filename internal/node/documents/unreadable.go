@@ -72,7 +72,7 @@ var errScanEnded = errors.New("the scan has reached its bound")
 func ScanTable(ctx context.Context, db feed.Database, t Tables) (Scan, error) {
 	const mostBytes, mostFound = 256 << 20, 10
 	l := &layout{Tables: t}
-	all := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", data, ", quotedList(t.Identity()), " FROM ", quoted(t.Updates.Name))
+	all := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", data, ", quotedList(t.Identity()), " FROM ", sqltext.QuoteTable(t.Updates.Name))
 	columns := []row.Column{l.idColumn(), l.computed(dataColumn, row.Bytes)}
 	for _, name := range t.Identity() {
 		columns = append(columns, t.Updates.Columns[t.Updates.Column(name)])

@@ -3,11 +3,11 @@ package requests
 import (
 	"cmp"
 	"context"
-	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/top"
+	"github.com/tidewire/tidewire/internal/workers"
 	"github.com/tidewire/tidewire/node/access"
 )
 
@@ -51,24 +51,17 @@ func (rs *Requests) decide(ctx context.Context, waiters []*Waiter, check func(*W
 	const atOnce = 64
 	ctx, cancel := context.WithTimeout(access.Again(ctx), 2*rs.cfg.Gate.Timeout)
 	defer cancel()
-	slots := make(chan struct{}, atOnce)
-	var all sync.WaitGroup
-	for _, w := range waiters {
-		slots <- struct{}{}
-		all.Go(func() {
-			defer func() { <-slots }()
-			select {
-			case w.turn <- struct{}{}:
-				check(w, ctx)
-				<-w.turn
-			case <-ctx.Done():
-			}
-			if ctx.Err() != nil {
-				w.end()
-			}
-		})
-	}
-	all.Wait()
+	workers.Each(waiters, atOnce, func(w *Waiter) {
+		select {
+		case w.turn <- struct{}{}:
+			check(w, ctx)
+			<-w.turn
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			w.end()
+		}
+	})
 }
 
 // Disconnect implements [clients.Holder].

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -99,7 +100,7 @@ func (r *room) sizesOf(members int, handler func(context.Context, []Event) error
 // eachTakes is a handler that knows nothing of acknowledgements.
 func eachTakes(d time.Duration) func(context.Context, []Event) error {
 	return func(ctx context.Context, events []Event) error {
-		sleep(ctx, d*time.Duration(len(events)))
+		backoff.Sleep(ctx, d*time.Duration(len(events)))
 		return ctx.Err()
 	}
 }

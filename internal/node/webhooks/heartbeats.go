@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -60,7 +61,7 @@ func (m *members) exchange(ctx context.Context) error {
 
 // awaitExchange returns when the next exchange is due, or ctx has ended.
 func (m *members) awaitExchange(ctx context.Context) {
-	sleep(ctx, time.Until(m.began.Add(leastInterval)))
+	backoff.Sleep(ctx, time.Until(m.began.Add(leastInterval)))
 	select {
 	case <-time.After(time.Until(m.nextExchange())):
 	case <-m.news:

@@ -54,7 +54,7 @@ type outcome struct {
 func (o *owner) run(ctx context.Context) {
 	defer o.stats.disown(o.partition)
 	if o.Clustered {
-		sleep(ctx, handoffDelay)
+		backoff.Sleep(ctx, handoffDelay)
 	}
 	for ctx.Err() == nil {
 		l, err := o.load(ctx, o.partition)
@@ -62,7 +62,7 @@ func (o *owner) run(ctx context.Context) {
 			err = o.serve(ctx, l)
 		}
 		o.storeFailed(ctx, err)
-		sleep(ctx, storeRetry)
+		backoff.Sleep(ctx, storeRetry)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -32,10 +33,10 @@ func (r *reporter) run(ctx context.Context) {
 		err := r.flush(ctx)
 		if err != nil {
 			r.storeFailed(ctx, err)
-			sleep(ctx, storeRetry)
+			backoff.Sleep(ctx, storeRetry)
 			continue
 		}
-		sleep(ctx, reportInterval)
+		backoff.Sleep(ctx, reportInterval)
 		var expiry <-chan time.Time
 		if !next.IsZero() {
 			expiry = time.After(time.Until(next))

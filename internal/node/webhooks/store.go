@@ -72,11 +72,3 @@ func (s *Service) storeFailed(ctx context.Context, err error) {
 	s.stats.noteError(fmt.Errorf("the store failed: %w", err))
 	s.warnings.Warn("webhook store unavailable; retrying", err.Error())
 }
-
-// sleep waits for a time, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}

@@ -41,9 +41,7 @@ func (c *connections) follow(ctx context.Context) error {
 		if attempt == 1 {
 			c.log.Warn("cluster engine unavailable", "error", err)
 		}
-		select {
-		case <-time.After(wait.Delay(attempt)):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
 			return nil
 		}
 	}

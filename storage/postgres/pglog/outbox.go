@@ -47,10 +47,7 @@ func (s *Store) Outbox(ctx context.Context, publish func(context.Context, Outgoi
 		if err != nil && ctx.Err() == nil && s.conns.up.Load() {
 			s.log.Warn("messages from tidewire.publish are delayed in the outbox", "error", err)
 		}
-		select {
-		case <-time.After(wait.Delay(attempt)):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, wait.Delay(attempt))
 	}
 }
 

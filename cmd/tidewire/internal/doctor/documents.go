@@ -44,10 +44,6 @@ func (d *doctor) documents(ctx context.Context, db feed.Database, cfg config.Con
 	}
 }
 
-func qualified(name row.Name) string {
-	return sqltext.Quote(name.Schema) + "." + sqltext.Quote(name.Table)
-}
-
 func quoteAll(names []string) string {
 	quoted := make([]string, len(names))
 	for i, name := range names {
@@ -58,7 +54,7 @@ func quoteAll(names []string) string {
 
 func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase bool) []string {
 	mapped := o.MappedColumns()
-	table, target := qualified(name), qualified(entity.Name)
+	table, target := sqltext.QuoteTable(name), sqltext.QuoteTable(entity.Name)
 	id, binary := "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "bytea"
 	if entity.Engine == row.SQLite {
 		table, target = sqltext.Quote(name.Table), sqltext.Quote(entity.Name.Table)
@@ -121,11 +117,11 @@ func indexDDL(name row.Name, engine row.Engine, columns []string) string {
 	if engine == row.SQLite {
 		return fmt.Sprintf("CREATE INDEX %s ON %s (%s);", sqltext.Quote(name.Table+"_document"), sqltext.Quote(name.Table), quoteAll(columns))
 	}
-	return fmt.Sprintf("CREATE INDEX ON %s (%s);", qualified(name), quoteAll(columns))
+	return fmt.Sprintf("CREATE INDEX ON %s (%s);", sqltext.QuoteTable(name), quoteAll(columns))
 }
 
 func enableRowSecurity(name row.Name) string {
-	return "ALTER TABLE " + qualified(name) + " ENABLE ROW LEVEL SECURITY;"
+	return "ALTER TABLE " + sqltext.QuoteTable(name) + " ENABLE ROW LEVEL SECURITY;"
 }
 
 // holds reports whether a statement returns a row. It must select one column of text.
@@ -165,7 +161,7 @@ var leadingIndexSQL = map[row.Engine]string{
 func (d *doctor) updatesTable(ctx context.Context, db feed.Database, subject string, doc config.Document, t documents.Tables) error {
 	name := t.Updates.Name
 	d.say("ok", "%s: table %s", subject, name)
-	table := qualified(name)
+	table := sqltext.QuoteTable(name)
 	if db.Engine() == row.SQLite {
 		table = name.Table
 	}
@@ -226,12 +222,12 @@ func (d *doctor) documentGrants(ctx context.Context, db feed.Database, subject s
 		grants = append(grants, grant{"UPDATE (" + sqltext.Quote(doc.Touch) + ")", "has_column_privilege($1, $2, 'UPDATE')", t.Entity.Name, []any{doc.Touch}})
 	}
 	for _, g := range grants {
-		lacking, err := selectTexts(ctx, db, "SELECT current_user::text WHERE NOT "+g.test, append([]any{qualified(g.table)}, g.args...)...)
+		lacking, err := selectTexts(ctx, db, "SELECT current_user::text WHERE NOT "+g.test, append([]any{sqltext.QuoteTable(g.table)}, g.args...)...)
 		if err != nil {
 			return err
 		}
 		if len(lacking) > 0 {
-			fix := fmt.Sprintf("GRANT %s ON %s TO %s", g.privilege, qualified(g.table), sqltext.Quote(lacking[0][0].Text()))
+			fix := fmt.Sprintf("GRANT %s ON %s TO %s", g.privilege, sqltext.QuoteTable(g.table), sqltext.Quote(lacking[0][0].Text()))
 			d.fail(fix, "%s: Tidewire's role lacks %s on %s", subject, g.privilege, g.table)
 		}
 	}

@@ -60,7 +60,7 @@ func (p *Plan) proposeView(v *View, o Options) {
 	for _, c := range shown {
 		list = append(list, sqltext.Quote(c.Name))
 	}
-	from := sqltext.Quote(v.table.Schema) + "." + sqltext.Quote(v.table.Table)
+	from := sqltext.QuoteTable(v.table.Name)
 	v.Name, v.Hide = p.names.take(camel(v.table.Table)), secret
 	v.sql = fmt.Sprintf("SELECT %s FROM %s%s LIMIT %d", strings.Join(list, ", "), from, viewOrder(v.table, shown), pageSize)
 	if !v.table.Invoker {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
@@ -63,9 +64,7 @@ func (s *Server) watchConnections(ctx context.Context) {
 	var counts []int
 	// The first check comes once the node has heard of the others.
 	for pause := 5 * time.Second; ; pause = connectionCheckEvery {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, pause) {
 			return
 		}
 		counts = append(counts, len(s.Node.Nodes()))

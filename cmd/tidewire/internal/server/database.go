@@ -107,10 +107,8 @@ func AwaitDatabase(ctx context.Context, cfg config.Config, log *slog.Logger) (fe
 		if ctx.Err() == nil {
 			log.Warn("database unreachable; retrying", "attempt", attempt, "in", wait, "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return nil, nil, ctx.Err()
-		case <-time.After(wait):
 		}
 	}
 }

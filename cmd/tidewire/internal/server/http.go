@@ -176,10 +176,8 @@ func (s *Server) sayReady(ctx context.Context, stdout io.Writer, url string) {
 func AwaitReady(ctx context.Context, ready func(context.Context) bool) error {
 	wait := backoff.Backoff{Initial: 5 * time.Millisecond, Max: 250 * time.Millisecond}
 	for attempt := 1; !ready(ctx); attempt++ {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
 			return ctx.Err()
-		case <-time.After(wait.Delay(attempt)):
 		}
 	}
 	return nil

@@ -145,10 +145,8 @@ func (s *Streams) awaitAll(ctx context.Context, try func(config.Engine) error, l
 			}
 			wait := delay.Delay(attempt)
 			log.Warn("cluster engine unreachable; retrying", "attempt", attempt, "in", wait, "error", err)
-			select {
-			case <-ctx.Done():
+			if !backoff.Sleep(ctx, wait) {
 				return ctx.Err()
-			case <-time.After(wait):
 			}
 		}
 	}

@@ -21,6 +21,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/tidewire/tidewire/internal/backoff"
 )
 
 const (
@@ -141,15 +143,14 @@ func Borrow(ctx context.Context, pool *pgxpool.Pool) (*Conn, error) {
 // for one of those that the pool already has.
 func acquire(ctx context.Context, pool *pgxpool.Pool) (*pgxpool.Conn, error) {
 	const tooManyConnections = "53300"
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
+	wait := backoff.Backoff{Initial: 10 * time.Millisecond, Max: 500 * time.Millisecond}
+	for attempt := 1; ; attempt++ {
 		conn, err := pool.Acquire(ctx)
 		refusal, refused := errors.AsType[*pgconn.PgError](err)
 		if !refused || refusal.Code != tooManyConnections || pool.Stat().TotalConns() == 0 {
 			return conn, err
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
 			return nil, errors.Join(ctx.Err(), err)
 		}
 	}
