@@ -10,8 +10,8 @@ import (
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -72,8 +72,8 @@ func (pl *planner) obstacle(t *survey.Table, r *reach) (reason string, err error
 
 // adopt gives a plan a translated condition, or returns why that would differ from the policies.
 func (pl *planner) adopt(p *Plan, t *survey.Table, r *reach, condition string, casts []rls.Cast) (reason string) {
-	definitions, params := pl.set.closure(condition)
-	if reason := pl.deviation(r, append([]string{condition}, definitions...)); reason != "" {
+	conditions, definitions, params := pl.set.closure(condition)
+	if reason := pl.deviation(r, conditions); reason != "" {
 		return reason
 	}
 	if table := pl.unpublishedIn(r, t, condition); table != nil {
@@ -111,31 +111,69 @@ func (pl *planner) deviation(r *reach, conditions []string) string {
 	paths := claimPaths(pl.set.Config)
 	bare := slices.IndexFunc(r.settings, func(s settingRead) bool { return s.bare && paths[s.name] != "" })
 	for _, condition := range conditions {
-		s := lexCondition(condition)
-		for i, t := range s {
-			switch {
-			case t.Kind != sqltext.Param:
-			case t.Text == "actor.role" || strings.HasPrefix(t.Text, "actor.role."):
-				return "the policies read the claim role"
-			case bare >= 0 && s.allowsForNull(i):
-				return "the policies may test " + r.settings[bare].name + " for NULL, but it is empty without its claim; use nullif"
-			}
+		tree, err := syntax.ParseCondition(condition)
+		if err != nil {
+			return "the translation of the policies is no valid rule: " + err.Error()
+		}
+		if slices.ContainsFunc(paramsOf(tree), isRoleClaim) {
+			return "the policies read the claim role"
+		}
+		if bare >= 0 && allowsForNull(tree) {
+			return "the policies may test " + r.settings[bare].name + " for NULL, but it is empty without its claim; use nullif"
 		}
 	}
 	return ""
 }
 
-// allowsForNull reports whether a test of the parameter at a position may hold if that is NULL.
-func (s text) allowsForNull(i int) bool {
-	if s.at(i+1).Is("is") && s.at(i+2).Is("not") && s.at(i+3).Is("null") {
-		return slices.ContainsFunc(s[:i], func(t sqltext.Token) bool { return t.Is("not") && !s.follows(t, "is") })
-	}
-	return s.at(i+1).Is("is") || s.at(i-1).Is("from") || s.at(i-2).Is("coalesce")
+func isRoleClaim(param string) bool {
+	return param == "actor.role" || strings.HasPrefix(param, "actor.role.")
 }
 
-// follows reports whether a token comes right after a keyword.
-func (s text) follows(t sqltext.Token, keyword string) bool {
-	return s.at(slices.Index(s, t) - 1).Is(keyword)
+func paramsOf(tree syntax.Expr) (names []string) {
+	for _, o := range syntax.All[syntax.Operand](tree) {
+		if o.Kind == syntax.IsParam {
+			names = append(names, o.Text)
+		}
+	}
+	return names
+}
+
+// allowsForNull reports whether a test of a parameter may hold if that is NULL. To be safe, it
+// takes IS NOT NULL for negated after any negation.
+func allowsForNull(tree syntax.Expr) bool {
+	negated := false
+	for _, node := range syntax.All[any](tree) {
+		var tested []syntax.Operand
+		switch n := node.(type) {
+		case syntax.Logical:
+			negated = negated || n.Op == "not"
+			if n.Truth {
+				tested = append(tested, n.Args[0].(syntax.Test).Left)
+			}
+		case syntax.Test:
+			switch {
+			case n.Op == "distinct":
+				tested = append(tested, n.Left, n.Args[0])
+			case n.Op != "null":
+				negated = negated || n.Not
+			case negated || !n.Not:
+				tested = append(tested, n.Left)
+			}
+		case syntax.Operand:
+			if n.Calls("coalesce") && len(n.Call.Args) > 0 {
+				tested = n.Call.Args[:len(n.Call.Args)-1]
+			}
+		}
+		if slices.ContainsFunc(tested, hasParam) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasParam reports whether an operand is a parameter, or is computed from one without a subquery.
+func hasParam(o syntax.Operand) bool {
+	return o.Kind == syntax.IsParam || o.Call != nil && slices.ContainsFunc(o.Call.Args, hasParam)
 }
 
 // route returns the restrictive policies of a table that test only the row and the claims, as one
@@ -226,39 +264,53 @@ func isSingleClaim(setting string) bool {
 	return setting == "request.jwt.claim" || strings.HasPrefix(setting, "request.jwt.claim.")
 }
 
-func lexCondition(condition string) text {
-	tokens, _ := sqltext.Lex(condition, sqltext.Condition) // the translator has compiled it
-	return tokens
-}
-
 // prefixCalls puts a prefix before the calls of rules.
 func prefixCalls(prefix, condition string, rules []query.Rule) string {
+	tree, _ := syntax.ParseCondition(condition) // [planner.deviation] reports an error.
 	var out strings.Builder
-	s, copied := lexCondition(condition), 0
-	for i, t := range s {
-		if t.Kind == sqltext.Word && s.at(i+1).Is("(") && slices.ContainsFunc(rules, func(r query.Rule) bool { return r.Name == t.Text }) {
-			out.WriteString(condition[copied:t.Pos] + prefix)
-			copied = t.Pos
+	copied := 0
+	for _, o := range syntax.All[syntax.Operand](tree) {
+		if o.Call != nil && slices.ContainsFunc(rules, func(r query.Rule) bool { return r.Name == o.Text }) {
+			out.WriteString(condition[copied:o.Pos] + prefix)
+			copied = o.Pos
 		}
 	}
 	return out.String() + condition[copied:]
 }
 
-// closure returns the rules and inner policies that a condition uses, and the parameters of all.
-func (s *Set) closure(condition string) (definitions, params []string) {
+// closure follows the rules and inner policies that a condition uses. It returns the condition with
+// theirs, their whole definitions, and the parameters of all.
+func (s *Set) closure(condition string) (conditions, definitions, params []string) {
 	used := map[string]string{}
-	for rest := []string{condition}; len(rest) > 0; rest = rest[1:] {
-		for _, t := range lexCondition(rest[0]) {
-			if t.Kind == sqltext.Param {
-				params = append(params, t.Text)
-			}
-			if t.Kind != sqltext.Word || !strings.HasPrefix(t.Text, Prefix) || used[t.Text] != "" {
+	conditions = []string{condition}
+	for i := 0; i < len(conditions); i++ {
+		tree, _ := syntax.ParseCondition(conditions[i]) // [planner.deviation] reports an error.
+		params = append(params, paramsOf(tree)...)
+		for _, name := range namesUsedBy(tree) {
+			if !strings.HasPrefix(name, Prefix) || used[name] != "" {
 				continue
 			}
-			rule, inner := s.Rules[t.Text], s.Inner[t.Text]
-			used[t.Text] = strings.Join(slices.Concat([]string{t.Text, inner.From, inner.Visible, rule.Where}, rule.Args), " ")
-			rest = append(rest, rule.Where, inner.Visible)
+			rule, inner := s.Rules[name], s.Inner[name]
+			used[name] = strings.Join(slices.Concat([]string{name, inner.From, inner.Visible, rule.Where}, rule.Args), " ")
+			for _, next := range []string{rule.Where, inner.Visible} {
+				if next != "" {
+					conditions = append(conditions, next)
+				}
+			}
 		}
 	}
-	return slices.Sorted(maps.Values(used)), params
+	return conditions, slices.Sorted(maps.Values(used)), params
+}
+
+// namesUsedBy returns the names that a condition calls or selects from.
+func namesUsedBy(tree syntax.Expr) (names []string) {
+	for _, o := range syntax.All[syntax.Operand](tree) {
+		if o.Call != nil {
+			names = append(names, o.Text)
+		}
+	}
+	for _, item := range syntax.All[syntax.FromItem](tree) {
+		names = append(names, item.Name.Text)
+	}
+	return names
 }

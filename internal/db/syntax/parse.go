@@ -45,11 +45,11 @@ func catch(err *error) {
 }
 
 // ParseCondition parses a where or an access rule. Its error is an [*Error].
-func ParseCondition(text string) (e Expr, err error) {
+func ParseCondition(text string) (_ Expr, err error) {
 	defer catch(&err)
 	p := &parser{}
 	p.lex(text)
-	e = p.or()
+	e := p.or()
 	if t := p.peek(); t.Kind != TokenEnd {
 		p.fail(t.Pos, "expected AND, OR or the end, not %s", t)
 	}

@@ -51,7 +51,7 @@ func Check(cfg config.Config) (warnings []Warning) {
 		e := cfg.Entities[i]
 		w, whole := newWrite(m, e), newWrite(m, e)
 		if e.UpdateCheck != "" { // either rule can require a privilege, but only this one limits the new values
-			rule := cmp.Or(e.Update, e.Write)
+			rule := cmp.Or(e.Update, e.Write, "TRUE")
 			e.Update = e.UpdateCheck
 			w = newWrite(m, e)
 			e.Update = "(" + rule + ") AND (" + e.UpdateCheck + ")"
@@ -87,29 +87,29 @@ func newLinter(cfg config.Config) *linter {
 	}
 	for _, r := range cfg.Rules {
 		l.rules[strings.ToLower(r.Name)] = conditionOf(r.Where)
-		l.noteReads("rule", r.Name, conditionOf(r.Where))
+		l.noteReads("rule", r.Name, readsOf(cfg, r.Where))
 	}
 	for _, s := range cfg.Sets {
 		statement := statementOf(s.SQL)
 		l.rules[strings.ToLower(s.Name)] = statement
 		if slices.ContainsFunc(statement, isActor) {
-			l.noteReads("set", s.Name, statement)
+			l.noteReads("set", s.Name, statement.reads())
 		}
 	}
 	for _, e := range cfg.Entities {
 		for _, sql := range []string{e.Visible, e.Write, e.Insert, e.Update, e.UpdateCheck, e.Delete} {
-			l.noteReads("entity", e.Name, conditionOf(sql))
+			l.noteReads("entity", e.Name, readsOf(cfg, sql))
 		}
 	}
 	for _, q := range cfg.Queries {
-		l.noteReads("query", q.Name, conditionOf(q.Visible))
+		l.noteReads("query", q.Name, readsOf(cfg, q.Visible))
 		l.noteParents(q.Entity, q.Include)
 	}
 	return l
 }
 
-func (l *linter) noteReads(kind, name string, c condition) {
-	for _, r := range c.reads() {
+func (l *linter) noteReads(kind, name string, reads []read) {
+	for _, r := range reads {
 		r.reader = fmt.Sprintf("%s %q", kind, name)
 		if r.entity {
 			r.name = tableOf(l.entities[r.name])
@@ -148,7 +148,7 @@ func newWrite(m config.Mutation, e config.Entity) write {
 	} else if m.Update != nil {
 		w.operation, rule = "update", e.Update
 	}
-	w.condition = conditionOf("(" + visible + ") AND (" + cmp.Or(rule, e.Write) + ") AND")
+	w.condition = slices.Concat(conditionOf(visible), condition{"and"}, conditionOf(cmp.Or(rule, e.Write)), condition{"and"})
 	if m.Require != "" {
 		w.condition = slices.Concat(condition{"("}, requiredOfColumns(m.Require, values), condition{")", "and"}, w.condition)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 )
 
 // condition is SQL as tokens in lower case. Quoted names keep their quotes.
@@ -27,16 +28,11 @@ func tokenize(sql string, dialect sqltext.Dialect) (c condition) {
 	return c
 }
 
-// conditionOf tokenizes an access rule.
-// IN WRITABLE becomes IN VISIBLE, which it implies.
+// conditionOf returns an access rule in its normal spelling. A rule that does not parse is empty,
+// since the compiler rejects it.
 func conditionOf(sql string) condition {
-	c := tokenize(sql, sqltext.Condition)
-	for i := range c {
-		if c[i] == "writable" && c.at(i-1) == "in" {
-			c[i] = "visible"
-		}
-	}
-	return c
+	tree, _ := syntax.ParseCondition(sql)
+	return spell(tree)
 }
 
 // statementOf tokenizes the SELECT of a set. The linter has no database, so it reads the text as
@@ -104,60 +100,4 @@ func (c condition) requires(matches func(test condition) bool) bool {
 		return c[1 : len(c)-1].requires(matches)
 	}
 	return len(c) == 1 && c[0] == "false" || matches(c)
-}
-
-// read is the use of a table by a subquery.
-type read struct {
-	reader  string    // the declaration that has the subquery
-	name    string    // of the table, without its schema
-	entity  bool      // name is an entity's
-	columns condition // a superset: all tokens that no other table qualifies
-	negated bool      // a row denies access
-	parent  bool      // the rows are found by their id: they are resources, not grants
-}
-
-// reads finds the tables of subqueries. IN VISIBLE is not among them: it reads only a key.
-func (c condition) reads() (found []read) {
-	for start, t := range c {
-		if t != "select" {
-			continue
-		}
-		sub, inFrom := c[start:c.end(start)], false
-		for i := 0; i < len(sub); i++ {
-			switch t := sub[i]; {
-			case t == "(":
-				i = sub.end(i + 1)
-			case t == "where":
-				inFrom = false
-			case t == "from" && sub.at(i-1) != "distinct", t == "join", t == "," && inFrom:
-				r := sub.readAt(i + 1)
-				r.negated = c.at(start-3) == "not"
-				found, inFrom = append(found, r), true
-			}
-		}
-	}
-	return found
-}
-
-// readAt describes the item of a subquery's FROM that begins at i.
-func (c condition) readAt(i int) (r read) {
-	if r.entity = c.at(i) == "visible"; r.entity {
-		i++
-	} else if c.at(i+1) == "." {
-		i += 2
-	}
-	if r.name = unquote(c.at(i)); c.at(i+1) == "as" {
-		i++
-	}
-	for j, t := range c {
-		first := j
-		if c.at(j-1) == "." {
-			if first -= 2; unquote(c.at(first)) != r.name && c.at(first) != c.at(i+1) {
-				continue
-			}
-		}
-		r.columns = append(r.columns, t)
-		r.parent = r.parent || unquote(t) == "id" && c.at(j+2) != actorID && c.at(first-2) != actorID
-	}
-	return r
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // maxExpandedTokens bounds the inlining of rules, which may call each other in a cycle.
@@ -20,7 +21,7 @@ var (
 		union visible when where`)
 	// searching are the operators with which a client finds a value in few steps, without guessing
 	// it.
-	searching = []string{"<", "<=", ">", ">=", "between", "like", "ilike", "contains", "search"}
+	searching = []string{"<", "<=", ">", ">=", "like", "ilike", "contains", "search"}
 )
 
 // source is a table that a condition can name.
@@ -96,7 +97,8 @@ func (p *prober) query(q config.Query) {
 	p.condition(p.inline(conditionOf(q.Where)), [][]source{{sourceOf(own)}}, false)
 	p.condition(p.inline(conditionOf(q.Visible)), [][]source{{sourceOf(own)}}, false)
 	p.includes(q.Include)
-	if where := conditionOf(q.Where); own.Policy+q.Policy != "" && (slices.Contains(where, "::") || slices.Contains(where, "cast")) {
+	where := tokenize(q.Where, sqltext.Condition) // The normal spelling has no casts.
+	if own.Policy+q.Policy != "" && (slices.Contains(where, "::") || slices.Contains(where, "cast")) {
 		p.report("a row that the policy hides can make the cast in where fail, because the database runs first",
 			"move the policy's condition to visible", false)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -58,12 +58,14 @@ func entityOf(cfg config.Config, name string) config.Entity {
 // writableEntities returns the entities that a condition names with IN WRITABLE, also in the rules
 // that it calls.
 func writableEntities(rules []config.Rule, condition string) (names []string) {
-	tokens, _ := sqltext.Lex(condition, sqltext.Condition) // the compiler reports an error
-	for i, t := range tokens {
-		if i >= 2 && tokens[i-2].Is("in") && tokens[i-1].Is("writable") {
-			names = append(names, t.Text)
+	tree, _ := syntax.ParseCondition(condition) // the compiler reports an error
+	for _, item := range syntax.All[syntax.FromItem](tree) {
+		if item.Writable {
+			names = append(names, item.Name.Text)
 		}
-		called := slices.IndexFunc(rules, func(r config.Rule) bool { return i > 0 && t.Is("(") && r.Name == tokens[i-1].Text })
+	}
+	for _, o := range syntax.All[syntax.Operand](tree) {
+		called := slices.IndexFunc(rules, func(r config.Rule) bool { return o.Calls(strings.ToLower(r.Name)) })
 		if called >= 0 {
 			others := slices.Delete(slices.Clone(rules), called, called+1) // a cycle ends here
 			names = append(names, writableEntities(others, rules[called].Where)...)
