@@ -12,7 +12,12 @@ declare const page: Page
 
 let browser: Browser
 let server: DemoServer
-const RELAYS = { c5631c8: 'released/relay.js', e2545df: 'e2545df/relay.js', '084b307f': '084b307f/relay.js' }
+const RELAYS = {
+  c5631c8: 'released/relay.js',
+  e2545df: 'e2545df/relay.js',
+  '084b307f': '084b307f/relay.js',
+  bb17bb23: 'bb17bb23/relay.js',
+}
 const fixtures = new Map<string, Fixture>()
 let tab: Tab
 const database = join(inject('folder'), 'released.db')
@@ -124,20 +129,23 @@ describe.each(Object.keys(RELAYS))('the client of %s', (release) => {
   })
 })
 
-it.each(['e2545df', '084b307f'])('writes stored by the client of %s stay bound to their claims', async (release) => {
-  const origin = fixtures.get(release)?.url
-  await tab.goto(`${origin}/?released=${release}`)
-  await shows({ status: 'live' })
-  await tab.route(/mutations/, (route) => route.abort())
-  await tab.evaluate(() => void page.add('draft'))
-  // A write is stored before its first attempt.
-  await expect.poll(() => tab.evaluate(() => page.state().waitsFor)).toBeDefined()
-  await tab.goto('about:blank')
-  await tab.unroute(/mutations/)
+it.each(['e2545df', '084b307f', 'bb17bb23'])(
+  'writes stored by the client of %s stay bound to their claims',
+  async (release) => {
+    const origin = fixtures.get(release)?.url
+    await tab.goto(`${origin}/?released=${release}`)
+    await shows({ status: 'live' })
+    await tab.route(/mutations/, (route) => route.abort())
+    await tab.evaluate(() => void page.add('draft'))
+    // A write is stored before its first attempt.
+    await expect.poll(() => tab.evaluate(() => page.state().waitsFor)).toBeDefined()
+    await tab.goto('about:blank')
+    await tab.unroute(/mutations/)
 
-  await tab.goto(`${origin}/?token=${sign({ sub: 'ann', org: 2 })}`)
-  await shows({ status: 'live', titles: [], pending: 1, waitsFor: 'IDENTITY_CHANGED' })
-  await tab.goto(`${origin}/`)
-  await shows({ status: 'live', titles: ['draft'], pending: 0, failed: [] })
-  expect(sql('SELECT org, title FROM cards')).toBe('1|draft')
-})
+    await tab.goto(`${origin}/?token=${sign({ sub: 'ann', org: 2 })}`)
+    await shows({ status: 'live', titles: [], pending: 1, waitsFor: 'IDENTITY_CHANGED' })
+    await tab.goto(`${origin}/`)
+    await shows({ status: 'live', titles: ['draft'], pending: 0, failed: [] })
+    expect(sql('SELECT org, title FROM cards')).toBe('1|draft')
+  },
+)

@@ -7,6 +7,9 @@ import type { Backend, HandlerOptions, MutationCall } from '../src/server.js'
 import * as r084b307f from '../testdata/084b307f/generated/types.gen.js'
 import * as channels from '../testdata/084b307f/generated/types-channels.gen.js'
 import * as local from '../testdata/084b307f/generated/types-local.gen.js'
+import * as bb17bb23 from '../testdata/bb17bb23/generated/types.gen.js'
+import * as laterChannels from '../testdata/bb17bb23/generated/types-channels.gen.js'
+import * as laterLocal from '../testdata/bb17bb23/generated/types-local.gen.js'
 import * as e2545df from '../testdata/e2545df/generated/types.gen.js'
 import * as earlierLocal from '../testdata/e2545df/generated/types-local.gen.js'
 import * as c5631c8 from '../testdata/released/generated/types.gen.js'
@@ -21,6 +24,9 @@ expectTypeOf(async (client: Client, tw: Backend, name: string) => {
   }
   for (const { move } of [earlierLocal, local]) client.mutate(move({ state: null, ids: null }))
   await tw.publish(channels.roomChannel({ id: 1 }), 'hi')
+  client.query(bb17bb23.board({ list: 1 }))
+  client.query(laterLocal.issues({}))
+  client.channel(laterChannels.roomChannel({ id: 1 }))
 
   const initial: InitialRows = await tw.read(local.issues({}))
   useLiveQuery(local.issues({}), { initial: await tw.read(local.issues({})) })
@@ -35,6 +41,6 @@ expectTypeOf(async (client: Client, tw: Backend, name: string) => {
 }).toBeFunction()
 
 it('the definitions of earlier releases still give writes', () => {
-  const writes = [c5631c8, e2545df, r084b307f].map(({ removeCard }) => removeCard({ id: 1 }))
-  expect(writes).toMatchObject(Array(3).fill({ mutation: 'remove-card', input: { id: 1 } }))
+  const writes = [c5631c8, e2545df, r084b307f, bb17bb23].map(({ removeCard }) => removeCard({ id: 1 }))
+  expect(writes).toMatchObject(Array(4).fill({ mutation: 'remove-card', input: { id: 1 } }))
 })

@@ -1,0 +1,84 @@
+// Written by `tidewire types`. Do not edit.
+// Options: --local
+import type * as tw from 'tidewire'
+import { defineDocument, defineEntity, defineMutation, defineQuery, defineStream } from 'tidewire'
+
+/** A record of comment. */
+export interface CommentRecord_ {
+  readonly id: string
+  readonly issueId: number | string
+}
+export const commentRecord_ = defineEntity<CommentRecord_>('comment')
+
+/** A record of issue. */
+export interface IssueRecord {
+  readonly id: number | string
+  readonly number?: number
+  readonly title: string
+  readonly state: 'open' | 'done'
+}
+export const issueRecord = defineEntity<IssueRecord>('issue')
+
+/** The records that an optimistic update can change. */
+export interface Entities {
+  readonly comment: CommentRecord_
+  readonly issue: IssueRecord
+}
+
+/** A row of issues. */
+export interface IssuesRow {
+  readonly id: number | string
+  readonly number?: number
+  readonly title: string
+  readonly state: 'open' | 'done'
+}
+export const issues = defineQuery<{ state?: 'open' | 'done' | null }, IssuesRow>('issues', { shape: {"of":"issue","key":["id"],"columns":["id","number","title","state"],"where":{"engine":"postgresql","columns":{"state":{"type":"enum","labels":["open","done"]}},"where":{"op":"or","args":[{"op":"param is null","param":"state"},{"op":"=","column":"state","param":"state"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"state":null}} })
+
+/** A row of pages. */
+export interface PagesRow {
+  readonly id: number | string
+  readonly title: string
+}
+export const pages = defineQuery<{ order?: 'newest' | 'oldest'; limit?: number; from?: object; reverse?: boolean }, PagesRow>('pages')
+
+/** A row of threads. */
+export interface ThreadsRow {
+  readonly id: string
+  readonly issueId: number | string
+  readonly issue: { readonly id: number | string; readonly title: string; readonly all: ReadonlyArray<{ readonly id: string; readonly issueId: number | string }>; readonly replies: number } | null
+}
+export const threads = defineQuery<tw.NoInput, ThreadsRow>('threads', { shape: {"of":"comment","key":["id"],"columns":["id","issueId","issue"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"issue":{"kind":"one","on":{"id":"issueId"},"of":"issue","key":["id"],"columns":["id","title","all","replies"],"where":{"engine":"postgresql","columns":{"id":{"type":"int"},"org":{"type":"int"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.issueId"},{"op":"=","column":"org","param":"actor.o.id"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"include":{"all":{"kind":"many","on":{"issueId":"id"},"of":"comment","key":["id"],"columns":["id","issueId"],"where":{"engine":"postgresql","columns":{"issueId":{"type":"int"}},"where":{"op":"=","column":"issueId","param":"parent.id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]}},"replies":{"kind":"count"}}}}} })
+
+/** A row of commentRecord. */
+export interface CommentRecordRow {
+  readonly id: string
+  readonly issueId: number | string
+}
+export const commentRecord = defineQuery<tw.NoInput, CommentRecordRow>('commentRecord')
+
+export const addIssue = defineMutation<{ title: string; id?: string }, { readonly id: number; readonly number: number; readonly title: string; readonly state: 'open' | 'done' }, Entities>('addIssue', { write: { of: 'issue', key: ['id'], insert: { org: '$actor.o.id', title: '$title' }, defaults: { state: 'open' } } })
+
+export const addComment = defineMutation<{ issue: number | string; id?: string }, { readonly id: string; readonly issueId: number }, Entities>('addComment', { write: { of: 'comment', key: ['id'], insert: { id: '$new.uuid7', issueId: '$issue' } } })
+
+export const move = defineMutation<tw.DeclaredInput<MutationTypes, 'move', { state: 'open' | 'done'; ids: readonly number[] }>, tw.DeclaredResult<MutationTypes, 'move', ReadonlyArray<{ readonly id: number; readonly state: 'open' | 'done' }>>, Entities>('move')
+
+export const setMeta = defineMutation<{ id: number | string; meta?: tw.JsonInput | null }, null, Entities>('setMeta', { write: { of: 'issue', key: ['id'], update: { meta: '$meta' } } })
+
+export const annotate = defineMutation<tw.DeclaredInput<MutationTypes, 'annotate', { title: string; meta: string | tw.JsonObject; org: number | string }>, tw.DeclaredResult<MutationTypes, 'annotate', null>, Entities>('annotate')
+
+export const checkout = defineMutation<tw.DeclaredInput<MutationTypes, 'checkout'>, tw.DeclaredResult<MutationTypes, 'checkout'>, Entities>('checkout')
+
+export const sendMail = defineMutation<tw.DeclaredInput<MutationTypes, 'send-mail'>, tw.DeclaredResult<MutationTypes, 'send-mail'>, Entities>('send-mail')
+
+/** Augment this interface to give an `input` or a `result` to mutations with `sql` or `call`. */
+export interface MutationTypes {}
+
+/** The mutations of the backend, for `handler<Context, Calls>`. */
+export interface Calls {
+  readonly checkout: typeof checkout
+  readonly 'send-mail': typeof sendMail
+}
+
+export const replyStream = defineStream('reply.{issue}.{run}')
+
+export const issueDocument = defineDocument('issue.{id}')
