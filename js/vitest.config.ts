@@ -1,7 +1,6 @@
-import { readFileSync, realpathSync } from 'node:fs'
+import { readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { compile } from 'svelte/compiler'
-import { defineConfig, type Plugin } from 'vitest/config'
+import { defineConfig, type Plugin, type TestUserConfig } from 'vitest/config'
 
 /**
  * Svelte and Solid have a build for browsers and one for servers. Tests get the first, and modules
@@ -17,8 +16,9 @@ const frameworks: Plugin = {
     const file = name.startsWith('.') && (await this.resolve(name, importer))?.id
     return file && /from ?['"](svelte|solid-js)/.test(readFileSync(file, 'utf8')) ? `${file}?server` : undefined
   },
-  transform(code, id) {
+  async transform(code, id) {
     if (!/\.svelte(\?server)?$/.test(id)) return undefined
+    const { compile } = await import('svelte/compiler')
     return compile(code, { generate: id.endsWith('?server') ? 'server' : 'client' }).js
   },
 }
@@ -34,7 +34,6 @@ export const config = defineConfig({
   // Where node_modules is a link, the server builds of Svelte and Solid lie outside this folder.
   server: { fs: { allow: ['..', realpathSync(new URL('node_modules', import.meta.url))] } },
   test: {
-    include: ['test/**/*.test.ts', 'test/**/*.test.tsx'],
     globalSetup: ['test/seed.ts'],
     setupFiles: ['test/setup.ts'],
     // The wire tests run in plain Node: the core must not need a DOM. Those of
@@ -49,5 +48,30 @@ export const config = defineConfig({
   },
 })
 
+const path = (file: string) => new URL(file, import.meta.url)
+const files = readdirSync(path('test'), { recursive: true, encoding: 'utf8' })
+  .filter((file) => /\.test\.tsx?$/.test(file))
+  .map((file) => `test/${file}`)
+
+// Starting a worker costs more than most files do, so they share one, in a fixed order. A file that
+// replaces a module or has the comment `@isolate` gets its own, as does every file of a long run or
+// a benchmark.
+const isolateAll = process.env.TIDEWIRE_TEST_LONG === '1' || process.env.TIDEWIRE_TEST_SPEED === '1'
+const isolated = files.filter((file) => isolateAll || /vi\.mock\(|\/\/ @isolate/.test(readFileSync(path(file), 'utf8')))
+const shared = files.filter((file) => !isolated.includes(file))
+// The models create many short-lived objects, which a larger young generation collects less often.
+const execArgv = ['--min-semi-space-size=32', '--max-semi-space-size=64']
+const project = (test: TestUserConfig) => ({ ...config, test: { ...config.test, globalSetup: [], ...test } })
+
 // Vitest reads the configuration from the default export.
-export default config
+export default defineConfig({
+  test: {
+    globalSetup: ['test/seed.ts'],
+    // With its cache, Vitest would order the files by the times of the last run.
+    cache: false,
+    projects: [
+      project({ name: 'shared', include: shared, isolate: false, maxWorkers: 1, execArgv, sequence: { groupOrder: 1 } }),
+      project({ name: 'isolated', include: isolated, sequence: { groupOrder: 2 } }),
+    ],
+  },
+})

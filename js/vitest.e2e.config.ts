@@ -1,6 +1,8 @@
 import { fileURLToPath } from 'node:url'
 import { configDefaults, defineConfig } from 'vitest/config'
+import { parseCLI } from 'vitest/node'
 import { filesWithoutTheirPrograms } from './e2e/programs.js'
+import { serverTests } from './e2e/stages.js'
 
 /** These files build example applications or peers, measure, crash servers, or need Firefox. */
 const LONG_ONLY = [
@@ -16,15 +18,18 @@ const LONG_ONLY = [
 ]
 const everything = process.env.TIDEWIRE_TEST_LONG === '1' || process.env.TIDEWIRE_TEST_SPEED === '1'
 const skipped = filesWithoutTheirPrograms()
+// The files of `npm run test:server` run here only in a long run, or if the command names files.
+const namesFiles = parseCLI(['vitest', ...process.argv.slice(2)]).filter.length > 0
+const elsewhere = everything || namesFiles ? [] : serverTests()
 
 export const config = defineConfig({
   // Generated definitions lie outside the package, and import it by name.
   resolve: { alias: [{ find: /^tidewire$/, replacement: fileURLToPath(new URL('src/index.ts', import.meta.url)) }] },
   test: {
     include: ['e2e/**/*.test.ts'],
-    exclude: [...configDefaults.exclude, ...(everything ? [] : LONG_ONLY), ...skipped],
+    exclude: [...configDefaults.exclude, ...(everything ? [] : LONG_ONLY), ...elsewhere, ...skipped],
     passWithNoTests: skipped.length > 0,
-    globalSetup: ['test/seed.ts', 'e2e/setup.ts'],
+    globalSetup: ['test/seed.ts', 'e2e/setup.ts', 'e2e/setup-browser.ts'],
     setupFiles: ['e2e/each-file.ts'],
     // The gate's files wait about as long as they compute, so two run at a time. Soaks and
     // measurements need the machine to themselves.

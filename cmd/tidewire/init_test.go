@@ -198,7 +198,7 @@ func TestInitFollowsSQLiteTimestampConventions(t *testing.T) {
 	}
 }
 
-// js/test/docs.test.ts type-checks the quickstart against this file.
+// js/lint/docs.test.ts type-checks the quickstart against this file.
 func TestQuickstartTypes(t *testing.T) {
 	t.Parallel()
 	path, _ := sqliteFile(t, "CREATE TABLE todos (id integer PRIMARY KEY, user_id integer NOT NULL, title text NOT NULL, done boolean NOT NULL)")

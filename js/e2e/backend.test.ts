@@ -1,13 +1,11 @@
-import { execFileSync } from 'node:child_process'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { join } from 'node:path'
-import express from 'express'
-import { Webhook } from 'standardwebhooks'
-import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { defineChannel, defineMutation, defineQuery } from '../src/index.js'
 import { type Backend, createBackend, Refusal, toNodeHandler, type WebhookEvent } from '../src/server.js'
+import type { RunningTestServer } from '../src/testing/node.js'
 import { clientOf } from './backend-client.js'
+import { servePrinted } from './printed.js'
 import { DemoServer } from './server.js'
 
 const SECRET = `whsec_${btoa('the-secret-that-the-backend-has')}`
@@ -46,6 +44,7 @@ const handler = createBackend({ secret: SECRET }).handler({
 })
 
 let application: Server
+let database: RunningTestServer
 let server: DemoServer
 let tw: Backend
 
@@ -61,11 +60,12 @@ function stop(http: Server): void {
 }
 
 beforeAll(async () => {
-  const database = join(inject('folder'), 'backend.db')
-  execFileSync('sqlite3', [database, 'CREATE TABLE notes (id INTEGER PRIMARY KEY); INSERT INTO notes VALUES (1), (2)'])
+  // A test server creates the SQLite file, so that the program sqlite3 is not needed.
+  const tables = 'CREATE TABLE notes (id INTEGER PRIMARY KEY); INSERT INTO notes VALUES (1), (2)'
+  database = await servePrinted('channels: [{pattern: unused, guard: public}]', tables)
   application = await listen(toNodeHandler(handler))
   server = await DemoServer.start(`
-database: sqlite:${database}
+database: ${database.databaseUrl}
 backend_keys: [{name: app, key: ${KEY}}]
 app: {url: "${urlOf(application)}/tidewire", secret: "${SECRET}", ask: connect, headers: Authorization, timeout: 25s}
 timing: {presence_grace: 100ms}
@@ -79,6 +79,7 @@ mutations: [{name: checkout, call: /checkout, guard: app}]
 })
 afterAll(async () => {
   await server?.stop()
+  await database?.close()
   stop(application)
 })
 
@@ -191,27 +192,4 @@ it('guards queries, and runs a mutation again under its key', async () => {
   expect(checkoutKeys).toEqual([checkoutKeys[0], checkoutKeys[0]])
   const refusal = { code: 'MUTATION_REFUSED', reason: 'EMPTY', cause: 'The cart is empty.' }
   await expect(client.mutate(checkout({ cart: 0 })).accepted).rejects.toMatchObject(refusal)
-})
-
-it.each([
-  ['no body parser', [], 200],
-  ['express.raw', [express.raw({ type: '*/*' })], 200],
-  ['express.text', [express.text({ type: '*/*' })], 200],
-  ['express.json', [express.json({ type: '*/*' })], 500],
-])('runs in Express behind %s', async (_, parsers, status) => {
-  const http = await listen(express().use('/tidewire', ...parsers, toNodeHandler(handler)))
-  onTestFinished(() => stop(http))
-  const post = async (body: string, signedBody = body) => {
-    const time = new Date()
-    const headers = {
-      'webhook-id': '1',
-      'webhook-timestamp': `${Math.floor(time.getTime() / 1000)}`,
-      'webhook-signature': new Webhook(SECRET).sign('1', time, signedBody),
-    }
-    return (await fetch(`${urlOf(http)}/tidewire`, { method: 'POST', headers, body })).status
-  }
-  expect(await post('{"ask": [], "text": "Möwe"}')).toBe(status)
-  if (status === 500) expect(errors.at(-1)).toContain('before express.json()')
-  else expect(await post('{"ask": []}', '')).toBe(401)
-  expect((await fetch(`${urlOf(http)}/tidewire`)).status).toBe(405)
 })

@@ -103,7 +103,7 @@ async function open(url: string): Promise<Page> {
   page.setDefaultTimeout(PATIENT.timeout)
   page.on('dialog', (dialog) => dialog.accept())
   await page.goto(url)
-  await page.evaluate(read('../node_modules/axe-core/axe.min.js'))
+  await page.evaluate(read('node_modules/axe-core/axe.min.js'))
   return page
 }
 

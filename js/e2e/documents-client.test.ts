@@ -305,7 +305,7 @@ it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async
       unmount = mountEditor(document.querySelector('#editor'), state.provider, state.editable)
     })`,
   )
-  const nodePaths = [fileURLToPath(new URL('../node_modules', import.meta.url))]
+  const nodePaths = ['node_modules', '../node_modules'].map((folder) => fileURLToPath(new URL(folder, import.meta.url)))
   const fixture = await Fixture.serve(server.url, server.file('page.ts'), { nodePaths })
   onTestFinished(() => fixture.stop())
   const browser = await launch()

@@ -25,6 +25,8 @@ const PROGRAMS = [
     installed: hasPostgres(),
     files: [
       'ai-chat',
+      'ai-chat-team',
+      'ai-storage',
       'documents',
       'documents-*',
       'durable-chat',
@@ -44,11 +46,14 @@ const PROGRAMS = [
   { name: 'curl', installed: inPath('curl'), files: ['dev'] },
 ]
 
-/** Lists and returns the test files that lack a program. With CI=true that is an error. */
-export function filesWithoutTheirPrograms(): string[] {
+/**
+ * Lists and returns the test files that lack a program, or the program `only`. With CI=true that is
+ * an error.
+ */
+export function filesWithoutTheirPrograms(only?: string): string[] {
   const excluded: string[] = []
   for (const { name, installed, files } of PROGRAMS) {
-    if (installed) continue
+    if (installed || (only && name !== only)) continue
     if (process.env.CI === 'true') throw new Error(`${name} is not installed`)
     const patterns = files.map((file) => `e2e/${file}.test.ts`)
     console.log(`skipped: ${patterns.join(', ')}: ${name} is not installed`)

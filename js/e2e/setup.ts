@@ -4,30 +4,22 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { BrowserServer } from 'playwright-core'
 import type { TestProject } from 'vitest/node'
-import { startSharedChromium } from './chromium.js'
 
 declare module 'vitest' {
   export interface ProvidedContext {
     binary: string
-    /** The WebSocket address of the shared Chromium. */
-    browser: string
     folder: string
   }
 }
 
-/**
- * Builds the server and the package once for all files, unless `make test` has done so, and starts
- * their browser.
- */
+/** Builds the server and the package once for all files, unless `make` has done so. */
 export async function setup(project: TestProject): Promise<() => Promise<void>> {
   const folder = mkdtempSync(join(tmpdir(), 'tidewire-e2e-'))
   const built = process.env.TIDEWIRE_TEST_RUN_DIR
   const binary = join(folder, 'tidewire')
   // A browser's child processes may still be writing. Unlike rmSync, rm lists the files again.
   const remove = () => rm(folder, { recursive: true, force: true, maxRetries: 10 })
-  let browser: BrowserServer
   try {
     if (built) {
       copyFileSync(join(built, 'tidewire'), binary)
@@ -35,16 +27,11 @@ export async function setup(project: TestProject): Promise<() => Promise<void>> 
       execFileSync('go', ['build', '-o', binary, './cmd/tidewire'], { cwd: fileURLToPath(new URL('../..', import.meta.url)), stdio: 'inherit' })
       execFileSync('npm', ['run', '--silent', 'build'], { cwd: fileURLToPath(new URL('..', import.meta.url)), stdio: 'inherit' })
     }
-    browser = await startSharedChromium()
   } catch (error) {
     await remove()
     throw error
   }
   project.provide('binary', binary)
   project.provide('folder', folder)
-  project.provide('browser', browser.wsEndpoint())
-  return async () => {
-    await browser.close()
-    await remove()
-  }
+  return remove
 }

@@ -1,18 +1,15 @@
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { delimiter, dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
 import { defineMutation, defineQuery } from '../src/index.js'
 import { createBackend, toNodeHandler } from '../src/server.js'
 import { type RunningTestServer, startTestServer, type TestServerOptions } from '../src/testing/node.js'
-import { unpackTidewire } from './locked.js'
 import { startPostgres } from './postgres.js'
-import { documented } from './site.js'
-import { pack } from './starter.js'
+import { project } from './project.js'
 
 // Nothing listens on port 1, and no variable is set: a test server must need none of them.
 const CONFIG = `
@@ -53,15 +50,6 @@ const add = defineMutation('add')
 const rename = defineMutation('rename')
 const escalate = defineMutation('escalate')
 const editor = { id: 'ann', claims: { role: 'editor' } }
-
-function project(files: Readonly<Record<string, string>>): string {
-  const root = mkdtempSync(join(inject('folder'), 'kit-'))
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(root, name)), { recursive: true })
-    writeFileSync(join(root, name), text)
-  }
-  return root
-}
 
 function desk(tables = schema('INTEGER', 'BLOB'), config = CONFIG): TestServerOptions {
   const migrations = { 'db/2_tables.sql': tables, 'db/10_rows/up.sql': ROWS, 'db/10_rows/down.sql': 'wrong' }
@@ -207,22 +195,4 @@ it('removes its database when the test process dies', async () => {
   server.stdin.destroy()
   await once(server, 'exit')
   expect(existsSync(file)).toBe(false)
-})
-
-it('the guide passes as printed, in Vitest with the packed package', () => {
-  const root = project({
-    'schema.sql': documented('guides/tutorial.md', 'CREATE TABLE'),
-    'tidewire.yaml': documented('guides/tutorial.md', 'entities:'),
-    'rules.test.ts': documented('guides/testing.md', 'startTestServer'),
-    'src/teams.gen.ts': readFileSync(
-      new URL('../../cmd/tidewire/testdata/tutorial.gen.ts.txt', import.meta.url),
-      'utf8',
-    ),
-  })
-  unpackTidewire(root, pack())
-  const vitest = fileURLToPath(new URL('../node_modules/vitest', import.meta.url))
-  symlinkSync(vitest, join(root, 'node_modules/vitest'))
-  const env = { PATH: dirname(inject('binary')) + delimiter + process.env.PATH, NO_COLOR: '1' }
-  const output = execFileSync('node', [join(vitest, 'vitest.mjs'), 'run'], { cwd: root, env, encoding: 'utf8' })
-  expect(output).toContain('2 passed')
 })

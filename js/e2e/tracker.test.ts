@@ -155,7 +155,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
 
   it.runIf(engine === 'SQLite')('fits a desktop and a phone, and passes axe', async () => {
     const page = await signIn('developer')
-    await page.evaluate(readFileSync(join(modules, 'axe-core/axe.min.js'), 'utf8'))
+    await page.evaluate(readFileSync(new URL('node_modules/axe-core/axe.min.js', import.meta.url), 'utf8'))
     for (const [width, colorScheme, link] of [
       [1280, 'light', '.issues a:has(.dot)'],
       [390, 'dark', 'aside a'],

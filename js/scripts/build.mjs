@@ -1,10 +1,21 @@
-// Bundles the entries. tsc writes the declarations beside them.
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+// Bundles the entries, and has tsc write the declarations beside them. Nothing is done if dist is a
+// full build of the same inputs.
+//
+//   --bundle  only bundles the modules, without terser, workers and declarations
+//   --force   builds even if dist is current
+import { execSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { build } from 'esbuild'
 import { buildId } from './build-id.mjs'
 import { compress } from './compress.mjs'
-import { mangle } from './mangle.mjs'
-import { shortNames } from './short-names.mjs'
+
+const STAMP = 'dist/.inputs'
+const hash = createHash('sha256').update(buildId())
+for (const file of ['scripts/compress.mjs', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json']) hash.update(readFileSync(file))
+const inputs = hash.digest('hex')
+const isCurrent = existsSync(STAMP) && readFileSync(STAMP, 'utf8') === inputs
+if (isCurrent && !process.argv.includes('--force')) process.exit()
 
 const shared = {
   bundle: true,
@@ -12,18 +23,14 @@ const shared = {
   external: ['node:*', '@angular/core', 'react', 'solid-js', 'svelte', 'vue', 'centrifuge', '@tanstack/db', 'yjs', 'y-indexeddb', '@hocuspocus/provider'],
   // Whoever bundles the package says whether it is for development.
   define: { TIDEWIRE_BUILD: JSON.stringify(buildId()), 'process.env.NODE_ENV': 'process.env.NODE_ENV' },
-  ...mangle,
   minifySyntax: true,
   sourcemap: true,
   logLevel: 'warning',
 }
 
 rmSync('dist', { recursive: true, force: true })
-// The client gets the shortest names, however much there is beside it.
-const mangleCache = await shortNames(shared)
 const { metafile } = await build({
   ...shared,
-  mangleCache,
   define: { ...shared.define, TIDEWIRE_PACKAGE: shared.define.TIDEWIRE_BUILD },
   entryPoints: {
     index: 'src/index.ts',
@@ -68,6 +75,7 @@ const { metafile } = await build({
   format: 'esm',
   metafile: true,
 })
+if (process.argv.includes('--bundle')) process.exit()
 
 for (const file of Object.keys(metafile.outputs)) {
   if (!file.endsWith('.js')) continue
@@ -96,3 +104,6 @@ await build({
 })
 
 for (const file of ['worker.js', 'relay.js', 'tidewire.iife.js']) await compress(`dist/${file}`, 'script')
+
+execSync('tsc -p tsconfig.build.json', { stdio: 'inherit' })
+writeFileSync(STAMP, inputs)

@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 // The list only shrinks: lower this number when a file leaves it.
-const EXEMPT_COUNT = 329
+const EXEMPT_COUNT = 328
 
 process.chdir(fileURLToPath(new URL('../..', import.meta.url)))
 const exempt = readFileSync('js/lint-exempt.txt', 'utf8').trim().split('\n')
@@ -20,6 +20,6 @@ const files = execFileSync('git', ['ls-files', '-coz', '--exclude-standard'], { 
   .filter((file) => /\.[cm]?[jt]sx?$/.test(file) && !/(^|\/)(dist|testdata)\//.test(file))
   .filter((file) => existsSync(file) && !exempt.includes(file))
 const args = ['check', '--error-on-warnings', ...process.argv.slice(2), ...files]
-const { status, error } = spawnSync('js/node_modules/.bin/biome', args, { stdio: 'inherit' })
+const { status, error } = spawnSync('js/e2e/node_modules/.bin/biome', args, { stdio: 'inherit' })
 if (error) throw error
 process.exitCode = status ?? 1

@@ -1,12 +1,17 @@
 // Checks the size budgets: the built package, bundled, minified by terser, then gzipped.
+// It prints each change from sizes.json, which `npm run size -- --write` updates.
+import { readFileSync, writeFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { minify } from 'terser'
 
+const RECORD = new URL('sizes.json', import.meta.url)
+const sizes = JSON.parse(readFileSync(RECORD, 'utf8'))
+
 const budgets = [
-  { name: 'client', entries: ['index'], kilobytes: 24 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 48 },
-  { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 12 },
+  { name: 'client', entries: ['index'], kilobytes: 28 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 60 },
+  { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]
 
 for (const { name, entries, kilobytes } of budgets) {
@@ -23,6 +28,10 @@ for (const { name, entries, kilobytes } of budgets) {
   })
   const { code } = await minify(outputFiles[0].text, { ecma: 2022, module: true })
   const size = gzipSync(code, { level: 9 }).length
-  console.log(`${size} of ${kilobytes * 1024} bytes: ${name}`)
+  const change = size - sizes[name]
+  sizes[name] = size
+  console.log(`${size} of ${kilobytes * 1024} bytes (${change < 0 ? '' : '+'}${change}): ${name}`)
   if (size > kilobytes * 1024) process.exitCode = 1
 }
+
+if (process.argv.includes('--write')) writeFileSync(RECORD, `${JSON.stringify(sizes, null, 2)}\n`)

@@ -5,7 +5,6 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { buildId } from './build-id.mjs'
 import { compress } from './compress.mjs'
-import { mangle } from './mangle.mjs'
 
 const path = (file) => fileURLToPath(new URL(`../../${file}`, import.meta.url))
 
@@ -47,10 +46,16 @@ const fallbackApart = {
   setup: (build) => build.onResolve({ filter: /^\.\/fallback\/race\.js$/ }, () => ({ path: './tidewire.js?part=fallback', external: true })),
 }
 
+// A page may get the client and its transports from servers of different releases. The members of
+// Begun (src/fallback/race.ts) pass between the two, so they keep the names that bb17bb23 gave them.
+const releasedNames = {
+  mangleProps: /^_(socket|hello|failure)$/,
+  mangleCache: { _socket: '_b', _hello: '$b', _failure: 'ac' },
+}
+
 const console = path('console/web/')
 await pages('console', { tidewire: `${console}tidewire.ts`, fallback: path('js/src/fallback/race.ts'), start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
-  ...mangle,
-  mangleCache: {}, // With it, the client and its transports give a member the same short name.
+  ...releasedNames,
   plugins: [fallbackApart],
   define: { ...shared.define, TIDEWIRE_ALONE: 'true' },
   // The page uses the client that everybody gets. There is no worker beside that one: its pages do not share a connection.

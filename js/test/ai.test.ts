@@ -6,6 +6,7 @@ import { Draft } from '../src/ai/draft.js'
 import { parsePartial } from '../src/ai/partial-json.js'
 import { endingOf } from '../src/ai/rows.js'
 import type { Part } from '../src/ai/types.js'
+import { sized } from './settings.js'
 
 const providerMetadata = { p: { signature: 's' } }
 const call = (toolCallId: string, more?: object) => ({ toolCallId, toolName: 'find', input: { a: 1 }, ...more })
@@ -92,7 +93,7 @@ it('reads every beginning of an object as an object, and the whole as JSON does'
     for (let end = 1; end < text.length; end++) expect(parsePartial(text.slice(0, end))).toBeTypeOf('object')
     expect(parsePartial(text)).toEqual(JSON.parse(text))
   })
-  fc.assert(property, { seed: 1, numRuns: 15 })
+  fc.assert(property, { seed: 1, numRuns: sized(3, 15) })
 })
 
 it('accepts any request or rejects it with a cause', () => {
@@ -106,5 +107,5 @@ it('accepts any request or rejects it with a cause', () => {
       expect(error).toMatchObject({ code: 'BODY_INVALID' })
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 200 })
+  fc.assert(property, { seed: 1, numRuns: sized(20, 200) })
 })

@@ -19,7 +19,7 @@ import {
   receiveAcked,
   type SubscribeOptions,
 } from '../src/bus/index.js'
-import { LONG } from './settings.js'
+import { FULL, sized } from './settings.js'
 
 const hex = (text: string) => new Uint8Array(Buffer.from(text, 'hex'))
 const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -284,7 +284,7 @@ describe('the bus', () => {
   })
 
   // Shows B07.
-  it('100,000 closed receivers leave nothing in any map', () => {
+  it('closed receivers leave nothing in any map', () => {
     const made: { readonly size: number }[] = []
     const [RealMap, RealSet] = [Map, Set]
     vi.stubGlobal('Map', class<K, V> extends RealMap<K, V> {
@@ -302,7 +302,7 @@ describe('the bus', () => {
     onTestFinished(() => void vi.unstubAllGlobals())
     const { bus, channel, send } = setup()
     expect(made).toHaveLength(2)
-    for (let i = 0; i < 100_000; i++) {
+    for (let i = 0; i < sized(3000, 100_000); i++) {
       const sub = { id: `r${i}` }
       if (i % 2) bus.send(sub, 'x')
       else bus.broadcast('x', [sub, { id: 'other' }])
@@ -362,7 +362,7 @@ describe('the bus', () => {
   })
 
   // Shows B12.
-  it('one timer, and past 1,048,576 the older half counts as timed out', () => {
+  it.runIf(FULL)('one timer, and past 1,048,576 the older half counts as timed out', () => {
     const { bus, channel, slow } = setup()
     // A spy would keep the arguments of a million calls.
     let posted = 0
@@ -378,7 +378,7 @@ describe('the bus', () => {
 
   // Shows B05, B06 and B07.
   it('against a model, at random', () => {
-    for (let round = 0; round < (LONG ? 200 : 30); round++) {
+    for (let round = 0; round < sized(3, 30, 200); round++) {
       const { bus, channel, state } = setup({ ackTimeoutMs: 100 })
       const frames = new Map<number, Map<string, number>>()
       const receivers = new Map<string, { pending: number; slow: boolean; late: number }>()

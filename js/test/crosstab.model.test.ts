@@ -4,7 +4,7 @@ import { createTestCluster, type TestTab } from '../src/testing/index.js'
 import { everyDelay, everySequence, explore, type Explored, FORGETTING, random, UNGRACEFUL } from './model.explore.js'
 import { play, type Run } from './model.run.js'
 import { busSubject } from './model.subject.js'
-import { testSeed } from './settings.js'
+import { sized, testSeed } from './settings.js'
 
 /*
  * Tabs with a bus each, in the browser of tidewire/testing, against the promises of
@@ -15,7 +15,7 @@ import { testSeed } from './settings.js'
  */
 const { TIDEWIRE_TEST_LONG: long, TIDEWIRE_TEST_RUN: again } = process.env
 const TIMEOUT = long ? 3_600_000 : 120_000
-const RANDOM_RUNS = long ? 2000 : 40
+const RANDOM_RUNS = sized(3, 40, 2000)
 
 const holds = (explored: Explored) => {
   if (long) console.log(`${explored.runs} runs in ${explored.ms} ms`)
@@ -57,7 +57,7 @@ const everything = (name: string, tests: () => void) => (again ? undefined : des
 everything('every order', () => {
   // Shows X10, X12 and X27.
   it('of two steps of two tabs at every pace: one owner, each publication once', async () => {
-    holds(await explore(everySequence(OWNED, LIFE, PACES, long ? 3 : 2), busSubject))
+    holds(await explore(everySequence(OWNED, LIFE, PACES, sized(1, 2, 3)), busSubject))
     if (long) for (const before of [OWNED, STRANGERS]) holds(await explore(everySequence(before, LIFE, [...PACES, ...SETTLED], 2), busSubject))
   }, TIMEOUT)
 
@@ -70,8 +70,8 @@ everything('every order', () => {
 
   // Shows X10 and X12.
   it('of the first messages of a handover, each as fast or as slow as can be', async () => {
-    holds(await explore(everyDelay(HANDOVERS, long ? 9 : 5), busSubject))
-    holds(await explore(everyDelay(HANDOVERS.filter((steps) => !steps.some((step) => step.startsWith('crash'))), long ? 9 : 4, { locks: false }), busSubject))
+    holds(await explore(everyDelay(HANDOVERS, sized(1, 5, 9)), busSubject))
+    holds(await explore(everyDelay(HANDOVERS.filter((steps) => !steps.some((step) => step.startsWith('crash'))), sized(1, 4, 9), { locks: false }), busSubject))
   }, TIMEOUT)
 })
 
@@ -107,7 +107,7 @@ everything('takeover', () => {
     ['frozen', (tab) => tab.freeze()],
     ['reloaded', (tab) => tab.reload()],
   ])('an owner that is %s is replaced within 250 ms', async (_, end) => {
-    for (let seed = 1; seed <= 25; seed++) {
+    for (let seed = 1; seed <= sized(2, 25); seed++) {
       const { cluster, first, took } = await owned(seed)
       await end(first.tab)
       expect(await took(250)).toBeLessThan(250)
@@ -117,7 +117,7 @@ everything('takeover', () => {
 
   // Shows X23.
   it('a hung owner is robbed after the stall budget, and not before; when it wakes it lets go', async () => {
-    for (let seed = 1; seed <= 25; seed++) {
+    for (let seed = 1; seed <= sized(2, 25); seed++) {
       const { cluster, first, second, took } = await owned(seed)
       first.tab.hang()
       const ms = await took(30_000)
@@ -132,7 +132,7 @@ everything('takeover', () => {
 
   // Shows X12 and X23.
   it('what a robbed owner hands on late is not heard, though nothing has a position', async () => {
-    for (let seed = 1; seed <= 25; seed++) {
+    for (let seed = 1; seed <= sized(2, 25); seed++) {
       const { cluster, first, second, took } = await owned(seed, 0)
       first.tab.hang()
       for (let i = 0; i < 5; i++) cluster.server.publish('a', `early ${i}`)

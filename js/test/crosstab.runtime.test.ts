@@ -3,6 +3,7 @@ import { type CoordinatorEvents, createOpaqueKey, type Mode } from '../src/cross
 import { WorkerClusterRuntime, type WorkerClusterOptions } from '../src/crosstab/runtime.js'
 import { createTestCluster, type TestCluster, type TestTab } from '../src/testing/index.js'
 import { fixture, range } from './crosstab.fixture.js'
+import { sized } from './settings.js'
 
 type Entry = [key: string, value: Record<string, unknown>]
 
@@ -483,7 +484,7 @@ describe('takeover', () => {
   // Shows X23 and X27.
   test('whatever ends the owner, another has it within 250 ms of its end, nothing is lost and nothing twice', async () => {
     const took: number[] = []
-    for (const seed of range(1, 60)) {
+    for (const seed of range(1, sized(6, 60))) {
       const { clock, server, open, settle, owner } = fixture({ seed })
       const tabs = range(1, 4).map(() => open())
       for (const each of tabs) each.want('t')

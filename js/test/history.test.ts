@@ -3,6 +3,7 @@ import type { Channel, Lost, Message } from '../src/index.js'
 import { settle, World } from './fake.js'
 import { LogServer } from './log.js'
 import { generator } from './random.js'
+import { sized } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -698,9 +699,9 @@ describe('against a model of the server', () => {
   // Shows P11, P12, P13, P18, P19 and P50.
   it('whatever is cut, repeated, lost, trimmed or reset: in order, each once, and every gap is told', async () => {
     const seen = { lost: 0, messages: 0, quiet: 0, skipped: 0 }
-    for (let seed = 1; seed <= 300; seed++) await run(seed, seen)
+    for (let seed = 1; seed <= sized(30, 300); seed++) await run(seed, seen)
     // The runs reached what they are about.
-    expect(Object.values(seen).every((count) => count > 100), JSON.stringify(seen)).toBe(true)
+    expect(Object.values(seen).every((count) => count > sized(5, 100)), JSON.stringify(seen)).toBe(true)
   })
 })
 

@@ -14,7 +14,7 @@ import { settle, World } from './fake.js'
 import { memoryOutbox } from './outbox.js'
 import { generator } from './random.js'
 import { Table } from './table.js'
-import { expectFast, SPEED, testSeed } from './settings.js'
+import { expectFast, sized, SPEED, testSeed } from './settings.js'
 
 let warned: ReturnType<typeof vi.spyOn>
 beforeEach(() => {
@@ -501,14 +501,15 @@ describe('what a page writes', () => {
     const { client, backend, arrive } = await open()
     const type = defineMutation<Named>('edit', { merge: 'last' })
     client.mutate(edit({ id: 0, title: 'sent' }))
-    const writes = Array.from({ length: 10_000 }, (_, i) => client.mutate(type({ id: 0, title: `${i}` })))
+    const count = sized(1200, 10_000)
+    const writes = Array.from({ length: count }, (_, i) => client.mutate(type({ id: 0, title: `${i}` })))
     for (let i = 0; i < 2; i++) {
       await settle()
       backend.execute()
       await arrive()
     }
     await Promise.all(writes.map(({ settled }) => settled))
-    expect(backend.rows.get(0)?.title).toBe('9999')
+    expect(backend.rows.get(0)?.title).toBe(`${count - 1}`)
   })
 
   it('takes no write along to a record that was there before, but all that need the key of a new one', async () => {
@@ -1269,7 +1270,7 @@ describe('where a predicted row stands', () => {
     const random = generator(seed)
     const below = (n: number) => Math.floor(random() * n)
     let exact = 0
-    for (let i = 0; i < 3000; i++) {
+    for (let i = 0; i < sized(200, 3000); i++) {
       const db = new Map<number, Task>()
       for (let id = 0; id < 5 + below(16); id++) db.set(id, { id, org: below(4) ? 1 : 0, pos: below(30), title: 't' })
       const result = () => [...db.values()].filter((row) => match(where, { org: 1 }, row as never)).sort(compareRows(order) as never).slice(0, 10)
@@ -1298,7 +1299,7 @@ describe('where a predicted row stands', () => {
       expect(got, `seed ${seed}, case ${i}`).toEqual(want.slice(0, got.length))
       if (got.length === want.length) exact++
     }
-    expect(exact).toBeGreaterThan(1500)
+    expect(exact).toBeGreaterThan(sized(100, 1500))
   })
 
   const rows = [{ id: 1, title: 'a' }, { id: 2, title: 'c' }]

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { compareRows, match, type Order, type Predicate, type PredicateNode, type Truth, UndecidedError } from '../src/match/index.js'
-import { testSeed } from './settings.js'
+import { sized, testSeed } from './settings.js'
 
 type Row = Record<string, unknown>
 
@@ -156,7 +156,7 @@ function random(seed: number) {
   return { below, pick, text: (atoms: readonly string[], length: number) => Array.from({ length: below(length + 1) }, () => pick(atoms)).join('') }
 }
 
-const ROUNDS = 2_000
+const ROUNDS = sized(200, 2_000)
 
 describe('against a naive evaluator', () => {
   const seed = testSeed()

@@ -3,6 +3,7 @@ import type { ListedMessage, Messages, MessagesState } from '../src/index.js'
 import { settle, World } from './fake.js'
 import { LogServer } from './log.js'
 import { generator } from './random.js'
+import { sized } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -435,7 +436,7 @@ describe('a list of messages', () => {
 
 // Shows K07, K08 and K09.
 it('whatever happens, the list is the end of the log, with each hole marked', async () => {
-  const runs = Number(process.env['TIDEWIRE_TEST_LONG'] ? 3000 : 150)
+  const runs = sized(20, 150, 3000)
   const seen = { gaps: 0, own: 0, messages: 0 }
   for (let seed = 1; seed <= runs; seed++) await run(seed, seen)
   expect(Object.values(seen).every((count) => count > runs), JSON.stringify(seen)).toBe(true)

@@ -1,3 +1,4 @@
+// @isolate: This file removes members of AbortSignal for good.
 import { describe, vi } from 'vitest'
 
 // What React Native does not have, or has otherwise, of a browser's globals.

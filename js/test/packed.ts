@@ -27,7 +27,11 @@ function install(folder: string): Map<string, string> {
   const tarball = execFileSync('npm', ['pack', ...flags], { cwd: ROOT, encoding: 'utf8' }).trim()
   unpackTidewire(folder, join(folder, tarball))
 
-  const installed = join(folder, 'node_modules/tidewire')
+  return builtEntries(join(folder, 'node_modules/tidewire'))
+}
+
+/** Returns the file of each entry of the package in a folder, by its source file. */
+export function builtEntries(installed: string): Map<string, string> {
   const manifest = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as Manifest
   const entries = new Map<string, string>()
   for (const entry of Object.values(manifest.exports)) {

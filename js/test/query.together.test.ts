@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type FakeSocket, World } from './fake.js'
 import { type Card, Table } from './table.js'
-import { testSeed } from './settings.js'
+import { sized, testSeed } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -153,7 +153,7 @@ describe('several live queries', () => {
   })
 
   it('transfers: whatever the order in which frames come, the sum is constant at each notification', async () => {
-    for (let round = 0; round < 20; round++) await transfers()
+    for (let round = 0; round < sized(2, 20); round++) await transfers()
   })
 })
 

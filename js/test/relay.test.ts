@@ -9,6 +9,7 @@ import { memoryOutbox } from './outbox.js'
 import { generator } from './random.js'
 import { ManyServer } from './relay.server.js'
 import { type Card, skippingResponse } from './table.js'
+import { sized } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -592,7 +593,7 @@ it('the states of members that no roster lists are not kept for ever', () => {
 
 // Shows K16, K17 and K19.
 it('whatever happens to pages, worker and connection, each page has each message once and in order, and its lists are right', async () => {
-  const runs = process.env['TIDEWIRE_TEST_LONG'] ? 400 : 12
+  const runs = sized(3, 12, 400)
   const seen = { messages: 0, kills: 0, rows: 0 }
   for (let seed = 1; seed <= runs; seed++) await run(seed, seen)
   expect(Object.values(seen).every((count) => count >= runs / 2), JSON.stringify(seen)).toBe(true)

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { PresenceFrame, WireMember } from '../src/socket/frames.js'
 import { NOBODY, type Roster, rosterAfter } from '../src/channel/roster.js'
+import { sized } from './settings.js'
 
 /** A small generator with a seed, so that a failure can be repeated. */
 function generator(seed: number): () => number {
@@ -88,7 +89,7 @@ function check(roster: Roster, model: Model, seed: number): void {
 describe('snapshot and diffs against a model of the server', () => {
   // Shows S11 and P22.
   it('the roster equals the listed part at every version, also when more are present than are listed', () => {
-    for (let seed = 1; seed <= 60; seed++) {
+    for (let seed = 1; seed <= sized(6, 60); seed++) {
       const random = generator(seed)
       const limit = seed % 3 === 0 ? 256 : 1 + Math.floor(random() * 12)
       const people = limit === 256 ? 400 : 30
@@ -108,7 +109,7 @@ describe('snapshot and diffs against a model of the server', () => {
 
   // Shows P22.
   it('dropped, repeated, old and early diffs: never a wrong roster at a version, and healed by a resync', () => {
-    for (let seed = 1; seed <= 200; seed++) {
+    for (let seed = 1; seed <= sized(20, 200); seed++) {
       const random = generator(seed)
       const model = new Model(8, random)
       let roster = NOBODY

@@ -12,7 +12,7 @@ import type { Shape, WireRow } from '../src/socket/frames.js'
 import { temporary } from '../src/write/keys.js'
 import type { Tx } from '../src/write/tx.js'
 import { generator } from './random.js'
-import { LONG, testSeed } from './settings.js'
+import { sized, testSeed } from './settings.js'
 import * as fixture from './touch.fixture.js'
 
 const { all, equals, expression, many, one, orderBy, predictionOf, queryOf, rowsOf, shapeOf, subquery } = fixture
@@ -137,7 +137,7 @@ function check(level: Level, stored: readonly WireRow[], shown: readonly WireRow
 
 it('an optimistic write changes only what it touches', { timeout: 600_000 }, () => {
   const first = testSeed()
-  for (let seed = first; seed < first + (LONG ? 3000 : 100); seed++) {
+  for (let seed = first; seed < first + sized(10, 100, 3000); seed++) {
     const random = generator(seed)
     const pick: Pick = (below) => Math.floor(random() * below)
     const state = pick(3) ? 'live' : 'offline'

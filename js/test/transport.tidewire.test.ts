@@ -5,6 +5,7 @@ import type { WebSocketLike } from '../src/index.js'
 import { FakeSocket, settle, type World } from './fake.js'
 import { LogServer } from './log.js'
 import { Log } from './worker.fixture.js'
+import { sized } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -301,7 +302,7 @@ describe('positions', () => {
 
   // Shows X27.
   it('whatever happens to the connection, each publication comes once and in order, or its loss is told', async () => {
-    for (let seed = 1; seed <= 60; seed++) {
+    for (let seed = 1; seed <= sized(6, 60); seed++) {
       let state = seed
       const chance = (count: number) => (state = (state * 48_271) % 2_147_483_647) % count
       const { line, server } = await logged()

@@ -1,12 +1,13 @@
 // @vitest-environment happy-dom
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { settle, World } from './fake.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
 let visibility: DocumentVisibilityState = 'visible'
-Object.defineProperty(document, 'visibilityState', { get: () => visibility })
+Object.defineProperty(document, 'visibilityState', { get: () => visibility, configurable: true })
+afterAll(() => void Reflect.deleteProperty(document, 'visibilityState'))
 
 function show(state: DocumentVisibilityState): void {
   visibility = state

@@ -5,6 +5,7 @@ import { createTestCluster, type TestCluster } from '../src/testing/index.js'
 import { Engine, type Session } from '../src/crosstab/worker/engine.js'
 import { BUILD } from '../src/crosstab/worker/messages.js'
 import { Log, SCRIPT, SharedPage, upTo, workerCluster } from './worker.fixture.js'
+import { sized } from './settings.js'
 
 async function done<T>(cluster: TestCluster, call: Promise<T>): Promise<T> {
   let settled = false
@@ -292,7 +293,7 @@ describe('one connection for all tabs', () => {
 // Shows X27.
 describe('death of the worker', () => {
   it('three tabs have a fresh one within 3 s: no gap, no duplicate', async () => {
-    for (let seed = 1; seed <= 30; seed++) {
+    for (let seed = 1; seed <= sized(3, 30); seed++) {
       const cluster = workerCluster({ seed })
       const all = pages(cluster, 3)
       for (const page of all) await started(cluster, page, 'news')
@@ -500,7 +501,7 @@ describe('the engine', () => {
 
   // Shows X04.
   it.each([false, true])('whatever is done in whatever order, each session has every publication since it came, once and in order (from first: %s)', async (first) => {
-    for (let seed = 1; seed <= 60; seed++) {
+    for (let seed = 1; seed <= sized(4, 60); seed++) {
       const { cluster, transport, join, session } = engine({ seed, history: seed % 2 ? 40 : 1_000_000, first })
       let state = seed
       const chance = (count: number) => (state = (state * 48_271) % 2_147_483_647) % count

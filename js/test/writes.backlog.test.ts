@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
 import { local } from '../src/local/index.js'
+import { sized } from './settings.js'
 import { editLine, Shop, track } from './shop.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -43,9 +44,9 @@ it('applies the edits after cancelled and rejected ones', async () => {
 })
 
 it('sends a backlog in few requests if the server can rebase', async () => {
-  const { shop, unsaved, line } = await backlog(500, editLine, true)
+  const { shop, unsaved, line } = await backlog(sized(150, 500), editLine, true)
   shop.intercept = vi.fn()
-  expect([await unsaved(), line.note]).toEqual([[], 499])
+  expect([await unsaved(), line.note]).toEqual([[], sized(149, 499)])
   expect(vi.mocked(shop.intercept).mock.calls.length).toBeLessThan(10)
 })
 

@@ -45,7 +45,8 @@ describe('what is kept, and for whom', () => {
     const kept: Record<string, string> = {}
     const keys = new Set<string>()
     // Also while ownership moves, and after some heartbeats.
-    for (const end = performance.now() + 1000; performance.now() < end; ) {
+    for (let sample = 0; sample < 50; sample++) {
+      await new Promise((resolve) => setTimeout(resolve, 20))
       for (const tab of others) {
         Object.assign(
           kept,

@@ -1,4 +1,5 @@
 // @vitest-environment happy-dom
+// @isolate: Angular's server platform replaces the classes of the DOM for good.
 import '@angular/compiler'
 import { afterNextRender, type ApplicationRef, Component as component, isSignal, provideZonelessChangeDetection, signal, type Type } from '@angular/core'
 import { bootstrapApplication } from '@angular/platform-browser'

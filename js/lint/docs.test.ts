@@ -46,25 +46,28 @@ export declare function after(work: Promise<unknown>): void
 export declare function memberOf(request: Request, chat: string): Promise<string | undefined>
 `
 
-/** The examples in TypeScript of the README and of the pages in docs, by their name as a file. */
+/**
+ * The examples in TypeScript of the README and of the pages in docs, by their name as a file. The
+ * names are in e2e, from where all packages can be imported.
+ */
 function examples(): Map<string, string> {
-  const found = new Map([[`${root}/js/test/docs.shared.ts`, SHARED]])
+  const found = new Map([[`${root}/js/e2e/docs.shared.ts`, SHARED]])
   const pages = readdirSync(`${root}/docs`, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)
   for (const page of ['README.md', ...pages]) {
     const blocks = [...readFileSync(`${root}/${page}`, 'utf8').matchAll(/^```(tsx?)\n(.*?)^```$/gms)]
     blocks.forEach(([, language, code = ''], i) => {
-      if (code.startsWith('// editor.ts')) found.set(`${root}/js/test/editor.ts`, code)
-      found.set(`${root}/js/test/${page.replaceAll('/', '.')}.${i}.${language}`, `${code.includes("/solid'") ? '/** @jsxImportSource solid-js */' : ''}${code}\n${GIVEN}\nexport {}`)
+      if (code.startsWith('// editor.ts')) found.set(`${root}/js/e2e/editor.ts`, code)
+      found.set(`${root}/js/e2e/${page.replaceAll('/', '.')}.${i}.${language}`, `${code.includes("/solid'") ? '/** @jsxImportSource solid-js */' : ''}${code}\n${GIVEN}\nexport {}`)
     })
   }
-  found.set(`${root}/js/test/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))
-  found.set(`${root}/js/test/teams.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/tutorial.gen.ts.txt`, 'utf8'))
-  found.set(`${root}/js/test/src/teams.gen.ts`, "export * from '../teams.gen.js'")
-  found.set(`${root}/js/test/chat-app.ts`, CHAT_APP)
+  found.set(`${root}/js/e2e/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/e2e/teams.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/tutorial.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/e2e/src/teams.gen.ts`, "export * from '../teams.gen.js'")
+  found.set(`${root}/js/e2e/chat-app.ts`, CHAT_APP)
   // The first two of the package are a whole program.
   const guide = readFileSync(`${root}/js/README.md`, 'utf8')
-  found.set(`${root}/js/test/tidewire.ts`, /^```ts\n(.*?)^```$/ms.exec(guide)?.[1] ?? '')
-  found.set(`${root}/js/test/Chat.tsx`, /^```tsx\n(.*?)^```$/ms.exec(guide)?.[1] ?? '')
+  found.set(`${root}/js/e2e/tidewire.ts`, /^```ts\n(.*?)^```$/ms.exec(guide)?.[1] ?? '')
+  found.set(`${root}/js/e2e/Chat.tsx`, /^```tsx\n(.*?)^```$/ms.exec(guide)?.[1] ?? '')
   return found
 }
 
@@ -92,7 +95,7 @@ it('the examples of the documentation have the right types', { timeout: 300_000 
   const { readFile, fileExists } = host
   host.readFile = (name) => files.get(name) ?? readFile(name)
   host.fileExists = (name) => files.has(name) || fileExists(name)
-  host.directoryExists = (name) => name === `${root}/js/test/src` || ts.sys.directoryExists(name)
+  host.directoryExists = (name) => name === `${root}/js/e2e/src` || ts.sys.directoryExists(name)
   const program = ts.createProgram([...files.keys()], options, host)
   const wrong = [...files.keys()].flatMap((name) => ts.getPreEmitDiagnostics(program, program.getSourceFile(name)))
   expect(ts.formatDiagnostics(wrong, { getCanonicalFileName: (name) => name, getCurrentDirectory: () => root, getNewLine: () => '\n' })).toBe('')
