@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
-	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live"
 )
 
@@ -55,21 +55,21 @@ func (r rowSecurityReport) Collect(metrics chan<- prometheus.Metric) {
 }
 
 // Findings implements [admin.FindingSource].
-func (r rowSecurityReport) Findings() (found []admin.Finding) {
+func (r rowSecurityReport) Findings() (found []finding.Finding) {
 	for _, p := range r.node.RowSecurityPlans() {
 		for _, f := range p.Findings {
-			severity := "warning"
+			severity := finding.Warning
 			if p.Plan == string(rlsplan.Closed) || f.Code == rlsplan.CodeOutdated {
-				severity = "critical"
+				severity = finding.Critical
 			}
-			found = append(found, admin.Finding{
+			found = append(found, finding.Finding{
 				Code: f.Code, Severity: severity, Subject: p.Entity, Message: fmt.Sprintf("Entity %s: %s.", p.Entity, f.Message), Fix: f.Fix,
 			})
 		}
 	}
 	for _, w := range r.node.RowSecurityWarnings() {
 		message := fmt.Sprintf("%s%s %s: %s.", strings.ToUpper(w.Kind[:1]), w.Kind[1:], w.Name, w.Message)
-		found = append(found, admin.Finding{Code: w.Code, Severity: "warning", Subject: w.Name, Message: message, Fix: w.Fix})
+		found = append(found, finding.Finding{Code: w.Code, Severity: finding.Warning, Subject: w.Name, Message: message, Fix: w.Fix})
 	}
 	return found
 }

@@ -61,3 +61,22 @@ func TestEveryErrorCodeIsDocumented(t *testing.T) {
 	sameNames(t, captures(t, `Code = "(\w+)"`, "wire/error.go"), slices.Clone(server))
 	sameNames(t, captures(t, `(?m)^ +'([A-Z_]+)',`, "js/src/codes.ts"), append(server, captures(t, row, "docs/reference/js-client.md")...))
 }
+
+func TestEveryFindingIsDocumented(t *testing.T) {
+	t.Parallel()
+	var sources []string
+	for name, text := range files(t, repository, ".go") {
+		reports := strings.Contains(text, `/internal/finding"`) || strings.Contains(name, "/internal/checks/")
+		isCommand := strings.Contains(text, "package main\n") // It only prints findings.
+		if reports && !isCommand && !strings.HasSuffix(name, "_test.go") {
+			sources = append(sources, name)
+		}
+	}
+	const code = "([A-Z]+(?:_[A-Z]+)+)"
+	documented := captures(t, "`"+code+"`", "docs/reference/findings.md")
+	for _, found := range captures(t, `"`+code+`"`, sources...) {
+		if !slices.Contains(documented, found) {
+			t.Errorf("docs/reference/findings.md lacks %s", found)
+		}
+	}
+}

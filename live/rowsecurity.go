@@ -82,7 +82,7 @@ func (e *Engine) RowSecurityPlans() (all []RowSecurityPlan) {
 		p := set.Plans[name]
 		plan := RowSecurityPlan{Entity: name, Plan: string(p.Kind), Reason: p.Reason, Interval: p.Interval}
 		for _, f := range set.FindingsOf(name) {
-			plan.Findings = append(plan.Findings, RowSecurityFinding(f))
+			plan.Findings = append(plan.Findings, RowSecurityFinding{f.Code, f.Message, f.Fix})
 		}
 		all = append(all, plan)
 	}

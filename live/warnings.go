@@ -251,7 +251,7 @@ func (c *declarationCheck) reportPlan(name string, need rlsplan.Need) {
 		if need.Statement == nil {
 			f.Message = "it reads " + need.Table.String() + ", and " + f.Message
 		}
-		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding(f)})
+		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{f.Code, f.Message, f.Fix}})
 	}
 	if t := c.db.Find(need.Table); t != nil && t.RowSecurity && len(p.Findings) == 0 && !rlsplan.ShowsRows(t) {
 		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{

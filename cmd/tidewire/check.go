@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -44,12 +44,15 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 	}
 	cfg.TLS = config.TLS{} // the key is a secret too
 	names := documentNamesOf(ctx, cfg)
-	if err := errors.Join(server.Check(ctx, cfg), checkDeclarations(cfg), errors.Join(names.Errors()...)); err != nil {
+	s, invalid := server.NewUnconnected(ctx, cfg)
+	if err := errors.Join(invalid, checkDeclarations(cfg), errors.Join(names.Errors()...)); err != nil {
 		return source.locate(p, err)
 	}
-	warnings := doctor.WarnOfAccess(p.stdout, cfg)
-	warnings += warnOfUndecidedNames(p.stdout, names)
-	if warnings > 0 && c.Strict {
+	found := append(checks.OfFile(ctx, s, cfg), names.Undecided()...)
+	for _, f := range found {
+		fmt.Fprint(p.stdout, f.Text())
+	}
+	if c.Strict && slices.ContainsFunc(found, checks.OpensAccess) {
 		return fmt.Errorf("check: %s has warnings", file)
 	}
 	fmt.Fprintf(p.stdout, "%s is valid.\n", file)

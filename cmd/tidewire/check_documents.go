@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
@@ -30,18 +27,4 @@ func documentNamesOf(ctx context.Context, cfg config.Config) server.DocumentName
 	}
 	defer closeDB()
 	return server.ReadDocumentNames(ctx, db, cfg)
-}
-
-// warnOfUndecidedNames prints the patterns that could not be judged, and returns their number.
-func warnOfUndecidedNames(out io.Writer, names server.DocumentNames) (count int) {
-	for i, d := range names.Declared {
-		if undecided := d.Undecided(); len(undecided) > 0 {
-			count++
-			fmt.Fprintf(out, "warn  documents[%d] %q: the primary key of entity %q could not be read; names that differ only outside it are one document\n",
-				i, d.Pattern, d.Row.Entity)
-			fmt.Fprintf(out, "      fix: list {%s} in row.key if in that key, or else in columns; tidewire doctor says how to keep what is stored\n",
-				strings.Join(undecided, "}, {"))
-		}
-	}
-	return count
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -26,10 +27,11 @@ import (
 	"github.com/mattn/go-isatty"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/adminui"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/console"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -73,6 +75,7 @@ type dev struct {
 	databases map[config.Secret]*devDatabase
 	opened    map[string]bool // tables that have a preview
 	schema    schemaWatch
+	monitor   checks.Monitor
 
 	// Set by begin.
 	kept *server.Streams // of all servers
@@ -140,6 +143,7 @@ func (c *devCmd) Run(ctx context.Context, p *program) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer d.cleanUp()
 	defer d.running.Wait()
+	defer d.monitor.Stop()
 	defer cancel()
 	if err := d.begin(ctx, cfg, listeners); err != nil {
 		if ctx.Err() != nil {
@@ -149,8 +153,13 @@ func (c *devCmd) Run(ctx context.Context, p *program) error {
 	}
 	defer func() { _ = d.http.Close() }()
 	d.greet(c, port)
-	doctor.WarnOfAccess(p.stdout, cfg)
+	d.check(ctx, cfg, p.stdout)
 	return d.follow(ctx, look{file: file, data: string(data)}, cfg)
+}
+
+// check gives the present server its findings, and prints them.
+func (d *dev) check(ctx context.Context, cfg config.Config, out io.Writer) {
+	d.monitor.Check(ctx, d.now.Load().Server, cfg, func(f finding.Finding) { fmt.Fprint(out, f.Text()) })
 }
 
 // begin serves the first configuration. It closes the listeners if it cannot.
@@ -312,6 +321,7 @@ func (d *dev) replace(ctx context.Context, cfg config.Config) error {
 	}
 	d.now.Store(&site{s, end, tables, rand.Text(), cfg.Mutations, application})
 	if before != nil {
+		d.monitor.Stop() // It uses the database of that server.
 		before.end()
 		if notes := tables.devFeed.String(); notes != before.tables.devFeed.String() {
 			fmt.Fprint(d.p.stdout, notes)
@@ -406,6 +416,8 @@ func (d *dev) follow(ctx context.Context, taken look, cfg config.Config) error {
 				delete(d.opened, name)
 				file = &configState{File: taken.file, Error: err.Error()}
 				d.Log.Error("cannot replicate the table", "table", name, "error", err)
+			} else if err == nil {
+				d.check(ctx, cfg, io.Discard) // The configuration is the same, and its findings are printed.
 			}
 		case <-tick.C:
 		}
@@ -420,7 +432,7 @@ func (d *dev) follow(ctx context.Context, taken look, cfg config.Config) error {
 				file.Changes = changes("", reflect.ValueOf(cfg), reflect.ValueOf(next))
 				cfg = next
 				d.Log.Info("configuration reloaded", "changes", file.Changes)
-				doctor.WarnOfAccess(d.p.stdout, cfg)
+				d.check(ctx, cfg, d.p.stdout)
 			}
 		}
 		if file != nil && file.File == noFile && file.Error == "" && file.Changes == nil {

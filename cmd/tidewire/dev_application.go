@@ -43,7 +43,7 @@ type devInput struct {
 // describeApplication returns nil if the configuration declares nothing. The server may also have
 // the previews of --database, which are left out.
 func describeApplication(ctx context.Context, cfg config.Config, s *server.Server) *devApplication {
-	compiled := s.Queries
+	compiled := s.Declared.Queries
 	all := []devDeclaration{}
 	for _, q := range cfg.Queries {
 		d := devDeclaration{Kind: "query", Name: q.Name, Guard: q.Guard, Entity: q.Entity}
@@ -55,7 +55,7 @@ func describeApplication(ctx context.Context, cfg config.Config, s *server.Serve
 		}
 		all = append(all, d)
 	}
-	for _, m := range s.Mutations {
+	for _, m := range s.Declared.Mutations {
 		all = append(all, devDeclaration{
 			Kind: "mutation", Name: m.Name, Guard: m.Guard, Call: m.Write == nil,
 			Inputs: mutationInputs(ctx, m), Rules: mutationRules(cfg, m.Mutation),

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -27,20 +29,33 @@ type devDatabase struct {
 
 // devFeed says how changes are captured, and what that adds to the database.
 type devFeed struct {
-	Polling bool      `json:"polling"`
-	Notes   []devNote `json:"notes"`
+	Polling bool     `json:"polling"`
+	Notes   devNotes `json:"notes"`
 }
 
-type devNote struct {
-	Text string `json:"text"`
-	Fix  string `json:"fix,omitempty"`
+// devNotes are findings in the form that the start page reads.
+type devNotes []finding.Finding
+
+// MarshalJSON writes each finding's message as text, and its fix if it has one.
+func (n devNotes) MarshalJSON() ([]byte, error) {
+	var notes []map[string]string
+	for _, f := range n {
+		note := map[string]string{"text": f.Message}
+		if f.Fix != "" {
+			note["fix"] = f.Fix
+		}
+		notes = append(notes, note)
+	}
+	return json.Marshal(notes)
 }
 
-func (f *devFeed) note(text string) { f.Notes = append(f.Notes, devNote{Text: text}) }
+func (f *devFeed) note(text string) {
+	f.Notes = append(f.Notes, finding.Finding{Severity: finding.Hint, Subject: "database", Message: text})
+}
 
 func (f devFeed) String() (text string) {
 	for _, n := range f.Notes {
-		if text += scaffold.Printable(n.Text) + "\n"; n.Fix != "" {
+		if text += scaffold.Printable(n.Message) + "\n"; n.Fix != "" {
 			text += "  fix: " + scaffold.Printable(n.Fix) + "\n"
 		}
 	}
@@ -138,7 +153,7 @@ func (db *devDatabase) choosePublication(ctx context.Context, cfg *config.Config
 			if slices.Contains([]postgres.Code{postgres.CodeVersion, postgres.CodeEncoding, postgres.CodeStandby}, f.Code) {
 				return &postgres.Error{Finding: f}
 			}
-			how.Notes = append(how.Notes, devNote{f.Cause, f.Fix})
+			how.Notes = append(how.Notes, finding.Warn(string(f.Code), "database", f.Cause, f.Fix))
 		}
 	case temporary:
 		if db.publication == "" {

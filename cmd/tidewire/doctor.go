@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 )
@@ -35,14 +36,16 @@ func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 		return err
 	}
 	return doctor.Run(ctx, doctor.Options{
-		Config:         cfg,
-		File:           file,
-		Token:          c.Token,
-		Nodes:          c.Nodes,
-		Strict:         c.Strict,
-		Stdin:          p.stdin,
-		Out:            p.stdout,
-		Locate:         func(err error) error { return serve.locate(p, err) },
-		RaiseFileLimit: raiseFileLimit,
+		Config: cfg,
+		File:   file,
+		Strict: c.Strict,
+		Out:    p.stdout,
+		Probing: checks.Probing{
+			Token:          c.Token,
+			Stdin:          p.stdin,
+			Nodes:          c.Nodes,
+			Locate:         func(err error) error { return serve.locate(p, err) },
+			RaiseFileLimit: raiseFileLimit,
+		},
 	})
 }

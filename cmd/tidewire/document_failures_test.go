@@ -63,7 +63,7 @@ func TestDocumentsThatCannotBeStoredAreReported(t *testing.T) {
 			_, metrics := get(t, s.url+"/metrics")
 			return strings.Contains(metrics, sprintf("tidewire_document_rows_total %d\n", i+1))
 		})
-		operator.awaitResponse("/v1/findings", `"items":[]`)
+		operator.awaitResponse("/v1/findings", "!_FAILING")
 	}
 }
 

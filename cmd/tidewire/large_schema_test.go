@@ -20,6 +20,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
@@ -196,7 +197,8 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 		"doctor": func(ctx context.Context) string {
 			var out strings.Builder
 			err := doctor.Run(ctx, doctor.Options{
-				Config: cfg, Out: &out, Locate: func(err error) error { return err }, RaiseFileLimit: func(_ *slog.Logger, n int) int { return n },
+				Config: cfg, Out: &out,
+				Probing: checks.Probing{Locate: func(err error) error { return err }, RaiseFileLimit: func(_ *slog.Logger, n int) int { return n }},
 			})
 			if err == nil || errors.Is(err, doctor.ErrUnwell) {
 				t.Errorf("doctor = %v, want an incomplete check", err)

@@ -12,8 +12,9 @@ import (
 )
 
 // reloadOn reads the configuration again at each signal, at each request of the admin API, and with
-// `reload: watch` when its file changes, until ctx ends. The file is that of the start.
-func (c *serveCmd) reloadOn(ctx context.Context, hangups <-chan os.Signal, p *program, s *server.Server, file string) {
+// `reload: watch` when its file changes, until ctx ends. The file is that of the start. It calls
+// applied after each reload that succeeds.
+func (c *serveCmd) reloadOn(ctx context.Context, hangups <-chan os.Signal, p *program, s *server.Server, file string, applied func()) {
 	var ticks <-chan time.Time
 	if s.Loaded.Reload == config.ReloadWatch {
 		ticks = time.Tick(watchInterval)
@@ -35,6 +36,8 @@ func (c *serveCmd) reloadOn(ctx context.Context, hangups <-chan os.Signal, p *pr
 		err := c.reload(ctx, p, s, file)
 		if err != nil {
 			s.ReloadFailed(err)
+		} else {
+			applied()
 		}
 		watch.reloaded(content, err, time.Now())
 		if outcome != nil {

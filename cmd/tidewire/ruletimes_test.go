@@ -38,7 +38,7 @@ mutations:
 		return out
 	}
 
-	for _, out := range []string{doctor(yaml), serve(t, yaml, nil).stderr.String()} {
+	for _, out := range []string{doctor(yaml), serve(t, yaml, nil).logWith("RULE_TIME_FORMAT", len(reported))} {
 		for _, column := range reported {
 			wantInText(t, out, "links."+column+" holds Unix seconds")
 		}

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/wire"
@@ -89,10 +90,14 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	s.WarnEnv(p.environ, c.source)
 	s.Loaded, s.Level = loaded, level
 	ctx, cancel := context.WithCancel(ctx)
+	var monitor checks.Monitor
+	defer monitor.Stop()
+	check := func() { monitor.Check(ctx, s, s.Loaded, checks.LogTo(logger)) }
+	check()
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer cancel()
-	background.Go(func() { c.reloadOn(ctx, hangups, p, s, file) })
+	background.Go(func() { c.reloadOn(ctx, hangups, p, s, file, check) })
 	if db != nil && p.getenv("GOGC") == "" && p.getenv("GOMEMLIMIT") == "" {
 		background.Go(func() { paceCollector(ctx) })
 	}

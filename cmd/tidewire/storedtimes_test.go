@@ -28,7 +28,7 @@ mutations:
 
 	guessed := config("updatedAt: $now", "seen: $now, sent: $now")
 	fixes := []string{"set createdAt: $now.ms", "set updatedAt: $now.ms", "set seen: $now.s", "set sent: $now.iso"}
-	for _, out := range []string{doctor(guessed), serve(t, guessed, nil).stderr.String()} {
+	for _, out := range []string{doctor(guessed), serve(t, guessed, nil).logWith("holds times as", len(fixes))} {
 		wantInText(t, out, fixes...)
 		if n := strings.Count(out, "holds times as"); n != len(fixes) {
 			t.Errorf("%d warnings, want %d:\n%s", n, len(fixes), out)

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/testdb"
@@ -229,7 +230,13 @@ func (t *testServer) start(ctx context.Context) (*testFacts, error) {
 		return nil, context.Cause(starting)
 	}
 	t.url, err = t.listen(server.NewHTTPServer(t.cfg, s.Node, logger))
-	mutations := describeMutations(t.cfg, s.Mutations, db.Engine())
+	mutations := describeMutations(t.cfg, s.Declared.Mutations, db.Engine())
+	var monitor checks.Monitor
+	monitor.Check(ctx, s, t.cfg, checks.LogTo(logger))
+	t.running.Go(func() {
+		<-ctx.Done()
+		monitor.Stop()
+	})
 	return &testFacts{URL: t.url, Key: string(t.cfg.BackendKeys[0].Key), Secret: secret, Mutations: mutations}, err
 }
 

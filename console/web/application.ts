@@ -1,6 +1,7 @@
 /** The start page of a configuration that declares something: its list, and the selected entry. */
 import { byId, make, write } from '../../internal/web/dom.js'
 import { type Application, type Declaration, inputsOf } from './declarations.js'
+import { showFindings } from './findings.js'
 import { showRejections } from './rejections.js'
 import { recall, remember } from './remembered.js'
 import { createClient } from './tidewire.js'
@@ -52,6 +53,7 @@ export function showApplication(next: Application | undefined, nextSecrets: Secr
   if (!application) return
   polling = new AbortController()
   showRejections(secrets.key, polling.signal)
+  showFindings(secrets.key, polling.signal)
   showList(application.declarations)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -191,7 +192,7 @@ func (dq *declaredQuestion) viewOf(ctx context.Context, actor json.RawMessage) (
 	}
 	for _, name := range dq.secured {
 		p := view.Set.Plan(name)
-		lacksRole := slices.IndexFunc(p.Findings, func(f rlsplan.Finding) bool { return f.Code == rlsplan.CodeRole })
+		lacksRole := slices.IndexFunc(p.Findings, func(f finding.Finding) bool { return f.Code == rlsplan.CodeRole })
 		if p.Kind == rlsplan.Closed && lacksRole >= 0 {
 			f := p.Findings[lacksRole]
 			return view, mutation.Unavailable(&rlsplan.MissingGrant{Problem: f.Message, Fix: f.Fix})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -77,7 +78,7 @@ func TestAdminAPICoversTheCluster(t *testing.T) {
 		}
 	}
 	nodes[1].deaf.Store(false)
-	if got := adminList[admin.Finding](near, "GET", "/v1/findings").Items; len(got) != 0 {
+	if got := adminList[finding.Finding](near, "GET", "/v1/findings").Items; len(got) != 0 {
 		t.Errorf("findings = %+v, want none", got)
 	}
 }

@@ -9,24 +9,23 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// largeTable is the number of rows from which a finding is urgent.
+// largeTable is the number of rows from which a finding is a warning, and not a hint.
 const largeTable = 10_000
 
 // maxCounted is the number of rows that package nest keeps for a count or a sum.
 const maxCounted = 200
 
-// Finding is a missing index, or a replica identity that causes reads.
-type Finding struct {
-	Table   string `json:"table"`
-	Problem string `json:"problem"`
-	Fix     string `json:"fix"` // SQL
-	Urgent  bool   `json:"urgent"`
-}
+// The codes of a missing index, and of a replica identity that causes reads.
+const (
+	CodeIndex    = "QUERY_WITHOUT_INDEX"
+	CodeIdentity = "QUERY_REPLICA_IDENTITY"
+)
 
 // Advisor describes each table once. Make one for each pass over the queries.
 type Advisor struct {
@@ -69,8 +68,8 @@ func names(t *row.Table, columns []int) string {
 	return strings.Join(all, ", ")
 }
 
-// Check returns the findings for a query.
-func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []Finding, err error) {
+// Check returns the findings for a query. The subject of each is a table, and its fix is SQL.
+func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []finding.Finding, err error) {
 	if a.db == nil {
 		return nil, nil
 	}
@@ -86,17 +85,21 @@ func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []Finding, e
 			}
 			a.profiles[t.Name] = p
 		}
-		add := func(problem, fix string) {
-			if !slices.ContainsFunc(found, func(f Finding) bool { return f.Fix == fix }) {
-				found = append(found, Finding{t.Name.String(), problem, fix, p.Rows >= largeTable})
+		severity := finding.Hint
+		if p.Rows >= largeTable {
+			severity = finding.Warning
+		}
+		add := func(code, problem, fix string) {
+			if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Fix == fix }) {
+				found = append(found, finding.Finding{Code: code, Severity: severity, Subject: t.Name.String(), Message: problem, Fix: fix})
 			}
 		}
 		for _, index := range missing(l, slices.Concat(p.Indexes, proposed[t.Name])) {
 			proposed[t.Name] = append(proposed[t.Name], index)
-			add(fmt.Sprintf("%s: %s has no index on (%s)", l.For, t.Table, keyList(t, index)), createIndex(t, index, p.Partitioned))
+			add(CodeIndex, fmt.Sprintf("%s: %s has no index on (%s)", l.For, t.Table, keyList(t, index)), createIndex(t, index, p.Partitioned))
 		}
 		if p.FullIdentity != "" && exceedsResult(l, p) && exceedsIndex(l, p) {
-			add(t.Table+" has more rows than a result keeps and than the server can index, so unrelated updates and deletes cause reads", p.FullIdentity)
+			add(CodeIdentity, t.Table+" has more rows than a result keeps and than the server can index, so unrelated updates and deletes cause reads", p.FullIdentity)
 		}
 	}
 	return found, nil

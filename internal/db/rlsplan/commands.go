@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -25,7 +26,7 @@ func CommandNeed(entity string, command survey.Command) Need {
 }
 
 // FindingsOf returns the findings of an entity, with those of its commands that were planned.
-func (s *Set) FindingsOf(entity string) []Finding {
+func (s *Set) FindingsOf(entity string) []finding.Finding {
 	all := slices.Clone(s.Plan(entity).Findings)
 	for _, command := range []survey.Command{survey.Update, survey.Delete} {
 		for _, f := range s.Plan(CommandNeed(entity, command).Name).Findings {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -106,7 +107,7 @@ func (pl *planner) planNeed(need Need) (*Plan, error) {
 // planStatement finds who may run a statement, and what its results depend on.
 func (pl *planner) planStatement(name string, s *sqlinfo.RoleStatement) (*Plan, error) {
 	if f, found := pl.unassumable[survey.SignedIn]; found {
-		return &Plan{Reads: Reads{Kind: Closed, Reason: f.Message}, Findings: []Finding{f}}, nil
+		return &Plan{Reads: Reads{Kind: Closed, Reason: f.Message}, Findings: []finding.Finding{f}}, nil
 	}
 	r, depends := pl.reachOfStatement(name, s)
 	pl.tie(name, depends, func(tr *tracer) { tr.statement(s) })

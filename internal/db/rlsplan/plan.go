@@ -15,6 +15,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -64,8 +65,9 @@ type Plan struct {
 	AnonymousAsTidewire bool
 	// Triggers means that the table has some.
 	Triggers bool
-	// Findings are for operators.
-	Findings []Finding
+	// Findings are for operators. Their subject and severity depend on the declaration that uses
+	// the plan, and are set where they are reported.
+	Findings []finding.Finding
 
 	readsRole bool // see [TokenUse.Role]; for the policies of all commands
 
@@ -115,9 +117,6 @@ type Dependency struct {
 	// Ties has one of the ties of each read of the table. It is nil if any read may lack one.
 	Ties []Tie
 }
-
-// Finding is a problem with its fix.
-type Finding struct{ Code, Message, Fix string }
 
 // The codes of findings.
 const (
@@ -217,7 +216,7 @@ func (s *Set) Distrusted(cause error) *Set {
 			p.Token.Claims = claims.OfToken
 			p.Interval, p.Unprepared = "a catalog that cannot be read", true
 		}
-		p.Findings = append(slices.Clip(p.Findings), Finding{
+		p.Findings = append(slices.Clip(p.Findings), finding.Finding{
 			Code: CodeOutdated, Message: "the catalog has changed, and reading it fails: " + cause.Error(),
 			Fix: "end the transaction that holds a lock on a table with policies",
 		})

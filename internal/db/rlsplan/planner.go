@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -36,7 +37,7 @@ type planner struct {
 	db  *survey.Database
 	set *Set
 
-	unassumable map[survey.Roles]Finding
+	unassumable map[survey.Roles]finding.Finding
 	unusual     []*survey.Function // see tryAuthFunctions
 	notUnset    []string           // see tryUnsetSettings
 	trials      map[*survey.Table]trial
@@ -122,13 +123,13 @@ func (p *Plan) close(reason, fix string) {
 }
 
 func (p *Plan) report(code, message, fix string) {
-	p.Findings = append(p.Findings, Finding{Code: code, Message: message, Fix: fix})
+	p.Findings = append(p.Findings, finding.Finding{Code: code, Message: message, Fix: fix})
 }
 
 // planPolicies plans an entity to which the table's present policies apply.
 func (pl *planner) planPolicies(e Entity, t *survey.Table) (*Plan, error) {
 	if f, found := pl.unassumable[survey.SignedIn]; found {
-		return &Plan{Reads: Reads{Kind: Closed, Reason: f.Message}, Writes: Rejected, Findings: []Finding{f}}, nil
+		return &Plan{Reads: Reads{Kind: Closed, Reason: f.Message}, Writes: Rejected, Findings: []finding.Finding{f}}, nil
 	}
 	for _, role := range bothRoles {
 		if name := pl.set.RoleName(role); t.RowSecurity && t.Exempt&role != 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // PostgREST runs a request as the role that its token names. Tidewire does that only for the roles
@@ -121,9 +122,9 @@ func (s *Set) reportNeedsOf(allowed *Set, needs []Need) {
 }
 
 // reportFor adds the findings that only an allowed role has.
-func (p *Plan) reportFor(role string, findings []Finding) {
+func (p *Plan) reportFor(role string, findings []finding.Finding) {
 	for _, f := range findings {
-		own := Finding{Code: CodeAllowedRole, Message: "for tokens with the role " + role + ": " + f.Message, Fix: f.Fix}
+		own := finding.Finding{Code: CodeAllowedRole, Message: "for tokens with the role " + role + ": " + f.Message, Fix: f.Fix}
 		if !slices.Contains(p.Findings, f) && !slices.Contains(p.Findings, own) {
 			p.Findings = append(p.Findings, own)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // PostgreSQL checks the body of a function only when it runs. A translation would serve what a
@@ -20,7 +21,7 @@ type trial struct {
 	readers  survey.Roles
 	broken   bool   // a policy has raised an error
 	reason   string // why the first role that was granted the table may not read it
-	findings []Finding
+	findings []finding.Finding
 }
 
 const insufficientPrivilege = "42501"
@@ -59,13 +60,13 @@ func (pl *planner) trialIdentity(actor string) sqlrole.Identity {
 
 // tryRoles finds the roles that Tidewire can switch to.
 func (pl *planner) tryRoles() error {
-	pl.unassumable = map[survey.Roles]Finding{}
+	pl.unassumable = map[survey.Roles]finding.Finding{}
 	for _, role := range bothRoles {
 		name := pl.set.RoleName(role)
 		why := &sqlrole.Unassumable{Role: name, User: pl.db.User, Missing: pl.db.Roles&role == 0}
-		finding := Finding{CodeRole, why.Error(), why.Fix()}
+		refusal := finding.Finding{Code: CodeRole, Message: why.Error(), Fix: why.Fix()}
 		if why.Missing {
-			pl.unassumable[role] = finding
+			pl.unassumable[role] = refusal
 			continue
 		}
 		failure, err := pl.run(role, "SELECT")
@@ -75,7 +76,7 @@ func (pl *planner) tryRoles() error {
 		case failure == nil:
 			pl.set.Assumable |= role
 		case failure.State == insufficientPrivilege:
-			pl.unassumable[role] = finding
+			pl.unassumable[role] = refusal
 		default:
 			return fmt.Errorf("switching to the role %s: %s", name, failure.Message)
 		}
@@ -84,7 +85,7 @@ func (pl *planner) tryRoles() error {
 }
 
 // CheckRole returns a finding if Tidewire cannot switch to the role of actors with an id.
-func CheckRole(ctx context.Context, catalog sqlrole.Catalog, config sqlrole.Config) (*Finding, error) {
+func CheckRole(ctx context.Context, catalog sqlrole.Catalog, config sqlrole.Config) (*finding.Finding, error) {
 	pl, err := newPlanner(ctx, Request{Catalog: catalog, Config: config})
 	if err != nil {
 		return nil, err
@@ -123,7 +124,7 @@ func (pl *planner) try(t *survey.Table) (trial, error) {
 		if failure.State == undefinedObject {
 			fix = "map the setting to a claim in postgres.row_security.settings, or correct the policy"
 		}
-		tried.findings = append(tried.findings, Finding{CodeClosed, tried.reason, fix})
+		tried.findings = append(tried.findings, finding.Finding{Code: CodeClosed, Message: tried.reason, Fix: fix})
 	}
 	pl.trials[t] = tried
 	return tried, nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // Statement is one insert, update or delete of an entity.
@@ -72,22 +73,22 @@ func (p *Plan) ExceedsGrants(s Statement) bool {
 //
 // Copied rules were once all that applied, and writes ran as Tidewire. Such a write still does
 // where the role is no option, unless a trigger or a default would then see the wrong caller.
-func (s *Set) ModeOf(entity string, role survey.Roles, statement Statement) (WriteMode, Finding) {
+func (s *Set) ModeOf(entity string, role survey.Roles, statement Statement) (WriteMode, finding.Finding) {
 	p := s.Plan(entity)
 	if p.Writes == AsActor && s.Assumable&role != 0 {
 		if role == survey.SignedIn && p.ExceedsGrants(statement) && !p.readsCaller(statement) {
-			return AsTidewire, Finding{}
+			return AsTidewire, finding.Finding{}
 		}
-		return AsActor, Finding{}
+		return AsActor, finding.Finding{}
 	}
 	copiedRulesSuffice := p.Writes == AsTidewire || p.Writes == AsActor && p.AnonymousAsTidewire
 	if copiedRulesSuffice && !p.readsCaller(statement) {
-		return AsTidewire, Finding{}
+		return AsTidewire, finding.Finding{}
 	}
 	for _, f := range p.Findings {
 		if f.Code == CodeRole {
 			return Postponed, f
 		}
 	}
-	return Rejected, Finding{}
+	return Rejected, finding.Finding{}
 }

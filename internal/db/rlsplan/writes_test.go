@@ -6,6 +6,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -39,12 +40,12 @@ func (n importedNotes) plan(t *testing.T) *Set {
 		function("public", "echo", "UPDATE notes SET body = 'copy'"),
 	}}
 	pl := &planner{
-		Request: Request{Config: n.config}, db: db, unassumable: map[survey.Roles]Finding{},
+		Request: Request{Config: n.config}, db: db, unassumable: map[survey.Roles]finding.Finding{},
 		set: &Set{Config: n.config.WithDefaults(), Assumable: n.assumable, Plans: map[string]*Plan{}},
 	}
 	for _, role := range bothRoles {
 		if n.assumable&role == 0 {
-			pl.unassumable[role] = Finding{Code: CodeRole, Fix: "GRANT " + pl.set.RoleName(role)}
+			pl.unassumable[role] = finding.Finding{Code: CodeRole, Fix: "GRANT " + pl.set.RoleName(role)}
 		}
 	}
 	p, err := pl.plan(Entity{Name: "notes", Table: row.Name{Schema: "public", Table: "notes"}, Imported: rls.Fingerprint(db, notes)})

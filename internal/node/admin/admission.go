@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
@@ -30,9 +31,9 @@ func (a *API) rejected(r clients.Rejection) {
 }
 
 // originFinding is only a warning, because any site can make a browser try to connect.
-func originFinding(e Event) Finding {
-	return Finding{
-		Code: "ORIGIN_REJECTED", Severity: warning, Subject: e.Name,
+func originFinding(e Event) finding.Finding {
+	return finding.Finding{
+		Code: "ORIGIN_REJECTED", Severity: finding.Warning, Subject: e.Name,
 		Message: fmt.Sprintf("A page from %q was rejected. Its browser reports only a failed connection.", e.Name),
 		Fix:     fmt.Sprintf("If the page is yours, add it: allowed_origins: [%q]. Behind a proxy, check that it passes on the Host header.", e.Name),
 	}

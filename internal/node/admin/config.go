@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -101,11 +102,11 @@ func (a *API) reload(r *http.Request) (any, error) {
 	return l, nil
 }
 
-func (a *API) configFindings(r *http.Request) (found []Finding) {
+func (a *API) configFindings(r *http.Request) (found []finding.Finding) {
 	c := a.localConfig(r)
 	if c.Rejected {
-		f := Finding{
-			Code: "CONFIG_REJECTED", Severity: critical, Subject: c.Node,
+		f := finding.Finding{
+			Code: "CONFIG_REJECTED", Severity: finding.Critical, Subject: c.Node,
 			Message: fmt.Sprintf("Node %s rejected its changed configuration, and keeps the previous one.", c.Node),
 			Fix:     "Correct the error in the server log, and reload.",
 		}
@@ -118,8 +119,8 @@ func (a *API) configFindings(r *http.Request) (found []Finding) {
 		found = append(found, f)
 	}
 	if len(c.Pending) > 0 {
-		found = append(found, Finding{
-			Code: "CONFIG_PENDING", Severity: warning, Subject: c.Node,
+		found = append(found, finding.Finding{
+			Code: "CONFIG_PENDING", Severity: finding.Warning, Subject: c.Node,
 			Message: fmt.Sprintf("Changed settings of node %s are not in force: %s.", c.Node, strings.Join(c.Pending, ", ")),
 			Fix:     "Check the file with tidewire doctor, then restart the node.",
 		})

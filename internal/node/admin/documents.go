@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
 )
 
@@ -30,12 +31,11 @@ func (a *API) listDocuments(r *http.Request) (any, error) {
 	return l, nil
 }
 
-func (a *API) documentFindings() (found []Finding) {
-	for _, c := range a.Documents.Conflicts() {
-		found = append(found, Finding{
-			Code: "DOCUMENT_SHARED", Severity: critical, Subject: c.Pattern,
-			Message: fmt.Sprintf("Document %s: %s.", c.Pattern, c.Problem), Fix: "To separate them, " + c.Fix + ".",
-		})
+func (a *API) documentFindings() (found []finding.Finding) {
+	for _, f := range a.Documents.Conflicts() {
+		f.Message = fmt.Sprintf("Document %s: %s.", f.Subject, f.Message)
+		f.Fix = "To separate them, " + f.Fix + "."
+		found = append(found, f)
 	}
 	return found
 }

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/advise"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -15,29 +16,14 @@ const (
 	findingWindow = 5 * time.Minute // how long a finding outlasts its last occurrence
 	maxLag        = 10 * time.Second
 	maxPerCode    = 10
-
-	critical = "critical"
-	warning  = "warning"
 )
-
-// Finding is a problem that may need an operator.
-type Finding struct {
-	Code     string `json:"code"`
-	Severity string `json:"severity"`
-	// Subject is the claim, connection, query, mutation, channel or node, depending on the code.
-	Subject    string `json:"subject"`
-	Message    string `json:"message"`
-	Fix        string `json:"fix"`
-	Actor      string `json:"actor,omitempty"`
-	Connection string `json:"connection,omitempty"`
-}
 
 func (a *API) listFindings(r *http.Request) (any, error) {
 	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.documentFindings(), a.storageFindings(r), a.webhookFindings(), a.slowFindings(), a.queryFindings(r), a.nodeFindings(), a.memoryFindings(), a.engineFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
 	l.Items = append(l.Items, a.clusterFindings(r, l.Nodes.Asked, l.Nodes.Asked-l.Nodes.Answered)...)
-	l.Items = merge(l.Items, func(f Finding) string { return f.Severity + f.Code + f.Subject + f.Fix }, func(*Finding, Finding) {})
+	l.Items = merge(l.Items, func(f finding.Finding) string { return string(f.Severity) + f.Code + f.Subject + f.Fix }, func(*finding.Finding, finding.Finding) {})
 	counts := map[string]int{}
-	l.Items = slices.DeleteFunc(l.Items, func(f Finding) bool {
+	l.Items = slices.DeleteFunc(l.Items, func(f finding.Finding) bool {
 		counts[f.Code]++
 		return counts[f.Code] > maxPerCode
 	})
@@ -46,9 +32,9 @@ func (a *API) listFindings(r *http.Request) (any, error) {
 
 func who(actor string) string { return cmp.Or(actor, "An anonymous client") }
 
-func (a *API) rejectionFindings() (found []Finding) {
+func (a *API) rejectionFindings() (found []finding.Finding) {
 	for _, e := range a.findRejections(func(e *Event) bool { return time.Since(e.Time) < findingWindow }) {
-		f := Finding{Severity: critical, Subject: e.Name, Actor: e.Actor, Connection: e.Connection, Fix: "See the trace or the server log for the cause."}
+		f := finding.Finding{Severity: finding.Critical, Subject: e.Name, Actor: e.Actor, Connection: e.Connection, Fix: "See the trace or the server log for the cause."}
 		switch {
 		case e.Code == wire.CodeOriginForbidden:
 			found = append(found, originFinding(e))
@@ -61,7 +47,7 @@ func (a *API) rejectionFindings() (found []Finding) {
 		case e.Code == wire.CodeRecordGone: // the row may simply not exist
 		case e.Actor != "": // anonymous clients have no claims
 			for _, claim := range e.missingClaims(a.OptionalClaims) {
-				f.Code, f.Severity, f.Subject = "CLAIM_MISSING", warning, claim
+				f.Code, f.Severity, f.Subject = "CLAIM_MISSING", finding.Warning, claim
 				f.Message = fmt.Sprintf("%s was denied %s: a rule reads the claim %s, which is missing or null.", e.Actor, e.Name, claim)
 				f.Fix = fixMissingClaim
 				found = append(found, f)
@@ -71,7 +57,7 @@ func (a *API) rejectionFindings() (found []Finding) {
 	return found
 }
 
-func (a *API) slowFindings() (found []Finding) {
+func (a *API) slowFindings() (found []finding.Finding) {
 	for _, c := range a.slow.find(filter{}) {
 		message := who(c.Actor) + " read too slowly"
 		if len(c.Subscriptions) > 0 {
@@ -85,28 +71,28 @@ func (a *API) slowFindings() (found []Finding) {
 		if c.Closed {
 			message += " and is disconnected"
 		}
-		found = append(found, Finding{
-			Code: "SLOW_CONSUMER", Severity: warning, Subject: c.ID, Actor: c.Actor, Connection: c.ID, Message: message + ".",
+		found = append(found, finding.Finding{
+			Code: "SLOW_CONSUMER", Severity: finding.Warning, Subject: c.ID, Actor: c.Actor, Connection: c.ID, Message: message + ".",
 			Fix: "Check the client and its network, publish less, or give the channel a history or the latest policy.",
 		})
 	}
 	return found
 }
 
-func (a *API) queryFindings(r *http.Request) (found []Finding) {
+func (a *API) queryFindings(r *http.Request) (found []finding.Finding) {
 	for name, result := range a.analyze(r) {
 		if result.Error != "" {
-			found = append(found, Finding{
-				Code: "QUERY_CHECK_FAILED", Severity: warning, Subject: name,
+			found = append(found, finding.Finding{
+				Code: "QUERY_CHECK_FAILED", Severity: finding.Warning, Subject: name,
 				Message: fmt.Sprintf("Query %s could not be checked: %s", name, result.Error),
 				Fix:     "Check that the database is available and its schema matches the query.",
 			})
 		}
-		for _, advice := range result.Advice {
-			if advice.Urgent && strings.HasPrefix(advice.Fix, "CREATE INDEX") {
-				found = append(found, Finding{
-					Code: "QUERY_WITHOUT_INDEX", Severity: warning, Subject: name,
-					Message: fmt.Sprintf("Query %s: %s.", name, advice.Problem), Fix: advice.Fix,
+		for _, advice := range result.found {
+			if advice.Code == advise.CodeIndex && advice.Severity == finding.Warning {
+				found = append(found, finding.Finding{
+					Code: advice.Code, Severity: finding.Warning, Subject: name,
+					Message: fmt.Sprintf("Query %s: %s.", name, advice.Message), Fix: advice.Fix,
 				})
 			}
 		}
@@ -114,7 +100,7 @@ func (a *API) queryFindings(r *http.Request) (found []Finding) {
 	return found
 }
 
-func (a *API) nodeFindings() []Finding {
+func (a *API) nodeFindings() []finding.Finding {
 	if a.Queries == nil {
 		return nil
 	}
@@ -122,8 +108,8 @@ func (a *API) nodeFindings() []Finding {
 	if lag < maxLag {
 		return nil
 	}
-	return []Finding{{
-		Code: "REPLICATION_LAG", Severity: critical, Subject: a.node(),
+	return []finding.Finding{{
+		Code: "REPLICATION_LAG", Severity: finding.Critical, Subject: a.node(),
 		Message: fmt.Sprintf("Node %s is %s behind the database.", a.node(), lag.Round(time.Second)),
 		Fix:     "Look for a large transaction or an unavailable database, and run tidewire doctor.",
 	}}

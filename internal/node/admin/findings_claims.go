@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/node/access"
 )
 
 // claimFindings reports the claims that the queries of connected actors read as NULL. Such an actor
 // usually gets an empty result and no error. It examines up to maxLimit connections.
-func (a *API) claimFindings(ctx context.Context) (found []Finding) {
+func (a *API) claimFindings(ctx context.Context) (found []finding.Finding) {
 	if a.Queries == nil {
 		return nil
 	}
@@ -36,8 +37,8 @@ func (a *API) claimFindings(ctx context.Context) (found []Finding) {
 					continue
 				}
 				reported[claim] = true
-				found = append(found, Finding{
-					Code: "CLAIM_MISSING", Severity: warning, Subject: claim, Actor: actor.ID, Connection: a.id(sessionHolder, c.Serial),
+				found = append(found, finding.Finding{
+					Code: "CLAIM_MISSING", Severity: finding.Warning, Subject: claim, Actor: actor.ID, Connection: a.id(sessionHolder, c.Serial),
 					Message: fmt.Sprintf("Query %s reads the claim %s, which is missing or null for %s, so it may return no rows.", sub.Query, claim, actor.ID),
 					Fix:     fixMissingClaim,
 				})

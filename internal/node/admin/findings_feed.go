@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -15,26 +16,26 @@ const diagnoseTime = time.Second
 const meanwhile = "Row guards decide by reads and documents are polled, so both work, with more delay and more load on the database"
 
 // feedFindings names the cause while this node's live queries are stale.
-func (a *API) feedFindings(ctx context.Context) []Finding {
+func (a *API) feedFindings(ctx context.Context) []finding.Finding {
 	if a.Queries == nil || !a.Queries.Stats().Outage {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, diagnoseTime)
 	defer cancel()
-	finding := func(code, cause, fix string) Finding {
+	stale := func(code, cause, fix string) finding.Finding {
 		message := fmt.Sprintf("Live queries on node %s are stale: %s.", a.node(), cause)
-		return Finding{Code: code, Severity: critical, Subject: a.node(), Message: message, Fix: fix}
+		return finding.Finding{Code: code, Severity: finding.Critical, Subject: a.node(), Message: message, Fix: fix}
 	}
 	obstacles, err := feedObstacles(ctx, a.Queries.Database)
 	if err != nil {
-		return []Finding{finding("DATABASE_UNREACHABLE", "the database does not answer", "Check the database and the network. The server log has the error.")}
+		return []finding.Finding{stale("DATABASE_UNREACHABLE", "the database does not answer", "Check the database and the network. The server log has the error.")}
 	}
-	var found []Finding
+	var found []finding.Finding
 	for _, o := range obstacles {
-		found = append(found, finding("FEED_BLOCKED", o.Cause+". "+meanwhile, "To unblock it, "+o.Fix+"."))
+		found = append(found, stale("FEED_BLOCKED", o.Cause+". "+meanwhile, "To unblock it, "+o.Fix+"."))
 	}
 	if len(found) == 0 {
-		found = append(found, finding("FEED_DOWN", "its change feed is down or behind. "+meanwhile, "Run tidewire doctor. The server log says why the feed has stopped."))
+		found = append(found, stale("FEED_DOWN", "its change feed is down or behind. "+meanwhile, "Run tidewire doctor. The server log says why the feed has stopped."))
 	}
 	return found
 }

@@ -1,11 +1,15 @@
 package admin
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/tidewire/tidewire/internal/finding"
+)
 
 // FindingSource is a part of the server, outside the node, that can have problems.
 type FindingSource interface {
 	// Findings returns the present problems. It must not wait.
-	Findings() []Finding
+	Findings() []finding.Finding
 }
 
 // sources is a list of finding sources. It is safe for concurrent use.
@@ -21,7 +25,7 @@ func (a *API) AddSource(s FindingSource) {
 	a.sources.all = append(a.sources.all, s)
 }
 
-func (a *API) sourceFindings() (found []Finding) {
+func (a *API) sourceFindings() (found []finding.Finding) {
 	a.sources.mu.Lock()
 	all := a.sources.all
 	a.sources.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/failing"
 	"github.com/tidewire/tidewire/mutation"
@@ -12,10 +13,10 @@ import (
 )
 
 // storageFindings reports the documents and the durable streams that cannot be written or read.
-func (a *API) storageFindings(r *http.Request) (found []Finding) {
+func (a *API) storageFindings(r *http.Request) (found []finding.Finding) {
 	for _, f := range a.Documents.FailingSaves() {
-		found = append(found, Finding{
-			Code: "DOCUMENT_SAVE_FAILING", Severity: critical, Subject: f.Group,
+		found = append(found, finding.Finding{
+			Code: "DOCUMENT_SAVE_FAILING", Severity: finding.Critical, Subject: f.Group,
 			Message: fmt.Sprintf("Edits of %s cannot be saved, and exist only in browsers: %s.", documentsOf(f), causeOf(r, f)),
 			Fix:     "Correct the error, and run tidewire doctor. Open editors then send their edits again, so ask users to keep them open.",
 		})
@@ -28,21 +29,21 @@ func (a *API) storageFindings(r *http.Request) (found []Finding) {
 		if documents.IsUnreadable(f.Err) {
 			fix = "Convert the row to update format v1, or delete it. tidewire doctor lists such rows."
 		}
-		found = append(found, Finding{
-			Code: "DOCUMENT_LOAD_FAILING", Severity: critical, Subject: f.Group, Fix: fix,
+		found = append(found, finding.Finding{
+			Code: "DOCUMENT_LOAD_FAILING", Severity: finding.Critical, Subject: f.Group, Fix: fix,
 			Message: fmt.Sprintf("Node %s cannot open %s: %s.", a.node(), documentsOf(f), causeOf(r, f)),
 		})
 	}
 	const checkStore = "Check the store of durable streams: its disk space, its permissions and its connection."
 	for _, f := range a.Streams.FailingWrites() {
-		found = append(found, Finding{
-			Code: "STREAM_WRITE_FAILING", Severity: critical, Subject: f.Group, Fix: checkStore,
+		found = append(found, finding.Finding{
+			Code: "STREAM_WRITE_FAILING", Severity: finding.Critical, Subject: f.Group, Fix: checkStore,
 			Message: fmt.Sprintf("Node %s cannot write the streams of %s: %s.", a.node(), f.Group, causeOf(r, f)),
 		})
 	}
 	for _, f := range a.Streams.FailingReads() {
-		found = append(found, Finding{
-			Code: "STREAM_READ_FAILING", Severity: critical, Subject: f.Group, Fix: checkStore,
+		found = append(found, finding.Finding{
+			Code: "STREAM_READ_FAILING", Severity: finding.Critical, Subject: f.Group, Fix: checkStore,
 			Message: fmt.Sprintf("Node %s cannot read the streams of %s: %s.", a.node(), f.Group, causeOf(r, f)),
 		})
 	}

@@ -1,8 +1,12 @@
 package admin
 
-import "fmt"
+import (
+	"fmt"
 
-func (a *API) webhookFindings() []Finding {
+	"github.com/tidewire/tidewire/internal/finding"
+)
+
+func (a *API) webhookFindings() []finding.Finding {
 	if a.Webhooks == nil {
 		return nil
 	}
@@ -10,8 +14,8 @@ func (a *API) webhookFindings() []Finding {
 	if !status.Failing {
 		return nil
 	}
-	return []Finding{{
-		Code: "WEBHOOKS_FAILING", Severity: critical, Subject: a.node(),
+	return []finding.Finding{{
+		Code: "WEBHOOKS_FAILING", Severity: finding.Critical, Subject: a.node(),
 		Message: fmt.Sprintf("Webhooks cannot be delivered from %s: %s. Events waiting: %d.", a.node(), status.LastError, status.Backlog),
 		Fix:     "Check the backend, and run tidewire doctor to send a test event. Events are retried for up to 24 hours.",
 	}}

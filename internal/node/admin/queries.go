@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/advise"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 const (
@@ -29,10 +30,20 @@ type Query struct {
 }
 
 type analysis struct {
-	Inputs []string         `json:"inputs,omitempty"` // the required ones
-	Plan   []string         `json:"plan,omitempty"`
-	Advice []advise.Finding `json:"advice,omitempty"`
-	Error  string           `json:"error,omitempty"`
+	Inputs []string     `json:"inputs,omitempty"` // the required ones
+	Plan   []string     `json:"plan,omitempty"`
+	Advice []adviceJSON `json:"advice,omitempty"`
+	Error  string       `json:"error,omitempty"`
+
+	found []finding.Finding
+}
+
+// adviceJSON is how /v1/queries writes a finding.
+type adviceJSON struct {
+	Table   string `json:"table"`
+	Problem string `json:"problem"`
+	Fix     string `json:"fix"`
+	Urgent  bool   `json:"urgent"`
 }
 
 type adviceCache struct {
@@ -66,7 +77,10 @@ func (a *API) analyze(r *http.Request) map[string]analysis {
 				}
 			}
 			result.Plan = advise.Plan(q)
-			result.Advice, err = advisor.Check(ctx, q)
+			result.found, err = advisor.Check(ctx, q)
+		}
+		for _, f := range result.found {
+			result.Advice = append(result.Advice, adviceJSON{f.Subject, f.Message, f.Fix, f.Severity == finding.Warning})
 		}
 		if err != nil {
 			result.Error = err.Error()

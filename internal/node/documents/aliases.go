@@ -14,7 +14,7 @@ import (
 )
 
 // alias is the name that one pattern has for a stored document. A document has several only if its
-// table has several patterns, which is a [Conflict].
+// table has several patterns, which [FindConflicts] reports.
 type alias struct {
 	decl   *declaration
 	name   string

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -18,37 +19,28 @@ type Declared struct {
 	Key []string
 }
 
-// Conflict is a mistake by which different names lead to one stored document.
-type Conflict struct {
-	// Index is the place of the declaration among those given.
-	Index   int
-	Pattern string
-	Problem string
-	// Fix says how to correct the declaration and keep what is stored.
-	Fix string
-}
-
-// FindConflicts returns the patterns that share a table with an earlier one, and those that have a
-// part which does not identify the document. See also [Declared.Undecided].
-func FindConflicts(engine row.Engine, all []Declared) (found []Conflict) {
-	for i, d := range all {
-		add := func(problem, fix string) { found = append(found, Conflict{i, d.Pattern, problem, fix}) }
-		if first := slices.IndexFunc(all[:i], func(o Declared) bool { return sameTable(engine, o.Updates, d.Updates) }); first >= 0 {
-			add(fmt.Sprintf("the table %s also stores %q, so the names of both patterns can lead to one document", d.Updates, all[first].Pattern),
-				fmt.Sprintf("leave %s to the pattern whose rules should protect it, which keeps all that is stored; remove the other, or give it a new table, and copy the rows that it should start with", d.Updates))
+// FindConflicts returns the mistakes by which different names of one declaration lead to one stored
+// document: it shares a table with an earlier one, or has a part which does not identify the
+// document. Each fix keeps what is stored. See also [Declared.Undecided].
+func FindConflicts(engine row.Engine, earlier []Declared, d Declared) (found []finding.Finding) {
+	add := func(problem, fix string) {
+		found = append(found, finding.Finding{Code: "DOCUMENT_SHARED", Severity: finding.Critical, Subject: d.Pattern, Message: problem, Fix: fix})
+	}
+	if first := slices.IndexFunc(earlier, func(o Declared) bool { return sameTable(engine, o.Updates, d.Updates) }); first >= 0 {
+		add(fmt.Sprintf("the table %s also stores %q, so the names of both patterns can lead to one document", d.Updates, earlier[first].Pattern),
+			fmt.Sprintf("leave %s to the pattern whose rules should protect it, which keeps all that is stored; remove the other, or give it a new table, and copy the rows that it should start with", d.Updates))
+	}
+	for _, s := range segmentsOf(d.Pattern) {
+		if s.wildcard {
+			add("names that differ only at the wildcard are one document",
+				"replace the wildcard by a fixed word, which keeps all that is stored, or by a placeholder that is listed in columns")
+			break
 		}
-		for _, s := range segmentsOf(d.Pattern) {
-			if s.wildcard {
-				add("names that differ only at the wildcard are one document",
-					"replace the wildcard by a fixed word, which keeps all that is stored, or by a placeholder that is listed in columns")
-				break
-			}
-		}
-		for _, name := range d.unstored() {
-			add(fmt.Sprintf("{%s} is not in the primary key of entity %q, so names that differ only in it are one document", name, d.Row.Entity),
-				fmt.Sprintf("remove {%[1]s} from the pattern, which keeps all that is stored; or, for several documents in a row, run %[2]s and set columns: {%[1]s: %[1]s}, "+
-					"after which the stored document is the one whose {%[1]s} is main", name, addColumnDDL(row.ParseName(engine, d.Updates), name)))
-		}
+	}
+	for _, name := range d.unstored() {
+		add(fmt.Sprintf("{%s} is not in the primary key of entity %q, so names that differ only in it are one document", name, d.Row.Entity),
+			fmt.Sprintf("remove {%[1]s} from the pattern, which keeps all that is stored; or, for several documents in a row, run %[2]s and set columns: {%[1]s: %[1]s}, "+
+				"after which the stored document is the one whose {%[1]s} is main", name, addColumnDDL(row.ParseName(engine, d.Updates), name)))
 	}
 	return found
 }
@@ -96,29 +88,27 @@ func (d Declared) Undecided() []string {
 }
 
 // Conflicts returns those of the present declarations. It does not wait for the database.
-func (s *Service) Conflicts() []Conflict {
+func (s *Service) Conflicts() (found []finding.Finding) {
 	var all []Declared
 	for _, d := range s.declarations() {
 		declared := Declared{Pattern: d.pattern, Options: d.Options}
 		if key := d.entityKey.Load(); key != nil {
 			declared.Key = *key
 		}
+		found = append(found, FindConflicts(s.cfg.Database.Engine(), all, declared)...)
 		all = append(all, declared)
 	}
-	if len(all) == 0 {
-		return nil
-	}
-	return FindConflicts(s.cfg.Database.Engine(), all)
+	return found
 }
 
 // logConflicts logs the conflicts that are not among those already logged, and returns the present
 // ones. They can appear after the start, by a reload or when the database becomes available.
-func (s *Service) logConflicts(logged []Conflict) []Conflict {
+func (s *Service) logConflicts(logged []finding.Finding) []finding.Finding {
 	present := s.Conflicts()
 	for _, c := range present {
 		if !slices.Contains(logged, c) {
 			s.cfg.Logger.Error("different names lead to one document; users must pass the rules of all its patterns",
-				"pattern", c.Pattern, "reason", c.Problem, "fix", c.Fix)
+				"code", c.Code, "pattern", c.Subject, "reason", c.Message, "fix", c.Fix)
 		}
 	}
 	return present

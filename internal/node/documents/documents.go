@@ -28,7 +28,7 @@
 //
 // A document is identified by its table, the key of its row, and the columns that placeholders map
 // to. Two patterns over one table, or a placeholder that is stored nowhere, give it several names.
-// Such a [Conflict] is reported, and a member must then pass the guards of all those patterns.
+// Such a conflict is reported, and a member must then pass the guards of all those patterns.
 //
 // # Bounds
 //
@@ -54,6 +54,7 @@ import (
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
@@ -354,7 +355,7 @@ func (s *Service) allSockets() []*socket {
 // sweepInterval is the precision of expiry and of keepalives.
 const sweepInterval = time.Second
 
-func (s *Service) runSweeps(logged []Conflict) {
+func (s *Service) runSweeps(logged []finding.Finding) {
 	for backoff.Sleep(s.ctx, sweepInterval) {
 		logged = s.logConflicts(logged)
 		now := time.Now()

@@ -45,8 +45,10 @@ func TestConflictsAreFound(t *testing.T) {
 		{"an unknown, renamed key", row.SQLite, []Declared{declared("a.{page}.{part}", "x").mapping(renamed, nil)}, "", []string{"part"}},
 	} {
 		var got []string
-		for _, conflict := range FindConflicts(c.engine, c.all) {
-			got = append(got, fmt.Sprint(conflict.Index, " ", conflict.Problem))
+		for i, d := range c.all {
+			for _, conflict := range FindConflicts(c.engine, c.all[:i], d) {
+				got = append(got, fmt.Sprint(i, " ", conflict.Message))
+			}
 		}
 		if len(got) != min(1, len(c.want)) || !strings.HasPrefix(strings.Join(got, ""), c.want) {
 			t.Errorf("%s: conflicts = %q, want %q", c.name, got, c.want)

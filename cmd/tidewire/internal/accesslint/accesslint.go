@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 const actorID = "$actor.id"
@@ -28,9 +29,6 @@ var (
 	peopleTable = regexp.MustCompile(`(user|profile|member|membership)s?$`)
 )
 
-// Warning is a likely mistake in a mutation or its entity.
-type Warning struct{ Mutation, Problem, Fix string }
-
 type reference struct{ entity, column string }
 
 type linter struct {
@@ -41,7 +39,7 @@ type linter struct {
 }
 
 // Check returns warnings in the order of the mutations.
-func Check(cfg config.Config) (warnings []Warning) {
+func Check(cfg config.Config) (warnings []finding.Finding) {
 	l := newLinter(cfg)
 	for _, m := range plainWrites(cfg) {
 		i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == m.Entity })
@@ -58,18 +56,17 @@ func Check(cfg config.Config) (warnings []Warning) {
 			whole = newWrite(m, e)
 		}
 		if problem := l.escalation(whole); problem != "" {
-			warnings = append(warnings, Warning{m.Name, problem, fmt.Sprintf(
-				"limit the %s rule of entity %q to owners or administrators, or restrict or remove what the mutation sets", w.operation, m.Entity)})
+			warnings = append(warnings, mutationNamed(m.Name).warn(CodeEscalation, problem, fmt.Sprintf(
+				"limit the %s rule of entity %q to owners or administrators, or restrict or remove what the mutation sets", w.operation, m.Entity)))
 			continue
 		}
 		for _, column := range w.inputs {
 			if parent := l.uncheckedParent(w, column); parent != "" {
-				warnings = append(warnings, Warning{
-					m.Name, fmt.Sprintf("clients can point %s at a row of %q that they cannot see", column, parent),
+				warnings = append(warnings, mutationNamed(m.Name).warn(CodeReference,
+					fmt.Sprintf("clients can point %s at a row of %q that they cannot see", column, parent),
 					fmt.Sprintf("require %q IN VISIBLE %s in the write or %s rule of entity %q; "+
 						"if the reference is optional, require (%[1]q IS NULL OR %[1]q IN VISIBLE %[2]s)",
-						column, parent, w.operation, m.Entity),
-				})
+						column, parent, w.operation, m.Entity)))
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 const (
@@ -24,7 +25,7 @@ func check(reader, visible, write string, m config.Mutation) (problems string) {
 		Entities:  []config.Entity{{Name: "doc", From: "docs", Visible: reader}, {Name: "seat", From: "public.seats", Visible: visible, Write: write}},
 		Mutations: []config.Mutation{m},
 	}) {
-		problems += w.Problem
+		problems += w.Message
 	}
 	return problems
 }
@@ -99,7 +100,7 @@ func FuzzClosedEntityHasNoWarning(f *testing.F) {
 
 func TestAdviceAllowsAnOptionalReference(t *testing.T) {
 	const rule = `"doc_id" IS NULL OR "doc_id" IN VISIBLE doc`
-	lint := func(write string) []accesslint.Warning {
+	lint := func(write string) []finding.Finding {
 		return accesslint.Check(config.Config{
 			Entities: []config.Entity{
 				{Name: "doc", From: "docs", Visible: own},

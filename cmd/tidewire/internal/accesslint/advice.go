@@ -8,20 +8,13 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
-// Advice is a risk that may be intended.
-type Advice struct {
-	// Subject names the declaration, as in query "board".
-	Subject, Problem, Fix string
-	// Leak means that any client can read hidden data this way.
-	Leak bool
-}
-
 // Advise returns the advice for queries, then that for mutations.
-func Advise(cfg config.Config) (all []Advice) {
+func Advise(cfg config.Config) (all []finding.Finding) {
 	for _, q := range cfg.Queries {
-		p := &prober{cfg: cfg, subject: fmt.Sprintf("query %q", q.Name), open: openGuard.MatchString(q.Guard)}
+		p := &prober{cfg: cfg, subject: declaration{"query", q.Name}, open: openGuard.MatchString(q.Guard)}
 		p.query(q)
 		all = append(all, p.found...)
 		all = append(all, ambiguousIncludes(cfg, p.subject, q.Entity, q.Include)...)
@@ -58,7 +51,7 @@ func hasName(list []string, name string) bool {
 
 // ambiguousIncludes finds each one include whose short by could name a column of either side. An
 // include of the same table always has the column on both, and means the parent's.
-func ambiguousIncludes(cfg config.Config, subject, entity string, includes map[string]config.Include) (found []Advice) {
+func ambiguousIncludes(cfg config.Config, subject declaration, entity string, includes map[string]config.Include) (found []finding.Finding) {
 	parent := entityNamed(cfg, entity)
 	for _, name := range slices.Sorted(maps.Keys(includes)) {
 		include := includes[name]
@@ -66,11 +59,9 @@ func ambiguousIncludes(cfg config.Config, subject, entity string, includes map[s
 		column, _ := include.By.(string)
 		has := func(e config.Entity) bool { return hasName(slices.Concat(e.Columns, e.Hide, e.Writable), column) }
 		if has(parent) && has(related) && !strings.EqualFold(parent.From, related.From) {
-			found = append(found, Advice{
-				Subject: subject,
-				Problem: fmt.Sprintf("include %q: both %q and %q have the column %s, so by can be read in two ways", name, parent.Name, related.Name, column),
-				Fix:     "declare a foreign key, which then decides, or name both columns: by: {RELATED_COLUMN: PARENT_COLUMN}",
-			})
+			found = append(found, subject.warn(CodeInclude,
+				fmt.Sprintf("include %q: both %q and %q have the column %s, so by can be read in two ways", name, parent.Name, related.Name, column),
+				"declare a foreign key, which then decides, or name both columns: by: {RELATED_COLUMN: PARENT_COLUMN}"))
 		}
 		found = append(found, ambiguousIncludes(cfg, subject, includedEntity(include), include.Include)...)
 	}

@@ -23,8 +23,8 @@ func advise(q config.Query, m config.Mutation) (problems string) {
 		},
 		Queries: []config.Query{q}, Mutations: []config.Mutation{m},
 	}) {
-		problems += a.Problem
-		if a.Leak {
+		problems += a.Message
+		if a.Code == accesslint.CodeLeak {
 			problems += "!"
 		}
 	}

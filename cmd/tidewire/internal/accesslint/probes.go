@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // maxExpandedTokens bounds the inlining of rules, which may call each other in a cycle.
@@ -78,18 +79,21 @@ func (c condition) isColumn(i int) bool {
 // prober finds the tests of one declaration in which an input meets data that clients cannot read.
 type prober struct {
 	cfg     config.Config
-	subject string
+	subject declaration
 	open    bool // any client may run it
-	found   []Advice
+	found   []finding.Finding
 }
 
 func (p *prober) report(problem, fix string, leak bool) {
-	i := slices.IndexFunc(p.found, func(a Advice) bool { return a.Problem == problem })
+	probe := p.subject.warn(CodeProbe, problem, fix)
+	i := slices.IndexFunc(p.found, func(f finding.Finding) bool { return f.Message == probe.Message })
 	if i < 0 {
 		i = len(p.found)
-		p.found = append(p.found, Advice{Subject: p.subject, Problem: problem, Fix: fix})
+		p.found = append(p.found, probe)
 	}
-	p.found[i].Leak = p.found[i].Leak || leak && p.open
+	if leak && p.open {
+		p.found[i].Code = CodeLeak
+	}
 }
 
 func (p *prober) query(q config.Query) {
@@ -295,7 +299,7 @@ func (p *prober) fromItem(item condition) (s source) {
 
 // probingWrite finds write rules that compare a column that the client sets with a hidden one: the
 // response then tells which way the comparison went.
-func probingWrite(cfg config.Config, m config.Mutation) []Advice {
+func probingWrite(cfg config.Config, m config.Mutation) []finding.Finding {
 	e := entityNamed(cfg, m.Entity)
 	e.Policy, e.Columns = "", nil
 	w := newWrite(m, e)
@@ -314,7 +318,7 @@ func probingWrite(cfg config.Config, m config.Mutation) []Advice {
 			rule = append(rule, t)
 		}
 	}
-	p := &prober{cfg: cfg, subject: fmt.Sprintf("mutation %q", m.Name)}
+	p := &prober{cfg: cfg, subject: mutationNamed(m.Name)}
 	p.condition(rule, [][]source{{sourceOf(e)}}, false)
 	return p.found
 }

@@ -1,17 +1,17 @@
 package accesslint
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // Returned names each sql mutation whose RETURNING has * or a hidden column. The server omits plain
 // hidden columns, but not expressions over them, nor the columns of a table without an entity.
 // It also names the entities whose writes return what another entity hides.
-func Returned(cfg config.Config) (found []Advice) {
+func Returned(cfg config.Config) (found []finding.Finding) {
 	for _, m := range cfg.Mutations {
 		var risks []string
 		for _, sql := range m.SQL {
@@ -19,11 +19,9 @@ func Returned(cfg config.Config) (found []Advice) {
 		}
 		slices.Sort(risks)
 		if len(risks) > 0 && !m.WithholdRows {
-			found = append(found, Advice{
-				Subject: fmt.Sprintf("mutation %q", m.Name),
-				Problem: "its RETURNING rows are sent to the client, and it returns " + strings.Join(slices.Compact(risks), " and "),
-				Fix:     "list only the columns that clients may see, or set withhold_rows: true",
-			})
+			found = append(found, mutationNamed(m.Name).warn(CodeReturning,
+				"its RETURNING rows are sent to the client, and it returns "+strings.Join(slices.Compact(risks), " and "),
+				"list only the columns that clients may see, or set withhold_rows: true"))
 		}
 	}
 	return append(found, returnedBySecondEntities(cfg)...)

@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // returnedBySecondEntities names each entity that only writes use, and whose responses have a
 // column that another entity over its table hides. No query limits the columns of such an entity.
-func returnedBySecondEntities(cfg config.Config) (found []Advice) {
+func returnedBySecondEntities(cfg config.Config) (found []finding.Finding) {
 	writes := cfg.PlainWrites()
 	for _, e := range cfg.Entities {
 		returnsRows := slices.ContainsFunc(writes, func(m config.Mutation) bool { return m.Entity == e.Name && !m.Delete })
@@ -23,12 +24,9 @@ func returnedBySecondEntities(cfg config.Config) (found []Advice) {
 			if len(shown) == 0 {
 				continue
 			}
-			found = append(found, Advice{
-				Subject: fmt.Sprintf("entity %q", e.Name),
-				Problem: fmt.Sprintf("the responses to its writes have %s, which entity %q hides", strings.Join(shown, " and "), other.Name),
-				Fix:     "list the columns that its writers may see in its columns",
-				Leak:    true,
-			})
+			found = append(found, declaration{"entity", e.Name}.warn(CodeSecondEntity,
+				fmt.Sprintf("the responses to its writes have %s, which entity %q hides", strings.Join(shown, " and "), other.Name),
+				"list the columns that its writers may see in its columns"))
 		}
 	}
 	return found

@@ -31,7 +31,7 @@ func TestOnlyAKeyThatTheServerGeneratesMayGetItsFirstMember(t *testing.T) {
 			},
 			Mutations: []config.Mutation{{Name: "createOrg", Guard: "authenticated", Steps: []config.Step{c.first, founder}}},
 		})
-		if warns := len(warnings) > 0; warns != c.warns || warns && !strings.Contains(warnings[0].Problem, "set any org_id") {
+		if warns := len(warnings) > 0; warns != c.warns || warns && !strings.Contains(warnings[0].Message, "set any org_id") {
 			t.Errorf("%s: the warnings are %v, want any: %v", name, warnings, c.warns)
 		}
 	}

@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // Unruled names each sql mutation that writes a table with rules while nothing checks its rows: it
 // has neither require nor row_security, and does not say unfiltered. A require counts only if it
 // reads an input of the statements, or none at all.
-func Unruled(cfg config.Config) (warnings []Warning) {
+func Unruled(cfg config.Config) (warnings []finding.Finding) {
 	for _, m := range cfg.Mutations {
 		if m.RowSecurity || m.Unfiltered {
 			continue
@@ -36,7 +37,7 @@ func Unruled(cfg config.Config) (warnings []Warning) {
 }
 
 // unrelatedRequire warns if a client can meet the condition with one input, and write with another.
-func unrelatedRequire(m config.Mutation) []Warning {
+func unrelatedRequire(m config.Mutation) []finding.Finding {
 	checked := inputsOf(conditionOf(m.Require))
 	var written []string
 	for _, sql := range m.SQL {
@@ -46,27 +47,23 @@ func unrelatedRequire(m config.Mutation) []Warning {
 	if shared || len(checked) == 0 || len(written) == 0 {
 		return nil
 	}
-	return []Warning{{
-		Mutation: m.Name,
-		Problem:  fmt.Sprintf("its require checks %s, but its sql uses only other inputs, such as %s", checked[0], written[0]),
-		Fix:      "check the input that selects the rows; set unfiltered: true if the condition is meant to allow any rows",
-	}}
+	return []finding.Finding{mutationNamed(m.Name).warn(CodeUnruled,
+		fmt.Sprintf("its require checks %s, but its sql uses only other inputs, such as %s", checked[0], written[0]),
+		"check the input that selects the rows; set unfiltered: true if the condition is meant to allow any rows")}
 }
 
 func inputsOf(c condition) []string {
 	return slices.DeleteFunc(c, func(t string) bool { return !isInput(t) })
 }
 
-func unruledWarning(m config.Mutation, e config.Entity) Warning {
+func unruledWarning(m config.Mutation, e config.Entity) finding.Finding {
 	fix := fmt.Sprintf("add a condition such as require: $id IN WRITABLE %s, or declare the write without sql", e.Name)
 	if e.RowSecurity {
 		fix = "set row_security: true on the mutation, or " + fix
 	}
-	return Warning{
-		Mutation: m.Name,
-		Problem:  fmt.Sprintf("its sql writes %s, and the rules of entity %q do not apply to sql", e.From, e.Name),
-		Fix:      fix + "; set unfiltered: true if its guard and its statements check enough",
-	}
+	return mutationNamed(m.Name).warn(CodeUnruled,
+		fmt.Sprintf("its sql writes %s, and the rules of entity %q do not apply to sql", e.From, e.Name),
+		fix+"; set unfiltered: true if its guard and its statements check enough")
 }
 
 // hasRules reports whether an entity limits which rows an actor sees or writes.

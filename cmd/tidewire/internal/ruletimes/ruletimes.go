@@ -18,15 +18,16 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
-// Warning describes a column whose values do not fit a rule.
-type Warning struct{ Problem, Fix string }
+// Code is that of a column whose values do not fit a rule.
+const Code = "RULE_TIME_FORMAT"
 
 // Check returns a warning for each comparison that is wrong for a stored value. A column that
 // cannot be read is skipped, because the declarations that need it report that.
-func Check(ctx context.Context, db feed.Database, comparisons []timeformat.Comparison) (found []Warning) {
+func Check(ctx context.Context, db feed.Database, comparisons []timeformat.Comparison) (found []finding.Finding) {
 	for _, c := range comparisons {
 		values, err := sample(ctx, db, c.Table, c.Column)
 		if err != nil {
@@ -39,10 +40,9 @@ func Check(ctx context.Context, db feed.Database, comparisons []timeformat.Compa
 		}
 		const problem = "%s.%s holds %s, but an access rule compares it with $now in the form %s, " +
 			"so access can begin or end at the wrong time"
-		w := Warning{
-			Problem: fmt.Sprintf(problem, c.Table.Table, c.Column, strings.Join(wrong, " and "), example(c.Format)),
-			Fix:     fix(stored, c.Format),
-		}
+		w := finding.Warn(Code, c.Table.Table+"."+c.Column,
+			fmt.Sprintf(problem, c.Table.Table, c.Column, strings.Join(wrong, " and "), example(c.Format)),
+			fix(stored, c.Format))
 		if !slices.Contains(found, w) {
 			found = append(found, w)
 		}

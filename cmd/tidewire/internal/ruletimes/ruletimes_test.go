@@ -8,13 +8,14 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/ruletimes"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
 // check runs a script that creates the table links, and returns the warnings for a rule on it.
-func check(t *testing.T, script, rule string) []ruletimes.Warning {
+func check(t *testing.T, script, rule string) []finding.Finding {
 	t.Helper()
 	db, err := sqlite.OpenDatabase(filepath.Join(t.TempDir(), "app.db"), sqlite.DatabaseOptions{})
 	if err != nil {
@@ -96,7 +97,7 @@ func TestValuesThatCompareWronglyAreNamedWithAFix(t *testing.T) {
 				return
 			}
 			problem := "links.ends holds " + c.holds + ","
-			if len(got) != 1 || !strings.HasPrefix(got[0].Problem, problem) || !strings.HasPrefix(got[0].Fix, c.fix) {
+			if len(got) != 1 || !strings.HasPrefix(got[0].Message, problem) || !strings.HasPrefix(got[0].Fix, c.fix) {
 				t.Errorf("Check = %q, want %q with the fix %q", got, problem, c.fix)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -61,7 +62,7 @@ func (p *Plan) importPolicies(entities map[row.Name]string, o Options) {
 // servePlan reports the plan that the server would choose.
 func (e *Entity) servePlan(planned *rlsplan.Plan, advice flagAdvice) {
 	e.Serving, e.Cause = Serving(planned.Kind), planned.Reason
-	failure := slices.IndexFunc(planned.Findings, func(f rlsplan.Finding) bool { return f.Code == rlsplan.CodeClosed })
+	failure := slices.IndexFunc(planned.Findings, func(f finding.Finding) bool { return f.Code == rlsplan.CodeClosed })
 	onlyAnonymous := planned.Readers == survey.Anonymous
 	if failure >= 0 && onlyAnonymous { // The policies fail for signed-in users.
 		e.Serving, e.Cause = Closed, planned.Findings[failure].Message

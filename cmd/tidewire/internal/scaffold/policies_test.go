@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -76,8 +77,8 @@ func TestAdviceFitsThePolicies(t *testing.T) {
 }
 
 func TestServingIsThatOfSignedInUsers(t *testing.T) {
-	fails := []rlsplan.Finding{{Code: rlsplan.CodeClosed, Message: "it fails", Fix: "correct it"}}
-	noRole := []rlsplan.Finding{{Code: rlsplan.CodeRole, Message: "no role", Fix: "GRANT"}}
+	fails := []finding.Finding{{Code: rlsplan.CodeClosed, Message: "it fails", Fix: "correct it"}}
+	noRole := []finding.Finding{{Code: rlsplan.CodeRole, Message: "no role", Fix: "GRANT"}}
 	evaluated := func(readers survey.Roles) rlsplan.Reads {
 		return rlsplan.Reads{Kind: rlsplan.Evaluated, Reason: "a loop", Readers: readers}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/node/app"
 )
 
@@ -28,7 +28,7 @@ func newAppHealth(backend *app.Authorizer) appHealth {
 }
 
 // Findings implements [admin.FindingSource].
-func (h appHealth) Findings() []admin.Finding {
+func (h appHealth) Findings() []finding.Finding {
 	if h.backend == nil {
 		return nil
 	}
@@ -36,8 +36,8 @@ func (h appHealth) Findings() []admin.Finding {
 	if err == nil {
 		return nil
 	}
-	return []admin.Finding{{
-		Code: "APP_UNAVAILABLE", Severity: "critical", Subject: "app.url",
+	return []finding.Finding{{
+		Code: "APP_UNAVAILABLE", Severity: finding.Critical, Subject: "app.url",
 		Message: "The backend at app.url fails, so clients that need its decision are rejected: " + withoutURL(err).Error() + ".",
 		Fix:     "Check the backend, and run tidewire doctor to try app.url.",
 	}}

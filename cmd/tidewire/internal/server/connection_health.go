@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 
@@ -43,13 +43,13 @@ func newConnectionHealth() *connectionHealth {
 }
 
 // Findings implements [admin.FindingSource].
-func (h *connectionHealth) Findings() []admin.Finding {
+func (h *connectionHealth) Findings() []finding.Finding {
 	f := h.short.Load()
 	if f == nil {
 		return nil
 	}
-	return []admin.Finding{{
-		Code: string(f.Code), Severity: "warning", Subject: "postgres.connections",
+	return []finding.Finding{{
+		Code: string(f.Code), Severity: finding.Warning, Subject: "postgres.connections",
 		Message: "Under load, the application may get no connection to its database: " + f.Cause + ".",
 		Fix:     "To prevent that, " + f.Fix + ".",
 	}}

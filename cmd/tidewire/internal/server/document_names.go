@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -39,14 +41,37 @@ func ReadDocumentNames(ctx context.Context, db feed.Database, cfg config.Config)
 }
 
 // Conflicts returns the mistakes that are certain.
-func (n DocumentNames) Conflicts() []documents.Conflict {
-	return documents.FindConflicts(n.Engine, n.Declared)
+func (n DocumentNames) Conflicts() (found []finding.Finding) {
+	for i, d := range n.Declared {
+		for _, f := range documents.FindConflicts(n.Engine, n.Declared[:i], d) {
+			f.Message = fmt.Sprintf("documents[%d] %q: %s", i, d.Pattern, f.Message)
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// CodeKeyUnknown is the code of the findings of [DocumentNames.Undecided].
+const CodeKeyUnknown = "DOCUMENT_KEY_UNKNOWN"
+
+// Undecided returns a finding for each pattern that could not be judged.
+func (n DocumentNames) Undecided() (found []finding.Finding) {
+	const problem = "documents[%d] %q: the primary key of entity %q could not be read; names that differ only outside it are one document"
+	const fix = "list {%s} in row.key if in that key, or else in columns; tidewire doctor says how to keep what is stored"
+	for i, d := range n.Declared {
+		if undecided := d.Undecided(); len(undecided) > 0 {
+			found = append(found, finding.Warn(CodeKeyUnknown, d.Pattern,
+				fmt.Sprintf(problem, i, d.Pattern, d.Row.Entity),
+				fmt.Sprintf(fix, strings.Join(undecided, "}, {"))))
+		}
+	}
+	return found
 }
 
 // Errors returns each conflict with its fix.
 func (n DocumentNames) Errors() (errs []error) {
 	for _, c := range n.Conflicts() {
-		errs = append(errs, config.Errorf("documents[%d] %q: %s. To fix it, %s", c.Index, c.Pattern, c.Problem, c.Fix))
+		errs = append(errs, config.Errorf("%s. To fix it, %s", c.Message, c.Fix))
 	}
 	return errs
 }

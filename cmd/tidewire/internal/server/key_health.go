@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // keyHealth reports issuers whose keys cannot be fetched, as metrics and as findings.
@@ -53,19 +53,19 @@ func (h keyHealth) Collect(out chan<- prometheus.Metric) {
 }
 
 // Findings implements [admin.FindingSource].
-func (h keyHealth) Findings() []admin.Finding {
-	var findings []admin.Finding
+func (h keyHealth) Findings() []finding.Finding {
+	var findings []finding.Finding
 	for _, issuer := range h.server.Issuers {
 		status := issuer.KeyStatus()
 		if status.Err == nil {
 			continue
 		}
-		severity, effect := "critical", "has no usable keys, so its tokens are rejected"
+		severity, effect := finding.Critical, "has no usable keys, so its tokens are rejected"
 		if status.Usable {
-			severity, effect = "warning", "uses cached keys, because the last fetch failed"
+			severity, effect = finding.Warning, "uses cached keys, because the last fetch failed"
 		}
 		fix := FixForKeys(status.Err)
-		findings = append(findings, admin.Finding{
+		findings = append(findings, finding.Finding{
 			Code: "KEYS_UNAVAILABLE", Severity: severity, Subject: issuer.Key,
 			Message: issuer.Key + " " + effect + ": " + withoutURL(status.Err).Error() + ".",
 			Fix:     strings.ToUpper(fix[:1]) + fix[1:] + ".",

@@ -146,7 +146,7 @@ func TestKeyHealthFollowsReloads(t *testing.T) {
 		}
 		severity, gauge := "", "0"
 		for _, finding := range newKeyHealth(s).Findings() {
-			severity, gauge = finding.Severity, "1"
+			severity, gauge = string(finding.Severity), "1"
 			if finding.Code != "KEYS_UNAVAILABLE" || finding.Subject != "auth.jwt" || !strings.Contains(finding.Message, "status 502") {
 				t.Errorf("finding = %+v", finding)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -20,7 +21,7 @@ var timeLikeName = regexp.MustCompile(`(_at|At|_on|[Tt]ime|[Dd]ate|[Cc]reated|[U
 // MixedTimes returns, with its fix, each SQLite column that mutations fill with the current time
 // and that already holds times in several formats. It reads whole tables, so startup does not call
 // it. A column that cannot be read is skipped.
-func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []string) {
+func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []finding.Finding) {
 	if db == nil || db.Engine() != row.SQLite {
 		return nil
 	}
@@ -37,8 +38,9 @@ func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []str
 			}
 			seen[t.Name] = append(seen[t.Name], c.Name)
 			if formats := storedTimeFormats(ctx, db, t, c); len(formats) > 1 {
-				found = append(found, fmt.Sprintf("%s.%s mixes times as %s, which sort wrongly: convert the rows to one format, and name it in mutations",
-					t.Table, c.Name, strings.Join(formats, " and ")))
+				found = append(found, finding.Warn("TIME_FORMATS_MIXED", t.Table+"."+c.Name,
+					fmt.Sprintf("%s.%s mixes times as %s, which sort wrongly", t.Table, c.Name, strings.Join(formats, " and ")),
+					"convert the rows to one format, and name it in mutations"))
 			}
 		}
 	}

@@ -48,10 +48,11 @@ func (s *Server) redeclare(ctx context.Context, next config.Config) error {
 	calls := slices.ContainsFunc(cfg.Mutations, func(m config.Mutation) bool { return m.Call != "" })
 
 	var staged *tidewire.Node
+	declared := s.Declared
 	if changed || rotated && calls {
 		err := s.rehearse(ctx, cfg)
 		if err == nil {
-			staged, err = s.stage(ctx, cfg, s.database)
+			staged, declared, err = s.stage(ctx, cfg, s.database)
 		}
 		if err != nil {
 			return err
@@ -63,6 +64,7 @@ func (s *Server) redeclare(ctx context.Context, next config.Config) error {
 		}
 	}
 	s.Loaded = cfg
+	s.Declared = declared
 	if staged == nil {
 		return nil
 	}
@@ -79,24 +81,24 @@ func (s *Server) rehearse(ctx context.Context, cfg config.Config) error {
 		return err
 	}
 	defer closeDB()
-	_, err = s.stage(ctx, cfg, db)
+	_, _, err = s.stage(ctx, cfg, db)
 	return err
 }
 
 // stage returns a node that has only the declarations.
-func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database) (*tidewire.Node, error) {
+func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database) (*tidewire.Node, Declared, error) {
 	opts := tidewire.Options{Database: db, SubquerySchema: dburl.Schema(string(cfg.Database)), Logger: s.Log}
 	opts.RowSecurity = tidewire.RowSecurity(cfg.Postgres.RowSecurity)
 	s.useWebhooks(&opts, cfg)
 	node, err := tidewire.New(opts)
 	if err != nil {
-		return nil, config.InKeys(err)
+		return nil, Declared{}, config.InKeys(err)
 	}
 	if err := declare(node, cfg, nil, s.app); err != nil {
-		return nil, err
+		return nil, Declared{}, err
 	}
-	_, rejected := declareAll(ctx, node, db, cfg, s.app)
-	return node, errors.Join(rejected...)
+	declared, rejected := declareAll(ctx, node, db, cfg, s.app)
+	return node, declared, errors.Join(rejected...)
 }
 
 // unchangedQueries returns nil if anything has changed that queries can share, such as an entity.

@@ -54,7 +54,7 @@ func (s *Server) Reload(ctx context.Context, next config.Config) (err error) {
 	now.Log.Level = next.Log.Level
 	waiting := config.Differing("", reflect.ValueOf(*now), reflect.ValueOf(next))
 	s.reportDigest(*now)
-	s.rejected.Set(0)
+	s.configHealth.Set(reloadApplied)
 	s.pending.Set(float64(len(waiting)))
 	applied := slices.DeleteFunc(changed, func(key string) bool { return slices.Contains(waiting, key) })
 	s.Node.ReportReload(tidewire.ReloadResult{Applied: applied, Pending: waiting})
@@ -67,7 +67,7 @@ func (s *Server) Reload(ctx context.Context, next config.Config) (err error) {
 
 // ReloadFailed reports a configuration that could not be read or applied.
 func (s *Server) ReloadFailed(err error) {
-	s.rejected.Set(1)
+	s.configHealth.Set(reloadRejected)
 	s.Node.ReportReload(tidewire.ReloadResult{Err: err})
 	if wire.AsError(err).Code == wire.CodeDatabaseUnavailable {
 		s.Log.Error("database unavailable; keeping the previous configuration", "error", err)

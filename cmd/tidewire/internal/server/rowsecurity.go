@@ -12,14 +12,15 @@ import (
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/wire"
 )
 
 // applyRowSecurity replaces the queries that read entities with row_security by those that the node
-// has compiled, which have the policies and the granted columns. It is for nodes that are only
-// examined: one whose declarations a reload takes over must not compile them.
+// has compiled, which have the policies and the granted columns. A node whose declarations a reload
+// takes over must not compile them.
 func (d *Declared) applyRowSecurity(ctx context.Context, node *tidewire.Node, cfg config.Config) (refused []error) {
 	securedEntity := slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.RowSecurity })
 	if !securedEntity && !slices.ContainsFunc(cfg.Queries, func(q config.Query) bool { return q.RowSecurity }) {
@@ -40,9 +41,21 @@ func (d *Declared) applyRowSecurity(ctx context.Context, node *tidewire.Node, cf
 	return refused
 }
 
+// Served returns the queries of a configuration as a running node has compiled them, with their
+// policies. It leaves out those that the node has beside them, such as the previews of dev.
+func (d Declared) Served(ctx context.Context, node *tidewire.Node, cfg config.Config) (Declared, error) {
+	undeclared := func(q *query.Query) bool {
+		return !slices.ContainsFunc(cfg.Queries, func(own config.Query) bool { return own.Name == q.Definition.Name })
+	}
+	d.Queries = slices.DeleteFunc(slices.Clone(d.Queries), undeclared)
+	d.Plans = slices.DeleteFunc(slices.Clone(d.Plans), undeclared)
+	refused := d.applyRowSecurity(ctx, node, cfg)
+	return d, errors.Join(refused...)
+}
+
 // BlockedWrites returns, by mutation, why the present row-level security lets a valid write only
-// fail, or the [rlsplan.MissingGrant] that it may have to wait for. The node is the one of
-// [DeclareAll], which has planned the policies already.
+// fail, or the [rlsplan.MissingGrant] that it may have to wait for. The node is running, or is the
+// one of [DeclareAll], so it has planned the policies already.
 func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config) (map[string]error, error) {
 	secured := func(e config.Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }
 	if db.Engine() != row.PostgreSQL || !slices.ContainsFunc(cfg.Entities, secured) {

@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/ruletimes"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -14,7 +15,7 @@ import (
 
 // RuleTimeWarnings returns a warning for each SQLite column that an access rule compares with $now
 // and that holds times in another format.
-func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) []ruletimes.Warning {
+func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) []finding.Finding {
 	if db == nil || db.Engine() != row.SQLite {
 		return nil
 	}

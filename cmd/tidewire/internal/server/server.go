@@ -14,11 +14,9 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/app"
 	"github.com/tidewire/tidewire/object"
 )
@@ -39,32 +37,35 @@ type Server struct {
 	streams *Streams
 	Node    *tidewire.Node
 	Issuers []*Issuer
-	Queries []*query.Query  // as they were compiled at the start
 	Tokens  auth.Verifier   // all that verify the tokens of clients
 	app     *app.Authorizer // nil without app.url
 	pair    *keyPair        // nil without TLS
 	open    bool            // the configuration lets clients connect
 
-	Mutations []DeclaredMutation // as they were compiled at the start
-
 	apiKeys, backendKeys *keyring
 
 	// Owned by reload.
-	Loaded config.Config
-	Level  *slog.LevelVar
+	Loaded   config.Config
+	Declared Declared // of the configuration in force
+	Level    *slog.LevelVar
 
-	database    feed.Database
-	connections *connectionHealth
-	digest      atomic.Pointer[string] // of the settings in force
-	pending     prometheus.Gauge
-	rejected    prometheus.Gauge
-	reloads     chan chan<- error // never closed
+	database     feed.Database
+	connections  *connectionHealth
+	digest       atomic.Pointer[string] // of the settings in force
+	pending      prometheus.Gauge
+	configHealth *configHealth
+	reloads      chan chan<- error // never closed
 }
 
 // Check checks what a server checks at its start, except its stores and its database.
 func Check(ctx context.Context, cfg config.Config) error {
-	_, err := New(ctx, cfg, nil, &Streams{}, nil, slog.New(slog.DiscardHandler))
+	_, err := NewUnconnected(ctx, cfg)
 	return err
+}
+
+// NewUnconnected makes a server without stores, database or log, which is only examined.
+func NewUnconnected(ctx context.Context, cfg config.Config) (*Server, error) {
+	return New(ctx, cfg, nil, &Streams{}, nil, slog.New(slog.DiscardHandler))
 }
 
 // New makes a server. dev is nil except for `tidewire dev`.
@@ -100,9 +101,9 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	}
 	s.Node, s.database = node, db
 	s.pending = prometheus.NewGauge(prometheus.GaugeOpts{Name: "tidewire_config_pending", Help: "Changed settings that need a restart."})
-	s.rejected = prometheus.NewGauge(prometheus.GaugeOpts{Name: "tidewire_config_rejected", Help: "1 if the last reload failed."})
+	s.configHealth = newConfigHealth()
 	s.reportDigest(cfg)
-	if err := errors.Join(node.RegisterMetrics(digestMetric{s}), node.RegisterMetrics(s.pending), node.RegisterMetrics(s.rejected)); err != nil {
+	if err := errors.Join(node.RegisterMetrics(digestMetric{s}), node.RegisterMetrics(s.pending), node.RegisterMetrics(s.configHealth)); err != nil {
 		return nil, err
 	}
 	if err := node.RegisterMetrics(newAppHealth(s.app)); err != nil {
@@ -122,20 +123,7 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	if len(refused) > 0 {
 		return nil, errors.Join(refused...)
 	}
-	s.Queries = declared.Queries
-	s.Mutations = declared.Mutations
-	for _, mismatch := range declared.TimeMismatches(ctx, db) {
-		s.Log.Warn("mutation may be declared incorrectly", "reason", mismatch)
-	}
-	for _, w := range RuleTimeWarnings(ctx, db, cfg) {
-		s.Log.Warn("access rule compares times in different formats", "reason", w.Problem, "fix", w.Fix)
-	}
-	for _, w := range accesslint.Unruled(cfg) {
-		s.Log.Warn("mutation writes without a rule", "mutation", w.Mutation, "reason", w.Problem, "fix", w.Fix)
-	}
-	for _, a := range accesslint.Returned(cfg) {
-		s.Log.Warn("mutation may return private data", "reason", a.Subject+": "+a.Problem, "fix", a.Fix)
-	}
+	s.Declared = declared
 	if cfg.TLS.Cert != "" {
 		s.pair = &keyPair{log: logger}
 		if err := s.pair.open(cfg.TLS); err != nil {
@@ -144,6 +132,9 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	}
 	return s, nil
 }
+
+// Database returns the database that the node serves, or nil.
+func (s *Server) Database() feed.Database { return s.database }
 
 // WarnEnv warns of environment variables that have the prefix of Tidewire but set nothing. This is
 // not an error, unlike an unknown key in the file, because a variable may belong to another

@@ -8,15 +8,19 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
+
+// CodeTimeMismatch is the code of the findings of [Declared.TimeMismatches].
+const CodeTimeMismatch = "MUTATION_TIME_FORMAT"
 
 // TimeMismatches returns, with its fix, each SQLite column that a mutation would fill with times in
 // another format than the stored ones, so that rows would sort wrongly. The schema cannot show
 // this: Prisma stores milliseconds in DATETIME DEFAULT CURRENT_TIMESTAMP. A column that cannot be
 // read is skipped.
-func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found []string) {
+func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found []finding.Finding) {
 	for _, m := range d.plainWrites() {
 		whole := d.whole[m.Entity]
 		if db == nil || whole == nil || db.Engine() != row.SQLite {
@@ -28,8 +32,9 @@ func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found [
 				continue
 			}
 			if stored := storedTimeFormat(ctx, db, whole.Table, c); stored != "" && stored != written {
-				found = append(found, fmt.Sprintf("mutation %q: %s.%s holds times as %s, but would get %s: set %[3]s: %[4]s",
-					m.Name, whole.Table.Table, c.Name, stored, written))
+				found = append(found, finding.Warn(CodeTimeMismatch, m.Name,
+					fmt.Sprintf("mutation %q: %s.%s holds times as %s, but would get %s", m.Name, whole.Table.Table, c.Name, stored, written),
+					fmt.Sprintf("set %s: %s", c.Name, stored)))
 			}
 		}
 	}

@@ -46,13 +46,18 @@ function Chart({ name, title, samples }: { name: string; title: string; samples:
   )
 }
 
-function target({ code, subject, actor, connection }: Finding): string {
+/** The codes whose subject is a node, or something on which it depends. */
+const ABOUT_NODES = /^(APP|CONFIG|DATABASE|ENGINE|FEED|KEYS|NODE|ORIGIN|PG|REPLICATION|ROW_SECURITY|STREAM|WEBHOOKS)_/
+
+/** Returns the page that says more about a finding. Most mistakes in the file have none. */
+function target({ code, subject, actor, connection }: Finding): string | undefined {
   if (code.startsWith('QUERY_')) return url`#/queries/${subject}`
-  if (code === 'MUTATION_FAILING') return '#/mutations'
+  if (code.startsWith('MUTATION_')) return '#/mutations'
   if (code.startsWith('DOCUMENT_')) return '#/documents'
   if (actor) return url`#/actors/${actor}`
   if (connection) return url`#/connections/${connection}`
-  return code === 'GUARD_FAILING' ? '#/connections' : '#/nodes'
+  if (code === 'GUARD_FAILING') return '#/connections'
+  return ABOUT_NODES.test(code) ? '#/nodes' : undefined
 }
 
 export function Overview() {
@@ -68,10 +73,10 @@ export function Overview() {
                 <li key={finding.code + finding.subject + finding.fix}>
                   <p className="row">
                     <Badge tone={finding.severity}>{finding.severity}</Badge>
-                    <a href={target(finding)}>{finding.code}</a>
+                    {target(finding) ? <a href={target(finding)}>{finding.code}</a> : finding.code}
                   </p>
                   <p>{finding.message}</p>
-                  {finding.code === 'QUERY_WITHOUT_INDEX' ? (
+                  {finding.code.endsWith('_WITHOUT_INDEX') ? (
                     <pre>{finding.fix}</pre>
                   ) : (
                     <p className="muted">{finding.fix}</p>

@@ -1,39 +1,46 @@
-package doctor
+package checks
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// rowGuards warns of the row guards whose entity has no rule, or whose database gives the key of a
-// deleted row to a new one.
-func (d *doctor) rowGuards(ctx context.Context, db feed.Database, cfg config.Config) {
-	for _, g := range cfg.RowGuards() {
-		e := cfg.Entities[slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == g.Row.Entity })]
+// rowGuardRules warns of the row guards whose entity has no rule.
+func (x *examination) rowGuardRules(context.Context) {
+	for _, g := range x.cfg.RowGuards() {
+		e := entityOf(x.cfg, g.Row.Entity)
 		if e.Visible == "" && e.Policy == "" && !e.RowSecurity {
-			d.say("warn", "%s[%d] %q: entity %q shows every row, so its row guard only checks that the row exists", g.List, g.Index, g.Pattern, e.Name)
-			d.say("", `fix: give the entity a visible condition, or visible: "TRUE" if that is intended`)
+			x.warn("ROW_GUARD_WITHOUT_RULE", g.Pattern,
+				fmt.Sprintf("%s[%d] %q: entity %q shows every row, so its row guard only checks that the row exists", g.List, g.Index, g.Pattern, e.Name),
+				`give the entity a visible condition, or visible: "TRUE" if that is intended`)
 		}
-		if db.Engine() != row.SQLite {
-			continue
-		}
-		table, err := db.Table(ctx, row.ParseName(row.SQLite, e.From))
+	}
+}
+
+// rowGuardKeys warns of the row guards whose database gives the key of a deleted row to a new one.
+func (x *examination) rowGuardKeys(ctx context.Context) {
+	if x.db.Engine() != row.SQLite {
+		return
+	}
+	for _, g := range x.cfg.RowGuards() {
+		table, err := x.db.Table(ctx, row.ParseName(row.SQLite, entityOf(x.cfg, g.Row.Entity).From))
 		if err != nil { // the entity has its own finding
 			continue
 		}
-		reused, err := reusesKeys(ctx, db, table)
+		reused, err := reusesKeys(ctx, x.db, table)
 		if err != nil {
-			d.failDatabase(err)
+			x.failDatabase(err)
 		} else if reused {
 			const problem = "%s[%d] %q: SQLite can give the key of a deleted row of %s to a new row, whose users could then read what was kept for the old one"
-			d.say("warn", problem, g.List, g.Index, g.Pattern, table.Name.Table)
-			d.say("", "fix: declare the key as INTEGER PRIMARY KEY AUTOINCREMENT")
+			x.warn("KEY_REUSED", g.Pattern,
+				fmt.Sprintf(problem, g.List, g.Index, g.Pattern, table.Name.Table),
+				"declare the key as INTEGER PRIMARY KEY AUTOINCREMENT")
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package doctor
+package checks
 
 import (
 	"context"
@@ -16,33 +16,37 @@ import (
 )
 
 // writeGuards warns of the write conditions that let more users write than they seem to.
-func (d *doctor) writeGuards(ctx context.Context, db feed.Database, cfg config.Config) {
-	for _, g := range cfg.RowGuards() {
-		d.writableWithoutRule(cfg, fmt.Sprintf("%s[%d] %q", g.List, g.Index, g.Pattern), g.Row.Write)
+func (x *examination) writeGuards(context.Context) {
+	for _, g := range x.cfg.RowGuards() {
+		x.writableWithoutRule(x.cfg, listed(g.List, g.Index, g.Pattern), g.Row.Write)
 	}
-	for _, m := range cfg.Mutations {
-		d.writableWithoutRule(cfg, fmt.Sprintf("mutation %q", m.Name), m.Require)
+	for _, m := range x.cfg.Mutations {
+		x.writableWithoutRule(x.cfg, declaration{"mutation", m.Name}, m.Require)
 	}
-	secured := func(doc config.Document) bool { return entityOf(cfg, doc.Row.Entity).RowSecurity }
-	policies, ok := feed.As[sqlrole.Database](db)
-	if !ok || !slices.ContainsFunc(cfg.Documents, secured) {
+}
+
+// documentPolicies compares the write conditions of documents with the policies of their tables.
+func (x *examination) documentPolicies(ctx context.Context) {
+	secured := func(doc config.Document) bool { return entityOf(x.cfg, doc.Row.Entity).RowSecurity }
+	policies, ok := feed.As[sqlrole.Database](x.db)
+	if !ok || !slices.ContainsFunc(x.cfg.Documents, secured) {
 		return
 	}
-	roles := sqlrole.Config(cfg.Postgres.RowSecurity).WithDefaults()
+	roles := sqlrole.Config(x.cfg.Postgres.RowSecurity).WithDefaults()
 	found, err := policies.PolicyCatalog().Survey(ctx, roles.Role, roles.AnonymousRole)
 	if err != nil {
-		d.failDatabase(err)
+		x.failDatabase(err)
 		return
 	}
-	for i, doc := range cfg.Documents {
-		t := found.Find(row.ParseName(row.PostgreSQL, entityOf(cfg, doc.Row.Entity).From))
+	for i, doc := range x.cfg.Documents {
+		t := found.Find(row.ParseName(row.PostgreSQL, entityOf(x.cfg, doc.Row.Entity).From))
 		if !secured(doc) || doc.Row.Write == "" || t == nil || t.Def == nil {
 			continue
 		}
-		subject := fmt.Sprintf("documents[%d] %q", i, doc.Pattern)
-		d.documentPastPolicy(subject, doc, t)
+		subject := listed("documents", i, doc.Pattern)
+		x.documentPastPolicy(subject, doc, t)
 		if doc.Touch != "" {
-			d.touchAsTidewire(subject, doc, t, rlsplan.TriggersReadingCaller(found, roles, t, doc.Touch))
+			x.touchAsTidewire(subject, doc, t, rlsplan.TriggersReadingCaller(found, roles, t, doc.Touch))
 		}
 	}
 }
@@ -75,11 +79,12 @@ func writableEntities(rules []config.Rule, condition string) (names []string) {
 	return slices.Compact(names)
 }
 
-func (d *doctor) writableWithoutRule(cfg config.Config, subject, condition string) {
+func (x *examination) writableWithoutRule(cfg config.Config, subject declaration, condition string) {
 	for _, name := range writableEntities(cfg.Rules, condition) {
 		if e := entityOf(cfg, name); e.Name != "" && !e.RowSecurity && e.Write+e.Update+e.UpdateCheck == "" {
-			d.say("warn", "%s: entity %q has no rule for updates, so every row that a user sees is WRITABLE", subject, name)
-			d.say("", `fix: give the entity a write or update condition, or write: "TRUE" if that is intended`)
+			x.warn("WRITABLE_WITHOUT_RULE", subject.name,
+				fmt.Sprintf("%s: entity %q has no rule for updates, so every row that a user sees is WRITABLE", subject, name),
+				`give the entity a write or update condition, or write: "TRUE" if that is intended`)
 		}
 	}
 }
@@ -92,15 +97,16 @@ func followUpdatePolicy(doc config.Document, t *survey.Table) string {
 	return fmt.Sprintf("set row.write to %s IN WRITABLE %s", survey.Quote(t.Def.Columns[t.Def.Key[0]].Name), survey.Quote(doc.Row.Entity))
 }
 
-func (d *doctor) documentPastPolicy(subject string, doc config.Document, t *survey.Table) {
+func (x *examination) documentPastPolicy(subject declaration, doc config.Document, t *survey.Table) {
 	if strings.EqualFold(strings.TrimSpace(doc.Row.Write), "true") && rlsplan.UpdatesFewerRows(t) {
-		d.say("warn", `%s: with write: "TRUE", everybody who reads a row of %s edits its document, also if PostgreSQL lets fewer update it`, subject, t.Name)
-		d.say("", "fix: %s", followUpdatePolicy(doc, t))
+		x.warn("DOCUMENT_PAST_POLICY", subject.name,
+			fmt.Sprintf(`%s: with write: "TRUE", everybody who reads a row of %s edits its document, also if PostgreSQL lets fewer update it`, subject, t.Name),
+			followUpdatePolicy(doc, t))
 	}
 }
 
 // touchAsTidewire warns of triggers that would see no user because an editor may not touch the row.
-func (d *doctor) touchAsTidewire(subject string, doc config.Document, t *survey.Table, triggers string) {
+func (x *examination) touchAsTidewire(subject declaration, doc config.Document, t *survey.Table, triggers string) {
 	var fix string
 	switch {
 	case triggers == "":
@@ -112,6 +118,7 @@ func (d *doctor) touchAsTidewire(subject string, doc config.Document, t *survey.
 	default:
 		return
 	}
-	d.say("warn", "%s: if an editor may not update %s.%s, touch runs as Tidewire, and %s sees no user", subject, t.Name, doc.Touch, triggers)
-	d.say("", "fix: %s", fix)
+	x.warn("DOCUMENT_TOUCH_WITHOUT_USER", subject.name,
+		fmt.Sprintf("%s: if an editor may not update %s.%s, touch runs as Tidewire, and %s sees no user", subject, t.Name, doc.Touch, triggers),
+		fix)
 }

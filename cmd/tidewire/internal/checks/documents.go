@@ -1,4 +1,4 @@
-package doctor
+package checks
 
 import (
 	"context"
@@ -10,36 +10,36 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// documents prints the table that a declaration lacks, or checks the one that it has.
-func (d *doctor) documents(ctx context.Context, db feed.Database, cfg config.Config) {
-	for _, c := range server.ReadDocumentNames(ctx, db, cfg).Conflicts() {
-		d.fail(c.Fix, "documents[%d] %q: %s", c.Index, c.Pattern, c.Problem)
-	}
-	for i, doc := range cfg.Documents {
-		subject := fmt.Sprintf("documents[%d] %q", i, doc.Pattern)
-		tables, err := server.DescribeDocument(ctx, db, cfg, doc)
+func (x *examination) documentNames(ctx context.Context) {
+	x.found(server.ReadDocumentNames(ctx, x.db, x.cfg).Conflicts()...)
+}
+
+// documents proposes the table that a declaration lacks, or checks the one that it has.
+func (x *examination) documents(ctx context.Context) {
+	for i, doc := range x.cfg.Documents {
+		subject := listed("documents", i, doc.Pattern)
+		tables, err := server.DescribeDocument(ctx, x.db, x.cfg, doc)
 		switch {
 		case err == nil:
-			if err := d.updatesTable(ctx, db, subject, doc, tables); err != nil {
-				d.failDatabase(err)
+			if err := x.updatesTable(ctx, x.db, subject, doc, tables); err != nil {
+				x.failDatabase(err)
 			}
-			d.exposedUpdates(cfg, subject, tables.Updates)
+			x.exposedUpdates(x.cfg, subject, tables.Updates)
 		case doc.Options().Notifies() && tables.Reference != nil && len(documents.QueueDDL(tables)) > 0:
-			d.say("hint", "%s needs these columns for the changed webhook:", subject)
-			for _, line := range documents.QueueDDL(tables) {
-				d.say("", "%s", line)
-			}
+			x.hint("DOCUMENT_TABLE", subject.name,
+				fmt.Sprintf("%s needs these columns for the changed webhook:", subject),
+				finding.Script(documents.QueueDDL(tables)))
 		case errors.Is(err, documents.ErrUnfit) && tables.Entity != nil: // the error itself is already reported
-			d.say("hint", "%s needs a table like this:", subject)
-			name := row.ParseName(db.Engine(), doc.Updates)
-			for _, line := range updatesDDL(name, tables.Entity, doc.Options(), isSupabase(ctx, db)) {
-				d.say("", "%s", line)
-			}
+			name := row.ParseName(x.db.Engine(), doc.Updates)
+			x.hint("DOCUMENT_TABLE", subject.name,
+				fmt.Sprintf("%s needs a table like this:", subject),
+				finding.Script(updatesDDL(name, tables.Entity, doc.Options(), isSupabase(ctx, x.db))))
 		}
 	}
 }
@@ -104,11 +104,12 @@ func cascadeDDL(updates row.Name, entity *row.Table, reference []string) string 
 		sqltext.Quote(cascadeName(updates)), sqltext.Quote(entity.Name.Table), sqltext.Quote(updates.Table), strings.Join(conditions, " AND "))
 }
 
-func (d *doctor) documentCascade(ctx context.Context, db feed.Database, subject string, t documents.Tables) error {
+func (x *examination) documentCascade(ctx context.Context, db feed.Database, subject declaration, t documents.Tables) error {
 	found, err := holds(ctx, db, "SELECT '' FROM sqlite_schema WHERE type = 'trigger' AND name = ?1", cascadeName(t.Updates.Name))
 	if err == nil && !found {
-		d.say("warn", "%s: a program with foreign keys off leaves the document of a deleted row for the next row with its key", subject)
-		d.say("", "fix: %s", cascadeDDL(t.Updates.Name, t.Entity, t.Reference))
+		x.warn("DOCUMENT_WITHOUT_CASCADE", subject.name,
+			fmt.Sprintf("%s: a program with foreign keys off leaves the document of a deleted row for the next row with its key", subject),
+			cascadeDDL(t.Updates.Name, t.Entity, t.Reference))
 	}
 	return err
 }
@@ -158,9 +159,9 @@ var leadingIndexSQL = map[row.Engine]string{
 	row.SQLite: `SELECT '' FROM pragma_index_list(?1) i, pragma_index_info(i.name) c WHERE c.seqno = 0 AND c.name = ?2 AND NOT i.partial`,
 }
 
-func (d *doctor) updatesTable(ctx context.Context, db feed.Database, subject string, doc config.Document, t documents.Tables) error {
+func (x *examination) updatesTable(ctx context.Context, db feed.Database, subject declaration, doc config.Document, t documents.Tables) error {
 	name := t.Updates.Name
-	d.say("ok", "%s: table %s", subject, name)
+	x.passed("%s: table %s", subject, name)
 	table := sqltext.QuoteTable(name)
 	if db.Engine() == row.SQLite {
 		table = name.Table
@@ -174,20 +175,20 @@ func (d *doctor) updatesTable(ctx context.Context, db feed.Database, subject str
 		indexed = indexed || leads
 	}
 	if !indexed {
-		d.say("warn", "%s: opening a document reads all of %s", subject, name)
-		d.say("", "fix: %s", indexDDL(name, db.Engine(), t.Identity()))
+		x.warn("DOCUMENT_WITHOUT_INDEX", subject.name,
+			fmt.Sprintf("%s: opening a document reads all of %s", subject, name),
+			indexDDL(name, db.Engine(), t.Identity()))
 	}
 	if doc.Options().Notifies() {
-		if err := d.queueIndex(ctx, db, subject, table, t); err != nil {
+		if err := x.queueIndex(ctx, db, subject, table, t); err != nil {
 			return err
 		}
 	}
-	d.unreadableRows(ctx, db, subject, t)
-	if err := d.reusedKeys(ctx, db, subject, t.Entity); err != nil {
+	if err := x.reusedKeys(ctx, db, subject, t.Entity); err != nil {
 		return err
 	}
 	if db.Engine() == row.SQLite {
-		return d.documentCascade(ctx, db, subject, t)
+		return x.documentCascade(ctx, db, subject, t)
 	}
 	open, err := holds(ctx, db, `SELECT '' FROM pg_class, pg_roles WHERE pg_class.oid = $1::regclass AND NOT relrowsecurity
 		AND rolname IN ('anon', 'authenticated') AND has_any_column_privilege(pg_roles.oid, pg_class.oid, 'SELECT, INSERT')`, table)
@@ -195,13 +196,14 @@ func (d *doctor) updatesTable(ctx context.Context, db feed.Database, subject str
 		return err
 	}
 	if open {
-		d.say("warn", "%s: the roles of clients may use %s directly, which bypasses the row guard", subject, name)
-		d.say("", "fix: %s", enableRowSecurity(name))
+		x.warn("DOCUMENT_EXPOSED", subject.name,
+			fmt.Sprintf("%s: the roles of clients may use %s directly, which bypasses the row guard", subject, name),
+			enableRowSecurity(name))
 	}
-	return d.documentGrants(ctx, db, subject, doc, t)
+	return x.documentGrants(ctx, db, subject, doc, t)
 }
 
-func (d *doctor) documentGrants(ctx context.Context, db feed.Database, subject string, doc config.Document, t documents.Tables) error {
+func (x *examination) documentGrants(ctx context.Context, db feed.Database, subject declaration, doc config.Document, t documents.Tables) error {
 	type grant struct {
 		privilege, test string
 		table           row.Name
@@ -228,18 +230,21 @@ func (d *doctor) documentGrants(ctx context.Context, db feed.Database, subject s
 		}
 		if len(lacking) > 0 {
 			fix := fmt.Sprintf("GRANT %s ON %s TO %s", g.privilege, sqltext.QuoteTable(g.table), sqltext.Quote(lacking[0][0].Text()))
-			d.fail(fix, "%s: Tidewire's role lacks %s on %s", subject, g.privilege, g.table)
+			x.fail("DOCUMENT_GRANT_MISSING", subject.name,
+				fmt.Sprintf("%s: Tidewire's role lacks %s on %s", subject, g.privilege, g.table),
+				fix)
 		}
 	}
 	return nil
 }
 
 // exposedUpdates warns of the declarations that let clients read the table itself.
-func (d *doctor) exposedUpdates(cfg config.Config, subject string, updates *row.Table) {
+func (x *examination) exposedUpdates(cfg config.Config, subject declaration, updates *row.Table) {
 	warn := func(kind, name, from string) {
 		if from != "" && row.ParseName(updates.Engine, from) == updates.Name {
-			d.say("warn", "%s: the %s %q exposes %s, which bypasses the row guard", subject, kind, name, updates.Name)
-			d.say("", "fix: remove the %s", kind)
+			x.warn("DOCUMENT_EXPOSED", subject.name,
+				fmt.Sprintf("%s: the %s %q exposes %s, which bypasses the row guard", subject, kind, name, updates.Name),
+				fmt.Sprintf("remove the %s", kind))
 		}
 	}
 	for _, e := range cfg.Entities {

@@ -1,29 +1,30 @@
-package doctor
+package checks
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
-
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 )
 
 // app tries the endpoint that decides for the server. A backend that is down is only a warning,
 // because a deployment may well run doctor before it starts the backend.
-func (d *doctor) app(ctx context.Context, s *server.Server, cfg config.Config) {
-	if !cfg.AsksApp() {
+func (x *examination) app(ctx context.Context) {
+	if !x.cfg.AsksApp() {
 		return
 	}
-	switch status, err := s.CheckApp(ctx); {
+	switch status, err := x.server.CheckApp(ctx); {
 	case err == nil:
-		d.say("ok", "app.url: the backend answers a signed request with status %d and valid answers", status)
+		x.passed("app.url: the backend answers a signed request with status %d and valid answers", status)
 	case status == 0, status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
-		d.say("warn", "app.url: the backend cannot be reached: %v", err)
-		d.say("", "fix: start the backend, or correct app.url; until then, clients that need its decision are rejected")
+		x.warn("APP_UNAVAILABLE", "app.url",
+			fmt.Sprintf("app.url: the backend cannot be reached: %v", err),
+			"start the backend, or correct app.url; until then, clients that need its decision are rejected")
 	default:
 		const otherwise = `respond with status 200 and {"answers": […]}, also to a request without cookies`
-		d.fail(fixApp(status, otherwise), "app.url: the backend fails on a signed request: %v", err)
+		x.fail("APP_UNAVAILABLE", "app.url",
+			fmt.Sprintf("app.url: the backend fails on a signed request: %v", err),
+			fixApp(status, otherwise))
 	}
 }
 
@@ -42,10 +43,10 @@ func fixApp(status int, otherwise string) string {
 }
 
 // origins says which pages may connect, because a browser cannot tell a page that it was rejected.
-func (d *doctor) origins(cfg config.Config) {
-	if len(cfg.AllowedOrigins) == 0 {
-		d.say("ok", "origins: only pages of the server's own host; list others in allowed_origins")
+func (x *examination) origins(context.Context) {
+	if len(x.cfg.AllowedOrigins) == 0 {
+		x.passed("origins: only pages of the server's own host; list others in allowed_origins")
 		return
 	}
-	d.say("ok", "origins: pages of the server's own host, and %s", strings.Join(cfg.AllowedOrigins, ", "))
+	x.passed("origins: pages of the server's own host, and %s", strings.Join(x.cfg.AllowedOrigins, ", "))
 }

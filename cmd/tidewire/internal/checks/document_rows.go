@@ -1,4 +1,4 @@
-package doctor
+package checks
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -14,8 +15,17 @@ import (
 // scanTimeout bounds the search for unreadable rows in one table.
 const scanTimeout = 5 * time.Second
 
+func (x *examination) documentRows(ctx context.Context) {
+	for i, doc := range x.cfg.Documents {
+		// A table that does not fit has its own finding.
+		if tables, err := server.DescribeDocument(ctx, x.db, x.cfg, doc); err == nil {
+			x.unreadableRows(ctx, x.db, listed("documents", i, doc.Pattern), tables)
+		}
+	}
+}
+
 // unreadableRows finds the rows that an import has left in another format.
-func (d *doctor) unreadableRows(ctx context.Context, db feed.Database, subject string, t documents.Tables) {
+func (x *examination) unreadableRows(ctx context.Context, db feed.Database, subject declaration, t documents.Tables) {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	scan, err := documents.ScanTable(ctx, db, t)
@@ -24,16 +34,19 @@ func (d *doctor) unreadableRows(ctx context.Context, db feed.Database, subject s
 		for i, column := range t.Identity() {
 			document = append(document, fmt.Sprintf("%s = %v", column, u.Document[i]))
 		}
-		d.say("warn", "%s: row %v of %s (%s, %d bytes) is not a Yjs update, and can keep its document from opening: %v",
-			subject, u.ID, t.Updates.Name, strings.Join(document, ", "), u.Bytes, u.Cause)
+		x.warn("DOCUMENT_UNREADABLE", subject.name,
+			fmt.Sprintf("%s: row %v of %s (%s, %d bytes) is not a Yjs update, and can keep its document from opening: %v",
+				subject, u.ID, t.Updates.Name, strings.Join(document, ", "), u.Bytes, u.Cause),
+			"convert such a row to update format v1, as Y.convertUpdateFormatV2ToV1 does, or delete it; find it by its document and size, since its id can change")
 	}
 	switch {
-	case len(scan.Unreadable) > 0:
-		d.say("", "fix: convert such a row to update format v1, as Y.convertUpdateFormatV2ToV1 does, or delete it; find it by its document and size, since its id can change")
+	case len(scan.Unreadable) > 0: // They are reported above.
 	case scan.Partial || err != nil && ctx.Err() != nil:
-		d.say("ok", "%s: the first %d rows are Yjs updates; the others were not read", subject, scan.Rows)
+		x.passed("%s: the first %d rows are Yjs updates; the others were not read", subject, scan.Rows)
 	case err != nil:
-		d.say("warn", "%s: the rows of %s could not be read: %v", subject, t.Updates.Name, err)
+		x.warn("DOCUMENT_UNREADABLE", subject.name,
+			fmt.Sprintf("%s: the rows of %s could not be read: %v", subject, t.Updates.Name, err),
+			"let Tidewire's role read the table")
 	}
 }
 
@@ -43,18 +56,19 @@ var partialIndexSQL = map[row.Engine]string{
 	row.SQLite:     `SELECT '' FROM pragma_index_list(?1) WHERE partial`,
 }
 
-func (d *doctor) queueIndex(ctx context.Context, db feed.Database, subject, table string, t documents.Tables) error {
+func (x *examination) queueIndex(ctx context.Context, db feed.Database, subject declaration, table string, t documents.Tables) error {
 	indexed, err := holds(ctx, db, partialIndexSQL[db.Engine()], table)
 	if err == nil && !indexed {
-		d.say("warn", "%s: the changed webhook reads all of %s each second", subject, t.Updates.Name)
-		d.say("", "fix: %s", documents.QueueIndexDDL(t.Updates.Name, db.Engine(), t.Identity()))
+		x.warn("DOCUMENT_WITHOUT_INDEX", subject.name,
+			fmt.Sprintf("%s: the changed webhook reads all of %s each second", subject, t.Updates.Name),
+			documents.QueueIndexDDL(t.Updates.Name, db.Engine(), t.Identity()))
 	}
 	return err
 }
 
 // reusedKeys points out an integer key that the database does not keep from coming back. An editor
 // that still has a deleted row's document would send its text to the next row with that key.
-func (d *doctor) reusedKeys(ctx context.Context, db feed.Database, subject string, entity *row.Table) error {
+func (x *examination) reusedKeys(ctx context.Context, db feed.Database, subject declaration, entity *row.Table) error {
 	key := entity.Columns[entity.Key[0]]
 	isInteger := key.Type.Kind == row.Int || key.Type.Affinity == row.AffinityInteger
 	if len(entity.Key) > 1 || !isInteger || key.Default != "" || key.Computed {
@@ -67,8 +81,9 @@ func (d *doctor) reusedKeys(ctx context.Context, db feed.Database, subject strin
 		}
 		fix = "declare the key INTEGER PRIMARY KEY AUTOINCREMENT"
 	}
-	d.say("hint", "%s: if a key of %s is ever used again, an open editor or a copy on a device sends the deleted row's text to the new one; to rule that out, %s",
-		subject, entity.Name, fix)
+	x.hint("KEY_REUSED", subject.name,
+		fmt.Sprintf("%s: if a key of %s is ever used again, an open editor or a copy on a device sends the deleted row's text to the new one", subject, entity.Name),
+		"to rule that out, "+fix)
 	return nil
 }
 

@@ -1,0 +1,32 @@
+package accesslint
+
+import (
+	"fmt"
+
+	"github.com/tidewire/tidewire/internal/finding"
+)
+
+// These codes mean that a client can widen its access, or read hidden data.
+const (
+	CodeEscalation   = "ACCESS_ESCALATION"
+	CodeReference    = "REFERENCE_UNCHECKED"
+	CodeUnruled      = "MUTATION_WITHOUT_RULE"
+	CodeLeak         = "HIDDEN_DATA_LEAK"
+	CodeSecondEntity = "HIDDEN_DATA_RETURNED"
+)
+
+// These codes are risks that may be intended.
+const (
+	CodeProbe     = "HIDDEN_DATA_PROBE"
+	CodeReturning = "RETURNING_UNRESTRICTED"
+	CodeInclude   = "INCLUDE_AMBIGUOUS"
+)
+
+// declaration is the query, mutation or entity that a finding is about.
+type declaration struct{ kind, name string }
+
+func mutationNamed(name string) declaration { return declaration{"mutation", name} }
+
+func (d declaration) warn(code, problem, fix string) finding.Finding {
+	return finding.Warn(code, d.name, fmt.Sprintf("%s %q: %s", d.kind, d.name, problem), fix)
+}

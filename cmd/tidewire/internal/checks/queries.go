@@ -1,0 +1,64 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/advise"
+	"github.com/tidewire/tidewire/internal/db/rls"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+func (x *examination) queries(ctx context.Context) {
+	advisor := advise.New(x.db)
+	for _, q := range x.declared.Plans {
+		x.timeInputs(q)
+		x.assumedInterval(x.cfg, q)
+		x.plan(ctx, advisor, q)
+	}
+}
+
+// plan says how a query is kept up to date, what it reads, and what would make that cheaper.
+func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *query.Query) {
+	name := q.Definition.Name
+	switch {
+	case q.Definition.Derived(), q.Role != "":
+		x.passed("query %q: %s, %s", name, q.Class, q.Reason)
+	case q.Class == query.Rerun:
+		x.warn("QUERY_REREAD", name,
+			fmt.Sprintf("query %q is re-read on changes, not updated in memory: %s", name, q.Reason),
+			"if its table changes often, rewrite that part; see docs/reference/query-language.md")
+	default:
+		x.passed("query %q: %s, table %s", name, q.Class, q.Table.Name)
+	}
+	for _, line := range advise.Plan(q) {
+		x.detail("%s", line)
+	}
+	for _, n := range q.AllNested() {
+		if n.Ambiguous {
+			x.warn("INCLUDE_WITHOUT_FOREIGN_KEY", name,
+				fmt.Sprintf("query %q: include %s: both tables have the column that by names, and no foreign key says which refers to the other; the parent's is used", name, n.Name),
+				"write by: {related_column: parent_column}, or declare the foreign key")
+		}
+	}
+	if strings.EqualFold(q.Definition.EntityVisible, rls.Closed) { // it reads no rows, so no index would help
+		return
+	}
+	found, err := advisor.Check(ctx, q)
+	if err != nil {
+		x.unknown(codeQueryUnchecked, name,
+			fmt.Sprintf("query %q: cannot check indexes: %v", name, err),
+			"check that the database is available and its schema matches the query")
+	}
+	for _, f := range found {
+		if slices.Contains(x.advised, f.Fix) {
+			continue
+		}
+		x.advised = append(x.advised, f.Fix)
+		f.Subject = name
+		f.Message = fmt.Sprintf("query %q: %s", name, f.Message)
+		x.found(f)
+	}
+}

@@ -1,0 +1,30 @@
+package checks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/tidewire/tidewire/internal/node/webhooks"
+)
+
+// webhooks sends a test event. As in [examination.app], a backend that is down is only a warning.
+func (x *examination) webhooks(ctx context.Context) {
+	declared, err := x.server.CheckWebhooks(ctx)
+	response, responded := errors.AsType[*webhooks.ResponseError](err)
+	switch {
+	case !declared:
+	case err == nil:
+		x.passed("webhooks: the backend acknowledges a signed test event")
+	case !responded, response.Status >= http.StatusBadGateway && response.Status <= http.StatusGatewayTimeout:
+		x.warn("WEBHOOKS_FAILING", "app.url",
+			fmt.Sprintf("webhooks: the backend cannot be reached: %v", err),
+			"start the backend, or correct app.url; until then, events wait for up to 24 hours")
+	default:
+		const otherwise = `respond to a body that has "events" with status 204, also for types that the handler does not know`
+		x.fail("WEBHOOKS_FAILING", "app.url",
+			fmt.Sprintf("webhooks: a test event is not acknowledged: %v", err),
+			fixApp(response.Status, otherwise))
+	}
+}
