@@ -29,8 +29,7 @@ import (
 )
 
 const (
-	clientPatience = time.Minute
-	adminKey       = "key-of-the-administrator"
+	adminKey = "key-of-the-administrator"
 	// preparingPrefix marks the credential of a request that only prepares the one under test. Its
 	// grant does not expire, and nothing happens during its authentication.
 	preparingPrefix = "preparing-"
@@ -134,7 +133,7 @@ func (a *clientApp) start(o Options, declare func(*Node)) (*Node, string) {
 		a.check(<-done)
 		server.Close()
 	})
-	testenv.Eventually(a.t, clientPatience, "readiness", func() bool {
+	testenv.Eventually(a.t, "readiness", func() bool {
 		w := httptest.NewRecorder()
 		n.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/readyz", nil))
 		return w.Code == http.StatusOK
@@ -290,7 +289,7 @@ func (a *clientApp) newFollower(ends func(string) bool) *follower {
 // awaitText reports whether a text arrives before the subscription ends.
 func (f *follower) awaitText(text string) bool {
 	f.t.Helper()
-	timeout := time.After(clientPatience)
+	timeout := time.After(testenv.Patience)
 	for {
 		select {
 		case message, open := <-f.received:
@@ -432,7 +431,7 @@ func (a *clientApp) follow(k clientKind, credential string) *follower {
 		f.wantText(k.ready)
 		return f
 	}
-	testenv.Eventually(a.t, clientPatience, "the long poll", func() bool {
+	testenv.Eventually(a.t, "the long poll", func() bool {
 		return len(a.list("/v1/connections")) > listed
 	})
 	return f

@@ -188,7 +188,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			continue
 		}
 		pkg := path.Dir(filepath.ToSlash(file))
-		if pkg == "cmd/tidewire" || strings.HasPrefix(pkg, "examples/") || strings.HasPrefix(pkg, "test/") {
+		if pkg == "cmd/tidewire" || strings.HasPrefix(pkg, "examples/") || strings.HasPrefix(pkg, "test/") || pkg == "internal/testenv/app" {
 			continue
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)

@@ -462,7 +462,7 @@ func TestLiveQueriesShowOneStateOfANode(t *testing.T) {
 		}
 		return true
 	}
-	eventually(t, "all are live", func() bool { return current(500) })
+	testenv.Eventually(t, "all are live", func() bool { return current(500) })
 	ready.Store(true)
 	balance := int64(500)
 	for i := range 20 {
@@ -472,7 +472,7 @@ func TestLiveQueriesShowOneStateOfANode(t *testing.T) {
 		}
 		balance = 1000 + int64(i)
 		db.Commit(account(1, 1, balance), account(2, 2, 1000-balance))
-		eventually(t, "the last transfer", func() bool { return current(balance) })
+		testenv.Eventually(t, "the last transfer", func() bool { return current(balance) })
 	}
 	if n := callbacks.Load(); n < 3*2*200 {
 		t.Errorf("%d callbacks", n)

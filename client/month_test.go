@@ -22,7 +22,7 @@ import (
 //
 // Shows P10 and P31.
 func TestProgramRunsForAMonth(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	first, n := testenv.Seed(t), testenv.Size(1, 1000)
 	for i := range n {
 		seed := first + uint64(i)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -25,7 +26,7 @@ func TestMutateFromAHandlerDoesNotWaitForItsCaller(t *testing.T) {
 			},
 		}}))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	if result, err := c.Mutate(ctx, "outer", nil, client.MutateOptions{}); err != nil || string(result) != `"inner"` {
 		t.Errorf("Mutate = %s, %v", result, err)

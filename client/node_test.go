@@ -7,11 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"reflect"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -22,11 +20,9 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"
 )
-
-// patience bounds every wait of a test.
-const patience = time.Minute
 
 var quiet = slog.New(slog.DiscardHandler)
 
@@ -35,7 +31,6 @@ type node struct {
 	*tidewire.Node
 	t    *testing.T
 	addr string
-	http *http.Server
 	stop func() // drains and ends
 }
 
@@ -43,16 +38,7 @@ type node struct {
 // and "long.**", which have histories. addr may be that of a node that has ended.
 func startNode(t *testing.T, addr string, opts tidewire.Options) *node {
 	t.Helper()
-	if opts.Logger == nil {
-		opts.Logger = quiet
-	}
-	if opts.DrainWindow == 0 {
-		opts.DrainWindow = -1
-	}
-	n, err := tidewire.New(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := app.NewNode(t, opts)
 	if err := n.Channel("open.**", tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true, Policy: tidewire.PolicyDropOldest}); err != nil {
 		t.Fatal(err)
 	}
@@ -61,65 +47,21 @@ func startNode(t *testing.T, addr string, opts tidewire.Options) *node {
 			t.Fatal(err)
 		}
 	}
-	if addr == "" {
-		addr = "127.0.0.1:0"
-	}
-	var listener net.Listener
-	eventually(t, "listening on "+addr, func() bool {
-		listener, err = net.Listen("tcp", addr)
-		return err == nil
-	})
-	s := &node{Node: n, t: t, addr: listener.Addr().String(), http: &http.Server{Handler: n, ReadHeaderTimeout: patience}}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 2)
-	go func() { done <- n.Run(ctx) }()
-	served := make(chan error, 1)
-	go func() { served <- s.http.Serve(listener) }()
-	s.stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-		_ = s.http.Close()
-		if err := <-served; !errors.Is(err, http.ErrServerClosed) {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(s.stop)
-	return s
+	served := app.Serve(t, n, addr)
+	return &node{Node: n, t: t, addr: served.HTTP.Listener.Addr().String(), stop: served.Close}
 }
 
 // connect runs a client until the end of the test. Delays are short.
 func (s *node) connect(opts client.Options) *client.Client {
 	s.t.Helper()
 	opts.URL = "http://" + s.addr
-	if opts.Logger == nil {
-		opts.Logger = quiet
-	}
 	if opts.MinBackoff == 0 {
 		opts.MinBackoff, opts.MaxBackoff = 20*time.Millisecond, 200*time.Millisecond
 	}
-	c, err := client.New(opts)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	c.SetHold(patience) // however busy the machine is
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- c.Run(ctx) }()
-	s.t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			s.t.Errorf("Run: %v", err)
-		}
-	})
+	c := app.NewClient(s.t, opts)
+	c.SetHold(testenv.Patience) // however busy the machine is
+	app.Run(s.t, c.Run)
 	return c
-}
-
-// eventually waits until f holds.
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	testenv.Eventually(t, patience, what, f)
 }
 
 func (s *node) subscribe(c *client.Client, channel string, opts client.SubscribeOptions) *client.Subscription {
@@ -136,8 +78,8 @@ func TestPublicationReachesSubscribers(t *testing.T) {
 	got := make(chan client.Message, 10)
 	a, b := s.connect(client.Options{}), s.connect(client.Options{})
 	sub := s.subscribe(a, "open.room", client.SubscribeOptions{OnMessage: func(m client.Message) { got <- m }})
-	eventually(t, "live", sub.Live)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	testenv.Eventually(t, "live", sub.Live)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	p, err := b.Publish(ctx, "open.room", map[string]string{"text": "hi"}, client.PublishOptions{})
 	if err != nil {
@@ -163,7 +105,7 @@ func TestPublicationReachesSubscribers(t *testing.T) {
 		t.Errorf("Publish = %v", err)
 	}
 	sub.Close()
-	eventually(t, "unsubscribed", func() bool { return s.Subscribers("open.room") == 0 })
+	testenv.Eventually(t, "unsubscribed", func() bool { return s.Subscribers("open.room") == 0 })
 }
 
 // Shows S33.
@@ -175,7 +117,7 @@ func TestAnotherBuildIsTold(t *testing.T) {
 		t.Errorf("told %q", build)
 	}
 	same := s.connect(client.Options{Build: "new", OnUpdate: func(build string) { t.Errorf("told %q", build) }})
-	eventually(t, "connected", func() bool { return same.State().Status == client.Connected })
+	testenv.Eventually(t, "connected", func() bool { return same.State().Status == client.Connected })
 	// The client has handled everything that came before.
 	if _, err := same.Publish(t.Context(), "open.a", 1, client.PublishOptions{}); err != nil {
 		t.Error(err)
@@ -190,7 +132,7 @@ func TestClientsComeBackWithinTheAcceptBudget(t *testing.T) {
 		subs = append(subs, s.subscribe(s.connect(client.Options{}), "open.a", client.SubscribeOptions{}))
 	}
 	for _, sub := range subs {
-		eventually(t, "live", sub.Live)
+		testenv.Eventually(t, "live", sub.Live)
 	}
 	// Each comes when it was told, or a little later: the server refuses clients that come too
 	// early.
@@ -210,11 +152,11 @@ func TestComesBackToTheNextServer(t *testing.T) {
 		OnSubscribed: func(client.Subscribed) { live.Add(1) },
 		OnMessage:    func(m client.Message) { got <- m },
 	})
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	session := c.State().Session
 	first.stop()
 	second := startNode(t, first.addr, tidewire.Options{})
-	eventually(t, "live again", func() bool { return live.Load() == 2 && sub.Live() })
+	testenv.Eventually(t, "live again", func() bool { return live.Load() == 2 && sub.Live() })
 	if again := c.State().Session; again != session {
 		t.Errorf("the session was %s and is %s", session, again)
 	}
@@ -222,7 +164,7 @@ func TestComesBackToTheNextServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-got
-	eventually(t, "in the roster", func() bool {
+	testenv.Eventually(t, "in the roster", func() bool {
 		r := second.Roster("open.a")
 		return r.Total == 1 && len(*r.Snapshot) == 1 && string((*r.Snapshot)[0].Data) == `"me"`
 	})
@@ -230,6 +172,7 @@ func TestComesBackToTheNextServer(t *testing.T) {
 
 // Shows P45.
 func TestGrantIsRenewedOnTheConnection(t *testing.T) {
+	testenv.RealTime(t)
 	secret := bytes.Repeat([]byte("s"), 32)
 	verifier, err := auth.NewJWT(auth.JWTOptions{Secret: secret})
 	if err != nil {
@@ -262,14 +205,14 @@ func TestGrantIsRenewedOnTheConnection(t *testing.T) {
 			return auth.Sign(secret, auth.Identity{Subject: "alice", ExpiresAt: time.Now().Add(2 * time.Second), Claims: map[string]any{"n": n}})
 		},
 	})
-	eventually(t, "four tokens", func() bool { return asked.Load() >= 4 })
+	testenv.Eventually(t, "four tokens", func() bool { return asked.Load() >= 4 })
 	if n := connected.Load(); n != 1 {
 		t.Errorf("connected %d times", n)
 	}
 }
 
 func TestSlowCallbackIsToldHowManyMessagesItMissed(t *testing.T) {
-	s := startNode(t, "", tidewire.Options{WriteTimeout: patience, Limits: tidewire.Limits{QueueMessages: 16, DroppedFrames: 1 << 20}})
+	s := startNode(t, "", tidewire.Options{WriteTimeout: testenv.Patience, Limits: tidewire.Limits{QueueMessages: 16, DroppedFrames: 1 << 20}})
 	const total = 8000
 	data := json.RawMessage(`"` + string(bytes.Repeat([]byte("x"), 2000)) + `"`)
 	gate := make(chan struct{})
@@ -284,7 +227,7 @@ func TestSlowCallbackIsToldHowManyMessagesItMissed(t *testing.T) {
 		},
 		OnSkipped: func(n uint64) { skipped.Add(int64(n)) },
 	})
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	publish := func(id string) {
 		if _, err := s.Publish(t.Context(), "open.a", data, tidewire.PublishOptions{ID: id}); err != nil {
 			t.Fatal(err)
@@ -294,9 +237,9 @@ func TestSlowCallbackIsToldHowManyMessagesItMissed(t *testing.T) {
 		publish("")
 	}
 	close(gate)
-	eventually(t, "all came or are told missing", func() bool { return got.Load()+skipped.Load() == total })
+	testenv.Eventually(t, "all came or are told missing", func() bool { return got.Load()+skipped.Load() == total })
 	publish("last") // there is room again
-	eventually(t, "the last message", func() bool { return last.Load() == 1 })
+	testenv.Eventually(t, "the last message", func() bool { return last.Load() == 1 })
 	if got.Load()+skipped.Load() != total+1 || skipped.Load() == 0 {
 		t.Errorf("%d came and %d were skipped, of %d", got.Load(), skipped.Load(), total+1)
 	}
@@ -306,7 +249,7 @@ func TestSlowCallbackIsToldHowManyMessagesItMissed(t *testing.T) {
 //
 // Shows S11.
 func TestRostersOfObserversEqualTheServers(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	const channel, crowd = "open.crowd", wire.RosterLimit + 24
 	s := startNode(t, "", tidewire.Options{PresenceGrace: 50 * time.Millisecond, Limits: tidewire.Limits{AcceptsPerSecond: 100_000}})
 	seed := testenv.Seed(t)
@@ -341,7 +284,7 @@ func TestRostersOfObserversEqualTheServers(t *testing.T) {
 			return server.Total == want && mine.Version == server.Version && mine.Total == server.Total && reflect.DeepEqual(mine.Members, *server.Snapshot)
 		}
 		for i, o := range observers {
-			deadline := time.Now().Add(patience)
+			deadline := time.Now().Add(testenv.Patience)
 			tick := time.NewTicker(5 * time.Millisecond)
 			for !equal(o) {
 				if time.Now().After(deadline) {
@@ -399,7 +342,7 @@ func TestCallbackMayPublishWhileTheConnectionIsLost(t *testing.T) {
 	_, err := c.Subscribe("open.a", client.SubscribeOptions{OnMessage: func(client.Message) {
 		<-started
 		s.Disconnect(context.Background(), "")
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		defer cancel()
 		var err error
 		for i := 0; i < 500 && err == nil; i++ { // more than any queue takes
@@ -411,7 +354,7 @@ func TestCallbackMayPublishWhileTheConnectionIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	close(started)
-	eventually(t, "subscribed", func() bool { return s.Subscribers("open.a") == 1 })
+	testenv.Eventually(t, "subscribed", func() bool { return s.Subscribers("open.a") == 1 })
 	if _, err := s.Publish(t.Context(), "open.a", 1, tidewire.PublishOptions{}); err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -241,7 +242,7 @@ func TestTheOutboxKeepsWritesUntilTheyAreDone(t *testing.T) {
 	if f := <-failed; f.Refused.Reason != "NO" || string(f.Input) != `"no"` || f.Since.IsZero() {
 		t.Errorf("%+v", f)
 	}
-	eventually(t, "all writes", func() bool { return len(o.Waiting()) == 0 })
+	testenv.Eventually(t, "all writes", func() bool { return len(o.Waiting()) == 0 })
 	if got := l.written(); !slices.Equal(got, append(want, "last")) {
 		t.Errorf("written: %q", got)
 	}
@@ -256,8 +257,8 @@ func TestTheOutboxKeepsWritesUntilTheyAreDone(t *testing.T) {
 	if err := o.Retry(o.Failed()[0].Key, "yes"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the retried write", func() bool { return slices.Contains(l.written(), "yes") })
-	eventually(t, "an empty outbox", func() bool { return len(o.Waiting())+len(o.Failed()) == 0 })
+	testenv.Eventually(t, "the retried write", func() bool { return slices.Contains(l.written(), "yes") })
+	testenv.Eventually(t, "an empty outbox", func() bool { return len(o.Waiting())+len(o.Failed()) == 0 })
 	if err := o.Retry("none", nil); err == nil {
 		t.Error("a write that has not failed was retried")
 	}
@@ -286,7 +287,7 @@ func TestEachWriteOfARequestCountsAsSent(t *testing.T) {
 		if _, err := c.Enqueue("write", n); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "a request with all writes", func() bool { return most.Load() == n+1 })
+		testenv.Eventually(t, "a request with all writes", func() bool { return most.Load() == n+1 })
 	}
 	stop()
 	if err := o.Close(); err != nil {
@@ -415,7 +416,7 @@ func TestAWriteThatNobodyGotIsNotTooOld(t *testing.T) {
 	}
 	ahead.Store(int64(8 * 24 * time.Hour))
 	l.node(t, n.addr)
-	eventually(t, "the write", func() bool { return len(l.written()) == 1 })
+	testenv.Eventually(t, "the write", func() bool { return len(l.written()) == 1 })
 }
 
 // trying tells of each request for mutations.
@@ -462,7 +463,7 @@ func TestADamagedLineCostsNoOtherWrite(t *testing.T) {
 	fill(o, "d")
 	n := l.node(t, "")
 	begin(t, client.Options{URL: "ws://" + n.addr, Outbox: o})
-	eventually(t, "the others", func() bool { return slices.Equal(l.written(), []string{"b", "c", "d"}) })
+	testenv.Eventually(t, "the others", func() bool { return slices.Equal(l.written(), []string{"b", "c", "d"}) })
 }
 
 func TestAFailedWriteIsRetriedOnce(t *testing.T) {
@@ -483,7 +484,7 @@ func TestAFailedWriteIsRetriedOnce(t *testing.T) {
 	if a, b := <-results, <-results; (a == nil) == (b == nil) {
 		t.Errorf("%v, %v", a, b)
 	}
-	eventually(t, "an empty outbox", func() bool { return len(o.Waiting())+len(o.Failed()) == 0 })
+	testenv.Eventually(t, "an empty outbox", func() bool { return len(o.Waiting())+len(o.Failed()) == 0 })
 	if got := fmt.Sprint(l.written()); got != "[yes]" {
 		t.Errorf("written: %s", got)
 	}
@@ -516,7 +517,7 @@ func TestWritesWaitWhileEveryRequestIsRefused(t *testing.T) {
 	for range 5 {
 		select {
 		case <-asked:
-		case <-time.After(patience):
+		case <-time.After(testenv.Patience):
 			t.Fatal("the write does not wait")
 		}
 	}
@@ -566,7 +567,7 @@ func TestWritesWaitWhenRequestsBeginToBeRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin(t, opts)
-	eventually(t, "all writes", func() bool { return len(o.Waiting()) == 0 })
+	testenv.Eventually(t, "all writes", func() bool { return len(o.Waiting()) == 0 })
 	if got := l.written(); !slices.Equal(got, want) || len(o.Failed()) != 0 {
 		t.Errorf("written: %q, %d failed", got, len(o.Failed()))
 	}
@@ -601,5 +602,5 @@ func TestLargeAnswersComeInSmallerBatches(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin(t, client.Options{URL: "ws://" + n.addr, Outbox: o, MaxMessageBytes: 1000})
-	eventually(t, "an empty outbox", func() bool { return len(o.Waiting()) == 0 })
+	testenv.Eventually(t, "an empty outbox", func() bool { return len(o.Waiting()) == 0 })
 }

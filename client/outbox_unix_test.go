@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // A process that is killed while it writes and sends loses nothing that it was promised, and
@@ -56,7 +57,7 @@ func TestTheOutboxSurvivesKills(t *testing.T) {
 	}
 	o := openOutbox(t, path)
 	begin(t, client.Options{URL: "ws://" + n.addr, Outbox: o})
-	eventually(t, "an empty outbox", func() bool { return len(o.Waiting()) == 0 })
+	testenv.Eventually(t, "an empty outbox", func() bool { return len(o.Waiting()) == 0 })
 	done := l.written()
 	seen := map[string]bool{}
 	for _, text := range done {

@@ -119,7 +119,7 @@ func TestClientReadsOnBehindALargeMessageOfANode(t *testing.T) {
 		OnMessage: func(m client.Message) { told <- string(m.Data) },
 		OnLost:    func(l client.Lost) { told <- fmt.Sprint("lost ", l.Count) },
 	})
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	for _, data := range []any{1, large, 3} {
 		if _, err := s.Publish(t.Context(), "log.a", data, tidewire.PublishOptions{}); err != nil {
 			t.Fatal(err)

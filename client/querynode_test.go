@@ -141,7 +141,7 @@ func TestRowsEqualTheDatabase(t *testing.T) {
 	settled := func() {
 		t.Helper()
 		for lane, q := range queries {
-			eventually(t, "the rows of the database in lane "+lane, func() bool { return q.Live() && slices.Equal(texts(q.Rows()), cards.top(lane)) })
+			testenv.Eventually(t, "the rows of the database in lane "+lane, func() bool { return q.Live() && slices.Equal(texts(q.Rows()), cards.top(lane)) })
 		}
 	}
 	for i := range 600 {

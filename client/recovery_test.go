@@ -26,6 +26,8 @@ type road struct {
 	// delay returns how long received data is held back, as if a packet was lost and sent again.
 	// Nil means no delay.
 	delay func() time.Duration
+	// closed keeps new connections waiting while it is locked.
+	closed sync.RWMutex
 
 	mu    sync.Mutex // guards below
 	conns []*wayConn
@@ -42,6 +44,8 @@ type wayConn struct {
 
 func (r *road) httpClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		r.closed.RLock()
+		defer r.closed.RUnlock()
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
@@ -190,7 +194,7 @@ func busy(streams stream.Store) tidewire.Options {
 //
 // Shows P10.
 func TestEachMessageComesOnceOverAHundredLostConnections(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	d := throw(t)
 	streams := stream.NewMemory(stream.MemoryOptions{})
@@ -200,9 +204,9 @@ func TestEachMessageComesOnceOverAHundredLostConnections(t *testing.T) {
 	r := &road{}
 	f := &follower{t: t}
 	sub := first.subscribe(first.connect(eager(r)), "long.a", f.options())
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	r.cut(true)
-	eventually(t, "live again", func() bool { return f.live.Load() >= 2 })
+	testenv.Eventually(t, "live again", func() bool { return f.live.Load() >= 2 })
 
 	done := make(chan struct{})
 	published := make(chan int)
@@ -230,7 +234,7 @@ func TestEachMessageComesOnceOverAHundredLostConnections(t *testing.T) {
 	for drop := range 100 {
 		if drop%3 != 0 {
 			live := f.live.Load()
-			eventually(t, "live", func() bool { return sub.Live() || f.live.Load() > live })
+			testenv.Eventually(t, "live", func() bool { return sub.Live() || f.live.Load() > live })
 		}
 		d.nap(25 * time.Millisecond)
 		if drop%4 != 1 {
@@ -246,7 +250,7 @@ func TestEachMessageComesOnceOverAHundredLostConnections(t *testing.T) {
 	}
 	close(done)
 	n := int64(<-published)
-	eventually(t, "all messages", func() bool { return f.got.Load() == n })
+	testenv.Eventually(t, "all messages", func() bool { return f.got.Load() == n })
 	if f.back.Load() != f.live.Load()-1 || n == 0 {
 		t.Errorf("live %d times, of which %d recovered; %d messages", f.live.Load(), f.back.Load(), n)
 	}
@@ -264,10 +268,10 @@ func TestReconnectsUnderFiveThousandMessagesASecond(t *testing.T) {
 	opts := f.options()
 	opts.Ack = true
 	sub := s.subscribe(s.connect(eager(r)), "long.a", opts)
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	const rate = 5000
 	times := testenv.Size[int64](10, 100)
-	cutting, stop := context.WithTimeout(t.Context(), 5*patience)
+	cutting, stop := context.WithTimeout(t.Context(), 5*testenv.Patience)
 	defer stop()
 	var work sync.WaitGroup
 	cuts := 0
@@ -294,7 +298,7 @@ func TestReconnectsUnderFiveThousandMessagesASecond(t *testing.T) {
 	}
 	work.Wait()
 	for got := int64(0); got < n; got = f.got.Load() { // as long as it takes
-		eventually(t, "another message", func() bool { return f.got.Load() > got })
+		testenv.Eventually(t, "another message", func() bool { return f.got.Load() > got })
 	}
 	if f.back.Load() != f.live.Load()-1 || f.live.Load() < times {
 		t.Errorf("live %d times, of which %d recovered", f.live.Load(), f.back.Load())
@@ -307,7 +311,7 @@ func TestReconnectsUnderFiveThousandMessagesASecond(t *testing.T) {
 //
 // Shows P11.
 func TestClientAndServerAgreeOnThePosition(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	d := throw(t)
 	streams := stream.NewMemory(stream.MemoryOptions{})
@@ -320,7 +324,7 @@ func TestClientAndServerAgreeOnThePosition(t *testing.T) {
 			d.nap(time.Millisecond)
 		}
 	}, OnLost: func(client.Lost) {}})
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	publish := func() client.Position {
 		p, err := s.Publish(t.Context(), "short.a", 1, tidewire.PublishOptions{})
 		if err != nil {
@@ -373,7 +377,7 @@ func TestClientAndServerAgreeOnThePosition(t *testing.T) {
 			return a.Acked == head.Offset && acks.Lowest == head.Offset && a.Pending == 0 && !a.Behind
 		}
 		asked := time.Now()
-		deadline := asked.Add(patience)
+		deadline := asked.Add(testenv.Patience)
 		for !agree() {
 			if time.Now().After(deadline) {
 				t.Fatalf("the head is %+v, the client at %+v, and acknowledged %+v", head, sub.Position(), acks)
@@ -424,7 +428,7 @@ func TestUnknownAndTrimmedPositionsAreTold(t *testing.T) {
 			OnLost:    func(l client.Lost) { lost <- l },
 			OnMessage: func(m client.Message) { first <- m.Offset },
 		})
-		eventually(t, "live", sub.Live)
+		testenv.Eventually(t, "live", sub.Live)
 		if c.first == 51 {
 			defer func() {
 				if n := <-first; n != 51 {
@@ -494,12 +498,12 @@ func TestNothingIsMissingBetweenAPageAndItsSubscription(t *testing.T) {
 			OnLost: func(l client.Lost) { t.Errorf("lost %+v", l) },
 		})
 		readers = append(readers, rd)
-		eventually(t, "live", rd.sub.Live)
+		testenv.Eventually(t, "live", rd.sub.Live)
 	}
 	close(done)
 	work.Wait()
 	for _, rd := range readers {
-		eventually(t, "all", func() bool { return rd.sub.Position().Offset == uint64(published.Load()) })
+		testenv.Eventually(t, "all", func() bool { return rd.sub.Position().Offset == uint64(published.Load()) })
 	}
 }
 
@@ -526,9 +530,9 @@ func TestLastBringsTheNewestMessages(t *testing.T) {
 				t.Errorf("last %d: got %d, want %d", last, n, want)
 			}
 		}
-		eventually(t, "handled", func() bool { return sub.Position().Offset == 50 })
+		testenv.Eventually(t, "handled", func() bool { return sub.Position().Offset == 50 })
 		r.cut(true) // it goes on from there, and does not read the last again
-		eventually(t, "live again", func() bool { return live.Load() == 2 })
+		testenv.Eventually(t, "live again", func() bool { return live.Load() == 2 })
 		if len(got) != 0 {
 			t.Errorf("last %d: got %d again", last, <-got)
 		}
@@ -542,7 +546,7 @@ func TestLossIsToldAfterAnAbsenceLongerThanTheHistory(t *testing.T) {
 	r := &road{}
 	lost := make(chan client.Lost, 10)
 	var live, recovered atomic.Int32
-	sub := s.subscribe(s.connect(client.Options{HTTPClient: r.httpClient(), MinBackoff: 300 * time.Millisecond, Rand: func() float64 { return 0.99 }}), "short.a", client.SubscribeOptions{
+	sub := s.subscribe(s.connect(client.Options{HTTPClient: r.httpClient()}), "short.a", client.SubscribeOptions{
 		Presence: &client.Presence{Data: "me"},
 		OnLost:   func(l client.Lost) { lost <- l },
 		OnSubscribed: func(s client.Subscribed) {
@@ -552,20 +556,25 @@ func TestLossIsToldAfterAnAbsenceLongerThanTheHistory(t *testing.T) {
 			}
 		},
 	})
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
+	r.closed.Lock()
+	reopen := sync.OnceFunc(r.closed.Unlock)
+	defer reopen()
 	r.cut(true)
-	eventually(t, "gone", func() bool { return s.Roster("short.a").Total == 0 && !sub.Live() })
+	testenv.Eventually(t, "gone", func() bool { return s.Roster("short.a").Total == 0 && !sub.Live() })
 	for range 100 {
 		if _, err := s.Publish(t.Context(), "short.a", 1, tidewire.PublishOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "live again", func() bool { return live.Load() == 2 })
+	reopen()
+	testenv.Eventually(t, "live again", func() bool { return live.Load() == 2 })
+	testenv.Eventually(t, "the loss is told", func() bool { return len(lost) > 0 })
 	if l := <-lost; l.Count != 100 || recovered.Load() != 0 {
 		t.Errorf("lost %+v; %d recovered", l, recovered.Load())
 	}
-	eventually(t, "in the roster again", func() bool { return s.Roster("short.a").Total == 1 })
-	eventually(t, "at the head", func() bool { return sub.Position().Offset == 100 })
+	testenv.Eventually(t, "in the roster again", func() bool { return s.Roster("short.a").Total == 1 })
+	testenv.Eventually(t, "at the head", func() bool { return sub.Position().Offset == 100 })
 }
 
 // Messages are published one after the other while the connection is cut and the node is killed.
@@ -604,7 +613,7 @@ func TestPublicationsAreKeptOnceOverManyLostConnections(t *testing.T) {
 		work.Go(func() {
 			for i := range each {
 				d.nap(2 * time.Millisecond)
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 				if _, err := c.Publish(ctx, "long.a", []int{sender, i}, client.PublishOptions{}); err != nil {
 					t.Errorf("sender %d, message %d: %v", sender, i, err)
 				}
@@ -705,7 +714,7 @@ func TestCancelledPublicationIsKeptOnceOrNever(t *testing.T) {
 //
 // Shows P19.
 func TestRecoveryOverABadNetwork(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	d := throw(t)
 	opts := busy(nil)
@@ -725,7 +734,7 @@ func TestRecoveryOverABadNetwork(t *testing.T) {
 	o.Heartbeat = 100 * time.Millisecond
 	c := s.connect(o)
 	sub := s.subscribe(c, "long.a", subscribe)
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	session := c.State().Session
 	n, most := int64(0), 0
 	for range 4 {
@@ -747,8 +756,8 @@ func TestRecoveryOverABadNetwork(t *testing.T) {
 			t.Errorf("the session is %s, and was %s", again, session)
 		}
 	}
-	eventually(t, "all messages", func() bool { return f.got.Load() == n })
-	eventually(t, "the ghosts gone", func() bool { return s.Stats().Connections == 1 })
+	testenv.Eventually(t, "all messages", func() bool { return f.got.Load() == n })
+	testenv.Eventually(t, "the ghosts gone", func() bool { return s.Stats().Connections == 1 })
 	if roster := s.Roster("long.a"); roster.Total != 1 || most < 2 {
 		t.Errorf("%d members, at most %d connections at once", roster.Total, most)
 	}
@@ -774,7 +783,7 @@ func TestMessagesWithoutEchoStayAwayAfterRecovery(t *testing.T) {
 		},
 		OnLost: func(l client.Lost) { t.Errorf("lost %+v", l) },
 	})
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	n, head := int64(0), uint64(0)
 	for range 300 {
 		switch d.n(8) {
@@ -795,14 +804,15 @@ func TestMessagesWithoutEchoStayAwayAfterRecovery(t *testing.T) {
 			head = p.Offset
 		}
 	}
-	eventually(t, "all of the others", func() bool { return others.Load() == n })
-	eventually(t, "at the head", func() bool { return sub.Position().Offset == head })
+	testenv.Eventually(t, "all of the others", func() bool { return others.Load() == n })
+	testenv.Eventually(t, "at the head", func() bool { return sub.Position().Offset == head })
 }
 
 // The server allows 64 messages without an acknowledgement.
 //
 // Shows B14.
 func TestServerSeesASlowHandlerCatchUp(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	opts := busy(nil)
 	opts.AckTimeout = 200 * time.Millisecond
@@ -817,7 +827,7 @@ func TestServerSeesASlowHandlerCatchUp(t *testing.T) {
 		check(m)
 	}
 	sub := s.subscribe(s.connect(client.Options{}), "log.a", subscribe)
-	eventually(t, "live", sub.Live)
+	testenv.Eventually(t, "live", sub.Live)
 	const n = 400
 	for i := range n {
 		if _, err := s.Publish(t.Context(), "log.a", i+1, tidewire.PublishOptions{}); err != nil {
@@ -831,13 +841,13 @@ func TestServerSeesASlowHandlerCatchUp(t *testing.T) {
 		}
 		return acks.Subscribers[0]
 	}
-	eventually(t, "slow and behind", func() bool {
+	testenv.Eventually(t, "slow and behind", func() bool {
 		a := state()
 		return a.Slow && a.Behind && a.Acked == 0 && a.Pending == n
 	})
-	eventually(t, "late", func() bool { return s.Stats().SlowAcks > 0 })
+	testenv.Eventually(t, "late", func() bool { return s.Stats().SlowAcks > 0 })
 	close(gate)
-	eventually(t, "acknowledged", func() bool {
+	testenv.Eventually(t, "acknowledged", func() bool {
 		a := state()
 		return a.Acked == n && a.Pending == 0 && !a.Slow && !a.Behind
 	})
@@ -954,7 +964,7 @@ func TestMessagesAndLossesMakeUpTheLog(t *testing.T) {
 		opts := rd.options(t, d)
 		opts.Ack = i%2 == 0
 		rd.sub = s.subscribe(s.connect(eager(rd.road)), channel, opts)
-		eventually(t, "live", rd.sub.Live)
+		testenv.Eventually(t, "live", rd.sub.Live)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), length)
@@ -996,7 +1006,7 @@ func TestMessagesAndLossesMakeUpTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	var end client.Position
-	eventually(t, "all at the end", func() bool {
+	testenv.Eventually(t, "all at the end", func() bool {
 		head, err := streams.Head(t.Context(), "channel/"+channel) // a cancelled publication may still move it
 		if err != nil {
 			t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -203,7 +204,7 @@ func TestQueuedWritesRunOnlyAsTheirAuthor(t *testing.T) {
 				})}
 			}
 			c, stop := begin(t, opts)
-			eventually(t, "a token", func() bool { return tried.Load() || c.State().Status == client.Connected })
+			testenv.Eventually(t, "a token", func() bool { return tried.Load() || c.State().Status == client.Connected })
 			stop()
 			enqueue(t, c, "old")
 			check(t, opts.Outbox.Close())
@@ -211,7 +212,7 @@ func TestQueuedWritesRunOnlyAsTheirAuthor(t *testing.T) {
 			o := openOutbox(t, path)
 			c, stop = begin(t, client.Options{URL: opts.URL, Outbox: o, Token: tokenOf(later, signature)})
 			enqueue(t, c, "new")
-			eventually(t, "an empty outbox", func() bool { return len(o.Waiting()) == 0 })
+			testenv.Eventually(t, "an empty outbox", func() bool { return len(o.Waiting()) == 0 })
 			if f := o.Failed(); len(f) != failures || failures > 0 && (f[0].Refused.Code != wire.CodeIdentityChanged || string(f[0].Input) != `"old"`) {
 				t.Errorf("%s%s: failed: %+v, want %d", later, signature, f, failures)
 			}
@@ -237,9 +238,9 @@ func TestWritesReportConflictsAndCreatedRows(t *testing.T) {
 	}
 	key, err := c.EnqueueWith("write", nil, client.EnqueueOptions{Before: stale})
 	check(t, err)
-	eventually(t, "the conflict", func() bool { return len(o.Failed()) == 1 })
+	testenv.Eventually(t, "the conflict", func() bool { return len(o.Failed()) == 1 })
 	check(t, o.Retry(key, nil))
-	eventually(t, "the retry", func() bool { return len(o.Waiting())+len(o.Failed()) == 0 })
+	testenv.Eventually(t, "the retry", func() bool { return len(o.Waiting())+len(o.Failed()) == 0 })
 }
 
 func TestRejectedPublicationsKeepTheirOrder(t *testing.T) {

@@ -114,25 +114,11 @@ func TestPublicationIsCompressedOnce(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			eventuallyTrue(t, func() bool { return h.Stats().WrittenBytes-before >= 13_000 })
+			testenv.Eventually(t, "the written bytes", func() bool { return h.Stats().WrittenBytes-before >= 13_000 })
 			if n := h.Stats().WrittenBytes - before; n > 14_000 {
 				t.Errorf("%d bytes were written", n)
 			}
 		})
-	}
-}
-
-func eventuallyTrue(t *testing.T, f func() bool) {
-	t.Helper()
-	deadline := time.After(10 * time.Second)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-deadline:
-			t.Fatal("not within 10 s")
-		case <-tick.C:
-		}
 	}
 }
 

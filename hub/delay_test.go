@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestFlushIntervalBatchesWrites(t *testing.T) {
@@ -30,14 +31,14 @@ func TestFlushIntervalBatchesWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		client.want("joined")
-		eventually(t, "the worker is done", conn.Flushed)
+		testenv.Eventually(t, "the worker is done", conn.Flushed)
 		before := s.Stats().Writes
 		held := publish("slow", 9, time.Hour)
 		if !conn.Flushed() || s.Stats().Writes != before {
 			t.Fatal("a write began within the interval")
 		}
 		client.want(append(held, publish("slow", 1, time.Hour)...)...) // an eighth of the queue
-		eventually(t, "the worker is done", conn.Flushed)
+		testenv.Eventually(t, "the worker is done", conn.Flushed)
 		if n := s.Stats().Writes - before; n != 1 {
 			t.Errorf("ten messages took %d writes, want 1", n)
 		}

@@ -25,15 +25,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // long makes the tests that count take their full size.
 var long = os.Getenv("TIDEWIRE_TEST_LONG") == "1"
-
-// patience bounds every wait for something that must happen.
-const patience = time.Minute
 
 // path is one way from a socket to a hub.
 type path struct {
@@ -118,7 +116,7 @@ func (p path) serve(t testing.TB, opts hub.Options, handler func() hub.Handler) 
 			if err != nil {
 				t.Errorf("Run = %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testenv.Patience):
 			t.Error("Run does not end")
 		}
 	})
@@ -200,7 +198,7 @@ func (s *server) dial(t testing.TB) (*client, *hub.Conn) {
 	select {
 	case sc := <-ch:
 		return c, sc
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatal("not started")
 		return nil, nil
 	}
@@ -217,7 +215,7 @@ func (s *server) dialErr(query string) (*client, error) {
 	if s.path.tls {
 		scheme = "wss"
 	}
-	wd := ws.Dialer{Timeout: patience, NetDial: d.DialContext, TLSConfig: &tls.Config{InsecureSkipVerify: true}}
+	wd := ws.Dialer{Timeout: testenv.Patience, NetDial: d.DialContext, TLSConfig: &tls.Config{InsecureSkipVerify: true}}
 	conn, br, _, err := wd.Dial(context.Background(), fmt.Sprintf("%s://%s/%s", scheme, s.addr, query))
 	if err != nil {
 		return nil, err
@@ -230,7 +228,7 @@ func (s *server) dialErr(query string) (*client, error) {
 
 // frame reads one frame.
 func (c *client) frame() (ws.OpCode, []byte, error) {
-	_ = c.conn.SetReadDeadline(time.Now().Add(patience))
+	_ = c.conn.SetReadDeadline(time.Now().Add(testenv.Patience))
 	h, err := ws.ReadHeader(c.r)
 	if err != nil {
 		return 0, nil, err
@@ -300,7 +298,7 @@ func (c *client) wantClose(code int) {
 // wantEnd reads up to the end of the stream.
 func (c *client) wantEnd() {
 	c.Helper()
-	_ = c.conn.SetReadDeadline(time.Now().Add(patience))
+	_ = c.conn.SetReadDeadline(time.Now().Add(testenv.Patience))
 	if _, err := io.Copy(io.Discard, c.r); errors.Is(err, os.ErrDeadlineExceeded) {
 		c.Fatal("the stream does not end")
 	}
@@ -312,7 +310,7 @@ func masked(op ws.OpCode, payload string) []byte {
 
 func (c *client) write(b []byte) {
 	c.Helper()
-	_ = c.conn.SetWriteDeadline(time.Now().Add(patience))
+	_ = c.conn.SetWriteDeadline(time.Now().Add(testenv.Patience))
 	if _, err := c.conn.Write(b); err != nil {
 		c.Fatal(err)
 	}
@@ -325,36 +323,12 @@ func (c *client) close(code int, text string) {
 	c.write(masked(ws.OpClose, string(binary.BigEndian.AppendUint16(nil, uint16(code)))+text))
 }
 
-// eventually waits until a condition holds.
-func eventually(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	within(t, patience, what, cond)
-}
-
-func within(t testing.TB, d time.Duration, what string, cond func() bool) {
-	t.Helper()
-	end := time.NewTimer(d)
-	defer end.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-end.C:
-			if !cond() {
-				t.Fatalf("not within %v: %s", d, what)
-			}
-			return
-		}
-	}
-}
-
 // receive takes from a channel in time.
 func receive[T any](t testing.TB, ch <-chan T) (v T) {
 	t.Helper()
 	select {
 	case v = <-ch:
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatal("nothing comes")
 	}
 	return v

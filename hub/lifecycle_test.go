@@ -81,7 +81,7 @@ func TestShutdownClosesAllConnections(t *testing.T) {
 				c.wantEnd()
 			})
 		}
-		eventually(t, "publications", func() bool { return s.Stats().Published > 100 })
+		testenv.Eventually(t, "publications", func() bool { return s.Stats().Published > 100 })
 		s.stop()
 		stop.Store(true)
 		wg.Wait()
@@ -92,12 +92,13 @@ func TestShutdownClosesAllConnections(t *testing.T) {
 		for _, c := range clients {
 			_ = c.conn.Close()
 		}
-		eventually(t, "descriptors closed", func() bool { return descriptors() <= before+2 }) // the listener stays
+		testenv.Eventually(t, "descriptors closed", func() bool { return descriptors() <= before+2 }) // the listener stays
 	})
 }
 
 // Shows H01.
 func TestShutdownDoesNotWaitForStalledPeers(t *testing.T) {
+	testenv.RealTime(t)
 	eachPath(t, func(t *testing.T, p path) {
 		t.Parallel()
 		// No timeout ends a stalled connection, so stop fails the test if Run waits for one.
@@ -264,7 +265,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 			_ = c.conn.Close()
 		}
 		// A place is free as soon as its connection has ended.
-		eventually(t, "a free place", func() bool {
+		testenv.Eventually(t, "a free place", func() bool {
 			c, err := s.dialErr("")
 			if err == nil {
 				_ = c.conn.Close()
@@ -310,7 +311,7 @@ func TestCloseByTheServer(t *testing.T) {
 		c.close(4001, "")
 		began := time.Now()
 		c.wantEnd()
-		eventually(t, "the end", func() bool { return s.Stats().Conns == 0 })
+		testenv.Eventually(t, "the end", func() bool { return s.Stats().Conns == 0 })
 		if d := time.Since(began); d > 900*time.Millisecond { // it would wait for a second
 			testenv.TooSlow(t, "%v after the answer", d)
 		}
@@ -360,7 +361,7 @@ func TestCloseByBothAtOnce(t *testing.T) {
 			}
 			c.wantEnd()
 		}
-		eventually(t, "the end", func() bool { return closed.Load() == 100 && s.Stats().Conns == 0 })
+		testenv.Eventually(t, "the end", func() bool { return closed.Load() == 100 && s.Stats().Conns == 0 })
 	})
 }
 
@@ -385,7 +386,7 @@ func TestStats(t *testing.T) {
 		for _, c := range clients {
 			c.want("hello")
 		}
-		eventually(t, "the last write counted", func() bool { return s.Stats().Written == 7 })
+		testenv.Eventually(t, "the last write counted", func() bool { return s.Stats().Written == 7 })
 		names := map[string]int{}
 		s.EachChannel(func(name string, n int) bool { names[name] = n; return true })
 		st := s.Stats()
@@ -399,7 +400,7 @@ func TestStats(t *testing.T) {
 // They end in every way.
 // Shows P43.
 func TestNothingIsLeftOfConnectionsThatEnd(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	eachPath(t, func(t *testing.T, p path) {
 		n := 500
 		switch {
@@ -453,7 +454,7 @@ func TestNothingIsLeftOfConnectionsThatEnd(t *testing.T) {
 			}
 		}
 		baseline := func() (int, int, uint64) {
-			eventually(t, "all gone", func() bool { return s.Stats().Conns == 0 })
+			testenv.Eventually(t, "all gone", func() bool { return s.Stats().Conns == 0 })
 			runtime.GC()
 			runtime.GC()
 			var m runtime.MemStats
@@ -477,7 +478,7 @@ func TestNothingIsLeftOfConnectionsThatEnd(t *testing.T) {
 		run(200)
 		g0, f0, m0 := baseline()
 		run(n)
-		eventually(t, "goroutines and descriptors", func() bool {
+		testenv.Eventually(t, "goroutines and descriptors", func() bool {
 			g, f, _ := baseline()
 			return g <= g0+2 && f <= f0+2
 		})
@@ -485,7 +486,7 @@ func TestNothingIsLeftOfConnectionsThatEnd(t *testing.T) {
 			t.Errorf("heap grew from %d to %d", m0, m)
 		}
 		st := s.Stats()
-		eventually(t, "every Closed", func() bool { return uint64(closed.Load()) == s.Stats().Accepted })
+		testenv.Eventually(t, "every Closed", func() bool { return uint64(closed.Load()) == s.Stats().Accepted })
 		if st.Channels != 0 || st.Panics != 0 {
 			t.Errorf("%+v", st)
 		}
@@ -494,6 +495,7 @@ func TestNothingIsLeftOfConnectionsThatEnd(t *testing.T) {
 
 // It has one membership. The clients are bare descriptors.
 func TestIdleConnectionIsSmall(t *testing.T) {
+	testenv.Heavy(t)
 	n := 2000
 	if long {
 		n = 9500
@@ -526,7 +528,7 @@ func TestIdleConnectionIsSmall(t *testing.T) {
 			}
 			open(100) // the first ones pay for what all share
 			settle := func() (int, uint64) {
-				eventually(t, "all started", func() bool { return s.Stats().Conns == len(ends) })
+				testenv.Eventually(t, "all started", func() bool { return s.Stats().Conns == len(ends) })
 				s.Each(func(c *hub.Conn) { _ = c.Join("c", hub.Everyone, nil) })
 				for range 3 {
 					runtime.GC()

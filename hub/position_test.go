@@ -114,7 +114,7 @@ func TestMemberOfALogGetsWhatItMissedThenGoesLive(t *testing.T) {
 			for i := int(from); i <= head; i++ {
 				c.want(numbered(i))
 			}
-			eventually(t, "live", func() bool {
+			testenv.Eventually(t, "live", func() bool {
 				pos, ok := sc.Position("log")
 				return ok && !pos.Behind && pos.Offset == uint64(head)+1
 			})
@@ -132,10 +132,10 @@ func TestCatchUpMissesNothing(t *testing.T) {
 		l := p.small().serveLog(t, hub.Options{QueueMessages: 20, QueueBytes: 64 << 10})
 		c, sc := l.dial(t)
 		_ = sc.JoinLog("log", hub.Everyone, nil, hub.LogOptions{})
-		eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
+		testenv.Eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
 		rnd := testenv.Rand(t)
 		published, read := 0, 0
-		for range testenv.Size(8, 15) {
+		for range testenv.Size(testenv.Quick(3, 8), 15) {
 			for range rnd.IntN(80) {
 				l.add(hub.CatchUp, fmt.Sprint(published, strings.Repeat(" ", rnd.IntN(4000))))
 				published++
@@ -175,7 +175,7 @@ func TestPublicationMissingHereIsReadFromTheLog(t *testing.T) {
 	_ = sc.JoinLog("log", hub.Everyone, nil, hub.LogOptions{})
 	l.add(hub.DropNewest, "1")
 	c.want("1")
-	eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
+	testenv.Eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
 	l.append("2")
 	l.append("3")
 	l.add(hub.DropNewest, "4")
@@ -196,7 +196,7 @@ func TestRewindTellsEveryMember(t *testing.T) {
 	for range 5 {
 		c, sc := l.dial(t)
 		_ = sc.JoinLog("log", hub.Everyone, nil, hub.LogOptions{})
-		eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
+		testenv.Eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
 		clients = append(clients, c)
 	}
 	for i := range 100 {
@@ -227,7 +227,7 @@ func TestLatePublicationOfALostLogDoesNotReachMembersOfTheNewOne(t *testing.T) {
 	l.epoch = "new"
 	c, sc := l.dial(t)
 	_ = sc.JoinLog("log", hub.Everyone, nil, hub.LogOptions{Tag: "new"})
-	eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
+	testenv.Eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
 
 	late := hub.Message{Offset: 1, Tag: "lost", Encode: func(hub.Form) []byte { return []byte("late") }}
 	if _, err := l.Publish("log", late); err != nil {
@@ -263,7 +263,7 @@ func TestLogThatLacksAPublicationIsNotReadWithoutPause(t *testing.T) {
 	_ = sc.JoinLog("log", hub.Everyone, nil, hub.LogOptions{})
 	other.want("y")
 	stable, last := 0, -1
-	eventually(t, "reads end", func() bool {
+	testenv.Eventually(t, "reads end", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.reads == last {
@@ -289,7 +289,7 @@ func TestReplacedMessageKeepsItsOffset(t *testing.T) {
 	l.add(hub.CatchUp, "1")
 	a.want("1")
 	b.want("1")
-	eventually(t, "live", func() bool {
+	testenv.Eventually(t, "live", func() bool {
 		p, _ := asc.Position("log")
 		q, _ := bsc.Position("log")
 		return !p.Behind && !q.Behind
@@ -318,7 +318,7 @@ func TestLossOfALogIsToldWhateverIsFull(t *testing.T) {
 			l.add(hub.CatchUp, numbered(i))
 			c.want(numbered(i))
 		}
-		eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
+		testenv.Eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
 		l.order.Lock()
 		l.mu.Lock()
 		l.entries, l.epoch = nil, "new "
@@ -393,7 +393,7 @@ func TestLateAckActsAsAFullQueue(t *testing.T) {
 			_ = sc.JoinLog("log", hub.Everyone, nil, hub.LogOptions{Window: 100})
 			l.add(policy, "1")
 			c.want("1")
-			eventually(t, "slow", func() bool { p, _ := sc.Position("log"); return p.Slow })
+			testenv.Eventually(t, "slow", func() bool { p, _ := sc.Position("log"); return p.Slow })
 			if st := l.Stats(); st.SlowAcks != 1 {
 				t.Errorf("%+v", st)
 			}
@@ -421,7 +421,7 @@ func TestLateAckActsAsAFullQueue(t *testing.T) {
 // Each connection gets everything after its position, once and in order.
 // Shows S10.
 func TestSimulatedMembersOfALogMissNothing(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	t.Parallel()
 	eachPath(t, func(t *testing.T, p path) {
 		const members, publishers, each = 16, 4, 400

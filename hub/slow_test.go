@@ -128,7 +128,7 @@ func TestDisconnectIsNeverSilent(t *testing.T) {
 				t.Fatalf("got %s, want %d", got, i)
 			}
 		}
-		eventually(t, "the end", func() bool { return s.Stats().Conns == 0 && s.Stats().SlowCloses == 1 })
+		testenv.Eventually(t, "the end", func() bool { return s.Stats().Conns == 0 && s.Stats().SlowCloses == 1 })
 		if d := time.Since(began); d > 4*time.Second {
 			testenv.TooSlow(t, "took %v", d)
 		}
@@ -181,7 +181,7 @@ func TestDirectMessageToAFullQueueCloses(t *testing.T) {
 // not wait, and the other readers get everything as fast as before.
 // Shows H03, P39 and P44.
 func TestStalledReadersHarmNoOther(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	n, messages := 100, 120
 	if long {
 		n, messages = 1000, 1000
@@ -236,7 +236,7 @@ func stalledReaders(t *testing.T, p path, n, messages int) {
 			}
 			slowest = max(slowest, time.Since(began))
 			expected += int64(len(readers))
-			eventually(t, "all readers", func() bool { return got.Load() == expected })
+			testenv.Eventually(t, "all readers", func() bool { return got.Load() == expected })
 		}
 		return slowest
 	}
@@ -393,7 +393,7 @@ func TestNothingIsLeftAfterRandomUse(t *testing.T) {
 					}
 					for range rnd.IntN(60) {
 						name := fmt.Sprint(rnd.IntN(6))
-						_ = c.conn.SetWriteDeadline(time.Now().Add(patience))
+						_ = c.conn.SetWriteDeadline(time.Now().Add(testenv.Patience))
 						if _, err := c.conn.Write(masked(1, name)); err != nil {
 							break
 						}
@@ -415,7 +415,7 @@ func TestNothingIsLeftAfterRandomUse(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		eventually(t, "nothing is left", func() bool {
+		testenv.Eventually(t, "nothing is left", func() bool {
 			st := s.Stats()
 			return st.Accepted == 60 && st.Conns == 0 && st.Channels == 0
 		})

@@ -132,6 +132,7 @@ func TestBytesThatComeWithTheHandshakeAreRead(t *testing.T) {
 
 // Shows H07.
 func TestPeerThatNeverAnswersPingsIsDisconnected(t *testing.T) {
+	testenv.RealTime(t)
 	eachPath(t, func(t *testing.T, p path) {
 		t.Parallel()
 		why := make(chan hub.Reason, 2)
@@ -160,7 +161,7 @@ func TestPeerThatNeverAnswersPingsIsDisconnected(t *testing.T) {
 		} else if d > 10*time.Second {
 			testenv.TooSlow(t, "gone after %v", d)
 		}
-		eventually(t, "three timeouts of the dead one's length", func() bool { return time.Since(began) > 2500*time.Millisecond })
+		testenv.Eventually(t, "three timeouts of the dead one's length", func() bool { return time.Since(began) > 2500*time.Millisecond })
 		if st := s.Stats(); st.Conns != 1 || st.PongTimeouts != 1 {
 			t.Errorf("%+v", st)
 		}
@@ -169,6 +170,7 @@ func TestPeerThatNeverAnswersPingsIsDisconnected(t *testing.T) {
 
 // Shows H07.
 func TestStalledReaderIsDisconnectedInTime(t *testing.T) {
+	testenv.RealTime(t)
 	eachPath(t, func(t *testing.T, p path) {
 		t.Parallel()
 		why := make(chan hub.Reason, 2)
@@ -306,7 +308,7 @@ func TestMessagesSentBeforeStartArrive(t *testing.T) {
 				_ = c.Send(fmt.Append(nil, i, pad))
 			}
 			// The writer of the poll path has met a full socket; the others wait in it.
-			eventually(t, "a write", func() bool { return s.Stats().Writes > 0 || p.name != "poll" })
+			testenv.Eventually(t, "a write", func() bool { return s.Stats().Writes > 0 || p.name != "poll" })
 		}
 		c, _ := s.dial(t)
 		c.want("joined")
@@ -330,7 +332,7 @@ func TestQueuedMessagesShareWritesOnSockets(t *testing.T) {
 		for i := range n {
 			c.want(fmt.Sprint(i))
 		}
-		eventually(t, "the last write counted", func() bool { return s.Stats().Written >= n })
+		testenv.Eventually(t, "the last write counted", func() bool { return s.Stats().Written >= n })
 		if st := s.Stats(); st.Writes > n/4 {
 			t.Errorf("%d frames in %d writes", st.Written, st.Writes)
 		}

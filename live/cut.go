@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
@@ -247,7 +248,7 @@ func (c *cut) join(rd *reading, confirmed bool) error {
 	}
 	if rd.res.checks.Any() && en.ready == nil {
 		// The checks may hide something that is shown, and the shared entry may be slow to follow.
-		rd.inner.revokeInLocked(revokeAfter - time.Duration(en.e.now()-en.read.began))
+		rd.inner.revokeInLocked(timing.RevokeAfter.Duration() - time.Duration(en.e.now()-en.read.began))
 	}
 	return nil
 }
@@ -347,7 +348,7 @@ func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Boun
 		return w, all
 	}
 	if d.timer != nil { // the change may be as old as the read
-		d.timer.Reset(revokeAfter - time.Duration(en.e.now()-en.read.began))
+		d.timer.Reset(timing.RevokeAfter.Duration() - time.Duration(en.e.now()-en.read.began))
 	}
 	if d.revoke == nil {
 		d.revoke = res.revoke
@@ -374,7 +375,7 @@ func (d *dependent) adopt(rd *reading, torn bool) (late, ok bool) {
 	if retry || obsolete {
 		return false, false
 	}
-	late = d.revoked || en.e.now()-en.read.began > int64(revokeAfter)
+	late = d.revoked || en.e.now()-en.read.began > int64(timing.RevokeAfter.Duration())
 	rd.res.audit = d.audit
 	d.unrouteLocked()
 	for _, t := range trackersOf(rd.tracker, rd.gate) {

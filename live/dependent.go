@@ -21,7 +21,7 @@ import (
 //
 // Its entry is read together with the inner rows that it depends on. While these stay the same,
 // they decide in memory about changes of its own table. When they change, the entry is read again,
-// so that the whole transaction shows in one frame. If that takes longer than revokeAfter, the rows
+// so that the whole transaction shows in one frame. If that takes longer than RevokeAfter, the rows
 // that were revoked meanwhile leave first. Its includes come from a store that all entries share.
 type dependent struct {
 	en *Entry

@@ -110,7 +110,7 @@ func TestIncludesOfRowsThatHaveLeftAreFreed(t *testing.T) {
 		t.Errorf("%d cells for %d rows", n, tasks)
 	}
 	en.Release()
-	testenv.Eventually(t, time.Minute, "an empty store", func() bool { return cells() == 0 })
+	testenv.Eventually(t, "an empty store", func() bool { return cells() == 0 })
 }
 
 // Each of 100,000 users is in 5 of 10,000 projects of 10 tasks, so 50 results show each task.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
@@ -63,7 +64,7 @@ func (d *dependent) awaitFetchLocked(j job) bool {
 	f.found = nil
 	d.requestFetchLocked()
 	if f.timer == nil && en.plan.restricted {
-		f.timer = time.AfterFunc(revokeAfter, d.checkWaitingJobs)
+		f.timer = time.AfterFunc(timing.RevokeAfter.Duration(), d.checkWaitingJobs)
 	}
 	return true
 }
@@ -98,7 +99,7 @@ func (d *dependent) checkWaitingJobs() {
 		en.rereadLocked()
 		d.revokeInLocked(0)
 	default:
-		f.timer.Reset(revokeAfter)
+		f.timer.Reset(timing.RevokeAfter.Duration())
 	}
 }
 

@@ -4,14 +4,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
-
-// revokeAfter is how long revoked rows wait for the read that would remove them.
-const revokeAfter = 150 * time.Millisecond
 
 // access is what memory knows of an actor's permissions at one moment, ahead of a read.
 type access struct {
@@ -50,7 +48,7 @@ func (d *dependent) accessLocked() *access {
 
 func (d *dependent) revokeSoonLocked() {
 	if d.timer == nil {
-		d.revokeInLocked(revokeAfter)
+		d.revokeInLocked(timing.RevokeAfter.Duration())
 	}
 }
 

@@ -48,7 +48,7 @@ func recipe(ctx context.Context, e *object.Event, name string, after, last uint6
 		status := object.Message
 		for after < last && status != object.Ended {
 			var text string
-			if status, text, err = e.Wait(ctx, handle, patience); err != nil {
+			if status, text, err = e.Wait(ctx, handle, testenv.Patience); err != nil {
 				return err
 			}
 			switch status {

@@ -161,7 +161,7 @@ func TestObjectAgreesWithAModel(t *testing.T) {
 	}
 	names := []string{"a", "b", "c"}
 	texts := []string{"", "x", strings.Repeat("y", 1000), strings.Repeat("z", object.MaxTextBytes)}
-	for m.step = range testenv.Size(5000, 20_000) {
+	for m.step = range testenv.Size(testenv.Quick(1500, 5000), 20_000) {
 		i := rng.IntN(len(m.events))
 		e, name := m.events[i], names[rng.IntN(len(names))]
 		switch op := rng.IntN(40); {
@@ -204,7 +204,7 @@ func TestSubscriptionsSeeOneOrder(t *testing.T) {
 			s := must(e.Subscribe("c"))
 			close(ready)
 			for {
-				status, text, err := e.Wait(t.Context(), s, patience)
+				status, text, err := e.Wait(t.Context(), s, testenv.Patience)
 				if err != nil || status == object.TimedOut {
 					t.Errorf("%v %v", status, err)
 				}
@@ -387,6 +387,7 @@ func BenchmarkEvent(b *testing.B) {
 // Ten thousand calls of Wait block on one host, and each is woken by its own message.
 // Shows O07.
 func TestTenThousandWaitsAreWokenEachByItsMessage(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	h := newHost(t, object.Options{EventTimeout: object.MaxEventTimeout})
 	const waiters = 10_000
@@ -394,7 +395,7 @@ func TestTenThousandWaitsAreWokenEachByItsMessage(t *testing.T) {
 	for i := range waiters {
 		e := begin(t, h, fmt.Sprint(i%50))
 		s := must(e.Subscribe(fmt.Sprint("c", i%64)))
-		wg.Go(func() { wantWait(t, e, s, patience, object.Message, "wake") })
+		wg.Go(func() { wantWait(t, e, s, testenv.Patience, object.Message, "wake") })
 	}
 	for h.Stats().Waiters < waiters {
 		runtime.Gosched()

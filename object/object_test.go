@@ -13,13 +13,12 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-const patience = time.Minute
 
 func newHost(t testing.TB, opts object.Options) *object.Host {
 	t.Helper()
@@ -542,7 +541,7 @@ func TestWaitsOnOneSubscriptionShareItsMessages(t *testing.T) {
 	var wg sync.WaitGroup
 	for range n {
 		wg.Go(func() {
-			_, text, err := a.Wait(t.Context(), s, patience)
+			_, text, err := a.Wait(t.Context(), s, testenv.Patience)
 			if err != nil {
 				t.Error(err)
 			}
@@ -592,7 +591,7 @@ func TestBacklogCutsOneSubscriptionAlone(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for { // reads as fast as it can
-			status, _, err := a.Wait(t.Context(), s, patience)
+			status, _, err := a.Wait(t.Context(), s, testenv.Patience)
 			if err != nil || status == object.TimedOut {
 				t.Error(status, err)
 			}
@@ -640,7 +639,7 @@ func TestCancelIsIdempotent(t *testing.T) {
 	// A wait that blocks hears it.
 	s = must(a.Subscribe("c"))
 	var wg sync.WaitGroup
-	wg.Go(func() { wantWait(t, a, s, patience, object.Ended, "subscription cancelled") })
+	wg.Go(func() { wantWait(t, a, s, testenv.Patience, object.Ended, "subscription cancelled") })
 	for statsOf(a).Waiters == 0 {
 		wantCount(t, b, "c", 1)
 	}

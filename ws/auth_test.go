@@ -276,7 +276,7 @@ func TestTokenInTheFirstFrameIsAccepted(t *testing.T) {
 	}
 	conn.send(`{"type":"auth","data":"key"}`)
 	conn.send(`{"type":"subscribe","data":"c"}`) // waits for the token to be judged
-	eventually(t, "the messages were not received", func() bool { return s.Stats().Received == 2 })
+	testenv.Eventually(t, "the messages were not received", func() bool { return s.Stats().Received == 2 })
 	close(release)
 	conn.sync()
 	_ = s.SendError("all")
@@ -396,7 +396,7 @@ func TestTokensAreNotLogged(t *testing.T) {
 					} {
 						_ = conn.WriteMessage(websocket.TextMessage, []byte(text))
 					}
-					_ = conn.WriteControl(websocket.CloseMessage, nil, time.Now().Add(patience))
+					_ = conn.WriteControl(websocket.CloseMessage, nil, time.Now().Add(testenv.Patience))
 					for {
 						data, err := conn.raw()
 						seen.Write(data)

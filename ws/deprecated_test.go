@@ -47,5 +47,5 @@ func TestDeprecatedHeaderIsSent(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	running.Go(func() { _ = c.Connect(ctx) })
-	testenv.Eventually(t, patience, "the client is authenticated", func() bool { return s.ClientCount() == 1 })
+	testenv.Eventually(t, "the client is authenticated", func() bool { return s.ClientCount() == 1 })
 }

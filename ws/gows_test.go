@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/ws"
 )
 
@@ -140,7 +141,7 @@ func TestADialerOfGoWSIsUsed(t *testing.T) {
 	go func() { done <- client.Connect(ctx) }()
 	select {
 	case <-connected:
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Error("not connected")
 	}
 	cancel()

@@ -535,7 +535,7 @@ func TestManyChannelsComeBackOnOneConnection(t *testing.T) {
 		_ = client.Subscribe(fmt.Sprintf("process:%0100d", i))
 	}
 	connect(t, client)
-	testenv.Eventually(t, 5*time.Minute, "all are subscribed", func() bool { return s.ChannelCount() == channels || connections.Load() > 1 })
+	testenv.EventuallyWithin(t, 5*time.Minute, "all are subscribed", func() bool { return s.ChannelCount() == channels || connections.Load() > 1 })
 	if n := connections.Load(); n != 1 {
 		t.Errorf("%d connections, want 1", n)
 	}
@@ -839,7 +839,7 @@ func TestClientUnderConcurrentUse(t *testing.T) {
 		})
 	}
 	for range 3 {
-		eventually(t, "no client", func() bool { return s.ClientCount() == 1 })
+		testenv.Eventually(t, "no client", func() bool { return s.ClientCount() == 1 })
 		for c := range s.AllClients() {
 			_ = c.Close()
 		}
@@ -881,7 +881,7 @@ func TestClientAndHubTogether(t *testing.T) {
 	_ = client.Subscribe("process:1")
 	stop := connect(t, client)
 	for i := range 3 {
-		eventually(t, "not subscribed", func() bool { return s.ChannelSubscriberCount("process:1") == 1 })
+		testenv.Eventually(t, "not subscribed", func() bool { return s.ChannelSubscriberCount("process:1") == 1 })
 		_ = s.SendProcessOutput("1", fmt.Sprint(i))
 		if m := receive(t, got); m.Data != fmt.Sprint(i) {
 			t.Errorf("got %+v, want %d", m, i)
@@ -891,7 +891,7 @@ func TestClientAndHubTogether(t *testing.T) {
 		}
 		receive(t, gone)
 	}
-	eventually(t, "not subscribed", func() bool { return s.ChannelSubscriberCount("process:1") == 1 })
+	testenv.Eventually(t, "not subscribed", func() bool { return s.ChannelSubscriberCount("process:1") == 1 })
 	_ = stop()
 	if r := receive(t, gone); r.Code != 1000 || !r.Remote {
 		t.Errorf("reason %+v at the end, want the client's close frame", r)

@@ -17,13 +17,11 @@ import (
 	"github.com/gorilla/websocket"
 	"go.uber.org/goleak"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/ws"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// patience bounds every wait of a test that goes right.
-const patience = time.Minute
 
 // logs collects what a hub logs.
 type logs struct {
@@ -93,7 +91,7 @@ func (s *server) dial(t *testing.T, header http.Header, protocols ...string) *cl
 
 func (s *server) tryDial(t *testing.T, header http.Header, protocols ...string) (*client, *http.Response, error) {
 	t.Helper()
-	d := websocket.Dialer{Subprotocols: protocols, HandshakeTimeout: patience}
+	d := websocket.Dialer{Subprotocols: protocols, HandshakeTimeout: testenv.Patience}
 	conn, resp, err := d.Dial(s.url(), header)
 	if err != nil {
 		return nil, resp, err
@@ -110,7 +108,7 @@ func (c *client) send(text string) {
 }
 
 func (c *client) raw() ([]byte, error) {
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_ = c.SetReadDeadline(time.Now().Add(testenv.Patience))
 	_, data, err := c.ReadMessage()
 	return data, err
 }
@@ -158,24 +156,9 @@ func receive[T any](t *testing.T, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatal("nothing came")
 		panic("unreachable")
-	}
-}
-
-// eventually waits for a state that nothing announces.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal(what)
-		}
 	}
 }
 
@@ -529,7 +512,7 @@ func TestCallbacksComeInOrder(t *testing.T) {
 	if a, b, no := s.ChannelSubscriberCount("given"), s.ChannelSubscriberCount("open"), s.ChannelSubscriberCount("secret"); a != 1 || b != 1 || no != 0 {
 		t.Errorf("subscribers %d, %d, %d, want 1, 1, 0", a, b, no)
 	}
-	_ = c.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(4321, "bye"), time.Now().Add(patience))
+	_ = c.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(4321, "bye"), time.Now().Add(testenv.Patience))
 	if r := receive(t, done); r.Code != 4321 || r.Text != "bye" || !r.Remote {
 		t.Errorf("reason %+v, want the client's", r)
 	}
@@ -555,7 +538,7 @@ func TestOnConnectIsFirst(t *testing.T) {
 	for _, c := range []*client{a, b} {
 		c.send(`{"type":"ping"}`)
 	}
-	eventually(t, "the messages were not received", func() bool { return s.Stats().Received == 2 })
+	testenv.Eventually(t, "the messages were not received", func() bool { return s.Stats().Received == 2 })
 	_ = s.SendError("a broadcast waits for no callback")
 	for _, c := range []*client{a, b} {
 		if m := c.next(); m.Type != ws.TypeError {
@@ -584,7 +567,7 @@ func TestOnConnectIsFirstWithEarlyData(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(testenv.Patience))
 		_, _ = conn.Write(append([]byte("GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
 			"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"), frame...))
 		var got []byte
@@ -638,8 +621,8 @@ func TestPanicsAreContained(t *testing.T) {
 					t.Errorf("close code %d, want %d", code, c.code)
 				}
 			}
-			eventually(t, "the panic was not counted", func() bool { return s.Stats().Panics == 1 })
-			eventually(t, "the client is still there", func() bool { return s.ClientCount() == 0 })
+			testenv.Eventually(t, "the panic was not counted", func() bool { return s.Stats().Panics == 1 })
+			testenv.Eventually(t, "the client is still there", func() bool { return s.ClientCount() == 0 })
 		})
 	}
 }

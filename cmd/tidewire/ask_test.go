@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -48,7 +49,7 @@ channels:
 
 func (r raw) expect(typ, member string, want any) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testenv.Patience)
 	defer cancel()
 	var frame map[string]any
 	for frame["type"] != typ {
@@ -104,7 +105,7 @@ func TestMessagePublishedWhileStateIsReadFollowsIt(t *testing.T) {
 	})
 	writer, reader := greeted(t, s.url, "t"), greeted(t, s.url, "t")
 	reader.join("stateful")
-	eventually(t, "the question", reading.Load)
+	testenv.Eventually(t, "the question", reading.Load)
 	writer.send("stateful", "meanwhile")
 	writer.expect("published", "id", "meanwhile")
 	release()

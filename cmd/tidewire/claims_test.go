@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/coder/websocket"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // claimIDs are values of claims, with the neighbours that a rounded number would become.
@@ -127,7 +129,7 @@ func nativeChannels(r raw) (ids []string) {
 // answer returns the answer to a subscribe command.
 func (r raw) answer() map[string]any {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testenv.Patience)
 	defer cancel()
 	for {
 		_, b, err := r.conn.Read(ctx)
@@ -151,7 +153,7 @@ func (r raw) rowsOf(query string) string {
 	if r.answer()["type"] != "subscribed" {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testenv.Patience)
 	defer cancel()
 	_, b, err := r.conn.Read(ctx)
 	if err != nil {
@@ -208,7 +210,7 @@ func rowsOverHTTP(t *testing.T, base, query string, claims map[string]any) strin
 // subscriptions.
 func goWSChannels(t *testing.T, base, token string) (ids []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	conn, _, err := websocket.Dial(ctx, strings.Replace(base, "http", "ws", 1)+"/ws", &websocket.DialOptions{HTTPHeader: http.Header{"Authorization": {"Bearer " + token}}})
 	if err != nil {

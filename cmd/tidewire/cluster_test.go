@@ -259,8 +259,8 @@ func TestClustersOnOneEngineAreApart(t *testing.T) {
 			}
 			for i, n := range []int{2, 2, 1} {
 				p := people[i]
-				eventually(t, "the cluster has its nodes", func() bool { return strings.Count(p.call("GET", "/v1/cluster"), `"since"`) == n })
-				eventually(t, "the roster has its sessions", func() bool {
+				testenv.Eventually(t, "the cluster has its nodes", func() bool { return strings.Count(p.call("GET", "/v1/cluster"), `"since"`) == n })
+				testenv.Eventually(t, "the roster has its sessions", func() bool {
 					var roster struct{ Members []struct{ Sessions []string } }
 					return json.Unmarshal([]byte(p.call("GET", "/v1/channels/room.1/presence")), &roster) == nil && len(roster.Members) == 1 && len(roster.Members[0].Sessions) == n
 				})

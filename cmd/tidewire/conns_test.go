@@ -10,18 +10,20 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // hold opens a connection from a local address and leaves it idle after one request.
 func hold(t *testing.T, from, url string) net.Conn {
 	t.Helper()
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: patience}
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: testenv.Patience}
 	conn, err := d.DialContext(t.Context(), "tcp", strings.TrimPrefix(url, "http://"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(testenv.Patience))
 	ask(t, conn)
 	return conn
 }
@@ -69,7 +71,7 @@ func TestIdleConnectionsKeepNobodyOut(t *testing.T) {
 func TestNewConnectionsCutOffNoWaitingRequest(t *testing.T) {
 	t.Parallel()
 	s := serve(t, "auth: {anonymous: true}\nobjects: [{pattern: a, guard: public}]\nhttp_connections: 16", nil)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/v1/objects/a/channels/c/messages?wait=500", nil)
 	if err != nil {

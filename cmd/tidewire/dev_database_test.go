@@ -14,7 +14,7 @@ import (
 
 func (f *watcher) awaitText(part string) {
 	f.t.Helper()
-	eventually(f.t, "rows with "+part, func() bool { return strings.Contains(f.rows(), part) })
+	testenv.Eventually(f.t, "rows with "+part, func() bool { return strings.Contains(f.rows(), part) })
 }
 
 // Shows F07.
@@ -27,7 +27,7 @@ func TestDevPreviewsTablesAndFollowsMigrations(t *testing.T) {
 		sql("UPDATE users SET name = 'Anna'")
 		users.awaitText("Anna")
 		sql("ALTER TABLE users ADD COLUMN nickname text")
-		eventually(t, "fresh types", func() bool { return strings.Contains(fileText(types), "nickname") })
+		testenv.Eventually(t, "fresh types", func() bool { return strings.Contains(fileText(types), "nickname") })
 		users.awaitText("nickname")
 		_, page := get(t, d.url+"/tables.json")
 		wantInText(t, page, `"polling":false`, "it is a view", "ignoring row-level security")
@@ -54,7 +54,7 @@ func TestDevLeavesPostgresAsItWas(t *testing.T) {
 	if after := db.dump(); after != before {
 		t.Errorf("the schema is now:\n%s", after)
 	}
-	eventually(t, "no slot", func() bool {
+	testenv.Eventually(t, "no slot", func() bool {
 		return db.super("SELECT count(*) FROM pg_replication_slots WHERE database = current_database()") == "0"
 	})
 }
@@ -112,7 +112,7 @@ mutations: [{name: add, entity: todo, insert: {user_id: ann, title: first, creat
 			db.sql("ALTER TABLE todos ADD COLUMN extra text DEFAULT 'added'")
 			list.awaitText("added")
 			db.sql("UPDATE users SET is_admin = true")
-			eventually(t, "revoked", func() bool { return list.rows() == "" })
+			testenv.Eventually(t, "revoked", func() bool { return list.rows() == "" })
 			db.want("SELECT count(*) FROM pg_publication", "0")
 		})
 	}
@@ -148,5 +148,5 @@ func TestDevReportsUndeclaredMutations(t *testing.T) {
 	t.Parallel()
 	d := startDev(t, "")
 	callAPI(t, "POST", d.url+"/v1/mutations/addTodo", "", "key", `{"input":{}}`)
-	eventually(t, "a warning", func() bool { return strings.Contains(d.stderr.String(), "mutation=addTodo") })
+	testenv.Eventually(t, "a warning", func() bool { return strings.Contains(d.stderr.String(), "mutation=addTodo") })
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -74,7 +75,7 @@ func TestDevAllowsWhatIsNotDeclared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "in the roster", func() bool { return sub.Roster().Total == 1 })
+	testenv.Eventually(t, "in the roster", func() bool { return sub.Roster().Total == 1 })
 	if code, body := callAPI(t, "PUT", d.url+"/v1/durable-streams/reply.1", d.Key, "", ""); code != http.StatusCreated {
 		t.Errorf("creating a stream = %d %s", code, body)
 	}
@@ -184,7 +185,7 @@ func TestWhoMayConnectToDev(t *testing.T) {
 // answer connects, says hello, and returns the type of the answer, or the status if there is none.
 func answer(t *testing.T, url, origin, host, key string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	o := &websocket.DialOptions{Host: host, HTTPHeader: http.Header{}, Subprotocols: []string{wire.Subprotocol}}
 	if origin != "" {
@@ -227,7 +228,7 @@ func TestDevTellsItsKeyToNobodyElse(t *testing.T) {
 			if r.Host = foreign.host; foreign.origin != "" {
 				r.Header.Set("Origin", foreign.origin)
 			}
-			resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}).Do(r)
+			resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testenv.Patience}).Do(r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -255,25 +256,25 @@ func TestDevReadsItsConfigurationAgain(t *testing.T) {
 	}
 	forbidden := func() bool { return errors.Is(publish(t, c, "a"), &wire.Error{Code: wire.CodeTopicForbidden}) }
 	d.write(t, "channels: [{pattern: a, guard: 'false'}]")
-	eventually(t, "the new guard", forbidden)
-	eventually(t, "a word about the change", func() bool { return strings.Contains(d.stderr.String(), "channels[0].guard: public → false") })
+	testenv.Eventually(t, "the new guard", forbidden)
+	testenv.Eventually(t, "a word about the change", func() bool { return strings.Contains(d.stderr.String(), "channels[0].guard: public → false") })
 	for i, wrong := range []string{"channels: [{pattern: a, gard: public}]", "channels: [{pattern: a, guard: 'actr.id'}]", "channels: [", "database: 'sqlite:nowhere/app.db'"} {
 		d.write(t, wrong)
-		eventually(t, "a word about "+wrong, func() bool { return strings.Count(d.stderr.String(), "invalid configuration; keeping") == i+1 })
+		testenv.Eventually(t, "a word about "+wrong, func() bool { return strings.Count(d.stderr.String(), "invalid configuration; keeping") == i+1 })
 		if !forbidden() {
 			t.Errorf("after %q the last guard does not hold", wrong)
 		}
 	}
 	_ = os.Remove(d.config)
-	eventually(t, "a word about the missing file", func() bool { return strings.Count(d.stderr.String(), "invalid configuration; keeping") == 5 })
+	testenv.Eventually(t, "a word about the missing file", func() bool { return strings.Count(d.stderr.String(), "invalid configuration; keeping") == 5 })
 	d.write(t, "channels: [{pattern: b, guard: public}]")
-	eventually(t, "the open channel", func() bool { return !forbidden() })
+	testenv.Eventually(t, "the open channel", func() bool { return !forbidden() })
 }
 
 func TestDevWaitsForItsDatabaseUntilItIsStopped(t *testing.T) {
 	t.Parallel()
 	r := start(t, nil, "dev", "--no-open", "--port", "0", "-c", file(t, "tidewire.yaml", "database: postgres://app@"+nobody(t)+"/app?sslmode=disable"))
-	eventually(t, "a word about it", func() bool { return strings.Contains(r.stderr.String(), "database unreachable") })
+	testenv.Eventually(t, "a word about it", func() bool { return strings.Contains(r.stderr.String(), "database unreachable") })
 	if err := r.stop(); err != nil {
 		t.Error(err)
 	}
@@ -293,7 +294,7 @@ func TestHistoriesOutliveAnotherConfiguration(t *testing.T) {
 	}
 	keep(1)
 	d.write(t, sprintf(yaml, "readonly"))
-	eventually(t, "the configuration", func() bool { return strings.Contains(d.stderr.String(), "configuration reloaded") })
+	testenv.Eventually(t, "the configuration", func() bool { return strings.Contains(d.stderr.String(), "configuration reloaded") })
 	keep(2)
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestAFullDiskIsNotAWrongConfiguration(t *testing.T) {
@@ -81,7 +82,7 @@ func TestDevNeedsNoPlaceToWrite(t *testing.T) {
 		program = "unshare -U " + program
 	}
 	p := startProcess(t, dir, "sh", "-c", "chmod 500 . && exec "+program)
-	eventually(t, "the address", func() bool { return strings.Contains(p.stdout.String(), "Stop") })
+	testenv.Eventually(t, "the address", func() bool { return strings.Contains(p.stdout.String(), "Stop") })
 	url := strings.Fields(p.stdout.String())[3]
 	if out, _, err := tw(t, nil, "pub", "a", "1", "--url", url); err != nil {
 		t.Errorf("%s, %v: %s", out, err, p.stderr.String())
@@ -99,9 +100,7 @@ func TestDevNeedsNoPlaceToWrite(t *testing.T) {
 // script gives a command a terminal.
 func TestDevOpensTheBrowserForAPersonAlone(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("script"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip(err)
-	}
+	testenv.Program(t, "script")
 	for _, c := range []struct {
 		variables, flags string
 		opens            bool
@@ -111,14 +110,14 @@ func TestDevOpensTheBrowserForAPersonAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := startProcess(t, dir, "script", "-qec", "echo $$ >pid; exec env "+c.variables+" PATH="+dir+":"+os.Getenv("PATH")+" ./tidewire dev --port 0 "+c.flags, "/dev/null")
-		eventually(t, "the address", func() bool { return strings.Contains(p.stdout.String(), "Stop") })
+		testenv.Eventually(t, "the address", func() bool { return strings.Contains(p.stdout.String(), "Stop") })
 		url := strings.Fields(p.stdout.String())[3]
 		opened := func() bool {
 			got, _ := os.ReadFile(dir + "/opened")
 			return strings.TrimSpace(string(got)) == url
 		}
 		if c.opens {
-			eventually(t, "the browser", opened)
+			testenv.Eventually(t, "the browser", opened)
 		} else if _, _, err := tw(t, nil, "pub", "a", "1", "--url", url); err != nil || opened() {
 			t.Errorf("%+v: opened, or %v", c, err)
 		}

@@ -79,7 +79,7 @@ func TestEmbeddedServerOfTheDocumentationGuardsAndWrites(t *testing.T) {
 		// The printed address is not on loopback, so the handler gets another listener.
 		"SERVER", firstGoBlock(t, "guides/go.md", "server.ListenAndServe()", "visit(server)"),
 	)
-	run := exec.CommandContext(t.Context(), "go", "run", file(t, "main.go", blocks.Replace(embeddedProgram)))
+	run := exec.CommandContext(t.Context(), testenv.Program(t, "go"), "run", file(t, "main.go", blocks.Replace(embeddedProgram)))
 	var stderr strings.Builder
 	run.Stderr = &stderr
 	out, err := run.Output()

@@ -38,7 +38,7 @@ func TestGoStreamOfTheDocumentationIsWrittenAndReadBack(t *testing.T) {
 	s := serve(t, openConfig+"durable_streams: [{pattern: 'reply.{project}.{run}', guard: authenticated}]", nil)
 	block := firstGoBlock(t, "guides/ai-replies.md", "http://localhost:8080", s.url)
 	program := file(t, "main.go", strings.Replace(streamProgram, "BLOCK", block, 1))
-	run := exec.CommandContext(t.Context(), "go", "run", program)
+	run := exec.CommandContext(t.Context(), testenv.Program(t, "go"), "run", program)
 	var stderr strings.Builder
 	run.Stderr = &stderr
 	out, err := run.Output()

@@ -34,7 +34,7 @@ var notRun = map[string]string{
 	`docs/guides/webhooks.md: {"partition": 12, "epoch": "kq3x7a2m", "events": [`:                                                           "a request, as webhooks_test.go receives them",
 	"docs/operations/monitoring.md: go tool pprof -top heap.pprof":                                                                          "profiles_test.go sends the same requests",
 	`docs/operations/sqlite.md: drops=$(sqlite3 app.db "SELECT 'DROP TRIGGER ' || name || ';' FROM sqlite_master`:                           "storage/sqlite/guest_test.go runs the same statements",
-	"docs/guides/quickstart.md: tidewire dev":                                                                                               "make test runs it in browsers",
+	"docs/guides/quickstart.md: tidewire dev":                                                                                               "make browser runs it",
 	"docs/guides/quickstart.md: <script type=\"module\">":                                                                                   "js/e2e/dev.test.ts runs it",
 	"docs/guides/init.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                          "TestInitGuideAllowsMovesWithinATenant runs it",
 	"docs/operations/deploy.md: location / {":                                                                                               "js/e2e/stack.test.ts runs it",
@@ -305,7 +305,7 @@ func TestGoOfTheDocumentationCompiles(t *testing.T) {
 	for _, example := range in(t, "go") {
 		code += "\nfunc _() {\n\tvar err error\n" + example.text + "\n\t_ = err\n}\n"
 	}
-	build := exec.Command("go", "build", file(t, "examples.go", code))
+	build := exec.Command(testenv.Program(t, "go"), "build", file(t, "examples.go", code))
 	build.Dir = "../.."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s\n%s", err, out, code)
@@ -371,9 +371,7 @@ mutations: [{name: renameCard, entity: card, update: {title: $title}, guard: pub
 func runShell(t *testing.T, script string, variables ...string) string {
 	t.Helper()
 	for _, name := range []string{"bash", "curl", "jq", "timeout"} {
-		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") != "true" {
-			t.Skip(err)
-		}
+		testenv.Program(t, name)
 	}
 	cmd := exec.Command("bash", "-c", script)
 	cmd.Dir = t.TempDir()

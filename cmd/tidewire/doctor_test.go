@@ -102,7 +102,7 @@ func TestServeWaitsForPostgreSQLAndDoctorSaysSo(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	s := start(t, nil, "serve", "-c", writeConfig(t, "addr: 127.0.0.1:0\n"+yaml))
-	eventually(t, "a second try", func() bool { return strings.Contains(s.stderr.String(), "attempt=2") })
+	testenv.Eventually(t, "a second try", func() bool { return strings.Contains(s.stderr.String(), "attempt=2") })
 	if log := s.stderr.String(); !strings.Contains(log, "level=WARN") || !strings.Contains(log, "connection refused") || strings.Contains(log, "hunter2") {
 		t.Errorf("logged %s", log)
 	}
@@ -116,7 +116,7 @@ func TestServeBeginsWhenPostgreSQLComes(t *testing.T) {
 	pg := testenv.NewServer(t)
 	pg.Stop()
 	s := start(t, nil, "serve", "-c", writeConfig(t, "addr: 127.0.0.1:0\ntiming: {drain_window: 0s}\ndatabase: "+pg.URL+"\n"))
-	eventually(t, "a warning", func() bool { return strings.Contains(s.stderr.String(), "database unreachable") })
+	testenv.Eventually(t, "a warning", func() bool { return strings.Contains(s.stderr.String(), "database unreachable") })
 	pg.Start()
 	s.wait("listening on ")
 	if err := s.stop(); err != nil {
@@ -142,7 +142,7 @@ func TestARefusalOfPostgreSQLEndsServe(t *testing.T) {
 	_, _, err := server.OpenDatabase(t.Context(), config.Config{Database: "postgres://127.0.0.1:port/app"}, slog.New(slog.DiscardHandler))
 	wantConfigError(t, err)
 	begin := time.Now()
-	if _, _, err := server.AwaitDatabase(t.Context(), config.Config{Database: "postgres://127.0.0.1:port/app"}, slog.New(slog.DiscardHandler)); wire.AsError(err).Code != wire.CodeConfigInvalid || time.Since(begin) > patience {
+	if _, _, err := server.AwaitDatabase(t.Context(), config.Config{Database: "postgres://127.0.0.1:port/app"}, slog.New(slog.DiscardHandler)); wire.AsError(err).Code != wire.CodeConfigInvalid || time.Since(begin) > testenv.Patience {
 		t.Error(err)
 	}
 }

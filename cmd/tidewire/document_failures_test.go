@@ -14,7 +14,7 @@ import (
 // stored is true or, if that is nil, when the server has told the editor to try again.
 func editPage(t *testing.T, s *running, client byte, stored func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	protocols := []string{"tidewire.yjs", "tidewire.token." + token(t, "ann", nil)}
 	conn, _, err := websocket.Dial(ctx, s.url+"/v1/yjs/page.1", &websocket.DialOptions{Subprotocols: protocols})
@@ -25,7 +25,7 @@ func editPage(t *testing.T, s *running, client byte, stored func() bool) {
 	update := []byte{1, 1, client, 0, 4, 1, 1, 't', 1, 'x', 0}
 	_ = conn.Write(ctx, websocket.MessageBinary, append([]byte{0, 2, byte(len(update))}, update...)) // It may be closed already.
 	if stored != nil {
-		eventually(t, "the edit", stored)
+		testenv.Eventually(t, "the edit", stored)
 		return
 	}
 	for err == nil {

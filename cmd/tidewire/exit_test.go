@@ -43,6 +43,7 @@ func TestEveryCommandEndsWithoutAServer(t *testing.T) {
 // A server may answer, and still do nothing of what it is asked for: it drains, or its database is
 // away.
 func TestEveryCommandEndsWithABusyServer(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	busy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")
@@ -97,6 +98,7 @@ func silent(t *testing.T) (url string, reached <-chan struct{}) {
 
 // A server may accept connections and hang.
 func TestTimeLimitsHoldForASilentServer(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	for _, line := range toServers {
 		if strings.HasSuffix(line, "--key k") || strings.HasPrefix(line, "bench") { // which try once

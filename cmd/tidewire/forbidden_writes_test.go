@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // writeBed is a node over a database of either kind.
@@ -37,12 +38,7 @@ func newWriteBed(t *testing.T, engine, ddl string) *writeBed {
 
 func onEachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 	t.Parallel()
-	for _, engine := range []string{"postgres", "sqlite"} {
-		t.Run(engine, func(t *testing.T) {
-			t.Parallel()
-			test(t, engine)
-		})
-	}
+	app.OnKinds(t, func(t *testing.T, kind app.Kind) { test(t, string(kind)) })
 }
 
 // write runs a mutation as the only member of an organization, and returns the status and the body.
@@ -157,7 +153,7 @@ var orgSources = []orgSource{
 func TestForbiddenWriteHasNoEffectAndRevealsNothing(t *testing.T) {
 	testenv.Slow(t)
 	onEachEngine(t, func(t *testing.T, engine string) {
-		for _, source := range orgSources {
+		for _, source := range testenv.Quick(orgSources[:2], orgSources) {
 			if cmp.Or(source.engine, engine) == engine {
 				t.Run(source.name, func(t *testing.T) { tryForbiddenWrites(t, engine, source) })
 			}
@@ -351,7 +347,7 @@ func TestStrictWritesNeverExceedWhatTheirRuleCounts(t *testing.T) {
 				mutations += fmt.Sprintf("  - {name: %s, entity: %[1]s, insert: {show: $show}, guard: public}\n", r.name)
 			}
 			s := serve(t, config+mutations, nil)
-			for show := range testenv.Size(8, 200) {
+			for show := range testenv.Size(testenv.Quick(2, 8), 200) {
 				r := rules[show%len(rules)]
 				var wg sync.WaitGroup
 				for user := range 8 {

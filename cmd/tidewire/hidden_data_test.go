@@ -12,12 +12,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -251,7 +252,7 @@ func (w *world) send(frame string) {
 // read adds the next frame to those of its subscription, without the members that differ between
 // any two nodes. It returns the frame's type and, of a barrier, the versions that it names.
 func (w *world) read(all map[string][]string) (kind string, lists map[string]wire.ListVersion) {
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testenv.Patience)
 	defer cancel()
 	_, data, err := w.conn.Read(ctx)
 	var members map[string]any
@@ -314,7 +315,6 @@ type hiddenDataStep struct {
 	what    string
 	run     func(w *world) (response string)
 	awaited []string
-	changes bool // it may change rows that the actor sees
 }
 
 // randomStep gives each query one subscription, which it opens and closes in turn.
@@ -344,25 +344,25 @@ func randomStep(r *rand.Rand, open map[string]bool, step int) hiddenDataStep {
 		}}
 	case choice == 3:
 		sql := visibleChange(r)
-		return hiddenDataStep{what: sql, changes: true, run: func(w *world) string {
+		return hiddenDataStep{what: sql, run: func(w *world) string {
 			w.sql(sql + hiddenChange(w.hidden, w.postgres))
 			return ""
 		}}
 	}
 	name, input := randomWrite(r)
-	return hiddenDataStep{what: name + input, changes: true, run: func(w *world) string { return w.write(1, name, input) }}
+	return hiddenDataStep{what: name + input, run: func(w *world) string { return w.write(1, name, input) }}
 }
 
 var resultPosition = regexp.MustCompile(`"(qid|epoch|version|now|retry\w*)":("[^"]*"|\d+),?`)
-
-// slowRead is how long a read may take before revoked rows leave in a patch of their own.
-const slowRead = 150 * time.Millisecond
 
 // Two databases differ only in what is hidden from an actor, and keep changing in that. The actor
 // does the same in both, and must not be able to tell them apart.
 func TestHiddenDataMakesNoDifference(t *testing.T) {
 	testenv.Slow(t)
-	onEachEngine(t, func(t *testing.T, engine string) {
+	// After this deadline revoked rows leave in a patch of their own, in whichever world is slower.
+	testenv.Extend(t, timing.RevokeAfter)
+	app.OnKinds(t, func(t *testing.T, kind app.Kind) {
+		engine := string(kind)
 		r := testenv.Rand(t)
 		var rows strings.Builder
 		for range 60 {
@@ -371,20 +371,13 @@ func TestHiddenDataMakesNoDifference(t *testing.T) {
 		worlds := [2]*world{newWorld(t, engine, rows.String(), 1), newWorld(t, engine, rows.String(), 2)}
 		worlds[0].changeHidden(60) // the other world starts with nothing to hide
 		open, outcomes := map[string]bool{}, map[string]int{}
-		for i := range testenv.Size(120, 1000) {
+		for i := range testenv.Size(testenv.Quick(40, 120), 1000) {
 			step := randomStep(r, open, i)
 			var seen [2]observation
-			slow := false
 			for n, w := range worlds {
-				start := time.Now()
 				w.changeHidden(2)
 				seen[n].Response = step.run(w)
 				seen[n].Frames, seen[n].Sums = w.frames(step.awaited...), maps.Clone(w.sums)
-				slow = slow || time.Since(start) >= slowRead
-			}
-			if slow && step.changes { // the results must still end up equal
-				seen[0].Frames, seen[1].Frames = nil, nil
-				outcomes["compared by checksum"]++
 			}
 			if diff := cmp.Diff(seen[0], seen[1]); diff != "" {
 				t.Fatalf("step %d, %s:\n%s", i, step.what, diff)

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Ann is a plain member of organization 1. Everything with the id 2 belongs to Bob.
@@ -118,9 +120,9 @@ mutations:
 			t.Errorf("check --strict = %v, want exit code 1", err)
 		}
 		d := startDev(t, yaml)
-		eventually(t, "a warning", func() bool { return strings.Contains(d.stdout.String(), want) })
+		testenv.Eventually(t, "a warning", func() bool { return strings.Contains(d.stdout.String(), want) })
 		d.write(t, strings.Replace(yaml, "name: join", "name: enter", 1))
-		eventually(t, "a warning after a reload", func() bool { return strings.Contains(d.stdout.String(), `mutation "enter"`) })
+		testenv.Eventually(t, "a warning after a reload", func() bool { return strings.Contains(d.stdout.String(), `mutation "enter"`) })
 	})
 }
 

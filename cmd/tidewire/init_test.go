@@ -10,20 +10,20 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // withEachDatabase creates a schema, in which SERIAL stands for a generated integer.
 func withEachDatabase(t *testing.T, ddl string, test func(t *testing.T, url string, sql func(string))) {
 	t.Parallel()
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		db := newAppDB(t, testenv.Postgres(t), ddl)
-		test(t, strings.Replace(db.url, "@", ":hunter2$X'@", 1), func(text string) { db.sql(text) })
-	})
-	t.Run("sqlite", func(t *testing.T) {
-		t.Parallel()
-		path, sql := sqliteFile(t, strings.ReplaceAll(ddl, "SERIAL", "integer"))
-		test(t, path, sql)
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
+		if db.Kind == app.Postgres {
+			owned := newAppDB(t, db.Source, ddl)
+			test(t, strings.Replace(owned.url, "@", ":hunter2$X'@", 1), func(text string) { owned.sql(text) })
+			return
+		}
+		db.Exec(strings.ReplaceAll(ddl, "SERIAL", "integer"))
+		test(t, db.Source, db.Exec)
 	})
 }
 
@@ -113,7 +113,7 @@ func TestInitIsClosedUntilOpened(t *testing.T) {
 		applyMutation(t, s, "updateTodo", "update", `{"id":`+todo+`,"done":true}`)
 		create("createTagToTodo", `{"A":`+tag+`,"B":`+todo+`}`)
 		create("createABHomeIGuardPublic", `{"theKey":1,"x":"a","item":"b","item2":"c"}`)
-		eventually(t, "the tag is included", func() bool {
+		testenv.Eventually(t, "the tag is included", func() bool {
 			return strings.Contains(list.rows(), "urgent") && strings.Contains(list.rows(), `"done":true`)
 		})
 		if rows := list.rows(); !strings.Contains(rows, `"name":"Ann"`) || strings.Contains(rows, "classified") {
@@ -217,7 +217,7 @@ func manyTables(n int) string {
 }
 
 func TestInitWithManyTables(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	n := testenv.Size(200, 1000)
 	withEachDatabase(t, manyTables(n), func(t *testing.T, url string, _ func(string)) {
 		began := time.Now()

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestEmptyKeySetIsReported(t *testing.T) {
@@ -14,8 +16,8 @@ func TestEmptyKeySetIsReported(t *testing.T) {
 	wantDoctor(t, yaml, p.sign(``), "fix: if the provider signs with a shared secret, set secret")
 	for more, want := range map[string]int{"": http.StatusServiceUnavailable, "  anonymous: true": http.StatusOK} {
 		s := serve(t, yaml+more, nil)
-		eventually(t, "a log line", func() bool { return strings.Contains(s.stderr.String(), "the key set is empty") })
-		eventually(t, sprintf("/readyz to be %d with %q", want, more), func() bool {
+		testenv.Eventually(t, "a log line", func() bool { return strings.Contains(s.stderr.String(), "the key set is empty") })
+		testenv.Eventually(t, sprintf("/readyz to be %d with %q", want, more), func() bool {
 			status, _ := get(t, s.url+"/readyz")
 			return status == want
 		})

@@ -2,19 +2,14 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,68 +21,6 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
-
-// meter is a proxy that counts the replies of PostgreSQL: one for each statement that it has
-// completed or rejected, and one for each round trip.
-type meter struct {
-	url                    string
-	statements, roundTrips atomic.Int64
-}
-
-func newMeter(t *testing.T, database string) *meter {
-	t.Helper()
-	listener := orPanic(net.Listen("tcp", "127.0.0.1:0"))
-	through := orPanic(url.Parse(database))
-	target := through.Host
-	through.Host = listener.Addr().String()
-	m := &meter{url: through.String()}
-	var work sync.WaitGroup
-	work.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			postgres := orPanic(net.Dial("tcp", target))
-			work.Go(func() {
-				defer postgres.Close()
-				_, _ = io.Copy(postgres, client)
-			})
-			work.Go(func() {
-				defer client.Close()
-				m.relay(client, postgres)
-			})
-		}
-	})
-	t.Cleanup(func() {
-		_ = listener.Close()
-		work.Wait()
-	})
-	return m
-}
-
-// relay counts each message before the client can see it.
-func (m *meter) relay(client io.Writer, postgres io.Reader) {
-	for {
-		message := make([]byte, 5) // the type, and a length that includes itself
-		if _, err := io.ReadFull(postgres, message); err != nil {
-			return
-		}
-		message = append(message, make([]byte, binary.BigEndian.Uint32(message[1:])-4)...)
-		if _, err := io.ReadFull(postgres, message[5:]); err != nil {
-			return
-		}
-		switch message[0] {
-		case 'C', 'E': // CommandComplete, ErrorResponse
-			m.statements.Add(1)
-		case 'Z': // ReadyForQuery
-			m.roundTrips.Add(1)
-		}
-		if _, err := client.Write(message); err != nil {
-			return
-		}
-	}
-}
 
 // largeSchemaOf creates a database with testdata/large.sql, and returns the flags for its roles.
 func largeSchemaOf(t *testing.T, tables int) (database string, roleFlags []string) {
@@ -118,17 +51,17 @@ func costsOfCommands(t *testing.T, tables int, initFlags ...string) map[string]c
 	// On a shared server, a role that another test creates would have the policies planned again.
 	database := testenv.NewServer(t).URL
 	roleFlags := createLargeSchema(t, database, tables)
-	m := newMeter(t, database)
+	m := testenv.NewMeter(t, database)
 	config := filepath.Join(t.TempDir(), "tidewire.yaml")
 	costs := map[string]commandCost{}
 	measure := func(command string, flags ...string) string {
 		began := time.Now()
 		out := mustRun(t, append([]string{command, "-c", config}, flags...)...)
-		costs[command] = commandCost{m.statements.Swap(0), m.roundTrips.Swap(0), time.Since(began)}
+		costs[command] = commandCost{m.Statements.Swap(0), m.RoundTrips.Swap(0), time.Since(began)}
 		return out
 	}
 	evaluated := (tables - 3) / 5
-	wantInText(t, measure("init", append(append(roleFlags, "--database", m.url), initFlags...)...),
+	wantInText(t, measure("init", append(append(roleFlags, "--database", m.URL), initFlags...)...),
 		fmt.Sprintf("Tables: %d translated, %d evaluated by the database, 0 closed", tables-evaluated, evaluated))
 	wantInText(t, measure("doctor"), "ok    database: postgresql", `entity "part4Item": PostgreSQL evaluates its policies`)
 	wantInText(t, measure("types"), "export const part4Items = defineQuery")
@@ -206,7 +139,7 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 			return out.String()
 		},
 		"types": func(ctx context.Context) string {
-			_, err := typegen.Generate(ctx, cfg, false, patience)
+			_, err := typegen.Generate(ctx, cfg, false, testenv.Patience)
 			if exitCode(err) != exitAway {
 				t.Errorf("types = %v, want exit code %d", err, exitAway)
 			}
@@ -218,7 +151,7 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		output := make(chan string)
 		go func() { output <- command(ctx) }()
-		eventually(t, name+" waits for the lock", func() bool {
+		testenv.Eventually(t, name+" waits for the lock", func() bool {
 			return orPanic(psql(database, fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND %d = ANY (pg_blocking_pids(pid))", locker.PID()))) != "0"
 		})
 		cancel(&server.TimeLimit{Limit: time.Minute})

@@ -120,7 +120,7 @@ func (r raw) say(frames ...string) {
 // await returns the next message of a type.
 func (r raw) await(typ string) map[string]any {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testenv.Patience)
 	defer cancel()
 	for {
 		_, b, err := r.conn.Read(ctx)

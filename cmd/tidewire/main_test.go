@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -20,12 +18,10 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// patience bounds every wait of a test. With the race detector, a start on SQLite can take 10 s of
-// CPU.
-const patience = 3 * time.Minute
-
 // asMain makes the test's binary the program, for tests that need a process.
 const asMain = "TIDEWIRE_TEST_AS_MAIN"
+
+//testenv:norace These tests show the wiring of packages whose own tests have the detector.
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asMain) != "" {
@@ -35,22 +31,7 @@ func TestMain(m *testing.M) {
 }
 
 // buffer receives the output of a program while a test reads it.
-type buffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (b *buffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.Write(p)
-}
-
-func (b *buffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.String()
-}
+type buffer = testenv.Buffer
 
 // env is an environment.
 type env map[string]string
@@ -79,7 +60,7 @@ func tw(t *testing.T, e env, args ...string) (stdout, stderr string, err error) 
 
 func twStdin(t *testing.T, e env, stdin string, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	var out, errs buffer
 	p := &program{getenv: e.get, environ: e.list, stdin: strings.NewReader(stdin), stdout: &out, stderr: &errs}
@@ -127,7 +108,7 @@ func (r *running) stop() error {
 func (r *running) wait(part string) string {
 	r.t.Helper()
 	var line string
-	eventually(r.t, "on stdout: "+part, func() bool {
+	testenv.Eventually(r.t, "on stdout: "+part, func() bool {
 		select {
 		case err := <-r.done:
 			r.done <- err
@@ -177,16 +158,10 @@ func file(t *testing.T, name, content string) string {
 	return path
 }
 
-// eventually waits until f holds.
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	testenv.Eventually(t, patience, what, f)
-}
-
 // get asks the server over HTTP and returns the status and the body.
 func get(t *testing.T, url string) (int, string) {
 	t.Helper()
-	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testenv.Patience}
 	resp, err := c.Get(url)
 	if err != nil {
 		t.Fatal(err)

@@ -16,18 +16,6 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-func installed(t *testing.T, program string) string {
-	t.Helper()
-	testenv.Slow(t)
-	path, err := exec.LookPath(program)
-	if err != nil && os.Getenv("CI") == "" {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 func matchesIn(file, pattern string) (found []string) {
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(orPanic(os.ReadFile("../../"+file))), -1) {
 		found = append(found, m[1])
@@ -38,7 +26,7 @@ func matchesIn(file, pattern string) (found []string) {
 // Shows F30.
 func TestEachAlertFiresAndIsExplained(t *testing.T) {
 	t.Parallel()
-	if out, err := exec.Command(installed(t, "promtool"), "test", "rules", "../../ops/testdata/alerts_test.yaml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(testenv.Program(t, "promtool"), "test", "rules", "../../ops/testdata/alerts_test.yaml").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	const name = `(Tidewire[A-Z]\w+)`
@@ -52,12 +40,12 @@ func TestEachAlertFiresAndIsExplained(t *testing.T) {
 // Shows F29.
 func TestPrometheusHasDataForEveryPanelAndAlert(t *testing.T) {
 	t.Parallel()
-	program, db := installed(t, "prometheus"), newAppDB(t, testenv.Postgres(t), memosDDL)
+	program, db := testenv.Program(t, "prometheus"), newAppDB(t, testenv.Postgres(t), memosDDL)
 	s := serve(t, openConfig+"cluster: {engine: database}\ndatabase: "+db.url+memosYAML, nil)
 	applyMutation(t, s, "add", "k", `{"body":"a"}`)
 	watch(t, s, "memos", "private-user", nil).wants(firstMemo)
 	writes := 0
-	eventually(t, "a sampled delivery", func() bool {
+	testenv.Eventually(t, "a sampled delivery", func() bool {
 		writes++
 		applyMutation(t, s, "add", fmt.Sprint(writes), `{"body":"b"}`)
 		_, metrics := get(t, s.url+"/metrics")
@@ -96,7 +84,7 @@ func TestPrometheusHasDataForEveryPanelAndAlert(t *testing.T) {
 		}
 	}
 	for _, expr := range expressions {
-		eventually(t, "data for "+expr, func() bool {
+		testenv.Eventually(t, "data for "+expr, func() bool {
 			_, body := callAPI(t, "GET", "http://"+addr+"/api/v1/query?query="+url.QueryEscape(expr), "", "", "")
 			return strings.Contains(body, `"value"`)
 		})
@@ -107,7 +95,7 @@ func TestPrometheusHasDataForEveryPanelAndAlert(t *testing.T) {
 // Shows F37.
 func TestBackupUnderLoadHasAllThatWasAcknowledged(t *testing.T) {
 	t.Parallel()
-	installed(t, "sqlite3")
+	testenv.Program(t, "sqlite3")
 	dir := t.TempDir()
 	start := func(file string) string {
 		return serve(t, openConfig+"  - {pattern: kept, guard: public, history: {size: 10000}}\nstreams: {objects: memory, channels: 'sqlite:"+filepath.Join(dir, file)+"'}", nil).url + "/v1/channels/kept/messages"
@@ -125,7 +113,7 @@ func TestBackupUnderLoadHasAllThatWasAcknowledged(t *testing.T) {
 			}
 		}
 	})
-	eventually(t, "messages", func() bool { return acknowledged.Load() > 20 })
+	testenv.Eventually(t, "messages", func() bool { return acknowledged.Load() > 20 })
 	before := acknowledged.Load()
 	backup := exec.Command("sh", "-c", matchesIn("docs/operations/storage.md", "`(sqlite3 [^`]*copy.db[^`]*)`")[0])
 	backup.Dir = dir

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 const objectsYAML = `
@@ -42,7 +44,7 @@ func TestObjectCommands(t *testing.T) {
 		}
 		return out
 	}
-	eventually(t, "a subscription", func() bool { return strings.Contains(count(), `"subscribers":1`) })
+	testenv.Eventually(t, "a subscription", func() bool { return strings.Contains(count(), `"subscribers":1`) })
 	run(backend, `{"delivered":1}`, "publish", "job.alice", "c", "<one> & two")
 	run(backend, `{"delivered":1}`, "publish", "job.alice", "c", "")
 	wait.wait(`{"status":"message","text":"<one> & two"}`)
@@ -52,7 +54,7 @@ func TestObjectCommands(t *testing.T) {
 		t.Errorf("%v, printed %s", err, wait.stdout)
 	}
 	run(alice, `{"status":"timeout"}`, "wait", "job.alice", "c", "--timeout", "10ms")
-	eventually(t, "no subscription", func() bool { return strings.Contains(count(), `"subscribers":0`) })
+	testenv.Eventually(t, "no subscription", func() bool { return strings.Contains(count(), `"subscribers":0`) })
 	run(backend, `{"duplicate":false,"epoch":"`, "append", "job.alice", "t1", "--idempotency-key", "k")
 	run(backend, `{"duplicate":true,"epoch":"`, "append", "job.alice", "t1", "--idempotency-key", "k")
 	run(backend, `{"duplicate":false,"epoch":"`, "append", "job.alice", "t2")
@@ -122,7 +124,7 @@ func TestObjectCommandsGoOnAfterACut(t *testing.T) {
 	cut := env{"TIDEWIRE_URL": "http://" + between.addr()}
 	follow := start(t, cut, "object", "follow", "open.a")
 	wait := start(t, cut, "object", "wait", "open.a", "c", "-n", "5")
-	eventually(t, "a subscription", func() bool {
+	testenv.Eventually(t, "a subscription", func() bool {
 		out, _, err := tw(t, direct, "object", "count", "open.a", "c")
 		return err == nil && strings.Contains(out, `"subscribers":1`)
 	})
@@ -161,7 +163,7 @@ func TestWaitSubscribesAgainAfterARestart(t *testing.T) {
 	wait := start(t, env{"TIDEWIRE_URL": "http://" + between.addr()}, "object", "wait", "open.a", "c", "-n", "4")
 	publish := func(text string) {
 		t.Helper()
-		eventually(t, "delivered", func() bool {
+		testenv.Eventually(t, "delivered", func() bool {
 			out, _, err := tw(t, env{"TIDEWIRE_URL": s.url}, "object", "publish", "open.a", "c", text)
 			return err == nil && strings.Contains(out, `"delivered":1`)
 		})

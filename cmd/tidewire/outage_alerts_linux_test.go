@@ -38,7 +38,7 @@ global: {scrape_interval: 1s, evaluation_interval: 500ms}
 rule_files: [%q]
 scrape_configs: [{job_name: all, file_sd_configs: [{files: [%q], refresh_interval: 1s}]}]
 `, file(t, "alerts.yaml", rules), m.file)
-	prometheus := exec.CommandContext(t.Context(), installed(t, "prometheus"),
+	prometheus := exec.CommandContext(t.Context(), testenv.Program(t, "prometheus"),
 		"--config.file="+file(t, "prometheus.yaml", config), "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+m.url)
 	if err := prometheus.Start(); err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func (m monitor) discover(jobs map[string][]reloadable) {
 // await waits until an expression has a result.
 func (m monitor) await(expr string) {
 	m.t.Helper()
-	eventually(m.t, expr, func() bool {
+	testenv.Eventually(m.t, expr, func() bool {
 		resp, err := http.Get("http://" + m.url + "/api/v1/query?query=" + url.QueryEscape(expr))
 		if err != nil {
 			return false // Prometheus is still starting.
@@ -73,28 +73,20 @@ func (m monitor) await(expr string) {
 	})
 }
 
-// link is a way to a server that a test can break.
-type link struct {
-	*testenv.Proxy
-	url string
+func linkTo(t *testing.T, server string) *testenv.Proxy {
+	return testenv.NewProxy(t, server, testenv.ProxyOptions{})
 }
 
-func linkTo(t *testing.T, server string) link {
-	u := orPanic(url.Parse(server))
-	proxy := testenv.NewProxy(t, u.Host, 0)
-	u.Host = proxy.Addr
-	return link{proxy, u.String()}
-}
-
-func (l link) breakDown(t *testing.T) {
-	l.Redirect("127.0.0.1:" + testenv.FreePort(t))
-	l.Cut()
+// breakDown ends the connections of a link, and lets no new one through.
+func breakDown(t *testing.T, link *testenv.Proxy) {
+	link.Redirect("127.0.0.1:" + testenv.FreePort(t))
+	link.Cut()
 }
 
 // All outages happen at once, each to nodes of its own, so that their waits overlap.
 // Shows F30.
 func TestEachOutageFiresAnAlertAndTheConsoleNamesItsCause(t *testing.T) {
-	installed(t, "prometheus")
+	testenv.Program(t, "prometheus")
 	t.Parallel()
 	node := func(settings string) reloadable {
 		t.Helper()
@@ -132,15 +124,15 @@ func TestEachOutageFiresAnAlertAndTheConsoleNamesItsCause(t *testing.T) {
 	deadBackend := "http://127.0.0.1:" + testenv.FreePort(t)
 
 	jobs := map[string][]reloadable{
-		"feed":     {node(sprintf("database: %q\npostgres: {replication_url: %q}", db.url, feed.url) + queries)},
+		"feed":     {node(sprintf("database: %q\npostgres: {replication_url: %q}", db.url, feed.URL) + queries)},
 		"slot":     {node(sprintf("database: %q", blockedDB.url) + queries)},
-		"database": {node(sprintf("database: %q", database.url) + queries)},
-		"engine":   {node(cluster("cut", engine.url))},
+		"database": {node(sprintf("database: %q", database.URL) + queries)},
+		"engine":   {node(cluster("cut", engine.URL))},
 		"survivor": {node(cluster("gone", engineURL))},
-		"tidewire": {node("name: lost\n" + cluster("gone", engine.url))},
+		"tidewire": {node("name: lost\n" + cluster("gone", engine.URL))},
 		"config":   {node(cluster("config", engineURL)), node(cluster("config", engineURL))},
 		"backend":  {node(sprintf("app: {url: %q, secret: secret-0123456789, ask: [connect]}", deadBackend))},
-		"provider": {node(issuer(toProvider.url))},
+		"provider": {node(issuer(toProvider.URL))},
 		"emptied":  {node(issuer(provider.URL + "/emptied"))},
 	}
 	m := startMonitor(t, jobs)
@@ -154,20 +146,20 @@ func TestEachOutageFiresAnAlertAndTheConsoleNamesItsCause(t *testing.T) {
 	m.await(sprintf(`count(up == 1) == %d unless on () ALERTS{alertname=~"Tidewire(%s)"}`,
 		len(jobs)+1, "QueriesStale|ClusterEngineUnavailable|NodeAway|Missing|ConfigDiffers|AppUnavailable|KeysUnavailable"))
 
-	engine.breakDown(t)
+	breakDown(t, engine)
 	delete(jobs, "tidewire")
 	m.discover(jobs)
-	feed.breakDown(t)
-	database.breakDown(t)
+	breakDown(t, feed)
+	breakDown(t, database)
 	pid, _ := block()
 	blockedDB.super("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
 	jobs["config"][0].edit("pattern: a", "pattern: b")
-	toProvider.breakDown(t)
+	breakDown(t, toProvider)
 	emptied.Store(true)
 	for _, job := range []string{"config", "provider", "emptied"} { // A reload also fetches the keys.
 		jobs[job][0].want(reloadKey, "POST /v1/config/reload", http.StatusOK)
 	}
-	eventually(t, "users have failed to sign in", func() bool {
+	testenv.Eventually(t, "users have failed to sign in", func() bool {
 		r := orPanic(http.NewRequestWithContext(t.Context(), http.MethodGet, jobs["backend"][0].url+"/v1/channels/a/events", nil))
 		r.Header.Set("Cookie", "session=1")
 		_ = orPanic(http.DefaultClient.Do(r)).Body.Close()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -41,7 +42,7 @@ queries:
 func windowOf(t *testing.T, p *client.Pager) (ids []int, text string) {
 	t.Helper()
 	var page client.Page
-	eventually(t, "the window", func() bool {
+	testenv.Eventually(t, "the window", func() bool {
 		page = p.Page()
 		return page.Live && !page.Loading
 	})
@@ -92,7 +93,7 @@ func TestPagerJumps(t *testing.T) {
 		p := open("chat", nil, client.PagerOptions{Around: json.RawMessage(`{"id":20}`)})
 		want := func(p *client.Pager, text string) {
 			t.Helper()
-			eventually(t, "the window "+text, func() bool {
+			testenv.Eventually(t, "the window "+text, func() bool {
 				_, got := windowOf(t, p)
 				return got == text
 			})

@@ -10,26 +10,26 @@ import (
 
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // onBothDatabases runs a test with the start of a configuration, and a way to run SQL.
 func onBothDatabases(t *testing.T, ddl string, test func(t *testing.T, config string, sql func(string))) {
 	t.Parallel()
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		db := newAppDB(t, testenv.Postgres(t), ddl)
-		test(t, db.config(""), func(text string) { db.sql(text) })
-	})
-	t.Run("sqlite", func(t *testing.T) {
-		t.Parallel()
-		path, sql := sqliteFile(t, ddl)
-		test(t, openConfig+"streams: {objects: memory}\ndatabase: sqlite:"+path+"\n", sql)
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
+		if db.Kind == app.Postgres {
+			owned := newAppDB(t, db.Source, ddl)
+			test(t, owned.config(""), func(text string) { owned.sql(text) })
+			return
+		}
+		db.Exec(ddl)
+		test(t, openConfig+"streams: {objects: memory}\ndatabase: sqlite:"+db.Source+"\n", db.Exec)
 	})
 }
 
 // Rows with positive ids stay in place, while others are inserted, moved and deleted between them.
 func TestScrollingBothWaysHasNoGapOrDuplicate(t *testing.T) {
-	total, most := testenv.Size(400, 100_000), testenv.Size(40, 1600)
+	total, most := testenv.Size(testenv.Quick(120, 400), 100_000), testenv.Size(40, 1600)
 	ddl := fmt.Sprintf(`CREATE TABLE posts (id integer PRIMARY KEY, score integer NOT NULL, secret text); CREATE INDEX by_score ON posts (score DESC, id);
 		WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO posts SELECT i, -i / 3, 's' FROM n`, total)
 	onBothDatabases(t, ddl, func(t *testing.T, config string, sql func(string)) {
@@ -56,8 +56,8 @@ func TestScrollingBothWaysHasNoGapOrDuplicate(t *testing.T) {
 		r := testenv.Rand(t)
 		for direction, load := range []func(){pager.LoadMore, pager.LoadPrevious} {
 			seen := map[int]bool{}
-			for deadline := time.Now().Add(2 * patience); time.Now().Before(deadline); {
-				eventually(t, "the window", func() bool { return pager.Page().Live && !pager.Page().Loading })
+			for deadline := time.Now().Add(2 * testenv.Patience); time.Now().Before(deadline); {
+				testenv.Eventually(t, "the window", func() bool { return pager.Page().Live && !pager.Page().Loading })
 				page := pager.Page()
 				ids := stable(page)
 				for _, id := range ids {
@@ -75,7 +75,7 @@ func TestScrollingBothWaysHasNoGapOrDuplicate(t *testing.T) {
 			}
 		}
 		sql("INSERT INTO posts VALUES (-9, 9, '')")
-		eventually(t, "a new first row", func() bool { return string(pager.Page().Rows[0]) == `{"id":-9,"score":9}` })
+		testenv.Eventually(t, "a new first row", func() bool { return string(pager.Page().Rows[0]) == `{"id":-9,"score":9}` })
 
 		for input, want := range map[string]string{
 			`{"order":"secret"}`: "order is one of new, top", `{"limit":1e9}`: "limit is a whole number", `{"from":"x"}`: "from is an object",

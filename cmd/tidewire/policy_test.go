@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
@@ -144,13 +145,13 @@ func (f *watcher) wants(rows ...string) {
 			f.t.Logf("the rows are %s, want %s", f.rows(), want)
 		}
 	}()
-	eventually(f.t, "the rows "+want, func() bool { return f.q.Live() && f.rows() == want })
+	testenv.Eventually(f.t, "the rows "+want, func() bool { return f.q.Live() && f.rows() == want })
 }
 
 // wantsDelete waits for the delete of a row.
 func (f *watcher) wantsDelete(key string) {
 	f.t.Helper()
-	eventually(f.t, "the delete of row "+key, func() bool { // the callback follows the change of the rows
+	testenv.Eventually(f.t, "the delete of row "+key, func() bool { // the callback follows the change of the rows
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return slices.ContainsFunc(f.ops, func(o client.Op) bool { return o.Row == nil && string(o.Key) == key })

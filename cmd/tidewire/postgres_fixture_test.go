@@ -35,7 +35,7 @@ func newAppDB(t *testing.T, admin, ddl string) *appDB {
 
 // psql returns the first value of the last result.
 func psql(url, sql string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	conn, err := pgconn.Connect(ctx, url)
 	if err != nil {

@@ -48,7 +48,7 @@ func TestPostgresIsUnchangedByInspectionAndAfterUninstall(t *testing.T) {
 		t.Errorf("uninstall beside a server = %v", err)
 	}
 	_ = s.stop()
-	eventually(t, "the slot's release", func() bool {
+	testenv.Eventually(t, "the slot's release", func() bool {
 		return db.sql("SELECT active FROM pg_replication_slots WHERE database = current_database()") == "f"
 	})
 	unchanged("uninstall")
@@ -140,12 +140,12 @@ func TestPostgresTableThatLosesItsKeyIsUnpublished(t *testing.T) {
 	s := serve(t, db.config(memosYAML), nil)
 	db.sql("INSERT INTO memos (body) VALUES ('x')")
 	db.sql("ALTER TABLE memos DROP CONSTRAINT memos_pkey; INSERT INTO memos (body) VALUES ('y')")
-	eventually(t, "the application's writes", func() bool {
+	testenv.Eventually(t, "the application's writes", func() bool {
 		_, err := psql(db.url, "UPDATE memos SET body = 'a'; DELETE FROM memos WHERE id = 2")
 		return err == nil
 	})
 	db.sql("ALTER TABLE memos ADD PRIMARY KEY (id)")
-	eventually(t, "the query", func() bool {
+	testenv.Eventually(t, "the query", func() bool {
 		_, body := readQuery(t, s, "memos", "{}", "{}")
 		return strings.Contains(body, "["+firstMemo+"]")
 	})
@@ -255,7 +255,7 @@ func TestPostgresNeverCountsTidewireAsAStandby(t *testing.T) {
 	standbys := func(names string) {
 		db.super("ALTER SYSTEM SET synchronous_standby_names = '" + names + "'")
 		db.super("SELECT pg_reload_conf()")
-		eventually(t, "the reload", func() bool { return db.sql("SHOW synchronous_standby_names") == names })
+		testenv.Eventually(t, "the reload", func() bool { return db.sql("SHOW synchronous_standby_names") == names })
 	}
 	standbys(`ANY 1 (a, "Tidewire")`)
 	db.doctor(memosYAML, false, "PG_SYNCHRONOUS")
@@ -274,7 +274,7 @@ func TestPostgresNeverCountsTidewireAsAStandby(t *testing.T) {
 		_, err := psql(db.url, "INSERT INTO memos (body) VALUES ('a')")
 		committed <- err
 	}()
-	eventually(t, "the feed's disconnect", func() bool {
+	testenv.Eventually(t, "the feed's disconnect", func() bool {
 		return len(committed) > 0 || db.super("SELECT count(*) FROM pg_stat_replication") == "0"
 	})
 	if len(committed) > 0 {
@@ -308,7 +308,7 @@ func TestPostgresFailoverLeavesTheDemotedServer(t *testing.T) {
 	}
 	db.as(next.URL, "SELECT pg_promote()")
 	promoted := time.Now()
-	eventually(t, "a write", func() bool { code, _ := tryMutation(t, s, "add", "b", `{"body":"b"}`); return code == 200 })
+	testenv.Eventually(t, "a write", func() bool { code, _ := tryMutation(t, s, "add", "b", `{"body":"b"}`); return code == 200 })
 	w.wants(firstMemo, db.as(next.URL, "SELECT to_json(m) FROM (SELECT body, id FROM memos) m WHERE body = 'b'"))
 	if took := time.Since(promoted); took > 10*time.Second {
 		testenv.TooSlow(t, "recovery took %v", took)

@@ -63,7 +63,7 @@ func viewBoth(t *testing.T, s *running) *outageViewer {
 func (v *outageViewer) await(rows int, live bool) {
 	v.t.Helper()
 	for _, q := range v.queries {
-		eventually(v.t, sprintf("%d rows, live: %t", rows, live), func() bool {
+		testenv.Eventually(v.t, sprintf("%d rows, live: %t", rows, live), func() bool {
 			r := q.Result()
 			return len(r.Rows) == rows && r.Live == live
 		})
@@ -92,7 +92,7 @@ func TestQueriesAreStaleAndRevocationsApplyWhileTheSlotIsBlocked(t *testing.T) {
 		}
 	}
 
-	eventually(t, "the finding", func() bool {
+	testenv.Eventually(t, "the finding", func() bool {
 		_, body := callAPI(t, "GET", s.url+"/v1/findings", "backend-key-0123456789", "", "")
 		namesCause := strings.Contains(body, "process "+pid) && strings.Contains(body, "migration")
 		return strings.Contains(body, "FEED_BLOCKED") && namesCause && strings.Contains(body, "Row guards decide by reads")
@@ -118,7 +118,7 @@ func TestNodeStartsWhileAnOpenTransactionBlocksItsSlot(t *testing.T) {
 		t.Errorf("doctor's fix is %q, want process %s", fix, pid)
 	}
 	s := serve(t, db.config(outageYAML), nil)
-	eventually(t, "readiness", func() bool {
+	testenv.Eventually(t, "readiness", func() bool {
 		status, _ := get(t, s.url+"/readyz")
 		return status == http.StatusOK
 	})

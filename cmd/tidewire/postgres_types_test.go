@@ -207,7 +207,7 @@ func TestPostgresIsTheOracleForEveryType(t *testing.T) {
 		}
 		checks = append(checks, func(s *running) {
 			w := watch(t, s, table, "ann", nil)
-			eventually(t, "the first rows", w.q.Live)
+			testenv.Eventually(t, "the first rows", w.q.Live)
 			for k, identity := range []string{"DEFAULT", "FULL"} {
 				db.sql("ALTER TABLE " + table + " REPLICA IDENTITY " + identity)
 				rows[k].(map[string]any)["id"] = 3
@@ -218,7 +218,7 @@ func TestPostgresIsTheOracleForEveryType(t *testing.T) {
 					t.Errorf("%s: write: %s", table, body)
 					return
 				}
-				eventually(t, "the change", func() bool { return w.rows() != before })
+				testenv.Eventually(t, "the change", func() bool { return w.rows() != before })
 				replicated, _ := json.Marshal(w.q.Rows())
 				stored := decoded(db.sql(oracle("true"))).([]any)
 				response := decoded(body).(map[string]any)["records"].([]any)[0].(map[string]any)["row"]

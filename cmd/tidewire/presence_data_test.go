@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // presenceServer has a backend that signs everybody in as Ann, and answers other questions with the
@@ -55,7 +56,7 @@ func TestServerFixesPresenceData(t *testing.T) {
 	// The list is published in batches, so want waits for the one that has this many sessions.
 	want := func(channel string, sessions int, data string) {
 		t.Helper()
-		eventually(t, channel+" to list "+data, func() bool {
+		testenv.Eventually(t, channel+" to list "+data, func() bool {
 			var list struct {
 				Members []struct {
 					Data     json.RawMessage
@@ -131,7 +132,7 @@ channels: [{pattern: room, guard: authenticated, presence: true}]
 	c.say(`{"type":"subscribe","sid":"1","channel":"room","presence":{"data":"chosen"}}`)
 	c.expect("subscribed", "channel", "room")
 	r.edit("presence: true", "presence: true, presence_data: {user: $actor.id}")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	for {
 		_, frame, err := c.conn.Read(ctx)

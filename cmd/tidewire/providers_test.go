@@ -29,6 +29,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -196,13 +197,13 @@ func TestNotReadyUntilKeysAreFetched(t *testing.T) {
 	p := newProvider(t, "", "ES256")
 	p.down.Store(true)
 	s := serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q}}", p.issuer), nil)
-	eventually(t, "a log line", func() bool { return strings.Contains(s.stderr.String(), "JWKS fetch failed") })
+	testenv.Eventually(t, "a log line", func() bool { return strings.Contains(s.stderr.String(), "JWKS fetch failed") })
 	if status, _ := get(t, s.url+"/readyz"); status != http.StatusServiceUnavailable {
 		t.Errorf("/readyz = %d, want 503", status)
 	}
 	p.down.Store(false)
 	s = serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q}}", p.issuer), nil)
-	eventually(t, "readiness", func() bool {
+	testenv.Eventually(t, "readiness", func() bool {
 		status, _ := get(t, s.url+"/readyz")
 		return status == http.StatusOK
 	})

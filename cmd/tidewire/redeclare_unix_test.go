@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -35,7 +36,7 @@ queries:
 			next, before := strings.NewReplacer(replacements...).Replace(config), len(p.stderr.String())
 			write(next)
 			_ = p.Process.Signal(syscall.SIGHUP)
-			eventually(t, logged, func() bool { return strings.Contains(p.stderr.String()[before:], logged) })
+			testenv.Eventually(t, logged, func() bool { return strings.Contains(p.stderr.String()[before:], logged) })
 			return next
 		}
 		metric := func(name string) string {
@@ -53,7 +54,7 @@ queries:
 		}))
 		other := orPanic(c.Query("other", nil, client.QueryOptions{OnRefused: func(e *wire.Error) { queryError.Store(e.Code) }}))
 		memos.wants(firstMemo, `{"body":"b","id":2}`)
-		eventually(t, "the subscriptions", func() bool { return other.Live() && subscribed.Load() > 0 })
+		testenv.Eventually(t, "the subscriptions", func() bool { return other.Live() && subscribed.Load() > 0 })
 
 		// One mistake keeps every change out.
 		reload("(line 10)", "guard: public", "guard: 'false'", "id > 0", "typo > 0")
@@ -65,9 +66,9 @@ queries:
 		if now := metric("tidewire_config_rejected"); rejected != "1" || now != "0" {
 			t.Errorf("tidewire_config_rejected went from %s to %s", rejected, now)
 		}
-		eventually(t, "a removed query, a new subscription", func() bool { return queryError.Load() == wire.CodeQueryUnknown && subscribed.Load() > 1 })
+		testenv.Eventually(t, "a removed query, a new subscription", func() bool { return queryError.Load() == wire.CodeQueryUnknown && subscribed.Load() > 1 })
 		callAPI(t, "POST", s.url+"/v1/channels/open.1/messages", "backend-key-0123456789", "", `{"data":1}`)
-		eventually(t, "a message of the new history", func() bool { return offset.Load() == 1 })
+		testenv.Eventually(t, "a message of the new history", func() bool { return offset.Load() == 1 })
 		if metric("tidewire_live_selects_total") != reads {
 			t.Error("an unchanged query was read again")
 		}
@@ -81,7 +82,7 @@ queries:
 		memos.wants(firstMemo)
 
 		reload("keys=[addr]", "guard: public", "guard: 'false'", "guard: authenticated", "guard: 'false'", "127.0.0.1:0", "127.0.0.1:1")
-		eventually(t, "the denials", func() bool { return channelError.Load() == wire.CodeTopicForbidden && !memos.q.Live() })
+		testenv.Eventually(t, "the denials", func() bool { return channelError.Load() == wire.CodeTopicForbidden && !memos.q.Live() })
 		if got := metric("tidewire_connections_accepted_total") + " " + metric("tidewire_connections") + " " + metric("tidewire_config_pending"); got != "2 2 1" {
 			t.Errorf("accepted connections, open connections and pending keys: %s", got)
 		}

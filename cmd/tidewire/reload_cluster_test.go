@@ -18,7 +18,7 @@ import (
 // awaitResponse waits until a GET request with the admin key returns every part.
 func (r reloadable) awaitResponse(path string, parts ...string) {
 	r.t.Helper()
-	eventually(r.t, sprint(parts)+" at "+path, func() bool {
+	testenv.Eventually(r.t, sprint(parts)+" at "+path, func() bool {
 		_, body := callAPI(r.t, "GET", r.url+path, reloadKey, "", "")
 		for _, part := range parts {
 			if text, absent := strings.CutPrefix(part, "!"); strings.Contains(body, text) == absent {
@@ -34,7 +34,7 @@ func TestReloadReachesANodeThatWasAway(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	engine := testenv.Redis(t).Addr
-	link := testenv.NewProxy(t, engine, 0)
+	link := testenv.NewProxy(t, engine, testenv.ProxyOptions{})
 	a := serveReloadable(t, "name: a\ncluster: {engine: 'redis://"+engine+"'}\n")
 	b := serveReloadable(t, "name: b\ncluster: {engine: 'redis://"+link.Addr+"'}\n")
 	a.awaitResponse("/v1/findings", `"answered":2`, `"items":[]`)

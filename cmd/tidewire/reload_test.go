@@ -105,14 +105,14 @@ func TestReloadOnRequestReachesTheCluster(t *testing.T) {
 	// A busy node can miss the deadline of a forwarded request.
 	reloadReturns := func(part string) {
 		t.Helper()
-		eventually(t, part, func() bool {
+		testenv.Eventually(t, part, func() bool {
 			_, body := callAPI(t, "POST", a.url+"/v1/config/reload", reloadKey, "", "")
 			return strings.Contains(body, part)
 		})
 	}
 	a.edit("guard: public", "guard: typo")
 	b.edit("pattern: a", "pattern: b")
-	eventually(t, "both nodes", func() bool {
+	testenv.Eventually(t, "both nodes", func() bool {
 		_, body := callAPI(t, "GET", a.url+"/v1/config", viewKey, "", "")
 		return strings.Contains(body, `"answered":2`)
 	})
@@ -145,7 +145,7 @@ func TestReloadCanBeRetriedWhenTheDatabaseReturns(t *testing.T) {
 		t.Error("a failed reload changed the channels")
 	}
 	pg.Start()
-	eventually(t, "the reload", func() bool { // pooled connections may fail once
+	testenv.Eventually(t, "the reload", func() bool { // pooled connections may fail once
 		status, _ := callAPI(t, "POST", s.url+"/v1/config/reload", reloadKey, "", "")
 		return status == http.StatusOK
 	})
@@ -159,7 +159,7 @@ func TestWatchReloadsAChangedFile(t *testing.T) {
 	t.Parallel()
 	s := serveReloadable(t, "streams: {objects: memory}\nreload: watch\n")
 	s.edit("pattern: a", "pattern: b")
-	eventually(t, "the reload", func() bool { return strings.Contains(s.stderr.String(), "configuration reloaded") })
+	testenv.Eventually(t, "the reload", func() bool { return strings.Contains(s.stderr.String(), "configuration reloaded") })
 	if s.allows("a") || !s.allows("b") {
 		t.Error("the reload did not change the channels")
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Whatever replaces the file may leave a moment without one, or with a part of it.
@@ -35,7 +37,7 @@ channels: [{pattern: a, guard: %s}]
 			_ = os.Remove(config)
 		}
 		_ = p.Process.Signal(syscall.SIGHUP)
-		eventually(t, "an answer to the signal", func() bool {
+		testenv.Eventually(t, "an answer to the signal", func() bool {
 			return strings.Count(p.stderr.String(), "invalid configuration; keeping")+strings.Count(p.stderr.String(), "configuration reloaded") > i
 		})
 		if _, _, err := tw(t, nil, "pub", "a", "1", "--url", url, "--key", "old-backend-key-0123456789"); err != nil {
@@ -65,7 +67,7 @@ func TestHangupDuringTheStartIsNoEnd(t *testing.T) {
 	}
 	_ = pipe.Close()
 	p.listening(t)
-	eventually(t, "a pipe is not read again", func() bool { return strings.Contains(p.stderr.String(), "invalid configuration; keeping") })
+	testenv.Eventually(t, "a pipe is not read again", func() bool { return strings.Contains(p.stderr.String(), "invalid configuration; keeping") })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if err := <-p.ended; err != nil {
 		t.Errorf("ended with %v: %s", err, p.stderr.String())
@@ -87,7 +89,7 @@ func TestServerDrainsWithoutAReaderOfItsLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	eventually(t, "listening", func() bool { return strings.Contains(stdout.String(), "\n") })
+	testenv.Eventually(t, "listening", func() bool { return strings.Contains(stdout.String(), "\n") })
 	_, _ = log.Close(), reader.Close()
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	if err := cmd.Wait(); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // listener has every kind of long-lived request open with one credential.
@@ -27,7 +28,7 @@ type listener struct {
 func listenWith(t *testing.T, url, credential string, backend bool) (l listener) {
 	t.Helper()
 	open := func(path string) io.Reader {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		t.Cleanup(cancel)
 		r := orPanic(http.NewRequestWithContext(ctx, http.MethodGet, url+path, nil))
 		r.Header = http.Header{"Authorization": {"Bearer " + credential}, "Accept": {"text/event-stream"}}
@@ -71,7 +72,7 @@ func (l listener) want(t *testing.T, text string, open bool) {
 	if l.socket.conn == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	for {
 		_, frame, err := l.socket.conn.Read(ctx)

@@ -107,7 +107,7 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 	if _, _, err := tw(t, nil, "doctor", "--strict", "-c", config); err == nil {
 		t.Error("doctor --strict passes although a policy fails")
 	}
-	testenv.Eventually(t, patience, "the finding", func() bool {
+	testenv.Eventually(t, "the finding", func() bool {
 		_, body := callAPI(t, "GET", s.url+"/v1/findings", reloadKey, "", "")
 		return strings.Contains(body, "ROW_SECURITY_CLOSED")
 	})

@@ -28,6 +28,7 @@ import (
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -56,17 +57,12 @@ func connectUntil(t *testing.T, url, token string) (c *client.Client, stop func(
 	if token != "" {
 		header.Set("Authorization", "Bearer "+token)
 	}
-	c, err := client.New(client.Options{URL: url, Header: header, MinBackoff: 20 * time.Millisecond, MaxBackoff: 200 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- c.Run(ctx) }()
-	return c, func() {
-		cancel()
-		<-done
-	}
+	c = app.NewClient(t, client.Options{URL: url, Header: header, MinBackoff: 20 * time.Millisecond, MaxBackoff: 200 * time.Millisecond})
+	// Some tests have the server end the client, so the error of Run is theirs to find.
+	return c, app.Run(t, func(ctx context.Context) error {
+		_ = c.Run(ctx)
+		return nil
+	})
 }
 
 // dialError returns the error of a connection that is refused.
@@ -76,7 +72,7 @@ func dialError(t *testing.T, url, token string) error {
 	if token != "" {
 		header.Set("Authorization", "Bearer "+token)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	result := make(chan error, 1)
 	c, err := client.New(client.Options{URL: url, Header: header, OnState: func(s client.State) {
@@ -105,7 +101,7 @@ func wantCode(t *testing.T, err error, code wire.Code) {
 
 func publish(t *testing.T, c *client.Client, channel string) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	_, err := c.Publish(ctx, channel, 1, client.PublishOptions{})
 	return err
@@ -267,7 +263,7 @@ func TestServeSpeaksTLS(t *testing.T) {
 			t.Fatal(err, stderr)
 		}
 	}
-	eventually(t, "both messages", func() bool { return strings.Count(sub.stdout.String(), `"over TLS"`) == 2 })
+	testenv.Eventually(t, "both messages", func() bool { return strings.Count(sub.stdout.String(), `"over TLS"`) == 2 })
 	if _, _, err := tw(t, nil, "pub", "a", "1", "--url", s.url, "--key", "backend-key-0123456789"); err == nil {
 		t.Error("a certificate of nobody was trusted")
 	}
@@ -298,12 +294,12 @@ func TestStopDrainsAndClientsComeBackToTheNextServer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "live", func() bool { return live.Load() == 1 })
+	testenv.Eventually(t, "live", func() bool { return live.Load() == 1 })
 	if code, _ := get(t, first.url+"/readyz"); code != http.StatusOK {
 		t.Errorf("/readyz is %d", code)
 	}
 	first.cancel()
-	eventually(t, "draining", func() bool { return strings.Contains(first.stderr.String(), "draining") })
+	testenv.Eventually(t, "draining", func() bool { return strings.Contains(first.stderr.String(), "draining") })
 	if code, body := get(t, first.url+"/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "DRAINING") {
 		t.Errorf("/readyz is %d while draining: %s", code, body)
 	}
@@ -314,7 +310,7 @@ func TestStopDrainsAndClientsComeBackToTheNextServer(t *testing.T) {
 		stop()
 	}
 	second := serve(t, fmt.Sprintf(config, addr), nil)
-	eventually(t, "live again", func() bool { return live.Load() == 2 })
+	testenv.Eventually(t, "live again", func() bool { return live.Load() == 2 })
 	if err := publish(t, c, "a"); err != nil {
 		t.Error(err)
 	}
@@ -344,7 +340,7 @@ func TestSlowHandshakeIsCut(t *testing.T) {
 			<-tick.C
 		}
 	}()
-	_ = conn.SetReadDeadline(start.Add(patience))
+	_ = conn.SetReadDeadline(start.Add(testenv.Patience))
 	if _, err := io.ReadAll(conn); err != nil && strings.Contains(err.Error(), "timeout") {
 		t.Fatal("the connection was not cut")
 	}
@@ -360,7 +356,7 @@ func TestSlowHandshakeIsCut(t *testing.T) {
 	}
 	defer func() { _ = big.Close() }()
 	_, _ = big.Write([]byte("GET / HTTP/1.1\r\nHost: x\r\nX-Big: " + strings.Repeat("a", 2*server.MaxHeaderBytes) + "\r\n\r\n"))
-	_ = big.SetReadDeadline(time.Now().Add(patience))
+	_ = big.SetReadDeadline(time.Now().Add(testenv.Patience))
 	if line, _ := bufio.NewReader(big).ReadString('\n'); !strings.Contains(line, "431") {
 		t.Errorf("answered %q", line)
 	}
@@ -462,9 +458,9 @@ func TestTheFirstSignalDrainsAndTheSecondEnds(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- cmd.Wait() }()
 			if second {
-				eventually(t, "draining", func() bool { return strings.Contains(logs.String(), "draining") })
+				testenv.Eventually(t, "draining", func() bool { return strings.Contains(logs.String(), "draining") })
 			}
-			eventually(t, "the end", func() bool {
+			testenv.Eventually(t, "the end", func() bool {
 				if second { // those of the first second do not count
 					_ = cmd.Process.Signal(syscall.SIGTERM)
 				}

@@ -42,7 +42,7 @@ func startProcess(t *testing.T, dir, name string, args ...string) *process {
 // listening returns the address of a server.
 func (p *process) listening(t *testing.T) string {
 	t.Helper()
-	eventually(t, "listening", func() bool { return strings.Contains(p.stdout.String(), "\n") })
+	testenv.Eventually(t, "listening", func() bool { return strings.Contains(p.stdout.String(), "\n") })
 	return strings.TrimSpace(strings.TrimPrefix(p.stdout.String(), "listening on http://"))
 }
 
@@ -62,7 +62,7 @@ func stubborn(t *testing.T, address string) {
 			t.Fatal(err)
 		}
 		if strings.HasPrefix(request, "GET") {
-			eventually(t, "connected", func() bool {
+			testenv.Eventually(t, "connected", func() bool {
 				_, metrics := get(t, "http://"+address+"/metrics")
 				return strings.Contains(metrics, "\ntidewire_connections 1\n")
 			})
@@ -76,7 +76,7 @@ const dockerStop = 10 * time.Second
 // What stops servers, and what it sends. Docker kills after 10 s, systemd after 90 s, and GNU
 // timeout never, but it signals its child and its group.
 func TestAServerDrainsAndEndsInTime(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name, window string
@@ -96,7 +96,7 @@ func TestAServerDrainsAndEndsInTime(t *testing.T) {
 			stubborn(t, p.listening(t))
 			if c.signals == nil {
 				_ = p.Process.Signal(syscall.SIGALRM) // timeout takes this for the end of its time
-				eventually(t, "draining", func() bool { return strings.Contains(p.stderr.String(), "draining") })
+				testenv.Eventually(t, "draining", func() bool { return strings.Contains(p.stderr.String(), "draining") })
 			}
 			begin := time.Now()
 			for _, s := range c.signals {
@@ -134,14 +134,14 @@ log: {level: %s}
 	p := startProcess(t, t.TempDir(), "./tidewire", "serve", "-c", config)
 	url := strings.Replace(p.listening(t), "listening on ", "", 1)
 	robot := start(t, nil, "sub", "a.b", "--url", url, "--ca", first, "--token", "old-robot-key-0123456789")
-	eventually(t, "connected", func() bool { return strings.Contains(robot.stderr.String(), "connected") })
+	testenv.Eventually(t, "connected", func() bool { return strings.Contains(robot.stderr.String(), "connected") })
 	reload := func(content, logs string) {
 		t.Helper()
 		if err := os.WriteFile(config, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		_ = p.Process.Signal(syscall.SIGHUP)
-		eventually(t, logs, func() bool { return strings.Contains(p.stderr.String(), logs) })
+		testenv.Eventually(t, logs, func() bool { return strings.Contains(p.stderr.String(), logs) })
 	}
 	pub := func(ca, key string) error {
 		_, _, err := tw(t, nil, "pub", "a.b", "1", "--url", url, "--ca", ca, "--key", key)
@@ -159,7 +159,7 @@ log: {level: %s}
 	if err := pub(second, "old-backend-key-0123456789"); err == nil || !strings.Contains(err.Error(), "API_KEY_REQUIRED") {
 		t.Errorf("with the old key: %v", err)
 	}
-	eventually(t, "the robot with the old key is sent away", func() bool { return strings.Contains(robot.stderr.String(), "not connected") })
+	testenv.Eventually(t, "the robot with the old key is sent away", func() bool { return strings.Contains(robot.stderr.String(), "not connected") })
 	if strings.Contains(p.stderr.String(), "configuration reloaded") {
 		t.Errorf("the new level does not hold: %s", p.stderr.String())
 	}

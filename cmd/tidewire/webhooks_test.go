@@ -73,7 +73,7 @@ func (b *webhookBackend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (b *webhookBackend) want(events ...string) {
 	b.t.Helper()
 	var got []string
-	eventually(b.t, sprint(events), func() bool {
+	testenv.Eventually(b.t, sprint(events), func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		got = append(got, b.events...)
@@ -132,7 +132,7 @@ func TestWebhooksFollowConnectionsAndPresence(t *testing.T) {
 
 	b.status.Store(http.StatusInternalServerError)
 	s.want(reloadKey, "POST /v1/actors/ann/disconnect", http.StatusOK)
-	eventually(t, "a finding", func() bool {
+	testenv.Eventually(t, "a finding", func() bool {
 		_, body := callAPI(t, "GET", s.url+"/v1/findings", reloadKey, "", "")
 		return strings.Contains(body, "WEBHOOKS_FAILING") && strings.Contains(body, "status 500")
 	})
@@ -162,7 +162,7 @@ func TestReloadChangesWebhooksOfOpenConnections(t *testing.T) {
 	reload("", "joined, left", http.StatusOK)
 	b.want(`joined room.7 ann {"name":"Ann"}`)
 	reload("", "", http.StatusOK)
-	eventually(t, "deliveries to stop", func() bool {
+	testenv.Eventually(t, "deliveries to stop", func() bool {
 		_, body := get(t, s.url+"/metrics")
 		return strings.Contains(body, "\ntidewire_webhook_partitions 0\n")
 	})
@@ -212,5 +212,5 @@ func TestDevPrintsWebhookEvents(t *testing.T) {
 	b.status.Store(http.StatusServiceUnavailable)
 	d := startDev(t, "app: {"+b.app+"}\nchannels: [{pattern: 'room.*', guard: public, webhooks: [occupied]}]")
 	greeted(t, d.url, d.Key).say(`{"type":"subscribe","sid":"1","channel":"room.7"}`)
-	eventually(t, "the event", func() bool { return strings.Contains(d.stderr.String(), "type=occupied channel=room.7") })
+	testenv.Eventually(t, "the event", func() bool { return strings.Contains(d.stderr.String(), "type=occupied channel=room.7") })
 }

@@ -101,7 +101,7 @@ func TestWriteThatWaitsForARevocationIsRejected(t *testing.T) {
 				_, body := tryMutation(t, s, c.mutation, "k", c.input)
 				response <- body
 			}()
-			eventually(t, "the write to wait", func() bool {
+			testenv.Eventually(t, "the write to wait", func() bool {
 				return db.super("SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'") != ""
 			})
 			if _, err := conn.Exec(t.Context(), "COMMIT"); err != nil {

@@ -1,50 +1,32 @@
 package testenv
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 )
 
-// buildNATS builds the server that scripts/tools/nats.mod locks, once for each version and machine,
-// and returns its path. Debian's is too old for the cluster.
-var buildNATS = sync.OnceValues(func() (string, error) {
+// natsServer returns the path of the server that scripts/tools/nats.mod locks, since Debian's is
+// too old for the cluster. Go builds it once and keeps it in its cache.
+var natsServer = sync.OnceValues(func() (string, error) {
 	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/tidewire/tidewire").Output()
 	if err != nil {
 		return "", fmt.Errorf("finding the repository: %w", err)
 	}
-	modFile := filepath.Join(strings.TrimSpace(string(root)), "scripts/tools/nats.mod")
-	versions, err := os.ReadFile(modFile)
-	if err != nil {
-		return "", err
+	var path []byte
+	// The call that builds a tool prints a temporary path, and the next one prints the cached file.
+	for range 2 {
+		cmd := exec.Command("go", "tool", "-modfile=scripts/tools/nats.mod", "-n", "nats-server")
+		cmd.Dir = strings.TrimSpace(string(root))
+		cmd.Stderr = os.Stderr
+		if path, err = cmd.Output(); err != nil {
+			return "", fmt.Errorf("%s: %w", cmd, err)
+		}
 	}
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	dir := filepath.Join(cache, "tidewire-tests")
-	path := filepath.Join(dir, fmt.Sprintf("nats-server-%.8x", sha256.Sum256(versions)))
-	if _, err := os.Stat(path); err == nil {
-		return path, nil
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	bin, err := os.MkdirTemp(dir, "build-") // other test processes may build it too
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = os.RemoveAll(bin) }()
-	cmd := exec.Command("go", "build", "-modfile", modFile, "-o", filepath.Join(bin, "nats-server"), "github.com/nats-io/nats-server/v2")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%s: %w\n%s", cmd, err, out)
-	}
-	return path, os.Rename(filepath.Join(bin, "nats-server"), path)
+	return strings.TrimSpace(string(path)), nil
 })
 
 // JetStream starts a new NATS server with JetStream, with more arguments. Its data are in the
@@ -57,7 +39,8 @@ func JetStream(t testing.TB, args ...string) *Service {
 // JetStreamFrom starts the server of [JetStream] with these arguments alone.
 func JetStreamFrom(t testing.TB, args ...string) *Service {
 	t.Helper()
-	path, err := buildNATS()
+	needs(t, Neighbours)
+	path, err := natsServer()
 	if err != nil {
 		t.Fatal("testenv: ", err)
 	}

@@ -8,12 +8,21 @@ import (
 // Long reports whether soak tests run at full length: TIDEWIRE_TEST_LONG=1, as in make long.
 func Long() bool { return os.Getenv("TIDEWIRE_TEST_LONG") == "1" }
 
-// Size returns short in make test and long in make long.
+// Size returns short in make test and CI, and long in make long.
 func Size[T any](short, long T) T {
 	if Long() {
 		return long
 	}
 	return short
+}
+
+// Quick returns quick in make test, and full in CI, which sets TIDEWIRE_TEST_FULL=1, in make long
+// and in make bench.
+func Quick[T any](quick, full T) T {
+	if os.Getenv("TIDEWIRE_TEST_FULL") == "1" || Long() || Speed() {
+		return full
+	}
+	return quick
 }
 
 // Speed reports whether speed limits are enforced: TIDEWIRE_TEST_SPEED=1, as in make bench.

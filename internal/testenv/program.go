@@ -6,10 +6,11 @@ import (
 	"testing"
 )
 
-// Program returns the path of a program. Where it is not installed the test is skipped, and fails
-// when CI=true.
+// Program returns the path of a program, and so puts the test into the stage [Neighbours]. Where it
+// is not installed the test is skipped, and fails when CI=true.
 func Program(t testing.TB, name string) string {
 	t.Helper()
+	needs(t, Neighbours)
 	// Debian keeps servers in /usr/sbin, which is only in the PATH of root.
 	for _, candidate := range []string{name, "/usr/sbin/" + name} {
 		if path, err := exec.LookPath(candidate); err == nil {

@@ -34,9 +34,10 @@ kill -${how:-QUIT} $pid
 wait $pid`
 
 // NewServer starts a server with settings such as max_prepared_transactions=10. It stops with the
-// test.
+// test, which belongs to the stage [Faults].
 func NewServer(t testing.TB, settings ...string) *Server {
 	t.Helper()
+	needs(t, Faults)
 	s := &Server{t: t}
 	for _, setting := range settings {
 		s.settings = append(s.settings, "-c", setting)

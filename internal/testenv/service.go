@@ -57,7 +57,7 @@ func RedisCluster(t testing.TB, do func(s *Service, words ...string) string) []*
 		nodes = append(nodes, node)
 	}
 	for _, node := range nodes {
-		Eventually(t, time.Minute, "the cluster is complete", func() bool {
+		Eventually(t, "the cluster is complete", func() bool {
 			return strings.Contains(do(node, "CLUSTER", "INFO"), "cluster_state:ok")
 		})
 	}

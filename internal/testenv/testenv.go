@@ -10,7 +10,13 @@
 // with wal_level=logical and the locale C. It ends with the test process, however that ends. Where
 // PostgreSQL is not installed a test is skipped, and fails when CI=true.
 //
-// [Redis], [Sentinel], [NATS] and [JetStream] start a server for one test.
+// [Redis], [Sentinel], [NATS] and [JetStream] start a server for one test. Package app adds a
+// database of either kind, a node and clients.
+//
+// # Stages
+//
+// A plain go test, as in make test, needs only PostgreSQL. A test that asks for more is skipped
+// there, and runs in a later [Stage] of CI. With the flag -run, no test is skipped in that way.
 package testenv
 
 import (
@@ -42,7 +48,7 @@ func (m M) Run() int {
 	return code
 }
 
-// dataDir holds the data of all PostgreSQL servers of one run of the gate, which removes it. Empty
+// dataDir holds the data of all PostgreSQL servers of one run of a stage, which removes it. Empty
 // means the folder for temporary files.
 var dataDir = os.Getenv("TIDEWIRE_TEST_DATA_DIR")
 

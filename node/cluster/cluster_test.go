@@ -321,11 +321,11 @@ func TestConnectionsToOtherNodesEndWithTheNode(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { c.Run(ctx) })
-	testenv.Eventually(t, time.Minute, "both nodes are there", func() bool { return len(c.Nodes()) == 2 })
+	testenv.Eventually(t, "both nodes are there", func() bool { return len(c.Nodes()) == 2 })
 	if answers, others := c.Ask(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/channels/a", nil)); len(answers) != 1 || others != 1 {
 		t.Errorf("%d of %d nodes have answered", len(answers), others)
 	}
 	stop()
 	running.Wait()
-	testenv.Eventually(t, 30*time.Second, "no connection is left", func() bool { return open.Load() == 0 })
+	testenv.Eventually(t, "no connection is left", func() bool { return open.Load() == 0 })
 }

@@ -2,18 +2,15 @@ package queries
 
 import (
 	"context"
-	"time"
 
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 )
-
-// maxAlign bounds how long one subscription pauses entries, which other clients may share.
-const maxAlign = 100 * time.Millisecond
 
 // enterAligned enters an entry over several tables while the client's other such entries stand at
 // the same commit, so that its first snapshot agrees with them.
 func (s *subscription) enterAligned(e *live.Entry) {
-	ctx, resume := context.WithTimeout(s.queries.ctx, maxAlign)
+	ctx, resume := context.WithTimeout(s.queries.ctx, timing.MaxAlign.Duration())
 	defer resume()
 	s.lists.aligning.Lock()
 	defer s.lists.aligning.Unlock()
@@ -24,7 +21,7 @@ func (s *subscription) enterAligned(e *live.Entry) {
 		}
 	}
 	if len(entries) > 1 && ctx.Err() == nil {
-		_ = s.queries.engine.Pause(ctx, entries...) // after maxAlign, the snapshot is sent as it is
+		_ = s.queries.engine.Pause(ctx, entries...) // after MaxAlign, the snapshot is sent as it is
 	}
 	open := s.client.Later(s, func() {
 		s.enter(e, nil)

@@ -22,8 +22,6 @@ import (
 	"github.com/tidewire/tidewire/stream/streamtest"
 )
 
-const patience = 60 * time.Second
-
 // admin returns the stream as its owner sees it.
 func admin(t *testing.T, server *testenv.Service) jetstream.Stream {
 	t.Helper()
@@ -45,7 +43,7 @@ func admin(t *testing.T, server *testenv.Service) jetstream.Stream {
 
 func put(t *testing.T, s stream.Store, name, data string) (a stream.Appended) {
 	t.Helper()
-	testenv.Eventually(t, patience, "the servers take "+data, func() (ok bool) {
+	testenv.Eventually(t, "the servers take "+data, func() (ok bool) {
 		var err error
 		a, err = s.Append(t.Context(), name, []byte(data), stream.AppendOptions{Key: data})
 		return err == nil
@@ -107,12 +105,12 @@ func TestAppendsOfCallersWhoHaveGoneAreNotMade(t *testing.T) {
 	server := testenv.JetStream(t)
 	s := open(t, nats.Options{URL: url(server)})
 	put(t, s, "a", "1")
-	testenv.Eventually(t, patience, "nothing goes on", func() bool { _, busy := s.Queue("a"); return !busy })
+	testenv.Eventually(t, "nothing goes on", func() bool { _, busy := s.Queue("a"); return !busy })
 	server.Freeze()
 	defer server.Thaw()
 	var running sync.WaitGroup
 	running.Go(func() { _, _ = s.Append(t.Context(), "a", []byte("2"), stream.AppendOptions{}) })
-	testenv.Eventually(t, patience, "an append has its turn", func() bool { n, busy := s.Queue("a"); return busy && n == 0 })
+	testenv.Eventually(t, "an append has its turn", func() bool { n, busy := s.Queue("a"); return busy && n == 0 })
 	ctx, cancel := context.WithCancel(t.Context())
 	for range 10 {
 		running.Go(func() {
@@ -121,9 +119,9 @@ func TestAppendsOfCallersWhoHaveGoneAreNotMade(t *testing.T) {
 			}
 		})
 	}
-	testenv.Eventually(t, patience, "the others wait", func() bool { n, _ := s.Queue("a"); return n == 10 })
+	testenv.Eventually(t, "the others wait", func() bool { n, _ := s.Queue("a"); return n == 10 })
 	cancel()
-	testenv.Eventually(t, patience/2, "nobody waits any more", func() bool { n, _ := s.Queue("a"); return n == 0 })
+	testenv.Eventually(t, "nobody waits any more", func() bool { n, _ := s.Queue("a"); return n == 0 })
 	server.Thaw()
 	running.Wait()
 	put(t, s, "a", "3")
@@ -142,7 +140,7 @@ func TestAppendsOfCallersWhoHaveGoneAreNotMade(t *testing.T) {
 func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 	t.Parallel()
 	server := testenv.JetStream(t)
-	s, err := nats.New(nats.Options{URL: url(server), Timeout: patience, Logger: slog.New(slog.DiscardHandler)})
+	s, err := nats.New(nats.Options{URL: url(server), Timeout: testenv.Patience, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +159,7 @@ func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 	cancel()
 	select {
 	case <-done:
-	case <-time.After(patience / 2):
+	case <-time.After(testenv.Patience / 2):
 		t.Error("the store waits for its server")
 	}
 	if _, err := s.Append(t.Context(), "a", nil, stream.AppendOptions{}); !errors.Is(err, stream.ErrClosed) {
@@ -218,7 +216,7 @@ func TestStreamThatLostItsEndGivesOtherEpochs(t *testing.T) {
 			if after.Epoch == before.Epoch {
 				t.Errorf("appended at %+v, before at %+v", after, before)
 			}
-			testenv.Eventually(t, patience, "the other store knows it", func() bool {
+			testenv.Eventually(t, "the other store knows it", func() bool {
 				h, err := other.Head(t.Context(), "a")
 				return err == nil && h.Position == after.Position
 			})
@@ -250,7 +248,7 @@ func TestServerFromABackupGivesOtherEpochs(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Start()
-	testenv.Eventually(t, patience, "the server is back", func() bool {
+	testenv.Eventually(t, "the server is back", func() bool {
 		h, err := s.Head(t.Context(), "b")
 		if err == nil && h.Epoch == untouched.Epoch {
 			t.Errorf("another log may have lost something too: %+v", h)
@@ -297,7 +295,7 @@ func TestFullStreamMakesRoom(t *testing.T) {
 	t.Parallel()
 	s := open(t, nats.Options{URL: url(testenv.JetStream(t)) + "?max_bytes=100000"})
 	for i := range 100 {
-		testenv.Eventually(t, patience, "there is room", func() bool {
+		testenv.Eventually(t, "there is room", func() bool {
 			_, err := s.Append(t.Context(), "a", make([]byte, 10_000), stream.AppendOptions{Key: fmt.Sprint(i), Retain: stream.Retention{Count: 2}})
 			return err == nil
 		})
@@ -523,7 +521,7 @@ func TestStoresOfAClusterAreOne(t *testing.T) {
 		select {
 		case m := <-got:
 			seen = append(seen, m)
-		case <-time.After(patience):
+		case <-time.After(testenv.Patience):
 			t.Fatalf("seen %q, want %q", seen, want)
 		}
 	}
@@ -535,7 +533,7 @@ func TestStoresOfAClusterAreOne(t *testing.T) {
 	if _, err := stores[0].Append(t.Context(), "a", []byte("x"), stream.AppendOptions{Key: "x"}); err == nil {
 		t.Error("appended without a majority")
 	}
-	testenv.Eventually(t, patience, "the last server says why", func() bool {
+	testenv.Eventually(t, "the last server says why", func() bool {
 		_, err := stores[0].(*nats.Store).Examine(t.Context())
 		return err != nil && strings.Contains(err.Error(), "majority") && !errors.Is(err, nats.ErrConfig)
 	})
@@ -552,7 +550,7 @@ func TestStoresFarFromTheirServerAreOne(t *testing.T) {
 	t.Parallel()
 	server := testenv.JetStream(t)
 	const delay = 200 * time.Millisecond
-	far := open(t, nats.Options{URL: "nats://" + testenv.NewProxy(t, server.Addr, delay).Addr})
+	far := open(t, nats.Options{URL: "nats://" + testenv.NewProxy(t, server.Addr, testenv.ProxyOptions{Delay: delay}).Addr})
 	near := open(t, nats.Options{URL: url(server)})
 	if found, err := far.Examine(t.Context()); err != nil || len(found) > 0 {
 		t.Fatalf("%+v, %v", found, err)

@@ -24,7 +24,7 @@ func open(t testing.TB, o nats.Options, before ...func(*nats.Store)) *nats.Store
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.Timeout == 0 {
-		o.Timeout = patience / 2 // however busy the machine is
+		o.Timeout = testenv.Patience / 2 // however busy the machine is
 	}
 	s, err := nats.New(o)
 	if err != nil {
@@ -73,7 +73,7 @@ func TestStoresOfOneServerAreOne(t *testing.T) {
 	t.Parallel()
 	streamtest.RunShared(t, func(t *testing.T) streamtest.Shared {
 		server := testenv.JetStream(t)
-		network := testenv.NewProxy(t, server.Addr, 0)
+		network := testenv.NewProxy(t, server.Addr, testenv.ProxyOptions{})
 		return streamtest.Shared{
 			Open: func() stream.Store {
 				return open(t, nats.Options{URL: url(server)}, func(s *nats.Store) { s.Listen("nats://" + network.Addr) })

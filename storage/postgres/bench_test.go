@@ -72,7 +72,7 @@ func BenchmarkBacklog(b *testing.B) {
 						mallocs = append(mallocs, float64(m[1].Mallocs-m[0].Mallocs)/float64(load.changes))
 						bytes = append(bytes, float64(m[1].TotalAlloc-m[0].TotalAlloc)/float64(load.changes))
 					}
-					eventually(b, func() bool {
+					testenv.Eventually(b, "the state of the slots", func() bool {
 						_, err := sql.Exec(context.Background(), `SELECT pg_drop_replication_slot('`+slot+`')`)
 						return err == nil
 					})
@@ -162,7 +162,7 @@ func BenchmarkLatency(b *testing.B) {
 	e.table("w")
 	a := &arrivals{at: map[int64]time.Time{}}
 	stop := run(b, e.db, a)
-	eventually(b, func() bool { return e.db.Stats().Connected })
+	testenv.Eventually(b, "the feed is connected", func() bool { return e.db.Stats().Connected })
 	const writers, seconds = 4, 10
 	acks := make([]map[int64]time.Time, writers)
 	var wg sync.WaitGroup
@@ -186,7 +186,7 @@ func BenchmarkLatency(b *testing.B) {
 	begin := time.Now()
 	wg.Wait()
 	rate := 1000 * seconds / time.Since(begin).Seconds()
-	eventually(b, func() bool { return a.seen.Load() == 1000*seconds })
+	testenv.Eventually(b, "all changes arrive", func() bool { return a.seen.Load() == 1000*seconds })
 	_ = stop()
 	var late []float64
 	for _, ack := range acks {

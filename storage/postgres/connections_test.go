@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -48,9 +49,9 @@ func TestBudgetLeavesAConnectionToTheFeed(t *testing.T) {
 				all.Go(func() { check(e.db.Read(t.Context(), func(feed.Snapshot) error { return hold() })) })
 				all.Go(func() { check(store.Write(t.Context(), func(mutation.Tx) error { return hold() })) })
 			}
-			eventually(t, func() bool { return len(held) >= c.wantHeld })
+			testenv.Eventually(t, "the connections are held", func() bool { return len(held) >= c.wantHeld })
 			e.exec(`INSERT INTO items VALUES (1)`)
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 			defer cancel()
 			check(e.db.Probe(ctx))
 			if len(held) != c.wantHeld {

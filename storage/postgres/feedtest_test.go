@@ -87,7 +87,7 @@ func (d *driver) Lose(t *testing.T) {
 		d.exec(t, `SELECT pg_terminate_backend(active_pid)`+where)
 		return
 	}
-	eventually(t, func() bool {
+	testenv.Eventually(t, "the state of the slots", func() bool {
 		d.exec(t, `SELECT pg_terminate_backend(active_pid)`+where)
 		_, err := d.pool.Exec(context.Background(), `SELECT pg_drop_replication_slot(slot_name)`+where)
 		return err == nil

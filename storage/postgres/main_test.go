@@ -23,9 +23,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
-// limit bounds every wait.
-const limit = 30 * time.Second
-
 // event is one call of a sink.
 type event struct {
 	tx     *feed.Tx
@@ -57,7 +54,7 @@ func (s *sink) Reset(at feed.Position, reason string) { s.add(event{at: at, reas
 // await returns the next event, and fails if none comes.
 func (s *sink) await(t testing.TB) event {
 	t.Helper()
-	for deadline := time.Now().Add(limit); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testenv.Patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		s.mu.Lock()
 		if s.next < len(s.events) {
 			e := s.events[s.next]
@@ -208,7 +205,7 @@ func run(t testing.TB, db feed.Database, s feed.Sink) (stop func() error) {
 		select {
 		case err := <-done:
 			return err
-		case <-time.After(limit):
+		case <-time.After(testenv.Patience):
 			return fmt.Errorf("Run did not return")
 		}
 	})
@@ -243,16 +240,7 @@ func (e *env) run() {
 	if r := e.sink.reset(e); r.reason != "start" {
 		e.Fatalf("reset: %s", r.reason)
 	}
-	eventually(e, func() bool { return e.db.Stats().Connected })
-}
-
-func eventually(t testing.TB, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(limit); !f(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("it did not happen")
-		}
-	}
+	testenv.Eventually(e, "the feed is connected", func() bool { return e.db.Stats().Connected })
 }
 
 // durable gives the feed a durable slot.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -47,18 +48,18 @@ func TestEvaluateReturnsTheResultsBeforeAnError(t *testing.T) {
 
 func TestStalledStreamIsNotAdvancing(t *testing.T) {
 	t.Parallel()
-	var p *proxy
+	var p *testenv.Proxy
 	e := start(t, simple, func(o *postgres.Options) {
-		p = newProxy(t, o.URL)
-		o.ReplicationURL = p.url
+		p = testenv.NewProxy(t, o.URL, testenv.ProxyOptions{})
+		o.ReplicationURL = p.URL
 	})
 	e.table("t")
 	advancing := func() bool {
 		e.exec(`INSERT INTO t SELECT coalesce(max(id), 0) + 1 FROM t`)
 		return e.db.Advancing(t.Context())
 	}
-	eventually(t, advancing)
-	p.stall()
-	defer p.flow()
-	eventually(t, func() bool { return !advancing() })
+	testenv.Eventually(t, "the feed stands still", advancing)
+	release := p.Hold(testenv.BothWays)
+	defer release()
+	testenv.Eventually(t, "the feed stands still", func() bool { return !advancing() })
 }

@@ -100,7 +100,7 @@ func (e *env) meet(t *testing.T, stream *log, def *row.Table) (skipped, applied 
 	// Once the mark has come, so has everything that the second snapshot can have seen.
 	mark := e.markTx(t)
 	var seen []*feed.Tx
-	for deadline := time.Now().Add(limit); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testenv.Patience); ; time.Sleep(time.Millisecond) {
 		seen = stream.from(from)
 		if len(seen) > 0 && seen[len(seen)-1].Position >= mark {
 			break
@@ -143,11 +143,11 @@ func (e *env) meet(t *testing.T, stream *log, def *row.Table) (skipped, applied 
 // Shows S14 and R30.
 func TestSnapshotAndStreamMeetExactly(t *testing.T) {
 	t.Parallel()
-	rounds := testenv.Size(300, 20_000)
+	rounds := testenv.Size(testenv.Quick(100, 300), 20_000)
 	e := prepare(t, `CREATE TABLE t (id int PRIMARY KEY, n int, pad text); ALTER TABLE t REPLICA IDENTITY FULL; CREATE TABLE mark (id serial PRIMARY KEY)`, func(o *postgres.Options) { o.Reads = 8 })
 	stream := &log{}
 	run(t, e.db, stream)
-	eventually(t, func() bool { return e.db.Stats().Connected })
+	testenv.Eventually(t, "the feed is connected", func() bool { return e.db.Stats().Connected })
 	def := e.table("t")
 	e.table("mark")
 
@@ -230,7 +230,7 @@ func TestAReadWaitsForCommitsAlreadyStreamed(t *testing.T) {
 	def := e.table("t")
 	e.exec(`ALTER SYSTEM SET synchronous_standby_names = 'nobody'`)
 	e.exec(`SELECT pg_reload_conf()`)
-	eventually(t, func() bool { return e.value("current_setting('synchronous_standby_names')") == "nobody" })
+	testenv.Eventually(t, "the setting applies", func() bool { return e.value("current_setting('synchronous_standby_names')") == "nobody" })
 	writer := connect(t, s.URL)
 	committed := make(chan error, 1)
 	go func() {

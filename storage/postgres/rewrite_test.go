@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // The stream does not mention that an ALTER TABLE has rewritten all rows. The feed must still
@@ -91,7 +93,7 @@ func TestAResetOutlivesTheConnection(t *testing.T) {
 	e.sink.tx(t)
 	e.exec(`ALTER TABLE t ALTER n TYPE numeric USING n * 100`)
 	altered := e.value(`clock_timestamp()`)
-	eventually(t, func() bool { // the last query of a comparison
+	testenv.Eventually(t, "the state of the sessions", func() bool { // the last query of a comparison
 		return e.value(`SELECT count(*) FROM pg_stat_activity WHERE state = 'idle' AND query_start > '`+altered+`'
 			AND query LIKE '%FROM pg_publication WHERE pubname = $1'`) != "0"
 	})

@@ -87,7 +87,7 @@ func TestADurableSlotGoesOnAfterALostConnection(t *testing.T) {
 			}
 			last = tx.Position
 		}
-		eventually(t, func() bool { return e.db.Stats().Connected })
+		testenv.Eventually(t, "the feed is connected", func() bool { return e.db.Stats().Connected })
 	}
 	if err := e.stop(); !errors.Is(err, context.Canceled) {
 		t.Errorf("Run = %v", err)
@@ -112,9 +112,9 @@ func TestADurableSlotGoesOnAfterALostConnection(t *testing.T) {
 func TestNothingComesTwiceAfterACut(t *testing.T) {
 	t.Parallel()
 	e := prepare(t, simple)
-	p := newProxy(t, e.url)
+	p := testenv.NewProxy(t, e.url, testenv.ProxyOptions{})
 	o := options(t, e.url)
-	o.ReplicationURL, o.Heartbeat = p.url, 20*time.Second // nothing is confirmed in between
+	o.ReplicationURL, o.Heartbeat = p.URL, 20*time.Second // nothing is confirmed in between
 	durable(&o)
 	second := &env{TB: t, url: e.url, sql: e.sql, sink: &sink{}, db: open(t, o)}
 	second.table("t")
@@ -132,7 +132,7 @@ func TestNothingComesTwiceAfterACut(t *testing.T) {
 				t.Errorf("%s %d and %s %d", a.Position, a.ID, b.Position, b.ID)
 			}
 		}
-		p.cut()
+		p.Cut()
 	}
 	if second.db.Stats().Reconnects == 0 {
 		t.Error("the connection was not cut")
@@ -142,27 +142,28 @@ func TestNothingComesTwiceAfterACut(t *testing.T) {
 // The feed notices a dead connection even if neither side reports it.
 // Shows R05 and S51.
 func TestADeadConnectionIsNoticed(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	e := prepare(t, simple)
-	p := newProxy(t, e.url)
+	p := testenv.NewProxy(t, e.url, testenv.ProxyOptions{})
 	o := options(t, e.url)
-	o.ReplicationURL, o.Heartbeat, o.Timeout = p.url, 100*time.Millisecond, 2*time.Second
+	o.ReplicationURL, o.Heartbeat, o.Timeout = p.URL, 100*time.Millisecond, 2*time.Second
 	durable(&o)
 	e.db = open(t, o)
 	e.table("t")
 	e.run()
 	e.insert(1)
-	p.stall()
+	release := p.Hold(testenv.BothWays)
 	e.exec(`INSERT INTO t VALUES (2)`)
-	eventually(t, func() bool { return !e.db.Stats().Connected })
+	testenv.Eventually(t, "the feed is disconnected", func() bool { return !e.db.Stats().Connected })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := e.db.Probe(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Probe = %v", err)
 	}
 	// The server still has the old connection; the lock is free when it is gone.
-	p.cut()
-	p.flow()
+	p.Cut()
+	release()
 	expect(t, e.sink.tx(t), "insert public.t -> [2]")
 	e.insert(3)
 }
@@ -185,7 +186,7 @@ func TestAProbeReturnsOnceTheFeedHasCaughtUp(t *testing.T) {
 // An idle feed confirms log that does not concern it, so the server need not keep it.
 // Shows R01.
 func TestAnIdleFeedLetsGoOfTheLog(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	s := testenv.NewServer(t)
 	e := &env{TB: t, url: s.URL, sink: &sink{}, sql: connect(t, s.URL)}
@@ -201,7 +202,7 @@ func TestAnIdleFeedLetsGoOfTheLog(t *testing.T) {
 	for name, c := range map[string]func(string){"unpublished table": e.exec, "other database": func(sql string) { exec(t, elsewhere, sql) }} {
 		c(`INSERT INTO other (id) SELECT i FROM generate_series(1, 200000) i`)
 		end := e.value(`pg_current_wal_insert_lsn()`)
-		eventually(t, func() bool {
+		testenv.Eventually(t, "the state of the slots", func() bool {
 			// The server moves the start of the kept log when it records the running transactions,
 			// which a checkpoint writes.
 			e.exec(`CHECKPOINT`)
@@ -212,7 +213,7 @@ func TestAnIdleFeedLetsGoOfTheLog(t *testing.T) {
 	// An idle feed writes nothing itself.
 	before := e.value(`pg_current_wal_insert_lsn()`)
 	beats := time.Now().Add(500 * time.Millisecond)
-	eventually(t, func() bool { return time.Now().After(beats) })
+	testenv.Eventually(t, "the time has passed", func() bool { return time.Now().After(beats) })
 	if grown := e.value(`pg_wal_lsn_diff(pg_current_wal_insert_lsn(), '` + before + `')`); len(grown) > 3 {
 		t.Errorf("the log grew by %s bytes", grown)
 	}
@@ -223,7 +224,7 @@ func TestAnIdleFeedLetsGoOfTheLog(t *testing.T) {
 // wal_sender_timeout does not cost the connection.
 // Shows R02 and R04.
 func TestABlockedSinkLosesNeitherChangesNorTheConnection(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	s := testenv.NewServer(t, "wal_sender_timeout=4s")
 	e := &env{TB: t, url: s.URL, sink: &sink{}, sql: connect(t, s.URL)}
@@ -242,7 +243,7 @@ func TestABlockedSinkLosesNeitherChangesNorTheConnection(t *testing.T) {
 	// more than the buffers of the connection hold
 	e.exec(`INSERT INTO t SELECT i FROM generate_series(2, 50000) i`)
 	until := time.Now().Add(6 * time.Second)
-	eventually(t, func() bool { return time.Now().After(until) })
+	testenv.Eventually(t, "the time has passed", func() bool { return time.Now().After(until) })
 	var hi, lo uint64
 	_, _ = fmt.Sscanf(e.value(`(SELECT confirmed_flush_lsn FROM pg_replication_slots)`), "%X/%X", &hi, &lo)
 	if at := feed.Position(fmt.Sprintf("%016X", hi<<32|lo)); at >= first.Position {
@@ -268,28 +269,28 @@ func TestALostOrReplacedSlotIsAReset(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := prepare(t, simple)
-			p := newProxy(t, e.url)
+			p := testenv.NewProxy(t, e.url, testenv.ProxyOptions{})
 			o := options(t, e.url)
-			o.ReplicationURL = p.url
+			o.ReplicationURL = p.URL
 			durable(&o)
 			e.db = open(t, o)
 			e.table("t")
 			e.run()
 			e.insert(1)
 			epoch := e.db.Stats().Epoch
-			p.stall() // a new connection gets nowhere
-			p.cut()
-			eventually(t, func() bool {
+			release := p.Hold(testenv.BothWays) // a new connection gets nowhere
+			p.Cut()
+			testenv.Eventually(t, "the state of the slots", func() bool {
 				return e.value(`(SELECT active_pid IS NULL FROM pg_replication_slots WHERE database = current_database())`) == "true"
 			})
 			e.exec(`INSERT INTO t VALUES (2)`)
 			e.exec(step.sql)
-			p.flow()
-			p.cut()
+			release()
+			p.Cut()
 			if r := e.sink.reset(t); r.reason != step.reason {
 				t.Errorf("reset: %s", r.reason)
 			}
-			eventually(t, func() bool { return e.db.Stats().Connected })
+			testenv.Eventually(t, "the feed is connected", func() bool { return e.db.Stats().Connected })
 			e.insert(3)
 			if e.db.Stats().Epoch == epoch {
 				t.Error("the epoch is the same")
@@ -314,7 +315,7 @@ func TestAMissingPublicationIsAReset(t *testing.T) {
 			break
 		}
 	}
-	eventually(t, func() bool { return e.db.Stats().Connected })
+	testenv.Eventually(t, "the feed is connected", func() bool { return e.db.Stats().Connected })
 	e.table("t")
 	for id := 3; ; id++ { // resets for the table that left the publication may still come
 		e.exec(fmt.Sprintf("INSERT INTO t VALUES (%d)", id))
@@ -333,17 +334,17 @@ func TestAnInvalidatedSlotIsMadeAgain(t *testing.T) {
 	s := testenv.NewServer(t, "max_slot_wal_keep_size=1MB", "max_wal_size=32MB", "min_wal_size=32MB")
 	e := &env{TB: t, url: s.URL, sink: &sink{}, sql: connect(t, s.URL)}
 	e.exec(simple)
-	p := newProxy(t, e.url)
+	p := testenv.NewProxy(t, e.url, testenv.ProxyOptions{})
 	o := options(t, s.URL)
-	o.Slot, o.ReplicationURL = "lost", p.url
+	o.Slot, o.ReplicationURL = "lost", p.URL
 	e.db = open(t, o)
 	e.table("t")
 	e.run()
 	e.insert(1)
-	p.stall()
-	p.cut()
-	eventually(t, func() bool { return e.value(`(SELECT active_pid IS NULL FROM pg_replication_slots)`) == "true" })
-	eventually(t, func() bool {
+	release := p.Hold(testenv.BothWays)
+	p.Cut()
+	testenv.Eventually(t, "the state of the slots", func() bool { return e.value(`(SELECT active_pid IS NULL FROM pg_replication_slots)`) == "true" })
+	testenv.Eventually(t, "the state of the slots", func() bool {
 		e.exec(`INSERT INTO other SELECT i FROM generate_series(1, 100000) i`)
 		e.exec(`SELECT pg_switch_wal()`)
 		e.exec(`CHECKPOINT`)
@@ -354,8 +355,8 @@ func TestAnInvalidatedSlotIsMadeAgain(t *testing.T) {
 	if find(t, open(t, direct).Check(t.Context()), postgres.CodeSlotLost).Fatal {
 		t.Error("a lost slot is made again")
 	}
-	p.flow()
-	p.cut()
+	release()
+	p.Cut()
 	if r := e.sink.reset(t); r.reason != "the server has removed WAL that the slot needs" {
 		t.Errorf("reset: %s", r.reason)
 	}
@@ -376,7 +377,7 @@ func TestAStandbyTakesTheSlotOver(t *testing.T) {
 	other := &env{TB: t, url: e.url, sql: e.sql, sink: &sink{}, db: open(t, o)}
 	other.table("t")
 	stop := run(t, other.db, other.sink)
-	eventually(t, func() bool { return other.db.Stats().StandingBy })
+	testenv.Eventually(t, "the feed stands by", func() bool { return other.db.Stats().StandingBy })
 	for i := range 5 {
 		e.insert(i)
 	}
@@ -391,7 +392,7 @@ func TestAStandbyTakesTheSlotOver(t *testing.T) {
 	// A standby can be cancelled, and leaves nothing behind.
 	third := open(t, o)
 	stopThird := run(t, third, &sink{})
-	eventually(t, func() bool { return third.Stats().StandingBy })
+	testenv.Eventually(t, "the feed stands by", func() bool { return third.Stats().StandingBy })
 	if err := stopThird(); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
@@ -425,13 +426,13 @@ func TestTheFeedOutlivesAKilledServer(t *testing.T) {
 				} else {
 					s.Kill()
 				}
-				eventually(t, func() bool { return !e.db.Stats().Connected })
+				testenv.Eventually(t, "the feed is disconnected", func() bool { return !e.db.Stats().Connected })
 				s.Start()
 				e.sql = connect(t, s.URL)
 				if slot == "" {
 					e.sink.reset(t)
 				} else {
-					eventually(t, func() bool { return e.db.Stats().Connected })
+					testenv.Eventually(t, "the feed is connected", func() bool { return e.db.Stats().Connected })
 				}
 				e.insert(2 + i)
 				if rows, _ := e.snapshot(def); len(rows) != 2+i {
@@ -482,15 +483,15 @@ func TestASlotThatWaitsForATransactionSaysSo(t *testing.T) {
 	long := connect(t, e.url)
 	exec(t, long, `BEGIN; INSERT INTO other VALUES (1)`)
 	stop := run(t, e.db, e.sink)
-	eventually(t, func() bool {
+	testenv.Eventually(t, "the state of the sessions", func() bool {
 		return e.value(`(SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'CREATE_REPLICATION_SLOT%' AND datname = current_database())`) == "1"
 	})
 	if err := stop(); !errors.Is(err, context.Canceled) {
 		t.Errorf("Run = %v", err)
 	}
-	eventually(t, func() bool { return e.slots() == "none" })
+	testenv.Eventually(t, "the state of the slots", func() bool { return e.slots() == "none" })
 	e.stop = run(t, e.db, e.sink)
-	eventually(t, func() bool { return !strings.HasPrefix(e.slots(), "none") })
+	testenv.Eventually(t, "the state of the slots", func() bool { return !strings.HasPrefix(e.slots(), "none") })
 	if n := len(e.sink.rest()); n != 0 {
 		t.Errorf("%d events", n)
 	}
@@ -517,7 +518,7 @@ func TestRunEndsWhenCancelledWithoutAServer(t *testing.T) {
 	e.db = open(t, options(t, s.URL))
 	e.run()
 	s.Kill()
-	eventually(t, func() bool { return e.db.Stats().Reconnects > 1 })
+	testenv.Eventually(t, "the feed reconnects", func() bool { return e.db.Stats().Reconnects > 1 })
 	if err := e.stop(); !errors.Is(err, context.Canceled) {
 		t.Errorf("Run = %v", err)
 	}
@@ -534,7 +535,7 @@ func TestATableJoinsOnceItsEarlierWritersHaveEnded(t *testing.T) {
 	joined := make(chan *row.Table)
 	go func() { joined <- e.table("t") }()
 	waited := time.Now().Add(1500 * time.Millisecond)
-	eventually(t, func() bool {
+	testenv.Eventually(t, "the time has passed", func() bool {
 		select {
 		case <-joined:
 			t.Fatal("the table has joined")
@@ -627,19 +628,19 @@ func TestTheStreamWaitsForEarlierCommitsToBecomeVisible(t *testing.T) {
 	}
 	e.exec(`ALTER SYSTEM SET synchronous_standby_names = 'nobody'`)
 	e.exec(`SELECT pg_reload_conf()`)
-	eventually(t, func() bool { return e.value("current_setting('synchronous_standby_names')") == "nobody" })
+	testenv.Eventually(t, "the setting applies", func() bool { return e.value("current_setting('synchronous_standby_names')") == "nobody" })
 	writer := connect(t, s.URL)
 	committed := make(chan error, 1)
 	go func() {
 		_, err := writer.Exec(context.Background(), `INSERT INTO t VALUES (1)`)
 		committed <- err
 	}()
-	eventually(t, func() bool {
+	testenv.Eventually(t, "the state of the sessions", func() bool {
 		return e.value(`(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep')`) == "1"
 	})
 	e.stop = run(t, e.db, e.sink)
 	until := time.Now().Add(500 * time.Millisecond)
-	eventually(t, func() bool { return time.Now().After(until) })
+	testenv.Eventually(t, "the time has passed", func() bool { return time.Now().After(until) })
 	if n := len(e.sink.rest()); n != 0 {
 		t.Errorf("the stream has begun: %d", n)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/feed/feedtest"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -129,12 +130,12 @@ func TestAGapInTheSharedFeedIsAReset(t *testing.T) {
 	for _, r := range []*feedtest.Recorder{first, second} {
 		r.Until(t, "a reset", func(resets []string, _ []*feed.Tx) bool { return len(resets) > 1 })
 	}
-	eventually(t, func() bool {
+	testenv.Eventually(t, "the state of the slots", func() bool {
 		return c.value(`SELECT count(*) FROM pg_replication_slots WHERE database = current_database() AND active`) == "1"
 	})
 	n := 10
 	for _, r := range []*feedtest.Recorder{first, second} {
-		eventually(t, func() (found bool) { // the feed may begin anew once more
+		testenv.Eventually(t, "the state of the feed", func() (found bool) { // the feed may begin anew once more
 			n++
 			c.exec(fmt.Sprintf(`INSERT INTO items VALUES (%d, 'more')`, n))
 			r.Until(t, "nothing", func(_ []string, txs []*feed.Tx) bool { found = len(txs) > 0; return true })
@@ -157,7 +158,7 @@ func TestLogsInTheDatabaseDoNotComeBack(t *testing.T) {
 	running.Go(func() { _ = store.Run(ctx) })
 	t.Cleanup(running.Wait)
 	t.Cleanup(stop)
-	eventually(t, func() bool { return store.Check(t.Context()) == nil })
+	testenv.Eventually(t, "the store answers", func() bool { return store.Check(t.Context()) == nil })
 	r, _ := c.join(store)
 	for i := range 5 {
 		c.exec(fmt.Sprintf(`INSERT INTO items VALUES (%d, 'row %[1]d')`, i))
@@ -190,6 +191,7 @@ func (s *stuck) Append(ctx context.Context, name string, data []byte, o stream.A
 
 // Shows C16.
 func TestALeaderThatSaysNothingIsReplaced(t *testing.T) {
+	testenv.RealTime(t)
 	c := newCrew(t)
 	frozen := &stuck{Store: c.store}
 	_, _ = c.join(frozen)

@@ -56,7 +56,7 @@ func TestProcessesLeaveSlotsToOthersAndGiveThemUp(t *testing.T) {
 
 	// Other programs take the free slot, and that of the shared feed.
 	_, _ = third.stop(), second.stop()
-	eventually(t, func() bool { return e.value(`SELECT count(*) FROM pg_replication_slots`) == "1" })
+	testenv.Eventually(t, "the state of the slots", func() bool { return e.value(`SELECT count(*) FROM pg_replication_slots`) == "1" })
 	e.exec(`SELECT pg_create_physical_replication_slot('a'), pg_create_physical_replication_slot('b')`)
 	fourth := join()
 	first.changes.Until(t, "the change to the shared feed", func(resets []string, _ []*feed.Tx) bool { return len(resets) >= 2 })
@@ -80,7 +80,7 @@ func TestSharedFeedWithoutASlotNamesTheObstacle(t *testing.T) {
 		}
 		return len(found)
 	}
-	eventually(t, func() bool { return obstacles() == 1 })
+	testenv.Eventually(t, "an obstacle", func() bool { return obstacles() == 1 })
 	e.exec(`SELECT pg_drop_replication_slot('a')`)
 	e.sink.reset(t)
 	if n := obstacles(); n != 0 {

@@ -4,15 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
-	"net"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
-
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/testenv"
@@ -29,73 +25,39 @@ type statementLog struct {
 
 	mu   sync.Mutex // guards below
 	tags []string
-	busy map[net.Conn]bool // the sessions that are in a transaction
+	busy map[int64]bool // the sessions that are in a transaction
 }
 
 func newStatementLog(t *testing.T, database string) *statementLog {
-	u, err := url.Parse(database)
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	target := u.Host
-	u.Host = listener.Addr().String()
-	parameters := u.Query()
-	parameters.Set("sslmode", "disable")
-	u.RawQuery = parameters.Encode()
-	l := &statementLog{url: u.String(), busy: map[net.Conn]bool{}}
-	var work sync.WaitGroup
-	work.Go(func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			server, err := net.Dial("tcp", target)
-			if err != nil {
-				_ = client.Close()
-				continue
-			}
-			work.Go(func() {
-				defer server.Close()
-				_, _ = io.Copy(server, client)
-			})
-			work.Go(func() {
-				defer client.Close()
-				l.relay(client, server)
-			})
+	l := &statementLog{busy: map[int64]bool{}}
+	var sessions atomic.Int64
+	watch := func() testenv.Hooks {
+		session := sessions.Add(1)
+		return testenv.Hooks{
+			ToClient: testenv.PostgresMessages(func(kind byte, body []byte) { l.note(session, kind, body) }),
+			Closed:   func() { l.note(session, testenv.ReadyForQuery, []byte(noTransaction)) },
 		}
-	})
-	t.Cleanup(func() {
-		_ = listener.Close()
-		work.Wait()
-	})
+	}
+	l.url = testenv.NewProxy(t, database, testenv.ProxyOptions{Watch: watch}).URL
 	return l
 }
 
-// relay notes each statement before the client learns of its end.
-func (l *statementLog) relay(client, server net.Conn) {
-	defer l.note(server, &pgproto3.ReadyForQuery{TxStatus: 'I'})
-	answers := pgproto3.NewFrontend(server, io.Discard)
-	for message, err := answers.Receive(); err == nil; message, err = answers.Receive() {
-		l.note(server, message)
-		encoded, _ := message.Encode(nil)
-		_, _ = client.Write(encoded)
-	}
-}
+// noTransaction is the body of ReadyForQuery outside a transaction.
+const noTransaction = "I"
 
-func (l *statementLog) note(server net.Conn, message pgproto3.BackendMessage) {
+func (l *statementLog) note(session int64, kind byte, body []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch message := message.(type) {
-	case *pgproto3.CommandComplete:
-		verb, _, _ := bytes.Cut(message.CommandTag, []byte(" "))
+	switch kind {
+	case testenv.CommandComplete:
+		verb := body[:bytes.IndexAny(body, " \x00")]
 		l.tags = append(l.tags, string(verb))
-		l.busy[server] = true
-	case *pgproto3.ErrorResponse:
+		l.busy[session] = true
+	case testenv.ErrorResponse:
 		l.tags = append(l.tags, "ERROR")
-	case *pgproto3.ReadyForQuery:
-		if message.TxStatus == 'I' {
-			delete(l.busy, server)
+	case testenv.ReadyForQuery:
+		if string(body) == noTransaction {
+			delete(l.busy, session)
 		}
 	}
 }
@@ -103,7 +65,7 @@ func (l *statementLog) note(server net.Conn, message pgproto3.BackendMessage) {
 // settled returns all statements so far, once no transaction is open. A result may be shown before
 // its transaction has ended.
 func (l *statementLog) settled(t *testing.T) (tags []string) {
-	eventually(t, func() bool {
+	testenv.Eventually(t, "no transaction is open", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		tags = l.tags

@@ -14,8 +14,6 @@ import (
 	"github.com/tidewire/tidewire/stream"
 )
 
-const patience = 60 * time.Second
-
 // exchange appends to many logs, which are in many parts, and fails unless the watchers of another
 // store see all of it.
 func exchange(t *testing.T, a, b stream.Store, data string) {
@@ -42,7 +40,7 @@ func exchange(t *testing.T, a, b stream.Store, data string) {
 		select {
 		case m := <-got:
 			delete(want, m)
-		case <-time.After(patience):
+		case <-time.After(testenv.Patience):
 			t.Fatalf("%d entries did not come", len(want))
 		}
 	}
@@ -80,7 +78,7 @@ func TestStoreInARedisCluster(t *testing.T) {
 	nodes[1].Kill()
 	nodes[1].Start()
 	for i := range 100 {
-		testenv.Eventually(t, patience, "the cluster is complete again", func() bool {
+		testenv.Eventually(t, "the cluster is complete again", func() bool {
 			_, err := a.Head(t.Context(), fmt.Sprint("log", i))
 			return err == nil
 		})
@@ -92,7 +90,7 @@ func TestStoreInARedisCluster(t *testing.T) {
 func TestAppendsWaitForReplicas(t *testing.T) {
 	t.Parallel()
 	master := testenv.Redis(t, "--repl-diskless-sync-delay", "0")
-	s := open(t, redis.Options{URL: url(master) + "?replicas=1", Timeout: patience})
+	s := open(t, redis.Options{URL: url(master) + "?replicas=1", Timeout: testenv.Patience})
 	hasty := open(t, redis.Options{URL: url(master) + "?replicas=1", Timeout: time.Second})
 	once := stream.AppendOptions{Key: "k", Lasting: true}
 	if _, err := hasty.Append(t.Context(), "a", []byte("1"), once); err == nil {
@@ -103,7 +101,7 @@ func TestAppendsWaitForReplicas(t *testing.T) {
 	}
 	_, port, _ := strings.Cut(master.Addr, ":")
 	replica := testenv.Redis(t, "--replicaof", "127.0.0.1", port)
-	testenv.Eventually(t, patience, "the replica has it", func() bool {
+	testenv.Eventually(t, "the replica has it", func() bool {
 		a, err := s.Append(t.Context(), "a", []byte("1"), once)
 		return err == nil && a.Duplicate
 	})
@@ -125,7 +123,7 @@ func TestAppendsWaitForReplicas(t *testing.T) {
 		t.Errorf("what need not last was refused: %v", err)
 	}
 	replica.Thaw()
-	testenv.Eventually(t, patience, "the replica has it", func() bool {
+	testenv.Eventually(t, "the replica has it", func() bool {
 		a, err := s.Append(t.Context(), "a", []byte("2"), stream.AppendOptions{Key: "2", Lasting: true})
 		return err == nil && a.Duplicate && a.Offset == 2
 	})
@@ -153,7 +151,7 @@ func TestSentinelsNameTheServer(t *testing.T) {
 	sentinel := testenv.Sentinel(t, conf)
 	o := redis.Options{URL: "redis://127.0.0.1:1?addr=" + sentinel.Addr + "&master_set=main"}
 	a, b := open(t, o), open(t, o)
-	testenv.Eventually(t, patience, "the replica follows", func() bool {
+	testenv.Eventually(t, "the replica follows", func() bool {
 		return strings.Contains(do(t, replica, "INFO", "replication"), "master_link_status:up")
 	})
 	exchange(t, a, b, "1")
@@ -161,12 +159,12 @@ func TestSentinelsNameTheServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, patience, "the Sentinel knows the replica", func() bool {
+	testenv.Eventually(t, "the Sentinel knows the replica", func() bool {
 		return strings.Contains(do(t, sentinel, "INFO", "sentinel"), "slaves=1")
 	})
 	master.Kill()
 	for _, s := range []stream.Store{a, b} {
-		testenv.Eventually(t, patience, "the stores know it", func() bool {
+		testenv.Eventually(t, "the stores know it", func() bool {
 			h, err := s.Head(t.Context(), "log1")
 			return err == nil && h.Epoch != before.Epoch // the replica may lack anything
 		})

@@ -17,7 +17,7 @@ import (
 // put appends to the log "a", and retries until that succeeds.
 func put(t *testing.T, s stream.Store, data string) (at stream.Position) {
 	t.Helper()
-	testenv.Eventually(t, patience, "the append succeeds", func() bool {
+	testenv.Eventually(t, "the append succeeds", func() bool {
 		a, err := s.Append(t.Context(), "a", []byte(data), stream.AppendOptions{Key: data})
 		at = a.Position
 		return err == nil
@@ -35,7 +35,7 @@ func watch(t *testing.T, s stream.Store) func(data string) {
 	t.Cleanup(stop)
 	return func(data string) {
 		t.Helper()
-		testenv.Eventually(t, patience, data+" is delivered", func() bool { return last.Load() == data })
+		testenv.Eventually(t, data+" is delivered", func() bool { return last.Load() == data })
 	}
 }
 
@@ -46,10 +46,10 @@ func TestStoreLeavesADemotedServer(t *testing.T) {
 	host, port, _ := strings.Cut(old.Addr, ":")
 	next := testenv.Redis(t, "--replicaof", host, port)
 	wait := func(s *testenv.Service, state string) {
-		testenv.Eventually(t, patience, state, func() bool { return strings.Contains(do(t, s, "INFO", "replication"), state) })
+		testenv.Eventually(t, state, func() bool { return strings.Contains(do(t, s, "INFO", "replication"), state) })
 	}
 	wait(old, "state=online")
-	endpoint := testenv.NewProxy(t, old.Addr, 0)
+	endpoint := testenv.NewProxy(t, old.Addr, testenv.ProxyOptions{})
 	o := redis.Options{URL: "redis://" + endpoint.Addr}
 	s := open(t, o)
 	await := watch(t, open(t, o))

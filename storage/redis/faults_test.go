@@ -33,7 +33,7 @@ func TestServerMayBeAway(t *testing.T) {
 	}
 	works := func(what string) {
 		t.Helper()
-		testenv.Eventually(t, patience, what, func() bool {
+		testenv.Eventually(t, what, func() bool {
 			_, err := s.Append(t.Context(), "a", []byte(what), stream.AppendOptions{Key: what})
 			return err == nil
 		})
@@ -68,7 +68,7 @@ func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 	t.Parallel()
 	server := testenv.Redis(t)
 	for _, connected := range []bool{true, false} {
-		s, err := redis.New(redis.Options{URL: url(server), Timeout: patience, Logger: slog.New(slog.DiscardHandler)})
+		s, err := redis.New(redis.Options{URL: url(server), Timeout: testenv.Patience, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +93,7 @@ func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 		cancel()
 		select {
 		case <-done:
-		case <-time.After(patience / 2):
+		case <-time.After(testenv.Patience / 2):
 			t.Errorf("the store waits for its server, connected before: %t", connected)
 		}
 		if err := <-pending; !errors.Is(err, stream.ErrClosed) {
@@ -136,7 +136,7 @@ func TestFullServerCanBeRead(t *testing.T) {
 	if p, err := s.Read(t.Context(), "a", stream.Position{Epoch: a.Epoch}, 9); err != nil || len(p.Entries) != 1 {
 		t.Errorf("%+v, %v", p, err)
 	}
-	testenv.Eventually(t, patience, "the entry expires", func() bool {
+	testenv.Eventually(t, "the entry expires", func() bool {
 		h, err := s.Head(t.Context(), "b")
 		if err != nil {
 			t.Fatal(err)

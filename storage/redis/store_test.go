@@ -99,7 +99,7 @@ func TestFailoverThatLostTheEndGivesOtherEpochs(t *testing.T) {
 		t.Helper()
 		host, port, _ := strings.Cut(of.Addr, ":")
 		do(t, s, "REPLICAOF", host, port)
-		testenv.Eventually(t, 30*time.Second, "the replica has everything", func() bool {
+		testenv.Eventually(t, "the replica has everything", func() bool {
 			return strings.Contains(do(t, s, "INFO", "replication"), "master_link_status:up")
 		})
 	}
@@ -116,7 +116,7 @@ func TestFailoverThatLostTheEndGivesOtherEpochs(t *testing.T) {
 	defer stop()
 	put := func(data string) (a stream.Appended) {
 		t.Helper()
-		testenv.Eventually(t, 30*time.Second, "the server takes "+data, func() bool {
+		testenv.Eventually(t, "the server takes "+data, func() bool {
 			a, err = s.Append(t.Context(), "a", []byte(data), stream.AppendOptions{Key: data})
 			return err == nil
 		})

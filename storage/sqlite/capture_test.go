@@ -208,7 +208,8 @@ func TestTheLogOfChangesIsTheTable(t *testing.T) {
 				r := newReplica(t, db, tables...)
 				var done []string
 				changed := 0
-				for range captureRounds {
+				rounds := testenv.Quick(min(captureRounds, 40), captureRounds)
+				for range rounds {
 					statements := captureTransaction(random)
 					for _, sql := range statements {
 						if err := o.Exec(sql); err == nil {
@@ -225,7 +226,7 @@ func TestTheLogOfChangesIsTheTable(t *testing.T) {
 						t.Fatalf("seed %d: %v after\n%s", seed, err, strings.Join(done[max(0, len(done)-12):], "\n"))
 					}
 				}
-				if changed < captureRounds/4 { // statements of few values often meet a key that is there
+				if changed < rounds/4 { // statements of few values often meet a key that is there
 					t.Errorf("only %d statements did something", changed)
 				}
 			})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/feed/feedtest"
 	"github.com/tidewire/tidewire/live/row"
@@ -358,7 +359,7 @@ func TestTheLogIsPrunedBySize(t *testing.T) {
 		write(t, db, `INSERT INTO t VALUES (?, zeroblob(20000))`, i)
 	}
 	r.Changes(t, 100)
-	until(t, "pruning", func() bool { return count(t, db, `SELECT count(*) FROM _tidewire_changes`) < 35 })
+	testenv.Eventually(t, "pruning", func() bool { return count(t, db, `SELECT count(*) FROM _tidewire_changes`) < 35 })
 	if n := count(t, db, `SELECT count(*) FROM _tidewire_changes`); n < 10 { // 13 entries have 256 KiB
 		t.Errorf("%d entries are kept", n)
 	}
@@ -381,7 +382,7 @@ func TestTheLogIsPrunedByAge(t *testing.T) {
 		write(t, db, `INSERT INTO t VALUES (?, 1)`, i)
 	}
 	r.Changes(t, 600)
-	until(t, "pruning", func() bool { return count(t, db, `SELECT count(*) FROM _tidewire_changes`) == 1 })
+	testenv.Eventually(t, "pruning", func() bool { return count(t, db, `SELECT count(*) FROM _tidewire_changes`) == 1 })
 	write(t, db, `INSERT INTO t VALUES (-1, 1)`) // the numbering goes on
 	r.Changes(t, 601)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/sqlite"
@@ -64,6 +65,7 @@ func (o *other) column(t *testing.T, sql string) (out []string) {
 }
 
 func TestDeferredMigrationsAreNotInterrupted(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	path := newPath(t)
 	db, o := openDatabase(t, path, sqlite.DatabaseOptions{}), openOther(t, path)

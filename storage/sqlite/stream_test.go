@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -92,15 +91,6 @@ func sweepAll(t testing.TB, s *sqlite.Stream) (calls int) {
 		}
 		if !more {
 			return calls
-		}
-	}
-}
-
-func until(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !f(); runtime.Gosched() {
-		if time.Now().After(end) {
-			t.Fatal("waited for " + what)
 		}
 	}
 }
@@ -294,7 +284,7 @@ func TestAppendsRemoveTrimmedRows(t *testing.T) {
 			t.Parallel()
 			clock := streamtest.NewClock()
 			s := newStream(t, sqlite.StreamOptions{Now: clock.Now})
-			for i := range 1000 {
+			for i := range testenv.Quick(200, 1000) {
 				add(t, s, "a", "0123456789", stream.AppendOptions{Key: fmt.Sprint(i), Retain: retain})
 				clock.Add(time.Second)
 				h := headOf(t, s, "a")
@@ -448,7 +438,7 @@ func TestWaitingAppendsShareACommit(t *testing.T) {
 	for range 100 {
 		wg.Go(func() { add(t, s, "a", "x", stream.AppendOptions{}) })
 	}
-	until(t, "100 appends", func() bool { return s.Waiting() == 100 })
+	testenv.Eventually(t, "100 appends", func() bool { return s.Waiting() == 100 })
 	if h := headOf(t, s, "a"); h.Offset != 0 {
 		t.Errorf("the log is at %+v", h)
 	}
@@ -470,7 +460,7 @@ func TestACommitIsBoundedInBytes(t *testing.T) {
 	for range 20 {
 		wg.Go(func() { add(t, s, "a", strings.Repeat("x", 4000), stream.AppendOptions{}) })
 	}
-	until(t, "20 appends", func() bool { return s.Waiting() == 20 })
+	testenv.Eventually(t, "20 appends", func() bool { return s.Waiting() == 20 })
 	release()
 	wg.Wait()
 	p, err := s.Read(t.Context(), "a", stream.Position{}, 1000)
@@ -500,7 +490,7 @@ func TestCancelledAppendsAreTakenBack(t *testing.T) {
 			results <- err
 		}()
 	}
-	until(t, "an append", func() bool { return s.Waiting() == 1 })
+	testenv.Eventually(t, "an append", func() bool { return s.Waiting() == 1 })
 	cancel()
 	for range 5 {
 		if err := <-results; !errors.Is(err, context.Canceled) {
@@ -545,7 +535,7 @@ func TestAWatcherThatPanicsHurtsOnlyItsAppend(t *testing.T) {
 			fine.Add(1)
 		})
 	}
-	until(t, "10 appends", func() bool { return s.Waiting() == 10 })
+	testenv.Eventually(t, "10 appends", func() bool { return s.Waiting() == 10 })
 	release()
 	wg.Wait()
 	if panics.Load() != 1 || fine.Load() != 9 {
@@ -567,10 +557,10 @@ func TestCloseWaitsForTheCommitInProgress(t *testing.T) {
 		_, err := s.Append(t.Context(), "a", nil, stream.AppendOptions{})
 		waiting <- err
 	}()
-	until(t, "an append", func() bool { return s.Waiting() == 1 })
+	testenv.Eventually(t, "an append", func() bool { return s.Waiting() == 1 })
 	closed := make(chan error)
 	go func() { closed <- s.Close() }()
-	until(t, "Close", func() bool {
+	testenv.Eventually(t, "Close", func() bool {
 		_, err := s.Head(t.Context(), "a")
 		return errors.Is(err, stream.ErrClosed)
 	})
@@ -603,7 +593,7 @@ func TestCloseWaitsForTheCommitInProgress(t *testing.T) {
 
 func TestCloseMayMeetAnyOtherCall(t *testing.T) {
 	t.Parallel()
-	for range testenv.Size(5, 20) {
+	for range testenv.Size(testenv.Quick(2, 5), 20) {
 		path := newPath(t)
 		s := openStream(t, path, sqlite.StreamOptions{MaxWaiting: 4})
 		var acknowledged atomic.Uint64
@@ -625,7 +615,7 @@ func TestCloseMayMeetAnyOtherCall(t *testing.T) {
 				}
 			})
 		}
-		until(t, "appends", func() bool { return acknowledged.Load() > 20 })
+		testenv.Eventually(t, "appends", func() bool { return acknowledged.Load() > 20 })
 		closeStream(t, s)
 		wg.Wait()
 		if h := headOf(t, openStream(t, path, sqlite.StreamOptions{}), "a"); h.Offset != acknowledged.Load() {
@@ -774,7 +764,7 @@ func TestAFullDiskFailsOnlyItsCommit(t *testing.T) {
 			}
 		})
 	}
-	until(t, "10 appends", func() bool { return s.Waiting() == 10 })
+	testenv.Eventually(t, "10 appends", func() bool { return s.Waiting() == 10 })
 	release()
 	wg.Wait()
 	if h := headOf(t, s, "a"); h.Position != before.Position || seen.Load() != 0 {
@@ -848,6 +838,7 @@ func TestADamagedFileGivesErrors(t *testing.T) {
 
 // The write-ahead log stays bounded even if reads overlap all the time.
 func TestTheWriteAheadLogIsBounded(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	path := newPath(t)
 	s := openStream(t, path, sqlite.StreamOptions{})
@@ -891,6 +882,7 @@ func sizeOf(t testing.TB, path string) (n int64) {
 // However a client fills a file, in one log or in many, the file stays within its bound, and small
 // logs keep everything.
 func TestFullFileTakesFromTheLargestLogs(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	const most = 4 << 20
 	for _, tc := range []struct {
@@ -933,6 +925,7 @@ func TestFullFileTakesFromTheLargestLogs(t *testing.T) {
 
 // Names alone fill no file either.
 func TestFullFileForgetsEmptyLogsFirst(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	const most = 1 << 20
 	now := time.Now()

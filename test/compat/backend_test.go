@@ -97,7 +97,7 @@ func (b *backend) take(partition string, count int) []any {
 func (p *player) readWebhooks(partition, number string) (requests []any) {
 	count, err := strconv.Atoi(number)
 	check(p.t, err)
-	testenv.Eventually(p.t, patience, number+" webhook events of partition "+partition, func() bool {
+	testenv.Eventually(p.t, number+" webhook events of partition "+partition, func() bool {
 		requests = p.server.backend.take(partition, count)
 		return requests != nil
 	})

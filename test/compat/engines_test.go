@@ -29,7 +29,7 @@ type engine interface {
 func startEngine(t *testing.T, e engine) stream.Store {
 	t.Cleanup(e.Close)
 	background(t, e.Run)
-	testenv.Eventually(t, time.Minute, "the engine is ready", func() bool { return e.Check(t.Context()) == nil })
+	testenv.Eventually(t, "the engine is ready", func() bool { return e.Check(t.Context()) == nil })
 	return e
 }
 

@@ -19,7 +19,12 @@ var record = flag.Bool("record", false, "write the archives and recordings that 
 
 var quiet = slog.New(slog.DiscardHandler)
 
+//testenv:norace These tests compare formats, mostly through a separate process.
+
 func TestMain(m *testing.M) {
+	if testenv.SkipsPackage(testenv.Neighbours) {
+		return
+	}
 	code := testenv.M{M: m}.Run()
 	removeBuild()
 	os.Exit(code)

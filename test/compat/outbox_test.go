@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -118,7 +117,7 @@ func writeOutbox(t *testing.T, dir string, credential http.Header) {
 	}
 	enqueue("done")
 	enqueue("rejected")
-	testenv.Eventually(t, time.Minute, "the rejection", func() bool { return len(o.Failed()) == 1 })
+	testenv.Eventually(t, "the rejection", func() bool { return len(o.Failed()) == 1 })
 	enqueue("sent")
 	<-received
 	enqueue("unsent")

@@ -15,6 +15,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/coder/websocket"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // player performs the steps of a script against a server. README.md describes the steps.
@@ -168,7 +170,7 @@ func (p *player) read(name, argument string) []any {
 }
 
 func (p *player) readFrame(name string, earlier []any) any {
-	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.t.Context(), testenv.Patience)
 	defer cancel()
 	kind, data, err := p.socket(name).Read(ctx)
 	for err == nil && kind == websocket.MessageBinary && isKeepalive(data) {

@@ -24,8 +24,6 @@ const (
 	jwtSecret  = "compat-secret-of-at-least-32-bytes"
 	backendKey = "compat-backend-key-0123456789"
 	appSecret  = "compat-app-secret-0123456789"
-	// patience bounds every wait. It only catches hangs.
-	patience = time.Minute
 )
 
 // users has the claims of each user that a test can act as. Recordings depend on them.
@@ -56,7 +54,7 @@ func bearer(who string) http.Header {
 	return http.Header{"Authorization": {"Bearer " + token}}
 }
 
-var httpClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * patience}
+var httpClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * testenv.Patience}
 
 // send makes a request. The response's body is closed when the test ends.
 func send(t *testing.T, method, url string, header http.Header, body string) *http.Response {
@@ -173,7 +171,7 @@ func serveIn(t *testing.T, dir, database, config string) server {
 		<-exited
 	}
 
-	testenv.Eventually(t, patience, "the server is ready", func() bool {
+	testenv.Eventually(t, "the server is ready", func() bool {
 		select {
 		case <-exited:
 			t.Fatal("the server has exited")

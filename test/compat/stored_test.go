@@ -97,7 +97,7 @@ func TestCollectedDocumentsAndFragmentedStreamsOpen(t *testing.T) {
 		// A value that exceeds one entry of a log is stored in fragments, which have format 2.
 		large := strings.Repeat("flöd 0123456789 ", 70_000)
 		p.playAll(strings.ReplaceAll(laterFormats.read(p.t, "write.script"), "<large>", large))
-		testenv.Eventually(p.t, patience, "the deleted text has left the table", func() bool {
+		testenv.Eventually(p.t, "the deleted text has left the table", func() bool {
 			const count = "SELECT count(*) FROM page_updates WHERE instr(data, CAST('secret' AS BLOB))"
 			out, err := exec.Command("sqlite3", filepath.Join(dir, "app.db"), count).Output()
 			return err == nil && string(out) == "0\n"

@@ -70,7 +70,7 @@ func measure(t *testing.T, pkg, path string, o load.Options, hello []string, enc
 		}
 		return u
 	}
-	eventually(t, time.Minute, "the server answers", free)
+	testenv.Eventually(t, "the server answers", free)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	base := use()

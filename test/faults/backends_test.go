@@ -177,7 +177,7 @@ func (b *backend) hasEnded() bool {
 // start launches the backend and waits until it answers.
 func (b *backend) start() {
 	b.launch()
-	eventually(b.t, time.Minute, "the backend answers", func() bool {
+	testenv.Eventually(b.t, "the backend answers", func() bool {
 		status, _, err := b.rename(b.t.Context(), "", "k", 1, "nobody")
 		return err == nil && status == http.StatusUnauthorized || b.hasEnded()
 	})
@@ -283,7 +283,7 @@ func (b *backend) held(ctx context.Context, t *testing.T, n int, key, title stri
 			answers <- answered{status, text, err}
 		}()
 	}
-	eventually(t, time.Minute, "the writes wait", func() bool { return b.waiting() >= min(n, 3) })
+	testenv.Eventually(t, "the writes wait", func() bool { return b.waiting() >= min(n, 3) })
 	return answers, free
 }
 
@@ -309,7 +309,7 @@ func (b *backend) testCut(t *testing.T) {
 		status, text, err := b.rename(t.Context(), "ann", "k/2", 1, "cut")
 		answers <- answered{status, text, err}
 	}()
-	eventually(t, time.Minute, "the repetition waits too", func() bool { return b.waiting() >= 2 })
+	testenv.Eventually(t, "the repetition waits too", func() bool { return b.waiting() >= 2 })
 	free()
 	a := <-answers
 	wantDone(t, a.status, a.text, a.err, 1, "cut")
@@ -323,7 +323,7 @@ func (b *backend) testDatabaseLost(t *testing.T) {
 		t.Errorf("without its database the backend answered %d %.500s %v", a.status, a.text, a.err)
 	}
 	free()
-	eventually(t, time.Minute, "the write is done", func() bool {
+	testenv.Eventually(t, "the write is done", func() bool {
 		status, _, _ := b.rename(t.Context(), "ann", "k/3", 1, "lost")
 		return status == http.StatusOK
 	})
@@ -428,7 +428,7 @@ func (b *backend) testWithoutSecret(t *testing.T) {
 	b.kill()
 	b.env = append(b.env, "APP_SECRET=")
 	b.launch()
-	eventually(t, time.Minute, "the backend answers or ends", func() bool {
+	testenv.Eventually(t, "the backend answers or ends", func() bool {
 		status, _, err := b.signed(t, "", 0)
 		if err == nil && status != http.StatusUnauthorized {
 			t.Errorf("signed with an empty secret: %d", status)

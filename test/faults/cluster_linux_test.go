@@ -68,14 +68,14 @@ type fleet struct {
 	rnd   *rand.Rand // chooses the faults
 	t     *testing.T
 	nodes []*member
-	front *proxy // leads each connection to some node that is up
+	front *testenv.Proxy // leads each connection to some node that is up
 }
 
 // member is a node with its own way to the engine.
 type member struct {
 	*server
 	name   string
-	engine *proxy
+	engine *testenv.Proxy
 	up     atomic.Bool
 }
 
@@ -88,9 +88,9 @@ func newFleet(t *testing.T, shared engine) *fleet {
 		t.Fatal(err)
 	}
 	for i := range 3 {
-		m := &member{name: fmt.Sprint("n", i), engine: newProxy(t, at.Host)}
+		m := &member{name: fmt.Sprint("n", i), engine: testenv.NewProxy(t, at.Host, testenv.ProxyOptions{})}
 		through := *at
-		through.Host = m.engine.addr
+		through.Host = m.engine.Addr
 		conf := filepath.Join(t.TempDir(), "tidewire.yaml")
 		addr := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 		text := fmt.Sprintf("name: %s\naddr: %s\nauth: {anonymous: true}\nbackend_keys: [{name: e2e, key: %s}]\ntiming: {drain_window: 1s, presence_grace: 5s}\n"+
@@ -104,17 +104,15 @@ func newFleet(t *testing.T, shared engine) *fleet {
 		m.up.Store(true)
 		f.nodes = append(f.nodes, m)
 	}
-	f.front = newProxy(t, "")
-	f.front.mu.Lock()
-	defer f.front.mu.Unlock()
-	f.front.pick = func() string {
+	f.front = testenv.NewProxy(t, "", testenv.ProxyOptions{})
+	f.front.Balance(func() string {
 		for _, i := range rnd.Perm(len(f.nodes)) {
 			if f.nodes[i].up.Load() {
 				return f.nodes[i].addr
 			}
 		}
 		return f.nodes[0].addr
-	}
+	})
 	t.Cleanup(func() {
 		for _, m := range f.nodes {
 			if m.up.Load() {
@@ -146,7 +144,7 @@ func (f *fleet) hurt(m *member, fault int) (what string) {
 		return "restarted"
 	case 2:
 		for range 5 {
-			m.engine.cut()
+			m.engine.Reset()
 			f.pause(100 * time.Millisecond)
 		}
 		return "cut off again and again"
@@ -156,15 +154,18 @@ func (f *fleet) hurt(m *member, fault int) (what string) {
 		_ = m.cmd.Process.Signal(syscall.SIGCONT)
 		return "frozen"
 	case 4:
-		release := m.engine.hold(true, true)
+		release := m.engine.Hold(testenv.BothWays)
 		f.pause(2 * time.Second * long)
 		release()
 		return "without a network"
 	default:
-		release := m.engine.hold(f.rnd.IntN(2) == 0, false)
+		release := func() {}
+		if f.rnd.IntN(2) == 0 {
+			release = m.engine.Hold(testenv.ToServer)
+		}
 		f.pause(time.Second * long)
 		release()
-		release = m.engine.hold(false, true)
+		release = m.engine.Hold(testenv.ToClient)
 		f.pause(time.Second * long)
 		release()
 		return "with a network of one way"
@@ -222,7 +223,7 @@ func failingNodes(t *testing.T, shared engine) {
 	defer running.Wait()
 	defer cancel()
 	connect := func() *client.Client {
-		c, err := client.New(client.Options{URL: "ws://" + f.front.addr, MinBackoff: 20 * time.Millisecond, MaxBackoff: 500 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
+		c, err := client.New(client.Options{URL: "ws://" + f.front.Addr, MinBackoff: 20 * time.Millisecond, MaxBackoff: 500 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -303,7 +304,7 @@ func failingNodes(t *testing.T, shared engine) {
 	began := time.Now()
 	for round := 0; round < rounds || time.Since(began) < time.Duration(minutes)*time.Minute; round++ {
 		before := acked[0].Load()
-		eventually(t, 2*time.Minute, "publishing goes on", func() bool { return acked[0].Load() > before+20 })
+		testenv.Eventually(t, "publishing goes on", func() bool { return acked[0].Load() > before+20 })
 		m := f.nodes[f.rnd.IntN(len(f.nodes))]
 		fault := testenv.Size(round%6, f.rnd.IntN(6)) // the short form has each fault once
 		t.Logf("%s was %s after %d messages", filepath.Base(m.addr), f.hurt(m, fault), before)
@@ -317,14 +318,14 @@ func failingNodes(t *testing.T, shared engine) {
 	}
 	for r := range witnesses {
 		w := &witnesses[r]
-		eventually(t, 60*time.Second, fmt.Sprintf("reader %d has all %d messages", r, total), func() bool {
+		testenv.Eventually(t, fmt.Sprintf("reader %d has all %d messages", r, total), func() bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			return int64(len(w.log)) >= total
 		})
 	}
 	for r := range witnesses {
-		eventually(t, time.Minute, fmt.Sprintf("reader %d has all messages without history, or was told", r), func() bool {
+		testenv.Eventually(t, fmt.Sprintf("reader %d has all messages without history, or was told", r), func() bool {
 			for i := range witnesses {
 				witnesses[i].mu.Lock()
 				defer witnesses[i].mu.Unlock()
@@ -345,7 +346,7 @@ func failingNodes(t *testing.T, shared engine) {
 	}
 	sameOrder(t, witnesses[:])
 	for _, m := range f.nodes {
-		eventually(t, time.Minute, m.addr+" lists the connected clients", func() bool {
+		testenv.Eventually(t, m.addr+" lists the connected clients", func() bool {
 			var roster struct{ Total int }
 			return m.get("/v1/channels/live.a/presence", &roster) == nil && roster.Total == readers
 		})
@@ -482,7 +483,7 @@ func crashedEngine(t *testing.T, shared engine) {
 	everybody := func(what string) {
 		t.Helper()
 		for _, m := range f.nodes {
-			eventually(t, 60*time.Second, m.addr+" lists everybody "+what, func() bool {
+			testenv.Eventually(t, m.addr+" lists everybody "+what, func() bool {
 				var roster struct{ Total int }
 				return m.get("/v1/channels/live.a/presence", &roster) == nil && roster.Total == clients
 			})
@@ -491,7 +492,7 @@ func crashedEngine(t *testing.T, shared engine) {
 	everybody("at first")
 	// The roster is that of another channel, and says nothing about these subscriptions.
 	for i := range confirmed {
-		eventually(t, time.Minute, "the log is subscribed", confirmed[i].Load)
+		testenv.Eventually(t, "the log is subscribed", confirmed[i].Load)
 	}
 	publish := func(from, to int) {
 		for n := from; n < to; n++ {
@@ -506,7 +507,7 @@ func crashedEngine(t *testing.T, shared engine) {
 	}
 	publish(0, 100)
 	// An acknowledgement only says that the message is stored, not that the other nodes have it.
-	eventually(t, time.Minute, "everybody has the first messages", func() bool {
+	testenv.Eventually(t, "everybody has the first messages", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return !slices.ContainsFunc(after, func(seen []string) bool { return len(seen) < 100 })
@@ -522,7 +523,7 @@ func crashedEngine(t *testing.T, shared engine) {
 		}
 	})
 	// Each goes on from where it was told: all see ends of one order.
-	eventually(t, 60*time.Second, "everybody is told, and has the last message", func() bool {
+	testenv.Eventually(t, "everybody is told, and has the last message", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return lost.Load() >= clients && !slices.ContainsFunc(after, func(seen []string) bool { return len(seen) == 0 || seen[len(seen)-1] != "199" })
@@ -560,7 +561,7 @@ func TestRollingDeployLosesNothing(t *testing.T) {
 	for i := range clients {
 		var left time.Time // state changes of one client come one at a time
 		c, err := client.New(client.Options{
-			URL: "ws://" + f.front.addr, Logger: slog.New(slog.DiscardHandler),
+			URL: "ws://" + f.front.Addr, Logger: slog.New(slog.DiscardHandler),
 			OnState: func(s client.State) {
 				if s.Status != client.Connected {
 					if left.IsZero() {
@@ -601,7 +602,7 @@ func TestRollingDeployLosesNothing(t *testing.T) {
 	}
 	all := func(what string) {
 		t.Helper()
-		eventually(t, 2*time.Minute, "all clients have everything "+what, func() bool {
+		testenv.Eventually(t, "all clients have everything "+what, func() bool {
 			for i := range seen {
 				if seen[i].Load() < sent {
 					return false
@@ -641,7 +642,7 @@ func TestCursorsMoveOnWhenANodeIsKilled(t *testing.T) {
 		channel := fmt.Sprint("room.", round)
 		people := [2]*pointer{}
 		for i := range people {
-			people[i] = newPointer(t, client.Options{URL: "ws://" + f.front.addr}, channel, i)
+			people[i] = newPointer(t, client.Options{URL: "ws://" + f.front.Addr}, channel, i)
 		}
 		see := func() { t.Helper(); bothMove(t, people) }
 		see()
@@ -668,7 +669,7 @@ func bothMove(t *testing.T, people [2]*pointer) {
 	t.Helper()
 	now := time.Now()
 	for _, p := range people {
-		eventually(t, time.Minute, "both cursors move", func() bool { return p.movedAfter(now) })
+		testenv.Eventually(t, "both cursors move", func() bool { return p.movedAfter(now) })
 	}
 }
 
@@ -797,7 +798,7 @@ func TestDemoOfThreeNodes(t *testing.T) {
 		_ = cmd.Wait()
 	})
 	t.Cleanup(stop)
-	eventually(t, time.Minute, "three nodes are there", func() bool {
+	testenv.Eventually(t, "three nodes are there", func() bool {
 		return at("node-1") > 0 && at("node-2") > 0 && at("node-3") > 0
 	})
 
@@ -820,7 +821,7 @@ func TestDemoOfThreeNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	bothMove(t, people)
-	eventually(t, time.Minute, name+" is there again", func() bool { return at(name) != old })
+	testenv.Eventually(t, name+" is there again", func() bool { return at(name) != old })
 	bothMove(t, people)
 	partNow(people)
 	for _, p := range people {

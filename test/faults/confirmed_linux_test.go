@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // A subscriber gets every message whose publication began after its subscription was confirmed,
@@ -68,12 +68,12 @@ func subscribeWhilePublishing(t *testing.T, publisher, node *server) {
 			publish()
 		}
 		for _, s := range subscribers {
-			eventually(t, time.Minute, "the subscription is confirmed", s.isConfirmed)
+			testenv.Eventually(t, "the subscription is confirmed", s.isConfirmed)
 		}
 		publish()
 		for i, s := range subscribers {
 			what := fmt.Sprintf("subscriber %d of %s has every message since its confirmation", i, channel)
-			eventually(t, time.Minute, what, func() bool { return s.hasAllUpTo(begun.Load()) })
+			testenv.Eventually(t, what, func() bool { return s.hasAllUpTo(begun.Load()) })
 		}
 	}
 }

@@ -44,13 +44,13 @@ func TestListsSurviveAFailoverThatLosesCommits(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, time.Minute, "the standby receives no more", func() bool {
+		testenv.Eventually(t, "the standby receives no more", func() bool {
 			var n int
 			return promoted.QueryRow("SELECT count(*) FROM pg_stat_wal_receiver").Scan(&n) == nil && n == 0
 		})
 		before := w.commits.Load()
 		// Each of the eight writers may still count a commit that the standby has received.
-		eventually(t, time.Minute, "commits that the standby lacks", func() bool { return w.commits.Load() > before+8 })
+		testenv.Eventually(t, "commits that the standby lacks", func() bool { return w.commits.Load() > before+8 })
 		w.pass(300*time.Millisecond, 500*time.Millisecond)
 		primary.Kill()
 		lost := w.commits.Load() - before
@@ -58,7 +58,7 @@ func TestListsSurviveAFailoverThatLosesCommits(t *testing.T) {
 		w.gate.Lock()
 		w.db = promoted
 		w.gate.Unlock()
-		w.back.lead(u.Host)
+		w.back.Redirect(u.Host)
 		t.Logf("some %d commits were lost", lost)
 	})
 	w.server.signal(syscall.SIGTERM)
@@ -106,7 +106,7 @@ func TestListsGoOnWithoutTheSharedEngine(t *testing.T) {
 	}
 	has := func(n int64) {
 		t.Helper()
-		eventually(t, time.Minute, fmt.Sprintf("the list has %d rows", n), func() bool { return rows.Load() == n })
+		testenv.Eventually(t, fmt.Sprintf("the list has %d rows", n), func() bool { return rows.Load() == n })
 	}
 	insert(1)
 	has(1)
@@ -120,7 +120,7 @@ func TestListsGoOnWithoutTheSharedEngine(t *testing.T) {
 	insert(2)
 	has(2)
 	shared.Start()
-	eventually(t, time.Minute, "messages are taken again", func() bool {
+	testenv.Eventually(t, "messages are taken again", func() bool {
 		_, err := c.Publish(ctx, "room.a", 2, client.PublishOptions{})
 		return err == nil
 	})

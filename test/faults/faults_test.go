@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -33,19 +32,21 @@ const key = "e2e-backend-key-0123456789"
 
 var binary string
 
+//testenv:norace The server is a separate process.
+
 func TestMain(m *testing.M) {
 	if addr := os.Getenv(webhookAddrVariable); addr != "" {
 		fmt.Fprintln(os.Stderr, serveWebhooks(addr, os.Getenv(webhookJournalVariable)))
 		os.Exit(1)
 	}
-	if flag.Parse(); testing.Short() {
-		return // all of it is slow
+	if testenv.SkipsPackage(testenv.Faults) {
+		return
 	}
 	dir, err := os.MkdirTemp("", "tidewire-e2e-")
 	if err != nil {
 		panic(err)
 	}
-	// make test has built the server for all its stages.
+	// The stage has built the server for all its steps.
 	built := os.Getenv("TIDEWIRE_TEST_RUN_DIR")
 	binary = filepath.Join(cmp.Or(built, dir), "tidewire")
 	if built == "" {
@@ -128,7 +129,7 @@ func (s *server) start() {
 			}
 		}
 	}()
-	eventually(s.t, time.Minute, "the server is ready", func() bool {
+	testenv.Eventually(s.t, "the server is ready", func() bool {
 		resp, err := http.Get("http://" + s.addr + "/readyz")
 		if err != nil {
 			return false
@@ -185,21 +186,6 @@ func (s *server) publish(channel, data string) {
 	}
 }
 
-func eventually(t *testing.T, patience time.Duration, what string, f func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("%s: not within %s", what, patience)
-		case <-tick.C:
-		}
-	}
-}
-
 // herd is many clients, each subscribed to one channel.
 type herd struct {
 	got        atomic.Int64 // messages
@@ -246,7 +232,7 @@ func newHerd(t *testing.T, s *server, n int, channel func(i int) string) *herd {
 // of connections cannot tell that, because a client subscribes after it has connected.
 func (h *herd) awaitSubscribed(t *testing.T, n int) {
 	t.Helper()
-	eventually(t, 3*time.Minute, fmt.Sprint(n, " clients are subscribed"), func() bool { return h.subscribed.Load() == int64(n) })
+	testenv.EventuallyWithin(t, 3*time.Minute, fmt.Sprint(n, " clients are subscribed"), func() bool { return h.subscribed.Load() == int64(n) })
 }
 
 func (h *herd) stop() {
@@ -276,7 +262,7 @@ func TestClientsComeBackPacedAfterTheServerIsKilled(t *testing.T) {
 	h := newHerd(t, s, clients, func(i int) string { return fmt.Sprintf("room.%d", i%50) })
 	h.awaitSubscribed(t, clients)
 	s.publish("room.7", `1`)
-	eventually(t, time.Minute, "a room has its message", func() bool { return h.got.Load() == int64(clients/50) })
+	testenv.Eventually(t, "a room has its message", func() bool { return h.got.Load() == int64(clients/50) })
 
 	s.signal(syscall.SIGKILL)
 	h.awaitSubscribed(t, 0)
@@ -288,7 +274,7 @@ func TestClientsComeBackPacedAfterTheServerIsKilled(t *testing.T) {
 	}
 	var samples []sample
 	var st stats
-	eventually(t, 3*time.Minute, "all are back", func() bool {
+	testenv.EventuallyWithin(t, 3*time.Minute, "all are back", func() bool {
 		asked := time.Now()
 		if s.get("/v1/stats", &st) == nil {
 			samples = append(samples, sample{asked, time.Now(), st.Accepted})
@@ -309,7 +295,7 @@ func TestClientsComeBackPacedAfterTheServerIsKilled(t *testing.T) {
 	h.awaitSubscribed(t, clients)
 	h.got.Store(0)
 	s.publish("room.7", `2`)
-	eventually(t, time.Minute, "a room has its message again", func() bool { return h.got.Load() == int64(clients/50) })
+	testenv.Eventually(t, "a room has its message again", func() bool { return h.got.Load() == int64(clients/50) })
 }
 
 // On SIGTERM readiness turns red first, clients move in their slots, and the process ends
@@ -328,7 +314,7 @@ func TestSIGTERMMovesClientsThenEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	go func() { ended <- s.cmd.Wait() }()
-	eventually(t, time.Minute, "readiness is red while clients are still there", func() bool {
+	testenv.Eventually(t, "readiness is red while clients are still there", func() bool {
 		resp, err := http.Get("http://" + s.addr + "/readyz")
 		if err != nil {
 			return false
@@ -355,5 +341,5 @@ func TestSIGTERMMovesClientsThenEnds(t *testing.T) {
 	defer func() { s.signal(syscall.SIGKILL) }()
 	h.awaitSubscribed(t, clients)
 	s.publish("room.1", `1`)
-	eventually(t, time.Minute, "all get a message", func() bool { return h.got.Load() == clients })
+	testenv.Eventually(t, "all get a message", func() bool { return h.got.Load() == clients })
 }

@@ -45,8 +45,8 @@ func TestClusterFitsBesideTheApplication(t *testing.T) {
 			_, err = open.Exec(t.Context(), "COMMIT")
 			users.must(err)
 			users.work()
-			eventually(t, guestPatience, "the queries are live again", users.all[0].comments.Live)
-			eventually(t, guestPatience, "webhooks arrive", func() bool { return w.webhooks.Load() > 0 })
+			testenv.Eventually(t, "the queries are live again", users.all[0].comments.Live)
+			testenv.Eventually(t, "webhooks arrive", func() bool { return w.webhooks.Load() > 0 })
 			t.Logf("a node had at most %d connections", peak.Load())
 			if peak.Load() > 7 {
 				t.Errorf("a node had %d connections, want at most 7", peak.Load())
@@ -69,7 +69,7 @@ func TestRollingUpgradeFromNodesThatHaveAllSlots(t *testing.T) {
 	users := w.addUsers(100)
 	users.work()
 	w.rollOut(users.work)
-	eventually(t, guestPatience, "the queries are live again", users.all[0].comments.Live)
+	testenv.Eventually(t, "the queries are live again", users.all[0].comments.Live)
 }
 
 // This measures what nodes with the default budget cost under load, and a minute later. With

@@ -17,10 +17,9 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/client/durable"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )
-
-const guestPatience = 2 * time.Minute
 
 // guestUser has the channel and the comments of a project open. Ten users share a project.
 type guestUser struct {
@@ -55,7 +54,7 @@ func (w *guestWorld) addUsers(n int) *guestUsers {
 		u.token, err = auth.Sign([]byte(tokenSecret), auth.Identity{Subject: u.id, ExpiresAt: time.Now().Add(time.Hour)})
 		users.must(err)
 		u.client, err = client.New(client.Options{
-			URL: "ws://" + w.front.addr, Token: constant(u.token), HTTPClient: &http.Client{Transport: transport},
+			URL: "ws://" + w.front.Addr, Token: constant(u.token), HTTPClient: &http.Client{Transport: transport},
 			MinBackoff: 50 * time.Millisecond, MaxBackoff: time.Second, Logger: slog.New(slog.DiscardHandler),
 		})
 		users.must(err)
@@ -92,7 +91,7 @@ func (us *guestUsers) must(err error) {
 func (us *guestUsers) work() {
 	us.t.Helper()
 	us.rounds++
-	ctx, cancel := context.WithTimeout(us.t.Context(), guestPatience)
+	ctx, cancel := context.WithTimeout(us.t.Context(), testenv.Patience)
 	defer cancel()
 	text := fmt.Sprintf("round %03d", us.rounds)
 	var writing sync.WaitGroup
@@ -111,8 +110,8 @@ func (us *guestUsers) work() {
 	us.editDocument(ctx, text)
 	writing.Wait()
 	for _, u := range us.all {
-		eventually(us.t, guestPatience, text+": "+u.id+" has the message", func() bool { return u.message.Load() == `"`+text+`"` })
-		eventually(us.t, guestPatience, text+": "+u.id+" has ten new comments", func() bool {
+		testenv.Eventually(us.t, text+": "+u.id+" has the message", func() bool { return u.message.Load() == `"`+text+`"` })
+		testenv.Eventually(us.t, text+": "+u.id+" has ten new comments", func() bool {
 			rows := u.comments.Rows()
 			return len(rows) >= 10 && bytes.Contains(rows[9], []byte(text))
 		})

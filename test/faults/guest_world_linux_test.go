@@ -62,7 +62,7 @@ type guestWorld struct {
 	budget   int    // postgres.connections; zero leaves the default
 	backend  string
 	webhooks atomic.Int64
-	front    *proxy
+	front    *testenv.Proxy
 	started  int
 
 	mu    sync.Mutex // guards below
@@ -77,10 +77,8 @@ func newGuestWorld(t *testing.T, settings ...string) *guestWorld {
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { w.webhooks.Add(1) }))
 	t.Cleanup(backend.Close)
 	w.backend = backend.URL
-	w.front = newProxy(t, "")
-	w.front.mu.Lock()
-	defer w.front.mu.Unlock()
-	w.front.pick = func() string { return w.someNode().addr }
+	w.front = testenv.NewProxy(t, "", testenv.ProxyOptions{})
+	w.front.Balance(func() string { return w.someNode().addr })
 	return w
 }
 

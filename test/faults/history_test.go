@@ -105,7 +105,7 @@ func TestHistoryIsExactWhenTheServerIsKilled(t *testing.T) {
 	for range kills {
 		before := acked[0].Load()
 		more := rnd.Int64N(300)
-		eventually(t, 3*time.Minute, "publishing goes on", func() bool { return acked[0].Load() > before+more })
+		testenv.EventuallyWithin(t, 3*time.Minute, "publishing goes on", func() bool { return acked[0].Load() > before+more })
 		s.signal(syscall.SIGKILL)
 		s.start()
 	}
@@ -116,7 +116,7 @@ func TestHistoryIsExactWhenTheServerIsKilled(t *testing.T) {
 		total += acked[p].Load()
 	}
 	for r := range seen {
-		eventually(t, 3*time.Minute, "reader "+strconv.Itoa(r)+" has everything", func() bool { return seen[r].Load() >= total })
+		testenv.EventuallyWithin(t, 3*time.Minute, "reader "+strconv.Itoa(r)+" has everything", func() bool { return seen[r].Load() >= total })
 	}
 	mu.Lock()
 	defer mu.Unlock()

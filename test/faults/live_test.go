@@ -111,8 +111,8 @@ type liveWorld struct {
 	db      *sql.DB // straight to the database
 	empty   string  // the statement that empties the table
 	server  *server
-	front   *proxy // between clients and server
-	back    *proxy // between server and PostgreSQL
+	front   *testenv.Proxy // between clients and server
+	back    *testenv.Proxy // between server and PostgreSQL
 	commits atomic.Int64
 
 	gate  sync.RWMutex // writers write while they hold it
@@ -121,7 +121,7 @@ type liveWorld struct {
 
 // newWorld starts a server over a database, with no client and no writer. database is what its
 // configuration says.
-func newWorld(t *testing.T, database, driver, dsn, create, empty string, back *proxy) *liveWorld {
+func newWorld(t *testing.T, database, driver, dsn, create, empty string, back *testenv.Proxy) *liveWorld {
 	t.Helper()
 	seed := testenv.Seed(t)
 	db, err := sql.Open(driver, dsn)
@@ -140,7 +140,7 @@ func newWorld(t *testing.T, database, driver, dsn, create, empty string, back *p
 		text += s.yaml()
 	}
 	w.server = w.serve(conf, addr, text)
-	w.front = newProxy(t, addr)
+	w.front = testenv.NewProxy(t, addr, testenv.ProxyOptions{})
 	return w
 }
 
@@ -169,8 +169,8 @@ func postgresWorld(t *testing.T, settings ...string) (*liveWorld, *testenv.Serve
 	if err != nil {
 		t.Fatal(err)
 	}
-	back := newProxy(t, u.Host)
-	u.Host = back.addr
+	back := testenv.NewProxy(t, u.Host, testenv.ProxyOptions{})
+	u.Host = back.Addr
 	return newWorld(t, u.String(), "pgx", pg.URL,
 		`CREATE TABLE items(id bigint PRIMARY KEY, grp int, score int, title text COLLATE "C", team text, note text); ALTER TABLE items REPLICA IDENTITY FULL`, "TRUNCATE items", back), pg
 }
@@ -352,7 +352,7 @@ func (w *liveWorld) connect() *liveClient {
 	c := &liveClient{log: &tail{size: 8 << 10}, received: &tail{size: 8 << 10}}
 	var err error
 	c.c, err = client.New(client.Options{
-		URL: "ws://" + w.front.addr, MinBackoff: 10 * time.Millisecond, MaxBackoff: 200 * time.Millisecond,
+		URL: "ws://" + w.front.Addr, MinBackoff: 10 * time.Millisecond, MaxBackoff: 200 * time.Millisecond,
 		Logger:     slog.New(slog.NewTextHandler(c.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		HTTPClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: recordingDialer(c.received)}},
 		Token: func(context.Context) (string, error) {
@@ -587,15 +587,15 @@ func TestListsConvergeWhenConnectionsAreCut(t *testing.T) {
 				}
 				for range 4 {
 					if sides[0] {
-						w.front.cut()
+						w.front.Reset()
 					}
 					if sides[1] {
-						w.back.cut()
+						w.back.Reset()
 					}
 					w.pass(20*time.Millisecond, 300*time.Millisecond)
 				}
 			})
-			t.Logf("%d and %d connections were cut", w.front.cuts, w.back.cuts)
+			t.Logf("%d and %d connections were cut", w.front.Cuts(), w.back.Cuts())
 			w.server.signal(syscall.SIGTERM)
 			w.noSlots()
 		})
@@ -613,9 +613,9 @@ func (w *liveWorld) cutOverALargeCommit() {
 	if !w.settle("before the large commit") {
 		w.t.FailNow()
 	}
-	release := sync.OnceFunc(w.front.hold(true, true))
+	release := w.front.Hold(testenv.BothWays)
 	defer release()
-	w.front.cut()
+	w.front.Reset()
 	w.exec("DELETE FROM items")
 	w.exec(fmt.Sprintf(insert, 10))
 	w.pass(100*time.Millisecond, 200*time.Millisecond)
@@ -641,7 +641,7 @@ func TestNewServerIsReadyBeforeClientsMove(t *testing.T) {
 				}
 				addr := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 				next := w.serve(filepath.Join(t.TempDir(), "tidewire.yaml"), addr, strings.Replace(string(text), w.server.addr, addr, 1))
-				w.front.lead(addr)
+				w.front.Redirect(addr)
 				w.server.signal(syscall.SIGTERM)
 				w.server = next
 			})
@@ -665,8 +665,8 @@ func TestListsConvergeOnNodesThatShareAFeed(t *testing.T) {
 		return w.serve(filepath.Join(t.TempDir(), "tidewire.yaml"), addr, "addr: "+addr+config)
 	}
 	leader := node()
-	w.front.lead(node().addr)
-	faults := []func(){func() {}, func() { leader.signal(syscall.SIGKILL); leader.start() }, func() { w.back.cut() }, func() { pg.Kill(); pg.Start() }}
+	w.front.Redirect(node().addr)
+	faults := []func(){func() {}, func() { leader.signal(syscall.SIGKILL); leader.start() }, func() { w.back.Reset() }, func() { pg.Kill(); pg.Start() }}
 	round := 0
 	w.run(testenv.Size(2, len(faults)), 6, func() {
 		faults[round%len(faults)]()
@@ -677,7 +677,7 @@ func TestListsConvergeOnNodesThatShareAFeed(t *testing.T) {
 // noSlots waits until the replication slots of a process that has ended are gone.
 func (w *liveWorld) noSlots() {
 	w.t.Helper()
-	eventually(w.t, time.Minute, "no replication slot is left", func() bool { return w.value("SELECT count(*) FROM pg_replication_slots") == "0" })
+	testenv.Eventually(w.t, "no replication slot is left", func() bool { return w.value("SELECT count(*) FROM pg_replication_slots") == "0" })
 }
 
 // While only tables are written that no live query reads, the database lets go of its log,
@@ -704,7 +704,7 @@ func TestPostgreSQLKeepsNoLogForAnIdleServer(t *testing.T) {
 	for range 8 {
 		w.exec("INSERT INTO other SELECT i, repeat('x', 300) FROM generate_series(1, 100000) i")
 		end := w.value("pg_current_wal_insert_lsn()")
-		eventually(t, time.Minute, "the log is confirmed and let go", func() bool {
+		testenv.Eventually(t, "the log is confirmed and let go", func() bool {
 			w.exec("CHECKPOINT")
 			return w.value("SELECT count(*) = 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= '"+end+"' AND restart_lsn >= '"+end+"'") == "true"
 		})

@@ -49,16 +49,14 @@ mutations:
 		servers[i].start()
 		up[i].Store(true)
 	}
-	front := newProxy(t, "")
-	front.mu.Lock()
-	front.pick = func() string {
+	front := testenv.NewProxy(t, "", testenv.ProxyOptions{})
+	front.Balance(func() string {
 		i := rnd.IntN(2)
 		if !up[i].Load() {
 			i = 1 - i
 		}
 		return servers[i].addr
-	}
-	front.mu.Unlock()
+	})
 
 	const writers, writes = 4, 250
 	var all, enqueuing sync.WaitGroup
@@ -71,7 +69,7 @@ mutations:
 			t.Fatal(err)
 		}
 		boxes[w] = box
-		c, err := client.New(client.Options{URL: "ws://" + front.addr, Outbox: box, Logger: slog.New(slog.DiscardHandler), MaxBackoff: 50 * time.Millisecond, MinBackoff: time.Millisecond})
+		c, err := client.New(client.Options{URL: "ws://" + front.Addr, Outbox: box, Logger: slog.New(slog.DiscardHandler), MaxBackoff: 50 * time.Millisecond, MinBackoff: time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,11 +101,11 @@ mutations:
 				t.Fatal(err)
 			}
 		default:
-			front.cut()
+			front.Reset()
 		}
 	}
 	enqueuing.Wait() // an outbox is also empty when its writer is slower than the server
-	eventually(t, 3*time.Minute, "empty outboxes", func() bool { return waiting() == 0 })
+	testenv.EventuallyWithin(t, 3*time.Minute, "empty outboxes", func() bool { return waiting() == 0 })
 	cancel()
 	all.Wait()
 	for w, b := range boxes {

@@ -82,10 +82,10 @@ func (p ormProject) serve(config string) (c *client.Client, shows func(text stri
 	var running sync.WaitGroup
 	running.Go(func() { _ = c.Run(p.Context()) })
 	p.Cleanup(running.Wait)
-	eventually(p.T, time.Minute, "a live query", q.Live)
+	testenv.Eventually(p.T, "a live query", q.Live)
 	return c, func(text string) {
 		p.Helper()
-		eventually(p.T, time.Minute, "a row with "+text, func() bool {
+		testenv.Eventually(p.T, "a row with "+text, func() bool {
 			return strings.Contains(fmt.Sprintf("%s", q.Rows()), text)
 		})
 	}

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -71,16 +70,16 @@ type revocationFault struct {
 
 var revocationFaults = []revocationFault{
 	{"engine silent", func(_ *revocationWorld, victim *revocationNode, revoke func()) {
-		defer victim.engine.hold(true, true)()
+		defer victim.engine.Hold(testenv.BothWays)()
 		revoke()
 	}},
 	{"engine cut", func(_ *revocationWorld, victim *revocationNode, revoke func()) {
-		defer victim.engine.hold(true, true)()
+		defer victim.engine.Hold(testenv.BothWays)()
 		revoke()
-		victim.engine.cut() // The notifications that were held back are lost.
+		victim.engine.Reset() // The notifications that were held back are lost.
 	}},
 	{"engine killed", func(w *revocationWorld, victim *revocationNode, revoke func()) {
-		defer victim.engine.hold(true, true)()
+		defer victim.engine.Hold(testenv.BothWays)()
 		revoke()
 		w.engine.server.Kill()
 		w.engine.server.Start()
@@ -96,14 +95,14 @@ var revocationFaults = []revocationFault{
 		victim.start()
 	}},
 	{"feed silent", func(w *revocationWorld, victim *revocationNode, revoke func()) {
-		defer victim.feed.hold(true, true)()
+		defer victim.feed.Hold(testenv.BothWays)()
 		revoke()
 		w.awaitNewData(victim.bystander) // The node rereads its results.
 	}},
 	{"feed killed", func(w *revocationWorld, victim *revocationNode, revoke func()) {
-		defer victim.feed.hold(true, true)()
+		defer victim.feed.Hold(testenv.BothWays)()
 		revoke()
-		victim.feed.cut()
+		victim.feed.Reset()
 	}},
 }
 
@@ -117,11 +116,9 @@ const (
 
 var revocationChannels = []string{"kept", "live"}
 
-const revocationPatience = 2 * time.Minute
-
 type revocationNode struct {
 	*server
-	engine, feed *proxy
+	engine, feed *testenv.Proxy
 	bystander    *revocationActor
 }
 
@@ -212,14 +209,9 @@ func newRevocationWorld(t *testing.T, shared engine) *revocationWorld {
 }
 
 // proxyFor returns a proxy for the host of a URL, and the URL that leads through it.
-func proxyFor(t *testing.T, target string) (*proxy, string) {
-	u, err := url.Parse(target)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := newProxy(t, u.Host)
-	u.Host = p.addr
-	return p, u.String()
+func proxyFor(t *testing.T, target string) (*testenv.Proxy, string) {
+	p := testenv.NewProxy(t, target, testenv.ProxyOptions{})
+	return p, p.URL
 }
 
 func (w *revocationWorld) exec(statement string, args ...any) {
@@ -344,7 +336,7 @@ func (w *revocationWorld) awaitNewData(actors ...*revocationActor) {
 	w.t.Helper()
 	now := w.serial.Load()
 	for _, a := range actors {
-		eventually(w.t, revocationPatience, a.id+" gets new data", func() bool { return a.hasAllAfter(now) })
+		testenv.Eventually(w.t, a.id+" gets new data", func() bool { return a.hasAllAfter(now) })
 	}
 }
 
@@ -363,7 +355,7 @@ func (w *revocationWorld) revoke(a *revocationActor) {
 		w.denied.Store(a.id+" "+name, true)
 	}
 	for _, command := range commands {
-		eventually(w.t, revocationPatience, command+" is confirmed", func() bool { return w.post("/v1/actors/"+a.id+"/"+command, "") })
+		testenv.Eventually(w.t, command+" is confirmed", func() bool { return w.post("/v1/actors/"+a.id+"/"+command, "") })
 	}
 	a.revokedAt = w.serial.Load()
 }
@@ -390,7 +382,7 @@ func (w *revocationWorld) round(fault revocationFault) {
 		// The long form also has faults so long that the others take the node for dead.
 		least := time.Duration(testenv.Size(0, w.rnd.IntN(3))) * 7 * time.Second
 		enough := w.serial.Load() + 10
-		eventually(w.t, revocationPatience, "later data is published", func() bool { return w.published.Load() > enough && time.Since(began) >= least })
+		testenv.Eventually(w.t, "later data is published", func() bool { return w.published.Load() > enough && time.Since(began) >= least })
 	})
 	w.awaitNewData(bystanders...)
 	w.t.Logf("%s on node %d: over after %s", fault.name, order[0], time.Since(began).Round(time.Millisecond))

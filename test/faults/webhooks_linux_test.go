@@ -165,7 +165,7 @@ func TestWebhooksSurviveKillsInACluster(t *testing.T) {
 			want := map[tidewire.WebhookType]int{
 				tidewire.WebhookReset: partitions, tidewire.WebhookConnected: people, tidewire.WebhookOccupied: people, tidewire.WebhookJoined: people,
 			}
-			eventually(t, 2*time.Minute, "resets, and all that is there", func() bool {
+			testenv.Eventually(t, "resets, and all that is there", func() bool {
 				got := map[tidewire.WebhookType]int{}
 				for _, batch := range b.batches()[before:] {
 					for _, e := range batch.Events {
@@ -201,7 +201,7 @@ channels: [{pattern: "room.*", guard: authenticated, presence: true, webhooks: [
 	}
 	await := func(what string) {
 		t.Helper()
-		eventually(t, 3*time.Minute, what, func() bool {
+		testenv.EventuallyWithin(t, 3*time.Minute, what, func() bool {
 			_, acted := b.history()
 			total, backlog := nodes[0].webhookTotals()
 			return acted >= events && total == partitions && backlog == 0
@@ -211,17 +211,15 @@ channels: [{pattern: "room.*", guard: authenticated, presence: true, webhooks: [
 		}
 	}
 
-	front := newProxy(t, "")
+	front := testenv.NewProxy(t, "", testenv.ProxyOptions{})
 	rnd := testenv.Rand(t)
-	front.mu.Lock()
-	front.pick = func() string { return nodes[rnd.IntN(count)].addr }
-	front.mu.Unlock()
+	front.Balance(func() string { return nodes[rnd.IntN(count)].addr })
 	for range partitions {
 		expect("/", tidewire.WebhookReset)
 	}
 	for i := range people {
 		actor := fmt.Sprint("resident", i)
-		visit(t, front.addr, actor)
+		visit(t, front.Addr, actor)
 		expectOf(actor, tidewire.WebhookConnected, tidewire.WebhookOccupied, tidewire.WebhookJoined)
 	}
 	await("the residents arrive")
@@ -236,7 +234,7 @@ channels: [{pattern: "room.*", guard: authenticated, presence: true, webhooks: [
 			expectOf(actor, tidewire.WebhookConnected, tidewire.WebhookOccupied, tidewire.WebhookJoined)
 			expectOf(actor, tidewire.WebhookDisconnected, tidewire.WebhookVacated, tidewire.WebhookLeft)
 		}
-		eventually(t, time.Minute, "the guests are in the backlog", func() bool {
+		testenv.Eventually(t, "the guests are in the backlog", func() bool {
 			_, backlog := victim.webhookTotals()
 			return backlog >= 3*people
 		})
@@ -248,7 +246,7 @@ channels: [{pattern: "room.*", guard: authenticated, presence: true, webhooks: [
 		b.start()
 		victim.start()
 		// The backend dies once more, while the backlog is being delivered.
-		eventually(t, time.Minute, "deliveries resume", func() bool {
+		testenv.Eventually(t, "deliveries resume", func() bool {
 			_, acted := b.history()
 			return acted > events-6*people
 		})

@@ -81,7 +81,7 @@ limits: {frames_per_second: 100000, frame_burst: 1000}
 app: {url: %q, secret: app-secret-0123456789}
 channels: [{pattern: "room.*", guard: public, webhooks: [%s]}]
 `, shared.url, backend.URL, declared))
-	eventually(t, time.Minute, "all partitions have an owner", func() bool {
+	testenv.Eventually(t, "all partitions have an owner", func() bool {
 		owned, _ := nodes[0].webhookTotals()
 		return owned == partitions || declared == ""
 	})
@@ -106,7 +106,7 @@ channels: [{pattern: "room.*", guard: public, webhooks: [%s]}]
 	delivered, offered := float64(counter.count()-before)/window, float64(2*(visits.Load()-visitsBefore))/window
 	clients.Wait()
 	total := 2 * int(visits.Load())
-	eventually(t, time.Minute, "all events arrive", func() bool { return counter.count() == total || declared == "" })
+	testenv.Eventually(t, "all events arrive", func() bool { return counter.count() == total || declared == "" })
 
 	var cpu time.Duration
 	for _, n := range nodes {

@@ -142,7 +142,7 @@ func TestConnectionLimitIsAReservation(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "all wait in the authenticator", func() bool { return inside.Load() == 20 })
+	testenv.Eventually(t, "all wait in the authenticator", func() bool { return inside.Load() == 20 })
 	close(gate)
 	wg.Wait()
 	if ok.Load() != 5 || shed.Load() != 15 {
@@ -284,8 +284,8 @@ func (s *server) oneWrite(n int, msg func(int) string) map[string]int {
 		select {
 		case a := <-answers:
 			got[a]++
-		case <-time.After(patience):
-			s.t.Fatalf("only %v after %s", got, patience)
+		case <-time.After(testenv.Patience):
+			s.t.Fatalf("only %v after %s", got, testenv.Patience)
 		}
 	}
 	return got
@@ -342,7 +342,7 @@ func TestChannelsOfANodeAreLimited(t *testing.T) {
 	}
 	_ = a.conn.CloseNow()
 	_ = b.conn.CloseNow()
-	eventually(t, "no channel is left", func() bool { return s.Stats().Channels == 0 })
+	testenv.Eventually(t, "no channel is left", func() bool { return s.Stats().Channels == 0 })
 }
 
 // Shows S07.
@@ -373,7 +373,7 @@ func TestTenantCapCountsAcrossConnectionsAndIsGivenBack(t *testing.T) {
 	}
 	_ = a.conn.Close(websocket.StatusNormalClosure, "")
 	c, subscribed := s.connectAs("ok-d@x"), 0
-	eventually(t, "the places of a are free", func() bool {
+	testenv.Eventually(t, "the places of a are free", func() bool {
 		subscribed += s.burst(c, 1, func(int) string { return sub(subscribed) })["subscribed"]
 		return subscribed == 5
 	})
@@ -477,8 +477,8 @@ func TestSlowSubscriberIsDroppedToldAndClosed(t *testing.T) {
 	if d := s.Stats().Dropped; d < 32 {
 		t.Fatalf("Dropped = %d, want at least 32", d)
 	}
-	eventually(t, "one connection is left", func() bool { return s.Stats().Connections == 1 })
-	eventually(t, "a warning names the channel (S10)", func() bool {
+	testenv.Eventually(t, "one connection is left", func() bool { return s.Stats().Connections == 1 })
+	testenv.Eventually(t, "a warning names the channel (S10)", func() bool {
 		return strings.Contains(s.logs.String(), "frames dropped") && strings.Contains(s.logs.String(), "channel=open.a")
 	})
 	_ = healthy.conn.CloseNow()
@@ -487,6 +487,7 @@ func TestSlowSubscriberIsDroppedToldAndClosed(t *testing.T) {
 
 // Shows S35.
 func TestIdleAndSilentConnectionsAreSwept(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s := start(t, tidewire.Options{HelloTimeout: time.Second, IdleTimeout: 2 * time.Second, PingInterval: 200 * time.Millisecond, PresenceGrace: -1})
 	silent := s.dial(dialOptions{})
@@ -549,7 +550,7 @@ func TestDrainGivesSlotsThenCloses(t *testing.T) {
 	}
 	stopped := make(chan struct{})
 	go func() { s.stop(); close(stopped) }()
-	eventually(t, "readiness is red", func() bool {
+	testenv.Eventually(t, "readiness is red", func() bool {
 		resp, err := http.Get(s.http.URL + "/readyz")
 		if err != nil {
 			return false

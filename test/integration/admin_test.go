@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/node/access"
 )
 
@@ -22,7 +23,7 @@ var operatorKeys = auth.NewAPIKeys(map[string]auth.Identity{
 // adminList repeats a request until every node has replied in time.
 func adminList[T any](s *server, method, path string) (l admin.List[T]) {
 	s.t.Helper()
-	eventually(s.t, path, func() bool {
+	testenv.Eventually(s.t, path, func() bool {
 		_, body := s.call(method, path, "admin", "")
 		l = admin.List[T]{}
 		return json.Unmarshal([]byte(body), &l) == nil && !l.Partial

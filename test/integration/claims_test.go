@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Shows S03, S04.
@@ -99,7 +100,7 @@ func TestATokenWithinItsLeewayIsGoodEverywhere(t *testing.T) {
 			return tidewire.AuthenticateWith(jwt)(r)
 		},
 	}, func(n *tidewire.Node) error { return n.Object("**", tidewire.ObjectOptions{Guard: tidewire.Public}) })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	goWS, _, err := s.dialWS(token)
 	if err != nil {

@@ -57,7 +57,7 @@ func startOn(t *testing.T, shared stream.Store, n int, opts tidewire.Options, de
 		nodes[i] = start(t, o, declare...)
 	}
 	for _, s := range nodes {
-		eventually(t, "every node knows all nodes", func() bool { return len(s.Nodes()) == n })
+		testenv.Eventually(t, "every node knows all nodes", func() bool { return len(s.Nodes()) == n })
 	}
 	return nodes, links
 }
@@ -155,7 +155,7 @@ func TestClocksMayDifferByMinutes(t *testing.T) {
 				c.join("s", "kept.a", "{}")
 			}
 			for _, s := range nodes {
-				eventually(t, "both are there", func() bool { return slices.Equal(members(s, "kept.a"), []string{"ann", "bob"}) })
+				testenv.Eventually(t, "both are there", func() bool { return slices.Equal(members(s, "kept.a"), []string{"ann", "bob"}) })
 			}
 			ann.send(`{"type":"state","channel":"kept.a","data":1}`)
 			bob.await("the state of ann", func(m message) bool { return m.Type == "state" && m.Member == "ann" })
@@ -229,7 +229,7 @@ func TestRostersOfAllNodesAreOne(t *testing.T) {
 	all := func(what string, want ...string) {
 		t.Helper()
 		for i, s := range nodes {
-			eventually(t, fmt.Sprintf("%s: node %d lists %v", what, i, want), func() bool { return slices.Equal(members(s, "open.a"), want) })
+			testenv.Eventually(t, fmt.Sprintf("%s: node %d lists %v", what, i, want), func() bool { return slices.Equal(members(s, "open.a"), want) })
 		}
 	}
 	var clients []*client
@@ -389,7 +389,7 @@ func TestOrdersReachAllNodes(t *testing.T) {
 func TestTheClusterIsListed(t *testing.T) {
 	t.Parallel()
 	nodes := startMany(t, 2, tidewire.Options{Backend: auth.NewAPIKeys(map[string]auth.Identity{apiKey: {Subject: "backend"}}), Build: "b1"})
-	eventually(t, "both nodes are ready", func() bool {
+	testenv.Eventually(t, "both nodes are ready", func() bool {
 		for _, s := range nodes {
 			resp, err := http.Get(s.http.URL + "/readyz")
 			if err != nil {
@@ -432,7 +432,7 @@ func TestNumbersOfAChannelAreThoseOfAllNodes(t *testing.T) {
 	if _, err := links[0].Append(t.Context(), "cluster/nodes", []byte(before), stream.AppendOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node is there twice", func() bool { return len(nodes[0].Nodes()) == 4 })
+	testenv.Eventually(t, "the node is there twice", func() bool { return len(nodes[0].Nodes()) == 4 })
 	for i, s := range nodes {
 		for range i + 1 {
 			c := s.connect()
@@ -505,7 +505,7 @@ func TestObjectsLeaveANodeThatDrainsAtOnce(t *testing.T) {
 		nodes[0].stop()
 	}()
 	stays.want("reconnect")
-	eventually(t, "the object is on the other node", func() bool {
+	testenv.Eventually(t, "the object is on the other node", func() bool {
 		resp, _ := nodes[1].call("POST", "/v1/objects/o.1/channels/c/subscriptions", "key-1", "")
 		return resp.StatusCode == 200
 	})
@@ -640,15 +640,15 @@ func TestNodeThatWasTakenForDeadComesBack(t *testing.T) {
 	ann.join("s", "open.a", "{}")
 	bob := nodes[1].connectAs("ok-bob")
 	bob.join("s", "open.a", "{}")
-	lists := func(what string, patience time.Duration, s *server, want ...string) {
+	lists := func(what string, s *server, want ...string) {
 		t.Helper()
-		testenv.Eventually(t, patience, what, func() bool { return slices.Equal(members(s, "open.a"), want) })
+		testenv.Eventually(t, what, func() bool { return slices.Equal(members(s, "open.a"), want) })
 	}
-	lists("both are there", patience, nodes[1], "ann", "bob")
+	lists("both are there", nodes[1], "ann", "bob")
 	before := nodes[0].Nodes()
 	links[0].Cut(true)
 	cut := time.Now()
-	lists("ann has left", 30*time.Second, nodes[1], "bob")
+	lists("ann has left", nodes[1], "bob")
 	if passed := time.Since(cut); passed < 7*time.Second {
 		t.Errorf("the node was taken for dead after %s", passed)
 	}
@@ -662,7 +662,7 @@ func TestNodeThatWasTakenForDeadComesBack(t *testing.T) {
 	}
 	links[0].Cut(false)
 	for _, s := range nodes {
-		lists("both are there again", 30*time.Second, s, "ann", "bob")
+		lists("both are there again", s, "ann", "bob")
 	}
 	if after := nodes[1].Nodes(); len(after) != 2 || after[0].Name == before[0].Name {
 		t.Errorf("the nodes were %+v, and are %+v", before, after)
@@ -758,11 +758,11 @@ func TestNodesAreReadyAfterAFailover(t *testing.T) {
 			return true
 		}
 	}
-	testenv.Eventually(t, patience, "the nodes are ready", ready(http.StatusOK))
+	testenv.Eventually(t, "the nodes are ready", ready(http.StatusOK))
 	for _, l := range links {
 		l.Cut(true)
 	}
-	testenv.Eventually(t, 30*time.Second, "no node is ready", ready(http.StatusServiceUnavailable))
+	testenv.Eventually(t, "no node is ready", ready(http.StatusServiceUnavailable))
 	for _, l := range links {
 		l.Cut(false)
 	}
@@ -771,7 +771,7 @@ func TestNodesAreReadyAfterAFailover(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testenv.Eventually(t, 30*time.Second, "the nodes are ready again", ready(http.StatusOK))
+	testenv.Eventually(t, "the nodes are ready again", ready(http.StatusOK))
 }
 
 // A guard that hangs delays no other order.

@@ -65,7 +65,7 @@ func TestNodesWriteWhatOlderOnesRead(t *testing.T) {
 	s := start(t, tidewire.Options{Name: "old", Build: "b1", Authenticate: bearer, Cluster: &tidewire.Cluster{Store: store, Address: "http://old.test"}}, kept, versions)
 	wrote := func(part string) {
 		t.Helper()
-		eventually(t, "an entry with "+part, func() bool { return store.has(part) })
+		testenv.Eventually(t, "an entry with "+part, func() bool { return store.has(part) })
 	}
 	wrote(`"out"`)
 	ann := s.connectAs("ok-ann")
@@ -144,7 +144,7 @@ func TestNodesReadWhatOthersWrite(t *testing.T) {
 			s := start(t, tidewire.Options{Authenticate: bearer, DrainWindow: time.Hour, Cluster: &tidewire.Cluster{Store: store}}, kept, versions)
 			nodes := func(n int) {
 				t.Helper()
-				eventually(t, fmt.Sprint(n, " nodes"), func() bool { return len(s.Nodes()) == n })
+				testenv.Eventually(t, fmt.Sprint(n, " nodes"), func() bool { return len(s.Nodes()) == n })
 			}
 			nodes(1)
 			write("cluster/nodes", `"here","node":("dead"|.*"b1"(}|,"new"))`)
@@ -189,7 +189,7 @@ func TestNodesReadWhatOthersWrite(t *testing.T) {
 			}
 
 			write("cluster/nodes", `"empty"`)
-			eventually(t, "the object is here", func() bool {
+			testenv.Eventually(t, "the object is here", func() bool {
 				_, body := s.call("DELETE", "/v1/objects/o.1/channels/"+name, "ok-ann", "")
 				return strings.Contains(body, "closed")
 			})

@@ -144,7 +144,7 @@ var liveActors = []string{"ann", "bob", "cyd"}
 
 func converge(t *testing.T, db *sql.DB, followed feed.Database, empty string) {
 	const writers, clients, perClient = 8, 40, 5
-	rounds, writing := testenv.Size(2, 4), 700*time.Millisecond
+	rounds, writing := testenv.Size(testenv.Quick(1, 2), 4), 700*time.Millisecond
 	minutes, _ := strconv.Atoi(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"))
 	until := time.Now().Add(time.Duration(minutes) * time.Minute)
 	seed := testenv.Seed(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/node/fallback/fallbacktest"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 const helloFrame = `{"type":"hello","protocol":1}`
@@ -55,7 +56,7 @@ func (p *poller) send(frames ...string) {
 }
 
 func (p *poller) read() (message, error) {
-	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.t.Context(), testenv.Patience)
 	defer cancel()
 	for len(p.unread) == 0 {
 		err := p.Receive(ctx, false, func(frame []byte) {
@@ -128,7 +129,7 @@ func (s *server) publishOrFail(channel string, data any) {
 
 func TestFallbackRejectsBadRequestsAndKeepsTheConnection(t *testing.T) {
 	t.Parallel()
-	s := start(t, tidewire.Options{Authenticate: tokenIsActor, HelloTimeout: patience})
+	s := start(t, tidewire.Options{Authenticate: tokenIsActor, HelloTimeout: testenv.Patience})
 	p := s.poller("tidewire.token.ann")
 	for _, c := range []struct{ path, body, want string }{
 		{"", `{"protocols":[]}`, "400 PROTOCOL_VERSION"},
@@ -169,7 +170,7 @@ func TestFallbackRejectsBadRequestsAndKeepsTheConnection(t *testing.T) {
 func TestFallbackResponsesPassProxiesAndBrowsers(t *testing.T) {
 	t.Parallel()
 	const origin = "https://app.example.com"
-	s := start(t, tidewire.Options{AllowedOrigins: []string{origin}, HelloTimeout: patience})
+	s := start(t, tidewire.Options{AllowedOrigins: []string{origin}, HelloTimeout: testenv.Patience})
 	p := s.poller()
 	p.Header.Set("Origin", origin)
 	for body, hasLength := range map[string]bool{`{"after":1,"waitMs":0}`: true, `{"after":1,"waitMs":1,"stream":true}`: false} {
@@ -199,7 +200,7 @@ func TestFallbackCanBeTurnedOff(t *testing.T) {
 
 func TestFallbackIsCountedByTransport(t *testing.T) {
 	t.Parallel()
-	s := start(t, tidewire.Options{HelloTimeout: patience})
+	s := start(t, tidewire.Options{HelloTimeout: testenv.Patience})
 	s.connect()
 	s.poller()
 	changes := s.poller()
@@ -219,8 +220,9 @@ func TestFallbackIsCountedByTransport(t *testing.T) {
 }
 
 func TestAbandonedFallbackConnectionsTakeAPlaceUntilTheyTimeOut(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
-	full := start(t, tidewire.Options{Limits: tidewire.Limits{Connections: 2}, HelloTimeout: patience})
+	full := start(t, tidewire.Options{Limits: tidewire.Limits{Connections: 2}, HelloTimeout: testenv.Patience})
 	full.connect()
 	p := full.newPoller()
 	p.check(p.Open(t.Context()))
@@ -233,16 +235,16 @@ func TestAbandonedFallbackConnectionsTakeAPlaceUntilTheyTimeOut(t *testing.T) {
 	mute.check(mute.Open(t.Context()))
 	mute.wantClose(4002)
 
-	s := start(t, tidewire.Options{PingInterval: 20 * time.Millisecond, PongTimeout: 50 * time.Millisecond, HelloTimeout: patience})
+	s := start(t, tidewire.Options{PingInterval: 20 * time.Millisecond, PongTimeout: 50 * time.Millisecond, HelloTimeout: testenv.Patience})
 	silent := s.newPoller()
 	silent.check(silent.Open(t.Context()))
-	eventually(t, "the silent connection ends", func() bool { return s.Stats().DeadPeers == 1 && s.Stats().Connections == 0 })
-	eventually(t, "its id is forgotten", func() bool { return silent.post("/send", `{}`) != nil })
+	testenv.Eventually(t, "the silent connection ends", func() bool { return s.Stats().DeadPeers == 1 && s.Stats().Connections == 0 })
+	testenv.Eventually(t, "its id is forgotten", func() bool { return silent.post("/send", `{}`) != nil })
 }
 
 func TestFallbackClientThatNeverAcknowledgesTakesBoundedMemory(t *testing.T) {
 	t.Parallel()
-	s := start(t, tidewire.Options{HelloTimeout: patience}, func(n *tidewire.Node) error {
+	s := start(t, tidewire.Options{HelloTimeout: testenv.Patience}, func(n *tidewire.Node) error {
 		return n.Channel("lossy", tidewire.ChannelOptions{Guard: tidewire.Public, Policy: tidewire.PolicyDropOldest})
 	})
 	p := s.poller()
@@ -274,7 +276,7 @@ func TestRemoveThenPublishLeaksNothingToAPoller(t *testing.T) {
 		}
 		return nil
 	}
-	options := tidewire.Options{Authenticate: tokenIsActor, HelloTimeout: patience, Limits: tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 1000}}
+	options := tidewire.Options{Authenticate: tokenIsActor, HelloTimeout: testenv.Patience, Limits: tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 1000}}
 	s := start(t, options, func(n *tidewire.Node) error { return n.Channel("team", tidewire.ChannelOptions{Guard: guard}) })
 	p := s.poller("tidewire.token.ann")
 	p.subscribe("open.marks")
@@ -296,7 +298,7 @@ func TestRemoveThenPublishLeaksNothingToAPoller(t *testing.T) {
 	// A disconnect also takes back what the client has not fetched.
 	written := s.Stats().Written
 	s.publishOrFail("open.marks", "not fetched")
-	eventually(t, "the frame leaves the hub", func() bool { return s.Stats().Written > written })
+	testenv.Eventually(t, "the frame leaves the hub", func() bool { return s.Stats().Written > written })
 	_, err := s.Disconnect(t.Context(), "ann")
 	p.check(err)
 	p.wantClose(1008)
@@ -304,7 +306,7 @@ func TestRemoveThenPublishLeaksNothingToAPoller(t *testing.T) {
 
 func TestAnyNodeServesAFallbackConnection(t *testing.T) {
 	t.Parallel()
-	nodes := startMany(t, 3, tidewire.Options{HelloTimeout: patience, DrainWindow: patience})
+	nodes := startMany(t, 3, tidewire.Options{HelloTimeout: testenv.Patience, DrainWindow: testenv.Patience})
 	owner, draining, other := nodes[0], nodes[1], nodes[2]
 	p := owner.poller()
 	p.URL = draining.http.URL

@@ -337,7 +337,7 @@ func TestConnectionOfAPageWithoutEchoIsLeftOut(t *testing.T) {
 
 func (s *server) eventuallyHead(channel string, offset uint64) {
 	s.t.Helper()
-	eventually(s.t, "appended", func() bool {
+	testenv.Eventually(s.t, "appended", func() bool {
 		h, err := s.History(s.t.Context(), channel, tidewire.HistorySince{Last: 1}, 1)
 		return err == nil && h.Offset == offset
 	})
@@ -429,7 +429,7 @@ func TestGapIsMendedOnTheLiveSubscription(t *testing.T) {
 // Under catch-up a stalled reader misses nothing and does not hold the publisher up.
 // Shows S10 and P44.
 func TestCatchUpMissesNothingAndHoldsNobodyUp(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	t.Parallel()
 	const total = 3000
 	s := startLog(t, tidewire.Options{Limits: tidewire.Limits{QueueMessages: 64, QueueBytes: 512 << 10}}, tidewire.History{Size: total, Bytes: 64 << 20}, "")
@@ -554,6 +554,7 @@ func TestNothingIsPretendedWhileTheStoreIsDown(t *testing.T) {
 // The application reads how far each has come, and who is behind.
 // Shows B14 and P49.
 func TestApplicationReadsAcknowledgements(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s := startLog(t, tidewire.Options{AckTimeout: 100 * time.Millisecond}, tidewire.History{AckWindow: 4}, "")
 	a, b, c := s.connect(), s.connect(), s.connect()
@@ -571,7 +572,7 @@ func TestApplicationReadsAcknowledgements(t *testing.T) {
 	a.wantNumbers(5, 6)
 	b.wantNumbers(1, 4) // and no more
 	var acks tidewire.Acks
-	eventually(t, "b slow", func() bool {
+	testenv.Eventually(t, "b slow", func() bool {
 		if err := json.NewDecoder(s.get(t, "/v1/channels/log.a/acks", http.StatusOK).Body).Decode(&acks); err != nil {
 			t.Fatal(err)
 		}
@@ -595,7 +596,7 @@ func TestApplicationReadsAcknowledgements(t *testing.T) {
 	b.wantNumbers(5, 6)
 	b.send(`{"type":"ack","channel":"log.a","offset":6}`)
 	a.send(`{"type":"ack","channel":"log.a","offset":999}`, `{"type":"ack","channel":"log.other","offset":1}`)
-	eventually(t, "all acknowledged", func() bool {
+	testenv.Eventually(t, "all acknowledged", func() bool {
 		got, err := s.Acks(t.Context(), "log.a")
 		return err == nil && got.Lowest == 6
 	})
@@ -679,10 +680,10 @@ func TestHistory_GoWSFace(t *testing.T) {
 	if err := conn.Write(t.Context(), websocket.MessageText, []byte(`{"type":"subscribe","data":"log.a"}`)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "subscribed", func() bool { return s.Subscribers("log.a") == 1 })
+	testenv.Eventually(t, "subscribed", func() bool { return s.Subscribers("log.a") == 1 })
 	s.publish("log.a", "hello")
 	for {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		_, b, err := conn.Read(ctx)
 		cancel()
 		if err != nil {
@@ -734,7 +735,7 @@ func TestMessagesSurviveCutConnections(t *testing.T) {
 					return
 				}
 				since := fmt.Sprintf(`{"offset":%d,"epoch":%q}`, len(orders[r]), epoch)
-				ctx, cancel := context.WithTimeout(context.Background(), patience)
+				ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 				_ = conn.Write(ctx, websocket.MessageText, []byte(`{"type":"hello","protocol":1}`))
 				_ = conn.Write(ctx, websocket.MessageText, []byte(`{"type":"subscribe","sid":"1","channel":"log.a","since":`+since+`}`))
 				for cut := rnd.IntN(200); cut > 0 && len(orders[r]) < total; {
@@ -809,7 +810,7 @@ func TestLogsAreLetGoWithTheLastSubscriber(t *testing.T) {
 		a.send(`{"type":"unsubscribe","sid":"1"}`)
 		a.want("unsubscribed")
 		_ = b.conn.CloseNow()
-		eventually(t, "let go", func() bool { return store.watches.Load() == 0 })
+		testenv.Eventually(t, "let go", func() bool { return store.watches.Load() == 0 })
 	}
 }
 

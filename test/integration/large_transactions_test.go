@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -29,7 +30,7 @@ func TestNodeStaysReadyWhileTheFeedAdvances(t *testing.T) {
 	t.Parallel()
 	db := &lagging{Memory: cardsDB(t)}
 	s := start(t, tidewire.Options{Database: db}, func(n *tidewire.Node) error { return n.Query(board(tidewire.Public)) })
-	eventually(t, "ready", func() bool {
+	testenv.Eventually(t, "ready", func() bool {
 		resp, err := http.Get(s.http.URL + "/readyz")
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 	})
@@ -75,7 +76,7 @@ func TestOversizedSQLiteTransactionRereadsOnlyItsTables(t *testing.T) {
 		INSERT INTO late VALUES (1); COMMIT`)
 	check(err)
 	for name, rows := range want {
-		eventually(t, name+" shows "+rows, func() bool { return strings.Contains(string(entries[name].Snapshot().Payload), rows) })
+		testenv.Eventually(t, name+" shows "+rows, func() bool { return strings.Contains(string(entries[name].Snapshot().Payload), rows) })
 	}
 	if now := e.Stats(); now.Resets != before.Resets || now.Selects != before.Selects+1 {
 		t.Errorf("%d resets and %d reads, want 0 and 1", now.Resets-before.Resets, now.Selects-before.Selects)

@@ -69,7 +69,7 @@ func (s *server) listeners(channel string, history bool) []listener {
 	add := func(name, path string, compression websocket.CompressionMode, frames ...string) {
 		conn := s.listen(path, compression, frames...)
 		all = append(all, listener{name, func() (json.RawMessage, error) {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 			defer cancel()
 			for {
 				_, b, err := conn.Read(ctx)
@@ -90,7 +90,7 @@ func (s *server) listeners(channel string, history bool) []listener {
 		add("native "+name, "/v1/socket", compression, `{"type":"hello","protocol":1}`, fmt.Sprintf(`{"type":"subscribe","sid":"1","channel":%q}`, channel))
 		add("go-ws "+name, "/ws", compression, fmt.Sprintf(`{"type":"subscribe","data":%q}`, channel))
 	}
-	eventually(s.t, "all are subscribed", func() bool { return s.Subscribers(channel) == 4 })
+	testenv.Eventually(s.t, "all are subscribed", func() bool { return s.Subscribers(channel) == 4 })
 	if history {
 		offset := 0
 		all = append(all, listener{"HTTP", func() (json.RawMessage, error) {
@@ -117,6 +117,7 @@ func (s *server) listeners(channel string, history bool) []listener {
 // The largest message that is accepted reaches subscribers of every dialect, and one byte more
 // reaches nobody: whatever it consists of, and whoever listens.
 func TestTheLargestMessageReachesAllAndALargerOneNobody(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	for name, limits := range map[string]tidewire.Limits{"default": {QueueBytes: 1 << 20}, "lowered": lowered} {
 		for _, channel := range []string{"open.c", "log.cc"} {
@@ -225,7 +226,7 @@ func TestFullRosterArrives(t *testing.T) {
 				c.send(fmt.Sprintf(`{"type":"subscribe","sid":"1","channel":"open.room","presence":{"data":%s}}`, data),
 					fmt.Sprintf(`{"type":"state","channel":"open.room","data":%s}`, data))
 			}
-			eventually(t, "all are there", func() bool { return s.Roster("open.room").Total == members })
+			testenv.Eventually(t, "all are there", func() bool { return s.Roster("open.room").Total == members })
 			_, o := s.observe("open.room")
 			if o.total != members || len(o.members) != members {
 				t.Errorf("the roster lists %d of %d, want %d", len(o.members), o.total, members)
@@ -242,6 +243,7 @@ func TestFullRosterArrives(t *testing.T) {
 // The largest frame that a client may send reaches everybody, is answered, and closes nothing. One
 // byte more closes the publisher, and reaches nobody.
 func TestTheLargestFrameOfAClientIsAnsweredAndReachesAll(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	for _, channel := range []string{"open.c", "log.c"} {
 		t.Run(channel, func(t *testing.T) {
@@ -314,6 +316,7 @@ func TestTheLargestStateReachesObserversAndALargerOneNobody(t *testing.T) {
 }
 
 func TestTheLargestTextOfAnObjectReachesFollowersAndALargerOneNobody(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	s, _ := objectServer(t, tidewire.Options{}, object.Options{})
 	f := s.follow(t.Context(), "o/log", "")
@@ -359,7 +362,7 @@ func TestTheLargestListArrivesAndALargerOneIsRefused(t *testing.T) {
 		if m.Type == "refused" && m.Code == "RESULT_TOO_LARGE" {
 			return 0
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		defer cancel()
 		_, b, err := c.conn.Read(ctx)
 		if err != nil || !strings.Contains(string(b[:40]), `"snapshot"`) {
@@ -481,7 +484,7 @@ func TestStoreThatHangsStopsOnlyItsChannels(t *testing.T) {
 			c.send(fmt.Sprintf(`{"type":"publish","channel":"log.%d","data":1}`, i))
 		}
 	}
-	eventually(t, "many wait", func() bool { return store.waiting.Load() >= 300 })
+	testenv.Eventually(t, "many wait", func() bool { return store.waiting.Load() >= 300 })
 	other := s.connect()
 	began := time.Now()
 	other.send(`{"type":"publish","channel":"open.a","id":"p","data":1}`)
@@ -495,6 +498,7 @@ func TestStoreThatHangsStopsOnlyItsChannels(t *testing.T) {
 //
 // Shows S30.
 func TestNodeStopsWhileItsStoreHangs(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	store := hangingStore{stream.NewMemory(stream.MemoryOptions{}), nil, new(atomic.Int32)}
 	s := start(t, tidewire.Options{Streams: store, CommandTimeout: time.Second}, kept)
@@ -502,7 +506,7 @@ func TestNodeStopsWhileItsStoreHangs(t *testing.T) {
 	for range 60 {
 		c.send(`{"type":"publish","channel":"kept.a","data":1}`)
 	}
-	eventually(t, "the first waits", func() bool { return store.waiting.Load() > 0 })
+	testenv.Eventually(t, "the first waits", func() bool { return store.waiting.Load() > 0 })
 	began := time.Now()
 	s.stop()
 	if d := time.Since(began); d > 20*time.Second {
@@ -540,7 +544,7 @@ func TestGuardThatHangsKeepsNoRights(t *testing.T) {
 			c.send(fmt.Sprintf(`{"type":"subscribe","sid":"%d","channel":"room.%d"}`, i, i))
 		}
 	}
-	eventually(t, "many wait", func() bool { return waiting.Load() >= 6000 })
+	testenv.Eventually(t, "many wait", func() bool { return waiting.Load() >= 6000 })
 	ann.send(`{"type":"publish","channel":"open.a","id":"p","data":1}`)
 	ann.want("published")
 	withdrawn.Store(true)

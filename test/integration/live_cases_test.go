@@ -16,6 +16,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/feed/feedtest"
@@ -291,11 +292,7 @@ func onPostgres(t *testing.T, url string, defs ...query.Definition) *server {
 
 func onPostgresWith(t *testing.T, o tidewire.Options, url string, defs ...query.Definition) *server {
 	t.Helper()
-	db, err := postgres.Open(t.Context(), postgres.Options{URL: url, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(db.Close) // after the node has stopped
+	db := app.OpenPostgres(t, postgres.Options{URL: url})
 	var declare []func(*tidewire.Node) error
 	for _, def := range defs {
 		declare = append(declare, func(n *tidewire.Node) error {
@@ -351,7 +348,7 @@ func TestManyNodesShareAConnectionToTheDatabase(t *testing.T) {
 	show := func(of []*follower, want string) {
 		t.Helper()
 		for i, l := range of {
-			eventually(t, fmt.Sprintf("%s on node %d", want, i), func() bool { return l.keys() == want })
+			testenv.Eventually(t, fmt.Sprintf("%s on node %d", want, i), func() bool { return l.keys() == want })
 		}
 	}
 	exec(`INSERT INTO items VALUES (1)`)
@@ -393,12 +390,12 @@ func TestPatchesAndSnapshotsShowTheSameValues(t *testing.T) {
 		(1, 'ab', 9223372036854775807, 12345678901234567890.000100, 0.1, 0.1, '2026-11-30 12:00:00.25+05:30', '2026-11-30 12:00:00.000001', '2026-11-30', '1 year -2 days 03:04:05', '\x00ff10', 'happy', 1, ARRAY['a','b,c','d"e',NULL], '{"n": 9007199254740993.10}'),
 		(2, '', -9007199254740993, 'NaN', 'Infinity', 'NaN', '-infinity', 'infinity', '0044-03-15 BC', '0', '', 'sad', NULL, '{}', 'null'),
 		(3, NULL, 1, 1.50, 1e-300, 1e10, '1883-11-18 00:00:00 America/New_York', '1999-12-31 23:59:59', 'infinity', NULL, NULL, NULL, NULL, NULL, NULL)`)
-	eventually(t, "three rows", func() bool { return early.keys() == "1 2 3" })
+	testenv.Eventually(t, "three rows", func() bool { return early.keys() == "1 2 3" })
 	if late := s.followQuery("late").rows(); early.rows() != late {
 		t.Errorf("patches gave\n%s\na read gave\n%s", early.rows(), late)
 	}
 	exec(`UPDATE items SET c = 'ab  ', big = -1, num = num / 3, f = f + 0.2, tz = tz + '1 microsecond', d = d + 1, m = 'happy', a = a || 'x'::text, j = '[1.0]' WHERE id = 1; UPDATE items SET id = 0 WHERE id = 3`)
-	eventually(t, "the changes", func() bool { return early.keys() == "0 1 2" && strings.Contains(early.rows(), "[1.0]") })
+	testenv.Eventually(t, "the changes", func() bool { return early.keys() == "0 1 2" && strings.Contains(early.rows(), "[1.0]") })
 	if later := s.followQuery("later").rows(); early.rows() != later {
 		t.Errorf("patches gave\n%s\na read gave\n%s", early.rows(), later)
 	}
@@ -444,7 +441,7 @@ func TestListsOfSpecialColumnsFollowTheDatabase(t *testing.T) {
 			limit = fmt.Sprint(" LIMIT ", d.Limit)
 		}
 		want := value(fmt.Sprintf(`SELECT string_agg(id::text, ' ') FROM (SELECT id FROM %s WHERE %s ORDER BY %s, id%s) q`, from, d.Where, d.Order, limit))
-		deadline := time.Now().Add(patience)
+		deadline := time.Now().Add(testenv.Patience)
 		for lists[i].keys() != want && time.Now().Before(deadline) {
 			<-time.After(5 * time.Millisecond)
 		}
@@ -472,11 +469,11 @@ func TestLogIsConfirmedWithoutAServerTimeout(t *testing.T) {
 	}
 	r := feedtest.NewRecorder()
 	r.Start(t, db)
-	eventually(t, "connected", func() bool { return db.Stats().Connected })
+	testenv.Eventually(t, "connected", func() bool { return db.Stats().Connected })
 	for range 3 {
 		exec(`INSERT INTO other VALUES (1)`)
 		end := value(`pg_current_wal_insert_lsn()`)
-		eventually(t, "confirmed", func() bool {
+		testenv.Eventually(t, "confirmed", func() bool {
 			return value(`SELECT confirmed_flush_lsn >= '`+end+`' FROM pg_replication_slots`) == "true"
 		})
 		<-time.After(300 * time.Millisecond)
@@ -507,19 +504,19 @@ func TestAnotherTimelineBeginsTheFeedAnew(t *testing.T) {
 	}
 	r := feedtest.NewRecorder()
 	r.Start(t, db)
-	eventually(t, "connected", func() bool { return db.Stats().Connected })
+	testenv.Eventually(t, "connected", func() bool { return db.Stats().Connected })
 	exec(`INSERT INTO items VALUES (1)`)
 	r.Changes(t, 1)
 	epoch := db.Stats().Epoch
 	pg.Stop()
-	eventually(t, "disconnected", func() bool { return !db.Stats().Connected })
+	testenv.Eventually(t, "disconnected", func() bool { return !db.Stats().Connected })
 	pg.Exec("touch", "data/standby.signal")
 	pg.Start()
 	pg.Exec("pg_ctl", "promote", "-w", "-D", "data")
 	r.Until(t, "a reset for another timeline", func(resets []string, _ []*feed.Tx) bool {
 		return resets[len(resets)-1] == "another server or timeline"
 	})
-	eventually(t, "connected", func() bool { return db.Stats().Connected && db.Stats().Epoch != epoch })
+	testenv.Eventually(t, "connected", func() bool { return db.Stats().Connected && db.Stats().Epoch != epoch })
 	again, _ := sqlOf(t, pg.URL) // the connections of before are gone
 	again(`INSERT INTO items VALUES (2)`)
 	r.Changes(t, 1)

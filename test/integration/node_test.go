@@ -9,17 +9,15 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 func TestMain(m *testing.M) {
@@ -30,22 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 // logs collects what a node logs.
-type logs struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *logs) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logs) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
+type logs = testenv.Buffer
 
 // server is a node that serves over HTTP for one test.
 type server struct {
@@ -64,41 +47,14 @@ func start(t *testing.T, opts tidewire.Options, declare ...func(*tidewire.Node) 
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	if opts.DrainWindow == 0 {
-		opts.DrainWindow = -1
-	}
 	if opts.WriteTimeout == 0 {
-		opts.WriteTimeout = patience // readers that stall come back, however busy the machine is
-	}
-	n, err := tidewire.New(opts)
-	if err != nil {
-		t.Fatal(err)
+		opts.WriteTimeout = testenv.Patience // readers that stall come back, however busy the machine is
 	}
 	declare = append(declare, func(n *tidewire.Node) error {
 		return n.Channel("open.**", tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true})
 	})
-	for _, d := range declare {
-		if err := d(n); err != nil {
-			t.Fatal(err)
-		}
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	s := &server{Node: n, t: t, logs: l}
-	s.stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	})
-	s.http = httptest.NewServer(n)
-	t.Cleanup(func() {
-		s.stop()
-		s.http.CloseClientConnections()
-		s.http.Close()
-	})
-	return s
+	served := app.Start(t, opts, declare...)
+	return &server{Node: served.Node, t: t, logs: l, http: served.HTTP, stop: served.Stop}
 }
 
 // message is anything that a server says.
@@ -151,28 +107,13 @@ type client struct {
 	conn *websocket.Conn
 }
 
-// patience bounds every wait of a test.
-const patience = time.Minute
-
 type dialOptions struct {
 	header       http.Header
 	subprotocols []string
 }
 
 func (s *server) dialRaw(o dialOptions) (*websocket.Conn, *http.Response, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if o.subprotocols == nil {
-		o.subprotocols = []string{"tidewire.1"}
-	}
-	conn, resp, err := websocket.Dial(ctx, "ws"+strings.TrimPrefix(s.http.URL, "http")+"/v1/socket", &websocket.DialOptions{
-		Subprotocols: o.subprotocols, HTTPHeader: o.header, CompressionMode: websocket.CompressionDisabled,
-	})
-	if conn != nil {
-		conn.SetReadLimit(1 << 24)
-		s.t.Cleanup(func() { _ = conn.CloseNow() })
-	}
-	return conn, resp, err
+	return app.Dial(s.t, s.http.URL, websocket.DialOptions{Subprotocols: o.subprotocols, HTTPHeader: o.header})
 }
 
 // dial connects without saying hello.
@@ -206,7 +147,7 @@ func (s *server) connectAs(token string) *client {
 
 func (c *client) send(frames ...string) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	for _, f := range frames {
 		if err := c.conn.Write(ctx, websocket.MessageText, []byte(f)); err != nil {
@@ -217,7 +158,7 @@ func (c *client) send(frames ...string) {
 
 // read returns the next message.
 func (c *client) read() (message, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	_, b, err := c.conn.Read(ctx)
 	if err != nil {
@@ -291,12 +232,6 @@ func (c *client) subscribe(sid, channel string) {
 	if m := c.want("subscribed"); m.SID != sid || m.Channel != channel {
 		c.t.Fatalf("subscribed %+v", m)
 	}
-}
-
-// eventually waits until f holds.
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	testenv.Eventually(t, patience, what, f)
 }
 
 // problemOf reads a problem document.

@@ -152,6 +152,7 @@ func TestObjectsOverHTTPPublishWaitCountAndClose(t *testing.T) {
 // A wait without a subscription subscribes for itself, and ends with its client.
 // Shows O19.
 func TestWaitInOneRequest(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s, _ := objectServer(t, tidewire.Options{}, object.Options{EventTimeout: 300 * time.Millisecond})
 	s.ask("GET", "o/channels/c/messages", "", 204, nil)
@@ -167,7 +168,7 @@ func TestWaitInOneRequest(t *testing.T) {
 			}
 		}
 	})
-	eventually(t, "delivered", func() bool {
+	testenv.Eventually(t, "delivered", func() bool {
 		var published struct{ Delivered int }
 		s.ask("POST", "o/channels/c/messages", `{"text":"hi"}`, 200, &published)
 		return published.Delivered == 1
@@ -191,12 +192,12 @@ func TestEventOfARequestEndsWithItsClient(t *testing.T) {
 			}
 			done <- err
 		}()
-		eventually(t, "an event", func() bool { return s.Objects().Stats().Events == 1 })
+		testenv.Eventually(t, "an event", func() bool { return s.Objects().Stats().Events == 1 })
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
-		eventually(t, "its end", func() bool { st := s.Objects().Stats(); return st.Events == 0 && st.Objects == 0 })
+		testenv.Eventually(t, "its end", func() bool { st := s.Objects().Stats(); return st.Events == 0 && st.Objects == 0 })
 	}
 }
 
@@ -213,7 +214,7 @@ func TestPollWhoseClientHasGoneTakesNothing(t *testing.T) {
 			t.Errorf("the first poll: %d %s", resp.StatusCode, body)
 		}
 	})
-	eventually(t, "a wait", func() bool { return s.Objects().Stats().Waiters == 1 })
+	testenv.Eventually(t, "a wait", func() bool { return s.Objects().Stats().Waiters == 1 })
 	var second sync.WaitGroup
 	second.Go(func() {
 		var p polled
@@ -625,6 +626,7 @@ func TestObjectStreamsTellGaps(t *testing.T) {
 // while many append. The event's time is short, so streams end by themselves too.
 // Shows O18.
 func TestObjectStreamsGiveEachSeqOnceInOrder(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s, _ := objectServer(t, tidewire.Options{}, object.Options{EventTimeout: 150 * time.Millisecond})
 	const publishers, each = 4, 40
@@ -674,6 +676,7 @@ func TestObjectStreamsGiveEachSeqOnceInOrder(t *testing.T) {
 
 // Shows O19.
 func TestObjectStreamsBeatAndEndWithTheEvent(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s, _ := objectServer(t, tidewire.Options{HeartbeatInterval: 20 * time.Millisecond}, object.Options{EventTimeout: 500 * time.Millisecond})
 	f := s.follow(t.Context(), "o/log", "")
@@ -695,6 +698,7 @@ func TestObjectStreamsBeatAndEndWithTheEvent(t *testing.T) {
 // Waits and streams outlive the time limits that a server puts on requests.
 // Shows O19.
 func TestWaitsOutliveTheTimeoutsOfAServer(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s, _ := objectServer(t, tidewire.Options{HeartbeatInterval: 50 * time.Millisecond, WriteTimeout: 300 * time.Millisecond}, object.Options{})
 	srv := httptest.NewUnstartedServer(s.Node)
@@ -703,6 +707,8 @@ func TestWaitsOutliveTheTimeoutsOfAServer(t *testing.T) {
 	defer srv.Close()
 	s.http.Close()
 	s.http = srv
+	t.Cleanup(srv.Close)
+	t.Cleanup(s.stop)
 	f := s.follow(t.Context(), "o/log", "")
 	s.ask("GET", "o/channels/c/messages?wait=600", "", 204, nil)
 	s.ask("POST", "o/log", `{"text":"late"}`, 200, nil)
@@ -934,7 +940,7 @@ func TestPlacesForWaitsAreBounded(t *testing.T) {
 	s.ask("DELETE", b, "", 204, nil)
 	cancel()
 	_ = f.body.Close()
-	eventually(t, "all places free", func() bool {
+	testenv.Eventually(t, "all places free", func() bool {
 		_, metrics := s.call("GET", "/metrics", "", "")
 		return strings.Contains(metrics, "tidewire_object_waits 0\n") && strings.Contains(metrics, "tidewire_object_events 0\n")
 	})
@@ -989,7 +995,7 @@ func TestOneClientCannotTakeAllPlaces(t *testing.T) {
 	if resp, body := s.call("DELETE", "/v1/objects/open.a/subscriptions/"+first, "alice", ""); resp.StatusCode != 204 {
 		t.Fatal(body)
 	}
-	eventually(t, "a free place", func() bool { _, sub := subscribe("alice", "192.0.2.1:1"); return sub != "" })
+	testenv.Eventually(t, "a free place", func() bool { _, sub := subscribe("alice", "192.0.2.1:1"); return sub != "" })
 	refused("alice", "192.0.2.1:1", "the node")
 }
 
@@ -1079,6 +1085,7 @@ func (c *copying) Read(ctx context.Context, name string, after stream.Position, 
 // is alone, as it measures.
 // Shows O20.
 func TestSlowFollowersAreCheap(t *testing.T) {
+	testenv.Heavy(t)
 	for _, size := range []int{4000, object.MaxTextBytes} {
 		log := stream.NewMemory(stream.MemoryOptions{})
 		store := &copying{Memory: log}
@@ -1106,9 +1113,9 @@ func TestSlowFollowersAreCheap(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, "streams", func() bool { return host.Stats().Events == followers })
+		testenv.Eventually(t, "streams", func() bool { return host.Stats().Events == followers })
 		reads, since := int64(0), time.Now()
-		eventually(t, "that all are stuck, and nothing is read", func() bool {
+		testenv.Eventually(t, "that all are stuck, and nothing is read", func() bool {
 			if now := store.reads.Load(); now != reads {
 				reads, since = now, time.Now()
 			}
@@ -1116,14 +1123,14 @@ func TestSlowFollowersAreCheap(t *testing.T) {
 		})
 		each := int64(0)
 		defer func() { t.Logf("entries of %d bytes: %d KiB for each follower", size, each>>10) }()
-		eventually(t, "cheap followers", func() bool {
+		testenv.Eventually(t, "cheap followers", func() bool {
 			each = (heapInUse() - before) / followers
 			return each <= 600<<10
 		})
 		for _, conn := range conns {
 			_ = conn.Close()
 		}
-		eventually(t, "no stream", func() bool { return host.Stats().Events == 0 })
+		testenv.Eventually(t, "no stream", func() bool { return host.Stats().Events == 0 })
 	}
 }
 
@@ -1138,11 +1145,12 @@ func heapInUse() int64 {
 // What a client holds and does not come back to is evicted.
 // Shows O15.
 func TestSubscriptionNobodyPollsIsEvicted(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s, _ := objectServer(t, tidewire.Options{}, object.Options{IdleTimeout: 60 * time.Millisecond})
 	var a struct{ Subscription string }
 	s.ask("POST", "o/channels/c/subscriptions", "", 200, &a)
-	eventually(t, "its end", func() bool { return s.Objects().Stats().Objects == 0 })
+	testenv.Eventually(t, "its end", func() bool { return s.Objects().Stats().Objects == 0 })
 	s.ask("GET", "o/subscriptions/"+a.Subscription, "", 404, nil)
 }
 
@@ -1163,7 +1171,7 @@ func TestDrainEndsWaitsAndStreams(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "two waits", func() bool { return s.Objects().Stats().Waiters == 2 })
+	testenv.Eventually(t, "two waits", func() bool { return s.Objects().Stats().Waiters == 2 })
 	s.stop()
 	for _, ok := f.read(); ok; _, ok = f.read() {
 	}
@@ -1174,7 +1182,7 @@ func TestDrainEndsWaitsAndStreams(t *testing.T) {
 	if resp, body := s.call("GET", "/v1/objects/o/channels/c/messages?wait=1", "key-1", ""); resp.StatusCode != 503 || !strings.Contains(body, "DRAINING") {
 		t.Errorf("%d %s", resp.StatusCode, body)
 	}
-	eventually(t, "nothing left", func() bool { return s.Objects().Stats().Events == 0 })
+	testenv.Eventually(t, "nothing left", func() bool { return s.Objects().Stats().Events == 0 })
 }
 
 // failingLog is a store that does not work.
@@ -1228,7 +1236,7 @@ func TestApplicationAndRequestsMeetOnAnObject(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			status, text, err := e.Wait(ctx, handle, patience)
+			status, text, err := e.Wait(ctx, handle, testenv.Patience)
 			if status != object.Message || text != "from HTTP" {
 				t.Errorf("%v %q", status, text)
 			}
@@ -1238,7 +1246,7 @@ func TestApplicationAndRequestsMeetOnAnObject(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	eventually(t, "delivered", func() bool {
+	testenv.Eventually(t, "delivered", func() bool {
 		var published struct{ Delivered int }
 		s.ask("POST", "o/channels/c/messages", `{"text":"from HTTP"}`, 200, &published)
 		return published.Delivered == 1

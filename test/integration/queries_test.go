@@ -138,7 +138,7 @@ func (c *client) readLive() liveMessage {
 
 func (c *client) readAny() (m liveMessage) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	_, b, err := c.conn.Read(ctx)
 	if err != nil {
@@ -253,7 +253,7 @@ func TestLiveQueryResumes(t *testing.T) {
 	var l list
 	l.apply(t, a.readLive())
 	_ = a.conn.CloseNow()
-	eventually(t, "gone", func() bool { return s.Stats().Connections == 0 })
+	testenv.Eventually(t, "gone", func() bool { return s.Stats().Connections == 0 })
 	db.Commit(card(2, "7", "a", ""))
 	db.Commit(noCard(1))
 	b := s.connect()
@@ -589,7 +589,7 @@ func TestReadinessProvesTheFeed(t *testing.T) {
 	s := start(t, tidewire.Options{Database: db, Backend: auth.NewAPIKeys(map[string]auth.Identity{apiKey: {Subject: "backend"}})}, func(n *tidewire.Node) error {
 		return n.Query(board(tidewire.Public))
 	})
-	eventually(t, "ready", func() bool {
+	testenv.Eventually(t, "ready", func() bool {
 		resp, err := http.Get(s.http.URL + "/readyz")
 		if err != nil {
 			return false
@@ -669,7 +669,7 @@ func TestPatchForReturningClientFitsAfterAFullQueue(t *testing.T) {
 		witness.readLive()
 	}
 	b.subscribe("0", "open.x")
-	eventually(t, "the kernel takes no more", func() bool { // b does not read
+	testenv.Eventually(t, "the kernel takes no more", func() bool { // b does not read
 		enough := s.buffered() >= 420<<10
 		for s.buffered() < 420<<10 {
 			if _, err := s.Publish(t.Context(), "open.x", pad[:16<<10], tidewire.PublishOptions{}); err != nil {
@@ -679,7 +679,7 @@ func TestPatchForReturningClientFitsAfterAFullQueue(t *testing.T) {
 		return enough
 	})
 	b.send(fmt.Sprintf(`{"type":"subscribe","sid":"1","query":"board","input":{"list":"7"},"since":{"offset":9,"epoch":"another","sum":%q}}`, first.Sum))
-	eventually(t, "b is behind", func() bool { return s.Subscribers("?"+qid) == 3 })
+	testenv.Eventually(t, "b is behind", func() bool { return s.Subscribers("?"+qid) == 3 })
 	for len(l.rows) < 8 {
 		switch m := b.readLive(); m.Type {
 		case "message":

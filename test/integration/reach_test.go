@@ -238,7 +238,8 @@ func TestReachedListsHaveEveryCommit(t *testing.T) {
 
 func reachAmongWriters(t *testing.T, db *sql.DB, followed feed.Database, again, lose string) {
 	rnd := testenv.Rand(t)
-	const writers, each, rounds = 4, 8, 50
+	const writers, each = 4, 8
+	rounds := testenv.Quick(25, 50)
 	defs := []query.Definition{
 		{Name: "routed", From: "items", Where: "grp = 1"},
 		{Name: "windowed", From: "items", Where: "grp = 1", Order: "note DESC", Limit: 10},
@@ -305,7 +306,7 @@ func reachAmongWriters(t *testing.T, db *sql.DB, followed feed.Database, again, 
 		case i%25 == 24 && lose != "":
 			exec(ctx, lose)
 		}
-		eventually(t, "new commits", func() bool { return len(permits) <= cap(permits)-3*writers })
+		testenv.Eventually(t, "new commits", func() bool { return len(permits) <= cap(permits)-3*writers })
 		var want [len(committed)]int64
 		for id := range want {
 			want[id] = committed[id].Load()

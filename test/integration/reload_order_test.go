@@ -33,7 +33,7 @@ func startLateReloader(t *testing.T) *lateReloader {
 		db:        cardsDB(t),
 		mayReload: make(chan struct{}),
 	}
-	o := tidewire.Options{Authenticate: bearer, CommandTimeout: patience, Database: r.db}
+	o := tidewire.Options{Authenticate: bearer, CommandTimeout: testenv.Patience, Database: r.db}
 	o.Cluster = &tidewire.Cluster{Store: r.control}
 	o.Reload = func(ctx context.Context) error {
 		select {
@@ -108,7 +108,7 @@ func TestLateReloadComesBeforeLaterData(t *testing.T) {
 	defer reload()
 	time.AfterFunc(200*time.Millisecond, reload) // A node that does not wait delivers meanwhile.
 	ann.await("secret-message", "secret-row")
-	eventually(t, "cat has lost both subscriptions", func() bool {
+	testenv.Eventually(t, "cat has lost both subscriptions", func() bool {
 		return strings.Count(cat.String(), "FORBIDDEN") >= 2
 	})
 	cat.lacks("secret")
@@ -129,7 +129,7 @@ func TestQueryThatRestartsWithoutTheControlLogIsStale(t *testing.T) {
 	}
 	r.db.Commit(card(1, "7", "later", ""))
 	stale := regexp.MustCompile(known + `.*"stale":true`)
-	eventually(t, "the known result is stale", func() bool { return stale.MatchString(ann.String()) })
+	testenv.Eventually(t, "the known result is stale", func() bool { return stale.MatchString(ann.String()) })
 	endDelay()
 	ann.await("later", `"stale":false`)
 }
@@ -161,7 +161,7 @@ func TestAReloadWaitsForANodeThatTakesLongerThanAList(t *testing.T) {
 		nodes[0].ServeHTTP(w, r)
 		return w.Body.String()
 	}
-	eventually(t, "both nodes", func() bool { return strings.Contains(ask(http.MethodGet, "/v1/config"), `"answered":2`) })
+	testenv.Eventually(t, "both nodes", func() bool { return strings.Contains(ask(http.MethodGet, "/v1/config"), `"answered":2`) })
 	if body := ask(http.MethodPost, "/v1/config/reload"); !strings.Contains(body, `"partial":false,"nodes":{"asked":2,"answered":2}`) {
 		t.Errorf("reload = %s, want the answers of both nodes", body)
 	}

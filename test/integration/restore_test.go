@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/ncruces/go-sqlite3"
 
@@ -47,7 +46,7 @@ func TestFirstMessageAfterAPostgresCrashIsDelivered(t *testing.T) {
 	c.wantNumbers(1, 2)
 	db.Kill()
 	db.Start()
-	testenv.Eventually(t, time.Minute, "publishing works again", func() bool {
+	testenv.Eventually(t, "publishing works again", func() bool {
 		_, err := s.Publish(ctx, "log.a", 1, tidewire.PublishOptions{ID: "first"})
 		return err == nil
 	})

@@ -58,7 +58,7 @@ func onEveryEngine(t *testing.T, test func(t *testing.T, open func() stream.Stor
 				if err != nil {
 					t.Fatal(err)
 				}
-				eventually(t, "the engine answers", func() bool { return store.Check(t.Context()) == nil })
+				testenv.Eventually(t, "the engine answers", func() bool { return store.Check(t.Context()) == nil })
 				ctx, cancel := context.WithCancel(context.Background())
 				var running sync.WaitGroup
 				running.Go(func() { _ = store.Run(ctx) })
@@ -129,7 +129,7 @@ const endOfTranscript = "<end>"
 func (tr *transcript) await(parts ...string) {
 	tr.t.Helper()
 	for _, part := range parts {
-		eventually(tr.t, tr.name+" gets "+part, func() bool { return strings.Contains(tr.String(), part) })
+		testenv.Eventually(tr.t, tr.name+" gets "+part, func() bool { return strings.Contains(tr.String(), part) })
 	}
 }
 
@@ -252,20 +252,20 @@ func TestRevocationComesBeforeLaterData(t *testing.T) {
 			},
 			func(n *tidewire.Node) error { return n.Object("o.*", tidewire.ObjectOptions{Guard: guard}) },
 		}
-		o := tidewire.Options{Authenticate: bearer, CommandTimeout: patience}
+		o := tidewire.Options{Authenticate: bearer, CommandTimeout: testenv.Patience}
 		o.Cluster = &tidewire.Cluster{Store: open()}
 		a := start(t, o, declare...)
 		late, db := &lateControl{Store: open()}, cardsDB(t)
 		o.Cluster = &tidewire.Cluster{Store: late}
 		o.Database = db
 		b := start(t, o, append(declare, func(n *tidewire.Node) error { return n.Query(board(guard)) })...)
-		eventually(t, "both nodes are there", func() bool { return len(a.Nodes()) == 2 && len(b.Nodes()) == 2 })
+		testenv.Eventually(t, "both nodes are there", func() bool { return len(a.Nodes()) == 2 && len(b.Nodes()) == 2 })
 
 		actors := map[string]audience{}
 		for _, name := range []string{"bystander", "allowed", "denied", "disconnected", "unsubscribed"} {
 			actors[name] = listen(b, name)
 		}
-		eventually(t, "all wait for a text", func() bool { return b.Objects().Stats().Waiters == len(actors) })
+		testenv.Eventually(t, "all wait for a text", func() bool { return b.Objects().Stats().Waiters == len(actors) })
 		neighbour := b.connectAs("ok-neighbour")
 		neighbour.join("s", "g.live", "{}")
 		actors["bystander"].socket.await("neighbour")
@@ -296,7 +296,7 @@ func TestRevocationComesBeforeLaterData(t *testing.T) {
 			}
 		}
 		page := b.transcribe("disconnected", "/v1/objects/o.1/log", "")
-		eventually(t, "the page is being read", func() bool { return b.Objects().Stats().Events == 2*len(actors)+1 })
+		testenv.Eventually(t, "the page is being read", func() bool { return b.Objects().Stats().Events == 2*len(actors)+1 })
 
 		// Clients learn that their data is withheld, and still get errors.
 		actors["bystander"].socket.await(`"stale":true`)
@@ -304,7 +304,7 @@ func TestRevocationComesBeforeLaterData(t *testing.T) {
 		actors["bystander"].socket.await("SUBSCRIPTION_UNKNOWN")
 		// Leaving a channel does not release what was withheld from it.
 		actors["denied"].client.send(`{"type":"unsubscribe","sid":"k"}`)
-		eventually(t, "the client has left", func() bool { return b.Subscribers("g.kept") == len(actors)-1 })
+		testenv.Eventually(t, "the client has left", func() bool { return b.Subscribers("g.kept") == len(actors)-1 })
 		endDelay()
 
 		// A guard that takes its time delays only its own actor.
@@ -342,7 +342,7 @@ func TestNodeThatMissedCommandsDeliversNothingBeforeClientsReconnect(t *testing.
 	late := &lateControl{Store: shared}
 	a := start(t, tidewire.Options{Cluster: &tidewire.Cluster{Store: shared}})
 	b := start(t, tidewire.Options{Authenticate: bearer, Cluster: &tidewire.Cluster{Store: late}})
-	eventually(t, "both nodes are there", func() bool { return len(b.Nodes()) == 2 })
+	testenv.Eventually(t, "both nodes are there", func() bool { return len(b.Nodes()) == 2 })
 	c := b.connectAs("ok-ann")
 	c.subscribe("s", "open.a")
 	ann := c.transcribe("ann")
@@ -352,7 +352,7 @@ func TestNodeThatMissedCommandsDeliversNothingBeforeClientsReconnect(t *testing.
 	if _, err := b.Publish(t.Context(), "open.a", "early", tidewire.PublishOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a read is under way", func() bool { return late.reads.Load() > reads })
+	testenv.Eventually(t, "a read is under way", func() bool { return late.reads.Load() > reads })
 	for _, actor := range []string{"ann", "bob"} {
 		if _, err := a.Disconnect(t.Context(), actor); err != nil {
 			t.Fatal(err)
@@ -392,7 +392,7 @@ func TestQueriesGoOnOnlyWhileNoNodeHasTheEngine(t *testing.T) {
 		face.Start()
 	}
 	for _, s := range nodes {
-		eventually(t, "both nodes are there", func() bool { return len(s.Nodes()) == 2 })
+		testenv.Eventually(t, "both nodes are there", func() bool { return len(s.Nodes()) == 2 })
 		s.connectAs("ok-eve").subscribe("s", "open.a") // The reply shows that it has read the control log.
 	}
 	watch := func(actor string) *transcript {

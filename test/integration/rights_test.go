@@ -111,7 +111,7 @@ func orgOfRequest(r *http.Request) (*tidewire.Grant, error) {
 // has answered a later question, or is closed.
 func say(t *testing.T, conn *websocket.Conn, text string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	_ = conn.Write(ctx, websocket.MessageText, []byte(text)) // it may be closed
 }
@@ -119,7 +119,7 @@ func say(t *testing.T, conn *websocket.Conn, text string) {
 func hear(t *testing.T, conn *websocket.Conn, question, answer string) string {
 	t.Helper()
 	say(t, conn, question)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	var all strings.Builder
 	for {
@@ -311,7 +311,7 @@ func TestConnectionThatIsBeingMadeIsDisconnectedToo(t *testing.T) {
 		if conn == nil {
 			continue // refused
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		defer cancel()
 		if _, b, err := conn.Read(ctx); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
 			t.Errorf("%s: got %s, %v on a connection that was to be closed", face, b, err)
@@ -337,7 +337,7 @@ func TestGuardMayReauthorize(t *testing.T) {
 	ann := s.connectAs("ann/red")
 	ann.subscribe("1", "a.1")
 	ann.subscribe("2", "a.2")
-	eventually(t, "both are asked about again", func() bool { return asked.Load() >= 4 })
+	testenv.Eventually(t, "both are asked about again", func() bool { return asked.Load() >= 4 })
 }
 
 // Also a guard that says so each time that it is asked.
@@ -368,7 +368,7 @@ func TestGuardsDoNotAskEachOtherForEver(t *testing.T) {
 			}
 		}()
 	}
-	eventually(t, "both wait", func() bool { return s.Objects().Stats().Waiters == 2 })
+	testenv.Eventually(t, "both wait", func() bool { return s.Objects().Stats().Waiters == 2 })
 	s.Reauthorize(t.Context(), "ann")
 	if n := asked.Load(); n > 50 {
 		t.Errorf("guards were asked %d times about five things", n)
@@ -506,7 +506,7 @@ func TestBusyClientIsAskedAboutAndTold(t *testing.T) {
 	if m := ann.want("unsubscribed"); m.SID != "1" || m.Code != "DATABASE_UNAVAILABLE" {
 		t.Errorf("got %+v", m)
 	}
-	eventually(t, "each guard is asked again", func() bool { return asked.Load() == 2*many })
+	testenv.Eventually(t, "each guard is asked again", func() bool { return asked.Load() == 2*many })
 	close(free)
 	s.stop()
 	ann.wantClose(1012)
@@ -619,7 +619,7 @@ func TestWithdrawnRightsEndWhatWaitsForObjects(t *testing.T) {
 				got <- fmt.Sprintf("%s of %s: %s", resp.Status, path, b)
 			}()
 		}
-		eventually(t, "both wait", func() bool { return s.Objects().Stats().Events == 2 && s.Objects().Stats().Waiters >= 1 })
+		testenv.Eventually(t, "both wait", func() bool { return s.Objects().Stats().Events == 2 && s.Objects().Stats().Waiters >= 1 })
 		denied.Store(true)
 		withdraw(s)
 		err := s.Objects().Do(t.Context(), "doc", func(ctx context.Context, e *object.Event) error {
@@ -717,7 +717,7 @@ func TestNothingOfADisconnectedActorIsPublished(t *testing.T) {
 	<-at.reached
 	s.Disconnect(context.Background(), "eve")
 	close(at.open)
-	eventually(t, "eve has gone", func() bool { return s.Stats().Connections == 1 })
+	testenv.Eventually(t, "eve has gone", func() bool { return s.Stats().Connections == 1 })
 	s.stop()
 	of := 0
 	for {
@@ -780,10 +780,10 @@ func TestActorWhoseConnectionIsClosingIsDisconnectedToo(t *testing.T) {
 	eve.want("welcome") // so all were read
 	<-at.reached
 	_ = eve.conn.CloseNow()
-	eventually(t, "eve is lost", func() bool { return s.Subscribers("room") == 1 })
+	testenv.Eventually(t, "eve is lost", func() bool { return s.Subscribers("room") == 1 })
 	s.Disconnect(context.Background(), "eve")
 	close(at.open)
-	eventually(t, "the roster is empty", func() bool { return s.Roster("room").Total == 0 })
+	testenv.Eventually(t, "the roster is empty", func() bool { return s.Roster("room").Total == 0 })
 	s.stop()
 	of := 0
 	for m, err := bob.read(); err == nil; m, err = bob.read() {
@@ -845,32 +845,35 @@ func TestObjectRequestThatIsBeingAdmittedIsDisconnectedToo(t *testing.T) {
 // Shows S03.
 func TestReauthorizeAsksAboutObjectsSideBySide(t *testing.T) {
 	t.Parallel()
-	slow := atomic.Bool{}
-	s := start(t, tidewire.Options{Authenticate: orgOfRequest, CommandTimeout: time.Second}, func(n *tidewire.Node) error {
-		return n.Object("doc.*", tidewire.ObjectOptions{Guard: func(ctx context.Context, _ tidewire.Access) error {
-			if slow.Load() {
-				<-ctx.Done()
-				return ctx.Err()
+	const objects = 10
+	var held atomic.Bool
+	var asking atomic.Int32
+	answer := make(chan struct{})
+	s := start(t, tidewire.Options{Authenticate: orgOfRequest, CommandTimeout: time.Hour}, func(n *tidewire.Node) error {
+		return n.Object("doc.*", tidewire.ObjectOptions{Guard: func(context.Context, tidewire.Access) error {
+			if held.Load() {
+				asking.Add(1)
+				<-answer
 			}
 			return nil
 		}})
 	})
-	for i := range 10 {
+	for i := range objects {
 		go func() {
-			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, s.http.URL+fmt.Sprintf("/v1/objects/doc.%d/channels/c/messages?wait=8000", i), nil)
+			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, s.http.URL+fmt.Sprintf("/v1/objects/doc.%d/channels/c/messages?wait=3600000", i), nil)
 			req.Header.Set("Authorization", "Bearer ann/red")
 			if resp, err := http.DefaultClient.Do(req); err == nil {
 				_ = resp.Body.Close()
 			}
 		}()
 	}
-	eventually(t, "all wait", func() bool { return s.Objects().Stats().Waiters == 10 })
-	slow.Store(true)
-	began := time.Now()
-	s.Reauthorize(t.Context(), "ann")
-	if took := time.Since(began); took > 8*time.Second {
-		testenv.TooSlow(t, "Reauthorize took %s with a CommandTimeout of a second", took)
-	}
+	testenv.Eventually(t, "all wait", func() bool { return s.Objects().Stats().Waiters == objects })
+	held.Store(true)
+	var reauthorizing sync.WaitGroup
+	defer reauthorizing.Wait()
+	defer close(answer)
+	reauthorizing.Go(func() { _ = s.Reauthorize(t.Context(), "ann") })
+	testenv.Eventually(t, "all guards are asked before one has answered", func() bool { return asking.Load() == objects })
 }
 
 // Shows S07.

@@ -145,7 +145,7 @@ func TestObserversSeeJoinUpdateStateAndLeave(t *testing.T) {
 	watch.until(o, "alice is back", func() bool { return o.has("alice") })
 	a.send(`{"type":"unsubscribe","sid":"1"}`)
 	watch.until(o, "alice has left", func() bool { return !o.has("alice") })
-	eventually(t, "the close hook finds nobody (P26)", func() bool { return s.Roster("open.room").Total == 0 })
+	testenv.Eventually(t, "the close hook finds nobody (P26)", func() bool { return s.Roster("open.room").Total == 0 })
 }
 
 // Shows S11.
@@ -179,7 +179,7 @@ func TestLostConnectionIsNotSeenWithinTheGrace(t *testing.T) {
 	watch.until(o, "she is there", func() bool { return o.total == 1 })
 	frames, id := o.frames, o.members[0].ID
 	_ = a.conn.CloseNow() // no close frame
-	eventually(t, "the connection is gone", func() bool { return s.Stats().Connections == 1 })
+	testenv.Eventually(t, "the connection is gone", func() bool { return s.Stats().Connections == 1 })
 	come()
 	watch.send(`{"type":"subscribe","sid":"o","channel":"open.room","presence":{"observe":true,"resync":true}}`)
 	watch.until(o, "resynced", func() bool { return o.frames > frames })
@@ -190,6 +190,7 @@ func TestLostConnectionIsNotSeenWithinTheGrace(t *testing.T) {
 
 // Shows S11.
 func TestLostConnectionIsSeenAfterTheGrace(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s := start(t, tidewire.Options{PresenceGrace: 700 * time.Millisecond})
 	watch, o := s.observe("open.room")
@@ -248,6 +249,7 @@ func TestOneMemberMayHaveSeveralSessions(t *testing.T) {
 
 // Shows S11.
 func TestSilentMemberIsSweptAndComesBackByItsBeat(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s := start(t, tidewire.Options{PresenceTTL: 300 * time.Millisecond})
 	watch, o := s.observe("open.room")
@@ -262,6 +264,7 @@ func TestSilentMemberIsSweptAndComesBackByItsBeat(t *testing.T) {
 // Joins of many are merged into at most ten frames a second for each observer.
 // Shows S11 and P25.
 func TestJoinStormIsCoalesced(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	s := start(t, tidewire.Options{Limits: tidewire.Limits{AcceptsPerSecond: 100_000}})
 	watch, o := s.observe("open.room")
@@ -335,7 +338,7 @@ func TestObserversConverge(t *testing.T) {
 			c.send(fmt.Sprintf(`{"type":"presence","channel":"open.room","data":%d}`, step))
 		}
 	}
-	eventually(t, "the roster settles", func() bool { return s.Roster("open.room").Total == len(people) })
+	testenv.Eventually(t, "the roster settles", func() bool { return s.Roster("open.room").Total == len(people) })
 	// One more change that everybody sees marks the end.
 	last := s.connect()
 	last.join("1", "open.room", `"last"`)
@@ -393,6 +396,7 @@ func TestStateSetRightAfterJoiningArrives(t *testing.T) {
 // clients which come, join and vanish cannot pass them.
 // Shows S06 and S07.
 func TestRosterInGraceCountsAgainstTheLimits(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	s := start(t, tidewire.Options{
 		PresenceGrace: time.Second,
@@ -409,7 +413,7 @@ func TestRosterInGraceCountsAgainstTheLimits(t *testing.T) {
 			}
 		}
 		_ = c.conn.CloseNow()
-		eventually(t, "it is gone", func() bool { return s.Stats().Connections == 0 })
+		testenv.Eventually(t, "it is gone", func() bool { return s.Stats().Connections == 0 })
 		return joined
 	}
 	if a, b := vanish("a"), vanish("b"); a != 8 || b != 2 {
@@ -418,7 +422,7 @@ func TestRosterInGraceCountsAgainstTheLimits(t *testing.T) {
 	if rooms := s.Stats().Rooms; rooms != 10 {
 		t.Fatalf("%d rooms", rooms)
 	}
-	eventually(t, "the graces end", func() bool { return s.Stats().Rooms == 0 && s.Stats().Channels == 0 })
+	testenv.Eventually(t, "the graces end", func() bool { return s.Stats().Rooms == 0 && s.Stats().Channels == 0 })
 	if n := vanish("c"); n != 8 {
 		t.Fatalf("%d places were given back", n)
 	}
@@ -526,12 +530,12 @@ func TestRosterComesBesideAFeed(t *testing.T) {
 	}
 	c := s.connect()
 	c.subscribe("f", "feed")
-	eventually(t, "the queue is full", func() bool {
+	testenv.Eventually(t, "the queue is full", func() bool {
 		publish("")
 		return s.buffered() > 900<<10
 	})
 	c.send(`{"type":"subscribe","sid":"1","channel":"open.a","presence":{}}`)
-	eventually(t, "it has joined", func() bool { return s.Roster("open.a").Total == 1 })
+	testenv.Eventually(t, "it has joined", func() bool { return s.Roster("open.a").Total == 1 })
 	publish("last")
 	c.await("the roster before the last message", func(m message) bool {
 		if strings.HasPrefix(string(m.Data), `"last`) {
@@ -555,14 +559,14 @@ func TestRosterIsSentAgainAfterMissedMessages(t *testing.T) {
 	slow.send(beat)
 	slow.await("the roster", func(m message) bool { return m.Type == "presence" })
 	pad := strings.Repeat("x", 60<<10)
-	eventually(t, "nothing fits", func() bool { // slow does not read, and neither does bob
+	testenv.Eventually(t, "nothing fits", func() bool { // slow does not read, and neither does bob
 		if _, err := s.Publish(t.Context(), "open.a", pad, tidewire.PublishOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		return s.Stats().Dropped >= 4
 	})
 	bob.send(`{"type":"unsubscribe","sid":"1"}`)
-	eventually(t, "bob has left", func() bool { return len(*s.Roster("open.a").Snapshot) == 0 })
+	testenv.Eventually(t, "bob has left", func() bool { return len(*s.Roster("open.a").Snapshot) == 0 })
 	slow.await("the word that it missed some", func(m message) bool { return m.Type == "skipped" })
 	slow.send(beat)
 	slow.await("a roster without bob", func(m message) bool { return m.Type == "presence" && m.Snapshot != nil && len(*m.Snapshot) == 0 })
@@ -600,8 +604,8 @@ func TestMemberComesBackToItsOwnPlace(t *testing.T) {
 	for _, c := range members {
 		_ = c.conn.CloseNow()
 	}
-	eventually(t, "all are lost", func() bool { return s.Stats().Connections == 0 })
-	eventually(t, "both are in grace", func() bool { return s.Roster("open.a").Total == 2 })
+	testenv.Eventually(t, "all are lost", func() bool { return s.Stats().Connections == 0 })
+	testenv.Eventually(t, "both are in grace", func() bool { return s.Roster("open.a").Total == 2 })
 	for _, name := range []string{"bob", "ann"} {
 		join(name).await("the roster", func(m message) bool {
 			if m.Type == "refused" {
@@ -645,7 +649,7 @@ func TestTabsOfOneConnectionAreSessionsOfTheirOwn(t *testing.T) {
 		for i := range want {
 			want[i] = id + "." + want[i]
 		}
-		eventually(t, fmt.Sprintf("the sessions are %v", want), func() bool {
+		testenv.Eventually(t, fmt.Sprintf("the sessions are %v", want), func() bool {
 			r := s.Roster("open.room")
 			if r.Snapshot == nil || len(*r.Snapshot) == 0 {
 				return len(want) == 0
@@ -709,10 +713,10 @@ func TestSharedConnectionThatGoesAwayIsKeptInRosters(t *testing.T) {
 		c.want("welcome")
 		c.join("1", "open.room", "1")
 		c.send(`{"type":"presence","channel":"open.room","tab":"a","data":1}`, `{"type":"presence","channel":"open.room","tab":"b","data":1}`)
-		eventually(t, "three sessions", func() bool { r := s.Roster("open.room"); return len((*r.Snapshot)[0].Sessions) == 3 })
+		testenv.Eventually(t, "three sessions", func() bool { r := s.Roster("open.room"); return len((*r.Snapshot)[0].Sessions) == 3 })
 		left := time.Now()
 		_ = c.conn.Close(websocket.StatusGoingAway, "")
-		eventually(t, "all have left", func() bool { return s.Roster("open.room").Total == 0 })
+		testenv.Eventually(t, "all have left", func() bool { return s.Roster("open.room").Total == 0 })
 		if kept := time.Since(left); shared && kept < 250*time.Millisecond {
 			t.Errorf("kept for %s", kept)
 		}

@@ -330,7 +330,7 @@ func TestListsFollowAColumnThatIsConverted(t *testing.T) {
 					t.Error(err)
 				}
 			})
-			testenv.Eventually(t, patience, "the read waits for the ALTER", func() (waits bool) {
+			testenv.Eventually(t, "the read waits for the ALTER", func() (waits bool) {
 				err := w.db.QueryRow(`SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`).Scan(&waits)
 				return err == nil && waits
 			})
@@ -387,7 +387,7 @@ func TestListsFollowATransactionThatOutlivesAChange(t *testing.T) {
 				if name != "detached" {
 					changing.Wait()
 				} else {
-					testenv.Eventually(t, patience, "the partition is being detached", func() (pending bool) {
+					testenv.Eventually(t, "the partition is being detached", func() (pending bool) {
 						err := w.db.QueryRow(`SELECT count(*) > 0 FROM pg_inherits WHERE inhdetachpending`).Scan(&pending)
 						return err == nil && pending
 					})

@@ -477,14 +477,14 @@ func TestExpiredGrantsAreDecidedAgain(t *testing.T) {
 	c.subscribe("1", "guarded.kept")
 	c.subscribe("2", "guarded.dropped")
 	before := calls()
-	eventually(t, "it retries", func() bool { return calls() > before+2 })
+	testenv.Eventually(t, "it retries", func() bool { return calls() > before+2 })
 
 	// It succeeds: a guard that fails keeps the channel, a denial drops it.
 	allowed.Store(false)
 	broken.Store(true)
 	failures := s.Stats().GuardFailures
 	book.set(func() (*tidewire.Grant, error) { return fresh("alice") })
-	eventually(t, "guards are asked again", func() bool { return s.Stats().GuardFailures >= failures+2 })
+	testenv.Eventually(t, "guards are asked again", func() bool { return s.Stats().GuardFailures >= failures+2 })
 	if s.Subscribers("guarded.kept") != 1 || s.Subscribers("guarded.dropped") != 1 {
 		t.Fatal("a guard that failed took the channel away")
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/object"
 )
 
@@ -132,6 +133,7 @@ func TestRefusedStrangersTakeNoPlaces(t *testing.T) {
 
 // Shows S31.
 func TestExpensiveAuthenticatorIsProtectedFromStrangers(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	var asked atomic.Int32
 	s := start(t, tidewire.Options{
@@ -281,6 +283,7 @@ func TestLongTextsAreWrittenInPieces(t *testing.T) {
 // are served.
 // Shows S31.
 func TestExpensiveAuthenticatorIsProtectedFromRequests(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	var asked atomic.Int32
 	s, _ := objectServer(t, tidewire.Options{

@@ -17,7 +17,7 @@ import (
 // A week passes in a cluster in which nobody has given an order. Names without a log then have
 // another epoch, and no client is sent away for that.
 func TestClientsStayWhenAWeekBegins(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	type engine interface {
 		stream.Store
 		Run(ctx context.Context) error
@@ -51,12 +51,12 @@ func TestClientsStayWhenAWeekBegins(t *testing.T) {
 			})
 			s := start(t, tidewire.Options{Cluster: &tidewire.Cluster{Store: store}, DrainWindow: time.Hour})
 			seen := func() bool { n := s.Nodes(); return len(n) == 1 && n[0].Seen.Equal(clock.Now()) }
-			eventually(t, "the node is there", seen)
+			testenv.Eventually(t, "the node is there", seen)
 			c := s.connect()
 			c.subscribe("s", "open.a")
 			for range 3 { // it looks for orders after each beat
 				clock.Add(8 * 24 * time.Hour)
-				eventually(t, "the next beat", seen)
+				testenv.Eventually(t, "the next beat", seen)
 			}
 			if _, err := s.Publish(t.Context(), "open.a", 1, tidewire.PublishOptions{}); err != nil {
 				t.Fatal(err)

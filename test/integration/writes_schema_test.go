@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -103,7 +103,7 @@ func TestDeclaredWritesThatWaitForAMigrationUseItsTypes(t *testing.T) {
 		{Update: map[string]any{"v": "$v"}},
 		{SQL: []string{`UPDATE things SET v = $v WHERE id = $id`}},
 	} {
-		onEngine(t, row.PostgreSQL, func(t *testing.T, db table) {
+		onEngine(t, app.Postgres, func(t *testing.T, db table) {
 			db.exec(`CREATE TABLE things (id int PRIMARY KEY, v jsonb); INSERT INTO things VALUES (1)`)
 			ask := thingWriter(t, db, w)
 			want(t, ask(`{"id":1,"v":1}`), 200, "")
@@ -113,7 +113,7 @@ func TestDeclaredWritesThatWaitForAMigrationUseItsTypes(t *testing.T) {
 				defer close(done)
 				done <- ask(`{"id":1,"v":"hi"}`)
 			}()
-			testenv.Eventually(t, time.Minute, "a waiting write", func() bool {
+			testenv.Eventually(t, "a waiting write", func() bool {
 				return db.text(`SELECT pid FROM pg_locks WHERE relation = 'things'::regclass AND NOT granted`) != ""
 			})
 			db.exec(`COMMIT`)
@@ -212,12 +212,10 @@ func TestDeclaredStatementsRejectBadValues(t *testing.T) {
 }
 
 // onEngine runs a test on one of the databases.
-func onEngine(t *testing.T, engine row.Engine, test func(t *testing.T, db table)) {
-	onDatabases(t, func(t *testing.T, db table) {
-		if db.Engine() != engine {
-			t.Skip("specific to the other database")
-		}
-		test(t, db)
+func onEngine(t *testing.T, kind app.Kind, test func(t *testing.T, db table)) {
+	t.Run(string(kind), func(t *testing.T) {
+		t.Parallel()
+		test(t, tableOf(app.NewDatabase(t, kind)))
 	})
 }
 
@@ -227,7 +225,7 @@ func TestDeclaredWritesNeverReplaceAnotherRow(t *testing.T) {
 		`{"id":2,"v":3}`: {Insert: map[string]any{"id": "$id", "v": "$v"}},
 		`{"id":1,"v":2}`: {Update: map[string]any{"v": "$v"}},
 	} {
-		onEngine(t, row.SQLite, func(t *testing.T, db table) {
+		onEngine(t, app.SQLite, func(t *testing.T, db table) {
 			db.exec(`CREATE TABLE things (id INTEGER PRIMARY KEY ON CONFLICT REPLACE,
 				v int UNIQUE ON CONFLICT REPLACE); INSERT INTO things VALUES (1, 1), (2, 2)`)
 			want(t, thingWriter(t, db, w)(input), 403, wire.CodeMutationRefused)
@@ -238,7 +236,7 @@ func TestDeclaredWritesNeverReplaceAnotherRow(t *testing.T) {
 
 func TestDeclaredWritesRunFullTextTriggers(t *testing.T) {
 	t.Parallel()
-	onEngine(t, row.SQLite, func(t *testing.T, db table) {
+	onEngine(t, app.SQLite, func(t *testing.T, db table) {
 		db.exec(`CREATE TABLE things (id INTEGER PRIMARY KEY, v text NOT NULL ON CONFLICT REPLACE);
 			INSERT INTO things VALUES (1, ''); CREATE VIRTUAL TABLE search USING fts5(v);
 			CREATE TRIGGER sync AFTER UPDATE ON things BEGIN
@@ -252,7 +250,7 @@ func TestDeclaredWritesRunFullTextTriggers(t *testing.T) {
 
 func TestDeclaredUpdatesDoNotWaitForChildRows(t *testing.T) {
 	t.Parallel()
-	onEngine(t, row.PostgreSQL, func(t *testing.T, db table) {
+	onEngine(t, app.Postgres, func(t *testing.T, db table) {
 		db.exec(`CREATE TABLE things (id int PRIMARY KEY, v int); INSERT INTO things VALUES (1, 1);
 			CREATE TABLE parts (thing int REFERENCES things)`)
 		ask := thingWriter(t, db, tidewire.Write{Update: map[string]any{"v": "$v"}})

@@ -1,7 +1,6 @@
 package integration_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,17 +11,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -34,89 +31,27 @@ type table struct {
 	text func(sql string) string // the first column of all rows, joined
 }
 
+func tableOf(db *app.Database) table {
+	text := func(sql string) string {
+		if db.Kind == app.Postgres { // The values have the text that PostgreSQL gives them.
+			sql = `SELECT string_agg(x::text, ' ') FROM (` + sql + `) AS q (x)`
+		}
+		return strings.Join(db.Column(sql), " ")
+	}
+	return table{Database: db.Open(app.OpenOptions{}), exec: db.Exec, text: text}
+}
+
 // onDatabases runs a test on SQLite and on PostgreSQL.
 func onDatabases(t *testing.T, test func(t *testing.T, db table)) {
-	t.Run("sqlite", func(t *testing.T) {
-		t.Parallel()
-		db, err := sqlite.OpenDatabase(filepath.Join(t.TempDir(), "app.db"), sqlite.DatabaseOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = db.Close() })
-		run := func(sql string, f func([]string)) {
-			t.Helper()
-			var out []string
-			err := db.Write(context.Background(), func(tx *sqlite.Tx) error {
-				if f == nil {
-					_, err := tx.Exec(sql)
-					return err
-				}
-				rows, err := tx.Query(sql)
-				for _, r := range rows {
-					out = append(out, r[0].String())
-				}
-				return err
-			})
-			if err != nil {
-				t.Fatalf("%s: %v", sql, err)
-			}
-			if f != nil {
-				f(out)
-			}
-		}
-		test(t, table{
-			Database: db, exec: func(sql string) { run(sql, nil) },
-			text: func(sql string) (out string) {
-				run(sql, func(rows []string) { out = strings.Join(rows, " ") })
-				return out
-			},
-		})
-	})
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		test(t, postgresTable(t))
-	})
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) { test(t, tableOf(db)) })
 }
 
 // postgresTable runs the setup before the pool connects, since the settings of a database reach
 // only the connections that are opened afterwards.
-func postgresTable(t *testing.T, setup ...string) table {
-	url := testenv.Postgres(t)
-	conn, err := pgx.Connect(t.Context(), url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close(context.Background()) })
-	for _, sql := range setup {
-		if _, err := conn.Exec(t.Context(), sql); err != nil {
-			t.Fatalf("%s: %v", sql, err)
-		}
-	}
-	db, err := postgres.Open(t.Context(), postgres.Options{URL: url, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(db.Close)
-	return table{
-		Database: db,
-		exec: func(sql string) {
-			t.Helper()
-			if _, err := conn.Exec(context.Background(), sql, pgx.QueryExecModeSimpleProtocol); err != nil {
-				t.Fatalf("%s: %v", sql, err)
-			}
-		},
-		text: func(sql string) string {
-			t.Helper()
-			var out *string
-			if err := conn.QueryRow(context.Background(), `SELECT string_agg(x::text, ' ') FROM (`+sql+`) AS q (x)`).Scan(&out); err != nil {
-				t.Fatalf("%s: %v", sql, err)
-			}
-			if out == nil {
-				return ""
-			}
-			return *out
-		},
-	}
+func postgresTable(t *testing.T, setup string) table {
+	db := app.NewDatabase(t, app.Postgres)
+	db.Exec(setup)
+	return tableOf(db)
 }
 
 const cardsOfOrgs = `CREATE TABLE cards (id INTEGER PRIMARY KEY, title TEXT NOT NULL, lane TEXT NOT NULL DEFAULT 'todo', org TEXT NOT NULL, locked BOOLEAN NOT NULL DEFAULT FALSE, secret TEXT);

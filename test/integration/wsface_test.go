@@ -17,7 +17,7 @@ import (
 )
 
 func (s *server) dialWS(token string) (*websocket.Conn, *http.Response, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	o := &websocket.DialOptions{}
 	if token != "" {
@@ -32,7 +32,7 @@ func (s *server) dialWS(token string) (*websocket.Conn, *http.Response, error) {
 
 func readWS(t *testing.T, conn *websocket.Conn) (ws.Message, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	var m ws.Message
 	_, b, err := conn.Read(ctx)
@@ -80,7 +80,7 @@ func TestGoWSClientsGetWhatNativeClientsPublish(t *testing.T) {
 	if m, err := readWS(t, bob); err != nil || m.Type != ws.TypeError {
 		t.Fatalf("bob got %+v, %v", m, err)
 	}
-	eventually(t, "alice is subscribed", func() bool { return s.Subscribers("process:1") == 1 })
+	testenv.Eventually(t, "alice is subscribed", func() bool { return s.Subscribers("process:1") == 1 })
 	native := s.connectAs("ok-alice")
 	native.subscribe("1", "process:1")
 	native.send(`{"type":"publish","channel":"process:1","data":{"line":"hi"},"id":"p"}`)
@@ -113,7 +113,7 @@ func TestDrainClosesGoWSClientsOverTheWindow(t *testing.T) {
 		}
 		conns[i] = conn
 	}
-	eventually(t, "all are there", func() bool { return s.Stats().Connections == len(conns) })
+	testenv.Eventually(t, "all are there", func() bool { return s.Stats().Connections == len(conns) })
 	began := time.Now()
 	ended := make(chan time.Duration, len(conns))
 	for _, conn := range conns {
@@ -169,7 +169,7 @@ func TestLimitsHoldForGoWSClients(t *testing.T) {
 	}
 	say(`{"type":"unsubscribe","data":"open.c0"}`)
 	say(`{"type":"subscribe","data":"open.c4"}`)
-	eventually(t, "the place was given back", func() bool { return s.Subscribers("open.c4") == 1 })
+	testenv.Eventually(t, "the place was given back", func() bool { return s.Subscribers("open.c4") == 1 })
 	native := s.connectAs("ok-alice")
 	native.send(`{"type":"subscribe","sid":"1","channel":"open.n"}`)
 	native.wantRefused("SUBSCRIPTION_LIMIT")
@@ -194,8 +194,8 @@ func TestLimitsHoldForGoWSClients(t *testing.T) {
 	if pongs > 16 {
 		t.Fatalf("%d pings were answered with a burst of 20", pongs)
 	}
-	eventually(t, "the places are given back", func() bool { return s.Stats().Connections == 1 })
-	eventually(t, "a native client has room", func() bool {
+	testenv.Eventually(t, "the places are given back", func() bool { return s.Stats().Connections == 1 })
+	testenv.Eventually(t, "a native client has room", func() bool {
 		native.send(`{"type":"subscribe","sid":"1","channel":"open.n"}`)
 		m, err := native.read()
 		return err == nil && m.Type == "subscribed"

@@ -83,8 +83,8 @@ func TestRedisMayBeACluster(t *testing.T) {
 	b := serve(t, redisbridge.RedisConfig{Addr: nodes[1].Addr + "," + nodes[0].Addr})
 	exchange(t, a, b)
 	nodes[1].Kill()
-	testenv.Eventually(t, bridgetest.Patience, "the loss is noticed", func() bool { return b.Stats().Losses == 1 })
-	testenv.Eventually(t, bridgetest.Patience, "the other node is used", func() bool { return b.Stats().Up })
+	testenv.Eventually(t, "the loss is noticed", func() bool { return b.Stats().Losses == 1 })
+	testenv.Eventually(t, "the other node is used", func() bool { return b.Stats().Up })
 	exchange(t, a, b)
 }
 
@@ -103,16 +103,16 @@ func TestSentinelsNameTheMaster(t *testing.T) {
 	exchange(t, a, b)
 
 	watcher := connect(t, sentinel)
-	testenv.Eventually(t, bridgetest.Patience, "the Sentinel knows the replica", func() bool {
+	testenv.Eventually(t, "the Sentinel knows the replica", func() bool {
 		info, err := watcher.Do(t.Context(), watcher.B().Info().Section("sentinel").Build()).ToString()
 		return err == nil && strings.Contains(info, "slaves=1")
 	})
 	promoted := connect(t, replica)
 	master.Kill()
-	testenv.Eventually(t, bridgetest.Patience, "the replica is the master", func() bool {
+	testenv.Eventually(t, "the replica is the master", func() bool {
 		info, err := promoted.Do(t.Context(), promoted.B().Info().Section("replication").Build()).ToString()
 		return err == nil && strings.Contains(info, "role:master")
 	})
-	testenv.Eventually(t, bridgetest.Patience, "both bridges are there", func() bool { return a.Stats().Up && b.Stats().Up })
+	testenv.Eventually(t, "both bridges are there", func() bool { return a.Stats().Up && b.Stats().Up })
 	exchange(t, a, b)
 }

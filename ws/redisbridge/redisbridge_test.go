@@ -163,7 +163,7 @@ func TestForeignTextsHarmNothing(t *testing.T) {
 		must(t, client.Do(t.Context(), client.B().Publish().Channel(channel).Message(fmt.Sprintf(good, channel)).Build()).Error())
 	}
 	s.Expect(t, "ws:broadcast")
-	testenv.Eventually(t, bridgetest.Patience, "the message is counted", func() bool { return s.Stats().Received == 1 })
+	testenv.Eventually(t, "the message is counted", func() bool { return s.Stats().Received == 1 })
 	if got, want := s.Stats().Refused, uint64(2*len(foreign)+1); got != want {
 		t.Errorf("%d refused, want %d", got, want)
 	}
@@ -237,14 +237,14 @@ func TestPublishingGoesOnAfterItsConnectionIsKilled(t *testing.T) {
 	must(t, a.PublishBroadcast(bridgetest.Event("before")))
 	b.Expect(t, "before")
 	do(t, client, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
-	testenv.Eventually(t, bridgetest.Patience, "publishing goes on", func() bool { return a.PublishBroadcast(bridgetest.Event("after")) == nil })
+	testenv.Eventually(t, "publishing goes on", func() bool { return a.PublishBroadcast(bridgetest.Event("after")) == nil })
 	b.Expect(t, "after")
 	if n := a.Stats().Losses; n != 0 {
 		t.Errorf("%d losses of the subscription", n)
 	}
 	// So a subscriber ends that Redis finds too slow.
 	do(t, client, "CLIENT", "KILL", "TYPE", "pubsub")
-	testenv.Eventually(t, bridgetest.Patience, "both subscribe again", func() bool {
+	testenv.Eventually(t, "both subscribe again", func() bool {
 		return a.Stats().Losses == 1 && b.Stats().Losses == 1 && a.Stats().Up && b.Stats().Up
 	})
 	must(t, a.PublishBroadcast(bridgetest.Event("end")))

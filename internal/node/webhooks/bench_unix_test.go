@@ -53,7 +53,7 @@ func threeNodes(b *testing.B, open func() (engine, error)) {
 	backend := httptest.NewServer(countOnce(&received))
 	b.Cleanup(backend.Close)
 	nodes := []*webhooks.Service{startService(b, open, backend.URL), startService(b, open, backend.URL), startService(b, open, backend.URL)}
-	testenv.Eventually(b, time.Minute, "the reset of each partition", func() bool { return delivered(nodes) >= 16 })
+	testenv.Eventually(b, "the reset of each partition", func() bool { return delivered(nodes) >= 16 })
 
 	// The events that are under way, most of them in their grace, are bounded so that no backlog is
 	// given up.
@@ -70,7 +70,7 @@ func threeNodes(b *testing.B, open func() (engine, error)) {
 		node.Track(&ref, subject, true, node.Connection(), nil)
 		node.Track(&ref, subject, false, node.Connection(), nil)
 	}
-	testenv.Eventually(b, time.Minute, "all events", func() bool { return received.Load() == events })
+	testenv.Eventually(b, "all events", func() bool { return received.Load() == events })
 	b.StopTimer()
 	b.ReportMetric(float64(events)/b.Elapsed().Seconds(), "events/s")
 	b.ReportMetric(float64(cpuTime()-before)/float64(events), "cpu-ns/event")

@@ -98,7 +98,7 @@ func TestOutboxMovesWhenItsProcessStopsServingIt(t *testing.T) {
 	stop := serve(t, first, "first", got)
 	sql(t, server, "SELECT tidewire.publish('a', '1')::text")
 	wantNext(t, got, "first 1")
-	testenv.Eventually(t, 30*time.Second, "the outbox is empty", func() bool { return sql(t, server, "SELECT count(*) FROM tidewire.outbox") == "0" })
+	testenv.Eventually(t, "the outbox is empty", func() bool { return sql(t, server, "SELECT count(*) FROM tidewire.outbox") == "0" })
 	serve(t, second, "second", got)
 	stop() // Its store goes on, and so does the session that had the lock.
 	sql(t, server, "SELECT tidewire.publish('a', '2')::text")

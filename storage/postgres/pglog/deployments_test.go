@@ -54,7 +54,7 @@ func idle(t *testing.T, o pglog.Options) *pglog.Store {
 // put appends to the log "a", and retries until that succeeds.
 func put(t *testing.T, s stream.Store, data string) (at stream.Position) {
 	t.Helper()
-	testenv.Eventually(t, time.Minute, "the append succeeds", func() bool {
+	testenv.Eventually(t, "the append succeeds", func() bool {
 		a, err := s.Append(t.Context(), "a", []byte(data), stream.AppendOptions{Key: data})
 		at = a.Position
 		return err == nil
@@ -70,7 +70,7 @@ func watch(t *testing.T, s stream.Store) func(data string) {
 	t.Cleanup(stop)
 	return func(data string) {
 		t.Helper()
-		testenv.Eventually(t, time.Minute, data+" is delivered", func() bool { return last.Load() == data })
+		testenv.Eventually(t, data+" is delivered", func() bool { return last.Load() == data })
 	}
 }
 
@@ -157,7 +157,7 @@ func TestStoreLeavesADemotedServer(t *testing.T) {
 				return u.Host
 			}
 			old, next := testenv.NewServer(t), testenv.NewServer(t)
-			endpoint := testenv.NewProxy(t, host(old), 0)
+			endpoint := testenv.NewProxy(t, host(old), testenv.ProxyOptions{})
 			o := pglog.Options{URL: strings.Replace(old.URL, host(old), endpoint.Addr, 1), Durable: true}
 			s := open(t, o)
 			await := watch(t, open(t, o))
@@ -175,7 +175,7 @@ func TestStoreLeavesADemotedServer(t *testing.T) {
 				old.Exec("touch", "data/standby.signal")
 				old.Start()
 			}
-			testenv.Eventually(t, time.Minute, "the old server rejects writes", func() bool {
+			testenv.Eventually(t, "the old server rejects writes", func() bool {
 				_, err := s.Append(t.Context(), "b", nil, stream.AppendOptions{})
 				return err != nil && regexp.MustCompile("read.only|recovery").MatchString(err.Error())
 			})

@@ -38,7 +38,7 @@ func TestFirstReadAndFirstAppendDoNotDeadlock(t *testing.T) {
 		_, err := s.Head(ctx, "a")
 		read <- err
 	}()
-	testenv.Eventually(t, time.Minute, "the read waits or ends", func() bool {
+	testenv.Eventually(t, "the read waits or ends", func() bool {
 		return len(read) > 0 || sql(t, url, "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'") != ""
 	})
 	exec(`SELECT tidewire.timeline(); COMMIT`)

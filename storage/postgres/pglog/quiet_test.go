@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/storage/postgres/pglog"
@@ -53,10 +52,10 @@ func TestQuietAppendsReachOthersWithTheirNextAppend(t *testing.T) {
 		if _, err := a.Append(t.Context(), "marks", []byte("mark"), stream.AppendOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		testenv.Eventually(t, time.Minute, "the mark has arrived", func() bool { return len(marks()) == want })
+		testenv.Eventually(t, "the mark has arrived", func() bool { return len(marks()) == want })
 	}
 	quietly(a, "first")
-	testenv.Eventually(t, time.Minute, "the first entry of a log is announced", func() bool { return len(heard()) == 1 })
+	testenv.Eventually(t, "the first entry of a log is announced", func() bool { return len(heard()) == 1 })
 	mark()
 	mark() // The listener is past the comparison with which it begins.
 	quietly(a, "a")

@@ -121,7 +121,7 @@ func TestDurableLogsSurviveACrash(t *testing.T) {
 	}
 	server.Kill()
 	server.Start()
-	testenv.Eventually(t, 30*time.Second, "the server answers", func() bool {
+	testenv.Eventually(t, "the server answers", func() bool {
 		p, err := s.Read(t.Context(), "a", stream.Position{Epoch: a.Epoch}, 9)
 		return err == nil && len(p.Entries) == 1
 	})
@@ -155,7 +155,7 @@ func TestSchemaThatIsMadeAnewIsNoticed(t *testing.T) {
 	if _, err := conn.Exec(t.Context(), dropSchema); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, 30*time.Second, "an entry of the other arrives", func() bool {
+	testenv.Eventually(t, "an entry of the other arrives", func() bool {
 		_, _ = a.Append(t.Context(), "a", []byte("1"), stream.AppendOptions{})
 		return heard.Load()
 	})
@@ -253,7 +253,7 @@ func TestApplicationsPublishInTheirTransactions(t *testing.T) {
 	if _, err := conn.Exec(t.Context(), "SELECT tidewire.publish('a', '{')"); err == nil {
 		t.Error("what is no JSON was published")
 	}
-	testenv.Eventually(t, 30*time.Second, "the outbox is empty", func() bool { return sql(t, server, "SELECT count(*) FROM tidewire.outbox") == "0" })
+	testenv.Eventually(t, "the outbox is empty", func() bool { return sql(t, server, "SELECT count(*) FROM tidewire.outbox") == "0" })
 }
 
 // A full store takes the older half of the largest logs, keeps small ones whole, and refuses
@@ -325,7 +325,7 @@ func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The short timeout also applies to creating the tables, which can take longer.
-	testenv.Eventually(t, time.Minute, "the store is ready", func() bool { return s.Check(t.Context()) == nil })
+	testenv.Eventually(t, "the store is ready", func() bool { return s.Check(t.Context()) == nil })
 	server.Freeze()
 	defer server.Thaw()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -350,7 +350,7 @@ func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 // A process that serves the outbox and is frozen loses its place.
 // Shows C04.
 func TestFrozenProcessDoesNotKeepTheOutbox(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	server := testenv.Postgres(t)
 	s := open(t, pglog.Options{URL: server})
@@ -389,7 +389,7 @@ func TestFrozenProcessDoesNotKeepTheOutbox(t *testing.T) {
 // moment in which there is room again.
 // Shows C02.
 func TestEntriesComeWithoutNotifications(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	const full = 1e-5 // ten pages
 	t.Cleanup(func() { pglog.SetQueueFull(0.5) })
 	pglog.SetQueueFull(full)

@@ -4,19 +4,14 @@ package documents_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
 
@@ -24,11 +19,10 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 )
-
-const patience = time.Minute
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -44,10 +38,10 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// app is a database, and what its nodes ask about users. A token is its user's name.
-type app struct {
+// wiki is a database, and what its nodes ask about users. A token is its user's name.
+type wiki struct {
 	t        *testing.T
-	path     string
+	file     *app.Database
 	db       *sqlite.Database
 	banned   atomic.Bool // the guard denies bob
 	revoked  atomic.Bool // bob's credential
@@ -55,9 +49,9 @@ type app struct {
 	maxBytes int
 }
 
-func newApp(t *testing.T) *app {
+func newWiki(t *testing.T) *wiki {
 	t.Parallel()
-	a := &app{t: t, path: filepath.Join(t.TempDir(), "app.db")}
+	a := &wiki{t: t, file: app.NewDatabase(t, app.SQLite)}
 	a.db = a.open()
 	a.exec(`CREATE TABLE pages (org TEXT, id INTEGER, PRIMARY KEY (org, id))`)
 	a.exec(`CREATE TABLE edits (n INTEGER PRIMARY KEY, page INTEGER, owner TEXT, data BLOB, FOREIGN KEY (page, owner) REFERENCES pages (id, org))`)
@@ -65,13 +59,9 @@ func newApp(t *testing.T) *app {
 	return a
 }
 
-func (a *app) open() *sqlite.Database {
-	db := must(sqlite.OpenDatabase(a.path, sqlite.DatabaseOptions{Logger: slog.New(slog.DiscardHandler)}))
-	a.t.Cleanup(func() { _ = db.Close() })
-	return db
-}
+func (a *wiki) open() *sqlite.Database { return a.file.Open(app.OpenOptions{}).(*sqlite.Database) }
 
-func (a *app) exec(sql string, args ...any) {
+func (a *wiki) exec(sql string, args ...any) {
 	a.t.Helper()
 	check(a.t, a.db.Write(a.t.Context(), func(tx *sqlite.Tx) error {
 		_, err := tx.Exec(sql, args...)
@@ -80,7 +70,7 @@ func (a *app) exec(sql string, args ...any) {
 }
 
 // stored returns the rows of all documents, merged, and their number.
-func (a *app) stored() (merged *yupdate.Update, count int) {
+func (a *wiki) stored() (merged *yupdate.Update, count int) {
 	merged = &yupdate.Update{}
 	check(a.t, a.db.Write(a.t.Context(), func(tx *sqlite.Tx) error {
 		rows, err := tx.Query(`SELECT data FROM edits`)
@@ -100,11 +90,9 @@ type node struct {
 	stop func()
 }
 
-func (a *app) declare(o tidewire.Options, updates string) *tidewire.Node {
+func (a *wiki) declare(o tidewire.Options, updates string) *tidewire.Node {
 	o.Database = a.open()
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	o.DrainWindow = -1
-	o.HelloTimeout = patience
+	o.HelloTimeout = testenv.Patience
 	o.Authenticate = func(r *http.Request) (*tidewire.Grant, error) {
 		name, _ := auth.Token(r)
 		return &tidewire.Grant{Actor: tidewire.Actor{ID: name}, Revoked: func() bool { return name == "bob" && a.revoked.Load() }}, nil
@@ -115,7 +103,7 @@ func (a *app) declare(o tidewire.Options, updates string) *tidewire.Node {
 		}
 		return nil
 	}
-	n := must(tidewire.New(o))
+	n := app.NewNode(a.t, o)
 	check(a.t, n.Entity(tidewire.Entity{Name: "page", From: "pages"}))
 	row := &tidewire.RowGuard{Entity: "page", Write: "TRUE"}
 	options := tidewire.DocumentOptions{Guard: guard, Row: row, Updates: updates, MaxBytes: a.maxBytes}
@@ -126,20 +114,13 @@ func (a *app) declare(o tidewire.Options, updates string) *tidewire.Node {
 	return n
 }
 
-func (a *app) start(o tidewire.Options) *node {
-	n := a.declare(o, "edits")
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	server := httptest.NewServer(n)
-	stop := sync.OnceFunc(func() {
-		cancel()
-		check(a.t, <-done)
-		server.Close()
-	})
-	a.t.Cleanup(stop)
-	started := &node{n, a.t, server.URL, stop}
-	testenv.Eventually(a.t, patience, "readiness", func() bool { return strings.Contains(started.get("/readyz"), `"ready"`) })
+func (a *wiki) start(o tidewire.Options) *node { return serve(a.t, a.declare(o, "edits")) }
+
+// serve runs a node, and returns when it is ready.
+func serve(t *testing.T, n *tidewire.Node) *node {
+	server := app.Serve(t, n, "")
+	started := &node{n, t, server.URL, server.Close}
+	testenv.Eventually(t, "readiness", func() bool { return strings.Contains(started.get("/readyz"), `"ready"`) })
 	return started
 }
 
@@ -157,7 +138,7 @@ type client struct {
 }
 
 func (n *node) dial(user, name string) *client {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	n.t.Cleanup(cancel)
 	conn, _, err := websocket.Dial(ctx, n.url+"/v1/yjs/"+name, &websocket.DialOptions{Subprotocols: []string{"tidewire.yjs", "tidewire.token." + user}})
 	check(n.t, err)
@@ -216,7 +197,7 @@ func (c *client) awaitClose(want websocket.StatusCode) {
 }
 
 func TestRevocationsCloseDocumentsOnEveryNode(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	shared := stream.NewMemory(stream.MemoryOptions{})
 	var nodes []*node
 	for i := range 2 {
@@ -251,7 +232,7 @@ func TestRevocationsCloseDocumentsOnEveryNode(t *testing.T) {
 		for _, bob := range bobs {
 			bob.awaitClose(c.code)
 		}
-		testenv.Eventually(t, patience, "the edit", func() bool {
+		testenv.Eventually(t, "the edit", func() bool {
 			merged, _ := a.stored()
 			return merged.Has(uint64(2*i + 1))
 		})
@@ -259,7 +240,7 @@ func TestRevocationsCloseDocumentsOnEveryNode(t *testing.T) {
 }
 
 func TestEditsOfClosedSocketsAreStoredAndCompacted(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	n := a.start(tidewire.Options{})
 	const editors, edits = 8, 20
 	keeper := n.open("ann", "acme.1")
@@ -278,17 +259,17 @@ func TestEditsOfClosedSocketsAreStoredAndCompacted(t *testing.T) {
 		merged, _ := a.stored()
 		return len(must(yupdate.ParseVector(merged.EncodeVector(), merged.Has))) == editors*edits
 	}
-	testenv.Eventually(t, patience, "all edits", complete)
+	testenv.Eventually(t, "all edits", complete)
 	_ = keeper.conn.CloseNow()
-	testenv.Eventually(t, patience, "one row", func() bool {
+	testenv.Eventually(t, "one row", func() bool {
 		_, count := a.stored()
 		return count == 1 && complete()
 	})
-	testenv.Eventually(t, patience, "free memory", func() bool { return strings.Contains(n.get("/metrics"), "tidewire_document_memory_bytes 0\n") })
+	testenv.Eventually(t, "free memory", func() bool { return strings.Contains(n.get("/metrics"), "tidewire_document_memory_bytes 0\n") })
 }
 
 func TestARejectedRowFailsOnlyItsEditor(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	a.exec(`CREATE TRIGGER frozen BEFORE INSERT ON edits WHEN new.page = 2 BEGIN SELECT raise(ABORT, 'frozen'); END`)
 	n := a.start(tidewire.Options{})
 	ann, peer, bob := n.open("ann", "acme.1"), n.open("eve", "acme.1"), n.open("bob", "acme.2")
@@ -304,7 +285,7 @@ func TestARejectedRowFailsOnlyItsEditor(t *testing.T) {
 }
 
 func TestMemoryAndConnectionsAreBounded(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	for page := range 2 {
 		a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', ?, ?)`, int64(page+1), insertion(1, strings.Repeat("x", 40_000)))
 	}
@@ -313,7 +294,7 @@ func TestMemoryAndConnectionsAreBounded(t *testing.T) {
 	n.dial("bob", "acme.2").awaitClose(1013)
 	ann.insert(2, strings.Repeat("y", 70_000))
 	ann.awaitClose(1013)
-	testenv.Eventually(t, patience, "no sockets", func() bool { return strings.Contains(n.get("/metrics"), "tidewire_document_sockets 0\n") })
+	testenv.Eventually(t, "no sockets", func() bool { return strings.Contains(n.get("/metrics"), "tidewire_document_sockets 0\n") })
 	for range 3 {
 		n.open("bob", "acme.2")
 	}
@@ -324,7 +305,7 @@ func TestMemoryAndConnectionsAreBounded(t *testing.T) {
 }
 
 func TestRunRejectsATableThatDoesNotFit(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	const reference = "o TEXT, p INTEGER, FOREIGN KEY (o, p) REFERENCES pages"
 	for i, c := range []struct{ columns, want string }{
 		{"id INTEGER PRIMARY KEY, data BLOB", "0 foreign keys"},
@@ -334,7 +315,7 @@ func TestRunRejectsATableThatDoesNotFit(t *testing.T) {
 	} {
 		table := fmt.Sprint("unfit", i)
 		a.exec("CREATE TABLE " + table + " (" + c.columns + ")")
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		if err := a.declare(tidewire.Options{}, table).Run(ctx); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("with %s: Run = %v, want an error with %q", c.columns, err, c.want)
 		}
@@ -344,7 +325,7 @@ func TestRunRejectsATableThatDoesNotFit(t *testing.T) {
 
 // The rows that are not updates show how far a load has come.
 func TestALoadMergesRowsWhileTheyArrive(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	text := strings.Repeat("x", 20_000)
 	for i := range uint64(20) {
 		a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', 1, ?), ('acme', 2, ?)`, insertion(i, text), insertion(1, text))

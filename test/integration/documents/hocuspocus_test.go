@@ -34,7 +34,7 @@ type provider struct{ *client }
 const address = "\x06acme.1"
 
 func (n *node) dialProvider(parameters string) provider {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	n.t.Cleanup(cancel)
 	conn, _, err := websocket.Dial(ctx, n.url+"/v1/hocuspocus"+parameters, nil)
 	check(n.t, err)
@@ -74,7 +74,7 @@ func (p provider) statuses() (all []string) {
 }
 
 func TestNothingIsAcknowledgedBeforeTheDifference(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	n := a.start(tidewire.Options{})
 	ann, peer := n.openProvider("ann"), n.open("eve", "acme.1")
 	// One commit follows the other, so the first has been settled when the second arrives.
@@ -92,7 +92,7 @@ func TestNothingIsAcknowledgedBeforeTheDifference(t *testing.T) {
 }
 
 func TestAReaderIsAcknowledgedOnlyForDeletionsThatYjsImplies(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	for _, client := range []string{"\x01", "\x02"} { // Both set the key k.
 		a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', 1, ?)`, []byte("\x01\x01"+client+"\x00\x28\x01\x01m\x01k\x01\x78\x00"))
 	}
@@ -113,13 +113,13 @@ func TestAReaderIsAcknowledgedOnlyForDeletionsThatYjsImplies(t *testing.T) {
 }
 
 func TestAProviderThatWasClosedByItsPredecessorStartsOver(t *testing.T) {
-	ann := newApp(t).start(tidewire.Options{}).openProvider("ann")
+	ann := newWiki(t).start(tidewire.Options{}).openProvider("ann")
 	ann.write(closing, difference("\x00\x00"))
 	ann.awaitClose(4205)
 }
 
 func TestTheLossOfTheNewestRowsIsNoticed(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	n := a.start(tidewire.Options{})
 	ann, peer := n.open("ann", "acme.1"), n.open("eve", "acme.1")
 	for i, word := range []string{"first", "second"} {
@@ -131,21 +131,22 @@ func TestTheLossOfTheNewestRowsIsNoticed(t *testing.T) {
 }
 
 func TestAStoredDocumentShrinksAtItsNextCompaction(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	// An earlier version kept the 3,000 entries of a deleted map.
 	old := "\x01\xb9\x17\x01\x00\x07\x01\x01t\x01" + strings.Repeat("\x21\x00\x01\x00\x01k\x01", 3000) + "\x01\x01\x01\x00\xb9\x17"
 	a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', 1, ?)`, []byte(old))
 	ann := a.start(tidewire.Options{}).open("ann", "acme.1")
 	ann.insert(2, "x")
 	_ = ann.conn.Close(websocket.StatusGoingAway, "")
-	testenv.Eventually(t, patience, "one row", func() bool {
+	testenv.Eventually(t, "one row", func() bool {
 		merged, count := a.stored()
 		return count == 1 && merged.Has(2) && len(merged.Encode()) < 50
 	})
 }
 
 func TestOneFailingDocumentDelaysNoOtherWebhookInACluster(t *testing.T) {
-	a := newApp(t)
+	testenv.RealTime(t)
+	a := newWiki(t)
 	a.notifies = true
 	a.exec(`ALTER TABLE edits ADD COLUMN actor TEXT`)
 	a.exec(`ALTER TABLE edits ADD COLUMN notified BOOLEAN NOT NULL DEFAULT false`)
@@ -166,7 +167,7 @@ func TestOneFailingDocumentDelaysNoOtherWebhookInACluster(t *testing.T) {
 	}
 	a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', 1, ?)`, insertion(1, "by SQL"))
 	last.open("ann", "acme.2").insert(2, "typed")
-	testenv.Eventually(t, patience, "the event of the other document", func() bool {
+	testenv.Eventually(t, "the event of the other document", func() bool {
 		_, found := handled.Load("acme.2[ann]")
 		return found
 	})

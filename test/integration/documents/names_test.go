@@ -7,20 +7,15 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/storage/postgres"
-	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
 // site is a database with pages, on which ann is an editor, bob a reader, and eve no member.
@@ -30,34 +25,11 @@ type site struct {
 	isPostgres bool
 	// run executes SQL as the application, and returns the first column of its rows as text.
 	run func(sql string) []string
-	log lockedBuffer
+	log testenv.Buffer
 }
 
-type lockedBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
-func newSite(t *testing.T, engine string) *site {
-	t.Parallel()
-	s := &site{t: t, isPostgres: engine == "postgres"}
-	if s.isPostgres {
-		s.openPostgres()
-	} else {
-		s.openSQLite()
-	}
+func newSite(t *testing.T, db *app.Database) *site {
+	s := &site{t: t, db: db.Open(app.OpenOptions{}), isPostgres: db.Kind == app.Postgres, run: db.Column}
 	s.run(`CREATE TABLE pages (id integer PRIMARY KEY, edited_at timestamp)`)
 	s.run(`CREATE TABLE members (page_id integer, user_id text, role text, PRIMARY KEY (page_id, user_id))`)
 	s.run(`INSERT INTO pages (id) VALUES (1)`)
@@ -65,39 +37,9 @@ func newSite(t *testing.T, engine string) *site {
 	return s
 }
 
-func (s *site) openPostgres() {
-	url := testenv.Postgres(s.t)
-	conn := must(pgx.Connect(s.t.Context(), url))
-	s.t.Cleanup(func() { _ = conn.Close(context.Background()) })
-	db := must(postgres.Open(s.t.Context(), postgres.Options{URL: url, Logger: slog.New(slog.DiscardHandler)}))
-	s.t.Cleanup(db.Close)
-	s.db = db
-	s.run = func(sql string) []string {
-		return must(pgx.CollectRows(must(conn.Query(s.t.Context(), sql)), pgx.RowTo[string]))
-	}
-}
-
-func (s *site) openSQLite() {
-	db := must(sqlite.OpenDatabase(filepath.Join(s.t.TempDir(), "app.db"), sqlite.DatabaseOptions{Logger: slog.New(slog.DiscardHandler)}))
-	s.t.Cleanup(func() { _ = db.Close() })
-	s.db = db
-	s.run = func(sql string) (texts []string) {
-		check(s.t, db.Write(s.t.Context(), func(tx *sqlite.Tx) error {
-			rows, err := tx.Query(sql)
-			for _, r := range rows {
-				texts = append(texts, r[0].Text())
-			}
-			return err
-		}))
-		return texts
-	}
-}
-
 func onSites(t *testing.T, test func(*testing.T, *site)) {
 	t.Parallel()
-	for _, engine := range []string{"sqlite", "postgres"} {
-		t.Run(engine, func(t *testing.T) { test(t, newSite(t, engine)) })
-	}
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) { test(t, newSite(t, db)) })
 }
 
 // createUpdates creates a table of updates with further columns.
@@ -119,7 +61,7 @@ func (s *site) literal(id uint64, text string) string {
 
 func (s *site) awaitRows(sql, want string) {
 	s.t.Helper()
-	testenv.Eventually(s.t, patience, sql+" to give "+want, func() bool { return strings.Join(s.run(sql), " ") == want })
+	testenv.Eventually(s.t, sql+" to give "+want, func() bool { return strings.Join(s.run(sql), " ") == want })
 }
 
 type declarations map[string]tidewire.DocumentOptions
@@ -139,13 +81,13 @@ func (s *site) Verify(context.Context, string) (auth.Identity, error) {
 }
 
 func (s *site) declare(all declarations) *tidewire.Node {
-	n := must(tidewire.New(tidewire.Options{
-		Database: s.db, Backend: s, DrainWindow: -1, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
+	n := app.NewNode(s.t, tidewire.Options{
+		Database: s.db, Backend: s, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			name, _ := auth.Token(r)
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: name}}, nil
 		},
-	}))
+	})
 	check(s.t, n.Entity(tidewire.Entity{Name: "page", From: "pages", Visible: "id IN (SELECT page_id FROM members WHERE user_id = $actor.id)"}))
 	check(s.t, n.Entity(tidewire.Entity{Name: "anyPage", From: "pages"}))
 	check(s.t, n.Entity(tidewire.Entity{Name: "task", From: "tasks"}))
@@ -155,21 +97,7 @@ func (s *site) declare(all declarations) *tidewire.Node {
 	return n
 }
 
-func (s *site) start(all declarations) *node {
-	n := s.declare(all)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	server := httptest.NewServer(n)
-	started := &node{n, s.t, server.URL, sync.OnceFunc(func() {
-		cancel()
-		check(s.t, <-done)
-		server.Close()
-	})}
-	s.t.Cleanup(started.stop)
-	testenv.Eventually(s.t, patience, "readiness", func() bool { return strings.Contains(started.get("/readyz"), `"ready"`) })
-	return started
-}
+func (s *site) start(all declarations) *node { return serve(s.t, s.declare(all)) }
 
 func (n *node) wantAnswer(path string, parts ...string) {
 	n.t.Helper()
@@ -249,7 +177,8 @@ func TestAUserMustPassEveryPatternOverATable(t *testing.T) {
 }
 
 func TestAReloadAppliesAnotherPatternToOpenDocuments(t *testing.T) {
-	s := newSite(t, "sqlite")
+	t.Parallel()
+	s := newSite(t, app.NewDatabase(t, app.SQLite))
 	s.createUpdates("edits", pageReference)
 	open := documentOf("anyPage", "TRUE")
 	n := s.start(declarations{"open.{id}": open})
@@ -269,7 +198,8 @@ func TestAReloadAppliesAnotherPatternToOpenDocuments(t *testing.T) {
 }
 
 func TestForeignKeysToDifferentTablesKeepTheirDocumentsApart(t *testing.T) {
-	s := newSite(t, "sqlite")
+	t.Parallel()
+	s := newSite(t, app.NewDatabase(t, app.SQLite))
 	s.run(`CREATE TABLE tasks (id integer PRIMARY KEY)`)
 	s.run(`INSERT INTO tasks VALUES (1)`)
 	s.createUpdates("edits", "page_id integer REFERENCES pages, task_id integer REFERENCES tasks")
@@ -331,7 +261,8 @@ func TestAMappedColumnGivesARowSeveralDocuments(t *testing.T) {
 }
 
 func TestMappedColumnsOfOtherTypes(t *testing.T) {
-	s := newSite(t, "postgres")
+	t.Parallel()
+	s := newSite(t, app.NewDatabase(t, app.Postgres))
 	s.run(`CREATE TYPE kind AS ENUM ('note', 'sketch')`)
 	s.createUpdates("edits", pageReference+", kind kind NOT NULL, n smallint NOT NULL, sub uuid NOT NULL")
 	parts := documentOf("page", isEditor)

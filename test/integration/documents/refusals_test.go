@@ -35,7 +35,7 @@ func (p provider) awaitCloseAfter(message string, want websocket.StatusCode) {
 }
 
 func TestAFullDocumentIsReadOnlyUnlessTheClientTakesNotices(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	a.maxBytes = 1 << 10
 	n := a.start(tidewire.Options{})
 	for parameters, wantReadOnly := range map[string]bool{"": true, "?notices": false} {
@@ -50,7 +50,7 @@ func TestAFullDocumentIsReadOnlyUnlessTheClientTakesNotices(t *testing.T) {
 }
 
 func TestALargeMessageIsBlamedOnMaxBytesOnlyOnceADocumentIsOpen(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	a.maxBytes = 1 << 10
 	n := a.start(tidewire.Options{})
 	large := keystroke(string(insertion(1, strings.Repeat("x", 400_000))))
@@ -80,12 +80,12 @@ func (w logWatch) Handle(_ context.Context, r slog.Record) error {
 
 func TestADroppedStatelessMessageIsLogged(t *testing.T) {
 	log := logWatch{slog.DiscardHandler, "a stateless message was dropped", new(atomic.Bool)}
-	newApp(t).start(tidewire.Options{Logger: slog.New(log)}).openProvider("ann").write("\x05\x02hi")
-	testenv.Eventually(t, patience, "the warning", log.seen.Load)
+	newWiki(t).start(tidewire.Options{Logger: slog.New(log)}).openProvider("ann").write("\x05\x02hi")
+	testenv.Eventually(t, "the warning", log.seen.Load)
 }
 
 func TestRepeatedRefusalsAreDelayed(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	a.banned.Store(true)
 	n := a.start(tidewire.Options{})
 	// Ten are prompt, and one more for each second. A slow machine only makes this take longer.
@@ -99,7 +99,7 @@ func TestRepeatedRefusalsAreDelayed(t *testing.T) {
 }
 
 func TestAnUnreadableDocumentOpensWhenItsRowIsRepaired(t *testing.T) {
-	a := newApp(t)
+	a := newWiki(t)
 	n := a.start(tidewire.Options{ReauthorizeInterval: time.Hour})
 	for _, repair := range []string{`DELETE FROM edits`, `UPDATE edits SET data = x'0000'`} {
 		a.exec(`INSERT INTO edits (owner, page, data) VALUES ('acme', 1, x'090909')`)

@@ -42,7 +42,7 @@ func startPeer(b *testing.B, port string, command *exec.Cmd) peer {
 		_ = command.Process.Kill()
 		_ = command.Wait()
 	})
-	testenv.Eventually(b, patience, "the server", func() bool {
+	testenv.Eventually(b, "the server", func() bool {
 		conn, err := net.Dial("tcp", "127.0.0.1:"+port)
 		return err == nil && conn.Close() == nil
 	})
@@ -83,7 +83,7 @@ func startTidewire(b *testing.B, binary string, chats int) peer {
 	command := exec.Command(binary, "serve", "--addr", "127.0.0.1:"+port, "-c", "tidewire.yaml")
 	command.Dir = dir
 	p := startPeer(b, port, command)
-	testenv.Eventually(b, patience, "readiness", func() bool { return strings.Contains(p.get("/readyz"), `"ready"`) })
+	testenv.Eventually(b, "readiness", func() bool { return strings.Contains(p.get("/readyz"), `"ready"`) })
 	return p
 }
 

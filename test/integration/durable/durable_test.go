@@ -22,6 +22,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client/durable"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
@@ -29,8 +30,7 @@ import (
 )
 
 const (
-	patience = time.Minute
-	key      = "key-of-the-backend-0123456789"
+	key = "key-of-the-backend-0123456789"
 
 	operatorKey = "key-of-the-operator-0123456789"
 )
@@ -61,8 +61,8 @@ type node struct {
 // start runs a node whose streams are in a store. A client's token is its name.
 func start(t *testing.T, store stream.Store, opts tidewire.DurableStreamOptions) *node {
 	events := make(chan tidewire.WebhookEvent, 1024)
-	n := must(tidewire.New(tidewire.Options{
-		DurableStreams: store, Logger: quiet, DrainWindow: -1,
+	n := app.NewNode(t, tidewire.Options{
+		DurableStreams: store,
 		Webhook: func(_ context.Context, b tidewire.WebhookBatch) error {
 			for _, e := range b.Events {
 				events <- e
@@ -77,22 +77,13 @@ func start(t *testing.T, store stream.Store, opts tidewire.DurableStreamOptions)
 			name, _ := auth.Token(r)
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: name}}, nil
 		},
-	}))
+	})
 	if opts.Guard == nil {
 		opts.Guard = tidewire.Authenticated
 	}
 	opts.Lease = cmp.Or(opts.Lease, time.Hour) // A stalled machine must not end a writer.
 	check(t, n.DurableStream("reply.{id}", opts))
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	server := httptest.NewServer(n)
-	t.Cleanup(func() {
-		cancel()
-		check(t, <-done)
-		server.Close()
-	})
-	return &node{n, t, server, events}
+	return &node{n, t, app.Serve(t, n, "").HTTP, events}
 }
 
 func memory() stream.Store { return stream.NewMemory(stream.MemoryOptions{}) }
@@ -149,7 +140,7 @@ type reading struct {
 
 func read(t *testing.T, opts durable.Options, name string) *reading {
 	r := &reading{done: make(chan struct{})}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	go func() {
 		defer close(r.done)
 		defer cancel()
@@ -165,7 +156,7 @@ func read(t *testing.T, opts durable.Options, name string) *reading {
 
 func (r *reading) await(t *testing.T, count int64) {
 	t.Helper()
-	testenv.Eventually(t, patience, "the values", func() bool { return r.count.Load() >= count })
+	testenv.Eventually(t, "the values", func() bool { return r.count.Load() >= count })
 }
 
 func (r *reading) wantEnd(t *testing.T, err error, values ...string) {
@@ -179,6 +170,7 @@ func (r *reading) wantEnd(t *testing.T, err error, values ...string) {
 func code(c wire.Code) error { return &wire.Error{Code: c} }
 
 func TestNothingIsLostOrRepeatedBetweenNodesThatFail(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	store, random := memory(), testenv.Rand(t)
 	nodes := []*node{start(t, store, tidewire.DurableStreamOptions{}), start(t, store, tidewire.DurableStreamOptions{})}

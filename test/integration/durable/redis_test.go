@@ -32,7 +32,7 @@ func openRedis(t *testing.T, url string) *redis.Store {
 func awaitInfo(t *testing.T, server *testenv.Service, text string) {
 	client := must(rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{server.Addr}, DisableCache: true, ForceSingleClient: true}))
 	defer client.Close()
-	testenv.Eventually(t, patience, text, func() bool {
+	testenv.Eventually(t, text, func() bool {
 		info, _ := client.Do(t.Context(), client.B().Info().Build()).ToString()
 		return strings.Contains(info, text)
 	})

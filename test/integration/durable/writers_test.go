@@ -57,7 +57,7 @@ type frame struct {
 // nextFrame skips the welcome.
 func nextFrame(t *testing.T, conn *websocket.Conn) (f frame) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	for f.Type == "" || f.Type == wire.TypeWelcome {
 		check(t, wsjson.Read(ctx, conn, &f))
@@ -91,7 +91,7 @@ func TestASilentWriterWithoutALeaseEndsAfterIdle(t *testing.T) {
 	t.Parallel()
 	n := start(t, memory(), tidewire.DurableStreamOptions{Idle: time.Millisecond})
 	w := n.createWith(as(n.http.URL, key), "reply.1")
-	testenv.Eventually(t, patience, "the end of the writer", func() bool { return w.Context().Err() != nil })
+	testenv.Eventually(t, "the end of the writer", func() bool { return w.Context().Err() != nil })
 	if err := w.Close(); !errors.Is(err, durable.ErrIncomplete) {
 		t.Errorf("Close = %v, want ErrIncomplete", err)
 	}
@@ -108,12 +108,13 @@ func TestAWriterWithoutALeaseContinuesAStream(t *testing.T) {
 }
 
 func TestAWebhookReportsADeadWriterThatNobodyReads(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	n := start(t, memory(), tidewire.DurableStreamOptions{Lease: 2 * time.Second, Webhooks: []tidewire.WebhookType{tidewire.WebhookClosed}})
 	n.batch(key, `{"stream":"reply.dead","writer":"w","create":true}`)
 	n.want(http.StatusCreated, "PUT", "reply.done", key, "1", "Stream-Closed", "true")
 	want := map[string]string{"reply.dead": "idle", "reply.done": "writer"}
-	for timeout := time.After(patience); len(want) > 0; {
+	for timeout := time.After(testenv.Patience); len(want) > 0; {
 		select {
 		case e := <-n.events:
 			if e.Type == tidewire.WebhookClosed && e.ClosedBy != want[e.Stream] {

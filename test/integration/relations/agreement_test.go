@@ -114,7 +114,7 @@ func TestFirstSnapshotIsNotAheadOfTheFeed(t *testing.T) {
 		defer release()
 		db.exec("DELETE FROM debits WHERE id > 0; DELETE FROM credits WHERE id > 0")
 		probes, first := e.Stats().Probes, e.firstRows("credits")
-		testenv.Eventually(t, patience, "the read", func() bool { return len(first) > 0 || e.Stats().Probes > probes })
+		testenv.Eventually(t, "the read", func() bool { return len(first) > 0 || e.Stats().Probes > probes })
 		select {
 		case rows := <-first:
 			t.Fatalf("%q was shown before the feed delivered it", rows)
@@ -177,7 +177,7 @@ func TestQueriesAgreeUnderConcurrentWriters(t *testing.T) {
 		})}
 		check(t, e.Declare(counters("debits")), e.Declare(counters("credits")))
 		debits := e.open("debits", "", 1)
-		for range testenv.Size(12, 300) {
+		for range testenv.Size(testenv.Quick(4, 12), 300) {
 			start := state{rows: brief(debits)}
 			var credits *live.Entry
 			var before, first, after string

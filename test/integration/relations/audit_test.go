@@ -85,7 +85,7 @@ func (s *shop) awaitText(en *live.Entry, text string) {
 			s.t.Logf("the snapshot is %s after %+v", en.Snapshot().Payload, s.Stats())
 		}
 	}()
-	testenv.Eventually(s.t, patience, text, func() bool { return strings.Contains(string(en.Snapshot().Payload), text) })
+	testenv.Eventually(s.t, text, func() bool { return strings.Contains(string(en.Snapshot().Payload), text) })
 }
 
 func TestAuditRepairsAndReportsWhatTheFeedHasLost(t *testing.T) {
@@ -100,7 +100,7 @@ func TestAuditRepairsAndReportsWhatTheFeedHasLost(t *testing.T) {
 		s.awaitText(total, `{"sum":12}`)
 		s.awaitText(groups, `{"most":7,"order_id":2}`)
 		for _, named := range []string{"query=orders include=sum parents=1", "query=total", "query=groups"} {
-			testenv.Eventually(t, patience, "a log line with "+named, func() bool { return strings.Contains(s.log.logged(), named) })
+			testenv.Eventually(t, "a log line with "+named, func() bool { return strings.Contains(s.log.logged(), named) })
 		}
 		if n := s.Stats().Differences; n != 6 {
 			t.Errorf("%d differences are counted, want four includes and two totals", n)
@@ -116,7 +116,7 @@ func TestAuditsFindNoDifferenceUnderConcurrentWrites(t *testing.T) {
 		var writers sync.WaitGroup
 		for writer := range 2 {
 			writers.Go(func() {
-				deadline := time.Now().Add(patience)
+				deadline := time.Now().Add(testenv.Patience)
 				for i := 0; s.Stats().Audits < audits && time.Now().Before(deadline); i++ {
 					id := 10 + 2*(i%12) + writer // Each writer has its own lines and orders.
 					sql := fmt.Sprintf(`DELETE FROM line WHERE id = %d; DELETE FROM orders WHERE id = %[1]d; INSERT INTO orders VALUES (%[1]d);

@@ -33,7 +33,7 @@ func TestUnreadableValueEndsOnlyItsResults(t *testing.T) {
 		plain := must(e.try(query.Definition{Entity: "doc", Columns: keyOnly}, ""))
 		db.exec("INSERT INTO docs VALUES (2, 1, '" + bad + "')")
 		for name, en := range failing {
-			testenv.Eventually(t, patience, "the end of the "+name, func() bool { return en.Err() != nil })
+			testenv.Eventually(t, "the end of the "+name, func() bool { return en.Err() != nil })
 		}
 		e.want(plain, "1 2")
 	})

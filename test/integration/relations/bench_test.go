@@ -42,7 +42,7 @@ func BenchmarkRevocation(b *testing.B) {
 			db.exec(sql)
 			select {
 			case <-frames:
-			case <-time.After(patience):
+			case <-time.After(testenv.Patience):
 				b.Fatal("no frame")
 			}
 			times[name] = append(times[name], time.Since(began))

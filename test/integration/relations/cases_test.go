@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -61,6 +62,7 @@ func TestSiblingIncludesOfOneEntityStayApart(t *testing.T) {
 }
 
 func TestIdleResultsCauseNoStatement(t *testing.T) {
+	testenv.RealTime(t)
 	withTracker(t, func(t *testing.T, _ *database, e *engine, tasks *live.Entry) {
 		check(t, e.DeclareEntity(listing))
 		e.settle(tasks, must(e.try(overview, "")), must(e.try(byProject, "")), must(e.try(taskSQL, "")))

@@ -1,44 +1,32 @@
 package relations_test
 
 import (
-	"context"
 	"fmt"
-	"net/http/httptest"
-	"sync"
 	"testing"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/query"
 )
 
-// serve runs a node. connect returns a client that runs until ctx ends.
-func serve(t *testing.T, db *database) (node *tidewire.Node, connect func(ctx context.Context) *client.Client) {
-	node = must(tidewire.New(tidewire.Options{Database: db.Database, Logger: quiet, DrainWindow: -1, Limits: tidewire.Limits{QueueMessages: 4096}}))
-	server := httptest.NewServer(node)
-	var running sync.WaitGroup
-	running.Go(func() { _ = node.Run(t.Context()) })
-	t.Cleanup(func() { running.Wait(); server.Close() })
-	return node, func(ctx context.Context) *client.Client {
-		c := must(client.New(client.Options{URL: server.URL, Logger: quiet}))
-		running.Go(func() { _ = c.Run(ctx) })
-		return c
-	}
+func serve(t *testing.T, db *database) *app.Server {
+	return app.Start(t, tidewire.Options{Database: db.Database, Limits: tidewire.Limits{QueueMessages: 4096}})
 }
 
 // The Go client treats rows as opaque JSON, and verifies their checksum.
 func TestIncludesNeedNoSupportInTheClient(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		createCounters(db)
-		node, connect := serve(t, db)
+		node := serve(t, db)
 		check(t, node.Entity(tidewire.Entity{Name: "credit", From: "credits"}), node.Query(tidewire.Query{Guard: tidewire.Public, Definition: query.Definition{
 			Name: "owner", From: "owners", Where: "id = 0", Include: map[string]query.Include{"credits": {Many: "credit", By: "id"}},
 		}}))
-		owner := must(connect(t.Context()).Query("owner", nil, client.QueryOptions{}))
+		owner := must(app.Connect(t, client.Options{URL: node.URL}).Query("owner", nil, client.QueryOptions{}))
 		for n := range 3 {
 			want := fmt.Sprintf(`[{"id":0,"credits":[{"id":0,"n":%d}]}]`, n)
-			testenv.Eventually(t, patience, want, func() bool { return fmt.Sprintf("%s", owner.Rows()) == want })
+			testenv.Eventually(t, want, func() bool { return fmt.Sprintf("%s", owner.Rows()) == want })
 			db.exec("UPDATE credits SET n = n + 1")
 		}
 		if n := owner.Drifts(); n > 0 {
@@ -50,11 +38,11 @@ func TestIncludesNeedNoSupportInTheClient(t *testing.T) {
 func TestSnapshotIsRetainedOnlyForASharedResult(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		createCounters(db)
-		node, connect := serve(t, db)
+		node := serve(t, db)
 		check(t, node.Query(tidewire.Query{Definition: counters("debits"), Guard: tidewire.Public}))
 		for _, shared := range []bool{false, true} {
-			debits := must(connect(t.Context()).Query("debits", nil, client.QueryOptions{}))
-			testenv.Eventually(t, patience, "the snapshot", func() bool { return len(debits.Rows()) == 4 })
+			debits := must(app.Connect(t, client.Options{URL: node.URL}).Query("debits", nil, client.QueryOptions{}))
+			testenv.Eventually(t, "the snapshot", func() bool { return len(debits.Rows()) == 4 })
 			retained := 0.0
 			for _, family := range must(node.Metrics().Gather()) {
 				if family.GetName() == "tidewire_live_retained_bytes" {

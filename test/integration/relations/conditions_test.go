@@ -102,7 +102,7 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 				_ = db.try(sql) // may violate a key
 				for en, oracle := range oracles {
 					hidden := db.hiddenKeys(en.Query().Table, oracle)
-					testenv.Eventually(t, patience, "the revocation by "+sql+" in "+oracle.SQL, func() bool {
+					testenv.Eventually(t, "the revocation by "+sql+" in "+oracle.SQL, func() bool {
 						return !showsAny(en, hidden)
 					})
 				}

@@ -41,7 +41,7 @@ func TestRandomRulesUnderConcurrentWriters(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		r, e, i := testenv.Rand(t), start(db), 0
 		defer func() { t.Logf("%d schemas", i) }()
-		for end := time.Now().Add(time.Duration(minutes) * time.Minute); i < testenv.Size(2, 20) || time.Now().Before(end); i++ {
+		for end := time.Now().Add(time.Duration(minutes) * time.Minute); i < testenv.Size(testenv.Quick(1, 2), 20) || time.Now().Before(end); i++ {
 			converge(t, db, e, newWorld(db, r, fmt.Sprint("w", i)))
 		}
 	})

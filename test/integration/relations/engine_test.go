@@ -16,8 +16,6 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 )
 
-const patience = time.Minute
-
 // engine is a running engine whose reads can be held back.
 type engine struct {
 	*live.Engine
@@ -68,12 +66,12 @@ func (e *engine) holdReads() (release func()) {
 
 func (e *engine) awaitHeldRead() {
 	e.t.Helper()
-	testenv.Eventually(e.t, patience, "a read", func() bool { return e.held.Load() > 0 })
+	testenv.Eventually(e.t, "a read", func() bool { return e.held.Load() > 0 })
 }
 
 func run(t testing.TB, o live.Options) *live.Engine {
 	o.Logger = cmp.Or(o.Logger, quiet)
-	o.ReadTimeout = 2 * patience
+	o.ReadTimeout = 2 * testenv.Patience
 	e := live.New(o)
 	done := make(chan error)
 	go func() { done <- e.Run(t.Context()) }()
@@ -101,9 +99,9 @@ func (e *engine) open(name, input string, actor int) *live.Entry {
 // settle waits until the entries show everything that was committed.
 func (e *engine) settle(entries ...*live.Entry) {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(e.t.Context(), 2*testenv.Patience)
 	defer cancel()
-	testenv.Eventually(e.t, patience, "the feed", func() bool { return e.CatchUp(ctx) == nil })
+	testenv.Eventually(e.t, "the feed", func() bool { return e.CatchUp(ctx) == nil })
 	for _, en := range entries {
 		_, _, err := en.Mark().Wait(ctx)
 		check(e.t, err)
@@ -119,7 +117,7 @@ func (e *engine) want(en *live.Entry, ids string) {
 
 func (e *engine) await(en *live.Entry, ids string) {
 	e.t.Helper()
-	testenv.Eventually(e.t, patience, "the rows "+ids, func() bool { return idsOf(en) == ids })
+	testenv.Eventually(e.t, "the rows "+ids, func() bool { return idsOf(en) == ids })
 }
 
 // frames returns the rows after each frame since the last call.

@@ -5,20 +5,20 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
+
+//testenv:norace The oracles are too slow with the detector, which other tests of the engine have.
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
@@ -37,34 +37,35 @@ type database struct {
 	try func(sql string) error // runs statements in one transaction
 }
 
-func openPostgres(t testing.TB, url string) *database {
-	db := must(postgres.Open(t.Context(), postgres.Options{URL: url, Logger: quiet}))
-	pool := must(pgxpool.New(t.Context(), url))
-	t.Cleanup(func() { db.Close(); pool.Close() })
-	return &database{db, t, func(sql string) error {
-		_, err := pool.Exec(context.Background(), "BEGIN; SET LOCAL deadlock_timeout = 20; "+sql+"; COMMIT")
-		return err
-	}}
-}
-
-func openSQLite(t testing.TB) *database { return openSQLiteAt(t, filepath.Join(t.TempDir(), "app.db")) }
-
-func openSQLiteAt(t testing.TB, path string) *database {
-	db := must(sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Logger: quiet}))
-	t.Cleanup(func() { _ = db.Close() })
-	return &database{db, t, func(sql string) error {
-		return db.Write(context.Background(), func(tx *sqlite.Tx) error {
+// open returns an adapter of the application's database. Writes to SQLite go through the adapter,
+// which then need not poll for them.
+func open(t testing.TB, of *app.Database) *database {
+	opened := of.Open(app.OpenOptions{})
+	file, isSQLite := opened.(*sqlite.Database)
+	if !isSQLite {
+		return &database{opened, t, func(sql string) error { return of.Try("SET LOCAL deadlock_timeout = 20; " + sql) }}
+	}
+	return &database{opened, t, func(sql string) error {
+		return file.Write(context.Background(), func(tx *sqlite.Tx) error {
 			_, err := tx.Exec(sql)
 			return err
 		})
 	}}
 }
 
+func openPostgres(t testing.TB, url string) *database { return open(t, app.PostgresAt(t, url)) }
+
+func openSQLite(t testing.TB) *database { return open(t, app.NewDatabase(t, app.SQLite)) }
+
 func onBoth(t *testing.T, test func(*testing.T, *database)) {
-	testenv.Slow(t)
 	t.Parallel()
-	t.Run("postgres", func(t *testing.T) { t.Parallel(); test(t, openPostgres(t, testenv.Postgres(t))) })
-	t.Run("sqlite", func(t *testing.T) { t.Parallel(); test(t, openSQLite(t)) })
+	aloneOnBoth(t, test)
+}
+
+// aloneOnBoth is onBoth for a test beside which no other may run.
+func aloneOnBoth(t *testing.T, test func(*testing.T, *database)) {
+	testenv.Slow(t)
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) { test(t, open(t, db)) })
 }
 
 func (db *database) exec(sql string) {

@@ -56,7 +56,7 @@ func addMessages(db *database, count, size int) {
 // follow returns a query of the Go client once it is live. Its checksums must always be right.
 func follow(n *pipedNode, actor, name string, input any) *client.LiveQuery {
 	q := must(n.client(actor).Query(name, input, client.QueryOptions{}))
-	testenv.Eventually(n.t, patience, "the rows of "+name, q.Live)
+	testenv.Eventually(n.t, "the rows of "+name, q.Live)
 	n.t.Cleanup(func() {
 		if q.Drifts() > 0 {
 			n.t.Errorf("%d checksums of %s differed", q.Drifts(), name)
@@ -67,7 +67,7 @@ func follow(n *pipedNode, actor, name string, input any) *client.LiveQuery {
 
 func awaitRows(t testing.TB, q *client.LiveQuery, count int) {
 	t.Helper()
-	testenv.Eventually(t, patience, fmt.Sprint(count, " rows"), func() bool { return len(q.Rows()) == count })
+	testenv.Eventually(t, fmt.Sprint(count, " rows"), func() bool { return len(q.Rows()) == count })
 }
 
 var chatOne = map[string]int{"chat": 1}
@@ -187,7 +187,7 @@ func TestEditsGiveTheRowsOfPlainPatches(t *testing.T) {
 		}
 		db.exec(strings.Join(statements, "; "))
 		for name, members := range map[string]string{"chat": inChat, "chats": ""} {
-			testenv.Eventually(t, patience, "the rows of a snapshot", func() bool {
+			testenv.Eventually(t, "the rows of a snapshot", func() bool {
 				plain := n.subscribe("ann", name, members)
 				defer func() { _ = plain.conn.CloseNow() }()
 				plain.want("subscribed")
@@ -229,7 +229,7 @@ func scroll(t testing.TB, p *client.Pager, move func()) (newBytes int) {
 		known[string(r)] = true
 	}
 	move()
-	testenv.Eventually(t, patience, "the next window", func() bool { return !p.Page().Loading })
+	testenv.Eventually(t, "the next window", func() bool { return !p.Page().Loading })
 	for _, r := range p.Page().Rows {
 		if !known[string(r)] {
 			newBytes += len(r)
@@ -240,7 +240,7 @@ func scroll(t testing.TB, p *client.Pager, move func()) (newBytes int) {
 
 func openPages(n *pipedNode) *client.Pager {
 	p := must(n.client("ann").Paginate("pages", nil, client.PagerOptions{}))
-	testenv.Eventually(n.t, patience, "the first window", func() bool { return p.Page().Live })
+	testenv.Eventually(n.t, "the first window", func() bool { return p.Page().Live })
 	return p
 }
 

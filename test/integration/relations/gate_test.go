@@ -70,7 +70,7 @@ func TestClosedGateRevealsNothing(t *testing.T) {
 
 		// The result outgrows its limit in the commit that revokes one viewer.
 		b.db.exec("DELETE FROM member WHERE person_id = 2; INSERT INTO issue VALUES (402, 1, '', 1)")
-		testenv.Eventually(t, patience, "the member's error", func() bool { return errors.Is(member.Err(), live.ErrRows) })
+		testenv.Eventually(t, "the member's error", func() bool { return errors.Is(member.Err(), live.ErrRows) })
 		b.want(revoked, "")
 		b.want(closed, "")
 		b.wantRows(total, "[{n:0,top:null}]")
@@ -92,7 +92,7 @@ func TestNoFrameOvertakesAGate(t *testing.T) {
 		release := b.holdReads()
 		b.db.exec("DELETE FROM member WHERE person_id = 3")
 		b.db.exec("UPDATE issue SET title = 'secret' WHERE id = 400; DELETE FROM member WHERE person_id = 2")
-		testenv.Eventually(t, patience, "the member's frame", func() bool { return strings.Contains(brief(member), "secret") })
+		testenv.Eventually(t, "the member's frame", func() bool { return strings.Contains(brief(member), "secret") })
 		for _, en := range []*live.Entry{atOnce, earlier} {
 			replayed, _ := en.Since(before-1, 0)
 			b.await(en, "") // without a read
@@ -127,7 +127,7 @@ func TestGrantShowsNoRowThatWasDeletedBefore(t *testing.T) {
 		defer release()
 		b.db.exec("UPDATE issue SET title = 'public', assignee_id = 99 WHERE id = 400")
 		b.db.exec(fmt.Sprintf("INSERT INTO member VALUES (%d, 1)", stranger))
-		testenv.Eventually(t, patience, "the fetch", func() bool { return b.Stats().Reads > readsBefore })
+		testenv.Eventually(t, "the fetch", func() bool { return b.Stats().Reads > readsBefore })
 		for range 5 { // each lets the gate's read join the feed, if it has not yet
 			check(t, b.CatchUp(t.Context()))
 		}
@@ -148,11 +148,11 @@ func TestViewersReadAloneDuringAnOutage(t *testing.T) {
 			defer b.feed.Unlock()
 			b.db.exec("DELETE FROM member WHERE person_id = 2")
 			b.db.exec("UPDATE issue SET title = 'secret' WHERE id = 400")
-			testenv.Eventually(t, patience, "stale results that equal the database", func() bool {
+			testenv.Eventually(t, "stale results that equal the database", func() bool {
 				return strings.Contains(brief(member), "secret") && idsOf(revoked) == ""
 			})
 		}()
-		testenv.Eventually(t, patience, "sharing after the outage", func() bool { return !member.Stale() && b.Stats().Shared == 1 })
+		testenv.Eventually(t, "sharing after the outage", func() bool { return !member.Stale() && b.Stats().Shared == 1 })
 		b.write(entries, "INSERT INTO comment VALUES (1, 400, 10)")
 		if mentions(b.takeFrames(revoked), "secret") || !strings.Contains(firstRow(member), `"comments":4`) {
 			t.Errorf("the member has %s, and the revoked viewer %s", firstRow(member), brief(revoked))
@@ -179,6 +179,6 @@ func TestRowThatLeavesTheGatesProjectLeavesWithoutARead(t *testing.T) {
 		member := b.open("board", project1, 1)
 		b.holdReads()
 		b.db.exec("UPDATE issue SET project_id = 2 WHERE id = 400; UPDATE issue SET assignee_id = 99 WHERE id = 399")
-		testenv.Eventually(t, patience, "the revocation", func() bool { return strings.HasPrefix(idsOf(member), "399 ") })
+		testenv.Eventually(t, "the revocation", func() bool { return strings.HasPrefix(idsOf(member), "399 ") })
 	})
 }

@@ -166,6 +166,6 @@ func TestOldRowsReplaceTheCopiesOfWatchedRows(t *testing.T) {
 		e.wantRows(en, "[{n:1989}]")
 		e.holdReads()
 		db.exec("UPDATE entries SET project_id = 3 WHERE id = 1002")
-		testenv.Eventually(t, patience, "the revocation", func() bool { return brief(en) == "[]" })
+		testenv.Eventually(t, "the revocation", func() bool { return brief(en) == "[]" })
 	})
 }

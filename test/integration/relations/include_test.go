@@ -137,7 +137,7 @@ func TestIncludesRevealNothingHidden(t *testing.T) {
 		e.gate.Lock()
 		defer e.gate.Unlock()
 		db.exec("DELETE FROM members")
-		testenv.Eventually(t, patience, "the revocation without a read", func() bool { return firstRow(member) == hidden })
+		testenv.Eventually(t, "the revocation without a read", func() bool { return firstRow(member) == hidden })
 	})
 }
 
@@ -149,7 +149,7 @@ func TestTooManyNestedRowsEndOnlyTheirResult(t *testing.T) {
 			e.Declare(query.Definition{Name: "task", From: "tasks", Where: "id = $id", Include: map[string]query.Include{"all": {Many: "comment", By: "task_id"}}}))
 		large, small := e.open("task", `{"id":10}`, 1), e.open("task", `{"id":20}`, 1)
 		db.exec(manyComments(6))
-		testenv.Eventually(t, patience, "the end of the result", func() bool { return errors.Is(large.Err(), live.ErrRows) })
+		testenv.Eventually(t, "the end of the result", func() bool { return errors.Is(large.Err(), live.ErrRows) })
 		e.want(small, "20")
 	})
 }

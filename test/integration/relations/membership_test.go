@@ -143,7 +143,7 @@ func TestInnerTablesCanBeMigrated(t *testing.T) {
 		}
 		db.exec("ALTER TABLE members RENAME COLUMN user_id TO person")
 		db.exec("UPDATE members SET person = 7")
-		testenv.Eventually(t, patience, "the end of the result", func() bool { return errors.Is(tasks.Err(), live.ErrRefused) })
+		testenv.Eventually(t, "the end of the result", func() bool { return errors.Is(tasks.Err(), live.ErrRefused) })
 	})
 }
 

@@ -98,7 +98,7 @@ func TestRelatedBytesFollowTheHeap(t *testing.T) {
 		for _, en := range entries {
 			en.Release()
 		}
-		testenv.Eventually(t, patience, "no bytes without results", func() bool { return s.Stats().Related == 0 })
+		testenv.Eventually(t, "no bytes without results", func() bool { return s.Stats().Related == 0 })
 	}
 }
 
@@ -125,7 +125,7 @@ func TestSharedResultIsRefusedAtTheBudget(t *testing.T) {
 		if _, err := b.Acquire(t.Context(), "board", json.RawMessage(project1), json.RawMessage(claimsOf(1))); !errors.Is(err, live.ErrBudget) {
 			t.Errorf("Acquire: %v, want ErrBudget", err)
 		}
-		testenv.Eventually(t, patience, "no bytes without results", func() bool { return b.Stats().Related == 0 })
+		testenv.Eventually(t, "no bytes without results", func() bool { return b.Stats().Related == 0 })
 	})
 }
 
@@ -135,10 +135,10 @@ func TestClientRetriesUntilTheBudgetHasRoom(t *testing.T) {
 	_, n := startChat(t, 1, 1, tidewire.Limits{RelatedBytes: 1})
 	first := follow(n, "ann", "chats", nil)
 	second := must(n.client("bob").Query("chats", nil, client.QueryOptions{}))
-	testenv.Eventually(t, patience, "the refusal", func() bool { return strings.Contains(n.logged(), "limits.related_bytes") })
+	testenv.Eventually(t, "the refusal", func() bool { return strings.Contains(n.logged(), "limits.related_bytes") })
 	if !first.Live() || second.Live() {
 		t.Errorf("the open query is live: %v, and the new one: %v", first.Live(), second.Live())
 	}
 	first.Close()
-	testenv.Eventually(t, patience, "the retry", second.Live)
+	testenv.Eventually(t, "the retry", second.Live)
 }

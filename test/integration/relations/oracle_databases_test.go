@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/ncruces/go-sqlite3"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -31,7 +29,7 @@ func openTemporaryPostgres(t testing.TB, _ uint64) *database {
 		config.Database = "postgres"
 		conn := must(pgx.ConnectConfig(ctx, config))
 		defer func() { _ = conn.Close(ctx) }()
-		testenv.Eventually(t, patience, "the end of the replication slot", func() bool {
+		testenv.Eventually(t, "the end of the replication slot", func() bool {
 			_, err := conn.Exec(ctx, drop)
 			return err == nil
 		})
@@ -42,23 +40,11 @@ func openTemporaryPostgres(t testing.TB, _ uint64) *database {
 // openSQLiteForSeed has every third seed write as another program does that leaves foreign keys
 // off, which is SQLite's default. A declared key then says nothing about the rows.
 func openSQLiteForSeed(t testing.TB, seed uint64) *database {
-	path := filepath.Join(t.TempDir(), "app.db")
-	db := openSQLiteAt(t, path)
-	if seed%3 != 2 {
-		return db
-	}
-	conn := must(sqlite3.Open(path))
-	t.Cleanup(func() { _ = conn.Close() })
-	check(t, conn.BusyTimeout(patience), conn.Exec("PRAGMA foreign_keys = OFF; PRAGMA synchronous = OFF"))
-	var mu sync.Mutex
-	db.try = func(sql string) error {
-		mu.Lock()
-		defer mu.Unlock()
-		err := conn.Exec("BEGIN IMMEDIATE; " + sql + "; COMMIT")
-		if err != nil {
-			return errors.Join(err, conn.Exec("ROLLBACK"))
-		}
-		return nil
+	file := app.NewDatabase(t, app.SQLite)
+	db := open(t, file)
+	if seed%3 == 2 {
+		must(file.SQL.Exec("PRAGMA foreign_keys = OFF"))
+		db.try = file.Try
 	}
 	return db
 }

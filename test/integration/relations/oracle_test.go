@@ -34,7 +34,7 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 			var total trialCounts
 			first := testenv.Seed(t)
 			end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
-			for seed := first; !t.Failed() && (seed < first+testenv.Size[uint64](2, 20) || time.Now().Before(end)); seed++ {
+			for seed := first; !t.Failed() && (seed < first+testenv.Size(testenv.Quick[uint64](1, 2), 20) || time.Now().Before(end)); seed++ {
 				rounds := 8
 				if seed%4 == 3 {
 					rounds = 40

@@ -78,18 +78,18 @@ func TestResultsFollowTheDatabaseDuringAndAfterADelayOfTheFeed(t *testing.T) {
 				}[rng.IntN(4)])
 			}
 		}
-		for range testenv.Size(3, 100) {
+		for range testenv.Size(testenv.Quick(1, 3), 100) {
 			func() {
 				gate.Lock()
 				defer gate.Unlock()
 				db.exec("UPDATE projects SET name = coalesce(name, '') || 'x'") // the feed stops at this one
 				for range 2 {
 					write()
-					testenv.Eventually(t, patience, "stale results that equal the database", agree(true))
+					testenv.Eventually(t, "stale results that equal the database", agree(true))
 				}
 			}()
 			write()
-			testenv.Eventually(t, patience, "current results that equal the database", agree(false))
+			testenv.Eventually(t, "current results that equal the database", agree(false))
 		}
 	})
 }

@@ -174,7 +174,7 @@ func wantOnlyOversizedMembersToFail(t *testing.T, e *live.Engine, gate *engine, 
 				t.Errorf("%s of folder %d has the rows %s", name, folder, en.Snapshot().Payload)
 			}
 		})
-		testenv.Eventually(t, patience, "the entry", func() bool { return e.Stats().Entries >= before+folder })
+		testenv.Eventually(t, "the entry", func() bool { return e.Stats().Entries >= before+folder })
 	}
 	release()
 	all.Wait()

@@ -12,6 +12,8 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 )
 
@@ -28,7 +30,7 @@ func TestPausedResultsStandAtOneCommit(t *testing.T) {
 		check(t, e.Declare(counters("debits")), e.Declare(counters("credits")))
 		debits, credits := e.open("debits", "", 1), e.open("credits", "", 1)
 		for range 6 {
-			ctx, resume := context.WithTimeout(t.Context(), patience)
+			ctx, resume := context.WithTimeout(t.Context(), testenv.Patience)
 			var paused string
 			count(db, func() {
 				check(t, e.Pause(ctx, debits, credits))
@@ -47,7 +49,7 @@ func TestPausedResultsStandAtOneCommit(t *testing.T) {
 		db.exec("DELETE FROM debits; DELETE FROM credits")
 		e.want(debits, "")
 		credits.Fail(errors.New("ended while paused"))
-		testenv.Eventually(t, patience, "the last commit to settle", func() bool {
+		testenv.Eventually(t, "the last commit to settle", func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return len(unsettled) == 0 && e.Stats().Pending == 0
@@ -56,20 +58,20 @@ func TestPausedResultsStandAtOneCommit(t *testing.T) {
 }
 
 func TestFirstSnapshotAgreesAtTheClient(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
+	testenv.Extend(t, timing.MaxAlign)
+	aloneOnBoth(t, func(t *testing.T, db *database) {
 		createCounters(db)
-		node, connect := serve(t, db)
+		node := serve(t, db)
 		credits := counters("credits")
 		credits.Where = "n >= $least"
 		check(t, node.Query(tidewire.Query{Definition: counters("debits"), Guard: tidewire.Public}), node.Query(tidewire.Query{Definition: credits, Guard: tidewire.Public}))
 		for round := range 12 {
-			ctx, disconnect := context.WithCancel(t.Context())
-			c := connect(ctx)
+			c := app.NewClient(t, client.Options{URL: node.URL})
+			disconnect := app.Run(t, c.Run)
 			debits := must(c.Query("debits", nil, client.QueryOptions{}))
-			testenv.Eventually(t, patience, "the commits of the last round", func() bool {
+			testenv.Eventually(t, "the commits of the last round", func() bool {
 				return strings.Count(fmt.Sprintf("%s", debits.Rows()), fmt.Sprintf(`"n":%d}`, 8*round)) == 4
 			})
-			began := time.Now()
 			count(db, func() {
 				for i := range 5 {
 					first := make(chan [2]string, 1)
@@ -79,10 +81,10 @@ func TestFirstSnapshotAgreesAtTheClient(t *testing.T) {
 					}}))
 					select {
 					case rows := <-first:
-						if rows[0] != rows[1] && time.Since(began) < 100*time.Millisecond { // later, the node may stop waiting
+						if rows[0] != rows[1] {
 							t.Errorf("credits %s, debits %s", rows[0], rows[1])
 						}
-					case <-time.After(patience):
+					case <-time.After(testenv.Patience):
 						t.Fatal("no snapshot")
 					}
 				}

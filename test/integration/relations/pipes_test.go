@@ -16,6 +16,8 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // pipedNode is a node whose connections have no buffers, so a client that does not read holds it
@@ -35,12 +37,12 @@ type pipedNode struct {
 // startPiped runs a node. A client's bearer token is its actor's id.
 func startPiped(t testing.TB, db *database, limits tidewire.Limits) *pipedNode {
 	n := &pipedNode{t: t, accepts: make(chan net.Conn)}
-	n.Node = must(tidewire.New(tidewire.Options{
-		Database: db.Database, Logger: slog.New(slog.NewTextHandler(n, nil)), Limits: limits, DrainWindow: -1, WriteTimeout: patience,
+	n.Node = app.NewNode(t, tidewire.Options{
+		Database: db.Database, Logger: slog.New(slog.NewTextHandler(n, nil)), Limits: limits, WriteTimeout: testenv.Patience,
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")}}, nil
 		},
-	}))
+	})
 	n.http = &http.Client{Transport: &http.Transport{DialContext: n.dial}}
 	n.running.Go(func() { _ = n.Run(t.Context()) })
 	n.running.Go(func() { _ = http.Serve(n, n.Node) })
@@ -143,7 +145,7 @@ func (c *rawClient) send(text string) {
 
 func (c *rawClient) read() rawFrame {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testenv.Patience)
 	defer cancel()
 	_, text, err := c.conn.Read(ctx)
 	check(c.t, err)

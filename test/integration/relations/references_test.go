@@ -169,6 +169,6 @@ func TestRelativeTimeLiteralsFollowTheClock(t *testing.T) {
 	db.exec("INSERT INTO todo (id, at) VALUES (1, now() + interval '20 seconds')")
 	for _, def := range []query.Definition{{SQL: "SELECT id FROM todo WHERE at < 'now'"}, {From: "todo", Where: "id IN SET past"}} {
 		en := must(e.try(def, ""))
-		defer testenv.Eventually(t, 3*time.Minute, "the row whose time has come", func() bool { return idsOf(en) == "1" })
+		defer testenv.EventuallyWithin(t, 3*time.Minute, "the row whose time has come", func() bool { return idsOf(en) == "1" })
 	}
 }

@@ -27,7 +27,7 @@ func (e *engine) revoke(db *database, sql string, cases []revocationCase) {
 	}
 	release := e.holdReads()
 	db.exec(sql)
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testenv.Patience)
 	for i, en := range entries {
 		for brief(en) != cases[i].held && time.Now().Before(deadline) {
 			time.Sleep(5 * time.Millisecond)
@@ -270,7 +270,7 @@ func TestDeletedRowKeepsItsIncludesUntilTheRead(t *testing.T) {
 		release := b.holdReads()
 		// The visit revokes the other issue's comments, which shows that revocations are due.
 		b.db.exec("DELETE FROM comment WHERE issue_id = 1; DELETE FROM issue_label WHERE issue_id = 1; DELETE FROM issue WHERE id = 1; INSERT INTO visit VALUES (1, 2)")
-		testenv.Eventually(t, patience, "the revocation", func() bool { return strings.Contains(brief(busy), "{id:2,n:0}") })
+		testenv.Eventually(t, "the revocation", func() bool { return strings.Contains(brief(busy), "{id:2,n:0}") })
 		if got, want := brief(busy), "[{id:1,n:3},{id:2,n:0}]"; got != want {
 			t.Errorf("ahead of the read: %s, want %s", got, want)
 		}

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -40,7 +40,12 @@ const (
 )
 
 func withChat(t *testing.T, o live.Options, test func(t *testing.T, b *board)) {
-	onBoth(t, func(t *testing.T, db *database) {
+	t.Parallel()
+	aloneWithChat(t, o, test)
+}
+
+func aloneWithChat(t *testing.T, o live.Options, test func(t *testing.T, b *board)) {
+	aloneOnBoth(t, func(t *testing.T, db *database) {
 		db.exec(chatDDL)
 		b := newBoard(t, db, o, "person", "member", "channel", "message", "reaction")
 		const own = "workspace_id IN (SELECT workspace_id FROM member WHERE person_id = $actor.id)"
@@ -169,7 +174,7 @@ func TestSharedIncludeIsRevokedAheadOfASlowRead(t *testing.T) {
 		both := b.open("messages", channel1, inBoth)
 		release := b.holdReads()
 		b.db.exec("UPDATE member SET workspace_id = 3 WHERE workspace_id = 2 AND person_id = 5; UPDATE person SET name = 'secret' WHERE id = 7")
-		testenv.Eventually(t, patience, "the revocation", func() bool { return authors(both) == "p1 p2 p3 p4 p5 p6 - -" })
+		testenv.Eventually(t, "the revocation", func() bool { return authors(both) == "p1 p2 p3 p4 p5 p6 - -" })
 		release()
 		b.wantAuthors(both, "p1 p2 p3 p4 p5 p6 - p8")
 		if mentions(b.takeFrames(both), "secret") {
@@ -184,7 +189,7 @@ func TestIncludedRowThatHidesItselfLeavesAheadOfASlowFetch(t *testing.T) {
 		member := b.open("messages", channel1, 1)
 		release := b.holdReads()
 		b.db.exec("INSERT INTO message VALUES (17, 1, 7, ''); UPDATE person SET banned = 1 WHERE id = 2")
-		testenv.Eventually(t, patience, "the revocation", func() bool { return authors(member) == "p1 - p3 p4 p5 p6" })
+		testenv.Eventually(t, "the revocation", func() bool { return authors(member) == "p1 - p3 p4 p5 p6" })
 		release()
 		b.wantAuthors(member, "p1 - p3 p4 p5 p6 -")
 	})
@@ -194,7 +199,9 @@ func TestViewerReadsAloneWhatItsChecksCannotDecide(t *testing.T) {
 	reactions := func(from, to, person int) string {
 		return fmt.Sprintf("WITH RECURSIVE n(i) AS (SELECT %d UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO reaction SELECT i, 11, %d FROM n", from, to, person)
 	}
-	withChat(t, live.Options{MaxRows: 300}, func(t *testing.T, b *board) {
+	// A viewer that waits past this deadline for its read shows only the rows that it can decide.
+	testenv.Extend(t, timing.RevokeAfter)
+	aloneWithChat(t, live.Options{MaxRows: 300}, func(t *testing.T, b *board) {
 		first, all, counts := b.open("first", channel1, 1), b.open("all", channel1, 1), b.open("counts", channel1, 1)
 		entries := []*live.Entry{first, all, counts}
 
@@ -204,15 +211,9 @@ func TestViewerReadsAloneWhatItsChecksCannotDecide(t *testing.T) {
 		b.wantShared(3)
 
 		// The spare rows run out, and the shared count no longer keeps its rows.
-		began := time.Now()
 		b.write(entries, "%s", reactions(-250, -3, 8))
 		b.wantFirstRow(first, "{first:[{id:1},{id:2}],id:11}")
 		b.wantFirstRow(counts, "{id:11,n:6}")
-		if time.Since(began) >= 150*time.Millisecond {
-			// A viewer that waits this long for its read shows only the rows that it can decide.
-			b.takeFrames(first)
-			b.takeFrames(counts)
-		}
 		b.wantShared(1)
 
 		// The shared result fails on rows that the viewer may not see.
@@ -276,7 +277,7 @@ func TestBorrowedMembershipsAreNeverOutOfDate(t *testing.T) {
 			go func() {
 				opened <- must(b.Acquire(t.Context(), step.query, []byte(step.input), []byte(claimsOf(step.actor))))
 			}()
-			testenv.Eventually(t, patience, "the wait for the feed", func() bool { return b.Stats().Probes > probes })
+			testenv.Eventually(t, "the wait for the feed", func() bool { return b.Stats().Probes > probes })
 			resume()
 			en := <-opened
 			if got := idsOf(en); got != step.want {

@@ -153,10 +153,10 @@ func TestSQLFollowsMigrationsAndEndsOnBadRows(t *testing.T) {
 		keyed := must(e.try(query.Definition{SQL: "SELECT project_id FROM tasks", Key: []string{"project_id"}}, ""))
 		failing := must(e.try(query.Definition{SQL: "SELECT abs(-9223372036854775805 - count(*)) AS n FROM tasks"}, ""))
 		db.exec("INSERT INTO tasks VALUES (11, 1, '')")
-		testenv.Eventually(t, patience, "both to end", func() bool { return errors.Is(keyed.Err(), live.ErrRefused) && failing.Err() != nil })
+		testenv.Eventually(t, "both to end", func() bool { return errors.Is(keyed.Err(), live.ErrRefused) && failing.Err() != nil })
 		db.exec("ALTER TABLE comments ADD body text")
 		db.exec("UPDATE comments SET body = 'b'")
-		testenv.Eventually(t, patience, "the new column", func() bool { return brief(all) == "[{body:b,id:100,task_id:10}]" })
+		testenv.Eventually(t, "the new column", func() bool { return brief(all) == "[{body:b,id:100,task_id:10}]" })
 	})
 }
 
@@ -170,7 +170,7 @@ func TestAuditNamesANarrowWatch(t *testing.T) {
 		right := must(e.try(query.Definition{SQL: "SELECT max(id) AS id FROM tasks WHERE project_id = 1", Watch: watch}, ""))
 		db.exec("INSERT INTO tasks VALUES (100, 2, '')")
 		e.await(narrow, "100")
-		testenv.Eventually(t, patience, "the report", func() bool { return e.Queries()[0].WatchMisses == 1 })
+		testenv.Eventually(t, "the report", func() bool { return e.Queries()[0].WatchMisses == 1 })
 		for i := range 5 {
 			db.exec(fmt.Sprintf("INSERT INTO tasks VALUES (%d, 1, '')", i))
 			e.want(right, fmt.Sprint(i))

@@ -211,7 +211,7 @@ func TestRowThatWasAddedInMemoryIsRevokedWithoutARead(t *testing.T) {
 		e.wantRows(en, "[{person_id:1},{person_id:2}]")
 		e.holdReads()
 		db.exec("DELETE FROM members WHERE id = 2")
-		testenv.Eventually(t, patience, "the revocation", func() bool { return brief(en) == "[{person_id:1}]" })
+		testenv.Eventually(t, "the revocation", func() bool { return brief(en) == "[{person_id:1}]" })
 	})
 }
 
@@ -251,7 +251,7 @@ func TestRandomTotalsEqualTheDatabase(t *testing.T) {
 			def.Entity = "entry"
 			entries = append(entries, must(e.try(def, "")))
 		}
-		r, rounds := testenv.Rand(t), testenv.Size(30, 2000)
+		r, rounds := testenv.Rand(t), testenv.Size(testenv.Quick(10, 30), 2000)
 		for round := range rounds {
 			if round == rounds/2 { // From here on, no result keeps the rows of its source.
 				db.addEntries(sqlinfo.MaxWatchedRows+1, "1, 2, 1")

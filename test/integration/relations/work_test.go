@@ -68,7 +68,7 @@ func TestDeletesReadOnlyTheRowsThatMoveUp(t *testing.T) {
 			}
 			// A mark would turn a fetch that rests after slow ones into a whole read.
 			b.db.exec(fmt.Sprintf("DELETE FROM comment WHERE issue_id = %d; DELETE FROM issue_label WHERE issue_id = %[1]d; DELETE FROM issue WHERE id = %[1]d", id))
-			testenv.Eventually(t, patience, "the refill", func() bool { return b.rows.Load()-before >= want })
+			testenv.Eventually(t, "the refill", func() bool { return b.rows.Load()-before >= want })
 			b.settle(entries...)
 			if got, shown := b.rows.Load()-before, strings.Fields(idsOf(entries[0])); got != want || shown[19] != fmt.Sprint(id-20) {
 				t.Fatalf("delete %d read %d rows, want %d, and led to %s", deleted, got, want, shown)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -28,9 +29,9 @@ func BenchmarkMemory(b *testing.B) {
 	const users, each = 500, 10
 	const direct = `id IN (SELECT project_id FROM members WHERE user_id = $actor.id)`
 	db := openPostgres(b)
-	db.exec(`INSERT INTO projects (id) SELECT generate_series(100, 199);
+	db.Exec(`INSERT INTO projects (id) SELECT generate_series(100, 199);
 		INSERT INTO members SELECT 100 + (u + 10 * i) % 100, 'u' || u FROM generate_series(0, 499) u, generate_series(0, 9) i; ANALYZE`)
-	n := startWith(b, db.open(), tidewire.Options{}, func(n *tidewire.Node) { declareProjects(b, n, direct) })
+	n := startWith(b, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) { declareProjects(b, n, direct) })
 	var clients []*client
 	for user := range users {
 		clients = append(clients, n.connect(fmt.Sprint("u", user)))
@@ -63,7 +64,7 @@ func BenchmarkMemory(b *testing.B) {
 func BenchmarkBarrier(b *testing.B) {
 	const subscribers, messages = 20, 10_000
 	db := openPostgres(b)
-	db.exec(`CREATE TABLE other (n int); INSERT INTO members SELECT 7, 'u' || u FROM generate_series(0, 19) u`)
+	db.Exec(`CREATE TABLE other (n int); INSERT INTO members SELECT 7, 'u' || u FROM generate_series(0, 19) u`)
 	n := start(b, db, tidewire.Options{})
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -71,7 +72,7 @@ func BenchmarkBarrier(b *testing.B) {
 		for tick := time.Tick(2 * time.Millisecond); ; {
 			select {
 			case <-tick:
-				_ = db.write(`INSERT INTO other VALUES (1)`)
+				_ = db.Try(`INSERT INTO other VALUES (1)`)
 			case <-stop:
 				return
 			}
@@ -145,8 +146,8 @@ func (d *feedless) Read(ctx context.Context, f func(feed.Snapshot) error) error 
 func BenchmarkWithoutFeed(b *testing.B) {
 	const subscribers, messages = 500, 500
 	db := openPostgres(b)
-	db.exec(`INSERT INTO members SELECT 7, 'u' || u FROM generate_series(0, 499) u`)
-	opened := &feedless{Database: db.open()}
+	db.Exec(`INSERT INTO members SELECT 7, 'u' || u FROM generate_series(0, 499) u`)
+	opened := &feedless{Database: db.Open(app.OpenOptions{})}
 	n := startWith(b, opened, tidewire.Options{}, func(n *tidewire.Node) { declareProjects(b, n, isMember) })
 	var clients []*client
 	for user := range subscribers {

@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire"
 	goclient "github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -25,7 +26,7 @@ const (
 )
 
 func TestAccessFollowsTheRowInBothDirections(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := start(t, db, tidewire.Options{})
 		ann, bob, released := n.connect("ann"), n.connect("bob"), n.connect("bob")
 		bob.subscribe("project.7", withStandby+`,"presence":{}`)
@@ -34,7 +35,7 @@ func TestAccessFollowsTheRowInBothDirections(t *testing.T) {
 		ann.subscribe("project.7", `,"presence":{"observe":true}`)
 		ann.want("presence", "")
 
-		db.exec(removeBob)
+		db.Exec(removeBob)
 		ended := must(bob.read())
 		for ended.Type == "presence" {
 			ended = must(bob.read())
@@ -48,7 +49,7 @@ func TestAccessFollowsTheRowInBothDirections(t *testing.T) {
 		for !slices.Contains(ann.want("presence", "").Leaves, "bob") {
 		}
 
-		db.exec(addBob)
+		db.Exec(addBob)
 		bob.want("granted", "")
 		bob.subscribe("project.7", withStandby)
 		n.publish("project.7", "back")
@@ -58,15 +59,15 @@ func TestAccessFollowsTheRowInBothDirections(t *testing.T) {
 }
 
 func TestANewRequestSeesTheLastCommit(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := start(t, db, tidewire.Options{})
 		n.publish("log.7", "secret")
 		bob := n.connect("bob")
 		for range 10 { // the check is cached from the second round on
-			db.exec(removeBob)
+			db.Exec(removeBob)
 			bob.ask("log.7", `,"since":{"last":1}`)
 			bob.want("refused", forbidden)
-			db.exec(addBob)
+			db.Exec(addBob)
 			bob.subscribe("log.7", `,"since":{"last":1}`)
 			bob.wantData(`"secret"`)
 			bob.send(`{"type":"unsubscribe","sid":"log.7"}`)
@@ -76,7 +77,7 @@ func TestANewRequestSeesTheLastCommit(t *testing.T) {
 }
 
 func TestAMissingRowLooksLikeAHiddenOne(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := start(t, db, tidewire.Options{})
 		bob := n.connect("bob")
 		var frames, bodies []string
@@ -91,7 +92,7 @@ func TestAMissingRowLooksLikeAHiddenOne(t *testing.T) {
 		if frames[0] != frames[1] || !slices.Equal(bodies[:2], bodies[2:]) || !strings.HasPrefix(bodies[1], "403") {
 			t.Errorf("the responses differ, or allow it:\n%s\n%s", frames, bodies)
 		}
-		db.exec(`INSERT INTO projects (id) VALUES (9); INSERT INTO members VALUES (9, 'bob', 'viewer')`)
+		db.Exec(`INSERT INTO projects (id) VALUES (9); INSERT INTO members VALUES (9, 'bob', 'viewer')`)
 		if f := bob.want("granted", ""); f.Channel != "project.9" {
 			t.Errorf("granted %s, want project.9", f.Channel)
 		}
@@ -100,13 +101,13 @@ func TestAMissingRowLooksLikeAHiddenOne(t *testing.T) {
 
 func TestAKeyHasOneSpelling(t *testing.T) {
 	const id = "6f1c2b1e-0a52-4f0e-9d3b-7c5a1e9b2d44"
-	onBoth(t, func(t *testing.T, db *database) {
-		opened := db.open()
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		opened := db.Open(app.OpenOptions{})
 		uuid, folding := "uuid", "numeric"
 		if opened.Engine().String() == "sqlite" {
 			uuid, folding = "text COLLATE NOCASE", "text COLLATE RTRIM"
 		}
-		db.exec(fmt.Sprintf(`CREATE TABLE pages (id %s, part %s, PRIMARY KEY (id, part)); INSERT INTO pages VALUES ('%s', '1')`, uuid, folding, id))
+		db.Exec(fmt.Sprintf(`CREATE TABLE pages (id %s, part %s, PRIMARY KEY (id, part)); INSERT INTO pages VALUES ('%s', '1')`, uuid, folding, id))
 		n := startWith(t, opened, tidewire.Options{}, func(n *tidewire.Node) {
 			declareProjects(t, n, isMember)
 			check(t, n.Entity(tidewire.Entity{Name: "page", From: "pages"}),
@@ -133,7 +134,7 @@ func TestAKeyHasOneSpelling(t *testing.T) {
 }
 
 func TestPublishingNeedsTheWriteCondition(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := start(t, db, tidewire.Options{})
 		const publish = `{"type":"publish","channel":%q,"id":"%d","data":1,"echo":false}`
 		ann, bob := n.connect("ann"), n.connect("bob")
@@ -145,12 +146,12 @@ func TestPublishingNeedsTheWriteCondition(t *testing.T) {
 		bob.send(publish, "project.7", 1)
 		bob.want("refused", forbidden)
 
-		db.exec(`UPDATE members SET role = 'editor'`)
+		db.Exec(`UPDATE members SET role = 'editor'`)
 		bob.send(publish, "project.7", 2)
 		bob.want("published", "")
-		db.exec(`UPDATE members SET role = 'viewer'`)
+		db.Exec(`UPDATE members SET role = 'viewer'`)
 		attempts := 2
-		testenv.Eventually(t, patience, "the demotion", func() bool {
+		testenv.Eventually(t, "the demotion", func() bool {
 			attempts++
 			bob.send(publish, "project.7", attempts)
 			return must(bob.read()).Code == forbidden
@@ -161,7 +162,7 @@ func TestPublishingNeedsTheWriteCondition(t *testing.T) {
 }
 
 func TestAStalledFeedHoldsMessagesInOrder(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := start(t, db, tidewire.Options{})
 		ann, bob := n.connect("ann"), n.connect("bob")
 		ann.subscribe("project.7", "")
@@ -173,7 +174,7 @@ func TestAStalledFeedHoldsMessagesInOrder(t *testing.T) {
 
 		resume := n.feed.stall()
 		defer resume()
-		db.exec(removeBob)
+		db.Exec(removeBob)
 		n.publish("project.7", "secret")
 		ann.send(`{"type":"publish","channel":"project.7","id":"a","data":"later"}`)
 		ann.want("published", "")
@@ -201,7 +202,7 @@ func TestMessagesBeyondTheQueueAreReportedOrReplayed(t *testing.T) {
 	kept.subscribe("log.7", "")
 	resume := n.feed.stall()
 	defer resume()
-	db.exec(removeBob)
+	db.Exec(removeBob)
 	const count = 30
 	padded := func(i int) string { return fmt.Sprint(i, strings.Repeat(".", 50<<10)) }
 	for i := range count {
@@ -224,6 +225,7 @@ func TestMessagesBeyondTheQueueAreReportedOrReplayed(t *testing.T) {
 }
 
 func TestWithoutTheDatabaseRowGuardsFailClosed(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	db := openSQLite(t)
 	n := start(t, db, tidewire.Options{ReauthorizeInterval: 2 * time.Second})
@@ -234,7 +236,7 @@ func TestWithoutTheDatabaseRowGuardsFailClosed(t *testing.T) {
 	bob.want("refused", forbidden)
 	resume, resumeReads := n.feed.stall(), n.feed.stallReads()
 	defer resume()
-	db.exec(removeBob)
+	db.Exec(removeBob)
 	for _, c := range []*client{ann, bob} {
 		if f := c.want("unsubscribed", wire.CodeGuardFailed); f.RetryAfterMs == 0 || f.Standby {
 			t.Errorf("got %+v, want a retry", f)
@@ -246,15 +248,15 @@ func TestWithoutTheDatabaseRowGuardsFailClosed(t *testing.T) {
 	ann.wantData(`"unaffected"`)
 	resume()
 	resumeReads()
-	testenv.Eventually(t, patience, "a subscription", func() bool {
+	testenv.Eventually(t, "a subscription", func() bool {
 		ann.ask("project.7", "")
 		return must(ann.read()).Type == "subscribed"
 	})
 }
 
 func TestOtherClaimsAndReloadsAreFollowed(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
-		n := startWith(t, db.open(), tidewire.Options{}, func(n *tidewire.Node) { declareProjects(t, n, "org = $actor.org") })
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) { declareProjects(t, n, "org = $actor.org") })
 		reload := func(visible string) {
 			next := must(tidewire.New(tidewire.Options{Database: n.feed, Logger: quiet}))
 			declareProjects(t, next, visible)
@@ -293,11 +295,11 @@ func TestDeclarationsAreRejectedWithTheReason(t *testing.T) {
 		"must be at least 1s":     {Entity: "project", Key: map[string]string{"id": "p"}, Every: time.Millisecond},
 		`"missing"`:               {Entity: "project", Key: map[string]string{"id": "p"}, Write: "missing = 1"},
 	} {
-		n := must(tidewire.New(tidewire.Options{Database: db.open(), Logger: quiet, DrainWindow: -1}))
+		n := must(tidewire.New(tidewire.Options{Database: db.Open(app.OpenOptions{}), Logger: quiet, DrainWindow: -1}))
 		check(t, n.Entity(tidewire.Entity{Name: "project", From: "projects"}))
 		err := n.Channel("project.{p}", tidewire.ChannelOptions{Guard: tidewire.Public, Row: &row})
 		if err == nil {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 			err = n.Run(ctx)
 			cancel()
 		}
@@ -335,7 +337,7 @@ func TestRowGuardsHaveALimitOfTheirOwn(t *testing.T) {
 }
 
 func TestObjectsFollowTheRow(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := start(t, db, tidewire.Options{})
 		const log = "/v1/objects/project.7/log"
 		for token, want := range map[string]int{"ann": 200, "bob": 403, "eve": 403} {
@@ -360,7 +362,7 @@ func TestObjectsFollowTheRow(t *testing.T) {
 
 		resume := n.feed.stall()
 		defer resume()
-		db.exec(removeBob)
+		db.Exec(removeBob)
 		n.request("POST", log, backendKey, `{"text":"secret"}`)
 		n.request("POST", "/v1/objects/project.7/channels/news/messages", backendKey, `{"text":"secret"}`)
 		time.AfterFunc(100*time.Millisecond, resume) // Without the barrier, the texts arrive meanwhile.
@@ -396,8 +398,8 @@ func TestTheGoClientSubscribesWhenAccessIsGranted(t *testing.T) {
 		if code := <-rejected; code != forbidden {
 			t.Fatalf("rejected with %s", code)
 		}
-		db.exec(`INSERT INTO members VALUES (7, 'eve', 'viewer')`)
-		testenv.Eventually(t, 20*time.Second, "the subscription, before the client's own retry", sub.Live)
-		db.exec(`DELETE FROM members WHERE user_id = 'eve'`)
+		db.Exec(`INSERT INTO members VALUES (7, 'eve', 'viewer')`)
+		testenv.Eventually(t, "the subscription, before the client's own retry", sub.Live)
+		db.Exec(`DELETE FROM members WHERE user_id = 'eve'`)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 const (
@@ -90,7 +91,7 @@ func (u *user) edit(client uint64, text string) {
 
 // readEdits returns what the editor gets until a part arrives, or the socket is closed.
 func (u *user) readEdits(part string) (all []byte, err error) {
-	ctx, cancel := context.WithTimeout(u.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(u.t.Context(), testenv.Patience)
 	defer cancel()
 	for err == nil && !bytes.Contains(all, []byte(part)) {
 		var message []byte

@@ -11,14 +11,15 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/wire"
 )
 
 // underPolicy limits the table projects by a policy, and returns the options for it.
-func underPolicy(db *database, policy string) tidewire.Options {
-	createReader.Do(func() { db.exec("CREATE ROLE reader") })
-	db.exec(`GRANT SELECT, UPDATE ON ALL TABLES IN SCHEMA public TO reader; ALTER TABLE projects ENABLE ROW LEVEL SECURITY;
+func underPolicy(db *app.Database, policy string) tidewire.Options {
+	createReader.Do(func() { db.Exec("CREATE ROLE reader") })
+	db.Exec(`GRANT SELECT, UPDATE ON ALL TABLES IN SCHEMA public TO reader; ALTER TABLE projects ENABLE ROW LEVEL SECURITY;
 		CREATE POLICY shared ON projects USING (` + policy + `)`)
 	return tidewire.Options{RowSecurity: tidewire.RowSecurity{Role: "reader", AnonymousRole: "reader", Settings: map[string]any{"app.user": "sub"}}}
 }
@@ -41,7 +42,29 @@ func wantJustAfter(t *testing.T, what string, at time.Time) {
 	}
 }
 
+// shortening ends the links of bob and dee soon, keeps that of ann, and returns the end.
+type shortening func(db *app.Database, n *node) (end time.Time)
+
 func TestShareLinkBeginsAndEndsAtItsTimes(t *testing.T) {
+	testShareLinks(t, func(db *app.Database, _ *node) time.Time {
+		end := soon(300 * time.Millisecond)
+		db.Exec("UPDATE links SET ends = " + stamp(end) + " WHERE id <> 'ann'")
+		return end
+	})
+}
+
+func TestExtendedShareLinkOutlivesItsEarlierEnd(t *testing.T) {
+	testenv.RealTime(t)
+	testShareLinks(t, func(db *app.Database, n *node) time.Time {
+		end := soon(8 * time.Second)
+		db.Exec("UPDATE links SET ends = " + stamp(end))
+		n.connect("ann").subscribe("project.7", "") // The node now knows the earlier end.
+		db.Exec("UPDATE links SET ends = " + stamp(soon(time.Hour)) + " WHERE id = 'ann'")
+		return end
+	})
+}
+
+func testShareLinks(t *testing.T, shorten shortening) {
 	t.Parallel()
 	const (
 		rule   = "id IN (SELECT project_id FROM links WHERE id = $actor.id AND starts <= $now AND ends > $now)"
@@ -52,30 +75,30 @@ func TestShareLinkBeginsAndEndsAtItsTimes(t *testing.T) {
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
 		db := openSQLite(t)
-		db.exec(strings.NewReplacer("timestamptz", "text", "bigserial PRIMARY KEY", "INTEGER PRIMARY KEY AUTOINCREMENT", "bytea", "blob").Replace(tables))
-		testShareLink(t, db, tidewire.Options{}, tidewire.Entity{Visible: rule})
+		db.Exec(strings.NewReplacer("timestamptz", "text", "bigserial PRIMARY KEY", "INTEGER PRIMARY KEY AUTOINCREMENT", "bytea", "blob").Replace(tables))
+		testShareLink(t, db, tidewire.Options{}, tidewire.Entity{Visible: rule}, shorten)
 	})
 	t.Run("postgres", func(t *testing.T) {
 		t.Parallel()
 		db := openPostgres(t)
-		db.exec(tables)
-		testShareLink(t, db, tidewire.Options{}, tidewire.Entity{Visible: rule})
+		db.Exec(tables)
+		testShareLink(t, db, tidewire.Options{}, tidewire.Entity{Visible: rule}, shorten)
 	})
 	t.Run("policy", func(t *testing.T) {
 		t.Parallel()
 		db := openPostgres(t)
-		db.exec(tables)
-		testShareLink(t, db, underPolicy(db, policy), tidewire.Entity{RowSecurity: true})
+		db.Exec(tables)
+		testShareLink(t, db, underPolicy(db, policy), tidewire.Entity{RowSecurity: true}, shorten)
 	})
 }
 
-// testShareLink gives bob and dee links that are shortened, and ann one that is then extended.
+// testShareLink gives bob and dee links that are shortened, and ann one that lasts.
 // Nothing is sent to dee, so only the time can end her subscription.
-func testShareLink(t *testing.T, db *database, opts tidewire.Options, entity tidewire.Entity) {
+func testShareLink(t *testing.T, db *app.Database, opts tidewire.Options, entity tidewire.Entity, shorten shortening) {
 	testenv.Slow(t)
-	db.exec(fmt.Sprintf("INSERT INTO links VALUES ('ann', 7, %[1]s, %[3]s), ('bob', 7, %[2]s, %[3]s), ('dee', 8, %[1]s, %[3]s)",
+	db.Exec(fmt.Sprintf("INSERT INTO links VALUES ('ann', 7, %[1]s, %[3]s), ('bob', 7, %[2]s, %[3]s), ('dee', 8, %[1]s, %[3]s)",
 		stamp(soon(-time.Hour)), stamp(soon(time.Hour)), stamp(soon(2*time.Hour))))
-	n := startWith(t, db.open(), opts, func(n *tidewire.Node) {
+	n := startWith(t, db.Open(app.OpenOptions{}), opts, func(n *tidewire.Node) {
 		entity.Name, entity.From, entity.Writable = "project", "projects", []string{"name"}
 		guard, row := tidewire.Authenticated, &tidewire.RowGuard{Entity: "project", Write: "TRUE"}
 		check(t, n.Entity(entity),
@@ -111,7 +134,7 @@ func testShareLink(t *testing.T, db *database, opts tidewire.Options, entity tid
 	early.want("refused", forbidden)
 	wantAccess("before", false)
 	start := soon(300 * time.Millisecond)
-	db.exec("UPDATE links SET starts = " + stamp(start) + " WHERE id = 'bob'")
+	db.Exec("UPDATE links SET starts = " + stamp(start) + " WHERE id = 'bob'")
 	early.want("granted", "")
 	wantJustAfter(t, "the grant", start)
 	rows.want("patch", "")
@@ -124,14 +147,7 @@ func testShareLink(t *testing.T, db *database, opts tidewire.Options, entity tid
 	n.tell("public")
 	ann.wantTold("public")
 	bob.wantTold("public")
-	end := soon(time.Second)
-	db.exec("UPDATE links SET ends = " + stamp(end))
-	n.connect("ann").subscribe("project.7", "") // The node now knows the earlier end.
-	db.exec("UPDATE links SET ends = " + stamp(soon(time.Hour)) + " WHERE id = 'ann'")
-	n.connect("ann").subscribe("project.7", "")
-	if time.Now().After(end) {
-		t.Skip("the machine was too slow to extend a link before its end")
-	}
+	end := shorten(db, n)
 
 	dee.want("unsubscribed", forbidden)
 	wantJustAfter(t, "the end of the idle channel", end)
@@ -148,9 +164,9 @@ func TestRowGuardAcceptsAStatedInterval(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	db := openPostgres(t)
-	db.exec("CREATE UNLOGGED TABLE sessions (user_id text); INSERT INTO sessions VALUES ('ann'), ('bob')")
+	db.Exec("CREATE UNLOGGED TABLE sessions (user_id text); INSERT INTO sessions VALUES ('ann'), ('bob')")
 	opts := underPolicy(db, "current_setting('app.user', true) IN (SELECT user_id FROM sessions) AND now() > '2020-01-01'")
-	n := startWith(t, db.open(), opts, func(n *tidewire.Node) {
+	n := startWith(t, db.Open(app.OpenOptions{}), opts, func(n *tidewire.Node) {
 		check(t, n.Entity(tidewire.Entity{Name: "project", From: "projects", RowSecurity: true}))
 		for name, every := range map[string]time.Duration{"strict": 0, "fast": time.Second, "slow": time.Hour} {
 			check(t, n.Channel(name+".{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "project", Every: every}}))
@@ -161,7 +177,7 @@ func TestRowGuardAcceptsAStatedInterval(t *testing.T) {
 	bob.want("refused", wire.CodeGuardFailed)
 	bob.subscribe("slow.7", "")
 	bob.subscribe("fast.7", "")
-	db.exec("DELETE FROM sessions WHERE user_id = 'bob'")
+	db.Exec("DELETE FROM sessions WHERE user_id = 'bob'")
 	if f := bob.want("unsubscribed", forbidden); f.SID != "fast.7" {
 		t.Errorf("%s has ended, want fast.7", f.SID)
 	}

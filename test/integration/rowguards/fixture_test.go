@@ -8,26 +8,20 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
-	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/ncruces/go-sqlite3"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/storage/postgres"
-	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -35,7 +29,6 @@ import (
 func TestMain(m *testing.M) { os.Exit(testenv.M{M: m}.Run()) }
 
 const (
-	patience   = time.Minute
 	backendKey = "key-of-the-backend-0123456789"
 )
 
@@ -73,82 +66,18 @@ const (
 	isEditor = `id IN (SELECT project_id FROM members WHERE user_id = $actor.id AND role = 'editor')`
 )
 
-// database is written through a connection of its own, as another program would.
-type database struct {
-	t     testing.TB
-	open  func() feed.Database
-	write func(sql string) error
-	read  func(sql string) []string // the first column of each row
-}
-
-func (db *database) exec(sql string) {
-	db.t.Helper()
-	check(db.t, db.write(sql))
-}
-
-func openPostgres(t testing.TB) *database { return openPostgresAt(t, testenv.Postgres(t)) }
-
-func openPostgresAt(t testing.TB, url string) *database {
-	pool := must(pgxpool.New(t.Context(), url))
-	t.Cleanup(pool.Close)
-	db := &database{t: t}
-	db.open = func() feed.Database {
-		opened := must(postgres.Open(t.Context(), postgres.Options{URL: url, Logger: quiet}))
-		t.Cleanup(opened.Close)
-		return opened
-	}
-	db.write = func(sql string) error {
-		_, err := pool.Exec(context.Background(), sql)
-		return err
-	}
-	db.read = func(sql string) (values []string) {
-		rows := must(pool.Query(context.Background(), sql))
-		for rows.Next() {
-			values = append(values, fmt.Sprint(must(rows.Values())[0]))
-		}
-		check(t, rows.Err())
-		return values
-	}
-	db.exec(schema)
+func withSchema(db *app.Database) *app.Database {
+	db.Exec(schema)
 	return db
 }
 
-func openSQLite(t testing.TB) *database {
-	path := filepath.Join(t.TempDir(), "app.db")
-	conn := must(sqlite3.Open(path))
-	t.Cleanup(func() { _ = conn.Close() })
-	check(t, conn.BusyTimeout(patience), conn.Exec("PRAGMA journal_mode = WAL; PRAGMA foreign_keys = ON; PRAGMA synchronous = OFF"))
-	var mu sync.Mutex
-	db := &database{t: t}
-	db.open = func() feed.Database {
-		opened := must(sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Logger: quiet}))
-		t.Cleanup(func() { _ = opened.Close() })
-		return opened
-	}
-	db.write = func(sql string) error {
-		mu.Lock()
-		defer mu.Unlock()
-		return conn.Exec("BEGIN IMMEDIATE; " + sql + "; COMMIT")
-	}
-	db.read = func(sql string) (values []string) {
-		mu.Lock()
-		defer mu.Unlock()
-		statement, _, err := conn.Prepare(sql)
-		check(t, err)
-		for statement.Step() {
-			values = append(values, statement.ColumnText(0))
-		}
-		check(t, statement.Close())
-		return values
-	}
-	db.exec(schema)
-	return db
-}
+func openPostgres(t testing.TB) *app.Database { return withSchema(app.NewDatabase(t, app.Postgres)) }
 
-func onBoth(t *testing.T, test func(*testing.T, *database)) {
+func openSQLite(t testing.TB) *app.Database { return withSchema(app.NewDatabase(t, app.SQLite)) }
+
+func onBoth(t *testing.T, test func(*testing.T, *app.Database)) {
 	t.Parallel()
-	t.Run("postgres", func(t *testing.T) { t.Parallel(); test(t, openPostgres(t)) })
-	t.Run("sqlite", func(t *testing.T) { t.Parallel(); test(t, openSQLite(t)) })
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) { test(t, withSchema(db)) })
 }
 
 // stallable is a database whose change feed or reads can be stopped while everything else works.
@@ -244,47 +173,35 @@ func declareProjects(t testing.TB, n *tidewire.Node, visible string) {
 		n.Object("project.{id}", tidewire.ObjectOptions{Guard: tidewire.Authenticated, Row: row}))
 }
 
-func start(t testing.TB, db *database, opts tidewire.Options) *node {
-	return startWith(t, db.open(), opts, func(n *tidewire.Node) { declareProjects(t, n, isMember) })
+func start(t testing.TB, db *app.Database, opts tidewire.Options) *node {
+	return startWith(t, db.Open(app.OpenOptions{}), opts, func(n *tidewire.Node) { declareProjects(t, n, isMember) })
 }
 
 func startWith(t testing.TB, db feed.Database, opts tidewire.Options, declare func(*tidewire.Node)) *node {
-	server := httptest.NewUnstartedServer(nil)
-	n := &node{t: t, url: "http://" + server.Listener.Addr().String(), feed: &stallable{Database: db}}
+	addr := "127.0.0.1:" + testenv.FreePort(t)
+	n := &node{t: t, url: "http://" + addr, feed: &stallable{Database: db}}
 	if opts.Cluster != nil {
 		opts.Cluster = &tidewire.Cluster{Store: opts.Cluster.Store, Address: n.url}
 	}
 	opts.Database, opts.Logger, opts.DrainWindow, opts.Backend = n.feed, quiet, -1, backends
 	opts.Authenticate, opts.Reauthenticate = tidewire.AuthenticateWith(users), tidewire.ReauthenticateWith(users)
-	n.Node = must(tidewire.New(opts))
+	n.Node = app.NewNode(t, opts)
 	declare(n.Node)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	server.Config.Handler = n.Node
-	server.Start()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-		server.CloseClientConnections()
-		server.Close()
-	})
+	app.Serve(t, n.Node, addr)
 	return n
 }
 
-func startCluster(t testing.TB, db *database, size int) []*node {
+func startCluster(t testing.TB, db *app.Database, size int) []*node {
 	return startClusterWith(t, db, size, tidewire.Options{})
 }
 
-func startClusterWith(t testing.TB, db *database, size int, opts tidewire.Options) (nodes []*node) {
+func startClusterWith(t testing.TB, db *app.Database, size int, opts tidewire.Options) (nodes []*node) {
 	opts.Cluster = &tidewire.Cluster{Store: stream.NewMemory(stream.MemoryOptions{})}
 	for range size {
 		nodes = append(nodes, start(t, db, opts))
 	}
 	for _, n := range nodes {
-		testenv.Eventually(t, patience, "all nodes", func() bool { return len(n.Nodes()) == size })
+		testenv.Eventually(t, "all nodes", func() bool { return len(n.Nodes()) == size })
 	}
 	return nodes
 }
@@ -327,12 +244,8 @@ type client struct {
 }
 
 func (n *node) connect(token string) *client {
-	conn, _, err := websocket.Dial(n.t.Context(), "ws"+strings.TrimPrefix(n.url, "http")+"/v1/socket", &websocket.DialOptions{
-		Subprotocols: []string{"tidewire.1"}, HTTPHeader: http.Header{"Authorization": {"Bearer " + token}},
-	})
+	conn, _, err := app.Dial(n.t, n.url, websocket.DialOptions{HTTPHeader: http.Header{"Authorization": {"Bearer " + token}}})
 	check(n.t, err)
-	conn.SetReadLimit(1 << 24)
-	n.t.Cleanup(func() { _ = conn.CloseNow() })
 	c := &client{n.t, conn}
 	c.send(`{"type":"hello","protocol":1}`)
 	c.want("welcome", "")
@@ -345,7 +258,7 @@ func (c *client) send(format string, args ...any) {
 }
 
 func (c *client) read() (f frame, err error) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testenv.Patience)
 	defer cancel()
 	return c.readWithin(ctx)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // The test changes memberships at random, and after each commit publishes the step's number to the
@@ -91,8 +92,8 @@ func randomChange(r *rand.Rand) (sql string, adds bool) {
 }
 
 func TestExactlyTheMembersGetEachMessage(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
-		runOracle(t, db, startCluster(t, db, 3), testenv.Size(40, 2000))
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		runOracle(t, db, startCluster(t, db, 3), testenv.Size(testenv.Quick(15, 40), 2000))
 	})
 }
 
@@ -102,7 +103,7 @@ func TestExactlyTheMembersGetEachMessageWhileFeedsComeAndGo(t *testing.T) {
 	if steps == 0 {
 		t.Skip("takes minutes; set TIDEWIRE_TEST_LONG")
 	}
-	onBoth(t, func(t *testing.T, db *database) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		nodes := startClusterWith(t, db, 2, tidewire.Options{IdleTimeout: time.Hour})
 		ctx, cancel := context.WithCancel(t.Context())
 		var stalls sync.WaitGroup
@@ -128,7 +129,7 @@ func TestExactlyTheMembersGetEachMessageWhileFeedsComeAndGo(t *testing.T) {
 	})
 }
 
-func runOracle(t *testing.T, db *database, nodes []*node, steps int) {
+func runOracle(t *testing.T, db *app.Database, nodes []*node, steps int) {
 	r := testenv.Rand(t)
 	var followers []*follower
 	for user := range oracleUsers {
@@ -144,14 +145,14 @@ func runOracle(t *testing.T, db *database, nodes []*node, steps int) {
 	isMember := func(f *follower) bool { return slices.Contains(members, fmt.Sprint(f.project, " ", f.user)) }
 	settle := func() {
 		for _, f := range followers {
-			testenv.Eventually(t, patience, f.user+" on "+f.channel, func() bool { return f.settled(isMember(f)) })
+			testenv.Eventually(t, f.user+" on "+f.channel, func() bool { return f.settled(isMember(f)) })
 		}
 	}
 	removals := 0
 	for step := 1; step <= steps; step++ {
 		sql, adds := randomChange(r)
 		before := len(members)
-		db.exec(sql)
+		db.Exec(sql)
 		publish := func() {
 			for _, f := range followers[:2*oracleProjects] {
 				nodes[r.IntN(len(nodes))].publish(f.channel, step)
@@ -160,7 +161,7 @@ func runOracle(t *testing.T, db *database, nodes []*node, steps int) {
 		if !adds {
 			publish()
 		}
-		members = db.read(`SELECT project_id || ' ' || user_id FROM members
+		members = db.Column(`SELECT project_id || ' ' || user_id FROM members
 			UNION SELECT t.project_id || ' ' || m.user_id FROM teams t JOIN teammates m ON m.team_id = t.id WHERE t.project_id IS NOT NULL`)
 		removals += max(0, before-len(members))
 		if adds {

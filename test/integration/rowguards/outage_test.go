@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // PostgreSQL creates no slot while a transaction that has written is open. One node loses its slot
@@ -18,18 +19,18 @@ func TestRowGuardsDecideByReadsWhileASlotIsBlocked(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	url := testenv.NewServer(t).URL
-	db := openPostgresAt(t, url)
-	db.exec(`CREATE TABLE edits (id bigserial PRIMARY KEY, page integer NOT NULL REFERENCES projects, data bytea NOT NULL);
+	db := withSchema(app.PostgresAt(t, url))
+	db.Exec(`CREATE TABLE edits (id bigserial PRIMARY KEY, page integer NOT NULL REFERENCES projects, data bytea NOT NULL);
 		INSERT INTO members VALUES (7, 'cy', 'viewer')`)
-	old := startWith(t, db.open(), tidewire.Options{}, declareEverything(t))
+	old := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, declareEverything(t))
 	old.mustRequest("PUT", streamPath, "")
 	oldAnn, oldBob := old.join("ann"), old.join("bob")
 
 	migration := must(pgconn.Connect(t.Context(), url))
 	defer func() { _ = migration.Close(context.Background()) }()
 	must(migration.Exec(t.Context(), "BEGIN; CREATE TABLE j (a int)").ReadAll())
-	db.exec("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
-	fresh := startWith(t, db.open(), tidewire.Options{}, declareEverything(t))
+	db.Exec("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
+	fresh := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, declareEverything(t))
 	fresh.mustRequest("PUT", streamPath, "")
 	tell := func(text string) {
 		old.tell(text)
@@ -52,7 +53,7 @@ func TestRowGuardsDecideByReadsWhileASlotIsBlocked(t *testing.T) {
 		bob.wantEdit(fmt.Sprint("old", i))
 	}
 
-	db.exec(removeBob)
+	db.Exec(removeBob)
 	tell("secret")
 	ann.edit(10, "secret")
 	oldAnn.wantEdit("secret")
@@ -65,16 +66,16 @@ func TestRowGuardsDecideByReadsWhileASlotIsBlocked(t *testing.T) {
 	// These changes have no message behind them.
 	cy := fresh.connect("cy")
 	cy.subscribe("prices.7", "")
-	db.exec(`UPDATE members SET user_id = 'eve' WHERE user_id = 'cy'`)
+	db.Exec(`UPDATE members SET user_id = 'eve' WHERE user_id = 'cy'`)
 	cy.want("unsubscribed", forbidden)
 	eve.want("granted", "")
-	if slots := db.read("SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL"); slots[0] != "0" {
+	if slots := db.Column("SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL"); slots[0] != "0" {
 		t.Fatalf("%s slots were working during the transaction", slots[0])
 	}
 
 	must(migration.Exec(t.Context(), "ROLLBACK").ReadAll())
 	for _, n := range []*node{old, fresh} {
-		testenv.Eventually(t, patience, "the feed", func() bool { return n.metric("tidewire_live_stale") == 0 })
+		testenv.Eventually(t, "the feed", func() bool { return n.metric("tidewire_live_stale") == 0 })
 	}
 	tell("afterwards")
 	oldAnn.edit(11, "afterwards")
@@ -89,12 +90,12 @@ func TestDocumentsArePolledOnSQLite(t *testing.T) {
 	db, n := startWithTeams(t, tidewire.Options{})
 	ann, bob := n.join("ann"), n.join("bob")
 	defer n.feed.stall()()
-	db.exec(`UPDATE projects SET name = 'stalls the feed'`)
+	db.Exec(`UPDATE projects SET name = 'stalls the feed'`)
 	for i := range uint64(3) {
 		ann.edit(i, fmt.Sprint("edit", i))
 		bob.wantEdit(fmt.Sprint("edit", i))
 	}
-	db.exec(`DELETE FROM edits`)
+	db.Exec(`DELETE FROM edits`)
 	if _, err := bob.readEdits("nothing"); websocket.CloseStatus(err) != 4205 {
 		t.Errorf("after the table has lost its edits: %v, want a close with 4205", err)
 	}
@@ -118,7 +119,7 @@ func TestABrokenRowGuardCountsAsAGuardFailure(t *testing.T) {
 	n := start(t, db, tidewire.Options{})
 	ann := n.connect("ann")
 	ann.subscribe("project.7", "")
-	db.exec(`ALTER TABLE members RENAME user_id TO person`)
+	db.Exec(`ALTER TABLE members RENAME user_id TO person`)
 	bob := n.connect("bob")
 	bob.ask("project.7", "")
 	bob.want("refused", "GUARD_FAILED")

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -15,11 +17,11 @@ const (
 	moveMia = `UPDATE teammates SET team_id = 2`
 )
 
-func startWithTeams(t *testing.T, opts tidewire.Options) (*database, *node) {
+func startWithTeams(t *testing.T, opts tidewire.Options) (*app.Database, *node) {
 	t.Parallel()
 	db := openSQLite(t)
-	db.exec(`CREATE TABLE edits (id INTEGER PRIMARY KEY, page INTEGER NOT NULL REFERENCES projects, data BLOB); ` + teams)
-	n := startWith(t, db.open(), opts, declareEverything(t))
+	db.Exec(`CREATE TABLE edits (id INTEGER PRIMARY KEY, page INTEGER NOT NULL REFERENCES projects, data BLOB); ` + teams)
+	n := startWith(t, db.Open(app.OpenOptions{}), opts, declareEverything(t))
 	n.mustRequest("PUT", streamPath, "")
 	return db, n
 }
@@ -36,7 +38,7 @@ func TestASlowReadHoldsBackOnlyItsUser(t *testing.T) {
 	resume := n.feed.stallReads()
 	defer resume()
 	// Memory alone could decide bob's removal, so he also joins a team that only a read can judge.
-	db.exec(removeBob + ";" + moveMia + "; INSERT INTO teams VALUES (3, NULL); INSERT INTO teammates VALUES (3, 'bob')")
+	db.Exec(removeBob + ";" + moveMia + "; INSERT INTO teams VALUES (3, NULL); INSERT INTO teammates VALUES (3, 'bob')")
 	for _, text := range []string{"secret1", "secret2"} {
 		n.tell(text)
 		ann.wantTold(text)
@@ -61,7 +63,7 @@ func TestASlowReadHoldsBackOnlyItsUser(t *testing.T) {
 	peer.wantEdit("of mia")
 	n.tell("afterwards")
 	mia.wantTold("afterwards")
-	if stored := db.read(`SELECT id FROM edits WHERE instr(data, CAST('of bob' AS BLOB))`); len(stored) > 0 {
+	if stored := db.Column(`SELECT id FROM edits WHERE instr(data, CAST('of bob' AS BLOB))`); len(stored) > 0 {
 		t.Error("the edit of the removed user was stored")
 	}
 }
@@ -73,7 +75,7 @@ func TestAHeldBackSubscriberIsToldWhatDidNotFit(t *testing.T) {
 	mia.subscribe("project.7", "")
 	resume := n.feed.stallReads()
 	defer resume()
-	db.exec(moveMia)
+	db.Exec(moveMia)
 	for i := range 11 {
 		n.publish("project.7", i)
 		ann.wantData(fmt.Sprint(i))
@@ -89,6 +91,7 @@ func TestAHeldBackSubscriberIsToldWhatDidNotFit(t *testing.T) {
 
 // Each kind of rule has another way to lose its row ahead of a read.
 func TestAUserWhoStaysUndecidedMayRetry(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	const inOrgOf = `org IN (SELECT g.org FROM grants g JOIN teammates m ON m.team_id = g.team_id WHERE m.user_id = %s)`
 	for name, visible := range map[string]string{
@@ -99,15 +102,15 @@ func TestAUserWhoStaysUndecidedMayRetry(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := openSQLite(t)
-			db.exec(teams + `; CREATE TABLE grants (team_id integer PRIMARY KEY, org text); INSERT INTO grants VALUES (1, 'acme'), (2, 'acme')`)
+			db.Exec(teams + `; CREATE TABLE grants (team_id integer PRIMARY KEY, org text); INSERT INTO grants VALUES (1, 'acme'), (2, 'acme')`)
 			if visible != isMember {
-				db.exec(`INSERT INTO members VALUES (7, 'mia', 'viewer')`)
+				db.Exec(`INSERT INTO members VALUES (7, 'mia', 'viewer')`)
 			}
-			n := startWith(t, db.open(), tidewire.Options{ReauthorizeInterval: time.Second}, func(n *tidewire.Node) { declareProjects(t, n, visible) })
+			n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{ReauthorizeInterval: time.Second}, func(n *tidewire.Node) { declareProjects(t, n, visible) })
 			mia := n.connect("mia")
 			mia.subscribe("project.7", "")
 			defer n.feed.stallReads()()
-			db.exec(moveMia)
+			db.Exec(moveMia)
 			if f := mia.want("unsubscribed", wire.CodeGuardFailed); f.RetryAfterMs == 0 {
 				t.Errorf("got %+v, want a retry", f)
 			}

@@ -206,12 +206,12 @@ func TestNoConnectionKeepsARoleOrASetting(t *testing.T) {
 	u.wantWrite("rename", object{"name": "a"}, ok)
 	u.wantWrite("create", object{"id": 1}, wire.CodeMutationRefused)
 	r := u.follow("docs", nil)
-	testenv.Eventually(t, patience, "the failure of a policy for one user", s.user(2, "mood", "raise").follow("docs", nil).refused)
+	testenv.Eventually(t, "the failure of a policy for one user", s.user(2, "mood", "raise").follow("docs", nil).refused)
 	cancelled := s.user(3, "mood", "sleep").follow("docs", nil)
-	testenv.Eventually(t, patience, "a read to cancel", func() bool {
+	testenv.Eventually(t, "a read to cancel", func() bool {
 		return d.exec("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'") == "t"
 	})
-	testenv.Eventually(t, patience, "the end of the cancelled read", cancelled.refused)
+	testenv.Eventually(t, "the end of the cancelled read", cancelled.refused)
 	cancelled.Close()
 	d.exec("INSERT INTO docs VALUES (3, 1)")
 	r.wantIDs("1 2 3")

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"strings"
@@ -25,15 +24,16 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/wire"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
+//testenv:norace The oracles are too slow with the detector, which other tests of the engine have.
 
-const patience = 30 * time.Second
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
 const backendKey = "backend-key-of-the-row-security-tests"
 
@@ -148,29 +148,15 @@ func (d *database) serve(decl declarations) *server {
 
 func serve(t testing.TB, o postgres.Options, decl declarations) *server {
 	o.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	s := &server{t: t, db: must(postgres.Open(context.Background(), o))}
-	t.Cleanup(s.db.Close)
+	s := &server{t: t, db: app.OpenPostgres(t, o)}
 	s.Node = s.declare(decl, o.Logger)
-	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	web := httptest.NewServer(s.Node)
-	s.url = web.URL
-	t.Cleanup(func() {
-		stop()
-		running.Wait()
-		web.Close()
-	})
+	s.url = app.Serve(t, s.Node, "").URL
 	return s
 }
 
 // declare returns a node that does not run.
 func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
-	n := must(tidewire.New(tidewire.Options{
+	n := app.NewNode(s.t, tidewire.Options{
 		Database: s.db, RowSecurity: decl.options, Logger: log, DrainWindow: time.Millisecond,
 		Limits:  tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000, ResultBytes: decl.resultBytes},
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
@@ -179,7 +165,7 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 			err := json.Unmarshal([]byte(r.Header.Get("X-Claims")), &claims)
 			return s.grant(claims), err
 		},
-	}))
+	})
 	for _, set := range decl.sets {
 		check(n.Set(set))
 	}
@@ -248,14 +234,7 @@ func (s *server) user(n int, pairs ...any) *user {
 		u.claims[pairs[i].(string)] = pairs[i+1]
 	}
 	header := http.Header{"X-Claims": {string(must(json.Marshal(u.claims)))}}
-	u.Client = must(client.New(client.Options{URL: s.url, Header: header, Logger: slog.New(slog.DiscardHandler)}))
-	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { _ = u.Run(ctx) })
-	s.t.Cleanup(func() {
-		stop()
-		running.Wait()
-	})
+	u.Client = app.Connect(s.t, client.Options{URL: s.url, Header: header})
 	return u
 }
 
@@ -269,7 +248,7 @@ func (u *user) write(name string, input object) (verdict string, a client.Applie
 
 func (u *user) writeWith(name string, input object, o client.MutateOptions) (verdict string, a client.Applied, message string) {
 	u.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	a, err := u.Apply(ctx, name, input, o)
 	if refused, ok := errors.AsType[*client.Refused](err); ok {
@@ -319,7 +298,7 @@ func (r *result) refused() bool {
 }
 
 func (u *user) reach() {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	check(u.Reach(ctx))
 }
@@ -355,5 +334,5 @@ func (r *result) wantIDs(want string) {
 // awaitIDs is wantIDs for a result that is being replaced, or is reread at an interval.
 func (r *result) awaitIDs(want string) {
 	r.u.t.Helper()
-	testenv.Eventually(r.u.t, patience, "the ids "+want, func() bool { return r.ids() == want })
+	testenv.Eventually(r.u.t, "the ids "+want, func() bool { return r.ids() == want })
 }

@@ -43,7 +43,7 @@ func TestRowsVerdictsAndStoredValuesArePostgreSQLs(t *testing.T) {
 	counts := map[string]int{}
 	first := testenv.Seed(t)
 	for seed := first; !t.Failed() && (seed < first+testenv.Size[uint64](1, 8) || time.Now().Before(end)); seed++ {
-		rounds := testenv.Size(9, 30)
+		rounds := testenv.Size(testenv.Quick(4, 9), 30)
 		if minutes > 0 {
 			rounds = 30
 		}
@@ -410,7 +410,7 @@ func (tr *trial) compareResults(replaced bool) {
 		for i, q := range oracleQueries {
 			rows := q.want(tasks, notes)
 			want, got := canonical(rows), tr.results[u][i]
-			for deadline := time.Now().Add(patience); got.text() != want && (replaced || !got.Live()) && time.Now().Before(deadline); {
+			for deadline := time.Now().Add(testenv.Patience); got.text() != want && (replaced || !got.Live()) && time.Now().Before(deadline); {
 				time.Sleep(5 * time.Millisecond)
 			}
 			if got.text() != want {

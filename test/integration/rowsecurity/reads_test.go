@@ -133,7 +133,7 @@ func TestPolicyOverAnUnpublishedTableIsReportedAndRecovers(t *testing.T) {
 		OnSubscribed: func(client.Subscribed) { subscribed.Store(true) },
 		OnRefused:    func(e *wire.Error) { closed.Store(e.Code == wire.CodeGuardFailed) },
 	}))
-	testenv.Eventually(t, patience, "the closed guard", closed.Load)
+	testenv.Eventually(t, "the closed guard", closed.Load)
 	r := s.user(1).follow("hourly", nil)
 	r.wantIDs("1 2")
 	d.exec("INSERT INTO bans VALUES ('" + uuid(1) + "')")
@@ -145,7 +145,7 @@ func TestPolicyOverAnUnpublishedTableIsReportedAndRecovers(t *testing.T) {
 	}
 	d.exec("DELETE FROM bans")
 	r.awaitIDs("1 2")
-	testenv.Eventually(t, patience, "the open guard", subscribed.Load)
+	testenv.Eventually(t, "the open guard", subscribed.Load)
 	asSuperuser("ALTER PUBLICATION tidewire DROP TABLE bans")
 	wantFinding(t, s.plan("docs"), "evaluated", "ROW_SECURITY_INTERVAL", publish)
 }
@@ -205,16 +205,16 @@ func TestOtherKindsOfQueriesApplyThePolicies(t *testing.T) {
 				}
 			}
 			want(`[{"id":1}]`, `[{"id":1,"to":{"id":1}},{"id":2,"to":null}]`, `[{"id":1,"n":1}]`)
-			testenv.Eventually(t, patience, "the subscription", subscribed.Load)
+			testenv.Eventually(t, "the subscription", subscribed.Load)
 
 			// The guard has to outlive a change of its plan.
 			d.exec(policy("docs", function+"(team) AND id > 0"))
 			s.plan("docs")
 			d.exec("UPDATE members SET team = 2")
-			testenv.Eventually(t, patience, "the revocation", revoked.Load)
+			testenv.Eventually(t, "the revocation", revoked.Load)
 			results[0].awaitIDs("2")
 			results[2].awaitIDs("2")
-			testenv.Eventually(t, patience, "the includes", func() bool { return results[1].text() == `[{"id":1,"to":null},{"id":2,"to":{"id":2}}]` })
+			testenv.Eventually(t, "the includes", func() bool { return results[1].text() == `[{"id":1,"to":null},{"id":2,"to":{"id":2}}]` })
 		})
 	}
 }
@@ -269,7 +269,7 @@ func TestAnOversizedRowEndsOnlyTheEvaluatedResultsThatHaveIt(t *testing.T) {
 	other.wantIDs("2")
 	d.exec("INSERT INTO docs VALUES (3, 1, repeat('x', 18000000)), (4, 2, 'small')")
 	other.wantIDs("2 4")
-	testenv.Eventually(t, patience, "the refusal", member.refused)
+	testenv.Eventually(t, "the refusal", member.refused)
 	if member.refusal.Code != wire.CodeResultTooLarge {
 		t.Errorf("the result ended with %v, want RESULT_TOO_LARGE", member.refusal)
 	}

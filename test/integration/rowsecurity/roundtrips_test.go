@@ -2,57 +2,33 @@ package rowsecurity_test
 
 import (
 	"bytes"
-	"encoding/binary"
-	"io"
-	"net"
-	"net/url"
-	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 
 // countRoundTrips returns the URL of a proxy that counts the answers of PostgreSQL on the
 // connections that have claimed an idempotency key.
 func countRoundTrips(t *testing.T, database string, trips *atomic.Int64) string {
-	u := must(url.Parse(database))
-	target, l := u.Host, must(net.Listen("tcp", "127.0.0.1:0"))
-	var work sync.WaitGroup
-	work.Go(func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			server := must(net.Dial("tcp", target))
-			var writes atomic.Bool
-			work.Go(func() {
-				defer server.Close()
-				buffer := make([]byte, 64<<10)
-				for n, err := client.Read(buffer); err == nil; n, err = client.Read(buffer) {
-					if bytes.Contains(buffer[:n], []byte("tidewire_mutations (actor")) {
-						writes.Store(true)
-					}
-					_, _ = server.Write(buffer[:n])
+	watch := func() testenv.Hooks {
+		var writes atomic.Bool
+		return testenv.Hooks{
+			ToServer: func(data []byte) {
+				if bytes.Contains(data, []byte("tidewire_mutations (actor")) {
+					writes.Store(true)
 				}
-			})
-			work.Go(func() {
-				defer client.Close()
-				head := make([]byte, 5)
-				for _, err := io.ReadFull(server, head); err == nil; _, err = io.ReadFull(server, head) {
-					if head[0] == 'Z' && writes.Load() { // ReadyForQuery
-						trips.Add(1)
-					}
-					_, _ = client.Write(head)
-					_, _ = io.CopyN(client, server, int64(binary.BigEndian.Uint32(head[1:]))-4)
+			},
+			ToClient: testenv.PostgresMessages(func(kind byte, _ []byte) {
+				if kind == testenv.ReadyForQuery && writes.Load() {
+					trips.Add(1)
 				}
-			})
+			}),
 		}
-	})
-	t.Cleanup(func() {
-		_ = l.Close()
-		work.Wait()
-	})
-	u.Host = l.Addr().String()
-	return u.String()
+	}
+	return testenv.NewProxy(t, database, testenv.ProxyOptions{Watch: watch}).URL
 }
 
 func TestRoleAddsNoRoundTripToAWrite(t *testing.T) {

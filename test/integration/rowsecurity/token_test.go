@@ -43,12 +43,12 @@ func (u *user) join(name string) *channel {
 
 func (c *channel) await(state string) {
 	c.t.Helper()
-	testenv.Eventually(c.t, patience, "the state "+state, func() bool { return strings.HasPrefix(c.state.Load().(string), state) })
+	testenv.Eventually(c.t, "the state "+state, func() bool { return strings.HasPrefix(c.state.Load().(string), state) })
 }
 
 func (r *result) awaitRefusal(prefix string) {
 	r.u.t.Helper()
-	testenv.Eventually(r.u.t, patience, "the refusal", r.refused)
+	testenv.Eventually(r.u.t, "the refusal", r.refused)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if got := string(r.refusal.Code) + ": " + r.refusal.Message; !strings.HasPrefix(got, prefix) {

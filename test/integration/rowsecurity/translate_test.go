@@ -127,7 +127,7 @@ func TestTranslatedFormsGivePostgreSQLsRows(t *testing.T) {
 				}
 			}
 			want, got := d.exec("SELECT string_agg(id::text, ' ' ORDER BY id) FROM "+f.table), results[f.table]
-			testenv.Eventually(t, patience, "a result for "+f.table, func() bool { return got.Live() || got.refused() })
+			testenv.Eventually(t, "a result for "+f.table, func() bool { return got.Live() || got.refused() })
 			ids := got.ids()
 			extra := slices.ContainsFunc(strings.Fields(ids), func(id string) bool { return !slices.Contains(strings.Fields(want), id) })
 			if extra || !slices.Contains(mistyped, u) && (ids != want || got.refused()) {

@@ -270,7 +270,7 @@ func TestDocumentFollowsAnEvaluatedPolicyAndIsTouchedAsItsEditor(t *testing.T) {
 				s.edit(u, 2, 1)
 				s.edit(u, 1, 2)
 				stored := fmt.Sprint(strings.Count(want, ",") + 1)
-				testenv.Eventually(t, patience, "the edits", func() bool { return d.exec("SELECT count(*) FROM edits") == stored })
+				testenv.Eventually(t, "the edits", func() bool { return d.exec("SELECT count(*) FROM edits") == stored })
 			})
 			got := d.exec("SELECT string_agg(id || ' ' || coalesce(edited_by::text, 'Tidewire'), ', ' ORDER BY id) FROM pages WHERE touched IS NOT NULL")
 			if got != want {

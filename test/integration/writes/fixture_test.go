@@ -4,34 +4,30 @@ package writes_test
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
-	"database/sql"
 	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib"
-	_ "github.com/ncruces/go-sqlite3/driver"
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/storage/postgres"
-	"github.com/tidewire/tidewire/storage/sqlite"
 )
+
+//testenv:norace The oracles are too slow with the detector, which other tests of the engine have.
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
@@ -95,7 +91,7 @@ func onEach(t *testing.T, f func(t *testing.T, w *world)) {
 type world struct {
 	t    testing.TB
 	kind string
-	sql  *sql.DB
+	sql  *app.Database
 	db   feed.Database
 	node *tidewire.Node
 
@@ -115,17 +111,11 @@ func newWorld(t testing.TB, kind string, through func(url string) string) *world
 	w := &world{t: t, kind: kind}
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	if kind == onSQLite {
-		path := filepath.Join(t.TempDir(), "app.db")
-		w.sql = must(sql.Open("sqlite3", "file:"+path+"?_pragma=busy_timeout(60000)&_pragma=foreign_keys(0)&_pragma=synchronous(0)"))
-		t.Cleanup(func() { _ = w.sql.Close() })
-		w.exec("PRAGMA journal_mode = WAL;" + generatedID.ReplaceAllString(file("schema"), "INTEGER PRIMARY KEY") + file("sqlite"))
-		db := must(sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Logger: log}))
-		t.Cleanup(func() { _ = db.Close() })
-		w.db = db
+		w.sql = app.NewDatabase(t, app.SQLite)
+		must(w.sql.SQL.Exec("PRAGMA foreign_keys = OFF"))
+		w.exec(generatedID.ReplaceAllString(file("schema"), "INTEGER PRIMARY KEY") + file("sqlite"))
 	} else {
-		url := testenv.Postgres(t)
-		w.sql = must(sql.Open("pgx", url))
-		t.Cleanup(func() { _ = w.sql.Close() })
+		w.sql = app.NewDatabase(t, app.Postgres)
 		createRole.Do(func() { w.exec("CREATE ROLE app_user") })
 		w.exec(`CREATE FUNCTION next_id(t text) RETURNS int LANGUAGE plpgsql SECURITY DEFINER AS $$ DECLARE n int; BEGIN
 			PERFORM pg_advisory_xact_lock(hashtext(t)); EXECUTE format('SELECT coalesce(max(id), 0) + 1 FROM public.%I', t) INTO n; RETURN n; END $$;` +
@@ -133,14 +123,8 @@ func newWorld(t testing.TB, kind string, through func(url string) string) *world
 		if kind == onPolicies {
 			w.exec(file("policies"))
 		}
-		o := postgres.Options{URL: url, ReplicationURL: url, Logger: log}
-		if through != nil {
-			o.URL = through(url)
-		}
-		db := must(postgres.Open(t.Context(), o))
-		t.Cleanup(db.Close)
-		w.db = db
 	}
+	w.db = w.sql.Open(app.OpenOptions{Logger: log, Through: through})
 	w.node = w.newNode(log)
 	return w
 }
@@ -157,7 +141,7 @@ func (w *world) newNode(log *slog.Logger) *tidewire.Node {
 	if w.kind == onPolicies {
 		o.RowSecurity = tidewire.RowSecurity{Role: "app_user", AnonymousRole: "app_user", Settings: object{"app.user_id": "sub"}}
 	}
-	n := must(tidewire.New(o))
+	n := app.NewNode(w.t, o)
 	for _, e := range entities {
 		if w.kind == onPolicies {
 			e = tidewire.Entity{Name: e.Name, From: e.From, Writable: e.Writable, Columns: e.Columns, RowSecurity: true}
@@ -170,29 +154,18 @@ func (w *world) newNode(log *slog.Logger) *tidewire.Node {
 
 func (w *world) exec(statements string) {
 	w.t.Helper()
-	if _, err := w.sql.ExecContext(context.Background(), statements); err != nil {
-		w.t.Fatalf("%.200s: %v", statements, err)
-	}
+	w.sql.Exec(statements)
 }
 
 // rows returns the rows of a query, each as SQL values.
 func (w *world) rows(query string) (all []string) {
-	rows := must(w.sql.Query(query))
-	defer rows.Close()
-	values := make([]any, len(must(rows.Columns())))
-	for rows.Next() {
-		pointers := make([]any, len(values))
-		for i := range values {
-			pointers[i] = &values[i]
-		}
-		check(rows.Scan(pointers...))
+	for _, values := range w.sql.Rows(query) {
 		texts := make([]string, len(values))
 		for i, v := range values {
 			texts[i] = literal(v)
 		}
 		all = append(all, strings.Join(texts, ", "))
 	}
-	check(rows.Err())
 	return all
 }
 

@@ -1,70 +1,35 @@
 package writes_test
 
 import (
-	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net"
-	"net/url"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
-
-// counting returns the URL of a proxy that counts PostgreSQL's answers.
-func counting(t *testing.T, database string, trips *atomic.Int64) string {
-	u := must(url.Parse(database))
-	target, l := u.Host, must(net.Listen("tcp", "127.0.0.1:0"))
-	var work sync.WaitGroup
-	work.Go(func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			server := must(net.Dial("tcp", target))
-			work.Go(func() {
-				defer server.Close()
-				_, _ = io.Copy(server, client)
-			})
-			work.Go(func() {
-				defer client.Close()
-				head := make([]byte, 5)
-				for _, err := io.ReadFull(server, head); err == nil; _, err = io.ReadFull(server, head) {
-					if head[0] == 'Z' { // ReadyForQuery
-						trips.Add(1)
-					}
-					_, _ = io.CopyN(client, io.MultiReader(bytes.NewReader(head), server), int64(binary.BigEndian.Uint32(head[1:]))+1)
-				}
-			})
-		}
-	})
-	t.Cleanup(func() {
-		_ = l.Close()
-		work.Wait()
-	})
-	u.Host = l.Addr().String()
-	return u.String()
-}
 
 func TestRoundTripsOfUpsertsIncrementsAndLists(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{onPostgres, onPolicies} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			var trips atomic.Int64
-			w := newWorld(t, kind, func(url string) string { return counting(t, url, &trips) })
+			var meter *testenv.Meter
+			w := newWorld(t, kind, func(url string) string {
+				meter = testenv.NewMeter(t, url)
+				return meter.URL
+			})
 			next := 0
 			// The first write reads the catalog, and the second is counted.
 			count := func(def tidewire.Write, input func(n int) object) int64 {
 				name := w.declare(def)
 				for range 2 {
 					next++
-					trips.Store(0)
+					meter.RoundTrips.Store(0)
 					w.wantVerdict("ann", name, input(next), "ok")
 				}
-				return trips.Load()
+				return meter.RoundTrips.Load()
 			}
 			atMost := func(what string, got, want int64) {
 				t.Logf("%s: %d round trips, against %d", what, got, want)

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
@@ -184,7 +183,7 @@ func TestEntityForWritesAloneMakesNoSQLQueryAmbiguous(t *testing.T) {
 	request := httptest.NewRequest(http.MethodGet, "/v1/queries/people?actor="+url.QueryEscape(`{"id":"eve"}`), nil)
 	request.Header.Set("Authorization", "Bearer "+backendKey)
 	var body string
-	testenv.Eventually(t, time.Minute, "the query is served", func() bool {
+	testenv.Eventually(t, "the query is served", func() bool {
 		recorder := httptest.NewRecorder()
 		w.node.ServeHTTP(recorder, request)
 		body = recorder.Body.String()

@@ -180,15 +180,15 @@ func engineIsKilledUnderLoadAndStartedAgain(t *testing.T, e Engine) {
 		}
 	})
 	reached := func(s *Server, n uint64) func() bool { return func() bool { return s.Stats().Received >= n } }
-	testenv.Eventually(t, Patience, "messages reach the other server", reached(b, 100))
+	testenv.Eventually(t, "messages reach the other server", reached(b, 100))
 	for range 2 {
 		e.Service.Kill()
-		testenv.Eventually(t, Patience, "the loss is noticed", func() bool { return up(t, a) == 0 && up(t, b) == 0 })
+		testenv.Eventually(t, "the loss is noticed", func() bool { return up(t, a) == 0 && up(t, b) == 0 })
 		before := a.Stats().Failed
-		testenv.Eventually(t, Patience, "publishing fails at once", func() bool { return a.Stats().Failed >= before+100 })
+		testenv.Eventually(t, "publishing fails at once", func() bool { return a.Stats().Failed >= before+100 })
 		e.Service.Start()
-		testenv.Eventually(t, Patience, "both connect again", func() bool { return up(t, a) == 1 && up(t, b) == 1 })
-		testenv.Eventually(t, Patience, "messages reach the other server again", reached(b, b.Stats().Received+100))
+		testenv.Eventually(t, "both connect again", func() bool { return up(t, a) == 1 && up(t, b) == 1 })
+		testenv.Eventually(t, "messages reach the other server again", reached(b, b.Stats().Received+100))
 	}
 	close(stop)
 	wg.Wait()
@@ -249,14 +249,14 @@ func engineThatHangsHoldsUpNobodyForLong(t *testing.T, e Engine) {
 	for range 3000 {
 		a.Expect(t, "hangs")
 	}
-	testenv.Eventually(t, Patience, "the loss is noticed", func() bool { return !a.Stats().Up && !b.Stats().Up })
+	testenv.Eventually(t, "the loss is noticed", func() bool { return !a.Stats().Up && !b.Stats().Up })
 	if err := a.PublishBroadcast(Event("away")); !errors.Is(err, bridge.ErrAway) {
 		t.Errorf("publishing: %v, want ErrAway", err)
 	}
 	a.Expect(t, "away")
 
 	e.Service.Thaw()
-	testenv.Eventually(t, Patience, "both connect again", func() bool { return a.Stats().Up && b.Stats().Up })
+	testenv.Eventually(t, "both connect again", func() bool { return a.Stats().Up && b.Stats().Up })
 	must(t, a.PublishBroadcast(Event("end")))
 	a.Expect(t, "end")
 	for m := b.Next(t); m.Data != "end"; m = b.Next(t) {
@@ -310,5 +310,5 @@ func bridgeCanBeStoppedAtAnyMoment(t *testing.T, e Engine) {
 	ctx, cancel := context.WithCancel(t.Context())
 	must(t, s.Start(ctx))
 	cancel() // stops it too
-	testenv.Eventually(t, Patience, "the bridge stops", func() bool { return !s.Stats().Up })
+	testenv.Eventually(t, "the bridge stops", func() bool { return !s.Stats().Up })
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -90,8 +91,7 @@ func withNode(t *testing.T, test func(*node), configure ...func(*tidewire.Option
 		for _, f := range configure {
 			f(&options)
 		}
-		n.Node, err = tidewire.New(options)
-		must(t, err)
+		n.Node = app.NewNode(t, options)
 		must(t,
 			n.Channel("open.*", tidewire.ChannelOptions{Guard: tidewire.Public}),
 			n.Channel("kept", tidewire.ChannelOptions{Guard: tidewire.Public, History: &tidewire.History{}}),
@@ -101,13 +101,7 @@ func withNode(t *testing.T, test func(*node), configure ...func(*tidewire.Option
 			n.Query(tidewire.Query{Definition: query.Definition{Name: "cards", From: "public.cards", Visible: "own(org)"}, Guard: tidewire.Public}),
 			n.Query(tidewire.Query{Definition: query.Definition{Name: "card", From: "public.cards", Where: "id = $id"}, Guard: guard(`input.id == "1"`, celrules.QueryActions)}),
 		)
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error)
-		go func() { done <- n.Run(ctx) }()
-		n.stop = sync.OnceFunc(func() {
-			cancel()
-			must(t, <-done)
-		})
+		n.stop = app.Run(t, n.Run)
 		defer n.stop()
 		test(n)
 	})

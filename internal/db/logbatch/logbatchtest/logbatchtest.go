@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
@@ -90,8 +89,8 @@ func Results(t *testing.T, s stream.Store) (times int) {
 // OneRoundTrip checks that a server gets a whole batch while its answers are held back. open
 // returns a store that reaches the server at an address.
 func OneRoundTrip(t *testing.T, server string, open func(addr string) stream.Store) {
-	var answers sync.RWMutex
-	s, direct := open(relay(t, server, &answers)), open(server)
+	network := testenv.NewProxy(t, server, testenv.ProxyOptions{})
+	s, direct := open(network.Addr), open(server)
 	entries := batchAt(0)
 	logbatch.Append(t.Context(), s, entries) // The store connects, and learns what it needs.
 	wantAppended(t, entries, 1)
@@ -99,11 +98,11 @@ func OneRoundTrip(t *testing.T, server string, open func(addr string) stream.Sto
 	entries = batchAt(1)
 	var appending sync.WaitGroup
 	func() {
-		answers.Lock()
-		defer answers.Unlock()
+		release := network.Hold(testenv.ToClient)
+		defer release()
 		appending.Go(func() { logbatch.Append(t.Context(), s, entries) })
 		arrived := 0
-		testenv.Eventually(t, time.Minute, "the server has all entries", func() bool {
+		testenv.Eventually(t, "the server has all entries", func() bool {
 			for ; arrived < logCount; arrived++ {
 				if head, err := direct.Head(t.Context(), fmt.Sprint("log", arrived)); err != nil || head.Offset < 2 {
 					return false

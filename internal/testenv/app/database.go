@@ -1,0 +1,183 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"testing"
+
+	_ "github.com/jackc/pgx/v5/stdlib"       // The driver "pgx".
+	_ "github.com/ncruces/go-sqlite3/driver" // The driver "sqlite3".
+
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/storage/postgres"
+	"github.com/tidewire/tidewire/storage/sqlite"
+)
+
+// Kind is a database system.
+type Kind string
+
+// The kinds are also the names of the subtests of [OnDatabases].
+const (
+	Postgres Kind = "postgres"
+	SQLite   Kind = "sqlite"
+)
+
+// OnKinds runs a test for each kind of database, in parallel subtests.
+func OnKinds(t *testing.T, test func(*testing.T, Kind)) {
+	for _, kind := range []Kind{Postgres, SQLite} {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			test(t, kind)
+		})
+	}
+}
+
+// OnDatabases is [OnKinds] with an empty database.
+func OnDatabases(t *testing.T, test func(*testing.T, *Database)) {
+	OnKinds(t, func(t *testing.T, kind Kind) { test(t, NewDatabase(t, kind)) })
+}
+
+// Database is the application's database. Its methods use connections of their own, as another
+// program would, and are safe for concurrent use.
+type Database struct {
+	Kind Kind
+	// Source is the URL of a PostgreSQL database, or the path of a SQLite file.
+	Source string
+	// SQL has the application's connections. On SQLite there is one.
+	SQL *sql.DB
+
+	t testing.TB
+}
+
+// NewDatabase returns an empty database.
+func NewDatabase(t testing.TB, kind Kind) *Database {
+	t.Helper()
+	if kind == Postgres {
+		return PostgresAt(t, testenv.Postgres(t))
+	}
+	return SQLiteAt(t, filepath.Join(t.TempDir(), "app.db"))
+}
+
+// PostgresAt returns the database at a URL, such as that of a [testenv.Server].
+func PostgresAt(t testing.TB, url string) *Database {
+	t.Helper()
+	return &Database{Kind: Postgres, Source: url, SQL: openSQL(t, "pgx", url), t: t}
+}
+
+// SQLiteAt returns the database in a file, which is created when it is first used.
+func SQLiteAt(t testing.TB, path string) *Database {
+	t.Helper()
+	const format = "file:%s?_txlock=immediate&_pragma=busy_timeout(%d)&_pragma=journal_mode(wal)&_pragma=synchronous(0)&_pragma=foreign_keys(1)"
+	pool := openSQL(t, "sqlite3", fmt.Sprintf(format, path, testenv.Patience.Milliseconds()))
+	pool.SetMaxOpenConns(1) // Writers then queue, and do not poll for the lock.
+	return &Database{Kind: SQLite, Source: path, SQL: pool, t: t}
+}
+
+func openSQL(t testing.TB, driver, source string) *sql.DB {
+	t.Helper()
+	pool, err := sql.Open(driver, source)
+	check(t, err)
+	pool.SetMaxIdleConns(8)
+	t.Cleanup(func() { _ = pool.Close() })
+	return pool
+}
+
+// OpenOptions configures [Database.Open]. The zero value connects directly and logs nothing.
+type OpenOptions struct {
+	Logger *slog.Logger
+	// Through returns the URL by which statements reach PostgreSQL, such as that of a proxy or a
+	// pooler. The change feed stays direct.
+	Through func(url string) string
+}
+
+// Open returns a new adapter of the database, for one node or engine.
+func (db *Database) Open(opts OpenOptions) feed.Database {
+	db.t.Helper()
+	log := cmp.Or(opts.Logger, quiet)
+	if db.Kind == SQLite {
+		opened, err := sqlite.OpenDatabase(db.Source, sqlite.DatabaseOptions{Logger: log})
+		check(db.t, err)
+		db.t.Cleanup(func() { _ = opened.Close() })
+		return opened
+	}
+	o := postgres.Options{URL: db.Source, Logger: log}
+	if opts.Through != nil {
+		o.URL = opts.Through(db.Source)
+		o.ReplicationURL = db.Source
+	}
+	return OpenPostgres(db.t, o)
+}
+
+// OpenPostgres returns an adapter with any options. Without a logger it logs nothing.
+func OpenPostgres(t testing.TB, opts postgres.Options) *postgres.Database {
+	t.Helper()
+	opts.Logger = cmp.Or(opts.Logger, quiet)
+	opened, err := postgres.Open(context.Background(), opts)
+	check(t, err)
+	t.Cleanup(opened.Close)
+	return opened
+}
+
+// Try runs statements in one transaction.
+func (db *Database) Try(statements string) error {
+	if db.Kind == Postgres { // PostgreSQL runs the statements of one message in one transaction.
+		_, err := db.SQL.Exec(statements)
+		return err
+	}
+	tx, err := db.SQL.Begin()
+	if err != nil {
+		return err
+	}
+	if _, err := tx.Exec(statements); err != nil {
+		_ = tx.Rollback()
+		return err
+	}
+	return tx.Commit()
+}
+
+// Exec is [Database.Try] for statements that must succeed.
+func (db *Database) Exec(statements string) {
+	db.t.Helper()
+	if err := db.Try(statements); err != nil {
+		db.t.Fatalf("%.300s: %v", statements, err)
+	}
+}
+
+// Rows returns the rows of a query, with the driver's values.
+func (db *Database) Rows(query string) (all [][]any) {
+	db.t.Helper()
+	rows, err := db.SQL.Query(query)
+	if err != nil {
+		db.t.Fatalf("%.300s: %v", query, err)
+	}
+	defer func() { _ = rows.Close() }()
+	columns, err := rows.Columns()
+	check(db.t, err)
+	for rows.Next() {
+		values := make([]any, len(columns))
+		targets := make([]any, len(columns))
+		for i := range values {
+			targets[i] = &values[i]
+		}
+		check(db.t, rows.Scan(targets...))
+		all = append(all, values)
+	}
+	check(db.t, rows.Err())
+	return all
+}
+
+// Column returns the first value of each row as text. NULL is the empty string.
+func (db *Database) Column(query string) (texts []string) {
+	db.t.Helper()
+	for _, values := range db.Rows(query) {
+		var text sql.NullString
+		check(db.t, text.Scan(values[0]))
+		texts = append(texts, text.String)
+	}
+	return texts
+}

@@ -1,0 +1,33 @@
+// Package timing has the deadlines after which a node stops waiting for a better result.
+//
+// What a client sees depends on which side of such a deadline the work ends. A test that is about
+// the earlier side extends the deadline, and so asserts the same on a machine of any speed. Only
+// tests change a deadline, through testenv.Extend.
+package timing
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+var (
+	// RevokeAfter is how long revoked rows wait for the read that would remove them.
+	RevokeAfter = &Deadline{usual: 150 * time.Millisecond}
+	// MaxAlign bounds how long one subscription pauses results, which other clients may share.
+	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
+)
+
+// Deadline is a duration that holds for the whole process. It is safe for concurrent use.
+type Deadline struct {
+	usual     time.Duration
+	extension atomic.Int64
+}
+
+// Duration returns the present length of the deadline.
+func (d *Deadline) Duration() time.Duration { return d.usual + time.Duration(d.extension.Load()) }
+
+// Extend lengthens the deadline until restore is called.
+func (d *Deadline) Extend(by time.Duration) (restore func()) {
+	d.extension.Add(int64(by))
+	return func() { d.extension.Add(-int64(by)) }
+}
