@@ -1,9 +1,10 @@
+# make test   tests every feature on SQLite and PostgreSQL, and the built client against the binary
 # make check  for every day: format, vet, types, and the fast tests of what has changed
-# make test   installs what the tests need and runs all of them, as continuous integration does
+# make ci     the stages of continuous integration: lint, test, race, neighbours, browser and faults
 # make long   all tests with random seeds, full-length soaks, Firefox and the starters (LONG_PIECES)
 # make fuzz   runs every fuzz target for FUZZTIME
 # make matrix runs the storage tests on PostgreSQL 14 and 18 and on Valkey (needs micromamba)
-# make compat checks the released API, flags, config keys, routes and stored data (part of make test)
+# make compat checks the released API, flags, config keys, routes and stored data (part of make ci)
 # make demo   runs the demo
 # make tracker runs the issue tracker of examples/tracker
 # make workspace runs the team chat of examples/workspace, with its own PostgreSQL
@@ -20,64 +21,72 @@ GOFUMPT   = $(call TOOL,lint) gofumpt
 STATIC    = $(call TOOL,lint) staticcheck
 ERRCHECK  = $(call TOOL,lint) errcheck
 INEFF     = $(call TOOL,lint) ineffassign
-GOTESTSUM = $(call TOOL,test) gotestsum
 RELEASER  = $(call TOOL,release) goreleaser
 GOFILES   = $(shell git ls-files -co --exclude-standard '*.go')
 
-# SQLite is 222,000 lines of generated Go, which the race detector slows down most. make long
-# instruments it too. The detector needs a C compiler, whose absence scripts/install-deps reports.
-RACE      = $(if $(or $(filter true,$(CI)),$(shell command -v $$($(GO) env CC))),-race)
-RACEFLAGS = $(RACE) -gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false
-
-# The gate runs these packages without the race detector, and make long-race with it. They test
-# sequential code, a separate process, or concurrent packages whose own tests have the detector.
-PLAIN_PACKAGES = ./cmd/tidewire ./cmd/tidewire/internal/accesslint ./test/compat ./docs \
-	./integration/relations ./test/integration/rowsecurity ./test/integration/writes ./live/query
-# These tests of other packages run without it too. They simulate long times or move large amounts
-# of data, which the detector makes several times slower, and others run the same code with it.
-HEAVY_PACKAGES = ./client ./hub ./test/integration
-HEAVY_TESTS = TestRostersOfObserversEqualTheServers TestProgramRunsForAMonth \
-	TestStalledReadersHarmNoOther TestSimulatedMembersOfALogMissNothing \
-	TestTheLargestMessageReachesAllAndALargerOneNobody TestCatchUpMissesNothingAndHoldsNobodyUp \
-	TestNodeThatMissedALeaveForGoodForgetsWhoLeft TestRostersAreWholeAfterALongOutage \
-	TestTheLargestFrameOfAClientIsAnsweredAndReachesAll TestSlowFollowersAreCheap \
-	TestTheLargestTextOfAnObjectReachesFollowersAndALargerOneNobody TestJoinStormIsCoalesced
-HEAVY = '^($(subst $() ,|,$(strip $(HEAVY_TESTS))))$$'
 # These tests kill servers and cut connections under load.
 FAULT_PACKAGES = ./test/faults
 # $(call EXCEPT,PATTERNS) lists all other packages.
 EXCEPT = $(filter-out $(shell $(GO) list $(1)),$(shell $(GO) list ./...))
 
-# In make test, scripts/gate names a folder for the server's binary and the runners' reports. Its
-# stages then use what the stage build has made.
+# In a stage, scripts/stage names a folder for the server's binary and the runners' reports. Its
+# steps then use what the earlier steps have built.
 RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
-GO_TEST   = $(GOTESTSUM) --format standard-quiet --hide-summary skipped $(if $(RUN_DIR),--jsonfile $(RUN_DIR)/$@.json) -- -vet=off -count=1 -timeout 25m
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
-.PHONY: docs build peers js-build postgres-newest check format test demo tracker workspace bench speed compare compat go-api web lint go-lint js-lint go-test go-race go-plain go-heavy go-faults js-test js-package e2e fresh deps fuzz long matrix vuln release release-test clean
+.PHONY: ci lint test race neighbours browser faults check format compat docs web fresh build clean
+.PHONY: deps lint-deps test-deps race-deps server-deps browser-deps binary peers nats-server
+.PHONY: go-lint go-api go-test go-race go-neighbours go-faults postgres-newest
+.PHONY: js-build js-bundle js-lint js-test js-server js-package e2e
+.PHONY: demo tracker workspace bench speed compare fuzz long matrix vuln release release-test
+
+JS_MODULES  = js/node_modules/.installed
+ALL_MODULES = $(JS_MODULES) js/e2e/node_modules/.installed
 
 # Go keeps the results of tests, and runs those anew that a change can reach. So does Vitest for what
 # differs from BASE.
 BASE ?= main
-check: js/node_modules/.installed format
+check: $(ALL_MODULES) format
 	$(GO) vet ./...
-	scripts/check-text
-	scripts/check-width
 	$(GO) test -short ./...
 	cd js && $(NPM) run --silent typecheck && npx vitest run --changed $(BASE) --passWithNoTests --reporter=dot
 
-test:
-	@scripts/gate
+ci:
+	@.ci/run
 
-build: js-build
+# The stages, each with its steps. go-test tells neighbours and faults which tests are theirs.
+lint:
+	@scripts/stage $@ lint-deps format js-build js-lint fresh go-lint go-api
+test:
+	@scripts/stage $@ test-deps binary go-test js-bundle js-test js-server
+race:
+	@scripts/stage $@ race-deps go-race
+neighbours:
+	@scripts/stage $@ race-deps server-deps nats-server binary go-test go-neighbours postgres-newest
+browser:
+	@scripts/stage $@ server-deps browser-deps nats-server binary peers js-build js-package e2e
+faults:
+	@scripts/stage $@ server-deps nats-server binary go-test go-faults
+
+build: js-build binary
+
+binary:
 	$(GO) build -o $(or $(RUN_DIR),.)/tidewire ./cmd/tidewire
 
 # A browser test builds this within a timeout, which an empty build cache can exceed.
 peers:
 	$(GO) build -o /dev/null ./test/peers/ackbus
 
-js-build: js/node_modules/.installed
+# Go keeps the program in its cache, where the tests find it.
+nats-server:
+	$(call TOOL,nats) nats-server --version
+
+js-build: $(JS_MODULES)
 	cd js && $(NPM) run --silent build
+
+# The package without its type declarations, unless this run has built all of it.
+js-bundle: $(JS_MODULES)
+	$(if $(wildcard $(RUN_DIR)/js-build.passed),,cd js && $(NPM) run --silent build:bundle)
 
 demo:
 	$(GO) run ./cmd/tidewire demo
@@ -86,82 +95,83 @@ tracker: build
 	cd examples/tracker && $(NPM) ci --no-audit --no-fund && PATH="$(CURDIR):$$PATH" $(NPM) start
 
 workspace: build
-	scripts/install-deps --only postgresql
+	scripts/install-deps postgresql
 	cd examples/workspace && $(NPM) ci --no-audit --no-fund && PATH="$(CURDIR):$$PATH" $(NPM) start
 
 # Debian packages and npm modules; nothing is downloaded that is there already.
-deps: js/node_modules/.installed
-	scripts/install-deps
+deps: lint-deps test-deps race-deps server-deps browser-deps
+lint-deps: $(ALL_MODULES)
+	scripts/install-deps perl
+test-deps: $(JS_MODULES)
+	scripts/install-deps postgresql
+race-deps:
+	scripts/install-deps postgresql gcc libc6-dev
+server-deps:
+	scripts/install-deps postgresql redis-server nats-server pgbouncer prometheus sqlite3 curl jq procps locales
+browser-deps: $(ALL_MODULES)
+	scripts/install-deps chromium chromium-headless-shell nginx python3 php-cli
 
 # The marker is a copy of the lock file: a checkout that only touches that file installs nothing.
 # npm would empty the directory behind a link, which other checkouts may use, so the link goes first.
-js/node_modules/.installed: js/package-lock.json
+%/node_modules/.installed: %/package-lock.json
 	@cmp -s $< $@ || { \
-		if [ -L js/node_modules ]; then rm js/node_modules; fi; \
-		cd js && $(NPM) ci --no-audit --no-fund; \
+		if [ -L $(@D) ]; then rm $(@D); fi; \
+		cd $* && $(NPM) ci --no-audit --no-fund --loglevel=error; \
 	}
 	@cp $< $@
 
-lint: go-lint js-lint
-
 format:
 	@out=$$($(GOFUMPT) -l $(GOFILES)); if [ -n "$$out" ]; then echo "gofumpt would change:"; echo "$$out"; exit 1; fi
+	scripts/check-text
+	scripts/check-width
 
-go-lint: format
+go-lint: export GOGC = 400
+go-lint: export GOMEMLIMIT = 4GiB
+go-lint:
 	$(GO) vet ./...
 	cd bench && $(GO) vet ./...
 	cd scripts/apicheck && $(GO) vet .
-	cd test/peers/centrifuge && $(GO) vet ./...
 	$(STATIC) ./...
 	$(ERRCHECK) -ignoretests -exclude .errcheck ./...
 	$(INEFF) ./...
 	$(GO) mod verify
 	$(GO) mod tidy -diff
-	scripts/check-text
-	scripts/check-width
 
 go-api:
 	cd scripts/apicheck && $(GO) run . ../.. ../../test/compat/testdata/api.gz
 
 compat: go-api
 	$(GO) test -run '^TestReleased' . ./cmd/tidewire
-	$(GO) test ./test/compat
+	$(GO) test -run . ./test/compat
 
-go-test: go-race go-plain go-heavy go-faults
-
-# By default, a program with the race detector sleeps for a second before it exits. This is the
-# longest stage, and with only two packages at a time it would end long after the other lanes.
-go-race: export GORACE = atexit_sleep_ms=0
-go-race:
-	@$(GO_TEST) -p 3 $(RACEFLAGS) -skip $(HEAVY) $(call EXCEPT,$(PLAIN_PACKAGES) $(FAULT_PACKAGES))
-
-go-plain:
-	$(GO_TEST) $(PLAIN_PACKAGES)
-
-go-heavy:
-	$(GO_TEST) -run $(HEAVY) $(HEAVY_PACKAGES)
-
-# These tests mostly wait, so more of them run at once than two cores would allow by default.
-go-faults:
-	$(GO_TEST) -parallel 4 $(FAULT_PACKAGES)
+# By default, a program with the race detector sleeps for a second before it exits.
+go-race go-neighbours: export GORACE = atexit_sleep_ms=0
+# In CI, go-test has run the same tests at their full sizes.
+go-race: export TIDEWIRE_TEST_FULL =
+go-test go-race go-neighbours go-faults:
+	@$(GO) run ./scripts/gotest $(@:go-%=%) $(or $(RUN_DIR),$(error $@ is a step: run make $(@:go-%=%)))
 
 postgres-newest:
 	GO="$(GO)" GO_TEST_FLAGS=-vet=off scripts/test-matrix analysis
 
-js-test js-package e2e: export NO_COLOR = 1
+js-test js-server js-package e2e: export NO_COLOR = 1
 
-js-lint: $(if $(RUN_DIR),,js-build)
+js-lint: $(ALL_MODULES) $(if $(RUN_DIR),,js-build)
 	cd js && $(NPM) run --silent lint:built
 
-js-test: js/node_modules/.installed
+js-test: $(JS_MODULES)
 	cd js && $(NPM) test --silent $(VITEST_REPORT)
+
+# The built client against the binary, in Node.
+js-server: $(JS_MODULES)
+	cd js && $(NPM) run --silent test:server $(VITEST_REPORT)
 
 # The suites of the framework bindings, against the files of the packed tarball.
 js-package: $(if $(RUN_DIR),,js-build)
 	cd js && $(NPM) run --silent test:package $(VITEST_REPORT)
 
 # The committed web files are what the sources build to.
-web: js/node_modules/.installed
+web: $(JS_MODULES)
 	cd js && $(NPM) run --silent web
 
 docs:
@@ -197,12 +207,13 @@ long-deps: deps
 	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2
 
 long-cross:
+	cd test/peers/centrifuge && $(GO) vet ./...
 	GOOS=darwin $(GO) vet ./hub ./internal/load
 	GOOS=windows $(GO) build ./...
 
-# The gate's sizes, with the race detector in all packages and in SQLite's code.
+# The sizes of CI, with the race detector in all packages and in SQLite's code.
 long-race:
-	env -u TIDEWIRE_TEST_LONG -u TIDEWIRE_TEST_CONVERGENCE $(GO) test -race -count=1 -timeout 1h ./...
+	env -u TIDEWIRE_TEST_LONG -u TIDEWIRE_TEST_CONVERGENCE TIDEWIRE_TEST_FULL=1 $(GO) test -race -run . -count=1 -timeout 1h ./...
 
 long-go:
 	@$(GO) test -count=1 -timeout 4h $(call EXCEPT,./test/integration/... $(FAULT_PACKAGES))
@@ -214,7 +225,7 @@ long-faults:
 	$(GO) test -count=1 -timeout 4h $(FAULT_PACKAGES)
 
 long-js: js-build
-	cd js && $(NPM) test --silent && $(NPM) run --silent test:package
+	cd js && $(NPM) test --silent && $(NPM) run --silent test:server && $(NPM) run --silent test:package
 
 # A browser test builds Centrifuge within a timeout, which an empty build cache can exceed.
 long-browser: peers
@@ -238,12 +249,12 @@ compare:
 	cd bench && $(GO) run .
 
 # All packages have the version of the browser package.
-release: js/node_modules/.installed
+release: $(JS_MODULES)
 	VERSION=$$(node -p "require('./js/package.json').version") $(RELEASER) release --snapshot --clean
 	packaging/stage
 
 # The packages are installed, upgraded and removed in copies of this machine. That needs root.
-release-test: js/node_modules/.installed
+release-test: deps
 	scripts/install-deps podman runc rpm systemd
 	$(RELEASER) check
 	$(MAKE) release
@@ -255,4 +266,4 @@ vuln:
 	$(call TOOL,vuln) govulncheck ./...
 
 clean:
-	rm -rf dist site/dist site/node_modules js/llms.txt js/dist js/node_modules bench/bin tidewire
+	rm -rf dist site/dist site/node_modules js/llms.txt js/dist js/node_modules js/e2e/node_modules bench/bin tidewire

@@ -1,13 +1,16 @@
-// Prints the slowest tests of a run of scripts/gate, and what was skipped because the machine lacks
-// something. The argument is the run's folder, with the logs and the runners' JSON reports.
+// Prints the end of a run of scripts/stage: the slowest tests, what was skipped because the machine
+// lacks something, the time of each step, and last what has failed. The argument is the run's folder.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 
-const SLOWEST = 20
+const SLOWEST = 10
 const MODULE = 'github.com/tidewire/tidewire'
+const GO_STEPS = ['go-test', 'go-race', 'go-neighbours', 'go-faults']
+const VITEST_SCRIPTS = { 'js-test': 'test', 'js-server': 'test:server', 'js-package': 'test:package', e2e: 'e2e' }
 
 const folder = process.argv[2]
 const read = (name) => (existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : '')
+const linesOf = (name) => read(name).split('\n').filter(Boolean)
 const goName = (event) => `${event.Package.replace(MODULE, '.')} ${event.Test}`
 
 /**
@@ -52,18 +55,46 @@ function goSkips(events) {
   return [...counts].map(([reason, count]) => `${count} of the Go tests: ${reason}`)
 }
 
+/** The failed tests of a Vitest report, and the command that repeats their files. */
+function vitestFailures(report, script) {
+  const files = report === '' ? [] : JSON.parse(report).testResults.filter(({ status }) => status === 'failed')
+  if (files.length === 0) return []
+  const names = files.flatMap((file) => {
+    const failed = file.assertionResults.filter(({ status }) => status === 'failed')
+    const path = relative('.', file.name)
+    return failed.length === 0 ? [`${path}, outside any test`] : failed.map((test) => `${path} ${test.fullName}`)
+  })
+  const size = process.env.TIDEWIRE_TEST_FULL === '1' ? 'TIDEWIRE_TEST_FULL=1 ' : ''
+  const paths = files.map((file) => relative('js', file.name))
+  return [...names, `    cd js && ${size}npm run ${script} -- ${paths.join(' ')}`]
+}
+
+/** What has failed in a step. A step without a report of its tests is repeated whole. */
+function failuresOf({ stage, step }) {
+  const script = VITEST_SCRIPTS[step]
+  const tests = script ? vitestFailures(read(`${step}.json`), script) : linesOf(`${step}.failed`)
+  if (tests.length > 0) return tests
+  const log = linesOf(`${step}.log`)
+  const named = log.filter((line) => line.includes('--- FAIL'))
+  return [...(named.length > 0 ? named : log.slice(-20)), `    make ${GO_STEPS.includes(step) ? stage : step}`]
+}
+
+const clock = (seconds) => `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`.padStart(7)
+
 function printList(title, lines) {
   if (lines.length > 0) console.log(`\n${title}:\n${lines.join('\n')}`)
 }
 
-const events = read('go-test.json')
-  .split('\n')
-  .filter((line) => line.startsWith('{') && line.endsWith('}'))
-  .map((line) => JSON.parse(line))
-  .filter((event) => event.Test)
+function goEvents(step) {
+  return linesOf(`${step}.json`)
+    .filter((line) => line.startsWith('{') && line.endsWith('}'))
+    .map((line) => JSON.parse(line))
+    .filter((event) => event.Test)
+}
 
-const reports = ['js-test.json', 'js-package.json', 'e2e.json']
-const tests = [...goTests(events), ...reports.flatMap((name) => vitestTests(read(name)))]
+const goRuns = GO_STEPS.map(goEvents)
+const vitestReports = Object.keys(VITEST_SCRIPTS).map((step) => read(`${step}.json`))
+const tests = [...goRuns.flatMap(goTests), ...vitestReports.flatMap(vitestTests)]
 const slowest = tests.sort((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
 printList(
   'Slowest tests',
@@ -74,5 +105,22 @@ const logs = readdirSync(folder).filter((name) => name.endsWith('.log'))
 const stageSkips = logs.flatMap((name) => read(name).match(/(?<=^skipped: ).*/gm) ?? [])
 printList(
   'Skipped on this machine',
-  [...stageSkips, ...goSkips(events)].map((line) => `  ${line}`),
+  [...stageSkips, ...goSkips(goRuns.flat())].map((line) => `  ${line}`),
 )
+
+const steps = linesOf('steps').map((line) => {
+  const [stage, step, elapsed, cpu, result] = line.split(' ')
+  return { stage, step, elapsed: Number(elapsed), cpu: Number(cpu), result }
+})
+const total = (key) => steps.reduce((sum, step) => sum + step[key], 0)
+printList('Steps', [
+  'elapsed     CPU',
+  ...steps.map(({ stage, step, elapsed, cpu }) => `${clock(elapsed)} ${clock(cpu)}  ${stage}: ${step}`),
+  `${clock(total('elapsed'))} ${clock(total('cpu'))}  in all`,
+])
+
+const last = steps.at(-1)
+if (last?.result === 'FAILED') {
+  console.log(`\nThe logs and reports are in ${folder}.`)
+  printList(`FAILED in ${last.step}`, failuresOf(last))
+}
