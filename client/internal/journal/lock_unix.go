@@ -21,5 +21,14 @@ func lockFile(path string) (io.Closer, error) {
 		}
 		return nil, errors.Join(err, f.Close())
 	}
-	return f, nil
+	return held{f}, nil
+}
+
+type held struct{ *os.File }
+
+// Close unlocks the file first. Closing alone would leave the lock with any child process that
+// another goroutine has just forked, until that child's exec.
+func (h held) Close() error {
+	unlocked := syscall.Flock(int(h.Fd()), syscall.LOCK_UN)
+	return errors.Join(unlocked, h.File.Close())
 }
