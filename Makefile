@@ -84,9 +84,9 @@ nats-server:
 js-build: $(JS_MODULES)
 	cd js && $(NPM) run --silent build
 
-# The package without its type declarations, unless this run has built all of it.
+# As much of the package as runs in Node. A full build that is current stays.
 js-bundle: $(JS_MODULES)
-	$(if $(wildcard $(RUN_DIR)/js-build.passed),,cd js && $(NPM) run --silent build:bundle)
+	cd js && $(NPM) run --silent build:bundle
 
 demo:
 	$(GO) run ./cmd/tidewire demo
@@ -110,6 +110,8 @@ server-deps:
 	scripts/install-deps postgresql redis-server nats-server pgbouncer prometheus sqlite3 curl jq procps locales
 browser-deps: $(ALL_MODULES)
 	scripts/install-deps chromium chromium-headless-shell nginx python3 php-cli
+
+js/e2e/node_modules/.installed: | $(JS_MODULES)
 
 # The marker is a copy of the lock file: a checkout that only touches that file installs nothing.
 # npm would empty the directory behind a link, which other checkouts may use, so the link goes first.

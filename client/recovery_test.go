@@ -582,7 +582,7 @@ func TestLossIsToldAfterAnAbsenceLongerThanTheHistory(t *testing.T) {
 //
 // Shows P18.
 func TestPublicationsAreKeptOnceOverManyLostConnections(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	d := throw(t)
 	streams := stream.NewMemory(stream.MemoryOptions{})

@@ -519,6 +519,7 @@ func TestClientSubscribesAgainAfterALoss(t *testing.T) {
 // A client with many channels must not be closed for sending more than the server handles.
 // Shows H26.
 func TestManyChannelsComeBackOnOneConnection(t *testing.T) {
+	testenv.RealTime(t)
 	const channels = 9000
 	testenv.Slow(t)
 	t.Parallel()

@@ -108,7 +108,7 @@ func wantMistakesEverywhere(t *testing.T, engine string, s reloadable, d *devSer
 			continue
 		}
 		is := func(f finding.Finding) bool { return f.Code == m.code && f.Subject == m.subject }
-		eventually(t, m.code+" in the log", func() bool { return slices.ContainsFunc(loggedFindings(s.running), is) })
+		testenv.Eventually(t, m.code+" in the log", func() bool { return slices.ContainsFunc(loggedFindings(s.running), is) })
 		logged := loggedFindings(s.running)
 		f := logged[slices.IndexFunc(logged, is)]
 		if f.Message == "" || f.Fix == "" {
@@ -118,7 +118,7 @@ func wantMistakesEverywhere(t *testing.T, engine string, s reloadable, d *devSer
 			t.Errorf("check prints %s: %t, want %t:\n%s", m.code, got, m.inFile, check)
 		}
 		wantInText(t, doctor, f.Text())
-		eventually(t, m.code+" from dev", func() bool { return strings.Contains(d.stdout.String(), f.Text()) })
+		testenv.Eventually(t, m.code+" from dev", func() bool { return strings.Contains(d.stdout.String(), f.Text()) })
 		wantInConsole(t, s.url, viewKey, f)
 		wantInConsole(t, d.url, d.Key, f)
 	}
@@ -155,6 +155,6 @@ func TestEveryOutputShowsTheSameFindings(t *testing.T) {
 // after the server has begun to listen.
 func (r *running) logWith(text string, count int) string {
 	r.t.Helper()
-	eventually(r.t, text+" in the log", func() bool { return strings.Count(r.stderr.String(), text) >= count })
+	testenv.Eventually(r.t, text+" in the log", func() bool { return strings.Count(r.stderr.String(), text) >= count })
 	return r.stderr.String()
 }

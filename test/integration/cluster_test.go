@@ -633,7 +633,7 @@ func TestFailoverRepeatsNoMessage(t *testing.T) {
 // another name, and so do they.
 // Shows C09.
 func TestNodeThatWasTakenForDeadComesBack(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	nodes, links := startLinked(t, 2, tidewire.Options{Authenticate: bearer})
 	ann := nodes[0].connectAs("ok-ann")
@@ -740,7 +740,7 @@ func TestOrderAfterALossOfTheLogIsObeyed(t *testing.T) {
 // A store that was away and has lost everything meanwhile is good again without any order.
 // Shows C13.
 func TestNodesAreReadyAfterAFailover(t *testing.T) {
-	testenv.Slow(t)
+	testenv.RealTime(t)
 	t.Parallel()
 	nodes, links := startLinked(t, 2, tidewire.Options{})
 	ready := func(want int) func() bool {

@@ -665,6 +665,7 @@ func TestSlowRefreshHoldsUpNoOther(t *testing.T) {
 //
 // Shows S03.
 func TestReauthorizeClosesOnlyWhatWasNotDecided(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	slow := atomic.Bool{}
 	s := start(t, tidewire.Options{Authenticate: orgOfRequest, CommandTimeout: 8 * time.Second}, func(n *tidewire.Node) error {

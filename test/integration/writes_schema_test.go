@@ -107,7 +107,7 @@ func TestDeclaredWritesThatWaitForAMigrationUseItsTypes(t *testing.T) {
 			db.exec(`CREATE TABLE things (id int PRIMARY KEY, v jsonb); INSERT INTO things VALUES (1)`)
 			ask := thingWriter(t, db, w)
 			want(t, ask(`{"id":1,"v":1}`), 200, "")
-			db.exec(`BEGIN; ALTER TABLE things ALTER v TYPE text`)
+			migration := db.begin(`ALTER TABLE things ALTER v TYPE text`)
 			done := make(chan written, 1)
 			go func() {
 				defer close(done)
@@ -116,7 +116,9 @@ func TestDeclaredWritesThatWaitForAMigrationUseItsTypes(t *testing.T) {
 			testenv.Eventually(t, "a waiting write", func() bool {
 				return db.text(`SELECT pid FROM pg_locks WHERE relation = 'things'::regclass AND NOT granted`) != ""
 			})
-			db.exec(`COMMIT`)
+			if err := migration.Commit(); err != nil {
+				t.Fatal(err)
+			}
 			want(t, <-done, 200, "")
 			db.wantText(t, `SELECT v FROM things`, "hi")
 		})
@@ -255,8 +257,7 @@ func TestDeclaredUpdatesDoNotWaitForChildRows(t *testing.T) {
 			CREATE TABLE parts (thing int REFERENCES things)`)
 		ask := thingWriter(t, db, tidewire.Write{Update: map[string]any{"v": "$v"}})
 		want(t, ask(`{"id":1,"v":2}`), 200, "")
-		db.exec(`BEGIN; INSERT INTO parts VALUES (1)`)
-		defer db.exec(`ROLLBACK`)
+		db.begin(`INSERT INTO parts VALUES (1)`)
 		want(t, ask(`{"id":1,"v":3}`), 200, "")
 	})
 }

@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,8 +28,9 @@ import (
 // table is a database in which a test can run statements.
 type table struct {
 	feed.Database
-	exec func(sql string)
-	text func(sql string) string // the first column of all rows, joined
+	exec  func(sql string)
+	begin func(statements string) *sql.Tx
+	text  func(sql string) string // the first column of all rows, joined
 }
 
 func tableOf(db *app.Database) table {
@@ -38,7 +40,7 @@ func tableOf(db *app.Database) table {
 		}
 		return strings.Join(db.Column(sql), " ")
 	}
-	return table{Database: db.Open(app.OpenOptions{}), exec: db.Exec, text: text}
+	return table{Database: db.Open(app.OpenOptions{}), exec: db.Exec, begin: db.Begin, text: text}
 }
 
 // onDatabases runs a test on SQLite and on PostgreSQL.

@@ -6,11 +6,13 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"path/filepath"
 	"testing"
 
-	_ "github.com/jackc/pgx/v5/stdlib"       // The driver "pgx".
-	_ "github.com/ncruces/go-sqlite3/driver" // The driver "sqlite3".
+	_ "github.com/jackc/pgx/v5/stdlib" // The driver "pgx".
+	"github.com/ncruces/go-sqlite3/driver"
+	"github.com/ncruces/go-sqlite3/ext/fts5"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/feed"
@@ -66,25 +68,22 @@ func NewDatabase(t testing.TB, kind Kind) *Database {
 // PostgresAt returns the database at a URL, such as that of a [testenv.Server].
 func PostgresAt(t testing.TB, url string) *Database {
 	t.Helper()
-	return &Database{Kind: Postgres, Source: url, SQL: openSQL(t, "pgx", url), t: t}
+	pool, err := sql.Open("pgx", url)
+	check(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
+	pool.SetMaxIdleConns(8)
+	return &Database{Kind: Postgres, Source: url, SQL: pool, t: t}
 }
 
 // SQLiteAt returns the database in a file, which is created when it is first used.
 func SQLiteAt(t testing.TB, path string) *Database {
 	t.Helper()
 	const format = "file:%s?_txlock=immediate&_pragma=busy_timeout(%d)&_pragma=journal_mode(wal)&_pragma=synchronous(0)&_pragma=foreign_keys(1)"
-	pool := openSQL(t, "sqlite3", fmt.Sprintf(format, path, testenv.Patience.Milliseconds()))
+	pool, err := driver.Open(fmt.Sprintf(format, url.PathEscape(path), testenv.Patience.Milliseconds()), fts5.Register)
+	check(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
 	pool.SetMaxOpenConns(1) // Writers then queue, and do not poll for the lock.
 	return &Database{Kind: SQLite, Source: path, SQL: pool, t: t}
-}
-
-func openSQL(t testing.TB, driver, source string) *sql.DB {
-	t.Helper()
-	pool, err := sql.Open(driver, source)
-	check(t, err)
-	pool.SetMaxIdleConns(8)
-	t.Cleanup(func() { _ = pool.Close() })
-	return pool
 }
 
 // OpenOptions configures [Database.Open]. The zero value connects directly and logs nothing.
@@ -123,7 +122,7 @@ func OpenPostgres(t testing.TB, opts postgres.Options) *postgres.Database {
 	return opened
 }
 
-// Try runs statements in one transaction.
+// Try runs statements in one transaction, which they must not begin or end themselves.
 func (db *Database) Try(statements string) error {
 	if db.Kind == Postgres { // PostgreSQL runs the statements of one message in one transaction.
 		_, err := db.SQL.Exec(statements)
@@ -146,6 +145,17 @@ func (db *Database) Exec(statements string) {
 	if err := db.Try(statements); err != nil {
 		db.t.Fatalf("%.300s: %v", statements, err)
 	}
+}
+
+// Begin runs statements in a transaction that stays open, and so keeps its locks. The end of the
+// test rolls it back.
+func (db *Database) Begin(statements string) *sql.Tx {
+	db.t.Helper()
+	tx, err := db.SQL.BeginTx(db.t.Context(), nil)
+	check(db.t, err)
+	_, err = tx.Exec(statements)
+	check(db.t, err)
+	return tx
 }
 
 // Rows returns the rows of a query, with the driver's values.

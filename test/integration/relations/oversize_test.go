@@ -101,6 +101,7 @@ func acquireFolder(t *testing.T, e *live.Engine, name string, folder int) (*live
 }
 
 func TestOversizedResultsAreNotReadWhole(t *testing.T) {
+	testenv.Heavy(t)
 	onBoth(t, func(t *testing.T, db *database) {
 		db.createFolders()
 		m, gate := &metered{Database: db.Database}, &engine{t: t}

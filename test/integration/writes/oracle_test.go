@@ -25,7 +25,7 @@ func TestStepsAllowExactlyWhatSingleMutationsDo(t *testing.T) {
 		w.exec("UPDATE tickets SET items = 197, votes = 97 WHERE id = 2")
 		first := w.dump()
 		verdicts := map[string]int{}
-		for round := range testenv.Size(testenv.Quick(20, 60), 3000) {
+		for round := range testenv.Size(60, 3000) {
 			if round%8 == 0 {
 				w.restore(first)
 			}
@@ -68,11 +68,11 @@ func (w *world) dump() string {
 }
 
 func (w *world) restore(dump string) {
-	begin := "BEGIN; SET LOCAL session_replication_role = replica;"
-	if w.kind == onSQLite {
-		begin = "BEGIN IMMEDIATE;"
+	settings := ""
+	if w.kind != onSQLite {
+		settings = "SET LOCAL session_replication_role = replica;"
 	}
-	w.exec(begin + "DELETE FROM " + strings.Join(tables, "; DELETE FROM ") + ";" + dump + "COMMIT")
+	w.exec(settings + "DELETE FROM " + strings.Join(tables, "; DELETE FROM ") + ";" + dump)
 }
 
 // plan is a step with its values. Without a list it has one item.
