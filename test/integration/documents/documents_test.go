@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,8 @@ import (
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.M{M: m}.Run()) }
 
 func must[T any](v T, err error) T {
 	if err != nil {
