@@ -152,7 +152,7 @@ var drivers = map[string][]string{
 	"github.com/knadh/koanf":        {"cmd/tidewire/internal/config"},
 	"cel.dev/cel-go":                {"cmd/tidewire/internal/celrules", "cmd/tidewire/internal/server"},
 	"github.com/ncruces/go-sqlite3": {"storage/sqlite", "cmd/tidewire/internal/testdb"},
-	"github.com/jackc/pgx":          {"storage/postgres", "storage/postgres/pglog", "storage/postgres/internal/connpool", "cmd/tidewire/internal/config", "cmd/tidewire/internal/doctor", "cmd/tidewire/internal/typegen", "cmd/tidewire/internal/testdb"},
+	"github.com/jackc/pgx":          {"storage/postgres", "storage/postgres/pglog", "storage/postgres/internal/connpool", "cmd/tidewire/internal/config", "cmd/tidewire/internal/checks", "cmd/tidewire/internal/typegen", "cmd/tidewire/internal/testdb"},
 	"github.com/redis/rueidis":      {"storage/redis", "ws/redisbridge"},
 	"github.com/nats-io/nats.go":    {"storage/nats", "ws/natsbridge"},
 }
