@@ -34,7 +34,7 @@ type footprint struct {
 	updates []rlsplan.Need
 }
 
-// footprintOf compiles a template without any policies. If that fails, it fails with them too.
+// footprintOf compiles a template without any policies.
 func (d *declarations) footprintOf(tp *template, table *row.Table, catalog query.Catalog) *footprint {
 	f := &footprint{declared: d.policies.Entities(), unfiltered: d.unfilteredEntities()}
 	if own, found := ownRead(tp.def); found {
@@ -52,6 +52,13 @@ func (d *declarations) footprintOf(tp *template, table *row.Table, catalog query
 	q, err := query.CompileWith(tp.def, table, catalog)
 	f.invalid = err != nil
 	f.takesNow = err == nil && slices.Contains(q.Params(), "now")
+	if f.invalid && tp.def.Every == 0 {
+		// A policy with the clock may stand in for every, and the query then reads the tables
+		// behind the error too. Any other error is reported when it is compiled with the policies.
+		timed := tp.def
+		timed.Every = defaultInterval
+		_, _ = query.CompileWith(timed, table, catalog)
+	}
 	if f.invalid { // the compiler may have stopped before it came to some
 		for _, en := range f.declared {
 			f.noteEntity(en.Name)

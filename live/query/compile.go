@@ -195,6 +195,9 @@ func (c *compiler) condition(text string, not bool) (n *node, err error) {
 		return nil, err
 	}
 	defer catch(&err)
+	if isJoin := c.nested != nil && c.part == "by" && len(c.expanding) == 0; isJoin {
+		c.nested.markJunction(e)
+	}
 	if own := c.nested == nil && len(c.expanding) == 0; own && c.excerpt() != nil {
 		return c.excerptOf(e), nil
 	}

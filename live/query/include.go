@@ -157,7 +157,7 @@ func (n *Nested) join(inc Include, child *row.Table, operator string) string {
 	param := func(col int) string { return " " + operator + " $" + parentPrefix + "_" + strconv.Itoa(col) }
 	var parts []string
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
-		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[n.junctionLink.Child].Name), m[3], n.junctionFrom, m[2], param(n.junctionLink.Parent)))
+		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[n.junctionLink.Child].Name), m[3], m[1], m[2], param(n.junctionLink.Parent)))
 	}
 	for _, l := range n.Links {
 		parts = append(parts, sqltext.Quote(child.Columns[l.Child].Name)+param(l.Parent))

@@ -113,7 +113,11 @@ func (c *compiler) compileOrderTerms() (err error) {
 			return err
 		}
 		n := key.nested
-		sub, _ := c.subquery(e.(syntax.Test).Selects[0], n.Kind != "count")
+		related := e.(syntax.Test).Selects[0]
+		// An inherited rule is left out, because it would keep actors from sharing the result.
+		related.From[0].Inherited = n.inherited
+		n.markJunction(related.Where)
+		sub, _ := c.subquery(related, n.Kind != "count")
 		if n.Kind == "one" {
 			sub.first = n.Query.order
 			for _, k := range sub.first {
@@ -143,25 +147,10 @@ func (c *compiler) correlated(key includeKey) string {
 	}
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
 		conditions = append(conditions, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s = %s)",
-			own(n.junctionLink.Child), m[3], n.junctionFrom, m[2], ofParent(n.junctionLink.Parent)))
+			own(n.junctionLink.Child), m[3], m[1], m[2], ofParent(n.junctionLink.Parent)))
 	}
 	if strings.TrimSpace(inc.Where) != "" {
 		conditions = append(conditions, "("+inc.Where+"\n)") // it may end in a comment
 	}
-	return fmt.Sprintf("SELECT %s FROM %s %s WHERE %s", value, relatedFrom(n), alias, strings.Join(conditions, " AND "))
-}
-
-// relatedFrom names the rows of an include that the actor may see. A rule that only says that the
-// parent is visible is left out, because it would keep actors from sharing the result.
-func relatedFrom(n *Nested) string {
-	if table, ok := qualified(n.Query.Table); ok && n.inherited {
-		return table
-	}
-	return "VISIBLE " + sqltext.Quote(n.Entity)
-}
-
-// qualified returns the name of a table for FROM. ok is false if the parser would misread it.
-func qualified(t *row.Table) (_ string, ok bool) {
-	name := t.Identity()
-	return sqltext.QuoteTable(name), !strings.Contains(name.Schema+name.Table, ".")
+	return fmt.Sprintf("SELECT %s FROM VISIBLE %s %s WHERE %s", value, sqltext.Quote(n.Entity), alias, strings.Join(conditions, " AND "))
 }

@@ -35,6 +35,14 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 	return ok && slices.Contains(n.Links, Link{findColumn(child, column), n.parent.Table.Key[0]})
 }
 
+// markJunction notes in a parsed join whether its junction inherits its rule. The junction is the
+// first subquery of a join.
+func (n *Nested) markJunction(join syntax.Expr) {
+	if subqueries := syntax.All[*syntax.Selection](join); n.junctionInherited && len(subqueries) > 0 {
+		subqueries[0].From[0].Inherited = true
+	}
+}
+
 // asksSignedIn reports whether a condition is $actor.id IS NOT NULL.
 func asksSignedIn(e syntax.Expr) bool {
 	t, _ := e.(syntax.Test)

@@ -21,7 +21,11 @@ func (c *compiler) limitOf(table row.Name, entity string) plans.Limit {
 	if ask == nil || c.entityRules > 0 || c.part == "entity" {
 		return plans.Limit{}
 	}
-	return ask(plans.Read{Table: table, Entity: entity, DenyList: c.part == "visible" && c.negations > 0})
+	limit := ask(plans.Read{Table: table, Entity: entity, DenyList: c.part == "visible" && c.negations > 0})
+	if limit.Unplanned {
+		c.fail(0, "the policies of %s have not been read", table)
+	}
+	return limit
 }
 
 // limitedEntity returns a declared entity together with its limit.

@@ -39,9 +39,10 @@ type Nested struct {
 	Ambiguous bool
 
 	parent, all  *Query
-	junctionLink Link   // the columns whose values the junction table of Through holds
-	junctionFrom string // that table, as the join names it
-	inherited    bool   // the join takes the place of the entity's rule, which says no more
+	junctionLink Link // the columns whose values the junction table of Through holds
+	inherited    bool // the join takes the place of the entity's rule, which says no more
+	// junctionInherited is the same for the entity that Through names with VISIBLE.
+	junctionInherited bool
 
 	//lint:ignore U1000 plans.Of reaches it through a promoted method.
 	includePlan

@@ -108,7 +108,7 @@ func (c *compiler) relateThrough(n *Nested, through string, child *row.Table) er
 			*side.target = side.table.Column(pairs[name])
 		}
 	}
-	n.junctionFrom = c.junctionFrom(n, m[1], junction, Link{Child: junctionColumn(junction, m[2]), Parent: n.junctionLink.Parent})
+	n.junctionInherited = c.junctionInherits(n, m[1], junction, Link{Child: junctionColumn(junction, m[2]), Parent: n.junctionLink.Parent})
 	return nil
 }
 

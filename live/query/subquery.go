@@ -92,6 +92,9 @@ func (c *compiler) from(item syntax.FromItem) *node {
 	s := c.q.addSource(c.table(name, item.Name.Kind == syntax.TokenWord && !item.Visible, pos))
 	s.negated = c.negations > 0
 	c.scope.aliases, c.scope.sources = append(c.scope.aliases, item.Alias.Text), append(c.scope.sources, s)
+	if item.Inherited {
+		return nil
+	}
 	if item.Visible {
 		return c.entityRule("entity "+item.Name.Text, entity.Visible, s, pos)
 	}

@@ -73,7 +73,7 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 	toParent := Link{Child: junctionColumn(table, m[2]), Parent: n.junctionLink.Parent}
 	toRelated := junctionColumn(table, m[3])
 	rows := &Nested{Name: n.Name, Kind: "many", Links: []Link{toParent}, parent: n.parent}
-	if strings.TrimSpace(c.junctionRule(n.junctionFrom, table)) != "" {
+	if !n.junctionInherited && strings.TrimSpace(c.junctionRule(m[1], table)) != "" {
 		return nil
 	}
 	decidable := comparesAlike(table.Columns[toParent.Child].Type, parent.Columns[toParent.Parent].Type) &&
@@ -92,16 +92,12 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 	return &plans.Junction[Nested]{Rows: rows, Related: toRelated, Target: n.junctionLink.Child}
 }
 
-// junctionFrom returns how the join names its junction. An entity whose rule says no more than that
-// the parent is visible is replaced by its table, so that the join does not read the actor.
-func (c *compiler) junctionFrom(n *Nested, from string, table *row.Table, toParent Link) string {
+// junctionInherits reports whether a junction is an entity whose rule says no more than that the
+// parent is visible. The join leaves such a rule out, so that it does not read the actor.
+func (c *compiler) junctionInherits(n *Nested, from string, table *row.Table, toParent Link) bool {
 	_, visible := junctionEntity(from)
-	name, ok := qualified(table)
 	rows := Nested{Links: []Link{toParent}, parent: n.parent}
-	if !visible || !ok || !c.inherits(&rows, c.junctionRule(from, table), table) {
-		return from
-	}
-	return name
+	return visible && c.inherits(&rows, c.junctionRule(from, table), table)
 }
 
 // junctionRule returns the condition on the rows of a junction, which may be empty.

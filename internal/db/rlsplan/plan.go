@@ -164,9 +164,12 @@ const Prefix = "_rls_"
 // unplanned stands for the plan of an entity that a set does not have.
 var unplanned = &Plan{Reads: Reads{Kind: Closed, Reason: "its policies have not been read"}, Writes: Rejected}
 
+// Has reports whether the set has a plan with a name. The set may be nil.
+func (s *Set) Has(name string) bool { return s != nil && s.Plans[name] != nil }
+
 // Plan returns the plan of an entity. The set may be nil.
 func (s *Set) Plan(entity string) *Plan {
-	if s == nil || s.Plans[entity] == nil {
+	if !s.Has(entity) {
 		return unplanned
 	}
 	return s.Plans[entity]

@@ -99,6 +99,8 @@ type FromItem struct {
 	Visible             bool // it names an entity
 	Writable            bool // IN WRITABLE: the entity's rules for updates apply as well
 	On                  Expr
+	// Inherited means that a join implies the entity's rule. No text says so: the compiler sets it.
+	Inherited bool
 }
 
 // OrderItem is one item of an order.

@@ -28,6 +28,9 @@ type Limit struct {
 	// ByDatabase means that PostgreSQL applies the policies and the grants itself, provided that
 	// the statement runs under the role.
 	ByDatabase bool
+	// Unplanned means that the policies are unknown. Such a read does not compile, because taking
+	// the table for empty would give a wrong result.
+	Unplanned bool
 }
 
 // Both joins two conditions, of which each may be empty or end in a comment.

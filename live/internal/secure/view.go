@@ -62,7 +62,7 @@ func (v View) Limit(plan string) plans.Limit {
 	if !v.applies(plan) {
 		return plans.Limit{}
 	}
-	return plans.Limit{Condition: v.condition(plan), Columns: v.granted(plan), ByDatabase: v.Evaluates(plan)}
+	return plans.Limit{Condition: v.condition(plan), Columns: v.granted(plan), ByDatabase: v.Evaluates(plan), Unplanned: !v.Set.Has(plan)}
 }
 
 // Catalog returns a catalog in which some entities are limited by their policies.
