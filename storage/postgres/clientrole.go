@@ -106,7 +106,8 @@ func (c policyCatalog) Try(ctx context.Context, id sqlrole.Identity, sql string)
 	case err == nil:
 		return nil, nil
 	case ok && ctx.Err() == nil && !conn.IsClosed():
-		return &sqlrole.Failure{State: raised.Code, Message: raised.Message, InFunction: raised.Where != ""}, nil
+		deliberate := raised.Routine == "exec_stmt_raise"
+		return &sqlrole.Failure{State: raised.Code, Message: raised.Message, InFunction: raised.Where != "", Deliberate: deliberate}, nil
 	}
 	return nil, fmt.Errorf("postgres: try a policy: %w", err)
 }

@@ -41,10 +41,22 @@ func (pl *planner) run(role survey.Roles, sql string) (*sqlrole.Failure, error) 
 	for _, actor := range trialActors[role] {
 		failure, err := pl.Catalog.Try(pl.ctx, pl.trialIdentity(actor), sql)
 		if failure == nil || !strings.HasPrefix(failure.State, "22") {
-			return failure, err
+			return asPlainRaise(role, failure), err
 		}
 	}
 	return nil, nil
+}
+
+// asPlainRaise gives the failure of a RAISE the default code, so that the refusal of a made-up
+// actor is not taken for broken SQL or a missing grant. A denial of the anonymous role keeps its
+// code: that actor is not made up, and gets no rows, as without a grant.
+func asPlainRaise(role survey.Roles, f *sqlrole.Failure) *sqlrole.Failure {
+	if !isMistake(f) || !f.Deliberate || role == survey.Anonymous && f.State == insufficientPrivilege {
+		return f
+	}
+	plain := *f
+	plain.State = raiseException
+	return &plain
 }
 
 // trialIdentity returns the identity of a made-up actor, who has the role that is being planned.

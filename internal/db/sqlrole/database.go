@@ -36,6 +36,8 @@ type Failure struct {
 	State, Message string
 	// InFunction means that the body of a function has raised it.
 	InFunction bool
+	// Deliberate means that it comes from a RAISE, whose author may have chosen any State.
+	Deliberate bool
 }
 
 // Read is a statement that selects rows under an identity.
