@@ -11,6 +11,7 @@ func foldsCaller(db *survey.Database) bool {
 			continue
 		}
 		r := newReach(db)
+		r.distrustPath() // The caller may have set any.
 		r.call(f.Schema, f.Name, scope{})
 		if len(r.settings) > 0 || r.user != "" {
 			return true

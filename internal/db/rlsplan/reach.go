@@ -17,6 +17,10 @@ type reach struct {
 	visited map[visit]bool
 	// withoutPolicies leaves out what policies read, and writes adds the tables that are written.
 	withoutPolicies, writes bool
+	// anyPath means that the search path is unknown, so that a call may mean a function of any
+	// schema. Until then, skipped has the calls that the path rules out.
+	anyPath bool
+	skipped []skippedCall
 
 	tables   []*survey.Table
 	whole    map[*survey.Table]bool // tables of which any column may be read
@@ -72,7 +76,7 @@ func newReach(db *survey.Database) *reach {
 }
 
 func (r *reach) first(object any, in scope) bool {
-	v := visit{object, in.definer, strings.Join(in.path, ",")}
+	v := visit{object, in.definer, strings.Join(r.schemas(in), ",")}
 	visited := r.visited[v]
 	r.visited[v] = true
 	return !visited
@@ -133,7 +137,14 @@ func (r *reach) table(t *survey.Table, in scope) {
 func (r *reach) call(schema, name string, in scope) {
 	for i := range r.db.Functions {
 		f := &r.db.Functions[i]
-		if f.Name != name || schema != "" && f.Schema != schema || !r.first(f, in) {
+		if f.Name != name || schema != "" && f.Schema != schema {
+			continue
+		}
+		if schema == "" && !r.maySearch(f.Schema, in) {
+			r.skipped = append(r.skipped, skippedCall{f, in})
+			continue
+		}
+		if !r.first(f, in) {
 			continue
 		}
 		inner := scope{function: f, definer: cmp.Or(f.Definer, in.definer), path: f.Path(in.path)}
@@ -192,6 +203,9 @@ func (r *reach) follow(sql string, in scope) {
 	}
 	s := text(slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment }))
 	r.texts = append(r.texts, reached{text: s, function: in.function, path: r.schemas(in)})
+	if changesPath.MatchString(sql) {
+		r.distrustPath()
+	}
 	for i, t := range s {
 		if t.Kind == sqltext.String && slices.Contains(clockStrings, strings.ToLower(t.Text)) && in.function != nil {
 			r.clock = cmp.Or(r.clock, t.Raw+where)

@@ -2,6 +2,7 @@ package rlsplan
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -73,4 +74,35 @@ func (pl *planner) offPath(in reached) *survey.Function {
 		}
 	}
 	return nil
+}
+
+// skippedCall is a function that has the name of a call, but is not on the caller's search path.
+type skippedCall struct {
+	function *survey.Function
+	in       scope
+}
+
+// changesPath matches SQL that may set the search path while it runs.
+var changesPath = regexp.MustCompile(`(?i)search_path|\bset\s+(\w+\s+)?schema\b`)
+
+// maySearch reports whether a call without a schema may find a function in one.
+func (r *reach) maySearch(schema string, in scope) bool {
+	// In a statement that runs as Tidewire, $user is Tidewire's role.
+	if r.anyPath || schema == r.db.User || slices.Contains(r.schemas(in), schema) {
+		return true
+	}
+	// Tidewire's sessions also search the schemas of extension types, which have native functions.
+	return in.path == nil && slices.ContainsFunc(r.db.Functions, func(f survey.Function) bool {
+		return f.Schema == schema && (f.Language == "c" || f.Language == "internal")
+	})
+}
+
+// distrustPath follows the calls that the search path has ruled out, and rules out no more.
+func (r *reach) distrustPath() {
+	skipped := r.skipped
+	r.anyPath = true
+	r.skipped = nil
+	for _, c := range skipped {
+		r.call(c.function.Schema, c.function.Name, c.in)
+	}
 }

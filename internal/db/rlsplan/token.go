@@ -87,6 +87,7 @@ func (pl *planner) tokenUse(r *reach) TokenUse {
 	if pl.operatorUse == nil {
 		// No name leads to the function behind an operator or a cast, so each counts everywhere.
 		hidden := newReach(pl.db)
+		hidden.distrustPath() // The caller may have set any.
 		for _, o := range pl.db.Operators {
 			hidden.call(o.FunctionSchema, o.Function, scope{})
 		}
