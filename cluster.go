@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/node/cluster"
 	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/stream"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // Cluster makes a node one of several. Whatever the nodes have in common is in two stores, which
@@ -43,6 +46,34 @@ func (n *Node) newCluster() *cluster.Cluster {
 		Forgotten: func() { n.channels.TellAgain() },
 		Lost:      func() { n.objects.Interrupt() },
 	})
+}
+
+// startTimeout bounds the wait for a node that does not run. One that runs gives up its first read
+// of the control log much earlier.
+const startTimeout = 30 * time.Second
+
+// monitoringPaths admit no client, and answer while a node starts.
+var monitoringPaths = []string{"/healthz", "/readyz", "/metrics"}
+
+// awaitControlLog holds a client's request until the node has first tried to read the control log.
+// The node follows that log from its end, and would miss the revocation of an earlier decision.
+func (n *Node) awaitControlLog(ctx context.Context, route rest.Route) error {
+	if n.cluster == nil || route.Backend || slices.Contains(monitoringPaths, route.Path) {
+		return nil
+	}
+	select {
+	case <-n.barrier.Started():
+		return nil
+	default: // Only a starting node needs a timer.
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	select {
+	case <-n.barrier.Started():
+		return nil
+	case <-ctx.Done():
+		return &wire.Error{Code: wire.CodeDraining, Message: "the node does not accept clients yet", Retry: wire.RetryLater}
+	}
 }
 
 // Nodes returns the nodes of the cluster that are there, or nil if the node is alone.

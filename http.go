@@ -102,6 +102,10 @@ func (n *Node) dispatch(w http.ResponseWriter, r *http.Request, routes []rest.Ro
 		n.problems.Write(w, err)
 		return
 	}
+	if err := n.awaitControlLog(r.Context(), routes[i]); err != nil {
+		n.problems.Write(w, err)
+		return
+	}
 	routes[i].Handle(w, r)
 }
 

@@ -27,6 +27,9 @@ type Barrier struct {
 	lease  atomic.Pointer[lease] // nil if there is none; changed under mu
 	wanted chan struct{}         // has an element while a ticket waits for a round to begin; never closed
 
+	started   chan struct{} // closed by Start
+	startOnce sync.Once
+
 	mu       sync.Mutex    // guards below
 	advanced chan struct{} // closed and replaced by Pass
 	onPass   func()
@@ -35,8 +38,15 @@ type Barrier struct {
 
 // New returns a barrier that no ticket has passed.
 func New() *Barrier {
-	return &Barrier{wanted: make(chan struct{}, 1), advanced: make(chan struct{}), onPass: func() {}}
+	return &Barrier{wanted: make(chan struct{}, 1), started: make(chan struct{}), advanced: make(chan struct{}), onPass: func() {}}
 }
+
+// Start says that decisions about clients may be made: every later command will be applied, or
+// else be known as missed. Further calls do nothing.
+func (b *Barrier) Start() { b.startOnce.Do(func() { close(b.started) }) }
+
+// Started returns a channel that is closed by [Barrier.Start].
+func (b *Barrier) Started() <-chan struct{} { return b.started }
 
 // OnPass sets a function that is called after each round. It must not block.
 func (b *Barrier) OnPass(f func()) {

@@ -52,7 +52,9 @@ func (c *Cluster) followOrders(ctx context.Context, tasks *sync.WaitGroup) {
 	var stopWatch func()
 	beganCutOff := false
 	_, ok := c.first(ctx, func() (_ stream.Position, err error) {
-		if err := r.start(ctx); err != nil {
+		err = r.start(ctx)
+		c.Barrier.Start() // After a failure, Missed covers the clients that come in meanwhile.
+		if err != nil {
 			beganCutOff = true
 			return r.at, err
 		}
