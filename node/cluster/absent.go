@@ -27,14 +27,26 @@ func (c *Cluster) Absent() []Node {
 	return absent
 }
 
+// isGivenUp reports whether an absent node has been silent for too long to wait for it. Without the
+// store its clock stands still, so the time since then is taken from this node's.
+func (c *Cluster) isGivenUp(n Node) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.clockLocked().Sub(n.Seen)+time.Since(c.confirmed) >= absence
+}
+
 // noteAbsenceLocked updates the absent nodes for an entry that the list of nodes does not reflect
 // yet. A node comes back under a new name: it says that the old one is gone, or has its address.
 func (c *Cluster) noteAbsenceLocked(said entry, at time.Time) {
+	before := len(c.absent)
 	maps.DeleteFunc(c.absent, func(name string, n Node) bool {
 		returned := name == said.Node && said.Type != "out"
 		replaced := said.Type == "here" && said.Address != "" && said.Address == n.Address
 		return returned || replaced || at.Sub(n.Seen) >= absence
 	})
+	if len(c.absent) < before {
+		c.unread = c.Barrier.Request() // It may have given an order, and is no longer asked.
+	}
 	silent := c.nodes[said.Node]
 	if said.Type != "out" || silent == nil || silent.Name == c.name {
 		return

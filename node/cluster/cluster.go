@@ -448,26 +448,40 @@ func (c *Cluster) othersReady(ctx context.Context) bool {
 	defer cancel()
 	var ready atomic.Bool
 	var asking sync.WaitGroup
-	for _, n := range c.Nodes() {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Address+"/readyz", nil)
-		if err != nil || n.Address == "" || n.Address == c.Address {
-			continue
+	ask := func(n Node) {
+		if c.answersReady(ctx, n) {
+			ready.Store(true)
+			cancel()
 		}
-		r.Close = true
+	}
+	for _, n := range c.Nodes() {
+		asking.Go(func() { ask(n) })
+	}
+	for _, n := range c.Absent() {
 		asking.Go(func() {
-			answer, err := c.http.Do(r)
-			if err != nil {
-				return
-			}
-			_ = answer.Body.Close()
-			if answer.StatusCode == http.StatusOK {
-				ready.Store(true)
-				cancel()
+			// Another program may have its address by now.
+			if _, err := c.outagePositionOf(ctx, n); err == nil {
+				ask(n)
 			}
 		})
 	}
 	asking.Wait()
 	return ready.Load()
+}
+
+// answersReady reports whether another node passes its readiness probe.
+func (c *Cluster) answersReady(ctx context.Context, n Node) bool {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Address+"/readyz", nil)
+	if err != nil || n.Address == "" || n.Address == c.Address {
+		return false
+	}
+	r.Close = true
+	answer, err := c.http.Do(r)
+	if err != nil {
+		return false
+	}
+	_ = answer.Body.Close()
+	return answer.StatusCode == http.StatusOK
 }
 
 // each calls f for the entries of a log behind a position, and again after failures, until ctx

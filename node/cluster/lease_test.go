@@ -258,8 +258,6 @@ func runLeases(t *testing.T, seed uint64) {
 		case k < 8:
 			f.running.Go(func() { f.revoke(nodes[i]) })
 		case k < 10:
-			// A node that has been taken for dead is not asked during an outage, so cuts stay
-			// short.
 			links[i].Cut(true)
 			f.revoke(nodes[(i+1)%len(nodes)])
 			time.Sleep(time.Duration(rnd.IntN(2000)) * time.Millisecond)

@@ -2,10 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/tidewire/tidewire/internal/node/asking"
 )
@@ -15,6 +19,9 @@ import (
 // to read the control log tells the two apart by asking every node that it knows. Its round passes
 // if each of them fails too, has read back every order that it gave, and stands at the same
 // position. An order that one of them confirmed before the round is then applied here.
+//
+// Absent nodes are asked too, because they may have reached the engine again. Most are dead, so a
+// refused connection counts as agreement. Silence does so only when the node is given up.
 //
 // A node that joined after all of these lost the engine is not known, and so is not asked.
 
@@ -43,7 +50,8 @@ func (c *Cluster) AnswerPeer(w http.ResponseWriter, r *http.Request) {
 
 // outageIsShared reports whether no known node can have confirmed an order that this one lacks.
 func (c *Cluster) outageIsShared(ctx context.Context) bool {
-	nodes := c.Nodes() // A node that leaves after this line is either asked or makes mine empty.
+	absent := c.Absent() // A node that returns after this line is asked twice.
+	nodes := c.Nodes()   // A node that leaves after this line is either asked or makes mine empty.
 	mine := c.outagePosition()
 	if mine == "" {
 		return false
@@ -58,7 +66,15 @@ func (c *Cluster) outageIsShared(ctx context.Context) bool {
 			continue
 		}
 		asking.Go(func() {
-			if c.outagePositionOf(ctx, n) != mine {
+			if theirs, err := c.outagePositionOf(ctx, n); err != nil || theirs != mine {
+				differs.Store(true)
+				cancel()
+			}
+		})
+	}
+	for _, n := range absent {
+		asking.Go(func() {
+			if c.absentMayBeAhead(ctx, n, mine) {
 				differs.Store(true)
 				cancel()
 			}
@@ -68,21 +84,51 @@ func (c *Cluster) outageIsShared(ctx context.Context) bool {
 	return !differs.Load()
 }
 
-// outagePositionOf asks another node. The result is empty if that does not answer.
-func (c *Cluster) outagePositionOf(ctx context.Context, n Node) string {
+// absentMayBeAhead reports whether an absent node may have confirmed an order behind a position.
+func (c *Cluster) absentMayBeAhead(ctx context.Context, n Node, mine string) bool {
+	theirs, err := c.outagePositionOf(ctx, n)
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return false
+	case err != nil:
+		return !c.isGivenUp(n)
+	}
+	// It has lost the engine earlier than this node, so it may well have read less.
+	myOffset, myEpoch := parseOutagePosition(mine)
+	offset, epoch := parseOutagePosition(theirs)
+	return epoch != myEpoch || offset > myOffset
+}
+
+// parseOutagePosition returns an empty epoch for a text that is no position.
+func parseOutagePosition(text string) (offset uint64, epoch string) {
+	number, epoch, _ := strings.Cut(text, " ")
+	offset, err := strconv.ParseUint(number, 10, 64)
+	if err != nil {
+		return 0, ""
+	}
+	return offset, epoch
+}
+
+var errNoPeer = errors.New("cluster: the address does not lead to another node")
+
+// outagePositionOf asks another node. The error means that no node has answered.
+func (c *Cluster) outagePositionOf(ctx context.Context, n Node) (string, error) {
 	if n.Address == "" || n.Address == c.Address {
-		return ""
+		return "", errNoPeer
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Address+"/healthz", nil)
 	if err != nil {
-		return ""
+		return "", err
 	}
 	r.Header.Set(forwarded, "asked")
 	r.Close = true
 	answer, err := c.http.Do(r)
 	if err != nil {
-		return ""
+		return "", err
 	}
 	_ = answer.Body.Close() // Only the header matters.
-	return answer.Header.Get(outageHeader)
+	if len(answer.Header.Values(outageHeader)) == 0 {
+		return "", errNoPeer
+	}
+	return answer.Header.Get(outageHeader), nil
 }
