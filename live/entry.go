@@ -312,6 +312,10 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		en.epoch = en.e.nextEpoch()
 		en.forgetLocked()
 	} else {
+		// The earlier patches may have rows that a client which resumes must no longer be sent.
+		if !next.borrowed && res.plan.isRevocable() && old.mayLoseData(next) {
+			en.forgetLocked()
+		}
 		f, ok = en.patchLocked(old.succeed(next))
 		// Time may explain the difference. A client that resumes must not be sent what has expired.
 		mayHaveExpired := hadExpired || hadUnknownBoundaries && res.through == 0

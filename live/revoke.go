@@ -1,6 +1,7 @@
 package live
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -159,7 +160,11 @@ func (d *dependent) showRevoked(en *Entry, next *window) {
 	if old.shown() > next.shown() && !certain {
 		en.setUndecidedLocked(true)
 	}
-	f, ok := en.patchLocked(old.succeed(next))
+	ops := old.succeed(next)
+	if len(ops) > 0 {
+		en.forgetLocked() // The earlier patches may have the revoked rows.
+	}
+	f, ok := en.patchLocked(ops)
 	// A client that resumes must not be sent rows that have expired, or that a gate now hides.
 	if en.expired() || next.borrowed && ok {
 		en.forgetLocked()
@@ -171,4 +176,22 @@ func (d *dependent) showRevoked(en *Entry, next *window) {
 		en.outlet.keep(en, nil)
 	}
 	en.hurry() // the window may show too little until the read
+}
+
+// isRevocable reports whether a read may find that the actor has lost access to some of a result.
+func (p *plan) isRevocable() bool {
+	if p.restricted || p.delegation != nil || p.t.policy != nil {
+		return true
+	}
+	return p.q.Definition.Derived() && len(p.q.ActorParams()) > 0
+}
+
+// mayLoseData reports whether the next window may lack something that w shows. A row that was only
+// pushed behind the limit is not lost. Any change of a total or of includes may be a loss.
+func (w *window) mayLoseData(next *window) bool {
+	composite := w.q.Definition.Derived() || len(w.q.Nested) > 0
+	return slices.ContainsFunc(w.slots[:w.shown()], func(s slot) bool {
+		kept := next.get(s.img.key)
+		return kept == nil || composite && !bytes.Equal(kept.object(), s.img.object())
+	})
 }
