@@ -964,6 +964,8 @@ paths:
       responses:
         "200":
           description: All that is committed, as one Yjs update.
+          headers:
+            Tidewire-State: {schema: {type: string}, description: "Names this content, for `Tidewire-If-State`."}
           content: {application/octet-stream: {}}
         default: {$ref: "#/components/responses/Problem"}
     post:
@@ -971,6 +973,7 @@ paths:
       operationId: editDocument
       security: [{key: []}]
       parameters:
+        - {name: Tidewire-If-State, in: header, schema: {type: string}, description: "The `Tidewire-State` of a read. If the document has changed since, the edit fails with `CONFLICT`."}
         - {name: name, in: path, required: true, schema: {type: string}, description: "The name of the document."}
         - {name: actor, in: query, schema: {type: string}, description: "A user whose guards apply, as the JSON of `{id, claims}`."}
       requestBody:

@@ -51,7 +51,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
   let database: Database
   let server: DemoServer
   const templates = new Set<string>()
-  const changes: { document: string; actors: readonly string[] }[] = []
+  const changes: { seq: number; document: string; actors: readonly string[] }[] = []
   let accepting = true
   const app = createServer(
     toNodeHandler(
@@ -135,7 +135,22 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     }
   })
 
+  it('gives one text after two restores at once, and loses no conditional edit', async () => {
+    const page = backend(database.page())
+    await page.seed(updateOf('Hello world'))
+    const version = await page.read()
+    await page.edit((doc) => doc.getText('text').delete(0, 11))
+    await Promise.all([page.restore(version), page.restore(version)])
+    expect(textOf(await page.read())).toBe('Hello world')
+
+    const count = (doc: Y.Doc) => doc.getMap<number>('map').set('n', (doc.getMap<number>('map').get('n') ?? 0) + 1)
+    const counts = await Promise.all([1, 2, 3, 4].map(() => page.edit(count, { ifUnchanged: true })))
+    expect(counts.sort()).toEqual([1, 2, 3, 4])
+  })
+
   it('sends changed with the authors, also after a crash', async () => {
+    await backend(database.page()).seed(updateOf('before the crash'))
+    await expect.poll(() => changes.length).toBeGreaterThan(0)
     const page = database.page()
     accepting = false
     for (const as of ['bob', 'ann']) await backend(page).edit((doc) => doc.getText('text').insert(0, as), { as })
@@ -146,6 +161,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     await expect
       .poll(() => changes.find(({ document }) => document === `page.${page}`)?.actors, { timeout: 60_000 })
       .toEqual(['ann', 'bob'])
+    expect(changes.filter(({ seq }, i) => seq <= (changes[i - 1]?.seq ?? 0))).toEqual([])
     const waiting = () => database.sql(`SELECT id FROM page_updates WHERE page_id = ${page} AND NOT notified`)
     await expect.poll(waiting, { interval: 200, timeout: 60_000 }).toEqual([])
     expect(textOf(database.rebuild(page))).toBe('annbob')

@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/rejection"
-	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
@@ -23,6 +22,8 @@ type visit struct {
 	params map[string]string
 	// actor is trusted unless the backend acts as a user.
 	actor access.Actor
+	// ifState is the state that an edit requires, or empty.
+	ifState string
 }
 
 func (s *Service) newVisit(ctx context.Context, name string, actor access.Actor) (*visit, error) {
@@ -127,8 +128,8 @@ func (v *visit) read(ctx context.Context, send func(data []byte)) error {
 	return nil
 }
 
-// edit stores the part of an update that is new, and reports whether there was one.
-func (v *visit) edit(ctx context.Context, update *yupdate.Update) (changed bool, err error) {
+// store commits the part of an update that is new, and reports whether there was one.
+func (v *visit) store(ctx context.Context, update *yupdate.Update, expected *condition) (changed bool, err error) {
 	d, s := v.doc, v.doc.service
 	if err := v.authorize(ctx, access.Subscribe, access.Publish); err != nil {
 		return false, err
@@ -143,6 +144,9 @@ func (v *visit) edit(ctx context.Context, update *yupdate.Update) (changed bool,
 	if news.IsEmpty() {
 		return false, nil
 	}
+	if expected != nil && expected.state != stateOf(present) {
+		return false, errStateChanged
+	}
 	if size := len(present) + news.Growth(); size > d.decl.Load().MaxBytes {
 		size = s.sizeOfUnion(state, news)
 		if size > d.decl.Load().limitFor(news, len(present)) && size >= len(present) {
@@ -153,7 +157,7 @@ func (v *visit) edit(ctx context.Context, update *yupdate.Update) (changed bool,
 		return false, errIncomplete
 	}
 	r := v.rowOf(news)
-	if err := s.transact(ctx, func(tx write.Tx) error { return v.layout.insert(ctx, tx, r) }); err != nil {
+	if err := v.insert(ctx, r, expected); err != nil {
 		return false, err
 	}
 	v.noteStored(r)

@@ -158,7 +158,8 @@ func (n *notifier) send(ready []*notification) {
 	}
 	batch := webhooks.Batch{Partition: changedPartition, Epoch: n.epoch}
 	for _, one := range ready {
-		n.seq++
+		// The clock keeps the numbers rising across restarts, and close together across nodes.
+		n.seq = max(n.seq+1, uint64(time.Now().UnixMicro()))
 		batch.Events = append(batch.Events, webhooks.Event{
 			Seq: n.seq, Type: webhooks.Changed, Time: time.Now().UTC().Truncate(time.Millisecond),
 			Document: one.of.name, Params: one.of.decl.paramsOf(one.of.layout, one.of.key), Actors: one.actors,

@@ -24,6 +24,7 @@ func (s *Service) Routes(problems *rest.Problems) []rest.Route {
 			defer cancel()
 			v, err := s.visitOf(ctx, r)
 			if err == nil {
+				v.ifState = r.Header.Get(ifStateHeader)
 				err = serve(ctx, v, w, r)
 			}
 			if err != nil {
@@ -64,6 +65,7 @@ func (s *Service) serveRead(ctx context.Context, v *visit, w http.ResponseWriter
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Tidewire-Max-Bytes", strconv.Itoa(v.doc.decl.Load().MaxBytes))
+		w.Header().Set(stateHeader, stateOf(data))
 		_, _ = w.Write(data) // The backend has left, and reads again.
 	})
 }

@@ -81,8 +81,9 @@ func (s *Service) insertFirst(ctx context.Context, l *layout, r newRow) (inserte
 	return inserted && err == nil, err
 }
 
-// lockDocument makes other seeders wait until the transaction ends. On SQLite every writer does. An
-// advisory lock needs no privilege on the entity's table, and never holds up the application.
+// lockDocument makes other seeds and conditional edits wait until the transaction ends. On SQLite
+// every writer does. An advisory lock needs no privilege on the entity's table, and never holds up
+// the application.
 func (l *layout) lockDocument(ctx context.Context, tx write.Tx, key []row.Value) error {
 	if l.Updates.Engine != row.PostgreSQL {
 		return nil

@@ -1,6 +1,6 @@
 import { TidewireError } from '../error.js'
 import type { ReadOptions } from './read.js'
-import { type Endpoint, exchange, request } from './request.js'
+import { type Endpoint, exchange, request, sleep } from './request.js'
 
 /** What a backend uses of the module `yjs`. `Doc` is its class of documents. */
 export interface Yjs<Doc> {
@@ -21,7 +21,16 @@ export interface BackendDocumentOptions {
    * Without this member the guards are not asked. If it is undefined or empty, the call fails.
    */
   readonly as?: string | number | NonNullable<ReadOptions['actor']>
+  /**
+   * For `edit`: commits only if the document is still as it was read, and otherwise calls the
+   * function again with a new copy. After ten attempts, it fails with `CONFLICT`.
+   */
+  readonly ifUnchanged?: boolean | undefined
 }
+
+/** How often a conditional edit is tried, and by how much each conflict lengthens the pause. */
+const ATTEMPTS = 10
+const PAUSE_STEP_MS = 40
 
 /** A collaborative document as a backend sees it. Each call works on what is committed. */
 export interface BackendDocument<Doc> {
@@ -39,7 +48,8 @@ export interface BackendDocument<Doc> {
   edit<Result>(change: (doc: Doc) => Result, options?: BackendDocumentOptions): Promise<Awaited<Result>>
   /**
    * Brings back the content of a version, which is an earlier result of `read` or its update. The
-   * restore is an edit, so open and offline editors merge it like any other.
+   * restore is an edit, so open and offline editors merge it like any other. It starts over if the
+   * document changes meanwhile, so two restores at once do not both insert the content.
    */
   restore(version: Uint8Array | Doc, options?: BackendDocumentOptions): Promise<void>
 }
@@ -61,33 +71,51 @@ export function createDocument<Doc>(
   const updateOf = (content: Uint8Array | Doc) =>
     content instanceof Uint8Array ? content : yjs().encodeStateAsUpdate(content as never)
 
-  async function download(options: BackendDocumentOptions | undefined): Promise<Uint8Array> {
+  async function download(options: BackendDocumentOptions | undefined) {
     const reply = await exchange(endpoint(), { path, query: queryOf(options), expects: 'tidewire-max-bytes' })
-    return reply.body
+    return { update: reply.body, state: reply.headers.get('tidewire-state') }
   }
 
   /** An update that is sent twice changes nothing the second time, so retries are safe. */
-  async function upload(to: string, update: Uint8Array, options: BackendDocumentOptions | undefined): Promise<boolean> {
+  async function upload(
+    to: string,
+    update: Uint8Array,
+    options: BackendDocumentOptions | undefined,
+    ifState: string | null = null,
+  ): Promise<boolean> {
     const { stored } = await request<{ stored: boolean }>(endpoint(), {
       method: 'POST',
       path: to,
       query: queryOf(options),
-      headers: { 'content-type': 'application/octet-stream' },
+      headers: { 'content-type': 'application/octet-stream', ...(ifState && { 'tidewire-if-state': ifState }) },
       body: update as Uint8Array<ArrayBuffer>,
       expects: 'stored',
     })
     return stored
   }
 
-  async function read(options?: BackendDocumentOptions): Promise<Doc> {
+  async function open(options: BackendDocumentOptions | undefined) {
     const Y = yjs()
     const doc = new Y.Doc()
-    Y.applyUpdate(doc as never, await download(options))
-    return doc
+    const { update, state } = await download(options)
+    Y.applyUpdate(doc as never, update)
+    return { doc, state }
+  }
+
+  /** Returns false, after a pause that sets rivals apart, if the upload should be made anew. */
+  async function succeeds(uploading: Promise<unknown>, attempt: number): Promise<boolean> {
+    try {
+      await uploading
+      return true
+    } catch (error) {
+      if ((error as TidewireError).code !== 'CONFLICT' || attempt === ATTEMPTS) throw error
+      await sleep(Math.random() * attempt * PAUSE_STEP_MS, undefined)
+      return false
+    }
   }
 
   return {
-    read,
+    read: async (options) => (await open(options)).doc,
     async seed(content, options) {
       if (typeof content !== 'function') return upload(`${path}/seed`, updateOf(content), options)
       const doc = new (yjs().Doc)()
@@ -96,19 +124,30 @@ export function createDocument<Doc>(
     },
     async edit<Result>(change: (doc: Doc) => Result, options?: BackendDocumentOptions): Promise<Awaited<Result>> {
       const Y = yjs()
-      const doc = await read(options)
-      const before = Y.encodeStateVector(doc as never)
-      let changed = false
-      ;(doc as { on(event: 'update', listener: () => void): void }).on('update', () => {
-        changed = true
-      })
-      const result = await change(doc)
-      if (changed) await upload(path, Y.encodeStateAsUpdate(doc as never, before), options)
-      return result
+      for (let attempt = 1; ; attempt++) {
+        const { doc, state } = await open(options)
+        if (options?.ifUnchanged && !state)
+          throw new TidewireError('CONFIG_INVALID', { cause: 'the option ifUnchanged needs a newer server' })
+        const before = Y.encodeStateVector(doc as never)
+        let changed = false
+        ;(doc as { on(event: 'update', listener: () => void): void }).on('update', () => {
+          changed = true
+        })
+        const result = await change(doc)
+        if (!changed) return result
+        const update = Y.encodeStateAsUpdate(doc as never, before)
+        if (await succeeds(upload(path, update, options, options?.ifUnchanged ? state : null), attempt)) return result
+      }
     },
     async restore(version, options) {
       const past = updateOf(version)
-      await upload(path, undoSince(yjs(), past, await download(options)), options)
+      const Y = yjs()
+      for (let attempt = 1; ; attempt++) {
+        const { update, state } = await download(options)
+        // Editors who never pause must not prevent a restore, so the last attempt merges.
+        const ifState = attempt < ATTEMPTS ? state : null
+        if (await succeeds(upload(path, undoSince(Y, past, update), options, ifState), attempt)) return
+      }
     },
   }
 }

@@ -1,0 +1,94 @@
+package documents
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"maps"
+
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/rejection"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// A conditional edit names the state that its author has read. The content is compared outside the
+// transaction, because merging a document takes long. The transaction then locks the document, and
+// only confirms that it still has the rows that it had before the comparison.
+
+const (
+	stateHeader   = "Tidewire-State"
+	ifStateHeader = "Tidewire-If-State"
+	// maxComparisons bounds how often one request compares the content.
+	maxComparisons = 3
+)
+
+var (
+	errRowsChanged  = errors.New("the rows of the document have changed")
+	errStateChanged = &rejection.Advised{
+		Err: wire.Errorf(wire.CodeConflict, "the document has changed since it was read"),
+		Fix: "Read it again, and repeat the edit.",
+	}
+)
+
+// condition is what a conditional edit expects of its document.
+type condition struct {
+	state string
+	sizes map[row.Value]int64 // by the id of the row
+}
+
+// stateOf names the content of an encoded document.
+func stateOf(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:16])
+}
+
+func sizesByID(pairs []row.Row) map[row.Value]int64 {
+	sizes := make(map[row.Value]int64, len(pairs))
+	for _, pair := range pairs {
+		sizes[pair[0]] = pair[1].Int()
+	}
+	return sizes
+}
+
+// edit stores an update, under the condition of the request if it has one.
+func (v *visit) edit(ctx context.Context, update *yupdate.Update) (changed bool, err error) {
+	if v.ifState == "" {
+		return v.store(ctx, update, nil)
+	}
+	// Other rows need not be a conflict. They may come from a compaction, or from an earlier
+	// attempt at this same request.
+	for range maxComparisons {
+		pairs, err := v.doc.service.read(ctx, v.layout.selectSizes(v.doc.key))
+		if err != nil {
+			return false, err
+		}
+		changed, err := v.store(ctx, update, &condition{state: v.ifState, sizes: sizesByID(pairs)})
+		if !errors.Is(err, errRowsChanged) {
+			return changed, err
+		}
+	}
+	return false, errStateChanged
+}
+
+// insert commits a row. With a condition, it returns errRowsChanged if the document has other rows.
+func (v *visit) insert(ctx context.Context, r newRow, expected *condition) error {
+	return v.doc.service.transact(ctx, func(tx write.Tx) error {
+		if expected == nil {
+			return v.layout.insert(ctx, tx, r)
+		}
+		if err := v.layout.lockDocument(ctx, tx, r.key); err != nil {
+			return err
+		}
+		pairs, err := tx.Select(ctx, v.layout.selectSizes(r.key))
+		if err != nil {
+			return err
+		}
+		if !maps.Equal(sizesByID(pairs), expected.sizes) {
+			return errRowsChanged
+		}
+		return v.layout.insert(ctx, tx, r)
+	})
+}
