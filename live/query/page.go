@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +24,7 @@ const (
 
 // Page makes a query paginated. Its result is one window that the client grows and moves with the
 // inputs limit, from and reverse. The result has one more row than the window, if there is one.
+// The input pageSize lowers Size, for rows that are too large for the first window.
 type Page struct {
 	// Size is the number of rows of the first window. A limit is rounded up to Size × 2ⁿ.
 	Size int `json:"size"`
@@ -34,6 +36,7 @@ type Page struct {
 // is comparable. The zero value is the first window in the default order.
 type Window struct {
 	order   string
+	size    int // replaces the Size of the page, unless it is zero
 	limit   int
 	reverse bool
 	cursor  bool
@@ -47,6 +50,9 @@ func (w Window) label() string {
 	text := fmt.Sprintf("{%s %d %t %t %d}", w.order, w.limit, w.reverse, w.cursor, w.nulls)
 	if w.unranked {
 		text += " unranked"
+	}
+	if w.size != 0 {
+		text += " size " + strconv.Itoa(w.size)
 	}
 	return text
 }
@@ -77,6 +83,7 @@ func (d *Definition) applyWindow() error {
 	case p.Size < 1 || p.Max < max(p.Size, 2) || p.Max >= MaxLimit:
 		return fmt.Errorf("page: size is at least 1, and max is from size (at least 2) to %d", MaxLimit-1)
 	}
+	p.Size = cmp.Or(d.window.size, p.Size)
 	d.Limit = cmp.Or(d.window.limit, p.Size) + 1
 	return nil
 }
@@ -220,6 +227,17 @@ func (q *Query) takeWindow(given values) (w Window, err error) {
 	if !def.paged() {
 		return w, nil
 	}
+	// A query may have an input of its own with this name.
+	if !slices.ContainsFunc(q.params, func(p param) bool { return p.name == "pageSize" }) {
+		size := def.Page.Size
+		if !take("pageSize", &size) || size < 1 {
+			return w, errors.New("pageSize is a whole number of at least 1")
+		}
+		if size < def.Page.Size {
+			// Rounding down to a power of two keeps the number of windows small.
+			w.size = 1 << (bits.Len(uint(size)) - 1)
+		}
+	}
 	var from values
 	switch limit := 1; {
 	case !take("limit", &limit) || limit < 1 || limit > def.Page.Max:
@@ -229,7 +247,7 @@ func (q *Query) takeWindow(given values) (w Window, err error) {
 	case !take("from", &from):
 		return w, errors.New("from is an object with the columns of the order")
 	default:
-		for size := def.Page.Size; size < limit; size *= 2 {
+		for size := cmp.Or(w.size, def.Page.Size); size < limit; size *= 2 {
 			w.limit = min(2*size, def.Page.Max)
 		}
 	}
