@@ -6,7 +6,8 @@ import { startPostgres } from './postgres.js'
 import { servePrinted } from './printed.js'
 
 const TABLE = `CREATE TABLE "Turns" (id text PRIMARY KEY, chat text, position integer, author text, message text,
-  status text, stream text, claim text, version integer, created_at integer DEFAULT 0)`
+  status text, stream text, claim text, version integer, created_at integer DEFAULT 0);
+  CREATE TABLE files (chat text, id text, content text, PRIMARY KEY (chat, id))`
 
 const DATABASES: Record<string, () => Promise<SqlStorageOptions>> = {
   async PostgreSQL() {
@@ -54,6 +55,11 @@ it.each(Object.entries(DATABASES))('sqlStorage on %s lets one of two writers win
   await storage.remove(['a', 'a.reply'])
   expect((await storage.load('ours')).map(readRow)).toEqual([changed])
   expect((await storage.load('theirs')).map(readRow)).toEqual([rowOf('b', 3, 'theirs')])
+
+  const { fileStore } = sqlStorage({ ...options, fileTable: 'files' })
+  for (const chat of ['ours', 'ours', 'theirs']) await fileStore?.put(chat, 'f', `of ${chat}`)
+  await fileStore?.remove('theirs', ['f'])
+  expect([await fileStore?.get('ours', 'f'), await fileStore?.get('theirs', 'f')]).toEqual(['of ours', undefined])
 })
 
 it('sqlStorage binds question marks in the order of the text', async () => {

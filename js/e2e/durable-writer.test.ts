@@ -72,6 +72,22 @@ it('keeps arrays and large values whole', async () => {
   expect(await readStream(out.name, backend())).toMatchObject({ values, closedBy: 'writer' })
 })
 
+it('holds values back for intervalMs, and sends them when it closes', async () => {
+  await expect(createStream('reply.rare', backend(), { intervalMs: 5001 })).rejects.toThrow('intervalMs is 5001')
+  const out = await createStream('reply.rare', backend(), { lease: true, intervalMs: 4321 })
+  const stored = async () => (await readStream(out.name, backend())).values
+  // The interval never ends in this test, however slowly it runs.
+  const { setTimeout: schedule } = globalThis
+  const timers = vi.fn((wake: () => void, ms: number, ...rest: []) => schedule(wake, ms === 4321 ? 1e9 : ms, ...rest))
+  vi.stubGlobal('setTimeout', timers)
+  await out.write(1)
+  await expect.poll(() => timers.mock.calls.some(([, ms]) => ms === 4321)).toBe(true)
+  await out.write(2)
+  expect(await stored()).toEqual([1])
+  await out.close()
+  expect(await stored()).toEqual([1, 2])
+})
+
 it('continues behind what a server has read', async () => {
   const out = await createStream('reply.initial', backend())
   await out.write('Hello')

@@ -26,6 +26,7 @@ const PROGRAMS = [
     files: [
       'ai-chat',
       'ai-chat-team',
+      'ai-endings',
       'ai-storage',
       'documents',
       'documents-*',

@@ -26,11 +26,15 @@ export type {
   ChatEntry,
   ChatFile,
   ChatOptions,
+  ChatSession,
   ChatState,
   PagedChat,
 } from './ai/chat-types.js'
 export type { ClientTool } from './ai/client-tools.js'
+export type { ReplyTools } from './ai/guard-tools.js'
 export {
+  type ChatAction,
+  type ChatEndpointOptions,
   type ChatHandler,
   type ChatHandlerOptions,
   createChatHandler,
@@ -38,7 +42,7 @@ export {
   type ReplyContext,
 } from './ai/handler.js'
 export { type SqlStorageOptions, sqlStorage } from './ai/sql-storage.js'
-export type { ChatMessage, ChatRow, ChatRowStatus, ChatStorage, StoredChatRow } from './ai/types.js'
+export type { ChatFileStore, ChatMessage, ChatRow, ChatRowStatus, ChatStorage, StoredChatRow } from './ai/types.js'
 
 type MaybeFunction<T> = T | (() => T | PromiseLike<T>)
 

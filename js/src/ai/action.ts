@@ -1,6 +1,7 @@
 /** Reads a page's request. Nothing in it is trusted, so only known members are taken from it. */
 import { TidewireError } from '../error.js'
 import { changed } from './parts.js'
+import { fileIdOf } from './stored.js'
 import type { Action, Part, Question } from './types.js'
 
 const MAX_DEPTH = 64
@@ -47,9 +48,20 @@ async function readText({ body }: Request, maxBytes: number): Promise<string> {
 export function parseRequest(value: unknown): ChatRequest {
   if (exceeds(value, MAX_DEPTH)) throw invalid(`the body is nested more than ${MAX_DEPTH} levels deep`)
   const request = objectOf(value, 'the body')
-  const chat = textOf(request, 'chat')
-  if (!/^[^\0\p{Surrogate}]{1,128}$/u.test(chat)) throw invalid('chat must have 1 to 128 characters')
+  const chat = checkChat(textOf(request, 'chat'))
   return { chat, action: parseAction(objectOf(request.action, 'action')), body: request.body }
+}
+
+/** Returns what a request for stored content asks for. */
+export function parseFileRequest({ url }: Request): { readonly chat: string; readonly id: string } {
+  const id = fileIdOf(url)
+  if (!id) throw invalid("the request must be a POST of application/json, or a GET of a file's address")
+  return { chat: checkChat(new URL(url).searchParams.get('tidewire-chat') ?? ''), id }
+}
+
+function checkChat(chat: string): string {
+  if (!/^[^\0\p{Surrogate}]{1,128}$/u.test(chat)) throw invalid('chat must have 1 to 128 characters')
+  return chat
 }
 
 const exceeds = (value: unknown, depth: number): boolean =>
@@ -84,6 +96,7 @@ function parseAction(action: Members): Action {
     case 'edit':
       return { type, id, stream, question: parseQuestion(action.question) }
     case 'regenerate':
+    case 'retry':
       return { type, id, stream }
     case 'approve': {
       const approval = objectOf(action.approval, 'approval')
@@ -100,6 +113,7 @@ function parseAction(action: Members): Action {
       return { type, id, stream, page: idOf(action, 'page') }
     case 'stop':
     case 'settle':
+    case 'remove':
       return { type, id }
     default:
       throw invalid(`the action "${type.slice(0, 32)}" is unknown`)
@@ -112,7 +126,6 @@ function parseQuestion(value: unknown): Question {
   return changed({ parts: parts.map((part) => parsePart(objectOf(part, 'a part'))) }, { metadata })
 }
 
-/** A part that the SDK or a provider rejects would fail every later reply of the chat. */
 function parsePart(part: Members): Part {
   const type = textOf(part, 'type')
   if (type === 'text') {
@@ -122,7 +135,7 @@ function parsePart(part: Members): Part {
   }
   if (type !== 'file') throw invalid(`a question has only text and file parts, and not "${type.slice(0, 32)}"`)
   const url = textOf(part, 'url')
-  if (!/^(https?:|data:[^,]*,)/i.test(url) || !URL.canParse(url))
-    throw invalid('url must be an http, https or data URL')
+  const isAbsolute = /^(https?:|data:[^,]*,)/i.test(url) && URL.canParse(url)
+  if (!isAbsolute && !fileIdOf(url)) throw invalid('url must be an http, https or data URL')
   return changed({ type, mediaType: textOf(part, 'mediaType'), url }, { filename: optionalText(part, 'filename') })
 }

@@ -6,7 +6,9 @@ import type { Observable } from '../held/observable.js'
 import type { InitialRows } from '../query/query.js'
 import type { ClientTool } from './client-tools.js'
 import type { EndpointOptions } from './post.js'
-import type { ChatMessage, ChatRowStatus } from './types.js'
+import type { ChatMessage, ChatRowStatus, ReplyEnding } from './types.js'
+
+export type DataPart = { readonly type: string; readonly id?: string; readonly data: unknown }
 
 /** Options of `createChat`. */
 export interface ChatOptions<Row = unknown> extends EndpointOptions {
@@ -17,22 +19,28 @@ export interface ChatOptions<Row = unknown> extends EndpointOptions {
   readonly initial?: InitialRows | undefined
   /** The client tools, by name. One page of the user who has asked runs each call. */
   readonly tools?: Readonly<Record<string, ClientTool>> | undefined
+  /**
+   * Gets the data parts of the replies that are being written, also the transient ones. A page that
+   * opens meanwhile gets them from the beginning of the stream.
+   */
+  readonly onData?: ((part: DataPart, reply: { readonly messageId: string }) => void) | undefined
   /** Default: the newest client that the page has made. */
   readonly client?: Client | undefined
 }
 
 /** A message of the AI SDK, with what its row says about it. */
-export type ChatEntry<Message extends ChatMessage = ChatMessage, Row = unknown> = Message & {
-  /** The user who has asked, also in a reply. */
-  readonly author: string
-  /**
-   * A question is `sending` until its row arrives. So is a plain message until the server has it,
-   * with `markPending` of `tidewire/local`.
-   */
-  readonly status: ChatRowStatus | 'sending'
-  /** The query's row, for its other columns and its includes. A `sending` question has none. */
-  readonly row?: Row
-}
+export type ChatEntry<Message extends ChatMessage = ChatMessage, Row = unknown> = Message &
+  ReplyEnding & {
+    /** The user who has asked, also in a reply. */
+    readonly author: string
+    /**
+     * A question is `sending` until its row arrives. So is a plain message until the server has it,
+     * with `markPending` of `tidewire/local`.
+     */
+    readonly status: ChatRowStatus | 'sending'
+    /** The query's row, for its other columns and its includes. A `sending` question has none. */
+    readonly row?: Row
+  }
 
 export interface ChatState<Message extends ChatMessage = ChatMessage, Row = unknown> {
   /** Each is the same object until it changes. */
@@ -111,9 +119,46 @@ export interface PagedChat<Message extends ChatMessage = ChatMessage, Row = unkn
     ChatActions,
     ChatMoves {}
 
-/** What `useLiveChat` gives, in every framework. */
+/** The state of a {@link PagedChat} with its actions. */
 export interface PagedChatHook<Message extends ChatMessage = ChatMessage, Row = unknown>
   extends ChatState<Message, Row>,
     ChatWindow,
     ChatActions,
     ChatMoves {}
+
+/** The actions that a {@link ChatSession} adds to {@link ChatActions}, or extends. */
+export interface SessionActions {
+  /** Asks a question. With `messageId`, it replaces that question and all that follows it. */
+  sendMessage(message: {
+    readonly text?: string | undefined
+    /** This may be the `FileList` of an input. */
+    readonly files?: ArrayLike<ChatFile | File> | null | undefined
+    readonly metadata?: unknown
+    readonly messageId?: string | undefined
+  }): Promise<boolean>
+  /**
+   * Stops a reply, by default all of the user's. If the user has none, it stops all that are being
+   * written, unless `onlyMine` is set.
+   */
+  stop(options?: { readonly messageId?: string | undefined; readonly onlyMine?: boolean | undefined }): Promise<boolean>
+  /** Continues a reply that has ended early, by default the user's last, after its last tool. */
+  retry(options?: { readonly messageId?: string | undefined }): Promise<boolean>
+  /** Deletes a question of the user and its reply, given the id of either. Later turns stay. */
+  remove(options: { readonly messageId: string }): Promise<boolean>
+}
+
+/** What `createChat` gives. */
+export interface ChatSession<Message extends ChatMessage = ChatMessage, Row = unknown>
+  extends PagedChat<Message, Row>,
+    SessionActions {
+  sendMessage: SessionActions['sendMessage']
+  stop: SessionActions['stop']
+}
+
+/** What `useLiveChat` gives, in every framework. */
+export interface ChatSessionHook<Message extends ChatMessage = ChatMessage, Row = unknown>
+  extends PagedChatHook<Message, Row>,
+    SessionActions {
+  sendMessage: SessionActions['sendMessage']
+  stop: SessionActions['stop']
+}

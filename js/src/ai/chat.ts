@@ -3,17 +3,20 @@ import { TidewireError } from '../error.js'
 import { belongsTo } from '../held/initial.js'
 import { createStore, type Store } from '../held/observable.js'
 import { isPending } from '../local/pending-rows.js'
-import { type PagedQuery, type PagedState, paginate } from '../paginate.js'
+import type { PagedState } from '../paginate.js'
 import { randomId } from '../socket/id.js'
 import { type Position, viewOf } from '../window.js'
-import type { ChatActions, ChatEntry, ChatOptions, ChatState, ChatWindow, PagedChat } from './chat-types.js'
+import { encodeFile, isEncoded } from './attachment.js'
+import { ChatPages } from './chat-pages.js'
+import type { ChatActions, ChatEntry, ChatOptions, ChatSession, ChatState, ChatWindow, DataPart } from './chat-types.js'
 import { ClientTools } from './client-tools.js'
 import { inOrder } from './order.js'
-import { changed, toolsOf } from './parts.js'
+import { changed, partsOf, toolsOf } from './parts.js'
 import { post } from './post.js'
 import { isPlain, questionIdOf, replyIdOf } from './rows.js'
+import { previewOf, StoredParts } from './stored-parts.js'
 import { type ShownRow, showRow, Transcript } from './transcript.js'
-import type { Action, ChatMessage, ChatRow, Question, StoredChatRow, ToolPart } from './types.js'
+import type { Action, ChatMessage, ChatRow, Part, Question, StoredChatRow, ToolPart } from './types.js'
 
 /** An action, from its beginning until the rows show it. */
 interface Pending {
@@ -42,25 +45,28 @@ const windowOf = ({ hasMore, hasPrevious, loadingMore }: Rows): ChatWindow => ({
   loadingMore,
 })
 
-function entryOf(row: ShownRow): ChatEntry {
+function entryOf(row: ShownRow, show: (part: Part) => Part): ChatEntry {
+  const message = changed(row.message, { parts: partsOf(row.message).map(show), replaces: undefined })
   const status = isPlain(row) && isPending(row._stored) ? 'sending' : row.status
-  return { ...row.message, author: row.author, status, row: row._stored }
+  return { ...message, author: row.author, status, row: row._stored }
 }
 
 /** Returns what a chat shows before anybody subscribes. It opens no stream, so a server can too. */
-function firstState(client: LinkedClient, { initial, query }: ChatOptions): State {
+function firstState(client: LinkedClient, options: ChatOptions): State {
+  const { initial, query } = options
   if (!initial || !belongsTo(initial, client._link._connection._person))
     return { messages: [], status: 'loading', error: undefined, ...windowOf(NO_ROWS) }
   const view = viewOf(initial.rows as readonly StoredChatRow[], initial.window, (query.input ?? {}) as Position)
   const rows = inOrder(view.rows).map(showRow)
   const status = rows.some((row) => row.status === 'streaming') ? 'streaming' : 'ready'
-  return { messages: rows.map(entryOf), status, error: undefined, ...windowOf({ ...NO_ROWS, ...view }) }
+  const messages = rows.map((row) => entryOf(row, (part) => previewOf(part, options)))
+  return { messages, status, error: undefined, ...windowOf({ ...NO_ROWS, ...view }) }
 }
 
 /** Joins a live query of messages with their streams, and sends a user's actions to the handler. */
 export function createChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
   options: ChatOptions<Row>,
-): PagedChat<Message, Row> {
+): ChatSession<Message, Row> {
   const chat = new LiveChat(options)
   return {
     getSnapshot: chat._store.getSnapshot,
@@ -69,29 +75,31 @@ export function createChat<Message extends ChatMessage = ChatMessage, Row = unkn
     regenerate: (options) => chat._attempt(() => chat._regenerate(options?.messageId)),
     addToolApprovalResponse: (response) => chat._attempt(() => chat._approve(response)),
     addToolOutput: (result) => chat._attempt(() => chat._addOutput(result)),
-    stop: (options) => chat._attempt(() => chat._stop(options?.messageId)),
-    loadOlder: () => chat._pages?.loadMore(),
-    loadNewer: () => chat._pages?.loadPrevious(),
+    stop: (options) => chat._attempt(() => chat._stop(options ?? {})),
+    retry: (options) => chat._attempt(() => chat._retry(options?.messageId)),
+    remove: (options) => chat._attempt(() => chat._remove(options?.messageId)),
+    loadOlder: () => chat._pages?.current.loadMore(),
+    loadNewer: () => chat._pages?.current.loadPrevious(),
     jumpToNewest: () => chat._jumpToNewest(),
-  } satisfies PagedChat as PagedChat<Message, Row>
+  } satisfies ChatSession as ChatSession<Message, Row>
 }
 
-type ArgumentOf<Name extends keyof ChatActions> = NonNullable<Parameters<ChatActions[Name]>[0]>
+type ArgumentOf<Name extends keyof ChatActions> = NonNullable<Parameters<ChatSession[Name]>[0]>
 
 class LiveChat {
   readonly _store: Store<State>
   /** The query, while somebody is subscribed. */
-  _pages: PagedQuery<unknown> | undefined
+  _pages: ChatPages | undefined
   readonly #options: ChatOptions
   readonly #client: LinkedClient
   readonly #transcript: Transcript
   readonly #tools: ClientTools
+  readonly #storedParts: StoredParts
   readonly #entries = new WeakMap<ChatRow, ChatEntry>()
   readonly #pending = new Set<Pending>()
   /** The questions that this page has acted on. */
   readonly #askedHere = new Set<string>()
   #query = NO_ROWS
-  #unsubscribe: (() => void) | undefined
   #error: TidewireError | undefined
 
   constructor(options: ChatOptions) {
@@ -101,8 +109,18 @@ class LiveChat {
     this.#transcript = new Transcript({
       _client: this.#client,
       _changed: () => this.#show(),
+      // The callback may throw, or act on the chat, without disturbing the reading of the stream.
+      _data: (chunk, { id }) => queueMicrotask(() => options.onData?.(chunk as DataPart, { messageId: id })),
       // A user who may only read is refused, and sees the same without the row.
       _unsaved: ({ id }) => void this.#post({ type: 'settle', id: questionIdOf(id) }).catch(() => {}),
+    })
+    this.#storedParts = new StoredParts(options, {
+      loaded: (messageId) => {
+        const row = this.#find(messageId)
+        if (row) this.#entries.delete(row)
+        this.#show()
+      },
+      failed: (error) => this.#fail(error),
     })
     this.#tools = new ClientTools({
       _tools: () => options.tools,
@@ -131,13 +149,11 @@ class LiveChat {
   #watch(watched: boolean): void {
     if (watched) {
       if (this._pages) return
-      const { query, initial } = this.#options
-      this._pages = paginate(this.#client, query, { initial })
-      this.#unsubscribe = this._pages.subscribe((state) => this.#take(state))
+      this._pages = new ChatPages(this.#client, this.#options, (state) => this.#take(state))
+      this._pages.start()
       return
     }
-    this.#unsubscribe?.()
-    this.#unsubscribe = undefined
+    this._pages?.stop()
     this._pages = undefined
     this.#tools._leave()
     this.#take(NO_ROWS)
@@ -146,6 +162,7 @@ class LiveChat {
   #take(query: Rows): void {
     this.#query = query
     this.#transcript._set(query.rows as readonly StoredChatRow[])
+    this.#storedParts.follow(this.#transcript._rows.map(({ message }) => message))
     this.#show()
   }
 
@@ -180,7 +197,7 @@ class LiveChat {
   }
 
   #entryOf(row: ShownRow): ChatEntry {
-    const entry = this.#entries.get(row) ?? entryOf(row)
+    const entry = this.#entries.get(row) ?? entryOf(row, (part) => this.#storedParts.show(part))
     this.#entries.set(row, entry)
     return entry
   }
@@ -242,7 +259,10 @@ class LiveChat {
     return this.#act(action, question)
   }
 
-  _sendMessage({ text, files = [], metadata, messageId }: ArgumentOf<'sendMessage'>): Promise<unknown> {
+  async _sendMessage({ text, files: given, metadata, messageId }: ArgumentOf<'sendMessage'>): Promise<unknown> {
+    const attached = Array.from(given ?? [])
+    // A question shows at once unless its files must be read.
+    const files = attached.every(isEncoded) ? attached : await Promise.all(attached.map(encodeFile))
     const parts = [...files.map((file) => ({ ...file, type: 'file' })), ...(text ? [{ type: 'text', text }] : [])]
     const question: Question = changed({ parts }, { metadata })
     if (messageId !== undefined) return this.#actOnOwn({ type: 'edit', ...this.#turnOf(messageId), question })
@@ -253,11 +273,31 @@ class LiveChat {
   }
 
   _jumpToNewest(): void {
-    if (this.#query.hasPrevious) this._pages?.jumpToStart()
+    if (this.#query.hasPrevious) this._pages?.current.jumpToStart()
   }
 
   _regenerate(messageId = this.#transcript._rows.filter((row) => !isPlain(row)).at(-1)?.id): Promise<unknown> {
     return this.#actOnOwn({ type: 'regenerate', ...this.#turnOf(messageId) })
+  }
+
+  _retry(messageId: string | undefined): Promise<unknown> {
+    const last = this.#transcript._rows.filter((row) => !isPlain(row) && this.#isMine(row)).at(-1)
+    return this.#actOnOwn({ type: 'retry', ...this.#turnOf(messageId ?? last?.id) })
+  }
+
+  async _remove(messageId: string | undefined): Promise<void> {
+    const { id } = this.#turnOf(messageId)
+    const earlier = [...this.#pending].filter(({ _id }) => _id === id)
+    // A removal must not overtake the request that stores the question.
+    await Promise.all(earlier.map(({ _answered }) => _answered))
+    try {
+      await this.#post({ type: 'remove', id })
+    } catch (error) {
+      // A repeated request finds nothing to remove.
+      if ((error as TidewireError).code !== 'RECORD_GONE' || this.#find(id)) throw error
+    }
+    for (const pending of earlier) this.#pending.delete(pending)
+    this.#show()
   }
 
   async _approve({ id, approved, reason }: ArgumentOf<'addToolApprovalResponse'>): Promise<unknown> {
@@ -293,12 +333,13 @@ class LiveChat {
     return reply
   }
 
-  async _stop(messageId: string | undefined): Promise<unknown> {
+  async _stop({ messageId, onlyMine }: ArgumentOf<'stop'>): Promise<unknown> {
     const pending = [...this.#pending]
     const unfinished = this.#transcript._rows.filter(({ status }) => status === 'streaming' || status === 'waiting')
     let ids = [...pending.map(({ _id }) => _id), ...unfinished.filter((row) => this.#isMine(row)).map(({ id }) => id)]
     if (messageId !== undefined) ids = [messageId]
-    else if (!ids.length) ids = unfinished.filter(({ status }) => status === 'streaming').map(({ id }) => id)
+    else if (!ids.length && !onlyMine)
+      ids = unfinished.filter(({ status }) => status === 'streaming').map(({ id }) => id)
     // A stop must not overtake the request that starts the model.
     await Promise.all(pending.map(({ _answered }) => _answered))
     return Promise.all([...new Set(ids.map(questionIdOf))].map((id) => this.#act({ type: 'stop', id })))

@@ -1,5 +1,5 @@
 import { parsePartial } from './partial-json.js'
-import { changed, isTool } from './parts.js'
+import { changed, isTool, stateAfterDecision } from './parts.js'
 import type { ChatMessage, Part, ToolPart } from './types.js'
 
 /** What each new state of a tool call replaces. */
@@ -18,8 +18,9 @@ const NO_RESULT = {
 export class Draft {
   /** The stream's `finish` chunk. */
   _finish: Part | undefined
-  /** Whether the stream had an `error` chunk, or an `abort` chunk. */
-  _failed = false
+  /** The stream's first `error` chunk. */
+  _error: Part | undefined
+  /** Whether the stream had an `abort` chunk. */
   _aborted = false
 
   readonly #base: ChatMessage
@@ -58,7 +59,7 @@ export class Draft {
       this.#parts.push(changed(chunk, {}))
     else if (type === 'start-step') this.#parts.push({ type: 'step-start' })
     else if (type === 'reset-step') this.#resetStep()
-    else if (type === 'error') this._failed = true
+    else if (type === 'error') this._error ??= chunk
     else if (type === 'abort') this._aborted = true
     else if (type === 'finish') this._finish = chunk
     if (chunk.messageMetadata != null) this.#metadata = merge(this.#metadata, chunk.messageMetadata)
@@ -146,12 +147,12 @@ export class Draft {
       const { approvalDescriptor: descriptor, inputSchemaInput, isAutomatic, signature } = chunk
       const details = given({ descriptor, requestReason: reason, isAutomatic: isAutomatic || undefined, signature })
       const approval = changed({ id: approvalId }, { ...details, inputSchemaInput })
-      this.#change(index, { state: 'approval-requested', approval })
+      this.#change(index, { state: 'approval-requested', approval, runsInPage: chunk.runsInPage })
     } else if (type === 'tool-approval-response') {
       const request = (this.#parts[index] as ToolPart | undefined)?.approval
       const approval = { ...request, approved: chunk.approved, ...given({ reason }) }
       const details = given({ providerExecuted, callProviderMetadata: providerMetadata })
-      this.#change(index, { ...details, state: 'approval-responded', approval })
+      this.#change(index, { ...details, state: stateAfterDecision(this.#parts[index], chunk.approved), approval })
     } else if (type === 'tool-output-available')
       this.#change(index, {
         ...result,

@@ -3,7 +3,7 @@ import type { Hook, View } from '../bind.js'
 import { type Client, theClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
 import { createChat } from './chat.js'
-import type { ChatOptions, PagedChat, PagedChatHook } from './chat-types.js'
+import type { ChatOptions, ChatSession, ChatSessionHook } from './chat-types.js'
 import type { ChatMessage } from './types.js'
 
 /** The options that choose a chat. The others may change while it is shown. */
@@ -20,7 +20,7 @@ export const keyOf = (query: ChatOptions['query']): string =>
 export function createFollowingChat<Message extends ChatMessage, Row>(
   fixed: Fixed<Row>,
   latest: () => ChatOptions<Row>,
-): PagedChat<Message, Row> {
+): ChatSession<Message, Row> {
   const get = (options: ChatOptions<Row>, name: keyof ChatOptions) => (name in fixed ? options : latest())[name]
   return createChat(new Proxy<ChatOptions<Row>>(fixed, { get }))
 }
@@ -32,7 +32,7 @@ export const VALUES = [
   'hasOlder',
   'hasNewer',
   'loadingMore',
-] satisfies (keyof PagedChatHook)[]
+] satisfies (keyof ChatSessionHook)[]
 
 export const FUNCTIONS = [
   'sendMessage',
@@ -40,20 +40,22 @@ export const FUNCTIONS = [
   'addToolApprovalResponse',
   'addToolOutput',
   'stop',
+  'retry',
+  'remove',
   'loadOlder',
   'loadNewer',
   'jumpToNewest',
-] satisfies (keyof PagedChatHook)[]
+] satisfies (keyof ChatSessionHook)[]
 
-function viewOf({ getSnapshot, subscribe, ...actions }: PagedChat): View<PagedChatHook> {
+function viewOf({ getSnapshot, subscribe, ...actions }: ChatSession): View<ChatSessionHook> {
   const first = { ...getSnapshot(), ...actions }
   return { getSnapshot: () => ({ ...getSnapshot(), ...actions }), subscribe, _first: () => first }
 }
 
 /** The hook of the frameworks with signals. */
-export function chatHook(): Hook<[ChatOptions], PagedChatHook> {
+export function chatHook(): Hook<[ChatOptions], ChatSessionHook> {
   let latest: ChatOptions
-  let shown: { readonly key: string; readonly client: Client; readonly view: View<PagedChatHook> } | undefined
+  let shown: { readonly key: string; readonly client: Client; readonly view: View<ChatSessionHook> } | undefined
   return (options) => {
     latest = options
     const { id, query } = options

@@ -1,5 +1,6 @@
 import { TidewireError } from '../error.js'
 import { encodeJSON } from '../socket/json.js'
+import { DEFAULT_API } from './stored.js'
 import type { Action, Answer } from './types.js'
 
 type MaybeFunction<T> = T | (() => T | PromiseLike<T>)
@@ -31,40 +32,60 @@ export const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve
  */
 export async function post(options: EndpointOptions, chat: string, action: Action): Promise<Answer> {
   const body = encodeJSON({ chat, action, body: await resolve(options.body) })
+  const { api = DEFAULT_API } = options
+  return withRetries(async (isLast) => {
+    const keepalive = action.type === 'release' && !isLast
+    const { response, text } = await send(options, api, { method: 'POST', body, keepalive })
+    const answer = parse(text)
+    if (response.ok && typeof answer?.version === 'number') return answer as Answer
+    throw failureOf(api, response, text)
+  })
+}
+
+/** Returns the JSON text of a stored part. */
+export function download(options: EndpointOptions, address: string): Promise<string> {
+  return withRetries(async () => {
+    const { response, text } = await send(options, address, { method: 'GET' })
+    if (response.ok && parse(text) !== undefined) return text
+    throw failureOf(address, response, text)
+  })
+}
+
+async function withRetries<T>(attempt: (isLast: boolean) => Promise<T>): Promise<T> {
   for (const delay of RETRY_DELAYS_MS) {
     try {
-      return await attempt(options, body, action.type === 'release')
+      return await attempt(false)
     } catch (error) {
       if ((error as TidewireError).retryAfterMs === undefined) throw error
       await pause(delay)
     }
   }
-  return attempt(options, body, false)
+  return attempt(true)
 }
 
-async function attempt(options: EndpointOptions, body: string, keepalive: boolean): Promise<Answer> {
-  const { api = '/api/chat', credentials = 'same-origin' } = options
+async function send(options: EndpointOptions, address: string, request: RequestInit) {
+  const { credentials = 'same-origin' } = options
   const headers = new Headers(await resolve(options.headers))
-  headers.set('Content-Type', 'application/json')
-  let response: Response
-  let text: string
+  if (request.body) headers.set('Content-Type', 'application/json')
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS)
-    response = await (options.fetch ?? fetch)(api, { method: 'POST', headers, body, credentials, keepalive, signal })
-    text = await response.text()
+    const response = await (options.fetch ?? fetch)(address, { ...request, headers, credentials, signal })
+    return { response, text: await response.text() }
   } catch (error) {
-    throw new TidewireError('CONNECTION_FAILED', { cause: `${api} cannot be reached: ${error}`, retryAfterMs: 0 })
+    throw new TidewireError('CONNECTION_FAILED', { cause: `${address} cannot be reached: ${error}`, retryAfterMs: 0 })
   }
-  const { ok, status } = response
-  const answer = parse(text)
-  if (ok && typeof answer?.version === 'number') return answer as Answer
-  throw new TidewireError(answer?.code ?? 'APP_UNAVAILABLE', {
-    cause: answer?.detail ?? `${api} answered with status ${status}, and not as a chat handler does`,
+}
+
+function failureOf(address: string, { status }: Response, text: string): TidewireError {
+  const problem = parse(text)
+  return new TidewireError(problem?.code ?? 'APP_UNAVAILABLE', {
+    cause: problem?.detail ?? `${address} answered with status ${status}, and not as a chat handler does`,
+    reason: problem?.reason,
     retryAfterMs: status >= 500 || status === 429 ? 0 : undefined,
   })
 }
 
-function parse(text: string): (Partial<Answer> & { readonly code?: string; readonly detail?: string }) | undefined {
+function parse(text: string): Partial<Answer & Record<'code' | 'detail' | 'reason', string>> | undefined {
   try {
     return JSON.parse(text)
   } catch {

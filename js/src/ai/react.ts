@@ -1,11 +1,11 @@
 /** The React hook of `tidewire/ai`. */
 import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from 'react'
 import { useOptions } from '../react-provider.js'
-import type { ChatActions, ChatOptions, ChatState, PagedChatHook } from './chat-types.js'
+import type { ChatActions, ChatOptions, ChatSessionHook, ChatState } from './chat-types.js'
 import { createFollowingChat, keyOf } from './hook.js'
 import type { ChatMessage } from './types.js'
 
-export type { PagedChatHook } from './chat-types.js'
+export type { ChatSessionHook, PagedChatHook } from './chat-types.js'
 
 /** What `useLiveChat` gives, without its pagination. */
 export interface LiveChatHook<Message extends ChatMessage = ChatMessage, Row = unknown>
@@ -18,7 +18,7 @@ export interface LiveChatHook<Message extends ChatMessage = ChatMessage, Row = u
  */
 export function useLiveChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
   options: ChatOptions<Row>,
-): PagedChatHook<Message, Row> {
+): ChatSessionHook<Message, Row> {
   const { id, query } = options
   const { client } = useOptions(options)
   const latest = useRef(options)

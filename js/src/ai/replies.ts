@@ -1,20 +1,24 @@
 import type { TidewireError } from '../error.js'
 import type { Endpoint } from '../server/request.js'
-import { createStream, iteratorOf, type StreamWriter } from '../server/stream.js'
+import { createFlushingWriter, type FlushingWriter } from '../server/stream.js'
 import { closeStream, closingOf, readStream } from '../server/stream-requests.js'
 import type { ClosedBy } from '../stream/types.js'
 import { Draft } from './draft.js'
+import type { Files } from './files.js'
 import { createdAtOf, inOrder } from './order.js'
-import { endingOf, readRow } from './rows.js'
-import type { ChatMessage, ChatRow, ChatStorage, Part } from './types.js'
+import { type Chunks, Recorder, type RecorderHost } from './recorder.js'
+import { type Ending, outcomeOf, readRow } from './rows.js'
+import type { ChatMessage, ChatRow, ChatStorage, Part, ReplyMessage } from './types.js'
+import { fallbacksOf } from './unsaved.js'
 
-/** The chunks of the AI SDK's UI message stream. */
-export type Chunks = ReadableStream<{ readonly type: string }> | AsyncIterable<{ readonly type: string }>
+type CallModel = (recorder: Recorder) => Chunks | PromiseLike<Chunks>
 
 /** What {@link Replies} needs of the application. */
 export interface Host {
   readonly _endpoint: Endpoint
   readonly _storage: ChatStorage
+  readonly _files: Files
+  readonly _intervalMs: number | undefined
   readonly _streamName: () => string
   readonly _waitUntil: (work: Promise<unknown>) => void
   readonly _report: (error: unknown) => void
@@ -32,7 +36,7 @@ const GONE = ['STREAM_UNKNOWN', 'HISTORY_GAP', 'TOPIC_FORBIDDEN']
 /** A reply whose row says `streaming`, and whose model has not been called yet. */
 export interface Run {
   readonly _row: ChatRow
-  readonly _writer: StreamWriter<Part>
+  readonly _writer: FlushingWriter<Part>
 }
 
 /**
@@ -51,10 +55,14 @@ export class Replies {
     this.#chat = chat
   }
 
-  /** Returns the rows in order, after finishing the replies whose streams have ended. */
-  async _load(): Promise<ChatRow[]> {
+  /**
+   * Returns the rows in order, after finishing the replies whose streams have ended. If one cannot
+   * be finished, that fails only a caller who `needs` it.
+   */
+  async _load(needs: (reply: ChatRow) => boolean): Promise<ChatRow[]> {
     const rows = await this.#read()
-    const ended = await Promise.all(rows.filter(({ status }) => status === 'streaming').map((row) => this.#settle(row)))
+    const settle = (row: ChatRow) => (needs(row) ? this.#settle(row) : this.#settle(row).catch(this.#host._report))
+    const ended = await Promise.all(rows.filter(({ status }) => status === 'streaming').map(settle))
     return ended.includes(true) ? this.#read() : rows
   }
 
@@ -68,8 +76,32 @@ export class Replies {
 
   /** Returns the row with changes, or undefined if somebody else has changed it first. */
   async _update(row: ChatRow, changes: Partial<ChatRow>): Promise<ChatRow | undefined> {
-    const next = { ...row, ...changes, version: row.version + 1 }
-    return (await this.#host._storage.update(next, row.version)) ? next : undefined
+    const { _files: files, _storage: storage, _report: report } = this.#host
+    const message = changes.message ? await files.put(changes.message) : row.message
+    const next = { ...row, ...changes, message, version: row.version + 1 }
+    if (!(await storage.update(next, row.version))) return undefined
+    await files.discard([row.message], message).catch(report)
+    return next
+  }
+
+  /** Returns a new row as it is stored, or undefined if its id is taken. */
+  async _insert(row: ChatRow): Promise<ChatRow | undefined> {
+    const next = { ...row, message: await this.#host._files.put(row.message), version: 1 }
+    return (await this.#host._storage.insert(next)) ? next : undefined
+  }
+
+  /** Deletes rows with their files, and stops their models. */
+  async _remove(rows: readonly ChatRow[]): Promise<void> {
+    if (!rows.length) return
+    await this.#host._storage.remove(rows.map(({ id }) => id))
+    await this.#host._files.discard(rows.map(({ message }) => message)).catch(this.#host._report)
+    await Promise.all(rows.map((row) => this._stop(row)))
+  }
+
+  async #removeObsolete(ids: readonly string[], author: string): Promise<void> {
+    if (!ids.length) return
+    const rows = await this.#read()
+    await this._remove(rows.filter((row) => row.author === author && ids.includes(row.id)))
   }
 
   /**
@@ -77,41 +109,52 @@ export class Replies {
    * Returns undefined if another request was first.
    */
   async _begin(row: ChatRow, message: ChatMessage): Promise<Run | undefined> {
-    const { _endpoint: endpoint, _storage: storage } = this.#host
-    const writer = await createStream<Part>(endpoint, this.#host._streamName(), { lease: true })
-    const next: ChatRow = {
-      ...row,
-      message,
-      status: 'streaming',
-      stream: writer.name,
-      claim: null,
-      version: row.version + 1,
-    }
-    let won = false
+    const { _endpoint: endpoint, _intervalMs: intervalMs } = this.#host
+    const writer = await createFlushingWriter<Part>(endpoint, this.#host._streamName(), { lease: true, intervalMs })
+    const changes = { message, status: 'streaming', stream: writer.name, claim: null } as const
+    let next: ChatRow | undefined
     try {
-      won = await (row.version ? storage.update(next, row.version) : storage.insert(next))
+      next = await (row.version ? this._update(row, changes) : this._insert({ ...row, ...changes }))
     } finally {
-      if (!won) await writer.fail()
+      if (!next) await writer.fail()
     }
-    return won ? { _row: next, _writer: writer } : undefined
+    return next && { _row: next, _writer: writer }
   }
 
   /** Calls the model and saves its reply, beyond the end of the request. */
-  _write(run: Run, callModel: (signal: AbortSignal) => Chunks | PromiseLike<Chunks>): void {
+  _write(run: Run, callModel: CallModel): void {
     this.#host._waitUntil(this.#write(run, callModel).catch(this.#host._report))
   }
 
-  async #write({ _row: row, _writer: writer }: Run, callModel: (signal: AbortSignal) => Chunks | PromiseLike<Chunks>) {
-    const values: Part[] = []
-    let closedBy: ClosedBy = 'error'
-    try {
-      closedBy = await writer.pipe(recorded(() => callModel(writer.signal), values))
-    } catch (error) {
-      this.#host._report(error)
+  async #write({ _row: row, _writer: writer }: Run, callModel: CallModel): Promise<void> {
+    const later = (row.message as ReplyMessage).replaces?.later ?? []
+    const host: RecorderHost = {
+      stop: () => this._stop(row),
+      report: this.#host._report,
+      firstOutput: async () => {
+        if (later.length && (await writer.flush())) await this.#removeObsolete(later, row.author)
+      },
     }
+    const recorder = new Recorder(host, writer, row.message)
+    const closedBy = await recorder.record(() => callModel(recorder))
+    const { values } = recorder
     // Unless the reply is whole, the stream may have less than was written. Readers have seen that.
     const stored = closedBy === 'writer' ? undefined : await this.#recording(writer.name).catch(() => undefined)
     await this.#save(row, stored ?? { values, closedBy })
+    if (stored) await this.#addLateCalls(row, stored, values)
+  }
+
+  /** Saves a reply again if tools were called or have returned after its stream was closed. */
+  async #addLateCalls(row: ChatRow, stored: Recording, values: readonly Part[]): Promise<void> {
+    const count = values.map(({ type }) => /^tool-(input|output)-available$/.test(type)).lastIndexOf(true) + 1
+    if (count <= stored.values.length) return
+    const saved = (await this.#read()).find(({ id, stream }) => id === row.id && stream === row.stream)
+    if (!saved) return
+    // A late call alone does not displace the old reply that a stopped regeneration has kept.
+    const { replaces } = row.message as ReplyMessage
+    const { ending } = outcomeOf(draftOf(row, values.slice(0, count)), stored.closedBy)
+    const ranTool = values.some(({ type }) => type === 'tool-output-available')
+    if (ranTool || !replaces?.reply) await this._update(saved, ending)
   }
 
   /** Stops the stream of a row, which aborts its model. */
@@ -138,35 +181,43 @@ export class Replies {
   }
 
   async #save(row: ChatRow, { values, closedBy }: Recording): Promise<void> {
-    const draft = new Draft(row.message)
-    for (const chunk of values) draft._apply(chunk)
-    await this._update(row, endingOf(draft, closedBy))
+    const { ending, obsolete } = outcomeOf(draftOf(row, values), closedBy)
+    await this.#removeObsolete(obsolete, row.author)
+    try {
+      await this._update(row, ending)
+    } catch (error) {
+      this.#host._report(error)
+      await this.#saveRejected(row, ending)
+    }
   }
+
+  /**
+   * Saves as much of a reply as the storage takes. An outage must not cost the reply, so each
+   * attempt follows a write of the unchanged row, which shows that the storage works.
+   */
+  async #saveRejected(row: ChatRow, ending: Ending): Promise<void> {
+    let current: ChatRow | undefined = row
+    let failure: unknown
+    for (const fallback of fallbacksOf(ending, row.message)) {
+      current = await this._update(current, {})
+      if (!current) return
+      try {
+        await this._update(current, fallback)
+        return
+      } catch (error) {
+        failure = error
+      }
+    }
+    throw failure
+  }
+}
+
+function draftOf(row: ChatRow, values: readonly Part[]): Draft {
+  const draft = new Draft(row.message)
+  for (const chunk of values) draft._apply(chunk)
+  return draft
 }
 
 function throwUnlessGone(error: unknown): void {
   if (!GONE.includes((error as TidewireError).code)) throw error
-}
-
-/** Passes on the chunks of a model call, and adds each to `values` as readers will get it. */
-function recorded(call: () => Chunks | PromiseLike<Chunks>, values: Part[]): ReadableStream<Part> {
-  let source: Promise<AsyncIterator<unknown>>
-  return new ReadableStream<Part>(
-    {
-      start() {
-        source = Promise.resolve()
-          .then(call)
-          .then(iteratorOf<unknown>)
-      },
-      async pull(controller) {
-        const { done, value } = await (await source).next()
-        if (done) return controller.close()
-        const chunk = JSON.parse(JSON.stringify(value))
-        values.push(chunk)
-        controller.enqueue(chunk)
-      },
-      cancel: async () => void (await (await source).return?.()),
-    },
-    { highWaterMark: 0 },
-  )
 }

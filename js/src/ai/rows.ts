@@ -1,8 +1,18 @@
 /** What the rows of a chat mean. The server and the pages decide by the same functions. */
 import type { ClosedBy } from '../stream/types.js'
 import type { Draft } from './draft.js'
-import { awaitsUser, changed, hasResult, isTool, partsOf, toolsOf } from './parts.js'
-import type { ChatMessage, ChatRow, ChatRowStatus, OwnColumns, Part, StoredChatRow, ToolPart } from './types.js'
+import { awaitsUser, changed, hasResult, isOutput, isTool, partsOf, toolsOf } from './parts.js'
+import { clip } from './text.js'
+import type {
+  ChatMessage,
+  ChatRow,
+  ChatRowStatus,
+  OwnColumns,
+  Part,
+  ReplyMessage,
+  StoredChatRow,
+  ToolPart,
+} from './types.js'
 
 // No question's id has a dot, so nobody can take the id of another's reply.
 const REPLY = '.reply'
@@ -45,11 +55,32 @@ export function readRow(stored: StoredChatRow): ChatRow {
 /** The members of a row that change when its reply ends. */
 export type Ending = Pick<ChatRow, 'message' | 'status'>
 
-/** Returns what a reply is once its stream has been closed. */
-export function endingOf(draft: Draft, closedBy: ClosedBy): Ending {
-  const message = draft._message()
+const EARLY_STATUSES: readonly ChatRowStatus[] = ['stopped', 'failed', 'interrupted']
+const EARLY_FINISHES: readonly unknown[] = ['length', 'content-filter', 'error']
+
+/** Whether a reply has ended before the model had said all. */
+export const endedEarly = ({ status, message }: Ending): boolean =>
+  EARLY_STATUSES.includes(status) || (message as ReplyMessage).finishReason !== undefined
+
+/**
+ * Returns what a reply is once its stream has been closed, and the ids of the rows that it makes
+ * obsolete. A regenerated reply that has ended early without any output gives way to the old one.
+ */
+export function outcomeOf(draft: Draft, closedBy: ClosedBy): { ending: Ending; obsolete: readonly string[] } {
+  const { replaces, ...message }: ReplyMessage = draft._message()
+  const errorText = typeof draft._error?.errorText === 'string' ? clip(draft._error.errorText) : undefined
+  const finishReason = EARLY_FINISHES.find((reason) => reason === draft._finish?.finishReason)
+  const ending = finish(changed(message, { errorText, finishReason }), draft, closedBy)
+  if (!endedEarly(ending) || partsOf(ending.message).some(isOutput)) return { ending, obsolete: replaces?.later ?? [] }
+  const old = replaces?.reply
+  return { ending: old ? { ...old, message: changed(old.message, { errorText }) } : ending, obsolete: [] }
+}
+
+export const endingOf = (draft: Draft, closedBy: ClosedBy): Ending => outcomeOf(draft, closedBy).ending
+
+function finish(message: ChatMessage, draft: Draft, closedBy: ClosedBy): Ending {
   if (closedBy === 'client') return cutShort(message, 'stopped')
-  if (closedBy === 'error' || draft._failed) return cutShort(message, 'failed')
+  if (closedBy === 'error' || draft._error) return cutShort(message, 'failed')
   if (closedBy === 'idle' || draft._aborted) return cutShort(message, 'interrupted')
   // After any other finish, a call without a result may be that of a server tool which was not run.
   const pauses = draft._finish && ['tool-calls', 'stop', undefined].includes(draft._finish.finishReason as string)
@@ -75,14 +106,7 @@ function settleCall(part: ToolPart): ToolPart[] {
   if (part.approval?.approved === false) return [{ ...part, state: 'output-denied' }]
   const errorText = 'The reply ended before this call had a result. The tool may or may not have run.'
   const approval = part.approval?.approved ? part.approval : undefined
-  return [changed(part, { state: 'output-error', errorText, approval, output: undefined, preliminary: undefined })]
-}
-
-/** Returns the messages of earlier rows for a model, without what is still in progress. */
-export function historyOf(rows: readonly ChatRow[]): ChatMessage[] {
-  return rows.flatMap(({ message, status }) => {
-    const unfinished = status === 'streaming' || status === 'waiting'
-    const parts = partsOf(message).filter((part) => !unfinished || !isTool(part) || hasResult(part))
-    return parts.some(({ type }) => type !== 'step-start') ? { ...message, parts } : []
-  })
+  const outcomeUnknown = part.state === 'approval-requested' ? undefined : true
+  const result = { state: 'output-error', errorText, outcomeUnknown, output: undefined, preliminary: undefined }
+  return [changed(part, { ...result, approval })]
 }

@@ -1,15 +1,15 @@
 /** The Svelte hook of `tidewire/ai`. */
 import { hook } from '../makers/svelte.js'
 import type { MaybeGetter } from '../signals.js'
-import type { ChatOptions, PagedChatHook } from './chat-types.js'
+import type { ChatOptions, ChatSessionHook } from './chat-types.js'
 import { chatHook, FUNCTIONS, VALUES } from './hook.js'
 import type { ChatMessage } from './types.js'
 
-export type { PagedChatHook } from './chat-types.js'
+export type { ChatSessionHook, PagedChatHook } from './chat-types.js'
 
 /** The messages of a chat with their replies as they are written, and the user's actions. */
 export function useLiveChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
   options: MaybeGetter<ChatOptions<Row>>,
-): PagedChatHook<Message, Row> {
+): ChatSessionHook<Message, Row> {
   return hook(chatHook, VALUES, FUNCTIONS)(options)
 }

@@ -20,6 +20,8 @@ export interface TranscriptHost {
   readonly _client: LinkedClient
   /** A reply has changed. */
   _changed(): void
+  /** The stream of a reply has a data part. */
+  _data(chunk: Part, reply: ChatRow): void
   /** The stream of a reply has ended, and its row still does not say so. */
   _unsaved(reply: ChatRow): void
 }
@@ -102,7 +104,11 @@ class FollowedReply {
       this.#draft = new Draft(this.#saved.message)
       this.#applied = 0
     } else if (status === 'loading') return false // What was written before is shown at once.
-    for (; this.#applied < values.length; this.#applied++) this.#draft._apply(values[this.#applied] as Part)
+    for (const chunk of values.slice(this.#applied)) {
+      this.#draft._apply(chunk)
+      if (chunk.type.startsWith('data-')) this.#host._data(chunk, this.#saved)
+    }
+    this.#applied = values.length
     const lost = error?.code === 'STREAM_UNKNOWN' || error?.code === 'HISTORY_GAP'
     const ended = lost ? 'idle' : closedBy
     this._error = lost ? undefined : error

@@ -1,9 +1,25 @@
 import { TidewireError } from '../error.js'
 import { canonical } from '../query/checksum.js'
-import { awaitsOutput, awaitsUser, toolsOf, withPart } from './parts.js'
-import type { Chunks, Replies, Run } from './replies.js'
-import { cutShort, historyOf, isPlain, questionIdOf, replyIdOf } from './rows.js'
-import type { Action, Answer, Approval, ChatMessage, ChatRow, ChatStorage, Question, ToolPart } from './types.js'
+import type { Files } from './files.js'
+import { guardTools, type ReplyTools } from './guard-tools.js'
+import { historyOf } from './history.js'
+import {
+  awaitsOutput,
+  awaitsUser,
+  changed,
+  isOutput,
+  partsOf,
+  stateAfterDecision,
+  toolsOf,
+  withPart,
+  withParts,
+} from './parts.js'
+import type { Chunks } from './recorder.js'
+import type { Replies, Run } from './replies.js'
+import { cutShort, type Ending, endedEarly, isPlain, questionIdOf, replyIdOf } from './rows.js'
+import { continuedParts, retriedParts } from './steps.js'
+import { wellFormed } from './text.js'
+import type { Action, Answer, Approval, ChatMessage, ChatRow, Question, ReplyMessage, ToolPart } from './types.js'
 
 /** How long a page keeps the client tools of a reply without asking again. */
 export const CLAIM_MS = 30_000
@@ -13,12 +29,13 @@ const ATTEMPTS = 16
 export interface TurnContext {
   readonly _chat: string
   readonly _user: string
-  readonly _storage: ChatStorage
+  readonly _files: Files
+  readonly _maxHistoryLength: number | undefined
   readonly _replies: Replies
   readonly _callModel: (call: ModelCall) => Chunks | PromiseLike<Chunks>
 }
 
-export interface ModelCall {
+export interface ModelCall extends ReplyTools {
   readonly messages: ChatMessage[]
   readonly signal: AbortSignal
   readonly authorOf: (message: { readonly id: string }) => string
@@ -34,7 +51,8 @@ const conflict = (cause: string) => new TidewireError('CONFLICT', { cause })
 /** Performs a user's action. */
 export async function perform(context: TurnContext, action: Action): Promise<Answer> {
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    const answer = await new Turn(context, action.id, await context._replies._load())._perform(action)
+    const rows = await context._replies._load(({ id }) => id === replyIdOf(action.id) && action.type !== 'remove')
+    const answer = await new Turn(context, action.id, rows)._perform(action)
     if (answer) return answer
   }
   throw conflict(
@@ -80,8 +98,13 @@ class Turn {
     if (!question) throw new TidewireError('RECORD_GONE', { cause: 'the chat has no such message' })
     switch (action.type) {
       case 'edit':
+        return this.#edit(question, action)
       case 'regenerate':
-        return this.#restart(question, action)
+        return this.#regenerate(question, action)
+      case 'retry':
+        return this.#retry(question, action)
+      case 'remove':
+        return this.#remove(question)
       case 'approve':
         return this.#approve(action.approval)
       case 'output':
@@ -100,73 +123,127 @@ class Turn {
     return next && { version: next.version }
   }
 
-  #messageOf(question: Question): ChatMessage {
-    return { id: this.#id, role: 'user', ...question }
+  async #messageOf(question: Question): Promise<ChatMessage> {
+    return { id: this.#id, role: 'user', ...(await this.#context._files.admit(question)) }
+  }
+
+  /** Whether saving a message would leave a row as it is. */
+  async #isSaved(message: ChatMessage, row: ChatRow): Promise<boolean> {
+    const forms = [message, (await this.#context._files.split(message)).message]
+    return forms.some((form) => canonical(form) === canonical(row.message))
+  }
+
+  /** Whether the reply has had another stream since a page saw it, as after the same action. */
+  #hasMovedOn(seen: string | null): boolean {
+    return (this.#reply?.stream ?? null) !== seen
   }
 
   /** Begins the reply anew. */
-  #begin(question: ChatRow): Promise<Run | undefined> {
+  #begin(question: ChatRow, replaces?: ReplyMessage['replaces']): Promise<Run | undefined> {
     const id = replyIdOf(this.#id)
-    return this.#context._replies._begin(this.#reply ?? { ...question, id, version: 0 }, {
-      id,
-      role: 'assistant',
-      parts: [],
-    })
+    const message = changed<ChatMessage>({ id, role: 'assistant', parts: [] }, { replaces })
+    return this.#context._replies._begin(this.#reply ?? { ...question, id, version: 0 }, message)
   }
 
-  #run(run: Run, ...turn: ChatMessage[]): Answer {
-    const messages = [...historyOf(this.#earlier), ...turn]
-    const { _replies: replies, _callModel: callModel, _user: user } = this.#context
+  #run(run: Run, question: ChatMessage): Answer {
+    const { _replies: replies, _files: files, _callModel: callModel, _user: user } = this.#context
+    const reply = run._row.message
+    const turn = reply.parts.length ? [question, withParts(reply, continuedParts(reply))] : [question]
     const authors = new Map(this.#earlier.map(({ message, author }) => [message.id, author]))
-    const authorOf: ModelCall['authorOf'] = ({ id }) => authors.get(id) ?? user
-    // The row's message must stay as it is, whatever the application does with its copy.
-    replies._write(run, (signal) => callModel({ messages: structuredClone(messages), signal, authorOf }))
+    replies._write(run, async (recorder) => {
+      const history = historyOf(this.#earlier, this.#context._maxHistoryLength)
+      return callModel({
+        // This is a copy, so the row's message stays as it is, whatever the application does.
+        messages: wellFormed(await files.restore(history, turn)),
+        signal: recorder.signal,
+        authorOf: ({ id }) => authors.get(id) ?? user,
+        guardTools: (tools, allow) => guardTools(recorder, tools, allow),
+      })
+    })
     return { version: run._row.version }
   }
 
   async #send(asked: Question): Result {
     if (this.#reply) return this.#unchanged()
-    const { _chat: chat, _user: author, _storage: storage } = this.#context
-    const position = this.#earlier.reduce((last, row) => Math.max(last, row.position), 0) + 1
-    const message = this.#messageOf(asked)
-    const question: ChatRow = this.#question ?? {
-      id: this.#id,
-      chat,
-      position,
-      author,
-      message,
-      status: 'complete',
-      stream: null,
-      claim: null,
-      version: 1,
-    }
-    if (!this.#question && !(await storage.insert(question))) return undefined
+    const question = this.#question ?? (await this.#insertQuestion(asked))
+    if (!question) return undefined
     const run = await this.#begin(question)
     return run && this.#run(run, question.message)
   }
 
-  /** Replaces the reply, and removes all that follows it, as the SDK does. */
-  async #restart(question: ChatRow, action: ActionOf<'edit' | 'regenerate'>): Result {
-    const { _replies: replies, _storage: storage, _user: user } = this.#context
-    const message = action.type === 'edit' ? this.#messageOf(action.question) : question.message
-    if ((this.#reply?.stream ?? null) !== action.stream) {
-      if (canonical(message) === canonical(question.message)) return this.#unchanged()
+  async #insertQuestion(asked: Question): Promise<ChatRow | undefined> {
+    return this.#context._replies._insert({
+      id: this.#id,
+      chat: this.#context._chat,
+      position: this.#earlier.reduce((last, row) => Math.max(last, row.position), 0) + 1,
+      author: this.#context._user,
+      message: await this.#messageOf(asked),
+      status: 'complete',
+      stream: null,
+      claim: null,
+      version: 1,
+    })
+  }
+
+  #requireOwnLaterRows(): void {
+    if (this.#later.some(({ author }) => author !== this.#context._user))
+      throw conflict('other users have written since, and their messages would be removed')
+  }
+
+  /** Replaces the question and its reply, and removes all that follows them, as the SDK does. */
+  async #edit(question: ChatRow, action: ActionOf<'edit'>): Result {
+    const { _replies: replies } = this.#context
+    const message = await this.#messageOf(action.question)
+    if (this.#hasMovedOn(action.stream)) {
+      if (await this.#isSaved(message, question)) return this.#unchanged()
       throw conflict('the message has been changed elsewhere')
     }
-    if (this.#later.some(({ author }) => author !== user))
-      throw conflict('other users have written since, and their messages would be removed')
+    this.#requireOwnLaterRows()
     const run = await this.#begin(question)
     if (!run) return undefined
     try {
-      if (action.type === 'edit' && !(await replies._update(question, { message })))
-        throw conflict('the message has been changed elsewhere')
-      if (this.#later.length) await storage.remove(this.#later.map(({ id }) => id))
-      await Promise.all([this.#reply, ...this.#later].map((row) => row && replies._stop(row)))
+      const edited = await replies._update(question, { message })
+      if (!edited) throw conflict('the message has been changed elsewhere')
+      await replies._remove(this.#later)
+      if (this.#reply) await replies._stop(this.#reply)
+      return this.#run(run, edited.message)
     } catch (error) {
       await run._writer.fail()
       throw error
     }
-    return this.#run(run, message)
+  }
+
+  /** Begins a reply whose first output replaces the old one, and removes all that follows it. */
+  async #regenerate(question: ChatRow, { stream }: ActionOf<'regenerate'>): Result {
+    if (this.#hasMovedOn(stream)) return this.#unchanged()
+    this.#requireOwnLaterRows()
+    if (this.#reply?.status === 'streaming') return this.#stop()
+    const later = this.#later.map(({ id }) => id)
+    const run = await this.#begin(question, changed({ later }, { reply: this.#replyToKeep() }))
+    return run && this.#run(run, question.message)
+  }
+
+  #replyToKeep(): Ending | undefined {
+    if (!this.#reply || !partsOf(this.#reply.message).some(isOutput)) return undefined
+    const { message, status } = this.#reply
+    // If it came back as waiting, its client tools would run a second time.
+    return status === 'waiting' ? cutShort(message, 'stopped') : { message, status }
+  }
+
+  /** Continues a reply that has ended early. Its tool calls and all later turns stay. */
+  async #retry(question: ChatRow, { stream }: ActionOf<'retry'>): Result {
+    if (this.#hasMovedOn(stream)) return this.#unchanged()
+    const reply = this.#reply
+    if (reply && !endedEarly(reply)) throw conflict(`the reply is ${reply.status}, so there is nothing to retry`)
+    const run = reply
+      ? await this.#context._replies._begin(reply, withParts(reply.message, retriedParts(reply)))
+      : await this.#begin(question)
+    return run && this.#run(run, question.message)
+  }
+
+  async #remove(question: ChatRow): Result {
+    await this.#context._replies._remove(this.#reply ? [question, this.#reply] : [question])
+    return { version: 0 }
   }
 
   /** Returns the newest tool call of the reply that fits. */
@@ -180,14 +257,16 @@ class Turn {
     const call = this.#findCall((call) => call.approval?.id === approval.id)
     if (call.approval?.approved === approval.approved) return this.#unchanged()
     if (call.state !== 'approval-requested') throw conflict('the tool call has been decided already')
-    return this.#respond(call, { state: 'approval-responded', approval: { ...call.approval, ...approval } })
+    const state = stateAfterDecision(call, approval.approved)
+    return this.#respond(call, { state, approval: { ...call.approval, ...approval } })
   }
 
-  #addOutput({ toolCallId, output, errorText, stream }: ActionOf<'output'>): Result {
+  async #addOutput({ toolCallId, output, errorText, stream }: ActionOf<'output'>): Result {
     const call = this.#findCall((call) => call.toolCallId === toolCallId)
     const result =
       errorText === undefined ? { state: 'output-available', output } : { state: 'output-error', errorText }
-    if (canonical({ ...call, ...result }) === canonical(call)) return this.#unchanged()
+    const reply = this.#reply as ChatRow
+    if (await this.#isSaved(withPart(reply.message, call, result), reply)) return this.#unchanged()
     if (!awaitsOutput(call) || this.#reply?.stream !== stream)
       throw conflict('the tool call does not wait for a result')
     return this.#respond(call, result)
@@ -200,7 +279,7 @@ class Turn {
     const message = withPart(reply.message, call, response)
     if (toolsOf(message).some(awaitsUser)) return this.#update(reply, { message })
     const run = await this.#context._replies._begin(reply, message)
-    return run && this.#run(run, (this.#question as ChatRow).message, message)
+    return run && this.#run(run, (this.#question as ChatRow).message)
   }
 
   /** Lets one page at a time run the client tools of the reply. */

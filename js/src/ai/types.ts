@@ -17,6 +17,20 @@ export interface ChatMessage {
  */
 export type ChatRowStatus = 'streaming' | 'waiting' | 'complete' | 'stopped' | 'interrupted' | 'failed'
 
+/** How a reply has ended, if it was not in the usual way. */
+export interface ReplyEnding {
+  /** What the SDK's `onError` has returned, or the message of a `Refusal`. */
+  readonly errorText?: string
+  /** Why the model has ended early: `length`, `content-filter` or `error`. */
+  readonly finishReason?: string
+}
+
+/** The message in the row of a reply. */
+export interface ReplyMessage extends ChatMessage, ReplyEnding {
+  /** While a reply is regenerated: the old one, and the ids of the rows that follow it. */
+  readonly replaces?: { readonly reply?: Pick<ChatRow, 'message' | 'status'>; readonly later: readonly string[] }
+}
+
 /** A question or a reply, as the application stores it. Each member is a column. */
 export interface ChatRow<Message extends ChatMessage = ChatMessage> {
   /** The primary key. That of a reply is its question's, followed by `.reply`. */
@@ -65,8 +79,19 @@ export interface ChatStorage<Message extends ChatMessage = ChatMessage> {
   insert(row: ChatRow<Message>): Promise<boolean>
   /** Replaces the row with the same id if that still has `version`, and returns whether it has. */
   update(row: ChatRow<Message>, version: number): Promise<boolean>
-  /** Deletes the rows that an edit or a regenerated reply has made obsolete. */
+  /** Deletes the rows that a user has removed, or has made obsolete by editing or regenerating. */
   remove(ids: string[]): Promise<unknown>
+  /** Keeps files and other large parts out of the rows. Default: they stay in `message`. */
+  readonly fileStore?: ChatFileStore | undefined
+}
+
+/** Keeps large content as text, by its chat and an id of 64 hexadecimal digits. */
+export interface ChatFileStore {
+  /** May be called again with the same id, and then has the same content. */
+  put(chat: string, id: string, content: string): Promise<unknown>
+  /** Returns undefined unless this very chat has the id. */
+  get(chat: string, id: string): Promise<string | undefined>
+  remove(chat: string, ids: string[]): Promise<unknown>
 }
 
 /** A part of a message or a chunk of a stream, with whatever members its type has. */
@@ -76,6 +101,7 @@ export interface Approval {
   readonly id: string
   readonly approved?: boolean
   readonly reason?: string
+  readonly isAutomatic?: boolean
 }
 
 export interface ToolPart extends Part {
@@ -98,6 +124,7 @@ export type Action =
   | { readonly type: 'send'; readonly id: string; readonly question: Question }
   | { readonly type: 'edit'; readonly id: string; readonly question: Question; readonly stream: string | null }
   | { readonly type: 'regenerate'; readonly id: string; readonly stream: string | null }
+  | { readonly type: 'retry'; readonly id: string; readonly stream: string | null }
   | { readonly type: 'approve'; readonly id: string; readonly approval: Approval }
   | {
       readonly type: 'output'
@@ -108,7 +135,7 @@ export type Action =
       readonly errorText?: string | undefined
     }
   | { readonly type: 'claim' | 'release'; readonly id: string; readonly stream: string | null; readonly page: string }
-  | { readonly type: 'stop' | 'settle'; readonly id: string }
+  | { readonly type: 'stop' | 'settle' | 'remove'; readonly id: string }
 
 /** The endpoint's answer to an action. */
 export interface Answer {

@@ -2,15 +2,15 @@
 import type { MaybeRefOrGetter } from 'vue'
 import { hook } from '../makers/vue.js'
 import type { Refs } from '../vue.js'
-import type { ChatOptions, PagedChatHook } from './chat-types.js'
+import type { ChatOptions, ChatSessionHook } from './chat-types.js'
 import { chatHook, FUNCTIONS, VALUES } from './hook.js'
 import type { ChatMessage } from './types.js'
 
-export type { PagedChatHook } from './chat-types.js'
+export type { ChatSessionHook, PagedChatHook } from './chat-types.js'
 
 /** The messages of a chat with their replies as they are written, and the user's actions. */
 export function useLiveChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
   options: MaybeRefOrGetter<ChatOptions<Row>>,
-): Refs<PagedChatHook<Message, Row>> {
+): Refs<ChatSessionHook<Message, Row>> {
   return hook(chatHook, VALUES, FUNCTIONS)(options)
 }

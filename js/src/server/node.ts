@@ -4,6 +4,7 @@ import type { Handler } from './handler.js'
 /** The parts of Node's `IncomingMessage` that the adapter uses. */
 export interface NodeRequest extends AsyncIterable<Uint8Array> {
   readonly method?: string | undefined
+  readonly url?: string | undefined
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
   readonly readableEnded: boolean
   readonly complete: boolean
@@ -50,9 +51,10 @@ function toRequest(incoming: NodeRequest, signal: AbortSignal): Request {
     if (name.startsWith(':')) continue // a pseudo-header of HTTP/2
     for (const value of [values].flat()) headers.append(name, value)
   }
-  // The handler reads no URL, and rejects all other methods alike.
+  // Handlers read no path, and no query but that of a GET. They reject all other methods alike.
+  const query = (incoming.method === 'GET' && /\?.*/.exec(incoming.url ?? '')?.[0]) || ''
   const init = incoming.method === 'POST' ? { method: 'POST', body: bodyOf(incoming), duplex: 'half' } : {}
-  return new Request('http://localhost/', { headers, signal, ...init })
+  return new Request(`http://localhost/${query}`, { headers, signal, ...init })
 }
 
 function bodyOf(incoming: NodeRequest): BodyInit {

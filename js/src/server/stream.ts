@@ -13,6 +13,11 @@ export interface StreamOptions {
    * `durable_streams.idle`.
    */
   readonly lease?: boolean | undefined
+  /**
+   * The least time between two requests of this writer, for platforms that limit the requests of an
+   * invocation. It is at most 5,000, and must be well below the stream's `lease`. Default 50.
+   */
+  readonly intervalMs?: number | undefined
 }
 
 /** The writer of one durable stream of JSON values. End it with `close`, `fail` or `pipe`. */
@@ -43,6 +48,13 @@ export interface StreamWriter<Value = unknown> {
   pipe(source: ReadableStream<Value> | AsyncIterable<Value>): Promise<ClosedBy>
 }
 
+/** A writer for this package's own use. */
+export interface FlushingWriter<Value> extends StreamWriter<Value> {
+  /** Waits until all earlier values are stored. It returns false if the stream has ended. */
+  flush(): Promise<boolean>
+}
+
+const MAX_INTERVAL_MS = 5000
 // A write of several values has at most this length. A larger backlog is sent without a tick.
 const BATCH_LENGTH = 128 << 10
 // A restart of a node should not cost a reply.
@@ -58,24 +70,40 @@ const WATCH_PAUSE_MS = 1000
 // abort.
 const DRAIN_MS = 1000
 
+export function checkInterval(ms: number | undefined): void {
+  if (ms !== undefined && !(ms >= 0 && ms <= MAX_INTERVAL_MS))
+    throw new TidewireError('CONFIG_INVALID', { cause: `intervalMs is ${ms}, want 0 to ${MAX_INTERVAL_MS}` })
+}
+
 /** Creates a stream of JSON values. Each stream needs a name of its own. */
 export async function createStream<Value>(
-  given: Endpoint,
+  endpoint: Endpoint,
   name: string,
   options?: StreamOptions,
 ): Promise<StreamWriter<Value>> {
+  const { flush: _, ...writer } = await createFlushingWriter<Value>(endpoint, name, options)
+  return writer
+}
+
+export async function createFlushingWriter<Value>(
+  given: Endpoint,
+  name: string,
+  options?: StreamOptions,
+): Promise<FlushingWriter<Value>> {
+  checkInterval(options?.intervalMs)
   const id = crypto.randomUUID()
   const wantsLease = !!options?.lease
   const leased = wantsLease && (await createLeased(given, name, id))
   if (!leased) await createAlone(given, name, wantsLease)
   const retryMs = given.retryMs ?? RETRY_MS
   const endpoint = { ...given, retryMs: wantsLease ? Math.max(retryMs, RETRY_MS) : retryMs }
-  const writer = new Writer<Value>(endpoint, name, id, leased)
+  const writer = new Writer<Value>(endpoint, name, id, leased, options?.intervalMs ?? TICK_MS)
   return {
     name,
     url: `${String(endpoint.url).replace(/\/$/, '')}/v1/${pathOf(name)}`,
     signal: writer.signal,
     write: (value) => writer.write(value),
+    flush: () => writer.flush(),
     close: () => writer.close('writer'),
     fail: () => writer.fail(),
     pipe: (source) => writer.pipe(source),
@@ -101,6 +129,7 @@ class Writer<Value> {
   /** Ends the requests and waits in progress once there is an ending. */
   readonly #ended = new AbortController()
   readonly #leased: boolean
+  readonly #intervalMs: number
   /** Settles when the writer has an ending, and has told the server. */
   readonly #running: Promise<void>
   /** Until then, each write is a request of its own. */
@@ -117,8 +146,14 @@ class Writer<Value> {
   #wake = () => {}
   /** The calls of `write` that wait for room in the queue. */
   #blocked: (() => void)[] = []
+  /** How many values have been queued so far, and how many of those the server has stored. */
+  #written = 0
+  #stored = 0
+  /** The calls of `flush` that wait, each for a count of stored values. The counts ascend. */
+  readonly #flushes: { readonly count: number; readonly resolve: () => void }[] = []
 
-  constructor(endpoint: Endpoint, name: string, id: string, leased: boolean) {
+  constructor(endpoint: Endpoint, name: string, id: string, leased: boolean, intervalMs: number) {
+    this.#intervalMs = intervalMs
     this.#endpoint = endpoint
     this.#name = name
     this.#id = id
@@ -137,6 +172,7 @@ class Writer<Value> {
     try {
       const text = JSON.stringify(value) ?? 'null'
       this.#queue.push(text)
+      this.#written++
       this.#queuedLength += text.length
     } catch (error) {
       this.#invalid = new TidewireError('DATA_INVALID', { cause: `a value has no JSON form: ${error}` })
@@ -146,6 +182,15 @@ class Writer<Value> {
     }
     this.#wake()
     if (this.#queuedLength > BATCH_LENGTH) await new Promise<void>((resolve) => this.#blocked.push(resolve))
+  }
+
+  async flush(): Promise<boolean> {
+    if (!this.#ending && this.#stored < this.#written) {
+      const stored = new Promise<void>((resolve) => this.#flushes.push({ count: this.#written, resolve }))
+      this.#wake()
+      await stored
+    }
+    return !this.#ending
   }
 
   async close(by: ClosedBy): Promise<ClosedBy> {
@@ -202,8 +247,11 @@ class Writer<Value> {
       if (this.#ending) return
       const large = this.#queuedLength > BATCH_LENGTH
       let write: Write | undefined
+      let taken = 0
       const take = () => {
-        write ??= this.#takeWrite(large)
+        if (write) return write
+        write = this.#takeWrite(large)
+        taken = this.#written - this.#queue.length
         return write
       }
       const { stored, closedBy } = await retry(this.#endpoint, this.#ended.signal, () => this.#attempt(take, large))
@@ -213,7 +261,25 @@ class Writer<Value> {
       renewalMs = data ? SHORTEST_RENEWAL_MS : Math.min(2 * renewalMs, LONGEST_RENEWAL_MS)
       if (close && stored) this.#finish({ kind: 'closed', by: closedBy ?? close })
       else if (closedBy) this.#noteClosing(closedBy)
+      else this.#noteStored(taken)
+      if (this.#intervalMs > TICK_MS) await this.#rest()
     }
+  }
+
+  #noteStored(count: number): void {
+    this.#stored = count
+    while (this.#flushes[0] && this.#flushes[0].count <= count) this.#flushes.shift()?.resolve()
+  }
+
+  /** Waits for the interval, unless somebody waits for the next write. */
+  async #rest(): Promise<void> {
+    const isUrgent = () => this.#ending || this.#closing || this.#flushes.length || this.#queuedLength > BATCH_LENGTH
+    if (isUrgent()) return
+    const urgent = new AbortController()
+    this.#wake = () => {
+      if (isUrgent()) urgent.abort()
+    }
+    await sleep(this.#intervalMs, urgent.signal)
   }
 
   /** Waits for somebody else to close the stream, which a silent writer would not notice. */
@@ -300,6 +366,7 @@ class Writer<Value> {
     this.#ended.abort()
     this.#wake()
     this.#unblock()
+    for (const { resolve } of this.#flushes.splice(0)) resolve()
   }
 }
 
