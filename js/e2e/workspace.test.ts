@@ -148,6 +148,22 @@ async function stopAt(page: Page, text: string): Promise<void> {
   }, text)
 }
 
+/** Both see a picture and why its reply has failed. Only the one who has asked can retry. */
+async function attachAndRetry(ann: Page, bob: Page): Promise<void> {
+  await ann.locator('[type=file]').setInputFiles(fileURLToPath(new URL('../../docs/workspace.png', import.meta.url)))
+  await ask(ann, 'Fail once')
+  for (const page of [ann, bob])
+    await shows(page, '.failure').toEqual(['The assistant is busy. Try again in a moment.'])
+  const picture = bob.locator('.attachment img')
+  await expect.poll(() => picture.evaluate((image: HTMLImageElement) => image.naturalWidth)).toBeGreaterThan(0)
+  expect((await fetch(site + (await picture.getAttribute('src')))).status).toBe(403)
+  await shows(bob, '.actions').toEqual([])
+  await lookAt(ann, 'failed')
+  await ann.getByRole('button', { name: 'Retry' }).first().click()
+  await shows(bob, REPLY).toEqual(['This time it has worked.'])
+  await shows(bob, '.failure').toEqual([])
+}
+
 /** The assistant changes the note only with the approval of who has asked. A restore undoes it. */
 async function approveAndRestore(ann: Page, bob: Page): Promise<void> {
   await press(ann, 'Versions')
@@ -320,6 +336,7 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   expect(await ann.locator(REPLY).innerText()).not.toContain('instead.')
   await lookAt(ann, 'stopped')
 
+  await attachAndRetry(ann, bob)
   await approveAndRestore(ann, bob)
   await leaveAndReturn(ann, bob)
   await shareAndRevoke(ann, errors)

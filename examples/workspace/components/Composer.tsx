@@ -1,4 +1,4 @@
-import { useState } from 'react'
+import { useRef, useState } from 'react'
 import { local } from 'tidewire/local'
 import { useMutation, useOutbox } from 'tidewire/react'
 import { sendMessage } from '@/tidewire.gen'
@@ -12,6 +12,8 @@ interface Props {
 
 export function Composer({ conversation, chat, onTyping }: Props) {
   const [draft, setDraft] = useState('')
+  const [file, setFile] = useState<File>()
+  const picker = useRef<HTMLInputElement>(null)
   const send = useMutation(sendMessage)
   const { failed } = useOutbox()
   const body = draft.trim()
@@ -23,8 +25,11 @@ export function Composer({ conversation, chat, onTyping }: Props) {
 
   async function ask() {
     edit('')
+    setFile(undefined)
+    if (await chat.sendMessage({ text: body, files: file && [file] })) return
     // A question does not wait in the outbox, so one that has failed returns to the field.
-    if (!(await chat.sendMessage({ text: body }))) setDraft((typed) => typed || body)
+    setDraft((typed) => typed || body)
+    setFile((chosen) => chosen ?? file)
   }
 
   return (
@@ -32,6 +37,7 @@ export function Composer({ conversation, chat, onTyping }: Props) {
       className="composer"
       onSubmit={(event) => {
         event.preventDefault()
+        if (file) return void ask()
         send({ id: local.id(), conversation, body })
         edit('')
         chat.jumpToNewest()
@@ -49,6 +55,14 @@ export function Composer({ conversation, chat, onTyping }: Props) {
           </button>
         </p>
       ))}
+      {file && (
+        <p className="attached">
+          For the assistant: {file.name}
+          <button type="button" className="plain" onClick={() => setFile(undefined)}>
+            Detach
+          </button>
+        </p>
+      )}
       <input
         aria-label="Message"
         placeholder="Write a message"
@@ -57,6 +71,18 @@ export function Composer({ conversation, chat, onTyping }: Props) {
         onChange={(event) => edit(event.target.value)}
         onBlur={() => onTyping(false)}
       />
+      <input
+        ref={picker}
+        type="file"
+        hidden
+        onChange={({ target }) => {
+          setFile(target.files?.[0])
+          target.value = '' // The same file can then be chosen again.
+        }}
+      />
+      <button type="button" onClick={() => picker.current?.click()}>
+        Attach
+      </button>
       <button type="button" disabled={!body} onClick={ask}>
         Ask assistant
       </button>

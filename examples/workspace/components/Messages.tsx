@@ -1,6 +1,7 @@
 import { useEffect } from 'react'
 import { useMutation } from 'tidewire/react'
 import { markRead } from '@/tidewire.gen'
+import { Attachment } from './Attachment'
 import { Avatar } from './Avatar'
 import type { User } from './client'
 import { type Chat, Reply } from './Reply'
@@ -18,6 +19,7 @@ function Message({ message: { author, parts, status, row }, me }: { message: Cha
         {row && status !== 'sending' ? <Time at={row.created_at} /> : <small>Sending…</small>}
       </header>
       <p>{parts.map((part) => part.type === 'text' && part.text)}</p>
+      {parts.map((part) => part.type === 'file' && <Attachment key={part.url} file={part} me={me} />)}
     </article>
   )
 }

@@ -1,12 +1,12 @@
 import type { ToolUIPart, UIDataTypes, UIMessage } from 'ai'
-import type { PagedChatHook } from 'tidewire/ai/react'
+import type { ChatSessionHook } from 'tidewire/ai/react'
 import type { MessagesRow } from '@/tidewire.gen'
 import type { User } from './client'
 import { Time } from './Time'
 
 type Tools = { addToNote: { input: { text: string }; output: string } }
 export type ChatMessage = UIMessage<unknown, UIDataTypes, Tools>
-export type Chat = PagedChatHook<ChatMessage, MessagesRow>
+export type Chat = ChatSessionHook<ChatMessage, MessagesRow>
 
 interface Props {
   readonly chat: Chat
@@ -45,8 +45,8 @@ function ToolCall({ chat, turn, me, call }: Props & { call: ToolUIPart<Tools> })
 }
 
 export function Reply({ chat, turn, me }: Props) {
-  const { id, parts, status, row } = turn
-  const ending = ENDINGS[status]
+  const { id, parts, status, row, errorText, finishReason } = turn
+  const ending = ENDINGS[status] ?? (finishReason && 'Cut short')
   return (
     <article className="assistant" aria-busy={status === 'streaming'} data-cut={!!ending}>
       <span className="avatar" aria-hidden>
@@ -63,6 +63,17 @@ export function Reply({ chat, turn, me }: Props) {
         return <ToolCall key={part.toolCallId} chat={chat} turn={turn} me={me} call={part} />
       })}
       {ending && <small className="badge">{ending}</small>}
+      {errorText && <small className="failure">{errorText}</small>}
+      {ending && turn.author === me.id && (
+        <div className="actions">
+          <button type="button" onClick={() => chat.retry({ messageId: id })}>
+            Retry
+          </button>
+          <button type="button" onClick={() => chat.remove({ messageId: id })}>
+            Delete question
+          </button>
+        </div>
+      )}
       {status === 'streaming' && !me.isGuest && (
         <button type="button" onClick={() => chat.stop({ messageId: id })}>
           Stop

@@ -1,4 +1,4 @@
-import { type LanguageModel, simulateReadableStream } from 'ai'
+import { APICallError, type LanguageModel, simulateReadableStream } from 'ai'
 
 type Model = Extract<LanguageModel, { specificationVersion: 'v4' }>
 type Prompt = Parameters<Model['doStream']>[0]['prompt']
@@ -9,12 +9,22 @@ const USAGE = {
   outputTokens: { total: 0, text: 0, reasoning: 0 },
 }
 
+let hasJustFailed = false
+
+/** Fails as a rate limit does, on every other call, so that a retry succeeds. */
+function failOnce(): { text: string } {
+  hasJustFailed = !hasJustFailed
+  if (!hasJustFailed) return { text: 'This time it has worked.' }
+  throw new APICallError({ message: 'Rate limit', url: '', requestBodyValues: {}, statusCode: 429, isRetryable: false })
+}
+
 /** Returns what the stand-in says, and the item that it wants to add to the note. */
 function answer(prompt: Prompt): { text: string; item?: string } {
   const part = prompt.at(-1)?.content.at(-1)
   if (typeof part === 'object' && part.type === 'tool-result')
     return { text: part.output.type === 'text' ? 'Done. It is in the note.' : 'I have left the note as it is.' }
   const question = typeof part === 'object' && part.type === 'text' ? part.text : ''
+  if (/^fail once/i.test(question)) return failOnce()
   const item = /^add (.+) to the note/i.exec(question)?.[1]
   if (item) return { text: 'I can do that, if you agree.', item }
   return {

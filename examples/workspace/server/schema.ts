@@ -49,6 +49,13 @@ export const messages = pgTable(
   (table) => [index('messages_by_chat').on(table.chat, table.createdAt, table.id)],
 )
 
+// The chat library keeps attachments here, so that a conversation opens without them.
+export const files = pgTable(
+  'files',
+  { chat: conversationId(), id: text().notNull(), content: text().notNull() },
+  (table) => [primaryKey({ columns: [table.chat, table.id] })],
+)
+
 // A marker has the time of the newest message that a user has seen.
 export const markers = pgTable(
   'markers',
