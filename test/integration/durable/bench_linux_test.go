@@ -231,11 +231,14 @@ func runReplies(b *testing.B, p peer, client *http.Client, follow follower, repl
 // The server "tidewire" gets batches of writes and subscriptions. "protocol" is the same one with a
 // request for each append, and server-sent events. TIDEWIRE_REFERENCE names a directory in which
 // @durable-streams/server is installed, and TIDEWIRE_PROFILE a file for the server's CPU profile.
-// Run with -benchtime=1x.
+// TIDEWIRE_BINARY replaces this commit's binary, for comparisons. Run with -benchtime=1x.
 func BenchmarkReplies(b *testing.B) {
 	const tokens = 500
-	binary := filepath.Join(b.TempDir(), "tidewire")
-	check(b, exec.Command("go", "build", "-o", binary, "../../../cmd/tidewire").Run())
+	binary := os.Getenv("TIDEWIRE_BINARY")
+	if binary == "" {
+		binary = filepath.Join(b.TempDir(), "tidewire")
+		check(b, exec.Command("go", "build", "-o", binary, "../../../cmd/tidewire").Run())
+	}
 	reference := os.Getenv("TIDEWIRE_REFERENCE")
 	for _, server := range []string{"tidewire", "protocol", "reference"} {
 		for _, replies := range []int{200, 1000} {
