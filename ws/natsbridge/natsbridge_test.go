@@ -40,18 +40,28 @@ func TestNATSThatCannotBeUsedIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = silent.Close() })
+	wantErrors(t, map[string]natsbridge.NATSConfig{
+		"no address":     {},
+		"nobody listens": {URL: "127.0.0.1:1"},
+		"two, nobody":    {URL: "127.0.0.1:1,127.0.0.1:2"},
+		"not a NATS":     {URL: web.Listener.Addr().String()},
+		"silent":         {URL: silent.Addr().String()},
+	})
+}
+
+func TestWrongSettingsForANATSAreAnError(t *testing.T) {
+	t.Parallel()
 	server := testenv.NATS(t, "--user", "app", "--pass", "secret")
-	for name, cfg := range map[string]natsbridge.NATSConfig{
-		"no address":       {},
-		"nobody listens":   {URL: "127.0.0.1:1"},
-		"two, nobody":      {URL: "127.0.0.1:1,127.0.0.1:2"},
-		"not a NATS":       {URL: web.Listener.Addr().String()},
-		"silent":           {URL: silent.Addr().String()},
+	wantErrors(t, map[string]natsbridge.NATSConfig{
 		"no password":      {URL: server.Addr},
 		"wrong password":   {URL: server.Addr, Connect: []nats.Option{nats.UserInfo("app", "wrong")}},
 		"prefix with gaps": {URL: "nats://app:secret@" + server.Addr, Prefix: "a b"},
 		"prefix for all":   {URL: "nats://app:secret@" + server.Addr, Prefix: "*"},
-	} {
+	})
+}
+
+func wantErrors(t *testing.T, configs map[string]natsbridge.NATSConfig) {
+	for name, cfg := range configs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cfg.Timeout = 500 * time.Millisecond
