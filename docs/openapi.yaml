@@ -966,6 +966,7 @@ paths:
           description: All that is committed, as one Yjs update.
           headers:
             Tidewire-State: {schema: {type: string}, description: "Names this content, for `Tidewire-If-State`."}
+            Tidewire-Authors: {schema: {type: string}, description: "Names the Yjs clients that have written, for `Tidewire-If-State`."}
           content: {application/octet-stream: {}}
         default: {$ref: "#/components/responses/Problem"}
     post:
@@ -973,7 +974,7 @@ paths:
       operationId: editDocument
       security: [{key: []}]
       parameters:
-        - {name: Tidewire-If-State, in: header, schema: {type: string}, description: "The `Tidewire-State` of a read. If the document has changed since, the edit fails with `CONFLICT`."}
+        - {name: Tidewire-If-State, in: header, schema: {type: string}, description: "The `Tidewire-State` or `Tidewire-Authors` of a read. If that value has changed since, the edit fails with `CONFLICT`."}
         - {name: name, in: path, required: true, schema: {type: string}, description: "The name of the document."}
         - {name: actor, in: query, schema: {type: string}, description: "A user whose guards apply, as the JSON of `{id, claims}`."}
       requestBody:

@@ -148,6 +148,41 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     expect(counts.sort()).toEqual([1, 2, 3, 4])
   })
 
+  it('gives one text after two restores at once while somebody keeps typing', async () => {
+    const page = backend(database.page())
+    await page.seed(updateOf('Hello world'))
+    const version = await page.read()
+    await page.edit((doc) => doc.getText('text').delete(0, 11))
+
+    // Each upload of a restore follows a keystroke, and waits for the upload of the other restore.
+    const typist = new Y.Doc()
+    const send = globalThis.fetch
+    let other: (() => void) | undefined
+    let running = 2
+    vi.stubGlobal('fetch', async (url: string, init: RequestInit) => {
+      if (init.method !== 'POST') return send(url, init)
+      const headers = new Headers(init.headers)
+      headers.delete('tidewire-if-state')
+      typist.getText('notes').insert(0, 'x')
+      await send(url, { ...init, headers, body: Y.encodeStateAsUpdate(typist) as Uint8Array<ArrayBuffer> })
+      await new Promise<void>((resolve) => {
+        const waiting = other
+        other = waiting ? undefined : resolve
+        waiting?.()
+        if (waiting || running === 1) resolve()
+      })
+      return send(url, init)
+    })
+    onTestFinished(() => void vi.unstubAllGlobals())
+    const restore = async () => {
+      await page.restore(version)
+      running--
+      other?.()
+    }
+    await Promise.all([restore(), restore()])
+    expect(textOf(await page.read())).toBe('Hello world')
+  })
+
   it('sends changed with the authors, also after a crash', async () => {
     await backend(database.page()).seed(updateOf('before the crash'))
     await expect.poll(() => changes.length).toBeGreaterThan(0)

@@ -110,7 +110,7 @@ func (v *visit) load(ctx context.Context) (*loader, error) {
 }
 
 // read passes the merged document to send.
-func (v *visit) read(ctx context.Context, send func(data []byte)) error {
+func (v *visit) read(ctx context.Context, send func(state *yupdate.Update, data []byte)) error {
 	if err := v.authorize(ctx, access.Subscribe); err != nil {
 		return err
 	}
@@ -123,8 +123,7 @@ func (v *visit) read(ctx context.Context, send func(data []byte)) error {
 	if err := v.authorize(ctx, access.Subscribe); err != nil {
 		return err
 	}
-	_, data := v.doc.service.pack(stored.merged)
-	send(data)
+	send(v.doc.service.pack(stored.merged))
 	return nil
 }
 
@@ -144,7 +143,7 @@ func (v *visit) store(ctx context.Context, update *yupdate.Update, expected *con
 	if news.IsEmpty() {
 		return false, nil
 	}
-	if expected != nil && expected.state != stateOf(present) {
+	if expected != nil && !expected.holdsFor(state, present) {
 		return false, errStateChanged
 	}
 	if size := len(present) + news.Growth(); size > d.decl.Load().MaxBytes {
@@ -157,7 +156,7 @@ func (v *visit) store(ctx context.Context, update *yupdate.Update, expected *con
 		return false, errIncomplete
 	}
 	r := v.rowOf(news)
-	if err := v.insert(ctx, r, expected); err != nil {
+	if err := v.insert(ctx, r, expected, state); err != nil {
 		return false, err
 	}
 	v.noteStored(r)

@@ -58,7 +58,7 @@ func (s *Service) visitOf(ctx context.Context, r *http.Request) (*visit, error) 
 }
 
 func (s *Service) serveRead(ctx context.Context, v *visit, w http.ResponseWriter, _ *http.Request) error {
-	return v.read(ctx, func(data []byte) {
+	return v.read(ctx, func(state *yupdate.Update, data []byte) {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(s.cfg.Timeout))
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Length", strconv.Itoa(len(data)))
@@ -66,6 +66,7 @@ func (s *Service) serveRead(ctx context.Context, v *visit, w http.ResponseWriter
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Tidewire-Max-Bytes", strconv.Itoa(v.doc.decl.Load().MaxBytes))
 		w.Header().Set(stateHeader, stateOf(data))
+		w.Header().Set(authorsHeader, authorsOf(state))
 		_, _ = w.Write(data) // The backend has left, and reads again.
 	})
 }

@@ -48,8 +48,8 @@ export interface BackendDocument<Doc> {
   edit<Result>(change: (doc: Doc) => Result, options?: BackendDocumentOptions): Promise<Awaited<Result>>
   /**
    * Brings back the content of a version, which is an earlier result of `read` or its update. The
-   * restore is an edit, so open and offline editors merge it like any other. It starts over if the
-   * document changes meanwhile, so two restores at once do not both insert the content.
+   * restore is an edit, so open and offline editors merge it like any other. It starts over if a
+   * new author writes meanwhile, so two restores at once do not both insert the content.
    */
   restore(version: Uint8Array | Doc, options?: BackendDocumentOptions): Promise<void>
 }
@@ -73,7 +73,8 @@ export function createDocument<Doc>(
 
   async function download(options: BackendDocumentOptions | undefined) {
     const reply = await exchange(endpoint(), { path, query: queryOf(options), expects: 'tidewire-max-bytes' })
-    return { update: reply.body, state: reply.headers.get('tidewire-state') }
+    const { body: update, headers } = reply
+    return { update, state: headers.get('tidewire-state'), authors: headers.get('tidewire-authors') }
   }
 
   /** An update that is sent twice changes nothing the second time, so retries are safe. */
@@ -143,10 +144,9 @@ export function createDocument<Doc>(
       const past = updateOf(version)
       const Y = yjs()
       for (let attempt = 1; ; attempt++) {
-        const { update, state } = await download(options)
-        // Editors who never pause must not prevent a restore, so the last attempt merges.
-        const ifState = attempt < ATTEMPTS ? state : null
-        if (await succeeds(upload(path, undoSince(Y, past, update), options, ifState), attempt)) return
+        // Every restore is a new author. Those who are typing already must not hold it up.
+        const { update, authors } = await download(options)
+        if (await succeeds(upload(path, undoSince(Y, past, update), options, authors), attempt)) return
       }
     },
   }

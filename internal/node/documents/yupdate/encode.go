@@ -3,6 +3,7 @@ package yupdate
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 )
@@ -29,6 +30,9 @@ func ParseVector(data []byte, wanted func(client uint64) bool) (Vector, error) {
 
 // Has reports whether the update has items or deletions of a client.
 func (u *Update) Has(client uint64) bool { return u.clients[client] != nil }
+
+// Clients returns those for which [Update.Has] is true, in ascending order.
+func (u *Update) Clients() []uint64 { return slices.Sorted(maps.Keys(u.clients)) }
 
 // descending returns the clients in the order in which Yjs writes them.
 func (u *Update) descending() []uint64 {
