@@ -100,7 +100,8 @@ async function start(options: Partial<Options> = {}) {
   function open(user: string, more: Partial<ChatOptions> = {}) {
     const source = { id, query: query('chatMessages', { chat: id }), client: app.as(user) }
     const chat = createChat<ai.UIMessage>({ ...source, api, headers: { user }, ...more })
-    onTestFinished(chat.subscribe(() => {}))
+    const leave = chat.subscribe(() => {})
+    onTestFinished(leave)
     const messages = () => chat.getSnapshot().messages
     /** Waits until an action's reply is saved and shown, and returns the last message. */
     async function done(action: Promise<boolean>) {
@@ -111,7 +112,7 @@ async function start(options: Partial<Options> = {}) {
       return messages().at(-1)
     }
     const ask = (text: string, ...files: File[]) => done(chat.sendMessage({ text, files }))
-    return { ...chat, messages, done, ask }
+    return { ...chat, messages, done, ask, leave }
   }
   return { id, reply, authorize, rows, saved, open, lastPrompt: () => reply.mock.lastCall?.[0].messages ?? [] }
 }
@@ -306,6 +307,26 @@ it('runs a client tool after its approval', async () => {
   await ann.addToolApprovalResponse({ id, approved: true })
   await expect.poll(() => ann.messages()[1]?.status).toBe('complete')
   expect(ann.messages()[1]?.parts.filter(ai.isToolUIPart)).toMatchObject([{ output: 'Paid' }])
+  await saved()
+})
+
+it('marks a client tool whose page has left, and does not run it again', async () => {
+  const { reply, open, saved, lastPrompt } = await start({ repeatClientTools: false })
+  const pay = vi.fn(() => new Promise(() => {}))
+  const locate = vi.fn(() => 'At home')
+  const callOf = (toolName: string) => ({ type: 'tool-input-available', toolCallId: toolName, toolName, input: {} })
+  reply.mockImplementationOnce(says(callOf('pay'), callOf('locate'), { type: 'finish' }))
+  const first = open('ann', { tools: { pay } })
+  await first.sendMessage({ text: 'Pay' })
+  await expect.poll(() => pay.mock.calls.length).toBe(1)
+  first.leave()
+
+  const second = open('ann', { tools: { pay, locate } })
+  await expect.poll(() => locate.mock.calls.length).toBe(1)
+  expect(pay).toHaveBeenCalledTimes(1)
+  await expect.poll(() => second.messages()[1]?.status).toBe('complete')
+  const calls = [{ state: 'output-error', outcomeUnknown: true }, { output: 'At home' }]
+  expect(lastPrompt()[1]?.parts.filter(ai.isToolUIPart)).toMatchObject(calls)
   await saved()
 })
 

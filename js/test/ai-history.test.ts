@@ -46,6 +46,20 @@ it('leaves out an answered file after two rejections in a row, but not after one
   expect(hasLink(rejected('b'), rejected('c'), answered)).toBe(false)
 })
 
+it('shows a photo again after an outage, unless the model then rejects it again', () => {
+  const photo = { ...LINK, url: 'data:image/png;base64,AAAA' }
+  const hasPhotoAfter = (...statuses: ChatRowStatus[]) => {
+    const later = statuses.flatMap((status, i) => turn(`q${i}`, [text('?')], status, []))
+    return historyOf([...turn('a', [photo], 'complete', [text('Nice')]), ...later])
+      .flatMap(partsOf)
+      .includes(photo)
+  }
+  expect(hasPhotoAfter('failed', 'failed', 'failed')).toBe(false)
+  expect(hasPhotoAfter('failed', 'failed', 'failed', 'complete')).toBe(true)
+  expect(hasPhotoAfter('failed', 'failed', 'complete', 'complete', 'failed')).toBe(true)
+  expect(hasPhotoAfter('failed', 'failed', 'complete', 'failed', 'complete', 'complete')).toBe(false)
+})
+
 it('cuts a long chat between turns, and shortens a turn that alone is too long', () => {
   const rows = ['a', 'b', 'c'].flatMap((id) => turn(id, [text('?'.repeat(1000))], 'complete', [text('Yes')]))
   for (const history of [historyOf(rows, 2500), historyOf(rows.slice(1))])

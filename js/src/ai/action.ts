@@ -110,7 +110,13 @@ function parseAction(action: Members): Action {
     }
     case 'claim':
     case 'release':
-      return { type, id, stream, page: idOf(action, 'page') }
+      return {
+        type,
+        id,
+        stream,
+        page: idOf(action, 'page'),
+        calls: Array.isArray(action.calls) ? action.calls : undefined,
+      }
     case 'stop':
     case 'settle':
     case 'remove':

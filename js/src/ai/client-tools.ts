@@ -26,7 +26,8 @@ export interface ClientToolsHost {
 /**
  * Runs the client tools of a user's replies. The user may have several pages, so each first claims
  * the reply from the handler, and keeps that claim while its tools run. If the page goes away
- * meanwhile, another one, or the same after a reload, runs the tools that lack a result.
+ * meanwhile, another one, or the same after a reload, runs the tools that lack a result, as far as
+ * the handler allows.
  */
 export class ClientTools {
   readonly #host: ClientToolsHost
@@ -80,7 +81,8 @@ export class ClientTools {
   }
 
   async #claimAndRun(id: string, stream: string | null, calls: readonly ToolPart[]): Promise<void> {
-    const claim = { type: 'claim', id, stream, page: this.#page } as const
+    const callIds = calls.map(({ toolCallId }) => toolCallId)
+    const claim = { type: 'claim', id, stream, page: this.#page, calls: callIds } as const
     const release = () => void this.#host._post({ ...claim, type: 'release' }).catch(() => {})
     const renewal = setInterval(() => this.#host._post(claim).catch(() => {}), RENEWAL_MS)
     globalThis.addEventListener?.('pagehide', release)

@@ -73,6 +73,11 @@ export interface ChatHandlerOptions<Message extends ChatMessage = ChatMessage> {
    * not counting files. Default: all that the storage loads.
    */
   readonly maxHistoryLength?: number | undefined
+  /**
+   * Whether another page runs a client tool again if the first one has left without a result. With
+   * false, the call ends with `outcomeUnknown` instead. Default true.
+   */
+  readonly repeatClientTools?: boolean | undefined
   /** The least time between two writes of a reply, up to 5,000. Default 50. */
   readonly intervalMs?: number | undefined
   /** Gets the errors that no page is told the cause of. Default `console.error`. */
@@ -175,6 +180,7 @@ export function createChatHandler<Message extends ChatMessage>(options: ChatEndp
       _files: filesOf(chat),
       _replies: repliesOf(chat),
       _maxHistoryLength: maxHistoryLength,
+      _repeatClientTools: options.repeatClientTools ?? true,
       _callModel: (call) => options.reply({ ...call, messages: call.messages as Message[], chat, user, body, request }),
     }
     return Response.json(await perform(context, action))

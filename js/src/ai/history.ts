@@ -1,5 +1,6 @@
 /** Chooses what a model sees of the earlier rows of a chat. */
 import { abridge, isBulky } from './abridge.js'
+import { isDataUrl } from './file-response.js'
 import { isFile, isOutput, isReasoning, partsOf, withParts } from './parts.js'
 import { isPlain, questionIdOf, replyIdOf } from './rows.js'
 import { settledParts } from './steps.js'
@@ -24,20 +25,42 @@ function wasRejected({ reply }: Exchange): boolean {
   return reply?.status === 'failed' && !partsOf(reply.message).some((part) => isOutput(part) || isReasoning(part))
 }
 
+const isLink = (part: Part): boolean => isFile(part) && !storedOf(part) && !isDataUrl(String(part.url))
+
+const hasLink = ({ question }: Exchange): boolean => partsOf(question.message).some(isLink)
+
 /**
- * Returns how many of the first exchanges may hold what the model no longer accepts, such as a link
- * that has expired. The sign is that two small questions in a row were rejected after them.
+ * Whether the model accepts the files and large parts of a history. Its rejection of them looks
+ * like an outage, and only the answers to later questions tell the two apart:
+ *
+ * - `accepted` becomes `doubted` after a rejection, and `withheld` after a second one in a row.
+ * - `withheld` becomes `offered` after an answer: the next question has all parts again.
+ * - `offered` becomes `accepted` after an answer. After a rejection, the parts stay out for good.
  */
+type Acceptance = 'accepted' | 'doubted' | 'withheld' | 'offered'
+
+/** Returns how many of the first exchanges may hold what the model does not accept. */
 function countSuspects(exchanges: readonly Exchange[]): number {
-  let suspects = 0
-  let rejections = 0
+  let acceptance = 'accepted' as Acceptance
+  let lasting = 0
   for (const [index, exchange] of exchanges.entries()) {
     if (!exchange.reply) continue
-    if (!wasRejected(exchange)) rejections = 0
-    else if (!partsOf(exchange.question.message).some(isBulky)) rejections++
-    if (rejections >= 2) suspects = index
+    if (!wasRejected(exchange)) {
+      acceptance = acceptance === 'withheld' ? 'offered' : 'accepted'
+      continue
+    }
+    // A large question explains its own rejection.
+    if (partsOf(exchange.question.message).some(isBulky)) continue
+    // Links expire so often that they are not offered again.
+    const mayHaveExpired = acceptance === 'doubted' && exchanges.slice(lasting, index).some(hasLink)
+    if (acceptance === 'offered' || mayHaveExpired) {
+      lasting = index
+      acceptance = 'accepted'
+    } else {
+      acceptance = acceptance === 'accepted' ? 'doubted' : 'withheld'
+    }
   }
-  return suspects
+  return acceptance === 'withheld' ? exchanges.length : lasting
 }
 
 function messagesOf({ question, reply }: Exchange): ChatMessage[] {

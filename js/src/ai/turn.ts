@@ -25,12 +25,19 @@ import type { Action, Answer, Approval, ChatMessage, ChatRow, Question, ReplyMes
 export const CLAIM_MS = 30_000
 /** How often an action is decided again because another request has changed its row. */
 const ATTEMPTS = 16
+/** The result of a client tool that must not be repeated, and whose page has gone. */
+const ABANDONED = {
+  state: 'output-error',
+  errorText: 'The page closed before this call had a result. The tool may or may not have run.',
+  outcomeUnknown: true,
+}
 
 export interface TurnContext {
   readonly _chat: string
   readonly _user: string
   readonly _files: Files
   readonly _maxHistoryLength: number | undefined
+  readonly _repeatClientTools: boolean
   readonly _replies: Replies
   readonly _callModel: (call: ModelCall) => Chunks | PromiseLike<Chunks>
 }
@@ -283,14 +290,24 @@ class Turn {
   }
 
   /** Lets one page at a time run the client tools of the reply. */
-  async #claim({ type, page, stream }: ActionOf<'claim' | 'release'>): Result {
+  async #claim({ type, page, stream, calls: wanted }: ActionOf<'claim' | 'release'>): Result {
     const reply = this.#reply
     if (reply?.status !== 'waiting' || reply.stream !== stream) return this.#unchanged()
     const [holder, until] = reply.claim?.split(' ') ?? []
     if (type === 'release') return holder === page ? this.#update(reply, { claim: null }) : this.#unchanged()
     if (holder !== page && Number(until) > Date.now()) return this.#unchanged()
-    const answer = await this.#update(reply, { claim: `${page} ${Date.now() + CLAIM_MS}` })
     const calls = toolsOf(reply.message).filter(awaitsOutput)
+    const abandoned = calls.find(({ startedBy }) => startedBy !== undefined && startedBy !== page)
+    if (abandoned) {
+      await this.#respond(abandoned, ABANDONED)
+      return undefined // The next reading finds the calls that are left.
+    }
+    let { message } = reply
+    if (!this.#context._repeatClientTools) {
+      const starting = calls.filter(({ toolCallId }) => !wanted || wanted.includes(toolCallId))
+      for (const call of starting) message = withPart(message, call, { startedBy: page })
+    }
+    const answer = await this.#update(reply, { message, claim: `${page} ${Date.now() + CLAIM_MS}` })
     return answer && { ...answer, calls: calls.map(({ toolCallId }) => toolCallId) }
   }
 

@@ -134,7 +134,14 @@ export type Action =
       readonly output?: unknown
       readonly errorText?: string | undefined
     }
-  | { readonly type: 'claim' | 'release'; readonly id: string; readonly stream: string | null; readonly page: string }
+  | {
+      readonly type: 'claim' | 'release'
+      readonly id: string
+      readonly stream: string | null
+      readonly page: string
+      /** The calls that the page will run. An older page does not say, and may run all. */
+      readonly calls?: readonly unknown[] | undefined
+    }
   | { readonly type: 'stop' | 'settle' | 'remove'; readonly id: string }
 
 /** The endpoint's answer to an action. */
