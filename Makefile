@@ -156,7 +156,7 @@ go-test go-race go-neighbours go-faults:
 postgres-newest:
 	GO="$(GO)" GO_TEST_FLAGS=-vet=off scripts/test-matrix analysis
 
-js-test js-server js-package e2e: export NO_COLOR = 1
+js-lint js-test js-server js-package e2e: export NO_COLOR = 1
 
 js-lint: $(ALL_MODULES) $(if $(RUN_DIR),,js-build)
 	cd js && $(NPM) run --silent lint:built

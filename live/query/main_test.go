@@ -9,6 +9,8 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
+//testenv:norace The compiler starts no goroutine. Only its tests do, to ask the databases.
+
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
 // random returns a generator whose seed is logged and can be set by TIDEWIRE_TEST_SEED.
