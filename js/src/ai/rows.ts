@@ -108,5 +108,5 @@ function settleCall(part: ToolPart): ToolPart[] {
   const approval = part.approval?.approved ? part.approval : undefined
   const outcomeUnknown = part.state === 'approval-requested' ? undefined : true
   const result = { state: 'output-error', errorText, outcomeUnknown, output: undefined, preliminary: undefined }
-  return [changed(part, { ...result, approval })]
+  return [changed(part, { ...result, approval, startedBy: undefined })]
 }

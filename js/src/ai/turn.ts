@@ -102,7 +102,8 @@ class Turn {
       throw conflict('the message is a plain one, and not a question to the model')
     if (action.type === 'send') return this.#send(action.question)
     const question = this.#question
-    if (!question) throw new TidewireError('RECORD_GONE', { cause: 'the chat has no such message' })
+    if (!question)
+      throw new TidewireError('RECORD_GONE', { cause: 'the chat has no such message, or it is too old to change' })
     switch (action.type) {
       case 'edit':
         return this.#edit(question, action)
@@ -283,7 +284,7 @@ class Turn {
   async #respond(call: ToolPart, response: object): Result {
     const reply = this.#reply
     if (reply?.status !== 'waiting') throw conflict('the reply does not wait for a response')
-    const message = withPart(reply.message, call, response)
+    const message = withPart(reply.message, call, { ...response, startedBy: undefined })
     if (toolsOf(message).some(awaitsUser)) return this.#update(reply, { message })
     const run = await this.#context._replies._begin(reply, message)
     return run && this.#run(run, (this.#question as ChatRow).message)
