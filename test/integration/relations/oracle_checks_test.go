@@ -18,7 +18,7 @@ func (tr *trial) checkSharing() {
 	tr.counts.SharedResults += shared
 	for _, v := range tr.viewers {
 		seesBoard := tr.queries[v.query].Name == "board" && tr.expected(v, 0) != "[]"
-		if tr.shareable && tr.failing == nil && seesBoard && shared == 0 {
+		if tr.shareable && tr.form != evaluated && tr.failing == nil && seesBoard && shared == 0 {
 			tr.fail(v, "no result is shared")
 		}
 	}
@@ -237,7 +237,7 @@ func (tr *trial) fail(v *viewer, format string, args ...any) {
 	tr.t.Helper()
 	var report strings.Builder
 	fmt.Fprintf(&report, format+"\n", args...)
-	fmt.Fprintf(&report, "%srules: %q\n", tr.describe(v), tr.rules)
+	fmt.Fprintf(&report, "%srules: %q\n%s\n", tr.describe(v), tr.rules, tr.policies)
 	for _, sql := range tr.setup {
 		if strings.HasPrefix(sql, "CREATE TABLE") || strings.HasPrefix(sql, "ALTER") {
 			fmt.Fprintln(&report, sql)

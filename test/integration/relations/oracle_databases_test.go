@@ -52,6 +52,8 @@ func openSQLiteForSeed(t testing.TB, seed uint64) *database {
 // withoutFeed is a database whose changes never arrive, for an engine that only reads.
 type withoutFeed struct{ feed.Database }
 
+func (d withoutFeed) Unwrap() feed.Database { return d.Database }
+
 func (withoutFeed) Probe(context.Context) error { return nil }
 
 func (withoutFeed) Run(ctx context.Context, sink feed.Sink) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -90,6 +91,25 @@ func (w *workspace) board(name string) query.Definition {
 	return def
 }
 
+// inbox returns the issues with the latest or the most activity. Its order and its junction read
+// entities that often inherit the rule of the issue.
+func (w *workspace) inbox(name string) query.Definition {
+	const through = "VISIBLE issue_label (issue_id, label_id)"
+	def := query.Definition{Name: name, Entity: "issue", Order: "i0 DESC NULLS LAST", Limit: 3, Columns: w.columns()}
+	def.Where = fmt.Sprint(pick(w.Rand, "", "project_id = $p AND "), "id < ", firstBulkID)
+	activity := pick(w.Rand,
+		query.Include{One: "comment", On: map[string]string{"issue_id": "id"}, Order: "id DESC"},
+		query.Include{Count: "comment", By: "issue_id"},
+		query.Include{Max: "comment.v", By: "issue_id"},
+		query.Include{Count: "label", Through: through},
+	)
+	if activity.One != "" {
+		def.Order = "i0.id DESC NULLS LAST"
+	}
+	def.Include = map[string]query.Include{"i0": activity, "labels": {Many: "label", Through: through}}
+	return def
+}
+
 // overLarge returns a list whose includes aggregate the children that [workspace.addBulk] has made.
 func (w *workspace) overLarge(name string) query.Definition {
 	parent := referencesOf(w.large)[0]
@@ -110,7 +130,7 @@ func (w *workspace) overLarge(name string) query.Definition {
 
 // randomQueries returns the queries that a [trial] follows.
 func (w *workspace) randomQueries() []query.Definition {
-	all := []query.Definition{w.board("board"), w.list("l1"), w.list("l2"), w.list("l3"), w.list("l4"), w.totals("t1"), w.totals("t2")}
+	all := []query.Definition{w.board("board"), w.list("l1"), w.list("l2"), w.list("l3"), w.list("l4"), w.totals("t1"), w.totals("t2"), w.inbox("inbox")}
 	if w.large != "" {
 		all = append(all, w.overLarge("large"))
 	}
@@ -234,6 +254,8 @@ func (w *workspace) totals(name string) query.Definition {
 type oracleSQL struct {
 	*workspace
 	aliases int
+	// filtersTables means that a rule applies also where a query names the table, as a policy does.
+	filtersTables bool
 }
 
 // forAll returns a statement with a row for each actor and input, in the order of [askIndex].
@@ -254,10 +276,26 @@ func askIndex(actor, input int) int {
 
 // visible returns a FROM and a WHERE for the rows of an entity that the actor may see.
 func (o *oracleSQL) visible(entity string) string {
-	rule := visibleCall.ReplaceAllStringFunc(o.rules[entity], func(call string) string {
+	return " FROM " + entity + " WHERE (" + cmp.Or(o.expand(o.rules[entity]), "TRUE") + ")"
+}
+
+// expand replaces each VISIBLE by a subquery.
+func (o *oracleSQL) expand(rule string) string {
+	return visibleCall.ReplaceAllStringFunc(rule, func(call string) string {
 		return "(SELECT id" + o.visible(strings.TrimPrefix(call, "VISIBLE ")) + ")"
 	})
-	return " FROM " + entity + " WHERE (" + cmp.Or(rule, "TRUE") + ")"
+}
+
+var bareTable = regexp.MustCompile(` FROM \w+ WHERE`)
+
+// where returns the condition of a query or an include.
+func (o *oracleSQL) where(condition string) string {
+	if o.filtersTables {
+		condition = bareTable.ReplaceAllStringFunc(condition, func(from string) string {
+			return " FROM (SELECT *" + o.visible(strings.Fields(from)[1]) + ") " + o.alias() + " WHERE"
+		})
+	}
+	return "(" + cmp.Or(condition, "TRUE") + ")"
 }
 
 func (o *oracleSQL) alias() string {
@@ -312,7 +350,7 @@ func (o *oracleSQL) related(parent, parentTable string, inc query.Include) strin
 	case inc.Through != "":
 		j := junctions[[2]string{parentTable, table}]
 		links := " FROM " + j[0] + " WHERE TRUE"
-		if strings.HasPrefix(inc.Through, "VISIBLE ") {
+		if o.filtersTables || strings.HasPrefix(inc.Through, "VISIBLE ") {
 			links = o.visible(j[0])
 		}
 		link = "id IN (SELECT " + j[2] + links + " AND " + j[1] + " = parent.id)"
@@ -323,11 +361,14 @@ func (o *oracleSQL) related(parent, parentTable string, inc query.Include) strin
 	default:
 		link = inc.By + " = parent.id"
 	}
-	return o.visible(table) + strings.ReplaceAll(" AND "+link+" AND ("+cmp.Or(inc.Where, "TRUE")+")", "parent.", parent+".")
+	return o.visible(table) + strings.ReplaceAll(" AND "+link+" AND "+o.where(inc.Where), "parent.", parent+".")
 }
 
 func (o *oracleSQL) aggregate(parent, parentTable string, inc query.Include) string {
 	kind, _, column := inc.Target()
+	if kind == "one" { // An order names the id of such an include.
+		return "(SELECT id" + o.related(parent, parentTable, inc) + orderAndLimit(inc.Order, []string{"id"}, 1) + ")"
+	}
 	return "(SELECT " + kind + "(" + cmp.Or(column, "*") + ")" + o.related(parent, parentTable, inc) + ")"
 }
 
@@ -348,14 +389,14 @@ func (o *oracleSQL) include(parent, parentTable string, inc query.Include) strin
 // result returns a statement for the results of a query.
 func (o *oracleSQL) result(def query.Definition) string {
 	alias := o.alias()
-	from := o.visible(def.Entity) + " AND (" + cmp.Or(def.Where, "TRUE") + ")"
+	from := o.visible(def.Entity) + " AND " + o.where(def.Where)
 	if !def.Derived() {
 		object := o.object(alias, def.Entity, shownColumns(def.Entity, def.Columns), def.Include)
 		rows, order := "SELECT *"+from, def.Order
 		if direction, byInclude := strings.CutPrefix(order, "i0"); byInclude {
 			parent := o.alias()
 			rows = "SELECT *, " + o.aggregate(parent, def.Entity, def.Include["i0"]) + " AS sort FROM (" + rows + ") " + parent
-			order = "sort" + direction
+			order = "sort" + strings.TrimPrefix(direction, ".id")
 		}
 		limit := def.Limit
 		if def.Page.Size > 0 {

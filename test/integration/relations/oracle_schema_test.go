@@ -19,6 +19,8 @@ type workspace struct {
 	rules  map[string]string // by entity
 	// shareable means that the actor matters only through memberships, so that gates often apply.
 	shareable bool
+	// raises is the code with which the helper of evaluated policies refuses strangers, if it does.
+	raises string
 	// large names the table that also has rows with the ids from firstBulkID on, if any.
 	large      string
 	longBodies bool
@@ -100,6 +102,7 @@ func newWorkspace(r *rand.Rand, engine row.Engine, shareable bool) *workspace {
 		}
 	}
 	w.addBulk()
+	w.raises = pick(r, "", "", "raise_exception", "insufficient_privilege", "no_data_found")
 	if engine == row.PostgreSQL { // a table with pending checks cannot be altered
 		w.setup = append(w.setup, "SET CONSTRAINTS ALL IMMEDIATE")
 	}

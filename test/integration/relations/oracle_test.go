@@ -20,7 +20,7 @@ import (
 // Several actors follow the same random lists, includes and totals, while rows and memberships
 // change. Each frame that an actor receives is the result for that actor after some commit, and
 // never an earlier one than before. When the writes pause, the maintained result equals a fresh
-// read and the database's own answer.
+// read and the database's own answer. On PostgreSQL, that holds for each [ruleForm].
 //
 // TIDEWIRE_TEST_CONVERGENCE is the minutes of a longer run. Each schema is named by its seed, with
 // which TIDEWIRE_TEST_SEED makes it the first.
@@ -28,7 +28,16 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	minutes, _ := strconv.ParseFloat(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"), 64)
-	for name, open := range map[string]opener{"postgres": openTemporaryPostgres, "sqlite": openSQLiteForSeed} {
+	variants := map[string]struct {
+		open opener
+		form ruleForm
+	}{
+		"sqlite":     {openSQLiteForSeed, handWritten},
+		"postgres":   {openTemporaryPostgres, handWritten},
+		"translated": {openTemporaryPostgres, translated},
+		"evaluated":  {openTemporaryPostgres, evaluated},
+	}
+	for name, variant := range variants {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var total trialCounts
@@ -39,7 +48,10 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 				if seed%4 == 3 {
 					rounds = 40
 				}
-				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, open, &total).run(rounds) })
+				if variant.form != handWritten && minutes == 0 {
+					rounds = testenv.Quick(3, rounds)
+				}
+				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, variant.open, variant.form, &total).run(rounds) })
 			}
 			t.Logf("%+v", total)
 		})
@@ -67,6 +79,8 @@ type trialCounts struct {
 type trial struct {
 	*workspace
 	t             *testing.T
+	form          ruleForm
+	policies      string // the SQL that has created them, if any
 	counts        *trialCounts
 	db, rehearsal *database
 	e, fresh      *engine
@@ -115,8 +129,8 @@ type viewer struct {
 	state  int         // the earliest state that the last frame can show
 }
 
-func newTrial(t *testing.T, seed uint64, open opener, counts *trialCounts) *trial {
-	tr := &trial{t: t, counts: counts, db: open(t, seed), rehearsal: open(t, seed), seen: map[sighting][]int{}, received: map[*live.Entry][]receipt{}}
+func newTrial(t *testing.T, seed uint64, open opener, form ruleForm, counts *trialCounts) *trial {
+	tr := &trial{t: t, form: form, counts: counts, db: open(t, seed), rehearsal: open(t, seed), seen: map[sighting][]int{}, received: map[*live.Entry][]receipt{}}
 	tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine(), seed%3 != 0)
 	tr.db.exec(strings.Join(tr.setup, ";\n"))
 	tr.rehearsal.exec(strings.Join(tr.setup, ";\n"))
@@ -127,7 +141,8 @@ func newTrial(t *testing.T, seed uint64, open opener, counts *trialCounts) *tria
 	for _, table := range slices.Concat(entityTables, junctionTables) {
 		tr.db.table(table) // on SQLite, this begins to capture its changes
 	}
-	oracle := &oracleSQL{workspace: tr.workspace}
+	tr.createPolicies()
+	oracle := &oracleSQL{workspace: tr.workspace, filtersTables: form != handWritten}
 	tr.versionsSQL = oracle.versions()
 	tr.queries = tr.randomQueries()
 	for i, def := range tr.queries {
@@ -151,7 +166,8 @@ func (tr *trial) startEngines() {
 	tr.lingers = tr.IntN(2) == 0
 	options := live.Options{
 		Database: gated{tr.feed, &tr.e.gate, &tr.e.held}, Debounce: pick[time.Duration](tr.Rand, 1, 1, 20) * time.Millisecond, Retry: 20 * time.Millisecond, Linger: -1,
-		Settled: func(uint64, []*live.Entry) {},
+		RowSecurity: clientRole,
+		Settled:     func(uint64, []*live.Entry) {},
 		Publish: func(en *live.Entry, f live.Frame) {
 			tr.mu.Lock()
 			defer tr.mu.Unlock()
@@ -167,7 +183,7 @@ func (tr *trial) startEngines() {
 		tr.staleAfter = 400 * time.Millisecond
 		options.StaleAfter = tr.staleAfter
 	}
-	if tr.IntN(5) == 0 {
+	if tr.IntN(5) == 0 && tr.form == handWritten { // Its snapshots cannot switch roles.
 		tr.failing = &failingShared{Database: options.Database}
 		options.Database = tr.failing
 	}
@@ -183,10 +199,10 @@ func (tr *trial) startEngines() {
 			t.Errorf("audits have found %d differences", stats.Differences)
 		}
 	})
-	tr.fresh = &engine{t: t, Engine: run(t, live.Options{Database: withoutFeed{tr.db.Database}, Linger: -1})}
+	tr.fresh = &engine{t: t, Engine: run(t, live.Options{Database: withoutFeed{tr.db.Database}, RowSecurity: clientRole, Linger: -1})}
 	for _, e := range []*engine{tr.e, tr.fresh} {
 		for _, table := range slices.Concat(entityTables, junctionTables) {
-			check(t, e.DeclareEntity(live.Entity{Name: table, From: table, Visible: tr.rules[table]}))
+			check(t, e.DeclareEntity(tr.entity(table)))
 		}
 		for _, def := range tr.queries {
 			check(t, e.DeclareOver(def.Entity, def, nil))
@@ -202,6 +218,7 @@ func (tr *trial) run(rounds int) {
 	tr.counts.Schemas++
 	tr.recordState(tr.rehearsal)
 	tr.joinAll(tr.viewers)
+	tr.checkForm()
 	tr.checkSharing()
 	for i := range rounds {
 		if i == 20 {
@@ -316,7 +333,10 @@ func (tr *trial) round(commits int, next func() string) {
 	tr.settle()
 	for _, v := range tr.present() {
 		// A result that has lingered may have been waiting for a read since an earlier round.
-		tr.checkFrames(v, tr.lingers && v.joined != nil)
+		lingered := tr.lingers && v.joined != nil
+		// Under evaluated policies, the includes of a row that is read by its key may be ahead.
+		q := v.entry.Query()
+		tr.checkFrames(v, lingered || q.Role != "" && q.Nested != nil)
 		tr.checkResume(v)
 	}
 	tr.compare(tr.IntN(3) == 0)
