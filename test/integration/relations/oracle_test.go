@@ -132,6 +132,9 @@ type viewer struct {
 func newTrial(t *testing.T, seed uint64, open opener, form ruleForm, counts *trialCounts) *trial {
 	tr := &trial{t: t, form: form, counts: counts, db: open(t, seed), rehearsal: open(t, seed), seen: map[sighting][]int{}, received: map[*live.Entry][]receipt{}}
 	tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine(), seed%3 != 0)
+	if seed%3 == 1 { // The shortest run must have the most usual rule of a child.
+		tr.rules["comment"] = "issue_id IN VISIBLE issue"
+	}
 	tr.db.exec(strings.Join(tr.setup, ";\n"))
 	tr.rehearsal.exec(strings.Join(tr.setup, ";\n"))
 	if tr.engine == row.PostgreSQL { // without statistics, the oracle's plans are costly enough for JIT
