@@ -7,13 +7,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
 
 // PgBouncer starts PgBouncer in front of a database, with default options and the given pool mode
 // (session or transaction). It returns the URL of the same database and role through the pooler.
-func PgBouncer(t testing.TB, database, mode string) string {
+// Each further option is a line of its configuration.
+func PgBouncer(t testing.TB, database, mode string, options ...string) string {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -39,7 +41,8 @@ unix_socket_dir =
 auth_type = trust
 auth_file = users
 pool_mode = %s
-`, u.Hostname(), u.Port(), port, mode), 0o644))
+%s
+`, u.Hostname(), u.Port(), port, mode, strings.Join(options, "\n")), 0o644))
 	// It ends when its standard input closes, and so also when the test process dies.
 	cmd := exec.Command("sh", "-c", `"$0" ini >log 2>&1 & read -r _; kill -KILL $!; wait`, bin)
 	cmd.Dir = dir

@@ -70,6 +70,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live"
@@ -276,8 +277,8 @@ func (w *Write) runOne(ctx context.Context, tx Tx, in input, before json.RawMess
 		}
 		return mutation.Record{}, err
 	}
-	if r.deniedForOutdatedPlan(ctx, err) {
-		return mutation.Record{}, mutation.ErrAgain
+	if retrier, ok := tx.(sqltx.Retrier); ok && err != nil {
+		retrier.RetryIf(func() bool { return r.deniedForOutdatedPlan(ctx, err) })
 	}
 	if err != nil {
 		return mutation.Record{}, refusalOutermost(r.explainNullClaim(ctx, err))

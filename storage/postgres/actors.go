@@ -2,13 +2,9 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
@@ -28,9 +24,7 @@ import (
 //	SELECT … FROM pg_locks                the rollback releases the locks that show what was read
 //	ROLLBACK TO actor
 //
-// A write has a transaction of its own, and resets the session before it commits. Neither takes a
-// round trip of its own. For speed, a batched write without a client role does not reset its
-// session. The next read, or write of another kind, does that first.
+// A write has a transaction of its own, and a [writeSession] cleans up before it commits.
 
 // actorPhase is how far a snapshot has come with its actors.
 type actorPhase uint8
@@ -167,39 +161,3 @@ func (s *snapshot) Locked(ctx context.Context) (names []row.Name, err error) {
 
 // DiscardPlans implements [sqlrole.Catalog].
 func (c policyCatalog) DiscardPlans(discard bool) { c.d.plansHoldState.Store(discard) }
-
-// resetSession returns the statements with which a write removes what it has left in its session.
-// They come right before COMMIT. A rollback needs none.
-func (d *Database) resetSession() []sqltx.Statement {
-	statements := []sqltx.Statement{command(resetSettings), command("DISCARD TEMP")}
-	if len(d.poolerSettings) == 0 {
-		return statements
-	}
-	var calls []string
-	var args []any
-	for _, setting := range d.poolerSettings {
-		calls = append(calls, "pg_catalog.set_config($"+strconv.Itoa(len(args)+1)+", $"+strconv.Itoa(len(args)+2)+", false)")
-		args = append(args, setting[0], setting[1])
-	}
-	return append(statements, command("SELECT "+strings.Join(calls, ", "), args...))
-}
-
-// clearLeftovers returns the statement that removes the settings which batched writes have left on
-// a connection, or "" if there are none. It follows BEGIN.
-func (d *Database) clearLeftovers(conn *pgconn.PgConn) string {
-	if pipelineOf(conn, d.pooled).session == sessionClean {
-		return ""
-	}
-	return resetSettings + "; "
-}
-
-// readPoolerSettings returns the names and values that a pooler has applied with SET, for the
-// parameters of the URL or by its own configuration. RESET ALL would lose them.
-func readPoolerSettings(ctx context.Context, conn *pgconn.PgConn) ([][]string, error) {
-	settings, err := script(ctx, conn, `SELECT name, current_setting(name) FROM pg_catalog.pg_settings
-		WHERE source = 'session' AND name !~ '^transaction_' ORDER BY name`)
-	if err != nil {
-		return nil, fmt.Errorf("reading the pooler's settings: %w", err)
-	}
-	return settings, nil
-}

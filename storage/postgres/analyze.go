@@ -65,6 +65,7 @@ type analysis struct {
 func (a *analysis) run(ctx context.Context, d *Database, sql string) (*pgconn.StatementDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.Timeout)
 	defer cancel()
+	d.custom.declare(sql)
 	pooled, err := d.pool.forRead(ctx)
 	if err != nil {
 		return nil, err
@@ -72,7 +73,7 @@ func (a *analysis) run(ctx context.Context, d *Database, sql string) (*pgconn.St
 	defer pooled.Release() // closes a connection that is still in the transaction
 	a.conn = pooled.PgConn()
 	defer func() { _, _ = script(ctx, a.conn, "ROLLBACK") }()
-	if _, err := script(ctx, a.conn, "BEGIN READ WRITE; "+d.settings()); err != nil {
+	if _, err := script(ctx, a.conn, d.beginDiscarded("READ WRITE", d.settingCalls()...)); err != nil {
 		return nil, err
 	}
 	if err := a.checkVersion(ctx); err != nil {

@@ -225,15 +225,22 @@ func (c *collation) class() row.Collation {
 
 // types loads types, together with the base types of domains and the elements of arrays.
 func (d *Database) types(ctx context.Context, oids []uint32) (map[uint32]pgType, error) {
-	rows, err := d.catalog(ctx, `
+	rows, err := d.catalog(ctx, typesSQL, oidArray(oids))
+	if err != nil {
+		return nil, fmt.Errorf("postgres: catalog: %w", err)
+	}
+	return d.parseTypes(rows)
+}
+
+// typesSQL describes the types $1, and those that they are made of.
+const typesSQL = `
 WITH RECURSIVE needed (oid) AS (
 	SELECT DISTINCT unnest($1::oid[]) UNION SELECT x FROM needed JOIN pg_type p USING (oid), unnest(ARRAY[p.typbasetype, p.typelem]) x WHERE x <> 0)
 SELECT json_build_object('oid', oid::int8, 'type', typtype, 'array', typcategory = 'A' AND typlen = -1 AND oid NOT IN (22, 30), 'base', typbasetype::int8, 'elem', typelem::int8, 'notNull', typnotnull, 'mod', typtypmod, 'default', typdefault,
 	'name', format_type(oid, -1), 'schema', (SELECT nspname FROM pg_namespace n WHERE n.oid = typnamespace), 'labels', (SELECT json_agg(enumlabel ORDER BY enumsortorder) FROM pg_enum e WHERE e.enumtypid = p.oid))
-FROM pg_type p JOIN needed USING (oid)`, oidArray(oids))
-	if err != nil {
-		return nil, fmt.Errorf("postgres: catalog: %w", err)
-	}
+FROM pg_type p JOIN needed USING (oid)`
+
+func (d *Database) parseTypes(rows [][]string) (map[uint32]pgType, error) {
 	types := map[uint32]pgType{}
 	for _, r := range rows {
 		var t pgType

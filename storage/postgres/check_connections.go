@@ -34,7 +34,7 @@ func (d *Database) CheckConnections(ctx context.Context, nodes, each int) []Find
 }
 
 func (c *check) connections(ctx context.Context, nodes, each int) {
-	if c.d.pooled {
+	if c.d.pooled && !c.d.proxied {
 		return
 	}
 	rows := c.ask(ctx, roomSQL, applicationName)

@@ -81,7 +81,7 @@ func (c policyCatalog) Survey(ctx context.Context, role, anonymousRole string) (
 }
 
 // trySettings keep a trial from changing anything, and from holding up the others.
-const trySettings = `SELECT set_config('transaction_read_only', 'on', true), set_config('statement_timeout', '1s', true),
+const trySettings = `set_config('transaction_read_only', 'on', true), set_config('statement_timeout', '1s', true),
 	set_config('jit', 'off', true), set_config('standard_conforming_strings', 'on', true)`
 
 // Try implements [sqlrole.Catalog]. It rolls back, because a policy may change the settings of the
@@ -94,7 +94,11 @@ func (c policyCatalog) Try(ctx context.Context, id sqlrole.Identity, sql string)
 		return nil, fmt.Errorf("postgres: try a policy: %w", err)
 	}
 	defer conn.Release()
-	batch, err := batchOf(command("BEGIN"), command(c.d.clearLeftovers(conn.PgConn())), command(trySettings), id.Assume(), command(sql), command("ROLLBACK"))
+	statements := []sqltx.Statement{command("BEGIN")}
+	for _, opening := range c.d.cleanSlate(trySettings) {
+		statements = append(statements, command(opening))
+	}
+	batch, err := batchOf(append(statements, id.Assume(), command(sql), command("ROLLBACK"))...)
 	if err == nil {
 		err = conn.PgConn().ExecBatch(ctx, batch).Close()
 	}

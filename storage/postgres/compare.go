@@ -144,8 +144,8 @@ func (d *Database) Probe(ctx context.Context) error {
 		return fmt.Errorf("postgres: probe: %w", err)
 	}
 	delivered := "'" + lsn(d.delivered.Load()).String() + "'::pg_lsn"
-	rows, err := script(ctx, conn.PgConn(), `SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+`
-		ELSE pg_logical_emit_message(true, 'tidewire', '') END, `+setLocal("synchronous_commit", "'local'"))
+	rows, err := script(ctx, conn.PgConn(), d.ownScript(`SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+`
+		ELSE pg_logical_emit_message(true, 'tidewire', '') END, `+setLocal("synchronous_commit", "'local'")))
 	conn.Release()
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)

@@ -28,7 +28,7 @@ func (d *Database) Evaluate(ctx context.Context, all []feed.Expression) ([][]int
 	d.mu.Lock()
 	schemas := strings.Join(d.typeSchemas, ",")
 	d.mu.Unlock()
-	var batch pgconn.Batch
+	batch, added := d.ownBatch()
 	for _, x := range append([]feed.Expression{{SQL: evaluateSettings, Args: []any{schemas, strconv.FormatBool(d.opts.TimestampsUTC)}}}, all...) {
 		args, err := encode(x.Args)
 		if err != nil {
@@ -44,17 +44,17 @@ func (d *Database) Evaluate(ctx context.Context, all []feed.Expression) ([][]int
 		}
 		batch.ExecParams(x.SQL, args, nil, nil, nil)
 	}
-	out, err := readIntegers(conn.PgConn().ExecBatch(ctx, &batch))
+	out, err := readIntegers(conn.PgConn().ExecBatch(ctx, batch), added+1)
 	if err != nil {
 		err = fmt.Errorf("postgres: evaluate: %w", err)
 	}
 	return out, err
 }
 
-// readIntegers returns the complete results of a batch, except that of the settings.
-func readIntegers(batch *pgconn.MultiResultReader) (out [][]int, err error) {
+// readIntegers returns the complete results of a batch, except those of the settings.
+func readIntegers(batch *pgconn.MultiResultReader, settings int) (out [][]int, err error) {
 	results, err := batch.ReadAll()
-	for _, result := range results[min(1, len(results)):] {
+	for _, result := range results[min(settings, len(results)):] {
 		if result.Err != nil {
 			return out, result.Err
 		}

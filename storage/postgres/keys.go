@@ -64,7 +64,7 @@ func (w writes) keyTables(ctx context.Context, conn *pgx.Conn, refresh bool) ([]
 		if cached && w.d != nil {
 			w.d.log.Error("the table of idempotency keys was dropped; retries of earlier mutations will be applied again")
 		}
-		if err := createKeys(ctx, conn); err != nil {
+		if err := w.createKeys(ctx, conn); err != nil {
 			return nil, err
 		}
 	}
@@ -72,9 +72,9 @@ func (w writes) keyTables(ctx context.Context, conn *pgx.Conn, refresh bool) ([]
 }
 
 // createKeys creates the table in the best place that the role's privileges allow.
-func createKeys(ctx context.Context, conn *pgx.Conn) (err error) {
+func (w writes) createKeys(ctx context.Context, conn *pgx.Conn) (err error) {
 	for _, sql := range []string{createKeySchema + createKeysSQL(ownKeys), createKeysSQL(ownKeys), createKeysSQL(publicKeys) + "; " + revokeDefaults} {
-		_, err = script(ctx, conn.PgConn(), sql)
+		_, err = script(ctx, conn.PgConn(), w.d.ownScript(sql))
 		switch state := sqlState(err); {
 		case err == nil, state == "23505", state == "42P06", state == "42P07", state == "42710": // another node may be faster
 			return nil
@@ -94,8 +94,8 @@ func (w writes) Forget(ctx context.Context, age time.Duration, limit int) (n int
 	defer pooled.Release()
 	tables, err := w.keyTables(ctx, pooled.Conn, true)
 	for _, table := range tables {
-		tag, err := pooled.Exec(ctx, `DELETE FROM `+table+` WHERE (actor, key) IN (
-			SELECT actor, key FROM `+table+` WHERE at < now() - $1 * interval '1 second' ORDER BY at LIMIT $2 FOR UPDATE SKIP LOCKED)`, age.Seconds(), limit)
+		tag, err := pooled.Exec(ctx, w.d.ownScript(fmt.Sprintf(`DELETE FROM %[1]s WHERE (actor, key) IN (
+			SELECT actor, key FROM %[1]s WHERE at < now() - %f * interval '1 second' ORDER BY at LIMIT %d FOR UPDATE SKIP LOCKED)`, table, age.Seconds(), limit)))
 		if err != nil {
 			return n, fmt.Errorf("postgres: delete expired idempotency keys: %w", err)
 		}

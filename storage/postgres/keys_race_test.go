@@ -23,7 +23,7 @@ func TestSecondCreatorOfTheKeysWaitsForNoWrite(t *testing.T) {
 		if _, err := conn.Exec(t.Context(), "SET lock_timeout = '5s'"); err != nil {
 			t.Fatal(err)
 		}
-		if err := createKeys(t.Context(), conn); err != nil {
+		if err := (writes{}).createKeys(t.Context(), conn); err != nil {
 			t.Fatalf("the %s creator: %v", who, err)
 		}
 		// This is the lock that an unfinished mutation holds.

@@ -48,6 +48,26 @@ type writes struct {
 
 // Write implements [mutation.Store].
 func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
+	var outdated func() bool
+	err := w.write(ctx, func(tx mutation.Tx) error {
+		err := f(tx)
+		outdated = tx.(interface{ question() func() bool }).question()
+		return err
+	})
+	if err != nil && outdated != nil && outdated() {
+		return mutation.ErrAgain
+	}
+	return err
+}
+
+// postponed implements [sqltx.Retrier] for both kinds of transactions.
+type postponed struct{ outdated func() bool }
+
+func (p *postponed) RetryIf(outdated func() bool) { p.outdated = outdated }
+
+func (p *postponed) question() func() bool { return p.outdated }
+
+func (w writes) write(ctx context.Context, f func(mutation.Tx) error) error {
 	pooled, err := w.acquire(ctx)
 	if err != nil {
 		return away(ctx, err)
@@ -61,18 +81,16 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 	err = sqltx.ErrUnbatched
 	if w.batched && len(tables) == 1 {
 		err = w.writeBatched(ctx, pipelineOf(conn, w.d.pooled), tables[0], f)
-		if conn.TxStatus() != 'I' {
-			rollback(ctx, func(ctx context.Context) error { return conn.Exec(ctx, "ROLLBACK").Close() })
-		}
+		endTransaction(ctx, conn)
 		if err != nil && conn.TxStatus() != 'I' { // the pool discards the connection
 			return away(ctx, err)
 		}
 	}
 	if errors.Is(err, sqltx.ErrUnbatched) {
-		err = w.transact(ctx, pooled.Conn, "BEGIN", tables, f)
+		err = w.transact(ctx, pooled.Conn, "", tables, f)
 	}
 	if errors.Is(err, sqltx.ErrNotSerializable) {
-		err = w.transact(ctx, pooled.Conn, "BEGIN ISOLATION LEVEL SERIALIZABLE", tables, f)
+		err = w.transact(ctx, pooled.Conn, "SERIALIZABLE", tables, f)
 	}
 	_, refused := errors.AsType[*mutation.Refusal](err)
 	switch {
@@ -95,24 +113,23 @@ func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 	return explain(err)
 }
 
-// transact runs f in an ordinary transaction.
-func (w writes) transact(ctx context.Context, conn *pgx.Conn, begin string, tables []string, f func(mutation.Tx) error) error {
-	if w.d != nil {
-		begin += "; " + w.d.clearLeftovers(conn.PgConn()) + w.d.settings()
-		if w.d.plansHoldState.Load() {
-			begin += discardPlans
-		}
+// transact runs f in an ordinary transaction. An empty level of isolation means the default.
+func (w writes) transact(ctx context.Context, conn *pgx.Conn, isolation string, tables []string, f func(mutation.Tx) error) (err error) {
+	write := &writeTx{d: w.d, tables: tables}
+	if w.d == nil {
+		write.Tx, err = conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: beginSQL(isolation)})
+	} else {
+		defer endTransaction(ctx, conn.PgConn())
+		write.Tx, write.session, err = w.d.beginWrite(ctx, conn, isolation)
 	}
-	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: begin})
 	if err != nil {
 		return away(ctx, err)
 	}
-	write := &writeTx{Tx: tx, d: w.d, tables: tables}
 	if err = f(write); err == nil {
 		err = write.commit(ctx)
 	}
-	if err != nil {
-		rollback(ctx, tx.Rollback)
+	if err != nil && w.d == nil {
+		rollback(ctx, write.Rollback)
 	}
 	return err
 }
@@ -189,8 +206,10 @@ func (tx *writeTx) Temporary(err error) bool { return temporary(tx.Conn().PgConn
 // writeTx is a transaction of a write.
 type writeTx struct {
 	pgx.Tx
-	d          *Database // nil if the pool is the application's
-	tables     []string  // of idempotency keys
+	postponed
+	d          *Database    // nil if the pool is the application's
+	session    writeSession // likewise
+	tables     []string     // of idempotency keys
 	actor, key string
 	answer     []byte // is kept with the commit
 	role       roleState
@@ -228,16 +247,13 @@ func (tx *writeTx) resetAndCommit(ctx context.Context) error {
 			statements = append(statements, keepAnswer(table, tx.actor, tx.key, tx.answer))
 		}
 	}
-	batch, err := batchOf(slices.Concat(statements, tx.d.resetSession(), []sqltx.Statement{command("COMMIT")})...)
+	batch, err := batchOf(slices.Concat(statements, tx.session.close(), []sqltx.Statement{command("COMMIT")})...)
 	if err != nil {
 		return err
 	}
 	done, err := tx.Conn().PgConn().ExecBatch(ctx, batch).ReadAll()
 	if len(done) == 0 {
 		return tx.marked(err)
-	}
-	if err == nil {
-		pipelineOf(tx.Conn().PgConn(), tx.d.pooled).session = sessionClean
 	}
 	return err
 }
@@ -273,6 +289,7 @@ func (d *Database) Writes(ctx context.Context) (mutation.Store, error) {
 // CheckSQL prepares a statement of a mutation, and returns which of its parameters are arrays, JSON
 // and bytes. If it is wrong, the error wraps [feed.ErrStatement].
 func (d *Database) CheckSQL(ctx context.Context, sql string) (kinds []row.Kind, err error) {
+	d.custom.declare(sql)
 	err = d.inspectWrite(ctx, func(tx pgx.Tx) error {
 		kinds, err = paramKinds(ctx, tx, sql, d.opts.Inspect)
 		return err
@@ -287,7 +304,7 @@ func (d *Database) inspectWrite(ctx context.Context, f func(pgx.Tx) error) error
 		return fmt.Errorf("postgres: %w", err)
 	}
 	defer pooled.Release()
-	tx, err := pooled.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN READ ONLY; " + d.settings()})
+	tx, err := pooled.BeginTx(ctx, pgx.TxOptions{BeginQuery: d.beginDiscarded("READ ONLY", d.settingCalls()...)})
 	if err != nil {
 		return fmt.Errorf("postgres: %w", err)
 	}

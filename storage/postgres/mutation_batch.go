@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -22,12 +23,11 @@ func (w writes) Batched() mutation.Store {
 
 // batchTx is a transaction that begins with its first batch.
 type batchTx struct {
-	pipe  *pipeline
-	keys  string // the table of idempotency keys
-	d     *Database
-	begun bool
-	// asActor means that a statement has switched to a client role.
-	asActor    bool
+	postponed
+	pipe       *pipeline
+	keys       string // the table of idempotency keys
+	begun      bool
+	session    writeSession
 	boundaries boundaries
 
 	actor, key string
@@ -42,7 +42,15 @@ func command(sql string, args ...any) sqltx.Statement {
 
 // writeBatched leaves the transaction open after an error.
 func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f func(mutation.Tx) error) error {
-	tx := &batchTx{pipe: pipe, keys: keys, d: w.d}
+	used := w.d.custom.current()
+	if w.d.pooled && used.version == "" {
+		var err error
+		used, err = w.d.custom.load(ctx, w.d, pipe.conn)
+		if err != nil {
+			return err
+		}
+	}
+	tx := &batchTx{pipe: pipe, keys: keys, session: w.d.newWriteSession(used)}
 	err := f(tx)
 	if !tx.begun { // f decided without knowing whether the key is new
 		return sqltx.ErrUnbatched
@@ -50,35 +58,14 @@ func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f
 	if err != nil {
 		return err
 	}
-	var last []sqltx.Statement
+	// Deferred triggers run before the session is cleaned, since they too may leave settings.
+	last := []sqltx.Statement{command(sqlrole.CheckDeferred)}
 	if !bytes.Equal(tx.answer, tx.expected) {
 		last = append(last, keepAnswer(keys, tx.actor, tx.key, tx.answer))
 	}
-	if tx.asActor {
-		last = append(last, w.d.resetSession()...)
-	}
+	last = append(last, tx.session.close()...)
 	_, err = pipe.run(ctx, append(last, command("COMMIT")))
-	switch {
-	case err != nil, w.d.pooled:
-	case tx.asActor:
-		pipe.session = sessionClean
-	default:
-		pipe.session = sessionConfigured
-	}
 	return err
-}
-
-// batchSettings returns [Database.settings] as separate statements. A connection that is not shared
-// through a pooler keeps the fixed ones after its first commit, and then needs them no more. A
-// write under a client role begins anew, so that policies see nothing of earlier writes.
-func (d *Database) batchSettings(pipe *pipeline, asActor bool) []sqltx.Statement {
-	switch {
-	case pipe.session == sessionClean:
-		return d.settingStatements(d.batchScope())
-	case asActor:
-		return append([]sqltx.Statement{command(resetSettings)}, d.settingStatements(d.batchScope())...)
-	}
-	return d.settingStatements(keptSettings)
 }
 
 // Claim implements [mutation.Tx]. The first batch does the work.
@@ -123,10 +110,9 @@ func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]s
 	}
 	first := !tx.begun
 	tx.begun = true
-	tx.asActor = tx.asActor || slices.ContainsFunc(statements, func(s sqltx.Statement) bool { return s.SwitchesRole })
 	var opening []sqltx.Statement
 	if first {
-		opening = slices.Concat([]sqltx.Statement{command("BEGIN")}, tx.d.batchSettings(tx.pipe, tx.asActor), []sqltx.Statement{tx.claim()})
+		opening = append(tx.session.open(""), tx.claim())
 	}
 	results, err := tx.pipe.run(ctx, slices.Concat(opening, statements))
 	state := sqlState(err)
@@ -142,6 +128,9 @@ func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]s
 		return nil, sqltx.ErrUnbatched
 	case len(results) < len(opening):
 		return nil, err
+	}
+	if first && !tx.session.opened(results) {
+		return nil, sqltx.ErrUnbatched
 	}
 	return results[len(opening):], misfit(err)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -38,11 +37,12 @@ func withColumns(ctx context.Context, conn *pgx.Conn, err error) error {
 		return err
 	}
 	columns, failed := storedColumns(ctx, conn, `SELECT attrelid, attnum, attnum FROM pg_attribute
-		WHERE attrelid = to_regclass($1) AND attnum > 0 AND (attname = $2
+		WHERE attrelid = (SELECT t.oid FROM pg_class t JOIN pg_namespace s ON s.oid = t.relnamespace WHERE s.nspname = $1 AND t.relname = $4)
+		AND attnum > 0 AND (attname = $2
 			OR attnum IN (SELECT unnest(conkey) FROM pg_constraint WHERE conrelid = attrelid AND conname = $3)
 			OR EXISTS (SELECT FROM pg_index JOIN pg_class i ON i.oid = indexrelid WHERE indrelid = attrelid AND i.relname = $3
 				AND (attnum = ANY (indkey[0:indnkeyatts - 1]) OR indexprs::text LIKE '%:varattno ' || attnum || ' %')))`,
-		sqltext.QuoteTable(row.Name{Schema: e.SchemaName, Table: e.TableName}), e.ColumnName, e.ConstraintName)
+		e.SchemaName, e.ColumnName, e.ConstraintName, e.TableName)
 	if failed != nil {
 		return err
 	}
@@ -99,13 +99,31 @@ func (tx *writeTx) typeOf(ctx context.Context, oid uint32) (row.Type, error) {
 	}
 	cache, key := tx.Conn().PgConn().CustomData(), "tidewire.type."+oidText(oid)
 	if cache[key] == nil {
-		types, err := tx.d.types(ctx, []uint32{oid})
+		types, err := tx.readType(ctx, oid)
 		if err != nil {
 			return row.Type{}, away(ctx, err)
 		}
 		cache[key] = typeOf(types, oid, row.C)
 	}
 	return cache[key].(row.Type), nil
+}
+
+// readType asks within the transaction, because a pooler may have no second session to give.
+func (tx *writeTx) readType(ctx context.Context, oid uint32) (map[uint32]pgType, error) {
+	batch, err := batchOf(command("SAVEPOINT tidewire_type"), command(catalogSettings), command(typesSQL, oidArray([]uint32{oid})),
+		command("ROLLBACK TO tidewire_type"), command("RELEASE tidewire_type"))
+	if err != nil {
+		return nil, err
+	}
+	results, err := tx.Conn().PgConn().ExecBatch(ctx, batch).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	rows, err := texts(results[2])
+	if err != nil {
+		return nil, err
+	}
+	return tx.d.parseTypes(rows)
 }
 
 // Each implements [sqltx.Querier].

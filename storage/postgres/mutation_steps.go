@@ -43,12 +43,12 @@ func (b *boundaries) load(ctx context.Context, selectRows func(context.Context, 
 	return nil
 }
 
-// statements returns those of a boundary. settings are the ones with which the transaction began.
-func (b *boundaries) statements(d *Database, kind sqltx.Boundary, settings []sqltx.Statement) []sqltx.Statement {
+// statements returns those of a boundary.
+func (b *boundaries) statements(session writeSession, kind sqltx.Boundary) []sqltx.Statement {
 	if kind != sqltx.IsolatingBoundary {
 		return b.checks
 	}
-	return slices.Concat(b.checks, d.resetSession(), settings)
+	return slices.Concat(b.checks, session.isolate())
 }
 
 // EndStep implements [sqltx.Stepper].
@@ -56,13 +56,10 @@ func (tx *writeTx) EndStep(ctx context.Context, kind sqltx.Boundary) error {
 	if err := tx.boundaries.load(ctx, tx.Select); err != nil {
 		return err
 	}
-	var settings []sqltx.Statement
 	if tx.d == nil {
 		kind = sqltx.CheckingBoundary // The application's own pool never switches the role.
-	} else {
-		settings = tx.d.settingStatements(localSettings)
 	}
-	statements := tx.boundaries.statements(tx.d, kind, settings)
+	statements := tx.boundaries.statements(tx.session, kind)
 	if len(statements) == 0 {
 		return nil
 	}
@@ -79,14 +76,13 @@ func (tx *batchTx) batchWithBoundaries(ctx context.Context, statements []sqltx.S
 	if err := tx.boundaries.load(ctx, tx.Select); err != nil {
 		return nil, err
 	}
-	settings := tx.d.settingStatements(tx.d.batchScope())
 	var expanded []sqltx.Statement
 	ends := make([]int, len(statements)) // how many results complete each
 	for i, s := range statements {
 		if s.Boundary == sqltx.NoBoundary {
 			expanded = append(expanded, s)
 		} else {
-			expanded = append(expanded, tx.boundaries.statements(tx.d, s.Boundary, settings)...)
+			expanded = append(expanded, tx.boundaries.statements(tx.session, s.Boundary)...)
 		}
 		ends[i] = len(expanded)
 	}
@@ -104,41 +100,4 @@ func (tx *batchTx) batchWithBoundaries(ctx context.Context, statements []sqltx.S
 		results = append(results, result)
 	}
 	return results, err
-}
-
-// settingScope says how long the settings of a write last.
-type settingScope int
-
-const (
-	localSettings   settingScope = iota // until the end of the transaction
-	sessionSettings                     // the fixed ones beyond it
-	keptSettings                        // the session has the fixed ones already
-)
-
-// batchScope returns the scope of the settings of a batched write. A pooler shares the session.
-func (d *Database) batchScope() settingScope {
-	if d.pooled {
-		return localSettings
-	}
-	return sessionSettings
-}
-
-// settingStatements returns [Database.settings] as separate statements.
-func (d *Database) settingStatements(scope settingScope) (statements []sqltx.Statement) {
-	set := "SET LOCAL "
-	if scope == sessionSettings {
-		set = "SET "
-	}
-	if scope != keptSettings {
-		for _, s := range d.fixedSettings() {
-			statements = append(statements, command(set+s.name+" = "+s.value))
-		}
-	}
-	if path := d.extendSearchPath(); path != "" {
-		statements = append(statements, command("SELECT "+path))
-	}
-	if d.plansHoldState.Load() {
-		statements = append(statements, command(discardPlans))
-	}
-	return statements
 }

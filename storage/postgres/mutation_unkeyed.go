@@ -19,7 +19,7 @@ func (w unkeyedWrites) Write(ctx context.Context, f func(mutation.Tx) error) err
 		return away(ctx, err)
 	}
 	defer pooled.Release()
-	err = w.transact(ctx, pooled.Conn, "BEGIN", nil, f)
+	err = w.transact(ctx, pooled.Conn, "READ COMMITTED", nil, f)
 	if sqlState(err) == "25006" { // the server was demoted; a new connection may reach the primary
 		_ = pooled.Close(ctx)
 	}

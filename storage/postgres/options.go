@@ -89,7 +89,9 @@ type Database struct {
 	primary     atomic.Bool // the server was a primary at Open, so standbys are rejected from then on
 	checked     atomic.Bool // the server passed the checks that precede any change to it
 
-	poolerSettings [][]string  // see readPoolerSettings
+	pooler         pooler // zero unless pooled
+	custom         customSettings
+	proxied        bool        // see isDirectProxy
 	plansHoldState atomic.Bool // see [sqlrole.Catalog.DiscardPlans]
 
 	// Positions and transaction ids, as far as they are known.
@@ -245,14 +247,14 @@ func (d *Database) query(ctx context.Context, sql string, args ...string) ([][]s
 	for i, a := range args {
 		values[i] = []byte(a)
 	}
-	var batch pgconn.Batch // one round trip and one transaction
+	batch, added := d.ownBatch() // one round trip and one transaction
 	batch.ExecParams(catalogSettings, nil, nil, nil, nil)
 	batch.ExecParams(sql, values, nil, nil, nil)
-	results, err := conn.PgConn().ExecBatch(ctx, &batch).ReadAll()
+	results, err := conn.PgConn().ExecBatch(ctx, batch).ReadAll()
 	if err != nil {
 		return nil, err
 	}
-	return texts(results[1])
+	return texts(results[added+1])
 }
 
 // texts turns a result into text; NULL is empty.

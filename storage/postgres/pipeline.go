@@ -22,20 +22,7 @@ type pipeline struct {
 	names   map[preparedKey]string
 	last    int
 	stale   bool // empty the cache with the next batch
-	session sessionState
 }
-
-// sessionState is what committed writes have left in the session of a direct connection. A rollback
-// does not change it.
-type sessionState uint8
-
-const (
-	// sessionClean is the state of a new session, and after a write that resets it.
-	sessionClean sessionState = iota
-	// sessionConfigured is the state after a batched write without a client role. The session has
-	// kept the settings of a write, and any setting that a trigger has made.
-	sessionConfigured
-)
 
 // preparedKey includes the table's description, because parameter types are fixed when a statement
 // is prepared.

@@ -115,8 +115,8 @@ func TestDeclaredInsertTakesFourRoundTrips(t *testing.T) {
 	}
 }
 
-// Reads and writes share connections, and a batched write does not reset its session.
-func TestSettingOfATriggerReachesNoReadAndNoOtherKindOfWrite(t *testing.T) {
+// Reads and writes share connections.
+func TestSettingOfATriggerReachesNoReadAndNoOtherWrite(t *testing.T) {
 	t.Parallel()
 	store, update := batchedUpdate(t, false, 1)
 	if _, err := store.d.script(t.Context(), `CREATE OR REPLACE FUNCTION tally() RETURNS trigger LANGUAGE plpgsql
@@ -140,10 +140,10 @@ func TestSettingOfATriggerReachesNoReadAndNoOtherKindOfWrite(t *testing.T) {
 		{"an ordinary write", func() error {
 			return store.Write(t.Context(), func(tx mutation.Tx) error { return wantNone(tx.(*writeTx).Select(t.Context(), tenant.Select)) })
 		}},
-		{"a batched write under a role", func() error {
+		{"a batched write", func() error {
 			return store.Batched().Write(t.Context(), func(tx mutation.Tx) error {
 				_, _ = tx.Claim(t.Context(), "ann", "key", []byte("hash"))
-				results, err := tx.(*batchTx).Batch(t.Context(), []sqltx.Statement{{Select: tenant.Select, SwitchesRole: true}})
+				results, err := tx.(*batchTx).Batch(t.Context(), []sqltx.Statement{{Select: tenant.Select}})
 				if err != nil {
 					return err
 				}

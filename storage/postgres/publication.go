@@ -27,7 +27,7 @@ func (d *Database) ensurePublication(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("postgres: publication: %w", err)
 	case len(rows) == 1 && rows[0][0] == "t":
-		_, err = d.query(ctx, publishGenerated(d.opts.Publication))
+		_, err = d.script(ctx, publishGenerated(d.opts.Publication))
 		return err
 	case len(rows) == 1:
 		return nil
@@ -173,8 +173,9 @@ func (d *Database) script(ctx context.Context, sql string) ([][]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Release() // the pool closes a connection whose transaction has failed
-	return script(ctx, conn.PgConn(), sql)
+	defer conn.Release()
+	defer endTransaction(ctx, conn.PgConn())
+	return script(ctx, conn.PgConn(), d.ownScript(sql))
 }
 
 // Error is a problem that Run cannot solve by itself.

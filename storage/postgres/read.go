@@ -42,22 +42,16 @@ type readFence struct {
 func (f *readFence) Delivered() bool { return f.d.hasDelivered(f.end) }
 
 // beginRead returns the statements that begin a read. One SELECT makes all settings and takes the
-// snapshot. The settings are local, so a direct connection and a pooler get the same text, and
-// neither keeps anything. The end of the log is read after the snapshot is taken, so it is past
-// everything that the snapshot sees.
-func (d *Database) beginRead(ctx context.Context, conn *pgconn.PgConn) string {
+// snapshot. Its last two values are the snapshot and the end of the log, which is past everything
+// that the snapshot sees.
+func (d *Database) beginRead(ctx context.Context) string {
 	mode := "READ ONLY"
 	if sqlrole.Probes(ctx) {
 		mode = "READ WRITE"
 	}
-	list := []string{"pg_current_snapshot()", "pg_current_wal_insert_lsn()", setLocal("array_nulls", "'on'"), setLocal("row_security", d.rowSecuritySetting())}
-	for _, s := range d.fixedSettings() {
-		list = append(list, setLocal(s.name, s.value))
-	}
-	if path := d.extendSearchPath(); path != "" {
-		list = append(list, path)
-	}
-	return "BEGIN ISOLATION LEVEL REPEATABLE READ " + mode + "; " + d.clearLeftovers(conn) + "SELECT " + strings.Join(list, ", ")
+	calls := append(d.settingCalls(), setLocal("array_nulls", "'on'"), setLocal("row_security", d.rowSecuritySetting()),
+		"pg_current_snapshot()", "pg_current_wal_insert_lsn()")
+	return d.beginDiscarded("ISOLATION LEVEL REPEATABLE READ "+mode, calls...)
 }
 
 // Read implements [feed.Database].
@@ -68,6 +62,7 @@ func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error 
 	}
 	defer pooled.Release()
 	conn := pooled.PgConn()
+	defer endTransaction(ctx, conn)
 	s, err := d.snapshot(ctx, conn)
 	if err != nil {
 		return fmt.Errorf("postgres: read: %w", err)
@@ -84,15 +79,16 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 	warned := time.Now().Add(time.Second)
 	wait := backoff.Backoff{Initial: time.Millisecond, Max: 50 * time.Millisecond}
 	for attempt := 1; ; attempt++ {
-		rows, err := script(ctx, conn, d.beginRead(ctx, conn))
+		rows, err := script(ctx, conn, d.beginRead(ctx))
 		if err != nil {
 			return nil, err
 		}
-		fence, err := parseFence(rows[0][0])
+		taken := rows[0][len(rows[0])-2:]
+		fence, err := parseFence(taken[0])
 		if err != nil {
 			return nil, err
 		}
-		end, err := parseLSN(rows[0][1])
+		end, err := parseLSN(taken[1])
 		if err != nil {
 			return nil, err
 		}

@@ -34,8 +34,7 @@ const catalogSettings = `SELECT pg_catalog.set_config(n, v, true) FROM (VALUES (
 	('DateStyle', 'ISO'), ('TimeZone', 'UTC'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on')) AS s (n, v)`
 
 // fixedSettings returns the settings of every read and write. JIT is off because compiling a read
-// with a thousand arguments takes longer than running it. Behind a pooler all settings are local to
-// a transaction, so none leaks to the application.
+// with a thousand arguments takes longer than running it.
 func (d *Database) fixedSettings() []setting {
 	return append(d.formats(), setting{"jit", "'off'"}, setting{"standard_conforming_strings", "'on'"})
 }
@@ -58,16 +57,15 @@ func (d *Database) extendSearchPath() string {
 	return setLocal("search_path", `concat_ws(',', nullif(current_setting('search_path'), ''), `+sqltext.Literal(strings.Join(d.typeSchemas, ","))+`)`)
 }
 
-// settings returns the statements that follow BEGIN in a write.
-func (d *Database) settings() string {
-	var sql strings.Builder
+// settingCalls returns the calls that make the settings of every read and write.
+func (d *Database) settingCalls() (calls []string) {
 	for _, s := range d.fixedSettings() {
-		sql.WriteString("SET LOCAL " + s.name + " = " + s.value + "; ")
+		calls = append(calls, setLocal(s.name, s.value))
 	}
 	if path := d.extendSearchPath(); path != "" {
-		sql.WriteString("SELECT " + path + "; ")
+		calls = append(calls, path)
 	}
-	return sql.String()
+	return calls
 }
 
 func (d *Database) addTypeSchema(name string) {
@@ -114,8 +112,8 @@ func (d *Database) identify(ctx context.Context) error {
 	d.primary.Store(rows[0][1] == "f")
 	d.pooled = rows[0][2] != fmt.Sprint(pg.PID())
 	if d.pooled {
-		d.poolerSettings, err = readPoolerSettings(ctx, pg)
-		if err != nil {
+		d.proxied = isDirectProxy(conn.Config().Host)
+		if err := d.meetPooler(ctx, pg, conn.Config().RuntimeParams); err != nil {
 			return err
 		}
 		d.pool.Reset() // This connection would prepare statements by name.

@@ -142,7 +142,7 @@ func openChat(t *testing.T, db feed.Database) (_ *live.Engine, open func(name st
 	}
 }
 
-func TestSmallReadTakesAtMostSixStatements(t *testing.T) {
+func TestSmallReadTakesFewStatements(t *testing.T) {
 	t.Parallel()
 	for _, way := range []string{"direct", "PgBouncer"} {
 		t.Run(way, func(t *testing.T) {
@@ -160,6 +160,9 @@ func TestSmallReadTakesAtMostSixStatements(t *testing.T) {
 				"plain":  "BEGIN SELECT SELECT ROLLBACK",
 				"joined": "BEGIN SELECT SELECT SELECT ROLLBACK SELECT", // The last one is the probe.
 			} {
+				if way == "PgBouncer" {
+					want = strings.NewReplacer("BEGIN", "BEGIN RESET", "ROLLBACK SELECT", "ROLLBACK SET SELECT SELECT").Replace(want)
+				}
 				if got := log.fewest(t, func() { openResult(name) }); got != want {
 					t.Errorf("%s: PostgreSQL ran %s, want %s", name, got, want)
 				}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -59,7 +60,11 @@ func (d *Database) surveyNames(ctx context.Context, out *survey.Database, role, 
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal([]byte(rows[0][0]), out)
+	err = json.Unmarshal([]byte(rows[0][0]), out)
+	if path, given := d.pooler.urlSettings["search_path"]; given { // A pooled session did not start with it.
+		out.SearchPath = cmp.Or(path, `""`)
+	}
+	return err
 }
 
 // searchPathsSQL selects the search paths that ALTER ROLE and ALTER DATABASE have set for Tidewire.

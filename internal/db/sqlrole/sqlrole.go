@@ -294,7 +294,7 @@ func (id Identity) Assume() sqltx.Statement {
 		sql += ", pg_catalog.set_config($" + strconv.Itoa(len(args)+1) + ", $" + strconv.Itoa(len(args)+2) + ", true)"
 		args = append(args, pair[0], pair[1])
 	}
-	return sqltx.Statement{Select: feed.Select{SQL: sql, Args: args}, Exec: true, SwitchesRole: true}
+	return sqltx.Statement{Select: feed.Select{SQL: sql, Args: args}, Exec: true}
 }
 
 // ResetRole returns to the role of the connection.

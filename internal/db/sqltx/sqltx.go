@@ -17,9 +17,6 @@ type Statement struct {
 	Exec bool
 	// Unprepared means that the statement's plan must not be kept for later executions.
 	Unprepared bool
-	// SwitchesRole means that the statement switches to a client role. The transaction then resets
-	// its session before it commits.
-	SwitchesRole bool
 	// Sink receives the rows in place of the [Result]. Nil means that the result has them.
 	Sink *rowstream.Sink
 	// Boundary makes the statement, which then has no SQL, stand for the end of one write of
@@ -71,6 +68,14 @@ var ErrUnbatched = errors.New("the write cannot be batched")
 type Classifier interface {
 	// Temporary reports whether the same write may succeed later, as after a deadlock.
 	Temporary(err error) bool
+}
+
+// Retrier is a transaction that can put off a question which needs another connection. Waiting for
+// one while holding a session would deadlock a pooler.
+type Retrier interface {
+	// RetryIf has outdated called if the write fails, once its connection has been released. If
+	// that returns true, the write is tried again.
+	RetryIf(outdated func() bool)
 }
 
 // ErrNotSerializable asks the store to run the function again in a SERIALIZABLE transaction.
