@@ -27,14 +27,6 @@ func (c *Cluster) Absent() []Node {
 	return absent
 }
 
-// isGivenUp reports whether an absent node has been silent for too long to wait for it. Without the
-// store its clock stands still, so the time since then is taken from this node's.
-func (c *Cluster) isGivenUp(n Node) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.clockLocked().Sub(n.Seen)+time.Since(c.confirmed) >= absence
-}
-
 // noteAbsenceLocked updates the absent nodes for an entry that the list of nodes does not reflect
 // yet. A node comes back under a new name: it says that the old one is gone, or has its address.
 func (c *Cluster) noteAbsenceLocked(said entry, at time.Time) {

@@ -21,7 +21,7 @@ import (
 // position. An order that one of them confirmed before the round is then applied here.
 //
 // Absent nodes are asked too, because they may have reached the engine again. Most are dead, so a
-// refused connection counts as agreement. Silence does so only when the node is given up.
+// refused connection counts as agreement. Silence never does, however long it lasts.
 //
 // A node that joined after all of these lost the engine is not known, and so is not asked.
 
@@ -91,7 +91,7 @@ func (c *Cluster) absentMayBeAhead(ctx context.Context, n Node, mine string) boo
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return false
 	case err != nil:
-		return !c.isGivenUp(n)
+		return true
 	}
 	// It has lost the engine earlier than this node, so it may well have read less.
 	myOffset, myEpoch := parseOutagePosition(mine)

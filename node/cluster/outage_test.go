@@ -124,8 +124,8 @@ func TestLastNodeDeliversWithoutTheEngine(t *testing.T) {
 			t.Error("it does not wait for a silent node that it cannot ask")
 		}
 		time.Sleep(5 * time.Minute)
-		if !unsure.delivers() {
-			t.Error("it waits for a silent node for more than five minutes")
+		if unsure.delivers() {
+			t.Error("it takes five minutes of silence for agreement")
 		}
 		if !newSurvivor(t, refusing, "here").delivers() {
 			t.Error("it waits for a node that was killed")
