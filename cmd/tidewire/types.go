@@ -32,22 +32,23 @@ func (c *typesCmd) Run(ctx context.Context, p *program) error {
 	if err != nil {
 		return err
 	}
-	var have []byte
-	if c.Check != "" {
-		if have, err = os.ReadFile(c.Check); err != nil {
-			return &usageError{err}
+	if c.Check == "" {
+		text, err := typegen.Generate(ctx, cfg, c.Local, c.Timeout)
+		if err == nil {
+			_, err = p.stdout.Write(text)
 		}
+		return err
+	}
+	have, err := os.ReadFile(c.Check)
+	if err != nil {
+		return &usageError{err}
 	}
 	local := c.Local || typegen.IsLocal(have)
-	text, err := typegen.Generate(ctx, cfg, local, c.Timeout)
-	if err != nil {
-		return err
-	}
+	current, err := typegen.IsCurrent(ctx, cfg, local, c.Timeout, have)
 	switch {
-	case c.Check == "":
-		_, err := p.stdout.Write(text)
+	case err != nil:
 		return err
-	case typegen.IsCurrent(have, text):
+	case current:
 		return nil
 	case local:
 		return fmt.Errorf("%w; regenerate it with `tidewire types --local`", errOldTypes)

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,18 @@ import (
 )
 
 var update = flag.Bool("update", false, "write testdata from the code")
+
+// checkReleasedTypes runs --check on a file as some releases have generated it.
+func checkReleasedTypes(t *testing.T, conf, name string, want error, releases ...string) {
+	t.Helper()
+	local := fmt.Sprint("--local=", strings.Contains(name, "local"))
+	for _, release := range releases {
+		file := filepath.Join("../../js/testdata", release, "generated", name)
+		if _, _, err := tw(t, nil, "types", "-c", conf, local, "--check", file); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", file, err, want)
+		}
+	}
+}
 
 // The browser package's tests compile the file.
 func TestTypesDefineEachQuery(t *testing.T) {
@@ -49,7 +62,10 @@ queries:
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); err != nil {
 		t.Errorf("a new file: %v", err)
 	}
+	releases := []string{"released", "e2545df", "084b307f", "bb17bb23"}
+	checkReleasedTypes(t, conf, "types.gen.ts", nil, releases...)
 	sql(`ALTER TABLE cards ADD COLUMN added TEXT`)
+	checkReleasedTypes(t, conf, "types.gen.ts", errOldTypes, releases...)
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); !errors.Is(err, errOldTypes) || exitCode(err) != exitFailed {
 		t.Errorf("a file without a new column: %v, want %v", err, errOldTypes)
 	}
@@ -73,7 +89,7 @@ func TestTypesDescribeOptimisticRows(t *testing.T) {
 		CREATE TABLE comments (id uuid PRIMARY KEY, "issueId" int NOT NULL REFERENCES issues)`); err != nil {
 		t.Fatal(err)
 	}
-	out, _, err := tw(t, nil, "types", "--local", "-c", writeConfig(t, "database: "+url+`
+	earlier := "database: " + url + `
 entities:
   - {name: issue, from: issues, visible: org = $actor.o.id, writable: [title, meta]}
   - {name: comment, from: comments, writable: [issueId]}
@@ -88,7 +104,9 @@ queries:
 mutations:
   - {name: addIssue, entity: issue, insert: {title: $title, org: $actor.o.id}, guard: public}
   - {name: addComment, entity: comment, insert: {id: $new.uuid7, issueId: $issue}, guard: public}
-  - {name: move, sql: ["UPDATE issues SET state = $state WHERE id = ANY($ids) RETURNING id, state, secret"], guard: public}
+  - {name: move, sql: ["UPDATE issues SET state = $state WHERE id = ANY($ids) RETURNING id, state, secret"], guard: public}`
+	checkReleasedTypes(t, writeConfig(t, earlier), "types-local.gen.ts", nil, "e2545df", "084b307f")
+	out, _, err := tw(t, nil, "types", "--local", "-c", writeConfig(t, earlier+`
   - {name: setMeta, entity: issue, update: {meta: $meta}, guard: public}
   - {name: annotate, sql: ["UPDATE issues SET title = $title, meta = $meta, org = $org"], guard: public}
   - {name: checkout, call: /checkout, guard: public}

@@ -23,6 +23,7 @@ type typeModel struct {
 	server.Declared
 	cfg      config.Config
 	local    bool
+	edition  edition
 	entities map[string]*entityType
 	writes   map[string]write.Description
 	// namespace is the name under which the module imports the package's types, if it uses any.
@@ -234,6 +235,7 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 	for _, p := range w.Params {
 		typ := t.valueType(p.Type)
 		switch kind := p.Type.Kind; {
+		case t.edition >= withoutRecords:
 		case e != nil:
 			for column, temporary := range e.temporary {
 				if value, _ := w.Values[column].(string); temporary && (value == "$"+p.Name || value == "" && column == p.Name) {
@@ -244,16 +246,16 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 			typ = "number | string"
 		case kind == row.Timestamp, kind == row.TimestampTZ:
 			typ = "string | Date"
-		case kind == row.JSON: // A statement takes a document, or its text.
+		case kind == row.JSON && t.edition == present: // A statement takes a document, or its text.
 			typ = "string | " + t.packageType("JsonObject")
 		}
 		if p.List { // Only require reads it.
 			typ = "ReadonlyArray<" + t.valueType(p.Items[0].Type) + ">"
 		}
 		// The database does not tell whether a statement means to take NULL. MutationTypes can.
-		members = append(members, field(p.Name, typ, p.Optional, p.Null && e != nil))
+		members = append(members, field(p.Name, typ, p.Optional, p.Null && (e != nil || t.edition >= looseInputs)))
 	}
-	if m.Insert != nil && len(w.Key) == 1 && !slices.ContainsFunc(w.Params, func(p write.Param) bool { return p.Name == w.Key[0] }) {
+	if t.edition < withoutRecords && m.Insert != nil && len(w.Key) == 1 && !slices.ContainsFunc(w.Params, func(p write.Param) bool { return p.Name == w.Key[0] }) {
 		if value, set := m.Insert[w.Key[0]]; !set || strings.HasPrefix(fmt.Sprint(value), "$new.") {
 			members = append(members, field(w.Key[0], "string", true, false)) // a temporary key, never sent
 		}

@@ -17,12 +17,6 @@ func IsLocal(module []byte) bool {
 	return bytes.HasPrefix(rest, []byte(localLine))
 }
 
-// IsCurrent reports whether a file has a module. It need not record --local, as those of earlier
-// releases do not.
-func IsCurrent(file, module []byte) bool {
-	return bytes.Equal(file, module) || bytes.Equal(file, bytes.Replace(module, []byte(localLine), nil, 1))
-}
-
 // packageType refers to a type of the package, and makes the header import them.
 func (t *typeModel) packageType(name string) string {
 	if t.namespace == "" {

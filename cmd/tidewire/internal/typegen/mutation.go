@@ -18,14 +18,19 @@ func (t *typeModel) writeMutation(b *bytes.Buffer, m server.DeclaredMutation) {
 	}
 	var types, options string
 	switch {
+	case t.edition >= looseInputs && m.Write == nil:
+		fmt.Fprintf(b, "\nexport const %s = defineMutation(%s)\n", identifier(m.Name), quoted(m.Name))
+		return
+	case t.edition >= withoutRecords:
+		types = t.mutationInput(m) + ", null"
 	case m.Write == nil:
 		types = declared("DeclaredInput", "") + ", " + declared("DeclaredResult", "")
-	case isHandWritten(m):
+	case isHandWritten(m) && t.edition == present:
 		types = declared("DeclaredInput", ", "+t.mutationInput(m)) + ", " + declared("DeclaredResult", ", "+t.mutationResult(m))
 	default:
 		types = t.mutationInput(m) + ", " + t.mutationResult(m)
 	}
-	if len(t.entities) > 0 {
+	if len(t.entities) > 0 && t.edition == present {
 		types += ", Entities"
 	}
 	if m.Write != nil {
@@ -37,7 +42,7 @@ func (t *typeModel) writeMutation(b *bytes.Buffer, m server.DeclaredMutation) {
 // writeMutationTypes declares the interface that an application augments, and the list of the
 // mutations that its backend handles.
 func (t *typeModel) writeMutationTypes(b *bytes.Buffer) {
-	if !slices.ContainsFunc(t.Mutations, isHandWritten) {
+	if t.edition >= looseInputs || !slices.ContainsFunc(t.Mutations, isHandWritten) {
 		return
 	}
 	b.WriteString("\n/** Augment this interface to give an `input` or a `result` to mutations with `sql` or `call`. */\n")
@@ -55,7 +60,7 @@ func (t *typeModel) writeMutationTypes(b *bytes.Buffer) {
 
 // valueType returns the type of what a client may write into a column.
 func (t *typeModel) valueType(of row.Type) string {
-	if typ := TypeOf(of); typ != "unknown" {
+	if typ := TypeOf(of); typ != "unknown" || t.edition >= looseInputs {
 		return typ
 	}
 	return t.packageType("JsonInput")
@@ -63,7 +68,7 @@ func (t *typeModel) valueType(of row.Type) string {
 
 // inputOf returns the type of an input with some members.
 func (t *typeModel) inputOf(members []string) string {
-	if len(members) == 0 {
+	if len(members) == 0 && t.edition == present {
 		return t.packageType("NoInput")
 	}
 	return objectOf(members)

@@ -33,6 +33,24 @@ const typesTime, typesTimeEach = 30 * time.Second, 20 * time.Millisecond
 // Generate compiles a configuration against its database, and returns the module. A limit of zero
 // means one that grows with the declarations.
 func Generate(ctx context.Context, cfg config.Config, local bool, limit time.Duration) ([]byte, error) {
+	model, err := inspect(ctx, cfg, local, limit)
+	if err != nil {
+		return nil, err
+	}
+	return typescript(model)
+}
+
+// IsCurrent reports whether a file has the module of [Generate], or the one that an earlier release
+// would write.
+func IsCurrent(ctx context.Context, cfg config.Config, local bool, limit time.Duration, file []byte) (bool, error) {
+	model, err := inspect(ctx, cfg, local, limit)
+	if err != nil {
+		return false, err
+	}
+	return model.describedBy(file)
+}
+
+func inspect(ctx context.Context, cfg config.Config, local bool, limit time.Duration) (*typeModel, error) {
 	limit = cmp.Or(limit, typesTime+typesTimeEach*time.Duration(len(cfg.Queries)+len(cfg.Mutations)))
 	ctx, cancel := server.WithTimeLimit(ctx, limit)
 	defer cancel()
@@ -42,14 +60,14 @@ func Generate(ctx context.Context, cfg config.Config, local bool, limit time.Dur
 		return nil, err
 	}
 	defer closeDB()
-	text, err := generate(ctx, db, cfg, local, log)
+	model, err := compile(ctx, db, cfg, local, log)
 	if reached := server.ReachedLimit(ctx); err != nil && reached != nil {
 		return nil, fmt.Errorf("types: %w: %s", reached, server.TimeLimitFix)
 	}
-	return text, err
+	return model, err
 }
 
-func generate(ctx context.Context, db feed.Database, cfg config.Config, local bool, log *slog.Logger) ([]byte, error) {
+func compile(ctx context.Context, db feed.Database, cfg config.Config, local bool, log *slog.Logger) (*typeModel, error) {
 	if file, ok := db.(*sqlite.Database); ok {
 		db = &cachedTables{file, map[row.Name]*row.Table{}}
 	}
@@ -70,7 +88,7 @@ func generate(ctx context.Context, db feed.Database, cfg config.Config, local bo
 		return nil, err
 	}
 	model.local = local
-	return typescript(model)
+	return model, nil
 }
 
 // typescript returns the module for these declarations, in their order.
@@ -138,7 +156,7 @@ func (t *typeModel) writeEntities(b *bytes.Buffer) {
 		fmt.Fprintf(b, "export const %s = defineEntity<%s>(%s)\n", id, e.name, quoted(name))
 		members = append(members, "readonly "+field(name, e.name, false, false))
 	}
-	if members != nil {
+	if members != nil && t.edition == present {
 		fmt.Fprintf(b, "\n/** The records that an optimistic update can change. */\n%s", interfaceOf("Entities", members))
 	}
 }
@@ -218,13 +236,16 @@ func (t *typeModel) queryInput(q *query.Query) string {
 		if p.List {
 			typ = "readonly " + grouped(typ) + "[]"
 		}
-		members = append(members, field(p.Name, typ, p.Optional, p.Optional))
+		members = append(members, field(p.Name, typ, p.Optional, p.Optional && t.edition < withoutRecords))
 	}
 	if orders := slices.Sorted(maps.Keys(q.Definition.Orders)); len(orders) > 0 {
 		members = append(members, "order?: "+TypeOf(row.Type{Kind: row.Enum, Labels: orders}))
 	}
 	if q.Definition.Page != (query.Page{}) {
-		members = append(members, "limit?: number", "from?: object", "reverse?: boolean")
+		members = append(members, "limit?: number")
+		if t.edition < withoutChannels {
+			members = append(members, "from?: object", "reverse?: boolean")
+		}
 	}
 	return t.inputOf(members)
 }

@@ -1,0 +1,59 @@
+package typegen
+
+import "bytes"
+
+// edition is the form in which a release has written the module. A file in an earlier one still
+// compiles, so it is out of date only when the declarations or the tables have changed. Each
+// edition also lacks what the later ones lack.
+type edition int
+
+const (
+	present edition = iota
+	// looseInputs, of 084b307f, uses no types of the package, and has no streams or documents.
+	looseInputs
+	// withoutChannels, of e2545df, has no channels, and no cursor in the input of a page.
+	withoutChannels
+	// withoutRecords, of c5631c8, has no entities, temporary keys or results.
+	withoutRecords
+)
+
+// describedBy reports whether a file is the model's module in some edition.
+func (t *typeModel) describedBy(file []byte) (bool, error) {
+	for e := present; e <= withoutRecords; e++ {
+		model := *t
+		model.edition = e
+		if e >= looseInputs {
+			model.cfg.DurableStreams = nil
+			model.cfg.Documents = nil
+		}
+		if e >= withoutChannels {
+			model.cfg.Channels = nil
+		}
+		if e >= withoutRecords {
+			model.entities = nil
+		}
+		module, err := typescript(&model)
+		if err != nil {
+			return false, err
+		}
+		// The earlier editions do not record --local.
+		if bytes.Equal(file, module) || bytes.Equal(file, bytes.Replace(module, []byte(localLine), nil, 1)) {
+			return true, nil
+		}
+		if !t.existedIn(e + 1) {
+			break
+		}
+	}
+	return false, nil
+}
+
+// existedIn reports whether the release of an edition had the options and the kinds of mutations
+// that the model uses.
+func (t *typeModel) existedIn(e edition) bool {
+	for _, m := range t.Mutations {
+		if stepsOf(m, t.writes[m.Name]) != nil {
+			return false
+		}
+	}
+	return e < withoutRecords || !t.local
+}
