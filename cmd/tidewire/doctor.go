@@ -35,6 +35,10 @@ func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 	if err != nil {
 		return err
 	}
+	given, err := serve.givenKeys(p)
+	if err != nil {
+		return err
+	}
 	return doctor.Run(ctx, doctor.Options{
 		Config: cfg,
 		File:   file,
@@ -44,6 +48,7 @@ func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 			Token:          c.Token,
 			Stdin:          p.stdin,
 			Nodes:          c.Nodes,
+			Given:          given,
 			Locate:         func(err error) error { return serve.locate(p, err) },
 			RaiseFileLimit: raiseFileLimit,
 		},

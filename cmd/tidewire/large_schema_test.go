@@ -131,7 +131,10 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 			var out strings.Builder
 			err := doctor.Run(ctx, doctor.Options{
 				Config: cfg, Out: &out,
-				Probing: checks.Probing{Locate: func(err error) error { return err }, RaiseFileLimit: func(_ *slog.Logger, n int) int { return n }},
+				Probing: checks.Probing{
+					Locate: func(err error) error { return err }, RaiseFileLimit: func(_ *slog.Logger, n int) int { return n },
+					Given: func(string) bool { return true },
+				},
 			})
 			if err == nil || errors.Is(err, doctor.ErrUnwell) {
 				t.Errorf("doctor = %v, want an incomplete check", err)

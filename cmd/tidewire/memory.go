@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"math"
-	"path/filepath"
 	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -33,11 +32,7 @@ func (c *serveCmd) fitMemory(p *program, cfg *config.Config, logger *slog.Logger
 	if memory == 0 {
 		return nil
 	}
-	env, err := readEnvFiles(p.getenv, filepath.Dir(c.path(p)), config.EnvFiles(c.source, p.getenv))
-	if err != nil {
-		return err
-	}
-	given, err := config.GivenKeys(c.source, env.get)
+	given, err := c.givenKeys(p)
 	if err != nil {
 		return err
 	}

@@ -86,6 +86,9 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	}
 	version, commit := buildVersion()
 	logger.Info("tidewire", "version", version, "commit", commit, "config", file)
+	if given, err := c.givenKeys(p); err == nil && !given("http_fallback") {
+		logger.Info(checks.FallbackNotice)
+	}
 	s.Warn()
 	s.WarnEnv(p.environ, c.source)
 	s.Loaded, s.Level = loaded, level
@@ -102,6 +105,15 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 		background.Go(func() { paceCollector(ctx) })
 	}
 	return s.Run(ctx, p.stdout)
+}
+
+// givenKeys returns a function that reports whether the loaded file or the environment sets a key.
+func (c *serveCmd) givenKeys(p *program) (func(key string) bool, error) {
+	env, err := readEnvFiles(p.getenv, filepath.Dir(c.path(p)), config.EnvFiles(c.source, p.getenv))
+	if err != nil {
+		return nil, err
+	}
+	return config.GivenKeys(c.source, env.get)
 }
 
 // print prints the configuration if a server could start with it.

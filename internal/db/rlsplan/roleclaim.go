@@ -1,8 +1,10 @@
 package rlsplan
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/finding"
@@ -46,6 +48,22 @@ func (pl *planner) compareRoles() {
 		}
 		pl.set.standings[role.Name] = s
 	}
+}
+
+// RefusedRoles returns the roles that the token of a signed-in actor must not name, in order. It
+// leaves out those that PostgreSQL predefines.
+func RefusedRoles(ctx context.Context, req Request) (names []string, err error) {
+	pl, err := newPlanner(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for name, s := range pl.set.standings {
+		if s.signedIn != "" && !slices.Contains(req.Config.AllowedRoles, name) && !strings.HasPrefix(name, "pg_") {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
 }
 
 // shortfall returns why a role may have less access than a client role, or "". seesRole means that

@@ -46,6 +46,7 @@ var list = []check{
 	{run: (*examination).writeGuards, needs: file},
 	{run: (*examination).origins, needs: file},
 	{run: (*examination).audiences, needs: file},
+	{run: (*examination).changedDefaults, needs: probe},
 	{run: (*examination).app, needs: probe},
 	{run: (*examination).webhooks, needs: probe},
 	{run: (*examination).issuers, needs: probe},
@@ -70,6 +71,8 @@ var list = []check{
 	{run: (*examination).closedRowGuards, needs: database | onPostgres | node},
 	{run: (*examination).imports, needs: database | onPostgres},
 	{run: (*examination).sqlRole, needs: database | onPostgres},
+	{run: (*examination).refusedRoles, needs: database | onPostgres | probe},
+	{run: (*examination).defaultConnections, needs: database | onPostgres | probe},
 	{run: (*examination).databaseConnections, needs: database | onPostgres | probe},
 	{run: (*examination).replication, needs: database | onPostgres | probe},
 	{run: (*examination).writeGrants, needs: database | onPostgres},
@@ -92,6 +95,8 @@ type Probing struct {
 	Stdin io.Reader
 	// Nodes is the size of the cluster, if the configuration has one.
 	Nodes int
+	// Given reports whether the file or the environment sets a key.
+	Given func(key string) bool
 	// Locate adds the line in the configuration to an error.
 	Locate func(error) error
 	// RaiseFileLimit returns how many of the wanted connections the system allows.
