@@ -295,6 +295,10 @@ func (ms *Mutations) count(a mutation.Answer, err error) error {
 			ms.Logger.Error("mutation no longer matches its table's schema", "error", err)
 			return wire.Errorf(wire.CodeMutationUnknown, "the mutation does not match its table's schema; a deployment may fix that")
 		}
+		if errors.Is(err, feed.ErrTableUnfit) { // An operator can repair that, so clients keep the write.
+			ms.Logger.Error("a mutation's table cannot be followed", "error", err)
+			return &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "the table is not available", Retry: wire.Spread(wire.RetryLater)}
+		}
 		if known != nil && known.Err != nil {
 			ms.Logger.Error("mutation failed", "error", known.Err)
 		}

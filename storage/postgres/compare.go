@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,41 +17,56 @@ import (
 func (d *Database) compare(ctx context.Context, alarm *alarm, wake chan<- struct{}) {
 	t := time.NewTicker(d.opts.Heartbeat)
 	defer t.Stop()
+	var soon <-chan time.Time
 	for {
+		var err error
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
 		case <-d.look:
 			// wait a little, because every TRUNCATE and ANALYZE makes the stream describe the table
 			// again
-			if !backoff.Sleep(ctx, d.opts.Heartbeat/20) {
-				return
+			if soon == nil {
+				soon = time.After(d.opts.Heartbeat / 20)
 			}
-		}
-		reason, err := d.moved(ctx)
-		if err == nil {
-			var other string
-			// This comes after the tables, so that none is found unfit later because of a change
-			// that this has seen.
-			if other, err = d.republished(ctx); reason == "" {
-				reason = other
+		case <-soon:
+			soon = nil
+			err = d.compareOnce(ctx, alarm, wake)
+		case <-t.C:
+			err = d.compareOnce(ctx, alarm, wake)
+		case outcome := <-d.coverage.requests:
+			if !d.onlyGainedTables(ctx) {
+				err = d.compareOnce(ctx, alarm, wake)
 			}
-		}
-		if reason != "" { // the reason is found only once, so the alarm must keep it
-			// The catalog shows an ATTACH PARTITION shortly before every session of the server
-			// reads the partition.
-			backoff.Sleep(ctx, d.opts.Heartbeat/20)
-			alarm.set(reason)
-			select {
-			case wake <- struct{}{}: // the server answers the status, which wakes the reader
-			default:
-			}
+			outcome <- err
 		}
 		if err != nil && ctx.Err() == nil {
 			d.log.Warn("cannot check for schema changes", "error", err)
 		}
 	}
+}
+
+func (d *Database) compareOnce(ctx context.Context, alarm *alarm, wake chan<- struct{}) error {
+	reason, err := d.moved(ctx)
+	if err != nil {
+		return err
+	}
+	// This comes after the tables, so that none is found unfit later because of a change that this
+	// has seen.
+	other, err := d.republished(ctx)
+	reason = cmp.Or(reason, other)
+	if reason != "" { // the reason is found only once, so the alarm must keep it
+		// The catalog shows an ATTACH PARTITION shortly before every session of the server reads
+		// the partition.
+		backoff.Sleep(ctx, d.opts.Heartbeat/20)
+		d.coverage.resetDue.Store(true)
+		alarm.set(reason)
+		select {
+		case wake <- struct{}{}: // the server answers the status, which wakes the reader
+		default:
+		}
+	}
+	return err
 }
 
 // moved compares all tables of the feed with the catalog, and adopts the new descriptions.
@@ -145,7 +161,7 @@ func (d *Database) Probe(ctx context.Context) error {
 	}
 	delivered := "'" + lsn(d.delivered.Load()).String() + "'::pg_lsn"
 	rows, err := script(ctx, conn.PgConn(), d.ownScript(`SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+`
-		ELSE pg_logical_emit_message(true, 'tidewire', '') END, `+setLocal("synchronous_commit", "'local'")))
+		ELSE pg_logical_emit_message(true, 'tidewire', '') END, `+d.stampSQL()+`, `+setLocal("synchronous_commit", "'local'")))
 	conn.Release()
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)
@@ -155,6 +171,9 @@ func (d *Database) Probe(ctx context.Context) error {
 		return err
 	}
 	defer time.AfterFunc(probeLate, d.pulse.doubt).Stop()
+	if err := d.coverage.check(ctx, rows[0][1]); err != nil {
+		return fmt.Errorf("postgres: probe: check the publication: %w", err)
+	}
 	wait := backoff.Backoff{Initial: time.Millisecond, Max: probeEvery}
 	for attempt := 1; !d.hasDelivered(at); attempt++ {
 		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
@@ -167,7 +186,7 @@ func (d *Database) Probe(ctx context.Context) error {
 // hasDelivered reports whether the sink has received everything before a place in the log. Without
 // a stream the position says nothing: it may be that of a server that has failed.
 func (d *Database) hasDelivered(at lsn) bool {
-	return d.Stats().Connected && d.delivered.Load() >= uint64(at)
+	return d.Stats().Connected && !d.coverage.resetDue.Load() && d.delivered.Load() >= uint64(at)
 }
 
 // probeEvery is the longest time between two looks of a probe.

@@ -39,7 +39,7 @@ func (f *follower) follow(ctx context.Context) (established bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	s := &stream{d: f.d, ctx: ctx, sink: f.sink, relations: map[uint32]*source{}, shared: true}
+	s := &stream{d: f.d, ctx: ctx, sink: f.sink, alarm: &f.alarm, relations: map[uint32]*source{}, shared: true}
 	if led { // without a leader, the next one begins with a reset
 		at, err := f.d.insertLSN(ctx)
 		if err != nil {

@@ -108,9 +108,10 @@ type Database struct {
 	pulse    pulse       // of the shared feed
 	slotless atomic.Bool // the shared feed has no leader, and the server no free slot
 
-	watch  watch // of Run
-	tables registry
-	ddl    sync.Mutex // held while a table is added to the publication
+	watch    watch // of Run
+	coverage coverage
+	tables   registry
+	ddl      sync.Mutex // held while a table is added to the publication
 
 	mu          sync.Mutex // guards below
 	stats       Stats
@@ -188,6 +189,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	replication.ConnectTimeout = min(o.Timeout, 15*time.Second)
 	life, end := context.WithCancel(context.Background())
 	d := &Database{opts: o, log: o.Logger, replication: replication, life: life, end: end, look: make(chan struct{}, 1)}
+	d.coverage.requests = make(chan chan error)
 	d.pulse.doubts = make(chan struct{}, 1)
 	d.tables.describing = make(chan struct{}, 1)
 	*sqlinfo.SelectCheckerOf(d) = d.validSelects

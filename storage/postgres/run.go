@@ -100,7 +100,7 @@ func (r *runner) connection(ctx context.Context) (established bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	s := &stream{d: r.d, ctx: ctx, sink: r.sink, relations: map[uint32]*source{}}
+	s := &stream{d: r.d, ctx: ctx, sink: r.sink, alarm: &r.alarm, relations: map[uint32]*source{}}
 	if reason != "" {
 		if err := r.settle(ctx); err != nil {
 			return false, err

@@ -22,6 +22,9 @@ type stream struct {
 	shared    bool   // it began before this process came, so some relations were never described here
 	// identities are the replica identities that partitions of a shared stream had at first.
 	identities map[uint32]string
+	alarm      *alarm // nil if nothing compares the catalog
+	// redescribed means that a relation was described since the last check of the [coverage].
+	redescribed bool
 
 	// The current transaction.
 	open  bool // between begin and commit
@@ -53,7 +56,9 @@ type source struct {
 func (s *stream) reset(at lsn, reason string) {
 	s.d.log.Info("change feed reset", "position", at.String(), "reason", reason)
 	s.d.count(func(st *Stats) { st.Resets++ })
+	due := s.d.coverage.resetDue.Load()
 	s.sink.Reset(at.position(), reason)
+	s.d.coverage.resetDue.CompareAndSwap(due, false)
 	s.d.delivered.Store(uint64(at)) // now: a probe must not pass before
 }
 
@@ -97,6 +102,9 @@ func (s *stream) take(payload []byte) error {
 		c, err := m.commit()
 		if err != nil || !s.open {
 			return errProtocol
+		}
+		if err := s.checkCoverage(); err != nil {
+			return err
 		}
 		s.commit(c)
 	case 'R':
@@ -161,6 +169,7 @@ func (s *stream) lose(format string, args ...any) {
 
 func (s *stream) relate(r *relation) {
 	s.described = r.oid
+	s.redescribed = true
 	old := s.relations[r.oid]
 	if old != nil { // the server describes a relation again when its table was altered
 		select {

@@ -1,0 +1,91 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+)
+
+// coverage keeps data from overtaking a change that the publication has left out, such as the
+// delete of a membership. The stream does not announce that the publication was altered, but it
+// describes its tables again. So the catalog is asked before such a transaction is delivered, and
+// by each probe. A stamp of the publication makes that one short query while nothing has changed.
+type coverage struct {
+	// requests asks [Database.compare] to look at once. Each has room for the outcome.
+	requests chan chan error
+	// checked is the last stamp for which any due alarm has been raised.
+	checked atomic.Value
+	// resetDue is set from an alarm until the next reset.
+	resetDue atomic.Bool
+}
+
+// stampSQL is an expression that changes when the publication or its list of tables does.
+func (d *Database) stampSQL() string {
+	return `(SELECT pg_catalog.concat_ws('/', p.oid, p.xmin,
+		(SELECT pg_catalog.sum(r.oid::int8) FROM pg_catalog.pg_publication_rel r WHERE r.prpubid = p.oid))
+		FROM pg_catalog.pg_publication p WHERE p.pubname = '` + d.opts.Publication + `')`
+}
+
+// check returns when the alarm has been raised for whatever the publication with a stamp leaves
+// out.
+func (c *coverage) check(ctx context.Context, stamp string) error {
+	if c.checked.Load() == stamp {
+		return nil
+	}
+	outcome := make(chan error, 1)
+	select {
+	case c.requests <- outcome:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case err := <-outcome:
+		if err == nil {
+			c.checked.Store(stamp)
+		}
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// onlyGainedTables reports whether the publication still has all that it had for the feed. That
+// saves the comparison of all tables when one is added.
+func (d *Database) onlyGainedTables(ctx context.Context) bool {
+	followed := d.tables.all()
+	rows, err := d.query(ctx, `SELECT p.oid::text || '/' || p.xmin::text, 'table ' || r.oid
+		FROM pg_publication p LEFT JOIN pg_publication_rel r ON r.prpubid = p.oid WHERE p.pubname = $1`, d.opts.Publication)
+	if err != nil || len(rows) == 0 || rows[0][0] != d.watch.version {
+		return false
+	}
+	listed := map[string]bool{}
+	for _, r := range rows {
+		listed[r[1]] = true
+	}
+	for _, f := range followed {
+		if strings.HasPrefix(f.told.Published, "table ") && !listed[f.told.Published] {
+			return false
+		}
+	}
+	return true
+}
+
+// checkCoverage resets the sink before the present transaction if earlier changes may be missing.
+func (s *stream) checkCoverage() error {
+	if !s.redescribed || s.alarm == nil || s.skip || len(s.tx.Changes) == 0 {
+		return nil
+	}
+	s.redescribed = false
+	rows, err := s.d.query(s.ctx, "SELECT "+s.d.stampSQL())
+	if err == nil {
+		err = s.d.coverage.check(s.ctx, rows[0][0])
+	}
+	if err != nil {
+		return fmt.Errorf("postgres: check the publication: %w", err)
+	}
+	if reason := s.alarm.take(); reason != "" {
+		s.reset(lsn(s.d.delivered.Load()), reason)
+	}
+	return nil
+}
