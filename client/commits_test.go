@@ -256,7 +256,7 @@ func TestFramesThatWaitComeAgainAfterReconnecting(t *testing.T) {
 		// Frames of a query that the server has ended change nothing.
 		p.follow(&p.b, "b", client.QueryOptions{OnRefused: func(*wire.Error) {}})
 		pass(0)
-		p.say(of(3, p.patch("a", "3")), of(3, p.patch("b", "3")), `{"type":"unsubscribed","sid":"3","code":"TOPIC_FORBIDDEN"}`, settled(3))
+		p.say(of(3, p.patch("a", "3")), of(3, p.patch("b", "3")), `{"type":"unsubscribed","sid":"3","code":"RESULT_TOO_LARGE"}`, settled(3))
 		p.expect("ended", "32", "32")
 	})
 }

@@ -54,6 +54,7 @@ type incoming struct {
 	QID    string                      `json:"qid"`
 	Shape  json.RawMessage             `json:"shape"`
 	Stale  bool                        `json:"stale"`
+	Denied bool                        `json:"denied"`
 	Commit uint64                      `json:"commit"`
 	Rows   []json.RawMessage           `json:"rows"`
 	Sum    string                      `json:"sum"`

@@ -64,6 +64,8 @@ type source interface {
 	beatLocked(slept bool) bool
 	// outlivesRefusal reports whether a live subscription stays live when a subscribe is refused.
 	outlivesRefusal() bool
+	// forbidLocked is called when the server has denied access.
+	forbidLocked() func()
 	// closeLocked is called before the subscription is closed.
 	closeLocked()
 }
@@ -144,7 +146,16 @@ func (s *life) refusedLocked(e *wire.Error, ended bool) func() {
 		}
 		s.askAfterLocked(wait + s.c.backoff.Delay(s.refusals))
 	}
-	return s.tellRefused(e)
+	var emptied func()
+	if e.Code == wire.CodeTopicForbidden {
+		emptied = s.source.forbidLocked()
+	}
+	return func() {
+		if emptied != nil {
+			emptied()
+		}
+		s.onRefused(e)
+	}
 }
 
 // tellRefused returns the callback for a refusal.

@@ -15,8 +15,9 @@ type QueryOptions struct {
 	// query is live again on a later connection. It is also called when the server loses or regains
 	// its change feed, which changes [Result.Live].
 	OnChange func(Result)
-	// OnRefused is called when the server refuses the query or ends it. The rows stay, and the
-	// client asks again: see the package comment. Nil logs the refusal.
+	// OnRefused is called when the server refuses the query or ends it. A denial
+	// (TOPIC_FORBIDDEN) has emptied the rows by then, and an outage leaves them. The client asks
+	// again: see the package comment. Nil logs the refusal.
 	OnRefused func(*wire.Error)
 }
 
@@ -145,18 +146,23 @@ func (q *LiveQuery) closed() bool {
 	return q.rows.phase == closed
 }
 
-// changedLocked returns the call of OnChange. The first one has all rows.
+// changedLocked returns the call of OnChange. The first one has all rows. While a policy denies the
+// query, a call of OnRefused follows.
 func (q *LiveQuery) changedLocked(ops []Op) func() {
 	if q.owed {
 		ops, q.owed = nil, false
 	}
-	if q.opts.OnChange == nil {
+	denied := q.rows.denied
+	if q.opts.OnChange == nil && !denied {
 		return nil
 	}
 	r := q.rows.resultLocked(slices.Clone(ops))
 	return func() {
-		if !q.closed() { // by the callback of another
+		if q.opts.OnChange != nil && !q.closed() { // by the callback of another
 			q.opts.OnChange(r)
+		}
+		if denied && !q.closed() {
+			q.opts.OnRefused(wire.Errorf(wire.CodeTopicForbidden, "a policy of the database denies this query"))
 		}
 	}
 }

@@ -366,7 +366,7 @@ func TestSnapshotWithAWrongSumIsUsed(t *testing.T) {
 }
 
 // After a refusal with a delay the client asks again by itself, otherwise on the next connection.
-// The rows stay.
+// A denial takes the rows.
 //
 // Shows S44.
 func TestRefusedLiveQueryIsAskedForAgain(t *testing.T) {
@@ -388,7 +388,7 @@ func TestRefusedLiveQueryIsAskedForAgain(t *testing.T) {
 		sid := f.conn(0).commands(wire.TypeSubscribe)[0].SID
 		f.conn(0).say(string(wire.Reply{Type: wire.TypeUnsubscribed, SID: sid, Code: wire.CodeTopicForbidden}.Encode()))
 		pass(time.Minute)
-		if q.Live() || len(q.Rows()) != 1 || len(s.asked()) != 2 {
+		if q.Live() || len(q.Rows()) != 0 || len(s.asked()) != 2 {
 			t.Errorf("live %v, %d rows, asked %d times", q.Live(), len(q.Rows()), len(s.asked()))
 		}
 		_ = f.conn(0).conn.CloseNow()

@@ -24,6 +24,7 @@ type rows struct {
 	afresh    bool // the next subscribe asks for all rows, not for what changed
 	distrust  bool // the snapshot did not have its own checksum: asking again would not help
 	stale     bool // the server has said that it cannot follow the database
+	denied    bool // a policy denies the query, and the server sends rows when that ends
 	drifts    uint64
 	page      pageShape
 	parts     []byte            // the beginning of a frame that arrives in parts, or nil
@@ -100,7 +101,7 @@ func (r *rows) tellAll(e *wire.Error) {
 }
 
 // currentLocked reports whether the rows follow the database.
-func (r *rows) currentLocked() bool { return r.liveLocked() && !r.stale }
+func (r *rows) currentLocked() bool { return r.liveLocked() && !r.stale && !r.denied }
 
 func (r *rows) resultLocked(ops []Op) Result {
 	return Result{Rows: slices.Clone(r.list.rows), Version: r.list.version, Live: r.currentLocked(), Ops: ops}
@@ -150,10 +151,21 @@ func (r *rows) subscribedLocked(m *incoming, first bool) func() {
 		return nil
 	}
 	r.offered = nil
+	r.denied = false
 	if m.Offset != nil && m.Epoch != r.list.epoch { // another node may count otherwise
 		r.list.version, r.list.epoch = *m.Offset, m.Epoch
 	}
 	if !first && !slices.ContainsFunc(r.followers, func(q *LiveQuery) bool { return q.owed }) {
+		return nil
+	}
+	return r.changedLocked(nil)
+}
+
+// forbidLocked drops the rows, which earlier servers leave in place.
+func (r *rows) forbidLocked() func() {
+	hadRows := len(r.list.rows) > 0
+	r.list = list{rows: r.list.rows[:0:0]}
+	if !hadRows {
 		return nil
 	}
 	return r.changedLocked(nil)
@@ -202,7 +214,7 @@ func (c *Client) statusLocked(m *incoming) func() {
 			continue
 		}
 		r.stale = m.Stale
-		if !r.behind { // otherwise the rows that are on their way tell the followers
+		if !r.behind && !r.denied { // otherwise the rows that are on their way tell the followers
 			return r.changedLocked(nil)
 		}
 	}
@@ -229,6 +241,7 @@ func (r *rows) snapshotLocked(m *incoming) func() {
 		r.c.log.Error("snapshot checksum mismatch", "query", r.name, "version", m.Version)
 	}
 	r.list, r.behind, r.afresh = next, false, false
+	r.denied = m.Denied
 	return r.changedLocked(nil)
 }
 

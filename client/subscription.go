@@ -193,6 +193,8 @@ func (s *Subscription) beatLocked(slept bool) bool {
 	return s.opts.Presence != nil && !s.roster.synced
 }
 
+func (s *Subscription) forbidLocked() func() { return nil }
+
 // outlivesRefusal is true because the server can only have refused a repetition.
 func (s *Subscription) outlivesRefusal() bool { return true }
 

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -104,11 +105,12 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		if err != nil {
 			return nil, err
 		}
-		if en, ready, err = e.reserve(id, client, p, bound); err != nil {
+		if en, ready, err = e.reserve(id, client, p, bound, budget.HasAdmission(ctx)); err != nil {
 			return nil, err
 		}
 	}
 	if ready != nil {
+		en.admitted.CompareAndSwap(false, budget.HasAdmission(ctx)) // Another caller may have made it.
 		select {
 		case <-ready:
 			err = en.Err()
@@ -182,7 +184,7 @@ func (e *Engine) errEntries() error {
 }
 
 // reserve makes an entry and asks for its first read.
-func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (*Entry, chan struct{}, error) {
+func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound, admitted bool) (*Entry, chan struct{}, error) {
 	e.mu.Lock()
 	if en, ready, err := e.holdLocked(id, client); en != nil || err != nil {
 		e.mu.Unlock()
@@ -200,6 +202,7 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound) (
 	}
 	en := e.newEntry(id, p, bound)
 	en.refs = 1
+	en.admitted.Store(admitted)
 	en.stale.Store(e.outage.active.Load())
 	pool := id.t.pool
 	if !pool.shares.take(en, client, pool.most) {

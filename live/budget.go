@@ -57,11 +57,11 @@ func (e *Engine) refuseAtBudget(en *Entry) bool {
 }
 
 // asksForBudget reports whether the entry is a new result that will keep related rows, and that no
-// open subscription needs. Row checks have a limit of their own.
+// open or returning subscription needs. Row checks have a limit of their own.
 func (en *Entry) asksForBudget() bool {
 	switch outlet := en.outlet.(type) {
 	case subscribers:
-		return en.isNewWithRelatedRows()
+		return !en.admitted.Load() && en.isNewWithRelatedRows()
 	case *sharedResult:
 		admitted := func(v *viewer) bool { return !v.en.asksForBudget() }
 		return en.isNewWithRelatedRows() && !slices.ContainsFunc(outlet.list(), admitted)

@@ -104,7 +104,7 @@ func (delegated) decide(en *Entry, w *window, j job, touches []touch, missing ga
 	tied := func(h hit) bool { return h.kind == hitTied }
 	enters := func(t touch) bool { return t.img != nil && w.knows(t.img.row) }
 	switch {
-	case (related(j.hit) || slices.ContainsFunc(j.more, related)) && w.tree.Concerns(j.tx):
+	case isDenied(en), (related(j.hit) || slices.ContainsFunc(j.more, related)) && w.tree.Concerns(j.tx):
 		return nil, outcomeReread
 	case missing == 0 && !tied(j.hit) && !slices.ContainsFunc(j.more, tied) && !slices.ContainsFunc(touches, enters):
 		if !w.decides(touches) {
@@ -143,6 +143,10 @@ func (delegated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBat
 	for _, q := range b.questions {
 		if err := reader.read(ctx, r, q); err != nil {
 			q.fail(err)
+			// A read that is not guarded may have failed on a hidden row, and is repeated.
+			if rd := q.readings[0]; rd.guarded && isDenial(snapshot, rd.plan, err) {
+				rd.deny(snapshot, err)
+			}
 			return err
 		}
 	}

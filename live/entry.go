@@ -47,6 +47,9 @@ type Entry struct {
 	ident   ident
 	expiry  expiry
 
+	deniedAt atomic.Uint64 // the version with which a denial has begun, or zero
+	admitted atomic.Bool   // the budget of related rows does not refuse it
+
 	mu        sync.Mutex // guards below; taken after the table's mu
 	jobs      []job
 	room      [1]job // memory for jobs, which seldom has more than one
@@ -86,6 +89,7 @@ type result struct {
 	fence    feed.Fence
 	images   []*image
 	complete bool
+	denied   bool // a policy has raised an error for the actor
 	boundary row.Row
 	sets     *query.Sets
 	tree     *nest.Tree
@@ -264,6 +268,9 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	}
 	en.logMu.Lock()
 	w := en.win
+	if j.hidesRow(en, touches) {
+		en.forgetLocked()
+	}
 	var steps [4]op
 	ops := w.apply(touches, steps[:])
 	f, ok := en.patchLocked(ops)
@@ -300,8 +307,10 @@ func (en *Entry) renew(res *result) {
 func (en *Entry) replace(next *window, res *result, missing gaps) {
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next)
-	newEpoch := res.newEpoch && (old == nil || !old.showsSame(next))
-	en.holders.setReading(en, false)
+	newEpoch := res.newEpoch && (old == nil || !old.showsSame(next)) || res.denied != isDenied(en)
+	// Any row may be the cause of a denial, so such an entry hears of all, as one that is being
+	// read.
+	en.holders.setReading(en, res.denied)
 	hadUnknownBoundaries := en.expiry.partial.Load()
 	hadExpired := en.renewExpiryLocked(res)
 	verdictChanged := en.setUndecidedLocked(res.undecided) || hadExpired && en.ident.t.verdictOnly
@@ -310,6 +319,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	if old == nil || newEpoch {
 		en.version++
 		en.epoch = en.e.nextEpoch()
+		res.noteDenial(en)
 		en.forgetLocked()
 	} else {
 		// The earlier patches may have rows that a client which resumes must no longer be sent.

@@ -129,12 +129,15 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 		}
 		return nil
 	})
-	if all[0].plan.delegation != nil && (failsUnderRole(err) || errors.Is(err, feed.ErrAltered)) {
+	stillDenied := all[0].res.denied && isDenied(all[0].en)
+	if all[0].plan.delegation != nil && !stillDenied && (failsUnderRole(err) || errors.Is(err, feed.ErrAltered)) {
 		e.awaitPolicies(ctx)
 	}
 	for _, rd := range all {
 		switch {
 		case rd.done:
+		case rd.res.denied:
+			r.finish(rd, nil)
 		case rd.err != nil:
 			r.finish(rd, rd.err)
 		case began:

@@ -95,6 +95,8 @@ type TokenReader interface {
 	TokenClaims() []string
 	// SameStanding reports whether two actors get the same role and the same kind of plan.
 	SameStanding(a, b json.RawMessage) bool
+	// DeniedAt returns its version if its policies have refused the token with an error, or zero.
+	DeniedAt() uint64
 }
 
 // TokenReaderOf returns the slot in which a live result says what it reads of a token.

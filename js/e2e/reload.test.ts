@@ -54,5 +54,5 @@ it('a reload applies the new rules to open pages', async () => {
   for (const search of ['', '?share', '?share']) await open(search, 'live open secret')
   await reload('id = 1', 'public', 'live open')
   await open('?share', 'live open')
-  await reload('id = 1', 'false', 'refused open') // a rejected query keeps its last rows
+  await reload('id = 1', 'false', 'refused')
 })

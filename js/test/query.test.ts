@@ -350,7 +350,7 @@ describe('live query', () => {
     holds()
     socket.reply({ type: 'unsubscribed', sid: '1', code: 'TOPIC_FORBIDDEN' })
     socket.reply(table.commit(table.put(2, 'b', 0))) // of no subscription
-    expect(state()).toMatchObject({ status: 'refused', rows: [{ id: 1 }], error: { code: 'TOPIC_FORBIDDEN' } })
+    expect(state()).toMatchObject({ status: 'refused', rows: [], error: { code: 'TOPIC_FORBIDDEN' } })
     await vi.advanceTimersByTimeAsync(15_000)
     expect(socket.of('subscribe')).toHaveLength(2)
     socket.end(1006)

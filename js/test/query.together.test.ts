@@ -116,7 +116,7 @@ describe('several live queries', () => {
     one.say(of(1, one.patch('a', '1')))
     one.expectShown('1', '1')
     const two = await follow('a', 'b')
-    two.say({ type: 'unsubscribed', sid: '2', code: 'TOPIC_FORBIDDEN' } as Frame)
+    two.say({ type: 'unsubscribed', sid: '2', code: 'RESULT_TOO_LARGE' } as Frame)
     two.told.length = 0
     two.say(of(1, two.patch('a', '1')))
     two.expectShown('1 0', '1 0')

@@ -52,7 +52,7 @@ func (p *plainReaders) has(e *live.Entry) bool {
 // versions.
 func (qs *Queries) publish(e *live.Entry, f live.Frame) {
 	if !f.HasEdits() {
-		qs.publishTo(hub.Everyone, e, f)
+		qs.publishTo(hub.Everyone, e, markDenial(e, f))
 		return
 	}
 	qs.publishTo(maskEdits, e, f)

@@ -23,6 +23,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
@@ -107,6 +108,8 @@ type Queries struct {
 
 	transfers    transferBudget
 	plainReaders plainReaders
+	returning    returning
+	withdrawals  atomic.Uint64 // numbers the results of [subscription.withdraw]
 	tooLarge     *ratelog.Logger
 
 	mu     sync.RWMutex // guards below
@@ -254,7 +257,11 @@ func (qs *Queries) Result(ctx context.Context, name string, input, actor json.Ra
 	if err != nil {
 		return nil, qs.explain(name, err)
 	}
-	return withWindow(e.Snapshot().Payload, e), nil
+	snapshot := e.Snapshot()
+	if snapshot.Version == deniedAt(e) {
+		return nil, wire.Errorf(wire.CodeTopicForbidden, "a policy of the database denies this query")
+	}
+	return withWindow(snapshot.Payload, e), nil
 }
 
 // acquireAs acquires the entry of an actor that a backend has named.

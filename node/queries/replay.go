@@ -123,14 +123,14 @@ func (s *subscription) snapshot(e *live.Entry, after hub.Position, have []uint32
 // encodeSnapshot also returns the checksums of the rows, if the caller wants them.
 func (s *subscription) encodeSnapshot(e *live.Entry, have []uint32, wantSums bool) (live.Frame, []uint32) {
 	if len(have) == 0 && !wantSums {
-		return e.Snapshot(), nil
+		return markDenial(e, e.Snapshot()), nil
 	}
 	f, sums := e.SnapshotFor(have)
 	// Without sums the entry has just changed, and the snapshot has all of its rows.
 	if s.orderSum && len(have) > 0 && sums != nil {
 		f.Payload = withOrderSum(f.Payload, sums)
 	}
-	return f, sums
+	return markDenial(e, f), sums
 }
 
 // checkSize returns an error, and logs it, if the subscriber cannot receive a result of this size.

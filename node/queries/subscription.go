@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/source"
@@ -161,10 +162,15 @@ func (s *subscription) held() *live.Entry {
 // Begin implements [source.Subscription]. It does not wait for the database.
 func (s *subscription) Begin(wire.Command) error {
 	s.rules = s.queries.rulesOf(s.name)
-	if err := s.queries.allow(context.Background(), s.client.Actor(), s.name, s.input); err != nil {
+	err := s.queries.allow(context.Background(), s.client.Actor(), s.name, s.input)
+	switch {
+	case err == nil:
+		s.read()
+	case s.resumesWithRows():
+		s.fail(err)
+	default:
 		return err
 	}
-	s.read()
 	return nil
 }
 
@@ -173,8 +179,12 @@ func (s *subscription) Begin(wire.Command) error {
 func (s *subscription) read() {
 	actor := attributes(s.client.Actor())
 	s.actor = actor
+	ctx := s.queries.ctx
+	if s.queries.RelatedBytes > 0 && (s.said || s.queries.returning.has(s.returnKey())) {
+		ctx = budget.WithAdmission(ctx)
+	}
 	s.queries.work.Go(func() {
-		e, err := s.queries.engine.AcquireFor(s.queries.ctx, s.client.Share(), s.name, s.input, actor)
+		e, err := s.queries.engine.AcquireFor(ctx, s.client.Share(), s.name, s.input, actor)
 		if err == nil && len(e.Query().InnerTables()) > 0 {
 			s.enterAligned(e)
 		} else if !s.client.Later(s, func() { s.enter(e, err) }) && err == nil { // the connection is closing
@@ -232,6 +242,9 @@ func (s *subscription) enter(e *live.Entry, err error) {
 // fail ends a subscription for which there is no list. One that had a list before is no command
 // that is refused.
 func (s *subscription) fail(err error) {
+	if s.takesRows(err) {
+		s.withdraw()
+	}
 	if s.said {
 		s.client.End(s, err)
 	} else {
@@ -262,7 +275,8 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 	if since != nil {
 		epoch := e.Epoch()
 		_, ok := s.framesSince(e, since.Offset, 1)
-		ok = ok && since.Epoch == epoch && epoch == e.Epoch()
+		// Only a snapshot tells a client of a denial.
+		ok = ok && since.Epoch == epoch && deniedAt(e) == 0 && epoch == e.Epoch()
 		if ok {
 			o.Offset = since.Offset
 		} else if f, usable := s.deltaFrom(e, *since, epoch); usable {
@@ -292,7 +306,7 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 // so there the patch is usable only if the client really is one version behind.
 func (s *subscription) deltaFrom(e *live.Entry, since wire.Since, epoch string) (live.Frame, bool) {
 	follows := func(version uint64) bool { return since.Epoch != epoch || version == since.Offset+1 }
-	if !follows(e.Version()) {
+	if since.Epoch == withdrawnEpoch || !follows(e.Version()) {
 		return live.Frame{}, false
 	}
 	f, made := e.Delta(since.Sum)
@@ -332,14 +346,18 @@ func (s *subscription) Repeat(c wire.Command) error {
 func (s *subscription) Recheck() error {
 	now := s.queries.rulesOf(s.name)
 	err := s.queries.allow(access.Again(context.Background()), s.client.Actor(), s.name, s.input)
-	if s.held() != nil && now != s.rules && !access.Denied(err) {
+	if access.Denied(err) {
+		s.withdraw()
+		return err
+	}
+	if s.held() != nil && now != s.rules {
 		if err != nil { // a new guard has to allow it
-			s.client.End(s, err)
+			s.fail(err)
 			return nil
 		}
 		s.rules = cmp.Or(now, s.rules)
 	}
-	if e := s.held(); !access.Denied(err) && e != nil && s.outdated(e) {
+	if e := s.held(); e != nil && s.outdated(e) {
 		s.leave() // nothing more comes under the old attributes
 		s.read()
 	}
@@ -375,6 +393,9 @@ func (s *subscription) over(e *live.Entry, why error) {
 	case s.held() != e:
 	case errors.Is(e.Err(), live.ErrRedeclared):
 		s.restart()
+	case mayHaveLostAccess(e):
+		s.withdraw()
+		s.client.End(s, why)
 	default:
 		s.client.End(s, why)
 	}
@@ -383,6 +404,9 @@ func (s *subscription) over(e *live.Entry, why error) {
 // End implements [source.Subscription].
 func (s *subscription) End(later func()) {
 	s.ended = true
+	if s.queries.RelatedBytes > 0 && s.said && !s.client.Conn().Open() {
+		s.queries.returning.add(s.returnKey())
+	}
 	s.leave()
 	s.queries.forget(s)
 	if later != nil {

@@ -110,8 +110,7 @@ func (c policyCatalog) Try(ctx context.Context, id sqlrole.Identity, sql string)
 	case err == nil:
 		return nil, nil
 	case ok && ctx.Err() == nil && !conn.IsClosed():
-		deliberate := raised.Routine == "exec_stmt_raise"
-		return &sqlrole.Failure{State: raised.Code, Message: raised.Message, InFunction: raised.Where != "", Deliberate: deliberate}, nil
+		return failureOf(raised), nil
 	}
 	return nil, fmt.Errorf("postgres: try a policy: %w", err)
 }
@@ -190,4 +189,17 @@ func (tx *writeTx) marked(err error) error {
 func deniedToClient(err error) bool {
 	_, asClient := errors.AsType[sqlrole.Error](err)
 	return asClient && sqlState(err) == "42501"
+}
+
+// FailureOf implements [sqlrole.Snapshot].
+func (*snapshot) FailureOf(err error) *sqlrole.Failure {
+	if raised, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return failureOf(raised)
+	}
+	return nil
+}
+
+func failureOf(raised *pgconn.PgError) *sqlrole.Failure {
+	deliberate := raised.Routine == "exec_stmt_raise"
+	return &sqlrole.Failure{State: raised.Code, Message: raised.Message, InFunction: raised.Where != "", Deliberate: deliberate}
 }

@@ -103,6 +103,11 @@ func TestGuardsOfLiveQueriesAreAskedAgain(t *testing.T) {
 	if la.titles() != `{"id":1,"title":"a"} {"id":2,"title":"secret"}` {
 		t.Error(la.titles())
 	}
+	bob.want("subscribed")
+	lb.apply(t, bob.readLive())
+	if lb.titles() != "" {
+		t.Errorf("a denied client keeps %s", lb.titles())
+	}
 	if m := bob.want("unsubscribed"); m.SID != "1" || m.Code != "TOPIC_FORBIDDEN" {
 		t.Fatalf("told %+v", m)
 	}

@@ -739,8 +739,9 @@ func TestListThatTheNewRightsCannotReadEnds(t *testing.T) {
 	ann.query("1", "board", `{"list":"7"}`, "")
 	ann.want("snapshot")
 	ann.send(`{"type":"auth","token":"x"}`)
-	m := ann.await("the end of the list", func(m message) bool { return m.Type != "authenticated" })
-	if m.Type != "unsubscribed" || m.SID != "1" || m.Code != "INPUT_INVALID" {
+	ann.await("the empty result", func(m message) bool { return m.Type == "snapshot" && m.Epoch == "withdrawn" })
+	m := ann.await("the end of the list", func(m message) bool { return m.Type == "unsubscribed" })
+	if m.SID != "1" || m.Code != "INPUT_INVALID" {
 		t.Errorf("got %+v, want unsubscribed", m)
 	}
 }

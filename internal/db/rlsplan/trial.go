@@ -41,17 +41,16 @@ func (pl *planner) run(role survey.Roles, sql string) (*sqlrole.Failure, error) 
 	for _, actor := range trialActors[role] {
 		failure, err := pl.Catalog.Try(pl.ctx, pl.trialIdentity(actor), sql)
 		if failure == nil || !strings.HasPrefix(failure.State, "22") {
-			return asPlainRaise(role, failure), err
+			return asPlainRaise(failure), err
 		}
 	}
 	return nil, nil
 }
 
 // asPlainRaise gives the failure of a RAISE the default code, so that the refusal of a made-up
-// actor is not taken for broken SQL or a missing grant. A denial of the anonymous role keeps its
-// code: that actor is not made up, and gets no rows, as without a grant.
-func asPlainRaise(role survey.Roles, f *sqlrole.Failure) *sqlrole.Failure {
-	if !isMistake(f) || !f.Deliberate || role == survey.Anonymous && f.State == insufficientPrivilege {
+// actor is not taken for broken SQL or a missing grant.
+func asPlainRaise(f *sqlrole.Failure) *sqlrole.Failure {
+	if !isMistake(f) || !f.Deliberate {
 		return f
 	}
 	plain := *f
@@ -126,7 +125,8 @@ func (pl *planner) try(t *survey.Table) (trial, error) {
 			tried.readers |= role
 			continue
 		}
-		denied := failure.State == insufficientPrivilege
+		// A RAISE that no anonymous actor can avoid says nothing about the other role.
+		denied := failure.State == insufficientPrivilege || role == survey.Anonymous && failure.State == raiseException
 		tried.broken = tried.broken || !denied
 		if tried.reason != "" || denied && role == survey.Anonymous { // that is how many applications keep it out
 			continue

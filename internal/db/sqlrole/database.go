@@ -58,6 +58,8 @@ type Snapshot interface {
 	// Locked returns to Tidewire's role, and names the tables that were read since the last call,
 	// apart from system catalogs. It also names those that were read before the first switch.
 	Locked(ctx context.Context) ([]row.Name, error)
+	// FailureOf describes the error of a read. It returns nil unless PostgreSQL has raised it.
+	FailureOf(err error) *Failure
 }
 
 // Switcher is a write's transaction that can run its remaining statements under an identity.

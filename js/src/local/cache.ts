@@ -1,6 +1,6 @@
 import type { LinkedClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
-import { digest, type List } from '../query/list.js'
+import { digest, type List, WITHDRAWN } from '../query/list.js'
 import type { SharedQuery } from '../query/query.js'
 import type { Shape } from '../socket/frames.js'
 import { type CachedList, type CachedLists, stringify } from './disk.js'
@@ -38,7 +38,7 @@ export function createCache(client: LinkedClient, lists: CachedLists, left: Read
       each((query) => {
         const { _list: list, _waiting: waiting } = query
         if (list) {
-          if (waiting || kept.get(query) === list) return
+          if ((waiting && list._epoch !== WITHDRAWN) || kept.get(query) === list) return
           kept.set(query, list)
           newer = true
           lists.put(nameOf(query), cached(query, list))

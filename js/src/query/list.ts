@@ -22,6 +22,9 @@ export interface List {
   _rows: readonly WireRow[]
 }
 
+/** The epoch of a list that a denial has emptied. */
+export const WITHDRAWN = 'withdrawn'
+
 // As the server writes the key of a deleted row.
 function keyOf(columns: readonly string[], row: WireRow): string {
   return canonical(columns.length > 1 ? columns.map((column) => row[column]) : row[columns[0] as string])

@@ -1,6 +1,6 @@
 import { TidewireError } from '../error.js'
 import type { AnyRow } from '../held/definitions.js'
-import { createHold } from '../held/hold.js'
+import { createHold, type Standing } from '../held/hold.js'
 import { createStore, disposer } from '../held/observable.js'
 import { createRepair } from '../held/repair.js'
 import type { Link } from '../link.js'
@@ -8,7 +8,7 @@ import { decode, type ItemsFrame, type PartFrame, type PatchFrame, type ServerFr
 import { withPart } from '../socket/parts.js'
 import { canonical } from './checksum.js'
 import type { Hub } from './hub.js'
-import { digest, fromItems, fromSnapshot, type List, patched, shortSums } from './list.js'
+import { digest, fromItems, fromSnapshot, type List, patched, shortSums, WITHDRAWN } from './list.js'
 import type { QueryState } from './state.js'
 
 /** The rows of a live query as a server read them. Plain data. */
@@ -38,6 +38,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   let distrusted = false // the snapshot already had another sum: asking again would not help
   let parts: string | undefined // the beginning of a frame that arrives in parts
   let offered: List | undefined // the rows of another window, to which the next snapshot may refer
+  let denial: TidewireError | undefined // of a policy, while the server keeps the subscription
 
   const repair = createRepair(connection._newBackoff(), ask)
 
@@ -71,7 +72,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
 
   function show(): void {
     if (list) self._provisional = NONE
-    const standing = hold._standing(!waiting && !stale, followed)
+    const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale, followed)
     if (self._provisional.length && standing.status === 'loading') store._set({ status: 'stale', rows: self._provisional, provisional: true })
     else store._set({ ...standing, rows: list ? (self._shown ?? list._rows) : NONE })
   }
@@ -144,6 +145,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       }
       repair._cancel()
       list = next
+      denial = frame.denied ? new TidewireError('TOPIC_FORBIDDEN', { cause: 'a policy denies this query' }) : undefined
       waiting = afresh = false
       followed = true
       distrusted = digest(list) !== sum
@@ -153,6 +155,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       const next = version === list._version + 1 ? patched(list, frame) : undefined
       if (next && (distrusted || digest(next) === sum)) {
         list = next
+        denial = undefined
         repair._reset()
       } else {
         if (version === list._version + 1) {
@@ -294,6 +297,12 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
           show()
         } else if (no === 'subscribe') {
           cut()
+          // The server empties only the rows that it knows of, and earlier servers none.
+          if (frame.code === 'TOPIC_FORBIDDEN') {
+            list = fromSnapshot({ version: 0, epoch: WITHDRAWN, key: [], rows: [], sum: '' }, undefined)
+            self._shown = undefined
+            afresh = true
+          }
           hold._refused(new TidewireError(frame.code as string, frame))
         }
       }

@@ -268,6 +268,8 @@ export interface SnapshotFrame {
   readonly key: readonly string[]
   readonly rows: readonly WireRow[]
   readonly sum: string
+  /** A policy denies the query. Another snapshot follows when that ends. */
+  readonly denied?: boolean
   /** Of a commit that changed several live queries: see {@link SettledFrame}. */
   readonly commit?: number
 }

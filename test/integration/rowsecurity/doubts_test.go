@@ -57,7 +57,7 @@ func TestPostgreSQLEvaluatesWhatIsInDoubt(t *testing.T) {
 	s.wantPlan("docs", "translated", "")
 	s.user(1, "level", 3, "paid", true).follow("docs", nil).wantIDs("1 2")
 	s.user(1, "level", 3, "paid", 1).follow("docs", nil).wantIDs("1 2")
-	s.user(1, "level", 2.5, "paid", true).follow("docs", nil).awaitRefusal("DATABASE_UNAVAILABLE")
+	s.user(1, "level", 2.5, "paid", true).follow("docs", nil).awaitRefusal("TOPIC_FORBIDDEN")
 
 	d.exec(policy("docs", "auth.uid() IS NOT NULL") + `CREATE OR REPLACE FUNCTION auth.uid() RETURNS uuid STABLE LANGUAGE sql AS $$
 		SELECT id FROM CAST(auth.jwt() ->> 'sub' AS uuid) id WHERE id NOT IN (SELECT who FROM blocked) $$`)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // The made-up actor with whom policies are tried is a stranger.
@@ -25,13 +26,12 @@ func TestHelperThatRaisesForStrangersServesMembersWhateverItsCode(t *testing.T) 
 			if p := s.plan("docs"); p.Plan != "evaluated" || len(p.Findings) > 0 {
 				t.Errorf("%+v, want evaluated without findings", p)
 			}
-			member, anonymous := s.user(1), s.user(0)
+			member, stranger, anonymous := s.user(1), s.user(9), s.user(0)
 			for _, name := range []string{"docs", "statement", "writable"} {
 				member.follow(name, nil).wantIDs("1")
+				stranger.follow(name, nil).wantEmptied(wire.CodeTopicForbidden)
 			}
-			if code == "insufficient_privilege" {
-				anonymous.follow("docs", nil).wantIDs("")
-			}
+			anonymous.follow("docs", nil).wantEmptied(wire.CodeTopicForbidden)
 		})
 	}
 }

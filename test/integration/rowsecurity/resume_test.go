@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,6 +57,15 @@ func TestRemovedUserResumesWithoutTheRowsWrittenMeanwhile(t *testing.T) {
 					t.Errorf("%s: a member resumes with %d patches, want 2", name, len(frames))
 				}
 			}
+			write("UPDATE docs SET team = 2 WHERE id = 4", "secret b", false)
+			for name, en := range entries {
+				frames, _ := en.Since(leftAt[name], 0)
+				if slices.ContainsFunc(frames, func(f live.Frame) bool { return strings.Contains(string(f.Payload), "secret b") }) {
+					t.Errorf("%s: a member resumes with a row that has moved to another team", name)
+				}
+				leftAt[name] = en.Version()
+			}
+			write("INSERT INTO docs VALUES (5, 1, 'secret c')", "secret c", true)
 			write("DELETE FROM members", "secret", false)
 			for name, en := range entries {
 				if frames, resumes := en.Since(leftAt[name], 0); resumes {
