@@ -35,7 +35,7 @@ RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
 .PHONY: ci lint test race neighbours browser faults check format compat docs web fresh build clean
-.PHONY: deps lint-deps test-deps race-deps server-deps browser-deps binary peers nats-server
+.PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps binary peers nats-server
 .PHONY: go-lint go-api go-test go-race go-neighbours go-faults postgres-newest
 .PHONY: js-build js-bundle js-lint js-test js-server js-package e2e
 .PHONY: demo tracker workspace bench speed compare fuzz long matrix vuln release release-test
@@ -62,7 +62,7 @@ test:
 race:
 	@scripts/stage $@ race-deps go-race
 neighbours:
-	@scripts/stage $@ race-deps server-deps nats-server binary go-test go-neighbours postgres-newest
+	@scripts/stage $@ race-deps server-deps orm-deps nats-server binary go-test go-neighbours postgres-newest
 browser:
 	@scripts/stage $@ server-deps browser-deps nats-server binary peers js-build js-package e2e
 faults:
@@ -99,7 +99,8 @@ workspace: build
 	cd examples/workspace && $(NPM) ci --no-audit --no-fund && PATH="$(CURDIR):$$PATH" $(NPM) start
 
 # Debian packages and npm modules; nothing is downloaded that is there already.
-deps: lint-deps test-deps race-deps server-deps browser-deps
+deps: lint-deps test-deps race-deps server-deps browser-deps orm-deps
+orm-deps: test/integration/writes/testdata/orms/node_modules/.installed
 lint-deps: $(ALL_MODULES)
 	scripts/install-deps perl
 test-deps: $(JS_MODULES)

@@ -1,7 +1,6 @@
 package tidewire
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -421,19 +420,8 @@ func (n *Node) Query(q Query) error {
 	if err := n.queries.Declare(q); err != nil {
 		return err
 	}
-	n.writes.Exposure.AddQuery(q.Entity, q.From, q.Exposed())
-	n.expose(q.Include)
+	n.expose(q)
 	return nil
-}
-
-// expose notes the columns that includes show.
-func (n *Node) expose(includes map[string]Include) {
-	for _, inc := range includes {
-		if entity := cmp.Or(inc.One, inc.Many); entity != "" {
-			n.writes.Exposure.AddQuery(entity, "", inc.Columns)
-			n.expose(inc.Include)
-		}
-	}
 }
 
 // Mutation declares a write that clients may ask for.

@@ -110,6 +110,7 @@ func (en *Entry) renewExpiryLocked(res *result) (hadExpired bool) {
 	hadExpired = en.expired()
 	// The window also has the rows of the transactions that were applied to the result.
 	first := valid.Or(en.win.ownBoundary(valid.readAt)).Or(en.win.tree.Boundary())
+	en.e.reportUnreadable(first)
 	var until int64
 	if !first.At.IsZero() {
 		until = first.At.UnixMicro()
@@ -135,6 +136,7 @@ func (en *Entry) noteBoundaries(touches []touch) {
 	}
 	x := &en.expiry
 	first := clock.OfOwnRows(imageRows(images), time.UnixMicro(x.readAt.Load())).Or(en.win.tree.Boundary())
+	en.e.reportUnreadable(first)
 	if first.Partial {
 		x.partial.Store(true)
 	}
@@ -142,6 +144,18 @@ func (en *Entry) noteBoundaries(touches []touch) {
 		x.until.Store(first.At.UnixMicro())
 	}
 	en.e.expiries.wakeBy(en, first.At)
+}
+
+// reportUnreadable logs once for each column that it has a value which is no time. The checks at
+// startup cannot find one that is written later.
+func (e *Engine) reportUnreadable(b plans.Boundary) {
+	if b.Unreadable == "" {
+		return
+	}
+	if _, reported := e.expiries.unreadable.LoadOrStore(b.Unreadable, true); !reported {
+		e.log.Warn("a rule compares $now with a value that is no time, so its row grants nothing",
+			"code", "RULE_TIME_FORMAT", "column", b.Unreadable, "fix", "store ISO 8601 or Unix times, or NULL")
+	}
 }
 
 // expired reports whether a known boundary of the window has passed. en may be nil.
@@ -221,7 +235,8 @@ func (d *dependent) wakeAtNextBoundaryLocked(now time.Time) {
 
 // expiries holds the entries that wait for a boundary.
 type expiries struct {
-	sooner chan struct{} // has an element when the first boundary has moved forward
+	sooner     chan struct{} // has an element when the first boundary has moved forward
+	unreadable sync.Map      // the columns that [Engine.reportUnreadable] has logged
 
 	mu      sync.Mutex // guards below; taken after all other locks
 	waiting byWakeTime

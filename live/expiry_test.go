@@ -482,3 +482,21 @@ func BenchmarkIdleWithExpiry10k(b *testing.B) {
 		})
 	}
 }
+
+func TestEachStoredTimeExpiresByItsOwnForm(t *testing.T) {
+	withTime(t, "", func(w *timed) {
+		trials := w.acquire("trials", 1)
+		w.exec(`INSERT INTO posts (id, ends) VALUES (1, (@10) / 1000), (3, 'never'),
+			(2, strftime('%Y-%m-%dT%H:%M:%S+02:00', (@20) / 1000 + 7200, 'unixepoch'))`)
+		w.at(9)
+		w.want(trials, "1 2")
+		if _, reported := w.e.expiries.unreadable.Load("posts.ends"); !reported {
+			w.t.Error("the unreadable value was not reported")
+		}
+		w.at(11)
+		w.want(trials, "2")
+		w.down.Store(true)
+		w.at(21)
+		w.want(trials, "")
+	})
+}

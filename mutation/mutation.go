@@ -39,6 +39,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/exact"
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -79,7 +80,15 @@ type Call struct {
 	Sent time.Duration
 
 	after []func()
+	//lint:ignore U1000 narrowedOf reaches it through a promoted method.
+	narrowedMark
 }
+
+type narrowedMark = attach.Point[bool]
+
+// narrowedOf returns whether the call's answer has only the columns that its actor can query. A
+// declared write sets the mark, which is stored with the answer and restored for a repetition.
+func narrowedOf(c *Call) *bool { return attach.Of(c) }
 
 // After runs f once the transaction is committed, and before the client gets its answer.
 func (c *Call) After(f func()) { c.after = append(c.after, f) }
@@ -187,6 +196,8 @@ type kept struct {
 	Records []Record        `json:"records,omitempty"`
 	Row     json.RawMessage `json:"row,omitempty"`
 	Refusal *Refusal        `json:"refusal,omitempty"`
+	// Narrowed is the mark of [narrowedOf]. An answer without rows needs none.
+	Narrowed bool `json:"narrowed,omitempty"`
 }
 
 func (k kept) answer() (Answer, error) {
@@ -271,6 +282,7 @@ func (m Mutation) once(ctx context.Context, c *Call, hash []byte, keep time.Dura
 				a.Row, k.Row = r.Row, r.Row
 			}
 		}
+		k.Narrowed = *narrowedOf(c) && (result != nil || k.Row != nil)
 		return keepAnswer(ctx, tx, k)
 	})
 	return a, before, err
@@ -367,10 +379,10 @@ func (m Mutation) Kept(ctx context.Context, c *Call) (a Answer, found bool, err 
 func (c *Call) read(k *Kept, hash []byte) (Answer, error) {
 	for _, name := range c.Aliases {
 		if was, err := (&Call{Name: name, Input: c.Input}).hash(); err == nil && bytes.Equal(was, k.Hash) {
-			return k.read(was)
+			return k.read(c, was)
 		}
 	}
-	return k.read(hash)
+	return k.read(c, hash)
 }
 
 // hash identifies what a key was used for: the name and the input, whatever the order of members.

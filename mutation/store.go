@@ -46,7 +46,7 @@ type Kept struct {
 }
 
 // read returns the answer of a write that has the hash.
-func (k *Kept) read(hash []byte) (Answer, error) {
+func (k *Kept) read(c *Call, hash []byte) (Answer, error) {
 	if !bytes.Equal(k.Hash, hash) {
 		return Answer{}, &Refusal{Code: wire.CodeKeyReused, Message: "the key belongs to another write: each write needs a key of its own"}
 	}
@@ -54,6 +54,7 @@ func (k *Kept) read(hash []byte) (Answer, error) {
 	if err := json.Unmarshal(k.Answer, &was); err != nil {
 		return Answer{}, fmt.Errorf("mutation: the stored result cannot be read: %w", err)
 	}
+	*narrowedOf(c) = was.Narrowed
 	return was.answer()
 }
 

@@ -23,7 +23,7 @@ const mistakenDeclarations = `entities:
   - name: person
     from: staff
     hide: [salary]
-    visible: ends > $now AND team_id IN (SELECT team_id FROM members WHERE user_id = $actor.id)
+    visible: ends > $now.ms AND team_id IN (SELECT team_id FROM members WHERE user_id = $actor.id)
   - {name: page, from: pages}
 queries:
   - {name: richer, entity: person, where: salary > $least, guard: public}

@@ -3,14 +3,16 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 func TestTimesThatAnyAccessRuleComparesWronglyAreReported(t *testing.T) {
 	t.Parallel()
 	// Each column is named for the place that compares it.
-	reported := []string{"in_visible", "in_subquery", "in_rule", "in_argument", "in_delete", "in_query", "in_totals", "in_guard", "in_require"}
+	reported := []string{"in_visible", "in_subquery", "in_rule", "in_argument", "in_delete", "in_query", "in_totals", "in_guard", "in_require", "in_where"}
 	script := "CREATE TABLE tickets (id TEXT NOT NULL PRIMARY KEY); CREATE TABLE links (id TEXT NOT NULL PRIMARY KEY);"
-	for _, column := range append([]string{"in_where"}, reported...) {
+	for _, column := range reported {
 		script += "ALTER TABLE links ADD " + column + " INTEGER DEFAULT 1803902400;"
 	}
 	path, _ := sqliteFile(t, script+"INSERT INTO links (id) VALUES ('a')")
@@ -38,7 +40,8 @@ mutations:
 		return out
 	}
 
-	for _, out := range []string{doctor(yaml), serve(t, yaml, nil).logWith("RULE_TIME_FORMAT", len(reported))} {
+	named := strings.ReplaceAll(yaml, "$now", "$now.ms")
+	for _, out := range []string{doctor(named), serve(t, named, nil).logWith("RULE_TIME_FORMAT", len(reported))} {
 		for _, column := range reported {
 			wantInText(t, out, "links."+column+" holds Unix seconds")
 		}
@@ -46,7 +49,22 @@ mutations:
 			t.Errorf("%d warnings, want %d:\n%s", n, len(reported), out)
 		}
 	}
-	if out := doctor(strings.ReplaceAll(yaml, "$now", "$now.s")); strings.Contains(out, "an access rule compares") {
+	if out := doctor(yaml); strings.Contains(out, "an access rule compares") {
 		t.Errorf("a warning after the fix:\n%s", out)
+	}
+}
+
+func TestTheZoneOfATimestampInARuleIsAskedFor(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.Postgres)
+	db.Exec("CREATE TABLE links (id int PRIMARY KEY, ends timestamp, starts text); INSERT INTO links VALUES (1, NULL, 'soon')")
+	db.Exec(`ALTER DATABASE "` + db.Column("SELECT current_database()")[0] + `" SET timezone = 'America/New_York'`)
+	yaml := openConfig + "database: " + db.Source + "\nentities: [{name: link, from: links, visible: ends > $now AND starts < $now}]\n"
+	for setting, want := range map[string]bool{"": true, "postgres: {timestamps: local}": false} {
+		out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml+setting))
+		wantInText(t, out, "links.starts holds values that are no times")
+		if strings.Contains(out, "links.ends has no time zone") != want {
+			t.Errorf("with %q, want the question to be asked: %v\n%s", setting, want, out)
+		}
 	}
 }

@@ -2,7 +2,7 @@
 //
 // What a client sees depends on which side of such a deadline the work ends. A test that is about
 // the earlier side extends the deadline, and so asserts the same on a machine of any speed. Only
-// tests change a deadline, through testenv.Extend.
+// tests change a deadline, usually through testenv.Extend.
 package timing
 
 import (
@@ -15,6 +15,9 @@ var (
 	RevokeAfter = &Deadline{usual: 150 * time.Millisecond}
 	// MaxAlign bounds how long one subscription pauses results, which other clients may share.
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
+	// OldRows bounds how long an open write waits for the old versions of its rows. That read may
+	// be behind a migration, or need a pooler's connection, which in turn waits for the write.
+	OldRows = &Deadline{usual: time.Second}
 )
 
 // Deadline is a duration that holds for the whole process. It is safe for concurrent use.

@@ -21,7 +21,7 @@ expectTypeOf(async (client: Client) => {
   expectTypeOf<local.IssuesRow['number']>().toEqualTypeOf<number | undefined>()
 
   const moved = await client.mutate(local.move({ state: 'done', ids: [1] })).accepted
-  expectTypeOf(moved).toEqualTypeOf<readonly { readonly id: number; readonly state: 'open' | 'done' }[]>()
+  expectTypeOf(moved).toEqualTypeOf<readonly { readonly id: number; readonly state?: 'open' | 'done' }[]>()
   // @ts-expect-error: not a label of the enum
   local.move({ state: 'closed', ids: [1] })
 }).toBeFunction()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -35,6 +36,8 @@ type clockTest struct {
 	collate row.Collation
 	// admits means that the passing of time can make the rule true for a row.
 	admits bool
+	// unreadable is set once memory has met a value that is no time. Such a row is in no result.
+	unreadable *atomic.Bool
 }
 
 // ruleClocks are the comparisons with the clock in the access rules of a query.
@@ -63,6 +66,7 @@ func (c *compiler) noteClock(n *node) {
 		return
 	}
 	n.clock = &clockTest{clock: k, op: n.op, source: column.source, column: n.col - column.source.base, collate: n.collate}
+	n.clock.unreadable = &atomic.Bool{}
 	n.clock.admits = c.negations > 0 || n.op != opGt && n.op != opGe
 	c.q.clocks.tests = append(c.q.clocks.tests, n.clock)
 	own.InOwnRows = own.InOwnRows || column.source.index == 0
@@ -97,6 +101,9 @@ func (k clock) comparesInMemory(column row.Type) bool {
 	switch {
 	case k.shift.Months != 0: // January 29 to 31 all lead to the last day of February.
 		return false
+	case k.reader != nil:
+		padded := column.Engine == row.PostgreSQL && column.Collation == row.RTrim
+		return !padded && column.Kind != row.JSON
 	case column.Engine == row.SQLite:
 		v, _ := k.read()
 		converted := column.Affinity == row.AffinityText && v.Kind() != row.Text
@@ -116,7 +123,15 @@ func (t *clockTest) holds(v row.Value, at time.Time) Truth {
 	if v.IsNull() {
 		return Unknown
 	}
-	order := t.compare(v, at)
+	var order int
+	if t.reader == nil {
+		order = t.compare(v, at)
+	} else if millis, readable := t.reader.Instant(v); readable {
+		order = t.compareInstant(millis, at)
+	} else {
+		t.unreadable.Store(true)
+		return truth(t.denies)
+	}
 	switch t.op {
 	case opEq:
 		return truth(order == 0)
@@ -140,6 +155,9 @@ const horizon = 100 * 365 * 24 * time.Hour
 // The lowest value that the clock has yet to reach or pass has that boundary. A binary search over
 // microseconds finds it, so that no format of the clock needs a parser.
 func (t *clockTest) next(rows iter.Seq[row.Row], after time.Time) plans.Boundary {
+	if t.reader != nil {
+		return t.nextInstant(rows, after)
+	}
 	now, _ := t.valueAt(after)
 	changesOnReaching := t.op == opGt || t.op == opLe
 	var first row.Value

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -13,12 +14,18 @@ type clock struct {
 	shift  syntax.Interval
 	format string
 	typ    row.Type
+	// reader is set if stored values are read as instants. The format then plays no part.
+	reader *timeformat.Reader
+	// denies means that a row which passes the comparison takes access away, as in NOT EXISTS. An
+	// unreadable value then passes it.
+	denies bool
 }
 
-// clock compiles $now in the format of the column that it is compared with.
+// clock compiles $now for the comparison with a column.
 func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
 	col := c.q.terms[column.Term].Column
-	k := clock{format: "$" + now.Text, typ: wide(col.Type)}
+	k := clock{format: "$" + now.Text, typ: wide(col.Type), denies: c.denies}
+	plans.Of(c.q).ReadsClock = true
 	if now.Shift != nil {
 		k.shift = *now.Shift
 	}
@@ -28,6 +35,8 @@ func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
 		k.typ = row.Type{Kind: row.TimestampTZ}
 	default:
 		k.format = timeformat.Of(col)
+		k.reader = timeformat.ReaderOf(col)
+		c.instants += bit(k.reader != nil)
 	}
 	if c.sqlite() {
 		k.typ = c.kind(row.Dynamic)
@@ -44,10 +53,12 @@ func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
 	return now
 }
 
+func (k clock) shifted(now time.Time) time.Time { return k.shift.From(now.UTC()) }
+
 func (k clock) read() (row.Value, error) { return k.valueAt(time.Now()) }
 
 func (k clock) valueAt(now time.Time) (row.Value, error) {
-	at := k.shift.From(now.UTC())
+	at := k.shifted(now)
 	if k.typ.Kind == row.TimestampTZ {
 		return row.TimeValue(at), nil
 	}

@@ -170,6 +170,11 @@ type compiler struct {
 	negations int // the NOT EXISTS, NOT IN, scalar subqueries and sets around the current text
 	// entityRules counts the rules of entities around the current text.
 	entityRules int
+	// denies means that an odd number of NOT EXISTS and NOT IN are around the current text.
+	denies bool
+	// instants counts the comparisons that read stored values as instants.
+	instants  int
+	admission *admission // nil for an ordinary query
 
 	// For the query of an include.
 	root             *Query
@@ -498,7 +503,7 @@ func (c *compiler) compare(left syntax.Operand, o op, right syntax.Operand) *nod
 		c.noteClock(n)
 		return n
 	}
-	if c.depth > 0 && right.Kind == syntax.IsColumn && left.Term == right.Term {
+	if c.depth > 0 && c.admission == nil && right.Kind == syntax.IsColumn && left.Term == right.Term {
 		c.fail(left.Pos, "column %s is compared with itself: write outer.%[1]s for that of the outer table", left.Text)
 	}
 	n := c.leaf(o)

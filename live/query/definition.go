@@ -93,7 +93,12 @@ type Definition struct {
 
 	window  Window
 	excerpt *excerpt
+
+	//lint:ignore U1000 exposure.GuardInputsOf reaches it through a promoted method.
+	guardInputs
 }
+
+type guardInputs = plans.Attachment[[]string]
 
 // Param declares a parameter.
 type Param struct {
@@ -247,6 +252,9 @@ func (c *compiler) compile() error {
 	if err := c.declare(); err != nil {
 		return err
 	}
+	if err := c.beginAdmission(); err != nil {
+		return err
+	}
 	var parts, access, rest []*node
 	for _, p := range []struct{ part, text string }{{"by", c.join}, {"where", def.Where}, {"visible", def.Visible}, {"entity", def.EntityVisible}} {
 		if strings.TrimSpace(p.text) == "" {
@@ -274,6 +282,7 @@ func (c *compiler) compile() error {
 			q.accessRules = append(q.accessRules, accessRule{q.sources[0], n})
 		}
 	}
+	c.finishAdmission(parts)
 	q.guard(access, rest)
 	q.where = conjunction(parts)
 	if err := c.includes(def.Include); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/like"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -38,7 +39,12 @@ type Bound struct {
 
 	where   *bound
 	guarded bool // see [Bound.Guarded]
+
+	//lint:ignore U1000 plans.Of reaches it through a promoted method.
+	boundPlan
 }
+
+type boundPlan = plans.Attachment[plans.Bound]
 
 // bound is a node with its values.
 type bound struct {

@@ -127,6 +127,7 @@ func noColumn(t *row.Table, name string) string {
 // resolve replaces the argument of a rule by its value, and gives a column or an expression its
 // term. The result means the same in every scope.
 func (c *compiler) resolve(o syntax.Operand) syntax.Operand {
+	o = c.admitted(o)
 	switch value, isArg := c.scope.args[o.Text]; {
 	case o.Resolved:
 		return o

@@ -4,8 +4,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -165,6 +167,9 @@ type writer struct {
 	guarded bool // see [Bound.Guarded]
 	single  bool // the condition is asked about one row
 
+	writeTime *time.Time // see [plans.Bound]
+	inverted  bool       // unreadable times have the opposite outcome: see [writer.timedLeaf]
+
 	// Used for [Bound.Many].
 	many    bool
 	each    []any    // the arguments that differ between inputs: _p.a1 and so on
@@ -174,7 +179,7 @@ type writer struct {
 
 func newWriter(b *Bound) *writer {
 	in, _ := b.Input.values() // Bind has checked them
-	return &writer{q: b.Query, in: in, guarded: b.guarded}
+	return &writer{q: b.Query, in: in, guarded: b.guarded, writeTime: plans.Of(b).WriteTime}
 }
 
 func (w *writer) text(parts ...string) {
@@ -327,7 +332,7 @@ func (w *writer) unguarded(n *node) {
 		w.text(")")
 		return
 	}
-	w.leaf(n)
+	w.timedLeaf(n)
 }
 
 func (w *writer) leaf(n *node) {

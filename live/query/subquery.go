@@ -21,6 +21,9 @@ type subquery struct {
 	first     []row.OrderKey // if not nil, it gives only the first row of its first source in this order
 	presumed  bool           // part of an access rule, which optimistic updates presume to hold
 	described []InnerRows    // what clients are told of it, or nil
+
+	// These are set for a scalar subquery: see [writer.timedLeaf].
+	readsInstants, denies bool
 }
 
 // subquery compiles a SELECT. The result is compiled only if it is wanted.
@@ -131,6 +134,8 @@ func (c *compiler) quantified(t syntax.Test, not bool) *node {
 	if not {
 		all.op, o = opAnd, opNotExists
 		defer c.negate()()
+		c.denies = !c.denies
+		defer func() { c.denies = !c.denies }()
 	}
 	for _, s := range t.Selects {
 		if s.Aggregate != "" {
@@ -165,7 +170,10 @@ func (c *compiler) quantified(t syntax.Test, not bool) *node {
 // scalar compiles a subquery that gives one value.
 func (c *compiler) scalar(s *syntax.Selection) int {
 	defer c.negate()()
+	instants := c.instants
 	sub, _ := c.subquery(s, s.Aggregate != "count" || s.Result != nil)
+	sub.readsInstants = c.instants > instants
+	sub.denies = c.denies
 	typ := row.Type{Kind: row.Int, Engine: c.q.Table.Engine}
 	if s.Aggregate != "count" {
 		typ = c.typ(sub.result)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
@@ -35,6 +36,8 @@ type question struct {
 	command survey.Command
 	// policy is the function that is asked about that row, or nil.
 	policy live.Policy
+	// admits is the view whose admission def is compiled to, or nil.
+	admits *exposure.View
 }
 
 // decider compiles a question under the present declarations and row-level security. Unlike the
@@ -56,7 +59,8 @@ type declaredQuestion struct {
 	source   secure.Source // its Watcher is nil if the catalog is no engine's
 	compiled *query.Query
 	needs    []rlsplan.Need
-	secured  []string // the names of all plans that it uses
+	secured  []string     // the names of all plans that it uses
+	limited  []plans.Read // see [declaredQuestion.noteLimits]
 
 	tables    sync.Map // row.Name to *row.Table
 	decisions sync.Map // secure.View to *decision
@@ -71,6 +75,8 @@ type decision struct {
 	probes bool
 	// permit is what the policies of the question's command require.
 	permit plans.Permit
+	// granted are the columns of an admitted row that the role may read. Nil means all.
+	granted []string
 }
 
 // declared returns the question for the present declarations. The error wraps
@@ -136,6 +142,8 @@ func (dq *declaredQuestion) compile(catalog query.Catalog) (err error) {
 	if len(dq.secured) > 0 && dq.command != "" {
 		dq.needs = append(dq.needs, rlsplan.CommandNeed(dq.def.Entity, dq.command))
 	}
+	dq.noteLimits(catalog, entities)
+	dq.requestAdmission(&catalog)
 	plans.Of(&catalog).Uses = note
 	plans.Of(&catalog).Updates = secure.NoteUpdates(entities, &dq.needs)
 	dq.compiled, err = query.CompileWith(dq.def, dq.table, catalog)
@@ -207,6 +215,11 @@ func (dq *declaredQuestion) under(view secure.View, declared query.Catalog) (_ *
 	made := &decision{question: dq.question, view: view}
 	def, catalog := dq.def, view.Catalog(declared, dq.source.Entities())
 	plans.Of(&catalog).WholeRows = dq.policy != nil
+	if dq.admits != nil {
+		dq.requestAdmission(&catalog)
+		def = dq.limit(view, &catalog, def)
+		made.granted = plans.Of(&catalog).Granted[dq.admits.Entity]
+	}
 	if slices.Contains(dq.secured, def.Entity) {
 		def = view.Definition(def, def.Entity)
 		if dq.command != "" {

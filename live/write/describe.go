@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -141,9 +140,7 @@ func describeValue(c row.Column, s source) any {
 // Inspect is [Write.Describe] with the types that the database reports for statements of SQL.
 func (w *Write) Inspect(ctx context.Context) (Description, error) {
 	d := w.Describe()
-	db, ok := w.db.(interface {
-		Signature(ctx context.Context, sql string) (sqltx.Signature, error)
-	})
+	db, ok := w.db.(signer)
 	if !ok {
 		return d, nil
 	}

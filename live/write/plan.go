@@ -165,6 +165,8 @@ type run struct {
 	fenced  bool       // the plan was when the write began
 	current bool       // it and the plan's locks succeeded
 
+	audience *audience // nil if the actor can query all shown columns
+
 	speculative    bool // any failure is repeated stepwise: see sequence
 	insertedUnread bool // the role could not have the new row returned
 }
@@ -235,7 +237,7 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 	if len(columns) == 0 { // the client has left all of them out
 		return r.record(old, true), nil
 	}
-	if err := r.unchanged(columns, old); err != nil {
+	if err := r.unchanged(ctx, columns, old); err != nil {
 		return mutation.Record{}, err
 	}
 	return r.guarded(ctx, check, results[len(lock):], failure, func() (mutation.Record, error) {
@@ -479,7 +481,7 @@ func (r *run) allowed(record row.Row) (bool, error) {
 }
 
 // unchanged returns a conflict if a column that is to be set is not as the user saw it.
-func (r *run) unchanged(columns []int, old row.Row) error {
+func (r *run) unchanged(ctx context.Context, columns []int, old row.Row) error {
 	if !r.w.def.Conflict || len(r.before) == 0 {
 		return nil
 	}
@@ -487,6 +489,8 @@ func (r *run) unchanged(columns []int, old row.Row) error {
 	if err != nil {
 		return invalid(r.w.name, fmt.Errorf("before: %w", err))
 	}
+	present := &oldRecord{run: r, old: old, subject: r.audience.subjectOfRow(r, old)}
+	defer present.forget()
 	for _, s := range r.sets {
 		c := s.column
 		if !slices.Contains(columns, c) || !s.fromClient() || s.adds {
@@ -496,19 +500,25 @@ func (r *run) unchanged(columns []int, old row.Row) error {
 		if saw == nil || !slices.Contains(r.shown, c) { // nobody can have seen it, but try values
 			continue
 		}
+		denied, err := present.isDenied(ctx, r.table.Columns[c].Name)
+		if err != nil {
+			return err
+		}
+		if denied {
+			return present.conflict(ctx, r.table.Columns[c].Name)
+		}
 		// 1.5 and 1.50 are the same, and so is a time with and without milliseconds.
 		t := r.table.Columns[c].Type.InBytes()
 		if v, err := valueOf(t, saw); err == nil && t.Ordered() == nil && row.Compare(v, old[c], t.Collation) == 0 {
 			continue
 		}
-		saw, err := row.CanonicalJSON(saw)
+		saw, err = row.CanonicalJSON(saw)
 		if err != nil {
 			return invalid(r.w.name, fmt.Errorf("before: %w", err))
 		}
 		is, err := row.CanonicalJSON(row.AppendJSON(nil, t, old[c]))
 		if err != nil || !bytes.Equal(saw, is) {
-			record := r.record(old, true)
-			return &mutation.Refusal{Code: wire.CodeConflict, Message: "another write has changed " + r.table.Columns[c].Name, Record: &record}
+			return present.conflict(ctx, r.table.Columns[c].Name)
 		}
 	}
 	return nil
@@ -575,8 +585,16 @@ func (r *run) written(now, attempted row.Row, was []byte) (_ mutation.Record, er
 	return out, nil
 }
 
-// record is a row as clients see it. It is null if the row is gone.
+// record is [run.recordOf] for the outcome of the write.
 func (r *run) record(of row.Row, there bool) mutation.Record {
+	if there {
+		r.audience.noteWritten(r, of)
+	}
+	return r.recordOf(of, there)
+}
+
+// recordOf is a row with the columns that any query shows. It is null if the row is gone.
+func (r *run) recordOf(of row.Row, there bool) mutation.Record {
 	out := mutation.Record{Of: r.w.entity.Name, ID: r.table.AppendKey(nil, of), Row: json.RawMessage("null")}
 	if there {
 		projection := r.seen.Projection

@@ -120,6 +120,13 @@ func (r *Requirement) Do(ctx context.Context, runner mutation.Runner, c *mutatio
 		return inner.Prepare(ctx)
 	}
 	checked.Run = func(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any, []mutation.Record, error) {
+		if within, runsSQL := tx.(Tx); runsSQL && d != nil && readsClock(d.q) {
+			at, err := transactionTime(ctx, within, d.table.Engine)
+			if err != nil {
+				return nil, nil, err
+			}
+			ctx = context.WithValue(ctx, clockKey{}, at)
+		}
 		if err := r.check(ctx, d, tx, c.Input, actor); err != nil {
 			return nil, nil, err
 		}
@@ -144,6 +151,9 @@ func (r *Requirement) check(ctx context.Context, d *decision, within mutation.Tx
 	b, err := d.bind(read, actor)
 	if err != nil {
 		return invalid(r.name, err)
+	}
+	if at, inWrite := ctx.Value(clockKey{}).(time.Time); inWrite {
+		b = atTime(b, at)
 	}
 	ask := func(s rowReader) (bool, error) {
 		condition := b.Condition(nil, false)

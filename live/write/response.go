@@ -83,10 +83,12 @@ const maxReturnedRow = 64 * mutation.MaxResult
 func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, columns []sqltx.Column, out *returned) error {
 	q.Table = &row.Table{Engine: w.db.Engine()}
 	var shown []int
+	var origins []sqltx.Column
 	for i, c := range columns {
 		q.Table.Columns = append(q.Table.Columns, row.Column{Name: c.Name, Type: withoutLabels(c.Type)})
 		if w.shows(c) {
 			shown = append(shown, i)
+			origins = append(origins, c)
 		}
 	}
 	if out.rows == nil {
@@ -101,6 +103,9 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, co
 		text, err := json.Marshal(json.RawMessage(projection.AppendJSON(nil, r))) // escaped as in the response
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
+		if a := audienceOf(ctx); a != nil {
+			a.returned = append(a.returned, origins)
+		}
 		return err
 	}}
 	if len(shown) == len(columns) { // A hidden column may have any size.

@@ -90,7 +90,7 @@ func (r *run) changeAsRole(ctx context.Context, c change) (mutation.Record, erro
 	case len(c.columns) == 0:
 		return r.record(old, true), nil
 	}
-	if err := r.unchanged(c.columns, old); err != nil {
+	if err := r.unchanged(ctx, c.columns, old); err != nil {
 		return mutation.Record{}, err
 	}
 	checked := results[len(lock)+1:]

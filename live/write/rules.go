@@ -276,6 +276,7 @@ func (r *run) bind(q *query.Query, input json.RawMessage) (b *query.Bound, err e
 	if err != nil {
 		return nil, invalid(r.w.name, err)
 	}
+	b = atTime(b, r.in.at)
 	if r.fenced {
 		return b.Guarded(), nil
 	}

@@ -101,7 +101,7 @@ func NewSteps(name string, def Definition, entity func(name string) (live.Entity
 	if err := def.Check(); err != nil {
 		return nil, fmt.Errorf("mutation %q: %w", name, err)
 	}
-	w := &Write{name: name, def: def, db: db}
+	w := newWrite(name, def, live.Entity{}, db)
 	w.steps, _ = parseSteps(def.Steps) // Check has reported its errors.
 	for _, s := range w.steps {
 		own, found := entity(s.Entity)

@@ -70,6 +70,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -120,6 +121,10 @@ type Write struct {
 
 	requirement *Requirement // nil if there is none
 
+	//lint:ignore U1000 exposure.ResponderOf reaches it through a promoted method.
+	responder
+	returning atomic.Pointer[returningSchema]
+
 	catalog  func(context.Context) query.Catalog
 	policies atomic.Pointer[secure.Watcher] // behind the catalog, once it is known
 }
@@ -161,7 +166,9 @@ func newWrite(name string, def Definition, entity live.Entity, db feed.Database)
 	if def.Increment != nil && def.Upsert == nil && def.Update == nil {
 		def.Update = map[string]any{} // An increment is an update in all other respects.
 	}
-	return &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
+	w := &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
+	*exposure.ResponderOf(w) = exposure.Responder{Respond: w.respond, Returning: w.returningColumns}
+	return w
 }
 
 // Prepare describes the table, before a transaction begins. The error wraps [query.ErrDefinition]
@@ -233,22 +240,41 @@ func (w *Write) check(ctx context.Context) error {
 
 // Run is the [mutation.Func] of the write.
 func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any, []mutation.Record, error) {
-	in := input{actor: claims.WithToken(query.Attributes(c.Actor.ID, c.Actor.Claims), c.Actor.Claims), at: time.Now()}
+	in := input{actor: claims.WithToken(query.Attributes(c.Actor.ID, c.Actor.Claims), c.Actor.Claims)}
 	in.required = w.requirement.params()
 	if err := in.read(c.Input); err != nil {
 		return nil, nil, invalid(w.name, err)
 	}
+	at, timed, err := w.readClock(ctx, tx.(Tx))
+	if err != nil {
+		return nil, nil, err
+	}
+	in.at = at
+	a := audienceOf(ctx)
+	a.begin(at)
+	result, records, err := w.apply(ctx, timed, in, c.Before)
+	if _, batches := tx.(sqltx.Batcher); batches && denied(err) && w.storesTimeAsRole() {
+		return nil, nil, sqltx.ErrUnbatched // The node's clock may be to blame: see [Write.readClock].
+	}
+	if err != nil || a == nil {
+		return result, records, err
+	}
+	return a.narrow(ctx, timed, result, records)
+}
+
+// apply does the write, and returns the columns that any query shows.
+func (w *Write) apply(ctx context.Context, tx Tx, in input, before json.RawMessage) (any, []mutation.Record, error) {
 	if w.def.SQL != nil {
-		rows, err := w.runSQL(ctx, tx.(Tx), in)
+		rows, err := w.runSQL(ctx, tx, in)
 		if rows == nil {
 			return nil, nil, w.unassumable(err, in.actor)
 		}
 		return rows, nil, err
 	}
 	if w.steps != nil {
-		return w.runSteps(ctx, tx.(Tx), in)
+		return w.runSteps(ctx, tx, in)
 	}
-	record, err := w.runOne(ctx, tx.(Tx), in, c.Before, nil)
+	record, err := w.runOne(ctx, tx, in, before, nil)
 	if err != nil || record.ID == nil { // the role may not read the key that the database has chosen
 		return nil, nil, err
 	}
@@ -265,7 +291,7 @@ func (w *Write) runOne(ctx context.Context, tx Tx, in input, before json.RawMess
 	if err != nil {
 		return mutation.Record{}, err
 	}
-	r := run{plan: p, w: w, tx: tx, in: in, before: before, shown: w.shownColumns(p), fenced: p.fenced.Load()}
+	r := run{plan: p, w: w, tx: tx, in: in, before: before, shown: w.shownColumns(p), fenced: p.fenced.Load(), audience: audienceOf(ctx)}
 	within.begin(&r)
 	record, err := r.do(ctx)
 	err = cmp.Or(r.checkSchema(ctx), err) // the input may be invalid only for an outdated plan

@@ -115,8 +115,9 @@ type Mutations struct {
 
 	mu     sync.RWMutex // guards below
 	byName map[string]*declared
-	stores []mutation.Store // each once
-	claims []string         // that any mutation reads, sorted; replaced, never changed
+	shown  *exposure.Columns // the Exposure that belongs to byName
+	stores []mutation.Store  // each once
+	claims []string          // that any mutation reads, sorted; replaced, never changed
 }
 
 type declared struct {
@@ -151,6 +152,7 @@ func (d *declared) prepare(ctx context.Context) error {
 // New returns mutations of which none is declared.
 func New(c Config) *Mutations {
 	ms := &Mutations{Config: c, byName: map[string]*declared{}}
+	ms.shown = &ms.Exposure
 	*clients.MutatorOf(ms) = ms.runAs
 	if c.Database != nil && c.Entity != nil {
 		ms.permissions = write.NewPermissions(c.Entity, c.Database, c.Catalog)
@@ -259,6 +261,9 @@ func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Cal
 		if c.Sent > 0 && (m == nil || access.Denied(err)) {
 			for _, store := range stores {
 				a, found, kept := mutation.Mutation{Store: store}.Kept(ctx, c)
+				if found && kept == nil {
+					a, kept = ms.respondWithStored(ctx, m, c, a)
+				}
 				if found || kept != nil {
 					return a, ms.count(a, kept)
 				}
@@ -267,7 +272,7 @@ func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Cal
 		return mutation.Answer{}, err
 	}
 	defer ms.Latency.Since(m.Name, time.Now())
-	a, err := m.do(ctx, c, ms.Keep)
+	a, err := ms.respond(ctx, m.write, c, func(ctx context.Context) (mutation.Answer, error) { return m.do(ctx, c, ms.Keep) })
 	if refusal, ok := errors.AsType[*mutation.Refusal](err); ok && err != error(refusal) {
 		// The client is told no names of constraints or hidden columns.
 		ms.Logger.Debug("mutation rejected", "mutation", m.Name, "error", err)

@@ -8,6 +8,7 @@ func (ms *Mutations) Redeclare(from *Mutations) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	ms.byName, ms.claims = from.byName, from.claims
+	ms.shown = from.shown
 	for _, store := range from.stores {
 		if !slices.Contains(ms.stores, store) {
 			ms.stores = append(ms.stores, store)

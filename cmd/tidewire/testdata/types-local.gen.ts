@@ -60,7 +60,7 @@ export const addIssue = defineMutation<{ title: string; id?: string }, { readonl
 
 export const addComment = defineMutation<{ issue: number | string; id?: string }, { readonly id: string; readonly issueId: number }, Entities>('addComment', { write: { of: 'comment', key: ['id'], insert: { id: '$new.uuid7', issueId: '$issue' } } })
 
-export const move = defineMutation<tw.DeclaredInput<MutationTypes, 'move', { state: 'open' | 'done'; ids: readonly number[] }>, tw.DeclaredResult<MutationTypes, 'move', ReadonlyArray<{ readonly id: number; readonly state: 'open' | 'done' }>>, Entities>('move')
+export const move = defineMutation<tw.DeclaredInput<MutationTypes, 'move', { state: 'open' | 'done'; ids: readonly number[] }>, tw.DeclaredResult<MutationTypes, 'move', ReadonlyArray<{ readonly id: number; readonly state?: 'open' | 'done' }>>, Entities>('move')
 
 export const setMeta = defineMutation<{ id: number | string; meta?: tw.JsonInput | null }, null, Entities>('setMeta', { write: { of: 'issue', key: ['id'], update: { meta: '$meta' } } })
 

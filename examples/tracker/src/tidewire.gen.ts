@@ -156,7 +156,7 @@ export const addTag = defineMutation<{ issue_id: string; label_id: string }, { r
 
 export const removeTag = defineMutation<{ issue_id: string; label_id: string }, null, Entities>('removeTag', { write: { of: 'tag', key: ['issue_id', 'label_id'], delete: true } })
 
-export const addComment = defineMutation<{ body: string; id: string; issue: string }, { readonly id: string; readonly issue_id: string; readonly author_id: string; readonly body: string; readonly created: number }, Entities>('addComment', { write: { of: 'comment', key: ['id'], insert: { author_id: '$actor.id', body: '$body', created: '$now.ms', id: '$id', issue_id: '$issue' } } })
+export const addComment = defineMutation<{ body: string; id: string; issue: string }, { readonly id: string; readonly issue_id: string; readonly author_id: string; readonly body: string; readonly created?: number }, Entities>('addComment', { write: { of: 'comment', key: ['id'], insert: { author_id: '$actor.id', body: '$body', created: '$now.ms', id: '$id', issue_id: '$issue' } } })
 
 export const markRead = defineMutation<{ id: string; issue: string; seen: number }, { readonly id: string; readonly issue_id: string; readonly user_id: string; readonly seen: number }, Entities>('markRead', { write: { of: 'visit', key: ['id'], insert: { id: '$id', issue_id: '$issue', seen: '$seen', user_id: '$actor.id' } } })
 

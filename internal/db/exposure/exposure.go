@@ -1,66 +1,102 @@
-// Package exposure tracks the columns that queries show, so that writes reveal no others.
+// Package exposure tracks the columns that queries show, and to whom, so that writes reveal no
+// others.
 package exposure
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Columns is safe for concurrent use. The zero value is ready to use.
+// Columns is safe for concurrent use. The zero value is ready to use. A public struct has such a
+// field, so what only Tidewire needs are functions and not methods.
 type Columns struct {
 	mu      sync.RWMutex
 	sources []source
 }
 
-// source is an entity, or a query that names its table. A nil list means all columns.
+// source is an entity, or a query that names its table.
 type source struct {
-	entity, from string
-	columns      []string
-	queries      [][]string
+	from  string
+	whole *View // counts while there are no views
+	views []*View
 }
 
 // AddEntity records an entity. Until it has a query, all of its columns count as shown.
 func (c *Columns) AddEntity(name, from string, columns []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sources = append(c.sources, source{entity: name, from: from, columns: slices.Clone(columns)})
+	c.sources = append(c.sources, source{from: from, whole: &View{Entity: name, Columns: slices.Clone(columns)}})
 }
 
-// AddQuery records a query over an entity or, if that is empty, over a table.
+// AddQuery records an unrestricted query over an entity or, if that is empty, over a table.
 func (c *Columns) AddQuery(entity, from string, columns []string) {
-	if entity == "" {
-		c.AddEntity("", from, columns)
-		return
+	c.add(from, &View{Entity: entity, Columns: columns})
+}
+
+// Declare records a query and its includes.
+func Declare(c *Columns, q *Query) {
+	def := q.Definition
+	c.add(def.From, &View{Query: q, Entity: def.Entity, Columns: def.Exposed()})
+	c.addIncludes(q, nil, def.Include)
+}
+
+func (c *Columns) addIncludes(q *Query, parent []string, includes map[string]query.Include) {
+	for _, name := range slices.Sorted(maps.Keys(includes)) {
+		inc, path := includes[name], append(slices.Clip(parent), name)
+		if entity := cmp.Or(inc.One, inc.Many); entity != "" {
+			c.add("", &View{Query: q, Path: path, Entity: entity, Columns: inc.Columns})
+			c.addIncludes(q, path, inc.Include)
+		}
 	}
+}
+
+func (c *Columns) add(from string, v *View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	v.Columns = slices.Clone(v.Columns)
+	if v.Entity == "" {
+		c.sources = append(c.sources, source{from: from, whole: v})
+		return
+	}
 	for i, s := range c.sources {
-		if s.entity == entity {
-			c.sources[i].queries = append(s.queries, slices.Clone(columns))
+		if s.whole.Entity != v.Entity {
+			continue
 		}
+		v.Columns = slices.DeleteFunc(v.Columns, func(name string) bool { return !s.whole.Shows(name) })
+		if v.Columns == nil {
+			v.Columns = s.whole.Columns
+		}
+		c.sources[i].views = append(s.views, v)
 	}
 }
 
-// Shown reports whether a query of the entity shows a column. With an empty entity, any query of
-// the table counts, and a table that nothing declares has no restriction.
-func (c *Columns) Shown(entity string, table row.Name, column string) bool {
-	has := func(list []string) bool { return list == nil || slices.Contains(list, column) }
+// Views returns the views of an entity or, if that is empty, all those of a table.
+func Views(c *Columns, entity string, table row.Name) (views []*View) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	declared := false
 	for _, s := range c.sources {
-		if entity != "" && s.entity != entity || entity == "" && !s.reads(table) {
-			continue
+		switch {
+		case entity != "" && s.whole.Entity != entity, entity == "" && !s.reads(table):
+		case s.views == nil:
+			views = append(views, s.whole)
+		default:
+			views = append(views, s.views...)
 		}
-		if has(s.columns) && (s.queries == nil || slices.ContainsFunc(s.queries, has)) {
-			return true
-		}
-		declared = true
 	}
-	return !declared
+	return views
+}
+
+// Shown reports whether a query of the entity shows a column to anybody. With an empty entity, any
+// query of the table counts, and a table that nothing declares has no restriction.
+func (c *Columns) Shown(entity string, table row.Name, column string) bool {
+	views := Views(c, entity, table)
+	return views == nil || slices.ContainsFunc(views, func(v *View) bool { return v.Shows(column) })
 }
 
 func (s source) reads(table row.Name) bool {

@@ -1,6 +1,7 @@
 package plans
 
 import (
+	"cmp"
 	"iter"
 	"time"
 
@@ -29,6 +30,8 @@ type Boundary struct {
 	At time.Time
 	// Partial means that there may be an earlier one, which memory cannot find.
 	Partial bool
+	// Unreadable names a compared column in which a row has a value that is no time, or is empty.
+	Unreadable string
 }
 
 // Or returns the first of two boundaries.
@@ -37,6 +40,7 @@ func (b Boundary) Or(other Boundary) Boundary {
 		b.At = other.At
 	}
 	b.Partial = b.Partial || other.Partial
+	b.Unreadable = cmp.Or(b.Unreadable, other.Unreadable)
 	return b
 }
 
@@ -47,4 +51,10 @@ func (b Boundary) Passed(now time.Time) bool { return !b.At.IsZero() && !b.At.Af
 type Sets struct {
 	// ReadAt is when the read of the result began. It may be zero if no rule reads the clock.
 	ReadAt time.Time
+}
+
+// Bound is the attachment of a query with its parameters.
+type Bound struct {
+	// WriteTime is $now in the statements of a write. Nil means the present time.
+	WriteTime *time.Time
 }

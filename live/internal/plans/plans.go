@@ -29,6 +29,10 @@ type Query[Q any] struct {
 	ClockLiteral string
 	// Clock is nil unless an access rule of the query or of an include reads $now.
 	Clock *Clock
+	// ReadsClock means that any of its own conditions does.
+	ReadsClock bool
+	// Admission is nil unless the catalog has asked for one.
+	Admission *Admission
 	// Split divides the query. It returns nil if no two actors could share more by that. It
 	// compiles the query several times, with the catalog that the query was compiled with.
 	Split func() *Split[Q]

@@ -42,6 +42,8 @@ type Catalog struct {
 	StatementClosed bool
 	// ComparesClock, if not nil, is told of each comparison of a stored column with $now.
 	ComparesClock func(timeformat.Comparison)
+	// Admission, if not nil, changes what is compiled.
+	Admission *AdmissionRequest
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
 }

@@ -23,11 +23,12 @@ import (
 
 // library has five documents. The fourth is public, and the fifth is hidden from all actors and too
 // large for a result. The table shelf has a row for each, and no rule. The table crowd has more
-// rows than a gate keeps.
+// rows than a gate keeps. Everybody sees the rows of prices, but a fee only with its document.
 const library = `
 CREATE TABLE members (team int, who uuid, PRIMARY KEY (team, who));
 CREATE TABLE docs (id int PRIMARY KEY, team int, title text, touched int, body text);
 CREATE TABLE shelf (id int PRIMARY KEY);
+CREATE TABLE prices (id int PRIMARY KEY, touched int, fee int);
 CREATE TABLE crowd (id int PRIMARY KEY, who uuid);
 CREATE TABLE edits (n bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, doc int NOT NULL REFERENCES docs, data bytea NOT NULL);
 ALTER TABLE members ENABLE ROW LEVEL SECURITY;
@@ -47,6 +48,7 @@ INSERT INTO docs SELECT id, team, 'report' FROM (VALUES (1, 1), (2, 2), (4, 3), 
 INSERT INTO docs VALUES (16, 4, 'report', NULL, repeat('x', 17 << 20));
 INSERT INTO crowd SELECT generate_series(0, 100);
 INSERT INTO shelf SELECT id FROM docs;
+INSERT INTO prices SELECT id, 0, 100 FROM docs;
 `
 
 // libraryIDs are powers of two, so that a sum tells which of them it has.
@@ -111,6 +113,12 @@ var ways = []way{
 	{name: "server-sent events", see: (*visitor).streamed},
 	{name: "mutation response", see: each((*visitor).responds)},
 	{name: "sql mutation as the role", see: returnedBy("as role")},
+	{name: "private column", query: over("priced", query.Definition{Where: "id IN VISIBLE docs"})},
+	{name: "private column of a record", see: each(getsFee("price", nil))},
+	{name: "private column of a conflict", see: each(getsFee("price", object{"touched": -1}))},
+	{name: "private column of an upsert", see: each(getsFee("price or add", nil))},
+	{name: "private column of a step", see: each(getsFee("price in steps", nil))},
+	{name: "private column in RETURNING", see: each(getsFee("price in sql", nil))},
 	{name: "can", see: each((*visitor).mayRead)},
 	{name: "channel", see: each((*visitor).subscribes)},
 	{name: "stream", see: each(gets("/v1/durable-streams/doc.%d?offset=-1"))},
@@ -178,6 +186,7 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 			check(n.Document("doc.{id}", tidewire.DocumentOptions{Guard: tidewire.Public, Row: guard, Updates: "edits"}))
 		},
 	}
+	declarePrices(&decl)
 	for _, w := range ways {
 		if w.see != nil {
 			continue

@@ -13,13 +13,15 @@ const (
 	CodeUnruled      = "MUTATION_WITHOUT_RULE"
 	CodeLeak         = "HIDDEN_DATA_LEAK"
 	CodeSecondEntity = "HIDDEN_DATA_RETURNED"
+	CodeWider        = "WRITE_WIDER_THAN_QUERIES"
 )
 
 // These codes are risks that may be intended.
 const (
-	CodeProbe     = "HIDDEN_DATA_PROBE"
-	CodeReturning = "RETURNING_UNRESTRICTED"
-	CodeInclude   = "INCLUDE_AMBIGUOUS"
+	CodeProbe       = "HIDDEN_DATA_PROBE"
+	CodeReturning   = "RETURNING_UNRESTRICTED"
+	CodeInclude     = "INCLUDE_AMBIGUOUS"
+	CodeUniqueInput = "UNIQUE_INPUT_NOT_HIDDEN"
 )
 
 // declaration is the query, mutation or entity that a finding is about.

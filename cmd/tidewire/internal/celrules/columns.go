@@ -9,24 +9,29 @@ import (
 
 // ColumnsRead returns the columns that a policy reads. Nil means that it may read any, because it
 // passes the row around or cannot be parsed.
-func ColumnsRead(policy string) []string {
-	env, err := actorEnv(cel.Variable("row", cel.DynType))
+func ColumnsRead(policy string) []string { return fieldsRead("row", policy) }
+
+// InputsRead is [ColumnsRead] for the inputs that the guard of a query reads.
+func InputsRead(guard string) []string { return fieldsRead("input", guard) }
+
+func fieldsRead(variable, expression string) []string {
+	env, err := actorEnv(cel.Variable(variable, cel.DynType))
 	if err != nil {
 		return nil
 	}
-	parsed, issues := env.Parse(policy)
+	parsed, issues := env.Parse(expression)
 	if issues.Err() != nil {
 		return nil
 	}
-	isRow := func(e ast.Expr) bool { return e.Kind() == ast.IdentKind && e.AsIdent() == "row" }
+	isVariable := func(e ast.Expr) bool { return e.Kind() == ast.IdentKind && e.AsIdent() == variable }
 	columns, mentions := []string{}, 0
 	ast.PostOrderVisit(parsed.NativeRep().Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		switch {
-		case isRow(e):
+		case isVariable(e):
 			mentions++
-		case e.Kind() == ast.SelectKind && isRow(e.AsSelect().Operand()):
+		case e.Kind() == ast.SelectKind && isVariable(e.AsSelect().Operand()):
 			columns = append(columns, e.AsSelect().FieldName())
-		case e.Kind() == ast.CallKind && e.AsCall().FunctionName() == operators.OptSelect && isRow(e.AsCall().Args()[0]):
+		case e.Kind() == ast.CallKind && e.AsCall().FunctionName() == operators.OptSelect && isVariable(e.AsCall().Args()[0]):
 			if name, ok := e.AsCall().Args()[1].AsLiteral().(types.String); ok {
 				columns = append(columns, string(name))
 			}

@@ -12,6 +12,7 @@ import (
 func (x *examination) access(context.Context) {
 	x.found(accesslint.Check(x.cfg)...)
 	x.found(accesslint.Unruled(x.cfg)...)
+	x.found(accesslint.Wider(x.cfg)...)
 	x.found(accesslint.Advise(x.cfg)...)
 }
 
@@ -19,7 +20,7 @@ func (x *examination) access(context.Context) {
 func OpensAccess(f finding.Finding) bool {
 	switch f.Code {
 	case accesslint.CodeEscalation, accesslint.CodeReference, accesslint.CodeUnruled,
-		accesslint.CodeLeak, accesslint.CodeSecondEntity, server.CodeKeyUnknown:
+		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, server.CodeKeyUnknown:
 		return true
 	}
 	return false
@@ -27,5 +28,6 @@ func OpensAccess(f finding.Finding) bool {
 
 // MayBeIntended reports whether a warning passes even `tidewire doctor --strict`.
 func MayBeIntended(f finding.Finding) bool {
-	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeReturning || f.Code == accesslint.CodeInclude
+	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeReturning || f.Code == accesslint.CodeInclude ||
+		f.Code == accesslint.CodeUniqueInput
 }

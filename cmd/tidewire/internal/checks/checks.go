@@ -66,6 +66,7 @@ var list = []check{
 	{run: (*examination).ruleTimes, needs: database},
 	{run: (*examination).blockedMutations, needs: database | node},
 	{run: (*examination).mutationStatements, needs: database | probe},
+	{run: (*examination).responses, needs: database},
 	{run: (*examination).mutationRisks, needs: database},
 	{run: (*examination).rowSecurity, needs: database | onPostgres | node, watched: true},
 	{run: (*examination).closedRowGuards, needs: database | onPostgres | node},

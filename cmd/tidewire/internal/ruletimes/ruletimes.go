@@ -1,8 +1,8 @@
-// Package ruletimes finds stored times that an access rule on SQLite compares wrongly with $now.
+// Package ruletimes finds stored times that a condition cannot compare rightly with $now.
 //
-// SQLite has no time type. It compares texts by their characters, and sorts every number before
-// every text. A rule such as expires_at > $now is therefore right only for values in the format
-// that $now has for that column, which follows from the schema and not from the rows.
+// A plain $now reads each value as an instant, so only values that are no times or lack a zone
+// matter. A named format such as $now.ms is compared with the stored value as it is, which on
+// SQLite is right only for values in that format.
 //
 // # Bounded reads
 //
@@ -20,6 +20,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // Code is that of a column whose values do not fit a rule.
@@ -29,6 +30,14 @@ const Code = "RULE_TIME_FORMAT"
 // cannot be read is skipped, because the declarations that need it report that.
 func Check(ctx context.Context, db feed.Database, comparisons []timeformat.Comparison) (found []finding.Finding) {
 	for _, c := range comparisons {
+		if !c.Explicit {
+			warnings := checkInstants(ctx, db, c)
+			found = append(found, slices.DeleteFunc(warnings, func(w finding.Finding) bool { return slices.Contains(found, w) })...)
+			continue
+		}
+		if db.Engine() != row.SQLite {
+			continue
+		}
 		values, err := sample(ctx, db, c.Table, c.Column)
 		if err != nil {
 			continue

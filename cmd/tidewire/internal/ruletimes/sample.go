@@ -20,8 +20,10 @@ func sample(ctx context.Context, db feed.Database, table row.Name, column string
 	if err != nil {
 		return nil, err
 	}
-	if values, err := readEnds(ctx, db, table, column, []string{"_rowid_"}); err == nil {
-		return values, nil
+	if t.Engine == row.SQLite {
+		if values, err := readEnds(ctx, db, table, column, []string{"_rowid_"}); err == nil {
+			return values, nil
+		}
 	}
 	// A WITHOUT ROWID table rejects that order. It is stored in the order of its key.
 	var key []string
@@ -34,12 +36,15 @@ func sample(ctx context.Context, db feed.Database, table row.Name, column string
 // readEnds returns a column's values in the first and the last rows of an order.
 func readEnds(ctx context.Context, db feed.Database, table row.Name, column string, order []string) (values []row.Value, err error) {
 	anyValue := row.Column{Name: column, Type: row.Type{Engine: row.SQLite, Kind: row.Dynamic}}
-	result := &row.Table{Name: table, Engine: row.SQLite, Columns: []row.Column{anyValue}}
+	if db.Engine() == row.PostgreSQL { // Only text can be unreadable there.
+		anyValue.Type = row.Type{Kind: row.Text}
+	}
+	result := &row.Table{Name: table, Engine: db.Engine(), Columns: []row.Column{anyValue}}
 	err = db.Read(ctx, func(s feed.Snapshot) error {
 		for _, direction := range []string{" ASC", " DESC"} {
 			orderBy := strings.Join(order, direction+", ") + direction
-			sql := fmt.Sprintf("SELECT %s FROM main.%s ORDER BY %s LIMIT %d",
-				sqltext.Quote(column), sqltext.Quote(table.Table), orderBy, sampleRows)
+			sql := fmt.Sprintf("SELECT %s FROM %s ORDER BY %s LIMIT %d",
+				sqltext.Quote(column), sqltext.QuoteTable(table), orderBy, sampleRows)
 			rows, err := s.Select(ctx, feed.Select{Table: result, SQL: sql})
 			if err != nil {
 				return err

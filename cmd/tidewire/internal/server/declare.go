@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -295,7 +296,9 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 		err = tryQuery(ctx, db, compiled)
 	}
 	if err == nil && db != nil {
-		err = node.Query(tidewire.Query{Definition: q.Definition(), Entity: q.Entity, Guard: guard, Policy: policy, PolicyClaims: policyClaims})
+		def := q.Definition()
+		*exposure.GuardInputsOf(&def) = guardInputs(q.Guard)
+		err = node.Query(tidewire.Query{Definition: def, Entity: q.Entity, Guard: guard, Policy: policy, PolicyClaims: policyClaims})
 	}
 	if err == nil && whole != nil { // the entity's condition is part of the query's
 		d.EntityVisible = whole.Definition.Visible
@@ -306,6 +309,17 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 		compiled.Class, compiled.Reason = full.Class, full.Reason
 	}
 	return compiled, cmp.Or(full, compiled), err
+}
+
+// guardInputs returns the value for [exposure.GuardInputsOf].
+func guardInputs(guard string) []string {
+	if strings.TrimSpace(guard) == config.ByApp {
+		return nil
+	}
+	if read := celrules.InputsRead(guard); read != nil {
+		return read
+	}
+	return []string{exposure.AnyInput}
 }
 
 // wholeOf defines the query for all of an entity.

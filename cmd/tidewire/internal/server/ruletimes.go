@@ -13,13 +13,17 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// RuleTimeWarnings returns a warning for each SQLite column that an access rule compares with $now
-// and that holds times in another format.
+// RuleTimeWarnings returns a warning for each column that cannot be compared rightly with $now.
 func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) []finding.Finding {
-	if db == nil || db.Engine() != row.SQLite {
+	if db == nil {
 		return nil
 	}
-	return ruletimes.Check(ctx, db, clockComparisons(ctx, db, cfg))
+	comparisons := clockComparisons(ctx, db, cfg)
+	found := ruletimes.Check(ctx, db, comparisons)
+	if db.Engine() == row.PostgreSQL && cfg.Postgres.Timestamps == "" {
+		found = append(found, ruletimes.CheckZones(ctx, db, comparisons)...)
+	}
+	return found
 }
 
 // clockComparisons compiles each access rule by itself, and returns the distinct comparisons with
@@ -35,8 +39,8 @@ func clockComparisons(ctx context.Context, db feed.Database, cfg config.Config) 
 		if from == "" || condition == "" {
 			return
 		}
-		if table, err := catalog.Table(row.ParseName(row.SQLite, from)); err == nil {
-			_, _ = query.CompileWith(query.Definition{Name: "rule", Visible: condition, Every: withClock}, table, catalog)
+		if table, err := catalog.Table(row.ParseName(db.Engine(), from)); err == nil {
+			_, _ = query.CompileWith(query.Definition{Name: "rule", Where: condition, Every: withClock}, table, catalog)
 		}
 	}
 	for _, e := range cfg.Entities {
@@ -51,6 +55,9 @@ func clockComparisons(ctx context.Context, db feed.Database, cfg config.Config) 
 			from = catalog.Entities[q.Entity].From
 		}
 		compileRule(from, q.Visible)
+		if q.Every > 0 {
+			compileRule(from, q.Where)
+		}
 	}
 	for _, g := range cfg.RowGuards() {
 		compileRule(catalog.Entities[g.Row.Entity].From, g.Row.Write)

@@ -9,6 +9,8 @@ type edition int
 
 const (
 	present edition = iota
+	// wholeResponses, of bb17bb23, has no optional columns in responses.
+	wholeResponses
 	// looseInputs, of 084b307f, uses no types of the package, and has no streams or documents.
 	looseInputs
 	// withoutChannels, of e2545df, has no channels, and no cursor in the input of a page.
@@ -51,7 +53,7 @@ func (t *typeModel) describedBy(file []byte) (bool, error) {
 // that the model uses.
 func (t *typeModel) existedIn(e edition) bool {
 	for _, m := range t.Mutations {
-		if stepsOf(m, t.writes[m.Name]) != nil {
+		if e >= looseInputs && stepsOf(m, t.writes[m.Name]) != nil {
 			return false
 		}
 	}

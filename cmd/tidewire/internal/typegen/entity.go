@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -21,11 +23,12 @@ import (
 // typeModel is what a module of types is generated from.
 type typeModel struct {
 	server.Declared
-	cfg      config.Config
-	local    bool
-	edition  edition
-	entities map[string]*entityType
-	writes   map[string]write.Description
+	cfg       config.Config
+	local     bool
+	entities  map[string]*entityType
+	writes    map[string]write.Description
+	returning map[string][][]sqltx.Column // by mutation and statement
+	edition   edition
 	// namespace is the name under which the module imports the package's types, if it uses any.
 	namespace string
 }
@@ -49,6 +52,7 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 	if err != nil {
 		return nil, err
 	}
+	t.returning = map[string][][]sqltx.Column{}
 	generated := map[string]bool{} // tables with keys from the server
 	for _, m := range d.Mutations {
 		if m.Write == nil {
@@ -56,6 +60,9 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 		}
 		m.Write.Restrict(shown.Shown)
 		if t.writes[m.Name], err = m.Write.Inspect(ctx); err != nil {
+			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
+		}
+		if t.returning[m.Name], err = exposure.ResponderOf(m.Write).Returning(ctx); err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
 		steps := stepsOf(m, t.writes[m.Name])
@@ -246,7 +253,7 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 			typ = "number | string"
 		case kind == row.Timestamp, kind == row.TimestampTZ:
 			typ = "string | Date"
-		case kind == row.JSON && t.edition == present: // A statement takes a document, or its text.
+		case kind == row.JSON && t.edition < looseInputs: // A statement takes a document, or its text.
 			typ = "string | " + t.packageType("JsonObject")
 		}
 		if p.List { // Only require reads it.
@@ -269,32 +276,51 @@ func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
 		var members []string
 		for i, c := range columns {
 			if !slices.ContainsFunc(columns[i+1:], func(later row.Column) bool { return later.Name == c.Name }) {
-				members = append(members, "readonly "+field(c.Name, TypeOf(c.Type), false, !c.NotNull))
+				members = append(members, "readonly "+field(c.Name, TypeOf(c.Type), t.mayOmit(m.Mutation, c.Name), !c.NotNull))
 			}
 		}
 		rows = append(rows, objectOf(members))
 	}
-	switch e := t.entities[m.Entity]; {
+	switch {
 	case rows != nil:
 		return "ReadonlyArray<" + strings.Join(rows, " | ") + ">"
 	case len(m.Steps) > 0:
-		return t.stepsResult(t.writes[m.Name].Steps)
+		return t.stepsResult(m.Mutation, t.writes[m.Name].Steps)
 	case m.Upsert != nil:
-		return t.storedRow(e) + " | null"
+		return t.storedRow(m.Mutation, m.Entity, t.writes[m.Name]) + " | null"
 	case m.Insert != nil:
-		return t.storedRow(e)
+		return t.storedRow(m.Mutation, m.Entity, t.writes[m.Name])
 	default:
 		return "null"
 	}
 }
 
 // storedRow returns the type of an entity's row in a response. Unlike the entity's interface, it
-// never allows for pending writes.
-func (t *typeModel) storedRow(e *entityType) string {
-	if t.local {
-		return objectOf(fields(e.table, e.shown, nil))
+// never allows for pending writes, and a column that not every user can query is optional.
+func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Description) string {
+	e := t.entities[entity]
+	members, restricted := fields(e.table, e.shown, nil), false
+	for n, i := range e.shown {
+		c := e.table.Columns[i]
+		value := w.Values[c.Name]
+		isRequiredInput := slices.ContainsFunc(w.Params, func(p write.Param) bool { return !p.Optional && isText(value, "$"+p.Name) })
+		supplied := (isRequiredInput || isText(value, "$actor.id")) && !slices.Contains(w.InsertOnly, c.Name) && w.Increments[c.Name] == nil
+		if t.edition == present && !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name) {
+			members[n] = "readonly " + field(c.Name, TypeOf(c.Type), true, !c.NotNull)
+			restricted = true
+		}
+	}
+	if t.local || restricted {
+		return objectOf(members)
 	}
 	return e.name
+}
+
+// mayOmit reports whether some responses of a mutation lack a RETURNING column.
+func (t *typeModel) mayOmit(m config.Mutation, name string) bool {
+	return t.edition == present && slices.ContainsFunc(slices.Concat(t.returning[m.Name]...), func(c sqltx.Column) bool {
+		return c.Name == name && c.Origin != "" && !c.Key && !accesslint.AlwaysReturnedBySQL(t.cfg, m, c.Table.Table, c.Origin)
+	})
 }
 
 // shapeOption returns the option with which a client answers a query from the rows that it has.

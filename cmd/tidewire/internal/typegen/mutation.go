@@ -25,12 +25,12 @@ func (t *typeModel) writeMutation(b *bytes.Buffer, m server.DeclaredMutation) {
 		types = t.mutationInput(m) + ", null"
 	case m.Write == nil:
 		types = declared("DeclaredInput", "") + ", " + declared("DeclaredResult", "")
-	case isHandWritten(m) && t.edition == present:
+	case isHandWritten(m) && t.edition < looseInputs:
 		types = declared("DeclaredInput", ", "+t.mutationInput(m)) + ", " + declared("DeclaredResult", ", "+t.mutationResult(m))
 	default:
 		types = t.mutationInput(m) + ", " + t.mutationResult(m)
 	}
-	if len(t.entities) > 0 && t.edition == present {
+	if len(t.entities) > 0 && t.edition < looseInputs {
 		types += ", Entities"
 	}
 	if m.Write != nil {
@@ -68,7 +68,7 @@ func (t *typeModel) valueType(of row.Type) string {
 
 // inputOf returns the type of an input with some members.
 func (t *typeModel) inputOf(members []string) string {
-	if len(members) == 0 && t.edition == present {
+	if len(members) == 0 && t.edition < looseInputs {
 		return t.packageType("NoInput")
 	}
 	return objectOf(members)

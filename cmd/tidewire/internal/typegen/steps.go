@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/live/write"
 )
@@ -155,13 +156,13 @@ func isText(value any, text string) bool {
 
 // stepsResult returns the result type of a mutation with steps. A row is null if it was deleted, or
 // if the user cannot see it.
-func (t *typeModel) stepsResult(steps []write.StepDescription) string {
+func (t *typeModel) stepsResult(m config.Mutation, steps []write.StepDescription) string {
 	var members []string
 	for _, s := range steps {
 		if s.Name == "" {
 			continue
 		}
-		typ := t.storedRow(t.entities[s.Entity]) + " | null"
+		typ := t.storedRow(m, s.Entity, s.Description) + " | null"
 		if s.Deletes {
 			typ = "null"
 		}

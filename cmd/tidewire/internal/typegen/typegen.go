@@ -156,7 +156,7 @@ func (t *typeModel) writeEntities(b *bytes.Buffer) {
 		fmt.Fprintf(b, "export const %s = defineEntity<%s>(%s)\n", id, e.name, quoted(name))
 		members = append(members, "readonly "+field(name, e.name, false, false))
 	}
-	if members != nil && t.edition == present {
+	if members != nil && t.edition < looseInputs {
 		fmt.Fprintf(b, "\n/** The records that an optimistic update can change. */\n%s", interfaceOf("Entities", members))
 	}
 }

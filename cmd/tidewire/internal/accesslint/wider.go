@@ -1,0 +1,178 @@
+package accesslint
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/finding"
+)
+
+// view is a query over an entity, or an include of the entity in a query.
+type view struct {
+	query    config.Query
+	columns  []string // empty means all
+	where    string   // with those of the includes on its way
+	included bool
+}
+
+func viewsOf(cfg config.Config, entity string) (views []view) {
+	var addIncludes func(parent view, includes map[string]config.Include)
+	addIncludes = func(parent view, includes map[string]config.Include) {
+		for _, name := range slices.Sorted(maps.Keys(includes)) {
+			inc := includes[name]
+			where := fmt.Sprintf("(%s\n) AND (%s\n)", cmp.Or(parent.where, "TRUE"), cmp.Or(inc.Where, "TRUE"))
+			v := view{query: parent.query, columns: inc.Columns, where: where, included: true}
+			if cmp.Or(inc.One, inc.Many) == entity {
+				views = append(views, v)
+			}
+			addIncludes(v, inc.Include)
+		}
+	}
+	for _, q := range cfg.Queries {
+		def := q.Definition()
+		v := view{query: q, columns: def.Exposed(), where: q.Where}
+		if q.Entity == entity && (!def.Derived() || len(def.Group) > 0) {
+			views = append(views, v)
+		}
+		addIncludes(v, q.Include)
+	}
+	return views
+}
+
+func (v view) shows(column string) bool { return len(v.columns) == 0 || hasName(v.columns, column) }
+
+// admitsAllOf reports whether the view's guard allows everybody whom that of a mutation allows.
+func (v view) admitsAllOf(m config.Mutation) bool {
+	own, other := strings.TrimSpace(v.query.Guard), strings.TrimSpace(m.Guard)
+	isPublic := func(guard string) bool { return guard == "public" || guard == "true" }
+	return isPublic(own) || own == other && own != config.ByApp || openGuard.MatchString(own) && !isPublic(other)
+}
+
+// restriction names what keeps some users of a mutation from rows of the entity, or is empty.
+func (v view) restriction(e config.Entity, m config.Mutation) string {
+	adds := func(sql string) bool { return sql != "" && !slices.Equal(conditionOf(sql), conditionOf(e.Visible)) }
+	switch {
+	case adds(v.query.Visible):
+		return "visible"
+	case v.query.Policy != "" && v.query.Policy != e.Policy:
+		return "policy"
+	case adds(v.where) && slices.ContainsFunc(conditionOf(v.where), isActor):
+		return "where"
+	case openGuard.MatchString(m.Guard) && !v.admitsAllOf(m):
+		return "guard"
+	}
+	return ""
+}
+
+// AlwaysReturned reports whether a mutation's responses have a column of an entity for all users
+// and rows, provided that they have it for some.
+func AlwaysReturned(cfg config.Config, m config.Mutation, entity, column string) bool {
+	views := viewsOf(cfg, entity)
+	return len(views) == 0 || slices.ContainsFunc(views, func(v view) bool {
+		where, _ := syntax.ParseCondition(v.where)
+		unfiltered := v.where == "" || someInputSatisfies(where, entityNamed(cfg, entity))
+		return v.shows(column) && !v.included && v.query.Visible+v.query.Policy == "" && v.admitsAllOf(m) && unfiltered
+	})
+}
+
+// AlwaysReturnedBySQL is [AlwaysReturned] for a RETURNING column of a table, to which the rules of
+// entities apply as well.
+func AlwaysReturnedBySQL(cfg config.Config, m config.Mutation, table, column string) bool {
+	cfg.Queries = slices.Clone(cfg.Queries)
+	entities := entitiesOver(cfg, strings.ToLower(table))
+	for i, q := range cfg.Queries { // A query that names the table is like the only one of an entity.
+		if e := (config.Entity{Name: "query " + q.Name, From: q.From}); strings.EqualFold(tableOf(e), table) {
+			cfg.Queries[i].Entity = e.Name
+			entities = append(entities, e)
+		}
+	}
+	return len(entities) == 0 || slices.ContainsFunc(entities, func(e config.Entity) bool {
+		hidesRows := e.Visible+e.Policy != "" || e.RowSecurity && !m.RowSecurity
+		return entityShows(e, column) && AlwaysReturned(cfg, m, e.Name, column) && (!hidesRows || len(viewsOf(cfg, e.Name)) == 0)
+	})
+}
+
+func entityShows(e config.Entity, column string) bool {
+	return !hasName(e.Hide, column) && (len(e.Columns) == 0 || hasName(e.Columns, column))
+}
+
+// someInputSatisfies reports whether a condition only compares inputs with columns that are shown.
+func someInputSatisfies(where syntax.Expr, e config.Entity) bool {
+	if l, ok := where.(syntax.Logical); ok {
+		if l.Op == "or" {
+			return slices.ContainsFunc(l.Args, func(x syntax.Expr) bool { return someInputSatisfies(x, e) })
+		}
+		return l.Op == "and" && !slices.ContainsFunc(l.Args, func(x syntax.Expr) bool { return !someInputSatisfies(x, e) })
+	}
+	hasInput := false
+	for _, o := range syntax.All[syntax.Operand](where) {
+		switch {
+		case o.Calls("search"), o.Calls("contains"), o.Calls("lower"):
+		case o.Call != nil, o.IsNow(), o.Kind == syntax.IsParam && isActor("$"+o.Text), o.Kind == syntax.IsColumn && !entityShows(e, o.Text):
+			return false
+		case o.Kind == syntax.IsParam:
+			hasInput = true
+		}
+	}
+	t, _ := where.(syntax.Test)
+	return hasInput && t.Selects == nil && t.Set == ""
+}
+
+// Wider names each mutation that reaches more than the queries of its entity show. A restriction on
+// a query looks like protection, but does not limit which rows are written.
+func Wider(cfg config.Config) (found []finding.Finding) {
+	for _, m := range plainWrites(cfg) {
+		e := entityNamed(cfg, m.Entity)
+		if e.Name == "" {
+			continue
+		}
+		if views := viewsOf(cfg, e.Name); len(views) > 0 {
+			found = append(found, widerRows(m, e, views)...)
+		} else if !m.Delete {
+			found = append(found, widerColumns(cfg, m, e)...)
+		}
+	}
+	return slices.Compact(found)
+}
+
+// widerRows warns if all views are restricted, and the mutation has no rule beyond the entity's
+// visible.
+func widerRows(m config.Mutation, e config.Entity, views []view) []finding.Finding {
+	rule := e.Update
+	if m.Delete {
+		rule = e.Delete
+	}
+	hasRule := cmp.Or(rule, e.Write, m.Require, e.ImportedPolicies) != "" || e.RowSecurity
+	if len(m.Insert) > 0 || hasRule || slices.ContainsFunc(views, func(v view) bool { return v.restriction(e, m) == "" }) {
+		return nil
+	}
+	return []finding.Finding{mutationNamed(m.Name).warn(CodeWider,
+		fmt.Sprintf("it can change rows that its user cannot query: the %s of query %q does not apply to writes", views[0].restriction(e, m), views[0].query.Name),
+		fmt.Sprintf(`move the condition to the visible or write of entity %q; set write: "TRUE" there if this is intended`, e.Name))}
+}
+
+// widerColumns warns if an entity without queries returns a column that the queries of another
+// entity over its table show only to some users.
+func widerColumns(cfg config.Config, m config.Mutation, e config.Entity) []finding.Finding {
+	var views []view
+	for _, other := range entitiesOver(cfg, tableOf(e)) {
+		views = append(views, viewsOf(cfg, other.Name)...)
+	}
+	isPrivate := func(column string) bool {
+		return entityShows(e, column) && !slices.ContainsFunc(views, func(v view) bool { return v.shows(column) && v.restriction(e, m) == "" })
+	}
+	for _, v := range views {
+		const unlisted = "*" // stands for the columns that no declaration names
+		if slices.ContainsFunc(v.columns, isPrivate) || len(v.columns) == 0 && isPrivate(unlisted) {
+			return []finding.Finding{mutationNamed(m.Name).warn(CodeWider,
+				fmt.Sprintf("entity %q has no queries, so it returns columns that query %q shows only to some users", e.Name, v.query.Name),
+				fmt.Sprintf("list the columns of entity %q that every user of the mutation may see", e.Name))}
+		}
+	}
+	return nil
+}

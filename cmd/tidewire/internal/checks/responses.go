@@ -1,0 +1,126 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// responses warns where the server cannot tell what the user of a mutation can query.
+func (x *examination) responses(ctx context.Context) {
+	var updated []string
+	for _, m := range x.declared.Mutations {
+		if m.Write == nil {
+			continue
+		}
+		statements, _ := exposure.ResponderOf(m.Write).Returning(ctx) // Other checks report a wrong statement.
+		for _, columns := range statements {
+			x.keylessReturning(ctx, m.Mutation, columns)
+		}
+		for _, w := range m.PlainWrites() {
+			if w.Update != nil {
+				updated = append(updated, w.Entity)
+			}
+		}
+	}
+	for _, q := range x.declared.Queries {
+		if !q.Definition.Derived() && slices.Contains(updated, q.Definition.Entity) {
+			x.uniqueInputs(ctx, q)
+		}
+	}
+}
+
+func (x *examination) keylessReturning(ctx context.Context, m config.Mutation, columns []sqltx.Column) {
+	for _, c := range columns {
+		if c.Origin == "" || c.Key || accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin) {
+			continue
+		}
+		t, err := x.db.Table(ctx, c.Table)
+		lacks := func(key int) bool {
+			return !slices.ContainsFunc(columns, func(o sqltx.Column) bool { return o.Table == c.Table && o.Origin == t.Columns[key].Name })
+		}
+		if err == nil && slices.ContainsFunc(t.Key, lacks) {
+			x.warn(accesslint.CodeReturning, m.Name,
+				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so only the guards of queries decide who gets it", m.Name, t.Table, c.Origin),
+				"add the primary key to RETURNING")
+			return
+		}
+	}
+}
+
+// uniqueInputs warns of a query that finds rows by a value which may be meant as a secret.
+func (x *examination) uniqueInputs(ctx context.Context, q *query.Query) {
+	def := q.Definition
+	others := x.cfg
+	others.Queries = slices.Clone(others.Queries)
+	for i := range others.Queries {
+		if others.Queries[i].Name == def.Name {
+			others.Queries[i].Where = "FALSE"
+		}
+	}
+	addsColumns := slices.ContainsFunc(q.Columns, func(c int) bool {
+		return !slices.Contains(q.Table.Key, c) && !accesslint.AlwaysReturned(others, config.Mutation{}, def.Entity, q.Table.Columns[c].Name)
+	})
+	if !addsColumns {
+		return
+	}
+	entity := x.cfg.Entities[slices.IndexFunc(x.cfg.Entities, func(e config.Entity) bool { return e.Name == def.Entity })]
+	shown, _ := entity.Shown(q.Table) // The entity has been declared.
+	for _, name := range columnsEqualToInputs(def.Where) {
+		i := slices.IndexFunc(q.Table.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, name) })
+		if i < 0 || slices.Contains(q.Table.Key, i) {
+			continue
+		}
+		if name = q.Table.Columns[i].Name; (shown == nil || slices.Contains(shown, name)) && isUnique(ctx, x.db, q.Table, name) {
+			x.warn(accesslint.CodeUniqueInput, def.Name,
+				fmt.Sprintf("query %q: updates of entity %q return its columns also to users who do not know a row's %s", def.Name, def.Entity, name),
+				fmt.Sprintf("if %s is a secret, add it to the entity's hide", name))
+		}
+	}
+}
+
+func columnsEqualToInputs(where string) (columns []string) {
+	parsed, _ := syntax.ParseCondition(where) // An empty condition has no tests.
+	for _, t := range syntax.All[syntax.Test](parsed) {
+		if t.Op != "=" && t.Op != "in" || len(t.Args) != 1 {
+			continue
+		}
+		for _, sides := range [][2]syntax.Operand{{t.Left, t.Args[0]}, {t.Args[0], t.Left}} {
+			if sides[0].Kind == syntax.IsColumn && sides[1].Kind == syntax.IsParam && !strings.HasPrefix(sides[1].Text, "actor.") {
+				columns = append(columns, sides[0].Text)
+			}
+		}
+	}
+	return columns
+}
+
+// isUnique reports whether a column is known to have a unique index of its own.
+func isUnique(ctx context.Context, db feed.Database, t *row.Table, column string) (unique bool) {
+	q := feed.Select{
+		Table: &row.Table{Engine: t.Engine, Columns: []row.Column{{Type: row.Type{Kind: row.Int, Engine: t.Engine}}}},
+		SQL: `SELECT 1 FROM pg_catalog.pg_index JOIN pg_catalog.pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+			WHERE indrelid = $1::regclass AND indisunique AND indnkeyatts = 1 AND attname = $2`,
+		Args: []any{sqltext.QuoteTable(t.Identity()), column},
+	}
+	if t.Engine == row.SQLite {
+		q.SQL = `SELECT 1 FROM pragma_index_list(?1) AS l WHERE l."unique" AND (SELECT group_concat(name) FROM pragma_index_info(l.name)) = ?2`
+		q.Args[0] = t.Table
+	}
+	err := db.Read(ctx, func(s feed.Snapshot) error {
+		rows, err := s.Select(ctx, q)
+		unique = len(rows) > 0
+		return err
+	})
+	return unique && err == nil
+}

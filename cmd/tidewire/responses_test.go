@@ -1,0 +1,70 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestWritesThatAreWiderThanQueriesAreReportedAndTyped(t *testing.T) {
+	t.Parallel()
+	path, _ := sqliteFile(t, "CREATE TABLE people (id INTEGER PRIMARY KEY, name TEXT NOT NULL, salary INTEGER, code TEXT UNIQUE)")
+	yaml := openConfig + "database: sqlite:" + path + `
+entities:
+  - {name: person, from: people, writable: [name]}
+  - {name: tally, from: people}
+queries:
+  - {name: mine, entity: person, visible: name = $actor.id, where: code = $code, guard: public}
+mutations:
+  - {name: hire, entity: person, insert: {name: $name}, guard: public}
+  - {name: rename, entity: person, update: {name: $name}, guard: public}
+  - {name: raise, entity: tally, increment: {salary: 1}, guard: public}
+  - {name: reset, sql: ["UPDATE people SET salary = 0 RETURNING salary"], guard: public}`
+	out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
+	for _, want := range []string{
+		`"rename": it can change rows that its user cannot query`, `entity "tally" has no queries`, "do not know a row's code",
+	} {
+		wantInText(t, out, want)
+	}
+
+	yaml = strings.NewReplacer("writable:", "write: name = $actor.id, writable:", "from: people}", "from: people, columns: [id]}").Replace(yaml)
+	out, _, _ = tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
+	wantInText(t, out, "people.salary without the row's key")
+	if strings.Contains(out, "cannot query") || strings.Contains(out, "only to some users") {
+		t.Errorf("a warning after the fix:\n%s", out)
+	}
+	out, _, _ = tw(t, nil, "types", "-c", writeConfig(t, yaml))
+	wantInText(t, out, "{ readonly id: number; readonly name: string; readonly salary?: number | null;")
+	wantInText(t, out, "ReadonlyArray<{ readonly salary?: number | null }>")
+}
+
+func TestTheGuardOfAQueryGetsItsInputFromTheWrittenRow(t *testing.T) {
+	t.Parallel()
+	path, _ := sqliteFile(t, "CREATE TABLE people (id INTEGER PRIMARY KEY, team INTEGER, salary INTEGER DEFAULT 7001)")
+	s := serve(t, "auth: {anonymous: true}\ndatabase: sqlite:"+path+`
+entities: [{name: person, from: people, writable: [team]}]
+queries:
+  - {name: payroll, entity: person, where: team = $team AND salary > $least, guard: input.team == 1}
+  - {name: audit, entity: person, where: $all OR team = 3, input: [{name: all, optional: true}], guard: "!has(input.all)"}
+mutations: [{name: hire, entity: person, insert: {team: $team}, guard: public}]`, nil)
+	for team, want := range map[string]bool{"1": true, "2": false, "3": true} {
+		for range 2 { // The second answer is the stored one.
+			request := httptest.NewRequest(http.MethodPost, s.url+"/v1/mutations/hire", strings.NewReader(`{"input":{"team":`+team+`}}`))
+			request.RequestURI = ""
+			request.Close = true
+			request.Header = http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {"key-of-the-team-with-the-number-" + team}}
+			response, err := http.DefaultClient.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text, _ := io.ReadAll(response.Body) // A part of it fails the comparison.
+			_ = response.Body.Close()
+			body := string(text)
+			if !strings.Contains(body, `"team":`+team) || strings.Contains(body, `"salary"`) != want {
+				t.Errorf("team %s: %s, want the salary: %v", team, body, want)
+			}
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package exposure
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync/atomic"
+
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// Verdict is the answer of a guard. A greater one allows more.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Denied Verdict = iota
+	Undecided
+	Allowed
+)
+
+// Query is a declared query with all that decides who gets its rows.
+type Query struct {
+	// Definition has Entity set, if the query is over one.
+	Definition query.Definition
+	// Policy is the query's own, or nil.
+	Policy live.Policy
+	// Ask asks the guard.
+	Ask func(ctx context.Context, actor mutation.Actor, input json.RawMessage) Verdict
+	// Entity finds a declared entity.
+	Entity func(name string) (live.Entity, bool)
+	// Report tells operators why a response could not take the query into account.
+	Report func(error)
+}
+
+// AnyInput stands for all inputs in the list of [GuardInputsOf].
+const AnyInput = "*"
+
+// GuardInputsOf returns the slot for the inputs that the guard of a query reads. Nil means that
+// nothing is known of the guard: it may read any input, and may wait for the database.
+func GuardInputsOf(def *query.Definition) *[]string { return attach.Of(def) }
+
+// GuardMayWait reports whether the guard must not be asked within a transaction.
+func (q *Query) GuardMayWait() bool { return *GuardInputsOf(&q.Definition) == nil }
+
+// GuardReads reports whether the guard may depend on an input.
+func (q *Query) GuardReads(input string) bool {
+	read := *GuardInputsOf(&q.Definition)
+	return read == nil || slices.Contains(read, AnyInput) || slices.Contains(read, input)
+}
+
+// View is one way in which clients get rows of a table: a query, or one of its includes.
+type View struct {
+	// Query is nil if nothing restricts the view, as for an entity without queries.
+	Query *Query
+	// Path names the includes that lead from the query's rows to those of the view.
+	Path []string
+	// Entity is that of the view's rows, or empty.
+	Entity string
+	// Columns are those that it shows. Nil means all.
+	Columns []string
+	// Compiled belongs to package write, whose writes share it.
+	Compiled atomic.Value
+}
+
+// Shows reports whether the view has a column.
+func (v *View) Shows(column string) bool {
+	return v.Columns == nil || slices.Contains(v.Columns, column)
+}
+
+// Attempt runs a mutation, or finds its stored answer.
+type Attempt func(context.Context) (mutation.Answer, error)
+
+// Responder is what a declared write offers to Tidewire's other packages.
+type Responder struct {
+	// Respond makes an attempt at the write, and limits its answer or conflict to what the actor
+	// can query.
+	Respond func(ctx context.Context, shown *Columns, c *mutation.Call, attempt Attempt) (mutation.Answer, error)
+	// Returning describes the columns of each statement whose rows clients get.
+	Returning func(ctx context.Context) ([][]sqltx.Column, error)
+}
+
+// ResponderOf returns the slot of a declared write.
+func ResponderOf(write attach.Holder[Responder]) *Responder { return attach.Of(write) }
+
+// NarrowedOf returns the mark of an answer that has been limited. It is stored with the answer.
+func NarrowedOf(c *mutation.Call) *bool { return attach.Of(c) }

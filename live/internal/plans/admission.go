@@ -1,0 +1,25 @@
+package plans
+
+// KeyParam, followed by a position in the primary key, names a parameter of an admission.
+const KeyParam = "_key"
+
+// AdmissionRequest makes the compiler turn a declared query into an admission: the query for those
+// of its rows that, with some input, show the actor one record.
+type AdmissionRequest struct {
+	// Path names the includes that lead to the record. Without any, it is a row of the query.
+	Path []string
+	// GuardReads reports whether the query's guard may depend on an input.
+	GuardReads func(input string) bool
+}
+
+// Admission describes a compiled admission.
+type Admission struct {
+	// Always means that the query shows every row that its entity does.
+	Always bool
+	// Personal means that the query's own conditions depend on the actor, or on knowing a secret.
+	Personal bool
+	// GuardInput has the column of a selected row for each input that the guard is asked with.
+	GuardInput map[string]int
+	// GuardLacksInput means that the guard may read a required input which no column gives.
+	GuardLacksInput bool
+}

@@ -1,0 +1,179 @@
+package query
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// An admission asks whether a declared query shows a record to an actor, with any input. An input
+// that equals one shown column is pinned: that column stands for it everywhere. So
+//
+//	org = $org AND hasRole($org, 'hr') AND hired > $since
+//
+// becomes hasRole(org, 'hr'). For the other inputs, see [compiler.relax].
+
+// admission is the state of the compiler for a [plans.AdmissionRequest].
+type admission struct {
+	*plans.AdmissionRequest
+	plans.Admission
+	pins map[string]int // the column of each pinned input
+}
+
+// junctionParent qualifies a column of the parent within the subquery of a junction.
+const junctionParent = "_junction_parent"
+
+// beginAdmission rewrites the definition, if the catalog asks for an admission.
+func (c *compiler) beginAdmission() (err error) {
+	request := c.security().Admission
+	if request == nil {
+		return nil
+	}
+	defer catch(&err)
+	c.admission = &admission{AdmissionRequest: request, pins: map[string]int{}}
+	def := &c.q.Definition
+	where, _ := parseWhere("where", def.Where) // Compiling it reports the error.
+	c.findPins(where)
+	c.unpinPatterns(where)
+	record, err := c.pathCondition(c.q.Table, def.Include, request.Path)
+	def.Where = plans.Both(def.Where+"\n", record) // It may end in a comment.
+	def.Include = nil
+	return err
+}
+
+// findPins notes the inputs that equal a column. Those that equal several get -1.
+func (c *compiler) findPins(e syntax.Expr) {
+	if l, ok := e.(syntax.Logical); ok && l.Op != "not" {
+		for _, operand := range l.Args {
+			c.findPins(operand)
+		}
+	}
+	t, _ := e.(syntax.Test)
+	if t.Op != "=" || t.Not || t.List || len(t.Args) != 1 {
+		return
+	}
+	column, input := t.Left, t.Args[0]
+	if column.Kind == syntax.IsParam {
+		column, input = input, column
+	}
+	if !isPlainColumn(column) || input.Kind != syntax.IsParam || !isClientInput(input.Text) || input.IsNow() {
+		return
+	}
+	i := findColumn(c.q.Table, column)
+	if earlier, pinned := c.admission.pins[input.Text]; i < 0 || pinned && earlier != i || c.isSecret(i) {
+		i = -1
+	}
+	c.admission.pins[input.Text] = i
+}
+
+// unpinPatterns keeps the inputs that are also patterns, for which no column can stand.
+func (c *compiler) unpinPatterns(where syntax.Expr) {
+	for _, t := range syntax.All[syntax.Test](where) {
+		if t.Op != "like" && t.Op != "ilike" && !t.Left.Calls("contains") && !t.Left.Calls("search") {
+			continue
+		}
+		for _, o := range syntax.All[syntax.Operand](t) {
+			if o.Kind == syntax.IsParam {
+				delete(c.admission.pins, o.Text)
+			}
+		}
+	}
+}
+
+func isClientInput(name string) bool {
+	return !strings.HasPrefix(name, actorPrefix) && !strings.HasPrefix(name, plans.KeyParam)
+}
+
+// pathCondition returns the condition that a row of a table is the record, or includes it.
+func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path []string) (string, error) {
+	name := func(of *row.Table, column int) string { return sqltext.Quote(of.Columns[column].Name) }
+	var parts []string
+	if len(path) == 0 {
+		for i, column := range t.Key {
+			parts = append(parts, fmt.Sprintf("%s = $%s%d", name(t, column), plans.KeyParam, i))
+		}
+		return strings.Join(parts, " AND "), nil
+	}
+	inc := includes[path[0]]
+	n := &Nested{Through: inc.Through != "", parent: &Query{Table: t}}
+	n.Kind, n.Entity, _ = inc.Target()
+	child := c.table(c.catalog.Entities[n.Entity].From, false, 0)
+	if err := c.relate(n, inc, child); err != nil {
+		return "", err
+	}
+	for _, l := range n.Links {
+		parts = append(parts, name(child, l.Child)+" = outer."+name(t, l.Parent))
+	}
+	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
+		parts = append(parts, fmt.Sprintf("EXISTS (SELECT 1 FROM %s j WHERE j.%s = %s.%s AND j.%s = outer.%s)",
+			m[1], m[2], junctionParent, name(t, n.junctionLink.Parent), m[3], name(child, n.junctionLink.Child)))
+	}
+	rest, err := c.pathCondition(child, inc.Include, path[1:])
+	where := plans.Both(inc.Where+"\n", strings.Join(append(parts, rest), " AND "))
+	return fmt.Sprintf("EXISTS (SELECT 1 FROM VISIBLE %s %s WHERE %s)", sqltext.Quote(n.Entity), sqltext.Quote(child.Identity().Table), where), err
+}
+
+// admitted resolves the operands that have another meaning in an admission, and leaves the others.
+func (c *compiler) admitted(o syntax.Operand) syntax.Operand {
+	if c.admission == nil || o.Resolved || c.scope.args != nil {
+		return o
+	}
+	switch column, pinned := c.admission.pins[o.Text]; {
+	case o.Kind == syntax.IsParam && pinned && column >= 0:
+		return syntax.Operand{Kind: syntax.IsColumn, Text: o.Text, Pos: o.Pos, Resolved: true, Term: column}
+	case o.Table == "parent" && len(c.admission.Path) > 0:
+		o.Table = "outer"
+	case o.Table == junctionParent:
+		parent := c.scope.outer.outer.sources[0]
+		o.Term = parent.base + findColumn(parent.table, o)
+		o.Resolved = true
+	}
+	return o
+}
+
+// finishAdmission takes the inputs out of the compiled conditions, of which where is the first.
+func (c *compiler) finishAdmission(parts []*node) {
+	a, q := c.admission, c.q
+	if a == nil {
+		return
+	}
+	a.GuardInput = map[string]int{}
+	for name, column := range a.pins {
+		if column >= 0 && a.GuardReads(name) {
+			a.GuardInput[name] = column
+		}
+	}
+	for i := range q.params {
+		p := &q.params[i]
+		_, given := a.GuardInput[p.name]
+		if isClientInput(p.name) && a.GuardReads(p.name) && !given && !p.spec.Optional && p.spec.Default == nil {
+			a.GuardLacksInput = true
+		}
+		p.used = true
+		p.spec.Optional = true
+		p.stored = p.stored || strings.HasPrefix(p.name, plans.KeyParam)
+	}
+	c.relax(parts[0], true, c.tiedInputs(parts[0]))
+	own := conjunction(parts[:1+bit(strings.TrimSpace(q.Definition.Visible) != "")])
+	a.Always = holdsForAnyRecord(own)
+	a.Personal = a.Personal || !own.everyLeaf(func(n *node) bool { return n.sub == nil }) || q.operandsOf(own).actor
+	q.sparse = !c.security().WholeRows
+	plans.Of(q).Admission = &a.Admission
+}
+
+func holdsForAnyRecord(n *node) bool {
+	switch n.op {
+	case opAnd:
+		return !slices.ContainsFunc(n.kids, func(kid *node) bool { return !holdsForAnyRecord(kid) })
+	case opOr:
+		return slices.ContainsFunc(n.kids, holdsForAnyRecord)
+	case opConst:
+		return n.arg.value == row.BoolValue(true)
+	}
+	return strings.HasPrefix(n.arg.param, plans.KeyParam)
+}

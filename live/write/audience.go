@@ -1,0 +1,268 @@
+package write
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// A write first builds its response with the columns that any query shows. Its audience then
+// removes those that the actor cannot query of each row:
+//
+//  1. Before the transaction, it sorts the views of each table into a [scope]. If those that need
+//     no look at the row show everything, nothing else happens.
+//  2. At the end of the transaction, it asks the database which views admit each [subject]. If
+//     columns are still missing, it asks the same of a snapshot, which has the rows as they were.
+//  3. The answer is stored with the columns that are certain by then.
+//  4. A guard that needs an input from the row, and that may wait, is asked after the transaction.
+//     It can add columns to the first response only.
+
+type responder = attach.Point[exposure.Responder]
+
+// audience is the actor of one call, with what is known of the columns that the actor can query.
+type audience struct {
+	w         *Write
+	shown     *exposure.Columns
+	call      *mutation.Call
+	actor     json.RawMessage
+	scopes    map[scopeName]*scope
+	returning *returningSchema // nil unless the write has statements of SQL
+	verdicts  map[guardQuestion]exposure.Verdict
+
+	// Each transaction begins these anew.
+	at       time.Time
+	subjects map[subjectName]*subject
+	returned [][]sqltx.Column // for each RETURNING row
+	pending  []guardQuestion  // at most maxPendingGuards
+	whole    mutation.Answer  // before it was narrowed
+}
+
+// guardQuestion is the guard of a query with an input.
+type guardQuestion struct {
+	query *exposure.Query
+	input string
+}
+
+const (
+	// maxPendingGuards bounds the questions to guards after a transaction. Others add no columns.
+	maxPendingGuards = 16
+	// maxGuardRounds bounds how often a write begins again because it needs the answer of a guard.
+	maxGuardRounds = 3
+)
+
+// errGuardsPending ends a transaction that has changed nothing, so that guards can be asked.
+var errGuardsPending = errors.New("the guards of queries have to be asked first")
+
+type audienceKey struct{}
+
+// audienceOf returns nil if the response needs no narrowing.
+func audienceOf(ctx context.Context) *audience {
+	a, _ := ctx.Value(audienceKey{}).(*audience)
+	return a
+}
+
+// respond implements [exposure.Responder.Respond].
+func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutation.Call, attempt exposure.Attempt) (mutation.Answer, error) {
+	a := &audience{w: w, shown: shown, call: c, scopes: map[scopeName]*scope{}, verdicts: map[guardQuestion]exposure.Verdict{}}
+	if err := a.prepare(ctx); err != nil {
+		return mutation.Answer{}, fmt.Errorf("%s: %w", w.title(), err)
+	}
+	if len(a.scopes) == 0 && (a.returning == nil || a.returning.statements == nil) {
+		return attempt(ctx)
+	}
+	within := context.WithValue(ctx, audienceKey{}, a)
+	answer, err := attempt(within)
+	for round := 0; errors.Is(err, errGuardsPending); round++ {
+		if round == maxGuardRounds {
+			return answer, mutation.Unavailable(err)
+		}
+		a.askPending(ctx)
+		answer, err = attempt(within)
+	}
+	switch {
+	case err != nil:
+		return answer, err
+	case answer.Repeated && !*exposure.NarrowedOf(c):
+		return a.narrowStored(ctx, answer)
+	case answer.Repeated || len(a.pending) == 0:
+		return answer, nil
+	}
+	a.askPending(ctx)
+	return a.widened(answer), nil
+}
+
+// attributes returns those of the actor, which most writes do not need here.
+func (a *audience) attributes() json.RawMessage {
+	if by := a.call.Actor; a.actor == nil {
+		a.actor = claims.WithToken(query.Attributes(by.ID, by.Claims), by.Claims)
+	}
+	return a.actor
+}
+
+// begin forgets what an earlier transaction has found. The audience may be nil.
+func (a *audience) begin(at time.Time) {
+	if a == nil {
+		return
+	}
+	a.at = at
+	a.subjects = map[subjectName]*subject{}
+	a.returned = nil
+	a.pending = nil
+}
+
+// readsClock reports whether a view depends on the time. The audience may be nil.
+func (a *audience) readsClock() bool {
+	if a == nil {
+		return false
+	}
+	for _, s := range a.scopes {
+		if slices.ContainsFunc(s.conditional, func(v *view) bool { return readsClock(v.q) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// ask asks a guard, once for each input. One that panics has not decided.
+func (a *audience) ask(ctx context.Context, q guardQuestion) (verdict exposure.Verdict) {
+	if known, asked := a.verdicts[q]; asked {
+		return known
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			q.query.Report(fmt.Errorf("its guard panicked: %v", p))
+			verdict = exposure.Undecided
+		}
+		a.verdicts[q] = verdict
+	}()
+	if deadline, bounded := ctx.Deadline(); bounded && q.query.GuardMayWait() { // Most of the time is left to the write.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer cancel()
+	}
+	return q.query.Ask(ctx, a.call.Actor, json.RawMessage(q.input))
+}
+
+// askOrPostpone is ask within a transaction.
+func (a *audience) askOrPostpone(ctx context.Context, q guardQuestion) {
+	switch _, asked := a.verdicts[q]; {
+	case !q.query.GuardMayWait():
+		a.ask(ctx, q)
+	case !asked && len(a.pending) < maxPendingGuards && !slices.Contains(a.pending, q):
+		a.pending = append(a.pending, q)
+	}
+}
+
+func (a *audience) askPending(ctx context.Context) {
+	for _, q := range a.pending {
+		a.ask(ctx, q)
+	}
+}
+
+// narrow limits the outcome of a write, at the end of its transaction.
+func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []mutation.Record) (_ any, _ []mutation.Record, err error) {
+	a.whole = mutation.Answer{Records: records}
+	if a.whole.Result, err = json.Marshal(result); err != nil {
+		return nil, nil, err
+	}
+	subjects := a.subjectsOf(a.whole)
+	if err := a.examineWithin(ctx, tx, subjects); err != nil {
+		return nil, nil, err
+	}
+	if a.w.def.Insert == nil {
+		a.examineBefore(ctx, subjects)
+	}
+	*exposure.NarrowedOf(a.call) = len(a.scopes) > 0
+	narrowed := a.narrowed(a.whole)
+	if result != nil {
+		result = narrowed.Result
+	}
+	return result, narrowed.Records, nil
+}
+
+// widened narrows a fresh answer again, now that more guards have answered.
+func (a *audience) widened(stored mutation.Answer) mutation.Answer {
+	answer := a.narrowed(a.whole)
+	if stored.Row != nil && len(answer.Records[0].Row) <= mutation.MaxResult {
+		answer.Row = answer.Records[0].Row
+	}
+	return answer
+}
+
+// narrowStored limits an answer that was stored whole, by the rows as they are now.
+func (a *audience) narrowStored(ctx context.Context, answer mutation.Answer) (mutation.Answer, error) {
+	a.begin(time.Now())
+	subjects := a.subjectsOf(answer)
+	if answer.Row != nil && len(subjects) == 1 {
+		a.noteInputs(subjects[0])
+	}
+	if err := a.examine(ctx, subjects, false, a.inSnapshot); err != nil {
+		return mutation.Answer{}, err
+	}
+	a.askPending(ctx)
+	return a.narrowed(answer), nil
+}
+
+// noteInputs notes the values that the client has supplied for the row of a single insert.
+func (a *audience) noteInputs(s *subject) {
+	given, _ := members(a.call.Input) // The write has accepted it.
+	for _, values := range []map[string]any{a.w.def.Insert, a.w.def.Upsert} {
+		for column, v := range values {
+			if from, err := sourceOf(v, false); err == nil && from.fromClient() && given[from.param] != nil {
+				s.supplied[cellOf(column, given[from.param])] = true
+			}
+		}
+	}
+}
+
+// noteWritten notes what the client knows of a row from its own write. The audience may be nil.
+func (a *audience) noteWritten(r *run, stored row.Row) {
+	s := a.subjectOfRow(r, stored)
+	if s == nil {
+		return
+	}
+	note := func(column int, from source) {
+		c := r.table.Columns[column]
+		if !from.isKnownToClient() {
+			return
+		}
+		raw, err := from.json(&r.in)
+		if raw == nil || err != nil {
+			return
+		}
+		v, err := r.w.valueFor(c, raw)
+		if err != nil {
+			return
+		}
+		if t := c.Type.InBytes(); t.Ordered() == nil && row.Compare(v, stored[column], t.Collation) == 0 {
+			v = stored[column] // 1.5 may be stored as 1.50.
+		}
+		s.supplied[cellOf(c.Name, row.AppendJSON(nil, c.Type, v))] = true
+	}
+	for _, set := range r.sets {
+		if set.param == "" || set.adds && set.isKnownToClient() {
+			s.predictable[r.table.Columns[set.column].Name] = true
+		}
+		if !set.adds {
+			note(set.column, set.source)
+		}
+	}
+	for i, from := range r.keySources {
+		note(r.key[i], from)
+	}
+}
+
+// isKnownToClient reports whether a value is an input or the actor's id. Other claims may come from
+// a session that the client cannot read.
+func (s source) isKnownToClient() bool { return s.fromClient() || s.param == actorPrefix+"id" }

@@ -1,0 +1,173 @@
+package write
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// Answers are narrowed as JSON, so that fresh and stored ones take the same path.
+
+// keeper decides whether a cell of a subject stays in an answer.
+type keeper func(*subject, cell) bool
+
+// subjectsOf returns the restricted rows of an answer, and gives them their cells.
+func (a *audience) subjectsOf(answer mutation.Answer) (subjects []*subject) {
+	a.filter(answer, func(s *subject, c cell) bool {
+		if s.cells == nil {
+			subjects = append(subjects, s)
+		}
+		s.cells = append(s.cells, c)
+		return true
+	})
+	return subjects
+}
+
+// narrowed returns a copy of an answer with the cells that are known to be allowed.
+func (a *audience) narrowed(answer mutation.Answer) mutation.Answer {
+	return a.filter(answer, func(s *subject, c cell) bool { return a.verdictOn(s, c) == exposure.Allowed })
+}
+
+func (a *audience) filter(answer mutation.Answer, keep keeper) mutation.Answer {
+	answer.Records = slices.Clone(answer.Records)
+	for i, record := range answer.Records {
+		answer.Records[i].Row = a.filterRecord(record.Of, record.Row, keep)
+	}
+	if answer.Row != nil && len(answer.Records) > 0 {
+		answer.Row = a.filterRecord(answer.Records[0].Of, answer.Row, keep)
+	}
+	if a.w.def.SQL != nil {
+		answer.Result = mapRows(answer.Result, func(i int, r json.RawMessage) json.RawMessage { return a.filterReturned(i, r, keep) })
+		return answer
+	}
+	named := fieldsOf(answer.Result)
+	for i, f := range named {
+		for _, s := range a.w.steps {
+			if s.Name == f.name {
+				named[i].value = mapRows(f.value, func(_ int, r json.RawMessage) json.RawMessage { return a.filterRecord(s.Entity, r, keep) })
+			}
+		}
+	}
+	if named != nil {
+		answer.Result = named.encode()
+	}
+	return answer
+}
+
+// filterRecord filters the row of an entity, which may be missing or null.
+func (a *audience) filterRecord(entity string, r json.RawMessage, keep keeper) json.RawMessage {
+	in := a.scopes[scopeName{entity: entity}]
+	if in == nil || !bytes.HasPrefix(r, []byte("{")) {
+		return r
+	}
+	all := fieldsOf(r)
+	s := a.subjectOf(in, all.value)
+	return slices.DeleteFunc(all, func(f field) bool { return !keep(s, cellOf(f.name, f.value)) }).encode()
+}
+
+// filterReturned filters the n-th RETURNING row, which may have columns of several tables.
+func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.RawMessage {
+	all := fieldsOf(r)
+	if all == nil {
+		return r
+	}
+	origins := a.originsOf(n, all)
+	stored := map[*scope]fields{}
+	for i, f := range all {
+		for _, c := range origins[i] {
+			in := a.scopes[scopeName{table: c.Table}]
+			stored[in] = append(stored[in], field{c.Origin, f.value})
+		}
+	}
+	var kept fields
+	for i, f := range all {
+		forbids := func(c sqltx.Column) bool {
+			in := a.scopes[scopeName{table: c.Table}]
+			if in == nil { // A migration may have brought in a table that was not prepared.
+				return c.Origin != "" && !c.Key && a.returning.tables[c.Table] == nil && exposure.Views(a.shown, "", c.Table) != nil
+			}
+			return !keep(a.subjectOf(in, stored[in].value), cellOf(c.Origin, f.value))
+		}
+		if !slices.ContainsFunc(origins[i], forbids) {
+			kept = append(kept, f)
+		}
+	}
+	return kept.encode()
+}
+
+// originsOf returns the columns that each field of a RETURNING row may be. A stored answer does not
+// say which statement has returned the row, so there all columns of the field's name count.
+func (a *audience) originsOf(n int, all fields) [][]sqltx.Column {
+	statements := a.returning.statements
+	if n < len(a.returned) {
+		statements = a.returned[n : n+1]
+	}
+	origins := make([][]sqltx.Column, len(all))
+	for i, f := range all {
+		if len(statements) == 1 && len(statements[0]) == len(all) && statements[0][i].Name == f.name {
+			origins[i] = statements[0][i : i+1]
+			continue
+		}
+		origins[i] = slices.DeleteFunc(slices.Concat(statements...), func(c sqltx.Column) bool { return c.Name != f.name })
+	}
+	return origins
+}
+
+// mapRows replaces each item of a JSON array, or a value that is none.
+func mapRows(raw json.RawMessage, replace func(int, json.RawMessage) json.RawMessage) json.RawMessage {
+	var items []json.RawMessage
+	if json.Unmarshal(raw, &items) != nil || items == nil {
+		return replace(0, raw)
+	}
+	replaced := make([][]byte, len(items))
+	for i, item := range items {
+		replaced[i] = replace(i, item)
+	}
+	return slices.Concat([]byte("["), bytes.Join(replaced, []byte(",")), []byte("]"))
+}
+
+// fields are the members of a JSON object, in their order.
+type fields []field
+
+type field struct {
+	name  string
+	value json.RawMessage
+}
+
+// fieldsOf returns nil for anything but an object with members.
+func fieldsOf(raw json.RawMessage) (all fields) {
+	d := json.NewDecoder(bytes.NewReader(raw))
+	if t, err := d.Token(); err != nil || t != json.Delim('{') {
+		return nil
+	}
+	for d.More() {
+		name, err := d.Token()
+		var value json.RawMessage
+		if err != nil || d.Decode(&value) != nil {
+			break
+		}
+		all = append(all, field{name.(string), value})
+	}
+	return all
+}
+
+// value returns that of the first field with a name, or nil.
+func (all fields) value(name string) json.RawMessage {
+	if i := slices.IndexFunc(all, func(f field) bool { return f.name == name }); i >= 0 {
+		return all[i].value
+	}
+	return nil
+}
+
+func (all fields) encode() json.RawMessage {
+	encoded := make([][]byte, len(all))
+	for i, f := range all {
+		name, _ := json.Marshal(f.name) // A string always has an encoding.
+		encoded[i] = slices.Concat(name, []byte(":"), f.value)
+	}
+	return slices.Concat([]byte("{"), bytes.Join(encoded, []byte(",")), []byte("}"))
+}

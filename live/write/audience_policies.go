@@ -1,0 +1,64 @@
+package write
+
+import (
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/internal/secure"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+// A query that reads an entity with row security is also limited by the policies of its other
+// tables. Its admission must be too, or it would find rows that the query does not show.
+
+// requestAdmission makes a catalog compile the admission of the question's view, if it has one.
+func (q question) requestAdmission(catalog *query.Catalog) {
+	if v := q.admits; v != nil {
+		plans.Of(catalog).Admission = &plans.AdmissionRequest{Path: v.Path, GuardReads: v.Query.GuardReads}
+		plans.Of(catalog).WholeRows = q.policy != nil || v.Query.Policy != nil
+	}
+}
+
+func (q question) ownRead() plans.Read {
+	return plans.Read{Table: q.table.Identity(), Entity: q.def.Entity}
+}
+
+// noteLimits finds the reads of an admission that get the policies of their tables.
+func (dq *declaredQuestion) noteLimits(catalog query.Catalog, entities []rlsplan.Entity) {
+	if dq.admits == nil || len(entities) == 0 || dq.admits.Query.Definition.Unfiltered {
+		return
+	}
+	reads := []plans.Read{dq.ownRead()}
+	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit {
+		reads = append(reads, read)
+		return plans.Limit{}
+	}
+	_, _ = query.CompileWith(dq.def, dq.table, catalog) // The admission fails in the same way.
+	filtered := slices.ContainsFunc(reads, func(read plans.Read) bool {
+		return slices.ContainsFunc(entities, func(e rlsplan.Entity) bool {
+			return e.Imported == "" && (read.Entity == e.Name || read.Entity == "" && read.Table == e.Table)
+		})
+	})
+	for _, read := range reads {
+		entity, _ := dq.admits.Query.Entity(read.Entity)
+		if filtered && !read.DenyList && !entity.RowSecurity && entity.ImportedPolicies == "" && !entity.Unfiltered {
+			dq.limited = append(dq.limited, read)
+			dq.needs = append(dq.needs, rlsplan.TableNeed(read.Table))
+		}
+	}
+}
+
+// limit applies those policies to a catalog and a definition.
+func (dq *declaredQuestion) limit(view secure.View, catalog *query.Catalog, def query.Definition) query.Definition {
+	plans.Of(catalog).Limit = func(read plans.Read) plans.Limit {
+		if !slices.Contains(dq.limited, read) {
+			return plans.Limit{}
+		}
+		return view.Limit(rlsplan.TableNeed(read.Table).Name)
+	}
+	if own := dq.ownRead(); slices.Contains(dq.limited, own) {
+		return view.Definition(def, rlsplan.TableNeed(own.Table).Name)
+	}
+	return def
+}

@@ -1,0 +1,245 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// scopeName is the entity of a declared write, or the table of a RETURNING column.
+type scopeName struct {
+	entity string
+	table  row.Name
+}
+
+// scope has the views of an entity or a table, sorted by what they mean for one actor.
+type scope struct {
+	table *row.Table
+	// open show every row that the write can return.
+	open []*exposure.View
+	// conditional show some rows.
+	conditional []*view
+	// undecided may show any row, but their guards have not said so.
+	undecided []*exposure.View
+}
+
+// view is a view whose guard has not denied the actor, with the query that finds a record in it.
+type view struct {
+	*exposure.View
+	*decision
+	*plans.Admission
+	// guard is the guard's verdict. It is Undecided if that depends on the row.
+	guard exposure.Verdict
+}
+
+// shows reports whether the view has a column that the actor's role may read.
+func (v *view) shows(column string) bool {
+	return v.Shows(column) && (v.granted == nil || slices.Contains(v.granted, column))
+}
+
+func anyShows(views []*exposure.View, column string) bool {
+	return slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Shows(column) })
+}
+
+// covers reports whether the open views have all columns of another, also after a migration.
+func (s *scope) covers(v *exposure.View) bool {
+	if v.Columns == nil {
+		return slices.ContainsFunc(s.open, func(open *exposure.View) bool { return open.Columns == nil })
+	}
+	return !slices.ContainsFunc(v.Columns, func(column string) bool { return !anyShows(s.open, column) })
+}
+
+// prepare finds the scopes that restrict the response. It may need connections and wait for guards.
+func (a *audience) prepare(ctx context.Context) error {
+	if a.w.def.SQL != nil {
+		return a.prepareReturning(ctx)
+	}
+	for _, part := range append(a.w.parts(), a.w) {
+		name := scopeName{entity: part.entity.Name}
+		if part.steps != nil || part.def.Delete || a.scopes[name] != nil {
+			continue
+		}
+		s := a.scopeOf(ctx, name)
+		if s == nil {
+			continue
+		}
+		a.scopes[name] = s
+		if p := part.plan.Load(); p != nil {
+			s.table = p.table
+			continue
+		}
+		var err error
+		if s.table, err = a.w.db.Table(ctx, part.table); err != nil {
+			return catalogError(ctx, err)
+		}
+	}
+	return nil
+}
+
+// scopeOf returns nil if the actor can query all that anybody can.
+func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
+	views := exposure.Views(a.shown, name.entity, name.table)
+	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
+	s := &scope{}
+	for _, v := range views {
+		if !s.covers(v) {
+			a.addView(ctx, s, v)
+		}
+	}
+	if !slices.ContainsFunc(views, func(v *exposure.View) bool { return !s.covers(v) }) {
+		return nil
+	}
+	return s
+}
+
+// costOf puts the views first that may spare a statement or the call of a guard.
+func costOf(v *exposure.View) int {
+	switch {
+	case v.Query != nil && v.Query.GuardMayWait():
+		return 3
+	case len(v.Path) > 0:
+		return 2
+	case v.Query != nil && !isPlain(v):
+		return 1
+	}
+	return 0
+}
+
+// isPlain reports whether a view of a query has no conditions of its own.
+func isPlain(v *exposure.View) bool {
+	def := &v.Query.Definition
+	return len(v.Path) == 0 && v.Query.Policy == nil && strings.TrimSpace(def.Where+def.Visible) == ""
+}
+
+const noInput = "{}"
+
+func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.View) {
+	q := declared.Query
+	if q == nil {
+		s.open = append(s.open, declared)
+		return
+	}
+	// A declared write has applied the rules of its entity, but statements of SQL have not.
+	e, _ := q.Entity(declared.Entity)
+	entityHolds := a.w.def.SQL == nil || e.Visible == "" && e.Policy == nil && !e.RowSecurity && e.ImportedPolicies == ""
+	v := &view{View: declared, Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
+	if !entityHolds || !isPlain(declared) {
+		var err error
+		if v.decision, err = a.w.deciderOf(declared).decisionFor(ctx, a.attributes()); err != nil {
+			if _, refused := errors.AsType[*sqlrole.RefusedRole](err); !refused {
+				q.Report(err)
+			}
+			return
+		}
+		v.Admission = plans.Of(v.q).Admission
+	}
+	if len(v.GuardInput) == 0 && !v.GuardLacksInput {
+		v.guard = a.ask(ctx, guardQuestion{q, noInput})
+	}
+	switch {
+	case v.guard == exposure.Denied:
+	case !v.Always || !entityHolds || q.Policy != nil || len(v.GuardInput) > 0:
+		s.conditional = append(s.conditional, v)
+	case v.guard == exposure.Allowed:
+		s.open = append(s.open, declared)
+	default:
+		s.undecided = append(s.undecided, declared)
+	}
+}
+
+// deciderOf returns what compiles the admission of a view.
+func (w *Write) deciderOf(v *exposure.View) *decider {
+	if d, ok := v.Compiled.Load().(*decider); ok {
+		return d
+	}
+	d := &decider{db: w.db, catalog: w.catalog, define: func(ctx context.Context) (question, error) {
+		own := v.Query.Definition
+		entity, _ := v.Query.Entity(own.Entity)
+		table, err := w.db.Table(ctx, row.ParseName(w.db.Engine(), cmp.Or(entity.From, own.From)))
+		def := query.Definition{
+			Name: own.Name, Entity: own.Entity, Where: own.Where, Visible: own.Visible, EntityVisible: cmp.Or(entity.Visible, own.EntityVisible),
+			Input: own.Input, Include: own.Include, Columns: []string{},
+			Every: time.Hour, // Any interval makes $now the clock.
+		}
+		return question{def: def, table: table, policy: entity.Policy, admits: v}, err
+	}}
+	v.Compiled.Store(d)
+	return d
+}
+
+// signer is a database that describes statements outside a transaction.
+type signer interface {
+	Signature(ctx context.Context, sql string) (sqltx.Signature, error)
+}
+
+// returningSchema describes what the statements of a write return.
+type returningSchema struct {
+	at         time.Time
+	statements [][]sqltx.Column
+	tables     map[row.Name]*row.Table // those that have views
+}
+
+func (a *audience) prepareReturning(ctx context.Context) (err error) {
+	described := a.w.returning.Load()
+	if described == nil || time.Since(described.at) >= describedFor {
+		if described, err = a.describeReturning(ctx); err != nil {
+			return outdated(catalogError(ctx, err))
+		}
+		a.w.returning.Store(described)
+	}
+	a.returning = described
+	for table, t := range described.tables {
+		name := scopeName{table: table}
+		if s := a.scopeOf(ctx, name); s != nil {
+			s.table = t
+			a.scopes[name] = s
+		}
+	}
+	return nil
+}
+
+func (a *audience) describeReturning(ctx context.Context) (*returningSchema, error) {
+	statements, err := a.w.returningColumns(ctx)
+	if err != nil {
+		return nil, err
+	}
+	described := &returningSchema{at: time.Now(), statements: statements, tables: map[row.Name]*row.Table{}}
+	for _, c := range slices.Concat(statements...) {
+		if c.Origin == "" || described.tables[c.Table] != nil || exposure.Views(a.shown, "", c.Table) == nil {
+			continue
+		}
+		if described.tables[c.Table], err = a.w.db.Table(ctx, c.Table); err != nil {
+			return nil, err
+		}
+	}
+	return described, nil
+}
+
+// returningColumns implements [exposure.Responder.Returning].
+func (w *Write) returningColumns(ctx context.Context) (statements [][]sqltx.Column, err error) {
+	db, describes := feed.As[signer](w.db)
+	for _, s := range w.sql {
+		if !s.returning {
+			continue
+		}
+		var signature sqltx.Signature
+		if describes {
+			if signature, err = db.Signature(ctx, s.sql); err != nil {
+				return nil, err
+			}
+		}
+		statements = append(statements, signature.Columns)
+	}
+	return statements, nil
+}

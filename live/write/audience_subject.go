@@ -1,0 +1,323 @@
+package write
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// subjectName names a stored row.
+type subjectName struct {
+	*scope
+	key string // as the input of an admission; empty if the response does not have it
+}
+
+// subject is a stored row that a response tells of.
+type subject struct {
+	subjectName
+	cells     []cell // what the response would tell
+	witnesses []witness
+	// supplied has the values that the client has written, and former those before the write.
+	supplied, former map[cell]bool
+	// predictable are the columns whose new values follow from the declaration and the old ones.
+	predictable map[string]bool
+}
+
+// cell is a column with a value as JSON.
+type cell struct{ column, value string }
+
+func cellOf(column string, value json.RawMessage) cell {
+	text, _ := json.Marshal(value) // Results are escaped in this way, and records are not.
+	return cell{column, string(text)}
+}
+
+// witness is a view that has a subject among its rows, if its guard allows an input.
+type witness struct {
+	*view
+	input  string
+	before bool // it had the row before the write
+}
+
+// subjectOf returns the subject whose key columns have some values. A missing one is nil.
+func (a *audience) subjectOf(in *scope, valueOf func(column string) json.RawMessage) *subject {
+	key := map[string]json.RawMessage{}
+	for i, c := range in.table.Key {
+		if v := valueOf(in.table.Columns[c].Name); v != nil {
+			key[plans.KeyParam+strconv.Itoa(i)] = v
+		}
+	}
+	name := subjectName{scope: in}
+	if text, err := json.Marshal(key); err == nil && len(key) == len(in.table.Key) {
+		name.key = string(text)
+	}
+	if a.subjects[name] == nil {
+		a.subjects[name] = &subject{subjectName: name, supplied: map[cell]bool{}, former: map[cell]bool{}, predictable: map[string]bool{}}
+	}
+	return a.subjects[name]
+}
+
+// subjectOfRow returns nil if the rows of a write are not restricted. The audience may be nil.
+func (a *audience) subjectOfRow(r *run, stored row.Row) *subject {
+	name := scopeName{entity: r.w.entity.Name}
+	if a == nil || a.scopes[name] == nil {
+		return nil
+	}
+	return a.subjectOf(a.scopes[name], func(column string) json.RawMessage {
+		if i := r.table.Column(column); i >= 0 {
+			return row.AppendJSON(nil, r.table.Columns[i].Type, stored[i])
+		}
+		return nil
+	})
+}
+
+// verdictOn says whether the actor may get a cell of a subject.
+func (a *audience) verdictOn(s *subject, c cell) (verdict exposure.Verdict) {
+	if anyShows(s.open, c.column) || s.supplied[c] || slices.Contains(s.table.Key, s.table.Column(c.column)) {
+		return exposure.Allowed
+	}
+	if anyShows(s.undecided, c.column) {
+		verdict = exposure.Undecided
+	}
+	for _, v := range s.conditional { // RETURNING without the key is judged by guards alone.
+		if s.key == "" && a.w.def.SQL != nil && v.shows(c.column) {
+			verdict = max(verdict, v.guard)
+		}
+	}
+	for _, w := range s.witnesses {
+		switch {
+		case !w.shows(c.column), w.before && !s.former[c] && !s.predictable[c.column]:
+		case w.GuardLacksInput:
+			verdict = max(verdict, exposure.Undecided)
+		default:
+			verdict = max(verdict, a.verdicts[guardQuestion{w.Query, w.input}])
+		}
+	}
+	return verdict
+}
+
+// couldAdd reports whether a view shows a cell of a subject that is not allowed yet.
+func (a *audience) couldAdd(v *view, s *subject) bool {
+	return s.key != "" && slices.Contains(s.conditional, v) &&
+		slices.ContainsFunc(s.cells, func(c cell) bool { return v.shows(c.column) && a.verdictOn(s, c) != exposure.Allowed })
+}
+
+// admitter runs the admissions of a view. It may return fewer results if a condition raises an
+// error, which admits nothing.
+type admitter func(ctx context.Context, v *view, statements []sqltx.Statement) ([]sqltx.Result, error)
+
+// maxParents bounds the rows of a query about which its policy or guard is asked, for one record
+// that they include.
+const maxParents = 100
+
+// examine finds witnesses for subjects, with one batch for each view that could add columns.
+func (a *audience) examine(ctx context.Context, subjects []*subject, before bool, run admitter) error {
+	for _, in := range a.scopes {
+		for _, v := range in.conditional {
+			if before && !a.w.mayRemoveFrom(v) {
+				continue
+			}
+			asked, statements := a.admissions(v, subjects)
+			if len(asked) == 0 {
+				continue
+			}
+			results, err := run(ctx, v, statements)
+			if err != nil {
+				return err
+			}
+			for i, result := range results {
+				a.addWitnesses(ctx, asked[i], witness{view: v, before: before}, result.Rows)
+			}
+		}
+	}
+	return nil
+}
+
+// admissions returns the subjects to which a view could add columns, and a statement for each.
+func (a *audience) admissions(v *view, subjects []*subject) (asked []*subject, statements []sqltx.Statement) {
+	read := query.Read{Limit: 1}
+	if v.policy != nil || v.Query.Policy != nil || len(v.GuardInput) > 0 {
+		read.Limit = maxParents
+	}
+	for _, s := range subjects {
+		if !a.couldAdd(v, s) {
+			continue
+		}
+		b, err := v.bind(json.RawMessage(s.key), a.attributes())
+		if err != nil { // The query rejects the actor's claims too.
+			continue
+		}
+		sql := atTime(b, a.at).SQL(read)
+		asked = append(asked, s)
+		statements = append(statements, sqltx.Statement{
+			Select: feed.Select{Table: v.table, SQL: sql.SQL, Args: sql.Args}, Unprepared: v.decision.view.AsRole,
+		})
+	}
+	return asked, statements
+}
+
+// addWitnesses takes the rows of a query that are the subject or include it.
+func (a *audience) addWitnesses(ctx context.Context, s *subject, w witness, rows []row.Row) {
+	for _, r := range rows {
+		if !a.passes(w.policy, w.table, r) || !a.passes(w.Query.Policy, w.table, r) {
+			continue
+		}
+		input := map[string]json.RawMessage{}
+		for name, column := range w.GuardInput {
+			input[name] = row.AppendJSON(nil, w.table.Columns[column].Type, r[column])
+		}
+		text, _ := json.Marshal(input) // Its values are valid JSON.
+		w.input = string(text)
+		if !slices.Contains(s.witnesses, w) {
+			s.witnesses = append(s.witnesses, w)
+		}
+		if !w.GuardLacksInput {
+			a.askOrPostpone(ctx, guardQuestion{w.Query, w.input})
+		}
+	}
+}
+
+// passes reports whether a policy, which may be nil, allows a row.
+func (a *audience) passes(policy live.Policy, t *row.Table, r row.Row) bool {
+	if policy == nil {
+		return true
+	}
+	defer func() { _ = recover() }() // As in a query, a panic hides the row.
+	ok, err := policy(claims.WithoutToken(a.attributes()), live.PolicyRow{Table: t, Row: r})
+	return ok && err == nil
+}
+
+// examineWithin examines the rows as the transaction has left them. On PostgreSQL, a savepoint ends
+// the role afterwards, and keeps the error of a query's condition from failing the write.
+func (a *audience) examineWithin(ctx context.Context, tx Tx, subjects []*subject) error {
+	return a.examine(ctx, subjects, false, func(ctx context.Context, v *view, statements []sqltx.Statement) ([]sqltx.Result, error) {
+		var opening, closing []sqltx.Statement
+		if v.table.Engine == row.PostgreSQL {
+			opening = []sqltx.Statement{command("SAVEPOINT audience"), command(sqlrole.ResetRole)}
+			closing = []sqltx.Statement{command("ROLLBACK TO audience"), command("RELEASE audience")}
+		}
+		if id := v.identity(a.attributes()); id != nil {
+			opening = append(opening, id.Assume())
+		}
+		results, err := batch(ctx, tx, slices.Concat(opening, statements, closing))
+		switch _, batches := tx.(sqltx.Batcher); {
+		case err == nil:
+			return results[len(opening):][:len(statements)], nil
+		case isTemporary(ctx, tx, err):
+			return nil, err
+		case batches:
+			return nil, sqltx.ErrUnbatched
+		}
+		v.Query.Report(err)
+		_, err = batch(ctx, tx, closing)
+		return nil, err
+	})
+}
+
+// inSnapshot is the [admitter] for committed rows.
+func (a *audience) inSnapshot(ctx context.Context, v *view, statements []sqltx.Statement) (results []sqltx.Result, err error) {
+	_, err = v.askAlone(ctx, a.w.db, a.attributes(), func(snapshot rowReader) (bool, error) {
+		results = nil
+		for _, s := range statements {
+			rows, err := snapshot.Select(ctx, s.Select)
+			if err != nil {
+				return orRejected(false, err)
+			}
+			results = append(results, sqltx.Result{Rows: rows})
+		}
+		return true, nil
+	})
+	return results, err
+}
+
+// examineBefore finds what the actor could query just before the write, such as the title of a task
+// that is now done and in no list. The transaction is still open and has locked its rows, so a
+// snapshot has exactly their old versions. A failure only leaves columns out.
+func (a *audience) examineBefore(ctx context.Context, subjects []*subject) {
+	ctx, cancel := context.WithTimeout(ctx, timing.OldRows.Duration())
+	defer cancel()
+	_ = a.examine(ctx, subjects, true, a.inSnapshot)
+	witnessed := slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool {
+		return !slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.before })
+	})
+	if len(witnessed) == 0 {
+		return
+	}
+	_ = a.w.db.Read(ctx, func(snapshot feed.Snapshot) error {
+		for _, s := range witnessed {
+			if err := s.readFormer(ctx, snapshot); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// mayRemoveFrom reports whether the write may take a row out of a view. Most cannot, and so need no
+// second connection for a snapshot.
+func (w *Write) mayRemoveFrom(v *view) bool {
+	if w.def.SQL != nil || v.decision.view.AsRole || v.policy != nil || v.Query.Policy != nil {
+		return true
+	}
+	return w.anyPlan(func(part *Write, p *plan) bool {
+		isWritten := func(t *row.Table) bool { return t.Identity() == p.table.Identity() }
+		o := p.origins.Load()
+		if o == nil || len(o.triggers) > 0 || part.def.Delete || slices.ContainsFunc(v.q.InnerTables(), isWritten) {
+			return true
+		}
+		if part.def.Insert != nil || !isWritten(v.table) {
+			return false
+		}
+		for i, c := range v.table.Columns {
+			isSet := slices.ContainsFunc(p.sets, func(s set) bool { return p.table.Columns[s.column].Name == c.Name })
+			if v.q.Filter.Has(i) && (isSet || c.Computed && !slices.Contains(v.table.Key, i)) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// readFormer notes the committed values of the subject's cells.
+func (s *subject) readFormer(ctx context.Context, snapshot rowReader) error {
+	t := s.table
+	key, _ := members(json.RawMessage(s.key)) // subjectOf has encoded it.
+	keyed := make(row.Row, len(t.Columns))
+	for i, c := range t.Key {
+		var err error
+		if keyed[c], err = valueOf(t.Columns[c].Type, key[plans.KeyParam+strconv.Itoa(i)]); err != nil {
+			return err
+		}
+	}
+	list := slices.Repeat([]string{"NULL"}, len(t.Columns))
+	var read []int
+	for _, c := range s.cells {
+		if i := t.Column(c.column); i >= 0 {
+			list[i] = sqltext.Quote(c.column)
+			read = append(read, i)
+		}
+	}
+	b := &builder{t: t}
+	b.text("SELECT ", strings.Join(list, ", "), " FROM ", b.table())
+	b.where(t.Key, keyed)
+	rows, err := snapshot.Select(ctx, b.query())
+	for _, old := range rows {
+		for _, i := range read {
+			s.former[cellOf(t.Columns[i].Name, row.AppendJSON(nil, t.Columns[i].Type, old[i]))] = true
+		}
+	}
+	return err
+}
