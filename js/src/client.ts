@@ -33,7 +33,7 @@ export interface ClientOptions {
   readonly url: string | URL
   /** The credential. Absent: an anonymous client. See {@link Token}. */
   readonly token?: Token | undefined
-  /** The user is identified by a session cookie instead of a token. */
+  /** Sends cookies to another origin: a session's instead of a token, or a load balancer's. */
   readonly cookies?: boolean | undefined
   /**
    * This page's build, 1 to 64 bytes. When the server's differs, the connection state has

@@ -171,3 +171,22 @@ it('retries a mutation as a user under one key, and rejects what the rules rejec
   expect(await outcome(tw.mutate(add({ title: 'x' }), {}))).toMatchObject({ code: 'DATA_INVALID' })
   expect(fetch).toHaveBeenCalledTimes(3)
 })
+
+it.each([
+  ['workerd', new Error('Network connection lost.')],
+  ['Bun', Object.assign(new Error('Unable to connect.'), { code: 'ConnectionRefused' })],
+])('retries a network error of %s', async (_, error) => {
+  fetch.mockRejectedValueOnce(error).mockImplementation(respond(200, { id: 'm' }))
+  expect(await outcome(tw.publish(room({ id: 'a' }), { text: 'hi' }))).toEqual({ id: 'm' })
+})
+
+it.each([
+  Object.assign(new Error('dynamic'), { digest: 'DYNAMIC_SERVER_USAGE' }),
+  Object.assign(new Error('static'), { code: 'NEXT_STATIC_GEN_BAILOUT' }),
+  Object.assign(new Error('postponed'), { $$typeof: Symbol.for('react.postpone') }),
+  new DOMException('aborted', 'AbortError'),
+  { status: 302, location: '/' },
+])("passes on a framework's signal: %s", async (signal) => {
+  fetch.mockRejectedValue(signal)
+  await expect(tw.publish(room({ id: 'a' }), { text: 'hi' })).rejects.toBe(signal)
+})

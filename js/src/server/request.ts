@@ -100,8 +100,8 @@ export async function attempt<T>(
   success: Success<T>,
 ): Promise<Outcome<T>> {
   let reply: Reply
+  const timeout = AbortSignal.timeout(timeoutMs)
   try {
-    const timeout = AbortSignal.timeout(timeoutMs)
     const response = await fetch(`${String(url).replace(/\/$/, '')}/v1/${call.path}${queryString(call)}`, {
       method: call.method ?? 'GET',
       headers: {
@@ -118,14 +118,24 @@ export async function attempt<T>(
     reply = { ok, status, headers, body: new Uint8Array(await response.arrayBuffer()) }
   } catch (error) {
     if (call.signal?.aborted) return failure('final', 'CANCELLED', 'the request was aborted; it may have taken effect')
+    if (!timeout.aborted && isFrameworkSignal(error)) throw error
+    // Runtimes do not agree on what a network error looks like.
     const { name, message } = error as Error
-    if (name === 'TimeoutError') return failure('temporary', 'ANSWER_TIMEOUT', `no answer in ${timeoutMs} ms`)
-    if (name === 'TypeError') return failure('temporary', 'CONNECTION_FAILED', message)
-    // Frameworks throw from fetch to signal that a page cannot be rendered ahead of time.
-    throw error
+    return timeout.aborted || name === 'TimeoutError'
+      ? failure('temporary', 'ANSWER_TIMEOUT', `no answer in ${timeoutMs} ms`)
+      : failure('temporary', 'CONNECTION_FAILED', message)
   }
   const value = success(reply)
   return value === undefined ? outcomeOf(reply.status, reply.ok ? undefined : objectOf(reply)) : { kind: 'done', value }
+}
+
+/**
+ * Frameworks throw from fetch to redirect, or to signal that a page cannot be rendered ahead of
+ * time. They throw an abort, an error with a mark of Next.js or React, or a plain value.
+ */
+function isFrameworkSignal(thrown: unknown): boolean {
+  const { name, digest, $$typeof, code } = Object(thrown)
+  return Boolean(!name || name === 'AbortError' || digest || $$typeof || /^NEXT_/.test(code))
 }
 
 /** Interprets a response that is no success. `body` is its problem document, if it has one. */
