@@ -56,7 +56,7 @@ func (n *Node) Document(pattern string, opts DocumentOptions) error {
 func (n *Node) initDocuments() {
 	o, l := &n.opts, &n.opts.Limits
 	cfg := documents.Config{
-		Barrier: n.barrier, Door: n.door, Gate: n.gate, Admissions: &n.arriving, Webhooks: n.webhooks,
+		Barrier: n.barrier, Door: n.door, Gate: n.gate, Admissions: &n.arriving, Webhooks: n.webhooks, Activity: n.activity,
 		Requests: budget.NewClients(l.FramesPerSecond, l.FrameBurst),
 		Hub: hub.Options{
 			HeartbeatInterval: o.PingInterval, PongTimeout: o.PongTimeout, WriteTimeout: o.WriteTimeout,

@@ -70,10 +70,41 @@ func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext(r.Context())
 		r.RemoteAddr = client
 	}
-	if n.opts.Cookies { // it has an effect only where a route allows the origin
-		w.Header().Set("Access-Control-Allow-Credentials", "true")
+	// The header has an effect only where a route allows the origin.
+	const allowCredentials = "Access-Control-Allow-Credentials"
+	switch {
+	case n.opts.Cookies:
+		w.Header().Set(allowCredentials, "true")
+	case n.listsOrigin(r) && w.Header().Get(allowCredentials) == "": // Otherwise the application's middleware has decided.
+		w.Header().Set(allowCredentials, "true")
+		r = withoutForeignCookies(r)
 	}
 	n.mux.ServeHTTP(w, r)
+}
+
+// withoutForeignCookies hides the cookies of a cross-origin fetch from the authenticator. They are
+// let in for a load balancer, and identify nobody. A WebSocket's never depended on CORS.
+func withoutForeignCookies(r *http.Request) *http.Request {
+	site := r.Header.Get("Sec-Fetch-Site")
+	crossOrigin := site == "same-site" || site == "cross-site"
+	if !crossOrigin || r.Header.Get("Upgrade") != "" || r.Header.Get("Cookie") == "" {
+		return r
+	}
+	r = r.Clone(r.Context())
+	r.Header.Del("Cookie")
+	return r
+}
+
+// listsOrigin reports whether the origin of a request is allowed by name, and not by a wildcard.
+// Its pages may send cookies, as a load balancer needs for sticky sessions.
+func (n *Node) listsOrigin(r *http.Request) bool {
+	origin := r.Header.Get("Origin")
+	if origin == "" || origin == "null" {
+		return false
+	}
+	return slices.ContainsFunc(n.opts.AllowedOrigins, func(listed string) bool {
+		return strings.EqualFold(strings.TrimSuffix(listed, "/"), origin)
+	})
 }
 
 func (n *Node) dispatch(w http.ResponseWriter, r *http.Request, routes []rest.Route) {
@@ -141,7 +172,9 @@ func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Second)
 	defer cancel()
 	if err := n.hub.Probe(ctx); err != nil {
-		n.log.Error("readiness probe failed", "error", err)
+		if r.Context().Err() == nil {
+			n.log.Error("readiness probe failed", "error", err)
+		}
 		n.problems.Write(w, &wire.Error{Code: wire.CodeTimeout, Message: "a probe through the hub did not come back", Retry: wire.RetryLater})
 		return
 	}
@@ -151,9 +184,7 @@ func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 		if errors.Is(err, context.DeadlineExceeded) && (n.feedAdvances(r.Context()) || n.feedBlocked(r.Context())) {
 			err = nil
 		}
-		if was := n.stale.Swap(err != nil); err != nil && !was { // balancers and other nodes ask all the time
-			n.log.Error("readiness probe of the database failed", "error", err)
-		}
+		n.logDatabaseProbe(err)
 		if err != nil {
 			n.problems.Write(w, &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "a probe through the database's feed did not come back", Retry: wire.RetryLater})
 			return
@@ -164,6 +195,24 @@ func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	rest.Answer(w, map[string]string{"status": "ready"})
+}
+
+// logDatabaseProbe logs the first failure in a row, since balancers and other nodes ask all the
+// time.
+func (n *Node) logDatabaseProbe(err error) {
+	if errors.Is(err, context.Canceled) {
+		return
+	}
+	failedBefore := n.stale.Swap(err != nil)
+	switch {
+	case err == nil:
+		n.started.Store(true)
+	case failedBefore:
+	case n.started.Load():
+		n.log.Error("readiness probe of the database failed", "error", err)
+	default:
+		n.log.Info("the node is not ready yet: it waits for the database", "error", err)
+	}
 }
 
 // feedBlocked reports whether the database answers, but keeps the feed from beginning. No other

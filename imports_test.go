@@ -218,9 +218,9 @@ func TestImportsPointOneWay(t *testing.T) {
 
 // accessors are the functions that may call attach.Of, in alphabetical order.
 var accessors = []string{
-	"barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.MutatorOf",
+	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.MutatorOf",
 	"exposure.GuardInputsOf", "exposure.NarrowedOf", "exposure.ResponderOf", "logbatch.AppenderOf", "mutation.narrowedOf", "plans.Of",
-	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "sqlinfo.SelectCheckerOf", "timeformat.ObserverOf",
+	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "sqlinfo.AttachedOf", "timeformat.ObserverOf",
 }
 
 func TestOnlyNamedAccessorsReachAttachedValues(t *testing.T) {

@@ -125,6 +125,7 @@ func (n *Node) initMetrics() {
 	reg := prometheus.NewRegistry()
 	n.registry = reg
 	n.initLatencies()
+	n.initWaitMetrics()
 	reg.MustRegister(n.stats.refused, n.stats.closes, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	register(reg, n.hub.Stats, hubMetrics)
 	register(reg, n.Stats, nodeMetrics)

@@ -12,8 +12,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/node/accept"
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/internal/node/clients"
@@ -97,6 +99,7 @@ type Node struct {
 	holders   clients.Holders
 
 	admin    *admin.API
+	activity *activity.Tracker
 	mux      *http.ServeMux
 	routes   []rest.Route
 	problems *rest.Problems
@@ -105,6 +108,7 @@ type Node struct {
 
 	draining atomic.Bool
 	running  atomic.Bool
+	started  atomic.Bool // a probe of the database has succeeded
 	stale    atomic.Bool // the last probe of the database failed, which was logged
 }
 
@@ -124,6 +128,8 @@ func New(opts Options) (*Node, error) {
 		Timeout:  opts.CommandTimeout, Logger: n.log,
 	}
 	n.gate = &access.Gate{Timeout: opts.CommandTimeout, Logger: n.log, Waits: budget.NewWaits(waiting)}
+	n.activity = activity.New(n.log, admin.OutcomeOf)
+	*activity.TrackerOf(n.gate) = n.activity
 	n.problems = &rest.Problems{Refused: n.stats.refuse, Logger: n.log}
 
 	n.initProtocols()
@@ -282,7 +288,7 @@ func (n *Node) initClients() {
 	n.admin = admin.New(admin.Config{
 		Door: n.door, Problems: n.problems, Logger: n.log, Sessions: ofSessions, Holders: n.holders,
 		Mutations: n.writes, Queries: n.queries, Cluster: n.cluster, Reload: o.Reload, Webhooks: n.webhooks, Documents: n.documents,
-		Streams: n.durable, Requests: n.requests, OptionalClaims: o.OptionalClaims, Profiling: o.Profiling,
+		Streams: n.durable, Requests: n.requests, OptionalClaims: o.OptionalClaims, Profiling: o.Profiling, Activity: n.activity,
 	})
 	n.acceptor = accept.New(accept.Config{
 		Door: n.door, Sessions: ofSessions, Documents: n.documents, Admin: n.admin, Problems: n.problems, Logger: n.log,
@@ -308,13 +314,14 @@ func (n *Node) Run(ctx context.Context) error {
 	go func() { hubDone <- n.hub.Run(hubCtx) }()
 
 	// What works for the connections outlives them.
-	workCtx, stopWork := context.WithCancel(context.Background())
+	workCtx, stopWork := context.WithCancel(n.activity.Context(context.Background()))
 	defer stopWork()
 	var work sync.WaitGroup
 	work.Go(func() { n.sessions.Run(workCtx) })
 	work.Go(func() { n.channels.Run(workCtx) })
 	work.Go(func() { n.durable.Run(workCtx) })
 	work.Go(func() { n.admin.Run(workCtx) })
+	work.Go(func() { n.activity.Watch(workCtx, sqlinfo.AttachedOf(n.opts.Database).LockWaits) })
 	work.Go(func() { n.webhooks.Run(workCtx) })
 	work.Go(func() { n.logDropped(workCtx) })
 	if n.cluster != nil {

@@ -1110,6 +1110,24 @@ paths:
                 allOf: [{$ref: "#/components/schemas/List"}]
                 properties: {items: {type: array, items: {$ref: "#/components/schemas/Connection"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/operations:
+    get:
+      summary: List operations that take or took over a second
+      description: "Roles: view, read, admin."
+      operationId: listOperations
+      security: [{key: []}]
+      parameters:
+        - {name: actor, in: query, schema: {type: string}, description: "The id of an actor."}
+        - {$ref: "#/components/parameters/Limit"}
+      responses:
+        "200":
+          description: The running ones, oldest first, and then the finished ones, newest first.
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: "#/components/schemas/List"}]
+                properties: {items: {type: array, items: {$ref: "#/components/schemas/AdminOperation"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/rejections:
     get:
       summary: List recently rejected tokens, commands, mutations and requests
@@ -1506,6 +1524,31 @@ components:
         missed: {type: integer}
         behind: {type: boolean}
         missingClaims: {type: array, items: {type: string}, description: "Claims that the query's SQL reads and the actor lacks."}
+    AdminOperation:
+      type: object
+      properties:
+        node: {type: string}
+        kind: {type: string, description: "Such as mutation, query, guard, row guard, document load or document save."}
+        name: {type: string}
+        actors: {type: array, items: {type: string}}
+        began: {type: string, format: date-time}
+        phase: {type: string, description: "Only while it runs."}
+        outcome: {type: string, description: "Once it has ended: ok, cancelled or an error code."}
+        durationMs: {type: number}
+        phasesMs: {type: object, additionalProperties: {type: number}}
+        blockers:
+          type: array
+          items:
+            type: object
+            properties:
+              process: {type: integer, description: "0 for a prepared transaction."}
+              role: {type: string}
+              application: {type: string}
+              state: {type: string}
+              command: {type: string, description: "The leading keywords of its last statement."}
+              seconds: {type: integer, description: "The age of its transaction."}
+              waiting: {type: boolean, description: "It waits for a lock itself."}
+              table: {type: string, description: "Where the operation waits."}
     AdminEvent:
       type: object
       properties:
@@ -1523,6 +1566,7 @@ components:
         detail: {type: string, description: "The error text; needs the read role."}
         rule: {type: string, description: "The guard, the entity rules, or the check that a token failed."}
         unverified: {type: boolean, description: "The actor and operands come from a rejected token."}
+        durationMs: {type: number, description: "Of a mutation; the longest, if the event was repeated."}
         operands: {type: array, items: {$ref: "#/components/schemas/Operand"}}
     Operand:
       type: object
@@ -1540,6 +1584,7 @@ components:
         results: {type: integer, description: "Live results in memory."}
         reads: {type: integer}
         readMs: {type: number, description: "Total."}
+        runningMs: {type: number, description: "The time so far of slow reads that have not ended."}
         inputs: {type: array, items: {type: string}, description: "Required parameters."}
         plan: {type: array, items: {type: string}}
         advice: {type: array, items: {$ref: "#/components/schemas/Advice"}}

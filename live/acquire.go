@@ -111,6 +111,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	}
 	if ready != nil {
 		en.admitted.CompareAndSwap(false, budget.HasAdmission(ctx)) // Another caller may have made it.
+		noteOpener(en, actor)
 		select {
 		case <-ready:
 			err = en.Err()

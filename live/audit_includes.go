@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/nest"
 )
@@ -59,7 +60,7 @@ func (e *Engine) readAudit(ctx context.Context, a *nest.Audit) (*nest.Draft, err
 	defer cancel()
 	e.stats.audits.Add(1)
 	draft := nest.NewDraft(e.nestLimits())
-	if err := e.opts.Database.Read(ctx, func(s feed.Snapshot) error { return a.Load(ctx, s, draft) }); err != nil {
+	if err := e.opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.NeverButLater}), func(s feed.Snapshot) error { return a.Load(ctx, s, draft) }); err != nil {
 		return nil, err
 	}
 	if err := e.catchUpOrOutage(ctx); err != nil {

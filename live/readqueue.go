@@ -56,6 +56,7 @@ type wait struct {
 	kind readKind
 	// interrupted means that the entry has had its turn, but its read ended without a result.
 	interrupted bool
+	postponed   *postponement // not nil if it was blocked or slow
 }
 
 // waiting is a heap, ordered by the time at which reads are due.
@@ -108,6 +109,10 @@ func (l *line) take(size int) (waits []wait) {
 		if l.interrupted.len() > 0 {
 			front = &l.interrupted
 		}
+		// An entry does not join those that wait for the lane of blocked or slow reads.
+		if len(waits) > 0 && (waits[0].postponed == nil) != (front.list()[0].postponed == nil) {
+			break
+		}
 		if most := front.list()[0].most; most > 0 {
 			size = min(size, most)
 		}
@@ -124,6 +129,8 @@ type readGroup struct {
 	lineID
 	waits []wait
 	began int64 // on the engine's clock
+	// stalled means that its reader has gone on to other groups. The mu of [reads] guards it.
+	stalled bool
 }
 
 // requestLocked asks for a read that sees everything that the entry has received so far. The read
@@ -146,6 +153,8 @@ func (r *reads) resumeLocked(en *Entry) {
 
 func (r *reads) enqueueLocked(w wait) {
 	en := w.en
+	w.postponed = en.read.postponed
+	en.read.postponed = nil
 	if en.dead.Load() || !en.read.request(w.at) {
 		return
 	}
@@ -254,9 +263,13 @@ func (r *reads) lineUpLocked(w wait) {
 //
 // With four readers, a storm of first reads of one query thus uses three.
 func (r *reads) admitsLocked(l *line, now int64) bool {
-	rereads, own := 0, 0
+	busy, rereads, own := 0, 0, 0
 	slow := l.t.pace.quickest > r.groupTime
 	for _, g := range r.running {
+		if g.stalled && g.t.cost != l.t.cost {
+			continue
+		}
+		busy++
 		if g.kind != kindFirst {
 			rereads++
 		}
@@ -266,7 +279,7 @@ func (r *reads) admitsLocked(l *line, now int64) bool {
 		}
 	}
 	readers := r.e.opts.Reads
-	othersIdle := readers - len(r.running) - 1
+	othersIdle := readers - busy - 1
 	switch {
 	case l.kind != kindFirst && rereads >= max(1, readers-1):
 		return false

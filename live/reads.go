@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -27,11 +28,12 @@ func (r *reads) run(ctx context.Context) {
 }
 
 func (r *reads) reader(ctx context.Context) {
+	var stalled sync.WaitGroup
+	defer stalled.Wait()
 	for ctx.Err() == nil {
 		group, next := r.take()
 		if group != nil {
-			results, took := r.read(ctx, group.waits)
-			r.release(group, results, took)
+			r.serve(ctx, group, &stalled)
 			continue
 		}
 		timer := time.NewTimer(next)
@@ -71,11 +73,11 @@ var (
 )
 
 // read reads a group in one snapshot. It returns the number of entries for which it asked the
-// database, and how long their statements ran.
-func (r *reads) read(ctx context.Context, group []wait) (results int, took time.Duration) {
+// database, how long their statements ran, and the error that the entries have been given.
+func (r *reads) read(ctx context.Context, group *readGroup) (results int, took time.Duration, err error) {
 	e := r.e
 	var all, evaluations, lookups, fetches, refills []*reading
-	for _, w := range group {
+	for _, w := range group.waits {
 		if e.refuseAtBudget(w.en) {
 			continue
 		}
@@ -98,20 +100,20 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 	r.fetch(ctx, fetches)
 	r.refill(ctx, refills)
 	if len(all) == 0 {
-		return 0, 0
+		return 0, 0, nil
 	}
 	defer e.closeCut(ctx, e.openCut(all))
 	all = slices.DeleteFunc(all, (*reading).borrowGate)
 	if len(all) == 0 {
-		return 0, 0
+		return 0, 0, nil
 	}
 	batches := batchesOf(all)
 	e.stats.reads.Add(1)
-	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
+	ctx, cancel := context.WithDeadline(ctx, group.deadline(e.opts.ReadTimeout))
 	defer cancel()
 	late := e.now() + int64(e.opts.ReadTimeout/2)
 	began := false
-	err := e.opts.Database.Read(all[0].plan.readContext(ctx), func(s feed.Snapshot) error {
+	err = e.opts.Database.Read(all[0].plan.readContext(ctx), func(s feed.Snapshot) error {
 		began = true
 		for _, b := range batches {
 			if e.now() > late { // the rest needs a snapshot with time left
@@ -129,9 +131,13 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 		}
 		return nil
 	})
+	if setback, interrupted := errors.AsType[*lanes.Setback](err); interrupted {
+		r.postpone(ctx, all, setback)
+		return 0, 0, err
+	}
 	stillDenied := all[0].res.denied && isDenied(all[0].en)
 	if all[0].plan.delegation != nil && !stillDenied && (failsUnderRole(err) || errors.Is(err, feed.ErrAltered)) {
-		e.awaitPolicies(ctx)
+		e.awaitPolicies(lanes.With(ctx, lanes.Work{}))
 	}
 	for _, rd := range all {
 		switch {
@@ -146,7 +152,7 @@ func (r *reads) read(ctx context.Context, group []wait) (results int, took time.
 			r.finish(rd, err)
 		}
 	}
-	return results, took
+	return results, took, err
 }
 
 // finish gives the result to the entry, or plans the next attempt.

@@ -35,10 +35,12 @@ type readState struct {
 	// of the outage sets one.
 	detached bool
 
-	seq   uint64 // names the entry's place among the reads that wait
-	due   int64  // when the next read may begin, on the engine's clock
-	began int64  // when the last read began
-	most  int    // how many entries may share the statement of the next read; zero means any number
+	seq       uint64        // names the entry's place among the reads that wait
+	due       int64         // when the next read may begin, on the engine's clock
+	began     int64         // when the last read began
+	most      int           // how many entries may share the statement of the next read; zero means any number
+	opener    string        // the id of an actor who has waited for the first read
+	postponed *postponement // until the entry is queued again
 	// wokenState is the first state of the window ([progress]) that a new user may see after the
 	// entry was stale for lack of users.
 	wokenState uint64

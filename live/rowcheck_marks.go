@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
 )
@@ -46,7 +47,7 @@ func (c *rowChecks) ping(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.opts.ReadTimeout/10)
 	defer cancel()
-	if err := c.opts.Database.Read(ctx, func(feed.Snapshot) error { return nil }); err != nil {
+	if err := c.opts.Database.Read(lanes.With(ctx, lanes.Work{Access: true}), func(feed.Snapshot) error { return nil }); err != nil {
 		return errors.Join(ErrRead, err)
 	}
 	c.answered = time.Now()

@@ -39,6 +39,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/exact"
@@ -307,6 +308,7 @@ func (m Mutation) claim(ctx context.Context, c *Call, hash []byte, f func(Tx) er
 				return nil, err
 			}
 		}
+		leave := activity.From(ctx).Enter(activity.Database)
 		err = m.Store.Write(ctx, func(tx Tx) (err error) {
 			if before, err = tx.Claim(ctx, c.Actor.ID, c.Key, hash); err != nil {
 				return err
@@ -316,6 +318,7 @@ func (m Mutation) claim(ctx context.Context, c *Call, hash []byte, f func(Tx) er
 			}
 			return f(tx)
 		})
+		leave()
 		if !errors.Is(err, ErrAgain) {
 			break
 		}

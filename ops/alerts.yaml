@@ -138,6 +138,11 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations: {summary: Mutations cannot be applied.}
+      - alert: TidewireDatabaseWaits
+        expr: rate(tidewire_database_wait_seconds_total[5m]) > 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations: {summary: Work waits for database connections or locks.}
       - alert: TidewireReadsFailing
         expr: rate(tidewire_live_read_errors_total[5m]) > 0
         for: 10m

@@ -37,6 +37,17 @@ func (l *Logger) Warn(message, reason string) {
 	}
 }
 
+// Log is Warn for any level and attributes. The key takes the place of the reason, and is not
+// logged.
+func (l *Logger) Log(level slog.Level, key, message string, args ...any) {
+	if l == nil {
+		return
+	}
+	if suppressed, ok := l.admit(key); ok {
+		l.log.Log(context.Background(), level, message, append(args, "suppressed", suppressed)...)
+	}
+}
+
 func (l *Logger) admit(reason string) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

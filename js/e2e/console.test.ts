@@ -203,6 +203,8 @@ describe('the console', { timeout: SLOW }, () => {
     await follow(page, 'Mutations')
     await shows(page).toMatch(/WRITE_FORBIDDEN.*issue\.visible: .*actor.id = "support".*row.project_id = "0"/s)
     await inspect(page, 'mutations')
+    await follow(page, 'Operations')
+    await shows(page).toMatch(/Nothing has taken over a second|on node/)
     await follow(page, 'Nodes')
     await shows(page).toContain('DELETE /v1/channels/team.web/messages')
     await inspect(page, 'nodes')

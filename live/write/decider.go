@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
@@ -268,7 +269,7 @@ func (d *decision) askAlone(ctx context.Context, db feed.Database, actor json.Ra
 		ctx = sqlrole.WithProbes(ctx)
 	}
 	id := d.identity(actor)
-	err = db.Read(ctx, func(s feed.Snapshot) (err error) {
+	err = db.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {
 		if id == nil {
 			yes, err = ask(s)
 			return err

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/wire"
@@ -99,6 +101,9 @@ type Declared struct {
 
 // Gate asks guards. Its fields are set before the first question.
 type Gate struct {
+	//lint:ignore U1000 activity.TrackerOf reaches it through a promoted method.
+	tracker
+
 	// Timeout bounds each question.
 	Timeout time.Duration
 	// Waits bounds the questions that wait. Those about what stands are always asked.
@@ -110,6 +115,8 @@ type Gate struct {
 
 	failures atomic.Uint64
 }
+
+type tracker = attach.Point[*activity.Tracker]
 
 // Failures counts the questions that guards could not decide.
 func (g *Gate) Failures() uint64 { return g.failures.Load() }
@@ -131,14 +138,22 @@ func AskingAgain(ctx context.Context) bool { return ctx.Value(againKey{}) != nil
 // Ask asks a guard about actions on what has a name, such as a "channel". The error is a
 // [*wire.Error]: TOPIC_FORBIDDEN for a no, something else for a guard that could not decide. A nil
 // guard denies.
-func (g *Gate) Ask(ctx context.Context, d *Declared, what string, a Access, actions ...Action) error {
+func (g *Gate) Ask(ctx context.Context, d *Declared, what string, a Access, actions ...Action) (err error) {
 	if Trusted(a.Actor) {
 		return nil
 	}
 	if d.Guard == nil {
 		return wire.Errorf(wire.CodeTopicForbidden, "the %s is not open to clients", what)
 	}
-	defer g.Latency.Since(what, time.Now())
+	began, op := time.Now(), activity.From(ctx)
+	defer g.Latency.Since(what, began)
+	defer op.Enter(activity.Guard)()
+	defer func() {
+		if op == nil && time.Since(began) >= activity.Slow {
+			subject := activity.Subject{Kind: activity.GuardCheck, Name: what + " " + a.Channel, Actors: activity.Actor(a.Actor.ID)}
+			(*activity.TrackerOf(g)).Add(subject, activity.Guard, began, err)
+		}
+	}()
 	leave, ok := g.Waits.Enter(&d.line, AskingAgain(ctx))
 	if !ok {
 		g.failures.Add(1)

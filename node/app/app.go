@@ -33,6 +33,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/fault"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
@@ -210,6 +211,7 @@ type problem struct {
 // for good, but for those that mean "not now" (408, 425, 429) or that the two do not fit together
 // (401, 404, 405).
 func (m Mutation) Do(ctx context.Context, c *mutation.Call, _ time.Duration) (mutation.Answer, error) {
+	defer activity.From(ctx).Enter(activity.Backend)()
 	// The keys of two people may be equal, and a backend may know the key alone.
 	whose := sha256.Sum256([]byte(c.Actor.ID))
 	key := hex.EncodeToString(whose[:8]) + "/" + c.Key

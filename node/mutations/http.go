@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/fault"
 	"github.com/tidewire/tidewire/internal/nested"
@@ -231,14 +232,18 @@ func notNow(p rest.Problem) bool {
 	return p.RetryAfterMs > 0 || p.Code == wire.CodeInternal || p.Code == wire.CodeMutationUnknown
 }
 
-func (ms *Mutations) run(ctx context.Context, c client, in keyedRequest) (*answer, error) {
+func (ms *Mutations) run(ctx context.Context, c client, in keyedRequest) (_ *answer, err error) {
 	if in.Key == "" || len(in.Key) > mutation.MaxKey || strings.ContainsFunc(in.Key, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == ',' }) {
 		return nil, wire.Errorf(wire.CodeBodyInvalid, "a mutation needs a key (over HTTP in Idempotency-Key) of 1 to %d visible ASCII characters without quotes and commas", mutation.MaxKey)
 	}
 	if in.SentAgoMs < 0 {
 		return nil, wire.Errorf(wire.CodeBodyInvalid, "sentAgoMs must not be negative")
 	}
+	ctx, op := ms.track(ctx, in.Name, c.actor)
+	defer func() { op.End(err) }()
+	leaveQueue := op.Enter(activity.Queue)
 	leave, err := ms.running.enter(ctx, c.name)
+	leaveQueue()
 	if err != nil {
 		return nil, err
 	}

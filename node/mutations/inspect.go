@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -18,6 +19,18 @@ func (ms *Mutations) Names() (names []string) {
 		}
 	}
 	return names
+}
+
+// track begins the operation of a call. It is nil for an unknown name, which a client has chosen.
+func (ms *Mutations) track(ctx context.Context, name string, actor access.Actor) (context.Context, *activity.Operation) {
+	ms.mu.RLock()
+	m := ms.byName[name]
+	ms.mu.RUnlock()
+	if m == nil {
+		return ctx, nil
+	}
+	subject := activity.Subject{Kind: activity.Mutation, Name: m.Name, Actors: activity.Actor(actor.ID)}
+	return (*activity.TrackerOf(ms.Gate)).Begin(ctx, subject, activity.Server)
 }
 
 // observed runs a mutation and reports it to Config.Observe.

@@ -28,8 +28,10 @@ import (
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -106,8 +108,9 @@ type Mutations struct {
 	// Exposure has the columns that responses may contain. The node adds its entities and queries.
 	Exposure exposure.Columns
 	// Latency times mutations. It may be nil, and is set before Run.
-	Latency *latency.Histogram
-	running places
+	Latency  *latency.Histogram
+	running  places
+	failures *ratelog.Logger
 	// permissions is nil without a database.
 	permissions *write.Permissions
 
@@ -130,6 +133,9 @@ type declared struct {
 
 // do runs the mutation for an actor whom its guard has admitted.
 func (d *declared) do(ctx context.Context, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
+	if d.write != nil { // Unlike a function, it has no effect outside its transaction.
+		ctx = lanes.Repeatable(ctx)
+	}
 	if d.require == nil {
 		return d.Run.Do(ctx, c, keep)
 	}
@@ -151,7 +157,7 @@ func (d *declared) prepare(ctx context.Context) error {
 
 // New returns mutations of which none is declared.
 func New(c Config) *Mutations {
-	ms := &Mutations{Config: c, byName: map[string]*declared{}}
+	ms := &Mutations{Config: c, failures: ratelog.New(c.Logger), byName: map[string]*declared{}}
 	ms.shown = &ms.Exposure
 	*clients.MutatorOf(ms) = ms.runAs
 	if c.Database != nil && c.Entity != nil {
@@ -260,12 +266,12 @@ func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Cal
 		// The actor may have lost the right after the write was done, or the write its name.
 		if c.Sent > 0 && (m == nil || access.Denied(err)) {
 			for _, store := range stores {
-				a, found, kept := mutation.Mutation{Store: store}.Kept(ctx, c)
+				a, found, kept := mutation.Mutation{Store: store}.Kept(lanes.Repeatable(ctx), c)
 				if found && kept == nil {
 					a, kept = ms.respondWithStored(ctx, m, c, a)
 				}
 				if found || kept != nil {
-					return a, ms.count(a, kept)
+					return a, ms.count(c, a, kept)
 				}
 			}
 		}
@@ -277,11 +283,11 @@ func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Cal
 		// The client is told no names of constraints or hidden columns.
 		ms.Logger.Debug("mutation rejected", "mutation", m.Name, "error", err)
 	}
-	return a, ms.count(a, err)
+	return a, ms.count(c, a, err)
 }
 
 // count counts what became of a mutation, and returns what its client is told.
-func (ms *Mutations) count(a mutation.Answer, err error) error {
+func (ms *Mutations) count(c *mutation.Call, a mutation.Answer, err error) error {
 	_, refused := errors.AsType[*mutation.Refusal](err)
 	var known *wire.Error
 	switch {
@@ -294,6 +300,7 @@ func (ms *Mutations) count(a mutation.Answer, err error) error {
 	default:
 		ms.failed.Add(1)
 		if !errors.As(err, &known) && errors.Is(err, context.DeadlineExceeded) {
+			ms.logFailure(c, wire.CodeTimeout, err)
 			return &wire.Error{Code: wire.CodeTimeout, Message: "the database timed out: the write may or may not have been applied", Retry: wire.Spread(wire.RetryLater), Err: err}
 		}
 		if errors.Is(err, query.ErrDefinition) || errors.Is(err, feed.ErrNoTable) {
@@ -305,10 +312,15 @@ func (ms *Mutations) count(a mutation.Answer, err error) error {
 			return &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "the table is not available", Retry: wire.Spread(wire.RetryLater)}
 		}
 		if known != nil && known.Err != nil {
-			ms.Logger.Error("mutation failed", "error", known.Err)
+			ms.logFailure(c, known.Code, known.Err)
 		}
 	}
 	return err
+}
+
+// logFailure is rate-limited, because clients retry for as long as the cause lasts.
+func (ms *Mutations) logFailure(c *mutation.Call, code wire.Code, cause error) {
+	ms.failures.Log(slog.LevelError, c.Name+" "+string(code), "mutation failed", "mutation", c.Name, "actor", c.Actor.ID, "code", code, "error", cause)
 }
 
 // Of the keys that are too old, forgetEvery deletes at most forgetKeys at once.

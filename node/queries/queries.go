@@ -296,7 +296,7 @@ func (qs *Queries) explain(name string, err error) error {
 	if errors.Is(err, live.ErrBudget) {
 		qs.tooLarge.Warn("a subscription is refused at limits.related_bytes; raise it, or add a node", fmt.Sprintf("query %q", name))
 	}
-	if e.Err != nil {
+	if e.Err != nil && !errors.Is(e.Err, context.Canceled) { // A caller may give up.
 		qs.Logger.Error("a live query could not be served", "query", name, "error", e.Err)
 	}
 	return e

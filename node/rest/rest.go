@@ -6,6 +6,7 @@ package rest
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -118,7 +119,7 @@ func (p *Problems) Describe(err error) Problem {
 		info.Fix = advised.Fix
 	}
 	p.Refused(e.Code)
-	if e.Code == wire.CodeInternal {
+	if e.Code == wire.CodeInternal && !errors.Is(e.Err, context.Canceled) { // A caller may give up.
 		p.Logger.Error("request failed", "error", e.Err)
 	}
 	return Problem{

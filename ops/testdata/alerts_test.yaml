@@ -219,6 +219,15 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_database_wait_seconds_total{use="write"}', values: 0+180x30}
+      - {series: 'tidewire_database_wait_seconds_total{use="read"}', values: 0+6x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireDatabaseWaits"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_live_read_errors_total{instance="a"}', values: 0+60x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

@@ -10,8 +10,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -62,18 +64,21 @@ type analysis struct {
 	trees string   // their parse trees
 }
 
-func (a *analysis) run(ctx context.Context, d *Database, sql string) (*pgconn.StatementDescription, error) {
+func (a *analysis) run(ctx context.Context, d *Database, sql string) (statement *pgconn.StatementDescription, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.Timeout)
 	defer cancel()
 	d.custom.declare(sql)
-	pooled, err := d.pool.forRead(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer pooled.Release() // closes a connection that is still in the transaction
-	a.conn = pooled.PgConn()
+	err = d.withConnection(lanes.Repeatable(ctx), lanes.Read, unreadable, func(conn *pgx.Conn) (err error) {
+		*a = analysis{conn: conn.PgConn()}
+		statement, err = a.inspect(ctx, d, sql)
+		return err
+	})
+	return statement, err
+}
+
+func (a *analysis) inspect(ctx context.Context, d *Database, sql string) (*pgconn.StatementDescription, error) {
 	defer func() { _, _ = script(ctx, a.conn, "ROLLBACK") }()
-	if _, err := script(ctx, a.conn, d.beginDiscarded("READ WRITE", d.settingCalls()...)); err != nil {
+	if _, err := script(ctx, a.conn, d.beginDiscarded("READ WRITE", d.settingCalls(a.conn)...)); err != nil {
 		return nil, err
 	}
 	if err := a.checkVersion(ctx); err != nil {

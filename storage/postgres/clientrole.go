@@ -89,7 +89,7 @@ const trySettings = `set_config('transaction_read_only', 'on', true), set_config
 func (c policyCatalog) Try(ctx context.Context, id sqlrole.Identity, sql string) (*sqlrole.Failure, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.d.opts.Timeout)
 	defer cancel()
-	conn, err := c.d.pool.forRead(ctx)
+	conn, err := c.d.forShortRead(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("postgres: try a policy: %w", err)
 	}
@@ -145,7 +145,7 @@ func (tx *writeTx) RunAs(id sqlrole.Identity) {
 // execute runs a statement, after a pending switch of the role. It calls each, which may be nil,
 // with the values of each row.
 func (tx *writeTx) execute(ctx context.Context, sql string, args []any, each func([][]byte) error) (changed int64, err error) {
-	statements := []sqltx.Statement{command(sql, args...)}
+	statements := []sqltx.Statement{command(labeled(ctx, sql), args...)}
 	if tx.role == rolePending {
 		statements = []sqltx.Statement{tx.identity.Assume(), statements[0]}
 	}

@@ -5,9 +5,12 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/dial"
 	"github.com/tidewire/tidewire/storage/postgres/internal/connpool"
 )
@@ -16,7 +19,7 @@ import (
 // share. Reads and writes have limits that leave a connection to the feed: see package connbudget.
 type connections struct {
 	*connpool.Pool
-	reads, writes []connpool.Limit
+	gate *lanes.Gate
 }
 
 func (d *Database) openConnections(ctx context.Context, share connbudget.Database) (connections, error) {
@@ -32,28 +35,103 @@ func (d *Database) openConnections(ctx context.Context, share connbudget.Databas
 		}
 		return nil
 	}
+	staysOpen := config.ConnConfig.OnPgError
+	config.ConnConfig.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
+		noteInterruption(conn, err)
+		return staysOpen(conn, err)
+	}
 	pool, err := connpool.New(ctx, config, share.Pool())
 	if err != nil {
 		return connections{}, err
 	}
-	together := connpool.NewLimit(share.Together)
-	return connections{
-		Pool:   pool,
-		reads:  []connpool.Limit{connpool.NewLimit(share.Reads), together},
-		writes: []connpool.Limit{connpool.NewLimit(share.Writes), together},
-	}, nil
+	return connections{Pool: pool, gate: lanes.New(share.Lanes(d.opts.Reads > 0 || d.opts.Writes > 0))}, nil
 }
 
-// forRead takes a connection for a statement that reads the application's tables, and so may be
-// slow or wait for a lock.
-func (c connections) forRead(ctx context.Context) (*connpool.Conn, error) {
-	return c.Acquire(ctx, c.reads...)
+// heldConn is a connection for one attempt at a read or a write.
+type heldConn struct {
+	*connpool.Conn
+	place   *lanes.Place // nil in a pool of the application
+	attempt *attempt     // nil without limits
+	process uint32       // zero if a pooler hides it
 }
 
-// acquire takes a connection for a write.
-func (w writes) acquire(ctx context.Context) (*connpool.Conn, error) {
-	if w.d == nil {
-		return connpool.Borrow(ctx, w.pool)
+// take waits for a place and a connection.
+func (d *Database) take(ctx context.Context, use lanes.Use, work lanes.Work) (*heldConn, error) {
+	op, phase := activity.From(ctx), activity.Connection
+	if work.Setback.Cause == lanes.Blocked {
+		phase = activity.Lock
 	}
-	return w.d.pool.Acquire(ctx, w.d.pool.writes...)
+	if work.Setback.MayBeBlocked() {
+		op.MetLock()
+	}
+	defer op.Enter(phase)()
+	place, err := d.pool.gate.Enter(ctx, use, work)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := d.pool.Acquire(ctx)
+	if err != nil {
+		place.Leave()
+		return nil, err
+	}
+	held := &heldConn{Conn: conn, place: &place}
+	if !d.pooled {
+		held.process = conn.PgConn().PID()
+	}
+	held.attempt, err = d.planAttempt(ctx, conn.PgConn(), use, place.Lane, work.Setback)
+	if err != nil {
+		held.Release()
+		return nil, err
+	}
+	conn.PgConn().CustomData()[attemptKey] = held.attempt
+	return held, nil
+}
+
+// use calls f and releases the connection.
+func (c *heldConn) use(ctx context.Context, f func(*pgx.Conn) error) error {
+	defer c.Release()
+	op := activity.From(ctx)
+	defer op.Enter(activity.Database)()
+	op.UseProcess(c.process)
+	defer op.UseProcess(0)
+	return f(c.Conn.Conn)
+}
+
+// Release returns the connection and its place.
+func (c *heldConn) Release() {
+	delete(c.PgConn().CustomData(), attemptKey)
+	c.Conn.Release()
+	if c.place != nil {
+		c.place.Leave()
+	}
+}
+
+// forShortRead takes a connection, without limits, for a read that bounds its own time.
+func (d *Database) forShortRead(ctx context.Context) (*heldConn, error) {
+	return d.take(ctx, lanes.Read, lanes.Work{Access: lanes.WorkOf(ctx).Access})
+}
+
+// acquire takes a connection, without limits, for a write.
+func (w writes) acquire(ctx context.Context) (*heldConn, error) {
+	if w.d != nil {
+		return w.d.take(ctx, lanes.Write, lanes.Work{})
+	}
+	defer activity.From(ctx).Enter(activity.Connection)()
+	conn, err := connpool.Borrow(ctx, w.pool)
+	if err != nil {
+		return nil, err
+	}
+	return &heldConn{Conn: conn, process: conn.PgConn().PID()}, nil
+}
+
+// withConnection is [Database.withConnection] for a write. A pool of the application has no lanes.
+func (w writes) withConnection(ctx context.Context, f func(*pgx.Conn) error) error {
+	if w.d != nil {
+		return w.d.withConnection(ctx, lanes.Write, func(err error) error { return away(ctx, err) }, f)
+	}
+	conn, err := w.acquire(ctx)
+	if err != nil {
+		return away(ctx, err)
+	}
+	return conn.use(ctx, f)
 }

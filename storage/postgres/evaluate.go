@@ -20,7 +20,7 @@ const evaluateSettings = `SELECT set_config('jit', 'off', true), set_config('arr
 
 // Evaluate implements [feed.Evaluator], in one round trip.
 func (d *Database) Evaluate(ctx context.Context, all []feed.Expression) ([][]int, error) {
-	conn, err := d.pool.forRead(ctx)
+	conn, err := d.forShortRead(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("postgres: evaluate: %w", err)
 	}

@@ -92,7 +92,7 @@ func (w writes) Forget(ctx context.Context, age time.Duration, limit int) (n int
 		return 0, away(ctx, err)
 	}
 	defer pooled.Release()
-	tables, err := w.keyTables(ctx, pooled.Conn, true)
+	tables, err := w.keyTables(ctx, pooled.Conn.Conn, true)
 	for _, table := range tables {
 		tag, err := pooled.Exec(ctx, w.d.ownScript(fmt.Sprintf(`DELETE FROM %[1]s WHERE (actor, key) IN (
 			SELECT actor, key FROM %[1]s WHERE at < now() - %f * interval '1 second' ORDER BY at LIMIT %d FOR UPDATE SKIP LOCKED)`, table, age.Seconds(), limit)))

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -49,11 +50,12 @@ type writes struct {
 // Write implements [mutation.Store].
 func (w writes) Write(ctx context.Context, f func(mutation.Tx) error) error {
 	var outdated func() bool
-	err := w.write(ctx, func(tx mutation.Tx) error {
+	run := func(tx mutation.Tx) error {
 		err := f(tx)
 		outdated = tx.(interface{ question() func() bool }).question()
 		return err
-	})
+	}
+	err := w.withConnection(ctx, func(conn *pgx.Conn) error { return w.write(ctx, conn, run) })
 	if err != nil && outdated != nil && outdated() {
 		return mutation.ErrAgain
 	}
@@ -67,13 +69,8 @@ func (p *postponed) RetryIf(outdated func() bool) { p.outdated = outdated }
 
 func (p *postponed) question() func() bool { return p.outdated }
 
-func (w writes) write(ctx context.Context, f func(mutation.Tx) error) error {
-	pooled, err := w.acquire(ctx)
-	if err != nil {
-		return away(ctx, err)
-	}
-	defer pooled.Release()
-	tables, err := w.keyTables(ctx, pooled.Conn, false)
+func (w writes) write(ctx context.Context, pooled *pgx.Conn, f func(mutation.Tx) error) error {
+	tables, err := w.keyTables(ctx, pooled, false)
 	if err != nil {
 		return err
 	}
@@ -87,10 +84,10 @@ func (w writes) write(ctx context.Context, f func(mutation.Tx) error) error {
 		}
 	}
 	if errors.Is(err, sqltx.ErrUnbatched) {
-		err = w.transact(ctx, pooled.Conn, "", tables, f)
+		err = w.transact(ctx, pooled, "", tables, f)
 	}
 	if errors.Is(err, sqltx.ErrNotSerializable) {
-		err = w.transact(ctx, pooled.Conn, "SERIALIZABLE", tables, f)
+		err = w.transact(ctx, pooled, "SERIALIZABLE", tables, f)
 	}
 	_, refused := errors.AsType[*mutation.Refusal](err)
 	switch {
@@ -99,7 +96,7 @@ func (w writes) write(ctx context.Context, f func(mutation.Tx) error) error {
 	case refused && conn.IsClosed(): // a statement was cancelled because its result is too large
 		return err
 	case errors.Is(err, errKeysMoved):
-		if _, err := w.keyTables(ctx, pooled.Conn, true); err != nil {
+		if _, err := w.keyTables(ctx, pooled, true); err != nil {
 			return err
 		}
 		return fmt.Errorf("%w: %w", mutation.ErrAgain, err)
@@ -108,7 +105,7 @@ func (w writes) write(ctx context.Context, f func(mutation.Tx) error) error {
 	case pooled.IsClosed():
 		return away(ctx, err)
 	case w.d != nil:
-		err = withColumns(ctx, pooled.Conn, err)
+		err = withColumns(ctx, pooled, err)
 	}
 	return explain(err)
 }
@@ -195,6 +192,9 @@ func explain(err error) error {
 
 // temporary reports whether a statement failed for a reason that passes.
 func temporary(conn *pgconn.PgConn, err error) bool {
+	if a := attemptOn(conn); a != nil && a.interruption != "" {
+		return true
+	}
 	err = explain(err)
 	_, unavailable := errors.AsType[*wire.Error](err)
 	return unavailable || conn.IsClosed() || errors.Is(err, sqltx.ErrUnbatched) || errors.Is(err, mutation.ErrAgain)
@@ -290,7 +290,7 @@ func (d *Database) Writes(ctx context.Context) (mutation.Store, error) {
 // and bytes. If it is wrong, the error wraps [feed.ErrStatement].
 func (d *Database) CheckSQL(ctx context.Context, sql string) (kinds []row.Kind, err error) {
 	d.custom.declare(sql)
-	err = d.inspectWrite(ctx, func(tx pgx.Tx) error {
+	err = d.inspectWrite(lanes.Repeatable(ctx), func(tx pgx.Tx) error {
 		kinds, err = paramKinds(ctx, tx, sql, d.opts.Inspect)
 		return err
 	})
@@ -299,21 +299,19 @@ func (d *Database) CheckSQL(ctx context.Context, sql string) (kinds []row.Kind, 
 
 // inspectWrite calls f in a read-only transaction with the settings of a write.
 func (d *Database) inspectWrite(ctx context.Context, f func(pgx.Tx) error) error {
-	pooled, err := writes{d: d}.acquire(ctx)
-	if err != nil {
-		return fmt.Errorf("postgres: %w", err)
-	}
-	defer pooled.Release()
-	tx, err := pooled.BeginTx(ctx, pgx.TxOptions{BeginQuery: d.beginDiscarded("READ ONLY", d.settingCalls()...)})
-	if err != nil {
-		return fmt.Errorf("postgres: %w", err)
-	}
-	defer func() { _ = tx.Rollback(ctx) }()
-	return f(tx)
+	unavailable := func(err error) error { return fmt.Errorf("postgres: %w", err) }
+	return d.withConnection(ctx, lanes.Write, unavailable, func(conn *pgx.Conn) error {
+		tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: d.beginDiscarded("READ ONLY", d.settingCalls(conn.PgConn())...)})
+		if err != nil {
+			return unavailable(err)
+		}
+		defer rollback(ctx, tx.Rollback)
+		return f(tx)
+	})
 }
 
 func paramKinds(ctx context.Context, tx pgx.Tx, sql string, privileges bool) ([]row.Kind, error) {
-	statement, err := tx.Conn().PgConn().Prepare(ctx, "", sql, nil)
+	statement, err := tx.Conn().PgConn().Prepare(ctx, "", labeled(ctx, sql), nil)
 	if err == nil && privileges {
 		err = checkPrivileges(ctx, tx, sql, statement.ParamOIDs)
 	}

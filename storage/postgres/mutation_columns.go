@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -51,7 +52,7 @@ func withColumns(ctx context.Context, conn *pgx.Conn, err error) error {
 
 // Signature describes a statement of a mutation without running it.
 func (d *Database) Signature(ctx context.Context, sql string) (s sqltx.Signature, err error) {
-	err = d.inspectWrite(ctx, func(tx pgx.Tx) error {
+	err = d.inspectWrite(lanes.Repeatable(ctx), func(tx pgx.Tx) error {
 		s, err = (&writeTx{Tx: tx, d: d}).Signature(ctx, sql)
 		return err
 	})
@@ -60,7 +61,7 @@ func (d *Database) Signature(ctx context.Context, sql string) (s sqltx.Signature
 
 // Signature implements [sqltx.Querier].
 func (tx *writeTx) Signature(ctx context.Context, sql string) (s sqltx.Signature, err error) {
-	statement, err := tx.Conn().PgConn().Prepare(ctx, "", sql, nil)
+	statement, err := tx.Conn().PgConn().Prepare(ctx, "", labeled(ctx, sql), nil)
 	if deniedToClient(tx.marked(err)) {
 		return s, tx.marked(err)
 	}

@@ -3,6 +3,8 @@ package postgres
 import (
 	"context"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -14,14 +16,11 @@ type unkeyedWrites struct{ writes }
 
 // Write implements [mutation.Store].
 func (w unkeyedWrites) Write(ctx context.Context, f func(mutation.Tx) error) error {
-	pooled, err := w.acquire(ctx)
-	if err != nil {
-		return away(ctx, err)
-	}
-	defer pooled.Release()
-	err = w.transact(ctx, pooled.Conn, "READ COMMITTED", nil, f)
-	if sqlState(err) == "25006" { // the server was demoted; a new connection may reach the primary
-		_ = pooled.Close(ctx)
-	}
-	return explain(err)
+	return w.withConnection(ctx, func(conn *pgx.Conn) error {
+		err := w.transact(ctx, conn, "READ COMMITTED", nil, f)
+		if sqlState(err) == "25006" { // the server was demoted; a new connection may reach the primary
+			_ = conn.Close(ctx)
+		}
+		return explain(err)
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -40,7 +41,7 @@ type Options struct {
 	// own statements, and the rest for reads and writes. It must be at least 4. Zero means 12.
 	Connections int
 	// Reads is how many reads may run at once, whatever the writes do. It raises Connections if
-	// need be. Zero means a share of Connections, by default 4.
+	// need be. Zero means a share of Connections, by default 4 and a brief one.
 	Reads int
 	// Writes is the same for mutations, through [Database.Writes]. Zero means a share of
 	// Connections, by default 8.
@@ -72,10 +73,12 @@ var ErrConfig = errors.New("postgres: configuration")
 // are.
 var namePattern = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 
+type attachment = attach.Point[sqlinfo.Attached]
+
 // Database is one PostgreSQL database. It may be used concurrently.
 type Database struct {
-	//lint:ignore U1000 sqlinfo.SelectCheckerOf reaches it through a promoted method.
-	selectChecker
+	//lint:ignore U1000 sqlinfo.AttachedOf reaches it through a promoted method.
+	attachment
 
 	opts        Options
 	log         *slog.Logger
@@ -91,8 +94,9 @@ type Database struct {
 
 	pooler         pooler // zero unless pooled
 	custom         customSettings
-	proxied        bool        // see isDirectProxy
-	plansHoldState atomic.Bool // see [sqlrole.Catalog.DiscardPlans]
+	proxied        bool                       // see isDirectProxy
+	conditions     atomic.Pointer[conditions] // nil until an attempt has limits
+	plansHoldState atomic.Bool                // see [sqlrole.Catalog.DiscardPlans]
 
 	// Positions and transaction ids, as far as they are known.
 	seen      atomic.Uint64 // end of the log that has arrived
@@ -192,12 +196,12 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	d.coverage.requests = make(chan chan error)
 	d.pulse.doubts = make(chan struct{}, 1)
 	d.tables.describing = make(chan struct{}, 1)
-	*sqlinfo.SelectCheckerOf(d) = d.validSelects
 	d.configure(replication)
 	if d.pool, err = d.openConnections(ctx, share); err != nil {
 		end()
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
+	*sqlinfo.AttachedOf(d) = sqlinfo.Attached{CheckSelects: d.validSelects, Gate: d.pool.gate, LockWaits: d.lockWaits}
 	if err := d.identify(ctx); err != nil {
 		d.Close()
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42704" { // an unknown setting

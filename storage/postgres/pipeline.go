@@ -67,6 +67,10 @@ func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (resul
 	}
 	last := p.last
 	for i, s := range statements {
+		// Statements such as BEGIN are prepared once for all declarations.
+		if s.Table != nil || s.Unprepared || p.unnamed {
+			s.SQL = labeled(ctx, s.SQL)
+		}
 		p.send(pipe, s, args[i])
 	}
 	for err = pipe.Sync(); err == nil && len(results) < len(statements); {

@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
@@ -44,24 +46,24 @@ func (f *readFence) Delivered() bool { return f.d.hasDelivered(f.end) }
 // beginRead returns the statements that begin a read. One SELECT makes all settings and takes the
 // snapshot. Its last two values are the snapshot and the end of the log, which is past everything
 // that the snapshot sees.
-func (d *Database) beginRead(ctx context.Context) string {
+func (d *Database) beginRead(ctx context.Context, conn *pgconn.PgConn) string {
 	mode := "READ ONLY"
 	if sqlrole.Probes(ctx) {
 		mode = "READ WRITE"
 	}
-	calls := append(d.settingCalls(), setLocal("array_nulls", "'on'"), setLocal("row_security", d.rowSecuritySetting()),
+	calls := append(d.settingCalls(conn), setLocal("array_nulls", "'on'"), setLocal("row_security", d.rowSecuritySetting()),
 		"pg_current_snapshot()", "pg_current_wal_insert_lsn()")
 	return d.beginDiscarded("ISOLATION LEVEL REPEATABLE READ "+mode, calls...)
 }
 
 // Read implements [feed.Database].
 func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error {
-	pooled, err := d.pool.forRead(ctx)
-	if err != nil {
-		return fmt.Errorf("postgres: read: %w", err)
-	}
-	defer pooled.Release()
-	conn := pooled.PgConn()
+	return d.withConnection(ctx, lanes.Read, unreadable, func(conn *pgx.Conn) error { return d.readOn(ctx, conn.PgConn(), f) })
+}
+
+func unreadable(err error) error { return fmt.Errorf("postgres: read: %w", err) }
+
+func (d *Database) readOn(ctx context.Context, conn *pgconn.PgConn, f func(feed.Snapshot) error) error {
 	defer endTransaction(ctx, conn)
 	s, err := d.snapshot(ctx, conn)
 	if err != nil {
@@ -79,7 +81,7 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 	warned := time.Now().Add(time.Second)
 	wait := backoff.Backoff{Initial: time.Millisecond, Max: 50 * time.Millisecond}
 	for attempt := 1; ; attempt++ {
-		rows, err := script(ctx, conn, d.beginRead(ctx))
+		rows, err := script(ctx, conn, d.beginRead(ctx, conn))
 		if err != nil {
 			return nil, err
 		}
@@ -222,7 +224,7 @@ func textArray(items [][]byte) []byte {
 
 // rows runs a statement and calls f with the values of each row, which are valid until f returns.
 func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, f func(values [][]byte) error) (err error) {
-	reader := s.conn.ExecParams(ctx, sql, args, nil, nil, nil)
+	reader := s.conn.ExecParams(ctx, labeled(ctx, sql), args, nil, nil, nil)
 	for err == nil && reader.NextRow() {
 		err = f(reader.Values())
 	}

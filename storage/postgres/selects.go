@@ -10,14 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/bulk"
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
-
-// selectChecker gives the tidewire command [Database.validSelects].
-type selectChecker = attach.Point[sqlinfo.SelectChecker]
 
 const (
 	selectsPerCheck  = 128

@@ -57,8 +57,9 @@ func (d *Database) extendSearchPath() string {
 	return setLocal("search_path", `concat_ws(',', nullif(current_setting('search_path'), ''), `+sqltext.Literal(strings.Join(d.typeSchemas, ","))+`)`)
 }
 
-// settingCalls returns the calls that make the settings of every read and write.
-func (d *Database) settingCalls() (calls []string) {
+// settingCalls returns the calls that make the settings and the limits of a read or a write.
+func (d *Database) settingCalls(conn *pgconn.PgConn) []string {
+	calls := attemptOn(conn).calls()
 	for _, s := range d.fixedSettings() {
 		calls = append(calls, setLocal(s.name, s.value))
 	}

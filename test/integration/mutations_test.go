@@ -361,7 +361,7 @@ func TestPagesOfOtherOriginsWrite(t *testing.T) {
 	}
 	for _, text := range []string{"a", ""} { // a page may read a refusal too
 		got := a.mutate("/addNote", "ok-alice", "1"+text, `{"input":{"text":"`+text+`"}}`, "Origin", "https://app.example")
-		if got.header.Get("Access-Control-Allow-Origin") != "https://app.example" || got.header.Get("Access-Control-Allow-Credentials") != "" {
+		if got.header.Get("Access-Control-Allow-Origin") != "https://app.example" || got.header.Get("Access-Control-Allow-Credentials") != "true" {
 			t.Errorf("%v", got.header)
 		}
 	}

@@ -1,11 +1,11 @@
 // Package connbudget divides a node's budget of PostgreSQL connections among its uses.
 //
-// The shares are fixed, so no use can starve another or deadlock with it. With the default of 12
-// and PostgreSQL as the cluster engine they are:
+// The shares are fixed, and package lanes divides that of reads and writes further. With the
+// default of 12 and PostgreSQL as the cluster engine they are:
 //
 //	1  replication
 //	1  the feed's own statements and the catalog
-//	6  reads and writes together, of which reads take at most 4 and writes at most 5
+//	6  reads and writes together
 //	1  the engine's listener
 //	3  the engine's statements
 package connbudget
@@ -67,4 +67,26 @@ func Divide(connections, reads, writes int) Database {
 		writes = min(d.Writes, max(room-reads, half))
 	}
 	return Database{Reads: reads, Writes: writes, Together: reads + writes}
+}
+
+// Lanes are the bounds that package lanes applies to the connections of reads and writes.
+type Lanes struct {
+	Database
+	// Reserved is how many serve only row guards and document loads, and Patient how many may wait
+	// for locks.
+	Reserved, Patient int
+}
+
+// Lanes returns the bounds for a share. fixed means that a configuration has set the size of reads
+// or writes, which are then exact.
+func (d Database) Lanes(fixed bool) Lanes {
+	if d.Total() <= LeastDatabase {
+		return Lanes{Database: d, Patient: d.Together}
+	}
+	l := Lanes{Database: d, Patient: max(1, d.Together/2-1)}
+	if !fixed {
+		l.Reserved = 1
+		l.Reads++ // Beside as many slow reads as the share allows, a brief one still runs.
+	}
+	return l
 }

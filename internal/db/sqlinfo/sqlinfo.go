@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -23,9 +22,6 @@ type Analyzer interface {
 // SelectChecker checks many SELECT statements in few round trips, without running them. It returns
 // those that it has found valid. The others may be valid too, and need a check of their own.
 type SelectChecker func(ctx context.Context, selects []string) (valid []string, err error)
-
-// SelectCheckerOf returns the slot for a database's checker.
-func SelectCheckerOf(holder attach.Holder[SelectChecker]) *SelectChecker { return attach.Of(holder) }
 
 // Select describes a statement, including what its views do.
 type Select struct {

@@ -24,7 +24,7 @@ func permissionOf(r *http.Request) permission {
 	case "GET /v1/key", "GET /v1/stats", "GET /v1/cluster", "GET /v1/channels/{channel}", "GET /v1/channels/{channel}/acks":
 		return permission{roles: []access.Role{backend, view, read}}
 	case "GET /v1/audit", "GET /v1/channels", "GET /v1/connections", "GET /v1/connections/{connection}",
-		"GET /v1/actors/{actor}", "GET /v1/rejections", "GET /v1/trace", "GET /v1/queries", "GET /v1/mutations",
+		"GET /v1/actors/{actor}", "GET /v1/rejections", "GET /v1/trace", "GET /v1/queries", "GET /v1/mutations", "GET /v1/operations",
 		"GET /v1/nodes", "GET /v1/samples", "GET /v1/findings", "GET /v1/config", "GET /v1/documents", "GET /v1/durable-streams":
 		return permission{roles: []access.Role{view, read}}
 	case "POST /v1/trace":

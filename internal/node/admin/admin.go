@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/documents"
@@ -47,6 +48,7 @@ type Config struct {
 	Documents *documents.Service
 	Streams   *durable.Streams
 	Requests  *requests.Requests
+	Activity  *activity.Tracker
 	// OptionalClaims are never reported as missing.
 	OptionalClaims []string
 	// Reload applies the configuration again. Nil means that it cannot be reloaded on request.
@@ -115,6 +117,7 @@ func (a *API) Routes() []rest.Route {
 		route("GET", "/v1/durable-streams", a.listStreams, "prefix", "after", "limit"),
 		route("GET", "/v1/queries", a.listQueries),
 		route("GET", "/v1/mutations", a.listMutations),
+		route("GET", "/v1/operations", a.listOperations, "actor", "limit"),
 		route("GET", "/v1/nodes", a.listNodes),
 		route("GET", "/v1/samples", a.listSamples),
 		route("GET", "/v1/findings", a.listFindings),

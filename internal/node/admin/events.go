@@ -34,6 +34,7 @@ type Event struct {
 	Address    string           `json:"address,omitempty"`
 	Name       string           `json:"name,omitempty"` // of the channel, query or mutation
 	Bytes      int              `json:"bytes,omitempty"`
+	DurationMs float64          `json:"durationMs,omitempty"` // of a mutation; the longest, if it was repeated
 	Code       wire.Code        `json:"code,omitempty"`
 	Message    string           `json:"message,omitempty"`
 	Detail     string           `json:"detail,omitempty"` // may contain application data
@@ -110,6 +111,7 @@ func (l *eventLog) add(e Event) (repeated bool) {
 	for _, o := range l.events[max(0, len(l.events)-repeatDepth):] {
 		if e.repeats(o) {
 			o.Time, o.Count, o.Bytes = e.Time, o.Count+1, o.Bytes+e.Bytes
+			o.DurationMs = max(o.DurationMs, e.DurationMs)
 			return true
 		}
 	}

@@ -39,7 +39,7 @@ func serverFault(code wire.Code) bool {
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 func (a *API) mutated(actor, name string, declared bool, took time.Duration, err error) {
-	e, call := Event{Type: typeMutate, Actor: actor, Name: name}, Mutation{Calls: 1, TimeMs: milliseconds(took)}
+	e, call := Event{Type: typeMutate, Actor: actor, Name: name, DurationMs: milliseconds(took)}, Mutation{Calls: 1, TimeMs: milliseconds(took)}
 	if err != nil {
 		e = e.failed(err)
 		a.failedWrites.add(e)

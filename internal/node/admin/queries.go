@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/db/advise"
 	"github.com/tidewire/tidewire/internal/finding"
 )
@@ -26,6 +27,8 @@ type Query struct {
 	Results int     `json:"results"`
 	Reads   uint64  `json:"reads"`
 	ReadMs  float64 `json:"readMs"`
+	// RunningMs is the time so far of the slow reads that have not ended.
+	RunningMs float64 `json:"runningMs,omitempty"`
 	analysis
 }
 
@@ -92,12 +95,18 @@ func (a *API) analyze(r *http.Request) map[string]analysis {
 }
 
 func (a *API) listQueries(r *http.Request) (any, error) {
+	running := map[string]float64{}
+	for _, op := range a.Activity.Running(activity.Slow) {
+		if op.Kind == activity.Query {
+			running[op.Name] += milliseconds(op.Times.Total())
+		}
+	}
 	var local []Query
 	if analyses := a.analyze(r); a.Queries != nil {
 		for _, info := range a.Queries.Declared() {
 			q := Query{
 				Name: info.Name, Table: info.Table, Reason: info.Reason, Results: info.Entries,
-				Reads: info.Reads, ReadMs: milliseconds(info.ReadTime), analysis: analyses[info.Name],
+				Reads: info.Reads, ReadMs: milliseconds(info.ReadTime), RunningMs: running[info.Name], analysis: analyses[info.Name],
 			}
 			if info.Compiled {
 				q.Class = info.Class.String()
@@ -110,7 +119,8 @@ func (a *API) listQueries(r *http.Request) (any, error) {
 		into.Results += from.Results
 		into.Reads += from.Reads
 		into.ReadMs += from.ReadMs
+		into.RunningMs += from.RunningMs
 	})
-	slices.SortStableFunc(l.Items, func(a, b Query) int { return cmp.Compare(b.ReadMs, a.ReadMs) })
+	slices.SortStableFunc(l.Items, func(a, b Query) int { return cmp.Compare(b.ReadMs+b.RunningMs, a.ReadMs+a.RunningMs) })
 	return l, nil
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/node/access"
@@ -162,12 +164,26 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(s.ctx, patience, errTooSlow)
 	defer cancel()
+	subject := activity.Subject{Kind: activity.DocumentSave, Name: batches[0].member.decl.Load().pattern, Actors: func() []string { return authorsOfRows(rows) }}
+	ctx, op := s.cfg.Activity.Begin(ctx, subject, activity.Database)
 	err := s.transact(ctx, func(tx write.Tx) error { return batches[0].layout.insert(ctx, tx, rows...) })
+	op.End(err)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	s.stats.commits.Add(1)
 	return nil
+}
+
+// authorsOfRows returns the first few actors who wait for a commit.
+func authorsOfRows(rows []newRow) (actors []string) {
+	const most = 16
+	for _, r := range rows {
+		if r.actor != "" && len(actors) < most && !slices.Contains(actors, r.actor) {
+			actors = append(actors, r.actor)
+		}
+	}
+	return actors
 }
 
 func (b *batch) row() newRow {

@@ -90,7 +90,7 @@ func (d *document) compactOrWarn(size int) {
 // compact replaces rows by their union. size bounds the size of the whole document.
 func (d *document) compact(size int) error {
 	s := d.service
-	ctx, leave, err := s.enterLoad()
+	ctx, leave, err := s.enterLoad(d.decl.Load())
 	if err != nil {
 		return err
 	}

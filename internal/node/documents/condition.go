@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live/row"
@@ -132,7 +133,10 @@ func (v *visit) edit(ctx context.Context, update *yupdate.Update) (changed bool,
 }
 
 // insert commits a row. With a condition, it returns errRowsChanged unless that still holds.
-func (v *visit) insert(ctx context.Context, r newRow, expected *condition, compared *yupdate.Update) error {
+func (v *visit) insert(ctx context.Context, r newRow, expected *condition, compared *yupdate.Update) (err error) {
+	subject := activity.Subject{Kind: activity.DocumentSave, Name: v.doc.decl.Load().pattern, Actors: activity.Actor(r.actor)}
+	ctx, op := v.doc.service.cfg.Activity.Begin(ctx, subject, activity.Database)
+	defer func() { op.End(err) }()
 	return v.doc.service.transact(ctx, func(tx write.Tx) error {
 		if expected == nil {
 			return v.layout.insert(ctx, tx, r)

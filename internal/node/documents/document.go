@@ -243,12 +243,14 @@ func (s *Service) awaitOrders(ctx context.Context) error {
 const loadTimeout = 30 * time.Second
 
 // enterLoad takes a place among the loads. The caller calls leave.
-func (s *Service) enterLoad() (ctx context.Context, leave func(), err error) {
+func (s *Service) enterLoad(decl *declaration) (ctx context.Context, leave func(), err error) {
+	stored, _ := s.loads.LoadOrStore(decl.Updates, make(chan struct{}, maxLoads))
+	loads := stored.(chan struct{})
 	ctx, cancel := context.WithTimeout(s.ctx, loadTimeout)
 	select {
-	case s.loads <- struct{}{}:
+	case loads <- struct{}{}:
 		return ctx, func() {
-			<-s.loads
+			<-loads
 			cancel()
 		}, nil
 	case <-ctx.Done():

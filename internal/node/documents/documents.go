@@ -50,6 +50,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
@@ -112,6 +113,8 @@ func (o Options) Check(pattern string) error {
 
 // Config connects a [Service] with its node.
 type Config struct {
+	// Activity follows loads and saves. It may be nil.
+	Activity *activity.Tracker
 	// Database, Engine and Catalog are nil on a node without a database.
 	Database feed.Database
 	Engine   rowcheck.Engine
@@ -151,7 +154,7 @@ type Service struct {
 	needed   chan struct{} // closed by the first declaration
 	hub      *hub.Hub      // set before needed is closed
 	enable   sync.Once
-	loads    chan struct{}   // has an element for each load or compaction in progress
+	loads    sync.Map        // by table of updates: a channel with an element for each load or compaction
 	largest  atomic.Int64    // the largest MaxBytes
 	memory   atomic.Int64    // what is kept: see memory.go
 	working  atomic.Int64    // the memory of the large steps in progress
@@ -193,14 +196,15 @@ type declaration struct {
 	entityKey atomic.Pointer[[]string]
 }
 
-// maxLoads bounds the documents that are read or compacted at the same time.
+// maxLoads bounds the documents of one table that are read or compacted at the same time. A
+// locked table thus delays no document of another.
 const maxLoads = 4
 
 // New returns a service without declarations. It starts nothing: see [Service.Run].
 func New(cfg Config) *Service {
 	s := &Service{
 		cfg: cfg, log: ratelog.New(cfg.Logger), rules: access.NewRules[*declaration]("document", cfg.Logger),
-		needed: make(chan struct{}), loads: make(chan struct{}, maxLoads), sockets: map[*socket]struct{}{},
+		needed: make(chan struct{}), sockets: map[*socket]struct{}{},
 	}
 	s.refusals = budget.NewClients(refusalsPerSecond, refusalBurst)
 	s.Arrivals = clients.NewArrivals(cfg.Admissions)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/live/feed"
@@ -36,7 +38,7 @@ type loader struct {
 // readRows reads and merges the rows of the document. The caller must release the result.
 func (d *document) readRows() (_ *loader, err error) {
 	s := d.service
-	ctx, leave, err := s.enterLoad()
+	ctx, leave, err := s.enterLoad(d.decl.Load())
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +57,11 @@ func (d *document) readRows() (_ *loader, err error) {
 	}()
 	s.tables.forgetAllRows(d)
 	sink := rowstream.Sink{Take: ld.take, RowLimit: func() int { return s.cfg.MemoryBytes }}
-	err = s.cfg.Database.Read(ctx, func(snapshot feed.Snapshot) error {
+	ctx, op := s.cfg.Activity.Begin(ctx, activity.Subject{Kind: activity.DocumentLoad, Name: d.decl.Load().pattern}, activity.Database)
+	defer func() { op.End(err) }()
+	err = s.cfg.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(snapshot feed.Snapshot) error {
+		ld.release() // An earlier attempt may have read some rows.
+		*ld = loader{doc: d, opens: ld.opens}
 		return rowstream.Select(ctx, snapshot, l.selectRows(d.key), sink)
 	})
 	if errors.Is(err, rowstream.ErrRowTooLarge) || errors.Is(err, errMemory) {

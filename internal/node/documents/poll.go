@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -113,7 +114,7 @@ func (s *Service) pollGroup(decl *declaration, group []*document, seen map[*docu
 		return err
 	}
 	var changes []*change
-	err = s.cfg.Database.Read(ctx, func(snapshot feed.Snapshot) (err error) {
+	err = s.cfg.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(snapshot feed.Snapshot) (err error) {
 		changes, err = l.readChanges(ctx, snapshot, group, seen)
 		return err
 	})

@@ -130,7 +130,7 @@ func (s *Service) readNotification(ctx context.Context, c *changedDocument) (*no
 // markNotified takes the rows of a delivered event out of the queue. Those that a compaction has
 // replaced meanwhile stay in it, and cause another event.
 func (s *Service) markNotified(n *notification) error {
-	ctx, leave, err := s.enterLoad()
+	ctx, leave, err := s.enterLoad(n.of.decl)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -169,7 +170,7 @@ func actorValue(id string) row.Value {
 	return row.TextValue(id)
 }
 
-// transact commits what f does, or nothing.
+// transact commits what f does, or nothing. After a lock it may call f again.
 func (s *Service) transact(ctx context.Context, f func(write.Tx) error) error {
 	db, ok := feed.As[interface {
 		Writes(context.Context) (mutation.Store, error)
@@ -184,7 +185,7 @@ func (s *Service) transact(ctx context.Context, f func(write.Tx) error) error {
 	if keyed, ok := store.(interface{ Unkeyed() mutation.Store }); ok {
 		store = keyed.Unkeyed()
 	}
-	return store.Write(ctx, func(tx mutation.Tx) error { return f(tx.(write.Tx)) })
+	return store.Write(lanes.Repeatable(ctx), func(tx mutation.Tx) error { return f(tx.(write.Tx)) })
 }
 
 // isRefusal reports whether a constraint or a trigger rejected a statement.
@@ -194,7 +195,7 @@ func isRefusal(err error) bool {
 }
 
 func (s *Service) read(ctx context.Context, q feed.Select) (rows []row.Row, err error) {
-	err = s.cfg.Database.Read(ctx, func(snapshot feed.Snapshot) (err error) {
+	err = s.cfg.Database.Read(lanes.Repeatable(ctx), func(snapshot feed.Snapshot) (err error) {
 		rows, err = snapshot.Select(ctx, q)
 		return err
 	})

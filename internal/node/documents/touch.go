@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
@@ -137,7 +138,9 @@ var errUntouched = errors.New("the editor may not update the row")
 func (s *Service) touch(ctx context.Context, d *declaration, writer *sqlrole.Identity, edits []edit) {
 	l, err := s.layoutOf(ctx, d)
 	if err == nil {
+		ctx, op := s.cfg.Activity.Begin(ctx, activity.Subject{Kind: activity.DocumentSave, Name: d.pattern}, activity.Database)
 		err = s.transact(ctx, func(tx write.Tx) error { return l.touchAs(ctx, tx, writer, edits) })
+		op.End(err)
 	}
 	_, unassumable := errors.AsType[*sqlrole.Unassumable](err)
 	switch {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -116,7 +117,7 @@ func (s *Store) read(ctx context.Context, l *load) (next state, err error) {
 	next = complete
 	limit, scanned := 2*maxRows, 0 // The rows may be smaller than estimated.
 	var waste rowstream.Waste
-	err = s.opts.Database.Read(ctx, func(snapshot feed.Snapshot) error {
+	err = s.opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.NeverButLater}), func(snapshot feed.Snapshot) error {
 		return scan(ctx, snapshot, l.codec, limit, func(r row.Row) error {
 			scanned++
 			if scanned == limit || l.rows.bytes > s.opts.MaxBytes {

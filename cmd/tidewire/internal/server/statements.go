@@ -66,7 +66,7 @@ func tryTogether(ctx context.Context, db feed.Database, catalog query.Catalog, c
 	if !ok {
 		return ctx
 	}
-	check := *sqlinfo.SelectCheckerOf(pg)
+	check := sqlinfo.AttachedOf(pg).CheckSelects
 	found, _ := check(ctx, declaredStatements(catalog, cfg))
 	valid := map[string]bool{}
 	for _, sql := range found {

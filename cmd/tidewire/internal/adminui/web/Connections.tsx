@@ -1,6 +1,7 @@
 import { useContext, useState } from 'react'
 import { call, Role, url, usePoll } from './api.js'
 import { Events, Trace } from './Events.js'
+import { Operations } from './Operations.js'
 import {
   Action,
   ActorLink,
@@ -170,6 +171,7 @@ export function ClientDetail({ kind, name }: { kind: 'actor' | 'connection'; nam
       <Loaded list={list} empty="Not connected.">
         {(items) => items.map((c) => <Details key={c.id} of={c} />)}
       </Loaded>
+      {kind === 'actor' && <Operations actor={name} />}
       <Trace subject={url`${kind}=${name}`} />
     </>
   )

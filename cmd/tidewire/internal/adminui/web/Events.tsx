@@ -1,5 +1,5 @@
 import { call, type Polled, usePoll } from './api.js'
-import { Action, ActorLink, Badge, Card, dateTime, Loaded, number } from './parts.js'
+import { Action, ActorLink, Badge, Card, dateTime, duration, Loaded, number } from './parts.js'
 import type { List, TraceEvent } from './types.js'
 
 function TokenTime({ name, value }: { name: string; value: string | undefined }) {
@@ -20,6 +20,7 @@ function Entry({ event }: { event: TraceEvent }) {
         {event.code && <Badge tone="critical">{event.code}</Badge>}
         {event.unverified && event.address && <span className="muted">from {event.address}</span>}
         {event.count > 1 && <span className="muted">{number(event.count)} times</span>}
+        {event.durationMs && <span className="muted">{duration(event.durationMs)}</span>}
         {event.bytes && <span className="muted">{number(event.bytes)} bytes</span>}
       </p>
       {event.message && <p className="muted">{event.detail ?? event.message}</p>}

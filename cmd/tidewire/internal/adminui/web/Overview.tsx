@@ -53,6 +53,7 @@ const ABOUT_NODES = /^(APP|CONFIG|DATABASE|ENGINE|FEED|KEYS|NODE|ORIGIN|PG|REPLI
 function target({ code, subject, actor, connection }: Finding): string | undefined {
   if (code.startsWith('QUERY_')) return url`#/queries/${subject}`
   if (code.startsWith('MUTATION_')) return '#/mutations'
+  if (code.startsWith('OPERATION_')) return '#/operations'
   if (code.startsWith('DOCUMENT_')) return '#/documents'
   if (actor) return url`#/actors/${actor}`
   if (connection) return url`#/connections/${connection}`

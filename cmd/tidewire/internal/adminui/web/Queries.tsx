@@ -27,7 +27,7 @@ export function Queries() {
           Class: (q) => q.class ?? '–',
           'Live results': (q) => number(q.results),
           Reads: (q) => number(q.reads),
-          'Total time': (q) => duration(q.readMs),
+          'Total time': (q) => duration(q.readMs + (q.runningMs ?? 0)),
           'Mean time': (q) => mean(q.readMs, q.reads),
           Advice: (q) => <Advice of={q} />,
         }}
@@ -93,7 +93,7 @@ function Details({ of: q }: { of: Query }) {
             Class: q.class ?? '–',
             'Live results': number(q.results),
             Reads: number(q.reads),
-            'Total time': duration(q.readMs),
+            'Total time': duration(q.readMs + (q.runningMs ?? 0)),
             'Mean time': mean(q.readMs, q.reads),
           }}
         />

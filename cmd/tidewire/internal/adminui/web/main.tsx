@@ -6,13 +6,14 @@ import { ClientDetail, Connections } from './Connections.js'
 import { Documents } from './Documents.js'
 import { Mutations } from './Mutations.js'
 import { Nodes } from './Nodes.js'
+import { Operations } from './Operations.js'
 import { Overview } from './Overview.js'
 import { Queries, QueryDetail } from './Queries.js'
 import { LINK, SignIn } from './SignIn.js'
 import { Streams } from './Streams.js'
 import type { Key } from './types.js'
 
-const SECTIONS = { Overview, Channels, Connections, Queries, Mutations, Documents, Streams, Nodes }
+const SECTIONS = { Overview, Channels, Connections, Queries, Mutations, Operations, Documents, Streams, Nodes }
 
 function listen(type: string, listener: () => void): () => void {
   addEventListener(type, listener)

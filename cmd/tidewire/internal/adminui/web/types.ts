@@ -76,6 +76,7 @@ export interface TraceEvent {
   message?: string
   detail?: string
   rule?: string
+  durationMs?: number
   unverified?: boolean
   operands?: { name: string; value?: string; missing?: boolean }[]
 }
@@ -88,6 +89,7 @@ export interface Query {
   results: number
   reads: number
   readMs: number
+  runningMs?: number
   inputs?: string[]
   plan?: string[]
   advice?: { problem: string; fix: string; urgent: boolean }[]
@@ -129,4 +131,28 @@ export interface WebhookStatus {
   dropped: number
   lastError?: string
   lastErrorAt?: string
+}
+
+export interface Blocker {
+  process: number
+  role?: string
+  application?: string
+  state?: string
+  command?: string
+  seconds?: number
+  waiting?: boolean
+  table?: string
+}
+
+export interface Operation {
+  node: string
+  kind: string
+  name: string
+  actors?: string[]
+  began: string
+  phase?: string
+  outcome?: string
+  durationMs: number
+  phasesMs: Record<string, number>
+  blockers?: Blocker[]
 }

@@ -1,0 +1,71 @@
+package lanes
+
+import (
+	"context"
+	"time"
+)
+
+// Repeat says whether work may be interrupted, and who then runs it again.
+type Repeat uint8
+
+const (
+	// Never is for a function of the application. It runs without limits, in any free place.
+	Never Repeat = iota
+	// InPlace lets the database call the same function again.
+	InPlace
+	// ByCaller makes the database return a [*Setback], which the caller passes with its next
+	// attempt.
+	ByCaller
+	// NeverButLater is for background work that cannot be repeated. It waits for the lane
+	// [Patient].
+	NeverButLater
+)
+
+// Work describes a read or a write to the database. The zero value is never interrupted.
+type Work struct {
+	Repeat Repeat
+	// Access marks a read that decides access or loads a document.
+	Access bool
+	// Setback is how the last attempt has ended. It is zero before the first.
+	Setback Setback
+}
+
+type workKey struct{}
+
+// With returns a context whose reads and writes are of a kind.
+func With(ctx context.Context, w Work) context.Context { return context.WithValue(ctx, workKey{}, w) }
+
+// Repeatable returns a context whose reads and writes are repeated [InPlace].
+func Repeatable(ctx context.Context) context.Context { return With(ctx, Work{Repeat: InPlace}) }
+
+// WorkOf returns what [With] has put into a context.
+func WorkOf(ctx context.Context) Work {
+	w, _ := ctx.Value(workKey{}).(Work)
+	return w
+}
+
+// Cause is the limit that has ended an attempt.
+type Cause uint8
+
+const (
+	// Blocked means that it has met a lock.
+	Blocked Cause = iota + 1
+	// Slow means that a statement took too long.
+	Slow
+	// BlockedOrSlow means that one limit stood for both.
+	BlockedOrSlow
+)
+
+// Setback is the error of an attempt that was rolled back to free its connection.
+type Setback struct {
+	Cause Cause
+	// Count is the number of attempts so far.
+	Count int
+	// Since is when the first of those began to wait that have ended for this cause.
+	Since time.Time
+}
+
+func (*Setback) Error() string { return "the attempt has given its connection to other work" }
+
+// MayBeBlocked reports whether the work may need a lock that another transaction holds.
+func (s *Setback) MayBeBlocked() bool { return s.Cause == Blocked || s.Cause == BlockedOrSlow }

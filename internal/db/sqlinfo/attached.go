@@ -1,0 +1,23 @@
+package sqlinfo
+
+import (
+	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// Attached is what PostgreSQL's adapter shares with other packages without exporting it.
+type Attached struct {
+	CheckSelects SelectChecker
+	Gate         *lanes.Gate
+	LockWaits    activity.LockWaits
+}
+
+// AttachedOf returns that of a database. It is zero for any other database, and for nil.
+func AttachedOf(db feed.Database) *Attached {
+	if holder, ok := feed.As[attach.Holder[Attached]](db); ok {
+		return attach.Of(holder)
+	}
+	return &Attached{}
+}
