@@ -220,7 +220,8 @@ func TestImportsPointOneWay(t *testing.T) {
 var accessors = []string{
 	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.MutatorOf",
 	"exposure.GuardInputsOf", "exposure.NarrowedOf", "exposure.ResponderOf", "logbatch.AppenderOf", "mutation.narrowedOf", "plans.Of",
-	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "sqlinfo.AttachedOf", "timeformat.ObserverOf",
+	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
+	"timeformat.ObserverOf",
 }
 
 func TestOnlyNamedAccessorsReachAttachedValues(t *testing.T) {

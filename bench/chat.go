@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	actionNames = flag.String("actions", "idle,post,read,react,mention,status,join,member,open,mix",
+	actionNames = flag.String("actions", "idle,post,read,react,mention,status,join,member,channel,open,mix",
 		"actions of the scenario chat, in order; also visit, which is open and read together")
 	queryNames = flag.String("queries", "messages,sidebar,unread,inbox,people", "queries on each screen of the scenarios chat and chatzero")
 )
@@ -23,7 +23,7 @@ var (
 // one before the next, and close enough for idle time to add little.
 const singleRate = 40
 
-const chatColumns = "server | action | " + sampleColumns + " | KB a user | delivery p50 / p99 ms | opening p50 / p99 ms"
+const chatColumns = "server | action | " + sampleColumns + " | KB a user | live heap MB | delivery p50 / p99 ms | opening p50 / p99 ms"
 
 // chatTrial is a trial whose clients have the screen of the team chat.
 type chatTrial struct {
@@ -39,7 +39,7 @@ func chat(ctx context.Context, _ []target) error {
 		rates = []float64{*writeRate}
 	}
 	clients := cmp.Or(*clientCount, 2000)
-	return eachChat(ctx, "The chat", clients, strings.Split(*queryNames, ","), setup{}, func(c *chatTrial) error {
+	return eachChat(ctx, "The chat", chatFor(clients), clients, strings.Split(*queryNames, ","), setup{}, func(c *chatTrial) error {
 		for _, action := range strings.Split(*actionNames, ",") {
 			if action != "mix" {
 				if _, err := c.measureActions(ctx, action, singleRate, lengthOr(4*time.Second)); err != nil {
@@ -60,14 +60,12 @@ func chat(ctx context.Context, _ []target) error {
 // chatBesideZero measures the mix at a rate that Zero sustains, without the query that it cannot
 // express.
 func chatBesideZero(ctx context.Context, _ []target) error {
-	rate := 4.0
-	if isFlagSet("rate") {
-		rate = *writeRate
-	}
+	rate := rateOr(4)
 	queries := slices.DeleteFunc(strings.Split(*queryNames, ","), func(query string) bool { return query == "unread" })
 	var names []string
 	mixes := map[string]sample{}
-	err := eachChat(ctx, "The chat without unread", cmp.Or(*clientCount, 200), queries, setup{zeroQuery: zeroChatQuery}, func(c *chatTrial) error {
+	clients := cmp.Or(*clientCount, 200)
+	err := eachChat(ctx, "The chat without unread", chatFor(clients), clients, queries, setup{zeroQuery: zeroChatQuery}, func(c *chatTrial) error {
 		// Zero compiles its hot code meanwhile.
 		if _, _, err := c.act(ctx, "mix", rate, lengthOr(20*time.Second)/4); err != nil {
 			return err
@@ -93,7 +91,7 @@ func chatBesideZero(ctx context.Context, _ []target) error {
 
 // eachChat opens the screens on each server in turn, calls run, and then compares all screens with
 // the database.
-func eachChat(ctx context.Context, title string, clients int, queries []string, s setup, run func(*chatTrial) error) error {
+func eachChat(ctx context.Context, title string, size chatSize, clients int, queries []string, s setup, run func(*chatTrial) error) error {
 	if len(queries) == 0 {
 		return errors.New("-queries leaves no query")
 	}
@@ -102,7 +100,6 @@ func eachChat(ctx context.Context, title string, clients int, queries []string, 
 			return fmt.Errorf("-queries: the chat has no query %q", query)
 		}
 	}
-	size := chatFor(clients)
 	db, err := startPostgresStoreWith(ctx, size.schema())
 	if err != nil {
 		return err
@@ -119,7 +116,7 @@ func eachChat(ctx context.Context, title string, clients int, queries []string, 
 			return err
 		}
 		_, empty := treeUsage(t.server.pid)
-		fmt.Printf("| %s | no clients |%s %d |%s\n", t.name, strings.Repeat(" – |", 6), empty/1e6, strings.Repeat(" – |", 3))
+		fmt.Printf("| %s | no clients |%s %d | – | %s | – | – |\n", t.name, strings.Repeat(" – |", 6), empty/1e6, c.heapCell())
 		opening, err := t.measure(ctx, "screen", func() (int, error) { return clients, c.screens.open(ctx, clients, queries, c.driver.firstInput) })
 		if err != nil {
 			return err
@@ -189,8 +186,15 @@ func (c *chatTrial) measureActions(ctx context.Context, action string, rate floa
 }
 
 func (c *chatTrial) printRow(label string, s sample) {
-	fmt.Printf("| %s | %s | %s | %d | %s | %s |\n", c.name, label, s, s.rss/1000/len(c.screens.all),
+	fmt.Printf("| %s | %s | %s | %d | %s | %s | %s |\n", c.name, label, s, s.rss/1000/len(c.screens.all), c.heapCell(),
 		quantileCell(&c.screens.deliveries), quantileCell(&c.screens.openings))
+}
+
+func (c *chatTrial) heapCell() string {
+	if heap := c.server.liveHeap(); heap > 0 {
+		return figure(float64(heap) / 1e6)
+	}
+	return "–"
 }
 
 func quantileCell(h *load.Histogram) string {

@@ -30,6 +30,8 @@ var chatActions = []chatAction{
 	{"join", 1, (*chatDriver).canJoin, (*chatDriver).join},
 	{"open", 0, (*chatDriver).hasOpened, (*chatDriver).open},
 	{"member", 0, nil, (*chatDriver).addMember},
+	{"channel", 0, nil, (*chatDriver).addChannel},
+	{"hire", 0, nil, (*chatDriver).hire},
 	// This one shows the share of idle time in the figures of the others.
 	{"idle", 0, nil, func(*chatDriver, context.Context, int) error { return nil }},
 }
@@ -47,6 +49,10 @@ type chatDriver struct {
 	channels    []chatChannel // by id
 	nextMessage int
 	nextPerson  int
+	nextChannel int
+	inCompany   bool
+	// Of the actions named hiring, one in hireEvery is a hire, and the others are the mix.
+	hireEvery, hiring int
 }
 
 type chatUser struct {
@@ -71,6 +77,8 @@ func newChatDriver(ctx context.Context, db store, size chatSize, s *screens, cli
 		channels:    make([]chatChannel, size.channels()),
 		nextMessage: messagesPerChannel * size.channels(),
 		nextPerson:  size.people(),
+		nextChannel: size.channels(),
+		inCompany:   size.company > 0,
 	}
 	for id := d.nextMessage - recentMessages*len(d.channels); id < d.nextMessage; id++ {
 		c := &d.channels[id%len(d.channels)]
@@ -117,8 +125,15 @@ func (d *chatDriver) firstInput(user int, query string) int {
 	}
 }
 
-// act lets a random user do something. The name is one of chatActions, or "mix".
+// act lets a random user do something. The name is one of chatActions, "mix" or "hiring".
 func (d *chatDriver) act(ctx context.Context, name string) error {
+	if name == "hiring" {
+		name = "mix"
+		if d.hiring%max(1, d.hireEvery) == 0 {
+			name = "hire"
+		}
+		d.hiring++
+	}
 	if name == "mix" {
 		name = d.drawAction()
 	}

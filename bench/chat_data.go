@@ -9,7 +9,7 @@ import (
 
 // The sizes of the team chat. chatSchema has the same numbers.
 const (
-	leastWorkspaces    = 50
+	leastWorkspaces    = 40
 	workspacePeople    = 40 // without those for whom it is the second workspace
 	workspaceChannels  = 20
 	publicChannels     = 16 // of each workspace; the private ones come last
@@ -22,7 +22,8 @@ const (
 // Person p belongs to workspace p / 40, and channel c to workspace c / 20, whose first channel is
 // the general one. Each person has joined that and seven others. Every fifth person is also a
 // member of a second workspace, and no two colleagues have the same one. The nth message of
-// channel c has the id n * channels + c, so the channels take turns as they do over time.
+// channel c has the id n * channels + c, so the channels take turns as they do over time. Each
+// person has 0 to 20 unread messages in a channel, so that few have the same read mark.
 const chatSchema = `
 CREATE TABLE workspace (id integer PRIMARY KEY);
 CREATE TABLE person (id integer PRIMARY KEY, name text NOT NULL, status text NOT NULL);
@@ -38,7 +39,7 @@ INSERT INTO person SELECT p, 'Person ' || p, 'available' FROM generate_series(0,
 INSERT INTO member SELECT id / 40, id FROM person;
 INSERT INTO member SELECT (id / 40 + 1 + id % 40 / 5) % {workspaces}, id FROM person WHERE id % 5 = 0;
 INSERT INTO channel SELECT c, c / 20, 'channel-' || c, c % 20 >= 16 FROM generate_series(0, {channels} - 1) c;
-INSERT INTO joined SELECT c, id, 289 * {channels} + c FROM person, generate_series(0, 7) k,
+INSERT INTO joined SELECT c, id, (299 - (id * 5 + k * 8) % 21) * {channels} + c FROM person, generate_series(0, 7) k,
 	LATERAL (SELECT id / 40 * 20 + CASE k WHEN 0 THEN 0 ELSE 1 + (id % 40 + 3 * k) % 19 END AS c) chosen;
 INSERT INTO message SELECT id, c, c / 20 * 40 + (id / {channels} * 7 + c) % 40, rpad('Message ' || id, 100, ' and so on')
 	FROM generate_series(0, 300 * {channels} - 1) id, LATERAL (SELECT id % {channels} AS c) chosen;
@@ -58,19 +59,30 @@ ALTER TABLE message ADD FOREIGN KEY (channel_id) REFERENCES channel, ADD FOREIGN
 ALTER TABLE reaction ADD FOREIGN KEY (message_id) REFERENCES message, ADD FOREIGN KEY (person_id) REFERENCES person;
 ALTER TABLE mention ADD FOREIGN KEY (message_id) REFERENCES message, ADD FOREIGN KEY (person_id) REFERENCES person`
 
-// chatSize is the number of workspaces of a chat.
-type chatSize int
+// chatSize is the size of a chat.
+type chatSize struct {
+	workspaces int
+	company    int // the people of [companySchema], or zero for none
+}
 
 // chatFor returns the size of a chat in which each client can be another user.
 func chatFor(clients int) chatSize {
-	return chatSize(max(leastWorkspaces, (clients+workspacePeople-1)/workspacePeople))
+	return chatSize{workspaces: max(leastWorkspaces, (clients+workspacePeople-1)/workspacePeople)}
 }
 
-func (s chatSize) people() int   { return int(s) * workspacePeople }
-func (s chatSize) channels() int { return int(s) * workspaceChannels }
+func (s chatSize) people() int   { return s.workspaces * workspacePeople }
+func (s chatSize) channels() int { return s.workspaces * workspaceChannels }
 
 func (s chatSize) schema() string {
-	return strings.NewReplacer("{workspaces}", strconv.Itoa(int(s)), "{channels}", strconv.Itoa(s.channels())).Replace(chatSchema)
+	schema := chatSchema
+	if s.company > 0 {
+		schema += companySchema
+	}
+	return strings.NewReplacer(
+		"{workspaces}", strconv.Itoa(s.workspaces),
+		"{channels}", strconv.Itoa(s.channels()),
+		"{others}", strconv.Itoa(s.company-s.people()),
+	).Replace(schema)
 }
 
 func workspaceOf(user int) int      { return user / workspacePeople }

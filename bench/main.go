@@ -36,8 +36,10 @@
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
 // clients' rows too.
 //
-//	chat      opening -clients screens with -queries, then each of -actions, and their mix at -rate
-//	chatzero  the mix without the unread counts, beside Zero with -zero
+//	chat         opening -clients screens with -queries, each of -actions, and their mix at -rate
+//	chatzero     the mix without the unread counts, beside Zero with -zero
+//	company      the same screens in each of -companies, with new channels and colleagues
+//	companyzero  those changes beside Zero
 package main
 
 import (
@@ -68,7 +70,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -135,6 +137,8 @@ func run(ctx context.Context) error {
 		{"pgbench", pgbench},
 		{"chat", chat},
 		{"chatzero", chatBesideZero},
+		{"company", company},
+		{"companyzero", companyBesideZero},
 		{"policy", evaluatedPolicy},
 	} {
 		if slices.Contains(strings.Split(*only, ","), s.name) {

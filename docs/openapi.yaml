@@ -1248,8 +1248,8 @@ paths:
       operationId: getProfile
       security: [{key: []}]
       parameters:
-        - {name: name, in: path, required: true, schema: {type: string, enum: [cpu, heap, allocs, goroutine]}}
-        - {name: seconds, in: query, schema: {type: integer, minimum: 1, maximum: 300, default: 30}, description: "How long to record. Only for cpu, of which one runs at a time."}
+        - {name: name, in: path, required: true, schema: {type: string, enum: [cpu, heap, allocs, goroutine, mutex]}}
+        - {name: seconds, in: query, schema: {type: integer, minimum: 1, maximum: 300, default: 30}, description: "How long to record. Only for cpu and mutex, of which one each runs at a time."}
       responses:
         "200":
           description: The profile, in the format of pprof.
@@ -1464,6 +1464,7 @@ components:
         index: {type: integer, description: "The row's position in the result, or -1."}
         version: {type: integer}
         error: {type: string, description: Why the policy failed.}
+        costs: {type: array, items: {type: string}, description: Why the result's cost grows with the tenant.}
         leaves: {type: array, items: {type: string}, description: Failed tests of the row's own columns.}
         steps:
           type: array

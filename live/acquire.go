@@ -96,6 +96,9 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		in.Hash ^= h.Sum64()
 	}
 	e.noticeOutage()
+	if err := e.outage.overload.admit(ctx, tp, e.opts.ReadTimeout/3); err != nil {
+		return nil, err
+	}
 	en, ready, err := e.hold(id, client)
 	if err != nil {
 		return nil, err

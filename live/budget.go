@@ -40,6 +40,7 @@ func (e *Engine) refuseAtBudget(en *Entry) bool {
 	if !e.atBudget() || !en.asksForBudget() {
 		return false
 	}
+	e.dependents.freeIdle()
 	for e.atBudget() {
 		e.mu.Lock()
 		evicted := e.evictLocked(&e.pool)
@@ -52,8 +53,16 @@ func (e *Engine) refuseAtBudget(en *Entry) bool {
 			return true
 		}
 		evicted.bury(nil)
+		e.dependents.freeIdle()
 	}
 	return false
+}
+
+// freeIdle frees the proofs that no result holds.
+func (d *dependents) freeIdle() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.includes.FreeIdle()
 }
 
 // asksForBudget reports whether the entry is a new result that will keep related rows, and that no

@@ -101,8 +101,13 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 		if err := d.secure(ctx, tp, def, r); err != nil {
 			return err
 		}
+		if db, ok := feed.As[proofBounder](d.db); ok {
+			plans.Of(&r.Catalog).ProofRows = db.MaxProofRows()
+		}
 		if q, err := query.CompileWith(r.def, def, r.Catalog); err == nil {
-			plans.Of(q).Split() // the parts may ask the database about other statements
+			if plans.Of(q).Split() == nil { // the parts may ask the database about other statements
+				plans.Of(q).Prove()
+			}
 		}
 		if unavailable != nil {
 			return unavailable
@@ -169,6 +174,7 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 		p.delegate(delegation)
 	}
 	p.sharing = newSharing(p)
+	p.proved = provedFormOf(p)
 	t.plans[tp] = p
 	tp.plan.Store(p)
 	return p, nil

@@ -24,6 +24,9 @@ func (e *Engine) commit(tx *feed.Tx) {
 			touched = t.match(e, tx, &tx.Changes[i], touched)
 		}
 	}
+	for _, c := range e.dependents.choosers {
+		touched = c.commitLocked(completed, touched)
+	}
 	touched = e.delegates.commit(completed, touched)
 	touched = e.dependents.commitIncludesLocked(completed, touched)
 	e.stats.affected.Add(uint64(len(touched)))
@@ -42,6 +45,9 @@ func (e *Engine) dispatchLocked(tx *feed.Tx, touched []*Entry) {
 	e.pending.Add(int64(len(touched)))
 	ready, aside := e.ready[:0], 0
 	for _, en := range touched {
+		if en.chosen != nil {
+			en.chosen.holdBackLocked()
+		}
 		en.touched = false
 		j := job{tx, en.hit, en.more, g}
 		en.hit, en.more = hit{}, nil
@@ -106,14 +112,16 @@ func (t *table) match(e *Engine, tx *feed.Tx, ch *feed.Change, touched []*Entry)
 	case now != nil && !t.index.Decides(now):
 		e.stats.partialRows.Add(1)
 		for _, en := range t.entries {
-			m.consider(en, route.Unknown)
+			if en.chosen == nil {
+				m.consider(en, route.Unknown)
+			}
 		}
 	case old != nil && !t.index.Decides(old):
 		e.stats.partialRows.Add(1)
 		t.index.Candidates(nil, now, m.consider)
 		e.holding = t.holders.appendOf(e.holding[:0], m.key)
 		for _, en := range e.holding {
-			if en.place >= 0 {
+			if en.place >= 0 && en.chosen == nil {
 				m.consider(en, route.Left)
 			}
 		}
@@ -175,7 +183,7 @@ func (m *matcher) study(p *plan) {
 	}
 	p.unmoved = q.Class == query.Rerun && m.op == feed.Update && p.t.policy == nil && p.delegation == nil &&
 		p.oldComplete && !q.Filter.Differs(m.old, m.now) && q.SameOrder(m.old, m.now)
-	p.skip = m.op == feed.Update && p.newComplete && m.old.Complete(p.reads) && !p.reads.Differs(m.old, m.now)
+	p.skip = m.op == feed.Update && m.old != nil && p.newComplete && m.old.Complete(p.reads) && !p.reads.Differs(m.old, m.now)
 }
 
 // consider decides what the change means for an entry. The entry itself knows which rows it holds,

@@ -9,9 +9,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/choice"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/nest"
-	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -75,7 +75,9 @@ func (r *reads) loadInner(ctx context.Context, s feed.Snapshot, b *readBatch) er
 	}
 	statements, err := depend.Load(ctx, s, trackers)
 	for _, rd := range b.readings() {
-		rd.inner.oversized.Or(rd.tracker.Oversized)
+		if !rd.chooses() {
+			rd.inner.oversized.Or(rd.tracker.Oversized)
+		}
 	}
 	if r.e.stats.selects.Add(uint64(statements)); err != nil {
 		return failTogether(b.readings(), err)
@@ -145,11 +147,11 @@ func (c *cut) finish(ctx context.Context, done []*reading) {
 	for _, rd := range done {
 		err := behind
 		switch {
-		case unconfirmed && (rd.gate != nil || rd.res.borrowsGroups):
+		case unconfirmed && (rd.gate != nil || rd.proved != nil || rd.res.borrowsGroups):
 			err = errOthers
 		case unconfirmed || behind == nil:
 			rd.detached = unconfirmed && (rd.includes != nil || rd.viewer != nil)
-			err = c.join(rd, behind == nil)
+			err = c.join(ctx, rd, behind == nil)
 		}
 		if err == nil && rd.gate != nil {
 			rd.viewer.finishGate(ctx, rd)
@@ -202,13 +204,16 @@ func (c *cut) torn(rd *reading) bool {
 
 // join routes the feed to an entry by the inner rows of a read, and queues what the read lacks.
 // confirmed means that the feed has passed the read.
-func (c *cut) join(rd *reading, confirmed bool) error {
+func (c *cut) join(ctx context.Context, rd *reading, confirmed bool) error {
 	en, t := rd.en, rd.plan.table
 	var route *query.Bound
 	if rd.gate == nil {
 		var err error
 		rd.res.sets = rd.tracker.Sets()
 		route, err = rd.res.sets.Route()
+		if err == nil && rd.chooses() {
+			rd.list, err = choice.NewList(rd.inner, rd.proved, rd.tracker)
+		}
 		if err != nil {
 			return err
 		}
@@ -218,15 +223,15 @@ func (c *cut) join(rd *reading, confirmed bool) error {
 	defer en.e.dependents.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	rd.shareInnerRowsLocked()
 	late, ok := rd.inner.adopt(rd, c.torn(rd))
 	if !ok {
 		return errOthers
 	}
+	en.e.dependents.fileChosenLocked(ctx, en, rd)
 	t.rerouteLocked(en, route)
 	c.replay(rd)
 	if confirmed && c.complete() {
-		for _, tracker := range trackersOf(rd.tracker, rd.gate) {
+		for _, tracker := range trackersOf(rd.tracker, rd.checks) {
 			en.e.dependents.lender.Offer(tracker)
 		}
 	}
@@ -246,41 +251,24 @@ func (c *cut) join(rd *reading, confirmed bool) error {
 	if (late || expired) && (en.read.intake == dropping || len(en.jobs) > 0) {
 		rd.res.revoke = rd.inner.accessLocked()
 	}
-	if rd.res.checks.Any() && en.ready == nil {
+	if rd.res.checks != nil && en.ready == nil {
 		// The checks may hide something that is shown, and the shared entry may be slow to follow.
 		rd.inner.revokeInLocked(timing.RevokeAfter.Duration() - time.Duration(en.e.now()-en.read.began))
 	}
 	return nil
 }
 
-// shareInnerRowsLocked makes a reading keep its inner rows together with the results that have the
-// same. The caller holds the lock of the dependents.
-func (rd *reading) shareInnerRowsLocked() {
-	replaced := false
-	for _, t := range trackersOf(rd.tracker, rd.gate) {
-		if rd.en.e.dependents.lender.Share(t) {
-			replaced = true
-		}
-	}
-	switch {
-	case rd.gate != nil:
-		rd.res.checks = rd.gate.Checks()
-	case replaced:
-		sets := rd.tracker.Sets()
-		plans.Of(sets).ReadAt = plans.Of(rd.res.sets).ReadAt
-		rd.res.sets = sets
-	}
-}
-
 // replay queues the transactions that a reading lacks. The includes are in their present state
 // already, so an entry that has some gets all of them as one job.
 func (c *cut) replay(rd *reading) {
 	en, lease := rd.en, rd.inner.lease
-	trackers := trackersOf(rd.tracker, rd.gate)
+	trackers := trackersOf(rd.tracker, rd.checks)
+	misled := !c.complete() // Borrowed inner rows may not have been those of the snapshot.
 	for _, tx := range c.kept {
 		included := rd.res.fence.Includes(tx)
 		for _, t := range trackers {
 			if included && t.CatchUpLoans(tx) || !included && t.Apply(tx) {
+				misled = misled || included
 				rd.inner.outdate(t.Altered)
 				en.hurryForAccess(tx)
 			}
@@ -293,6 +281,9 @@ func (c *cut) replay(rd *reading) {
 		if lease == nil {
 			en.enqueueReplayed(tx)
 		}
+	}
+	if misled && rd.proved != nil && rd.mayBorrow { // They have decided what the rows show.
+		rd.res.borrowsGroups = true
 	}
 	rd.inner.holdReplayed()
 	en.enqueueReplayed(nil)
@@ -310,6 +301,7 @@ func (en *Entry) enqueueReplayed(tx *feed.Tx) {
 // other entries nor brings back what was revoked since its snapshot.
 func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
 	var all gaps
+	d.unpin()
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	// Borrowed groups and the rows agree only after the first job, which the replay has made.
@@ -340,11 +332,14 @@ func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Boun
 	}
 	if mixed {
 		d.readsAllGroups = true
+		if d.hasProofs { // The old window stays, and has to pin its proofs again.
+			d.revokeInLocked(timing.RevokeAfter.Duration() - time.Duration(en.e.now()-en.read.began))
+		}
 		en.abortReadLocked(res)
 		w.disown()
 		return nil, 0
 	}
-	if en.read.intake != dropping {
+	if behind := en.read.intake == dropping || d.hasProofs && en.read.blocked(); !behind {
 		return w, all
 	}
 	if d.timer != nil { // the change may be as old as the read
@@ -353,7 +348,14 @@ func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Boun
 	if d.revoke == nil {
 		d.revoke = res.revoke
 	}
-	next := d.withoutRevokedLocked(w)
+	var next *window
+	if w.tree.HasProofs() {
+		en.mu.Unlock()
+		next = d.withoutDisproved(w)
+		en.mu.Lock()
+	} else {
+		next = d.withoutRevokedLocked(w)
+	}
 	if next != w {
 		w.disown()
 		res.audit = false
@@ -377,12 +379,15 @@ func (d *dependent) adopt(rd *reading, torn bool) (late, ok bool) {
 	}
 	late = d.revoked || en.e.now()-en.read.began > int64(timing.RevokeAfter.Duration())
 	rd.res.audit = d.audit
+	if rd.hasProofs() {
+		en.e.dependents.includes.KeepProofs(1)
+	}
 	d.unrouteLocked()
-	for _, t := range trackersOf(rd.tracker, rd.gate) {
+	for _, t := range trackersOf(rd.tracker, rd.checks) {
 		en.e.dependents.router.Add(t)
 	}
 	d.lease.Close()
-	d.joined = joined{tracker: rd.tracker, gate: rd.gate}
+	d.joined = joined{tracker: rd.tracker, gate: rd.gate, proved: rd.proved, checks: rd.checks, hasProofs: rd.hasProofs()}
 	en.read.detached = rd.detached
 	if rd.includes != nil && rd.includes.Lease != nil {
 		d.lease = rd.includes.Lease
@@ -397,6 +402,7 @@ func (d *dependent) adopt(rd *reading, torn bool) (late, ok bool) {
 
 // replayLocked adds the changes of the table in an earlier transaction to the next job of an entry.
 func (t *table) replayLocked(en *Entry, tx *feed.Tx) {
+	en.chosen.replayLocked(tx)
 	for _, ch := range tx.Changes {
 		if ch.Table.Identity() != t.name {
 			continue

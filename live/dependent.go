@@ -27,6 +27,9 @@ type dependent struct {
 	en *Entry
 	joined
 	fetch fetching
+	pin   proofPin
+	// declaredReads is how many of the next reads do without proofs. The entry's mu guards it.
+	declaredReads int
 	// readsAllGroups means that the next read borrows nothing, because the last could not be shown
 	// for that reason, or because an audit needs it. The entry's mu guards it.
 	readsAllGroups bool
@@ -46,24 +49,28 @@ func (d *dependent) end(en *Entry) {
 	d.gate = nil
 	d.lease.Close()
 	d.lease = nil
+	d.pin.closeLocked()
+	en.chosen.removeLocked()
+	en.chosen = nil
+	d.hasProofs = false
 }
 
-// trackersOf returns the tracker of a read, which may be nil, and those of its gate's checks.
-func trackersOf(own *depend.Tracker, g *gate.Gate) []*depend.Tracker {
-	switch {
-	case own == nil:
+// trackersOf returns the tracker of a read, which may be nil, and those of its checks.
+func trackersOf(own *depend.Tracker, checks gate.Checks) []*depend.Tracker {
+	if own == nil {
 		return nil
-	case g == nil:
-		return []*depend.Tracker{own}
 	}
-	return append(g.CheckTrackers(), own)
+	return append(checks.Trackers(), own)
 }
 
 // unrouteLocked takes the trackers of the last read off the feed. The caller also holds the lock of
 // the dependents.
 func (d *dependent) unrouteLocked() {
-	for _, t := range trackersOf(d.tracker, d.gate) {
+	for _, t := range trackersOf(d.tracker, d.checks) {
 		d.en.e.dependents.router.Remove(t)
+	}
+	if d.hasProofs {
+		d.en.e.dependents.includes.KeepProofs(-1)
 	}
 }
 
@@ -72,7 +79,7 @@ func (d *dependent) fileLocked(*table, *Entry) {}
 
 func (d *dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
 	switch {
-	case missing.has(gapCells) || !w.decides(touches):
+	case missing.has(gapCells), !w.tree.Chooses() && !w.decides(touches):
 		return nil, outcomeReread
 	case w.tree != nil:
 		return d.nest(w, j, touches)
@@ -85,6 +92,9 @@ func (d *dependent) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked(
 func (d *dependent) revokeLocked(en *Entry) *window {
 	if d.revoke == nil {
 		return nil
+	}
+	if en.win != nil && en.win.tree.HasProofs() {
+		return en.win // showRevoked takes the lock that its proofs need.
 	}
 	if next := d.withoutRevokedLocked(en.win); next != en.win {
 		return next
@@ -101,17 +111,19 @@ func (d *dependent) beginLocked(rd *reading) intake {
 	switch partial := en.read.phase == evaluationQueued; {
 	case partial && d.fetch.needed != nil:
 		rd.wanted = d.wantedLocked()
+		d.fetch.routed = len(en.jobs)
 		return holding
 	case partial:
 		rd.refill = en.newRefillLocked()
 		return applying
 	}
 	d.readsAllGroups = false
-	previous := d.tracker
-	if d.gate != nil { // its tracker has other watches
-		previous = nil
+	d.chooseFormLocked(rd)
+	if rd.chooses() { // Its few watches have other positions than those that were too large.
+		rd.tracker = depend.New(d, rd.boundFor(rd.proved.Choice.Own), d.tracker)
+		return dropping
 	}
-	rd.tracker = depend.New(d, rd.bound, previous)
+	rd.tracker = depend.New(d, rd.bound, d.tracker)
 	rd.tracker.OldRows = en.e.dependents.router.OldRows
 	rd.tracker.MaxBytes = en.e.opts.MaxEntryBytes
 	rd.tracker.Oversized = d.oversized.Load()
@@ -134,7 +146,10 @@ func (d *dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *read
 	if err := r.loadInner(ctx, s, b); err != nil {
 		return err
 	}
-	withoutIncludes := b.plan().q.Nested == nil
+	if err := r.loadChecks(ctx, s, b); err != nil {
+		return err
+	}
+	withoutIncludes := b.readings()[0].includesQuery().Nested == nil
 	if err := r.loadRows(ctx, s, b, func(rd *reading) { rd.done = withoutIncludes }); err != nil {
 		return err
 	}
@@ -165,7 +180,22 @@ func (d *dependent) auditLocked() { d.audit = true }
 
 func (d *dependent) usedLocked() {}
 
-func (d *dependent) mark(en *Entry) *Mark { return en.markOwn() }
+// mark also waits for the rows that a chooser has yet to pass on.
+func (d *dependent) mark(en *Entry) *Mark {
+	en.mu.Lock()
+	chosen := d.proved != nil && d.proved.Choice != nil
+	en.mu.Unlock()
+	if !chosen {
+		return en.markOwn()
+	}
+	en.e.dependents.mu.Lock()
+	defer en.e.dependents.mu.Unlock()
+	if en.chosen != nil && !en.isDropping() {
+		en.chosen.holdBackLocked()
+		en.chosen.chooser.dispatchLocked()
+	}
+	return en.markOwn()
+}
 
 func (d *dependent) source() *Entry { return nil }
 
@@ -179,8 +209,9 @@ type dependents struct {
 	router   depend.Router
 	includes *nest.Store
 	lender   *depend.Lender // over the routers of both
+	choosers map[*plan]*chooser
 	cuts     []*cut
-	waiting  sync.WaitGroup // cuts that wait for the feed
+	waiting  sync.WaitGroup // cuts that wait for the feed, and choosers
 }
 
 // maxMissed bounds the changed rows that a stale entry remembers, beyond its own.
@@ -193,6 +224,10 @@ type joined struct {
 	lease   *nest.Lease     // used with dependents.mu; nil without includes
 	torn    int             // reads in a row whose snapshot was no point of the log
 	audit   bool            // it is being read although no change has reached it
+
+	proved    *plans.Proved[query.Query] // nil unless it was read in that form
+	checks    gate.Checks                // of the gate, or of that form; used with dependents.mu
+	hasProofs bool                       // see [reading.hasProofs]
 
 	// While the entry drops transactions. Included rows are missed under their include, and the
 	// entry's own under nil.
@@ -211,6 +246,9 @@ func (d *dependents) resetLocked() {
 	d.lender.Reset()
 	for _, c := range d.cuts {
 		c.lost = true
+	}
+	for _, c := range d.choosers {
+		c.router.Forget()
 	}
 	for _, lease := range d.includes.Reset() {
 		if lease.Owner != nil {
@@ -290,12 +328,13 @@ func (w *window) denies(img *image) bool {
 	return (held == nil || w.q.Filter.Differs(held.row, img.row)) && w.sets.Match(img.row) == query.False
 }
 
-// rerouteLocked files an entry under the values that its inner rows allow. A gate has no route.
+// rerouteLocked files an entry under the values that its inner rows allow. A gate has no route,
+// and a list with a chooser is filed there.
 func (t *table) rerouteLocked(en *Entry, route *query.Bound) {
 	t.index.Remove(&en.postings)
 	en.route = route
 	en.gateOnly = route == nil
-	if en.gateOnly {
+	if en.gateOnly || en.chosen != nil {
 		return
 	}
 	access := route.Access()

@@ -25,7 +25,21 @@ func (i *image) editFrom(old *image) []byte {
 	if known := i.edit.Load(); known != nil && known.from == old.checksum() {
 		return known.change
 	}
-	change := rowedit.Diff(old.object(), i.object())
+	// After a read, the two states have no groups in common by which they could be compared.
+	return i.noteEdit(old, rowedit.Diff(old.object(), i.object()))
+}
+
+// lacksEditFrom reports whether [image.editFrom] would have to compare texts. old may be nil.
+func (i *image) lacksEditFrom(old *image) bool {
+	if old == nil || i.projection != nil || old.checksum() == i.checksum() {
+		return false
+	}
+	known := i.edit.Load()
+	return known == nil || known.from != old.checksum()
+}
+
+// noteEdit keeps and returns the answer of [image.editFrom].
+func (i *image) noteEdit(old *image, change []byte) []byte {
 	if 2*len(change) > len(i.object()) {
 		change = nil
 	}
@@ -40,6 +54,7 @@ type plainPatch struct {
 	ops   []op
 	sum   uint64
 	size  int // about that of the encoding
+	bytes int // about what it keeps in memory, with the earlier states of its rows
 }
 
 // encodePatchLocked returns the patch that leads to the entry's version. The caller holds logMu.
@@ -61,7 +76,13 @@ func (en *Entry) encodePatchLocked(ops []op) Frame {
 		puts[i] = op{key: o.key, img: o.img, at: o.at}
 	}
 	f.qid = en.id
-	f.plain = &plainPatch{table: table, ops: puts, sum: sum, size: patchSize(en.id, table, puts)}
+	f.plain = &plainPatch{table: table, ops: puts, sum: sum, size: patchSize(en.id, table, puts), bytes: plainPatchBytes}
+	for _, o := range puts {
+		f.plain.bytes += opBytes + cellSize*len(o.key)
+		if o.img != nil {
+			f.plain.bytes += o.img.size
+		}
+	}
 	return f
 }
 
@@ -90,14 +111,6 @@ func (f Frame) Plain() (Frame, bool) {
 	}
 	payload := appendPatch(make([]byte, 0, p.size+len(f.qid)), f.qid, f.Version, p.table, p.ops, p.sum)
 	return Frame{Version: f.Version, Payload: payload, Commit: f.Commit}, true
-}
-
-// retainedSize returns the bytes that a frame keeps in memory.
-func (f Frame) retainedSize() int {
-	if f.plain == nil {
-		return len(f.Payload)
-	}
-	return len(f.Payload) + f.plain.size
 }
 
 // SnapshotFor is [Entry.Snapshot] for a subscriber that has some rows already, from any query. have

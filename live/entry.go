@@ -31,6 +31,7 @@ type Entry struct {
 	dead     atomic.Bool
 	hit      hit // the first hit of that transaction; more has the rest
 	more     []hit
+	chosen   *chosenList           // nil unless a chooser routes changes to it; guarded by dependents.mu
 	route    *query.Bound          // a narrower condition under which the entry is filed, or nil
 	postings route.Postings[Entry] // its places in the table's index
 
@@ -98,7 +99,7 @@ type result struct {
 	// borrowsGroups means that some of its includes come from the store, and were not read.
 	borrowsGroups bool
 	verdict       *gate.Verdict // nil unless a gate was read in place of the rows
-	checks        gate.Checks   // of that gate
+	checks        []*query.Sets // of that gate
 	audit         bool          // it must equal the present window
 	through       uint64        // of an evaluation: it includes the jobs up to this value of taken
 

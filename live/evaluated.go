@@ -50,6 +50,12 @@ func (evaluated) reversible() bool { return false }
 
 // decides reports whether the window of a re-run query can apply touches without the database.
 func (w *window) decides(touches []touch) bool {
+	undecided := func(t touch) bool { return w.enters(t) && !w.matches(w.get(t.key), t.img) }
+	return !slices.ContainsFunc(touches, undecided) && w.places(touches)
+}
+
+// places reports whether memory knows where the rows of touches belong, and enough rows are left.
+func (w *window) places(touches []touch) bool {
 	left := len(w.slots)
 	for _, t := range touches {
 		held := w.get(t.key)
@@ -58,7 +64,7 @@ func (w *window) decides(touches []touch) bool {
 			if held != nil {
 				left--
 			}
-		case !w.matches(held, t.img), w.q.Order == nil && (held == nil || !w.q.SameOrder(held.row, t.img.row)):
+		case w.q.Order == nil && (held == nil || !w.q.SameOrder(held.row, t.img.row)):
 			return false
 		}
 	}

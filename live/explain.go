@@ -38,6 +38,8 @@ type Explanation struct {
 	Version uint64   `json:"version"`          // of the window
 	// Steps are the tests that decided whether the row matches, through all subqueries.
 	Steps []query.Step `json:"steps,omitempty"`
+	// Costs say why the memory and the work of this result grow with the size of the tenant, if so.
+	Costs []string `json:"costs,omitempty"`
 }
 
 // Explain says why an entry shows a row or does not. The key has the form that it has in a [Frame].
@@ -47,11 +49,13 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 	p, q, bound := en.plan, en.plan.q, en.bound
 	en.mu.Unlock()
 	if q.Definition.Derived() {
-		return en.explainDerived(key)
+		x, err := en.explainDerived(key)
+		x.Costs = costsOf(en)
+		return x, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
 	defer cancel()
-	x, matches := Explanation{Index: -1, Reason: NoRow}, false
+	x, matches := Explanation{Index: -1, Reason: NoRow, Costs: costsOf(en)}, false
 	r, err := e.readRow(p.readContext(ctx), q.Table, key, func(s feed.Snapshot, r row.Row) (err error) {
 		matches, x.Steps, err = en.traceSecured(ctx, s, p, bound, r)
 		return err
@@ -93,6 +97,28 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 		x.Reason = Underway
 	}
 	return x, nil
+}
+
+// costsOf returns [Explanation.Costs].
+func costsOf(en *Entry) (costs []string) {
+	for _, g := range plans.Of(en.Query()).Cost().Growing {
+		costs = append(costs, g.String())
+	}
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	fellBack := false
+	switch kind := en.strategy().(type) {
+	case gated:
+		fellBack = kind.viewer.inner.gate == nil || kind.viewer.inner.gate.Wide
+	case *dependent:
+		fellBack = kind.proved != en.plan.proved
+	}
+	if fellBack {
+		costs = append(costs, fmt.Sprintf("this result has fallen back to following all that its actor may see: "+
+			"over %d rows of a rule's table belong to one row, too many included rows are hidden, "+
+			"or the change feed was down", plans.MaxProofRows))
+	}
+	return costs
 }
 
 // readRow reads the row with a key, and calls found in its snapshot. It returns nil if there is

@@ -45,6 +45,7 @@ type fetching struct {
 
 	// Guarded by the entry's mu.
 	needed []*nest.Group // by the job at the head of the queue; nil unless it waits for them
+	routed int           // the jobs for whose sake the running fetch also waits for the entry's chooser
 	timer  *time.Timer
 	duty   duty
 }
@@ -140,6 +141,9 @@ func (r *reads) fetch(ctx context.Context, all []*reading) {
 	d.mu.Lock()
 	for _, rd := range all {
 		others = append(others, f.Claim(rd.wanted)...)
+		if routed := rd.en.chosen.awaitLocked(); routed != nil {
+			others = append(others, routed)
+		}
 	}
 	d.cuts = append(d.cuts, c)
 	var loan *depend.Loan
@@ -153,13 +157,21 @@ func (r *reads) fetch(ctx context.Context, all []*reading) {
 	cost := time.Since(began) / time.Duration(len(all))
 	d.waiting.Go(func() {
 		err := e.joinFetch(ctx, f, c, draft, err)
-		for _, done := range others {
-			<-done
-		}
+		awaitAll(ctx, others)
 		for _, rd := range all {
 			r.finishFetch(rd.inner, cost, err)
 		}
 	})
+}
+
+// awaitAll returns when all channels are closed, or ctx has ended.
+func awaitAll(ctx context.Context, all []<-chan struct{}) {
+	for _, done := range all {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // loadFetch returns no draft if the fetch has nothing to read.
@@ -217,6 +229,11 @@ func (r *reads) finishFetch(d *dependent, cost time.Duration, err error) {
 		return
 	}
 	f.needed = nil
+	for i := range en.jobs[:f.routed] {
+		en.weight -= en.jobs[i].weight()
+		en.jobs[i].noteRouted()
+		en.weight += en.jobs[i].weight()
+	}
 	en.mergeJobsLocked()
 	en.read.resume()
 	r.e.pending.Add(int64(len(en.jobs)))

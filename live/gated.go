@@ -71,7 +71,7 @@ func (kind gated) revokeLocked(en *Entry) *window {
 		return nil
 	case now.closesGate:
 		return closed
-	case now.checks.Any() && en.read.blocked() && w.q == en.plan.q:
+	case now.checks != nil && en.read.blocked() && w.q == en.plan.q:
 		kind.viewer.revoking = now.checks // Filtering takes a lock that comes before the entry's.
 		return w
 	}
@@ -83,13 +83,13 @@ func (kind gated) showRevoked(en *Entry, next *window) {
 	v.publishing.Lock()
 	defer v.publishing.Unlock()
 	outdated := v.revoking
-	v.revoking = gate.Checks{}
-	if outdated.Any() {
+	v.revoking = nil
+	if outdated != nil {
 		next = v.withoutRevoked(outdated)
 	} else {
 		v.shows = view{}
 	}
-	if outdated.Any() && next.showsSame(en.win) {
+	if outdated != nil && next.showsSame(en.win) {
 		return
 	}
 	kind.strategy.showRevoked(en, next)
@@ -107,6 +107,8 @@ func (kind gated) beginLocked(rd *reading) intake {
 	if err != nil { // the whole query has accepted the input, so it can serve it
 		return kind.strategy.beginLocked(rd)
 	}
+	g.Wide = v.wide > 0
+	v.wide = max(0, v.wide-1)
 	rd.inner = v.inner
 	rd.mayBorrow = v.inner.mayBorrowLocked()
 	rd.gate = g
@@ -146,6 +148,8 @@ func (rd *reading) decideGate(fence feed.Fence) (decided bool) {
 	}
 	rd.res.fence = fence
 	rd.res.verdict = &verdict
+	rd.checks = rd.gate.Checks
+	rd.res.checks = rd.checks.Sets()
 	rd.done = true
 	return true
 }
@@ -175,6 +179,7 @@ func (kind gated) install(en *Entry, res *result) {
 	if *res.verdict == gate.Closed {
 		v.shows = view{}
 		v.setShared(nil)
+		v.inner.unpin()
 		en.replace(res.plan.sharing.closed, res, 0)
 		return
 	}
@@ -182,6 +187,7 @@ func (kind gated) install(en *Entry, res *result) {
 	if !admitted {
 		return
 	}
+	v.inner.unpin()
 	if v.shows.of != next.of || !v.shows.whole() || !next.whole() {
 		en.forgetRelayed()
 	}

@@ -29,7 +29,7 @@ type hit struct {
 	inserted bool         // the change is an insert
 	img      *image       // for hitGone, the key with the new row, which is nil after a delete
 	includes *nest.Update // of hitIncludes
-	refill   *refill      // of hitRefill
+	refill   *refill      // of hitRefill and hitCut
 	tied     *tiedValues  // of hitTied
 }
 
@@ -50,6 +50,9 @@ const (
 	hitRemoved                 // a row has left it; an update is both
 	hitRelated                 // the table of an include has changed, which a delegated result compares with its own
 	hitTied                    // a table of the policies has changed, which concerns only some rows of a delegated result
+	hitCut                     // rows behind the refill's after may have entered, which no job has
+	hitUnrouted                // the chooser has yet to pass on rows of this commit or earlier ones
+	hitRouted                  // it has passed them on
 )
 
 // touches appends what a transaction does to the rows of a window, once for each key. missing
@@ -86,7 +89,7 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 			return
 		}
 		switch h.kind {
-		case hitIncludes, hitNone, hitAdded, hitRemoved, hitRelated, hitTied:
+		case hitIncludes, hitNone, hitAdded, hitRemoved, hitRelated, hitTied, hitCut, hitUnrouted, hitRouted:
 			return
 		case hitRefill:
 			en.extend(w, h.refill)

@@ -105,7 +105,8 @@ type Options struct {
 	RelatedBytes int
 	// RingFrames and RingBytes bound the frames that an entry retains for [Entry.Since].
 	// RetainBytes bounds what all entries retain together, encoded snapshots included. Zero means
-	// 256, 1 MiB and 64 MiB.
+	// 256, 1 MiB and 64 MiB. If the first two are both zero, an entry also retains no more than the
+	// size of its snapshot, or 2 KiB.
 	RingFrames  int
 	RingBytes   int
 	RetainBytes int
@@ -192,6 +193,7 @@ type Engine struct {
 	stopping   bool // guarded by room.L
 	pending    atomic.Int64
 	retained   atomic.Int64
+	retention  retention
 	large      largeEntries
 	related    held.Ledger // its rows are guarded by the mu of dependents
 	epochs     atomic.Uint64
@@ -215,6 +217,7 @@ func orElse[T cmp.Ordered](v *T, d T) {
 
 // New makes an engine. It starts nothing: [Engine.Run] does.
 func New(o Options) *Engine {
+	e := &Engine{retention: retentionOf(o)}
 	orElse(&o.MaxEntries, 10_000)
 	orElse(&o.MaxRows, 10_000)
 	orElse(&o.MaxEntryBytes, 16<<20)
@@ -235,7 +238,6 @@ func New(o Options) *Engine {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	e := &Engine{}
 	e.opts, e.log, e.start = o, o.Logger, time.Now()
 	e.evaluator, _ = feed.As[feed.Evaluator](o.Database)
 	e.policies = secure.NewWatcher(secure.Options{Database: o.Database, Config: sqlrole.Config(o.RowSecurity), Logger: o.Logger, Changed: e.policiesChanged})
@@ -255,6 +257,7 @@ func New(o Options) *Engine {
 	e.dependents.includes = nest.NewStore(e.nestLimits(), e.dependents.router.OldRows, &e.related)
 	e.dependents.router.Ledger = &e.related
 	e.dependents.lender = depend.NewLender(&e.dependents.mu, &e.dependents.router, e.dependents.includes.Router())
+	e.dependents.choosers = map[*plan]*chooser{}
 	e.shared = map[ident]*sharedResult{}
 	e.large.above = largeEntryBytes
 	return e
@@ -313,6 +316,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	all.Go(func() { e.runAudits(ctx) })
 	all.Go(func() { e.dependents.router.OldRows.Run(ctx) })
 	all.Go(func() { e.runWatchdog(ctx) })
+	all.Go(func() { (&verifier{e: e}).run(ctx) })
 	all.Go(func() {
 		<-ctx.Done()
 		e.room.L.Lock()
@@ -333,7 +337,9 @@ type sink struct{ e *Engine }
 
 // Commit implements [feed.Sink].
 func (s sink) Commit(tx *feed.Tx) {
+	s.e.outage.overload.enterCommit(s.e.now())
 	s.e.commit(tx)
+	s.e.outage.overload.leaveCommit(s.e.now())
 	if tap := s.e.tap.Load(); tap != nil {
 		(*tap).Commit(tx)
 	}

@@ -1082,7 +1082,7 @@ func TestAPatchIsAuthorizedAgainstTheWholeRow(t *testing.T) {
 // Shows S21.
 func TestTheCursorAdvancesWithEveryPatch(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		b := newBed(t, Options{}, three)
+		b := newBed(t, Options{RingFrames: 256}, three)
 		b.fill(6)
 		b.start()
 		c := b.subscribe(b.acquire("three", ""))

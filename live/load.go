@@ -34,10 +34,12 @@ func batchesOf(all []*reading) (batches []*readBatch) {
 		actor   string // of a delegated result
 		guarded bool
 		gates   bool
+		proved  bool // the checks leave tables to proofs
 	}
 	questions, byText := map[key]*question{}, map[key]*readBatch{}
 	for _, rd := range all {
 		k := key{plan: rd.plan, text: rd.bound.Input.Text, guarded: rd.guarded, gates: rd.gate != nil}
+		k.proved = rd.proved != nil || rd.gate != nil && !rd.gate.Wide
 		if rd.plan.delegation != nil {
 			k.actor = rd.en.ident.actor
 		}

@@ -100,13 +100,15 @@ func (s sentSnapshot) payload(version uint64) []byte {
 func (en *Entry) retainLocked(f Frame) {
 	o := &en.e.opts
 	en.dropSnapLocked()
-	all, more, n := en.e.retained.Load(), f.retainedSize(), en.frames.len()
-	hasRoom := func() bool { return en.retained+more <= o.RingBytes && all+int64(more) <= int64(o.RetainBytes) }
+	weigh, most := en.e.retention.weigh, en.e.retention.limit(en.win, o.RingBytes)
+	all, more, n := en.e.retained.Load(), weigh(f), en.frames.len()
+	hasRoom := func() bool { return en.retained+more <= most && all+int64(more) <= int64(o.RetainBytes) }
 	fits := func() bool { return n < o.RingFrames && hasRoom() }
 	dropPlain := func(f *Frame) {
 		if f.plain != nil && !hasRoom() {
-			more -= f.plain.size
+			more -= weigh(*f)
 			f.plain = nil
+			more += weigh(*f)
 		}
 	}
 	if o.Edits {
@@ -116,12 +118,12 @@ func (en *Entry) retainLocked(f Frame) {
 		dropPlain(&f)
 	}
 	for ; n > 0 && !fits(); n-- {
-		more -= en.frames.pop().retainedSize()
+		more -= weigh(en.frames.pop())
 	}
 	if fits() {
 		en.frames.push(f)
 	} else {
-		more -= f.retainedSize()
+		more -= weigh(f)
 	}
 	if more != 0 {
 		en.chargeLocked(more)

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -22,7 +23,7 @@ func (e *Engine) nestLimits() nest.Limits {
 
 // loadNested reads the includes of a batch whose rows have been read.
 func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *readBatch) error {
-	if b.plan().q.Nested == nil {
+	if b.readings()[0].includesQuery().Nested == nil {
 		return nil
 	}
 	rest := slices.DeleteFunc(b.readings(), func(rd *reading) bool { return rd.err != nil })
@@ -57,7 +58,7 @@ func (r *reads) loadNested(ctx context.Context, s feed.Snapshot, b *readBatch) e
 
 // requestIncludes prepares the read of the includes, and borrows what the store has of them.
 func (rd *reading) requestIncludes() (err error) {
-	rd.includes, err = nest.NewRequest(rd.bound, rowsOfImages(rd.res.images))
+	rd.includes, err = nest.NewRequest(rd.boundFor(rd.includesQuery()), rowsOfImages(rd.res.images))
 	if err != nil || !rd.mayBorrow {
 		return err
 	}
@@ -84,8 +85,18 @@ func rowsOfImages(images []*image) []row.Row {
 // nest writes the includes into the rows of a reading, and completes it.
 func (rd *reading) nest() {
 	exceeded, most, bytes := rd.includes.Exceeded, rd.en.e.opts.MaxEntryBytes, 0
+	if !rd.keepsAllProofs() {
+		rd.err = errUnproved
+		return
+	}
+	rd.includes.Tree.Rules.Exact = rd.checks.Sets()
 	for i := 0; i < len(rd.res.images) && exceeded == ""; i++ {
-		rd.res.images[i] = nestedImage(rd.includes.Tree, rd.res.images[i])
+		img, filtered := nestedImage(rd.includes.Tree, rd.res.images[i])
+		if filtered >= nest.Lacking {
+			rd.err = errUnproved
+			return
+		}
+		rd.res.images[i] = img
 		bytes += rd.res.images[i].size
 		if bytes > most {
 			exceeded = fmt.Sprintf("more than %d bytes", most)
@@ -101,11 +112,12 @@ func (rd *reading) nest() {
 
 // nestedImage returns a row with its includes. It has no projection, and is shared only where the
 // JSON is equal.
-func nestedImage(tree *nest.Tree, plain *image) *image {
-	img := imageOf(plain.row, plain.key, nil)
-	img.json = tree.Render(img.row)
-	img.size += len(img.json)
-	return img
+func nestedImage(tree *nest.Tree, plain *image) (img *image, filtered nest.Filtered) {
+	if !tree.HasIncludes() {
+		return plain, nest.Whole
+	}
+	rendered, filtered := tree.Render(plain.row)
+	return plain.withIncludes(rendered), filtered
 }
 
 // commitIncludesLocked applies a transaction to the store, after it was matched with the rows of
@@ -141,6 +153,11 @@ func (en *Entry) isDropping() bool {
 // had no job. tx is nil if the updates come from a read.
 func takeUpdates(leases []*nest.Lease, tx *feed.Tx, touched []*Entry) []*Entry {
 	for _, lease := range leases {
+		if pin, pinned := lease.Owner.(pinner); pinned {
+			lease.Take()
+			pin.changed()
+			continue
+		}
 		owner, joined := lease.Owner.(*dependent)
 		if !joined { // the lease keeps its update until the entry joins the feed
 			continue
@@ -225,37 +242,96 @@ func (d *dependent) nest(w *window, j job, touches []touch) ([]touch, outcome) {
 		return nil, outcomeReread
 	}
 	touches = w.withChanged(touches)
-	enters := func(t touch) bool { return t.img != nil && w.knows(t.img.row) }
-	var unready []*nest.Group
+	var chosen selection
+	if w.tree.Chooses() {
+		chosen = w.choose(touches)
+	}
+	if needs := d.awaitGroups(w, j, touches); needs != outcomeApply {
+		return nil, needs
+	}
+	if chosen.overflow {
+		d.fallBack()
+		return nil, outcomeReread
+	}
+	var floor row.Row
+	if w.tree.Chooses() {
+		var enough bool
+		floor, enough = w.floorAfter(j, touches)
+		if chosen.undecided || !enough || !w.places(touches) {
+			return nil, outcomeReread
+		}
+	}
+	hides, rendered := d.render(w, touches)
+	if !rendered {
+		return nil, outcomeReread
+	}
+	w.tree.Settle()
+	if d.fetch.rounds > 0 {
+		d.fetch.rounds = 0
+		d.caughtUp()
+	}
+	en.logMu.Lock()
+	defer en.logMu.Unlock()
+	if hides || chosen.revokes { // A client that resumes must not be sent what is now hidden.
+		en.forgetLocked()
+	}
+	if floor != nil {
+		touches = w.endAt(floor, touches)
+	}
+	return touches, outcomeApply
+}
+
+// awaitGroups says what a job needs before the rows that it brings can be rendered.
+func (d *dependent) awaitGroups(w *window, j job, touches []touch) outcome {
+	unready := []*nest.Group{}
 	for _, t := range touches {
 		known := true
-		if enters(t) {
+		if w.enters(t) {
 			unready, known = w.tree.Unready(unready, t.img.row)
 		}
 		if !known {
-			return nil, outcomeReread
+			return outcomeReread
 		}
 	}
-	if len(unready) > 0 {
+	if len(unready) > 0 || j.awaitsRouting() {
 		d.fetch.found = unready
-		return nil, outcomeFetch
+		return outcomeFetch
 	}
+	return outcomeApply
+}
+
+// render gives the rows of touches their includes. hides means that the checks may have taken
+// something from a held row. ok is false if the result has to be read.
+func (d *dependent) render(w *window, touches []touch) (hides, ok bool) {
+	en := d.en
 	room := en.e.opts.MaxEntryBytes
 	for i, t := range touches {
-		if !enters(t) {
+		if !w.enters(t) {
 			continue
 		}
-		img := nestedImage(w.tree, t.img)
+		img, filtered := nestedImage(w.tree, t.img)
+		if filtered >= nest.Lacking {
+			d.fallBack()
+			return false, false
+		}
 		room -= img.size
 		if room < 0 {
-			return nil, outcomeReread
+			return false, false
 		}
+		hides = hides || filtered == nest.Reduced && w.holdsOtherThan(img)
 		touches[i].img = en.holders.add(en, img) // shares it with other results
 		en.holders.remove(en, t.key)
+		if held := w.get(t.key); en.e.opts.Edits && touches[i].img.lacksEditFrom(held) {
+			touches[i].img.noteEdit(held, w.tree.Edit(held.row, img.row))
+		}
 	}
-	w.tree.Settle()
-	d.fetch.rounds = 0
-	return touches, outcomeApply
+	return hides, true
+}
+
+// holdsOtherThan reports whether the window has the same row with other includes.
+func (w *window) holdsOtherThan(img *image) bool {
+	held := w.get(img.key)
+	return held != nil && !bytes.Equal(held.json, img.json)
 }
 
 // withChanged appends the untouched rows whose includes have changed.

@@ -19,12 +19,14 @@ import (
 // disconnected, silent or far behind, or the process may have been suspended. It ends when a
 // confirmation is less than half that old, so that a feed at the limit does not flap.
 //
-// During an outage all entries are stale, and reads take the place of the feed. Afterwards, and
-// after a reset of the feed, each entry is stale until it shows what it has received.
+// During an outage all entries are stale, and reads take the place of the feed, unless it is an
+// [overload]. Afterwards, and after a reset of the feed, each entry is stale until it shows what it
+// has received.
 type outage struct {
 	confirmed atomic.Int64 // when the last successful probe began, on the engine's clock
 	active    atomic.Bool  // changed with mu held
 	reset     atomic.Bool  // the feed was reset since the watchdog last looked
+	overload  overload
 
 	mu      sync.Mutex       // guards below; taken before all other locks
 	begun   chan struct{}    // closed while an outage is active
@@ -91,6 +93,7 @@ func (e *Engine) noticeOutage() {
 	if o.active.Load() || e.unconfirmed() < e.opts.StaleAfter {
 		return
 	}
+	overloaded := o.overload.beginIfBusy(e.now(), e.opts.StaleAfter)
 	// The flag is set first, so an entry is either listed below or created stale.
 	o.active.Store(true)
 	close(o.begun)
@@ -98,7 +101,11 @@ func (e *Engine) noticeOutage() {
 	o.round = nil
 	o.roundAt = e.now() - int64(e.opts.StaleAfter)
 	e.stats.outages.Add(1)
-	e.log.Warn("the change feed is down or behind; live queries are stale and are reread until it returns")
+	if overloaded {
+		e.log.Warn("the node is overloaded; live queries are stale and new ones wait until it has caught up")
+	} else {
+		e.log.Warn("the change feed is down or behind; live queries are stale and are reread until it returns")
+	}
 	for _, en := range e.allEntries() {
 		en.setStale(true)
 	}
@@ -111,6 +118,9 @@ func (e *Engine) watch() {
 	defer o.mu.Unlock()
 	switch {
 	case !o.active.Load():
+		if e.unconfirmed() < e.opts.StaleAfter/2 {
+			o.overload.sample(e.now())
+		}
 		o.releaseLocked()
 		if o.reset.Swap(false) {
 			o.markLocked(e.allEntries())
@@ -120,9 +130,13 @@ func (e *Engine) watch() {
 		o.reset.Store(false)
 		o.begun = make(chan struct{})
 		o.round = nil
+		o.overload.sample(e.now())
+		e.reads.unpark(o.overload.end())
 		o.markLocked(e.allEntries())
 		e.log.Info("the change feed has caught up")
+	case o.overload.active.Load() && !o.overload.isSilent(e.now(), e.opts.StaleAfter):
 	default:
+		e.reads.unpark(o.overload.end())
 		e.rereadSomeLocked()
 	}
 }
@@ -173,6 +187,9 @@ func (e *Engine) rereadSomeLocked() {
 func (en *Entry) refresh() {
 	en.mu.Lock()
 	defer en.mu.Unlock()
+	if en.e.outage.overload.bypassLocked(en) && en.read.queued() {
+		en.read.deferRead() // Its place in the queue may be parked.
+	}
 	en.oweLocked()
 	en.read.duty.urgent = true // without the feed, only reads revoke access
 	en.e.reads.requestLocked(en, en.debouncedLocked())

@@ -30,6 +30,8 @@ func (plain) decide(_ *Entry, _ *window, _ job, touches []touch, _ gaps) ([]touc
 
 func (plain) awaitFetchLocked(job) bool { return false }
 
+func (plain) blockedLocked() {}
+
 func (plain) missLocked(*Entry, ...job) {}
 
 func (plain) expireLocked() {}

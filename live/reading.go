@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/choice"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -32,6 +34,10 @@ type reading struct {
 	includes   *nest.Request   // once they are being read
 	draft      *nest.Draft     // that has read them
 	detached   bool            // see [readState]
+
+	proved *plans.Proved[query.Query] // nil unless the result is read in that form
+	checks gate.Checks                // of its gate, or of that form
+	list   *choice.List               // nil unless its own rule has proofs
 
 	want   int     // the most rows that the window takes
 	page   int     // rows to ask for at once

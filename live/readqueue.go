@@ -191,6 +191,16 @@ func (r *reads) hold(by int) {
 	r.rouse()
 }
 
+// unpark queues the reads again that an [overload] has set aside.
+func (r *reads) unpark(parked []wait) {
+	r.mu.Lock()
+	for _, w := range parked {
+		heap.Push(&r.later, w)
+	}
+	r.mu.Unlock()
+	r.rouse()
+}
+
 // backlog returns the number of entries that are due and wait for a reader. It leaves out row
 // checks: without a feed some nearly always wait, and they must not stop the rereads of queries.
 func (r *reads) backlog() (waiting int) {

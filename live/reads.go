@@ -59,7 +59,7 @@ func (r *reads) begin(w wait) *reading {
 		en.read.end() // replan asks for it again
 		return nil
 	}
-	if en.deferLocked() {
+	if en.deferLocked() || r.e.outage.overload.parkLocked(w) {
 		return nil
 	}
 	return en.beginReadLocked()
@@ -189,6 +189,7 @@ func (r *reads) finish(rd *reading, err error) {
 	// The captured transactions have been applied, and a later read sees them.
 	en.takeCapturedLocked()
 	en.read.end()
+	err = rd.fallBackLocked(err)
 	if !rd.guarded && rd.failsOnData() { // perhaps on a row that the actor may not see
 		en.guarded = true
 		err = errOthers

@@ -30,6 +30,7 @@ func (en *Entry) blockLocked() {
 	if en.read.hold() {
 		en.e.unpend(len(en.jobs))
 		en.leaveLocked()
+		en.strategy().blockedLocked()
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/timing"
-	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -22,16 +21,17 @@ type access struct {
 	deleted   []row.Value
 	// closesGate means that the entry's gate is known to be closed.
 	closesGate bool
-	checks     gate.Checks // of an open gate
+	checks     []*query.Sets // of an open gate, or of a proved result
+	proofs     nest.Present
 }
 
 // accessLocked returns the present state of the entry's inner rows. The caller also holds the lock
 // of the dependents.
 func (d *dependent) accessLocked() *access {
 	if d.gate != nil {
-		return &access{closesGate: d.gate.Revoked(), checks: d.gate.Checks()}
+		return &access{closesGate: d.gate.Revoked(), checks: d.checks.Sets()}
 	}
-	a := &access{sets: d.tracker.Sets()}
+	a := &access{sets: d.tracker.Sets(), checks: d.checks.Sets()}
 	if d.lease == nil {
 		return a
 	}
@@ -70,6 +70,9 @@ func (d *dependent) revokeInLocked(delay time.Duration) {
 			return
 		}
 		d.timer = nil
+		if d.hasProofs && !en.read.blocked() { // It has only waited, and no longer does.
+			return
+		}
 		d.wakeAtNextBoundaryLocked(time.Now())
 		d.revoke = d.accessLocked()
 		d.revoked = true
@@ -90,26 +93,59 @@ func (d *dependent) cancelRevocationLocked() {
 // allowed returns what is left of a window's rows after the revocations that are known without a
 // read.
 func (d *dependent) allowed(w *window, now *access) (images []*image) {
-	revocation := now.sets.RevokedSince(w.sets)
+	if w.q.Definition.Derived() {
+		return w.allowedTotals(now.sets.RevokedSince(w.sets))
+	}
+	if w.tree != nil {
+		w.tree.Rules.Present = now.proofs
+		w.tree.Rules.Later = now.checks
+	}
+	denied := w.tree.Denial(w.sets, now.sets)
 	for _, s := range w.slots {
-		img := s.img
-		if w.q.Definition.Derived() {
-			switch instead, revoked := revocation.Result(img.row); {
-			case !revoked:
-				images = append(images, img)
-			case instead != nil:
-				images = append(images, newImage(w.q, instead))
-			}
-			continue
-		}
-		latest, changed := d.missed[nest.RowID{Key: img.key}]
-		if !nest.Denied(revocation, now.sets, img.row, nest.Latest(w.q, img.row, latest, changed)) {
-			images = append(images, img)
+		if !denied(s.img.row, d.latestOf(w, s.img)) {
+			images = append(images, s.img)
 		}
 	}
-	if w.tree == nil || now.includes == nil {
+	if w.tree == nil {
 		return images
 	}
+	if now.includes != nil {
+		d.revokeIncludes(w, images, now)
+	}
+	defer w.tree.Settle()
+	for i, img := range images {
+		changed := w.tree.Changed(img.row)
+		if !changed && !w.tree.Rules.Any() {
+			continue
+		}
+		if left, _ := nestedImage(w.tree, img); changed || !bytes.Equal(left.json, img.json) {
+			images[i] = left
+		}
+	}
+	return images
+}
+
+// allowedTotals returns what is left of the rows of a derived result.
+func (w *window) allowedTotals(revocation *query.Revocation) (images []*image) {
+	for _, s := range w.slots {
+		switch instead, revoked := revocation.Result(s.img.row); {
+		case !revoked:
+			images = append(images, s.img)
+		case instead != nil:
+			images = append(images, newImage(w.q, instead))
+		}
+	}
+	return images
+}
+
+// latestOf returns the version of a held row by which its access is decided, or nil after a delete.
+func (d *dependent) latestOf(w *window, held *image) row.Row {
+	latest, changed := d.missed[nest.RowID{Key: held.key}]
+	return nest.Latest(w.q, held.row, latest, changed)
+}
+
+// revokeIncludes stages the groups of some rows without what the rules in their statements deny.
+func (d *dependent) revokeIncludes(w *window, images []*image, now *access) {
 	var present, deleted []row.Row
 	for _, img := range images {
 		if slices.Contains(now.deleted, img.key) {
@@ -122,13 +158,6 @@ func (d *dependent) allowed(w *window, now *access) (images []*image) {
 	if deleted != nil {
 		w.tree.Revoke(deleted, now.ofDeleted, d.missed)
 	}
-	defer w.tree.Settle()
-	for i, img := range images {
-		if w.tree.Changed(img.row) {
-			images[i] = nestedImage(w.tree, img)
-		}
-	}
-	return images
 }
 
 // withoutRevokedLocked returns a window without what the entry's pending access no longer allows,
@@ -137,7 +166,7 @@ func (d *dependent) withoutRevokedLocked(w *window) *window {
 	en := d.en
 	now := d.revoke
 	d.revoke = nil
-	if w == nil || now == nil || now.sets == nil || w.q != now.sets.Query() || w.q != en.plan.q {
+	if w == nil || now == nil || now.sets == nil || w.sets == nil || w.sets.Query() != now.sets.Query() || w.q != en.plan.q {
 		return w
 	}
 	en.e.expiries.wakeBy(en, w.tree.BoundaryAfter(time.Now()).At)
@@ -152,6 +181,13 @@ func (d *dependent) withoutRevokedLocked(w *window) *window {
 
 // showRevoked shows a window without revoked rows, ahead of the read that the entry waits for.
 func (d *dependent) showRevoked(en *Entry, next *window) {
+	if next == en.win && next.tree.HasProofs() {
+		next = d.withoutDisproved(next)
+		if next == en.win {
+			en.outlet.keep(en, nil) // The viewers of a shared entry apply the present proofs.
+			return
+		}
+	}
 	en.mu.Lock()
 	certain := en.expired() && !d.changed
 	en.mu.Unlock()

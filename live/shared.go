@@ -137,7 +137,7 @@ func versionOf(en *Entry, whole *query.Query) *sharedVersion {
 	w := en.win
 	shown := &window{
 		q: whole, borrowed: true, limit: w.limit, slots: slices.Clone(w.slots[:w.shown()]),
-		complete: w.limit == 0 || len(w.slots) < w.limit, sum: w.sum,
+		complete: w.limit == 0 || len(w.slots) < w.limit, sum: w.sum, jsonBytes: w.jsonBytes,
 	}
 	return &sharedVersion{version: en.version, win: shown, maxBytes: en.e.opts.MaxEntryBytes, undecided: en.undecided}
 }

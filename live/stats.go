@@ -17,6 +17,8 @@ type Stats struct {
 	Related, RelatedLimit int64
 	// Outage says that the feed is down or behind now: see [Options.StaleAfter].
 	Outage bool
+	// Overloaded says that the cause of the outage is the engine itself, which is too slow.
+	Overloaded bool
 
 	Transactions uint64
 	Changes      uint64 // of tables that queries read
@@ -71,7 +73,7 @@ func (e *Engine) Stats() Stats {
 		Entries: entries, Shared: shared, Lingering: lingering, Pending: int(e.pending.Load()), Retained: e.retained.Load(),
 		Related: e.related.Bytes(), RelatedLimit: int64(e.opts.RelatedBytes), OverBudget: c.overBudget.Load(),
 		Audits: c.audits.Load(), Differences: c.differences.Load(),
-		Outage: e.outage.active.Load(), Outages: c.outages.Load(),
+		Outage: e.outage.active.Load(), Overloaded: e.outage.overload.active.Load(), Outages: c.outages.Load(),
 		Transactions: c.transactions.Load(), Changes: c.changes.Load(), Candidates: c.candidates.Load(), Affected: c.affected.Load(), Patches: c.patches.Load(),
 		PartialRows: c.partialRows.Load(), Partial: c.partial.Load(), Held: c.held.Load(),
 		Reads: c.reads.Load(), Selects: c.selects.Load(), Probes: c.probes.Load(), ReadErrors: c.readErrors.Load(), Overflows: c.overflows.Load(), Resets: c.resets.Load(),

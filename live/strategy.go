@@ -51,6 +51,8 @@ type jobStrategy interface {
 	// awaitFetchLocked receives a job with outcomeFetch. It returns false, and does nothing, if the
 	// result should be read whole instead.
 	awaitFetchLocked(j job) bool
+	// blockedLocked is called when the entry begins to wait for the database.
+	blockedLocked()
 	// missLocked receives the jobs that the entry drops in favor of a read.
 	missLocked(en *Entry, jobs ...job)
 	// expireLocked is called when a rule that reads the clock may have changed its verdict.

@@ -46,8 +46,9 @@ type plan struct {
 	q          *query.Query
 	catalog    *resolved
 	kind       planKind
-	sharing    *sharing    // nil unless the strategy is gated
-	delegation *delegation // nil unless the strategy is delegated
+	sharing    *sharing                   // nil unless the strategy is gated
+	delegation *delegation                // nil unless the strategy is delegated
+	proved     *plans.Proved[query.Query] // nil if its results are always read as declared
 	// restricted means that an access rule applies to its rows, or to those of an include.
 	restricted bool
 	// evaluateAt is when evaluations may be tried again after a failure, on the engine's clock.

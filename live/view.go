@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tidewire/tidewire/live/internal/gate"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -23,6 +22,8 @@ type checkedRows struct {
 	rows []*checkedRow
 	// fresh are the rows that the previous version did not have, in this state.
 	fresh []*checkedRow
+	// present has the proofs that have changed while the entry waits for a read.
+	present nest.Present
 }
 
 type checkedRow struct {
@@ -43,7 +44,7 @@ func checkedRowsOf(w *window, previous *checkedRows) *checkedRows {
 			known[r.img.key] = r
 		}
 	}
-	next := &checkedRows{q: w.q, rows: make([]*checkedRow, w.shown())}
+	next := &checkedRows{q: w.q, rows: make([]*checkedRow, w.shown()), present: w.tree.Rules.Present}
 	for i, s := range w.slots[:w.shown()] {
 		r := known[s.img.key]
 		if r == nil || r.img != s.img || !w.tree.Has(r.img.row, r.related) {
@@ -57,19 +58,25 @@ func checkedRowsOf(w *window, previous *checkedRows) *checkedRows {
 
 // view is one version of a shared result as an actor may see it.
 type view struct {
-	of     *sharedVersion
-	checks gate.Checks
-	win    *window
+	of    *sharedVersion
+	rules nest.Rules
+	win   *window
 	// reduced has the rows of which the checks hide something. Without any, win is the version's.
-	reduced map[*checkedRow]*image
-	// lacking means that memory could not decide all rows, so the window may show too little.
-	lacking bool
+	reduced  map[*checkedRow]*image
+	filtered nest.Filtered
 }
 
-// newView applies checks to a version.
-func newView(version *sharedVersion, checks gate.Checks) view {
-	v := view{of: version, checks: checks, win: version.win}
-	if checks.Any() {
+// lacking reports whether memory could not decide all rows, so the window may show too little. That
+// is expected of a revocation ahead of a read.
+func (v *view) lacking() bool { return v.filtered >= nest.Lacking && len(v.rules.Present) == 0 }
+
+// newView applies rules to a version. Unless they have present proofs, they get the version's.
+func newView(version *sharedVersion, rules nest.Rules) view {
+	v := view{of: version, rules: rules, win: version.win}
+	if rules.Any() {
+		if rules.Present == nil {
+			v.rules.Present = version.checked.present
+		}
 		v.decide(version.checked.rows)
 		v.compose()
 	}
@@ -79,10 +86,10 @@ func newView(version *sharedVersion, checks gate.Checks) view {
 // next applies the view's checks to a later version. If that follows directly, it decides only the
 // rows that have changed.
 func (v view) next(version *sharedVersion) view {
-	if !v.checks.Any() || !version.follows(v.of) {
-		return newView(version, v.checks)
+	if !v.rules.Any() || !version.follows(v.of) || len(v.rules.Present)+len(version.checked.present) > 0 {
+		return newView(version, nest.Rules{Exact: v.rules.Exact})
 	}
-	next := view{of: version, checks: v.checks, win: version.win}
+	next := view{of: version, rules: v.rules, win: version.win}
 	if len(v.reduced) > 0 {
 		for _, r := range version.checked.rows {
 			if img := v.reduced[r]; img != nil {
@@ -98,23 +105,34 @@ func (v view) next(version *sharedVersion) view {
 // whole reports whether the view shows all that its version has.
 func (v *view) whole() bool { return len(v.reduced) == 0 }
 
+// hidesFrom reports whether the view may hide a part of a row that an earlier window showed.
+func (v *view) hidesFrom(earlier *window) bool {
+	for _, img := range v.reduced {
+		if earlier.holdsOtherThan(img) {
+			return true
+		}
+	}
+	return false
+}
+
 func (v *view) decide(rows []*checkedRow) {
 	q := v.of.checked.q
 	for _, r := range rows {
-		related, filtered := r.related.Filter(q, v.checks)
+		related, filtered := r.related.Filter(q, r.img.row, &v.rules)
 		if filtered == nest.Whole {
 			continue
 		}
-		v.lacking = v.lacking || filtered == nest.Lacking
-		json := related.Render(q, r.img.row, v.of.maxBytes)
+		v.filtered = max(v.filtered, filtered)
+		rendered := related.Render(q, r.img.row, v.of.maxBytes)
 		img := r.reduced.Load()
-		if img == nil || !bytes.Equal(img.json, json) {
-			img = imageOf(r.img.row, r.img.key, nil)
-			img.json = json
+		if img == nil || !bytes.Equal(img.json, rendered.JSON) {
+			img = r.img.withIncludes(rendered)
 			r.reduced.Store(img)
 		}
 		// Spare rows may be larger than those that they replace, and the JSON is cut at the limit.
-		v.lacking = v.lacking || len(json) > v.of.maxBytes
+		if len(rendered.JSON) > v.of.maxBytes {
+			v.filtered = max(v.filtered, nest.Lacking)
+		}
 		v.reduce(r, img)
 	}
 }
@@ -135,7 +153,8 @@ func (v *view) compose() {
 	w.slots = slices.Clone(w.slots)
 	for i, r := range v.of.checked.rows {
 		if img := v.reduced[r]; img != nil {
-			w.sum += img.checksum() - r.img.checksum()
+			w.hide(r.img)
+			w.show(img)
 			w.slots[i].img = img
 		}
 	}

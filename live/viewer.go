@@ -5,6 +5,9 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/live/internal/gate"
+	"github.com/tidewire/tidewire/live/internal/nest"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
 )
 
 // viewer is what the [gated] strategy keeps for an entry.
@@ -20,13 +23,14 @@ type viewer struct {
 	shows view
 	// revoking are the checks of an outdated gate, on their way from revokeLocked to showRevoked.
 	// Only the entry's worker uses them.
-	revoking gate.Checks
+	revoking []*query.Sets
 
 	// Guarded by the entry's mu.
 	shared    *sharedResult // that has it as a viewer, or nil
 	following bool          // the gate is open and decided, so it takes the shared entry's versions
 	counted   *sharedResult // in whose inUse it is counted, or nil
 	alone     int           // how many of the next reads read the whole result
+	wide      int           // how many of the next gates do without proofs
 	overtaken int
 	// lastMark waits for behind, a mark of the shared entry, and then for the gate.
 	lastMark, behind *Mark
@@ -117,14 +121,14 @@ func (v *viewer) admit(res *result) (first view, ok bool) {
 	if shared := v.joinedShared(); shared != nil {
 		// The version is taken before the gate is checked, so the gate has seen all its commits.
 		if latest := shared.latest.Load(); latest != nil {
-			first = newView(latest, res.checks)
+			first = newView(latest, nest.Rules{Exact: res.checks})
 		}
 	}
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	switch {
-	case first.lacking:
-		v.alone = max(v.alone, undecidableReads)
+	case first.lacking():
+		v.fallBackLocked(first)
 	case first.of != nil && !en.read.blocked():
 		v.following = true
 		v.overtaken = 0
@@ -155,8 +159,8 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 	}
 	next := previous.next(version)
 	v.shows = next
-	if next.lacking {
-		v.leaveToDatabase()
+	if next.lacking() {
+		v.leaveToDatabase(next)
 		return
 	}
 	en.logMu.Lock()
@@ -171,6 +175,9 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 		f = en.relayLocked(version.of.en, f)
 	default:
 		en.relayed = relayed{}
+		if next.hidesFrom(old) { // A client that resumes must not be sent what is now hidden.
+			en.forgetLocked()
+		}
 		f, changed = en.patchLocked(old.succeed(next.win))
 		if changed && (identical || !continuous) { // Only a reduced view has a log of its own.
 			en.forgetLocked()
@@ -182,13 +189,23 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 	}
 }
 
-// leaveToDatabase has the viewer read its own result, because its checks cannot decide a version.
-// If that read is slow, it shows as much of the version as they allow.
-func (v *viewer) leaveToDatabase() {
+// fallBackLocked chooses how a viewer is read whose checks cannot decide a view. If a proof has too
+// many rows, the actor's side of the rule may still have few.
+func (v *viewer) fallBackLocked(undecided view) {
+	if g := v.inner.gate; undecided.filtered == nest.Unproved && g != nil && !g.Wide {
+		v.wide = undecidableReads
+	} else {
+		v.alone = max(v.alone, undecidableReads)
+	}
+}
+
+// leaveToDatabase has the viewer read again, because its checks cannot decide a version. If that
+// read is slow, it shows as much of the version as they allow.
+func (v *viewer) leaveToDatabase(undecided view) {
 	en := v.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	v.alone = max(v.alone, undecidableReads)
+	v.fallBackLocked(undecided)
 	en.rereadLocked()
 	en.hurryLocked()
 	v.inner.revokeSoonLocked()
@@ -196,7 +213,7 @@ func (v *viewer) leaveToDatabase() {
 
 // withoutRevoked returns the window without the included rows that the checks of an outdated gate
 // deny. The caller holds publishing.
-func (v *viewer) withoutRevoked(outdated gate.Checks) *window {
+func (v *viewer) withoutRevoked(outdated []*query.Sets) *window {
 	en := v.en
 	if v.shows.of == nil && !en.win.borrowed && en.win.tree != nil { // It was read alone.
 		own := versionOf(en, en.win.q)
@@ -206,7 +223,30 @@ func (v *viewer) withoutRevoked(outdated gate.Checks) *window {
 	if v.shows.of == nil {
 		return en.win
 	}
-	return newView(v.shows.of, v.shows.checks.RevokedBy(outdated)).win
+	rules := nest.Rules{Exact: v.shows.rules.Exact, Later: outdated, Present: v.presentProofs()}
+	// A result that was read alone has no proofs. After an outage it is stale, and waits for its
+	// read.
+	rules.Lenient = rules.Exact == nil && en.Stale()
+	return newView(v.shows.of, rules).win
+}
+
+// presentProofs pins the proofs of what the viewer shows, which its shared entry may have left
+// behind, and returns those that have changed.
+func (v *viewer) presentProofs() nest.Present {
+	checked := v.shows.of.checked
+	if !plans.Of(checked.q).HasProofs {
+		return nil
+	}
+	rows := make([]nest.Related, len(checked.rows))
+	for i, r := range checked.rows {
+		rows[i] = r.related
+	}
+	v.en.e.dependents.mu.Lock()
+	defer v.en.e.dependents.mu.Unlock()
+	if v.en.dead.Load() {
+		return nil
+	}
+	return v.inner.pinLocked(rows)
 }
 
 // markBehind returns a mark that a viewer passes after a mark of its shared entry. The gate may

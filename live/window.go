@@ -39,13 +39,21 @@ func imageOf(r row.Row, key row.Value, p *row.Projection) *image {
 	return i
 }
 
+// withIncludes returns the same row as it was rendered with its includes.
+func (i *image) withIncludes(rendered nest.Rendered) *image {
+	img := imageOf(i.row, i.key, nil)
+	img.json = rendered.JSON
+	img.sum = rendered.Checksum
+	img.size += len(img.json)
+	return img
+}
+
 // object returns the row as JSON.
 func (i *image) object() []byte {
+	if i.projection == nil { // a row with includes, which is rendered when it is made
+		return i.json
+	}
 	i.once.Do(func() {
-		if i.projection == nil { // a row with includes, whose JSON is set when it is made
-			i.sum = row.Checksum(row.CanonicalRow(i.json))
-			return
-		}
 		i.json = i.projection.AppendJSON(nil, i.row)
 		i.sum = i.projection.Checksum(i.json)
 	})
@@ -85,10 +93,22 @@ type window struct {
 	byKey    map[row.Value]*image // nil while there are few rows
 	// complete means that the result has no other rows. Otherwise the window has all rows up to
 	// boundary, and the rows behind it are unknown.
-	complete bool
-	boundary row.Row
-	sum      uint64 // of the rows shown
-	bytes    int
+	complete  bool
+	boundary  row.Row
+	sum       uint64 // of the rows shown
+	jsonBytes int    // likewise
+	bytes     int
+}
+
+// show counts a row among those that clients see, and hide undoes that.
+func (w *window) show(img *image) {
+	w.sum += img.checksum()
+	w.jsonBytes += len(img.json)
+}
+
+func (w *window) hide(img *image) {
+	w.sum -= img.checksum()
+	w.jsonBytes -= len(img.json)
 }
 
 func slackOf(limit int) int { return max(16, limit/2) }
@@ -113,7 +133,7 @@ func newOwnedWindow(owner *Entry, q *query.Query, images []*image, complete bool
 	}
 	for i := range w.shown() {
 		w.slots[i].shown = true
-		w.sum += w.slots[i].img.checksum()
+		w.show(w.slots[i].img)
 	}
 	return w
 }
@@ -256,7 +276,7 @@ func (c change) take(t touch) change {
 		wasShown = w.slots[i].shown
 		w.bytes -= old.size
 		if wasShown {
-			w.sum -= old.checksum()
+			w.hide(old)
 		}
 		if img != nil && (w.q.Order == nil || w.q.Order.Compare(old.row, img.row) == 0) && sameKey(w.q.Table, old.row, img.row) {
 			return c.replace(i, img)
@@ -294,7 +314,7 @@ func (c change) replace(i int, img *image) change {
 	w.note(img)
 	w.bytes += img.size
 	if s.shown {
-		w.sum += img.checksum()
+		w.show(img)
 		if !bytes.Equal(old.object(), img.object()) {
 			c.puts = append(c.puts, op{img: img, old: old})
 		}
@@ -310,7 +330,7 @@ func (c change) moveEnd(n int) change {
 	for i := n; i < len(w.slots); i++ {
 		if s := &w.slots[i]; s.shown {
 			s.shown = false
-			w.sum -= s.img.checksum()
+			w.hide(s.img)
 			c.dels = append(c.dels, op{key: s.img.row})
 		} else if !s.fresh {
 			break
@@ -322,7 +342,7 @@ func (c change) moveEnd(n int) change {
 				break
 			}
 			s.shown = true
-			w.sum += s.img.checksum()
+			w.show(s.img)
 			c.puts = append(c.puts, op{img: s.img})
 		}
 	}
@@ -339,7 +359,7 @@ func (c change) showFresh(n int) change {
 		s.shown = i < n
 		old := c.moved[img]
 		if s.shown {
-			w.sum += img.checksum()
+			w.show(img)
 			c.puts = append(c.puts, w.put(img, old, 0))
 		}
 		switch {

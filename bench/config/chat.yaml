@@ -1,4 +1,6 @@
 # The team chat: a rule on every table, and the five queries of one screen.
+profiling: true # for the live heap
+backend_keys: [{name: bench, key: bench-admin-key-of-at-least-32-bytes, role: admin}]
 entities:
   - name: member
     from: member

@@ -58,6 +58,9 @@ func (c *explainCmd) Run(ctx context.Context, p *program) error {
 	for _, step := range x.Steps {
 		lines = append(lines, map[bool]string{true: "pass  ", false: "FAIL  "}[step.Holds]+strings.Repeat("  ", step.Depth)+step.Text)
 	}
+	for _, cost := range x.Costs {
+		lines = append(lines, "cost  "+cost)
+	}
 	_, err = fmt.Fprintln(p.stdout, strings.Join(lines, "\n"))
 	return err
 }

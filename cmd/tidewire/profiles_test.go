@@ -33,7 +33,7 @@ func TestProfilesNeedTheSettingAndAnAdminKey(t *testing.T) {
 			t.Errorf("%s with the password %s = %d, want 401", path, key, status)
 		}
 	}
-	for name, sampleType := range map[string]string{"heap": "inuse_space", "cpu?seconds=1": "nanoseconds"} {
+	for name, sampleType := range map[string]string{"heap": "inuse_space", "cpu?seconds=1": "nanoseconds", "mutex?seconds=1": "contentions"} {
 		profile := orPanic(io.ReadAll(orPanic(gzip.NewReader(withPassword(reloadKey, "/v1/profiles/"+name).Body))))
 		if !strings.Contains(string(profile), sampleType) {
 			t.Errorf("the profile %s has no samples of %s", name, sampleType)

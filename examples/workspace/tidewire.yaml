@@ -44,8 +44,9 @@ entities:
   - name: author # guests see names, but no addresses
     from: users
     visible: >-
-      id IN (SELECT user_id FROM members
-      WHERE organization_id IN (SELECT organization_id FROM VISIBLE conversation))
+      id IN (SELECT user_id FROM members WHERE organization_id IN VISIBLE workspace OR
+      organization_id IN (SELECT c.organization_id FROM links l JOIN conversations c
+      ON c.id = l.conversation_id WHERE l.id = $actor.link AND l.expires_at > $now))
     columns: [name]
   - name: member
     from: members

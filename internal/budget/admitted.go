@@ -1,6 +1,9 @@
 package budget
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 type admittedKey struct{}
 
@@ -12,3 +15,6 @@ func WithAdmission(ctx context.Context) context.Context {
 
 // HasAdmission reports whether a context comes from [WithAdmission].
 func HasAdmission(ctx context.Context) bool { return ctx.Value(admittedKey{}) != nil }
+
+// ErrBehind means that a node admits no new subscription until it has caught up with its feed.
+var ErrBehind = errors.New("the node is overloaded, and behind its database")

@@ -37,28 +37,13 @@ func diffObjects(before, after []byte, depth int) []byte {
 	if !oldOK || !nowOK || !sameNames(old, now) {
 		return nil
 	}
-	set, in := []byte(`"set":{`), []byte(`"in":{`)
+	var object Object
 	for i, m := range now {
-		if bytes.Equal(old[i].value, m.value) {
-			continue
-		}
-		if change := diff(old[i].value, m.value, depth); change != nil {
-			in = appendMember(in, m.name, change)
-		} else {
-			set = appendMember(set, m.name, m.value)
+		if !bytes.Equal(old[i].value, m.value) {
+			object.Change(m.name, m.value, diff(old[i].value, m.value, depth))
 		}
 	}
-	change := []byte{'{'}
-	for _, part := range [...][]byte{set, in} {
-		if part[len(part)-1] != '{' {
-			change = append(separate(change), part...)
-			change = append(change, '}')
-		}
-	}
-	if len(change) == 1 { // the texts differ in white space around the object
-		return nil
-	}
-	return append(change, '}')
+	return object.End() // It is nil if the texts differ in white space around the object.
 }
 
 // sameNames reports whether two objects have the same names in the same order, and whether a name
@@ -108,15 +93,12 @@ func diffArrays(before, after []byte, depth int) []byte {
 			used[from] = true
 			change = diff(old[from], element, depth)
 		}
-		if change == nil {
-			items.Put(element)
-			continue
+		items.Change(from, element, change)
+		if change != nil {
+			next = from + 1
 		}
-		items.edit(from, change)
-		next = from + 1
 	}
-	change := append([]byte(`{"items":`), items.End()...)
-	return append(change, '}')
+	return items.AsChange()
 }
 
 // matchEqual returns the index of an equal earlier element for each new one, or -1, and which

@@ -26,8 +26,13 @@ func (w *Items) Put(value []byte) {
 	w.text = append(w.text, '}')
 }
 
-// edit adds the earlier element at an index, with a change.
-func (w *Items) edit(index int, change []byte) {
+// Change adds the earlier element at an index, with a change. It adds the value instead if the
+// change is nil or no shorter.
+func (w *Items) Change(index int, value, change []byte) {
+	if change == nil || len(change) >= len(value) {
+		w.Put(value)
+		return
+	}
 	w.flush()
 	w.text = append(separate(w.text), `{"from":`...)
 	w.text = strconv.AppendInt(w.text, int64(index), 10)
@@ -54,4 +59,10 @@ func (w *Items) flush() {
 func (w *Items) End() []byte {
 	w.flush()
 	return append(w.text, ']')
+}
+
+// AsChange is [Items.End] for the change of an array.
+func (w *Items) AsChange() []byte {
+	change := append([]byte(`{"items":`), w.End()...)
+	return append(change, '}')
 }

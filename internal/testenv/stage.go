@@ -23,6 +23,9 @@ const DeferredTo = "testenv: runs with -run, or in make "
 // defersTests reports whether this run leaves tests to later stages. A test that was asked for by
 // name runs whatever it needs, which is also how the later stages run it.
 func defersTests() bool {
+	if !testing.Testing() { // The benchmarks use the servers too, and have no flags of a test.
+		return false
+	}
 	isNamed := flag.Lookup("test.run").Value.String() != ""
 	isBenchmark := flag.Lookup("test.bench").Value.String() != ""
 	return !isNamed && !isBenchmark && !Long() && !Speed()

@@ -13,6 +13,9 @@ import (
 var (
 	// RevokeAfter is how long revoked rows wait for the read that would remove them.
 	RevokeAfter = &Deadline{usual: 150 * time.Millisecond}
+	// FeedSilence is added to the time without a transaction after which a node is no longer taken
+	// to be merely overloaded.
+	FeedSilence = &Deadline{}
 	// MaxAlign bounds how long one subscription pauses results, which other clients may share.
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
 	// OldRows bounds how long an open write waits for the old versions of its rows. That read may

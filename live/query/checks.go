@@ -80,13 +80,16 @@ func (c *compiler) checkFor(n *Nested) *Query {
 
 // readChecked makes an include keep the columns that its check reads, and follow their changes.
 func (n *Nested) readChecked(check *Query) {
-	checked := row.Mask{}
-	for i := range n.Query.Table.Columns {
-		if check.Filter.Has(i) {
-			checked = checked.With(i)
-			n.Query.Reads = n.Query.Reads.With(i)
-			n.Query.Filter = n.Query.Filter.With(i)
+	plan := plans.Of(n)
+	plan.Checked = row.Mask{}
+	plan.CheckedByLinks = len(plan.Comparable) == len(n.Links)
+	for i, column := range n.Query.Table.Columns {
+		if !check.Filter.Has(i) {
+			continue
 		}
+		plan.Checked = plan.Checked.With(i)
+		plan.CheckedByLinks = plan.CheckedByLinks && linksColumn(n.Links, i) && equalMeansSame(column.Type.Collation)
+		n.Query.Reads = n.Query.Reads.With(i)
+		n.Query.Filter = n.Query.Filter.With(i)
 	}
-	plans.Of(n).Checked = checked
 }

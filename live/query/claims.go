@@ -132,5 +132,5 @@ func compareJSON(left json.RawMessage, o op, right json.RawMessage) Truth {
 			return Unknown
 		}
 	}
-	return (&bound{op: o, exact: true, col: 0, col2: 1}).eval(pair)
+	return (&bound{boundTest: boundTest{op: o, exact: true, col: 0, col2: 1}}).eval(pair)
 }

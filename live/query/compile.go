@@ -114,7 +114,7 @@ type node struct {
 	collate  row.Collation
 	sub      *subquery
 	guard    *node  // in a guarded statement, the node is evaluated only where this holds
-	optional bool   // a list that is NULL allows every row
+	optional bool   // the list has the values of a watch, and allows every row if they are unknown
 	bytes    bool   // text is compared by its bytes, as in [row.OrderKey]
 	role     string // of a constant: in a statement it holds only under this role
 	// clock is set if col2 is the clock and [Sets] can decide the leaf. Such a leaf is exact only

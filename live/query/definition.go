@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -165,6 +166,8 @@ type Query struct {
 	dnf    [][]*node // the predicate in disjunctive normal form; nil if that would be too large
 	order  []row.OrderKey
 	params []param // by name
+	// firstBound lends later bounds the parts that their inputs leave the same. It may be nil.
+	firstBound *atomic.Pointer[bound]
 
 	orders map[string][]row.OrderKey // by name; the default has none
 	// includeKeys are the terms of those orders that name includes.
@@ -203,7 +206,8 @@ func Compile(def Definition, table *row.Table) (*Query, error) {
 // CompileWith is [Compile] for a definition that may have subqueries and call rules.
 func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, error) {
 	q := &Query{Definition: def, Table: table}
-	compile := (&compiler{q: q, catalog: catalog}).compile
+	noting, replaying := catalog.recording()
+	compile := (&compiler{q: q, catalog: noting}).compile
 	if sqlinfo.IsUndescribed(table) {
 		compile = (&linker{q: q, catalog: catalog, linked: map[string]bool{}}).link
 	}
@@ -218,7 +222,11 @@ func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, err
 	if plans.Of(q).ClockLiteral != "" {
 		q.Definition.Every = assumedEvery
 	}
-	plans.Of(q).Split = splitter{whole: q, def: def, table: table, catalog: catalog}.split
+	parts := splitter{whole: q, def: def, table: table, catalog: catalog}
+	plans.Of(q).Split = parts.split
+	plans.Of(q).Prove = parts.prove
+	parts.catalog = replaying
+	plans.Of(q).Cost = parts.cost
 	return q, nil
 }
 
@@ -306,6 +314,7 @@ func (c *compiler) compile() error {
 	if err := c.paginate(); err != nil {
 		return err
 	}
+	q.planFields()
 	q.dnf = disjunctiveForm(q.where)
 	for _, k := range t.Key {
 		q.Reads = q.Reads.With(k)
@@ -393,12 +402,16 @@ func (c *compiler) orderKeys(text string) (keys []row.OrderKey, err error) {
 	}
 	for _, i := range t.Key {
 		if !seen[i] {
-			// ties are broken by bytes if only the database knows the order of the collation
-			typ := t.Columns[i].Type
-			keys = append(keys, row.OrderKey{Column: i, Bytes: !typ.Collation.Ordered(), NullsFirst: t.Engine == row.SQLite})
+			keys = append(keys, tieBreaker(t, i))
 		}
 	}
 	return keys, nil
+}
+
+// tieBreaker returns a column of the primary key as the end of an order. It compares bytes if only
+// the database knows the order of the collation.
+func tieBreaker(t *row.Table, column int) row.OrderKey {
+	return row.OrderKey{Column: column, Bytes: !t.Columns[column].Type.Collation.Ordered(), NullsFirst: t.Engine == row.SQLite}
 }
 
 func (c *compiler) orderBy() (err error) {

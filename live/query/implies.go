@@ -43,9 +43,6 @@ func every[T any](all []T, holds func(T) bool) bool {
 }
 
 func (b *bound) leafImplies(other *bound) bool {
-	if b.sub != nil || other.sub != nil { // Only bounds of one include and input come with subqueries.
-		return b.sub != nil && other.sub != nil && b.op == other.op && slices.Equal(b.sub.sources, other.sub.sources)
-	}
 	if b.col != other.col || b.col2 != other.col2 || b.collate != other.collate || b.bare != other.bare {
 		return false
 	}

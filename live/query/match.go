@@ -48,6 +48,14 @@ type boundPlan = plans.Attachment[plans.Bound]
 
 // bound is a node with its values.
 type bound struct {
+	boundTest
+	list []row.Value // sorted, without NULL
+	kids []*bound
+	sub  *boundSubquery
+}
+
+// boundTest is the part of a [bound] that == compares.
+type boundTest struct {
 	op      op
 	exact   bool
 	bare    bool // as in node
@@ -58,16 +66,57 @@ type bound struct {
 	col     int
 	col2    int
 	value   row.Value
-	list    []row.Value // sorted, without NULL
 	like    *like.Pattern
-	kids    []*bound
-	sub     *boundSubquery
 	clock   *clockTest
 }
 
 // Bind gives a query its parameters. If the predicate cannot use the input, the error wraps
 // [ErrInput].
 func (q *Query) Bind(in Input) (*Bound, error) {
+	b, err := q.bind(in)
+	if err == nil {
+		b.shareParts()
+	}
+	return b, err
+}
+
+// shareParts replaces the parts of a new bound that equal those of the query's first. Results keep
+// a dozen bounds each, and most of a rule is the same for every actor.
+func (b *Bound) shareParts() {
+	first := b.Query.firstBound
+	if first == nil {
+		return
+	}
+	if known := first.Load(); known != nil {
+		b.where = b.where.sharing(known)
+	} else {
+		first.Store(b.where)
+	}
+}
+
+// sharing returns other if it equals b, and else b with other's equal parts. Either may be nil.
+func (b *bound) sharing(other *bound) *bound {
+	if b == nil || other == nil || b.boundTest != other.boundTest || len(b.kids) != len(other.kids) {
+		return b
+	}
+	for i, kid := range b.kids {
+		b.kids[i] = kid.sharing(other.kids[i])
+	}
+	if (b.sub == nil) != (other.sub == nil) {
+		return b
+	}
+	if b.sub != nil {
+		b.sub.where = b.sub.where.sharing(other.sub.where)
+		b.sub.link = b.sub.link.sharing(other.sub.link)
+		return b
+	}
+	if slices.Equal(b.kids, other.kids) && slices.Equal(b.list, other.list) {
+		return other
+	}
+	return b
+}
+
+func (q *Query) bind(in Input) (*Bound, error) {
 	b := &Bound{Query: q, Input: in}
 	values, err := in.values()
 	if err != nil {
@@ -88,7 +137,7 @@ func (q *Query) Bind(in Input) (*Bound, error) {
 }
 
 func (in values) bind(n *node) (b *bound, err error) {
-	b = &bound{op: n.op, exact: n.exact, bare: n.bare, collate: n.collate, col: n.col, col2: n.col2, clock: n.clock}
+	b = &bound{boundTest: boundTest{op: n.op, exact: n.exact, bare: n.bare, collate: n.collate, col: n.col, col2: n.col2, clock: n.clock}}
 	for _, kid := range n.kids {
 		k, err := in.bind(kid)
 		if err != nil {
@@ -154,6 +203,10 @@ func (in values) bind(n *node) (b *bound, err error) {
 }
 
 func (in values) bindList(n *node, b *bound) error {
+	if n.optional { // [Sets.Bind] has the values.
+		b.op, b.known = opConst, True
+		return nil
+	}
 	var values []row.Value
 	if n.byList {
 		list, given, err := in.list(n.arg)
@@ -161,7 +214,7 @@ func (in values) bindList(n *node, b *bound) error {
 			return err
 		}
 		if !given {
-			b.op, b.known = opConst, max(Unknown, truth(n.optional))
+			b.op, b.known = opConst, Unknown
 			return nil
 		}
 		values = list
@@ -174,6 +227,12 @@ func (in values) bindList(n *node, b *bound) error {
 			values = append(values, v)
 		}
 	}
+	b.setList(values)
+	return nil
+}
+
+// setList gives an IN or NOT IN its values.
+func (b *bound) setList(values []row.Value) {
 	for _, v := range values {
 		if v.IsNull() {
 			b.null = true
@@ -181,14 +240,13 @@ func (in values) bindList(n *node, b *bound) error {
 			b.list = append(b.list, v)
 		}
 	}
-	compare := func(x, y row.Value) int { return row.Compare(x, y, n.collate) }
+	compare := func(x, y row.Value) int { return row.Compare(x, y, b.collate) }
 	slices.SortFunc(b.list, compare)
 	b.list = slices.CompactFunc(b.list, func(x, y row.Value) bool { return compare(x, y) == 0 })
 	b.list = slices.Clone(b.list) // without spare capacity, as results keep it
 	if len(values) == 0 {         // an empty list decides for every row, even for NULL
-		b.op, b.known = opConst, truth(n.op == opNotIn)
+		b.op, b.known = opConst, truth(b.op == opNotIn)
 	}
-	return nil
 }
 
 // Match evaluates the predicate for a row. All columns in [Query.Filter] must be known. If the

@@ -53,6 +53,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	from.sql = slices.Concat([]any{"WITH _set(v) AS ("}, from.sql, []any{") SELECT DISTINCT " + value + ` AS "value" FROM _set`})
 	src := c.sourceOf(&row.Table{Name: row.Name{Table: "set " + t.Set}, Engine: c.q.Table.Engine, Columns: []row.Column{{Name: "value", Type: typ}}, Key: []int{0}}, nil)
 	src.derived = from
+	src.inRule = c.inAccessRule()
 	n := c.leaf([]op{opExists, opNotExists}[bit(not)])
 	n.exact, n.sub = false, &subquery{sources: []*source{src}, where: conjunction(nil), result: src.base, presumed: c.part != "where"}
 	n.sub.link = c.markExpressions(c.compare(t.Left, opEq, syntax.Operand{Kind: syntax.IsColumn, Text: src.table.Table, Pos: t.Pos, Resolved: true, Term: src.base}))

@@ -43,6 +43,7 @@ func (s *Sets) RevokedSince(before *Sets) *Revocation {
 	}
 	v := &Revocation{q: q, before: &Sets{bound: owner, sets: before.sets}, now: &Sets{bound: owner, sets: s.sets}, groups: map[row.Value]bool{}}
 	v.before.at = plans.Of(before).ReadAt
+	plans.Of(v.now).Evidence = plans.Of(s).Evidence
 	in, invalid := s.bound.Input.values()
 	for _, a := range owner.Query.accessRules {
 		where, err := in.bind(a.where)
@@ -50,7 +51,8 @@ func (s *Sets) RevokedSince(before *Sets) *Revocation {
 			v.all = true
 			break
 		}
-		rule := boundRule{source: a.source, where: where}
+		// The sets do not show whether a proof has changed.
+		rule := boundRule{source: a.source, where: where, narrowed: plans.Of(s).Evidence != nil}
 		v.inspect(&rule, where, false)
 		if v.rules = append(v.rules, rule); q.Definition.Derived() {
 			v.findGroups(rule)

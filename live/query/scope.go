@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
@@ -28,6 +29,7 @@ type source struct {
 	lookup *lookup
 
 	evaluated, negated bool // see [plans.Source]
+	inRule             bool // an access rule reads it, or applies to it
 	unread             bool // see [plans.Unread]
 
 	derived  *derived // nil for a stored table
@@ -52,6 +54,10 @@ type scope struct {
 
 func (q *Query) addSource(t *row.Table) *source {
 	s := &source{table: t, index: len(q.sources), base: len(q.terms)}
+	if s.index == 0 {
+		q.firstBound = new(atomic.Pointer[bound])
+		plans.Of(q).ByKeys = q.byKeys
+	}
 	q.sources = append(q.sources, s)
 	for _, c := range t.Columns {
 		q.terms = append(q.terms, term{Column: c, source: s})

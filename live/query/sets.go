@@ -1,10 +1,8 @@
 package query
 
 import (
-	"encoding/json"
-	"iter"
-	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -15,8 +13,7 @@ import (
 // not safe for concurrent use.
 type Sets struct {
 	bound *Bound
-	sets  []*set  // by source; nil where the rows are unknown
-	terms row.Row // the current row of each source, side by side
+	sets  []*set // by source; nil where the rows are unknown
 
 	filter  *sourceFilter // of an aggregation, made on first use
 	updates []update      // of rows that sets lacks
@@ -73,49 +70,35 @@ func (s *Sets) Route() (*Bound, error) {
 
 // Bind binds the query of a watch. Earlier watches that are not loaded do not narrow it.
 func (s *Sets) Bind(w *Watch) (*Bound, error) {
-	if len(w.sets) == 0 {
-		return s.bindLike(w, s.bound.Input)
-	}
-	in, err := s.bound.Input.values()
+	b, err := w.Query.bind(s.bound.Input)
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range w.sets {
-		in[p.name] = s.list(s.bound.Query.watches[p.watch].source, p.column)
-	}
-	text, err := json.Marshal(in)
-	if err != nil {
-		return nil, err
-	}
-	return s.bindLike(w, Input{Text: string(text)})
+	b.guarded = s.bound.guarded
+	s.fillLists(w, w.Query.where, b.where)
+	b.shareParts()
+	return b, nil
 }
 
-// bindLike binds a watch, guarded if the result is.
-func (s *Sets) bindLike(w *Watch, in Input) (*Bound, error) {
-	b, err := w.Query.Bind(in)
-	return b.guardedIf(s.bound.guarded), err
-}
-
-// list returns the values of a column as JSON. It is nil if they are unknown, or if JSON cannot
-// carry one of them exactly.
-func (s *Sets) list(of *source, column int) json.RawMessage {
-	if s.sets[of.index] == nil {
-		return nil
+// fillLists gives the leaves that compare with an earlier watch its values, if they are known.
+func (s *Sets) fillLists(w *Watch, n *node, b *bound) {
+	for i, kid := range n.kids {
+		s.fillLists(w, kid, b.kids[i])
 	}
-	typ := wide(of.table.Columns[column].Type)
-	distinct := map[string]bool{}
-	for _, r := range s.sets[of.index].rows {
-		raw := row.AppendJSON(nil, typ, r[column])
-		if v, err := values(nil).value(arg{typ: typ}, raw); err != nil || v != r[column] {
-			return nil
-		}
-		distinct[string(raw)] = true
+	p, found := w.setOf(n)
+	if !found {
+		return
 	}
-	out := []byte{'['}
-	for i, text := range slices.Sorted(maps.Keys(distinct)) {
-		out = append(append(out, ","[:min(i, 1)]...), text...)
+	earlier := s.sets[s.bound.Query.watches[p.watch].source.index]
+	if earlier == nil {
+		return
 	}
-	return append(out, ']')
+	list := make([]row.Value, 0, len(earlier.rows))
+	for _, r := range earlier.rows {
+		list = append(list, r[p.column])
+	}
+	b.op = opIn
+	b.setList(list)
 }
 
 // maxSteps bounds the rows that one call of [Sets.Match] visits.
@@ -127,17 +110,24 @@ func (s *Sets) Match(r row.Row) Truth { return s.match(s.bound.Query.sources[0],
 
 // match evaluates a condition for a row of a source.
 func (s *Sets) match(of *source, where *bound, r row.Row) Truth {
-	if s.terms == nil {
-		s.terms = make(row.Row, len(s.bound.Query.terms))
-	}
-	copy(s.terms[of.base:], r)
-	return (&evaluation{s, maxSteps}).holds(where)
+	e := evaluations.Get().(*evaluation)
+	defer evaluations.Put(e)
+	size := len(s.bound.Query.terms)
+	*e = evaluation{Sets: s, steps: maxSteps, terms: slices.Grow(e.terms[:0], size)[:size]}
+	copy(e.terms[of.base:], r)
+	verdict := e.holds(where)
+	clear(e.terms)
+	e.Sets = nil
+	return verdict
 }
 
 type evaluation struct {
 	*Sets
 	steps int
+	terms row.Row // the current row of each source, side by side
 }
+
+var evaluations = sync.Pool{New: func() any { return new(evaluation) }}
 
 // holds treats SQL's unknown as false, which negation normal form allows.
 func (e *evaluation) holds(b *bound) Truth {
@@ -183,24 +173,30 @@ func (e *evaluation) exists(b *bound, i int) Truth {
 		return min(linked, e.holds(sub.where))
 	}
 	src := sub.sources[i]
-	set := e.sets[src.index]
-	if set == nil {
-		return Unknown
-	}
-	rows := maps.Values(set.rows)
-	if src.lookup != nil {
-		rows = set.find(src, e.terms[src.lookup.term])
-	}
 	out := False
-	for r := range rows {
-		if e.steps--; e.steps < 0 {
-			return Unknown
+	// try reports whether the search goes on after a row.
+	try := func(r row.Row) bool {
+		e.steps--
+		if e.steps < 0 {
+			out = Unknown
+			return false
 		}
 		copy(e.terms[src.base:], r)
-		if out = max(out, e.exists(b, i+1)); out == True {
-			break
-		}
+		out = max(out, e.exists(b, i+1))
+		return out != True
 	}
+	if set := e.sets[src.index]; set != nil {
+		set.search(src, e.terms, try)
+		return out
+	}
+	proof := plans.Of(e.Sets).Evidence
+	if proof == nil || src.index >= len(proof.Sources) {
+		return Unknown
+	}
+	if !proof.Sources[src.index].Complete {
+		out = Unknown
+	}
+	every(proof.Sources[src.index].Rows, try)
 	return out
 }
 
@@ -239,19 +235,26 @@ func conjuncts(n *node) (out []*node) {
 // such a set, but each would keep an index of its own.
 const maxScanned = 128
 
-// find returns the rows that have a value in the column of the source's lookup.
-func (s *set) find(of *source, v row.Value) iter.Seq[row.Row] {
-	column := of.lookup.column
-	collation := of.table.Columns[column].Type.Collation
-	v = row.Canonical(v, collation)
-	if len(s.rows) <= maxScanned {
-		return func(yield func(row.Row) bool) {
-			for _, r := range s.rows {
-				if row.Canonical(r[column], collation) == v && !yield(r) {
-					return
-				}
+// search calls try with the rows that fit the source's lookup, until it returns false.
+func (s *set) search(of *source, terms row.Row, try func(row.Row) bool) {
+	if of.lookup == nil {
+		for _, r := range s.rows {
+			if !try(r) {
+				return
 			}
 		}
+		return
+	}
+	column := of.lookup.column
+	collation := of.table.Columns[column].Type.Collation
+	v := row.Canonical(terms[of.lookup.term], collation)
+	if len(s.rows) <= maxScanned {
+		for _, r := range s.rows {
+			if row.Canonical(r[column], collation) == v && !try(r) {
+				return
+			}
+		}
+		return
 	}
 	if s.index == nil {
 		s.index = make(map[row.Value][]row.Row, len(s.rows))
@@ -260,7 +263,7 @@ func (s *set) find(of *source, v row.Value) iter.Seq[row.Row] {
 			s.index[key] = append(s.index[key], r)
 		}
 	}
-	return slices.Values(s.index[v])
+	every(s.index[v], try)
 }
 
 // boundSubquery is a subquery with its values.

@@ -167,12 +167,17 @@ func (s splitter) split() *plans.Split[Query] {
 	if len(d.gated) > 0 {
 		gatedOnly = s.assemble(d)
 	}
-	if checks == nil || gatedOnly != nil && !perActor(gatedOnly) {
+	if gatedOnly != nil && !perActor(gatedOnly) {
 		return gatedOnly
 	}
-	s.lifted = checks
-	if checked := s.assemble(d); checked != nil && !perActor(checked) {
-		return checked
+	if checks != nil {
+		s.lifted = checks
+		if checked := s.assemble(d); checked != nil && !perActor(checked) {
+			return checked
+		}
+	}
+	if gatedOnly != nil && s.prove() != nil { // Proofs save more than a gate that few can share.
+		return nil
 	}
 	return gatedOnly
 }
@@ -246,6 +251,10 @@ func (s splitter) assemble(d division) *plans.Split[Query] {
 	for _, p := range s.whole.InputParams() {
 		reads[p.Name] = true
 	}
+	checks, err := s.proveChecks(shared)
+	if err != nil {
+		return nil
+	}
 	var empty row.Row
 	if s.def.Derived() {
 		empty = s.whole.sources[0].derived.owner.emptyTotals
@@ -256,7 +265,8 @@ func (s splitter) assemble(d division) *plans.Split[Query] {
 		Pinned:       func(input string) (row.Row, error) { return pinnedRow(gate.Table, d.pins, Input{Text: input}) },
 		Shared:       shared,
 		SharedParams: slices.Sorted(maps.Keys(reads)),
-		Checks:       s.lifted,
+		Checks:       checks,
+		WideChecks:   s.lifted,
 	}
 }
 
@@ -267,8 +277,10 @@ func (q *Query) pinsColumn() bool {
 	if n.op != opEq || !n.exact || n.bare || n.col2 >= 0 || n.col >= len(q.Table.Columns) {
 		return false
 	}
-	return slices.Contains([]row.Collation{row.C, row.CUTF8, row.Locale}, n.collate)
+	return equalMeansSame(n.collate)
 }
+
+func equalMeansSame(c row.Collation) bool { return c == row.C || c == row.CUTF8 || c == row.Locale }
 
 // gatedBy reports whether memory can decide the predicate from the actor and pinned columns.
 func (q *Query) gatedBy(pins []*node) bool {

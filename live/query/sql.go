@@ -160,7 +160,9 @@ type writer struct {
 	strings.Builder
 	q       *Query
 	in      values
-	row     string // the prefix of a column
+	bound   *Bound
+	leaves  map[*node]*bound // of the bound; made when a watch needs them
+	row     string           // the prefix of a column
 	args    []any
 	nested  int // within a subquery or an expression, where every column needs its table
 	lock    bool
@@ -179,7 +181,7 @@ type writer struct {
 
 func newWriter(b *Bound) *writer {
 	in, _ := b.Input.values() // Bind has checked them
-	return &writer{q: b.Query, in: in, guarded: b.guarded, writeTime: plans.Of(b).WriteTime}
+	return &writer{q: b.Query, in: in, bound: b, guarded: b.guarded, writeTime: plans.Of(b).WriteTime}
 }
 
 func (w *writer) text(parts ...string) {
@@ -344,7 +346,7 @@ func (w *writer) leaf(n *node) {
 		w.roleTest(n.role)
 		return
 	}
-	if n.optional && string(w.in[n.arg.param]) == "null" {
+	if n.optional && w.watched(n).op == opConst && w.watched(n).known == True {
 		w.text("TRUE")
 		return
 	}
@@ -447,11 +449,28 @@ func (w *writer) truth(v row.Value) {
 	w.text(map[bool]string{true: "NULL", false: strings.ToUpper(v.String())}[v.IsNull()])
 }
 
+// watched returns the bound form of a leaf that compares with the values of a watch.
+func (w *writer) watched(n *node) *bound {
+	if w.leaves == nil {
+		w.leaves = map[*node]*bound{}
+		w.bound.where.collectLeaves(w.q.where, w.leaves)
+	}
+	return w.leaves[n]
+}
+
 func (w *writer) inList(n *node) {
 	not := n.op == opNotIn
 	var values []row.Value
 	given := true
-	if n.byList {
+	if n.optional {
+		values = w.watched(n).list
+		if w.q.Table.Engine == row.PostgreSQL {
+			w.text(" = ANY(")
+			w.cast(ArrayText(values), castName(n.arg.typ)+"[]", true)
+			w.text(")")
+			return
+		}
+	} else if n.byList {
 		values, given, _ = w.in.list(n.arg)
 		if w.q.Table.Engine == row.PostgreSQL {
 			w.text(map[bool]string{false: " = ANY(", true: " <> ALL("}[not])

@@ -94,6 +94,7 @@ func (c *compiler) from(item syntax.FromItem) *node {
 	}
 	s := c.q.addSource(c.table(name, item.Name.Kind == syntax.TokenWord && !item.Visible, pos))
 	s.negated = c.negations > 0
+	s.inRule = c.inAccessRule() || item.Visible && c.part == "where"
 	c.scope.aliases, c.scope.sources = append(c.scope.aliases, item.Alias.Text), append(c.scope.sources, s)
 	if item.Inherited {
 		return nil

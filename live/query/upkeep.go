@@ -27,8 +27,9 @@ func (c *compiler) planUpkeep(n *Nested, inc Include, each *compiler, unjoined *
 			plan.Comparable = append(plan.Comparable, plans.Link(l))
 		}
 	}
-	if plan.ReadsParent && plan.Decided && !n.Through && len(plan.Comparable) == len(n.Links) {
-		plan.Implies = boundImplies
+	plan.Paired = n.paired()
+	if plan.Paired != nil && plan.ReadsParent && plan.Decided && !n.Through && len(plan.Comparable) == len(n.Links) {
+		plan.Implies = pairImplies
 	}
 	for _, below := range n.Query.Nested {
 		plan.Params = append(plan.Params, plans.Of(below).Params...)

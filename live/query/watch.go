@@ -151,6 +151,7 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	where := q.restrict(w, facts, own)
 	inner := &Query{Definition: Definition{Name: q.Definition.Name}, Table: s.table, where: where, dnf: disjunctiveForm(where), Filter: columnsOf(where, nil), Reads: s.reads, sparse: true}
 	inner.addSource(s.table).derived = s.derived
+	plans.Of(inner).Negated = s.negated
 	keyed := true
 	for _, k := range s.table.Key {
 		inner.Reads = inner.Reads.With(k)

@@ -28,6 +28,7 @@ import (
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
@@ -322,6 +323,8 @@ func (qs *Queries) toldOf(err error) *wire.Error {
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another large result (limits.total_result_bytes)", Retry: wire.RetryLater}
 	case errors.Is(err, live.ErrBudget):
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another live query (limits.related_bytes)", Retry: wire.RetryLater}
+	case errors.Is(err, budget.ErrBehind):
+		return wire.Busy(wire.CodeDatabaseUnavailable, budget.ErrBehind.Error())
 	case errors.Is(err, live.ErrRows):
 		return wire.Errorf(wire.CodeResultTooLarge,
 			"the result exceeds the row limit of a live query, or the %d bytes of memory that limits.result_bytes allows it", qs.entryBytes())

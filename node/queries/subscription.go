@@ -180,7 +180,7 @@ func (s *subscription) read() {
 	actor := attributes(s.client.Actor())
 	s.actor = actor
 	ctx := s.queries.ctx
-	if s.queries.RelatedBytes > 0 && (s.said || s.queries.returning.has(s.returnKey())) {
+	if s.said || s.queries.RelatedBytes > 0 && s.queries.returning.has(s.returnKey()) {
 		ctx = budget.WithAdmission(ctx)
 	}
 	s.queries.work.Go(func() {

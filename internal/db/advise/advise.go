@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/rulecost"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
@@ -21,10 +22,12 @@ const largeTable = 10_000
 // maxCounted is the number of rows that package nest keeps for a count or a sum.
 const maxCounted = 200
 
-// The codes of a missing index, and of a replica identity that causes reads.
+// The codes of a missing index, of a replica identity that causes reads, and of a rule whose cost
+// grows with the tenant.
 const (
 	CodeIndex    = "QUERY_WITHOUT_INDEX"
 	CodeIdentity = "QUERY_REPLICA_IDENTITY"
+	CodeGrowth   = "RULE_GROWS_WITH_TENANT"
 )
 
 // Advisor describes each table once. Make one for each pass over the queries.
@@ -73,21 +76,15 @@ func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []finding.Fi
 	if a.db == nil {
 		return nil, nil
 	}
-	lookups := q.Lookups()
+	lookups := append(q.Lookups(), rulecost.Of(q).Lookups...)
 	// An index that also has an order serves more lookups, so it is proposed first.
 	slices.SortStableFunc(lookups, func(a, b sqlinfo.Lookup) int { return min(len(b.Order), 1) - min(len(a.Order), 1) })
 	proposed := map[row.Name][][]row.OrderKey{}
 	for _, l := range lookups {
-		t, p := l.Table, a.profiles[l.Table.Name]
-		if p == nil {
-			if p, err = a.db.ProfileTable(ctx, t); err != nil {
-				return found, err
-			}
-			a.profiles[t.Name] = p
-		}
-		severity := finding.Hint
-		if p.Rows >= largeTable {
-			severity = finding.Warning
+		t := l.Table
+		p, severity, err := a.profile(ctx, t)
+		if err != nil {
+			return found, err
 		}
 		add := func(code, problem, fix string) {
 			if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Fix == fix }) {
@@ -103,6 +100,37 @@ func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []finding.Fi
 		}
 	}
 	return found, nil
+}
+
+// profile describes a table, and says how much a problem with it weighs.
+func (a *Advisor) profile(ctx context.Context, t *row.Table) (*sqlinfo.Profile, finding.Severity, error) {
+	p := a.profiles[t.Name]
+	if p == nil {
+		var err error
+		p, err = a.db.ProfileTable(ctx, t)
+		if err != nil {
+			return nil, finding.Hint, err
+		}
+		a.profiles[t.Name] = p
+	}
+	if p.Rows >= largeTable {
+		return p, finding.Warning, nil
+	}
+	return p, finding.Hint, nil
+}
+
+// Growth returns a finding for each rule of a query whose cost grows with the tenant. It is a
+// warning if [Advisor.Check] has found the rule's table to be large.
+func (a *Advisor) Growth(q *query.Query) (found []finding.Finding) {
+	for _, g := range rulecost.Of(q).Growing {
+		f := finding.Finding{Code: CodeGrowth, Severity: finding.Hint, Subject: q.Definition.Name, Fix: g.Cause.Fix}
+		f.Message = fmt.Sprintf("query %q: %s", q.Definition.Name, g)
+		if p := a.profiles[g.Table.Name]; p != nil && p.Rows >= largeTable {
+			f.Severity = finding.Warning
+		}
+		found = append(found, f)
+	}
+	return found
 }
 
 // exceedsIndex reports whether a table is too large for the index that restores its old rows.

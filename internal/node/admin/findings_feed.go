@@ -26,6 +26,10 @@ func (a *API) feedFindings(ctx context.Context) []finding.Finding {
 		message := fmt.Sprintf("Live queries on node %s are stale: %s.", a.node(), cause)
 		return finding.Finding{Code: code, Severity: finding.Critical, Subject: a.node(), Message: message, Fix: fix}
 	}
+	if a.Queries.Stats().Overloaded {
+		cause := "changes arrive faster than it applies them. New subscriptions wait until it has caught up"
+		return []finding.Finding{stale("NODE_OVERLOADED", cause, "Add a node or cores, or slow down the bulk write. A CPU profile shows where the time goes.")}
+	}
 	obstacles, err := feedObstacles(ctx, a.Queries.Database)
 	if err != nil {
 		return []finding.Finding{stale("DATABASE_UNREACHABLE", "the database does not answer", "Check the database and the network. The server log has the error.")}

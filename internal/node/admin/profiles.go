@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"runtime"
 	"runtime/pprof"
+	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
@@ -49,10 +50,12 @@ func (a *API) serveProfile(w http.ResponseWriter, r *http.Request) {
 		}
 	case name == "cpu":
 		err = recordCPU(w, r, &profile)
+	case name == "mutex":
+		err = recordContention(w, r, &profile)
 	case name != "heap" && name != "allocs" && name != "goroutine":
-		err = wire.Errorf(wire.CodeNotFound, "the profile is %.64q, want cpu, heap, allocs or goroutine", name)
+		err = wire.Errorf(wire.CodeNotFound, "the profile is %.64q, want cpu, heap, allocs, goroutine or mutex", name)
 	case r.URL.Query().Has("seconds"):
-		err = wire.Errorf(wire.CodeQueryInvalid, "seconds is only for the cpu profile")
+		err = wire.Errorf(wire.CodeQueryInvalid, "seconds is only for the cpu and mutex profiles")
 	default:
 		runtime.GC() // Memory profiles show the state of the last collection.
 		err = pprof.Lookup(name).WriteTo(&profile, 0)
@@ -67,22 +70,56 @@ func (a *API) serveProfile(w http.ResponseWriter, r *http.Request) {
 	_, _ = profile.WriteTo(w) // The client may have gone.
 }
 
-// recordCPU records for the time that the request names, or until its client leaves.
 func recordCPU(w http.ResponseWriter, r *http.Request, into *bytes.Buffer) error {
-	seconds, err := rest.Number(r.URL.Query(), "seconds", defaultProfileSeconds, maxProfileSeconds)
-	if err != nil || seconds == 0 {
-		return wire.Errorf(wire.CodeQueryInvalid, "seconds is a whole number from 1 to %d", maxProfileSeconds)
+	duration, err := recordingTime(w, r)
+	if err != nil {
+		return err
 	}
 	if err := pprof.StartCPUProfile(into); err != nil {
-		return &rejection.Advised{
-			Err: wire.Busy(wire.CodeSubscriptionLimit, "another CPU profile is being recorded"),
-			Fix: "Try again when it has ended.",
-		}
+		return errRecording("CPU")
 	}
 	defer pprof.StopCPUProfile()
+	backoff.Sleep(r.Context(), duration)
+	return nil
+}
+
+// recordingContention is held while the rate of sampling, which the whole process shares, is
+// changed.
+var recordingContention sync.Mutex
+
+// recordContention samples waits for mutexes, which costs time and so is usually off. The runtime
+// adds them to those of earlier recordings.
+func recordContention(w http.ResponseWriter, r *http.Request, into *bytes.Buffer) error {
+	duration, err := recordingTime(w, r)
+	if err != nil {
+		return err
+	}
+	if !recordingContention.TryLock() {
+		return errRecording("mutex")
+	}
+	defer recordingContention.Unlock()
+	const oneIn = 10
+	usual := runtime.SetMutexProfileFraction(oneIn)
+	defer runtime.SetMutexProfileFraction(usual)
+	backoff.Sleep(r.Context(), duration)
+	return pprof.Lookup("mutex").WriteTo(into, 0)
+}
+
+// recordingTime returns the time that the request names, and allows the response to take that long.
+func recordingTime(w http.ResponseWriter, r *http.Request) (time.Duration, error) {
+	seconds, err := rest.Number(r.URL.Query(), "seconds", defaultProfileSeconds, maxProfileSeconds)
+	if err != nil || seconds == 0 {
+		return 0, wire.Errorf(wire.CodeQueryInvalid, "seconds is a whole number from 1 to %d", maxProfileSeconds)
+	}
 	duration := time.Duration(seconds) * time.Second
 	// A writer that does not support deadlines has none to extend.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(duration + profileWriteTime))
-	backoff.Sleep(r.Context(), duration)
-	return nil
+	return duration, nil
+}
+
+func errRecording(kind string) error {
+	return &rejection.Advised{
+		Err: wire.Busy(wire.CodeSubscriptionLimit, "another "+kind+" profile is being recorded"),
+		Fix: "Try again when it has ended.",
+	}
 }

@@ -76,31 +76,6 @@ func (l *Lender) Offer(t *Tracker) {
 	}
 }
 
-// Share replaces the rows that a tracker has read by equal ones that another has, and reports
-// whether it did. The tracker has no router.
-func (l *Lender) Share(t *Tracker) (replaced bool) {
-	for _, w := range t.watchers {
-		if w.offer.borrowed || len(w.rows) == 0 || !w.lendable() {
-			continue
-		}
-		from := l.find(w, func(*watcher) bool { return true })
-		if from == nil {
-			continue
-		}
-		rows := from.rowsFor(w)
-		if !w.hasRows(rows) {
-			continue
-		}
-		if len(rows) == len(from.rows) {
-			from.offer.readAt = time.Now()
-		}
-		w.rows = rows
-		w.shared = true
-		replaced = true
-	}
-	return replaced
-}
-
 // Loan lets the trackers of one read borrow rows. It may be used without the lender's lock.
 type Loan struct {
 	lender *Lender

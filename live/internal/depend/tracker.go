@@ -62,15 +62,23 @@ const retryLargeAfter = 20
 // New returns a tracker for [Load]. previous is that of the result's last read, or nil.
 func New(owner any, b *query.Bound, previous *Tracker) *Tracker {
 	t := &Tracker{Owner: owner, bound: b}
-	if previous != nil && previous.skipped < retryLargeAfter {
+	if previous != nil && previous.bound.Query == b.Query && previous.skipped < retryLargeAfter {
 		t.skip, t.skipped = previous.skip, previous.skipped+1
 	}
 	return t
 }
 
 // Sets returns the present rows. Later changes do not reach them.
-func (t *Tracker) Sets() *query.Sets {
-	sets := t.bound.NewSets()
+func (t *Tracker) Sets() *query.Sets { return t.fill(t.bound.NewSets()) }
+
+// SetsOf is [Tracker.Sets] for a query that has the same predicate, and further watches.
+func (t *Tracker) SetsOf(q *query.Query) *query.Sets {
+	bound := *t.bound
+	bound.Query = q
+	return t.fill(bound.NewSets())
+}
+
+func (t *Tracker) fill(sets *query.Sets) *query.Sets {
 	for _, w := range t.watchers {
 		w.shared = true
 		if w.rows != nil {

@@ -7,97 +7,43 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
-// Checks are an actor's rules for the included rows of a shared result, at one point of the log.
-// They implement nest.Rules. The zero value checks nothing.
-type Checks struct {
-	// Both have the inner rows of each include's rule, by index, and nil for one without a check.
-	exact []*query.Sets
-	later []*query.Sets // may lack rows, so they can only revoke
-}
+// Checks follow an actor's inner rows for the rules that were left out of a result's includes. They
+// have a tracker for each include, by index, and nil for one without a check. Nil checks nothing.
+type Checks []*depend.Tracker
 
-// Any reports whether there is a check.
-func (c Checks) Any() bool { return c.exact != nil || c.later != nil }
-
-// Checks reports whether an include has a check.
-func (c Checks) Checks(n *query.Nested) bool {
-	return c.exact != nil && c.exact[n.Index] != nil || c.later != nil && c.later[n.Index] != nil
-}
-
-// Allows decides a row of an include that has a check.
-func (c Checks) Allows(n *query.Nested, r row.Row) query.Truth {
-	if c.later != nil && c.later[n.Index].Match(r) == query.False {
-		return query.False
+// NewChecks returns checks for [LoadChecks]. They have the owner and the loan of another tracker.
+func NewChecks(rules []*query.Query, in query.Input, like *depend.Tracker) (Checks, error) {
+	if rules == nil {
+		return nil, nil
 	}
-	if c.exact == nil {
-		return query.True
-	}
-	return c.exact[n.Index].Match(r)
-}
-
-// RevokedBy returns the checks without what those of an outdated gate deny. They grant nothing
-// new, because the rows at hand may have been deleted before such a grant.
-func (c Checks) RevokedBy(outdated Checks) Checks {
-	return Checks{exact: c.exact, later: outdated.exact}
-}
-
-// Checks returns the present checks of an open gate. They are exact until it is outdated.
-func (g *Gate) Checks() Checks {
-	if g.checks == nil {
-		return Checks{}
-	}
-	sets := make([]*query.Sets, len(g.checks))
-	for i, t := range g.checks {
-		if t != nil {
-			sets[i] = t.Sets()
-		}
-	}
-	return Checks{exact: sets}
-}
-
-// CheckTrackers returns the trackers of the checks, which the caller routes like the gate's own.
-func (g *Gate) CheckTrackers() []*depend.Tracker {
-	return slices.DeleteFunc(slices.Clone(g.checks), func(t *depend.Tracker) bool { return t == nil })
-}
-
-// bindChecks gives a gate that is open the trackers of its checks. A closed gate needs none.
-func (g *Gate) bindChecks() error {
-	if g.split.Checks == nil || g.checks != nil || g.own() != Open {
-		return nil
-	}
-	g.checks = make([]*depend.Tracker, len(g.split.Checks))
-	for i, check := range g.split.Checks {
-		if check == nil {
+	checks := make(Checks, len(rules))
+	for i, rule := range rules {
+		if rule == nil {
 			continue
 		}
-		bound, err := check.Bind(g.input)
+		bound, err := rule.Bind(in)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		g.checks[i] = depend.New(g.Tracker.Owner, bound, nil)
-		g.checks[i].Loan = g.Tracker.Loan
+		checks[i] = depend.New(like.Owner, bound, nil)
+		checks[i].Loan = like.Loan
 	}
-	return nil
+	return checks, nil
 }
 
-// loadChecks reads the inner rows of the checks of those gates that are open.
-func loadChecks(ctx context.Context, s feed.Snapshot, gates []*Gate) (statements int, err error) {
-	for _, g := range gates {
-		if err := g.bindChecks(); err != nil {
-			return 0, err
-		}
-	}
-	for i := range gates[0].split.Checks {
-		var trackers []*depend.Tracker
-		for _, g := range gates {
-			if g.checks != nil && g.checks[i] != nil {
-				trackers = append(trackers, g.checks[i])
-			}
-		}
-		if len(trackers) == 0 {
+// LoadChecks reads the inner rows of new checks with the same rules, and returns the number of
+// statements. Some of the checks may be nil.
+func LoadChecks(ctx context.Context, s feed.Snapshot, all []Checks) (statements int, err error) {
+	all = slices.DeleteFunc(slices.Clone(all), func(c Checks) bool { return c == nil })
+	for i := 0; len(all) > 0 && i < len(all[0]); i++ {
+		if all[0][i] == nil {
 			continue
+		}
+		trackers := make([]*depend.Tracker, len(all))
+		for at, checks := range all {
+			trackers[at] = checks[i]
 		}
 		n, err := depend.Load(ctx, s, trackers)
 		statements += n
@@ -106,4 +52,28 @@ func loadChecks(ctx context.Context, s feed.Snapshot, gates []*Gate) (statements
 		}
 	}
 	return statements, nil
+}
+
+// Sets returns the present inner rows, by include. They are exact until a tracker is outdated.
+func (c Checks) Sets() []*query.Sets {
+	if c == nil {
+		return nil
+	}
+	sets := make([]*query.Sets, len(c))
+	for i, t := range c {
+		if t != nil {
+			sets[i] = t.Sets()
+		}
+	}
+	return sets
+}
+
+// Trackers returns the trackers, to which the caller routes the feed.
+func (c Checks) Trackers() []*depend.Tracker {
+	return slices.DeleteFunc(slices.Clone(c), func(t *depend.Tracker) bool { return t == nil })
+}
+
+// HasRows reports whether the inner rows were few enough to be kept.
+func (c Checks) HasRows() bool {
+	return !slices.ContainsFunc(c, func(t *depend.Tracker) bool { return t != nil && !t.HasRows() })
 }

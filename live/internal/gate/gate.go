@@ -41,11 +41,14 @@ const (
 type Gate struct {
 	// Tracker follows the inner rows. The caller routes the feed to it.
 	Tracker *depend.Tracker
+	// Checks is nil unless the gate was read as open.
+	Checks Checks
+	// Wide makes [Load] read [plans.Split.WideChecks]. Gates that are read together agree in it.
+	Wide bool
 
 	split  *plans.Split[query.Query]
 	input  query.Input
 	pinned row.Row
-	checks []*depend.Tracker // like [plans.Split.Checks]; nil unless the gate was read as open
 }
 
 // New returns a gate for [Load]. owner becomes that of its tracker.
@@ -72,8 +75,28 @@ func Load(ctx context.Context, s feed.Snapshot, gates []*Gate) (statements int, 
 	if err != nil {
 		return statements, err
 	}
-	more, err := loadChecks(ctx, s, gates)
+	checks := make([]Checks, len(gates))
+	for i, g := range gates {
+		if err := g.bindChecks(); err != nil {
+			return statements, err
+		}
+		checks[i] = g.Checks
+	}
+	more, err := LoadChecks(ctx, s, checks)
 	return statements + more, err
+}
+
+// bindChecks gives a gate that is open its checks. A closed gate needs none.
+func (g *Gate) bindChecks() (err error) {
+	if g.split.Checks == nil || g.Checks != nil || g.own() != Open {
+		return nil
+	}
+	rules := g.split.Checks
+	if g.Wide {
+		rules = g.split.WideChecks
+	}
+	g.Checks, err = NewChecks(rules, g.input, g.Tracker)
+	return err
 }
 
 // Borrow takes a new gate's inner rows from the loan of its tracker, and reports whether those are
@@ -82,12 +105,12 @@ func (g *Gate) Borrow() bool {
 	if !g.Tracker.Borrow() || g.bindChecks() != nil { // Load will meet the same error.
 		return false
 	}
-	return !slices.ContainsFunc(g.CheckTrackers(), func(t *depend.Tracker) bool { return !t.Borrow() })
+	return !slices.ContainsFunc(g.Checks.Trackers(), func(t *depend.Tracker) bool { return !t.Borrow() })
 }
 
 // Verdict evaluates the rule. It is exact until a tracker is outdated.
 func (g *Gate) Verdict() Verdict {
-	if slices.ContainsFunc(g.checks, func(t *depend.Tracker) bool { return t != nil && !t.HasRows() }) {
+	if !g.Checks.HasRows() {
 		return Undecidable
 	}
 	return g.own()

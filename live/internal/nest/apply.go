@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/layout"
-	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/internal/tally"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -49,6 +48,11 @@ func (s *Store) changeOf(inc *include, q *query.Query, ch *feed.Change) (c chang
 	}
 	order, fits := layout.Of(q.Table, ch.Table)
 	if !fits || ch.Old == nil && ch.New == nil {
+		if ch.Op == feed.Truncate && inc.plan.Proof != nil { // Results revoke by their retired proofs.
+			for _, emptied := range inc.allCells() {
+				s.deleteMembers(emptied)
+			}
+		}
 		s.retireAll(inc, !fits)
 		return c, false
 	}
@@ -97,7 +101,8 @@ func (s *Store) applyRelated(inc *include, c change) {
 	}
 	born := c.old == nil && len(q.Nested) > 0 && s.isFirstVersion(q.Table)
 	for _, candidate := range inc.candidates(c.now) {
-		if candidate.group.stale || candidate.level.retired || unmoved && !inc.uncounted[candidate] {
+		unused := candidate.level.retired && inc.plan.Proof == nil // A new row of a proof can revoke.
+		if candidate.group.stale || unused || unmoved && !inc.uncounted[candidate] {
 			continue
 		}
 		switch verdict := candidate.accepts(c.now); {
@@ -122,7 +127,7 @@ func firstInUse(cells []*cell) *cell {
 }
 
 func (c *cell) indexOf(key row.Value) int {
-	return slices.IndexFunc(c.group.rows, func(m member) bool { return m.key == key })
+	return slices.IndexFunc(c.group.rows, func(m *member) bool { return m.key == key })
 }
 
 // applyHeld changes a row in its place, or else removes it.
@@ -134,8 +139,7 @@ func (s *Store) applyHeld(c *cell, ch change, unmoved bool) {
 		s.insertMember(c, at, s.newMember(c, ch.now, false))
 	}
 	s.recount(c)
-	mayRevoke := inc.plan.Inherited || inc.plan.Checked != nil || plans.Of(inc.Query).Restricted
-	if mayRevoke && !ch.leaves(inc.Query.Filter) {
+	if inc.hasRule() && !ch.leaves(inc.Query.Filter) {
 		s.noteChanges(c, Change{Row: RowID{inc.nested, ch.key}, Latest: ch.now})
 	}
 }
@@ -185,14 +189,29 @@ func (c *cell) accepts(r row.Row) query.Truth {
 	if verdict == query.False || inc.linksSuffice || inc.Through && !inc.plan.ReadsParent {
 		return verdict
 	}
-	b, err := inc.Bind(c.level.root(), c.parent)
-	switch {
-	case err == nil && b.Match(r) != query.True:
-		return query.False
-	case err != nil, !inc.plan.Decided:
-		return query.Unknown
+	if !inc.plan.Decided {
+		verdict = query.Unknown
 	}
-	return verdict
+	return min(verdict, c.relates(r))
+}
+
+// relates says whether a row meets the include's conditions for the cell's parent, apart from those
+// that [query.Bound.Match] cannot decide.
+func (c *cell) relates(r row.Row) query.Truth {
+	b := c.level.pairs()
+	if b == nil {
+		var err error
+		b, err = c.level.include.Bind(c.level.root(), c.parent)
+		if err != nil {
+			return query.Unknown
+		}
+	}
+	var room [24]row.Value
+	pair := append(append(room[:0], r...), c.parent...)
+	if b.Match(pair) == query.True {
+		return query.True
+	}
+	return query.False
 }
 
 // add adds a row that belongs to a cell.
@@ -206,7 +225,7 @@ func (s *Store) add(c *cell, r row.Row, born bool) {
 	at := len(rows)
 	switch {
 	case order != nil:
-		at, _ = slices.BinarySearchFunc(rows, r, func(m member, r row.Row) int { return order.Compare(m.row, r) })
+		at, _ = slices.BinarySearchFunc(rows, r, func(m *member, r row.Row) int { return order.Compare(m.row, r) })
 	case at > 0:
 		s.markStale(c) // only the database knows the order
 		return
@@ -291,7 +310,7 @@ func (s *Store) recount(c *cell) {
 }
 
 // totalOf returns the count or sum of rows. exact is false if only the database can add them.
-func totalOf(n *nested, rows []member) (total row.Value, exact bool) {
+func totalOf(n *nested, rows []*member) (total row.Value, exact bool) {
 	if n.Kind == "count" {
 		return row.IntValue(int64(len(rows))), true
 	}

@@ -41,8 +41,11 @@ func (s *Store) AuditOldest(rounds int) *Audit {
 	return s.nextAudit(&Audit{}, &s.verified, s.round-int32(rounds))
 }
 
-// NextRound advances the clock of [Store.AuditOldest].
-func (s *Store) NextRound() { s.round++ }
+// NextRound advances the clock of [Store.AuditOldest], and that of the idle proofs.
+func (s *Store) NextRound() {
+	s.round++
+	s.freeReleased()
+}
 
 // nextAudit takes cells from the front of a queue, up to those that entered it in a round.
 func (s *Store) nextAudit(a *Audit, from *queue, round int32) *Audit {
@@ -95,7 +98,7 @@ func (a *Audit) Load(ctx context.Context, s feed.Snapshot, d *Draft) error {
 // Abandon ends an audit that cannot be compared. Its presumed cells wait for another.
 func (s *Store) Abandon(a *Audit) {
 	for _, c := range a.fetch.cells {
-		if a.presumed && c.level.cells[c.key] == c {
+		if a.presumed && c.stored() {
 			s.enqueue(c, true)
 		}
 	}
@@ -135,7 +138,7 @@ func (s *Store) counterpart(of *cell) *cell {
 	if inc == nil || inc.levels[of.level.input] == nil {
 		return nil
 	}
-	return inc.levels[of.level.input].cells[of.key]
+	return inc.levels[of.level.input].cells.get(of.id())
 }
 
 // rootQuery returns the query of the results that hold the cell, or nil if none does.
@@ -160,7 +163,7 @@ func changesOnlyByWrites(q *query.Query) bool {
 // numbers of spare rows, and either may have a total in place of its rows.
 func (c *cell) agreesWith(other *cell) bool {
 	n, a, b := c.nested(), c.group, other.group
-	sameRow := func(x, y member) bool { return !n.Query.Reads.Differs(x.row, y.row) }
+	sameRow := func(x, y *member) bool { return !n.Query.Reads.Differs(x.row, y.row) }
 	switch {
 	case !c.sameRecords(other):
 		return false
@@ -179,8 +182,8 @@ func sameTotal(a, b row.Value) bool {
 	return a.Kind() == row.Float && b.Kind() == row.Float || row.Canonical(a, row.C) == row.Canonical(b, row.C)
 }
 
-func byKey(rows []member) map[row.Value]member {
-	all := make(map[row.Value]member, len(rows))
+func byKey(rows []*member) map[row.Value]*member {
+	all := make(map[row.Value]*member, len(rows))
 	for _, m := range rows {
 		all[m.key] = m
 	}

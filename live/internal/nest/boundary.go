@@ -22,7 +22,7 @@ func (t *Tree) BoundaryAfter(after time.Time) plans.Boundary {
 		return plans.Boundary{}
 	}
 	search := boundarySearch{after: after, seen: map[*scope]bool{}}
-	for _, g := range t.groups {
+	for g := range t.groups.all() {
 		search.visit(g)
 	}
 	return search.first

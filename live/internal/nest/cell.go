@@ -10,7 +10,7 @@ import (
 type Group struct {
 	cell  *cell
 	scope *scope // under which the rows were read; nil if they never were
-	rows  []member
+	rows  []*member
 	total row.Value // of count and sum
 	// complete means that there are no other rows. Otherwise unknown rows follow the last, or a
 	// total stands in place of all rows.
@@ -22,13 +22,15 @@ type Group struct {
 	ready bool
 }
 
+// member is a related row. It is immutable, so versions of a group share it, and so do the cells of
+// an include that has none below it.
 type member struct {
 	key   row.Value
 	row   row.Row
 	below []*Group // for each include of the row; nil where a link is NULL
 }
 
-func (g *Group) shown(n *nested) []member {
+func (g *Group) shown(n *nested) []*member {
 	if limit := n.Query.Definition.Limit; limit > 0 && limit < len(g.rows) {
 		return g.rows[:limit]
 	}
@@ -76,7 +78,7 @@ func (s *Store) cellOf(n *nested, depth int, in inputs, parent row.Row, born boo
 		return nil
 	}
 	l := s.levelOf(n, depth, in)
-	if c := l.cells[key]; c != nil {
+	if c := l.cells.get(groupID{n, key}); c != nil {
 		return c
 	}
 	c := s.newCell(l, key, parent)
@@ -97,7 +99,7 @@ func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
 	if l.include.Kind == "count" {
 		c.group.total = row.IntValue(0)
 	}
-	l.cells[key] = c
+	l.cells.put(c)
 	l.include.byLink.add(l.include.linkOfParent(parent), c)
 	c.round = s.round
 	s.verified.push(c)
@@ -112,7 +114,7 @@ func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
 func (s *Store) edit(c *cell) *Group {
 	if !c.editing {
 		next := *c.group
-		next.rows = slices.Clone(next.rows)
+		next.rows = append(make([]*member, 0, len(next.rows)+1), next.rows...) // Most edits add one.
 		c.group = &next
 		c.editing = true
 		depth := c.level.include.depth
@@ -133,9 +135,15 @@ func (s *Store) markStale(c *cell) {
 }
 
 // newMember returns a row with the cells of its own includes.
-func (s *Store) newMember(c *cell, r row.Row, born bool) member {
+func (s *Store) newMember(c *cell, r row.Row, born bool) *member {
 	inc := c.level.include
-	m := member{key: inc.Query.Table.KeyOf(r), row: r}
+	if last := inc.lastLeaf; last != nil && &last.row[0] == &r[0] {
+		return last
+	}
+	m := &member{key: inc.Query.Table.KeyOf(r), row: r}
+	if len(inc.Query.Nested) == 0 {
+		inc.lastLeaf = m
+	}
 	for _, n := range inc.Query.Nested {
 		var g *Group
 		if lower := s.cellOf(n, inc.depth+1, c.level.inputs, r, born); lower != nil {
@@ -147,7 +155,7 @@ func (s *Store) newMember(c *cell, r row.Row, born bool) member {
 }
 
 // insertMember puts a row into a cell, and into the indexes.
-func (s *Store) insertMember(c *cell, at int, m member) {
+func (s *Store) insertMember(c *cell, at int, m *member) {
 	g, l := s.edit(c), c.level
 	g.rows = slices.Insert(g.rows, at, m)
 	l.include.byMember.add(m.key, c)
@@ -181,7 +189,7 @@ func (s *Store) deleteMembers(c *cell) {
 }
 
 // unindex undoes what insertMember has done outside the group.
-func (s *Store) unindex(c *cell, m member) {
+func (s *Store) unindex(c *cell, m *member) {
 	l := c.level
 	l.include.byMember.remove(m.key, c)
 	s.ledger.Release(m.row, memberBytes)
@@ -225,10 +233,13 @@ func (s *Store) publish(c *cell) {
 	if !g.complete && !folded(n) && len(g.rows) < n.Query.Definition.Limit {
 		g.stale = true
 	}
-	for i := range g.rows {
-		g.rows[i].below = latest(g.rows[i].below)
+	g.ready = !g.stale
+	if len(n.Query.Nested) > 0 {
+		for i, m := range g.rows {
+			g.rows[i] = m.latest()
+		}
+		g.ready = g.ready && !slices.ContainsFunc(g.shown(n), func(m *member) bool { return !allReady(m.below) })
 	}
-	g.ready = !g.stale && !slices.ContainsFunc(g.shown(n), func(m member) bool { return !allReady(m.below) })
 	changes := s.changes[c]
 	delete(s.changes, c)
 	for upper := range c.uppers.all() {
@@ -242,20 +253,22 @@ func (s *Store) publish(c *cell) {
 	}
 }
 
-// latest returns the present groups of the same cells. It does not change the slice, which earlier
-// versions share.
-func latest(groups []*Group) []*Group {
-	if !slices.ContainsFunc(groups, func(g *Group) bool { return g != nil && g != g.cell.group }) {
-		return groups
+// latest returns the member with the present groups of its cells.
+func (m *member) latest() *member {
+	if !slices.ContainsFunc(m.below, func(g *Group) bool { return g != nil && g != g.cell.group }) {
+		return m
 	}
-	groups = slices.Clone(groups)
+	groups := slices.Clone(m.below)
 	for i, g := range groups {
 		if g != nil {
 			groups[i] = g.cell.group
 		}
 	}
-	return groups
+	return m.with(groups)
 }
+
+// with returns the same row with other groups.
+func (m *member) with(below []*Group) *member { return &member{key: m.key, row: m.row, below: below} }
 
 func allReady(groups []*Group) bool {
 	return !slices.ContainsFunc(groups, func(g *Group) bool { return g != nil && !g.ready })
@@ -263,26 +276,46 @@ func allReady(groups []*Group) bool {
 
 // freeReleased frees the released cells that nothing holds, and then those that only they held.
 func (s *Store) freeReleased() {
-	for i := 0; i < len(s.released) && s.draft == nil; i++ {
-		c := s.released[i]
-		l := c.level
-		if l.cells[c.key] != c || !c.leases.empty() || !c.uppers.empty() {
-			continue
+	for s.draft == nil {
+		for i := 0; i < len(s.released); i++ {
+			if c := s.released[i]; c.unheld() && !s.idle.keep(c, s.round) {
+				s.free(c)
+			}
 		}
-		for _, m := range c.group.rows {
-			s.unindex(c, m)
+		s.released = nil
+		evicted := s.idle.evict(s.round)
+		if evicted == nil {
+			return
 		}
-		c.setRecords(nil, true)
-		s.replaceScope(&c.scope, nil)
-		delete(l.include.uncounted, c)
-		l.include.byLink.remove(l.include.linkOfParent(c.parent), c)
-		delete(l.cells, c.key)
-		s.queueOf(c).remove(c)
-		s.cells--
-		s.ledger.Add(-cellBytes)
-		if len(l.cells) == 0 {
-			s.dropLevel(l)
+		if evicted.unheld() {
+			s.free(evicted)
 		}
 	}
 	s.released = nil
+}
+
+// stored reports whether the cell has not been freed.
+func (c *cell) stored() bool { return c.level.cells.get(c.id()) == c }
+
+// unheld reports whether the cell is in its store, and no lease or other cell holds it.
+func (c *cell) unheld() bool {
+	return c.stored() && c.leases.empty() && c.uppers.empty()
+}
+
+func (s *Store) free(c *cell) {
+	l := c.level
+	for _, m := range c.group.rows {
+		s.unindex(c, m)
+	}
+	c.setRecords(nil, true)
+	s.replaceScope(&c.scope, nil)
+	delete(l.include.uncounted, c)
+	l.include.byLink.remove(l.include.linkOfParent(c.parent), c)
+	l.cells.remove(c.id())
+	s.queueOf(c).remove(c)
+	s.cells--
+	s.ledger.Add(-cellBytes)
+	if l.cells.size == 0 {
+		s.dropLevel(l)
+	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // maxSiblings bounds the cells whose conditions are compared with that of a new one.
-const maxSiblings = 16
+const maxSiblings = 256
 
 // derive fills a new cell from a sibling that has all its rows, if there is one. Siblings have the
 // same links and input, and differ in what the include's where reads of the parent. For example,
@@ -15,14 +15,10 @@ const maxSiblings = 16
 // The sibling has not yet received the present transaction, which is then applied to both.
 func (s *Store) derive(c *cell) {
 	inc := c.level.include
-	if inc.plan.Implies == nil || plans.Of(inc.Query).Clock != nil || s.draft != nil {
+	if inc.plan.Implies == nil || plans.Of(inc.Query).Clock != nil || s.draft != nil || c.level.pairs() == nil {
 		return
 	}
-	narrow, err := inc.Bind(c.level.root(), c.parent)
-	if err != nil {
-		return
-	}
-	from := c.widerSibling(narrow)
+	from := c.widerSibling()
 	if from == nil {
 		return
 	}
@@ -30,23 +26,22 @@ func (s *Store) derive(c *cell) {
 	s.enqueue(c, from.presumed)
 	c.group.stale = false
 	for _, m := range from.group.rows {
-		if narrow.Match(m.row) == query.True {
-			s.insertMember(c, len(c.group.rows), s.newMember(c, m.row, false))
+		if c.relates(m.row) == query.True {
+			s.insertMember(c, len(c.group.rows), m)
 		}
 	}
 	s.recount(c)
 }
 
-// widerSibling returns a cell that is known to have all rows of a condition, or nil.
-func (c *cell) widerSibling(narrow *query.Bound) *cell {
+// widerSibling returns a cell that is known to have all rows of this one, or nil.
+func (c *cell) widerSibling() *cell {
 	inc := c.level.include
 	compared := 0
 	for other := range inc.byLink[inc.linkOfParent(c.parent)].all() {
 		if other.level != c.level || other.group.stale || !other.group.complete {
 			continue
 		}
-		wide, err := inc.Bind(c.level.root(), other.parent)
-		if err == nil && inc.plan.Implies(narrow, wide) {
+		if inc.plan.Implies(c.level.pairs(), c.parent, other.parent) {
 			return other
 		}
 		compared++

@@ -51,15 +51,12 @@ func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
 		}
 	}
 	// New leases are made once the groups are published, and nothing is freed before that.
-	released := s.released
-	s.released = nil
-	touched := s.endStep()
+	touched := s.publishEdited()
 	for _, r := range d.requests {
 		if r.Exceeded == "" {
 			a.lease(r)
 		}
 	}
-	s.released = released
 	s.freeReleased()
 	return touched
 }
@@ -96,15 +93,15 @@ func (a *adoption) lease(r *Request) {
 	}
 	l := r.Lease
 	l.tree = r.Tree
-	for id, g := range r.Tree.groups {
-		if r.lent[id] != nil {
+	for g := range r.Tree.groups.all() {
+		if r.lent[g.id()] != nil {
 			continue
 		}
 		c := a.cells[g.cell]
 		l.add(c)
 		l.pending.Outdated = l.pending.Outdated || c.level.retired
 		if unchanged := g == g.cell.group; unchanged {
-			r.Tree.groups[id] = c.group
+			r.Tree.groups.put(c.group)
 		} else {
 			l.changed = append(l.changed, c)
 		}
@@ -121,7 +118,7 @@ func (a *adoption) adopt(from *cell) *cell {
 		return c
 	}
 	s, l := a.store, a.level(from.level)
-	c := l.cells[from.key]
+	c := l.cells.get(from.id())
 	if c == nil {
 		c = s.newCell(l, from.key, from.parent)
 	}
@@ -131,7 +128,7 @@ func (a *adoption) adopt(from *cell) *cell {
 		return c
 	}
 	s.enqueue(c, from.presumed)
-	rows := make([]member, len(g.rows))
+	rows := make([]*member, len(g.rows))
 	for i, m := range g.rows {
 		rows[i] = a.member(l.include, m)
 	}
@@ -146,7 +143,7 @@ func (a *adoption) adopt(from *cell) *cell {
 		return c
 	}
 	s.deleteMembers(c)
-	c.group.rows = make([]member, 0, len(rows))
+	c.group.rows = make([]*member, 0, len(rows))
 	for i, m := range rows {
 		s.insertMember(c, i, m)
 	}
@@ -158,27 +155,30 @@ func (a *adoption) adopt(from *cell) *cell {
 
 // member returns a row of the draft with the store's cells. It shares the row's memory with the
 // cells that have it already.
-func (a *adoption) member(inc *include, m member) member {
+func (a *adoption) member(inc *include, m *member) *member {
+	below := slices.Clone(m.below)
+	for i, lower := range below {
+		if lower != nil {
+			below[i] = a.adopt(lower.cell).group
+		}
+	}
 	for holder := range inc.byMember[m.key].all() {
-		if held := holder.group.rows[holder.indexOf(m.key)].row; sameCells(inc, held, m.row) {
-			m.row = held
+		if held := holder.group.rows[holder.indexOf(m.key)]; sameCells(inc, held.row, m.row) {
+			m = held
 		}
 		break
 	}
-	m.below = slices.Clone(m.below)
-	for i, lower := range m.below {
-		if lower != nil {
-			m.below[i] = a.adopt(lower.cell).group
-		}
+	if slices.Equal(m.below, below) {
+		return m
 	}
-	return m
+	return m.with(below)
 }
 
 // sameCells compares the columns that an include reads.
 func sameCells(inc *include, a, b row.Row) bool { return !inc.Query.Reads.Differs(a, b) }
 
 // sameMember reports whether two members share their row and have the same cells below.
-func sameMember(a, b member) bool {
+func sameMember(a, b *member) bool {
 	sameCell := func(x, y *Group) bool { return x == y || x != nil && y != nil && x.cell == y.cell }
 	return &a.row[0] == &b.row[0] && slices.EqualFunc(a.below, b.below, sameCell)
 }
@@ -207,13 +207,16 @@ func (a *adoption) scope(from *scope, l *level) *scope {
 	switch {
 	case from == nil:
 		return nil
+	case a.scopes[from] != nil:
 	case l.scope != nil && (!from.hasInnerRows() || from.equals(l.scope)):
-		return l.scope
-	case a.scopes[from] == nil:
+		a.scopes[from] = l.scope
+	default:
 		a.draft.store.router.Remove(from.tracker)
 		sc := &scope{level: l, tracker: from.tracker, sets: from.sets, loaded: from.loaded}
 		sc.tracker.Owner = sc
-		sc.shareRows(a.store.router.Lender())
+		if lender := a.store.router.Lender(); lender != nil {
+			lender.Offer(sc.tracker)
+		}
 		a.scopes[from] = sc
 	}
 	return a.scopes[from]

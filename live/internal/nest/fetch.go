@@ -30,7 +30,7 @@ func (f *Fetch) Claim(unready []*Group) (others []<-chan struct{}) {
 	visit = func(c *cell) {
 		g := c.group
 		switch {
-		case g.ready || c.fetch == f || c.level.retired || c.level.cells[c.key] != c:
+		case g.ready || c.fetch == f || c.level.retired || !c.stored():
 		case c.fetch != nil:
 			if !slices.Contains(others, c.fetch.done) {
 				others = append(others, c.fetch.done)

@@ -1,10 +1,9 @@
 package nest
 
 import (
-	"bytes"
 	"slices"
-	"sync"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -14,11 +13,13 @@ import (
 type Related []*Group
 
 // Related returns the present groups of a row.
-func (t *Tree) Related(r row.Row) Related {
+func (t *Tree) Related(r row.Row) Related { return t.related(r, t.lookup) }
+
+func (t *Tree) related(r row.Row, find func(groupID) *Group) Related {
 	groups := make(Related, len(t.query.Nested))
 	for i, n := range t.query.Nested {
 		if key, linked := parentKey(n, r); linked {
-			groups[i] = t.lookup(groupID{n, key})
+			groups[i] = find(groupID{n, key})
 		}
 	}
 	return groups
@@ -38,29 +39,6 @@ func (t *Tree) Has(r row.Row, groups Related) bool {
 	return true
 }
 
-// Render returns a result row as JSON, with these groups. If they take more than most bytes, so
-// does the object, but it may lack some of them.
-func (groups Related) Render(q *query.Query, r row.Row, most int) []byte {
-	buffer := renderBuffers.Get().(*renderBuffer)
-	defer renderBuffers.Put(buffer)
-	w := renderer{out: buffer[:0], most: most}
-	w.object(q, r, groups)
-	return bytes.Clone(w.out) // without spare capacity, as results keep it
-}
-
-// renderBuffer holds a row while it is rendered. A larger row outgrows it, and leaves it unchanged.
-type renderBuffer [4096]byte
-
-var renderBuffers = sync.Pool{New: func() any { return new(renderBuffer) }}
-
-// Rules decides for one actor about related rows that were read without their access rules.
-type Rules interface {
-	// Checks reports whether the rows of an include have to be decided.
-	Checks(n *query.Nested) bool
-	// Allows decides one row of such an include.
-	Allows(n *query.Nested, r row.Row) query.Truth
-}
-
 // Filtered says what is left of some groups. A later value takes the place of an earlier one.
 type Filtered uint8
 
@@ -73,13 +51,22 @@ const (
 	// spare rows have run out, or a total stands in place of its rows. What is left shows too
 	// little, and never too much.
 	Lacking
+	// Unproved is like Lacking, where a proof has more rows than are kept.
+	Unproved
 )
 
 // Filter returns the groups of a row of q without what the rules hide.
-func (groups Related) Filter(q *query.Query, rules Rules) (Related, Filtered) {
+func (groups Related) Filter(q *query.Query, r row.Row, rules *Rules) (Related, Filtered) {
 	left, outcome := groups, Whole
-	for i, n := range q.Nested {
-		g, filtered := groups[i].filter(n, rules)
+	for i, n := range shownIncludes(q) {
+		g, filtered := groups[i], Whole
+		switch {
+		case g == nil:
+		case !g.stale && folded(n) && plans.Of(n).CheckedByLinks:
+			g, filtered = none, rules.decide(n, linkedRow(n, r), q, groups)
+		default:
+			g, filtered = g.filter(n, rules)
+		}
 		if filtered == Whole {
 			continue
 		}
@@ -92,18 +79,39 @@ func (groups Related) Filter(q *query.Query, rules Rules) (Related, Filtered) {
 	return left, outcome
 }
 
-func (g *Group) filter(n *nested, rules Rules) (*Group, Filtered) {
-	if g == nil {
-		return nil, Whole
+// shownIncludes returns the includes of a query that are no proofs.
+func shownIncludes(q *query.Query) []*nested {
+	shown := q.Nested
+	for len(shown) > 0 && proofOf(shown[len(shown)-1]) != nil {
+		shown = shown[:len(shown)-1]
 	}
-	checked := rules.Checks(n)
+	return shown
+}
+
+// linkedRow returns the values that all related rows of a parent have.
+func linkedRow(n *nested, parent row.Row) row.Row {
+	r := make(row.Row, len(n.Query.Table.Columns))
+	for _, l := range n.Links {
+		r[l.Child] = parent[l.Parent]
+	}
+	return r
+}
+
+func (g *Group) filter(n *nested, rules *Rules) (*Group, Filtered) {
+	checked := rules.latest(n) != nil
 	if g.stale || checked && folded(n) && !g.complete {
 		return none, Lacking
 	}
-	if !checked && len(n.Query.Nested) == 0 {
+	if checked && plans.Of(n).CheckedByLinks && len(g.rows) > 0 {
+		if verdict := rules.decide(n, g.rows[0].row, n.Query, g.rows[0].below); verdict != Whole {
+			return none, verdict
+		}
+		checked = false
+	}
+	if !checked && len(shownIncludes(n.Query)) == 0 {
 		return g, Whole
 	}
-	rows, outcome := g.allowedRows(n, rules)
+	rows, outcome := g.allowedRows(n, rules, checked)
 	if outcome == Whole {
 		return g, Whole
 	}
@@ -120,15 +128,15 @@ func (g *Group) filter(n *nested, rules Rules) (*Group, Filtered) {
 }
 
 // allowedRows returns the rows that a group shows under the rules. Spare rows take the place of
-// hidden ones.
-func (g *Group) allowedRows(n *nested, rules Rules) (rows []member, outcome Filtered) {
+// hidden ones. Unless checked is true, only the includes of the rows are decided.
+func (g *Group) allowedRows(n *nested, rules *Rules, checked bool) (rows []*member, outcome Filtered) {
 	limit := n.Query.Definition.Limit
 	taken := 0
 	for i, m := range g.rows {
 		if limit > 0 && taken == limit {
 			return rows, outcome
 		}
-		m, allowed, filtered := m.filter(n, rules)
+		m, allowed, filtered := m.filter(n, rules, checked)
 		if filtered != Whole && outcome == Whole {
 			rows = slices.Clone(g.rows[:i]) // Up to here, no copy was needed.
 		}
@@ -141,22 +149,23 @@ func (g *Group) allowedRows(n *nested, rules Rules) (rows []member, outcome Filt
 		}
 	}
 	if taken < limit && !g.complete {
-		return rows, Lacking
+		if outcome == Whole {
+			rows = g.rows
+		}
+		return rows, max(outcome, Lacking)
 	}
 	return rows, outcome
 }
 
-func (m member) filter(n *nested, rules Rules) (_ member, allowed bool, outcome Filtered) {
-	verdict := query.True
-	if rules.Checks(n) {
-		verdict = rules.Allows(n, m.row)
+func (m *member) filter(n *nested, rules *Rules, checked bool) (_ *member, allowed bool, outcome Filtered) {
+	if checked {
+		if verdict := rules.decide(n, m.row, n.Query, m.below); verdict != Whole {
+			return m, false, verdict
+		}
 	}
-	switch verdict {
-	case query.False:
-		return m, false, Reduced
-	case query.Unknown:
-		return m, false, Lacking
+	below, outcome := Related(m.below).Filter(n.Query, m.row, rules)
+	if outcome != Whole {
+		m = m.with(below)
 	}
-	m.below, outcome = Related(m.below).Filter(n.Query, rules)
 	return m, true, outcome
 }

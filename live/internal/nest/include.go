@@ -16,11 +16,12 @@ type nested = query.Nested
 // include has the cells of one compiled include, and the indexes that route changes to them.
 type include struct {
 	*nested
-	plan   *plans.Include[nested]
-	depth  int
-	ledger *held.Ledger      // that of its store
-	levels map[string]*level // by input; those that are not retired
-	size   int               // levels, also retired ones
+	plan    *plans.Include[nested]
+	depth   int
+	drafted bool              // its store is that of a draft
+	ledger  *held.Ledger      // that of its store
+	levels  map[string]*level // by input; those that are not retired
+	size    int               // levels, also retired ones
 
 	// links are the equalities by which byLink files cells. With a junction they are its own.
 	links []plans.Link
@@ -36,6 +37,10 @@ type include struct {
 	uncounted map[*cell]bool          // those with a total in place of their rows
 	unlinked  map[*cell]bool          // those with too many junction rows to keep
 
+	// lastLeaf is the member that was made last, if it has no includes. The cells that one change
+	// reaches share it.
+	lastLeaf *member
+
 	// releaseOldRows is set once a cell is uncounted, and so needs the old rows of changes.
 	releaseOldRows func()
 }
@@ -45,12 +50,13 @@ type level struct {
 	include *include
 	input   string // what the include reads of it
 	inputs  inputs // for the includes below
-	cells   map[row.Value]*cell
+	cells   table[*cell]
 	scope   *scope // serves any parent; nil if there is none
 	// targets are the rows of a through by the value that junction rows refer to. A new junction
 	// row finds its target here if any cell of the level has it.
 	targets map[row.Value]target
 	retired bool
+	paired  *query.Bound // of [plans.Include.Paired]; made on first use
 }
 
 type target struct {
@@ -102,6 +108,8 @@ func (s *Store) capacity(n *nested) int {
 	switch limit := n.Query.Definition.Limit; {
 	case folded(n):
 		return maxCounted
+	case proofOf(n) != nil:
+		return limit
 	case limit > 0:
 		return limit + spare
 	}
@@ -128,7 +136,7 @@ func (s *Store) includeOf(n *nested, depth int) *include {
 		return inc
 	}
 	inc := &include{
-		nested: n, plan: plans.Of(n), depth: depth, ledger: s.ledger, levels: map[string]*level{},
+		nested: n, plan: plans.Of(n), depth: depth, drafted: s.draft != nil, ledger: s.ledger, levels: map[string]*level{},
 		byLink: index[row.Value, *cell]{}, byMember: index[row.Value, *cell]{},
 		byRecord: index[row.Value, *cell]{}, byTarget: index[row.Value, *cell]{},
 		uncounted: map[*cell]bool{}, unlinked: map[*cell]bool{},
@@ -200,11 +208,19 @@ func (s *Store) levelOf(n *nested, depth int, in inputs) *level {
 
 func (inc *include) newLevel(in inputs) *level {
 	inc.size++
-	return &level{include: inc, input: in[inc.nested], inputs: in, cells: map[row.Value]*cell{}}
+	return &level{include: inc, input: in[inc.nested], inputs: in}
 }
 
 // root returns what [query.Nested.Bind] needs of the query's bound.
 func (l *level) root() *query.Bound { return &query.Bound{Input: query.Input{Text: l.input}} }
+
+// pairs returns the level's condition on a related row and its parent, or nil if it has none.
+func (l *level) pairs() *query.Bound {
+	if paired := l.include.plan.Paired; l.paired == nil && paired != nil {
+		l.paired, _ = paired.Query.Bind(query.Input{Text: l.input}) // A bound for one parent fails too.
+	}
+	return l.paired
+}
 
 // dropLevel forgets a level whose last cell is gone.
 func (s *Store) dropLevel(l *level) {
@@ -240,22 +256,6 @@ func (sc *scope) hasInnerRows() bool { return len(sc.sets.Query().Watches()) > 0
 // equals reports whether a scope of a draft decides as the store's scope of the same level does.
 func (sc *scope) equals(other *scope) bool {
 	return sc == sc.level.scope && !sc.level.retired && plans.Of(sc.sets.Query()).Clock == nil && sc.tracker.SameRows(other.tracker)
-}
-
-// shareRows makes a scope that has caught up with the feed keep its rows together with others. The
-// lender may be nil.
-func (sc *scope) shareRows(lender *depend.Lender) {
-	if lender == nil {
-		return
-	}
-	// The tracker of a retired level no longer has the rows that were read.
-	if !sc.level.retired && lender.Share(sc.tracker) {
-		readAt := plans.Of(sc.loaded).ReadAt
-		sc.sets = sc.tracker.Sets()
-		sc.loaded = sc.tracker.Sets()
-		plans.Of(sc.loaded).ReadAt = readAt
-	}
-	lender.Offer(sc.tracker)
 }
 
 // anyParentScope returns a scope that serves a new parent, or nil if that takes a read.

@@ -100,7 +100,7 @@ func (s *Store) unlink(c *cell, key row.Value) {
 	if c.refersTo(target) {
 		return
 	}
-	at = slices.IndexFunc(c.group.rows, func(m member) bool { return inc.targetOf(m.row) == target })
+	at = slices.IndexFunc(c.group.rows, func(m *member) bool { return inc.targetOf(m.row) == target })
 	switch {
 	case at >= 0:
 		s.deleteMember(c, at)

@@ -3,7 +3,6 @@ package nest
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
@@ -45,13 +44,14 @@ func (s *Store) Lend(r *Request) bool {
 	r.Lease = s.newLease(r)
 	for _, n := range r.bound.Query.Nested {
 		inc := s.includes[n]
-		if inc == nil || inc.levels[r.inputs[n]] == nil {
+		// The statement has decided the result's own rows, so their proofs must be of its snapshot.
+		if inc == nil || inc.levels[r.inputs[n]] == nil || provesOwnRule(n) {
 			continue
 		}
-		cells := inc.levels[r.inputs[n]].cells
+		cells := &inc.levels[r.inputs[n]].cells
 		for _, parent := range r.rows {
 			key, linked := parentKey(n, parent)
-			if c := cells[key]; linked && c != nil && c.group.ready {
+			if c := cells.get(groupID{n, key}); linked && c != nil && c.group.ready {
 				r.Lease.add(c)
 				r.lent[c.id()] = c.group
 			}
@@ -94,16 +94,18 @@ func (d *Draft) Load(ctx context.Context, s feed.Snapshot, requests []*Request) 
 }
 
 func (d *Draft) treeOf(r *Request) *Tree {
-	t := &Tree{query: r.bound.Query, limits: d.store.limits, groups: map[groupID]*Group{}}
-	maps.Copy(t.groups, r.lent)
+	t := &Tree{query: r.bound.Query, limits: d.store.limits}
+	for _, g := range r.lent {
+		t.groups.put(g)
+	}
 	for i := 0; i < len(r.rows) && r.Exceeded == ""; i++ {
 		for _, n := range t.query.Nested {
 			if c := d.cellOf(r, n, 0, r.rows[i]); c != nil {
-				t.groups[c.id()] = c.group
+				t.groups.put(c.group)
 			}
 		}
 	}
-	t.kept = len(t.groups)
+	t.kept = t.groups.size
 	t.boundary = t.BoundaryAfter(d.began)
 	if d.Private != nil {
 		t.private = []*Store{d.store}
@@ -303,6 +305,9 @@ func (d *Draft) addRow(w *wanted, r row.Row, most int) {
 // charge counts a row against the results that have it. The cell is given up once all of them have
 // exceeded a limit.
 func (w *wanted) charge(r row.Row, limits Limits) {
+	if proofOf(w.nested()) != nil {
+		return
+	}
 	size := rowstream.Size(r)
 	for _, request := range w.requests {
 		request.bytes += size

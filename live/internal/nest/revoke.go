@@ -54,7 +54,7 @@ func (t *Tree) Revoke(rows []row.Row, access *Access, changed map[RowID]row.Row)
 	access.revoking.Lock()
 	defer access.revoking.Unlock()
 	v := revoker{access: access, changed: changed, revocations: map[[2]*query.Sets]*query.Revocation{}}
-	for _, n := range t.query.Nested {
+	for _, n := range shownIncludes(t.query) {
 		var groups []*Group
 		for _, r := range rows {
 			if key, linked := parentKey(n, r); linked {
@@ -101,7 +101,7 @@ func (v *revoker) revoke(n *nested, groups []*Group) map[*Group]*Group {
 		}
 		return g
 	}
-	for position, lower := range n.Query.Nested {
+	for position, lower := range shownIncludes(n.Query) {
 		var below []*Group
 		for _, g := range groups {
 			for _, m := range present(g).rows {
@@ -112,9 +112,9 @@ func (v *revoker) revoke(n *nested, groups []*Group) map[*Group]*Group {
 		for _, g := range groups {
 			for i, m := range present(g).rows {
 				if next := lost[m.below[position]]; next != nil {
-					m.below = slices.Clone(m.below)
-					m.below[position] = next
-					edit(g).rows[i] = m
+					groups := slices.Clone(m.below)
+					groups[position] = next
+					edit(g).rows[i] = m.with(groups)
 				}
 			}
 		}
@@ -124,13 +124,13 @@ func (v *revoker) revoke(n *nested, groups []*Group) map[*Group]*Group {
 
 // remainder returns what is left of a group's own rows. siblings are the groups of all parents that
 // the result has for the include.
-func (v *revoker) remainder(n *nested, g *Group, siblings []*Group) (rows []member, total row.Value, lost bool) {
-	var denied func(m member) bool
+func (v *revoker) remainder(n *nested, g *Group, siblings []*Group) (rows []*member, total row.Value, lost bool) {
+	var denied func(m *member) bool
 	switch {
 	case plans.Of(n).Inherited:
-		denied = func(m member) bool { return movedAway(n, m.row, v.latest(n, m), siblings) }
+		denied = func(m *member) bool { return movedAway(n, m.row, v.latest(n, m), siblings) }
 	case plans.Of(n).Checked != nil: // Only the viewers know whether they may see the new version.
-		denied = func(m member) bool {
+		denied = func(m *member) bool {
 			latest := v.latest(n, m)
 			return latest != nil && plans.Of(n).Checked.Differs(m.row, latest)
 		}
@@ -141,9 +141,9 @@ func (v *revoker) remainder(n *nested, g *Group, siblings []*Group) (rows []memb
 		if folded(n) && !g.complete {
 			return nil, none.total, revocation.Related(n.Links, g.cell.parent)
 		}
-		denied = func(m member) bool { return Denied(revocation, now, m.row, v.latest(n, m)) }
+		denied = func(m *member) bool { return Denied(revocation, now, m.row, v.latest(n, m)) }
 		if n.Kind == "sum" { // a sum must not keep a row that is only likely to be revoked
-			denied = func(m member) bool { return revocation.Row(m.row, v.latest(n, m)) }
+			denied = func(m *member) bool { return revocation.Row(m.row, v.latest(n, m)) }
 		}
 	}
 	rows = slices.DeleteFunc(slices.Clone(g.rows), denied)
@@ -171,7 +171,7 @@ func (v *revoker) revocation(g *Group) (_ *query.Revocation, now *query.Sets) {
 }
 
 // latest returns the last known version of a row, or nil if it is deleted.
-func (v *revoker) latest(n *nested, m member) row.Row {
+func (v *revoker) latest(n *nested, m *member) row.Row {
 	now, changed := v.changed[RowID{n, m.key}]
 	return Latest(n.Query, m.row, now, changed)
 }

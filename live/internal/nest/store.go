@@ -11,6 +11,12 @@
 // cells of its rows through a [Lease], which yields their new versions as an [Update]. The result's
 // worker, which may be behind the feed, puts updates into its [Tree] and renders rows from that.
 //
+// # Proofs
+//
+// Some includes are hidden. They have the rows by which a rule decides their parent, such as the
+// memberships of an author, and [Rules] apply them for one actor. A proof is never rendered, and
+// counts toward no limit of a result. One that nothing holds is kept for a while: see [idleProofs].
+//
 // # What memory cannot decide
 //
 // A cell becomes stale when a change needs the database: a parent is new to the store, the spare
@@ -56,6 +62,7 @@ type Store struct {
 	router   depend.Router             // of the scopes
 	oldRows  *oldrows.Store            // nil in a draft
 	cells    int
+	idle     idleProofs
 	ledger   *held.Ledger // nil in a draft that will be adopted
 	// draft is set in the store of a draft, which frees nothing.
 	draft *Draft
@@ -134,6 +141,12 @@ func (s *Store) Reset() []*Lease {
 
 // endStep publishes the edited cells from the bottom up, and frees those that nothing holds.
 func (s *Store) endStep() (touched []*Lease) {
+	touched = s.publishEdited()
+	s.freeReleased()
+	return touched
+}
+
+func (s *Store) publishEdited() (touched []*Lease) {
 	for depth := range slices.Backward(s.edited) {
 		for _, c := range s.edited[depth] {
 			s.publish(c)
@@ -141,7 +154,6 @@ func (s *Store) endStep() (touched []*Lease) {
 		clear(s.edited[depth])
 		s.edited[depth] = s.edited[depth][:0]
 	}
-	s.freeReleased()
 	touched = s.touched
 	s.touched = nil
 	for _, l := range touched {
@@ -177,7 +189,7 @@ func (s *Store) retire(l *level, altered bool) {
 		delete(l.include.levels, l.input)
 	}
 	above := map[*level]bool{}
-	for _, c := range l.cells {
+	for c := range l.cells.all() {
 		for upper := range c.uppers.all() {
 			above[upper.level] = true
 		}

@@ -1,9 +1,7 @@
 package nest
 
 import (
-	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -12,17 +10,20 @@ import (
 
 // Tree has the groups of one result's rows, at the point of the log where the result stands.
 type Tree struct {
+	// Rules are applied by [Tree.Render]. In a shared result they have only the present proofs.
+	Rules Rules
+
 	query  *query.Query
 	limits Limits
-	groups map[groupID]*Group
+	groups table[*Group]
 	kept   int // the number of groups after the last trim
 
 	boundary plans.Boundary // see [Tree.Boundary]
 
 	private []*Store // those of the private drafts that the result's includes come from
 
-	staged  map[groupID]*Group // the changes since Settle
-	changed []*nested          // the includes of those that replace a group
+	staged  table[*Group] // the changes since Settle
+	changed []*nested     // the includes of those that replace a group
 }
 
 // groupID identifies a group within one result.
@@ -49,31 +50,32 @@ func (t *Tree) stage(g *Group) {
 	if previous == g {
 		return
 	}
-	if t.staged == nil {
-		t.staged = map[groupID]*Group{}
-	}
-	t.staged[id] = g
+	t.staged.put(g)
 	if previous != nil && !slices.Contains(t.changed, id.include) {
 		t.changed = append(t.changed, id.include)
 	}
 }
 
 func (t *Tree) lookup(id groupID) *Group {
-	if g := t.staged[id]; g != nil {
+	if g := t.staged.get(id); g != nil {
 		return g
 	}
-	return t.groups[id]
+	return t.groups.get(id)
 }
+
+func (t *Tree) settled(id groupID) *Group { return t.groups.get(id) }
 
 // Settle keeps the staged groups.
 func (t *Tree) Settle() {
-	maps.Copy(t.groups, t.staged)
+	for g := range t.staged.all() {
+		t.groups.put(g)
+	}
 	t.Rollback()
 }
 
 // Rollback drops the staged groups.
 func (t *Tree) Rollback() {
-	t.staged = nil
+	t.staged = table[*Group]{}
 	t.changed = nil
 }
 
@@ -81,7 +83,7 @@ func (t *Tree) Rollback() {
 func (t *Tree) Changed(r row.Row) bool {
 	for _, n := range t.changed {
 		key, linked := parentKey(n, r)
-		if linked && t.staged[groupID{n, key}] != nil {
+		if linked && t.staged.get(groupID{n, key}) != nil {
 			return true
 		}
 	}
@@ -93,11 +95,17 @@ func (t *Tree) Changed(r row.Row) bool {
 const minTrim = 4
 
 // NeedsTrim reports whether the tree has grown enough for [Lease.Trim] to pay.
-func (t *Tree) NeedsTrim() bool { return len(t.groups) > t.kept+t.kept/4+minTrim }
+func (t *Tree) NeedsTrim() bool { return t.groups.size > t.kept+t.kept/4+minTrim }
 
 func (t *Tree) keepOnly(needed map[groupID]bool) {
-	maps.DeleteFunc(t.groups, func(id groupID, _ *Group) bool { return !needed[id] })
-	t.kept = len(t.groups)
+	all := t.groups
+	t.groups = table[*Group]{}
+	for g := range all.all() {
+		if needed[g.id()] {
+			t.groups.put(g)
+		}
+	}
+	t.kept = t.groups.size
 }
 
 // Unready appends the groups of a row that are not ready. known is false if the tree lacks a group,
@@ -117,55 +125,21 @@ func (t *Tree) Unready(unready []*Group, r row.Row) (_ []*Group, known bool) {
 	return unready, true
 }
 
-// Render returns a result row as JSON, with its includes, which must be ready. If they exceed the
-// limit of bytes, so does the object, but it may lack some of them.
-func (t *Tree) Render(r row.Row) []byte {
-	return t.Related(r).Render(t.query, r, t.limits.Bytes)
-}
-
-type renderer struct {
-	out  []byte
-	most int
-}
-
-// none is the group of a parent whose link is NULL.
-var none = &Group{complete: true, ready: true}
-
-func (w *renderer) object(q *query.Query, r row.Row, groups []*Group) {
-	w.out = q.Projection.AppendJSON(w.out, r)
-	for i, n := range q.Nested {
-		w.out[len(w.out)-1] = ','
-		w.out = append(row.AppendJSON(w.out, row.Type{Kind: row.Text}, row.TextValue(n.Name)), ':')
-		g := groups[i]
-		if g == nil || len(w.out) > w.most {
-			g = none
-		}
-		w.value(n, g)
-		w.out = append(w.out, '}')
+// Render returns a result row as JSON, with what the rules leave of its includes, which must be
+// ready. If they exceed the limit of bytes, so does the object, but it may lack some of them.
+func (t *Tree) Render(r row.Row) (Rendered, Filtered) {
+	groups, filtered := t.Related(r), Whole
+	if t.Rules.Any() {
+		groups, filtered = groups.Filter(t.query, r, &t.Rules)
 	}
+	return groups.Render(t.query, r, t.limits.Bytes), filtered
 }
 
-func (w *renderer) value(n *nested, g *Group) {
-	rows := g.shown(n)
-	switch {
-	case n.Kind == "count":
-		w.out = strconv.AppendInt(w.out, g.total.Int(), 10)
-	case n.Kind == "sum":
-		w.out = row.AppendJSON(w.out, n.Type, g.total)
-	case n.Kind == "many":
-		w.out = append(w.out, '[')
-		for i, m := range rows {
-			if i > 0 {
-				w.out = append(w.out, ',')
-			}
-			w.object(n.Query, m.row, m.below)
-		}
-		w.out = append(w.out, ']')
-	case len(rows) == 0:
-		w.out = append(w.out, "null"...)
-	case n.Kind == "one":
-		w.object(n.Query, rows[0].row, rows[0].below)
-	default:
-		w.out = row.AppendJSON(w.out, n.Type, rows[0].row[n.Column])
-	}
-}
+// Query returns the query whose includes the tree has.
+func (t *Tree) Query() *query.Query { return t.query }
+
+// HasProofs reports whether some groups of the tree, which may be nil, are proofs.
+func (t *Tree) HasProofs() bool { return t != nil && plans.Of(t.query).HasProofs }
+
+// HasIncludes reports whether some groups of the tree are no proofs, and so are rendered.
+func (t *Tree) HasIncludes() bool { return len(shownIncludes(t.query)) > 0 }

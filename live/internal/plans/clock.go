@@ -51,6 +51,8 @@ func (b Boundary) Passed(now time.Time) bool { return !b.At.IsZero() && !b.At.Af
 type Sets struct {
 	// ReadAt is when the read of the result began. It may be zero if no rule reads the clock.
 	ReadAt time.Time
+	// Evidence, if not nil, stands in for the tables whose rows the sets do not have.
+	Evidence *Evidence
 }
 
 // Bound is the attachment of a query with its parameters.

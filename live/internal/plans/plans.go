@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/rulecost"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -36,6 +37,20 @@ type Query[Q any] struct {
 	// Split divides the query. It returns nil if no two actors could share more by that. It
 	// compiles the query several times, with the catalog that the query was compiled with.
 	Split func() *Split[Q]
+	// Prove returns nil if the query gains nothing by proofs and checks. It compiles like Split.
+	Prove func() *Proved[Q]
+	// Cost reports on the form that Split or Prove gives the query.
+	Cost func() rulecost.Report
+	// HasProofs means that some of its includes, on any level, are proofs.
+	HasProofs bool
+	// Fields are the members of a row as it is sent: its columns by name, and then its includes.
+	// CanonicalFields has them all by name.
+	Fields, CanonicalFields []Field
+	// ByKeys returns a statement for the present versions of some rows of the query's table,
+	// whatever its predicate says. It selects NULL for all columns but the given ones and the key.
+	ByKeys func(rows []row.Row, columns row.Mask) (sql string, args []any)
+	// Negated means that the query is a watch or a proof in which a new row may take access away.
+	Negated bool
 	// Sources returns the stored tables that the query's own statement reads.
 	Sources func() []Source
 	// WholeAsRole means that the statement runs under the role, whatever its sources are.
@@ -44,6 +59,17 @@ type Query[Q any] struct {
 	// *query.Bound of two such queries over one table, it reports whether all rows of the first are
 	// known to be among those of the second.
 	Implies func(narrow, wide any) bool
+}
+
+// RuleCost serves [rulecost.Of].
+func (q *Query[Q]) RuleCost() rulecost.Report { return q.Cost() }
+
+// Field is a member of a row as a JSON object. One of Column and Include is a position, and the
+// other is negative.
+type Field struct {
+	Name            string
+	Quoted          []byte
+	Column, Include int
 }
 
 // Split divides a query whose inputs pin every column that some of its rules read. Those rules are
@@ -60,6 +86,9 @@ type Split[Q any] struct {
 	// Checks has, by the index of each include, the rule that Shared leaves out of it, or nil. Each
 	// takes the query's input. The slice is nil if Shared has the rules of all includes.
 	Checks []*Q
+	// WideChecks are the same rules with a watch for every table. Checks have none for the tables
+	// that Shared has proofs of, so these serve where a proof has too many rows.
+	WideChecks []*Q
 	// Empty is the one row that the query returns if it selects none, or nil. Only totals have one.
 	Empty row.Row
 }
@@ -82,10 +111,13 @@ type Include[N any] struct {
 	Decided bool
 	// ReadsParent means that the include's where reads a column of the parent.
 	ReadsParent bool
-	// Implies is nil unless the where reads the parent, and memory decides the whole join. Given
-	// the bounds of two parents with the same links and input, it reports whether the rows of the
-	// first are known to be among those of the second.
-	Implies func(narrow, wide any) bool
+	// Paired has a query that takes the query's input, and matches a related row that is followed
+	// by its parent. It is nil if only a bound for one parent can say whether the two are related.
+	Paired *N
+	// Implies is nil unless the where reads the parent, and memory decides the whole join. Given a
+	// *query.Bound of Paired and two parents with the same links, it reports whether the rows of
+	// the first are known to be among those of the second.
+	Implies func(paired any, narrow, wide row.Row) bool
 	// Owned means that a foreign key rules out related rows that are older than their parent.
 	Owned bool
 	// Inherited means that the join takes the place of the entity's rule, which says no more.
@@ -93,6 +125,11 @@ type Include[N any] struct {
 	// Checked is nil unless one of [Split.Checks] takes the place of the entity's rule. It has the
 	// columns that the check reads.
 	Checked row.Mask
+	// CheckedByLinks means that the check reads only linked columns, and so has one verdict for all
+	// related rows of a parent.
+	CheckedByLinks bool
+	// Proof is nil unless the include is hidden. Such includes follow all others of their parent.
+	Proof *Proof[N]
 }
 
 // Link is a column of the related table and the parent's column that it equals.

@@ -44,6 +44,8 @@ type Catalog struct {
 	ComparesClock func(timeformat.Comparison)
 	// Admission, if not nil, changes what is compiled.
 	Admission *AdmissionRequest
+	// ProofRows replaces [MaxProofRows], unless it is zero.
+	ProofRows int
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
 }

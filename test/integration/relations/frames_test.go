@@ -215,8 +215,13 @@ func TestOnlyClientsThatAcceptEditsGetThem(t *testing.T) {
 			}
 		}
 	}
+	// Patches that outweigh the result are not retained, and a snapshot takes their place.
 	for range 3 {
-		if f := older.want("patch"); len(f.Ops) != 1 || f.Ops[0]["put"] == nil {
+		f := older.read()
+		if f.Type == "snapshot" {
+			break
+		}
+		if len(f.Ops) != 1 || f.Ops[0]["put"] == nil {
 			t.Errorf("the older client got %d bytes without a put", f.size)
 		}
 	}

@@ -117,7 +117,8 @@ func (tr *trial) checkVisible(v *viewer, table string, includes map[string]query
 		id := must(strconv.Atoi(value["id"].(string)))
 		version := versionOf(table, value)
 		states := tr.seen[sighting{askIndex(v.actor, v.input), version}]
-		if id < firstBulkID && !slices.ContainsFunc(states, func(n int) bool { return n >= v.state && n <= latest }) {
+		listed := id < firstBulkID && slices.Contains(entityTables, table) // see [oracleSQL.versions]
+		if listed && !slices.ContainsFunc(states, func(n int) bool { return n >= v.state && n <= latest }) {
 			tr.fail(v, "version %d shows %q (table, id, v), which the actor could see only in the states %v", v.last().version, version, states)
 		}
 		for name, inc := range includes {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/rowedit"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -26,8 +27,9 @@ func (r replica) apply(qid string, f live.Frame) (replica, error) {
 		Key            []string
 		Rows           []json.RawMessage
 		Ops            []struct {
-			Del, Put json.RawMessage
-			At       int
+			rowedit.Change
+			Del, Put, Edit json.RawMessage
+			At             int
 		}
 	}
 	if err := json.Unmarshal(f.Payload, &frame); err != nil {
@@ -44,6 +46,12 @@ func (r replica) apply(qid string, f live.Frame) (replica, error) {
 		next = replica{f.Version, frame.Key, frame.Rows}
 	}
 	for _, op := range frame.Ops {
+		if op.Edit != nil {
+			var err error
+			if op.Put, err = next.edited(string(op.Edit), op.Change); err != nil {
+				return r, fmt.Errorf("%w: %s", err, f.Payload)
+			}
+		}
 		key := string(op.Del)
 		if op.Put != nil {
 			key = next.keyOf(op.Put)
@@ -67,6 +75,14 @@ func (r replica) apply(qid string, f live.Frame) (replica, error) {
 		return r, fmt.Errorf("the checksum of %s is %s after %s", next.rows, got, f.Payload)
 	}
 	return next, nil
+}
+
+func (r replica) edited(key string, change rowedit.Change) (json.RawMessage, error) {
+	at := slices.IndexFunc(r.rows, func(held json.RawMessage) bool { return r.keyOf(held) == key })
+	if at < 0 {
+		return nil, rowedit.ErrMismatch
+	}
+	return change.Apply(r.rows[at])
 }
 
 func (r replica) keyOf(object json.RawMessage) string {

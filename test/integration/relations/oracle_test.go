@@ -25,6 +25,18 @@ import (
 // TIDEWIRE_TEST_CONVERGENCE is the minutes of a longer run. Each schema is named by its seed, with
 // which TIDEWIRE_TEST_SEED makes it the first.
 func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
+	runTrials(t, []string{"sqlite", "postgres", "translated", "evaluated"}, func(tr *trial, seed uint64, rounds int) {
+		tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine(), seed%3 != 0)
+		if seed%3 == 1 { // The shortest run must have the most usual rule of a child.
+			tr.rules["comment"] = "issue_id IN VISIBLE issue"
+		}
+		tr.prepare(tr.randomQueries)
+		tr.run(rounds)
+	})
+}
+
+// runTrials calls run with empty databases, for some variants and for successive seeds.
+func runTrials(t *testing.T, names []string, run func(tr *trial, seed uint64, rounds int)) {
 	testenv.Slow(t)
 	t.Parallel()
 	minutes, _ := strconv.ParseFloat(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"), 64)
@@ -37,7 +49,8 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 		"translated": {openTemporaryPostgres, translated},
 		"evaluated":  {openTemporaryPostgres, evaluated},
 	}
-	for name, variant := range variants {
+	for _, name := range names {
+		variant := variants[name]
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var total trialCounts
@@ -51,7 +64,7 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 				if variant.form != handWritten && minutes == 0 {
 					rounds = testenv.Quick(3, rounds)
 				}
-				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, variant.open, variant.form, &total).run(rounds) })
+				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { run(newTrial(t, seed, variant.open, variant.form, &total), seed, rounds) })
 			}
 			t.Logf("%+v", total)
 		})
@@ -85,7 +98,11 @@ type trial struct {
 	db, rehearsal *database
 	e, fresh      *engine
 	feed          *lagging
-	failing       *failingShared // nil unless shared results fail
+	failing       *failingShared          // nil unless shared results fail
+	obstruction   func() (release func()) // of the next round
+	publishing    sync.RWMutex            // locked: no frame is published
+	proofRows     int                     // see [fewProofRows]
+	edits         bool
 	lingers       bool
 	staleAfter    time.Duration
 	queries       []query.Definition
@@ -131,10 +148,13 @@ type viewer struct {
 
 func newTrial(t *testing.T, seed uint64, open opener, form ruleForm, counts *trialCounts) *trial {
 	tr := &trial{t: t, form: form, counts: counts, db: open(t, seed), rehearsal: open(t, seed), seen: map[sighting][]int{}, received: map[*live.Entry][]receipt{}}
-	tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine(), seed%3 != 0)
-	if seed%3 == 1 { // The shortest run must have the most usual rule of a child.
-		tr.rules["comment"] = "issue_id IN VISIBLE issue"
-	}
+	tr.obstruction = tr.obstruct
+	tr.edits = seed%2 == 1
+	return tr
+}
+
+// prepare creates the trial's workspace, and starts engines for some queries.
+func (tr *trial) prepare(queries func() []query.Definition) {
 	tr.db.exec(strings.Join(tr.setup, ";\n"))
 	tr.rehearsal.exec(strings.Join(tr.setup, ";\n"))
 	if tr.engine == row.PostgreSQL { // without statistics, the oracle's plans are costly enough for JIT
@@ -145,9 +165,9 @@ func newTrial(t *testing.T, seed uint64, open opener, form ruleForm, counts *tri
 		tr.db.table(table) // on SQLite, this begins to capture its changes
 	}
 	tr.createPolicies()
-	oracle := &oracleSQL{workspace: tr.workspace, filtersTables: form != handWritten}
+	oracle := &oracleSQL{workspace: tr.workspace, filtersTables: tr.form != handWritten}
 	tr.versionsSQL = oracle.versions()
-	tr.queries = tr.randomQueries()
+	tr.queries = queries()
 	for i, def := range tr.queries {
 		tr.statements = append(tr.statements, oracle.result(def))
 		for _, actor := range workspaceActors {
@@ -159,19 +179,21 @@ func newTrial(t *testing.T, seed uint64, open opener, form ruleForm, counts *tri
 		}
 	}
 	tr.startEngines()
-	return tr
 }
 
 func (tr *trial) startEngines() {
 	t := tr.t
-	tr.feed = &lagging{Database: tr.db.Database}
+	tr.feed = &lagging{Database: fewProofRows{tr.db.Database, tr.proofRows}}
 	tr.e = &engine{t: t}
 	tr.lingers = tr.IntN(2) == 0
 	options := live.Options{
 		Database: gated{tr.feed, &tr.e.gate, &tr.e.held}, Debounce: pick[time.Duration](tr.Rand, 1, 1, 20) * time.Millisecond, Retry: 20 * time.Millisecond, Linger: -1,
 		RowSecurity: clientRole,
+		Edits:       tr.edits,
 		Settled:     func(uint64, []*live.Entry) {},
 		Publish: func(en *live.Entry, f live.Frame) {
+			tr.publishing.RLock()
+			defer tr.publishing.RUnlock()
 			tr.mu.Lock()
 			defer tr.mu.Unlock()
 			tr.received[en] = append(tr.received[en], tr.receiptLocked(f))
@@ -217,12 +239,17 @@ func (tr *trial) receiptLocked(f live.Frame) receipt {
 	return receipt{f, tr.begun, time.Since(tr.calm) >= earlyRevocationAfter}
 }
 
-func (tr *trial) run(rounds int) {
+// begin subscribes all viewers.
+func (tr *trial) begin() {
 	tr.counts.Schemas++
 	tr.recordState(tr.rehearsal)
 	tr.joinAll(tr.viewers)
 	tr.checkForm()
 	tr.checkSharing()
+}
+
+func (tr *trial) run(rounds int) {
+	tr.begin()
 	for i := range rounds {
 		if i == 20 {
 			tr.round(40, tr.newIssue)
@@ -293,10 +320,10 @@ func (tr *trial) join(v *viewer) {
 	v.copies = nil
 }
 
-// round commits transactions one after the other, while some viewers leave and others join. A
-// quarter of them change a membership, and next returns the others.
-func (tr *trial) round(commits int, next func() string) {
-	start := len(tr.transactions)
+// rehearse adds the transactions of a round, and returns the number of its first. A quarter of them
+// change a membership, and next returns the others.
+func (tr *trial) rehearse(commits int, next func() string) (start int) {
+	start = len(tr.transactions)
 	for len(tr.transactions) < start+commits {
 		sql := pick(tr.Rand, next, next, next, tr.changeMembership)()
 		if tr.rehearsal.try(sql) == nil { // otherwise it violates a constraint
@@ -307,8 +334,22 @@ func (tr *trial) round(commits int, next func() string) {
 	tr.mu.Lock()
 	tr.calm = time.Now()
 	tr.mu.Unlock()
+	return start
+}
+
+func (tr *trial) commit(n int) {
+	tr.mu.Lock()
+	tr.begun++
+	tr.mu.Unlock()
+	tr.db.exec(tr.transactions[n])
+	tr.counts.Commits++
+}
+
+// round commits transactions one after the other, while some viewers leave and others join.
+func (tr *trial) round(commits int, next func() string) {
+	start := tr.rehearse(commits, next)
 	joining := tr.changeViewers(start)
-	release := tr.obstruct()
+	release := tr.obstruction()
 	joinBefore := start + tr.IntN(len(tr.transactions)-start)
 	resetBefore := start + tr.IntN(12*(len(tr.transactions)-start)) // so in one round of twelve
 	var joins sync.WaitGroup
@@ -321,11 +362,7 @@ func (tr *trial) round(commits int, next func() string) {
 		if n == resetBefore {
 			joins.Go(tr.feed.reset)
 		}
-		tr.mu.Lock()
-		tr.begun++
-		tr.mu.Unlock()
-		tr.db.exec(tr.transactions[n])
-		tr.counts.Commits++
+		tr.commit(n)
 		time.Sleep(pick[time.Duration](tr.Rand, 0, 0, 1, 4) * time.Millisecond) // varies what the next commit meets
 	}
 	release()
@@ -333,6 +370,11 @@ func (tr *trial) round(commits int, next func() string) {
 	if tr.t.Failed() {
 		tr.t.FailNow()
 	}
+	tr.checkRound()
+}
+
+// checkRound waits until all results are current, and checks the frames that have led there.
+func (tr *trial) checkRound() {
 	tr.settle()
 	for _, v := range tr.present() {
 		// A result that has lingered may have been waiting for a read since an earlier round.

@@ -173,6 +173,10 @@ func TestSharedIncludeIsRevokedAheadOfASlowRead(t *testing.T) {
 		b.db.exec("INSERT INTO message VALUES (17, 1, 7, ''), (18, 1, 8, '')")
 		both := b.open("messages", channel1, inBoth)
 		release := b.holdReads()
+		// The shared result waits for this author, and the viewer's new gate for the shared result.
+		b.db.exec("INSERT INTO person VALUES (9, 'p9', 0); UPDATE message SET author_id = 9 WHERE id = 18")
+		b.awaitHeldRead()
+		b.db.exec("UPDATE message SET author_id = 8 WHERE id = 18")
 		b.db.exec("UPDATE member SET workspace_id = 3 WHERE workspace_id = 2 AND person_id = 5; UPDATE person SET name = 'secret' WHERE id = 7")
 		testenv.Eventually(t, "the revocation", func() bool { return authors(both) == "p1 p2 p3 p4 p5 p6 - -" })
 		release()
@@ -228,7 +232,7 @@ func TestViewerReadsAloneWhatItsChecksCannotDecide(t *testing.T) {
 
 		b.db.exec(fmt.Sprintf("WITH RECURSIVE n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 100 + %d) INSERT INTO member SELECT 1, i FROM n", sqlinfo.MaxWatchedRows))
 		b.wantAuthors(b.open("messages", channel1, 2), "p1 p2 p3 p4 p5 p6")
-		b.wantShared(0)
+		b.wantShared(1) // The number of colleagues does not matter.
 	})
 }
 
@@ -245,7 +249,8 @@ func TestMembershipsAreReadOnceForAllResultsAndRowGuards(t *testing.T) {
 		if reads := b.Stats().Reads - before; reads != 1 {
 			t.Errorf("%d snapshots, want one for the guard's own row", reads)
 		}
-		for name, own := range map[string][]string{"channels": {"channel"}, "counts": {"message", "reaction"}} {
+		// The counts read the memberships of those who have reacted.
+		for name, own := range map[string][]string{"channels": {"channel"}, "counts": {"member", "message", "reaction"}} {
 			input := map[string]string{"counts": channel1}[name]
 			if tables := b.tablesRead(func() { b.open(name, input, 1) }); !slices.Equal(tables, own) {
 				t.Errorf("%s has read %v, want %v", name, tables, own)

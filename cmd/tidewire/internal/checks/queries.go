@@ -52,6 +52,9 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 			fmt.Sprintf("query %q: cannot check indexes: %v", name, err),
 			"check that the database is available and its schema matches the query")
 	}
+	for _, f := range advisor.Growth(q) {
+		x.found(f)
+	}
 	for _, f := range found {
 		if slices.Contains(x.advised, f.Fix) {
 			continue

@@ -1,0 +1,59 @@
+package query
+
+import (
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// byKeys implements [plans.Query.ByKeys].
+func (q *Query) byKeys(rows []row.Row, columns row.Mask) (sql string, args []any) {
+	t := q.Table
+	var key []string
+	for _, k := range t.Key {
+		columns = columns.With(k)
+		key = append(key, sqltext.Quote(t.Columns[k].Name))
+	}
+	w := &writer{q: &Query{Table: t, Reads: columns, sparse: true, terms: q.terms}}
+	w.text("SELECT ")
+	w.selectList()
+	w.text(" FROM ")
+	w.table(q.sources[0])
+	w.text(" WHERE (", strings.Join(key, ", "), ") IN (SELECT * FROM ")
+	if t.Engine == row.SQLite {
+		w.keysAsValues(rows)
+	} else {
+		w.keysAsArrays(rows)
+	}
+	w.text(")")
+	return w.String(), w.args
+}
+
+func (w *writer) keysAsValues(rows []row.Row) {
+	t := w.q.Table
+	w.text("(VALUES ")
+	for i, r := range rows {
+		w.text(strings.Repeat(", ", min(i, 1)), "(")
+		for at, k := range t.Key {
+			w.text(strings.Repeat(", ", min(at, 1)))
+			w.value(r[k], t.Columns[k].Type, false)
+		}
+		w.text(")")
+	}
+	w.text(")")
+}
+
+func (w *writer) keysAsArrays(rows []row.Row) {
+	t := w.q.Table
+	values := make([]row.Value, len(rows))
+	w.text("unnest(")
+	for at, k := range t.Key {
+		for i, r := range rows {
+			values[i] = r[k]
+		}
+		w.text(strings.Repeat(", ", min(at, 1)))
+		w.cast(ArrayText(values), cellCast(t.Columns[k].Type)+"[]", false)
+	}
+	w.text(")")
+}
