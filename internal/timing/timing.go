@@ -19,7 +19,7 @@ var (
 	// MaxAlign bounds how long one subscription pauses results, which other clients may share.
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
 	// OldRows bounds how long an open write waits for the old versions of its rows. That read may
-	// be behind a migration, or need a pooler's connection, which in turn waits for the write.
+	// be behind a migration, which in turn waits for the write.
 	OldRows = &Deadline{usual: time.Second}
 )
 

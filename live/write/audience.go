@@ -39,6 +39,7 @@ type audience struct {
 	scopes    map[scopeName]*scope
 	returning *returningSchema // nil unless the write has statements of SQL
 	verdicts  map[guardQuestion]exposure.Verdict
+	earlier   map[subjectName]*subject // nil until [audience.examineBetween]
 
 	// Each transaction begins these anew.
 	at       time.Time
@@ -83,8 +84,10 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 	}
 	within := context.WithValue(ctx, audienceKey{}, a)
 	answer, err := attempt(within)
-	for round := 0; errors.Is(err, errGuardsPending); round++ {
-		if round == maxGuardRounds {
+	for round := 0; errors.Is(err, errGuardsPending) || errors.Is(err, errFormerPending); round++ {
+		if errors.Is(err, errFormerPending) { // This happens once at most.
+			a.examineBetween(ctx)
+		} else if round >= maxGuardRounds {
 			return answer, mutation.Unavailable(err)
 		}
 		a.askPending(ctx)
@@ -181,7 +184,9 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 		return nil, nil, err
 	}
 	if a.w.def.Insert == nil {
-		a.examineBefore(ctx, subjects)
+		if err := a.examineBefore(ctx, subjects); err != nil {
+			return nil, nil, err
+		}
 	}
 	*exposure.NarrowedOf(a.call) = len(a.scopes) > 0
 	narrowed := a.narrowed(a.whole)

@@ -5,14 +5,11 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -241,83 +238,4 @@ func (a *audience) inSnapshot(ctx context.Context, v *view, statements []sqltx.S
 		return true, nil
 	})
 	return results, err
-}
-
-// examineBefore finds what the actor could query just before the write, such as the title of a task
-// that is now done and in no list. The transaction is still open and has locked its rows, so a
-// snapshot has exactly their old versions. A failure only leaves columns out.
-func (a *audience) examineBefore(ctx context.Context, subjects []*subject) {
-	ctx, cancel := context.WithTimeout(ctx, timing.OldRows.Duration())
-	defer cancel()
-	_ = a.examine(ctx, subjects, true, a.inSnapshot)
-	witnessed := slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool {
-		return !slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.before })
-	})
-	if len(witnessed) == 0 {
-		return
-	}
-	_ = a.w.db.Read(ctx, func(snapshot feed.Snapshot) error {
-		for _, s := range witnessed {
-			if err := s.readFormer(ctx, snapshot); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// mayRemoveFrom reports whether the write may take a row out of a view. Most cannot, and so need no
-// second connection for a snapshot.
-func (w *Write) mayRemoveFrom(v *view) bool {
-	if w.def.SQL != nil || v.decision.view.AsRole || v.policy != nil || v.Query.Policy != nil {
-		return true
-	}
-	return w.anyPlan(func(part *Write, p *plan) bool {
-		isWritten := func(t *row.Table) bool { return t.Identity() == p.table.Identity() }
-		o := p.origins.Load()
-		if o == nil || len(o.triggers) > 0 || part.def.Delete || slices.ContainsFunc(v.q.InnerTables(), isWritten) {
-			return true
-		}
-		if part.def.Insert != nil || !isWritten(v.table) {
-			return false
-		}
-		for i, c := range v.table.Columns {
-			isSet := slices.ContainsFunc(p.sets, func(s set) bool { return p.table.Columns[s.column].Name == c.Name })
-			if v.q.Filter.Has(i) && (isSet || c.Computed && !slices.Contains(v.table.Key, i)) {
-				return true
-			}
-		}
-		return false
-	})
-}
-
-// readFormer notes the committed values of the subject's cells.
-func (s *subject) readFormer(ctx context.Context, snapshot rowReader) error {
-	t := s.table
-	key, _ := members(json.RawMessage(s.key)) // subjectOf has encoded it.
-	keyed := make(row.Row, len(t.Columns))
-	for i, c := range t.Key {
-		var err error
-		if keyed[c], err = valueOf(t.Columns[c].Type, key[plans.KeyParam+strconv.Itoa(i)]); err != nil {
-			return err
-		}
-	}
-	list := slices.Repeat([]string{"NULL"}, len(t.Columns))
-	var read []int
-	for _, c := range s.cells {
-		if i := t.Column(c.column); i >= 0 {
-			list[i] = sqltext.Quote(c.column)
-			read = append(read, i)
-		}
-	}
-	b := &builder{t: t}
-	b.text("SELECT ", strings.Join(list, ", "), " FROM ", b.table())
-	b.where(t.Key, keyed)
-	rows, err := snapshot.Select(ctx, b.query())
-	for _, old := range rows {
-		for _, i := range read {
-			s.former[cellOf(t.Columns[i].Name, row.AppendJSON(nil, t.Columns[i].Type, old[i]))] = true
-		}
-	}
-	return err
 }

@@ -209,6 +209,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 		}
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
+	sqlinfo.AttachedOf(d).Pooled = d.pooled
 	return d, nil
 }
 

@@ -12,6 +12,8 @@ type Attached struct {
 	CheckSelects SelectChecker
 	Gate         *lanes.Gate
 	LockWaits    activity.LockWaits
+	// Pooled means that a second connection may be served only after the first has been returned.
+	Pooled bool
 }
 
 // AttachedOf returns that of a database. It is zero for any other database, and for nil.

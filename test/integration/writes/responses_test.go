@@ -201,6 +201,18 @@ func TestResponsesThatLeakNothingAreUnchanged(t *testing.T) {
 	})
 }
 
+func TestResponsesNeedNoSecondSessionOfAPooler(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPolicies, func(url string) string {
+		return testenv.PgBouncer(t, url, "transaction", "default_pool_size = 1")
+	})
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	w.wantSalary("giving the row away", w.post("ann", "update", "gift", `{"input": {"id": 1, "owner": "bob"}}`), true)
+	w.wantSalary("a later write", w.post("ann", "update", "", `{"input": {"id": 1, "owner": "bob"}}`), false)
+	w.wantSalary("the owner's delete", w.post("bob", "remove", "", `{"input": {"id": 1}}`), true)
+}
+
 var serverTime = regexp.MustCompile(`"now":\d+`)
 
 func TestGuessesInBeforeRevealNothing(t *testing.T) {
