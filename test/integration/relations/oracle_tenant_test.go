@@ -134,15 +134,17 @@ func (tn *tenant) changePerson() []string {
 	join := func() string {
 		return tn.append("member", "project_id", tn.lowID(3), "person_id", tn.person, "points", tn.IntN(6))
 	}
+	// No state then has both the comments and the new access.
+	retraction := pick(tn.Rand, nil, []string{fmt.Sprint("DELETE FROM comment WHERE person_id = ", tn.person)})
 	switch n := tn.IntN(10); {
 	case n < 3:
 		hire := tn.append("person")
 		tn.person = tn.last["person"]
 		return []string{hire, join(), tn.post(pick(tn.Rand, 1, 1, tn.issue), tn.person, 1)}
 	case n < 5:
-		return []string{join()}
+		return append(retraction, join())
 	case n < 7:
-		return []string{fmt.Sprint("DELETE FROM member WHERE person_id = ", tn.person)}
+		return append(retraction, fmt.Sprint("DELETE FROM member WHERE person_id = ", tn.person))
 	case n < 9:
 		return []string{fmt.Sprint("DELETE FROM member WHERE person_id = ", tn.person-1-tn.IntN(2))}
 	}
