@@ -369,6 +369,20 @@ it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async
     await says('saved')
     expect(database.rebuild(7).getXmlFragment('default').toString()).toContain(text)
   }
+  /** Returns the text on the device, after the writes that have begun. */
+  async function stored(): Promise<string> {
+    const updates: number[][] = await tab.evaluate(`indexedDB.databases().then(([{ name }]) => new Promise((resolve) => {
+      indexedDB.open(name).onsuccess = ({ target: { result } }) => {
+        result.transaction('updates').objectStore('updates').getAll().onsuccess = ({ target }) => {
+          result.close()
+          resolve(target.result.map((update) => [...update]))
+        }
+      }
+    }))`)
+    const doc = new Y.Doc()
+    for (const update of updates) Y.applyUpdate(doc, Uint8Array.from(update))
+    return doc.getXmlFragment('default').toString()
+  }
   await tab.goto(fixture.url)
   await says('saved')
   await type('one')
@@ -377,11 +391,7 @@ it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async
   await server.stop()
   await says('offline')
   await type('two')
-  await tab.evaluate(`indexedDB.databases().then(([{ name }]) => new Promise((resolve) => {
-    indexedDB.open(name).onsuccess = ({ target: { result } }) => {
-      result.transaction('updates').objectStore('updates').count().onsuccess = () => resolve(result.close())
-    }
-  }))`)
+  await stored()
   await tab.reload()
   await expect.poll(() => tab.textContent('.tiptap')).toContain('two')
   await says('offline')
@@ -400,10 +410,27 @@ it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async
 
   database.sql('DELETE FROM members')
   await says('denied')
+  expect(await stored()).toBe('')
   database.sql(`INSERT INTO members VALUES (7, 'ann', 'editor')`)
   await says('saved')
   await type('back')
   await saved('back')
+  expect(await stored()).toContain('one')
+
+  // A denial that a later page gets erases the copy too, unless it has an unsaved edit.
+  for (const edit of ['', 'unsent']) {
+    await server.stop()
+    await says('offline')
+    await type(edit)
+    const before = await stored()
+    database.sql('DELETE FROM members')
+    await tab.reload()
+    await server.start()
+    await says('denied')
+    expect(await stored()).toBe(edit ? before : '')
+    database.sql(`INSERT INTO members VALUES (7, 'ann', 'editor')`)
+    await saved(edit)
+  }
 
   // An edit outlasts the end of its user's session, and the next user does not see it.
   const signIn = (user: string) => tab.evaluate(`window.user = '${user}'; client.signIn()`)

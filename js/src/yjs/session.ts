@@ -187,7 +187,7 @@ export class Session implements Member {
     const isNew = !!this.#outage
     const wasWritable = this.#writable
     this.#writable = scope === 'read-write'
-    this.#device?.setWritable(this.#writable)
+    this.#device?.granted(this.#writable)
     if (!isNew && this.#writable && !wasWritable) {
       this.#reopen()
       return
@@ -226,6 +226,7 @@ export class Session implements Member {
       case wire.FORBIDDEN:
         backoff._failures = 0
         this.#fail({ status: 'denied', reason }, DENIED_RETRY_MS)
+        this.#device?.denied()
         this.#provider?.permissionDeniedHandler(reason)
         break
       case wire.UNREADABLE:
@@ -261,6 +262,7 @@ export class Session implements Member {
     const { state, dirty, maxBytes } = this.#saver
     const status = this.#status()
     if (status === 'saved') backoff._failures = 0
+    if (!dirty && !this.#outage) this.#device?.settled(status === 'saved')
     const refused = isRefusal(this.#outage)
     // A document that this device has never connected may be edited once connecting has failed.
     if (status === 'offline' && !refused) this.#writable ??= true
