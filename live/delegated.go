@@ -33,10 +33,12 @@ type delegation struct {
 	expected   []row.Name // all tables that a read may lock
 	probes     bool       // a read asks PostgreSQL whether rows may be updated
 	outdated   bool       // a read may lock others, because the present policies are unknown
+	ruled      nest.RuledColumns
 }
 
 func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 	d := &delegation{config: s.view.Set.Config, watched: slices.Clone(s.depends), expected: slices.Clone(s.unfollowed)}
+	d.ruled = nest.RuledColumns{}
 	d.outdated = s.view.Set.Outdated
 	for i := range d.watched {
 		d.watched[i].ties = tiesFor(q, d.watched[i], s.searchable)
@@ -59,11 +61,11 @@ func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 			return nil, err
 		}
 		for _, source := range plans.Of(n.Query).Sources() {
-			w := dependencyOn(source.Table, nil)
 			if source.Own {
-				w.kind = watchedByInclude
+				d.watchInclude(s, n)
+			} else {
+				d.watched = append(d.watched, innerTableOf(q, n, source.Table))
 			}
-			d.watched = append(d.watched, w)
 		}
 	}
 	d.expected = append(d.expected, q.Table.Identity())
@@ -71,6 +73,31 @@ func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 		d.expected = append(d.expected, w.table.Identity())
 	}
 	return d, nil
+}
+
+// watchInclude watches the table of an include's own rows, and notes which columns only its
+// policies read.
+func (d *delegation) watchInclude(s *secured, n *query.Nested) {
+	table := n.Query.Table
+	w := watchedTable{kind: watchedByInclude, table: table}
+	for _, entity := range d.entities {
+		own := s.view.Set.Plan(entity).Own
+		if own.Table != table.Identity() || own.Columns == nil || d.probes || d.outdated {
+			continue
+		}
+		for i, c := range table.Columns {
+			if slices.Contains(own.Columns, c.Name) && !n.Query.Reads.Has(i) {
+				w.columns = w.columns.With(i)
+			}
+		}
+		d.ruled[n] = w.columns
+	}
+	d.watched = append(d.watched, w)
+}
+
+// changesIncludes reports whether a hit of a transaction may change the includes of a window.
+func (h hit) changesIncludes(w *window, tx *feed.Tx) bool {
+	return h.kind == hitRelated && (h.tied.concern(w.tree) || w.tree.Concerns(tx))
 }
 
 // readContext returns the context for a snapshot in which the plan's statements run.
@@ -100,11 +127,11 @@ func (delegated) fileLocked(t *table, en *Entry) {
 }
 
 func (delegated) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
-	related := func(h hit) bool { return h.kind == hitRelated }
+	related := func(h hit) bool { return h.changesIncludes(w, j.tx) }
 	tied := func(h hit) bool { return h.kind == hitTied }
 	enters := func(t touch) bool { return t.img != nil && w.knows(t.img.row) }
 	switch {
-	case isDenied(en), (related(j.hit) || slices.ContainsFunc(j.more, related)) && w.tree.Concerns(j.tx):
+	case isDenied(en), related(j.hit), slices.ContainsFunc(j.more, related):
 		return nil, outcomeReread
 	case missing == 0 && !tied(j.hit) && !slices.ContainsFunc(j.more, tied) && !slices.ContainsFunc(touches, enters):
 		if !w.decides(touches) {
@@ -206,6 +233,7 @@ func (rr *roleReader) readIncludes(ctx context.Context, r *reads, rd *reading, i
 		return err
 	}
 	draft := nest.NewDraft(r.e.nestLimits())
+	draft.Ruled = rd.plan.delegation.ruled
 	draft.Private = func(include *query.Query) error { return rr.enter(ctx, include, id) }
 	err := draft.Load(ctx, rr.snapshot, []*nest.Request{rd.includes})
 	r.e.countDraft(draft)

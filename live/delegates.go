@@ -72,8 +72,14 @@ func (d *delegates) add(en *Entry) {
 		if w.watch != nil {
 			filed.bounds[w.watch], _ = en.bound.NewSets().Bind(w.watch)
 		}
-		for i := range w.ties {
-			filed.filters[&w.ties[i]] = w.ties[i].filterOf(en.bound, identity)
+	}
+	for _, w := range p.delegation.watched {
+		for i, t := range w.ties {
+			bound := en.bound
+			if t.watch != nil {
+				bound = filed.bounds[t.watch]
+			}
+			filed.filters[&w.ties[i]] = t.filterOf(bound, identity)
 		}
 	}
 	d.remove(en)
@@ -207,6 +213,7 @@ func (d *delegates) concernedBy(tx *feed.Tx) (all []concerned) {
 			continue
 		}
 		tied := new(effect.tied)
+		related := effect.related || tied.reachIncludes()
 		for en, filed := range entries {
 			byTies := effect.tied.hitFor(filed)
 			if effect.all || byTies == hitReread || slices.ContainsFunc(effect.rows, filed.watches) {
@@ -216,8 +223,8 @@ func (d *delegates) concernedBy(tx *feed.Tx) (all []concerned) {
 			if byTies == hitTied {
 				all = append(all, concerned{en, p.table, hit{kind: hitTied, tied: tied}, false})
 			}
-			if effect.related {
-				all = append(all, concerned{en, p.table, hit{kind: hitRelated}, false})
+			if related {
+				all = append(all, concerned{en, p.table, hit{kind: hitRelated, tied: tied}, false})
 			}
 		}
 	}
@@ -238,7 +245,7 @@ func (d *delegates) commit(tx *feed.Tx, touched []*Entry) []*Entry {
 			touched = m.touched
 		}
 		c.table.mu.Unlock()
-		if c.hit.kind != hitRelated { // it may revoke rows, and memory cannot tell
+		if c.hit.kind != hitRelated || c.hit.tied.reachIncludes() { // it may revoke rows, and memory cannot tell
 			c.en.hurry()
 		}
 	}

@@ -56,7 +56,7 @@ func newLookup(rd *reading) *lookup {
 				l.changed[h.img.key] = nil
 			case h.kind == hitTied:
 				l.noteTied(h.tied)
-			case h.kind != hitRelated || rd.evaluation.win.tree.Concerns(j.tx):
+			case h.kind != hitRelated || h.changesIncludes(rd.evaluation.win, j.tx):
 				return nil
 			}
 		}

@@ -260,7 +260,7 @@ func (s *secured) finish(q *query.Query) (*delegation, error) {
 	if err != nil {
 		return nil, err
 	}
-	q.RowSecurity = append(q.RowSecurity, describeTies(d.watched[:len(s.depends)])...)
+	q.RowSecurity = append(q.RowSecurity, describeTies(d.watched)...)
 	return d, nil
 }
 

@@ -2,13 +2,13 @@ package live
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -19,15 +19,18 @@ import (
 //
 //	members.who = auth.uid()      the results of the actor with that value are read again
 //	threads.id = messages.thread  the messages with that value are looked up
+//	messages.id = likes.message   the results that include the likes of that message are read again
 
 // tie is an [rlsplan.Tie] with the positions of its columns.
 type tie struct {
 	rlsplan.Tie
 	column int // in the table that the policies read
 
-	// These are for a tie to the row.
-	rowColumn int  // in the query's table
+	// These are for a tie to the row, which is one of the query's own unless watch or include is set.
+	rowColumn int
 	findable  bool // the rows with a value can be found cheaply, in memory and in the database
+	watch     *query.Watch
+	include   *nest.Column
 }
 
 // tieTo gives a watched table its ties, unless one of them names a column that it lacks, or
@@ -55,6 +58,9 @@ func searchableColumns(ctx context.Context, db feed.Database, t *row.Table, depe
 			if !tie.ToActor() && tie.RowTable == t.Identity() {
 				names = append(names, tie.RowColumn)
 			}
+			if tie.Via.Table == t.Identity() {
+				names = append(names, tie.Via.Column)
+			}
 		}
 	}
 	profiler, ok := feed.As[sqlinfo.Profiler](db)
@@ -71,41 +77,21 @@ func searchableColumns(ctx context.Context, db feed.Database, t *row.Table, depe
 	})
 }
 
-// tiesFor returns the ties of a table as they apply to a query, or nil if one does not. A tie to
-// the row applies only if the policy decides about the query's own rows, and about no others.
-func tiesFor(q *query.Query, w watchedTable, searchable []string) []tie {
-	own := q.Table.Identity()
-	readsOwnTableAgain := slices.ContainsFunc(q.InnerTables(), func(t *row.Table) bool { return t.Identity() == own }) ||
-		slices.ContainsFunc(q.Watches(), func(w *query.Watch) bool { return w.Query.Table.Identity() == own })
-	ties := slices.Clone(w.ties)
-	for i := range ties {
-		t := &ties[i]
-		if t.ToActor() {
-			continue
-		}
-		t.rowColumn = q.Table.Column(t.RowColumn)
-		if t.RowTable != own || t.rowColumn < 0 || readsOwnTableAgain || q.Definition.Derived() {
-			return nil
-		}
-		if q.Table.Columns[t.rowColumn].Type.Kind != w.table.Columns[t.column].Type.Kind { // One was altered since the plan.
-			return nil
-		}
-		t.findable = q.Reads.Has(t.rowColumn) && slices.Contains(searchable, t.RowColumn)
-	}
-	return ties
-}
-
 // tieFilter is the values of one tie that can concern one result. The zero value has all.
 type tieFilter struct {
 	limited bool
 	values  []row.Value
 }
 
-// filterOf returns the filter of a tie for a result and its actor.
+// filterOf returns the filter of a tie for an actor, and for the result or the watch that has the
+// tied rows.
 func (t *tie) filterOf(b *query.Bound, id sqlrole.Identity) tieFilter {
 	if t.ToActor() {
 		key, known := t.ActorKey(id)
 		return tieFilter{limited: known, values: []row.Value{row.TextValue(key)}}
+	}
+	if b == nil || t.include != nil {
+		return tieFilter{}
 	}
 	f := tieFilter{limited: true}
 	for _, access := range b.Access() {
@@ -160,7 +146,7 @@ func (v *tiedValues) hitFor(filed *delegate) hitKind {
 	kind := hitNone
 	for t, values := range v.byTie {
 		switch {
-		case !filed.filters[t].admits(values):
+		case t.include != nil, !filed.filters[t].admits(values):
 		case !t.findable:
 			return hitReread
 		default:
@@ -170,22 +156,22 @@ func (v *tiedValues) hitFor(filed *delegate) hitKind {
 	return kind
 }
 
-// describeTies says what a change of each tied table costs.
-func describeTies(depends []watchedTable) (lines []string) {
-	untied := map[row.Name]bool{}
-	for _, w := range depends {
-		untied[w.table.Identity()] = untied[w.table.Identity()] || w.ties == nil
-	}
-	for _, w := range depends {
-		for _, t := range w.ties {
-			line := fmt.Sprintf("row security: a change of %s concerns the rows whose %s is its %s", w.table.Identity(), t.RowColumn, t.Column)
-			if t.ToActor() {
-				line = fmt.Sprintf("row security: a change of %s concerns the actors that its %s names", w.table.Identity(), t.Column)
-			}
-			if !untied[w.table.Identity()] && !slices.Contains(lines, line) {
-				lines = append(lines, line)
-			}
+// reachIncludes reports whether only the includes of a result can tell if the values concern it.
+func (v *tiedValues) reachIncludes() bool {
+	for t := range v.byTie {
+		if t.include != nil {
+			return true
 		}
 	}
-	return lines
+	return false
+}
+
+// concern reports whether the values may show or hide a row of a result's includes.
+func (v *tiedValues) concern(tree *nest.Tree) bool {
+	for t, values := range v.byTie {
+		if t.include != nil && tree.MayHave(*t.include, values) {
+			return true
+		}
+	}
+	return false
 }

@@ -1,6 +1,7 @@
 package rlsplan
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ type origin struct {
 
 	table  row.Name
 	column string
+	via    Via
 }
 
 // family is a group of types whose values are equal only if their texts are.
@@ -68,6 +70,26 @@ func (o origin) as(to family) origin {
 	return o
 }
 
+// withKeyedColumns adds the other columns of a table to those that a read fixes, if a column of the
+// decided row is its primary key.
+func withKeyedColumns(t *survey.Table, equal map[string]origin) map[string]origin {
+	if t.Def == nil || len(t.Def.Key) != 1 {
+		return equal
+	}
+	key := equal[t.Def.Columns[t.Def.Key[0]].Name]
+	if key.column == "" || key.via != (Via{}) {
+		return equal
+	}
+	all := map[string]origin{}
+	for name := range t.Columns {
+		if f := columnFamily(t, name); f != noFamily {
+			all[name] = origin{family: f, table: key.table, column: key.column, via: Via{t.Name, name}}
+		}
+	}
+	maps.Copy(all, equal)
+	return all
+}
+
 // equalColumns returns the columns of a source that its filters compare with a known value.
 func (b *body) equalColumns(in *block, from *source, t *survey.Table) map[string]origin {
 	equal := map[string]origin{}
@@ -83,7 +105,8 @@ func (b *body) equalColumns(in *block, from *source, t *survey.Table) map[string
 			for i, side := range sides {
 				column, compared := b.columnAt(side, in, from, t)
 				o := b.originOf(sides[1-i])
-				if o.family == compared && o.as(columnFamily(t, column)).family != noFamily && equal[column].setting == "" {
+				hasBetter := equal[column].setting != "" || equal[column].family != noFamily && o.via != Via{}
+				if o.family == compared && o.as(columnFamily(t, column)).family != noFamily && !hasBetter {
 					equal[column] = o.as(columnFamily(t, column))
 				}
 			}

@@ -96,6 +96,8 @@ type Reads struct {
 	Clock bool
 	// Depends are the tables that the policies read.
 	Depends []Dependency
+	// Own is what the policies read of the row that they decide. It is zero if that is unknown.
+	Own Dependency
 	// Called are the tables that the functions of a statement read, with all such columns.
 	Called []Dependency
 	// Interval is what the policies depend on that no change announces, or empty.

@@ -195,6 +195,7 @@ func (pl *planner) describeReads(p *Plan, e Entity, t *survey.Table, readers sur
 	r := newReach(pl.db)
 	r.readPolicies(t, scope{})
 	p.Depends = pl.dependenciesOf(e.Name, r)
+	p.Own = r.dependencyOn(t)
 	pl.tie(e.Name, p.Depends, func(tr *tracer) { tr.readPolicies(t) })
 	p.Token = pl.tokenUse(r)
 	writes := pl.reachOfAllPolicies(t)

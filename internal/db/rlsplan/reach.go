@@ -320,16 +320,20 @@ var afterTable = strings.Fields("where join inner left right full cross natural 
 // dependencies returns the tables that are read, with their columns.
 func (r *reach) dependencies() (all []Dependency) {
 	for _, t := range r.tables {
-		d := Dependency{Table: t.Name}
-		if !r.whole[t] && r.dynamic == "" && t.Def != nil {
-			d.Columns = []string{}
-			for _, c := range t.Def.Columns {
-				if r.words[c.Name] {
-					d.Columns = append(d.Columns, c.Name)
-				}
-			}
-		}
-		all = append(all, d)
+		all = append(all, r.dependencyOn(t))
 	}
 	return all
+}
+
+func (r *reach) dependencyOn(t *survey.Table) Dependency {
+	d := Dependency{Table: t.Name}
+	if !r.whole[t] && r.dynamic == "" && t.Def != nil {
+		d.Columns = []string{}
+		for _, c := range t.Def.Columns {
+			if r.words[c.Name] {
+				d.Columns = append(d.Columns, c.Name)
+			}
+		}
+	}
+	return d
 }

@@ -28,6 +28,15 @@ type Tie struct {
 	// RowTable and RowColumn are set in a tie to the row.
 	RowTable  row.Name
 	RowColumn string
+	// Via, if set, means that the value is not RowColumn itself, but a column of the row whose
+	// primary key that is, such as the room of a like's message.
+	Via Via
+}
+
+// Via is a column of a table with a primary key of one column.
+type Via struct {
+	Table  row.Name
+	Column string
 }
 
 // ToActor reports whether the column equals a value of the actor.

@@ -76,7 +76,9 @@ func (pl *planner) tie(plan string, depends []Dependency, trace func(*tracer)) {
 	trace(tr)
 	for i, d := range depends {
 		t := pl.db.Find(d.Table)
-		comparesText := func(tie Tie) bool { return columnFamily(t, tie.Column) == textFamily }
+		comparesText := func(tie Tie) bool {
+			return columnFamily(t, tie.Column) == textFamily || tie.Via != Via{} // Its key may be a text.
+		}
 		if !tr.doubtful && !tr.untied[t] && !(tr.collated && slices.ContainsFunc(tr.ties[t], comparesText)) {
 			depends[i].Ties = tr.ties[t]
 		}
@@ -197,7 +199,7 @@ func (tr *tracer) read(t *survey.Table, equal map[string]origin, in frame) {
 	}
 	tr.noteCollations(t)
 	tr.noteTie(t, equal)
-	tr.innerPolicies(t, equal, in)
+	tr.innerPolicies(t, withKeyedColumns(t, equal), in)
 }
 
 // innerPolicies follows the policies that apply to one read of a table.
@@ -222,7 +224,7 @@ func (tr *tracer) noteTie(t *survey.Table, equal map[string]origin) {
 	}
 	var all []Tie
 	for column, o := range equal {
-		all = append(all, Tie{Column: column, Setting: o.setting, Path: o.path, Converted: o.converted, RowTable: o.table, RowColumn: o.column})
+		all = append(all, Tie{Column: column, Setting: o.setting, Path: o.path, Converted: o.converted, RowTable: o.table, RowColumn: o.column, Via: o.via})
 	}
 	breadth := func(tie Tie) int {
 		switch {
@@ -230,8 +232,10 @@ func (tr *tracer) noteTie(t *survey.Table, equal map[string]origin) {
 			return 0
 		case tie.ToActor():
 			return 1
+		case tie.Via == Via{}:
+			return 2
 		}
-		return 2
+		return 3
 	}
 	best := slices.MinFunc(all, func(a, b Tie) int { return cmp.Or(breadth(a)-breadth(b), cmp.Compare(a.Column, b.Column)) })
 	if !slices.ContainsFunc(tr.ties[t], func(known Tie) bool { return reflect.DeepEqual(known, best) }) {

@@ -17,6 +17,8 @@ type Draft struct {
 	// Private, if not nil, is called before the statements of each include. Such a draft has one
 	// request and is never adopted, so it reads no inner rows: see [Tree.Concerns].
 	Private func(include *query.Query) error
+	// Ruled lets the tree of a private draft ignore updates of other columns. It may be nil.
+	Ruled RuledColumns
 
 	// Loan lets it borrow the inner rows of its includes. It may be nil.
 	Loan *depend.Loan

@@ -4,7 +4,10 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/depend"
 	"github.com/tidewire/tidewire/live/internal/layout"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // Concerns reports whether a transaction may change the includes in the tree of a private draft. It
@@ -16,9 +19,41 @@ func (t *Tree) Concerns(tx *feed.Tx) bool {
 	}
 	for _, store := range t.private {
 		for _, inc := range store.includes {
-			if slices.ContainsFunc(tx.Changes, inc.concerns) {
+			concerns := func(ch feed.Change) bool { return inc.concerns(ch, store.draft.Ruled) }
+			if slices.ContainsFunc(tx.Changes, concerns) {
 				return true
 			}
+		}
+	}
+	return false
+}
+
+// RuledColumns has the columns of each include's table that its policies read, and the include does
+// not. The policies of an include that is missing may read any column.
+type RuledColumns map[*query.Nested]row.Mask
+
+// Column is a column of an include's parents, or of its rows if each parent names one by its key.
+type Column struct {
+	Include  *query.Nested
+	Index    int
+	OfParent bool
+}
+
+// MayHave reports whether the tree of a private draft, which may be nil, has one of some values in
+// a column, or could have one in a row that is hidden.
+func (t *Tree) MayHave(column Column, values map[row.Value]bool) bool {
+	if t == nil {
+		return false
+	}
+	mayHave := func(c *cell) bool {
+		if column.OfParent {
+			return values[c.parent[column.Index]]
+		}
+		return len(c.group.rows) == 0 || values[c.group.rows[0].row[column.Index]]
+	}
+	for _, store := range t.private {
+		if inc := store.includes[column.Include]; inc != nil && slices.ContainsFunc(inc.allCells(), mayHave) {
+			return true
 		}
 	}
 	return false
@@ -46,7 +81,7 @@ func (t *Tree) Extensible() bool { return t == nil || len(t.private) < maxDrafts
 // [Tree.Concerns] goes.
 func (t *Tree) Extend(earlier *Tree) { t.private = append(t.private, earlier.private...) }
 
-func (inc *include) concerns(ch feed.Change) bool {
+func (inc *include) concerns(ch feed.Change, ruled RuledColumns) bool {
 	table := inc.Query.Table
 	if ch.Table.Identity() != table.Identity() {
 		return false
@@ -54,6 +89,9 @@ func (inc *include) concerns(ch feed.Change) bool {
 	order, fits := layout.Of(table, ch.Table)
 	if !fits || ch.Old == nil && ch.New == nil {
 		return true
+	}
+	if ch.Op == feed.Update && inc.ignores(change{old: order.Apply(ch.Old), now: order.Apply(ch.New)}, ruled) {
+		return false
 	}
 	if ch.Op != feed.Insert {
 		known := ch.New
@@ -73,4 +111,19 @@ func (inc *include) concerns(ch feed.Change) bool {
 	}
 	link, known := inc.linkOf(order.Apply(ch.New))
 	return !known || !inc.byLink[link].empty()
+}
+
+// ignores reports whether an update keeps all columns that the include and its policies read.
+func (inc *include) ignores(c change, ruled RuledColumns) bool {
+	q := inc.Query
+	columns, known := ruled[inc.nested]
+	if !known || len(columns) > 0 && !c.leaves(columns) {
+		return false
+	}
+	key := q.Table.KeyOf(c.now)
+	if holder := firstInUse(inc.byMember.list(key)); holder != nil { // It knows what the feed has left out.
+		c.old = holder.group.rows[holder.indexOf(key)].row
+		c.now = depend.Filled(q, c.now, c.old)
+	}
+	return c.leaves(q.Reads)
 }

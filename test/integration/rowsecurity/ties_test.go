@@ -68,7 +68,7 @@ type forumUsers struct {
 	entries []*live.Entry
 }
 
-func followForum(t *testing.T, schema string, def query.Definition) *forumUsers {
+func followForum(t *testing.T, schema string, def query.Definition, included ...string) *forumUsers {
 	f := &forumUsers{database: newDatabase(t, forum+schema)}
 	quiet := slog.New(slog.DiscardHandler)
 	db := must(postgres.Open(t.Context(), postgres.Options{URL: f.url, Logger: quiet}))
@@ -77,6 +77,9 @@ func followForum(t *testing.T, schema string, def query.Definition) *forumUsers 
 	f.engine = live.New(live.Options{Database: &f.reads, Logger: quiet, Debounce: time.Millisecond})
 	def.Name = "messages"
 	check(f.engine.DeclareEntity(secured("messages")))
+	for _, table := range included {
+		check(f.engine.DeclareEntity(secured(table)))
+	}
 	check(f.engine.DeclareOver("messages", def, nil))
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
