@@ -47,6 +47,7 @@ var list = []check{
 	{run: (*examination).origins, needs: file},
 	{run: (*examination).audiences, needs: file},
 	{run: (*examination).changedDefaults, needs: probe},
+	{run: (*examination).changedBehavior, needs: probe},
 	{run: (*examination).app, needs: probe},
 	{run: (*examination).webhooks, needs: probe},
 	{run: (*examination).issuers, needs: probe},

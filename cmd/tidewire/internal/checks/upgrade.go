@@ -25,6 +25,47 @@ func (x *examination) changedDefaults(context.Context) {
 	}
 }
 
+// changedBehavior names the entries of the upgrade guide that apply to what is configured.
+func (x *examination) changedBehavior(context.Context) {
+	cfg, given := x.cfg, x.probing.Given
+	secured := slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.RowSecurity })
+	touches := slices.ContainsFunc(cfg.Documents, func(d config.Document) bool { return d.Touch != "" })
+	for _, change := range []struct {
+		applies           bool
+		key, message, fix string
+	}{
+		{
+			given("postgres.read_connections") || given("postgres.write_connections"), "postgres.read_connections",
+			"read_connections and write_connections raise the budget of postgres.connections",
+			"remove them if you only copied their earlier defaults",
+		},
+		{
+			cfg.Auth.Anonymous && len(cfg.RowGuards()) > 0 && !given("trusted_proxies"), "trusted_proxies",
+			"the anonymous clients of one address have one share of limits.row_guards",
+			"behind a proxy, set trusted_proxies",
+		},
+		{
+			cfg.Cluster.Engine != "", "cluster.engine",
+			"a reload waits up to 45 seconds for other nodes, and live queries pause in an outage of the engine unless the nodes reach each other",
+			"allow for that in timeouts, and open cluster.address to the other nodes",
+		},
+		{
+			secured, "row_security",
+			"an error that a policy raises empties the result with 403, and policies do not see the settings of a pooler's connect_query",
+			"handle TOPIC_FORBIDDEN, and move such settings to ALTER ROLE … SET",
+		},
+		{
+			secured && touches, "documents.touch",
+			"a document's touch runs as the editor",
+			"where the UPDATE policy is narrower than the document's write, use id IN WRITABLE entity",
+		},
+	} {
+		if change.applies {
+			x.hint("BEHAVIOR_CHANGED", change.key, change.message, change.fix)
+		}
+	}
+}
+
 // defaultConnections is changedDefaults for PostgreSQL.
 func (x *examination) defaultConnections(context.Context) {
 	if x.cfg.WritesDatabase() && !x.probing.Given("postgres.connections") {
