@@ -59,9 +59,10 @@ type clientApp struct {
 	// authenticated, if not nil, runs once between a decision of the authenticator and its return.
 	authenticated atomic.Pointer[func()]
 	// refreshed, if not nil, runs between each decision about a session and its return.
-	refreshed  atomic.Pointer[func(*Grant)]
-	guardFails atomic.Bool
-	published  atomic.Uint64
+	refreshed    atomic.Pointer[func(*Grant)]
+	guardFails   atomic.Bool
+	refreshFails atomic.Bool
+	published    atomic.Uint64
 
 	mu     sync.Mutex // guards logins
 	logins map[string]login
@@ -194,6 +195,9 @@ func (a *clientApp) grantOf(credential string) *Grant {
 	if !l.token {
 		g.Session = true
 		g.Refresh = func(context.Context) (*Grant, error) {
+			if a.refreshFails.Load() {
+				return nil, io.ErrUnexpectedEOF
+			}
 			next := a.grantOf(credential)
 			if refreshed := a.refreshed.Load(); refreshed != nil {
 				(*refreshed)(next)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/timing"
 )
 
 // A clientRule is what every kind of connected client must do. Ann is signed in with the
@@ -99,6 +101,21 @@ var clientRules = []clientRule{
 		a.reauthorizeAnn()
 		a.guardFails.Store(false)
 	})},
+	{name: "logout while the session check fails", options: withSweeps, test: endsSoonAfter(func(a *clientApp) {
+		a.signOut("laptop")
+		a.refreshFails.Store(true)
+		a.reauthorizeAnn()
+		a.refreshFails.Store(false)
+	})},
+	{name: "revocation of which the node is not told", options: withSweeps, test: func(_ *testing.T, a *clientApp) {
+		a.change("laptop", func(l *login) { l.lifetime = time.Second })
+		var ann audience
+		for _, k := range clientKinds {
+			ann = append(ann, a.open(k, "laptop", 1))
+		}
+		a.change("laptop", func(l *login) { l.role = "banned" })
+		ann.wantEnd(neverPublished)
+	}},
 	{name: "expiry", options: withSweeps, test: func(_ *testing.T, a *clientApp) {
 		a.change("laptop", func(l *login) {
 			l.token = true
@@ -171,6 +188,23 @@ func TestEveryKindOfClientFollowsEveryRule(t *testing.T) {
 			a.signIn("laptop", "ann")
 			a.signIn("of-bob", "bob")
 			rule.test(t, a)
+		})
+	}
+}
+
+// This test is not parallel, because it takes away the grace of the whole process.
+func TestEveryKindOfClientEndsWhenItsCheckHasFailedForTooLong(t *testing.T) {
+	t.Cleanup(timing.Undecided.Extend(-timing.Undecided.Duration()))
+	for _, failing := range []string{"guard", "session"} {
+		t.Run(failing, func(t *testing.T) {
+			a := newClientApp(t, Options{})
+			a.signIn("laptop", "ann")
+			ann := a.followInEveryWay("laptop")
+			a.guardFails.Store(failing == "guard")
+			a.refreshFails.Store(failing == "session")
+			a.reauthorizeAnn()
+			a.publish("secret")
+			ann.wantEnd("secret")
 		})
 	}
 }

@@ -28,6 +28,7 @@ func (e *Engine) runAudits(ctx context.Context) {
 	totals := &totalsAuditor{e: e, audited: map[*Entry]int64{}}
 	comparisons.Go(func() { e.runRounds(ctx, totals.round) })
 	comparisons.Go(func() { e.runRounds(ctx, e.auditIncludes) })
+	comparisons.Go(func() { sweep{e}.run(ctx) })
 	tick := time.NewTicker(e.opts.Audit)
 	defer tick.Stop()
 	for {

@@ -3,6 +3,7 @@ package live
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/internal/nest"
@@ -54,6 +55,16 @@ func (res *result) noteDenial(en *Entry) {
 }
 
 func (r *tokenReader) DeniedAt() uint64 { return r.deniedAt.Load() }
+
+// maxReplayAge bounds how long a patch is replayed if its rows can be pushed out of the result.
+// Nothing tells the entry when a rule hides such a row afterwards.
+const maxReplayAge = 10 * time.Minute
+
+// tooOld reports whether a retained patch of a window is past maxReplayAge.
+func (f Frame) tooOld(w *window, now int64) bool {
+	age := time.Duration(now) - time.Duration(f.madeAt)*time.Second
+	return age > maxReplayAge && w != nil && (w.limit > 0 || w.q.Nested != nil)
+}
 
 // hidesRow reports whether a job updates a row out of a window or its includes, where a rule may be
 // the reason. The earlier patches then have values that the actor may no longer see.

@@ -136,7 +136,7 @@ func (d *dependent) mayBorrowLocked() bool {
 	q := d.en.plan.q
 	clock := plans.Of(q).Clock
 	timed := q.Definition.Every > 0 || clock != nil && clock.InIncludes
-	return !d.readsAllGroups && !timed && !q.Audited() && !d.en.e.outage.active.Load()
+	return !d.readsAllGroups && d.en.sweptAt == 0 && !timed && !q.Audited() && !d.en.e.outage.active.Load()
 }
 
 func (d *dependent) install(en *Entry, res *result) { en.renew(res) }

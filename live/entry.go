@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/gate"
@@ -37,6 +38,10 @@ type Entry struct {
 
 	//lint:ignore U1000 claims.TokenReaderOf reaches it.
 	tokenPoint
+
+	// These are times on the engine's clock, or zero.
+	undecidedSince atomic.Int64 // see [reading.lastSeen]
+	sweptAt        int64        // see [sweep]; guarded by mu
 
 	e       *Engine
 	holders *holders // of the table
@@ -391,6 +396,7 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 	} else {
 		f = en.encodePatchLocked(ops)
 		en.relayed = relayed{}
+		f.madeAt = uint32(time.Duration(en.e.now()) / time.Second)
 		en.retainLocked(f)
 	}
 	return f, true

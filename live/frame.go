@@ -43,6 +43,7 @@ type Frame struct {
 	Commit uint64
 
 	edited bool        // see [Frame.HasEdits]
+	madeAt uint32      // of a retained patch, in seconds on the engine's clock
 	plain  *plainPatch // of an edited frame, for as long as it is retained
 	qid    string      // of an edited frame
 }

@@ -201,6 +201,9 @@ func (r *reads) endPage(q *question, fence feed.Fence, paged func(*reading)) {
 		if !rd.endPage() || rd.err != nil {
 			continue
 		}
+		if !rd.undecidedHeld && rd.refill == nil {
+			rd.en.undecidedSince.Store(0)
+		}
 		if rd.failed {
 			rd.en.rereadAfter(r.e.opts.Retry)
 		}

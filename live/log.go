@@ -163,6 +163,9 @@ func (en *Entry) Since(after uint64, limit int) ([]Frame, bool) {
 		return nil, false
 	}
 	next := en.frames.list()[n-(en.version-after):]
+	if len(next) > 0 && next[0].tooOld(en.win, en.e.now()) {
+		return nil, false
+	}
 	if limit > 0 && len(next) > limit {
 		next = next[:limit]
 	}

@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // Policy decides whether an actor may see a row. Calls come from several goroutines at a time.
 //
 // An error means that the policy could not decide. The row then stays as it was, shown or not. The
-// failure is counted and logged, and the entry is read again after [Options.Retry].
+// failure is counted and logged, and the entry is read again after [Options.Retry]. After ten
+// minutes of failures, the row leaves the result until the policy allows it.
 type Policy func(actor json.RawMessage, r PolicyRow) (visible bool, err error)
 
 // PolicyRow is a row as a [Policy] sees it: all columns of the table.
@@ -74,4 +76,20 @@ func (en *Entry) held(key row.Value) *image {
 		return nil
 	}
 	return en.win.get(key)
+}
+
+// lastSeen returns the row that stands in for one about which the policy cannot decide, or nil.
+func (rd *reading) lastSeen(key row.Value) *image {
+	en := rd.en
+	img := en.held(key)
+	if img == nil {
+		return nil
+	}
+	rd.undecidedHeld = true
+	now := max(en.e.now(), 1)
+	en.undecidedSince.CompareAndSwap(0, now)
+	if time.Duration(now-en.undecidedSince.Load()) >= timing.Undecided.Duration() {
+		return nil
+	}
+	return img
 }

@@ -18,6 +18,8 @@ import (
 
 // reading is one read of an entry, of one page or several.
 type reading struct {
+	undecidedHeld bool // the policy has failed for a row of the result
+
 	en    *Entry
 	plan  *plan
 	bound *query.Bound
@@ -90,7 +92,7 @@ func (rd *reading) add(img *image) {
 	switch visible, err := rd.en.allows(q.Table, img.row); {
 	case err != nil: // the row stays as it was
 		rd.failed = true
-		if img = rd.en.held(img.key); img == nil {
+		if img = rd.lastSeen(img.key); img == nil {
 			return
 		}
 	case !visible:

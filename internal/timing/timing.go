@@ -11,6 +11,8 @@ import (
 )
 
 var (
+	// Undecided bounds how long access outlasts a guard, a session check or a policy that fails.
+	Undecided = &Deadline{usual: 10 * time.Minute}
 	// RevokeAfter is how long revoked rows wait for the read that would remove them.
 	RevokeAfter = &Deadline{usual: 150 * time.Millisecond}
 	// FeedSilence is added to the time without a transaction after which a node is no longer taken

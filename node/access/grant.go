@@ -19,8 +19,8 @@ type Grant struct {
 	// ExpiresAt is when the grant must be decided again. Zero means never.
 	ExpiresAt time.Time
 	// Refresh decides again. A nil grant means no, an error that it could not decide: the
-	// connection is kept and asked for again. Nil closes an expired connection with 1008, so that
-	// the client comes back with a fresh credential.
+	// connection is kept and asked for again, for five to ten minutes. Nil closes an expired
+	// connection with 1008, so that the client comes back with a fresh credential.
 	Refresh func(ctx context.Context) (*Grant, error)
 	// Session marks a grant that stands for a server-side session, such as a cookie's. The client
 	// is not told of ExpiresAt, and Node.Reauthorize calls Refresh.

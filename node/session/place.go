@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/source"
@@ -27,6 +28,8 @@ type place struct {
 	// Guarded by Session.mu.
 	failures uint8 // rechecks in a row in which the guard did not decide
 	retrying bool  // a timer will start the next one
+
+	grace clients.Grace // of its guard
 }
 
 // end gives back what the place and its subscription hold. It runs in the lane of the subscription.
@@ -266,6 +269,11 @@ func (s *Session) recheck(p *place) <-chan struct{} {
 		}
 		err := p.sub.Recheck()
 		if access.Denied(err) {
+			p.grace.Reset() // It may stay in standby.
+			s.End(p.sub, err)
+			return
+		}
+		if over := p.grace.Note(err); over {
 			s.End(p.sub, err)
 			return
 		}

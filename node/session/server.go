@@ -18,7 +18,7 @@
 // Guards are asked before a subscription begins, and again for each one that stands when the grant
 // of its connection is renewed or [Server.Reauthorize] is called. A subscription that is just
 // beginning is asked about again when it has begun. A guard that says no ends the subscription; one
-// that cannot decide does not.
+// that cannot decide ends it only after five to ten minutes, and the client may then retry.
 //
 // # Bounds
 //
@@ -232,7 +232,7 @@ func (sv *Server) expired() (due []*Session) {
 	now := time.Now()
 	sv.Each(func(s *Session) {
 		switch g := s.grant(); {
-		case !g.Expired(now):
+		case !s.isDue(g, now):
 		case g.Refresh == nil:
 			s.expel("grant expired")
 		case s.flags.Or(renewing)&renewing == 0:

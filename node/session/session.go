@@ -31,6 +31,7 @@ type Session struct {
 
 	budget budget.Frames // owned by the event loop
 	flags  atomic.Uint32
+	grace  clients.Grace // of its grant
 
 	mu      sync.Mutex // guards below
 	granted *access.Grant
@@ -405,10 +406,15 @@ func (s *Session) reauthenticate(c wire.Command) error {
 	return nil
 }
 
-// renew decides an expired grant again.
+// isDue reports whether the session's grant has expired, or its last refresh has failed.
+func (s *Session) isDue(g *access.Grant, now time.Time) bool {
+	return g.Expired(now) || s.grace.Begun() && clients.IsSession(g)
+}
+
+// renew decides a grant again that is due.
 func (s *Session) renew(ctx context.Context) {
 	g := s.grant()
-	if !g.Expired(time.Now()) || g.Refresh == nil {
+	if !s.isDue(g, time.Now()) || g.Refresh == nil {
 		return // the client has sent a fresh token since this was found due
 	}
 	s.redecide(ctx, g)
@@ -425,6 +431,10 @@ func (s *Session) redecide(ctx context.Context, g *access.Grant) bool {
 		s.banish("grant withdrawn")
 	case err != nil:
 		sv.refreshFailures.Add(1)
+		if over := s.grace.Note(err); over {
+			s.expel("could not be authorized again")
+			break
+		}
 		sv.Logger.Warn("credential refresh failed; keeping the connection", "actor", g.Actor.ID, "error", err)
 	default:
 		identityBefore, claimsBefore := s.fingerprint(), s.claimsDigest()
@@ -442,6 +452,7 @@ func (s *Session) replaceGrant(g *access.Grant) {
 	s.mu.Lock()
 	s.granted = g
 	s.mu.Unlock()
+	s.grace.Reset()
 	s.closeIfRevoked()
 	s.recheckAll()
 }

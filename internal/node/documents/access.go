@@ -31,6 +31,8 @@ type credential struct {
 	// deciding is held while the guards are asked again, so that answers apply in order.
 	deciding sync.Mutex
 
+	guardGrace, grantGrace clients.Grace
+
 	mu      sync.Mutex // guards below
 	grant   *access.Grant
 	askAt   time.Time // when to ask the client for a token; zero if not
@@ -48,6 +50,7 @@ func (m *member) setGrant(g *access.Grant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.grant = g
+	c.grantGrace.Reset()
 	c.askAt = time.Time{}
 	if m.socket.isHocuspocus() && !g.ExpiresAt.IsZero() && g.Refresh == nil {
 		c.askAt = g.ExpiresAt.Add(-min(renewAhead, time.Until(g.ExpiresAt)/2))
@@ -92,7 +95,7 @@ func (m *member) sweep(now time.Time) {
 	}
 	if check {
 		k.conn.Must(laneAccess, func() {
-			if m.grant().Expired(time.Now()) {
+			if m.grant().Expired(time.Now()) || c.grantGrace.Begun() {
 				m.refreshGrant(k.service.ctx)
 			}
 			m.recheck(k.service.ctx)
@@ -358,7 +361,8 @@ func (s *Service) askAll(ctx context.Context, actor access.Actor, aliases []alia
 	return failure
 }
 
-// recheck applies the present declaration and grant. A guard that cannot decide changes nothing.
+// recheck applies the present declaration and grant. A guard that cannot decide changes nothing
+// until its grace is over.
 func (m *member) recheck(ctx context.Context) {
 	m.credential.deciding.Lock()
 	defer m.credential.deciding.Unlock()
@@ -384,7 +388,8 @@ func (m *member) recheck(ctx context.Context) {
 	m.decl.Store(decl)
 	m.doc.decl.Store(decl)
 	aliases := redeclared(m.aliases, append(sharers, decl))
-	if err := m.askGuards(access.Again(ctx), aliases); access.Denied(err) {
+	err := m.askGuards(access.Again(ctx), aliases)
+	if over := m.credential.guardGrace.Note(err); over || access.Denied(err) {
 		m.revokeUnder(aliases, err)
 		return
 	}
@@ -420,6 +425,10 @@ func (m *member) refreshGrant(ctx context.Context) (replaced bool) {
 		m.socket.expel(closeUnauthorized, "grant withdrawn")
 	case err != nil:
 		s.stats.refreshFailures.Add(1)
+		if over := m.credential.grantGrace.Note(err); over {
+			m.socket.expel(closeTryAgain, "the session could not be checked")
+			break
+		}
 		s.log.Warn("credential refresh failed; keeping the document open", err.Error())
 	default:
 		m.setGrant(next)

@@ -28,6 +28,8 @@ type Waiter struct {
 	// holds has a channel for each hold, which is closed by its release. It is guarded by all.mu.
 	holds []chan struct{}
 
+	guardGrace, grantGrace clients.Grace
+
 	mu       sync.Mutex // guards below
 	grant    *access.Grant
 	expiry   *time.Timer // ends the request if a refreshed grant expires before the first one
@@ -136,6 +138,10 @@ func (w *Waiter) refresh(ctx context.Context, old *access.Grant) {
 		w.end()
 	case err != nil:
 		rs.refreshFailures.Add(1)
+		if over := w.grantGrace.Note(err); over {
+			w.end()
+			break
+		}
 		rs.log.Warn("credential refresh failed; keeping the request open", err.Error())
 	default:
 		w.setGrant(next)
@@ -148,6 +154,7 @@ func (w *Waiter) setGrant(g *access.Grant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.grant = g
+	w.grantGrace.Reset()
 	stopTimer(w.expiry)
 	if !g.ExpiresAt.IsZero() && w.isOpen() {
 		w.expiry = time.AfterFunc(time.Until(g.ExpiresAt), w.end)
@@ -161,7 +168,7 @@ func (w *Waiter) recheck(ctx context.Context) {
 	}
 	c, grant := w.caller, w.currentGrant()
 	err := w.all.askGuard(access.Again(ctx), grant, c.subject, access.Subscribe)
-	if access.Denied(err) {
+	if over := w.guardGrace.Note(err); over || access.Denied(err) {
 		w.end()
 		return
 	}
@@ -179,12 +186,16 @@ func (w *Waiter) retryIfUndecided(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	stopTimer(w.retry)
-	if err == nil || !w.isOpen() {
+	check := (*Waiter).recheck
+	if w.grantGrace.Begun() {
+		check = (*Waiter).reauthorize
+	}
+	if err == nil && !w.grantGrace.Begun() || !w.isOpen() {
 		w.failures = 0
 		return
 	}
 	w.failures++
 	w.retry = time.AfterFunc(recheckBackoff.Delay(w.failures), func() {
-		w.all.decide(w.ctx, []*Waiter{w}, (*Waiter).recheck)
+		w.all.decide(w.ctx, []*Waiter{w}, check)
 	})
 }
