@@ -26,7 +26,7 @@ type tie struct {
 	rlsplan.Tie
 	column int // in the table that the policies read
 
-	// These are for a tie to the row, which is one of the query's own unless watch or include is set.
+	// These are for a tie to the row, which is the query's own unless watch or include is set.
 	rowColumn int
 	findable  bool // the rows with a value can be found cheaply, in memory and in the database
 	watch     *query.Watch

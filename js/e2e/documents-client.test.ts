@@ -371,7 +371,8 @@ it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async
   }
   /** Returns the text on the device, after the writes that have begun. */
   async function stored(): Promise<string> {
-    const updates: number[][] = await tab.evaluate(`indexedDB.databases().then(([{ name }]) => new Promise((resolve) => {
+    const updates: number[][] =
+      await tab.evaluate(`indexedDB.databases().then(([{ name }]) => new Promise((resolve) => {
       indexedDB.open(name).onsuccess = ({ target: { result } }) => {
         result.transaction('updates').objectStore('updates').getAll().onsuccess = ({ target }) => {
           result.close()
