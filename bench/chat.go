@@ -107,7 +107,7 @@ func eachChat(ctx context.Context, title string, size chatSize, clients int, que
 	defer db.stop()
 	printHeading(fmt.Sprintf("%s: %d clients with %s", title, clients, strings.Join(queries, ", ")), chatColumns)
 	defer fmt.Println()
-	s.config = configOf("chat")
+	s = withChatRules(s)
 	return eachTrial(ctx, db, s, func(t *trial) error {
 		c := &chatTrial{trial: t, screens: &screens{server: t.server}}
 		defer c.screens.close()
