@@ -24,6 +24,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/durable"
 	"github.com/tidewire/tidewire/internal/node/fallback"
 	"github.com/tidewire/tidewire/internal/node/requests"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/node/sse"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/live"
@@ -247,11 +248,13 @@ func (n *Node) initWrites() {
 		Door: n.door, Gate: n.gate, Problems: n.problems, Logger: n.log,
 		Writes:  budget.NewClients(o.Limits.FramesPerSecond, o.Limits.FrameBurst),
 		Timeout: o.CommandTimeout, WriteTimeout: o.WriteTimeout, Keep: o.KeepAnswers, Draining: n.draining.Load,
+		MutationBytes: o.Limits.MutationBytes,
 	}
 	if n.queries != nil {
 		c.Database, c.Entity, c.Catalog = o.Database, n.queries.EntityOf, n.queries.Catalog
 	}
 	n.writes = mutations.New(c)
+	rowguard.LinkOf(n).Exposure = &n.writes.Exposure
 }
 
 func (n *Node) initObjects() error {

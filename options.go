@@ -185,6 +185,9 @@ type Limits struct {
 	// DocumentBytes bounds the memory of the documents that are open on this node. Above three
 	// quarters of it no further one is opened. Zero means 512 MiB.
 	DocumentBytes int
+	// MutationBytes bounds the rows that the lists of one mutation return. Beyond it the mutation
+	// is rejected. Zero means 32 MiB.
+	MutationBytes int
 }
 
 func (o Options) withDefaults() Options {
@@ -213,6 +216,7 @@ func (o Options) withDefaults() Options {
 		{&o.Limits.DocumentBytes, 512 << 20},
 		{&o.Limits.ResultBytes, 32 << 20},
 		{&o.Limits.TotalResultBytes, 256 << 20},
+		{&o.Limits.MutationBytes, 32 << 20},
 	} {
 		if *d.p <= 0 {
 			*d.p = d.v

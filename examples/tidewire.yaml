@@ -193,6 +193,8 @@ mutations: []
 #  - {name: deleteCard, entity: card, delete: true, guard: public}
 #  - {name: vote, entity: card, increment: {votes: 1}, guard: public}
 #  - {name: saveCard, entity: card, upsert: {slug: $slug, title: $title, org: $actor.org}, on: [slug], insert_only: [org], guard: public}
+#  - {name: unvote, entity: card, decrement: {votes: 1}, guard: public}
+#  - {name: resetVotes, entity: card, where: id <= $upTo, update: {votes: 0}, may_hide: [votes], guard: public} # in a step, may_miss: true allows no match
 #  - name: splitCard # all steps or none; a step may also have upsert, on, insert_only, update or increment
 #    guard: public
 #    steps:
@@ -255,6 +257,7 @@ limits:
   related_bytes: 0 # no limit; without this key, half of the memory limit if there is one
   row_guards: 50000
   document_bytes: 512MiB
+  mutation_bytes: 32MiB
 
 timing:
   presence_grace: 10s

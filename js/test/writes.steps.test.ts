@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { defineMutation } from '../src/index.js'
 import { local } from '../src/local/index.js'
 import { sumOf } from '../src/local/sums.js'
 import { count, placeOrder, Shop } from './shop.js'
@@ -75,4 +76,27 @@ it.each([true, false])('names the step and the item of a rejection (local: %s)',
   expect(await rejection).toMatchObject({ step: 1, item: 0 })
   expect([page.rows('orders'), page.rows('tallies')[0]?.n]).toEqual([[], 0])
   if (withLocal) expect(page.outbox().failed).toMatchObject([{ error: { step: 1, item: 0 } }])
+})
+
+it('shows a decrement of the rows that certainly match, also of pending ones', async () => {
+  const { shop, client, rows } = await open()
+  shop.online = false
+  await shop.run()
+  const where = (column: string, change: object) => {
+    const match = { engine: 'postgres', columns: { n: { type: 'int' } }, where: { op: '>', column, param: 'above' } }
+    return defineMutation(`${column} ${Object.keys(change)}`, {
+      steps: [{ of: 'tally', key: ['id'], match, ...change }],
+    })
+  }
+  const shown = () => Object.fromEntries(rows('tallies').map(({ name, n }) => [name, n]))
+  client.mutate(count({ name: 'a', by: 5 }))
+  client.mutate(count({ name: 'b', by: 9 }))
+  const take = client.mutate(where('n', { decrement: { n: '$by' } })({ above: -1, by: 2 }))
+  take.accepted.catch(() => {})
+  expect(shown()).toEqual({ lines: -2, a: 3, b: 7 })
+  client.mutate(where('hidden', { delete: true })({ above: 0 }))
+  client.mutate(where('n', { delete: true })({ above: 4 }))
+  expect(shown()).toEqual({ lines: -2, a: 3 })
+  await take.cancel()
+  expect(shown()).toEqual({ lines: 0 })
 })

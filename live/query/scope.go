@@ -26,6 +26,7 @@ type source struct {
 	index  int      // in Query.sources
 	base   int      // the term of its first column
 	reads  row.Mask // the columns that the predicate uses
+	named  row.Mask // those of them that it uses outside access rules
 	lookup *lookup
 
 	evaluated, negated bool // see [plans.Source]
@@ -171,6 +172,9 @@ func (c *compiler) resolveAll(list []syntax.Operand) []syntax.Operand {
 func (c *compiler) use(o syntax.Operand) int {
 	if s := c.q.terms[o.Term].source; s != nil {
 		s.reads = s.reads.With(o.Term - s.base)
+		if !c.inAccessRule() {
+			s.named = s.named.With(o.Term - s.base)
+		}
 		if s.index == 0 {
 			c.q.Reads, c.q.Filter = c.q.Reads.With(o.Term), c.q.Filter.With(o.Term)
 		}

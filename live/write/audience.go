@@ -79,6 +79,7 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 	if err := a.prepare(ctx); err != nil {
 		return mutation.Answer{}, fmt.Errorf("%s: %w", w.title(), err)
 	}
+	ctx = a.prepareWhere(ctx)
 	if len(a.scopes) == 0 && (a.returning == nil || a.returning.statements == nil) {
 		return attempt(ctx)
 	}
@@ -263,8 +264,8 @@ func (a *audience) noteWritten(r *run, stored row.Row) {
 			note(set.column, set.source)
 		}
 	}
-	for i, from := range r.keySources {
-		note(r.key[i], from)
+	for i, from := range r.finder().keySources {
+		note(r.finder().key[i], from)
 	}
 }
 

@@ -47,7 +47,7 @@ func (a *audience) filter(answer mutation.Answer, keep keeper) mutation.Answer {
 	named := fieldsOf(answer.Result)
 	for i, f := range named {
 		for _, s := range a.w.steps {
-			if s.Name == f.name {
+			if s.Name == f.name && s.Where == "" {
 				named[i].value = mapRows(f.value, func(_ int, r json.RawMessage) json.RawMessage { return a.filterRecord(s.Entity, r, keep) })
 			}
 		}
@@ -66,7 +66,11 @@ func (a *audience) filterRecord(entity string, r json.RawMessage, keep keeper) j
 	}
 	all := fieldsOf(r)
 	s := a.subjectOf(in, all.value)
-	return slices.DeleteFunc(all, func(f field) bool { return !keep(s, cellOf(f.name, f.value)) }).encode()
+	kept := slices.DeleteFunc(all, func(f field) bool { return !keep(s, cellOf(f.name, f.value)) })
+	if len(kept) == len(all) {
+		return r
+	}
+	return kept.encode()
 }
 
 // filterReturned filters the n-th RETURNING row, which may have columns of several tables.

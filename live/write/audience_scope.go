@@ -67,7 +67,7 @@ func (a *audience) prepare(ctx context.Context) error {
 	}
 	for _, part := range append(a.w.parts(), a.w) {
 		name := scopeName{entity: part.entity.Name}
-		if part.steps != nil || part.def.Delete || a.scopes[name] != nil {
+		if part.steps != nil || part.def.Delete || part.def.Where != "" || a.scopes[name] != nil {
 			continue
 		}
 		s := a.scopeOf(ctx, name)
@@ -163,7 +163,13 @@ func (w *Write) deciderOf(v *exposure.View) *decider {
 	if d, ok := v.Compiled.Load().(*decider); ok {
 		return d
 	}
-	d := &decider{db: w.db, catalog: w.catalog, define: func(ctx context.Context) (question, error) {
+	d := w.newDecider(v)
+	v.Compiled.Store(d)
+	return d
+}
+
+func (w *Write) newDecider(v *exposure.View) *decider {
+	return &decider{db: w.db, catalog: w.catalog, define: func(ctx context.Context) (question, error) {
 		own := v.Query.Definition
 		entity, _ := v.Query.Entity(own.Entity)
 		table, err := w.db.Table(ctx, row.ParseName(w.db.Engine(), cmp.Or(entity.From, own.From)))
@@ -174,8 +180,6 @@ func (w *Write) deciderOf(v *exposure.View) *decider {
 		}
 		return question{def: def, table: table, policy: entity.Policy, admits: v}, err
 	}}
-	v.Compiled.Store(d)
-	return d
 }
 
 // signer is a database that describes statements outside a transaction.

@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -34,11 +35,15 @@ type subject struct {
 	predictable map[string]bool
 }
 
-// cell is a column with a value as JSON.
+// cell is a column with a value as JSON, or with the hash of a long one.
 type cell struct{ column, value string }
 
 func cellOf(column string, value json.RawMessage) cell {
 	text, _ := json.Marshal(value) // Results are escaped in this way, and records are not.
+	if len(text) > 2*sha256.Size {
+		hash := sha256.Sum256(text)
+		text = hash[:]
+	}
 	return cell{column, string(text)}
 }
 

@@ -71,8 +71,13 @@ func (r *run) checkSchema(ctx context.Context) (err error) {
 	return err
 }
 
+// pipeliner is a transaction that runs several statements in one round trip.
+type pipeliner interface {
+	Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error)
+}
+
 func batch(ctx context.Context, tx Tx, statements []sqltx.Statement) (results []sqltx.Result, err error) {
-	if tx, ok := tx.(sqltx.Batcher); ok {
+	if tx, ok := tx.(pipeliner); ok && len(statements) > 0 {
 		return tx.Batch(ctx, statements)
 	}
 	for _, s := range statements {

@@ -68,8 +68,9 @@ func (w *Write) readClock(ctx context.Context, tx Tx) (time.Time, Tx, error) {
 	inRules := w.anyPlan(func(_ *Write, p *plan) bool { return readsClock(p.seen) || readsClock(p.ours) || readsClock(p.result) })
 	inSQL := slices.ContainsFunc(w.sql, func(s statement) bool { return slices.ContainsFunc(s.params, timeformat.IsNow) })
 	// A batched write that policies deny is repeated without batches: see [Write.Run].
-	inPolicies := !batches && w.storesTimeAsRole()
-	if !inRules && !inSQL && !inPolicies && !audienceOf(ctx).readsClock() {
+	inPolicies := (!batches || w.hasList()) && w.storesTimeAsRole()
+	inWhere := slices.ContainsFunc(w.matchers(), (*matcher).readsClock)
+	if !inRules && !inWhere && !inSQL && !inPolicies && !audienceOf(ctx).readsClock() {
 		return time.Now(), tx, nil
 	}
 	at, err := transactionTime(ctx, tx, w.db.Engine())

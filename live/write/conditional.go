@@ -49,6 +49,7 @@ func (r *run) updateConditionally(ctx context.Context, check *precheck, key json
 		return mutation.Record{}, err
 	}
 	r.checked = true
+	r.announce(nil)
 	results, err := tx.Batch(ctx, statements)
 	if err != nil {
 		return mutation.Record{}, err
@@ -86,6 +87,7 @@ func (r *run) deleteConditionally(ctx context.Context, key json.RawMessage) (mut
 		rules = []sqltx.Statement{lock}
 	}
 	r.checked = true
+	r.announce(nil)
 	results, err := batch(ctx, r.tx, slices.Concat([]sqltx.Statement{r.assertSchema()}, rules, []sqltx.Statement{r.deleteSQL(r.keyed()).command()}))
 	if err != nil {
 		return mutation.Record{}, err
@@ -140,7 +142,7 @@ func (r *run) decidedByWhere(check *precheck) bool {
 	entity := r.w.entity
 	comparesBefore := r.w.def.Conflict && len(r.before) > 0
 	setsRuleColumn := len(check.statements) > 0
-	return entity.Policy == nil && !entity.Strict && !comparesBefore && !setsRuleColumn && !r.ours.Computes()
+	return entity.Policy == nil && !entity.Strict && !comparesBefore && !setsRuleColumn && !r.ours.Computes() && !r.w.hides()
 }
 
 func (r *run) conditionalStatements(key json.RawMessage, columns []int, values []row.Value) ([]sqltx.Statement, error) {

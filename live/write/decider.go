@@ -292,27 +292,40 @@ func (d *decision) askAlone(ctx context.Context, db feed.Database, actor json.Ra
 
 // askWithin is askAlone for the transaction of a write. After a no, that can only be rolled back.
 func (d *decision) askWithin(ctx context.Context, tx Tx, actor json.RawMessage, ask func(rowReader) (bool, error)) (bool, error) {
-	id := d.identity(actor)
-	if id == nil {
-		return ask(tx)
+	reader := d.within(tx, actor)
+	yes, err := ask(reader)
+	if reader.raisedAsRole {
+		return orRejected(yes, err)
 	}
-	run := func(statements ...sqltx.Statement) error {
-		for _, s := range statements {
-			if _, err := tx.Run(ctx, s.SQL, s.Args); err != nil {
-				return err
-			}
-		}
-		return nil
+	return yes, err
+}
+
+// decisionReader runs the statements of a decision in the transaction of a write.
+type decisionReader struct {
+	tx       Tx
+	identity *sqlrole.Identity // nil for Tidewire's own
+	// raisedAsRole means that a statement has failed, and not the switch to the role.
+	raisedAsRole bool
+}
+
+func (d *decision) within(tx Tx, actor json.RawMessage) *decisionReader {
+	return &decisionReader{tx: tx, identity: d.identity(actor)}
+}
+
+// Select implements [rowReader].
+func (r *decisionReader) Select(ctx context.Context, s feed.Select) ([]row.Row, error) {
+	var opening, closing []sqltx.Statement
+	if r.identity != nil {
+		opening = []sqltx.Statement{command("SAVEPOINT deciding"), r.identity.Assume()}
+		// The rollback ends the role, and removes the settings that policies have cached.
+		closing = []sqltx.Statement{command("ROLLBACK TO deciding"), command("RELEASE deciding")}
 	}
-	if err := run(command("SAVEPOINT requirement"), id.Assume()); err != nil {
-		return false, err
+	results, err := batch(ctx, r.tx, slices.Concat(opening, []sqltx.Statement{{Select: s, Unprepared: true}}, closing))
+	if err != nil {
+		r.raisedAsRole = r.identity != nil && len(results) == len(opening)
+		return nil, err
 	}
-	if yes, err := orRejected(ask(tx)); !yes {
-		return false, err
-	}
-	// The rollback ends the role, and removes the settings that policies have cached.
-	err := run(command("ROLLBACK TO requirement"), command("RELEASE requirement"))
-	return err == nil, err
+	return results[len(opening)].Rows, nil
 }
 
 // orRejected turns an error with which PostgreSQL would also reject the actor's own statement into

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Definition declares a write. It has one of Insert, Upsert, Update, Increment, Delete, Steps and
-// SQL. Increment may also stand beside Update or Upsert.
+// SQL. Increment may also stand beside Update or Upsert, and Decrement alone or beside Update and
+// Increment.
 type Definition struct {
 	// Entity names the entity of the record that is written. It is empty with Steps and SQL.
 	Entity string
@@ -26,6 +28,14 @@ type Definition struct {
 	Update map[string]any
 	// Increment adds these amounts to columns of the record with that key. NULL counts as 0.
 	Increment map[string]any
+	// Decrement subtracts these amounts, which must be given and positive.
+	Decrement map[string]any
+	// Where takes the place of the key: the write applies to each visible row that meets this
+	// condition, up to 1,000. The result is {"count": n}.
+	Where string
+	// MayHide lets an update hide its row. The entity's Visible judges the new row with these
+	// columns at their old values.
+	MayHide []string
 	// Delete deletes the record with that key.
 	Delete bool
 	// Steps are several writes that are applied together or not at all. They need [NewSteps].
@@ -45,7 +55,7 @@ type Definition struct {
 
 // kinds counts the kinds of write that a definition has.
 func (d Definition) kinds() (n int) {
-	changes := d.Update != nil || d.Increment != nil && d.Upsert == nil
+	changes := d.Update != nil || d.amounts() != nil && d.Upsert == nil
 	for _, given := range []bool{d.Insert != nil, d.Upsert != nil, changes, d.Delete, d.Steps != nil, d.SQL != nil} {
 		if given {
 			n++
@@ -56,6 +66,7 @@ func (d Definition) kinds() (n int) {
 
 // Check returns an error for a definition that no database could serve.
 func (d Definition) Check() error {
+	updates := d.Upsert == nil && (d.Update != nil || d.amounts() != nil)
 	hasOwnEntity := d.SQL == nil && d.Steps == nil
 	switch {
 	case d.kinds() != 1:
@@ -82,6 +93,18 @@ func (d Definition) Check() error {
 		return errors.New("an increment must name at least one column")
 	case d.Upsert == nil && len(d.On)+len(d.InsertOnly) > 0:
 		return errors.New("only an upsert has on and insert_only")
+	case d.Decrement != nil && len(d.Decrement) == 0:
+		return errors.New("a decrement must name at least one column")
+	case d.Decrement != nil && d.Upsert != nil:
+		return errors.New("an upsert cannot have a decrement, since a new row has nothing to take from")
+	case len(d.MayHide) > 0 && !updates:
+		return errors.New("only an update has may_hide")
+	case d.Where != "" && !updates && !d.Delete:
+		return errors.New("only an update, an increment, a decrement or a delete has where")
+	case d.Where != "" && strings.TrimSpace(d.Where) == "":
+		return errors.New("where is blank: for all visible rows, write TRUE")
+	case d.Where != "" && d.Conflict:
+		return errors.New("a write with where cannot have a conflict, which is about one row")
 	case d.Steps != nil:
 		_, err := parseSteps(d.Steps)
 		return err
@@ -95,6 +118,13 @@ func (d Definition) checkColumns() error {
 		_, upserted := d.Upsert[column]
 		if updated || upserted {
 			return fmt.Errorf("column %s is both set and incremented", column)
+		}
+	}
+	for _, column := range slices.Sorted(maps.Keys(d.Decrement)) {
+		_, updated := d.Update[column]
+		_, incremented := d.Increment[column]
+		if updated || incremented {
+			return fmt.Errorf("column %s is decremented, and also set or incremented", column)
 		}
 	}
 	for _, column := range slices.Concat(d.On, d.InsertOnly) {

@@ -27,6 +27,10 @@ type Description struct {
 	// Increments are the amounts of Increment, in the form of Values. An upsert also has them among
 	// its Values, for a new record.
 	Increments map[string]any
+	// Decrements are the amounts of Decrement, in the same form.
+	Decrements map[string]any
+	// Where is the condition that finds the rows, or nil.
+	Where *query.Predicate
 	// On are the columns by which an upsert finds its record, and InsertOnly those of its Values
 	// that an existing record keeps, including the keys.
 	On, InsertOnly []string
@@ -95,6 +99,14 @@ func (w *Write) describe() Description {
 		c := p.table.Columns[s.column]
 		v := describeValue(c, s.source)
 		switch {
+		case s.subtracts:
+			if d.Decrements == nil {
+				d.Decrements = map[string]any{}
+			}
+			d.Decrements[c.Name] = v
+			if s.fromClient() { // It is required, whichever other column reads it.
+				d.Params = withParam(d.Params, Param{Name: s.param})
+			}
 		case s.adds && d.Increments == nil:
 			d.Increments = map[string]any{c.Name: v}
 		case s.adds:

@@ -28,7 +28,11 @@ func (p *plan) assigned(s *builder, column int, v row.Value) string {
 	if !p.adds(column) {
 		return s.bind(v)
 	}
-	return "COALESCE(" + sqltext.Quote(p.table.Columns[column].Name) + ", 0) + " + s.bind(v)
+	operator := " + "
+	if slices.ContainsFunc(p.sets, func(s set) bool { return s.column == column && s.subtracts }) {
+		operator = " - "
+	}
+	return "COALESCE(" + sqltext.Quote(p.table.Columns[column].Name) + ", 0)" + operator + s.bind(v)
 }
 
 func isNumber(t row.Type) bool {
@@ -46,6 +50,9 @@ func (w *Write) valueFor(c row.Column, raw json.RawMessage) (row.Value, error) {
 	if err == nil && w.isAmount(c) {
 		err = checkAmount(c.Type, v)
 	}
+	if err == nil {
+		err = w.checkSign(c, v)
+	}
 	return v, err
 }
 
@@ -53,7 +60,7 @@ func (w *Write) valueFor(c row.Column, raw json.RawMessage) (row.Value, error) {
 // upsert has such amounts among its values.
 func (w *Write) isAmount(c row.Column) bool {
 	increments := w.def.Increment
-	if w.step != nil {
+	if w.step != nil && w.step.Upsert != nil {
 		increments = w.step.Increment
 	}
 	_, found := increments[c.Name]

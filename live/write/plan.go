@@ -35,6 +35,12 @@ type plan struct {
 	key        []int
 	keys       []string
 	keySources []source
+	// byIndex has the key of an upsert over a partial index. The key above is then the primary one.
+	byIndex *plan
+	partialIndex
+	// visible is the entity's condition alone, and masked are the columns of MayHide.
+	visible *query.Query
+	masked  []int
 	// seen finds a record by its key if the actor may see it, and ours if he may write it too.
 	seen, ours *query.Query
 	// result is ours for the row after the write. They differ only if there is an update check.
@@ -65,7 +71,8 @@ type plan struct {
 type set struct {
 	column int
 	source
-	adds bool // the value is an amount
+	adds      bool // the value is an amount
+	subtracts bool // the amount is that of a decrement
 }
 
 func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set) (*plan, error) {
@@ -125,7 +132,7 @@ func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set
 				return refuse("column %s does not accept %s: %v", name, s.now, err)
 			}
 		}
-		p.sets = append(p.sets, set{i, s, adds})
+		p.sets = append(p.sets, set{i, s, adds, w.subtracts(name)})
 		if s.fromClient() && !slices.Contains(p.params, s.param) {
 			p.params = append(p.params, s.param)
 		}
@@ -135,6 +142,9 @@ func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set
 	}
 	p.fingerprint = p.schemaQuery()
 	if err := w.compileRules(ctx, p); err != nil {
+		return nil, err
+	}
+	if err := w.compileMayHide(p); err != nil {
 		return nil, err
 	}
 	p.locks = w.serialLocks(p)
@@ -167,8 +177,9 @@ type run struct {
 
 	audience *audience // nil if the actor can query all shown columns
 
-	speculative    bool // any failure is repeated stepwise: see sequence
-	insertedUnread bool // the role could not have the new row returned
+	speculative   bool      // any failure is repeated stepwise: see sequence
+	within        *sequence // nil unless the write belongs to a step
+	judgedVisible row.Row   // see run.checkMaskedProposal
 }
 
 func (r *run) do(ctx context.Context) (mutation.Record, error) {
@@ -226,6 +237,7 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 		return mutation.Record{}, err
 	}
 	if r.w.def.Delete {
+		r.announce(nil)
 		done, err := r.exec(ctx, r.deleteSQL(old).command())
 		if err == nil && done[0].Changed == 0 { // a trigger or a rule did something else: it may have hidden the record
 			if old, err := r.find(ctx, r.seen, key); err != nil || old != nil {
@@ -241,6 +253,9 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 		return mutation.Record{}, err
 	}
 	return r.guarded(ctx, check, results[len(lock):], failure, func() (mutation.Record, error) {
+		if err := r.checkMaskedProposal(ctx, old, columns, values); err != nil {
+			return mutation.Record{}, err
+		}
 		return r.update(ctx, key, old, columns, values)
 	})
 }
@@ -251,12 +266,14 @@ func (r *run) update(ctx context.Context, key json.RawMessage, old row.Row, colu
 		return mutation.Record{}, err
 	}
 	if r.allows != nil {
+		r.announce(func() ([]sqltx.Statement, error) { return r.lookups(r.keyOf(old), r.stored, r.seen) })
 		return r.writeUnderRules(ctx, r.updateSQL(columns, values, old).returning(), old, columns, values)
 	}
 	read, err := r.lookup(r.ours, key)
 	if err != nil {
 		return mutation.Record{}, err
 	}
+	r.announce(nil)
 	done, err := r.exec(ctx, r.updateSQL(columns, values, old).command(), read)
 	if err == nil && done[0].Changed == 0 { // a trigger has left it out, or has done it in its own way
 		err = r.has(ctx, key, columns, values)
@@ -293,7 +310,6 @@ func (r *run) has(ctx context.Context, key json.RawMessage, columns []int, value
 // values returns the columns that are set, and to what.
 func (r *run) values() (columns []int, values []row.Value, err error) {
 	for _, s := range r.sets {
-		t := r.table.Columns[s.column].Type
 		var raw json.RawMessage
 		switch {
 		case s.now != "":
@@ -305,11 +321,14 @@ func (r *run) values() (columns []int, values []row.Value, err error) {
 			continue
 		case s.fromClient():
 			raw = r.in.given[s.param]
+			if raw == nil && r.needsAmount(s) {
+				return nil, nil, fmt.Errorf("%s is missing, which is an amount", s.param)
+			}
 			if raw == nil {
 				continue // as it is, or its default
 			}
 		case isNew(s.param):
-			raw = makeUUID(s.param, t.Kind, r.in.at)
+			raw = r.newID(s)
 		default:
 			raw, err = s.json(&r.in)
 		}
@@ -540,6 +559,7 @@ func (r *run) insert(ctx context.Context, columns []int, values []row.Value) (mu
 
 // insertRow adds a row, and checks what was stored.
 func (r *run) insertRow(ctx context.Context, columns []int, values []row.Value) (mutation.Record, error) {
+	r.announce(nil)
 	if r.allows != nil {
 		return r.writeUnderRules(ctx, r.insertSQL(columns, values), nil, columns, values)
 	}

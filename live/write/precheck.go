@@ -189,7 +189,7 @@ func (r *run) judge(ctx context.Context, c *precheck, results []sqltx.Result, fa
 			return nil, failure
 		}
 		if c.usesSavepoint() {
-			_, err = r.exec(ctx, command("ROLLBACK TO proposed"))
+			err = r.rollBackTo(ctx, "proposed")
 		}
 		return r.newRowFails(r.ruleDenial(), nil), err
 	}

@@ -65,10 +65,13 @@ func (r *Requirement) Prepare(ctx context.Context) error {
 	return nil
 }
 
+// anyUser is an id that stands for a signed-in user.
+const anyUser = "00000000-0000-0000-0000-000000000000"
+
 // Verify is Prepare, and also fails if the present row-level security keeps the condition from
 // being decided for a signed-in user.
 func (r *Requirement) Verify(ctx context.Context) error {
-	_, err := r.prepareFor(ctx, query.Attributes("00000000-0000-0000-0000-000000000000", nil))
+	_, err := r.prepareFor(ctx, query.Attributes(anyUser, nil))
 	return err
 }
 

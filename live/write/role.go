@@ -153,7 +153,7 @@ func (a *actorRole) mayRead(c row.Column) bool { return slices.Contains(a.grante
 func (a *actorRole) around(statements ...sqltx.Statement) []sqltx.Statement {
 	all := []sqltx.Statement{a.Assume()}
 	for _, s := range statements {
-		s.Unprepared = a.unprepared
+		s.Unprepared = s.Unprepared || a.unprepared
 		all = append(all, s)
 	}
 	return append(all, command(sqlrole.ResetRole))

@@ -1,12 +1,12 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
@@ -42,32 +42,32 @@ func (r *run) insertAsRole(ctx context.Context, columns []int, values []row.Valu
 // With RETURNING, PostgreSQL also requires the new row to pass the policies for SELECT. If it
 // denies that form, the insert is tried without, which is the verdict that counts.
 func (r *run) insertRowAsRole(ctx context.Context, columns []int, values []row.Value) (row.Row, error) {
-	savepoint := []sqltx.Statement{command("SAVEPOINT inserting")}
-	if r.role.granted == nil {
-		if _, err := r.exec(ctx, savepoint...); err != nil {
-			return nil, err
-		}
+	grouped := r.member() != nil
+	// A trigger may choose the key, which only RETURNING tells.
+	if r.role.granted == nil || grouped && r.within.last.unread && len(r.origins.Load().triggers) == 0 {
 		return r.insertUnread(ctx, columns, values)
 	}
-	s := r.plainInsertSQL(columns, values)
-	list := slices.Repeat([]string{"NULL"}, len(r.table.Columns))
-	for _, c := range r.table.Key {
-		list[c] = sqltext.Quote(r.table.Columns[c].Name)
+	var savepoint, release []sqltx.Statement
+	if !grouped { // A group has one savepoint for all.
+		savepoint = []sqltx.Statement{command("SAVEPOINT inserting")}
+		release = r.w.release("inserting")
 	}
-	s.text(" RETURNING ", strings.Join(list, ", "))
-	results, err := r.execAsRole(ctx, savepoint, []sqltx.Statement{{Select: s.query()}, command(sqlrole.CheckDeferred)}, nil)
+	s := r.plainInsertSQL(columns, values)
+	s.text(" RETURNING ", keyList(r.table))
+	r.announce(nil)
+	results, err := r.execAsRole(ctx, savepoint, []sqltx.Statement{{Select: s.query()}, command(sqlrole.CheckDeferred)}, release)
 	switch {
 	case denied(err) && len(results) == len(savepoint):
-		if _, err := r.exec(ctx, command("ROLLBACK TO inserting")); err != nil {
+		if err := r.rollBackTo(ctx, "inserting"); err != nil {
 			return nil, err
 		}
 		return r.insertUnread(ctx, columns, values)
 	case err != nil:
 		return nil, err
-	case len(results[1].Rows) == 0:
+	case len(results[len(savepoint)].Rows) == 0:
 		return nil, forbidden(notInserted)
 	}
-	return results[1].Rows[0], nil
+	return results[len(savepoint)].Rows[0], nil
 }
 
 const notInserted = "the database did not insert the record"
@@ -75,9 +75,11 @@ const notInserted = "the database did not insert the record"
 // insertUnread inserts a row without RETURNING. Clients need its key all the same, so a default of
 // the key is computed beforehand, and a sequence is asked afterwards.
 func (r *run) insertUnread(ctx context.Context, columns []int, values []row.Value) (row.Row, error) {
-	r.insertedUnread = true
+	if r.within != nil {
+		r.within.last.unread = true
+	}
 	keyed := updated(make(row.Row, len(r.table.Columns)), columns, values)
-	defaults, err := r.keyDefaults(ctx, columns)
+	defaults, err := r.keyDefaultsOnce(ctx, columns)
 	if err != nil {
 		return nil, err
 	}
@@ -92,6 +94,7 @@ func (r *run) insertUnread(ctx context.Context, columns []int, values []row.Valu
 	for _, c := range unknown {
 		sequences = append(sequences, r.lastValueSQL(c))
 	}
+	r.announce(func() ([]sqltx.Statement, error) { return r.tentative(sequences), nil })
 	results, err := r.execAsRole(ctx, nil, []sqltx.Statement{r.plainInsertSQL(columns, values).command(), command(sqlrole.CheckDeferred)}, nil)
 	switch {
 	case err != nil:
@@ -102,7 +105,7 @@ func (r *run) insertUnread(ctx context.Context, columns []int, values []row.Valu
 	last, err := r.tryOwn(ctx, sequences...)
 	for i, c := range unknown {
 		if last == nil || last[i].Rows[0][c].IsNull() {
-			return nil, err
+			return nil, cmp.Or(err, r.requireAlone())
 		}
 		keyed[c] = last[i].Rows[0][c]
 	}
@@ -114,15 +117,36 @@ func (r *run) tryOwn(ctx context.Context, statements ...sqltx.Statement) ([]sqlt
 	if len(statements) == 0 {
 		return nil, nil
 	}
-	results, err := r.exec(ctx, slices.Concat([]sqltx.Statement{command("SAVEPOINT trying")}, statements)...)
+	results, err := r.exec(ctx, r.tentative(statements)...)
 	switch {
 	case err == nil:
 		return results[1:], nil
 	case r.temporary(ctx, err):
 		return nil, err
 	}
-	_, err = r.exec(ctx, command("ROLLBACK TO trying"))
-	return nil, err
+	return nil, r.rollBackTo(ctx, "trying")
+}
+
+// tentative returns what [run.tryOwn] sends for some statements.
+func (r *run) tentative(statements []sqltx.Statement) []sqltx.Statement {
+	if len(statements) == 0 {
+		return nil
+	}
+	return slices.Concat([]sqltx.Statement{command("SAVEPOINT trying")}, statements, r.w.release("trying"))
+}
+
+// keyDefaultsOnce keeps [run.keyDefaults] out of the script of a group, since they may be random.
+func (r *run) keyDefaultsOnce(ctx context.Context, given []int) (_ row.Row, err error) {
+	m := r.member()
+	if m == nil {
+		return r.keyDefaults(ctx, given)
+	}
+	if m.phase == checking {
+		script := m.script
+		m.keyDefaults, err = r.keyDefaults(ctx, given)
+		m.script = script
+	}
+	return m.keyDefaults, err
 }
 
 func hasSequence(c row.Column) bool { return c.Computed || strings.HasPrefix(c.Default, "nextval") }

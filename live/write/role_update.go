@@ -95,6 +95,13 @@ func (r *run) changeAsRole(ctx context.Context, c change) (mutation.Record, erro
 	}
 	checked := results[len(lock)+1:]
 	return r.guarded(ctx, c.check, checked, failure, func() (mutation.Record, error) {
+		if err := r.checkMaskedProposal(ctx, old, c.columns, c.values); err != nil {
+			return mutation.Record{}, err
+		}
+		r.announce(func() ([]sqltx.Statement, error) {
+			own, asRole, err := r.readBackStatements(old)
+			return append(own, r.role.around(asRole...)...), err
+		})
 		if err := r.updateAsRole(ctx, c); err != nil {
 			return mutation.Record{}, err
 		}
@@ -127,6 +134,7 @@ func (r *run) changeAtOnce(ctx context.Context, c change) (mutation.Record, erro
 	}
 	before = slices.Insert(before, 0, r.assertSchema())
 	r.checked = true
+	r.announce(nil)
 	results, err := tx.Batch(ctx, slices.Concat(before, r.role.around(r.statementOf(c), command(sqlrole.CheckDeferred), r.selectAsRole(c.keyed)), after))
 	if err != nil {
 		return mutation.Record{}, err
@@ -174,6 +182,7 @@ func (r *run) ruleAssertions(key json.RawMessage) (before, after []sqltx.Stateme
 }
 
 func (r *run) deleteAsRole(ctx context.Context, c change, old row.Row) (mutation.Record, error) {
+	r.announce(nil)
 	results, err := r.execAsRole(ctx, nil, []sqltx.Statement{r.statementOf(c), command(sqlrole.CheckDeferred), r.selectAsRole(c.keyed)}, nil)
 	switch {
 	case err != nil:
@@ -227,7 +236,7 @@ func (r *run) judged(c *precheck, results []sqltx.Result, failure error, old row
 }
 
 // readBack checks a written record against the entity's rules, and returns what the role may read
-// of it. keyed is nil if the key is unknown. was is the JSON of the row before an update.
+// of it. keyed is nil if the key is unknown. For an update it is the old row, and was its JSON.
 func (r *run) readBack(ctx context.Context, keyed row.Row, before judgement, was []byte) (mutation.Record, error) {
 	if keyed == nil {
 		if r.w.checksNewRows(r.plan) && !(before.allowed && before.certain) {
@@ -235,18 +244,9 @@ func (r *run) readBack(ctx context.Context, keyed row.Row, before judgement, was
 		}
 		return mutation.Record{}, nil
 	}
-	var own, asRole []sqltx.Statement
-	if r.w.narrowed() {
-		for _, q := range []*query.Query{r.stored, r.result, r.seen} {
-			s, err := r.lookup(q, r.keyOf(keyed))
-			if err != nil {
-				return mutation.Record{}, err
-			}
-			own = append(own, s)
-		}
-	}
-	if r.role.granted != nil {
-		asRole = append(asRole, r.selectAsRole(keyed))
+	own, asRole, err := r.readBackStatements(keyed)
+	if err != nil {
+		return mutation.Record{}, err
 	}
 	results, err := r.execAsRole(ctx, own, asRole, nil)
 	if err != nil {
@@ -259,6 +259,14 @@ func (r *run) readBack(ctx context.Context, keyed row.Row, before judgement, was
 	if own != nil {
 		stored := first(results[0].Rows)
 		if err := r.checkRules(stored, len(results[1].Rows) > 0, before); err != nil {
+			return mutation.Record{}, err
+		}
+		if r.w.def.Insert != nil {
+			err = r.requireUnchanged(before.row, stored)
+		} else {
+			err = r.checkMaskedRow(ctx, keyed, stored)
+		}
+		if err != nil {
 			return mutation.Record{}, err
 		}
 		if len(results[2].Rows) == 0 {
@@ -274,6 +282,17 @@ func (r *run) readBack(ctx context.Context, keyed row.Row, before judgement, was
 	record := r.record(now, true)
 	record.Created = was == nil
 	return record, nil
+}
+
+// readBackStatements returns those that [run.readBack] runs as Tidewire, and under the role.
+func (r *run) readBackStatements(keyed row.Row) (own, asRole []sqltx.Statement, err error) {
+	if r.w.narrowed() {
+		own, err = r.lookups(r.keyOf(keyed), r.stored, r.result, r.seen)
+	}
+	if r.role.granted != nil {
+		asRole = append(asRole, r.selectAsRole(keyed))
+	}
+	return own, asRole, err
 }
 
 // checkRules decides whether a stored row meets the entity's rules. passes is their verdict after

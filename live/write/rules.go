@@ -27,6 +27,9 @@ func (w *Write) UseCatalog(catalog func(context.Context) query.Catalog) {
 	for _, part := range w.parts() {
 		part.UseCatalog(catalog)
 	}
+	for _, m := range w.matchers() {
+		m.decider.catalog = catalog
+	}
 	w.noteStatements()
 }
 
@@ -118,7 +121,13 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 	p.seen, p.ours = compile(byKey, "", w.entity.Visible), compile(byKey, w.rule(), required)
 	_, resultRule := w.resultRule()
 	p.result = p.ours
-	if w.hasUpdateCheck() {
+	if w.hides() || w.def.Insert == nil && w.inSteps {
+		p.visible = compile("", "", w.entity.Visible)
+	}
+	if w.hides() {
+		required = ""
+	}
+	if w.hasUpdateCheck() || w.hides() {
 		p.result = compile(byKey, resultRule, required)
 	}
 	p.proposed = compile("", resultRule, required)
@@ -215,6 +224,9 @@ func (r *run) writeUnderRules(ctx context.Context, s *builder, old row.Row, colu
 	if err == nil && old == nil {
 		err = r.requireUnchanged(checked, found[0])
 	}
+	if err == nil {
+		err = r.checkMaskedRow(ctx, old, found[0])
+	}
 	if err != nil {
 		return mutation.Record{}, err
 	}
@@ -228,6 +240,9 @@ func (r *run) writeUnderRules(ctx context.Context, s *builder, old row.Row, colu
 			now, err = r.find(ctx, r.result, key)
 		}
 	case r.allows.Filter.Differs(checked, now): // by a trigger
+		if err := r.requireAlone(); err != nil {
+			return mutation.Record{}, err
+		}
 		now, err = r.find(ctx, r.result, key)
 	}
 	if err != nil {
@@ -244,13 +259,22 @@ func (r *run) writeUnderRules(ctx context.Context, s *builder, old row.Row, colu
 	return record, err
 }
 
-// findEach is [run.find] for several queries in one round trip.
-func (r *run) findEach(ctx context.Context, key json.RawMessage, queries ...*query.Query) (rows []row.Row, err error) {
-	statements := make([]sqltx.Statement, len(queries))
+// lookups is [run.lookup] for several queries.
+func (r *run) lookups(key json.RawMessage, queries ...*query.Query) (statements []sqltx.Statement, err error) {
+	statements = make([]sqltx.Statement, len(queries))
 	for i, q := range queries {
 		if statements[i], err = r.lookup(q, key); err != nil {
 			return nil, err
 		}
+	}
+	return statements, nil
+}
+
+// findEach is [run.find] for several queries in one round trip.
+func (r *run) findEach(ctx context.Context, key json.RawMessage, queries ...*query.Query) (rows []row.Row, err error) {
+	statements, err := r.lookups(key, queries...)
+	if err != nil {
+		return nil, err
 	}
 	results, err := r.exec(ctx, statements...)
 	for _, result := range results {

@@ -36,7 +36,7 @@ func (p *plan) schemaQuery() feed.Select {
 			JOIN pg_catalog.pg_proc f ON f.oid = tgfoid WHERE NOT tgisinternal AND tgrelid = ANY (` + tableFamily + `))`,
 		`(SELECT sum(xmin::text::int8) FROM pg_catalog.pg_rewrite WHERE ev_class = $1::regclass)`,
 	}
-	if p.hasUniqueKey() {
+	if p.finder().hasUniqueKey() {
 		parts = append(parts, `(SELECT sum(xmin::text::int8) FROM pg_catalog.pg_index WHERE indrelid = $1::regclass)`)
 	}
 	if slices.ContainsFunc(t.Columns, hasLabels) {

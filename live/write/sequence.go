@@ -21,18 +21,31 @@ import (
 //
 // Where the database takes batches, the first attempt is a speculation: it saves round trips, and
 // counts only if every write succeeds. After any rejection or doubt, the store calls the mutation
-// again in an ordinary transaction, in which the writes run strictly one after the other.
+// again in an ordinary transaction, in which the writes run strictly one after the other. That
+// would be slow after a long list, so from there on the writes outside groups are stepwise at once.
 type sequence struct {
 	w  *Write
 	tx Tx
 	in input
 	// speculation is tx in the first attempt, and nil in an ordinary transaction.
-	speculation    *speculation
-	verified       map[*plan]bool             // the plans whose schema this transaction has checked
-	orderlyInserts map[*Write]bool            // see run.insertsInOrder
-	columns        map[string]json.RawMessage // the values of $step.NAME.column so far
-	records        []mutation.Record
-	result         map[string]any
+	speculation *speculation
+	verified    map[*plan]bool             // the plans whose schema this transaction has checked
+	columns     map[string]json.RawMessage // the values of $step.NAME.column so far
+	records     []mutation.Record
+	result      map[string]any
+
+	stepwise   bool // writes outside groups no longer speculate
+	decided    bool // the failure needs no second attempt
+	last       traits
+	spent      int // bytes of the records of lists
+	namedBytes int // of the rows of named lists
+	matched    int // rows that conditions have found
+}
+
+// final marks an error, which may be nil, as one that an ordinary transaction would give too.
+func (q *sequence) final(err error) error {
+	q.decided = err != nil
+	return err
 }
 
 // runSteps is [Write.Run] for an upsert or for steps.
@@ -43,7 +56,7 @@ func (w *Write) runSteps(ctx context.Context, tx Tx, in input) (any, []mutation.
 	}
 	q := &sequence{
 		w: w, tx: tx, in: in,
-		verified: map[*plan]bool{}, orderlyInserts: map[*Write]bool{}, columns: map[string]json.RawMessage{}, result: map[string]any{},
+		verified: map[*plan]bool{}, columns: map[string]json.RawMessage{}, result: map[string]any{},
 	}
 	if batcher, ok := tx.(sqltx.Batcher); ok {
 		q.speculation = &speculation{Tx: tx, batcher: batcher}
@@ -53,7 +66,7 @@ func (w *Write) runSteps(ctx context.Context, tx Tx, in input) (any, []mutation.
 	if errors.Is(err, errSchemaChanged) {
 		w.noteSchemas(ctx, tx)
 	}
-	if err != nil && q.speculation != nil && !isTemporary(ctx, tx, err) {
+	if err != nil && q.speculation != nil && !q.decided && !isTemporary(ctx, tx, err) {
 		return nil, nil, sqltx.ErrUnbatched
 	}
 	return result, q.records, err
@@ -76,7 +89,7 @@ func (w *Write) noteSchemas(ctx context.Context, tx Tx) {
 }
 
 func (q *sequence) run(ctx context.Context, lists map[string][]item) (result any, err error) {
-	if q.w.def.Steps == nil {
+	if q.w.def.Upsert != nil {
 		record, err := q.write(ctx, q.tx, q.w.steps[0], nil)
 		if record.ID != nil {
 			q.records = []mutation.Record{record}
@@ -98,12 +111,19 @@ func (q *sequence) run(ctx context.Context, lists map[string][]item) (result any
 			return nil, err
 		}
 	}
+	if q.w.def.Where != "" {
+		return counted{q.matched}, nil
+	}
 	if len(q.result) == 0 {
 		return nil, nil
 	}
-	text, err := json.Marshal(q.result)
-	if len(text) > mutation.MaxResult {
-		return nil, mutation.Refuse("RESULT_TOO_LARGE", fmt.Sprintf("the rows of the named steps of %s exceed %d bytes", q.w.name, mutation.MaxResult))
+	var text []byte
+	if q.namedBytes <= maxReturnedRow { // Encoding removes white space, but not that much.
+		text, err = json.Marshal(q.result)
+	}
+	if q.namedBytes > maxReturnedRow || len(text) > mutation.MaxResult {
+		message := fmt.Sprintf("the rows of the named steps of %s exceed %d bytes", q.w.name, mutation.MaxResult)
+		return nil, q.final(mutation.Refuse("RESULT_TOO_LARGE", message))
 	}
 	return json.RawMessage(text), err
 }
@@ -113,10 +133,15 @@ func (q *sequence) begin(r *run) {
 	if q == nil {
 		return
 	}
-	r.speculative = q.speculation != nil
+	r.within = q
+	_, r.speculative = r.tx.(sqltx.Batcher)
+	if r.w.def.Where != "" { // Its response has no rows.
+		r.audience = nil
+	}
 	// The first statements of an upsert's insert must only read, which a check of the schema
 	// ensures.
-	if q.verified[r.plan] && r.w.step.Upsert == nil {
+	_, besideUpdate := r.tx.(*suspended)
+	if q.verified[r.plan] && !besideUpdate {
 		r.checked = true
 		r.current = true
 	}
@@ -126,7 +151,6 @@ func (q *sequence) begin(r *run) {
 func (q *sequence) succeeded(r *run) {
 	if q != nil {
 		q.verified[r.plan] = true
-		q.orderlyInserts[r.w] = r.w.def.Insert != nil && r.insertsInOrder()
 	}
 }
 
@@ -139,11 +163,20 @@ func (w *Write) boundary() sqltx.Boundary {
 }
 
 func (q *sequence) runStep(ctx context.Context, s *step, items []item) error {
+	if s.Where != "" {
+		return q.writeMatching(ctx, s)
+	}
 	if s.Each != "" {
+		if err := q.lockItems(ctx, s, items); err != nil {
+			return s.failed(new(0), err)
+		}
 		records, err := q.writeEach(ctx, s, items)
 		rows := make([]json.RawMessage, len(records))
 		for i, record := range records {
 			rows[i] = q.add(record)
+			if s.Name != "" {
+				q.namedBytes += len(record.Row)
+			}
 		}
 		if s.Name != "" {
 			q.result[s.Name] = rows
@@ -174,45 +207,43 @@ func (q *sequence) add(record mutation.Record) json.RawMessage {
 
 // failed adds the place to the error of a write. item is nil for a step without a list.
 func (s *step) failed(item *int, err error) error {
-	return &rejection.Step{Err: err, Index: s.index, Label: s.label(), Item: item}
-}
-
-// writeEach does a step for each item of its list.
-func (q *sequence) writeEach(ctx context.Context, s *step, items []item) (records []mutation.Record, err error) {
-	for i, it := range items {
-		before := q.speculation.roundTrips()
-		record, err := q.writeAndEnd(ctx, s, it)
-		if err != nil {
-			return nil, s.failed(&i, err)
-		}
-		records = append(records, record)
-		if rounds := q.mergeableRounds(s, q.speculation.roundTrips()-before); rounds > 0 {
-			rest, err := q.writeTogether(ctx, s, items[i+1:], rounds)
-			return append(records, rest...), err
-		}
+	if !s.writes()[0].inSteps {
+		return err
 	}
-	return records, nil
+	if s.Where != "" { // The client has sent no list.
+		item = nil
+	}
+	return &rejection.Step{Err: err, Index: s.index, Label: s.label(), Item: item}
 }
 
 // writeAndEnd does one write, and then what its commit would check.
 func (q *sequence) writeAndEnd(ctx context.Context, s *step, it item) (mutation.Record, error) {
+	switch {
+	case q.speculation == nil:
+		return q.writeStepwise(ctx, q.tx, s, it)
+	case q.stepwise:
+		record, err := q.writeStepwise(ctx, stepwiseTx{q.speculation}, s, it)
+		return record, q.final(err)
+	}
 	record, err := q.write(ctx, q.tx, s, it)
+	q.speculation.separate = true
+	return record, err
+}
+
+func (q *sequence) writeStepwise(ctx context.Context, tx Tx, s *step, it item) (mutation.Record, error) {
+	record, err := q.write(ctx, tx, s, it)
 	if err != nil {
 		return record, err
 	}
-	if q.speculation != nil {
-		q.speculation.separate = true
-		return record, nil
-	}
-	stepper, ok := q.tx.(sqltx.Stepper)
+	stepper, ok := tx.(sqltx.Stepper)
 	if !ok {
 		return record, fmt.Errorf("mutation %q: the database cannot check constraints between steps", q.w.name)
 	}
 	return record, stepper.EndStep(ctx, q.w.boundary())
 }
 
-// write does a step, or one item of it, in a transaction that may be a view of the sequence's.
-func (q *sequence) write(ctx context.Context, tx Tx, s *step, it item) (mutation.Record, error) {
+// inputOf returns the parameters of a step, or of one item of it.
+func (q *sequence) inputOf(s *step, it item) input {
 	in := q.in
 	in.given = map[string]json.RawMessage{}
 	for _, name := range s.inputs {
@@ -222,6 +253,12 @@ func (q *sequence) write(ctx context.Context, tx Tx, s *step, it item) (mutation
 		in.given[ref.param()] = q.columns[ref.param()]
 	}
 	maps.Copy(in.given, it)
+	return in
+}
+
+// write does a step, or one item of it, in a transaction that may be a view of the sequence's.
+func (q *sequence) write(ctx context.Context, tx Tx, s *step, it item) (mutation.Record, error) {
+	in := q.inputOf(s, it)
 	if s.Upsert != nil {
 		return q.upsert(ctx, tx, s, in)
 	}

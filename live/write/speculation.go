@@ -3,50 +3,64 @@ package write
 import (
 	"context"
 	"iter"
-	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
 
-// The items of a list share their round trips. Each write runs as a coroutine that is suspended
-// whenever it has statements for the database, and a round sends those of all writes as one batch:
-//
-//	round 1    the checks of the proposed rows of items 2 to n
-//	round 2    their INSERTs, each with the verdict of the rules in its RETURNING
-//	round 3    their rows, as triggers have left them
-//
-// The outcome must be that of one write after the other. An update or a delete that takes only one
-// round does run that way. An insert gets its verdict from the INSERT, which sees the earlier
-// items, or from its own row, which no later item may have changed: see [run.requireUnchanged].
-
 // speculation is the transaction of the first attempt of a sequence.
 type speculation struct {
 	Tx
 	batcher  sqltx.Batcher
-	boundary sqltx.Boundary // what separates two writes
-	separate bool           // the next batch begins another write
-	batches  int
+	boundary sqltx.Boundary    // what separates two writes
+	separate bool              // the next batch begins another write
+	pending  []sqltx.Statement // go first in the next batch
+	bytes    int               // of all statements and rows so far
 }
 
 // Batch implements [sqltx.Batcher].
 func (s *speculation) Batch(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error) {
-	s.batches++
-	if !s.separate {
-		return s.batcher.Batch(ctx, statements)
-	}
-	s.separate = false
-	results, err := s.batcher.Batch(ctx, slices.Concat([]sqltx.Statement{{Boundary: s.boundary}}, statements))
-	if len(results) > 0 {
-		return results[1:], err
+	s.postpone()
+	own := len(s.pending)
+	all := append(s.pending, statements...)
+	s.pending = nil
+	results, err := s.batcher.Batch(ctx, all)
+	s.count(statements, results)
+	if len(results) >= own {
+		return results[own:], err
 	}
 	// The write before has failed. This one must not take that for its own failure and recover.
 	if !isTemporary(ctx, s.Tx, err) {
 		err = sqltx.ErrUnbatched
 	}
 	return nil, err
+}
+
+// postpone has statements sent with the next batch, after the end of the last write.
+func (s *speculation) postpone(statements ...sqltx.Statement) {
+	if s.separate {
+		s.pending = append(s.pending, sqltx.Statement{Boundary: s.boundary})
+		s.separate = false
+	}
+	s.pending = append(s.pending, statements...)
+}
+
+func (s *speculation) count(statements []sqltx.Statement, results []sqltx.Result) {
+	for _, statement := range statements {
+		s.bytes += len(statement.SQL)
+		for _, arg := range statement.Args {
+			text, _ := arg.(string)
+			s.bytes += len(text)
+		}
+	}
+	for _, result := range results {
+		for _, r := range result.Rows {
+			s.bytes += rowstream.Size(r)
+		}
+	}
 }
 
 // Expect implements [sqltx.Batcher]. The answer of one write is not that of the sequence.
@@ -65,16 +79,17 @@ func (s *speculation) Temporary(err error) bool {
 
 // finish checks the deferred constraints of the last write, so that their error names its step.
 func (s *speculation) finish(ctx context.Context) error {
-	_, err := s.batcher.Batch(ctx, []sqltx.Statement{{Boundary: sqltx.CheckingBoundary}})
+	s.separate = false
+	_, err := s.Batch(ctx, []sqltx.Statement{{Boundary: sqltx.CheckingBoundary}})
 	return err
 }
 
-// roundTrips counts the batches so far. The speculation may be nil.
-func (s *speculation) roundTrips() int {
+// traffic returns the bytes of the batches so far. The speculation may be nil.
+func (s *speculation) traffic() int {
 	if s == nil {
 		return 0
 	}
-	return s.batches
+	return s.bytes
 }
 
 func selectInBatch(ctx context.Context, tx sqltx.Batcher, q feed.Select) ([]row.Row, error) {
@@ -129,12 +144,12 @@ func (w *suspended) Select(ctx context.Context, q feed.Select) ([]row.Row, error
 	return selectInBatch(ctx, w, q)
 }
 
-// round sends the statements of the waiting writes, each followed by between, and resumes them.
-func (s *speculation) round(ctx context.Context, writes []*suspended, between ...sqltx.Statement) error {
+// round sends the statements of the waiting writes, and resumes them.
+func (s *speculation) round(ctx context.Context, writes []*suspended) error {
 	var statements []sqltx.Statement
 	for _, w := range writes {
 		if w.waiting {
-			statements = append(append(statements, w.wants...), between...)
+			statements = append(statements, w.wants...)
 		}
 	}
 	results, err := s.Batch(ctx, statements)
@@ -145,74 +160,8 @@ func (s *speculation) round(ctx context.Context, writes []*suspended, between ..
 		if w.waiting {
 			own := len(w.wants)
 			w.resume(results[:own:own])
-			results = results[own+len(between):]
+			results = results[own:]
 		}
 	}
 	return nil
-}
-
-// insertRounds are the check of the proposed row, the INSERT, and the read of the stored row.
-const insertRounds = 3
-
-// mergeableRounds returns how many rounds the other items of a step may share, now that one has
-// taken a number of round trips. Zero means that they run one after the other.
-func (q *sequence) mergeableRounds(s *step, took int) int {
-	switch {
-	case q.speculation == nil || s.Upsert != nil:
-		return 0
-	case s.change != nil && took == 1:
-		return 1
-	case s.insert != nil && q.orderlyInserts[s.insert]:
-		return insertRounds
-	}
-	return 0
-}
-
-// insertsInOrder reports whether the verdict on an insert is right although its other statements
-// run before or after those of all other items.
-func (r *run) insertsInOrder() bool {
-	// Under a role, the entity's own rules are decided before the INSERT. Without RETURNING, the
-	// key comes from a sequence afterwards.
-	return r.role == nil || !r.w.narrowed() && !r.insertedUnread
-}
-
-// requireUnchanged ends a speculation in which a row differs from the one that its INSERT has
-// returned. A trigger of a later item may have repaired what the rules should have rejected.
-func (r *run) requireUnchanged(returned, stored row.Row) error {
-	if _, merged := r.tx.(*suspended); !merged || returned == nil || stored == nil {
-		return nil
-	}
-	for _, c := range slices.Concat(r.ruleColumns(), r.w.policyColumns(r.plan)) {
-		t := r.table.Columns[c].Type
-		if string(row.AppendJSON(nil, t, returned[c])) != string(row.AppendJSON(nil, t, stored[c])) {
-			return sqltx.ErrUnbatched
-		}
-	}
-	return nil
-}
-
-// writeTogether does a step for some items, in at most a number of rounds.
-func (q *sequence) writeTogether(ctx context.Context, s *step, items []item, rounds int) ([]mutation.Record, error) {
-	writes := make([]*suspended, len(items))
-	for i, it := range items {
-		writes[i] = q.speculation.suspend(func(tx Tx) (mutation.Record, error) { return q.write(ctx, tx, s, it) })
-		defer writes[i].abandon()
-	}
-	for ; slices.ContainsFunc(writes, func(w *suspended) bool { return w.waiting }); rounds-- {
-		failed := slices.ContainsFunc(writes, func(w *suspended) bool { return w.err != nil })
-		if failed || rounds == 0 {
-			return nil, sqltx.ErrUnbatched
-		}
-		if err := q.speculation.round(ctx, writes, sqltx.Statement{Boundary: q.speculation.boundary}); err != nil {
-			return nil, err
-		}
-	}
-	records := make([]mutation.Record, len(writes))
-	for i, w := range writes {
-		if w.err != nil {
-			return nil, w.err
-		}
-		records[i] = w.record
-	}
-	return records, nil
 }

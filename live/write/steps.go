@@ -36,22 +36,48 @@ type Step struct {
 	Insert, Upsert, Update, Increment map[string]any
 	On, InsertOnly                    []string
 	Delete                            bool
+
+	Decrement map[string]any
+	MayHide   []string
+	// Where takes the place of Key. If no row matches, the mutation ends with RECORD_GONE, unless
+	// MayMiss is set.
+	Where   string
+	MayMiss bool
 }
 
 // definition returns the step as a write of its own.
 func (s Step) definition() Definition {
 	return Definition{
 		Entity: s.Entity, Insert: s.Insert, Upsert: s.Upsert, Update: s.Update, Increment: s.Increment,
-		On: s.On, InsertOnly: s.InsertOnly, Delete: s.Delete,
+		On: s.On, InsertOnly: s.InsertOnly, Delete: s.Delete, Decrement: s.Decrement, MayHide: s.MayHide, Where: s.Where,
 	}
 }
 
-// step is a [Step], or the upsert of a [Definition], with the writes that do it.
+// step returns an upsert, or a write with a where, as the only step of its mutation.
+func (d Definition) step() Step {
+	return Step{
+		Entity: d.Entity, Upsert: d.Upsert, Update: d.Update, Increment: d.Increment, On: d.On, InsertOnly: d.InsertOnly,
+		Delete: d.Delete, Decrement: d.Decrement, MayHide: d.MayHide, Where: d.Where, MayMiss: true,
+	}
+}
+
+// values returns all that give values to columns.
+func (s Step) values() []map[string]any {
+	return []map[string]any{s.Key, s.Insert, s.Upsert, s.Update, s.Increment, s.Decrement}
+}
+
+// hasList reports whether a step of the write may change many rows.
+func (w *Write) hasList() bool {
+	return slices.ContainsFunc(w.steps, func(s *step) bool { return s.Each != "" || s.Where != "" })
+}
+
+// step is a [Step], or that of [Definition.step], with the writes that do it.
 type step struct {
 	Step
 	index int
 	// insert and change are its writes. An upsert has both, and any other step one.
 	insert, change *Write
+	where          *matcher // nil without Where
 
 	inputs     []string    // the parameters of the mutation that it reads
 	itemParams []string    // $item, or the $item.NAME that it reads
@@ -119,6 +145,7 @@ func (w *Write) addWrites(s *step, entity live.Entity) {
 		def.Entity = entity.Name
 		p := newWrite(w.name, def, entity, w.db)
 		p.step = s
+		p.whole = w
 		p.inSteps = w.def.Steps != nil
 		return p
 	}
@@ -133,6 +160,9 @@ func (w *Write) addWrites(s *step, entity live.Entity) {
 		s.insert = part(s.definition())
 	default:
 		s.change = part(s.definition())
+	}
+	if s.where != nil {
+		s.where.serve(s.change)
 	}
 }
 
@@ -170,7 +200,11 @@ func (s *step) check(all []*step) error {
 		return errors.New("an earlier step has the same name")
 	case s.Each != "" && (s.Each == s.list() || !isInput(s.list())):
 		return fmt.Errorf("each is %q, want an input such as $items", s.Each)
-	case findsRecord && len(s.Key) == 0:
+	case s.Where != "" && (s.Key != nil || s.Each != ""):
+		return errors.New("where finds the rows, so the step has neither key nor each")
+	case s.MayMiss && s.Where == "":
+		return errors.New("only a step with where has may_miss")
+	case findsRecord && len(s.Key) == 0 && s.Where == "":
 		return errors.New("key is missing: name the row by its primary key, as in key: {id: $id}")
 	case !findsRecord && s.Key != nil:
 		return errors.New("only an update, an increment or a delete has a key: set the columns as values")
@@ -180,7 +214,7 @@ func (s *step) check(all []*step) error {
 
 // parseValues notes the parameters that the values read. all is nil for the upsert of a definition.
 func (s *step) parseValues(all []*step) error {
-	for _, values := range []map[string]any{s.Key, s.Insert, s.Upsert, s.Update, s.Increment} {
+	for _, values := range s.values() {
 		for _, column := range slices.Sorted(maps.Keys(values)) {
 			from, err := sourceOf(values[column], all != nil)
 			if err == nil {
@@ -194,7 +228,7 @@ func (s *step) parseValues(all []*step) error {
 	if slices.Contains(s.itemParams, itemParam) && len(s.itemParams) > 1 {
 		return errors.New("it reads both $item and $item.NAME: an item is either a value or an object")
 	}
-	return nil
+	return s.parseWhere(all)
 }
 
 func (s *step) note(param string, all []*step) error {
@@ -221,6 +255,8 @@ func (s *step) noteReference(param string, all []*step) error {
 		return fmt.Errorf("$%s refers to no step: give an earlier one name: %s", param, name)
 	case i >= s.index:
 		return fmt.Errorf("$%s refers to %s, which has not run yet: move that step before this one", param, all[i].label())
+	case all[i].Where != "":
+		return fmt.Errorf("$%s refers to %s, which writes any number of rows: refer to a step without where", param, all[i].label())
 	case all[i].Each != "":
 		return fmt.Errorf("$%s refers to %s, which writes a row for each item: refer to a step without each", param, all[i].label())
 	}

@@ -68,6 +68,11 @@ func (s *step) describe() StepDescription {
 	if p == nil {
 		return d
 	}
+	if s.where != nil {
+		s.where.describe(&d.Description)
+		return d
+	}
+	p = p.finder()
 	keyValues := map[string]any{}
 	for n, from := range p.keySources {
 		c := p.table.Columns[p.key[n]]

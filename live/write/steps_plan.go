@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -24,6 +23,11 @@ func (w *Write) prepareSteps(ctx context.Context) error {
 			if err := ref.check(); err != nil {
 				return fmt.Errorf("%s: %w: $%s: %w", s.writes()[0].title(), query.ErrDefinition, ref.param(), err)
 			}
+		}
+	}
+	for _, m := range w.matchers() {
+		if _, err := m.prepare(ctx); err != nil {
+			return fmt.Errorf("%s: %w", m.write.title(), err)
 		}
 	}
 	return nil
@@ -61,13 +65,17 @@ func (w *Write) updatesForUpsert() bool {
 // keeps reports whether the write leaves alone a column of its values, which only an insert sets.
 func (w *Write) keeps(p *plan, name string) bool {
 	column := p.table.Column(name)
-	isKey := slices.Contains(p.key, column) || slices.Contains(p.table.Key, column)
+	isKey := slices.Contains(p.finder().key, column) || slices.Contains(p.table.Key, column)
 	return w.updatesForUpsert() && (isKey || slices.Contains(w.step.InsertOnly, name))
 }
 
 // compileKey decides by which columns the write finds its record, and where their values come from.
 func (w *Write) compileKey(ctx context.Context, p *plan) error {
 	t := p.table
+	if w.def.Where != "" {
+		p.keyByFound()
+		return nil
+	}
 	p.key = t.Key
 	if w.updatesForUpsert() && len(w.step.On) > 0 {
 		if err := w.useUniqueKey(ctx, p); err != nil {
@@ -107,6 +115,10 @@ func (w *Write) compileKey(ctx context.Context, p *plan) error {
 		p.keySources = append(p.keySources, from)
 		p.keys[n] = keyPrefix + p.keys[n]
 	}
+	if p.predicate != "" {
+		p.byIndex = &plan{table: t, key: p.key, keys: p.keys, keySources: p.keySources, partialIndex: p.partialIndex}
+		p.keyByFound()
+	}
 	return nil
 }
 
@@ -141,26 +153,12 @@ func (w *Write) useUniqueKey(ctx context.Context, p *plan) error {
 		sql = sqliteUniqueKeys
 	}
 	p.fingerprint = p.schemaQuery() // textRows takes the table's name from it
-	var rows []row.Row
-	err := w.db.Read(ctx, func(s feed.Snapshot) (err error) {
-		rows, err = p.textRows(ctx, s, 2, sql)
-		return err
-	})
-	if err != nil {
-		return catalogError(ctx, err)
+	full, err := w.indexesOn(ctx, p, on, 2, sql)
+	if err == nil && len(full) == 0 {
+		return w.usePartialKey(ctx, p, on)
 	}
-	indexes := map[string][]int{}
-	for _, r := range rows {
-		indexes[r[0].Text()] = append(indexes[r[0].Text()], t.Column(r[1].Text()))
-	}
-	for _, columns := range indexes {
-		if slices.Sort(columns); slices.Equal(columns, on) && on[0] >= 0 {
-			p.key = on
-			return nil
-		}
-	}
-	names := strings.Join(w.step.On, ", ")
-	return misdeclared("on is no unique key of %s: CREATE UNIQUE INDEX ON %s (%s), without WHERE and DEFERRABLE", t.Name, t.Table, names)
+	p.key = on
+	return err
 }
 
 // hasUniqueKey reports whether the write finds its record by other columns than the primary key.

@@ -3,6 +3,8 @@ package write
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -20,6 +22,7 @@ type upsertion struct {
 	*sequence
 	step  *step
 	in    input
+	plan  *plan       // of the update
 	probe feed.Select // selects a row if the key exists
 }
 
@@ -28,14 +31,24 @@ func (q *sequence) upsert(ctx context.Context, tx Tx, s *step, in input) (record
 	if p == nil {
 		return record, mutation.ErrAgain
 	}
-	u := upsertion{sequence: q, step: s, in: in}
+	u := upsertion{sequence: q, step: s, in: in, plan: p}
 	if u.probe, err = s.change.probe(p, in); err != nil {
 		return record, invalid(q.w.name, err)
 	}
-	if q.speculation != nil {
-		record, err = u.speculate(ctx)
-	} else {
+	if p.byIndex != nil && !q.verified[p] { // The predicate may have changed.
+		if err := s.change.perform(ctx, tx, in, q, func(*run) error { return nil }); err != nil {
+			return record, err
+		}
+	}
+	_, speculative := tx.(sqltx.Batcher)
+	_, grouped := tx.(*member)
+	switch {
+	case !speculative:
 		record, err = u.stepwise(ctx, tx)
+	case grouped || p.byIndex != nil:
+		record, err = u.lookAndWrite(ctx, tx)
+	default:
+		record, err = u.speculate(ctx)
 	}
 	record.Of = s.Entity
 	return record, err
@@ -43,18 +56,28 @@ func (q *sequence) upsert(ctx context.Context, tx Tx, s *step, in input) (record
 
 // probe returns the statement that looks for the record which an input names.
 func (w *Write) probe(p *plan, in input) (feed.Select, error) {
-	r := run{plan: p, w: w, in: in}
+	r := run{plan: p.finder(), w: w, in: in}
 	if _, err := r.readKey(); err != nil {
 		return feed.Select{}, err
 	}
 	s := &builder{t: p.table}
+	if p.byIndex != nil {
+		s.text("SELECT ", keyList(p.table), " FROM ", s.table())
+		s.where(r.key, r.keyed())
+		s.text(r.andPredicate(), r.lockClause)
+		return s.query(), nil
+	}
 	s.text("SELECT '' FROM ", s.table())
 	s.where(p.key, r.keyed())
 	return feed.Select{Table: p.fingerprint.Table, SQL: s.String(), Args: s.args}, nil
 }
 
 func (u upsertion) insert(ctx context.Context, tx Tx) (mutation.Record, error) {
-	return u.step.insert.runOne(ctx, tx, u.in, nil, u.sequence)
+	record, err := u.step.insert.runOne(ctx, tx, u.in, nil, u.sequence)
+	if err == nil && u.plan.byIndex != nil {
+		err = u.requireIndexed(ctx, tx, record)
+	}
+	return record, err
 }
 
 func (u upsertion) update(ctx context.Context, tx Tx) (mutation.Record, error) {
@@ -89,8 +112,27 @@ func (u upsertion) speculate(ctx context.Context) (mutation.Record, error) {
 	return chosen.record, chosen.err
 }
 
+// lookAndWrite is the speculation that takes a round of its own to look for the row.
+func (u upsertion) lookAndWrite(ctx context.Context, tx Tx) (mutation.Record, error) {
+	exists, err := u.exists(ctx, tx)
+	if err != nil {
+		return mutation.Record{}, err
+	}
+	if exists {
+		return u.update(ctx, tx)
+	}
+	if m, grouped := tx.(*member); grouped {
+		m.newKey = fmt.Sprintf("%q", u.probe.Args)
+	}
+	return u.insert(ctx, tx)
+}
+
+// exists looks for the row. With a partial index, it also gives the update the row's primary key.
 func (u upsertion) exists(ctx context.Context, tx Tx) (bool, error) {
 	rows, err := tx.Select(ctx, u.probe)
+	if len(rows) > 0 && u.plan.byIndex != nil {
+		maps.Copy(u.in.given, foundItem(u.plan.table, rows[0]))
+	}
 	return len(rows) > 0, err
 }
 
@@ -110,7 +152,11 @@ func (u upsertion) stepwise(ctx context.Context, tx Tx) (mutation.Record, error)
 		return mutation.Record{}, err
 	}
 	record, failure := u.insert(ctx, tx)
-	if failure == nil || isTemporary(ctx, tx, failure) {
+	if failure == nil {
+		_, err := batch(ctx, tx, u.step.insert.release("upserting"))
+		return record, err
+	}
+	if isTemporary(ctx, tx, failure) {
 		return record, failure
 	}
 	return u.afterFailedInsert(ctx, tx, failure)
@@ -121,7 +167,7 @@ func (u upsertion) stepwise(ctx context.Context, tx Tx) (mutation.Record, error)
 func (u upsertion) afterFailedInsert(ctx context.Context, tx Tx, failure error) (mutation.Record, error) {
 	const isolation = "SELECT current_setting('transaction_isolation')"
 	results, err := batch(ctx, tx, []sqltx.Statement{
-		command("ROLLBACK TO upserting"), {Select: u.probe}, {Select: feed.Select{Table: u.probe.Table, SQL: isolation}},
+		command("ROLLBACK TO upserting"), {Select: u.probe}, {Select: feed.Select{Table: u.plan.fingerprint.Table, SQL: isolation}},
 	})
 	if err != nil {
 		return mutation.Record{}, err

@@ -117,7 +117,8 @@ type Write struct {
 	// steps do the work of an upsert or of Definition.Steps. step is set in their writes.
 	steps   []*step
 	step    *step
-	inSteps bool // step is one of Definition.Steps
+	inSteps bool   // step is one of Definition.Steps
+	whole   *Write // the mutation that the write is a part of, or the write itself
 
 	requirement *Requirement // nil if there is none
 
@@ -143,8 +144,8 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		return refuse("row security needs a PostgreSQL database")
 	}
 	w := newWrite(name, def, entity, db)
-	if def.Upsert != nil {
-		s := &step{Step: Step{Entity: def.Entity, Upsert: def.Upsert, Increment: def.Increment, On: def.On, InsertOnly: def.InsertOnly}}
+	if def.Upsert != nil || def.Where != "" {
+		s := &step{Step: def.step()}
 		if err := s.parseValues(nil); err != nil {
 			return refuse("%v", err)
 		}
@@ -163,11 +164,13 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 }
 
 func newWrite(name string, def Definition, entity live.Entity, db feed.Database) *Write {
+	def.Increment = def.amounts()
 	if def.Increment != nil && def.Upsert == nil && def.Update == nil {
 		def.Update = map[string]any{} // An increment is an update in all other respects.
 	}
 	w := &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
-	*exposure.ResponderOf(w) = exposure.Responder{Respond: w.respond, Returning: w.returningColumns}
+	*exposure.ResponderOf(w) = exposure.Responder{Respond: w.respond, Returning: w.returningColumns, CheckWhere: w.checkWhere, HiddenByPolicy: w.hiddenByPolicy}
+	w.whole = w
 	return w
 }
 
@@ -253,7 +256,7 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 	a := audienceOf(ctx)
 	a.begin(at)
 	result, records, err := w.apply(ctx, timed, in, c.Before)
-	if _, batches := tx.(sqltx.Batcher); batches && denied(err) && w.storesTimeAsRole() {
+	if _, batches := tx.(sqltx.Batcher); batches && denied(err) && w.storesTimeAsRole() && !w.hasList() {
 		return nil, nil, sqltx.ErrUnbatched // The node's clock may be to blame: see [Write.readClock].
 	}
 	if err != nil || a == nil {
@@ -283,17 +286,32 @@ func (w *Write) apply(ctx context.Context, tx Tx, in input, before json.RawMessa
 
 // runOne writes one record. within is nil unless the write belongs to a step.
 func (w *Write) runOne(ctx context.Context, tx Tx, in input, before json.RawMessage, within *sequence) (mutation.Record, error) {
-	p := w.plan.Load()
-	if p == nil {
-		return mutation.Record{}, mutation.ErrAgain
-	}
-	p, err := w.planFor(p, in.actor)
+	var record mutation.Record
+	err := w.perform(ctx, tx, in, within, func(r *run) (err error) {
+		r.before = before
+		record, err = r.do(ctx)
+		return err
+	})
 	if err != nil {
 		return mutation.Record{}, err
 	}
-	r := run{plan: p, w: w, tx: tx, in: in, before: before, shown: w.shownColumns(p), fenced: p.fenced.Load(), audience: audienceOf(ctx)}
+	w.misfit.Store(nil)
+	return record, nil
+}
+
+// perform calls do with the plan for the actor, and has the mutation repeated if that is outdated.
+func (w *Write) perform(ctx context.Context, tx Tx, in input, within *sequence, do func(*run) error) error {
+	p := w.plan.Load()
+	if p == nil {
+		return mutation.ErrAgain
+	}
+	p, err := w.planFor(p, in.actor)
+	if err != nil {
+		return err
+	}
+	r := run{plan: p, w: w, tx: tx, in: in, shown: w.shownColumns(p), fenced: p.fenced.Load(), audience: audienceOf(ctx)}
 	within.begin(&r)
-	record, err := r.do(ctx)
+	err = do(&r)
 	err = cmp.Or(r.checkSchema(ctx), err) // the input may be invalid only for an outdated plan
 	if errors.Is(err, feed.ErrAltered) {
 		w.plan.Store(nil)
@@ -301,17 +319,16 @@ func (w *Write) runOne(ctx context.Context, tx Tx, in input, before json.RawMess
 		if last := w.misfit.Swap(p); last == nil || last == p || !reflect.DeepEqual(last.table, p.table) {
 			err = fmt.Errorf("%w: %w", mutation.ErrAgain, err)
 		}
-		return mutation.Record{}, err
+		return err
 	}
 	if retrier, ok := tx.(sqltx.Retrier); ok && err != nil {
 		retrier.RetryIf(func() bool { return r.deniedForOutdatedPlan(ctx, err) })
 	}
 	if err != nil {
-		return mutation.Record{}, refusalOutermost(r.explainNullClaim(ctx, err))
+		return refusalOutermost(r.explainNullClaim(ctx, err))
 	}
-	w.misfit.Store(nil)
 	within.succeeded(&r)
-	return record, nil
+	return nil
 }
 
 func invalid(name string, err error) error {

@@ -64,7 +64,7 @@ func (ms *Mutations) oneAs(w http.ResponseWriter, r *http.Request) error {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(ms.Timeout + ms.WriteTimeout))
 	a, err := ms.run(nested.Mark(ctx), onBehalfOf(actor), keyedRequest{idempotencyKey(r), r.PathValue("name"), in.request})
 	if err == nil {
-		rest.Answer(w, a)
+		a.send(w)
 	}
 	return err
 }

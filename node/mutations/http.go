@@ -169,7 +169,7 @@ func (ms *Mutations) one(ctx context.Context, w http.ResponseWriter, r *http.Req
 	if err != nil {
 		return err
 	}
-	rest.Answer(w, a)
+	a.send(w)
 	return nil
 }
 
@@ -201,14 +201,15 @@ func (ms *Mutations) batch(ctx context.Context, w http.ResponseWriter, r *http.R
 	}
 	ms.Writes.Spend(c.name, len(in.Mutations)/8)
 	results := make([]outcome, 0, len(in.Mutations))
-	size := 0
+	size, records := 0, 0
 	for _, m := range in.Mutations {
-		if size >= maxResults || m.Rebase != nil && !m.rebase(results) {
+		if size >= maxResults || records >= largeRecords || m.Rebase != nil && !m.rebase(results) {
 			break
 		}
 		a, err := ms.run(ctx, c, m.keyedRequest)
 		if err == nil {
 			size += len(a.Result) + len(a.Row)
+			records += a.recordBytes()
 			results = append(results, outcome{answer: a})
 			continue
 		}
@@ -219,10 +220,16 @@ func (ms *Mutations) batch(ctx context.Context, w http.ResponseWriter, r *http.R
 		}
 	}
 	author := map[string]string{"actor": c.actor.ID, "identity": ms.Fingerprint(c.actor)}
-	response := map[string]any{"results": results, "author": author}
+	response := map[string]any{"author": author}
 	if slices.ContainsFunc(in.Mutations, func(m batchRequest) bool { return m.Before != nil }) {
 		response["canRebase"] = true
 	}
+	if records >= largeRecords {
+		rest.JSON(w)
+		writeWithList(w, response, "results", len(results), func(i int) { results[i].writeInPieces(w) })
+		return nil
+	}
+	response["results"] = results
 	rest.Answer(w, response)
 	return nil
 }

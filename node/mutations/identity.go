@@ -32,7 +32,7 @@ func (ms *Mutations) claimsOf(m Mutation) []string {
 	var keys []string
 	opaque := m.Write == nil || m.Guard != nil && reflect.ValueOf(m.Guard).Pointer() != reflect.ValueOf(access.Public).Pointer()
 	if m.Write != nil {
-		keys = ms.valueClaims(m.Write)
+		keys = append(ms.valueClaims(m.Write), ms.whereClaims(m.Write)...)
 		for _, name := range entitiesOf(m.Write) {
 			entity, _ := ms.Entity(name)
 			keys = append(keys, ms.ruleClaims(entity)...)
@@ -57,6 +57,23 @@ func entitiesOf(w *write.Definition) []string {
 		names = append(names, s.Entity)
 	}
 	return names
+}
+
+// whereClaims returns the claims by which a write finds its rows.
+func (ms *Mutations) whereClaims(w *write.Definition) (keys []string) {
+	for _, s := range append([]write.Step{{Where: w.Where}}, w.Steps...) {
+		condition := s.Where
+		tokens, _ := sqltext.Lex(condition, sqltext.PostgreSQL) // write.New reports errors.
+		for _, t := range tokens {
+			if t.Kind == sqltext.Param && strings.HasPrefix(t.Text, "step.") { // To the compiler it is an input.
+				condition = condition[:t.Pos] + strings.ReplaceAll(t.Raw, ".", "_") + condition[t.End():]
+			}
+		}
+		if condition != "" {
+			keys = append(keys, ms.conditionClaims(condition)...)
+		}
+	}
+	return keys
 }
 
 // ruleClaims returns the claims that an entity's conditions read.
@@ -87,9 +104,9 @@ func (ms *Mutations) conditionClaims(conditions ...string) (keys []string) {
 
 // valueClaims returns the claims that a write stores in columns or passes to its statements.
 func (ms *Mutations) valueClaims(w *write.Definition) (keys []string) {
-	all := []map[string]any{w.Insert, w.Upsert, w.Update, w.Increment}
+	all := []map[string]any{w.Insert, w.Upsert, w.Update, w.Increment, w.Decrement}
 	for _, s := range w.Steps {
-		all = append(all, s.Key, s.Insert, s.Upsert, s.Update, s.Increment)
+		all = append(all, s.Key, s.Insert, s.Upsert, s.Update, s.Increment, s.Decrement)
 	}
 	for _, values := range all {
 		for _, value := range values {

@@ -84,6 +84,8 @@ type Config struct {
 	Observe func(actor, name string, declared bool, took time.Duration, err error)
 	// Keep is how long answers are kept.
 	Keep time.Duration
+	// MutationBytes bounds the rows that the lists of one mutation return. Zero means 32 MiB.
+	MutationBytes int
 	// Draining reports whether the node sends its clients away.
 	Draining func() bool
 	// Database is what declared writes write to. Nil means that there are none. Entity returns an
@@ -234,12 +236,15 @@ func (ms *Mutations) write(m Mutation, require *write.Requirement) (run mutation
 	}
 	store, err := db.Writes(context.Background())
 	// A batch claims the key together with the write, and a condition has to come between them.
-	if s, ok := store.(interface{ Batched() mutation.Store }); ok && m.Write.SQL == nil && require == nil {
+	// Steps do not rely on being in the first batch.
+	batches := m.Write.SQL == nil && (require == nil || m.Write.Steps != nil || m.Write.Where != "")
+	if s, ok := store.(interface{ Batched() mutation.Store }); ok && batches {
 		store = s.Batched()
 	}
 	w.UseRequirement(require)
 	w.UseCatalog(ms.Catalog)
 	w.Restrict(ms.Exposure.Shown)
+	exposure.ResponderOf(w).Budget = ms.MutationBytes
 	return mutation.Mutation{Store: store, Run: w.Run, Prepare: w.Prepare, Violated: w.Violated}, w, err
 }
 
@@ -354,10 +359,13 @@ func (ms *Mutations) Run(ctx context.Context) error {
 // check compiles the declared writes. A database that is away is no fault of theirs.
 func (ms *Mutations) check(ctx context.Context) error {
 	ms.mu.RLock()
-	all := slices.Collect(maps.Values(ms.byName))
+	all, shown := slices.Collect(maps.Values(ms.byName)), ms.shown
 	ms.mu.RUnlock()
 	for _, d := range all {
 		err := d.prepare(ctx)
+		if err == nil && d.write != nil {
+			err = exposure.ResponderOf(d.write).CheckWhere(ctx, shown)
+		}
 		for _, wrong := range []error{query.ErrDefinition, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement} {
 			if errors.Is(err, wrong) {
 				return err

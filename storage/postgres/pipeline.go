@@ -42,7 +42,7 @@ func pipelineOf(conn *pgconn.PgConn, unnamed bool) *pipeline {
 }
 
 // run takes one round trip, and returns the results up to the first error. The statements that
-// have a sink are of one table, and their sinks share one limit.
+// have a sink share one limit of a row. If there is one, they are of one table.
 func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (results []sqltx.Result, err error) {
 	args := make([][][]byte, len(statements))
 	for i, s := range statements {
@@ -107,6 +107,7 @@ func readResult(reader *pgconn.ResultReader, s sqltx.Statement, rows *receiver) 
 	for !s.Exec && err == nil && reader.NextRow() {
 		if s.Sink != nil {
 			rows.sink = *s.Sink
+			rows.table = s.Table
 			err = rows.take(0, reader.Values())
 			continue
 		}

@@ -82,6 +82,13 @@ type Responder struct {
 	Respond func(ctx context.Context, shown *Columns, c *mutation.Call, attempt Attempt) (mutation.Answer, error)
 	// Returning describes the columns of each statement whose rows clients get.
 	Returning func(ctx context.Context) ([][]sqltx.Column, error)
+	// CheckWhere fails if the count of a where would tell more than the queries do.
+	CheckWhere func(ctx context.Context, shown *Columns) error
+	// HiddenByPolicy names the columns whose declared values make the new row of an update fail
+	// PostgreSQL's policies for SELECT, as far as those are translated.
+	HiddenByPolicy func(ctx context.Context) []string
+	// Budget bounds the records of the write's lists, in bytes. Zero means the default.
+	Budget int
 }
 
 // ResponderOf returns the slot of a declared write.

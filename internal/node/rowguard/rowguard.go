@@ -35,6 +35,7 @@ import (
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/ratelog"
@@ -49,6 +50,8 @@ type Link struct {
 	Guards *Guards
 	// Catalog is set by the node for itself. It has the entities with their row-level security.
 	Catalog func(context.Context) query.Catalog
+	// Exposure is set by the node for itself. It has the columns that its queries show.
+	Exposure *exposure.Columns
 	// RuleOf is set by a type that has patterns. It returns the rule of a name, or nil.
 	RuleOf func(name string) *Rule
 	// Flush is set by a type that holds messages behind the barrier. It returns when those that

@@ -173,9 +173,9 @@ class LocalClient implements Local {
     const before = this.#conflicts._baseline(options, update)
     const [[record, touch] = []] = update._touched
     const { steps } = options
-    const isSingle = !steps || (steps.length === 1 && !steps[0]?.each)
+    const isSingle = !steps || (steps.length === 1 && !steps[0]?.each && !steps[0]?.match)
     // A write that adds, or that may write other records, cannot stand for an earlier one.
-    const replaces = options.merge && isSingle && !steps?.[0]?.increment && (record || !steps)
+    const replaces = options.merge && isSingle && !steps?.[0]?.increment && !steps?.[0]?.decrement && (record || !steps)
     update._write = {
       ...update._write,
       ...this.#dependencies._of(update),

@@ -151,7 +151,8 @@ export class Overlay {
     // In a long backlog, the update may end before a replay has run it with the real keys.
     for (const name of answered) store._own(name)
     const { steps = [] } = update._steps ? this.#definitions._resolve(write).options : {}
-    const isSum = (of: string, column: string) => steps.some((step) => step.of === of && step.increment?.[column])
+    const isSum = (of: string, column: string) =>
+      steps.some((step) => step.of === of && (step.increment?.[column] ?? step.decrement?.[column]))
     if (update._steps) update._steps._records = records
     update._run = (tx) => {
       run(tx)

@@ -1,9 +1,11 @@
+import type { Predicate } from '../match/index.js'
 import { type DeclaredStep, valuesOf } from '../write/declared.js'
 import { isTemporary, nameOf, temporary } from '../write/keys.js'
 import type { AnsweredRecord } from '../write/request.js'
 import type { Columns, RecordId } from '../write/tx.js'
+import { matching } from './matching.js'
 import type { Store, StoreTx } from './store.js'
-import { sumOf } from './sums.js'
+import { negated, sumOf } from './sums.js'
 import { findUnique } from './unique.js'
 import type { Write } from './write.js'
 
@@ -33,6 +35,8 @@ export class Steps {
   /** The names of the records that the last run needed and created, whether shown or not. */
   _needs: string[] = []
   _creates: string[] = []
+  /** The records that each condition has matched, by the index of its turn. */
+  readonly #matched: RecordId[][] = []
   readonly #store: Store
   readonly #write: () => Omit<Write, 'key'>
 
@@ -57,10 +61,29 @@ export class Steps {
         const own = { ...scope, item }
         if (typeof item === 'object') note(own, 'item', item)
         const _values: Turn['_values'] = (declared) => valuesOf(declared, tx, own, shape, user)
-        const row = this.#take({ _tx: tx, _step: step, _index: index, _values })
+        const turn = { _tx: tx, _step: step, _index: index, _values }
         index++
+        if (step.match) {
+          // A query's parameters have the claims, but its inputs are not those of the write.
+          const claims = Object.entries(shape?.params ?? {}).filter(([name]) => name.startsWith('actor.'))
+          const actor = { ...Object.fromEntries(claims), ..._values({ 'actor.id': '$actor.id' }) }
+          this.#takeMatching(turn, step.match, { ...own, ...actor })
+          continue
+        }
+        const row = this.#take(turn)
         if (step.name) note(scope, `step.${step.name}`, row)
       }
+    }
+  }
+
+  /** Applies a turn with a condition. Rows that arrive after the response are left alone. */
+  #takeMatching(turn: Turn, where: Predicate, params: Columns): void {
+    const { _tx: tx, _step: step, _index: index } = turn
+    if (!this._records) this.#matched[index] = matching(this.#store._results, tx, step.of, where, params)
+    for (const matched of this.#matched[index] ?? []) {
+      const id = this.#store._keyOf(matched)
+      if (step.delete) tx.delete(step.of, id)
+      else tx.update(step.of, id, (shown) => ({ ...turn._values(step.update), ...this.#sums(turn, id, shown) }))
     }
   }
 
@@ -114,9 +137,12 @@ export class Steps {
     const sum = (column: string, _amount: unknown) => {
       const _answered = this._records?.[index]?.row?.[column]
       const cell = { _beneath: shown?.[column], _server: server?.[column] }
-      return sumOf({ _name: `${index} ${column}`, _amount, _answered, ...cell }, summed)
+      const _name = `${index} ${column}${step.match ? ` ${nameOf(step.of, id)}` : ''}`
+      return sumOf({ _name, _amount, _answered, ...cell }, summed)
     }
-    const amounts = Object.entries(values(step.increment)).filter(([column]) => !shown || column in shown)
+    const taken = Object.entries(values(step.decrement)).map(([column, amount]) => [column, negated(amount)] as const)
+    const all = [...Object.entries(values(step.increment)), ...taken]
+    const amounts = all.filter(([column]) => !shown || column in shown)
     return Object.fromEntries(amounts.map(([column, amount]) => [column, sum(column, amount)]))
   }
 }

@@ -45,6 +45,10 @@ export function sumOf({ _name, _amount, _beneath, _server, _answered }: Incremen
   return isPassed ? _server : sum
 }
 
+/** A decimal stays a string, and so keeps its scale. */
+export const negated = (amount: unknown): unknown =>
+  typeof amount === 'string' ? `-${amount}`.replace('--', '') : -Number(amount)
+
 const decimalsOf = (value: unknown) => String(value).split('.')[1]?.length ?? 0
 
 /** NULL counts as 0. Decimals are strings, and keep their scale. */

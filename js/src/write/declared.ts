@@ -1,3 +1,4 @@
+import type { Predicate } from '../match/index.js'
 import type { Shape } from '../socket/frames.js'
 import { temporary } from './keys.js'
 import type { Columns, RecordId, Tx } from './tx.js'
@@ -30,6 +31,9 @@ export interface DeclaredStep extends DeclaredWrite {
   /** The values of the primary key, or of an upsert's unique key, that find an existing record. */
   readonly where?: Columns
   readonly increment?: Columns
+  readonly decrement?: Columns
+  /** The condition that finds the records, in place of `where`. */
+  readonly match?: Predicate
 }
 
 /** Resolves declared values, except those that the input omits or only the database knows. */

@@ -53,6 +53,11 @@ type Query[Q any] struct {
 	Negated bool
 	// Sources returns the stored tables that the query's own statement reads.
 	Sources func() []Source
+	// Uses describes the conditions. Like Excludes, it is nil for a query with sql or values.
+	Uses func() Uses
+	// Excludes reports whether the conditions are known to fail for every row that has a value in a
+	// column. A value that is not exact stands for any but NULL.
+	Excludes func(column int, v row.Value, exact bool) bool
 	// WholeAsRole means that the statement runs under the role, whatever its sources are.
 	WholeAsRole bool
 	// Implies is set for the query of a watch whose condition memory decides exactly. Given the

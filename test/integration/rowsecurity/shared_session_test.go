@@ -22,6 +22,7 @@ var sharedSchema = fmt.Sprintf(tenants, cachedInSetting(false)) + `
 	CREATE POLICY bypass ON docs USING (current_setting('app.bypass', true) = 'on');
 	CREATE TABLE notes (id int PRIMARY KEY, n int NOT NULL DEFAULT 0, touched timestamptz, body text);
 	CREATE TABLE edits (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, note_id int REFERENCES notes, data bytea NOT NULL);
+	CREATE UNIQUE INDEX ON notes (body) WHERE n >= 0;
 	INSERT INTO notes (id, body) VALUES (1, 'a'), (2, 'é');
 	CREATE SCHEMA shop; CREATE TYPE shop.size AS ENUM ('small'); CREATE TABLE shop.orders (size shop.size);
 	CREATE FUNCTION soil() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -78,6 +79,14 @@ var sharedKinds = []sharedKind{
 	{name: "list", input: object{"items": []object{{"id": 11}, {"id": 12}}}, verdict: ok, write: &tidewire.Write{Steps: []tidewire.Step{
 		{Entity: "notes", Each: "$items", Insert: object{"id": "$item.id"}},
 		{Entity: "docs", Each: "$items", Insert: object{"id": "$item.id", "org": 1}},
+	}}},
+	{name: "decrement", write: &tidewire.Write{Entity: "notes", Decrement: object{"n": 1}}, input: object{"id": 11}, verdict: ok},
+	{name: "partialUpsert", write: &tidewire.Write{Entity: "notes", Upsert: object{"id": 13, "body": "b"}, On: []string{"body"}}, input: object{}, verdict: ok},
+	{name: "mayHide", write: &tidewire.Write{Entity: "untouched", Update: object{"touched": "$now"}, MayHide: []string{"touched"}}, input: object{"id": 13}, verdict: ok},
+	{name: "where", write: &tidewire.Write{Entity: "notes", Where: "id > $id", Update: object{"n": 2}}, input: object{"id": 10}, verdict: ok},
+	{name: "whereAsRole", write: &tidewire.Write{Entity: "docs", Where: "id IN WRITABLE docs", Update: object{"title": "c"}}, input: object{}, verdict: ok},
+	{name: "rejectedList", require: "1 IN WRITABLE docs", input: object{"ids": []int{12, 11, 2}}, verdict: wire.CodeRecordGone, write: &tidewire.Write{Steps: []tidewire.Step{
+		{Entity: "docs", Each: "$ids", Key: object{"id": "$item"}, Update: object{"title": "d"}},
 	}}},
 	{name: "sql", write: &tidewire.Write{SQL: []string{"INSERT INTO orders VALUES ($size)"}}, input: object{"size": "small"}, verdict: ok},
 	{name: "sqlAsRole", write: &tidewire.Write{RowSecurity: true, SQL: []string{"UPDATE docs SET title = 'b' RETURNING id"}}, input: object{}, verdict: ok},
@@ -154,7 +163,7 @@ func sharedDeclarations() declarations {
 	guard := &tidewire.RowGuard{Entity: "notes", Write: "TRUE"}
 	return declarations{
 		options:  tidewire.RowSecurity{Settings: object{"app.bypass": "$unset"}},
-		entities: []tidewire.Entity{secured("docs", "title"), openNotes},
+		entities: []tidewire.Entity{secured("docs", "title"), openNotes, {Name: "untouched", From: "notes", Visible: "touched IS NULL"}},
 		channels: map[string]*tidewire.RowGuard{"page.{id}": guard},
 		more: func(n *tidewire.Node) {
 			check(n.Document("page.{id}", tidewire.DocumentOptions{Guard: tidewire.Public, Row: guard, Updates: "edits", Touch: "touched"}))

@@ -27,6 +27,7 @@ import (
 const library = `
 CREATE TABLE members (team int, who uuid, PRIMARY KEY (team, who));
 CREATE TABLE docs (id int PRIMARY KEY, team int, title text, touched int, body text);
+CREATE UNIQUE INDEX ON docs (id, title) WHERE id > 0;
 CREATE TABLE shelf (id int PRIMARY KEY);
 CREATE TABLE prices (id int PRIMARY KEY, touched int, fee int);
 CREATE TABLE crowd (id int PRIMARY KEY, who uuid);
@@ -119,6 +120,12 @@ var ways = []way{
 	{name: "private column of an upsert", see: each(getsFee("price or add", nil))},
 	{name: "private column of a step", see: each(getsFee("price in steps", nil))},
 	{name: "private column in RETURNING", see: each(getsFee("price in sql", nil))},
+	{name: "count of a where", see: each(counts("where"))},
+	{name: "subquery of a where", see: each(counts("where visible"))},
+	{name: "decrement", see: each(changes("decrement"))},
+	{name: "may_hide", see: each(changes("may hide"))},
+	{name: "upsert over a partial index", see: each(changes("partial"))},
+	{name: "item of a list", see: each((*visitor).changesInList)},
 	{name: "can", see: each((*visitor).mayRead)},
 	{name: "channel", see: each((*visitor).subscribes)},
 	{name: "stream", see: each(gets("/v1/durable-streams/doc.%d?offset=-1"))},
@@ -187,6 +194,7 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 		},
 	}
 	declarePrices(&decl)
+	declareChanges(&decl)
 	for _, w := range ways {
 		if w.see != nil {
 			continue

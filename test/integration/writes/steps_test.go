@@ -152,10 +152,13 @@ func TestStepsThatLockInOppositeOrdersBothFinish(t *testing.T) {
 			FOR i IN 1..3000 LOOP EXIT WHEN (SELECT last_value FROM arrivals) >= 2; PERFORM pg_sleep(0.01); END LOOP;
 			RETURN NULL; END $$;
 		CREATE TRIGGER meet AFTER UPDATE ON tickets FOR EACH ROW EXECUTE FUNCTION meet()`)
-	vote := w.declare(tidewire.Write{Steps: []tidewire.Step{{Entity: "ticket", Each: "$ids", Key: object{"id": "$item"}, Increment: object{"votes": 1}}}})
+	vote := w.declare(steps(
+		tidewire.Step{Entity: "ticket", Key: object{"id": "$first"}, Increment: object{"votes": 1}},
+		tidewire.Step{Entity: "ticket", Key: object{"id": "$second"}, Increment: object{"votes": 1}},
+	))
 	var both sync.WaitGroup
-	both.Go(func() { w.wantVerdict("ann", vote, object{"ids": []int{1, 2}}, "ok") })
-	both.Go(func() { w.wantVerdict("bob", vote, object{"ids": []int{2, 1}}, "ok") })
+	both.Go(func() { w.wantVerdict("ann", vote, object{"first": 1, "second": 2}, "ok") })
+	both.Go(func() { w.wantVerdict("bob", vote, object{"first": 2, "second": 1}, "ok") })
 	both.Wait()
 	w.want("SELECT votes FROM tickets WHERE id <= 2", "2; 2")
 }

@@ -24,6 +24,7 @@ func plainWrites(cfg config.Config) (plain []config.Mutation) {
 			earlier := m.Steps[:i]
 			s.Insert, s.Upsert = resolved(s.Insert, earlier), resolved(s.Upsert, earlier)
 			s.Update, s.Increment = resolved(s.Update, earlier), resolved(s.Increment, earlier)
+			s.Decrement = resolved(s.Decrement, earlier)
 			m.Steps[i] = s
 		}
 		plain = append(plain, m.PlainWrites()...)

@@ -87,7 +87,7 @@ func (x *examination) token(ctx context.Context) {
 		rules = append(rules, set.SQL)
 	}
 	for _, m := range x.cfg.Mutations {
-		rules = append(rules, fmt.Sprint(m.Insert, m.Upsert, m.Update, m.Increment, m.Steps, m.SQL), m.Require)
+		rules = append(rules, fmt.Sprint(m.Insert, m.Upsert, m.Update, m.Increment, m.Decrement, m.Steps, m.SQL), m.Require, m.Where)
 	}
 	for _, path := range claims.FindPaths(strings.Join(rules, " ")) {
 		if value, found := claims.Lookup(id.Claims, path); found {

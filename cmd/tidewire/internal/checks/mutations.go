@@ -26,6 +26,11 @@ func (x *examination) blockedMutations(ctx context.Context) {
 			x.fail("MUTATION_BLOCKED", m.Name, fmt.Sprintf("mutation %q needs the client role: %s", m.Name, missing.Problem), missing.Fix)
 			continue
 		}
+		if columns, ok := errors.AsType[server.HiddenByPolicy](why); ok {
+			x.warn("MUTATION_BLOCKED", m.Name, fmt.Sprintf("mutation %q always fails %v", m.Name, why),
+				fmt.Sprintf("move the test of %s from the policy to the entity's visible, and list it in may_hide", string(columns)))
+			continue
+		}
 		x.warn("MUTATION_BLOCKED", m.Name,
 			fmt.Sprintf("mutation %q always fails %v", m.Name, why),
 			"move the condition into a policy, or make the policies that it reads translatable")

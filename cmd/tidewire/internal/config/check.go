@@ -228,7 +228,7 @@ func (c *Config) checkMutations() error {
 			names[name] = true
 		}
 		declared := 0
-		changes := m.Update != nil || m.Increment != nil && m.Upsert == nil
+		changes := m.Update != nil || (m.Increment != nil || m.Decrement != nil) && m.Upsert == nil
 		for _, given := range []bool{m.Insert != nil, m.Upsert != nil, changes, m.Delete, len(m.Steps) > 0, len(m.SQL) > 0, m.Call != ""} {
 			if given {
 				declared++
@@ -256,7 +256,7 @@ func (c *Config) checkMutations() error {
 		case !slices.Contains([]string{"", lastWriteWins, ServerWins}, m.Conflict):
 			return refuse("conflict is %q, want %s or %s", m.Conflict, lastWriteWins, ServerWins)
 		}
-		if m.Upsert != nil || m.Increment != nil || len(m.Steps)+len(m.On)+len(m.InsertOnly) > 0 {
+		if m.Upsert != nil || m.Increment != nil || m.Decrement != nil || m.Where != "" || len(m.Steps)+len(m.On)+len(m.InsertOnly)+len(m.MayHide) > 0 {
 			if err := m.Definition().Check(); err != nil {
 				return refuse("%v", err)
 			}

@@ -195,6 +195,9 @@ type Mutation struct {
 	On         []string       `koanf:"on" yaml:"on,omitempty"`
 	InsertOnly []string       `koanf:"insert_only" yaml:"insert_only,omitempty"`
 	Increment  map[string]any `koanf:"increment" yaml:"increment,omitempty"`
+	Decrement  map[string]any `koanf:"decrement" yaml:"decrement,omitempty"`
+	Where      string         `koanf:"where" yaml:"where,omitempty"`
+	MayHide    []string       `koanf:"may_hide" yaml:"may_hide,omitempty"`
 	Steps      []Step         `koanf:"steps" yaml:"steps,omitempty"`
 
 	WithholdRows bool `koanf:"withhold_rows" yaml:"withhold_rows,omitempty"`
@@ -211,6 +214,7 @@ const (
 func (m Mutation) Definition() *tidewire.Write {
 	return &tidewire.Write{
 		Entity: m.Entity, Insert: m.Insert, Update: m.Update, Delete: m.Delete, SQL: NoneIsNil(m.SQL),
+		Decrement: m.Decrement, Where: m.Where, MayHide: NoneIsNil(m.MayHide),
 		Upsert: m.Upsert, On: NoneIsNil(m.On), InsertOnly: NoneIsNil(m.InsertOnly), Increment: m.Increment, Steps: m.steps(),
 		Conflict: m.Conflict == ServerWins, WithholdRows: m.WithholdRows, RowSecurity: m.RowSecurity, Unfiltered: m.Unfiltered,
 	}
@@ -343,6 +347,7 @@ type limitsConfig struct {
 	RelatedBytes             int `koanf:"related_bytes" yaml:"related_bytes"`
 	RowGuards                int `koanf:"row_guards" yaml:"row_guards"`
 	DocumentBytes            int `koanf:"document_bytes" yaml:"document_bytes"`
+	MutationBytes            int `koanf:"mutation_bytes" yaml:"mutation_bytes"`
 }
 
 // ShareFiles lowers both limits of connections to what is possible together. A quarter is for plain
@@ -387,7 +392,7 @@ func Defaults() Config {
 		Limits: limitsConfig{
 			Connections: 250_000, AcceptsPerSecond: 1000, AcceptBurst: 2000, FrameBytes: 256 << 10, FramesPerSecond: 64, FrameBurst: 256,
 			ChannelsPerConnection: 64, Channels: 1_000_000, LiveQueriesPerConnection: 128, LiveQueries: 10_000, QueueMessages: 1024, QueueBytes: 1 << 20, DroppedFrames: 32,
-			ResultBytes: 32 << 20, TotalResultBytes: 256 << 20, RowGuards: 50_000, DocumentBytes: 512 << 20,
+			ResultBytes: 32 << 20, TotalResultBytes: 256 << 20, RowGuards: 50_000, DocumentBytes: 512 << 20, MutationBytes: 32 << 20,
 			PresenceBytes: 1024, StateBytes: 1024, PublishBatch: 1000, ObjectWaits: 10_000, ObjectWaitsPerClient: 256,
 		},
 		Timing: timingConfig{

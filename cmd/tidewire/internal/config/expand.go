@@ -18,6 +18,7 @@ var expressions = []string{
 	"queries.orders", "queries.include", "rules.where", "entities.insert", "entities.update", "entities.delete",
 	"queries.sql", "queries.watch", "queries.values", "sets.sql", "sets.watch",
 	"mutations.guard", "mutations.sql", "mutations.insert", "mutations.update", "mutations.upsert", "mutations.increment", "mutations.steps",
+	"mutations.decrement", "mutations.where",
 	"channels.row.write", "objects.row.write", "entities.update_check",
 	"durable_streams.guard", "durable_streams.row.write", "documents.guard", "documents.row.write",
 	"auth.jwt.require", "auth.issuers.require",

@@ -19,6 +19,10 @@ type Step struct {
 	InsertOnly []string       `koanf:"insert_only" yaml:"insert_only,omitempty"`
 	Update     map[string]any `koanf:"update" yaml:"update,omitempty"`
 	Increment  map[string]any `koanf:"increment" yaml:"increment,omitempty"`
+	Decrement  map[string]any `koanf:"decrement" yaml:"decrement,omitempty"`
+	Where      string         `koanf:"where" yaml:"where,omitempty"`
+	MayHide    []string       `koanf:"may_hide" yaml:"may_hide,omitempty"`
+	MayMiss    bool           `koanf:"may_miss" yaml:"may_miss,omitempty"`
 	Delete     bool           `koanf:"delete" yaml:"delete,omitempty"`
 }
 
@@ -27,6 +31,7 @@ func (m Mutation) steps() (steps []tidewire.Step) {
 		steps = append(steps, tidewire.Step{
 			Name: s.Name, Entity: s.Entity, Each: s.Each, Key: s.Key, Insert: s.Insert, Upsert: s.Upsert,
 			On: NoneIsNil(s.On), InsertOnly: NoneIsNil(s.InsertOnly), Update: s.Update, Increment: s.Increment, Delete: s.Delete,
+			Decrement: s.Decrement, Where: s.Where, MayHide: NoneIsNil(s.MayHide), MayMiss: s.MayMiss,
 		})
 	}
 	return steps
@@ -40,6 +45,7 @@ func (m Mutation) PlainWrites() (plain []Mutation) {
 		single := Mutation{
 			Name: m.Name, Guard: m.Guard, Require: m.Require, Entity: s.Entity, Insert: s.Insert, Upsert: s.Upsert,
 			On: s.On, InsertOnly: s.InsertOnly, Update: s.Update, Increment: s.Increment, Delete: s.Delete,
+			Decrement: s.Decrement, Where: s.Where, MayHide: s.MayHide,
 		}
 		plain = append(plain, single.PlainWrites()...)
 	}
@@ -47,7 +53,7 @@ func (m Mutation) PlainWrites() (plain []Mutation) {
 		return plain
 	}
 	one := m
-	one.Upsert, one.Increment = nil, nil
+	one.Upsert, one.Increment, one.Decrement = nil, nil, nil
 	switch {
 	case m.Upsert != nil:
 		insert, update := one, one
@@ -57,8 +63,8 @@ func (m Mutation) PlainWrites() (plain []Mutation) {
 			return slices.Contains(m.On, column) || slices.Contains(m.InsertOnly, column)
 		})
 		return []Mutation{insert, update}
-	case m.Increment != nil:
-		one.Update = merged(m.Update, m.Increment)
+	case m.Increment != nil || m.Decrement != nil:
+		one.Update = merged(m.Update, merged(m.Increment, m.Decrement))
 	}
 	return []Mutation{one}
 }

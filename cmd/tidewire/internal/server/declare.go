@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -68,7 +69,7 @@ func (d Declared) Rights() map[row.Name][]string {
 		switch e := d.entities[m.Entity]; {
 		case e.RowSecurity: // the client role writes; Tidewire locks the record to check its own rules
 			hasRules := e.Policy != nil || e.Visible+e.Write+e.Update+e.UpdateCheck+e.Delete != ""
-			if m.Insert == nil && (hasRules || m.Conflict == config.ServerWins) {
+			if m.Insert == nil && (hasRules || m.Where != "" || m.Conflict == config.ServerWins) {
 				rights[table] = append(rights[table], "UPDATE")
 			}
 		case m.Insert != nil:
@@ -204,7 +205,11 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 	if err == nil {
 		w.UseRequirement(require)
 		w.UseCatalog(func(context.Context) query.Catalog { return catalog })
-		if err = w.Prepare(ctx); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
+		err = w.Prepare(ctx)
+		if err == nil {
+			err = exposure.ResponderOf(w).CheckWhere(ctx, rowguard.LinkOf(node).Exposure)
+		}
+		if err != nil && db.Engine() == row.PostgreSQL && Away(err) {
 			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
 	}

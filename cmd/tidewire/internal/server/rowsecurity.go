@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
@@ -82,9 +84,18 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 			return nil, err
 		} else if missing := missingGrant(ctx, node, w, m.PlainWrites()); missing != nil {
 			blocked[m.Name] = missing
+		} else if columns := exposure.ResponderOf(w).HiddenByPolicy(ctx); columns != nil {
+			blocked[m.Name] = HiddenByPolicy(strings.Join(columns, ", "))
 		}
 	}
 	return blocked, nil
+}
+
+// HiddenByPolicy names the columns by which an update would hide its row from its own user.
+type HiddenByPolicy string
+
+func (columns HiddenByPolicy) Error() string {
+	return "because PostgreSQL's SELECT policy rejects its new value of " + string(columns)
 }
 
 // whyUndecidable returns an error if the present row-level security keeps the require of a mutation

@@ -284,6 +284,8 @@ func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
 	switch {
 	case rows != nil:
 		return "ReadonlyArray<" + strings.Join(rows, " | ") + ">"
+	case m.Where != "":
+		return countType
 	case len(m.Steps) > 0:
 		return t.stepsResult(m.Mutation, t.writes[m.Name].Steps)
 	case m.Upsert != nil:

@@ -1,6 +1,7 @@
 package typegen
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,14 +12,14 @@ import (
 	"github.com/tidewire/tidewire/live/write"
 )
 
-// stepsOf returns the writes of a mutation with an upsert, an increment or steps, and nil for any
-// other. A single write is one step.
+// stepsOf returns the writes of a mutation with an upsert, an amount, a where or steps, and nil
+// for any other. A single write is one step.
 func stepsOf(m server.DeclaredMutation, w write.Description) []write.StepDescription {
-	if m.Upsert == nil && m.Increment == nil {
+	if m.Upsert == nil && m.Increment == nil && m.Decrement == nil && m.Where == "" {
 		return w.Steps
 	}
-	step := write.StepDescription{Entity: m.Entity, Description: w, Inserts: m.Upsert != nil}
-	if m.Upsert == nil {
+	step := write.StepDescription{Entity: m.Entity, Description: w, Inserts: m.Upsert != nil, Deletes: m.Delete}
+	if m.Upsert == nil && m.Where == "" {
 		step.KeyValues = map[string]any{}
 		for _, column := range w.Key {
 			step.KeyValues[column] = "$" + column
@@ -79,6 +80,11 @@ func stepLiteral(s write.StepDescription, keyInput string) string {
 	add("where", where)
 	add("update", update)
 	add("increment", s.Increments)
+	add("decrement", s.Decrements)
+	if s.Where != nil {
+		predicate, _ := json.Marshal(s.Where) // It has only texts and valid JSON.
+		members = append(members, "match: "+string(predicate))
+	}
 	if s.Deletes {
 		members = append(members, "delete: true")
 	}
@@ -154,6 +160,9 @@ func isText(value any, text string) bool {
 	return ok && own == text
 }
 
+// countType is the result of a write with a where.
+const countType = "{ readonly count: number }"
+
 // stepsResult returns the result type of a mutation with steps. A row is null if it was deleted, or
 // if the user cannot see it.
 func (t *typeModel) stepsResult(m config.Mutation, steps []write.StepDescription) string {
@@ -165,6 +174,9 @@ func (t *typeModel) stepsResult(m config.Mutation, steps []write.StepDescription
 		typ := t.storedRow(m, s.Entity, s.Description) + " | null"
 		if s.Deletes {
 			typ = "null"
+		}
+		if s.Where != nil {
+			typ = countType
 		}
 		if s.List != "" {
 			typ = "ReadonlyArray<" + typ + ">"

@@ -169,7 +169,7 @@ func capitalized(id string) string {
 // predictionOf returns the options of a mutation, by which a page knows what it will change.
 func (t *typeModel) predictionOf(m server.DeclaredMutation, w write.Description) string {
 	var options []string
-	if m.Insert != nil || m.Update != nil || m.Delete {
+	if m.Where == "" && (m.Insert != nil || m.Update != nil || m.Delete) {
 		what := "delete: true"
 		switch {
 		case m.Insert != nil:
