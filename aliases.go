@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/write"
@@ -132,6 +133,12 @@ type Mutation = mutations.Mutation
 
 // Write is a mutation without a function: see package write.
 type Write = write.Definition
+
+// Input declares one input of a [Mutation]: see docs/reference/mutations.md#input.
+type Input = inputs.Field
+
+// Bounds are the inclusive Min and Max of an [Input]. Each is a number, or nil for none.
+type Bounds = inputs.Bounds
 
 // Step is one write of [Write].Steps.
 type Step = write.Step

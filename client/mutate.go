@@ -46,6 +46,15 @@ type RefusalDetails struct {
 	// Both count from 0.
 	Step *int `json:"step,omitempty"`
 	Item *int `json:"item,omitempty"`
+	// Fields are the invalid fields of a declared input.
+	Fields []FieldError `json:"fields,omitempty"`
+}
+
+// FieldError says why one field of an input is invalid.
+type FieldError struct {
+	Name    string `json:"name"`    // such as "title" or "lines.2.qty"
+	Rule    string `json:"rule"`    // the key of the declaration that failed, or "required"
+	Message string `json:"message"` // for people; it continues the field's label
 }
 
 // Is makes a stalled write match [ErrUncertain].
@@ -226,15 +235,16 @@ type written struct {
 
 // refusal is an error of the server.
 type refusal struct {
-	Code         wire.Code `json:"code"`
-	Detail       string    `json:"detail"`
-	Reason       string    `json:"reason"`
-	Status       int       `json:"status"`
-	RetryAfterMs int64     `json:"retryAfterMs"`
-	Columns      []string  `json:"columns"`
-	Record       Record    `json:"record"`
-	Step         *int      `json:"step"`
-	Item         *int      `json:"item"`
+	Code         wire.Code    `json:"code"`
+	Detail       string       `json:"detail"`
+	Reason       string       `json:"reason"`
+	Status       int          `json:"status"`
+	RetryAfterMs int64        `json:"retryAfterMs"`
+	Columns      []string     `json:"columns"`
+	Record       Record       `json:"record"`
+	Fields       []FieldError `json:"fields"`
+	Step         *int         `json:"step"`
+	Item         *int         `json:"item"`
 }
 
 // decide tells a final no from what may be possible later.
@@ -251,8 +261,8 @@ func (r *refusal) decide() written {
 		return written{later: err}
 	}
 	refused := &Refused{Code: r.Code, Reason: r.Reason, Message: r.Detail}
-	if r.Columns != nil || r.Record.Row != nil || r.Step != nil {
-		refused.Details = &RefusalDetails{Columns: r.Columns, Row: r.Record.Row, Step: r.Step, Item: r.Item}
+	if r.Columns != nil || r.Record.Row != nil || r.Step != nil || r.Fields != nil {
+		refused.Details = &RefusalDetails{Columns: r.Columns, Row: r.Record.Row, Step: r.Step, Item: r.Item, Fields: r.Fields}
 	}
 	return written{refused: refused}
 }

@@ -1812,6 +1812,16 @@ components:
           properties: {offset: {type: integer}, epoch: {type: string}, first: {type: integer}}
         reason: {type: string, description: "With MUTATION_REFUSED, the application's own word."}
         columns: {type: array, items: {type: string}, description: "The columns of a violated constraint, unless they are hidden."}
+        fields:
+          type: array
+          maxItems: 20
+          description: "With INPUT_INVALID, the fields that fail the mutation's declared input."
+          items:
+            type: object
+            properties:
+              name: {type: string, description: "Such as title or lines.2.qty."}
+              rule: {type: string, description: "The key of the declaration that failed, or required."}
+              message: {type: string}
         step: {type: integer, description: "The rejected step of a mutation with steps, counted from 0."}
         item: {type: integer, description: "The rejected item in that step's list, counted from 0."}
         record: {$ref: "#/components/schemas/Record", description: "With CONFLICT, the record as it is."}

@@ -201,6 +201,10 @@ mutations: []
 #      - {name: parent, entity: card, insert: {title: $title, org: $actor.org}}
 #      - {entity: card, each: $parts, insert: {title: $item.title, parent_id: $step.parent.id, org: $actor.org}}
 #      - {entity: card, key: {id: $old}, delete: true}
+#    input:
+#      - {name: title, length: {min: 1, max: 80}, aliases: [label]}
+#      - {name: parts.title, in: [Design, Build], default: Build}
+#      - {name: old, type: int, range: {min: 1}}
 #  - name: like
 #    guard: authenticated
 #    require: $card IN VISIBLE card # no rule applies to sql by itself

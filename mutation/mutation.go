@@ -124,6 +124,8 @@ type Refusal struct {
 	Record *Record `json:"-"`
 	// Violation is set if a constraint rejected the write and its columns may be named.
 	Violation *Violation `json:"violation,omitempty"`
+	// Input is set if the input fails its declaration.
+	Input *InvalidInput `json:"input,omitempty"`
 	// Step is the index of the step that was rejected, if the mutation has steps, and Item the
 	// index in that step's list, if it has one. Both count from 0.
 	Step *int `json:"step,omitempty"`
@@ -135,6 +137,18 @@ type Refusal struct {
 // Violation describes a violated constraint.
 type Violation struct {
 	Columns []string `json:"columns"`
+}
+
+// InvalidInput lists up to 20 fields that fail the declaration of an input.
+type InvalidInput struct {
+	Fields []FieldError `json:"fields"`
+}
+
+// FieldError says why one field of an input is invalid.
+type FieldError struct {
+	Name    string `json:"name"`    // such as "title" or "lines.2.qty"
+	Rule    string `json:"rule"`    // the key of the declaration that failed, or "required"
+	Message string `json:"message"` // for people; it continues the field's label
 }
 
 func (r *Refusal) Error() string {

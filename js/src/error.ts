@@ -18,6 +18,16 @@ const EXPLANATIONS: Partial<Record<Code, string>> = {
   UNSUBSCRIBED: 'the server ended the subscription',
 }
 
+/** Why one field of a mutation's input is invalid. */
+export interface FieldError {
+  /** Such as `title` or `lines.2.qty`. */
+  readonly name: string
+  /** The key of the declaration that failed, or `required`. */
+  readonly rule: 'required' | 'aliases' | 'list' | 'type' | 'max' | 'length' | 'range' | 'in' | (string & {})
+  /** For people. It continues the field's label: `must have at most 80 characters`. */
+  readonly message: string
+}
+
 /** What a {@link TidewireError} carries beside its code. */
 export interface ErrorDetails {
   /** What went wrong, for people. Default: what the code means, if this package raises it. */
@@ -30,6 +40,8 @@ export interface ErrorDetails {
   readonly reason?: string | undefined
   /** Of a constraint violation: its columns. */
   readonly columns?: readonly string[] | undefined
+  /** Of INPUT_INVALID: the invalid fields. */
+  readonly fields?: readonly FieldError[] | undefined
   /** Of a rejected step: its index, and that of the item in its list. */
   readonly step?: number | undefined
   readonly item?: number | undefined
@@ -51,6 +63,8 @@ export class TidewireError extends Error {
   declare readonly reason: string | undefined
   /** Of a constraint violation: its columns, unless they are hidden. */
   declare readonly columns?: readonly string[] | undefined
+  /** Of INPUT_INVALID: up to 20 fields that fail the mutation's `input`. */
+  declare readonly fields?: readonly FieldError[] | undefined
   /** Of a mutation with steps: the index of the step that was rejected, from 0. */
   declare readonly step?: number | undefined
   /** Of a rejected step with `each`: the index of the item, from 0. */
@@ -61,9 +75,9 @@ export class TidewireError extends Error {
     return this === TidewireError ? value instanceof Error && value.name === 'TidewireError' : super[Symbol.hasInstance](value)
   }
 
-  constructor(code: Code | (string & {}), { cause, fix, retryAfterMs, reason, columns, step, item }: ErrorDetails = {}) {
+  constructor(code: Code | (string & {}), { cause, fix, retryAfterMs, reason, columns, fields, step, item }: ErrorDetails = {}) {
     cause ||= EXPLANATIONS[code as Code] ?? ''
     super(cause ? `${code}: ${cause}` : code)
-    Object.assign(this, { name: 'TidewireError', code, cause, fix, retryAfterMs, reason, columns, step, item })
+    Object.assign(this, { name: 'TidewireError', code, cause, fix, retryAfterMs, reason, columns, fields, step, item })
   }
 }

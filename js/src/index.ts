@@ -30,7 +30,7 @@ export type { Member } from './channel/roster.js'
 export { type Client, type ClientOptions, type ClientWithStreams, createClient, type LiveQuery, type QueryOptions, sharedClient } from './client.js'
 // The table itself stays out of the bundle: an application switches on the type.
 export type { Code } from './codes.js'
-export { type ErrorDetails, TidewireError } from './error.js'
+export { type ErrorDetails, type FieldError, TidewireError } from './error.js'
 export {
   type AnyRow,
   type ChannelDefinition,
@@ -61,6 +61,7 @@ export {
   type MutationRef,
   type SendContext,
   type SendContextWithMutate,
+  type ValidatingMutation,
   type Writing,
 } from './mutation.js'
 export { type PagedQuery, type PagedState, type PaginateOptions, paginate } from './paginate.js'

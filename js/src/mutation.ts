@@ -1,6 +1,8 @@
 import type { LinkedClient } from './client.js'
+import type { FieldError } from './error.js'
 import { writeDirectly } from './write/direct.js'
 import { type AnyEntities, type EntityTx, entityTx } from './write/entity-tx.js'
+import { validate } from './write/input.js'
 import { register } from './write/registry.js'
 import type { Tx } from './write/tx.js'
 import type { AnyOptions, MutationOptions, Writing } from './write/types.js'
@@ -27,16 +29,24 @@ export interface MutationDefinition<Input = never, Result = unknown> {
 
 /** Options that an application adds to a mutation. */
 export interface MutationExtension<Input, Result, Entities = AnyEntities>
-  extends Omit<MutationOptions<Input, Result>, 'local' | 'write' | 'steps' | '_extends'> {
+  extends Omit<MutationOptions<Input, Result>, 'local' | 'write' | 'steps' | 'input' | '_extends'> {
   /** An optimistic update. It runs after the generated one, if there is one. */
   readonly local?: ((tx: EntityTx<Entities>, input: Input) => void) | undefined
 }
 
-/** What {@link defineMutation} makes. */
+/** A mutation to which an application can add options. */
 export interface ExtensibleMutation<Input = never, Result = unknown, Entities = AnyEntities>
   extends MutationDefinition<Input, Result> {
   /** Defines the same mutation with more options. Use the result in place of this definition. */
   with(options: MutationExtension<Input, Result, Entities>): ExtensibleMutation<Input, Result, Entities>
+}
+
+/** What {@link defineMutation} makes. */
+export interface ValidatingMutation<Input = never, Result = unknown, Entities = AnyEntities>
+  extends ExtensibleMutation<Input, Result, Entities> {
+  with(options: MutationExtension<Input, Result, Entities>): ValidatingMutation<Input, Result, Entities>
+  /** Returns up to 20 fields that fail the mutation's `input`, as the server would. */
+  validate(input: unknown): readonly FieldError[]
 }
 
 /**
@@ -50,7 +60,7 @@ export interface ExtensibleMutation<Input = never, Result = unknown, Entities = 
 export function defineMutation<Input = Readonly<Record<string, unknown>>, Result = unknown, Entities = AnyEntities>(
   mutation: string,
   options: MutationOptions<Input, Result> = {},
-): ExtensibleMutation<Input, Result, Entities> {
+): ValidatingMutation<Input, Result, Entities> {
   register({ mutation, options: options as AnyOptions })
   const _write: MutationRef['_write'] = (client, { input }) =>
     writeDirectly(client, mutation, input, options as AnyOptions)
@@ -61,5 +71,6 @@ export function defineMutation<Input = Readonly<Record<string, unknown>>, Result
       ...(local && { local: (tx: Tx, input: Input) => local(entityTx(tx), input), _extends: true }),
     })
   const definition = (input = {}) => ({ mutation, input, _write, _options: options })
-  return Object.assign(definition, { mutation, options, with: extend }) as never
+  const invalidFields = (input: unknown) => validate(options.input, input)
+  return Object.assign(definition, { mutation, options, with: extend, validate: invalidFields }) as never
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -120,7 +121,8 @@ func (q *Query) Input(input, actor json.RawMessage) (Input, error) {
 }
 
 func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
-	if len(input) > MaxInput {
+	capacities := plans.Of(q).Capacities
+	if len(input) > MaxInput && len(capacities) == 0 {
 		return Input{}, fmt.Errorf("larger than %d bytes", MaxInput)
 	}
 	given, err := object(input, MaxParams)
@@ -133,7 +135,8 @@ func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
 	}
 	text, checked := []byte{'{'}, values{}
 	for i := range q.params {
-		p := &q.params[i]
+		p := q.params[i]
+		p.spec.Max = cmp.Or(capacities[p.name], p.spec.Max)
 		var raw json.RawMessage
 		var ok bool
 		if strings.HasPrefix(p.name, actorPrefix) {

@@ -33,6 +33,8 @@ const describedFor = 10 * time.Second
 type question struct {
 	def   query.Definition
 	table *row.Table
+	// capacities replace the usual bounds of some inputs.
+	capacities map[string]int
 	// command is the one whose policies apply to the row of def.Entity as well, or empty.
 	command survey.Command
 	// policy is the function that is asked about that row, or nil.
@@ -148,6 +150,9 @@ func (dq *declaredQuestion) compile(catalog query.Catalog) (err error) {
 	plans.Of(&catalog).Uses = note
 	plans.Of(&catalog).Updates = secure.NoteUpdates(entities, &dq.needs)
 	dq.compiled, err = query.CompileWith(dq.def, dq.table, catalog)
+	if err == nil {
+		plans.Of(dq.compiled).Capacities = dq.capacities
+	}
 	for _, need := range dq.needs {
 		dq.secured = append(dq.secured, need.Name)
 	}
@@ -234,6 +239,7 @@ func (dq *declaredQuestion) under(view secure.View, declared query.Catalog) (_ *
 	if made.q, err = query.CompileWith(def, dq.table, catalog); err != nil {
 		return nil, err
 	}
+	plans.Of(made.q).Capacities = dq.capacities
 	return made, secure.CheckNegations(made.q, view.Set.Policed)
 }
 

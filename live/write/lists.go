@@ -33,6 +33,7 @@ func (w *Write) readLists(in input) (map[string][]item, error) {
 		if err != nil {
 			return nil, err
 		}
+		in.markDefaulted(s.list(), items)
 		lists[s.list()] = items
 	}
 	return lists, nil

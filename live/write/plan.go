@@ -324,7 +324,7 @@ func (r *run) values() (columns []int, values []row.Value, err error) {
 			if raw == nil && r.needsAmount(s) {
 				return nil, nil, fmt.Errorf("%s is missing, which is an amount", s.param)
 			}
-			if raw == nil {
+			if raw == nil || r.keepsStored(s) {
 				continue // as it is, or its default
 			}
 		case isNew(s.param):

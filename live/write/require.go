@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live/feed"
@@ -21,6 +22,9 @@ import (
 // Requirement is a condition over the input and the actor of a mutation, in the language of an
 // entity's rules. An input that the client leaves out is NULL.
 type Requirement struct {
+	//lint:ignore U1000 inputs.RulesOf reaches it through a promoted method.
+	inputRules
+
 	name      string
 	condition string
 	decider   decider
@@ -36,7 +40,8 @@ func NewRequirement(name, condition string, db feed.Database, catalog func(conte
 	}
 	r.decider = decider{db: db, catalog: catalog, define: func(context.Context) (question, error) {
 		// Any interval makes $now the clock.
-		return question{def: query.Definition{Name: name, Where: condition, Every: time.Hour}, table: oneNumber(db.Engine())}, nil
+		def := query.Definition{Name: name, Where: condition, Every: time.Hour, Input: r.typedParams()}
+		return question{def: def, table: oneNumber(db.Engine()), capacities: inputs.RulesOf(r).Capacities()}, nil
 	}}
 	return r, nil
 }
@@ -147,7 +152,11 @@ func (r *Requirement) check(ctx context.Context, d *decision, within mutation.Tx
 	if d == nil {
 		return forbidden(unmet)
 	}
-	read, err := inputsOf(d.q.InputParams(), input)
+	valid, err := inputs.RulesOf(r).Apply(r.name, input)
+	if err != nil {
+		return err
+	}
+	read, err := inputsOf(d.q.InputParams(), valid.JSON)
 	if err != nil {
 		return invalid(r.name, err)
 	}

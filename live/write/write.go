@@ -71,6 +71,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -248,6 +249,7 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 	if err := in.read(c.Input); err != nil {
 		return nil, nil, invalid(w.name, err)
 	}
+	w.useDeclared(&in, inputs.From(ctx))
 	at, timed, err := w.readClock(ctx, tx.(Tx))
 	if err != nil {
 		return nil, nil, err
@@ -344,6 +346,7 @@ type input struct {
 	ids   map[string]json.RawMessage // the UUIDs that statements of SQL share
 	// required are the inputs of the write's [Requirement].
 	required []query.InputParam
+	declared inputs.Valid
 }
 
 func (in *input) read(raw json.RawMessage) (err error) {

@@ -153,6 +153,9 @@ func (ms *Mutations) problem(err error) rest.Problem {
 	if refusal.Violation != nil {
 		p.Columns = &refusal.Violation.Columns
 	}
+	if refusal.Input != nil {
+		p.Fields = &refusal.Input.Fields
+	}
 	if refusal.Record != nil {
 		p.Record = refusal.Record
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/internal/node/clients"
@@ -65,6 +66,9 @@ type Mutation struct {
 	// Claims lists the claims that Guard, Run and the entity's policy read. A write runs only with
 	// the values that it was made with. Nil means all but those of the token itself, such as exp.
 	Claims []string
+	// Input declares limits, defaults and aliases of inputs. They apply before Require, and a
+	// failure is INPUT_INVALID with its fields. Inputs that it does not list are not affected.
+	Input []inputs.Field
 }
 
 // DefaultKeep is how long answers are kept if nothing else is said.
@@ -131,6 +135,9 @@ type declared struct {
 	write *write.Write // nil for a function
 	// require is nil without a condition.
 	require *write.Requirement
+
+	input     inputs.Rules
+	inputFits atomic.Bool // see checkUsage
 }
 
 // do runs the mutation for an actor whom its guard has admitted.
@@ -138,10 +145,18 @@ func (d *declared) do(ctx context.Context, c *mutation.Call, keep time.Duration)
 	if d.write != nil { // Unlike a function, it has no effect outside its transaction.
 		ctx = lanes.Repeatable(ctx)
 	}
-	if d.require == nil {
-		return d.Run.Do(ctx, c, keep)
+	if d.input != nil {
+		return d.doValidated(ctx, c, keep)
 	}
-	return d.require.Do(ctx, d.Run, c, keep)
+	return d.doRequired(ctx, d.Run, c, keep)
+}
+
+// doRequired calls a runner under the mutation's condition, if it has one.
+func (d *declared) doRequired(ctx context.Context, run mutation.Runner, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
+	if d.require == nil {
+		return run.Do(ctx, c, keep)
+	}
+	return d.require.Do(ctx, run, c, keep)
 }
 
 // prepare compiles what the mutation declares.
@@ -150,6 +165,9 @@ func (d *declared) prepare(ctx context.Context) error {
 		if err := d.require.Prepare(ctx); err != nil {
 			return err
 		}
+	}
+	if err := d.checkUsage(ctx); err != nil {
+		return err
 	}
 	if m, ok := d.Run.(mutation.Mutation); ok && m.Prepare != nil {
 		return m.Prepare(ctx)
@@ -180,6 +198,13 @@ func (ms *Mutations) Declare(m Mutation) error {
 	if err != nil {
 		return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
 	}
+	input, err := inputs.Compile(m.Input)
+	if err != nil {
+		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: %v", m.Name, err)
+	}
+	if require != nil {
+		*inputs.RulesOf(require) = input
+	}
 	var w *write.Write
 	if m.Write != nil {
 		if m.Run, w, err = ms.write(m, require); err != nil {
@@ -203,7 +228,7 @@ func (ms *Mutations) Declare(m Mutation) error {
 		}
 	}
 	ms.claims = slices.Compact(slices.Sorted(slices.Values(append(reads, ms.claims...))))
-	d := &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require}
+	d := &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require, input: input}
 	for _, name := range names {
 		ms.byName[name] = d
 	}

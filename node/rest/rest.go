@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/exact"
 	"github.com/tidewire/tidewire/internal/rejection"
+	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -38,6 +39,8 @@ type Problem struct {
 	Record any `json:"record,omitempty"`
 	// Columns are those of a violated constraint. The pointer keeps Problem comparable.
 	Columns *[]string `json:"columns,omitempty"`
+	// Fields are the invalid fields of a mutation's declared input.
+	Fields *[]mutation.FieldError `json:"fields,omitempty"`
 	// Step and Item are the place of a rejected write in a mutation with steps, counted from 0.
 	Step *int `json:"step,omitempty"`
 	Item *int `json:"item,omitempty"`

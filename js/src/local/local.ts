@@ -5,6 +5,7 @@ import { queriesOf } from '../query/query.js'
 import type { ServerFrame } from '../socket/frames.js'
 import { sameIdentity } from '../socket/identity.js'
 import { keyed } from '../write/declared.js'
+import { requireValid } from '../write/input.js'
 import { renamed } from '../write/keys.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { AnyOptions, Writing } from '../write/types.js'
@@ -145,6 +146,7 @@ class LocalClient implements Local {
     const ticket = new Ticket(_person)
     try {
       if (_stopped) throw _stopped
+      requireValid(name, input, options)
       this.#assume()
       this.#identity._request()
       const update = this.#prepare(name, input, options)

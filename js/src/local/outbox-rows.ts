@@ -120,7 +120,7 @@ export function retried(rows: Rows, key: string, newKey: string, at: number, cha
   return [...next.filter(stays), ...next.filter((row, i) => !stays(row, i))]
 }
 
-const failure = (row: Row, { code, cause, reason, columns, step, item }: TidewireError, at: number): Row => ({ ...row, error: { code, message: cause || code, ...(reason && { reason }), ...(columns && { columns }), ...(step !== undefined && { step }), ...(item !== undefined && { item }), at } })
+const failure = (row: Row, { code, cause, reason, columns, fields, step, item }: TidewireError, at: number): Row => ({ ...row, error: { code, message: cause || code, ...(reason && { reason }), ...(columns && { columns }), ...(fields && { fields }), ...(step !== undefined && { step }), ...(item !== undefined && { item }), at } })
 
 /** Gives up a write that is being retried. */
 export function abandoned(rows: Rows, key: string, at: number): Rows {

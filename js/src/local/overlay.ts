@@ -3,6 +3,7 @@ import { queriesOf } from '../query/query.js'
 import { createTimer } from '../socket/timer.js'
 import { pick } from '../write/conflict.js'
 import { predict } from '../write/declared.js'
+import { normalize } from '../write/input.js'
 import { isTemporary, nameOf, renamed } from '../write/keys.js'
 import { createReach, type Reach } from '../write/reach.js'
 import type { Answer, AnsweredRecord } from '../write/request.js'
@@ -72,8 +73,10 @@ export class Overlay {
     const store = this._store
     update._steps = steps && (update._steps ?? new Steps(store, () => update._write))
     update._run = (tx) => {
-      const current = renamed(input, store._keyOf) as Columns
-      if (steps) update._steps?._run(steps, tx as StoreTx, current, this._user)
+      const rules = options.send ? undefined : options.input
+      const sent = normalize(rules, renamed(input, store._keyOf) as Columns, { defaults: false })
+      const current = normalize(rules, sent, { defaults: true })
+      if (steps) update._steps?._run(steps, tx as StoreTx, current, this._user, sent)
       else if (write) predict(write, tx, current, store._shapeOf(write.of), this._user)
       local?.(tx, current)
     }

@@ -24,6 +24,19 @@ function keyIn(key: readonly string[], row: Columns): RecordId | undefined {
   return values.includes(undefined) ? undefined : ((key.length > 1 ? values : values[0]) as RecordId)
 }
 
+/** The parameters that defaults have added to an input or an item. */
+function added(prefix: string, sent: unknown, filled: unknown): string[] {
+  if (sent === filled) return []
+  const given = Object.keys(sent ?? {})
+  return Object.keys(filled ?? {}).flatMap((name) => (given.includes(name) ? [] : prefix + name))
+}
+
+/** An upsert applies a default only when it inserts. */
+function withoutUpdatesFrom(defaulted: readonly unknown[], step: DeclaredStep): DeclaredStep {
+  if (!defaulted.length || !step.update) return step
+  return { ...step, update: Object.fromEntries(Object.entries(step.update).filter(([, v]) => !defaulted.includes(v))) }
+}
+
 /** The optimistic update of one write with an upsert, an increment or steps. */
 export class Steps {
   /** The temporary keys of its new rows, by the index of their records in the response. */
@@ -47,7 +60,8 @@ export class Steps {
     this._keys = { ...write().keys }
   }
 
-  _run(steps: readonly DeclaredStep[], tx: StoreTx, input: Columns, user: string | undefined): void {
+  /** `sent` is the input without its defaults. */
+  _run(steps: readonly DeclaredStep[], tx: StoreTx, input: Columns, user: string | undefined, sent = input): void {
     this._needs = []
     this._creates = []
     const scope: Record<string, unknown> = { ...input }
@@ -57,11 +71,13 @@ export class Steps {
     let index = 0
     for (const step of steps) {
       const shape = this.#store._shapeOf(step.of)
-      for (const item of step.each ? (input[step.each] as readonly unknown[]) : [input.item]) {
+      const itemsOf = (from: Columns) => (step.each ? ((from[step.each] ?? []) as readonly unknown[]) : [from.item])
+      for (const [i, item] of itemsOf(input).entries()) {
         const own = { ...scope, item }
         if (typeof item === 'object') note(own, 'item', item)
         const _values: Turn['_values'] = (declared) => valuesOf(declared, tx, own, shape, user)
-        const turn = { _tx: tx, _step: step, _index: index, _values }
+        const defaulted = [...added('$', sent, input), ...added('$item.', itemsOf(sent)[i] ?? item, item)]
+        const turn = { _tx: tx, _step: withoutUpdatesFrom(defaulted, step), _index: index, _values }
         index++
         if (step.match) {
           // A query's parameters have the claims, but its inputs are not those of the write.

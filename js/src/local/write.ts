@@ -1,4 +1,5 @@
 import type { TidewireError } from '../error.js'
+import type { FieldError } from '../error.js'
 import type { Observable } from '../held/observable.js'
 
 /** A write that a page wants done: plain JSON, on disk and between tabs. */
@@ -47,7 +48,7 @@ export interface Write {
 
 /** A write that will not be sent again by itself. */
 export interface FailedWrite extends Write {
-  readonly error: { readonly code: string; readonly message: string; readonly reason?: string; readonly columns?: readonly string[]; readonly step?: number; readonly item?: number; readonly at: number }
+  readonly error: { readonly code: string; readonly message: string; readonly reason?: string; readonly columns?: readonly string[]; readonly fields?: readonly FieldError[]; readonly step?: number; readonly item?: number; readonly at: number }
   /**
    * The key of the failed write that creates its record: this one was not sent. Both are retried
    * and discarded together.

@@ -54,7 +54,7 @@ export interface NamedQuestion<Context> extends Source<Context> {
 
 /** A `call` mutation that its guard has allowed. */
 export interface MutationCall<Context = unknown, Input = unknown> extends NamedQuestion<Context> {
-  /** What the client sent, not validated. */
+  /** What the client sent. Only what the mutation's `input` lists has been validated. */
   readonly input: Input
   /** The idempotency key: the same for each retry, and different for each actor. */
   readonly key: string

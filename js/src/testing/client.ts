@@ -7,6 +7,7 @@ import type { LocalOptions } from '../local/types.js'
 import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
 import { randomId } from '../socket/id.js'
 import type { ClosedBy } from '../stream/types.js'
+import { requireValid } from '../write/input.js'
 import { copyInput, underway } from '../write/writing.js'
 import { StubServer } from './stub.js'
 import { shapeOf, stubLocal } from './stub-local.js'
@@ -101,9 +102,14 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
     return (await handlers.get(mutation)?.(copy as never)) ?? null
   }
 
+  async function runIfValid({ mutation, input, _options }: MutationRef): Promise<unknown> {
+    requireValid(mutation, input, _options)
+    return await run(mutation, input)
+  }
+
   function mutate(write: MutationRef): Writing {
     const writing = linked._link._local?._mutate(write)
-    if (!writing) return underway(write.mutation, run(write.mutation, write.input))
+    if (!writing) return underway(write.mutation, runIfValid(write))
     // The rows get a write only when the test sets them, which nothing should have to wait for.
     return Object.defineProperty(writing, 'settled', { get: () => writing.accepted })
   }

@@ -6,6 +6,7 @@ import type { Connection } from '../socket/connection.js'
 import { randomId } from '../socket/id.js'
 import { claimsOf, type Fingerprint, sameIdentity } from '../socket/identity.js'
 import { mergeConflict, pick } from './conflict.js'
+import { requireValid } from './input.js'
 import { type Answer, type Attempt, post } from './request.js'
 import { faultDelay, giveUp, MAX_DELAY_MS, stalled } from './retry.js'
 import { type Changes, Seen } from './seen.js'
@@ -284,6 +285,7 @@ export function writeDirectly(client: LinkedClient, name: string, input: unknown
   const queue = queues.get(client) ?? new DirectQueue(client)
   queues.set(client, queue)
   try {
+    requireValid(name, input, options)
     return queue._add(name, input, options)
   } catch (error) {
     return underway(name, Promise.reject(error))

@@ -1,5 +1,6 @@
 import type { MutationRef } from '../mutation.js'
 import type { DeclaredStep, DeclaredWrite } from './declared.js'
+import type { InputRule } from './input-values.js'
 import type { Before, Conflict, Tx } from './tx.js'
 
 /** What a `send` function gets beside the input. */
@@ -49,6 +50,8 @@ export interface MutationOptions<Input, Result> {
   readonly write?: DeclaredWrite | undefined
   /** The same for an upsert, an increment or steps. It takes precedence over `write`. */
   readonly steps?: readonly DeclaredStep[] | undefined
+  /** The limits, defaults and aliases that the server has declared for the input. */
+  readonly input?: readonly InputRule[] | undefined
   /** What happens when somebody else has changed the same columns meanwhile. */
   readonly conflict?: Conflict<Input> | undefined
   /**

@@ -58,6 +58,9 @@ type Query[Q any] struct {
 	// Excludes reports whether the conditions are known to fail for every row that has a value in a
 	// column. A value that is not exact stands for any but NULL.
 	Excludes func(column int, v row.Value, exact bool) bool
+	// Capacities has the bytes or items that a mutation has declared for some inputs. They replace
+	// the usual bounds, and that of the whole input. It is set before the query is used.
+	Capacities map[string]int
 	// WholeAsRole means that the statement runs under the role, whatever its sources are.
 	WholeAsRole bool
 	// Implies is set for the query of a watch whose condition memory decides exactly. Given the

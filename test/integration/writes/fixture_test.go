@@ -207,6 +207,7 @@ type response struct {
 	Code, Reason, Detail string
 	Step, Item           *int
 	Columns              []string
+	Fields               []struct{ Name, Rule, Message string }
 }
 
 // verdict is "ok", or the code with the reason and the place.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/forwarded"
 	"github.com/tidewire/tidewire/live/query"
@@ -226,6 +227,9 @@ func (c *Config) checkMutations() error {
 				return refuse("the name %q is declared twice", name)
 			}
 			names[name] = true
+		}
+		if _, err := inputs.Compile(m.Inputs()); err != nil {
+			return refuse("%v", err)
 		}
 		declared := 0
 		changes := m.Update != nil || (m.Increment != nil || m.Decrement != nil) && m.Upsert == nil

@@ -59,6 +59,9 @@ func checkValue(at string, value any, t reflect.Type) error {
 		}
 		return Errorf("%s is a mapping, want %s", at, kindName(t))
 	case []any:
+		if t.Kind() == reflect.Interface {
+			return nil
+		}
 		if t.Kind() != reflect.Slice {
 			return Errorf("%s is a list, want %s", at, kindName(t))
 		}

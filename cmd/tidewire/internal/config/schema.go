@@ -26,6 +26,7 @@ var suggestions = map[string][]string{
 	"documents.webhooks":       {"changed"},
 	"documents.seed":           {ByApp},
 	"durable_streams.webhooks": {"closed"},
+	"mutations.input.type":     {"bool", "int", "number", "text", "uuid", "date", "timestamp", "timestamptz", "bytes"},
 	"log.format":               {"text", "json"},
 	"postgres.timestamps":      {"utc", "local"},
 	"mutations.conflict":       {lastWriteWins, ServerWins},

@@ -12,6 +12,8 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/inputs"
+	"github.com/tidewire/tidewire/internal/db/inputs/usage"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
@@ -179,7 +181,7 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 	if err != nil {
 		return nil, fmt.Errorf("guard: %w", err)
 	}
-	declared := tidewire.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard}
+	declared := tidewire.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard, Input: m.Inputs()}
 	require, err := requirementOf(ctx, db, catalog, m)
 	if err != nil {
 		return nil, err
@@ -213,7 +215,10 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
 	}
-	return w, err
+	if err != nil {
+		return w, err
+	}
+	return w, usage.Check(m.InputRules(), declared.Write, w)
 }
 
 // requirementOf compiles the condition of a mutation. It returns nil if there is none, or if there
@@ -226,6 +231,7 @@ func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog,
 	if err != nil {
 		return nil, err
 	}
+	*inputs.RulesOf(require) = m.InputRules()
 	if err = require.Prepare(ctx); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
 		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
@@ -106,6 +107,7 @@ func whyUndecidable(ctx context.Context, node *tidewire.Node, db feed.Database, 
 	}
 	require, err := write.NewRequirement(m.Name, m.Require, db, rowguard.LinkOf(node).Catalog)
 	if err == nil {
+		*inputs.RulesOf(require) = m.InputRules()
 		err = require.Verify(ctx)
 	}
 	if unavailable, ok := errors.AsType[*wire.Error](err); ok && unavailable.Err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live"
@@ -233,11 +234,11 @@ func (t *typeModel) optimistic(entity string) *entityType {
 	return nil
 }
 
-func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
+func (t *typeModel) mutationInput(m server.DeclaredMutation, rules inputs.Rules) string {
 	var members []string
 	w, e := t.writes[m.Name], t.entities[m.Entity]
 	if steps := stepsOf(m, w); steps != nil {
-		return t.stepsInput(steps, w.Params)
+		return t.stepsInput(steps, w.Params, rules)
 	}
 	for _, p := range w.Params {
 		typ := t.valueType(p.Type)
@@ -260,7 +261,8 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation) string {
 			typ = "ReadonlyArray<" + t.valueType(p.Items[0].Type) + ">"
 		}
 		// The database does not tell whether a statement means to take NULL. MutationTypes can.
-		members = append(members, field(p.Name, typ, p.Optional, p.Null && (e != nil || t.edition >= looseInputs)))
+		p.Null = p.Null && (e != nil || t.edition >= looseInputs || rules.Find(p.Name) != nil)
+		members = append(members, inputField(rules, p, typ))
 	}
 	if t.edition < withoutRecords && m.Insert != nil && len(w.Key) == 1 && !slices.ContainsFunc(w.Params, func(p write.Param) bool { return p.Name == w.Key[0] }) {
 		if value, set := m.Insert[w.Key[0]]; !set || strings.HasPrefix(fmt.Sprint(value), "$new.") {

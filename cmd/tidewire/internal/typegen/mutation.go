@@ -16,24 +16,27 @@ func (t *typeModel) writeMutation(b *bytes.Buffer, m server.DeclaredMutation) {
 	declared := func(helper, known string) string {
 		return t.packageType(helper) + "<MutationTypes, " + quoted(m.Name) + known + ">"
 	}
+	rules := m.InputRules()
 	var types, options string
 	switch {
 	case t.edition >= looseInputs && m.Write == nil:
 		fmt.Fprintf(b, "\nexport const %s = defineMutation(%s)\n", identifier(m.Name), quoted(m.Name))
 		return
 	case t.edition >= withoutRecords:
-		types = t.mutationInput(m) + ", null"
+		types = t.mutationInput(m, rules) + ", null"
+	case m.Write == nil && rules != nil:
+		types = declared("DeclaredInput", ", "+openInput(rules)) + ", " + declared("DeclaredResult", "")
 	case m.Write == nil:
 		types = declared("DeclaredInput", "") + ", " + declared("DeclaredResult", "")
 	case isHandWritten(m) && t.edition < looseInputs:
-		types = declared("DeclaredInput", ", "+t.mutationInput(m)) + ", " + declared("DeclaredResult", ", "+t.mutationResult(m))
+		types = declared("DeclaredInput", ", "+t.mutationInput(m, rules)) + ", " + declared("DeclaredResult", ", "+t.mutationResult(m))
 	default:
-		types = t.mutationInput(m) + ", " + t.mutationResult(m)
+		types = t.mutationInput(m, rules) + ", " + t.mutationResult(m)
 	}
 	if len(t.entities) > 0 && t.edition < looseInputs {
 		types += ", Entities"
 	}
-	if m.Write != nil {
+	if m.Write != nil || rules != nil {
 		options = t.predictionOf(m, t.writes[m.Name])
 	}
 	fmt.Fprintf(b, "\nexport const %s = defineMutation<%s>(%s%s)\n", identifier(m.Name), types, quoted(m.Name), options)

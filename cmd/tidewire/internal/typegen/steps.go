@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/live/write"
 )
 
@@ -110,14 +111,14 @@ func upsertValues(d write.Description) (where, update map[string]any) {
 }
 
 // stepsInput returns the input type of such a mutation.
-func (t *typeModel) stepsInput(steps []write.StepDescription, params []write.Param) string {
+func (t *typeModel) stepsInput(steps []write.StepDescription, params []write.Param, rules inputs.Rules) string {
 	var members []string
 	for _, p := range params {
 		typ := t.stepValueType(steps, "$"+p.Name, p)
 		if p.List {
-			typ = "ReadonlyArray<" + t.itemType(steps, p) + ">"
+			typ = "ReadonlyArray<" + t.itemType(steps, p, membersOf(rules, p.Name)) + ">"
 		}
-		members = append(members, field(p.Name, typ, p.Optional, p.Null))
+		members = append(members, inputField(rules, p, typ))
 	}
 	for _, s := range steps {
 		if name := t.keyInput(s, params); name != "" {
@@ -127,14 +128,14 @@ func (t *typeModel) stepsInput(steps []write.StepDescription, params []write.Par
 	return t.inputOf(members)
 }
 
-func (t *typeModel) itemType(steps []write.StepDescription, list write.Param) string {
+func (t *typeModel) itemType(steps []write.StepDescription, list write.Param, rules inputs.Rules) string {
 	readers := slices.DeleteFunc(slices.Clone(steps), func(s write.StepDescription) bool { return s.List != list.Name })
 	var members []string
 	for _, p := range list.Items {
 		if p.Name == "" {
 			return orNull(t.stepValueType(readers, "$item", p), p.Null)
 		}
-		members = append(members, field(p.Name, t.stepValueType(readers, "$item."+p.Name, p), p.Optional, p.Null))
+		members = append(members, inputField(rules, p, t.stepValueType(readers, "$item."+p.Name, p)))
 	}
 	if members == nil {
 		return "unknown"

@@ -191,6 +191,9 @@ func (t *typeModel) predictionOf(m server.DeclaredMutation, w write.Description)
 	if len(m.Aliases) > 0 {
 		options = append(options, "aliases: "+literal(m.Aliases))
 	}
+	if len(m.Input) > 0 {
+		options = append(options, "input: "+literal(m.InputRules()))
+	}
 	if len(options) == 0 {
 		return ""
 	}

@@ -1,0 +1,81 @@
+package writes_test
+
+import (
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+)
+
+// declareWhole declares a public mutation, and returns its name.
+func (w *world) declareWhole(m tidewire.Mutation) string {
+	if m.Name == "" {
+		m.Name = rand.Text()
+	}
+	m.Guard = tidewire.Public
+	check(w.node.Mutation(m))
+	return m.Name
+}
+
+func TestInputIsValidatedAfterTheStoredAnswerAndBeforeRequire(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		add := tidewire.Mutation{
+			Name: "add", Require: "$title <> '' AND $org IN VISIBLE org",
+			Write: &tidewire.Write{Entity: "ticket", Insert: object{"org_id": "$org", "title": "$title"}},
+			Input: []tidewire.Input{
+				{Name: "title", Aliases: []string{"label"}, Length: tidewire.Bounds{Min: 1, Max: 20_000}},
+				{Name: "org", Range: tidewire.Bounds{Max: 5}, Default: 1},
+			},
+		}
+		w.declareWhole(add)
+		r := w.wantVerdict("ann", "add", object{"title": "", "org": 9}, "INPUT_INVALID")
+		if got := fmt.Sprint(r.Fields); got != "[{title length must have at least 1 character} {org range must be at most 5}]" {
+			t.Errorf("fields = %s", got)
+		}
+		w.wantVerdict("stranger", "add", object{"label": "a"}, "WRITE_FORBIDDEN")
+		long := object{"label": strings.Repeat("é", 20_000)}
+		if r := w.sendWithKey("ann", "add", "first", long); r.verdict() != "ok" {
+			t.Fatalf("a long text gives %s", r.Detail)
+		}
+		for _, changed := range [][]tidewire.Input{{{Name: "title", Max: 3}}, {add.Input[0], {Name: "org", Default: 2}}} {
+			w.node = w.newNode(slog.New(slog.DiscardHandler))
+			w.declareWhole(tidewire.Mutation{Name: "add", Write: add.Write, Input: changed})
+			if r := w.sendWithKey("ann", "add", "first", long); !r.Repeated {
+				t.Errorf("the retry after a deployment gives %s", r.Detail)
+			}
+		}
+		w.want("SELECT org_id FROM tickets WHERE length(title) = 20000", "1")
+	})
+}
+
+func TestUpsertAppliesADefaultOnlyWhenInserting(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		name := w.declareWhole(tidewire.Mutation{
+			Write: &tidewire.Write{Steps: []tidewire.Step{{
+				Entity: "marker", Each: "$all", On: markRead.On,
+				Upsert: object{"ticket_id": "$item.ticket", "user_id": "$actor.id", "seen": "$item.seen", "note": "$note"},
+			}}},
+			Input: []tidewire.Input{{Name: "all", Optional: true}, {Name: "all.seen", Default: 7}, {Name: "note", Default: "new"}},
+		})
+		w.wantVerdict("ann", name, object{}, "ok")
+		w.wantVerdict("ann", name, object{"note": "own", "all": []object{{"ticket": 11, "seen": 1}, {"ticket": 12, "seen": 2}}}, "ok")
+		w.wantVerdict("ann", name, object{"all": []object{{"ticket": 11}, {"ticket": 12, "seen": 7}, {"ticket": 13}}}, "ok")
+		w.want("SELECT seen, note FROM markers WHERE ticket_id > 10 ORDER BY ticket_id", "1, 'own'; 7, 'own'; 7, 'new'")
+	})
+}
+
+func TestStatementsAndConditionsGetDeclaredInputs(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		name := w.declareWhole(tidewire.Mutation{
+			Require: "$low < $high",
+			Write:   &tidewire.Write{SQL: []string{"UPDATE markers SET note = $note, seen = $low WHERE id = 1"}},
+			Input:   []tidewire.Input{{Name: "note", Optional: true}, {Name: "low", Type: "int"}, {Name: "high", Type: "int", Default: 10}},
+		})
+		w.wantVerdict("ann", name, object{"low": "9"}, "ok")
+		w.wantVerdict("ann", name, object{"low": 10, "high": 9}, "WRITE_FORBIDDEN")
+		w.want("SELECT seen, note FROM markers WHERE id = 1", "9, NULL")
+	})
+}
