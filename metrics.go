@@ -136,6 +136,7 @@ func (n *Node) initMetrics() {
 	})
 	register(reg, n.writes.Stats, mutationMetrics)
 	register(reg, n.webhooks.Status, webhookMetrics)
+	register(reg, n.committed.Status, committedMetrics)
 	if n.queries != nil {
 		register(reg, n.queries.Stats, queryMetrics)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/clients/sessions"
+	"github.com/tidewire/tidewire/internal/node/committed"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
 	"github.com/tidewire/tidewire/internal/node/fallback"
@@ -91,6 +92,7 @@ type Node struct {
 	ordered  sync.WaitGroup   // what other nodes have ordered and takes time
 	accepts  *budget.Accepts
 
+	committed *committed.Service
 	documents *documents.Service
 	requests  *requests.Requests // those of objects and durable streams
 
@@ -253,6 +255,7 @@ func (n *Node) initWrites() {
 	if n.queries != nil {
 		c.Database, c.Entity, c.Catalog = o.Database, n.queries.EntityOf, n.queries.Catalog
 	}
+	*committed.ServiceOf(&c) = n.committed
 	n.writes = mutations.New(c)
 	rowguard.LinkOf(n).Exposure = &n.writes.Exposure
 }
@@ -292,6 +295,7 @@ func (n *Node) initClients() {
 		Door: n.door, Problems: n.problems, Logger: n.log, Sessions: ofSessions, Holders: n.holders,
 		Mutations: n.writes, Queries: n.queries, Cluster: n.cluster, Reload: o.Reload, Webhooks: n.webhooks, Documents: n.documents,
 		Streams: n.durable, Requests: n.requests, OptionalClaims: o.OptionalClaims, Profiling: o.Profiling, Activity: n.activity,
+		Committed: n.committed,
 	})
 	n.acceptor = accept.New(accept.Config{
 		Door: n.door, Sessions: ofSessions, Documents: n.documents, Admin: n.admin, Problems: n.problems, Logger: n.log,
@@ -326,6 +330,7 @@ func (n *Node) Run(ctx context.Context) error {
 	work.Go(func() { n.admin.Run(workCtx) })
 	work.Go(func() { n.activity.Watch(workCtx, sqlinfo.AttachedOf(n.opts.Database).LockWaits) })
 	work.Go(func() { n.webhooks.Run(workCtx) })
+	work.Go(func() { n.committed.Run(workCtx) })
 	work.Go(func() { n.logDropped(workCtx) })
 	if n.cluster != nil {
 		work.Go(func() { n.cluster.Run(workCtx) })

@@ -52,7 +52,8 @@ type Options struct {
 
 	// Webhook receives the events that Webhooks and ChannelOptions.Webhooks declare, once for the
 	// whole cluster and within CommandTimeout. After an error the events are delivered again, with
-	// the same Seq. Calls for different partitions are concurrent. Events wait in Streams.
+	// the same Seq. Calls for different partitions are concurrent. Events wait in Streams. It also
+	// receives those of Mutation.Webhooks, which wait in Database.
 	Webhook func(ctx context.Context, b WebhookBatch) error
 	// Webhooks declares events about actors: [WebhookConnected] and [WebhookDisconnected].
 	Webhooks []WebhookType

@@ -25,7 +25,11 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 	if err := from.documents.Verify(ctx); err != nil {
 		return err
 	}
+	if err := n.committed.Check(nil); err != nil && from.committed.Declared() {
+		return wire.Errorf(wire.CodeConfigInvalid, "a declaration of webhooks %v", err)
+	}
 	err := n.webhooks.Redeclare(from.webhooks, func() {
+		n.committed.SetDeclared(from.committed.Declared())
 		n.writes.Redeclare(from.writes)
 		n.channels.Redeclare(from.channels)
 		n.durable.Redeclare(from.durable)

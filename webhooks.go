@@ -3,6 +3,8 @@ package tidewire
 import (
 	"fmt"
 
+	"github.com/tidewire/tidewire/internal/db/outbox"
+	"github.com/tidewire/tidewire/internal/node/committed"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -11,9 +13,11 @@ import (
 type (
 	// WebhookType is the type of a [WebhookEvent].
 	WebhookType = webhooks.Type
-	// WebhookEvent says that an actor, a member or a channel's subscribers have come or gone, or
-	// that a durable stream has ended.
+	// WebhookEvent says that an actor, a member or a channel's subscribers have come or gone, that
+	// a durable stream has ended, or that a mutation has committed.
 	WebhookEvent = webhooks.Event
+	// WebhookRecord is a row that a committed mutation has written.
+	WebhookRecord = outbox.Record
 	// WebhookBatch is 1 to 100 events of one partition, in order.
 	WebhookBatch = webhooks.Batch
 	// WebhookProgress is an error that acknowledges the first events of a batch. Return a pointer
@@ -34,6 +38,8 @@ const (
 	WebhookVacated  = webhooks.Vacated
 	// WebhookClosed is the end of a durable stream. It has no counterpart, and comes at once.
 	WebhookClosed = webhooks.Closed
+	// WebhookCommitted follows a mutation that has it in its Webhooks.
+	WebhookCommitted = webhooks.Committed
 	// WebhookReset voids all earlier events of its partition. Events for all that is there follow.
 	// It is not declared: any partition can have it.
 	WebhookReset = webhooks.Reset
@@ -45,6 +51,11 @@ func (n *Node) initWebhooks() error {
 		Deliver: o.Webhook, Timeout: o.CommandTimeout, Store: o.Streams, Clustered: o.Cluster != nil,
 		Grace: o.PresenceGrace, Logger: n.log,
 	})
+	var events outbox.Database
+	if o.Webhook != nil {
+		events = outbox.Of(o.Database)
+	}
+	n.committed = committed.New(events, n.webhooks, n.log)
 	if err := n.webhooks.DeclareConnection(o.Webhooks); err != nil {
 		return &wire.Error{Code: wire.CodeConfigInvalid, Message: fmt.Sprint("Options.Webhooks ", err)}
 	}
@@ -61,4 +72,10 @@ var webhookMetrics = []metric[webhooks.Status]{
 	{"tidewire_webhook_last_error_timestamp_seconds", "Unix time of the last webhook error, or 0.", func(s webhooks.Status) float64 {
 		return float64(max(s.LastErrorAt.Unix(), 0))
 	}},
+}
+
+var committedMetrics = []metric[committed.Status]{
+	{"tidewire_webhook_committed_backlog", "Events of committed mutations that wait in the database.", func(s committed.Status) float64 { return float64(s.Backlog) }},
+	{"tidewire_webhook_committed_backlog_seconds", "Age of the oldest committed event that waits.", func(s committed.Status) float64 { return s.BacklogSeconds }},
+	{"tidewire_webhook_committed_set_aside", "Committed events that the backend keeps rejecting.", func(s committed.Status) float64 { return float64(s.SetAside) }},
 }

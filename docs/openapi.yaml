@@ -1616,6 +1616,16 @@ components:
         results: {type: integer}
         transports: {type: object, additionalProperties: {type: integer}, description: The connections by their protocol.}
         lagMs: {type: number, description: "Of the previous probe; each request starts the next."}
+        committed:
+          type: object
+          description: "The database's backlog of committed events. Absent unless the webhook is declared or events wait."
+          properties:
+            backlog: {type: integer}
+            backlogSeconds: {type: number, description: "Age of the oldest event."}
+            setAside: {type: integer, description: "Events that the backend keeps rejecting."}
+            delayed: {type: boolean, description: "The oldest event has waited for more than 30 s."}
+            error: {type: string, description: "Why the table cannot be used."}
+            lastFailure: {type: string, description: "The error of this node's last failed request."}
         webhooks:
           type: object
           description: "Absent unless the node declares a webhook."

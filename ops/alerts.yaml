@@ -38,6 +38,11 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations: {summary: Webhook events wait for the backend.}
+      - alert: TidewireCommittedEventsDelayed
+        expr: max without (instance) (tidewire_webhook_committed_backlog_seconds) > 120
+        for: 1m
+        labels: {severity: ticket}
+        annotations: {summary: Events of committed mutations wait for the backend.}
       - alert: TidewireKeysUnavailable
         expr: tidewire_auth_keys_unavailable > 0
         for: 5m

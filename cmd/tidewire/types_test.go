@@ -107,7 +107,12 @@ mutations:
   - {name: move, sql: ["UPDATE issues SET state = $state WHERE id = ANY($ids) RETURNING id, state, secret"], guard: public}`
 	checkReleasedTypes(t, writeConfig(t, earlier), "types-local.gen.ts", nil, "e2545df", "084b307f")
 	out, _, err := tw(t, nil, "types", "--local", "-c", writeConfig(t, earlier+`
-  - {name: setMeta, entity: issue, update: {meta: $meta}, guard: public}
+  - {name: setMeta, entity: issue, update: {meta: $meta}, webhooks: [committed], guard: public}
+  - name: close
+    sql: ["UPDATE issues SET state = $state WHERE title = $title RETURNING id"]
+    input: [{name: title, length: {min: 1}}, {name: state, in: [done], default: done}]
+    webhooks: [committed]
+    guard: public
   - {name: annotate, sql: ["UPDATE issues SET title = $title, meta = $meta, org = $org"], guard: public}
   - {name: checkout, call: /checkout, guard: public}
   - {name: send-mail, call: /mail, guard: public}

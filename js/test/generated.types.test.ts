@@ -128,3 +128,24 @@ it('runs an added optimistic update after the generated one, which still detects
   await shop.run()
   expect([mine.outcome, page.rows('tallies')]).toMatchObject(['CONFLICT', [{ name: 'lines', n: 2 }]])
 })
+
+it('validates with the generated rules', () => {
+  expect(gen.close.validate({ title: '', state: 'open' }).map(({ rule }) => rule)).toEqual(['length', 'in'])
+  // @ts-expect-error: not an allowed value
+  gen.close({ title: 'a', state: 'open' })
+})
+
+expectTypeOf((backend: Backend) =>
+  backend.handler<unknown, undefined, gen.Committed>({
+    webhook(event) {
+      if (event.type !== 'committed') return
+      expectTypeOf(event.mutation).toEqualTypeOf<'setMeta' | 'close'>()
+      if (event.mutation === 'close') {
+        expectTypeOf(event.input.title).toEqualTypeOf<string>()
+        expectTypeOf(event.result?.[0]?.id).toEqualTypeOf<number | undefined>()
+      } else {
+        expectTypeOf(event.records[0]?.old?.secret).toEqualTypeOf<string | null | undefined>()
+      }
+    },
+  }),
+).toBeFunction()

@@ -50,7 +50,7 @@ func (r *run) updateConditionally(ctx context.Context, check *precheck, key json
 	}
 	r.checked = true
 	r.announce(nil)
-	results, err := tx.Batch(ctx, statements)
+	results, err := r.batchWithOld(ctx, tx, key, statements)
 	if err != nil {
 		return mutation.Record{}, err
 	}
@@ -97,6 +97,7 @@ func (r *run) deleteConditionally(ctx context.Context, key json.RawMessage) (mut
 	if old == nil || results[len(results)-1].Changed != 1 {
 		return mutation.Record{}, sqltx.ErrUnbatched
 	}
+	r.old = old
 	return r.record(old, false), nil
 }
 

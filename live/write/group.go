@@ -168,11 +168,13 @@ func (l *list) writeGroup(ctx context.Context, items []item) (records []mutation
 		g.members = append(g.members, &member{item: it, ids: map[int]json.RawMessage{}})
 	}
 	l.speculation.postpone(command("SAVEPOINT items"))
+	rewind := l.in.journal.savepoint()
 	if err := g.plan(ctx); err != nil {
 		return nil, err
 	}
 	for {
 		l.speculation.postpone(command("ROLLBACK TO items"))
+		rewind()
 		tried := len(g.members)
 		if err := g.apply(ctx); err != nil {
 			return nil, err

@@ -169,6 +169,8 @@ type run struct {
 	tx      Tx
 	in      input
 	before  json.RawMessage
+	old     row.Row    // the record as Tidewire has locked it, for the journal
+	now     row.Row    // the record as the response has read it, likewise
 	role    *actorRole // nil if the write runs as Tidewire
 	shown   []int      // the columns that the response may have
 	checked bool       // the schema query was sent
@@ -458,6 +460,7 @@ func (r *run) oldRow(found []sqltx.Result, n int, failure error) (_ row.Row, err
 		}
 		return nil, r.oldRowFails(forbidden(message), old)
 	}
+	r.old = old
 	return r.withKey(old), nil
 }
 
@@ -608,6 +611,7 @@ func (r *run) written(now, attempted row.Row, was []byte) (_ mutation.Record, er
 // record is [run.recordOf] for the outcome of the write.
 func (r *run) record(of row.Row, there bool) mutation.Record {
 	if there {
+		r.now = of
 		r.audience.noteWritten(r, of)
 	}
 	return r.recordOf(of, there)

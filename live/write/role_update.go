@@ -60,7 +60,7 @@ func (r *run) changeAsRole(ctx context.Context, c change) (mutation.Record, erro
 		return record, err
 	}
 	var lock []sqltx.Statement
-	if r.w.narrowed() || r.w.def.Conflict && len(r.before) > 0 {
+	if r.w.narrowed() || r.in.journal != nil || r.w.def.Conflict && len(r.before) > 0 {
 		if lock, err = r.lockStatements(c.key); err != nil {
 			return mutation.Record{}, err
 		}
@@ -135,7 +135,7 @@ func (r *run) changeAtOnce(ctx context.Context, c change) (mutation.Record, erro
 	before = slices.Insert(before, 0, r.assertSchema())
 	r.checked = true
 	r.announce(nil)
-	results, err := tx.Batch(ctx, slices.Concat(before, r.role.around(r.statementOf(c), command(sqlrole.CheckDeferred), r.selectAsRole(c.keyed)), after))
+	results, err := r.batchWithOld(ctx, tx, c.key, slices.Concat(before, r.role.around(r.statementOf(c), command(sqlrole.CheckDeferred), r.selectAsRole(c.keyed)), after))
 	if err != nil {
 		return mutation.Record{}, err
 	}

@@ -255,11 +255,15 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 		return nil, nil, err
 	}
 	in.at = at
+	in.journal = newJournal(ctx)
 	a := audienceOf(ctx)
 	a.begin(at)
 	result, records, err := w.apply(ctx, timed, in, c.Before)
 	if _, batches := tx.(sqltx.Batcher); batches && denied(err) && w.storesTimeAsRole() && !w.hasList() {
 		return nil, nil, sqltx.ErrUnbatched // The node's clock may be to blame: see [Write.readClock].
+	}
+	if err == nil {
+		err = in.journal.finish(ctx, timed)
 	}
 	if err != nil || a == nil {
 		return result, records, err
@@ -291,7 +295,7 @@ func (w *Write) runOne(ctx context.Context, tx Tx, in input, before json.RawMess
 	var record mutation.Record
 	err := w.perform(ctx, tx, in, within, func(r *run) (err error) {
 		r.before = before
-		record, err = r.do(ctx)
+		record, err = r.doAndNote(ctx)
 		return err
 	})
 	if err != nil {
@@ -347,6 +351,7 @@ type input struct {
 	// required are the inputs of the write's [Requirement].
 	required []query.InputParam
 	declared inputs.Valid
+	journal  *journal // nil without the webhook committed
 }
 
 func (in *input) read(raw json.RawMessage) (err error) {

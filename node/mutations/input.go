@@ -16,15 +16,15 @@ import (
 // A transaction sees the validated input, but its key is stored with the input as sent, and is
 // looked up before a rejection. So the retry of a committed write gets its answer, however limits,
 // defaults and aliases have changed since.
-func (d *declared) doValidated(ctx context.Context, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
+func (d *declared) doValidated(ctx context.Context, run mutation.Runner, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
 	valid, invalid := d.input.Apply(c.Name, c.Input)
-	inner, transactional := d.Run.(mutation.Mutation)
+	inner, transactional := run.(mutation.Mutation)
 	switch {
 	case !transactional && invalid != nil:
 		return mutation.Answer{}, invalid
 	case !transactional:
 		c.Input = valid.JSON
-		return d.doRequired(ctx, d.Run, c, keep)
+		return d.doRequired(ctx, run, c, keep)
 	case invalid != nil:
 		reject := func(context.Context, mutation.Tx, *mutation.Call) (any, []mutation.Record, error) {
 			return nil, nil, invalid

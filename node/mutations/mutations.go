@@ -32,6 +32,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
@@ -69,6 +70,9 @@ type Mutation struct {
 	// Input declares limits, defaults and aliases of inputs. They apply before Require, and a
 	// failure is INPUT_INVALID with its fields. Inputs that it does not list are not affected.
 	Input []inputs.Field
+	// Webhooks may have "committed", which stores an event in the mutation's transaction for the
+	// node's Options.Webhook. That transaction must be one of the node's database.
+	Webhooks []webhooks.Type
 }
 
 // DefaultKeep is how long answers are kept if nothing else is said.
@@ -76,6 +80,9 @@ const DefaultKeep = 7 * 24 * time.Hour
 
 // Config is what [Mutations] need. All of it is required.
 type Config struct {
+	//lint:ignore U1000 committed.ServiceOf reaches it through a promoted method.
+	eventService
+
 	Door     *access.Door
 	Gate     *access.Gate
 	Problems *rest.Problems
@@ -141,14 +148,14 @@ type declared struct {
 }
 
 // do runs the mutation for an actor whom its guard has admitted.
-func (d *declared) do(ctx context.Context, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
+func (d *declared) do(ctx context.Context, run mutation.Runner, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
 	if d.write != nil { // Unlike a function, it has no effect outside its transaction.
 		ctx = lanes.Repeatable(ctx)
 	}
 	if d.input != nil {
-		return d.doValidated(ctx, c, keep)
+		return d.doValidated(ctx, run, c, keep)
 	}
-	return d.doRequired(ctx, d.Run, c, keep)
+	return d.doRequired(ctx, run, c, keep)
 }
 
 // doRequired calls a runner under the mutation's condition, if it has one.
@@ -214,6 +221,9 @@ func (ms *Mutations) Declare(m Mutation) error {
 	if m.Run == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: there is nothing to run", m.Name)
 	}
+	if err := ms.checkWebhooks(m); err != nil {
+		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: webhooks %v", m.Name, err)
+	}
 	reads := ms.claimsOf(m)
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -231,6 +241,9 @@ func (ms *Mutations) Declare(m Mutation) error {
 	d := &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require, input: input}
 	for _, name := range names {
 		ms.byName[name] = d
+	}
+	if len(m.Webhooks) > 0 {
+		ms.events().SetDeclared(true)
 	}
 	if own, ok := m.Run.(mutation.Mutation); ok && !slices.Contains(ms.stores, own.Store) {
 		ms.stores = append(ms.stores, own.Store)
@@ -308,7 +321,7 @@ func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Cal
 		return mutation.Answer{}, err
 	}
 	defer ms.Latency.Since(m.Name, time.Now())
-	a, err := ms.respond(ctx, m.write, c, func(ctx context.Context) (mutation.Answer, error) { return m.do(ctx, c, ms.Keep) })
+	a, err := ms.respond(ctx, m.write, c, func(ctx context.Context) (mutation.Answer, error) { return m.do(ctx, ms.runnerOf(m), c, ms.Keep) })
 	if refusal, ok := errors.AsType[*mutation.Refusal](err); ok && err != error(refusal) {
 		// The client is told no names of constraints or hidden columns.
 		ms.Logger.Debug("mutation rejected", "mutation", m.Name, "error", err)

@@ -58,6 +58,15 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="tidewire"}', values: 1x30}
+      - {series: 'tidewire_webhook_committed_backlog_seconds{instance="a"}', values: 0+60x30}
+      - {series: 'tidewire_webhook_committed_backlog_seconds{instance="b"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TidewireCommittedEventsDelayed"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_auth_keys_unavailable', values: 1x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

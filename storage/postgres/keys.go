@@ -25,18 +25,20 @@ const (
 		WHERE relname = 'tidewire_mutations' AND nspname IN ('public', '` + keySchema + `') ORDER BY nspname)`
 	createKeySchema = "CREATE SCHEMA IF NOT EXISTS " + keySchema + "; "
 
-	// revokeDefaults removes what default privileges in public have granted to other roles.
-	revokeDefaults = `DO $$ DECLARE who text; BEGIN
-		FOR who IN SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END FROM pg_class, aclexplode(relacl)
-			WHERE oid = '` + publicKeys + `'::regclass AND grantee <> relowner
-		LOOP EXECUTE 'REVOKE ALL ON ` + publicKeys + ` FROM ' || who; END LOOP; END $$`
-
 	// keyTablesCache names the tables in the custom data of a connection.
 	keyTablesCache = "tidewire.keyTables"
 )
 
 // errKeysMoved means that the key tables are no longer those that the connection has cached.
 var errKeysMoved = errors.New("postgres: the table of idempotency keys was moved or dropped")
+
+// revokeDefaults removes what default privileges in public have granted to other roles.
+func revokeDefaults(table string) string {
+	return `DO $$ DECLARE who text; BEGIN
+		FOR who IN SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END FROM pg_class, aclexplode(relacl)
+			WHERE oid = '` + table + `'::regclass AND grantee <> relowner
+		LOOP EXECUTE 'REVOKE ALL ON ` + table + ` FROM ' || who; END LOOP; END $$`
+}
 
 // createKeysSQL returns a script that fails at once if the table exists. It must not go on to the
 // index then, because even IF NOT EXISTS waits for every open write to the table.
@@ -73,7 +75,7 @@ func (w writes) keyTables(ctx context.Context, conn *pgx.Conn, refresh bool) ([]
 
 // createKeys creates the table in the best place that the role's privileges allow.
 func (w writes) createKeys(ctx context.Context, conn *pgx.Conn) (err error) {
-	for _, sql := range []string{createKeySchema + createKeysSQL(ownKeys), createKeysSQL(ownKeys), createKeysSQL(publicKeys) + "; " + revokeDefaults} {
+	for _, sql := range []string{createKeySchema + createKeysSQL(ownKeys), createKeysSQL(ownKeys), createKeysSQL(publicKeys) + "; " + revokeDefaults(publicKeys)} {
 		_, err = script(ctx, conn.PgConn(), w.d.ownScript(sql))
 		switch state := sqlState(err); {
 		case err == nil, state == "23505", state == "42P06", state == "42P07", state == "42710": // another node may be faster

@@ -207,6 +207,7 @@ func (tx *writeTx) Temporary(err error) bool { return temporary(tx.Conn().PgConn
 type writeTx struct {
 	pgx.Tx
 	postponed
+	atCommit
 	d          *Database    // nil if the pool is the application's
 	session    writeSession // likewise
 	tables     []string     // of idempotency keys
@@ -230,6 +231,9 @@ func (tx *writeTx) commit(ctx context.Context) error {
 		s := keepAnswer(table, tx.actor, tx.key, tx.answer)
 		b.Queue(s.SQL, s.Args...)
 	}
+	for _, s := range tx.lastStatements {
+		b.Queue(s.SQL, s.Args...)
+	}
 	b.Queue("COMMIT")
 	return tx.Conn().SendBatch(ctx, b).Close()
 }
@@ -247,7 +251,7 @@ func (tx *writeTx) resetAndCommit(ctx context.Context) error {
 			statements = append(statements, keepAnswer(table, tx.actor, tx.key, tx.answer))
 		}
 	}
-	batch, err := batchOf(slices.Concat(statements, tx.session.close(), []sqltx.Statement{command("COMMIT")})...)
+	batch, err := batchOf(slices.Concat(statements, tx.lastStatements, tx.session.close(), []sqltx.Statement{command("COMMIT")})...)
 	if err != nil {
 		return err
 	}

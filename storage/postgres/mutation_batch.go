@@ -24,6 +24,7 @@ func (w writes) Batched() mutation.Store {
 // batchTx is a transaction that begins with its first batch.
 type batchTx struct {
 	postponed
+	atCommit
 	pipe       *pipeline
 	keys       string // the table of idempotency keys
 	begun      bool
@@ -63,7 +64,7 @@ func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f
 	if !bytes.Equal(tx.answer, tx.expected) {
 		last = append(last, keepAnswer(keys, tx.actor, tx.key, tx.answer))
 	}
-	last = append(last, tx.session.close()...)
+	last = slices.Concat(last, tx.lastStatements, tx.session.close())
 	_, err = pipe.run(ctx, append(last, command("COMMIT")))
 	return err
 }

@@ -462,6 +462,9 @@ func (d *Database) Uninstall(ctx context.Context) error {
 	}
 	err := d.write(ctx, func() error {
 		return d.writer.atomically("BEGIN IMMEDIATE", func() error {
+			if err := d.writer.requireDelivered(); err != nil {
+				return err
+			}
 			found, err := d.writer.all(`SELECT type, name FROM main.sqlite_schema WHERE type IN ('table', 'trigger') AND substr(name, 1, ?) = ? ORDER BY type DESC`,
 				len(prefix), prefix)
 			if err != nil {

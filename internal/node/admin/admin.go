@@ -22,6 +22,7 @@ import (
 	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/clients/sessions"
+	"github.com/tidewire/tidewire/internal/node/committed"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
 	"github.com/tidewire/tidewire/internal/node/requests"
@@ -45,6 +46,7 @@ type Config struct {
 	Queries   *queries.Queries // nil without a database
 	Cluster   *cluster.Cluster // nil for a single node
 	Webhooks  *webhooks.Service
+	Committed *committed.Service
 	Documents *documents.Service
 	Streams   *durable.Streams
 	Requests  *requests.Requests

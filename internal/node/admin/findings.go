@@ -19,7 +19,7 @@ const (
 )
 
 func (a *API) listFindings(r *http.Request) (any, error) {
-	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.documentFindings(), a.storageFindings(r), a.webhookFindings(), a.slowFindings(), a.queryFindings(r), waitFindings(a.node(), a.Activity.Running(0)), a.nodeFindings(), a.memoryFindings(), a.engineFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
+	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.documentFindings(), a.storageFindings(r), a.webhookFindings(), a.committedFindings(), a.slowFindings(), a.queryFindings(r), waitFindings(a.node(), a.Activity.Running(0)), a.nodeFindings(), a.memoryFindings(), a.engineFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
 	l.Items = append(l.Items, a.clusterFindings(r, l.Nodes.Asked, l.Nodes.Asked-l.Nodes.Answered)...)
 	l.Items = merge(l.Items, func(f finding.Finding) string { return string(f.Severity) + f.Code + f.Subject + f.Fix }, func(*finding.Finding, finding.Finding) {})
 	counts := map[string]int{}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/node/committed"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
@@ -20,6 +21,8 @@ type Node struct {
 	Transports map[string]int `json:"transports,omitempty"`
 	// Webhooks is nil unless a webhook is declared.
 	Webhooks *webhooks.Status `json:"webhooks,omitempty"`
+	// Committed is nil unless that webhook is declared or has a backlog.
+	Committed *committed.Status `json:"committed,omitempty"`
 }
 
 func (a *API) listNodes(r *http.Request) (any, error) {
@@ -31,6 +34,9 @@ func (a *API) listNodes(r *http.Request) (any, error) {
 	}
 	if a.Webhooks != nil && a.Webhooks.Enabled() {
 		local.Webhooks = new(a.Webhooks.Status())
+	}
+	if a.Committed.InUse() {
+		local.Committed = new(a.Committed.Status())
 	}
 	l := gather(a, r, []Node{local})
 	if l.Partial {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/fnv"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/db/outbox"
 )
 
 // Type is the type of an [Event].
@@ -20,6 +22,7 @@ const (
 	Joined       Type = "joined"
 	Left         Type = "left"
 	Closed       Type = "closed"
+	Committed    Type = "committed"
 	Reset        Type = "reset"
 	Test         Type = "test"
 )
@@ -32,8 +35,8 @@ type Event struct {
 	Type Type   `json:"type"`
 	// Channel is set for joined, left, occupied and vacated.
 	Channel string `json:"channel,omitempty"`
-	// Actor is set for connected, disconnected, joined and left. For an anonymous member it is the
-	// session's id.
+	// Actor is set for connected, disconnected, joined, left and committed. For an anonymous member
+	// it is the session's id, and for an anonymous writer empty.
 	Actor string `json:"actor,omitempty"`
 	// Data is the presence data that a member joined with. It must not be changed.
 	Data json.RawMessage `json:"data,omitempty"`
@@ -45,13 +48,23 @@ type Event struct {
 	// Stream and ClosedBy are set for closed. ClosedBy is writer, client, error or idle.
 	Stream   string `json:"stream,omitempty"`
 	ClosedBy string `json:"closedBy,omitempty"`
+	// ID, Mutation and Input are set for committed. ID stays the same if an event that was set
+	// aside comes again with a new Seq.
+	ID       string          `json:"id,omitempty"`
+	Mutation string          `json:"mutation,omitempty"`
+	Input    json.RawMessage `json:"input,omitempty"`
+	// Records are the rows of a declared write. Statements and functions have a Result instead.
+	Records []outbox.Record `json:"records,omitzero"`
+	Result  json.RawMessage `json:"result,omitempty"`
+	// Truncated means that the event would exceed 256 KiB, and has only its input and its keys.
+	Truncated bool `json:"truncated,omitempty"`
 	// Time is when the change was recorded, by the clock of the store.
 	Time time.Time `json:"time"`
 }
 
 // Batch is 1 to 100 events of one partition, in order.
 type Batch struct {
-	// Partition is 0 to 15. All events of a channel are in one partition.
+	// Partition is 0 to 15, or -3 for committed. All events of a channel are in one partition.
 	Partition int `json:"partition"`
 	// Epoch changes when the store has lost the partition.
 	Epoch  string  `json:"epoch"`

@@ -6,6 +6,7 @@ import type { MutationRef } from '../mutation.js'
 import type { InitialRows } from '../query/query.js'
 import type { InitialStream } from '../stream/types.js'
 import type { RecordRef } from '../write/tx.js'
+import type { AnyCommitted } from '../write/committed.js'
 import type { HandlerOptions } from './callbacks.js'
 import { type CanOptions, can } from './can.js'
 import {
@@ -92,9 +93,12 @@ export interface Backend {
   unsubscribe(actor: string | number, channel: ChannelRef | string): Promise<void>
   /**
    * Returns the endpoint for `app.url`: authorization, `call` mutations and webhooks. Pass the
-   * generated type `Calls` to have the names, inputs and results of `mutations` checked.
+   * generated type `Calls` to have the names, inputs and results of `mutations` checked, and
+   * `Committed` for the events of that webhook.
    */
-  handler<Context = unknown, Calls = undefined>(options: HandlerOptions<Context, Calls>): Handler<Context>
+  handler<Context = unknown, Calls = undefined, Committed = AnyCommitted>(
+    options: HandlerOptions<Context, Calls, Committed>,
+  ): Handler<Context>
 }
 
 /** {@link BackendOptions} for a backend that uses collaborative documents. */

@@ -1,4 +1,5 @@
 import type { MutationDefinition } from '../mutation.js'
+import type { AnyCommitted } from '../write/committed.js'
 import type { WebhookEvent } from './webhooks.js'
 
 type Awaitable<T> = T | PromiseLike<T>
@@ -96,7 +97,7 @@ export type Publication =
   { readonly data: unknown; readonly key?: string | undefined } | { readonly key: string } | { readonly handled: true }
 
 /** The callbacks of a handler. A request whose callback is missing fails, and allows nothing. */
-export interface HandlerOptions<Context = unknown, Calls = undefined> {
+export interface HandlerOptions<Context = unknown, Calls = undefined, Committed = AnyCommitted> {
   /** For `app.ask: connect`. Returns whose session the headers carry. */
   readonly connect?: (question: Source<Context>) => Awaitable<Identity | No>
   /** For a channel's `guard: app`. `true` allows subscribing and presence, but not publishing. */
@@ -127,7 +128,7 @@ export interface HandlerOptions<Context = unknown, Calls = undefined> {
    * Gets each event of a partition in order, one at a time and at least once. If it throws, the
    * event comes again.
    */
-  readonly webhook?: (event: WebhookEvent, source: Source<Context>) => unknown
+  readonly webhook?: (event: WebhookEvent<Uninferred<Committed>>, source: Source<Context>) => unknown
   /** Gets the errors of callbacks and of the configuration. Default: `console.error`. */
   readonly onError?: (error: unknown) => void
   /** A larger request gets status 413. Default 4 MiB. */

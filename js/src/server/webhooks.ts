@@ -1,9 +1,10 @@
 import type { ClosedBy } from '../stream/types.js'
+import type { AnyCommitted } from '../write/committed.js'
 import type { Exchange } from './callbacks.js'
 import { Lane, Run, within } from './webhook-runs.js'
 
 /** A webhook event. A newer server may send other types, which a callback should ignore. */
-export type WebhookEvent = {
+export type WebhookEvent<Committed = AnyCommitted> = {
   /** Events are ordered within a partition. */
   readonly partition: number
   /** Changes when the server's store has lost the partition. */
@@ -25,6 +26,16 @@ export type WebhookEvent = {
       /** The users who have edited it since its last event. */
       readonly actors: readonly string[]
     }
+  /** A mutation has committed. */
+  | (Committed & {
+      readonly type: 'committed'
+      /** Stays the same if an event that was set aside comes again with a new `seq`. */
+      readonly id: string
+      /** Missing for an anonymous user. */
+      readonly actor?: string
+      /** The event would exceed 256 KiB, and has only its input and the keys of its records. */
+      readonly truncated?: true
+    })
   /** A durable stream has ended. */
   | { readonly type: 'closed'; readonly stream: string; readonly closedBy: ClosedBy }
   /** Forget what this partition has reported. Events for its current state follow. */

@@ -139,6 +139,8 @@ type server struct {
 	url string
 	// refreshed has the claims that replace those of a user's first token, by the user's id.
 	refreshed sync.Map
+	// announced has the tag in the input of each committed event that has arrived.
+	announced sync.Map
 }
 
 // serve starts a node. Its tokens are the JSON of the claims.
@@ -159,6 +161,7 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 	n := app.NewNode(s.t, tidewire.Options{
 		Database: s.db, RowSecurity: decl.options, Logger: log, DrainWindow: time.Millisecond,
 		Limits:  tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000, ResultBytes: decl.resultBytes},
+		Webhook: s.receive,
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			var claims map[string]any

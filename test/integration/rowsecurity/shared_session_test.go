@@ -99,6 +99,14 @@ var sharedKinds = []sharedKind{
 		}
 		all.Wait()
 	}},
+	{name: "input", run: func(_ *testing.T, _ *database, _ *server, u *user) {
+		u.wantWrite("validated", object{"doc": 1}, ok)
+		u.wantWrite("validated", object{"doc": 0}, wire.CodeInputInvalid)
+	}},
+	{name: "committed", run: func(_ *testing.T, _ *database, s *server, u *user) {
+		u.wantWrite("announced", object{"id": 1, "tag": "1"}, ok)
+		s.awaitEvent("1")
+	}},
 	{name: "rowGuard", run: func(t *testing.T, _ *database, _ *server, u *user) {
 		if !u.publishes(1) || u.publishes(9) {
 			t.Error("the row guard does not follow the rows")
@@ -167,6 +175,7 @@ func sharedDeclarations() declarations {
 		channels: map[string]*tidewire.RowGuard{"page.{id}": guard},
 		more: func(n *tidewire.Node) {
 			check(n.Document("page.{id}", tidewire.DocumentOptions{Guard: tidewire.Public, Row: guard, Updates: "edits", Touch: "touched"}))
+			declareAnnouncing(n, "docs", "title")
 			for _, kind := range sharedKinds {
 				if kind.write != nil {
 					check(n.Mutation(tidewire.Mutation{Name: kind.name, Guard: tidewire.Public, Write: kind.write, Require: kind.require}))

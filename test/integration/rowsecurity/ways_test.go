@@ -126,6 +126,8 @@ var ways = []way{
 	{name: "may_hide", see: each(changes("may hide"))},
 	{name: "upsert over a partial index", see: each(changes("partial"))},
 	{name: "item of a list", see: each((*visitor).changesInList)},
+	{name: "mutation with a declared input", see: each((*visitor).writesByAlias)},
+	{name: "committed event", see: (*visitor).announces},
 	{name: "can", see: each((*visitor).mayRead)},
 	{name: "channel", see: each((*visitor).subscribes)},
 	{name: "stream", see: each(gets("/v1/durable-streams/doc.%d?offset=-1"))},
@@ -188,6 +190,7 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 			"as Tidewire": {SQL: []string{touchAll}},
 		},
 		more: func(n *tidewire.Node) {
+			declareAnnouncing(n, "docs", "touched")
 			check(n.Object("doc.{id}", tidewire.ObjectOptions{Guard: tidewire.Public, Row: guard}))
 			check(n.DurableStream("doc.{id}", tidewire.DurableStreamOptions{Guard: tidewire.Public, Row: guard}))
 			check(n.Document("doc.{id}", tidewire.DocumentOptions{Guard: tidewire.Public, Row: guard, Updates: "edits"}))
@@ -285,13 +288,13 @@ func (d *database) oracleOf(w way, rule string, claims object) (ids []int) {
 type visitor struct {
 	*user
 	url     string
-	node    *tidewire.Node
+	node    *server
 	results map[string]*result
 	want    map[string][]int // by way
 }
 
 func newVisitor(t *testing.T, s *server, n int) *visitor {
-	v := &visitor{user: s.user(n), url: s.url, node: s.Node, results: map[string]*result{}}
+	v := &visitor{user: s.user(n), url: s.url, node: s, results: map[string]*result{}}
 	for _, w := range ways {
 		input := object{}
 		if w.name == "search" {

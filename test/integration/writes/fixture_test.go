@@ -95,6 +95,7 @@ type world struct {
 	db   feed.Database
 	node *tidewire.Node
 
+	backend backend
 	singles map[string]string // the names of the oracle's mutations, by their definitions
 }
 
@@ -133,6 +134,7 @@ func newWorld(t testing.TB, kind string, through func(url string) string) *world
 func (w *world) newNode(log *slog.Logger) *tidewire.Node {
 	o := tidewire.Options{
 		Database: w.db, Logger: log, DrainWindow: time.Millisecond, Limits: tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000},
+		Webhook: w.backend.receive,
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: r.Header.Get("X-User")}}, nil

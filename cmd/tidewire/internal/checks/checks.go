@@ -67,6 +67,7 @@ var list = []check{
 	{run: (*examination).ruleTimes, needs: database},
 	{run: (*examination).blockedMutations, needs: database | node},
 	{run: (*examination).mutationStatements, needs: database | probe},
+	{run: (*examination).eventTable, needs: database | onPostgres, watched: true},
 	{run: (*examination).responses, needs: database},
 	{run: (*examination).mutationRisks, needs: database},
 	{run: (*examination).rowSecurity, needs: database | onPostgres | node, watched: true},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/tidewire/tidewire/internal/db/outbox"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
@@ -26,5 +27,21 @@ func (x *examination) webhooks(ctx context.Context) {
 		x.fail("WEBHOOKS_FAILING", "app.url",
 			fmt.Sprintf("webhooks: a test event is not acknowledged: %v", err),
 			fixApp(response.Status, otherwise))
+	}
+}
+
+// eventTable checks that the role can store the events of committed mutations.
+func (x *examination) eventTable(ctx context.Context) {
+	events := outbox.Of(x.db)
+	if events == nil || !x.cfg.HasCommitted() {
+		return
+	}
+	switch place, err := events.Locate(ctx); {
+	case err != nil:
+		x.failDatabase(err)
+	case place.Fix != "":
+		x.fail("WEBHOOKS_TABLE", "committed", "webhooks: the role may not create or use the tables for committed events", place.Fix)
+	default:
+		x.passed("webhooks: the database can store committed events")
 	}
 }

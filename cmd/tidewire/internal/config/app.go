@@ -31,9 +31,14 @@ func (c *Config) AsksApp() bool {
 		slices.ContainsFunc(c.Mutations, func(m Mutation) bool { return byApp(m.Guard) })
 }
 
+// HasCommitted reports whether any mutation has the webhook committed.
+func (c *Config) HasCommitted() bool {
+	return slices.ContainsFunc(c.Mutations, func(m Mutation) bool { return len(m.Webhooks) > 0 })
+}
+
 // HasWebhooks reports whether any webhook is declared.
 func (c *Config) HasWebhooks() bool {
-	return len(c.App.Webhooks) > 0 ||
+	return len(c.App.Webhooks) > 0 || c.HasCommitted() ||
 		slices.ContainsFunc(c.DurableStreams, func(s DurableStream) bool { return len(s.Webhooks) > 0 }) ||
 		slices.ContainsFunc(c.Documents, func(d Document) bool { return len(d.Webhooks) > 0 }) ||
 		slices.ContainsFunc(c.Channels, func(ch Channel) bool { return len(ch.Webhooks) > 0 })
@@ -94,6 +99,9 @@ func (c *Config) checkApp() error {
 	}
 	for i, m := range c.Mutations {
 		uses[fmt.Sprintf("mutations[%d].guard", i)] = m.Guard
+		if len(m.Webhooks) > 0 {
+			uses[fmt.Sprintf("mutations[%d].webhooks", i)] = ByApp
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(uses)) {
 		if strings.TrimSpace(uses[key]) == ByApp && (c.App.URL == "" || c.App.Secret == "") {

@@ -253,6 +253,10 @@ func (c *Config) checkMutations() error {
 			return refuse("call needs app.url, and app.secret or app.secret_env")
 		case m.Call != "" && (m.Entity != "" || m.Conflict != ""):
 			return refuse("a call has neither entity nor conflict: the backend performs the write")
+		case slices.ContainsFunc(m.Webhooks, func(name string) bool { return name != "committed" }):
+			return refuse("webhooks has %q, want committed", m.Webhooks)
+		case len(m.Webhooks) > 0 && m.Call != "":
+			return refuse("a call has no webhooks: the backend performs the write")
 		case m.Unfiltered && len(m.SQL) == 0:
 			return refuse("unfiltered needs sql: for other writes, set it on the entity")
 		case m.WithholdRows && len(m.SQL) == 0:

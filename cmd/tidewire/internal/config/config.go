@@ -200,7 +200,8 @@ type Mutation struct {
 	MayHide    []string       `koanf:"may_hide" yaml:"may_hide,omitempty"`
 	Steps      []Step         `koanf:"steps" yaml:"steps,omitempty"`
 
-	Input []inputConfig `koanf:"input" yaml:"input,omitempty"`
+	Input    []inputConfig `koanf:"input" yaml:"input,omitempty"`
+	Webhooks []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
 
 	WithholdRows bool `koanf:"withhold_rows" yaml:"withhold_rows,omitempty"`
 	RowSecurity  bool `koanf:"row_security" yaml:"row_security,omitempty"`

@@ -27,6 +27,7 @@ var suggestions = map[string][]string{
 	"documents.seed":           {ByApp},
 	"durable_streams.webhooks": {"closed"},
 	"mutations.input.type":     {"bool", "int", "number", "text", "uuid", "date", "timestamp", "timestamptz", "bytes"},
+	"mutations.webhooks":       {"committed"},
 	"log.format":               {"text", "json"},
 	"postgres.timestamps":      {"utc", "local"},
 	"mutations.conflict":       {lastWriteWins, ServerWins},

@@ -47,6 +47,7 @@ func (m Mutation) PlainWrites() (plain []Mutation) {
 			On: s.On, InsertOnly: s.InsertOnly, Update: s.Update, Increment: s.Increment, Delete: s.Delete,
 			Decrement: s.Decrement, Where: s.Where, MayHide: s.MayHide,
 		}
+		single.Webhooks = m.Webhooks
 		plain = append(plain, single.PlainWrites()...)
 	}
 	if len(m.Steps) > 0 {

@@ -71,7 +71,7 @@ func (d Declared) Rights() map[row.Name][]string {
 		switch e := d.entities[m.Entity]; {
 		case e.RowSecurity: // the client role writes; Tidewire locks the record to check its own rules
 			hasRules := e.Policy != nil || e.Visible+e.Write+e.Update+e.UpdateCheck+e.Delete != ""
-			if m.Insert == nil && (hasRules || m.Where != "" || m.Conflict == config.ServerWins) {
+			if m.Insert == nil && (hasRules || m.Where != "" || len(m.Webhooks) > 0 || m.Conflict == config.ServerWins) {
 				rights[table] = append(rights[table], "UPDATE")
 			}
 		case m.Insert != nil:
@@ -181,7 +181,7 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 	if err != nil {
 		return nil, fmt.Errorf("guard: %w", err)
 	}
-	declared := tidewire.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard, Input: m.Inputs()}
+	declared := tidewire.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard, Input: m.Inputs(), Webhooks: webhookTypes(m.Webhooks)}
 	require, err := requirementOf(ctx, db, catalog, m)
 	if err != nil {
 		return nil, err

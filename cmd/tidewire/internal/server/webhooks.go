@@ -67,6 +67,9 @@ func (d *Development) printWebhook(ctx context.Context, e tidewire.WebhookEvent)
 	if e.Stream != "" {
 		attrs = append(attrs, "stream", e.Stream, "closedBy", e.ClosedBy)
 	}
+	if e.Mutation != "" {
+		attrs = append(attrs, "mutation", e.Mutation, "id", e.ID)
+	}
 	if e.Actor != "" {
 		attrs = append(attrs, "actor", e.Actor)
 	}

@@ -53,7 +53,7 @@ func (t *typeModel) describedBy(file []byte) (bool, error) {
 // that the model uses.
 func (t *typeModel) existedIn(e edition) bool {
 	for _, m := range t.Mutations {
-		if len(m.Input) > 0 {
+		if len(m.Input)+len(m.Webhooks) > 0 {
 			return false
 		}
 		if e >= looseInputs && stepsOf(m, t.writes[m.Name]) != nil {

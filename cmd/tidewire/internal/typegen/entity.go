@@ -38,6 +38,8 @@ type typeModel struct {
 type entityType struct {
 	table *row.Table
 	shown []int
+	// columns are those of the entity, whether or not a query shows them. Nil means all.
+	columns []string
 	// temporary are the columns that may hold a temporary key, and unknown those that an optimistic
 	// insert leaves out.
 	temporary, unknown map[string]bool
@@ -99,7 +101,7 @@ func (t *typeModel) addEntities(ctx context.Context, db feed.Database) (*exposur
 			return nil, err
 		}
 		shown.AddEntity(e.Name, e.From, columns)
-		t.entities[e.Name] = &entityType{table: table, temporary: map[string]bool{}, unknown: map[string]bool{}}
+		t.entities[e.Name] = &entityType{table: table, columns: columns, temporary: map[string]bool{}, unknown: map[string]bool{}}
 	}
 	granted := map[string][]string{} // by query: what row-level security leaves of its columns
 	for _, q := range t.Queries {

@@ -130,6 +130,7 @@ func typescript(d *typeModel) ([]byte, error) {
 		d.writeMutation(&b, m)
 	}
 	d.writeMutationTypes(&b)
+	d.writeCommitted(&b)
 	for _, f := range familiesOf(d.cfg) {
 		d.writeFamily(&b, f)
 	}

@@ -1,10 +1,19 @@
 import type { ReactNode } from 'react'
 import { usePoll } from './api.js'
 import { Badge, Card, dateTime, duration, ListTable, number } from './parts.js'
-import type { ClusterNode, List, TraceEvent, WebhookStatus } from './types.js'
+import type { ClusterNode, CommittedStatus, List, TraceEvent, WebhookStatus } from './types.js'
 
 const ofWebhooks = (show: (status: WebhookStatus) => ReactNode) => (n: ClusterNode) =>
   n.webhooks ? show(n.webhooks) : '–'
+
+const ofCommitted = (show: (status: CommittedStatus) => ReactNode) => (n: ClusterNode) =>
+  n.committed ? show(n.committed) : '–'
+
+function committedState({ error, setAside, delayed, lastFailure }: CommittedStatus) {
+  if (error) return <Badge tone="critical">unavailable</Badge>
+  if (setAside || delayed) return <Badge tone="critical">delayed</Badge>
+  return lastFailure ? <Badge tone="warning">retrying</Badge> : <Badge tone="good">ok</Badge>
+}
 
 export function Nodes() {
   const nodes = usePoll<List<ClusterNode>>('nodes')
@@ -44,6 +53,22 @@ export function Nodes() {
               Delivered: ofWebhooks((w) => number(w.delivered)),
               Dropped: ofWebhooks((w) => number(w.dropped)),
               'Last error': ofWebhooks((w) => (w.lastErrorAt ? `${dateTime(w.lastErrorAt)}: ${w.lastError}` : '–')),
+            }}
+          />
+        </Card>
+      )}
+      {nodes.data?.items.some((n) => n.committed) && (
+        <Card title="Committed events">
+          <ListTable
+            list={nodes}
+            empty="No nodes."
+            columns={{
+              'Seen by': (n) => n.name,
+              State: ofCommitted(committedState),
+              Backlog: ofCommitted((c) => number(c.backlog)),
+              Oldest: ofCommitted((c) => (c.backlog ? duration(c.backlogSeconds * 1000) : '–')),
+              'Set aside': ofCommitted((c) => number(c.setAside)),
+              'Last error': ofCommitted((c) => c.error ?? c.lastFailure ?? '–'),
             }}
           />
         </Card>

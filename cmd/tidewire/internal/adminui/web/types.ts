@@ -120,6 +120,16 @@ export interface ClusterNode {
   results: number
   lagMs?: number
   webhooks?: WebhookStatus
+  committed?: CommittedStatus
+}
+
+export interface CommittedStatus {
+  backlog: number
+  backlogSeconds: number
+  setAside: number
+  delayed: boolean
+  error?: string
+  lastFailure?: string
 }
 
 export interface WebhookStatus {
