@@ -27,7 +27,7 @@ func (w *Write) subtracts(column string) bool {
 
 // checkSign rejects a decrement that would add to its column, or take nothing from it.
 func (w *Write) checkSign(c row.Column, amount row.Value) error {
-	if !w.subtracts(c.Name) {
+	if !w.subtracts(c.Name) || w.hasOwnMinimum(c.Name) {
 		return nil
 	}
 	zero, err := valueOf(c.Type, []byte("0"))
@@ -55,6 +55,9 @@ func (w *Write) isItemParam(param string) bool {
 
 // isOptional reports whether generated types let a client leave out a parameter.
 func (w *Write) isOptional(param string) bool {
+	if rule := w.ruleOf(param); rule != nil {
+		return rule.Optional
+	}
 	params := w.whole.Describe().Params
 	if w.isItemParam(param) {
 		params = params[slices.IndexFunc(params, func(p Param) bool { return p.Name == w.step.list() })].Items

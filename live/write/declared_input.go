@@ -3,8 +3,10 @@ package write
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/query"
@@ -17,6 +19,25 @@ type inputRules = attach.Point[inputs.Rules]
 
 // defaultedPrefix begins the marks in an [item] of the members that come from a default.
 const defaultedPrefix = "defaulted."
+
+// declaredInput returns the rules of the mutation that the write belongs to.
+func (w *Write) declaredInput() inputs.Rules { return exposure.ResponderOf(w.whole).Input }
+
+// ruleOf returns the rule for the value of a parameter, which may be part of an item, or nil.
+func (w *Write) ruleOf(param string) *inputs.Rule {
+	if w.isItemParam(param) {
+		param = w.step.list() + strings.TrimPrefix(param, itemParam)
+	}
+	return w.declaredInput().Find(param)
+}
+
+// hasOwnMinimum reports whether a range says how small the amount of a decrement may be. A maximum
+// alone does not allow negative amounts.
+func (w *Write) hasOwnMinimum(column string) bool {
+	value, _ := w.def.Decrement[column].(string)
+	rule := w.ruleOf(strings.TrimPrefix(value, "$"))
+	return rule != nil && rule.Range.Min != ""
+}
 
 // useDeclared gives a value to the optional inputs that the write cannot do without: NULL to those
 // of statements, and no items to a list.

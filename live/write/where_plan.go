@@ -68,7 +68,7 @@ func (m *matcher) serve(w *Write) {
 		if err != nil {
 			return question{}, catalogError(ctx, err)
 		}
-		return question{table: table, def: query.Definition{
+		return question{table: table, capacities: w.declaredInput().Capacities(), def: query.Definition{
 			Name: w.name, Entity: w.entity.Name, Where: m.condition, EntityVisible: w.entity.Visible, Columns: []string{},
 			Every: time.Hour, // Any interval makes $now the clock.
 		}}, nil

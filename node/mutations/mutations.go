@@ -217,6 +217,7 @@ func (ms *Mutations) Declare(m Mutation) error {
 		if m.Run, w, err = ms.write(m, require); err != nil {
 			return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
 		}
+		exposure.ResponderOf(w).Input = input
 	}
 	if m.Run == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: there is nothing to run", m.Name)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
@@ -89,6 +90,8 @@ type Responder struct {
 	HiddenByPolicy func(ctx context.Context) []string
 	// Budget bounds the records of the write's lists, in bytes. Zero means the default.
 	Budget int
+	// Input is what the mutation declares of its input.
+	Input inputs.Rules
 }
 
 // ResponderOf returns the slot of a declared write.

@@ -112,7 +112,8 @@ func TestCommittedEventsHaveOldAndNewRows(t *testing.T) {
 			{setNote, object{"id": 3}, change(marker(2, "a"), marker(2, "a"))},
 			{tidewire.Write{Steps: []tidewire.Step{twice}}, object{"ids": []int{3, 3, 3}}, change(marker(2, "a"), marker(5, "a"))},
 			{tidewire.Write{Steps: []tidewire.Step{twice}}, object{"ids": []int{}}, "records:[]"},
-			{tidewire.Write{Entity: "marker", Delete: true}, object{"id": 3}, change(marker(5, "a"), "null")},
+			{tidewire.Write{Entity: "marker", Where: "id > 1", Decrement: object{"seen": 1}}, nil, change(marker(5, "a"), marker(4, "a"))},
+			{tidewire.Write{Entity: "marker", Delete: true}, object{"id": 3}, change(marker(4, "a"), "null")},
 			{
 				tidewire.Write{Steps: []tidewire.Step{{Entity: "member", Key: object{"org_id": 1, "user_id": "bob"}, Delete: true}}},
 				nil, "input:{},records:[{of:member,id:[1,bob],old:{org_id:1,role:member,user_id:bob},row:null}]",
@@ -125,6 +126,37 @@ func TestCommittedEventsHaveOldAndNewRows(t *testing.T) {
 			w.wantVerdict("ann", w.announce(c.def), c.input, "ok")
 			w.wantEvent(c.want)
 		}
+	})
+}
+
+func TestEventOfALongListHasEachRowAsTheDatabaseDoes(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		app.Run(t, w.node.Run)
+		name := w.announce(tidewire.Write{Steps: []tidewire.Step{{
+			Entity: "marker", Each: "$all", On: markRead.On,
+			Upsert: object{"ticket_id": "$item", "user_id": "$actor.id"}, Increment: object{"seen": 1},
+		}}})
+		tickets := []int{10, 11, 11, 10}
+		for n := range 260 {
+			tickets = append(tickets, 10+n)
+		}
+		w.wantVerdict("ann", name, object{"all": tickets}, "ok")
+		var got []string
+		for _, r := range w.nextEvent().Records {
+			var row struct{ Seen int }
+			check(json.Unmarshal(r.Row, &row))
+			got = append(got, fmt.Sprintf("%s, '%s', %d", r.ID, r.Old, row.Seen))
+		}
+		w.want("SELECT id, 'null', seen FROM markers WHERE id > 2 ORDER BY id", strings.Join(got, "; "))
+	})
+}
+
+func TestEventHasTheRowThatAWriteHides(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		check(w.node.Entity(tidewire.Entity{Name: "unnoted", From: "markers", Visible: "note IS NULL", Columns: []string{"id", "note"}, RowSecurity: w.kind == onPolicies}))
+		app.Run(t, w.node.Run)
+		w.wantVerdict("ann", w.announce(tidewire.Write{Entity: "unnoted", Update: object{"note": "a"}, MayHide: []string{"note"}}), object{"id": 1}, "ok")
+		w.wantEvent("old:{id:1,note:null},row:{id:1,note:a}")
 	})
 }
 
@@ -260,6 +292,7 @@ func TestCommittedAddsAtMostOneRoundTrip(t *testing.T) {
 				{"delete", "", tidewire.Write{Entity: "marker", Delete: true}, byKey},
 				{"upsert", "", markRead, func() object { return object{"ticket": -next, "user": "ann", "seen": 1} }},
 				{"steps", "", openTicket, func() object { return object{"org": 1, "items": texts("a", "b", "c")} }},
+				{"where", "", tidewire.Write{Entity: "marker", Where: "id > $id", Update: update.Update}, func() object { return object{"id": 190} }},
 				{"sql", "", tidewire.Write{SQL: []string{"DELETE FROM markers WHERE id = $id"}}, byKey},
 			} {
 				without := count(tidewire.Mutation{Write: &c.def, Require: c.require}, c.input)

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -77,5 +78,28 @@ func TestStatementsAndConditionsGetDeclaredInputs(t *testing.T) {
 		w.wantVerdict("ann", name, object{"low": "9"}, "ok")
 		w.wantVerdict("ann", name, object{"low": 10, "high": 9}, "WRITE_FORBIDDEN")
 		w.want("SELECT seen, note FROM markers WHERE id = 1", "9, NULL")
+	})
+}
+
+func TestDeclaredInputsBoundAmountsAndWhere(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		take := func(in tidewire.Input) string {
+			in.Name = "all.n"
+			step := tidewire.Step{Entity: "marker", Each: "$all", Key: object{"id": 1}, Decrement: object{"seen": "$item.n"}}
+			return w.declareWhole(tidewire.Mutation{Write: &tidewire.Write{Steps: []tidewire.Step{step}}, Input: []tidewire.Input{in}})
+		}
+		omitted, negative := object{"all": []object{{}}}, object{"all": []object{{"n": -5}}}
+		w.wantVerdict("ann", take(tidewire.Input{}), omitted, "INPUT_INVALID")
+		w.wantVerdict("ann", take(tidewire.Input{Optional: true}), omitted, "ok")
+		w.wantVerdict("ann", take(tidewire.Input{Default: 2}), omitted, "ok")
+		w.wantVerdict("ann", take(tidewire.Input{Range: tidewire.Bounds{Max: 9}}), negative, "INPUT_INVALID at 0.0")
+		w.wantVerdict("ann", take(tidewire.Input{Range: tidewire.Bounds{Min: -5}}), negative, "ok")
+
+		many := w.declareWhole(tidewire.Mutation{
+			Write: &tidewire.Write{Entity: "marker", Where: "id IN $ids", Update: object{"note": "a"}},
+			Input: []tidewire.Input{{Name: "ids", List: true, Max: 100}},
+		})
+		w.wantVerdict("ann", many, object{"ids": slices.Repeat([]int{1}, 100)}, "ok")
+		w.want("SELECT seen, note FROM markers WHERE id = 1", "4, 'a'")
 	})
 }
