@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// notesWith returns a configuration with some mutations, and a backend that is never called.
-func notesWith(t *testing.T, mutations string) string {
+// configWithMutations returns a file with notes, and a backend that is never called.
+func configWithMutations(t *testing.T, mutations string) string {
 	path, _ := sqliteFile(t, "CREATE TABLE notes (id INTEGER PRIMARY KEY, title TEXT, kind TEXT NOT NULL, secret TEXT)")
 	return writeConfig(t, openConfig+"database: sqlite:"+path+`
 app: {url: "http://127.0.0.1:1", secret: a-secret-of-more-than-thirty-two-bytes}
@@ -17,7 +17,7 @@ mutations:
 
 func TestDeclaredInputsNarrowTheGeneratedTypes(t *testing.T) {
 	t.Parallel()
-	out := mustRun(t, "types", "-c", notesWith(t, `
+	out := mustRun(t, "types", "-c", configWithMutations(t, `
 - name: add
   entity: note
   insert: {title: $title, kind: $kind}
@@ -53,7 +53,7 @@ func TestInputsThatDoNotFitTheirWriteAreRejected(t *testing.T) {
 		list + "input: [{name: all.title}]":              "does not use it",
 		list + "input: [{name: all, max: 3}]":            "add list: true",
 	} {
-		_, _, err := tw(t, nil, "types", "-c", notesWith(t, "- {name: m, guard: public, "+mutation+"}"))
+		_, _, err := tw(t, nil, "types", "-c", configWithMutations(t, "- {name: m, guard: public, "+mutation+"}"))
 		wantInText(t, fmt.Sprint(err), want)
 	}
 }

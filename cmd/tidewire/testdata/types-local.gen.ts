@@ -64,6 +64,8 @@ export const move = defineMutation<tw.DeclaredInput<MutationTypes, 'move', { sta
 
 export const setMeta = defineMutation<{ id: number | string; meta?: tw.JsonInput | null }, null, Entities>('setMeta', { write: { of: 'issue', key: ['id'], update: { meta: '$meta' } } })
 
+export const close = defineMutation<tw.DeclaredInput<MutationTypes, 'close', { state?: 'done'; title: string }>, tw.DeclaredResult<MutationTypes, 'close', ReadonlyArray<{ readonly id: number }>>, Entities>('close', { input: [{"name":"title","type":"text","length":{"min":"1"}},{"name":"state","default":"done","in":["done"]}] })
+
 export const annotate = defineMutation<tw.DeclaredInput<MutationTypes, 'annotate', { title: string; meta: string | tw.JsonObject; org: number | string }>, tw.DeclaredResult<MutationTypes, 'annotate', null>, Entities>('annotate')
 
 export const checkout = defineMutation<tw.DeclaredInput<MutationTypes, 'checkout'>, tw.DeclaredResult<MutationTypes, 'checkout'>, Entities>('checkout')
@@ -78,6 +80,11 @@ export interface Calls {
   readonly checkout: typeof checkout
   readonly 'send-mail': typeof sendMail
 }
+
+/** The events of the webhook `committed`, for `handler<Context, Calls, Committed>`. */
+export type Committed =
+  | tw.CommittedRecords<'setMeta', typeof setMeta, tw.CommittedRecord<'issue', number, { readonly id: number; readonly number: number; readonly title: string; readonly state: 'open' | 'done'; readonly org: number | null; readonly secret: string | null; readonly meta: unknown }>>
+  | tw.CommittedResult<'close', typeof close>
 
 export const replyStream = defineStream('reply.{issue}.{run}')
 
