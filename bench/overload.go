@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// chatOverload finds the rate of the mix that a server sustains, and offers twice that for a minute.
+// chatOverload finds the rate of the mix that a server sustains, and offers twice that for a
+// minute.
 func chatOverload(ctx context.Context, _ []target) error {
 	clients := cmp.Or(*clientCount, 1600)
 	var rows []string

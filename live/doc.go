@@ -56,6 +56,9 @@
 // result that all of them share ([Stats.Shared]). The rules of includes are applied to that result
 // for each actor, in memory. Entries take inner rows from each other, in place of reading them.
 //
+// Of most rules, an entry keeps only the inner rows that name its actor. The others are hidden
+// includes of the rows that they decide, so their number follows the results and not the tenant.
+//
 // An entry of a query with group or values adds and removes changed rows from its totals. Where the
 // feed sends only the key of an old row, an index of the table that all entries share restores the
 // rest, within a memory bound. Loading it takes one snapshot beside those of [Options.Reads], which
@@ -110,6 +113,9 @@
 // they follow the database without the feed: each at most twice in StaleAfter, and at most 2,000 of
 // them in that time. An entry is current again once the feed has caught up, and the entry shows
 // what it has received.
+//
+// If the engine itself is too slow for its feed ([Stats.Overloaded]), entries are stale but go on
+// following the feed. Only those that may have lost access are read, and Acquire waits.
 //
 // # Catching up
 //
