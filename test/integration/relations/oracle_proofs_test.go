@@ -24,6 +24,11 @@ func TestEachFrameIsAStateUnderProofs(t *testing.T) {
 		}
 		tr.prepare(tn.queries)
 		tr.begin()
+		retractions := tn.retractions()
+		tr.obstruction = tr.delayWorkers
+		for range 3 {
+			tr.round(5, retractions)
+		}
 		for range min(rounds, 16) {
 			tr.obstruction = pick(tr.Rand, tr.obstruct, tr.delayFeed, tr.delayWorkers, tr.e.holdReads)
 			tr.round(pick(tr.Rand, 3, 6), tn.transaction)

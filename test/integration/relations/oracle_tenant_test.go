@@ -130,6 +130,23 @@ func (tn *tenant) transaction() string {
 	return strings.Join(statements, "; ")
 }
 
+// retractions returns a source of transactions in which person 4 posts, and then joins or leaves
+// the first project while the post is deleted. Deciding a post by later proofs shows no state.
+func (tn *tenant) retractions() func() string {
+	step := 0
+	return func() string {
+		step++
+		if step%2 == 1 {
+			return tn.post(1, 4, 1)
+		}
+		access := "DELETE FROM member WHERE person_id = 4"
+		if step%4 == 2 {
+			access = tn.append("member", "project_id", 1, "person_id", 4, "points", 1)
+		}
+		return fmt.Sprint(access, "; DELETE FROM comment WHERE id = ", tn.last["comment"])
+	}
+}
+
 func (tn *tenant) changePerson() []string {
 	join := func() string {
 		return tn.append("member", "project_id", tn.lowID(3), "person_id", tn.person, "points", tn.IntN(6))
