@@ -64,8 +64,12 @@ func (d *dependent) awaitFetchLocked(j job) bool {
 	f.needed = f.found
 	f.found = nil
 	d.requestFetchLocked()
-	if f.timer == nil && en.plan.restricted {
+	switch {
+	case !en.plan.restricted:
+	case f.timer == nil:
 		f.timer = time.AfterFunc(timing.RevokeAfter.Duration(), d.checkWaitingJobs)
+	case f.rounds == 1: // The timer of an earlier wait would cut this one short.
+		f.timer.Reset(timing.RevokeAfter.Duration())
 	}
 	return true
 }

@@ -53,7 +53,7 @@ func (l *Lease) Access(undeleted []row.Value) *Access {
 func (t *Tree) Revoke(rows []row.Row, access *Access, changed map[RowID]row.Row) {
 	access.revoking.Lock()
 	defer access.revoking.Unlock()
-	v := revoker{access: access, changed: changed, revocations: map[[2]*query.Sets]*query.Revocation{}}
+	v := revoker{rules: &t.Rules, access: access, changed: changed, revocations: map[[2]*query.Sets]*query.Revocation{}}
 	for _, n := range shownIncludes(t.query) {
 		var groups []*Group
 		for _, r := range rows {
@@ -68,6 +68,7 @@ func (t *Tree) Revoke(rows []row.Row, access *Access, changed map[RowID]row.Row)
 }
 
 type revoker struct {
+	rules       *Rules
 	access      *Access
 	changed     map[RowID]row.Row
 	revocations map[[2]*query.Sets]*query.Revocation // by the sets before and now
@@ -129,10 +130,10 @@ func (v *revoker) remainder(n *nested, g *Group, siblings []*Group) (rows []*mem
 	switch {
 	case plans.Of(n).Inherited:
 		denied = func(m *member) bool { return movedAway(n, m.row, v.latest(n, m), siblings) }
-	case plans.Of(n).Checked != nil: // Only the viewers know whether they may see the new version.
+	case plans.Of(n).Checked != nil:
 		denied = func(m *member) bool {
 			latest := v.latest(n, m)
-			return latest != nil && plans.Of(n).Checked.Differs(m.row, latest)
+			return latest != nil && plans.Of(n).Checked.Differs(m.row, latest) && !v.rules.allowsUpdate(n, m, latest)
 		}
 	case !plans.Of(n.Query).Restricted || g.scope == nil:
 		return nil, total, false

@@ -1,6 +1,7 @@
 package nest
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -61,6 +62,21 @@ func (rules *Rules) decide(n *nested, r row.Row, holder *query.Query, groups Rel
 		return Unproved
 	}
 	return Lacking
+}
+
+// allowsUpdate reports whether the actor may certainly see a later version of a related row. That
+// is unknown if the version leads to other proofs, and in a shared result, which has no actor.
+func (rules *Rules) allowsUpdate(n *nested, m *member, latest row.Row) bool {
+	if rules.Later == nil || rules.Later[n.Index] == nil || plans.Of(n).CheckedByLinks {
+		return false
+	}
+	differs := func(column int) bool { return m.row[column] != latest[column] }
+	for _, lower := range n.Query.Nested {
+		if proofOf(lower) != nil && slices.ContainsFunc(lower.Parent, differs) {
+			return false
+		}
+	}
+	return rules.decide(n, latest, n.Query, m.below) == Whole
 }
 
 func proofOf(n *nested) *plans.Proof[nested] { return plans.Of(n).Proof }

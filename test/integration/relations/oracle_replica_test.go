@@ -48,7 +48,7 @@ func (r replica) apply(qid string, f live.Frame) (replica, error) {
 	for _, op := range frame.Ops {
 		if op.Edit != nil {
 			var err error
-			if op.Put, err = next.edited(string(op.Edit), op.Change); err != nil {
+			if op.Put, err = r.edited(string(op.Edit), op.Change); err != nil {
 				return r, fmt.Errorf("%w: %s", err, f.Payload)
 			}
 		}

@@ -230,6 +230,22 @@ func TestProofRevokesAheadOfASlowFetch(t *testing.T) {
 	})
 }
 
+func TestIncludeThatStaysVisibleSurvivesASlowFetch(t *testing.T) {
+	withTenants(t, func(t *testing.T, b *board) {
+		b.db.exec("INSERT INTO joined VALUES (2, 2, 0)")
+		channel := map[string]query.Include{"channel": {One: "channel", By: "channel_id", Columns: []string{"private"}}}
+		check(t, b.DeclareOver("joined", query.Definition{Name: "mine", Entity: "joined", Include: channel}, nil))
+		en := b.open("mine", "", 2)
+		b.holdReads()
+		b.db.exec(`INSERT INTO joined VALUES (3, 2, 0);
+			UPDATE channel SET private = 1 WHERE id = 1; UPDATE channel SET company = 2 WHERE id = 2`)
+		testenv.Eventually(t, "the hidden channel", func() bool { return strings.Contains(brief(en), "channel:null") })
+		if strings.Count(brief(en), "channel:null") != 1 {
+			t.Errorf("the member has lost the private channel: %s", brief(en))
+		}
+	})
+}
+
 func TestProofWithTooManyRowsFallsBack(t *testing.T) {
 	withTenants(t, func(t *testing.T, b *board) {
 		messages, inbox := b.open("messages", "", 2), b.open("inbox", "", 2)
