@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // notesWith returns the path of a configuration with one mutation.
@@ -43,7 +45,7 @@ func TestDoctorExplainsMistakesInWhereMayHideAndDecrement(t *testing.T) {
 		{"steps: [{" + remove + "key: {id: 1}, may_miss: true}]", "only a step with where"},
 		{"steps: [{" + remove + "where: n = $n, name: a}, {" + remove + "key: {id: $step.a.id}}]", "any number of rows"},
 		{"entity: note, update: {gone: $now.ms}", "add may_hide: [gone]"},
-		{"entity: note, update: {n: 0}", "n fails the rule write"},
+		{"entity: note, update: {n: 0}", "n fails the rule for its new row"},
 		{"entity: note, update: {owner: $to}, may_hide: [owner]", "limit that column in the entity's update_check"},
 		{"entity: note, update: {gone: 1}, may_hide: [id]", "id is the key"},
 		{"entity: note, update: {gone: 1}, may_hide: [lost]", `no column "lost"`},
@@ -70,4 +72,31 @@ func TestTypesOfWhereAndDecrement(t *testing.T) {
       {name: b, entity: loose, where: n = $step.a.id AND owner = $actor.id, delete: true}]`))
 	wantInText(t, out, "readonly b: { readonly count: number }")
 	wantInText(t, out, `"param":"step.a.id"`)
+}
+
+func TestStrictCheckFailsForAnUnboundedWhereAndAForbiddenWrite(t *testing.T) {
+	t.Parallel()
+	for mutation, code := range map[string]string{"where: n = 1, delete: true": "WHERE_UNBOUNDED", "update: {gone: $now}": "WRITE_ALWAYS_FORBIDDEN"} {
+		out, problems, err := tw(t, nil, "check", "--strict", "-c", notesWith(t, "entity: note, "+mutation))
+		if err == nil || !strings.Contains(out+problems, code) {
+			t.Errorf("%s: check says %s%s and %v, want %s", mutation, out, problems, err, code)
+		}
+	}
+	mustRun(t, "check", "--strict", "-c", notesWith(t, "entity: note, where: id <= $upTo, update: {gone: $now}, may_hide: [gone]"))
+}
+
+func TestDoctorAdvisesMovingTheTrashOutOfAPolicy(t *testing.T) {
+	t.Parallel()
+	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE notes (id int PRIMARY KEY, owner text, gone timestamptz, state int);
+		ALTER TABLE notes ENABLE ROW LEVEL SECURITY;
+		CREATE POLICY own ON notes USING (owner = current_setting('app.user_id') AND gone IS NULL AND state < 5) WITH CHECK (true)`)
+	role := "client_of_" + db.role
+	db.super("CREATE ROLE " + role + "; GRANT ALL ON notes TO " + role + "; GRANT " + role + " TO " + db.role)
+	out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, openConfig+"database: "+db.url+`
+postgres: {row_security: {role: `+role+`, settings: {app.user_id: sub}}}
+entities: [{name: note, from: notes, row_security: true}]
+mutations:
+  - {name: trash, entity: note, update: {gone: $now, state: 1}, may_hide: [gone], guard: public}
+  - {name: close, entity: note, update: {state: 5}, guard: public}`))
+	wantInText(t, out, "move the test of gone from the policy", "move the test of state from the policy")
 }

@@ -293,6 +293,7 @@ func (c *compiler) compile() error {
 	c.finishAdmission(parts)
 	q.guard(access, rest)
 	q.where = conjunction(parts)
+	q.sparse = q.sparse || c.security().Sparse
 	plans.Of(q).Uses = q.uses
 	plans.Of(q).Excludes = q.excludes
 	if err := c.includes(def.Include); err != nil {

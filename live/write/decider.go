@@ -39,6 +39,8 @@ type question struct {
 	command survey.Command
 	// policy is the function that is asked about that row, or nil.
 	policy live.Policy
+	// sparse means that statements name only the columns that they need, and so outlast migrations.
+	sparse bool
 	// admits is the view whose admission def is compiled to, or nil.
 	admits *exposure.View
 }
@@ -116,6 +118,7 @@ func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalo
 
 // describing returns a catalog that describes each table once.
 func (dq *declaredQuestion) describing(ctx context.Context, db feed.Database, c query.Catalog) query.Catalog {
+	plans.Of(&c).Sparse = dq.sparse
 	c.Table = func(name row.Name) (*row.Table, error) {
 		if t, found := dq.tables.Load(name); found {
 			return t.(*row.Table), nil
@@ -220,6 +223,7 @@ func (dq *declaredQuestion) viewOf(ctx context.Context, actor json.RawMessage) (
 func (dq *declaredQuestion) under(view secure.View, declared query.Catalog) (_ *decision, err error) {
 	made := &decision{question: dq.question, view: view}
 	def, catalog := dq.def, view.Catalog(declared, dq.source.Entities())
+	plans.Of(&catalog).Sparse = dq.sparse
 	plans.Of(&catalog).WholeRows = dq.policy != nil
 	if dq.admits != nil {
 		dq.requestAdmission(&catalog)

@@ -2,7 +2,6 @@ package write
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -117,27 +116,9 @@ func (r *run) requireVisible(ctx context.Context, amounts []set, known row.Row, 
 	return masked, err
 }
 
-// alwaysForbidden describes the rules that the write's own constants contradict.
-func (w *Write) alwaysForbidden(p *plan) (mistakes []string) {
-	if columns := w.contradicted(p, p.alone.visible); columns != "" && w.def.Update != nil && !w.updatesForUpsert() {
-		mistakes = append(mistakes, fmt.Sprintf("it is always forbidden, because the new row fails visible: to let it hide the row, add may_hide: [%s]", columns))
-	} else if columns != "" {
-		mistakes = append(mistakes, "it is always forbidden, because its value of "+columns+" fails visible: change the value or the rule")
-	}
-	if columns := w.contradicted(p, p.alone.newRule); columns != "" {
-		key, _ := w.resultRule()
-		mistakes = append(mistakes, fmt.Sprintf("it is always forbidden, because its value of %s fails the rule %s, which also judges the new row: "+
-			"change the value, or give the new row a rule of its own with insert or update_check", columns, key))
-	}
-	return mistakes
-}
-
 // contradicted names the columns whose declared values make a condition fail for any row and actor,
-// or returns "". The condition may be nil.
+// or returns "".
 func (w *Write) contradicted(p *plan, condition *query.Query) string {
-	if condition == nil {
-		return ""
-	}
 	var names []string
 	for _, s := range p.sets {
 		c := p.table.Columns[s.column]

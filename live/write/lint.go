@@ -37,7 +37,7 @@ func (w *Write) Lint() (mistakes []string) {
 			mistakes = append(mistakes, "column "+name+" gets $uuid from the client: for a server-generated id, use $new.uuid")
 		}
 	}
-	return slices.Concat(mistakes, w.alwaysForbidden(p), w.lintWhere())
+	return mistakes
 }
 
 // ofParts collects the warnings of the writes of all steps, each once and with its place.

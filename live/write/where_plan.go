@@ -68,7 +68,7 @@ func (m *matcher) serve(w *Write) {
 		if err != nil {
 			return question{}, catalogError(ctx, err)
 		}
-		return question{table: table, capacities: w.declaredInput().Capacities(), def: query.Definition{
+		return question{table: table, sparse: true, capacities: w.declaredInput().Capacities(), def: query.Definition{
 			Name: w.name, Entity: w.entity.Name, Where: m.condition, EntityVisible: w.entity.Visible, Columns: []string{},
 			Every: time.Hour, // Any interval makes $now the clock.
 		}}, nil
@@ -215,15 +215,4 @@ func (m *matcher) nameReferences(n *query.PredicateNode) {
 	for _, arg := range n.Args {
 		m.nameReferences(arg)
 	}
-}
-
-// lintWhere warns of a write that removes whatever matches when it arrives.
-func (w *Write) lintWhere() []string {
-	if w.def.Where == "" || !w.def.Delete && len(w.def.MayHide) == 0 {
-		return nil
-	}
-	if c := w.step.where.compiled.Load(); c == nil || len(c.InputParams()) > 0 {
-		return nil
-	}
-	return []string{"its where has no input, so a write that was queued offline also removes rows that the user has never seen: add a bound, as in id <= $upTo"}
 }

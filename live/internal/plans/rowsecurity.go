@@ -27,6 +27,8 @@ type Catalog struct {
 	Role string
 	// WholeRows makes these statements select all columns, and not only those that the query reads.
 	WholeRows bool
+	// Sparse makes any statement select only the columns that the query reads.
+	Sparse bool
 	// Granted has, by entity, the columns that a query may filter, sort and join by.
 	Granted map[string][]string
 	// Uses, if not nil, is called with each entity that a subquery, an include or sql reads.

@@ -157,3 +157,12 @@ func TestWhereOverManyRowsTakesAtMostTwiceTheRoundTripsOfOne(t *testing.T) {
 		}
 	})
 }
+
+func TestWhereFollowsAMigration(t *testing.T) {
+	onEach(t, func(_ *testing.T, w *world) {
+		name := w.declare(tidewire.Write{Entity: "marker", Where: "id <= $upTo", Increment: object{"seen": 1}})
+		w.wantCount("ann", name, object{"upTo": 9}, 1)
+		w.exec("ALTER TABLE markers DROP COLUMN note")
+		w.wantCount("ann", name, object{"upTo": 9}, 1)
+	})
+}

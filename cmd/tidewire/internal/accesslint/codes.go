@@ -16,6 +16,12 @@ const (
 	CodeWider        = "WRITE_WIDER_THAN_QUERIES"
 )
 
+// These codes mean that a write does not do what it is meant to.
+const (
+	CodeForbidden = "WRITE_ALWAYS_FORBIDDEN"
+	CodeUnbounded = "WHERE_UNBOUNDED"
+)
+
 // These codes are risks that may be intended.
 const (
 	CodeProbe       = "HIDDEN_DATA_PROBE"

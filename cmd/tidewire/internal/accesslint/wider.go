@@ -147,7 +147,7 @@ func widerRows(m config.Mutation, e config.Entity, views []view) []finding.Findi
 	if m.Delete {
 		rule = e.Delete
 	}
-	hasRule := cmp.Or(rule, e.Write, m.Require, e.ImportedPolicies) != "" || e.RowSecurity
+	hasRule := cmp.Or(rule, e.Write, m.Require, e.ImportedPolicies) != "" || e.RowSecurity || slices.ContainsFunc(conditionOf(m.Where), isActor)
 	if len(m.Insert) > 0 || hasRule || slices.ContainsFunc(views, func(v view) bool { return v.restriction(e, m) == "" }) {
 		return nil
 	}

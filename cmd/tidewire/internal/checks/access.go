@@ -13,13 +13,14 @@ func (x *examination) access(context.Context) {
 	x.found(accesslint.Check(x.cfg)...)
 	x.found(accesslint.Unruled(x.cfg)...)
 	x.found(accesslint.Wider(x.cfg)...)
+	x.found(accesslint.Mistaken(x.cfg)...)
 	x.found(accesslint.Advise(x.cfg)...)
 }
 
 // OpensAccess reports whether a finding fails `tidewire check --strict`.
 func OpensAccess(f finding.Finding) bool {
 	switch f.Code {
-	case accesslint.CodeEscalation, accesslint.CodeReference, accesslint.CodeUnruled,
+	case accesslint.CodeEscalation, accesslint.CodeReference, accesslint.CodeUnruled, accesslint.CodeForbidden, accesslint.CodeUnbounded,
 		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, server.CodeKeyUnknown:
 		return true
 	}

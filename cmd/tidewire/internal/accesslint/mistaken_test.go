@@ -1,0 +1,45 @@
+package accesslint_test
+
+import (
+	"testing"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+)
+
+func TestWriteThatItsOwnRuleAlwaysForbids(t *testing.T) {
+	for _, c := range []struct {
+		visible   string
+		value     any
+		forbidden bool
+	}{
+		{"a = $actor.id AND x IS NULL", "$now", true},
+		{"a = $actor.id OR x IS NULL", "$now", false},
+		{"x IS NULL", "$input", false},
+		{"x IS NULL", nil, false},
+		{"x = $actor.id", nil, true},
+		{"NOT x", true, true},
+		{"NOT (x OR y)", 0, false},
+		{"x IS NOT TRUE", nil, false},
+		{"x IS NOT TRUE", true, true},
+		{"x <> 'gone'", "gone", true},
+		{"x IN ('open', 'done')", "gone", true},
+		{"x IN ('open', y)", "gone", false},
+		{"x = 'Open'", "open", false},
+		{"x > 5", 1, true},
+		{"x <= $now", "$now", false},
+	} {
+		values := map[string]any{"x": c.value}
+		found := accesslint.Mistaken(config.Config{
+			Entities: []config.Entity{{Name: "e", Visible: c.visible}},
+			Mutations: []config.Mutation{
+				{Name: "sets", Entity: "e", Update: values},
+				{Name: "hides", Entity: "e", Update: values, MayHide: []string{"x"}},
+				{Name: "adds", Steps: []config.Step{{Entity: "e", Increment: values}, {Entity: "e", Decrement: values}}},
+			},
+		})
+		if len(found) > 1 || (len(found) == 1) != c.forbidden {
+			t.Errorf("%s with %v: %v, want a warning: %t", c.visible, c.value, found, c.forbidden)
+		}
+	}
+}
