@@ -157,3 +157,34 @@ func TestListBeyondItsBudgetChangesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestListOfUnreadableRowsGetsItsGeneratedKeys(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPolicies, nil)
+	for table, key := range map[string]string{"random": "uuid DEFAULT gen_random_uuid()", "numbered": "int GENERATED ALWAYS AS IDENTITY"} {
+		w.exec(fmt.Sprintf(`CREATE TABLE %[1]s (id %[2]s PRIMARY KEY, n int); GRANT ALL ON %[1]s TO app_user; ALTER TABLE %[1]s ENABLE ROW LEVEL SECURITY;
+			CREATE POLICY rows ON %[1]s USING (n < 3) WITH CHECK (true)`, table, key))
+	}
+	for _, table := range []string{"random", "numbered"} {
+		check(w.node.Entity(tidewire.Entity{Name: table, From: table, RowSecurity: true, Writable: []string{"n"}}))
+		add := w.declare(steps(tidewire.Step{Entity: table, Each: "$all", Insert: object{"n": "$item"}}))
+		var ids []string
+		for _, record := range w.wantVerdict("ann", add, object{"all": numbers(0, 20)}, "ok").Records {
+			ids = append(ids, literal(fmt.Sprint(record.ID)))
+		}
+		w.want("SELECT id::text FROM "+table+" ORDER BY n", strings.Join(ids, "; "))
+	}
+}
+
+func TestListFiresTriggersOnceAndNeverForAForbiddenItem(t *testing.T) {
+	onPostgreSQL(t, func(_ *testing.T, w *world, _ *testenv.Meter) {
+		w.addCards(6)
+		w.exec(`UPDATE cards SET frozen = 1 WHERE id = 6; CREATE SEQUENCE fired;
+			CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN PERFORM nextval('fired'); RETURN NULL; END $$;
+			CREATE TRIGGER fire AFTER UPDATE ON cards FOR EACH ROW WHEN (NEW.id > 4) EXECUTE FUNCTION fire()`)
+		thaw := w.declare(steps(tidewire.Step{Entity: "card", Each: "$ids", Key: object{"id": "$item"}, Update: object{"frozen": 0}}))
+		w.wantVerdict("ann", thaw, object{"ids": numbers(1, 5)}, "ok")
+		w.wantVerdict("ann", thaw, object{"ids": []int{1, 2, 6}}, "WRITE_FORBIDDEN at 0.2")
+		w.want("SELECT nextval('fired')", "2")
+	})
+}
