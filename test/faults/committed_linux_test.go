@@ -113,6 +113,7 @@ entities: [{name: order, from: orders}]
 mutations: [{name: order, entity: order, insert: {id: $id}, webhooks: [committed], guard: public}]
 `, database, listener.URL, i)))
 			nodes[i].start()
+			defer nodes[i].signal(syscall.SIGKILL)
 		}
 		order := func(node, id int) { testenv.Eventually(t, "an answer", func() bool { return nodes[node%3].order(id) }) }
 		expireLease := func() { db.Exec("UPDATE " + events + "_lease SET expires = 1") }

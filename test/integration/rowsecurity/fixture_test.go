@@ -120,7 +120,8 @@ type declarations struct {
 	channels map[string]*tidewire.RowGuard // by pattern
 	more     func(*tidewire.Node)          // declares anything else
 
-	resultBytes int // zero means the default
+	resultBytes int  // zero means the default
+	webhooks    bool // the node has a receiver
 }
 
 func secured(table string, writable ...string) tidewire.Entity {
@@ -158,10 +159,14 @@ func serve(t testing.TB, o postgres.Options, decl declarations) *server {
 
 // declare returns a node that does not run.
 func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
+	var receiver func(context.Context, tidewire.WebhookBatch) error
+	if decl.webhooks {
+		receiver = s.receive
+	}
 	n := app.NewNode(s.t, tidewire.Options{
 		Database: s.db, RowSecurity: decl.options, Logger: log, DrainWindow: time.Millisecond,
 		Limits:  tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000, ResultBytes: decl.resultBytes},
-		Webhook: s.receive,
+		Webhook: receiver,
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			var claims map[string]any

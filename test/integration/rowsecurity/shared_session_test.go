@@ -170,6 +170,7 @@ var openNotes = tidewire.Entity{Name: "notes", From: "notes", Write: "TRUE", Wri
 func sharedDeclarations() declarations {
 	guard := &tidewire.RowGuard{Entity: "notes", Write: "TRUE"}
 	return declarations{
+		webhooks: true,
 		options:  tidewire.RowSecurity{Settings: object{"app.bypass": "$unset"}},
 		entities: []tidewire.Entity{secured("docs", "title"), openNotes, {Name: "untouched", From: "notes", Visible: "touched IS NULL"}},
 		channels: map[string]*tidewire.RowGuard{"page.{id}": guard},

@@ -181,6 +181,7 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 	guard := &tidewire.RowGuard{Entity: "docs"}
 	decl := declarations{
 		resultBytes: 1 << 20,
+		webhooks:    true,
 		entities:    []tidewire.Entity{entity, {Name: "shelf", From: "shelf"}, {Name: "ruled", From: "shelf", Visible: isDocument}},
 		sets:        []query.Set{{Name: "documents", SQL: "SELECT id FROM docs"}, {Name: "all_documents", SQL: "SELECT id FROM docs", Unfiltered: true}},
 		channels:    map[string]*tidewire.RowGuard{"doc.{id}": guard},

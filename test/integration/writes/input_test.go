@@ -1,14 +1,18 @@
 package writes_test
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/mutation"
 )
 
 // declareWhole declares a public mutation, and returns its name.
@@ -102,4 +106,32 @@ func TestDeclaredInputsBoundAmountsAndWhere(t *testing.T) {
 		w.wantVerdict("ann", many, object{"ids": slices.Repeat([]int{1}, 100)}, "ok")
 		w.want("SELECT seen, note FROM markers WHERE id = 1", "4, 'a'")
 	})
+}
+
+// echo is a runner without a transaction, as that of a call is.
+type echo struct{}
+
+func (echo) Do(_ context.Context, c *mutation.Call, _ time.Duration) (mutation.Answer, error) {
+	return mutation.Answer{Result: c.Input}, nil
+}
+
+func TestACallGetsValidInputAndHasNoWebhook(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onSQLite, nil)
+	name := w.declareWhole(tidewire.Mutation{Run: echo{}, Input: []tidewire.Input{{Name: "n", Type: "int", Aliases: []string{"m"}}}})
+	w.wantVerdict("ann", name, object{"n": 1.5}, "INPUT_INVALID")
+	if got := w.send("ann", name, object{"m": "5", "other": true}).Result; string(got) != `{"n":5,"other":true}` {
+		t.Errorf("the backend gets %s", got)
+	}
+	for want, err := range map[string]error{
+		"needs a transaction": w.node.Mutation(tidewire.Mutation{Name: "m", Run: echo{}, Webhooks: committed}),
+		"want committed":      w.node.Mutation(tidewire.Mutation{Name: "m", Write: &setNote, Webhooks: []tidewire.WebhookType{tidewire.WebhookLeft}}),
+		"needs Options.Webhook": app.NewNode(t, tidewire.Options{Database: w.db}).Mutation(tidewire.Mutation{
+			Name: "m", Write: &tidewire.Write{SQL: []string{"SELECT 1"}}, Webhooks: committed,
+		}),
+	} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("the declaration gives %v, want %q", err, want)
+		}
+	}
 }
