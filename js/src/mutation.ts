@@ -43,7 +43,8 @@ export interface ExtensibleMutation<Input = never, Result = unknown, Entities = 
 
 /** What {@link defineMutation} makes. */
 export interface ValidatingMutation<Input = never, Result = unknown, Entities = AnyEntities>
-  extends ExtensibleMutation<Input, Result, Entities> {
+  extends MutationDefinition<Input, Result>,
+    ExtensibleMutation<Input, Result, Entities> {
   with(options: MutationExtension<Input, Result, Entities>): ValidatingMutation<Input, Result, Entities>
   /** Returns up to 20 fields that fail the mutation's `input`, as the server would. */
   validate(input: unknown): readonly FieldError[]
