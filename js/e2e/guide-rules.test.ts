@@ -99,9 +99,8 @@ it('the membership rule governs channels, streams, includes and totals', async (
 })
 
 it('a set shows a user their tasks and all below', async () => {
-  const tasks = 'queries:\n  - {name: tasks, entity: task, guard: public}'
-  const app = await serve([guide('sql', 'my_tree'), tasks], PROJECTS)
-  expect(await app.as('bob').read(query('tasks'))).toMatchObject([{ id: 1 }, { id: 2 }])
+  const app = await serve([guide('sql', 'my_tree')], PROJECTS)
+  expect(await app.as('bob').read(query('myTasks'))).toMatchObject([{ id: 1 }, { id: 2 }])
 })
 
 it('the rules of a page govern its parts, and what a backend does for a user', async () => {

@@ -19,8 +19,10 @@ it('exchanges only a link that lasts for a token, which shows its ticket', async
   const database = join(mkdtempSync(join(inject('folder'), 'token-')), 'app.db')
   const tables = recipe('CREATE TABLE orgs') + recipe('CREATE TABLE share_links').replace('timestamptz', 'text')
   const rows = `INSERT INTO orgs VALUES ('a', 'A');
+    INSERT INTO members (org_id, user_id, role) VALUES ('a', 'ann', 'editor');
     INSERT INTO tickets (id, org_id, title) VALUES ('1', 'a', 'Printer'), ('2', 'a', 'Screen');
-    INSERT INTO share_links VALUES ('open', '1', '2999-01-01T00:00:00.000Z'), ('over', '2', '2020-01-01T00:00:00.000Z')`
+    INSERT INTO share_links VALUES ('open', '1', '2999-01-01T00:00:00.000Z', 'ann'),
+      ('over', '2', '2020-01-01T00:00:00.000Z', 'ann')`
   execFileSync('sqlite3', [database, tables + rows])
   const server = await DemoServer.start(`database: sqlite:${database}
 auth: {jwt: {secret: ${SECRET}}, optional_claims: [link]}

@@ -13,16 +13,44 @@ const page = readFileSync(new URL('../../docs/guides/recipes.md', import.meta.ur
 const blocks = (language: string) =>
   [...page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms'))].map(([, code = '']) => code)
 
-const TABLES = blocks('sql').join('')
-const [, TIME_CHECK] = /`(CHECK \(expires_at.*?)`/.exec(page) ?? []
-const SQLITE_TABLES = TABLES.replace('expires_at timestamptz NOT NULL', `$&, ${TIME_CHECK}`).replaceAll(
-  'timestamptz',
-  'text',
-)
+const tablesWithout = (engine: string) => blocks('sql').filter((code) => !code.startsWith(`-- ${engine} only`))
+const TABLES = tablesWithout('SQLite').join('')
+const SQLITE_TABLES = tablesWithout('PostgreSQL').join('').replaceAll('timestamptz', 'text')
 const ROWS = `INSERT INTO orgs VALUES ('a', 'A'), ('b', 'B');
-INSERT INTO members VALUES ('a', 'owner', 'owner'), ('a', 'editor', 'editor'), ('a', 'viewer', 'viewer'),
+INSERT INTO members (org_id, user_id, role)
+VALUES ('a', 'owner', 'owner'), ('a', 'editor', 'editor'), ('a', 'viewer', 'viewer'),
   ('b', 'stranger', 'owner');
 INSERT INTO tickets (id, org_id, title) VALUES ('1', 'a', 'Printer'), ('2', 'a', 'Screen')`
+
+type Write = ReturnType<typeof write>
+
+/** Sends writes at once, and counts those that are accepted. */
+async function race(...writes: [ActorClient, Write][]) {
+  const outcomes = await Promise.allSettled(writes.map(([client, one]) => client.mutate(one).accepted))
+  return outcomes.filter(({ status }) => status === 'fulfilled').length
+}
+
+/** Subscribes to a query, and polls one of its columns. */
+function watch(client: ActorClient, name: string, input: object = { org: 'a' }, column = 'id') {
+  const result = client.query(query(name, input))
+  result.subscribe(() => {})
+  return () => expect.poll(() => (result.getSnapshot().rows as Record<string, unknown>[]).map((row) => row[column]))
+}
+
+function expectRejected(client: ActorClient, one: Write, code: string) {
+  return expect(client.mutate(one).accepted).rejects.toMatchObject({ code })
+}
+
+/** Runs a command of the binary on some recipes. */
+function examine(command: string[], database: string, recipes: string[]) {
+  const config = join(mkdtempSync(join(inject('folder'), 'recipes-')), 'tidewire.yaml')
+  writeFileSync(config, `database: ${database}\nauth: {jwt: {secret_env: SECRET}}\n${joinConfigs(...recipes)}`)
+  const { status, stdout, stderr } = spawnSync(inject('binary'), [...command, '-c', config], {
+    encoding: 'utf8',
+    env: { SECRET: 'x'.repeat(32) },
+  })
+  return { status, output: stdout + stderr }
+}
 
 describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
   let postgres: Awaited<ReturnType<typeof startPostgres>>
@@ -45,6 +73,14 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     await app?.close()
     await postgres?.stop()
   })
+
+  async function member(id: string, role: string, org = 'a') {
+    const email = `${id}@example.com`
+    await app.sql('INSERT INTO members VALUES ($1, $2, $3, $4)', [org, id, role, email])
+    return app.as({ id, claims: { email } })
+  }
+  const remove = (id: string, org = 'a') => write('removeMember', { org_id: org, user_id: id })
+  const demote = (id: string, org = 'a') => write('setRole', { org_id: org, user_id: id, role: 'viewer' })
 
   it('gives each role its rights', async () => {
     await viewer.expectAllowed(query('tickets'), '1')
@@ -81,7 +117,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     await invited.expectDenied(write('invite', { org: 'a', email, role: 'owner' }))
     await editor.expectDenied(write('invite', { org: 'a', email, role: 'owner' }))
     await owner.expectAllowed(write('invite', { org: 'a', email, role: 'viewer' }))
-    expect(await invited.read(query('invitations'))).toEqual([{ org_id: 'a', email, role: 'viewer' }])
+    expect(await invited.read(query('invitations'))).toEqual([{ org_id: 'a', email, role: 'viewer', sender: 'owner' }])
 
     await stranger.expectDenied(accept('viewer'))
     await invited.expectDenied(accept('owner'))
@@ -113,9 +149,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     const withOffset = '2020-12-27T14:05:50+02:00'
     for (const until of ['Sat, 26 Dec 2020 13:05:50 GMT', '3/1/2020', withOffset]) {
       const shared = editor.mutate(write('share', { ticket: '2', until })).accepted
-      if (engine === 'SQLite') {
-        await expect(shared).rejects.toMatchObject({ code: 'MUTATION_REFUSED', reason: 'CHECK' })
-      } else if (until === withOffset) {
+      if (engine === 'SQLite' || until === withOffset) {
         const link = (await shared) as { id: string }
         await app.as({ id: 'guest', claims: { link: link.id } }).expectDenied(query('tickets'), '2')
       } else {
@@ -153,6 +187,8 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     await follow(owner).toBe(2)
     await viewer.expectAllowed(write('markRead', { ticket: '1', seen: second.created_at }))
     await follow(viewer).toBe(0)
+    await viewer.expectAllowed(write('markRead', { ticket: '1', seen: first.created_at }))
+    expect(await viewer.read(query('inbox'))).toContainEqual(expect.objectContaining({ id: '1', unread: 0 }))
     await stranger.expectDenied(write('markRead', { ticket: '1', seen: second.created_at }))
   })
 
@@ -162,6 +198,188 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     await expect(viewer.mutate(vote).accepted).rejects.toMatchObject({ code: 'MUTATION_REFUSED' })
     await stranger.expectDenied(vote)
     expect(await app.sql(`SELECT votes FROM tickets WHERE id = '2'`)).toEqual([{ votes: 2 }])
+  })
+
+  it('keeps an owner when two remove or demote each other at once', async () => {
+    for (const [org, end] of Object.entries({ removal: remove, demotion: demote })) {
+      await app.sql(`INSERT INTO orgs VALUES ($1, 'Pair')`, [org])
+      const left = await member('left', 'owner', org)
+      const right = await member('right', 'owner', org)
+      await Promise.all([left.read(query('tickets')), right.read(query('tickets'))])
+      expect(await race([left, end('right', org)], [right, end('left', org)])).toBe(1)
+      expect(await app.sql(`SELECT role FROM members WHERE org_id = $1 AND role = 'owner'`, [org])).toHaveLength(1)
+    }
+  })
+
+  it('leaves a removed member no invitation to return with', async () => {
+    const sender = await member('sender', 'owner')
+    const alias = app.as({ id: 'alias', claims: { email: 'alias@example.com' } })
+    const invite = (name: string) => write('invite', { org: 'a', email: `${name}@example.com`, role: 'owner' })
+    const accept = write('accept', { org: 'a', role: 'owner' })
+    await sender.expectDenied(invite('Sender'))
+    await sender.expectAllowed(invite('alias'))
+    await owner.expectAllowed(demote('sender'))
+    await alias.expectDenied(accept)
+    await owner.expectAllowed(remove('sender'))
+    await alias.expectDenied(accept)
+
+    await owner.expectAllowed(invite('alias'))
+    await owner.expectAllowed(write('withdraw', { org_id: 'a', email: 'alias@example.com' }))
+    await alias.expectDenied(accept)
+
+    await owner.expectAllowed(invite('Alias'))
+    await owner.expectAllowed(invite('ALIAS'))
+    await alias.expectAllowed(accept)
+    await owner.expectAllowed(remove('alias'))
+    await alias.expectDenied(accept)
+  })
+
+  it('rejects the tickets, comments, markers and votes of a removed member', async () => {
+    const former = await member('former', 'editor')
+    await former.expectAllowed(query('inbox'), '1')
+    await owner.expectAllowed(remove('former'))
+    await former.expectDenied(query('inbox'), '1')
+    await former.expectDenied(write('openTicket', { id: '9', org: 'a', title: 'Late', items: [] }))
+    await former.expectDenied(write('comment', { id: 'late', ticket: '1', body: 'Late' }))
+    await former.expectDenied(write('markRead', { ticket: '1', seen: '2020-01-01T00:00:00.000Z' }))
+    await former.expectDenied(write('vote', { id: '1' }))
+  })
+
+  it('ends a link that is withdrawn, or whose creator is removed', async () => {
+    const creator = await member('creator', 'editor')
+    const share = write('share', { ticket: '1', until: '2999-01-01T00:00:00.000Z' })
+    const withdraw = (id: string) => creator.expectAllowed(write('unshare', { id }))
+    for (const end of [withdraw, () => owner.expectAllowed(remove('creator'))]) {
+      const { id } = (await creator.expectAllowed(share)) as { id: string }
+      const tickets = watch(app.as({ id: 'guest', claims: { link: id } }), 'tickets', {})
+      await tickets().toEqual(['1'])
+      await end(id)
+      await tickets().toEqual([])
+    }
+  })
+
+  it('tells each user whether they can edit', async () => {
+    const flags = watch(await member('flagged', 'editor'), 'desk', { org: 'a' }, 'canEdit')
+    const others = watch(editor, 'desk', { org: 'a' }, 'canEdit')
+    await flags().toContain(1)
+    await owner.expectAllowed(demote('flagged'))
+    await flags().toContain(0)
+    await others().toContain(1)
+    await owner.expectAllowed(remove('flagged'))
+    await flags().toEqual([])
+    await stranger.expectDenied(query('desk', { org: 'a' }), '1')
+  })
+
+  it('shows a private column only to owners', async () => {
+    await app.sql(`INSERT INTO customers VALUES ('c', 'a', 'Old', '555')`)
+    const phones = watch(await member('caller', 'owner'), 'contacts', { org: 'a' }, 'phone')
+    await phones().toEqual(['555'])
+    const rename = write('renameCustomer', { id: 'c', name: 'New' })
+    expect(await race([editor, rename], [owner, rename], [stranger, rename])).toBe(2)
+    expect(await editor.read(query('customers', { org: 'a' }))).toEqual([{ id: 'c', org_id: 'a', name: 'New' }])
+    await editor.expectDenied(query('contacts', { org: 'a' }), 'c')
+    await stranger.expectDenied(query('contacts', { org: 'a' }), 'c')
+    await owner.expectAllowed(remove('caller'))
+    await phones().toEqual([])
+  })
+
+  it("shows a team's reports while a user is in the team and the organization", async () => {
+    await app.sql(`INSERT INTO reports VALUES ('r', 'a', 'sales', ''), ('s', 'a', 'legal', '')`)
+    const mate = await member('mate', 'editor')
+    const reports = watch(mate, 'reports')
+    const place = { org_id: 'a', team: 'sales', user_id: 'mate' }
+    await mate.expectDenied(write('addTeammate', place))
+    await stranger.expectAllowed(write('addTeammate', { ...place, org_id: 'b', user_id: 'stranger' }))
+    await stranger.expectDenied(query('reports', { org: 'a' }), 'r')
+    await owner.expectAllowed(write('addTeammate', place))
+    await reports().toEqual(['r'])
+    await owner.expectAllowed(write('removeTeammate', place))
+    await reports().toEqual([])
+    await owner.expectAllowed(write('addTeammate', place))
+    const manager = await member('manager', 'owner')
+    await race([manager, write('addTeammate', { ...place, team: 'legal' })], [owner, remove('mate')])
+    expect(await mate.read(query('reports', { org: 'a' }))).toEqual([])
+  })
+
+  it('discards, restores and deletes notes', async () => {
+    await app.sql(`INSERT INTO notes (id, org_id) VALUES ('m', 'a'), ('n', 'a')`)
+    const cleaner = await member('cleaner', 'editor')
+    const notes = watch(viewer, 'notes')
+    const discard = write('discard', { id: 'n' })
+    const empty = (year: number) => write('emptyTrash', { org: 'a', upTo: `${year}-01-01T00:00:00.000Z` })
+    await viewer.expectDenied(discard)
+    expect(await race([editor, discard], [cleaner, discard])).toBe(1)
+    await notes().toEqual(['m'])
+    await cleaner.expectAllowed(write('restore', { id: 'n' }))
+    await notes().toEqual(['m', 'n'])
+    await cleaner.expectAllowed(discard)
+    await owner.expectAllowed(remove('cleaner'))
+    for (const outsider of [stranger, cleaner]) {
+      await outsider.expectDenied(query('trash', { org: 'a' }), 'n')
+      expect(await outsider.expectAllowed(empty(2999))).toEqual({ count: 0 })
+    }
+    expect(await editor.expectAllowed(empty(2020))).toEqual({ count: 0 })
+    expect(await editor.expectAllowed(empty(2999))).toEqual({ count: 1 })
+  })
+
+  it('never hands out more than the stock', async () => {
+    await app.sql(`INSERT INTO parts VALUES ('p', 'a', 3)`)
+    const buyer = await member('buyer', 'viewer')
+    const order = (quantity?: number) => write('orderPart', { part: 'p', quantity })
+    for (const quantity of [undefined, 0, -1, 1.5]) await expectRejected(buyer, order(quantity), 'INPUT_INVALID')
+    expect(await race([buyer, order(2)], [viewer, order(2)])).toBe(1)
+    await owner.expectAllowed(remove('buyer'))
+    for (const outsider of [stranger, buyer]) await expectRejected(outsider, order(1), 'RECORD_GONE')
+    expect(await app.sql('SELECT stock, quantity FROM parts, orders')).toEqual([{ stock: 1, quantity: 2 }])
+  })
+
+  it('keeps one whole order of two that arrive at once', async () => {
+    await app.sql(`INSERT INTO lanes VALUES ('x', 'a', 0), ('y', 'a', 1), ('z', 'a', 2)`)
+    const sorter = await member('sorter', 'editor')
+    const reorder = (ids: string) => write('reorder', { lanes: [...ids].map((id, position) => ({ id, position })) })
+    expect(await race([sorter, reorder('zxy')], [editor, reorder('yzx')])).toBe(2)
+    await owner.expectAllowed(remove('sorter'))
+    for (const outsider of [stranger, sorter]) await expectRejected(outsider, reorder('xyz'), 'RECORD_GONE')
+    const lanes = (await viewer.read(query('lanes', { org: 'a' }))) as { id: string }[]
+    expect(['zxy', 'yzx']).toContain(lanes.map(({ id }) => id).join(''))
+  })
+
+  it('passes access down a tree of pages, which never has a cycle', async () => {
+    const writer = await member('writer', 'viewer')
+    const add = (id: string, parent: string | null) => write('addPage', { id, org: 'a', parent, title: id })
+    const move = (id: string, parent: string) => write('movePage', { id, parent })
+    const share = (edit: boolean) => write('sharePage', { org: 'a', page: 'top', user_id: 'writer', edit })
+    for (const one of [add('top', null), add('secret', null), add('one', 'top'), add('leaf', 'one'), share(false)]) {
+      await owner.expectAllowed(one)
+    }
+    const children = watch(writer, 'children', { parent: 'one' })
+    await children().toEqual(['leaf'])
+    await watch(writer, 'breadcrumbs', { id: 'leaf' })().toEqual(['leaf', 'one', 'top'])
+    await stranger.expectDenied(query('page', { id: 'leaf' }), 'leaf')
+    for (const client of [stranger, writer]) {
+      await client.expectDenied(add('two', 'top'))
+      await client.expectDenied(share(true))
+    }
+
+    await owner.expectAllowed(share(true))
+    await writer.expectAllowed(add('two', 'top'))
+    await writer.expectDenied(move('one', 'secret'))
+    await owner.expectAllowed(move('one', 'secret'))
+    await children().toEqual([])
+    await owner.expectAllowed(move('one', 'top'))
+    expect(await race([owner, move('one', 'two')], [writer, move('two', 'one')])).toBe(1)
+    await children().toContain('leaf')
+    await owner.expectAllowed(remove('writer'))
+    await children().toEqual([])
+    await writer.expectDenied(add('three', 'top'))
+  })
+
+  it('has no rule that grows with the tenant, apart from the one that reads the clock', () => {
+    const recipes = blocks('yaml').filter((code) => !code.includes('expires_at > $now'))
+    const total = 'queries:\n  - {name: allComments, entity: comment, values: {n: count(*)}, guard: authenticated}'
+    const { output } = examine(['doctor'], app.databaseUrl, [...recipes, total])
+    const findings = output.split(/\n(?=\S)/).filter((finding) => finding.includes('RULE_GROWS_WITH_TENANT'))
+    expect(findings, output).toEqual([expect.stringContaining('allComments')])
   })
 
   it("gives an agent's tool the rights of its user", async () => {
@@ -177,14 +395,8 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
 })
 
 it('the recipes pass the strict check', () => {
-  const input = `database: sqlite:app.db\nauth: {jwt: {secret_env: SECRET}}\n${joinConfigs(...blocks('yaml'))}`
-  const config = join(mkdtempSync(join(inject('folder'), 'recipes-')), 'tidewire.yaml')
-  writeFileSync(config, input)
-  const { status, stdout, stderr } = spawnSync(inject('binary'), ['check', '--strict', '-c', config], {
-    encoding: 'utf8',
-    env: { SECRET: 'x'.repeat(32) },
-  })
-  expect(status, stdout + stderr).toBe(0)
+  const { status, output } = examine(['check', '--strict'], 'sqlite:app.db', blocks('yaml'))
+  expect(status, output).toBe(0)
 })
 
 it.runIf(LONG)('each recipe works with the first alone', async () => {
