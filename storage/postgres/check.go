@@ -70,6 +70,7 @@ func (d *Database) Check(ctx context.Context) []Finding {
 	if c.stop {
 		return c.found
 	}
+	c.poolerSettings()
 	c.replication(ctx)
 	c.publication(ctx)
 	c.tables(ctx)

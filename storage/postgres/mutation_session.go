@@ -33,7 +33,7 @@ func (d *Database) newWriteSession(conn *pgconn.PgConn, used usedSettings) write
 	calls := d.settingCalls(conn)
 	if d.pooled {
 		readOnly := setLocal("transaction_read_only", "current_setting('default_transaction_read_only')")
-		calls = append([]string{d.pooler.applyURL, temporaryLast, readOnly}, calls...)
+		calls = append([]string{d.pooler.apply, temporaryLast, readOnly}, calls...)
 	}
 	settings := []sqltx.Statement{command("SELECT " + strings.Join(calls, ", "))}
 	if d.plansHoldState.Load() {

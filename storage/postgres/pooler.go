@@ -22,10 +22,13 @@ import (
 
 // pooler holds what every borrowed session has to be told. It does not change after Open.
 type pooler struct {
-	ownRole     string            // the calls that return to the role that has logged in
-	urlSettings map[string]string // by their names in lower case
-	applyURL    string            // the calls that apply them
-	isolation   string            // the default level of the role or the URL
+	ownRole   string            // the calls that return to the role that has logged in
+	settings  map[string]string // of the URL and the pooler, by their names in lower case
+	apply     string            // the calls that apply them
+	isolation string            // the default level of the role or those settings
+
+	// adopted and ignored are the settings that the sessions had in common.
+	adopted, ignored map[string]string
 }
 
 // ownStatementSettings can make Tidewire's own statements fail, or change their results.
@@ -39,19 +42,27 @@ var ownStatementSettings = []string{
 var temporaryLast = "CASE WHEN EXISTS (SELECT " + temporaryObjects + ") THEN " +
 	setLocal("search_path", `concat_ws(',', nullif(current_setting('search_path'), ''), 'pg_temp')`) + " END"
 
-// meetPooler finds out what a direct connection with the same URL would have.
-func (d *Database) meetPooler(ctx context.Context, conn *pgconn.PgConn, params map[string]string) error {
+// meetPooler finds out what a direct connection with the same URL would have, and what the pooler
+// adds to that.
+func (d *Database) meetPooler(ctx context.Context, conn *pgconn.PgConn, config *pgconn.Config) error {
 	rows, err := script(ctx, conn, `SELECT usename, (SELECT reset_val FROM pg_catalog.pg_settings WHERE name = 'default_transaction_isolation')
 		FROM pg_catalog.pg_stat_activity WHERE pid = pg_catalog.pg_backend_pid()`)
 	if err != nil {
 		return err
 	}
-	p := pooler{isolation: rows[0][1], urlSettings: settingsOf(params)}
+	p := pooler{isolation: rows[0][1], settings: settingsOf(config.RuntimeParams)}
 	p.ownRole = "CASE WHEN session_user <> " + escaped(rows[0][0]) + " THEN " + setLocal("session_authorization", "NULL") + " END, " + setLocal("role", "NULL")
+	config.ValidateConnect = nil // Its statement would wait for a session.
+	samples, known, err := p.sampleSessions(ctx, conn, config)
+	if err != nil {
+		return err
+	}
+	p.adopted, p.ignored = commonSettings(samples, known)
+	maps.Copy(p.settings, p.adopted)
 	var calls []string
-	for _, name := range slices.Sorted(maps.Keys(p.urlSettings)) {
-		call := "pg_catalog.set_config(" + escaped(name) + ", " + escaped(p.urlSettings[name]) + ", true)"
-		_, err := script(ctx, conn, "SELECT "+p.ownRole+", "+call)
+	for _, name := range slices.Sorted(maps.Keys(p.settings)) {
+		call := "pg_catalog.set_config(" + escaped(name) + ", " + escaped(p.settings[name]) + ", true)"
+		_, err := script(ctx, conn, "SELECT "+strings.Join(slices.Concat([]string{p.ownRole}, calls, []string{call}), ", "))
 		switch {
 		case err == nil:
 			calls = append(calls, call)
@@ -59,11 +70,11 @@ func (d *Database) meetPooler(ctx context.Context, conn *pgconn.PgConn, params m
 			return err
 		default: // The parameter may be meant for the pooler.
 			d.log.Warn("a parameter of the database URL is no setting that the role can make, and is ignored", "parameter", name)
-			delete(p.urlSettings, name)
+			delete(p.settings, name)
 		}
 	}
-	p.applyURL = strings.Join(calls, ", ")
-	if level, given := p.urlSettings["default_transaction_isolation"]; given {
+	p.apply = strings.Join(calls, ", ")
+	if level, given := p.settings["default_transaction_isolation"]; given {
 		p.isolation = level // The server has just accepted it.
 	}
 	d.pooler = p
@@ -99,7 +110,7 @@ func (d *Database) cleanSlate(calls ...string) []string {
 	if !d.pooled {
 		return []string{"SELECT " + list}
 	}
-	return []string{resetSettings, "SELECT " + d.pooler.ownRole + ", " + d.pooler.applyURL + ", " + temporaryLast + ", " + list}
+	return []string{resetSettings, "SELECT " + d.pooler.ownRole + ", " + d.pooler.apply + ", " + temporaryLast + ", " + list}
 }
 
 // beginDiscarded returns a script that begins such a transaction.
@@ -113,7 +124,7 @@ func (p *pooler) ownSettings() string {
 	for _, name := range ownStatementSettings {
 		calls = append(calls, setLocal(name, "NULL"))
 	}
-	return "SELECT " + strings.Join(append(calls, p.applyURL), ", ")
+	return "SELECT " + strings.Join(append(calls, p.apply), ", ")
 }
 
 // ownScript prepares a script of Tidewire's own statements, which is one transaction. d is nil for

@@ -19,3 +19,15 @@ func TestOnlyNeonsDirectHostIsNoPooler(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyHarmlessSettingsOfMostSessionsAreAdopted(t *testing.T) {
+	usual := sample{settings: map[setting]evidence{{"search_path", "shop"}: onlySession, {"synchronous_commit", "off"}: newSession}}
+	changed := sample{settings: map[setting]evidence{{"search_path", "other"}: onlySession, {"work_mem", "7MB"}: mostSessions}}
+	adopted, ignored := commonSettings([]sample{changed, usual, usual}, mostSessions)
+	if !maps.Equal(adopted, map[string]string{"search_path": "shop"}) || !maps.Equal(ignored, map[string]string{"synchronous_commit": "off"}) {
+		t.Errorf("adopted %v and ignored %v", adopted, ignored)
+	}
+	if adopted, _ := commonSettings([]sample{changed, usual}, mostSessions); len(adopted) > 0 {
+		t.Errorf("adopted %v from half of the sessions", adopted)
+	}
+}

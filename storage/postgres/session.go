@@ -114,7 +114,7 @@ func (d *Database) identify(ctx context.Context) error {
 	d.pooled = rows[0][2] != fmt.Sprint(pg.PID())
 	if d.pooled {
 		d.proxied = isDirectProxy(conn.Config().Host)
-		if err := d.meetPooler(ctx, pg, conn.Config().RuntimeParams); err != nil {
+		if err := d.meetPooler(ctx, pg, &conn.Config().Config); err != nil {
 			return err
 		}
 		d.pool.Reset() // This connection would prepare statements by name.

@@ -61,7 +61,7 @@ func (d *Database) surveyNames(ctx context.Context, out *survey.Database, role, 
 		return err
 	}
 	err = json.Unmarshal([]byte(rows[0][0]), out)
-	if path, given := d.pooler.urlSettings["search_path"]; given { // A pooled session did not start with it.
+	if path, given := d.pooler.settings["search_path"]; given { // A pooled session did not start with it.
 		out.SearchPath = cmp.Or(path, `""`)
 	}
 	return err
