@@ -20,8 +20,7 @@ var (
 	FeedSilence = &Deadline{}
 	// MaxAlign bounds how long one subscription pauses results, which other clients may share.
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
-	// OldRows bounds how long an open write waits for the old versions of its rows. That read may
-	// be behind a migration, which in turn waits for the write.
+	// OldRows bounds how long an open write reads the old versions of its rows.
 	OldRows = &Deadline{usual: time.Second}
 )
 

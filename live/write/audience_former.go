@@ -8,8 +8,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -24,8 +27,9 @@ var errFormerPending = errors.New("the old versions of the rows have to be read 
 // that is now done and in no list. The transaction is still open and has locked its rows, so a
 // snapshot has exactly their old versions.
 //
-// Behind a pooler, that snapshot could wait for the session of this very write. The write is then
-// rolled back and repeated after the read, as it is if the read takes long.
+// That takes a second connection, for which the write never waits. If none is free, or the read
+// meets a lock or takes long, the write is rolled back and repeated after the read. Behind a pooler
+// it always is, because nothing tells whether a session is free.
 func (a *audience) examineBefore(ctx context.Context, subjects []*subject) error {
 	switch {
 	case a.earlier != nil:
@@ -40,11 +44,14 @@ func (a *audience) examineBefore(ctx context.Context, subjects []*subject) error
 	}
 	limited, cancel := context.WithTimeout(ctx, timing.OldRows.Duration())
 	defer cancel()
-	_ = a.examine(limited, subjects, true, a.inSnapshot) // A failure only leaves columns out.
-	a.readFormer(limited, slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool {
+	limited = lanes.With(limited, lanes.Work{Repeat: lanes.ByCaller, Access: true, Second: true})
+	if err := a.examine(limited, subjects, true, a.inSnapshot); err != nil {
+		return errFormerPending
+	}
+	witnessed := slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool {
 		return !slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.before })
-	}))
-	if limited.Err() != nil {
+	})
+	if err := a.readFormer(limited, witnessed); err != nil {
 		return errFormerPending
 	}
 	return nil
@@ -61,8 +68,9 @@ func (a *audience) examineBetween(ctx context.Context) {
 			subjects = append(subjects, s)
 		}
 	}
-	a.readFormer(ctx, subjects)
-	_ = a.examine(ctx, subjects, true, a.inSnapshot) // A failure only leaves columns out.
+	// A failure only leaves columns out.
+	_ = a.readFormer(ctx, subjects)
+	_ = a.examine(ctx, subjects, true, a.inSnapshot)
 }
 
 func (a *audience) needsFormer(s *subject) bool {
@@ -77,18 +85,46 @@ func (s *subject) takeFormer(earlier *subject) {
 	}
 }
 
-func (a *audience) readFormer(ctx context.Context, subjects []*subject) {
+// readFormer notes the committed values of the subjects' cells.
+func (a *audience) readFormer(ctx context.Context, subjects []*subject) error {
 	if len(subjects) == 0 {
-		return
-	}
-	_ = a.w.db.Read(ctx, func(snapshot feed.Snapshot) error { // A failure only leaves columns out.
-		for _, s := range subjects {
-			if err := s.readFormer(ctx, snapshot); err != nil {
-				return err
-			}
-		}
 		return nil
+	}
+	var statements []sqltx.Statement
+	for _, s := range subjects {
+		statement, err := s.selectFormer()
+		if err != nil {
+			return err
+		}
+		statements = append(statements, statement)
+	}
+	return a.w.db.Read(ctx, func(snapshot feed.Snapshot) error {
+		_, err := selectEach(ctx, snapshot, statements)
+		return err
 	})
+}
+
+// pipelinedSnapshot runs several statements in one round trip.
+type pipelinedSnapshot interface {
+	SelectEach(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error)
+}
+
+// selectEach returns the results of statements, up to the first error.
+func selectEach(ctx context.Context, snapshot rowReader, statements []sqltx.Statement) (results []sqltx.Result, err error) {
+	if pipelined, ok := snapshot.(pipelinedSnapshot); ok {
+		return pipelined.SelectEach(ctx, statements)
+	}
+	for _, s := range statements {
+		rows, err := snapshot.Select(ctx, s.Select)
+		for ; err == nil && s.Sink != nil && len(rows) > 0; rows = rows[1:] {
+			err = s.Sink.Take(0, rows[0])
+		}
+		if err != nil {
+			return results, err
+		}
+		results = append(results, sqltx.Result{Rows: rows})
+	}
+	return results, nil
 }
 
 // mayRemoveFrom reports whether the write may take a row out of a view. Most cannot, and so need no
@@ -116,16 +152,18 @@ func (w *Write) mayRemoveFrom(v *view) bool {
 	})
 }
 
-// readFormer notes the committed values of the subject's cells.
-func (s *subject) readFormer(ctx context.Context, snapshot rowReader) error {
+// selectFormer returns the statement of [audience.readFormer] for one subject. Its sink keeps no
+// row, since the old ones may be much larger than the response.
+func (s *subject) selectFormer() (sqltx.Statement, error) {
 	t := s.table
 	key, _ := members(json.RawMessage(s.key)) // subjectOf has encoded it.
 	keyed := make(row.Row, len(t.Columns))
 	for i, c := range t.Key {
-		var err error
-		if keyed[c], err = valueOf(t.Columns[c].Type, key[plans.KeyParam+strconv.Itoa(i)]); err != nil {
-			return err
+		v, err := valueOf(t.Columns[c].Type, key[plans.KeyParam+strconv.Itoa(i)])
+		if err != nil {
+			return sqltx.Statement{}, err
 		}
+		keyed[c] = v
 	}
 	list := slices.Repeat([]string{"NULL"}, len(t.Columns))
 	var read []int
@@ -138,11 +176,11 @@ func (s *subject) readFormer(ctx context.Context, snapshot rowReader) error {
 	b := &builder{t: t}
 	b.text("SELECT ", strings.Join(list, ", "), " FROM ", b.table())
 	b.where(t.Key, keyed)
-	rows, err := snapshot.Select(ctx, b.query())
-	for _, old := range rows {
+	note := func(_ int, old row.Row) error {
 		for _, i := range read {
 			s.former[cellOf(t.Columns[i].Name, row.AppendJSON(nil, t.Columns[i].Type, old[i]))] = true
 		}
+		return nil
 	}
-	return err
+	return sqltx.Statement{Select: b.query(), Sink: &rowstream.Sink{Take: note}, Unprepared: true}, nil
 }

@@ -232,15 +232,9 @@ func (a *audience) examineWithin(ctx context.Context, tx Tx, subjects []*subject
 // inSnapshot is the [admitter] for committed rows.
 func (a *audience) inSnapshot(ctx context.Context, v *view, statements []sqltx.Statement) (results []sqltx.Result, err error) {
 	_, err = v.askAlone(ctx, a.w.db, a.attributes(), func(snapshot rowReader) (bool, error) {
-		results = nil
-		for _, s := range statements {
-			rows, err := snapshot.Select(ctx, s.Select)
-			if err != nil {
-				return orRejected(false, err)
-			}
-			results = append(results, sqltx.Result{Rows: rows})
-		}
-		return true, nil
+		var err error
+		results, err = selectEach(ctx, snapshot, statements)
+		return orRejected(true, err)
 	})
 	return results, err
 }

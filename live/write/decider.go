@@ -279,7 +279,10 @@ func (d *decision) askAlone(ctx context.Context, db feed.Database, actor json.Ra
 		ctx = sqlrole.WithProbes(ctx)
 	}
 	id := d.identity(actor)
-	err = db.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {
+	if !lanes.WorkOf(ctx).Second {
+		ctx = lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true})
+	}
+	err = db.Read(ctx, func(s feed.Snapshot) (err error) {
 		if id == nil {
 			yes, err = ask(s)
 			return err

@@ -93,11 +93,9 @@ func (s *snapshot) batch(ctx context.Context, statements []sqltx.Statement) ([]s
 	if len(statements) == 0 {
 		return nil, nil
 	}
-	pipe := pipelineOf(s.conn, s.d.pooled)
-	results, err := pipe.run(ctx, statements)
-	if err != nil { // the cause may be a statement that was prepared before a migration
-		pipe.stale = true
-		return nil, misfit(err)
+	results, err := s.SelectEach(ctx, statements)
+	if err != nil {
+		return nil, err
 	}
 	if s.actors.locked == nil {
 		s.actors.locked = map[string]bool{}
@@ -111,6 +109,16 @@ func (s *snapshot) batch(ctx context.Context, statements []sqltx.Statement) ([]s
 		}
 	}
 	return results, nil
+}
+
+// SelectEach runs statements in one round trip, and returns the results up to the first error.
+func (s *snapshot) SelectEach(ctx context.Context, statements []sqltx.Statement) ([]sqltx.Result, error) {
+	pipe := pipelineOf(s.conn, s.d.pooled)
+	results, err := pipe.run(ctx, statements)
+	if err != nil { // the cause may be a statement that was prepared before a migration
+		pipe.stale = true
+	}
+	return results, misfit(err)
 }
 
 // Assume implements [sqlrole.Snapshot].

@@ -69,7 +69,12 @@ func (d *Database) take(ctx context.Context, use lanes.Use, work lanes.Work) (*h
 	if err != nil {
 		return nil, err
 	}
-	conn, err := d.pool.Acquire(ctx)
+	var conn *connpool.Conn
+	if work.Second {
+		conn, err = d.pool.AcquireNow(ctx)
+	} else {
+		conn, err = d.pool.Acquire(ctx)
+	}
 	if err != nil {
 		place.Leave()
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/ext/fts5"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -214,20 +215,36 @@ func (d *Database) borrow(ctx context.Context, f func(*feedReader) error) error 
 		return ErrClosed
 	default:
 	}
+	r, err := d.takeReader(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { d.readers <- r }()
+	old := r.SetInterrupt(ctx)
+	defer r.SetInterrupt(old)
+	err = f(r)
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+func (d *Database) takeReader(ctx context.Context) (*feedReader, error) {
 	select {
 	case r := <-d.readers:
-		defer func() { d.readers <- r }()
-		old := r.SetInterrupt(ctx)
-		defer r.SetInterrupt(old)
-		err := f(r)
-		if err != nil && ctx.Err() != nil {
-			return ctx.Err()
-		}
-		return err
+		return r, nil
+	default:
+	}
+	if lanes.WorkOf(ctx).Second {
+		return nil, lanes.ErrBusy
+	}
+	select {
+	case r := <-d.readers:
+		return r, nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	case <-d.closing:
-		return ErrClosed
+		return nil, ErrClosed
 	}
 }
 

@@ -110,6 +110,8 @@ func (g *Gate) Enter(ctx context.Context, use Use, work Work) (Place, error) {
 		g.mu.Unlock()
 	}
 	switch {
+	case work.Second:
+		return g.enterNow(use)
 	case work.Repeat == NeverButLater:
 		return g.await(ctx, &waiter{use: use}, Patient)
 	case work.Setback.Cause == Slow:
@@ -118,6 +120,17 @@ func (g *Gate) Enter(ctx context.Context, use Use, work Work) (Place, error) {
 		return g.enterBlocked(ctx, use, work.Setback.Count)
 	}
 	return g.await(ctx, &waiter{use: use, unlimited: work.Repeat == Never}, Brief)
+}
+
+func (g *Gate) enterNow(use Use) (Place, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	lane := max(g.freeLocked(use), Long)
+	if lane == laneCount {
+		return Place{}, ErrBusy
+	}
+	g.held[use][lane]++
+	return Place{lane, g, use}, nil
 }
 
 func (g *Gate) enterBlocked(ctx context.Context, use Use, attempts int) (Place, error) {

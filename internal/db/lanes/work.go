@@ -2,6 +2,7 @@ package lanes
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -26,9 +27,15 @@ type Work struct {
 	Repeat Repeat
 	// Access marks a read that decides access or loads a document.
 	Access bool
+	// Second marks a read whose caller holds a connection already. It gets [ErrBusy] if no other is
+	// free, and gives up at a lock.
+	Second bool
 	// Setback is how the last attempt has ended. It is zero before the first.
 	Setback Setback
 }
+
+// ErrBusy means that [Work.Second] would have had to wait.
+var ErrBusy = errors.New("no second connection is free")
 
 type workKey struct{}
 

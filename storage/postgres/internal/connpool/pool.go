@@ -130,9 +130,21 @@ func (p *Pool) Acquire(ctx context.Context, limits ...Limit) (*Conn, error) {
 	return c, nil
 }
 
+// AcquireNow takes an idle connection or opens one. It fails where Acquire would wait for another
+// caller's.
+func (p *Pool) AcquireNow(ctx context.Context) (*Conn, error) {
+	if stat := p.pool.Stat(); stat.IdleConns() == 0 && stat.TotalConns() >= stat.MaxConns() {
+		return nil, errors.New("all connections are in use")
+	}
+	return lend(p.pool.Acquire(ctx))
+}
+
 // Borrow takes a connection from a pool of the application.
 func Borrow(ctx context.Context, pool *pgxpool.Pool) (*Conn, error) {
-	conn, err := acquire(ctx, pool)
+	return lend(acquire(ctx, pool))
+}
+
+func lend(conn *pgxpool.Conn, err error) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
