@@ -22,7 +22,7 @@ func chatOverload(ctx context.Context, _ []target) error {
 		rows = append(rows, row)
 		return err
 	})
-	printHeading("Twice that rate", "server | offered a second | made a second | live heap before MB | highest MB | current after s")
+	printHeading("Twice that rate", "server | offered a second | made a second | live heap before MB | highest MB | afterwards MB | current after s")
 	fmt.Println(strings.Join(rows, "\n"))
 	return err
 }
@@ -39,7 +39,8 @@ func (c *chatTrial) sustainableRate(ctx context.Context) (float64, error) {
 	}
 }
 
-// measureOverload returns a row of the table. The heap is sampled four times.
+// measureOverload returns a row of the table. The heap is sampled four times under load, where it
+// also has what was allocated during the collection, and at rest before and afterwards.
 func (c *chatTrial) measureOverload(ctx context.Context, rate float64) (string, error) {
 	const samples = 4
 	length := lengthOr(time.Minute)
@@ -66,7 +67,7 @@ func (c *chatTrial) measureOverload(ctx context.Context, rate float64) (string, 
 		return "", err
 	}
 	recovery := time.Since(ended)
-	row := fmt.Sprintf("| %s | %.0f | %.0f | %d | %d | %s |",
-		c.name, rate, float64(made)/ended.Sub(start).Seconds(), before/1e6, <-highest/1e6, figure(recovery.Seconds()))
+	row := fmt.Sprintf("| %s | %.0f | %.0f | %d | %d | %d | %s |",
+		c.name, rate, float64(made)/ended.Sub(start).Seconds(), before/1e6, <-highest/1e6, c.server.liveHeap()/1e6, figure(recovery.Seconds()))
 	return row, c.screens.awaitSilence(ctx)
 }

@@ -96,15 +96,31 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		in.Hash ^= h.Sum64()
 	}
 	e.noticeOutage()
-	if err := e.outage.overload.admit(ctx, tp, e.opts.ReadTimeout/3); err != nil {
-		return nil, err
-	}
+	request := opening{id: id, client: client, plan: p, input: in, actor: actor, asked: asked}
+	return e.outage.overload.admit(ctx, tp, e.opts.ReadTimeout/3, func(ctx context.Context) (*Entry, error) {
+		return request.open(ctx, e)
+	})
+}
+
+// opening is a call of [Engine.Acquire] whose input has been checked.
+type opening struct {
+	id     ident
+	client string
+	plan   *plan
+	input  query.Input
+	actor  json.RawMessage
+	asked  time.Time
+}
+
+// open finds or makes the entry, and waits until it may be shown.
+func (o opening) open(ctx context.Context, e *Engine) (*Entry, error) {
+	id, client, p := o.id, o.client, o.plan
 	en, ready, err := e.hold(id, client)
 	if err != nil {
 		return nil, err
 	}
 	if en == nil {
-		bound, err := p.q.Bind(in)
+		bound, err := p.q.Bind(o.input)
 		if err != nil {
 			return nil, err
 		}
@@ -114,7 +130,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	}
 	if ready != nil {
 		en.admitted.CompareAndSwap(false, budget.HasAdmission(ctx)) // Another caller may have made it.
-		noteOpener(en, actor)
+		noteOpener(en, o.actor)
 		select {
 		case <-ready:
 			err = en.Err()
@@ -135,7 +151,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		}
 	}
 	if err == nil && p.readsClock() {
-		err = en.awaitPresent(ctx, asked)
+		err = en.awaitPresent(ctx, o.asked)
 	}
 	if err != nil {
 		en.release(errors.Is(err, context.DeadlineExceeded))

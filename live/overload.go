@@ -1,7 +1,9 @@
 package live
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -36,6 +38,7 @@ type overload struct {
 	ended     chan struct{} // closed when the present overload ends
 	bypassing map[*Entry]bool
 	parked    []wait
+	openings  map[context.Context]context.CancelCauseFunc // in progress
 }
 
 // busyShare is the inverse of the share of its time that a late feed must spend in commits for the
@@ -77,6 +80,9 @@ func (o *overload) beginIfBusy(now int64, staleAfter time.Duration) bool {
 	o.ended = make(chan struct{})
 	o.bypassing = map[*Entry]bool{}
 	o.active.Store(true)
+	for _, interrupt := range o.openings {
+		interrupt(errOverloadBegan)
+	}
 	return true
 }
 
@@ -109,18 +115,59 @@ func (o *overload) await(ctx context.Context) error {
 	}
 }
 
-// admit delays a new subscriber of a query until the overload has ended, for at most some time. One
-// whose result replaces another does not wait, because the old one may show too much.
-func (o *overload) admit(ctx context.Context, tp *template, most time.Duration) error {
-	if !o.active.Load() || tp.priority != foreground || budget.HasAdmission(ctx) {
+// errOverloadBegan is the cause with which the beginning of an overload interrupts an opening.
+var errOverloadBegan = errors.New("live: an overload has begun")
+
+// admit delays a new subscriber of a query until the overload has ended, for at most some time, and
+// then calls open. One whose result replaces another does not wait, because the old one may show
+// too much.
+//
+// Many openings are in progress when an overload begins, since they have waited for the feed. They
+// start over, because they could only go on by bypassing it, each with a copy of its own.
+func (o *overload) admit(ctx context.Context, tp *template, most time.Duration, open func(context.Context) (*Entry, error)) (*Entry, error) {
+	if tp.priority != foreground || budget.HasAdmission(ctx) {
+		return open(ctx)
+	}
+	for {
+		if err := o.awaitAtMost(ctx, most); err != nil {
+			return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w: %s: %w", ErrRead, tp.def.Name, budget.ErrBehind))
+		}
+		attempt, done := o.interruptible(ctx)
+		en, err := open(attempt)
+		done()
+		if !errors.Is(err, context.Canceled) || !errors.Is(context.Cause(attempt), errOverloadBegan) {
+			return en, err
+		}
+	}
+}
+
+func (o *overload) awaitAtMost(ctx context.Context, most time.Duration) error {
+	if !o.active.Load() {
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, most)
+	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	if err := o.await(limited); err == nil || ctx.Err() != nil {
-		return err
+	return o.await(ctx)
+}
+
+// interruptible returns a context that ends as soon as there is an overload.
+func (o *overload) interruptible(ctx context.Context) (_ context.Context, done func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.active.Load() {
+		cancel(errOverloadBegan)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrRead, tp.def.Name, budget.ErrBehind)
+	if o.openings == nil {
+		o.openings = map[context.Context]context.CancelCauseFunc{}
+	}
+	o.openings[ctx] = cancel
+	return ctx, func() {
+		cancel(nil)
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		delete(o.openings, ctx)
+	}
 }
 
 // parkLocked sets a due read aside until the overload ends, and reports whether it did. The caller

@@ -92,7 +92,8 @@ func (rd *reading) add(img *image) {
 	switch visible, err := rd.en.allows(q.Table, img.row); {
 	case err != nil: // the row stays as it was
 		rd.failed = true
-		if img = rd.lastSeen(img.key); img == nil {
+		img = rd.lastSeen(img.key)
+		if img == nil {
 			return
 		}
 	case !visible:

@@ -40,6 +40,7 @@ func (v *verifier) run(ctx context.Context) {
 			*v = verifier{e: e}
 			continue
 		}
+		e.expire(true) // Nobody sees what a lingering entry applies.
 		if len(v.entries) == 0 && e.now()-v.began >= int64(e.opts.StaleAfter/2) {
 			v.beginPass()
 		}
@@ -51,7 +52,6 @@ func (v *verifier) run(ctx context.Context) {
 
 func (v *verifier) beginPass() {
 	e := v.e
-	e.expire(true) // Nobody sees what a lingering entry applies.
 	v.began = e.now()
 	e.dependents.mu.Lock()
 	defer e.dependents.mu.Unlock()

@@ -50,8 +50,9 @@ func newOverloadable(t *testing.T, db *database) *overloadable {
 }
 
 // overload stops the feed inside a commit, until release is called. A machine that stalls may cause
-// an ordinary outage first, which has to end before an overload can begin.
-func (o *overloadable) overload() (release func()) {
+// an ordinary outage first, which has to end before an overload can begin. stopped is called in each
+// attempt, when the feed stands still and the engine has probably not noticed.
+func (o *overloadable) overload(stopped func()) (release func()) {
 	release = func() {}
 	o.t.Cleanup(func() { release() })
 	testenv.Eventually(o.t, "an overload", func() bool {
@@ -60,14 +61,52 @@ func (o *overloadable) overload() (release func()) {
 		o.settle(o.entries...)
 		o.slow.Lock()
 		release = sync.OnceFunc(o.slow.Unlock)
-		testenv.Eventually(o.t, "an outage", func() bool {
-			o.noise--
-			o.db.exec(fmt.Sprintf("INSERT INTO n VALUES (%d)", o.noise))
-			return o.Stats().Outage
-		})
+		held := o.Stats().Held
+		o.makeNoiseUntil("a feed that waits", func(s live.Stats) bool { return s.Held > held })
+		stopped()
+		o.makeNoiseUntil("an outage", func(s live.Stats) bool { return s.Outage })
 		return o.Stats().Overloaded
 	})
 	return release
+}
+
+func (o *overloadable) makeNoiseUntil(what string, reached func(live.Stats) bool) {
+	testenv.Eventually(o.t, what, func() bool {
+		o.noise--
+		o.db.exec(fmt.Sprintf("INSERT INTO n VALUES (%d)", o.noise))
+		return reached(o.Stats())
+	})
+}
+
+// Openings pile up while a node falls behind. Each of them would otherwise get a copy of its own,
+// which is read again and again until the overload has ended.
+func TestOverloadedNodeDelaysOpeningsInProgress(t *testing.T) {
+	testenv.Extend(t, timing.FeedSilence)
+	aloneOnBoth(t, func(t *testing.T, db *database) {
+		o := newOverloadable(t, db)
+		var openings sync.WaitGroup
+		actor := 100
+		release := o.overload(func() {
+			actor++
+			claims := []byte(claimsOf(actor))
+			openings.Go(func() {
+				if _, err := o.Acquire(t.Context(), "messages", nil, claims); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+		awaitPasses := func() live.Stats {
+			selects := o.Stats().Selects
+			testenv.Eventually(t, "several passes", func() bool { return o.Stats().Selects > selects+40 })
+			return o.Stats()
+		}
+		before := awaitPasses()
+		if reads := awaitPasses().Reads - before.Reads; reads > 0 {
+			t.Errorf("%d reads during the overload", reads)
+		}
+		release()
+		openings.Wait()
+	})
 }
 
 func TestOverloadedNodeKeepsSharingAndRevokes(t *testing.T) {
@@ -77,7 +116,7 @@ func TestOverloadedNodeKeepsSharingAndRevokes(t *testing.T) {
 		stays, leaves := o.open("messages", "", 1), o.open("sidebar", "", 4)
 		inbox, newest, unbanned := o.open("inbox", "", 2), o.open("newest", "", 1), o.open("unbanned", "", 1)
 		o.entries = append(o.entries, unbanned)
-		release := o.overload()
+		release := o.overload(func() {})
 
 		db.exec("INSERT INTO message VALUES (131, 1, 1); INSERT INTO joined VALUES (2, 1, 0)")
 		before := o.Stats()
