@@ -77,7 +77,7 @@ func (c change) leaves(columns row.Mask) bool {
 // applyRelated takes the old row out of its groups, and puts the new row into its own.
 func (s *Store) applyRelated(inc *include, c change) {
 	q := inc.Query
-	holders := inc.byMember.list(c.key)
+	holders := inc.holdersOf(c.key)
 	if holder := firstInUse(holders); holder != nil { // it knows what the feed has left out
 		c.old = holder.group.rows[holder.indexOf(c.key)].row
 		c.now = depend.Filled(q, c.now, c.old)

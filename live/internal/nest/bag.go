@@ -59,6 +59,10 @@ func (b *bag[T]) remove(v T) {
 
 func (b bag[T]) empty() bool { return b == bag[T]{} }
 
+func (b bag[T]) has(v T) bool {
+	return b.first == v || b.rest != nil && (b.rest.many[v] > 0 || slices.Contains(b.rest.few, v))
+}
+
 // all yields each element at least once. The bag must not change meanwhile.
 func (b bag[T]) all() iter.Seq[T] {
 	return func(yield func(T) bool) {

@@ -45,10 +45,13 @@ type cell struct {
 	parent row.Row
 
 	group   *Group
-	editing bool     // group is a copy that nobody else has seen
-	records []record // the junction rows, unless the cell is among the unlinked
-	scope   *scope
-	fetch   *Fetch // that is reading it
+	editing bool // group is a copy that nobody else has seen
+	// sharesRows means that the copy has the array of an earlier version. That cannot see a row
+	// which is appended, and most edits of a total do no more.
+	sharesRows bool
+	records    []record // the junction rows, unless the cell is among the unlinked
+	scope      *scope
+	fetch      *Fetch // that is reading it
 
 	leases bag[*Lease]
 	uppers bag[*cell]
@@ -114,13 +117,24 @@ func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
 func (s *Store) edit(c *cell) *Group {
 	if !c.editing {
 		next := *c.group
-		next.rows = append(make([]*member, 0, len(next.rows)+1), next.rows...) // Most edits add one.
 		c.group = &next
+		c.sharesRows = true
+		if !folded(c.nested()) || len(c.nested().Query.Nested) > 0 {
+			c.copyRows()
+		}
 		c.editing = true
 		depth := c.level.include.depth
 		s.edited[depth] = append(s.edited[depth], c)
 	}
 	return c.group
+}
+
+// copyRows lets an edit change the rows in place.
+func (c *cell) copyRows() {
+	if g := c.group; c.sharesRows {
+		g.rows = append(make([]*member, 0, len(g.rows)+1), g.rows...) // Most edits add one.
+		c.sharesRows = false
+	}
 }
 
 func (s *Store) setScope(c *cell, sc *scope) {
@@ -157,9 +171,12 @@ func (s *Store) newMember(c *cell, r row.Row, born bool) *member {
 // insertMember puts a row into a cell, and into the indexes.
 func (s *Store) insertMember(c *cell, at int, m *member) {
 	g, l := s.edit(c), c.level
+	if at < len(g.rows) {
+		c.copyRows()
+	}
 	g.rows = slices.Insert(g.rows, at, m)
-	l.include.byMember.add(m.key, c)
-	s.ledger.Hold(m.row, memberBytes)
+	bytes := l.include.indexMember(m.key, c)
+	s.ledger.Hold(m.row, bytes)
 	for _, lower := range m.below {
 		if lower != nil {
 			lower.cell.uppers.add(c)
@@ -177,6 +194,7 @@ func (s *Store) insertMember(c *cell, at int, m *member) {
 func (s *Store) deleteMember(c *cell, at int) {
 	g := s.edit(c)
 	s.unindex(c, g.rows[at])
+	c.copyRows()
 	g.rows = slices.Delete(g.rows, at, at+1)
 }
 
@@ -191,8 +209,8 @@ func (s *Store) deleteMembers(c *cell) {
 // unindex undoes what insertMember has done outside the group.
 func (s *Store) unindex(c *cell, m *member) {
 	l := c.level
-	l.include.byMember.remove(m.key, c)
-	s.ledger.Release(m.row, memberBytes)
+	bytes := l.include.unindexMember(m.key, c)
+	s.ledger.Release(m.row, bytes)
 	for _, lower := range m.below {
 		if lower != nil {
 			lower.cell.uppers.remove(c)

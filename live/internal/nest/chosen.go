@@ -129,7 +129,7 @@ func (s *Store) HeldRow(n *query.Nested, key row.Value) row.Row {
 	if inc == nil {
 		return nil
 	}
-	holder := firstInUse(inc.byMember.list(key))
+	holder := firstInUse(inc.holdersOf(key))
 	if holder == nil {
 		return nil
 	}

@@ -164,7 +164,7 @@ func (a *adoption) member(inc *include, m *member) *member {
 			below[i] = a.adopt(lower.cell).group
 		}
 	}
-	for holder := range inc.byMember[m.key].all() {
+	for holder := range inc.eachHolder(m.key) {
 		if held := holder.group.rows[holder.indexOf(m.key)]; sameCells(inc, held.row, m.row) {
 			m = held
 		}

@@ -24,14 +24,16 @@ type include struct {
 	size    int               // levels, also retired ones
 
 	// links are the equalities by which byLink files cells. With a junction they are its own.
-	links []plans.Link
-	keyer row.Table // its key is the links' columns in the related table, or in the junction
+	links   []plans.Link
+	keyer   row.Table // its key is the links' columns in the related table, or in the junction
+	linkRow row.Row   // is reused by linkOfParent
 	// linksSuffice means that a row belongs to the cells that are filed under it, if the scope
 	// accepts it.
 	linksSuffice bool
 
 	byLink    index[row.Value, *cell]
 	byMember  index[row.Value, *cell] // by the keys of their rows
+	crowds    map[row.Value]crowd     // likewise; nil unless it is a total with links
 	byRecord  index[row.Value, *cell] // by the keys of their junction rows
 	byTarget  index[row.Value, *cell] // by the values that their junction rows refer to
 	uncounted map[*cell]bool          // those with a total in place of their rows
@@ -151,6 +153,9 @@ func (s *Store) includeOf(n *nested, depth int) *include {
 		inc.keyer.Key = append(inc.keyer.Key, link.Child)
 	}
 	inc.linksSuffice = len(inc.links) > 0 && len(inc.links) == len(referring.Links) && !inc.plan.ReadsParent
+	if folded(n) && len(inc.links) > 0 && inc.plan.Junction == nil {
+		inc.crowds = map[row.Value]crowd{}
+	}
 	s.includes[n] = inc
 	for _, name := range inc.tableNames() {
 		s.tables.add(name, inc)
@@ -171,7 +176,10 @@ func (inc *include) tableNames() []row.Name {
 
 // linkOfParent returns the key under which byLink files a parent's cell.
 func (inc *include) linkOfParent(parent row.Row) row.Value {
-	child := make(row.Row, len(inc.keyer.Columns))
+	if inc.linkRow == nil {
+		inc.linkRow = make(row.Row, len(inc.keyer.Columns))
+	}
+	child := inc.linkRow
 	for _, link := range inc.links {
 		child[link.Child] = parent[link.Parent]
 	}

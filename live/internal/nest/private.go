@@ -99,7 +99,7 @@ func (inc *include) concerns(ch feed.Change, ruled RuledColumns) bool {
 			known = ch.Old
 		}
 		// A total that stands in place of its rows may have counted any.
-		if len(inc.uncounted) > 0 || !inc.byMember[table.KeyOf(order.Apply(known))].empty() {
+		if len(inc.uncounted) > 0 || inc.hasMember(table.KeyOf(order.Apply(known))) {
 			return true
 		}
 	}
@@ -121,7 +121,7 @@ func (inc *include) ignores(c change, ruled RuledColumns) bool {
 		return false
 	}
 	key := q.Table.KeyOf(c.now)
-	if holder := firstInUse(inc.byMember.list(key)); holder != nil { // It knows what the feed has left out.
+	if holder := firstInUse(inc.holdersOf(key)); holder != nil { // It knows what the feed has left out.
 		c.old = holder.group.rows[holder.indexOf(key)].row
 		c.now = depend.Filled(q, c.now, c.old)
 	}
