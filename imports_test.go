@@ -219,7 +219,8 @@ func TestImportsPointOneWay(t *testing.T) {
 // accessors are the functions that may call attach.Of, in alphabetical order.
 var accessors = []string{
 	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.MutatorOf", "committed.ServiceOf",
-	"exposure.GuardInputsOf", "exposure.NarrowedOf", "exposure.ResponderOf", "inputs.RulesOf", "logbatch.AppenderOf", "mutation.narrowedOf", "plans.Of",
+	"exposure.GuardInputsOf", "exposure.NarrowedOf", "exposure.ResponderOf", "inputs.RulesOf", "livehooks.Of",
+	"logbatch.AppenderOf", "mutation.narrowedOf", "plans.Of",
 	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
 	"timeformat.ObserverOf",
 }

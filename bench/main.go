@@ -41,6 +41,7 @@
 //	company      the same screens in each of -companies, with new channels and colleagues
 //	companyzero  those changes beside Zero
 //	overload     a minute of the chat at twice the rate that the server sustains
+//	kept         the chat with the closed channels that the option instant keeps
 package main
 
 import (
@@ -71,7 +72,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -141,6 +142,7 @@ func run(ctx context.Context) error {
 		{"company", company},
 		{"companyzero", companyBesideZero},
 		{"overload", chatOverload},
+		{"kept", chatWithKeptResults},
 		{"policy", evaluatedPolicy},
 	} {
 		if slices.Contains(strings.Split(*only, ","), s.name) {

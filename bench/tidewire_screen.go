@@ -36,7 +36,7 @@ func (t *tidewireScreen) subscribe(v view) string {
 	if v.input != noInput {
 		input = fmt.Sprintf(`{"p":%d}`, v.input)
 	}
-	t.requests[v.id] = fmt.Sprintf(`{"type":"subscribe","sid":%q,"query":%q,"input":%s,"shape":true,"parts":true,"edits":true}`, v.id, v.query, input)
+	t.requests[v.id] = fmt.Sprintf(`{"type":"subscribe","sid":%q,"query":%q,"input":%s,"shape":true,"parts":true,"edits":true,"together":true}`, v.id, v.query, input)
 	return t.requests[v.id]
 }
 

@@ -126,6 +126,7 @@ type outgoing struct {
 	Edits    bool              `json:"edits,omitempty"`
 	Have     string            `json:"have,omitempty"`
 	OrderSum bool              `json:"orderSum,omitempty"`
+	Together bool              `json:"together,omitempty"`
 	Standby  bool              `json:"standby,omitempty"`
 }
 

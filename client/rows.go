@@ -124,7 +124,7 @@ func (r *rows) changedLocked(ops []Op) func() {
 
 // requestLocked asks for what has changed since the rows that are known, or for all rows.
 func (r *rows) requestLocked() outgoing {
-	out := outgoing{Query: r.name, Input: r.input, Shape: true, Parts: true, Edits: true, OrderSum: true}
+	out := outgoing{Query: r.name, Input: r.input, Shape: true, Parts: true, Edits: true, OrderSum: true, Together: true}
 	// A repeated request leaves the offer as it is, because its answer may be on the way.
 	if r.phase != asked && r.phase != live {
 		out.Have = r.offerLocked()

@@ -98,7 +98,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	e.noticeOutage()
 	request := opening{id: id, client: client, plan: p, input: in, actor: actor, asked: asked}
 	return e.outage.overload.admit(ctx, tp, e.opts.ReadTimeout/3, func(ctx context.Context) (*Entry, error) {
-		return request.open(ctx, e)
+		return request.openOverSpares(ctx, e)
 	})
 }
 
@@ -186,7 +186,7 @@ func (e *Engine) holdLocked(id ident, client string) (en *Entry, ready chan stru
 		return nil, nil, nil
 	}
 	if pool := id.t.pool; en.refs == 0 && !pool.shares.take(en, client, pool.most) {
-		return nil, nil, e.errEntries()
+		return nil, nil, ErrEntries
 	}
 	en.refs++
 	en.mu.Lock()
@@ -196,11 +196,6 @@ func (e *Engine) holdLocked(id ident, client string) (en *Entry, ready chan stru
 	}
 	en.setReleasedLocked(false)
 	return en, en.ready, nil
-}
-
-func (e *Engine) errEntries() error {
-	e.stats.refused.Add(1)
-	return ErrEntries
 }
 
 // reserve makes an entry and asks for its first read.
@@ -227,7 +222,7 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound, a
 	pool := id.t.pool
 	if !pool.shares.take(en, client, pool.most) {
 		e.mu.Unlock()
-		return nil, nil, e.errEntries()
+		return nil, nil, ErrEntries
 	}
 	var evicted *Entry
 	if pool.size >= pool.most {

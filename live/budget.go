@@ -46,9 +46,6 @@ func (e *Engine) refuseAtBudget(en *Entry) bool {
 		evicted := e.evictLocked(&e.pool)
 		e.mu.Unlock()
 		if evicted == nil {
-			if !en.ident.t.isShared() { // Its viewers go on to read alone, and are counted then.
-				e.stats.overBudget.Add(1)
-			}
 			e.fail(en, fmt.Errorf("%w: %s: they take %d of %d bytes", ErrBudget, en.ident.t.def.Name, e.related.Bytes(), e.opts.RelatedBytes))
 			return true
 		}

@@ -40,7 +40,8 @@ func (e *Engine) commit(tx *feed.Tx) {
 func (e *Engine) dispatchLocked(tx *feed.Tx, touched []*Entry) {
 	var g *group
 	if tx != nil {
-		g = e.newGroup(len(touched))
+		g = e.newGroup(len(touched) + len(e.dependents.outdated))
+		e.dependents.missOutdatedLocked(tx, g)
 	}
 	e.pending.Add(int64(len(touched)))
 	ready, aside := e.ready[:0], 0
@@ -49,7 +50,7 @@ func (e *Engine) dispatchLocked(tx *feed.Tx, touched []*Entry) {
 			en.chosen.holdBackLocked()
 		}
 		en.touched = false
-		j := job{tx, en.hit, en.more, g}
+		j := job{tx: tx, hit: en.hit, more: en.more, group: g}
 		en.hit, en.more = hit{}, nil
 		waits, idle := en.enqueue(j)
 		if !waits {

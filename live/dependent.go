@@ -211,7 +211,8 @@ type dependents struct {
 	lender   *depend.Lender // over the routers of both
 	choosers map[*plan]*chooser
 	cuts     []*cut
-	waiting  sync.WaitGroup // cuts that wait for the feed, and choosers
+	outdated []outdatedEntry // by the present transaction
+	waiting  sync.WaitGroup  // cuts that wait for the feed, and choosers
 }
 
 // maxMissed bounds the changed rows that a stale entry remembers, beyond its own.
@@ -268,6 +269,7 @@ func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 		owner := t.Owner.(*dependent)
 		en := owner.en
 		if outdated {
+			d.noteOutdatedLocked(en)
 			owner.outdate(t.Altered)
 			en.hurryForAccess(tx)
 		}

@@ -69,6 +69,7 @@ type Entry struct {
 	ready     chan struct{}
 	err       error // why the entry has ended
 	captured  []job // applied since the read on its way began
+	late      lateness
 	progress
 
 	history
@@ -153,6 +154,9 @@ func (en *Entry) enqueue(j job) (waits, idle bool) {
 	if en.read.blocked() {
 		en.hurryForRowLocked(j)
 	}
+	if en.read.blocked() || j.hit.kind == hitReread {
+		en.late.missLocked(en, j.tx, j.group, en.read.blocked())
+	}
 	if !en.acceptLocked(j) {
 		en.strategy().missLocked(en, j)
 		j.group.leave()
@@ -181,6 +185,7 @@ func (en *Entry) work(scratch []touch) (more bool) {
 	for range 64 {
 		en.mu.Lock()
 		en.passLocked()
+		en.late.endIfCaughtUpLocked(en)
 		kind, bound := en.strategy(), en.bound
 		if en.dead.Load() {
 			en.abandonLocked()
@@ -241,7 +246,7 @@ func (en *Entry) takeLocked() job {
 	en.taken++
 	en.e.unpend(1)
 	if en.read.capturing {
-		en.captured = append(en.captured, job{j.tx, j.hit, j.more, nil})
+		en.captured = append(en.captured, job{tx: j.tx, hit: j.hit, more: j.more})
 	} else {
 		en.weight -= j.weight()
 	}
@@ -272,6 +277,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 			t.img.object() // encodes the row before the lock is taken
 		}
 	}
+	cause := causeOf(en, j)
 	en.logMu.Lock()
 	w := en.win
 	if j.hidesRow(en, touches) {
@@ -284,7 +290,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	short, low := w.short(), w.low()
 	en.logMu.Unlock()
 	if ok {
-		en.publish(f, j.group)
+		en.late.publish(en, f, j.group, cause)
 	} else {
 		en.outlet.keep(en, j.group)
 	}
@@ -353,8 +359,10 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	switch {
 	case old == nil || newEpoch:
 		en.outlet.restart(en, old == nil)
+	case (ok || verdictChanged) && hadExpired:
+		en.late.publish(en, f, nil, byRevocation)
 	case ok || verdictChanged:
-		en.publish(f, nil)
+		en.late.publish(en, f, nil, byRead)
 	default:
 		en.outlet.keep(en, nil)
 	}

@@ -264,6 +264,7 @@ func (en *Entry) mergeJobsLocked() {
 	first := &en.jobs[0]
 	en.weight -= first.weight()
 	first.more = slices.Clip(first.more)
+	first.merged = true
 	for i := 1; i < len(en.jobs); i++ {
 		j := &en.jobs[i]
 		if j.hit.kind != hitNone {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/tidewire/tidewire/internal/db/livehooks"
 )
 
 // group is the entries that one transaction concerns, if there are several. Its number lets a
@@ -17,10 +19,12 @@ type group struct {
 	e      *Engine
 	commit uint64
 	left   atomic.Int32 // the number of entries that have not left yet
+	span   *lateSpan    // nil unless it is the group of that span
 
-	mu      sync.Mutex // guards below
-	entries []*Entry   // those that have published a frame
-	shared  []*Entry   // those that have passed a version on to their viewers
+	mu      sync.Mutex  // guards below
+	entries []*Entry    // those that have published a frame
+	shared  []*Entry    // those that have passed a version on to their viewers
+	late    []*lateSpan // of those that have left it for a read
 }
 
 // newGroup returns nil if the transaction concerns a single entry. The feed's goroutine calls it.
@@ -28,8 +32,8 @@ func (e *Engine) newGroup(entries int) *group {
 	if entries < 2 || e.opts.Settled == nil {
 		return nil
 	}
-	e.commits++
-	g := &group{e: e, commit: e.commits, entries: make([]*Entry, 0, min(entries, 16))}
+	commit := e.commits.Add(1)
+	g := &group{e: e, commit: commit, entries: make([]*Entry, 0, min(entries, 16))}
 	g.left.Store(int32(entries))
 	return g
 }
@@ -64,13 +68,29 @@ func (g *group) forwarded(en *Entry) {
 // leave is called once for each entry. The caller may hold the entry's mu, so a worker calls
 // [Options.Settled] later.
 func (g *group) leave() {
-	if g != nil && g.left.Add(-1) == 0 && len(g.entries)+len(g.shared) > 0 {
+	if g == nil {
+		return
+	}
+	left := g.left.Add(-1)
+	if left == 0 && (g.span != nil || len(g.entries)+len(g.shared)+len(g.late) > 0) {
 		g.e.workers.settle(g)
 	}
 }
 
 func (g *group) tell() {
-	if len(g.entries) > 0 {
+	switch hooks := livehooks.Of(&g.e.opts).Commits; {
+	case g.span != nil:
+		hooks.SettledLate(g.entries)
+		g.span.release()
+	case len(g.late) > 0:
+		for _, span := range g.late {
+			span.announced.Do(func() { span.announce(hooks) })
+		}
+		hooks.SettledExceptLate(g.commit, g.entries)
+		for _, span := range g.late {
+			span.frames.leave()
+		}
+	case len(g.entries) > 0:
 		g.e.opts.Settled(g.commit, slices.Clone(g.entries))
 	}
 	for _, entries := range [][]*Entry{g.entries, g.shared} {
@@ -83,6 +103,7 @@ func (g *group) tell() {
 // leaveLocked takes the entry's jobs out of their groups. The caller holds the entry's mu.
 func (en *Entry) leaveLocked() {
 	for i := range en.jobs {
+		en.late.missLocked(en, en.jobs[i].tx, en.jobs[i].group, true)
 		en.jobs[i].group.leave()
 		en.jobs[i].group = nil
 	}

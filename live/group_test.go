@@ -168,8 +168,8 @@ func TestATransactionOfOneEntryIsInNoGroup(t *testing.T) {
 		b.acquire("all", "")
 		b.db.Commit(put(item(1, 3, 0, "t")))
 		synctest.Wait()
-		if groups, _ := l.check(); groups != 0 || b.e.commits != 0 {
-			t.Errorf("%d groups, %d made", groups, b.e.commits)
+		if groups, _ := l.check(); groups != 0 || b.e.commits.Load() != 0 {
+			t.Errorf("%d groups, %d made", groups, b.e.commits.Load())
 		}
 		en := b.acquire("org", `{"org":3}`)
 		b.db.Commit(put(item(1, 3, 1, "t")))
@@ -262,7 +262,7 @@ func TestGroupsAreSettledUnderRandomKills(t *testing.T) {
 		if groups < commits/10 || frames < 3*groups || s.Overflows == 0 || s.Failed == 0 || s.Resets == 0 || s.ReadErrors == 0 {
 			t.Errorf("%d groups of %d frames, %+v", groups, frames, s)
 		}
-		t.Logf("%d groups of %d frames, %d made, %+v", groups, frames, b.e.commits, s)
+		t.Logf("%d groups of %d frames, %d made, %+v", groups, frames, b.e.commits.Load(), s)
 		close(stop)
 		all.Wait()
 		settle()

@@ -11,10 +11,11 @@ import (
 
 // job is what one transaction means for an entry.
 type job struct {
-	tx    *feed.Tx // nil if the job comes from a read
-	hit   hit      // the first; more has the rest, if any
-	more  []hit
-	group *group // nil if there is none, or the entry has left it
+	tx     *feed.Tx // nil if the job comes from a read
+	hit    hit      // the first; more has the rest, if any
+	more   []hit
+	group  *group // nil if there is none, or the entry has left it
+	merged bool   // it also has the hits of later transactions
 }
 
 func (j *job) weight() int { return 1 + len(j.more)>>4 }

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/livehooks"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
@@ -47,6 +49,9 @@ var (
 
 // Options configure an [Engine].
 type Options struct {
+	//lint:ignore U1000 livehooks.Of reaches it.
+	hookPoint
+
 	// Database is read and followed. It is required.
 	Database feed.Database
 	// SubquerySchema is [query.Catalog.Schema].
@@ -153,6 +158,8 @@ type Options struct {
 	Logger *slog.Logger
 }
 
+type hookPoint = attach.Point[livehooks.Hooks[*Entry, Frame]]
+
 // Engine keeps live queries up to date. Its methods may be used concurrently.
 type Engine struct {
 	//lint:ignore U1000 rowcheck.EngineOf reaches it.
@@ -179,7 +186,7 @@ type Engine struct {
 
 	// Guarded by the mu of dependents, which the feed's goroutine holds during a commit.
 	seq       uint64
-	commits   uint64 // the number of the last group
+	commits   atomic.Uint64 // the number of the last group
 	touched   []*Entry
 	ready     []*Entry
 	holding   []*Entry

@@ -176,6 +176,9 @@ func takeUpdates(leases []*nest.Lease, tx *feed.Tx, touched []*Entry) []*Entry {
 func (d *dependent) takeUpdate(tx *feed.Tx) {
 	en := d.en
 	u := d.lease.Take()
+	if u.Outdated && tx != nil {
+		en.e.dependents.noteOutdatedLocked(en)
+	}
 	if u.Outdated {
 		d.outdate(u.Altered)
 	}

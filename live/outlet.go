@@ -1,5 +1,7 @@
 package live
 
+import "github.com/tidewire/tidewire/internal/db/livehooks"
+
 // outlet is where the versions of an entry go: to [subscribers], to the [checkHolders] of a row
 // check, or to the viewers of a [sharedResult]. An entry keeps its outlet for life.
 type outlet interface {
@@ -30,8 +32,21 @@ type subscribers struct{}
 
 func (s subscribers) publish(en *Entry, f Frame, g *group) {
 	en.e.stats.patches.Add(1)
-	s.send(en, f)
+	if g != nil && g.span != nil {
+		livehooks.Of(&en.e.opts).Commits.PublishLate(en, f)
+	} else {
+		s.send(en, f)
+	}
+	if f.revokes {
+		s.noteRevocation(en)
+	}
 	g.published(en)
+}
+
+func (subscribers) noteRevocation(en *Entry) {
+	if hooks := commitHooks(en.e); hooks != nil {
+		hooks.Revoked(en, en.e.commits.Load())
+	}
 }
 
 func (subscribers) keep(*Entry, *group) {}
@@ -39,6 +54,7 @@ func (subscribers) keep(*Entry, *group) {}
 func (s subscribers) restart(en *Entry, first bool) {
 	if !first { // The callers of Acquire ask for the first snapshot themselves.
 		s.send(en, en.Snapshot())
+		s.noteRevocation(en)
 	}
 }
 

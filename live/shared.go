@@ -80,6 +80,7 @@ func newSharing(p *plan) *sharing {
 	tp := &template{service: p.t.service, def: p.t.def, table: p.t.table, generation: p.t.generation, cost: p.t.cost, use: p.t.use, whole: p.t}
 	shared := newPlan(tp, p.table, split.Shared)
 	shared.catalog = p.catalog
+	shared.rules = p.rules
 	if split.Shared.Aggregation() == nil {
 		shared.kind = dependentPlan
 	}

@@ -51,6 +51,7 @@ type plan struct {
 	proved     *plans.Proved[query.Query] // nil if its results are always read as declared
 	// restricted means that an access rule applies to its rows, or to those of an include.
 	restricted bool
+	rules      *ruleInputs // for a shared entry, those of its viewers
 	// evaluateAt is when evaluations may be tried again after a failure, on the engine's clock.
 	evaluateAt atomic.Int64
 	reads      row.Mask // see [template.reads]
@@ -75,7 +76,7 @@ type shape struct {
 
 // newPlan makes a plan. The caller holds the table's mu.
 func newPlan(tp *template, t *table, q *query.Query) *plan {
-	p := &plan{t: tp, table: t, q: q, kind: kindOf(q), reads: tp.reads(q)}
+	p := &plan{t: tp, table: t, q: q, kind: kindOf(q), reads: tp.reads(q), rules: ruleInputsOf(tp, q)}
 	p.restricted = plans.Of(q).Restricted || slices.ContainsFunc(q.AllNested(), func(n *query.Nested) bool {
 		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited || plans.Of(n).Checked != nil
 	})

@@ -168,6 +168,7 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 	verdictChanged := en.setUndecidedLocked(version.undecided)
 	continuous := version.follows(previous.of) && old == previous.win
 	changed := true
+	revokes := f.revokes || f.Payload == nil
 	switch identical := continuous && previous.whole() && next.whole(); {
 	case identical && version.version == previous.of.version:
 		changed = false
@@ -185,6 +186,7 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 	}
 	en.logMu.Unlock()
 	if changed || verdictChanged {
+		f.revokes = revokes
 		en.publish(f, g)
 	}
 }

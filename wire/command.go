@@ -21,6 +21,7 @@ const (
 	TypeAuth        = "auth"
 	TypeAck         = "ack"
 	TypeReach       = "reach"
+	TypeSpare       = "spare" // see [Command.Spare]
 )
 
 // Command is one message from a client. Which members are set depends on Type.
@@ -65,6 +66,12 @@ type Command struct {
 	// Standby keeps a subscription that a row guard rejects or ends, until the client unsubscribes.
 	// The client gets [TypeGranted] when it may subscribe again.
 	Standby bool `json:"standby"`
+	// Together asks, beside Edits, that a commit is settled only when those of the client's live
+	// queries have it too that need a read for it.
+	Together bool `json:"together"`
+	// Spare says that the client keeps a live query without showing it. The server ends such a
+	// subscription before it refuses another.
+	Spare bool `json:"spare"`
 }
 
 // Since says which messages a subscriber of a channel with history wants first: the newest ones if
@@ -155,7 +162,7 @@ func (c *Command) check(limits Limits) error {
 			return first(c.needSID(), c.checkStream(), c.checkSince())
 		}
 		return first(c.needSID(), c.needChannel(), c.checkWish(limits), c.checkSince())
-	case TypeUnsubscribe:
+	case TypeUnsubscribe, TypeSpare:
 		return c.needSID()
 	case TypePublish:
 		return first(c.checkTab(), c.needChannel(), c.needData("data", c.Data, 0), c.checkPublish())

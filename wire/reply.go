@@ -68,6 +68,8 @@ type Welcome struct {
 	Ordered bool `json:"ordered,omitempty"`
 	// Standby says that the server honours [Command.Standby].
 	Standby bool `json:"standby,omitempty"`
+	// Spare says that the server honours [Command.Spare].
+	Spare bool `json:"spare,omitempty"`
 	// Streams says that durable streams can be subscribed to: see [StreamPrefix].
 	Streams bool `json:"streams,omitempty"`
 	// Cookies says that the server identifies clients without a token by their cookies.
@@ -116,6 +118,8 @@ type Reply struct {
 	// Standby says that a subscription which was rejected or has ended is kept: see
 	// [Command.Standby].
 	Standby bool `json:"standby,omitempty"`
+	// Spare says that a subscription has given way to another: see [Command.Spare].
+	Spare bool `json:"spare,omitempty"`
 }
 
 // At returns the reply with a position.

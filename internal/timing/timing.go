@@ -18,6 +18,8 @@ var (
 	// FeedSilence is added to the time without a transaction after which a node is no longer taken
 	// to be merely overloaded.
 	FeedSilence = &Deadline{}
+	// MaxLate bounds how long a client's other results wait for one that needs a read for a commit.
+	MaxLate = &Deadline{usual: 250 * time.Millisecond}
 	// MaxAlign bounds how long one subscription pauses results, which other clients may share.
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
 	// OldRows bounds how long an open write reads the old versions of its rows.

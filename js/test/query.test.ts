@@ -35,7 +35,7 @@ describe('live query', () => {
     query.subscribe(() => states.push(query.getSnapshot()))
     states.push(query.getSnapshot())
     const socket = await world.connect()
-    expect(socket.of('subscribe')).toEqual([{ type: 'subscribe', sid: '1', query: 'board', input: { list: '7' }, shape: true, parts: true, edits: true, orderSum: true }])
+    expect(socket.of('subscribe')).toEqual([{ type: 'subscribe', sid: '1', query: 'board', input: { list: '7' }, shape: true, parts: true, edits: true, orderSum: true, together: true }])
     table.answer(socket)
     socket.reply(table.commit(table.put(9, 'b', 0), table.put(1, 'c', 1)))
     socket.reply(table.commit(table.del(9)))

@@ -234,6 +234,7 @@ func (c *compiler) compile() error {
 	q := c.q
 	def, t := &q.Definition, q.Table
 	plans.Of(q).Sources = q.storedSources
+	plans.Of(q).RuleInputs = q.ruleInputs
 	switch {
 	case def.Name == "" || len(def.Name) > 256:
 		return errors.New("a name has 1 to 256 bytes")

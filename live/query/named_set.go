@@ -35,7 +35,11 @@ func (s Set) Check() error {
 // other inner rows, and decide in memory about changes of the query's own table.
 func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	defer c.negate()() // its statement may have any form
+	before := len(c.q.sources)
 	from, typ, err := c.namedSet(t.Set)
+	for _, s := range c.q.sources[before:] {
+		s.inRuleSet = s.inRuleSet || c.inAccessRule()
+	}
 	if at, ok := err.(*SyntaxError); ok {
 		err = errors.New(at.Text)
 	}

@@ -180,3 +180,23 @@ func (v *Revocation) Result(r row.Row) (instead row.Row, revoked bool) {
 		return v.before.sets[rule.source.index] == nil && v.mayHide(rule, known, r)
 	})
 }
+
+// ruleInputs implements [plans.Query.RuleInputs].
+func (q *Query) ruleInputs() (all []plans.RuleInput) {
+	for _, s := range q.sources {
+		if s.derived != nil && s.derived.owner != nil && s.derived.owner != q && s.index == 0 {
+			all = append(all, s.derived.owner.ruleInputs()...)
+		}
+		if s.inRuleSet {
+			input := plans.RuleInput{Table: s.table, Grants: true, Denies: true}
+			for i := range s.table.Columns {
+				input.Columns = input.Columns.With(i)
+			}
+			all = append(all, input)
+		}
+		if s.inRule || len(s.ruled) > 0 {
+			all = append(all, plans.RuleInput{Table: s.table, Columns: s.ruled, Grants: s.inRule, Denies: s.inRule && s.negated})
+		}
+	}
+	return all
+}

@@ -27,10 +27,12 @@ type source struct {
 	base   int      // the term of its first column
 	reads  row.Mask // the columns that the predicate uses
 	named  row.Mask // those of them that it uses outside access rules
+	ruled  row.Mask // those that it uses inside them
 	lookup *lookup
 
 	evaluated, negated bool // see [plans.Source]
 	inRule             bool // an access rule reads it, or applies to it
+	inRuleSet          bool // the statement of a named set reads it for an access rule
 	unread             bool // see [plans.Unread]
 
 	derived  *derived // nil for a stored table
@@ -172,7 +174,9 @@ func (c *compiler) resolveAll(list []syntax.Operand) []syntax.Operand {
 func (c *compiler) use(o syntax.Operand) int {
 	if s := c.q.terms[o.Term].source; s != nil {
 		s.reads = s.reads.With(o.Term - s.base)
-		if !c.inAccessRule() {
+		if c.inAccessRule() {
+			s.ruled = s.ruled.With(o.Term - s.base)
+		} else {
 			s.named = s.named.With(o.Term - s.base)
 		}
 		if s.index == 0 {

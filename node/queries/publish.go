@@ -14,9 +14,13 @@ import (
 const (
 	maskPlain hub.Mask = 1 << iota
 	maskEdits
+	maskTogether // also accepts edits
 )
 
 func (s *subscription) mask() hub.Mask {
+	if s.together {
+		return maskTogether
+	}
 	if s.edits {
 		return maskEdits
 	}
@@ -50,13 +54,16 @@ func (p *plainReaders) has(e *live.Entry) bool {
 
 // publish gives a frame to the subscribers of an entry. The engine calls it in the order of the
 // versions.
-func (qs *Queries) publish(e *live.Entry, f live.Frame) {
+func (qs *Queries) publish(e *live.Entry, f live.Frame) { qs.publishFor(hub.Everyone, e, f) }
+
+// publishFor gives a frame to the subscribers with a mask, each in the form that it accepts.
+func (qs *Queries) publishFor(mask hub.Mask, e *live.Entry, f live.Frame) {
 	if !f.HasEdits() {
-		qs.publishTo(hub.Everyone, e, markDenial(e, f))
+		qs.publishTo(mask, e, markDenial(e, f))
 		return
 	}
-	qs.publishTo(maskEdits, e, f)
-	if qs.plainReaders.has(e) {
+	qs.publishTo(mask&^maskPlain, e, f)
+	if mask&maskPlain != 0 && qs.plainReaders.has(e) {
 		plain, _ := f.Plain() // a published frame has its whole rows
 		qs.publishTo(maskPlain, e, plain)
 	}

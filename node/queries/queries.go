@@ -30,6 +30,7 @@ import (
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/livehooks"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/latency"
@@ -110,6 +111,8 @@ type Queries struct {
 	transfers    transferBudget
 	plainReaders plainReaders
 	returning    returning
+	commits      commits
+	spares       spares
 	withdrawals  atomic.Uint64 // numbers the results of [subscription.withdraw]
 	tooLarge     *ratelog.Logger
 
@@ -125,10 +128,11 @@ func New(c Config) *Queries {
 	qs := &Queries{Config: c, guards: map[string]*rules{}, lists: map[source.Client]*lists{}}
 	qs.tooLarge = ratelog.New(c.Logger)
 	qs.ctx, qs.stop = context.WithCancel(context.Background())
-	qs.engine = live.New(live.Options{
+	qs.commits.queries = qs
+	options := live.Options{
 		Database:   c.Database,
 		Publish:    qs.publish,
-		Settled:    qs.settle,
+		Settled:    qs.commits.settle,
 		Failed:     qs.failed,
 		MaxEntries: c.Entries,
 		Logger:     c.Logger,
@@ -143,7 +147,11 @@ func New(c Config) *Queries {
 		SubquerySchema: c.SubquerySchema,
 		RowSecurity:    c.RowSecurity,
 		Timed:          func(query string, began time.Time) { qs.Latency.Since(query, began) },
-	})
+	}
+	hooks := livehooks.Of(&options)
+	hooks.Commits = &qs.commits
+	hooks.Room = &qs.spares
+	qs.engine = live.New(options)
 	*rowcheck.EngineOf(qs) = *rowcheck.EngineOf(qs.engine)
 	return qs
 }
@@ -337,31 +345,6 @@ func (qs *Queries) toldOf(err error) *wire.Error {
 // attributes are what a query's $actor parameters are read from.
 func attributes(a access.Actor) json.RawMessage {
 	return claims.WithToken(query.Attributes(a.ID, a.Claims), a.Claims)
-}
-
-// settle tells clients with several live queries that a commit is complete, so that they show it in
-// all of them at once. A slow client is not told: it waits no longer than it may, and soon gets by
-// replay what it has no room for.
-func (qs *Queries) settle(commit uint64, entries []*live.Entry) {
-	qs.mu.RLock()
-	several := qs.several
-	qs.mu.RUnlock()
-	if several == 0 {
-		return
-	}
-	told := map[source.Client]bool{}
-	for _, e := range entries {
-		qs.Hub.Positions(Prefix+e.ID(), func(c *hub.Conn, _ hub.Position) {
-			cl, ok := c.Handler().(source.Client)
-			if !ok || told[cl] || len(qs.listsOf(cl).all()) < 2 {
-				return
-			}
-			told[cl] = true
-			if messages, bytes := c.Kept(); messages < qs.QueueMessages/2 && bytes < qs.MaxMessage/2 {
-				cl.Say(dialect.Raw(wire.Settled(commit)))
-			}
-		})
-	}
 }
 
 // failed ends all subscriptions of an entry that is over.

@@ -8,9 +8,11 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/db/livehooks"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/source"
@@ -29,6 +31,8 @@ type subscription struct {
 	parts    bool // see [wire.Command]; fixed by the first subscribe
 	edits    bool // likewise
 	orderSum bool // likewise
+	together bool // likewise
+	spare    atomic.Bool
 
 	actor json.RawMessage // the attributes under which the entry was read
 	since *wire.Since     // what the client has, until the first answer
@@ -38,6 +42,8 @@ type subscription struct {
 	ended bool
 	stale bool // the client was last told that the entry is stale
 	said  bool // the client was told that it has subscribed
+	// readAsSpare means that it was spare when its entry was asked for.
+	readAsSpare bool
 
 	// Guarded by lists.mu.
 	entry *live.Entry
@@ -56,6 +62,7 @@ type subscription struct {
 // one sid takes the place of another, and the hub knows the client once.
 type lists struct {
 	aligning sync.Mutex // serializes enterAligned; taken before mu
+	settling settling   // its lock is taken before mu
 
 	mu      sync.Mutex // guards below, and what the subscriptions hold
 	subs    []*subscription
@@ -72,6 +79,15 @@ func (l *lists) all() []*subscription {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.subs)
+}
+
+func (l *lists) size() int {
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.subs)
 }
 
 func (qs *Queries) listsOf(cl source.Client) *lists {
@@ -103,6 +119,10 @@ func (qs *Queries) Subscribe(cl source.Client, c wire.Command) (source.Subscript
 	s.parts = c.Parts
 	s.edits = c.Edits
 	s.orderSum = c.OrderSum
+	s.together = c.Together && c.Edits
+	if s.together {
+		qs.commits.together.Add(1)
+	}
 	s.have = s.offered(c)
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -121,6 +141,9 @@ func (qs *Queries) Subscribe(cl source.Client, c wire.Command) (source.Subscript
 }
 
 func (qs *Queries) forget(s *subscription) {
+	if s.together {
+		qs.commits.together.Add(-1)
+	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	l := s.lists
@@ -180,7 +203,10 @@ func (s *subscription) read() {
 	actor := attributes(s.client.Actor())
 	s.actor = actor
 	ctx := s.queries.ctx
-	if s.said || s.queries.RelatedBytes > 0 && s.queries.returning.has(s.returnKey()) {
+	s.readAsSpare = s.spare.Load()
+	if s.readAsSpare && !s.said {
+		ctx = livehooks.WithSpare(ctx)
+	} else if s.said || s.queries.RelatedBytes > 0 && s.queries.returning.has(s.returnKey()) {
 		ctx = budget.WithAdmission(ctx)
 	}
 	s.queries.work.Go(func() {
@@ -196,6 +222,12 @@ func (s *subscription) read() {
 // enter makes the subscription live with an entry that was read.
 func (s *subscription) enter(e *live.Entry, err error) {
 	switch {
+	case err != nil && s.readAsSpare && !s.spare.Load() && !s.ended: // It may displace others now.
+		s.read()
+		return
+	case errors.Is(err, live.ErrBudget) && s.readAsSpare: // That is no reason to warn the operator.
+		s.fail(s.queries.toldOf(err))
+		return
 	case err != nil:
 		s.fail(s.queries.explain(s.name, err))
 		return

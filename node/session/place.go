@@ -21,6 +21,7 @@ type place struct {
 	key     string
 	sub     source.Subscription
 	seat    *access.Seat
+	tenant  *string       // nil unless the seat counts
 	asking  chan struct{} // closed when the pending recheck is done; guarded by Session.mu
 	of      uint8         // the place of the source among those of the server
 	channel bool          // the key is the name of a channel
@@ -28,6 +29,7 @@ type place struct {
 	// Guarded by Session.mu.
 	failures uint8 // rechecks in a row in which the guard did not decide
 	retrying bool  // a timer will start the next one
+	spare    bool  // only while the session has it
 
 	grace clients.Grace // of its guard
 }
@@ -66,10 +68,15 @@ func (s *Session) find(is func(*place) bool) *place {
 func (s *Session) take(p *place) (left func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.takeLocked(p)
+}
+
+func (s *Session) takeLocked(p *place) (left func(), ok bool) {
 	i := slices.Index(s.places, p)
 	if i < 0 {
 		return nil, false
 	}
+	s.setSpareLocked(p, false)
 	s.places = slices.Delete(s.places, i, i+1)
 	d := &departure{make(chan struct{}), s.leaving}
 	s.leaving = d
@@ -110,7 +117,7 @@ func (s *Session) put(p *place) {
 
 // subscribe takes the place of a subscription at once and does the rest in its lane.
 func (s *Session) subscribe(c wire.Command) error {
-	p, repeated, err := s.reserve(c)
+	p, repeated, err := s.reserveOverSpares(c)
 	if err != nil {
 		return err
 	}
@@ -159,11 +166,15 @@ func (s *Session) reserve(c wire.Command) (p *place, repeated bool, err error) {
 		} else if strings.HasPrefix(c.Channel, wire.StreamPrefix) {
 			setting = "limits.object_waits_per_client"
 		}
-		return nil, false, wire.Errorf(wire.CodeSubscriptionLimit, "the connection has %d subscriptions of this kind (%s)", same, setting)
+		err = wire.Errorf(wire.CodeSubscriptionLimit, "the connection has %d subscriptions of this kind (%s)", same, setting)
+		if c.Query != "" {
+			err = &crowdedError{refusal: err, group: s}
+		}
+		return nil, false, err
 	}
 	seat, err := s.server.Tenants.Take(tenant, access.Holder{Session: s.id, Key: key})
 	if err != nil {
-		return nil, false, err
+		return nil, false, &crowdedError{refusal: err, group: tenant}
 	}
 	sub, err := s.server.Sources[of].Subscribe(s, c)
 	if err != nil {
@@ -171,6 +182,10 @@ func (s *Session) reserve(c wire.Command) (p *place, repeated bool, err error) {
 		return nil, false, err
 	}
 	p = &place{sid: c.SID, channel: c.Channel != "", key: key, of: of, sub: sub, seat: seat}
+	if tenant != "" {
+		p.tenant = new(tenant)
+	}
+	s.setSpareLocked(p, c.Spare)
 	s.places = append(s.places, p)
 	return p, false, nil
 }

@@ -39,6 +39,7 @@ import (
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/spare"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
@@ -95,6 +96,7 @@ type Server struct {
 	started         time.Time
 	sessions        registry
 	progress        progress
+	spares          spare.Queues // each under its session, and under the name of its tenant
 	renewals        budget.Line  // clients that wait for Reauthenticate
 	live            atomic.Int64 // sessions begun and not yet ended
 	refreshFailures atomic.Uint64

@@ -202,6 +202,9 @@ func (s *Session) command(c wire.Command) error {
 		return s.subscribe(c)
 	case wire.TypeUnsubscribe:
 		return s.unsubscribe(c)
+	case wire.TypeSpare:
+		s.markSpare(c.SID, c.Spare)
+		return nil
 	case wire.TypeAck: // which waits for nothing; one that is late, or about nothing, changes nothing
 		s.conn.Ack(c.Channel, c.Offset)
 		return nil
@@ -324,6 +327,7 @@ func (s *Session) welcome(first bool) {
 		Cookies:     sv.Cookies,
 		Claims:      s.claimsDigest(),
 		Ordered:     true,
+		Spare:       true,
 		Standby:     sv.Standby,
 		Streams:     sv.Streams,
 	}
@@ -362,6 +366,9 @@ func (s *Session) Closed(_ *hub.Conn, reason hub.Reason) {
 	s.mu.Lock()
 	places := s.places
 	s.places = nil
+	for _, p := range places {
+		s.setSpareLocked(p, false)
+	}
 	s.mu.Unlock()
 	for _, p := range places {
 		if left {

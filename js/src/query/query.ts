@@ -100,6 +100,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
         parts: true,
         edits: true,
         orderSum: true,
+        together: true,
         // A row takes 8 bytes, and the list at most half of a frame.
         have: offer && shortSums(offer, queue._limits.frameBytes >> 4),
         since: afresh ? { offset: 0, epoch: '' } : list && { offset: list._version, epoch: list._epoch, sum: digest(list) },

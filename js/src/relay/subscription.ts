@@ -45,7 +45,7 @@ const STATES = 5000
 /** One subscription at the server, for all pages that want the same. */
 export class Subscription {
   readonly _sid: string
-  _what: { readonly channel: string } | { readonly query: string; readonly input: unknown; readonly shape?: true | undefined; readonly parts: true; readonly edits?: true | undefined; readonly orderSum?: true | undefined }
+  _what: { readonly channel: string } | { readonly query: string; readonly input: unknown; readonly shape?: true | undefined; readonly parts: true; readonly edits?: true | undefined; readonly orderSum?: true | undefined; readonly together?: true | undefined }
   readonly _wants = new Map<Page, Want>()
   readonly _ring: Ring
   readonly _roster: Ring

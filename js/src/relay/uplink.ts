@@ -206,7 +206,7 @@ export class Uplink {
         return
       }
       // All pages get the items for the first page's offer, so each has to check their order.
-      sub = this.#add(key, query === undefined ? { channel: channel as string } : { query, input, shape, parts: true, edits, orderSum: edits })
+      sub = this.#add(key, query === undefined ? { channel: channel as string } : { query, input, shape, parts: true, edits, orderSum: edits, together: edits })
       // A list may go on from what the page has; a channel says at first where it is.
       this.#ask(sub, BEAT, sub._channel === undefined ? since : undefined, undefined, have)
     }

@@ -62,6 +62,8 @@ export interface QueryFrame {
   readonly have?: string | undefined
   /** Asks for {@link ItemsFrame.orderSum}. */
   readonly orderSum?: true | undefined
+  /** Asks that a commit also waits for this query if that needs a read. */
+  readonly together?: true | undefined
 }
 
 /** What decides which rows of an entity a live query shows, and where. */

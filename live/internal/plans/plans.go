@@ -53,6 +53,8 @@ type Query[Q any] struct {
 	Negated bool
 	// Sources returns the stored tables that the query's own statement reads.
 	Sources func() []Source
+	// RuleInputs returns what the access rules in that statement read.
+	RuleInputs func() []RuleInput
 	// Uses describes the conditions. Like Excludes, it is nil for a query with sql or values.
 	Uses func() Uses
 	// Excludes reports whether the conditions are known to fail for every row that has a value in a
@@ -67,6 +69,17 @@ type Query[Q any] struct {
 	// *query.Bound of two such queries over one table, it reports whether all rows of the first are
 	// known to be among those of the second.
 	Implies func(narrow, wide any) bool
+}
+
+// RuleInput is a table of which access rules read some columns.
+type RuleInput struct {
+	Table   *row.Table
+	Columns row.Mask
+	// Grants means that the deletion of a row may take away the access to others, and Denies that
+	// an insertion may.
+	Grants, Denies bool
+	// Included means that the rules are those of an include.
+	Included bool
 }
 
 // RuleCost serves [rulecost.Of].

@@ -50,8 +50,8 @@ func newOverloadable(t *testing.T, db *database) *overloadable {
 }
 
 // overload stops the feed inside a commit, until release is called. A machine that stalls may cause
-// an ordinary outage first, which has to end before an overload can begin. stopped is called in each
-// attempt, when the feed stands still and the engine has probably not noticed.
+// an ordinary outage first, which has to end before an overload can begin. stopped is called in
+// each attempt, when the feed stands still and the engine has probably not noticed.
 func (o *overloadable) overload(stopped func()) (release func()) {
 	release = func() {}
 	o.t.Cleanup(func() { release() })

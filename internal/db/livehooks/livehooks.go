@@ -1,0 +1,55 @@
+// Package livehooks is what the live query engine asks and tells the subscriptions of a node,
+// beyond its public options. The type parameters stand for the engine's entry and frame.
+package livehooks
+
+import (
+	"context"
+
+	"github.com/tidewire/tidewire/internal/attach"
+)
+
+// Hooks are attached to the options of an engine. Either may be nil.
+type Hooks[E, F any] struct {
+	Commits Commits[E, F]
+	Room    Room
+}
+
+// Of returns the hooks of an engine's options.
+func Of[E, F any](options attach.Holder[Hooks[E, F]]) *Hooks[E, F] { return attach.Of(options) }
+
+// Commits lets subscribers see a commit in all their results at once, also if some of these are
+// late, which means that they need a read for it. No method may wait.
+type Commits[E, F any] interface {
+	// Wanted reports whether any subscriber asks for that.
+	Wanted() bool
+	// Await says that some results are late for a commit, before that is settled. The engine calls
+	// release once, when they have caught up or have taken too long.
+	Await(commit uint64, late []E) (release func())
+	// SettledExceptLate takes the place of the option Settled if a result is late for the commit.
+	SettledExceptLate(commit uint64, published []E)
+	// PublishLate takes the place of the option Publish for a frame with which a late result
+	// catches up. SettledLate follows for these results, just before their release.
+	PublishLate(result E, frame F)
+	SettledLate(published []E)
+	// Revoked follows a frame that may take access away. Neither it nor any commit up to the latest
+	// may wait for a late result.
+	Revoked(result E, latest uint64)
+}
+
+// Room ends the subscriptions that clients only keep in case they need them again.
+type Room interface {
+	// Freed counts the subscriptions that have been ended.
+	Freed() uint64
+	// Make ends some, unless others have ended since Freed returned a number. It reports whether a
+	// result that the engine has refused should be tried again.
+	Make(ctx context.Context, freed uint64, most int) bool
+}
+
+type spareKey struct{}
+
+// WithSpare marks the request of such a subscription. It displaces nothing, and its refusal is not
+// counted.
+func WithSpare(ctx context.Context) context.Context { return context.WithValue(ctx, spareKey{}, true) }
+
+// IsSpare reports whether a context comes from [WithSpare].
+func IsSpare(ctx context.Context) bool { return ctx.Value(spareKey{}) != nil }

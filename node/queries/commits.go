@@ -1,0 +1,161 @@
+package queries
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/node/dialect"
+	"github.com/tidewire/tidewire/node/source"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// commits tells clients with several live queries when a commit is complete, so that they show it
+// in all of them at once. It implements [livehooks.Commits]. A client waits only for its own late
+// results, and only if it has asked for that.
+type commits struct {
+	queries  *Queries
+	together atomic.Int64  // the subscriptions that have asked
+	waits    atomic.Uint64 // numbers the calls of Await
+}
+
+// maxUnsettled bounds the commits that wait for the late results of one client.
+const maxUnsettled = 32
+
+// settling is the commits of one client that wait for its late results.
+type settling struct {
+	mu        sync.Mutex      // guards below, and is held while the client is told
+	awaited   map[uint64]bool // the calls of Await that have not been released
+	unsettled []uint64        // of which the client has been sent frames
+	revokedAt uint64          // no commit up to this one waits
+}
+
+func (c *commits) Wanted() bool { return c.together.Load() > 0 }
+
+// eachClient calls f once for each client that subscribes to some of the entries and to more than
+// one query. It holds the lock of the client's settling.
+func (c *commits) eachClient(entries []*live.Entry, f func(source.Client, *lists)) {
+	qs := c.queries
+	qs.mu.RLock()
+	several := qs.several
+	qs.mu.RUnlock()
+	if several == 0 {
+		return
+	}
+	seen := make(map[*hub.Conn]bool, len(entries))
+	for _, e := range entries {
+		qs.Hub.Positions(Prefix+e.ID(), func(conn *hub.Conn, _ hub.Position) {
+			cl, ok := conn.Handler().(source.Client)
+			if !ok || seen[conn] {
+				return
+			}
+			seen[conn] = true
+			if l := qs.listsOf(cl); l.size() > 1 {
+				l.settling.mu.Lock()
+				defer l.settling.mu.Unlock()
+				f(cl, l)
+			}
+		})
+	}
+}
+
+// tell skips a slow client. That waits no longer than it may, and soon gets by replay what it has
+// no room for.
+func (c *commits) tell(cl source.Client, settled []byte) {
+	if messages, bytes := cl.Conn().Kept(); messages < c.queries.QueueMessages/2 && bytes < c.queries.MaxMessage/2 {
+		cl.Say(dialect.Raw(settled))
+	}
+}
+
+// flushLocked settles the newest commit first. A client shows none behind an unsettled one, so it
+// shows them all with the last.
+func (c *commits) flushLocked(cl source.Client, s *settling) {
+	slices.Sort(s.unsettled)
+	for _, commit := range slices.Backward(s.unsettled) {
+		c.tell(cl, wire.Settled(commit))
+	}
+	s.unsettled = nil
+}
+
+func (c *commits) flushIfDueLocked(cl source.Client, s *settling) {
+	if len(s.awaited) == 0 || len(s.unsettled) >= maxUnsettled {
+		c.flushLocked(cl, s)
+	}
+}
+
+func (s *settling) addLocked(commit uint64) {
+	if !slices.Contains(s.unsettled, commit) {
+		s.unsettled = append(s.unsettled, commit)
+	}
+}
+
+// settle is [live.Options.Settled].
+func (c *commits) settle(commit uint64, published []*live.Entry) {
+	settled := wire.Settled(commit)
+	c.eachClient(published, func(cl source.Client, _ *lists) { c.tell(cl, settled) })
+}
+
+func (c *commits) SettledExceptLate(commit uint64, published []*live.Entry) {
+	c.eachClient(published, func(cl source.Client, l *lists) {
+		if commit <= l.settling.revokedAt {
+			c.tell(cl, wire.Settled(commit))
+			return
+		}
+		l.settling.addLocked(commit)
+		c.flushIfDueLocked(cl, &l.settling)
+	})
+}
+
+func (c *commits) Await(commit uint64, late []*live.Entry) (release func()) {
+	wait := c.waits.Add(1)
+	waiting := map[source.Client]*settling{}
+	isLate := make(map[*live.Entry]bool, len(late))
+	for _, e := range late {
+		isLate[e] = true
+	}
+	c.eachClient(late, func(cl source.Client, l *lists) {
+		s := &l.settling
+		isAwaited := func(sub *subscription) bool { return sub.together && !sub.spare.Load() && isLate[sub.held()] }
+		if commit <= s.revokedAt || !slices.ContainsFunc(l.all(), isAwaited) {
+			return
+		}
+		if s.awaited == nil {
+			s.awaited = map[uint64]bool{}
+		}
+		s.awaited[wait] = true
+		waiting[cl] = s
+	})
+	return func() {
+		for cl, s := range waiting {
+			s.mu.Lock()
+			delete(s.awaited, wait)
+			c.flushIfDueLocked(cl, s)
+			s.mu.Unlock()
+		}
+	}
+}
+
+func (c *commits) PublishLate(e *live.Entry, f live.Frame) {
+	c.queries.publishFor(maskTogether, e, f)
+	c.eachClient([]*live.Entry{e}, func(_ source.Client, l *lists) {
+		if slices.ContainsFunc(l.all(), func(s *subscription) bool { return s.together }) {
+			l.settling.addLocked(f.Commit)
+		}
+	})
+	f.Commit = 0 // The others have been told that it is settled.
+	c.queries.publishFor(maskPlain|maskEdits, e, f)
+}
+
+func (c *commits) SettledLate(published []*live.Entry) {
+	c.eachClient(published, func(cl source.Client, l *lists) { c.flushIfDueLocked(cl, &l.settling) })
+}
+
+func (c *commits) Revoked(e *live.Entry, latest uint64) {
+	c.eachClient([]*live.Entry{e}, func(cl source.Client, l *lists) {
+		l.settling.revokedAt = max(l.settling.revokedAt, latest)
+		l.settling.awaited = nil
+		c.flushLocked(cl, &l.settling)
+	})
+}

@@ -1,0 +1,56 @@
+package queries
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/node/spare"
+)
+
+// maxSpareWait bounds the wait for spare subscriptions to end. One may be behind a slow guard.
+const maxSpareWait = time.Second
+
+// spares are the subscriptions that give way at the limits of the engine. They implement
+// [livehooks.Room].
+type spares struct {
+	all    spare.Queues // in one group
+	ending sync.Mutex   // held while some are being ended
+	freed  atomic.Uint64
+}
+
+func (sp *spares) Freed() uint64 { return sp.freed.Load() }
+
+func (sp *spares) Make(ctx context.Context, freed uint64, most int) bool {
+	sp.ending.Lock()
+	defer sp.ending.Unlock()
+	if ctx.Err() != nil {
+		return false
+	}
+	if sp.freed.Load() != freed {
+		return true
+	}
+	var ending []<-chan struct{}
+	for range most {
+		if end := sp.all.TakeOldest(nil); end != nil {
+			ending = append(ending, end())
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxSpareWait)
+	defer cancel()
+	for _, ended := range ending {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+		}
+	}
+	sp.freed.Add(uint64(len(ending)))
+	return len(ending) > 0
+}
+
+// SetSpare implements [spare.Subscription].
+func (s *subscription) SetSpare(end spare.End) {
+	s.spare.Store(end != nil)
+	s.queries.spares.all.Set(nil, s, end)
+}

@@ -1,0 +1,219 @@
+package relations_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/coder/websocket"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+// rawPage is a connection whose frames a test reads one by one.
+type rawPage struct {
+	t    *testing.T
+	conn *websocket.Conn
+}
+
+type pageFrame struct {
+	Type, SID, Code string
+	Commit          uint64
+	Spare           bool
+}
+
+func openRawPage(t *testing.T, url, user string) *rawPage {
+	conn, _, err := app.Dial(t, url, websocket.DialOptions{HTTPHeader: http.Header{"User": {user}}})
+	check(t, err)
+	p := &rawPage{t, conn}
+	p.send(`{"type":"hello","protocol":1}`)
+	p.want("welcome")
+	return p
+}
+
+func (p *rawPage) send(format string, args ...any) {
+	check(p.t, p.conn.Write(p.t.Context(), websocket.MessageText, fmt.Appendf(nil, format, args...)))
+}
+
+const anyFrame = "any"
+
+// want reads a frame of each type. It skips changes of the status, which a slow machine may cause.
+func (p *rawPage) want(types ...string) (frames []pageFrame) {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), testenv.Patience)
+	defer cancel()
+	for len(frames) < len(types) {
+		_, data, err := p.conn.Read(ctx)
+		check(p.t, err)
+		var f pageFrame
+		check(p.t, json.Unmarshal(data, &f))
+		if f.Type == "status" {
+			continue
+		}
+		if want := types[len(frames)]; f.Type != want && want != anyFrame {
+			p.t.Fatalf("after %+v: %s, want %q", frames, data, types)
+		}
+		frames = append(frames, f)
+	}
+	return frames
+}
+
+// sync returns when the server has handled all that was sent, and has nothing else to say.
+func (p *rawPage) sync() {
+	p.t.Helper()
+	p.send(`{"type":"reach","id":"1"}`)
+	p.want("reached")
+}
+
+// stoppable is a database whose reads wait while stopped is locked.
+type stoppable struct {
+	feed.Database
+	stopped sync.RWMutex
+}
+
+func (s *stoppable) Unwrap() feed.Database { return s.Database }
+
+func (s *stoppable) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	s.stopped.RLock()
+	defer s.stopped.RUnlock()
+	return s.Database.Read(ctx, f)
+}
+
+// lanes serves a board whose first task is in the lists "todo" and "red".
+type lanes struct {
+	*app.Database
+	t     *testing.T
+	url   string
+	reads *stoppable
+}
+
+// ownLanes does not pin what the rule reads, so each user has results of their own.
+const ownLanes = " AND id >= $project"
+
+func onLanes(t *testing.T, test func(*testing.T, *lanes)) {
+	testenv.Extend(t, timing.MaxLate)
+	testenv.Extend(t, timing.RevokeAfter)
+	for name, where := range map[string]string{"own": ownLanes, "shared": " AND project = $project"} {
+		t.Run(name, func(t *testing.T) {
+			app.OnDatabases(t, func(t *testing.T, db *app.Database) { test(t, startLanes(t, db, where)) })
+		})
+	}
+}
+
+func startLanes(t *testing.T, db *app.Database, where string) *lanes {
+	db.Exec(`CREATE TABLE task (id integer PRIMARY KEY, project integer, lane integer);
+		CREATE TABLE note (id integer PRIMARY KEY, task integer);
+		CREATE TABLE label (id integer PRIMARY KEY, task integer, color integer);
+		CREATE TABLE member (id integer PRIMARY KEY, project integer, who text);
+		INSERT INTO task VALUES (1, 1, 1), (2, 1, 1); INSERT INTO note VALUES (1, 1);
+		INSERT INTO label VALUES (1, 1, 1); INSERT INTO member VALUES (1, 1, 'ann')`)
+	l := &lanes{Database: db, t: t, reads: &stoppable{Database: db.Open(app.OpenOptions{})}}
+	ann := func(*http.Request) (*tidewire.Grant, error) {
+		return &tidewire.Grant{Actor: tidewire.Actor{ID: "ann"}}, nil
+	}
+	node := app.NewNode(t, tidewire.Options{Database: l.reads, Authenticate: ann})
+	check(t, node.Entity(tidewire.Entity{Name: "note", From: "note"}))
+	for _, def := range []query.Definition{
+		{Name: "todo", Where: "lane = 1"},
+		{Name: "done", Where: "lane = 2", Include: map[string]query.Include{"notes": {Count: "note", By: "task"}}},
+		{Name: "searched", Where: "coalesce(lane, 0) = 2"},
+		{Name: "red", Where: "id IN (SELECT task FROM label WHERE color = 1)"},
+		{Name: "blue", Where: "id IN (SELECT task FROM label WHERE color = 2)"},
+	} {
+		def.From = "task"
+		def.Where += where
+		def.Visible = "project IN (SELECT project FROM member WHERE who = $actor.id)"
+		check(t, node.Query(tidewire.Query{Definition: def, Guard: tidewire.Public}))
+	}
+	l.url = app.Serve(t, node, "").URL
+	return l
+}
+
+func (l *lanes) open(together bool, names ...string) *rawPage {
+	p := openRawPage(l.t, l.url, "ann")
+	for _, name := range names {
+		p.send(`{"type":"subscribe","sid":%q,"query":%[1]q,"input":{"project":1},"edits":true,"together":%t}`, name, together)
+		p.want("subscribed", "snapshot")
+	}
+	p.sync()
+	return p
+}
+
+func (l *lanes) stopReads() (resume func()) {
+	l.reads.stopped.Lock()
+	resume = sync.OnceFunc(l.reads.stopped.Unlock)
+	l.t.Cleanup(resume)
+	return resume
+}
+
+func (p *rawPage) wantOneCommit(types ...string) {
+	p.t.Helper()
+	frames := p.want(types...)
+	if slices.ContainsFunc(frames, func(f pageFrame) bool { return f.Commit == 0 || f.Commit != frames[0].Commit }) {
+		p.t.Errorf("%+v are not of one commit", frames)
+	}
+}
+
+func TestAMovedRowIsInExactlyOneList(t *testing.T) {
+	onLanes(t, func(t *testing.T, l *lanes) {
+		waits := l.open(true, "todo", "done", "searched")
+		released, unconcerned := l.open(false, "todo", "done"), l.open(true, "todo", "blue")
+		resume := l.stopReads()
+		l.Exec("UPDATE task SET lane = 2 WHERE id = 1")
+		released.wantOneCommit("patch", "settled")
+		unconcerned.wantOneCommit("patch", "settled")
+		resume()
+		waits.wantOneCommit("patch", "patch", "patch", "settled")
+		if late := released.want("patch")[0]; late.Commit != 0 {
+			t.Errorf("a client that has not asked got %+v", late)
+		}
+		released.sync()
+
+		bothRead := l.open(true, "red", "blue")
+		l.Exec("UPDATE label SET color = 2")
+		bothRead.wantOneCommit("patch", "patch", "settled")
+	})
+}
+
+func TestARevocationWaitsForNoOtherList(t *testing.T) {
+	const move, hide = "UPDATE task SET lane = 2 WHERE id = 1", "UPDATE task SET project = 9 WHERE id = 2"
+	t.Run("in the same commit", func(t *testing.T) {
+		onLanes(t, func(t *testing.T, l *lanes) {
+			p := l.open(true, "todo", "done")
+			l.stopReads()
+			check(t, l.Begin(move+"; "+hide).Commit())
+			p.wantOneCommit("patch", "settled")
+		})
+	})
+	t.Run("behind a commit that waits", func(t *testing.T) {
+		onLanes(t, func(t *testing.T, l *lanes) {
+			p := l.open(true, "todo", "done")
+			l.stopReads()
+			l.Exec(move)
+			p.want("patch")
+			l.Exec(hide)
+			p.want("patch", "settled")
+		})
+	})
+}
+
+func TestASlowListIsNotWaitedForLong(t *testing.T) {
+	t.Parallel()
+	l := startLanes(t, app.NewDatabase(t, app.SQLite), ownLanes)
+	p := l.open(true, "todo", "done")
+	resume := l.stopReads()
+	l.Exec("UPDATE task SET lane = 2 WHERE id = 1")
+	p.wantOneCommit("patch", "settled")
+	resume()
+	p.want("patch")
+	p.sync()
+}
