@@ -27,12 +27,21 @@ type Shape struct {
 	// Include describes the members of a row that are related rows or aggregates. Columns has their
 	// names too.
 	Include map[string]IncludeShape `json:"include,omitempty"`
+	// Fingerprint changes with the query's definition. It is sent beside the shape.
+	Fingerprint string `json:"-"`
+	// Restricted says that the query has access rules other than its entity's, so that its result
+	// proves nothing about that of another query.
+	Restricted bool `json:"restricted,omitempty"`
 }
 
 // IncludeShape is the shape of related rows. Its Where reads the parameters of the query, and the
-// columns of the parent row as "parent.name". An aggregate has only its Kind.
+// columns of the parent row as "parent.name". An aggregate has no Shape.
 type IncludeShape struct {
 	Kind string `json:"kind"`
+	// ID is equal for includes with the same definition, in whichever query.
+	ID string `json:"id,omitempty"`
+	// Reads names the inputs on which the value depends.
+	Reads []string `json:"reads,omitempty"`
 	// On maps columns to the parent's columns that they equal. A junction table gives none.
 	On map[string]string `json:"on,omitempty"`
 	// Through has the entities over the junction table that show both of its columns.
@@ -53,6 +62,14 @@ func (en *Entry) Shape() (s Shape, ok bool) {
 
 // ShapeOf returns the shape of a query, without parameters.
 func ShapeOf(q *query.Query) Shape {
+	s := levelOf(q, q.Definition.Include)
+	s.Restricted = q.Definition.Visible != "" || q.Definition.Unfiltered
+	s.Fingerprint = fingerprintOf(q, &s)
+	return s
+}
+
+// levelOf returns the shape of a query or of an include, given the definitions of its includes.
+func levelOf(q *query.Query, includes map[string]query.Include) Shape {
 	s := Shape{Of: q.Definition.Entity, Order: q.Ordering(), Limit: q.Definition.Limit, Page: q.Definition.Page}
 	if plans.Of(q).LastWindow {
 		s.Limit++
@@ -67,13 +84,14 @@ func ShapeOf(q *query.Query) Shape {
 		s.Where = where
 	}
 	for _, n := range q.Nested {
-		include := IncludeShape{Kind: n.Kind}
+		include := IncludeShape{Kind: n.Kind, Reads: inputsOf(n)}
 		if !n.Aggregate() {
-			include.Shape, include.Through = new(ShapeOf(n.Query)), n.Junctions
+			include.Shape, include.Through = new(levelOf(n.Query, includes[n.Name].Include)), n.Junctions
 			for _, l := range n.Links {
 				include.On = with(include.On, n.Query.Table.Columns[l.Child].Name, q.Table.Columns[l.Parent].Name)
 			}
 		}
+		include.ID = includeID(s.Of, includes[n.Name], include.Shape)
 		s.Columns, s.Include = append(s.Columns, n.Name), with(s.Include, n.Name, include)
 	}
 	return s

@@ -105,6 +105,8 @@ type Reply struct {
 	Recovered *bool   `json:"recovered,omitempty"`
 	// Shape is that of a live query, for a client that asked for it.
 	Shape json.RawMessage `json:"shape,omitempty"`
+	// Fingerprint comes with Shape, and changes with the query's definition.
+	Fingerprint string `json:"fingerprint,omitempty"`
 	// Stale says that the node cannot follow the database, so a live query may lack changes.
 	Stale *bool `json:"stale,omitempty"`
 	// Reason is the application's own code for a rejection.

@@ -113,6 +113,7 @@ type node struct {
 	bare     bool // SQLite: the column is on the right side of an IN, where affinity and collation do not apply
 	collate  row.Collation
 	sub      *subquery
+	search   *PredicateSearch
 	guard    *node  // in a guarded statement, the node is evaluated only where this holds
 	optional bool   // the list has the values of a watch, and allows every row if they are unknown
 	bytes    bool   // text is compared by its bytes, as in [row.OrderKey]

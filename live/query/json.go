@@ -23,7 +23,7 @@ import (
 //   - set, not set: a subquery, with the column before its IN; never exact. In an access rule it is const true instead.
 //     A simple subquery over an entity's table has inner, which spec/protocol.md describes.
 //   - substring, not substring: column contains the text of param, in any case; never exact.
-//   - expression: any other test; never exact.
+//   - expression: any other test; never exact. A text search also has search.
 //   - like, not like: column with value or param (the pattern), escape (absent: none), fold (the case of ASCII letters does not count).
 //
 // A client cannot decide a node with exact false, or with a parameter that it does not know. Both
@@ -62,6 +62,14 @@ type PredicateNode struct {
 	Exact  *bool            `json:"exact,omitempty"` // absent means true
 	// Inner describes a simple subquery, once for each entity over its table.
 	Inner []InnerRows `json:"inner,omitempty"`
+	// Search describes an expression that is a text search, unless it is negated.
+	Search *PredicateSearch `json:"search,omitempty"`
+}
+
+// PredicateSearch finds the words of a parameter in some columns. Without words it is true.
+type PredicateSearch struct {
+	Columns []string `json:"columns"`
+	Param   string   `json:"param"`
 }
 
 // PredicateValue is a value or the name of a parameter.
@@ -127,9 +135,20 @@ type OrderingKey struct {
 }
 
 // Ordering returns the order for clients, also if only the database knows it.
-func (q *Query) Ordering() *Ordering {
+func (q *Query) Ordering() *Ordering { return q.ordering(q.order) }
+
+// Orderings returns the same for each of [Definition.Orders].
+func (q *Query) Orderings() map[string]*Ordering {
+	all := map[string]*Ordering{}
+	for name := range q.Definition.Orders {
+		all[name] = q.ordering(q.orders[name])
+	}
+	return all
+}
+
+func (q *Query) ordering(keys []row.OrderKey) *Ordering {
 	o := &Ordering{Engine: q.Table.Engine.String()}
-	for _, k := range q.order {
+	for _, k := range keys {
 		c := q.terms[k.Column].Column
 		key := OrderingKey{Column: c.Name, Desc: k.Desc, Bytes: k.Bytes, Nulls: "last"}
 		if by, included := q.includeKeys[k.Column]; included && by.nested.Kind == "one" {
@@ -194,7 +213,7 @@ func (q *Query) tree(n *node) *PredicateNode {
 func (q *Query) opaque(n *node) *PredicateNode {
 	switch {
 	case n.sub == nil:
-		return &PredicateNode{Op: "expression", Exact: new(false)}
+		return &PredicateNode{Op: "expression", Exact: new(false), Search: n.search}
 	case n.sub.presumed:
 		return &PredicateNode{Op: opNames[opConst], Value: json.RawMessage("true")}
 	}

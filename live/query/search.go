@@ -122,6 +122,12 @@ func (c *compiler) search(o syntax.Operand, not bool) *node {
 	}
 	n := c.holds(c.addTerm("a search", c.kind(row.Bool), matches...), not)
 	n.arg = text
+	if !not {
+		n.search = &PredicateSearch{Param: text.param}
+		for _, column := range columns {
+			n.search.Columns = append(n.search.Columns, c.q.terms[column].Name)
+		}
+	}
 	return n
 }
 

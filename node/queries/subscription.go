@@ -299,7 +299,8 @@ const fresh = math.MaxUint64
 func (s *subscription) place(since *wire.Since, have []uint32) error {
 	e := s.held()
 	o := hub.LogOptions{Offset: fresh}
-	r := wire.Reply{Type: wire.TypeSubscribed, SID: s.sid, QID: e.ID(), Shape: s.shapeOf(e)}
+	r := wire.Reply{Type: wire.TypeSubscribed, SID: s.sid, QID: e.ID()}
+	r.Shape, r.Fingerprint = s.shapeOf(e)
 	if s.stale {
 		r.Stale = new(true)
 	}
@@ -348,19 +349,19 @@ func (s *subscription) deltaFrom(e *live.Entry, since wire.Since, epoch string) 
 }
 
 // shapeOf returns the shape of an entry for a client that wants to know it.
-func (s *subscription) shapeOf(e *live.Entry) json.RawMessage {
+func (s *subscription) shapeOf(e *live.Entry) (_ json.RawMessage, fingerprint string) {
 	if !s.shape {
-		return nil
+		return nil, ""
 	}
 	shape, ok := e.Shape()
 	if !ok {
-		return nil
+		return nil, ""
 	}
 	raw, err := wire.Marshal(shape)
 	if err != nil {
 		s.queries.Logger.Error("the shape of a live query cannot be encoded", "query", s.name, "error", err)
 	}
-	return raw
+	return raw, shape.Fingerprint
 }
 
 // Repeat implements [source.Subscription].
