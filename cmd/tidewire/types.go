@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
@@ -44,15 +45,17 @@ func (c *typesCmd) Run(ctx context.Context, p *program) error {
 		return &usageError{err}
 	}
 	local := c.Local || typegen.IsLocal(have)
-	current, err := typegen.IsCurrent(ctx, cfg, local, c.Timeout, have)
-	switch {
-	case err != nil:
+	current, breaking, err := typegen.Check(ctx, cfg, local, c.Timeout, have)
+	if current || err != nil {
 		return err
-	case current:
-		return nil
-	case local:
-		return fmt.Errorf("%w; regenerate it with `tidewire types --local`", errOldTypes)
-	default:
-		return fmt.Errorf("%w; regenerate it with `tidewire types`", errOldTypes)
 	}
+	command := "tidewire types"
+	if local {
+		command += " --local"
+	}
+	err = fmt.Errorf("%w; regenerate it with `%s`", errOldTypes, command)
+	if breaking == nil {
+		return err
+	}
+	return fmt.Errorf("%w\nThese changes would break an open tab or a queued write:\n  %s", err, strings.Join(breaking, "\n  "))
 }

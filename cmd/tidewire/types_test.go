@@ -69,6 +69,16 @@ queries:
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); !errors.Is(err, errOldTypes) || exitCode(err) != exitFailed {
 		t.Errorf("a file without a new column: %v, want %v", err, errOldTypes)
 	}
+	for _, release := range releases {
+		_, _, err := tw(t, nil, "types", "-c", conf, "--check", "../../js/testdata/"+release+"/generated/types.gen.ts")
+		if strings.Contains(fmt.Sprint(err), "would break") {
+			t.Errorf("a new column, with the file of %s: %v", release, err)
+		}
+	}
+	sql(`ALTER TABLE cards DROP COLUMN code`)
+	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); !strings.Contains(fmt.Sprint(err), `query "delete": column code was removed`) {
+		t.Errorf("a dropped column is not named: %v", err)
+	}
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file+"x"); exitCode(err) != exitUsage {
 		t.Errorf("a file that is not there: %v", err)
 	}

@@ -21,10 +21,10 @@ export interface TodosRow {
   readonly title: string
   readonly done: boolean
 }
-export const todos = defineQuery<tw.NoInput, TodosRow>('todos')
+export const todos = defineQuery<tw.NoInput, TodosRow>('todos', { fingerprint: '7185608e035d' })
 
-export const addTodo = defineMutation<{ title: string; id?: string }, TodoRecord, Entities>('addTodo', { write: { of: 'todo', key: ['id'], insert: { done: false, title: '$title' } } })
+export const addTodo = defineMutation<{ title: string; id?: string }, TodoRecord, Entities>('addTodo', { write: { of: 'todo', key: ['id'], insert: { done: false, title: '$title' } }, fingerprint: '414f0d25955d' })
 
-export const changeTodo = defineMutation<{ id: number | string; done?: boolean; title?: string }, null, Entities>('changeTodo', { write: { of: 'todo', key: ['id'], update: { done: '$done', title: '$title' } } })
+export const changeTodo = defineMutation<{ id: number | string; done?: boolean; title?: string }, null, Entities>('changeTodo', { write: { of: 'todo', key: ['id'], update: { done: '$done', title: '$title' } }, fingerprint: '5db8001f3943' })
 
-export const deleteTodo = defineMutation<{ id: number | string }, null, Entities>('deleteTodo', { write: { of: 'todo', key: ['id'], delete: true } })
+export const deleteTodo = defineMutation<{ id: number | string }, null, Entities>('deleteTodo', { write: { of: 'todo', key: ['id'], delete: true }, fingerprint: 'd3bdb84e71cc' })

@@ -79,7 +79,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     const env = { ...process.env, JWT_SECRET: 'x'.repeat(32) }
     const types = execFileSync('tidewire', ['types', '--local'], { cwd: root, env, encoding: 'utf8' })
     // Shapes name the database.
-    const comparable = (text: string) => (postgres ? text.replace(/, \{ shape: .*/g, '') : text)
+    const comparable = (text: string) => (postgres ? text.replace(/, (shape|template): .*/g, '') : text)
     expect(comparable(types)).toBe(comparable(readFileSync(join(root, 'src/tidewire.gen.ts'), 'utf8')))
   })
 

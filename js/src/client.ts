@@ -107,7 +107,10 @@ export interface Client {
    * tenth of a second longer.
    */
   query<Row = AnyRow>(query: QueryRef<Row> | string, options?: QueryOptions): LiveQuery<Row>
-  /** Reads the rows of a live query once, with the rights of this client. */
+  /**
+   * Reads the rows of a live query once, with the rights of this client. Offline, a client with
+   * `tidewire/local` returns the result that it holds, if there is one.
+   */
   read<Row = AnyRow>(query: QueryRef<Row> | string, options?: ListenOptions): Promise<readonly Row[]>
   /**
    * Writes: `client.mutate(addCard({ list: 7, title: 'x' }))`. The write is under way when this
@@ -196,7 +199,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       return core._channel(typeof ref === 'string' ? ref : ref.channel) as never
     },
     query(ref, { initial } = {}) {
-      const { query, input = {}, shape }: QueryRef<unknown> = typeof ref === 'string' ? { query: ref } : ref
+      const { query, input = {}, shape, fingerprint }: QueryRef<unknown> = typeof ref === 'string' ? { query: ref } : ref
       let text = '{}'
       let invalid: TidewireError | undefined
       try {
@@ -208,25 +211,28 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       const key = canonical([query, JSON.parse(text), !invalid])
       const one = core._shared(key, () => createSharedQuery(link, hub, query, JSON.parse(key)[1], invalid))
       one._declared ??= shape
+      one._fingerprint ??= fingerprint
       if (initial && belongsTo(initial, connection._person)) one._begin(initial)
       return one as never
     },
     read: (query, { signal } = {}) =>
       new Promise((resolve, reject) => {
-        let stop: () => void
+        const stops: (() => void)[] = []
         const end = disposer(() => {
           reject(signal?.reason) // if it is not settled
-          queueMicrotask(() => stop()) // subscribe may not have returned yet
+          queueMicrotask(() => stops.forEach((stop) => stop())) // subscribe may not have returned yet
         }, signal)
         const shared = self.query(query) as unknown as SharedQuery
-        stop = shared.subscribe((state) => {
+        function check(state: QueryState<AnyRow>): void {
           const { status, rows, error, retryAt } = state
-          if (shared._arrived(state)) resolve(rows as never)
+          if (shared._arrived(state) || link._local?._readsOffline(shared, state)) resolve(rows as never)
           else if (error && !retryAt) reject(error)
           else if (status === 'idle') reject(connection._stopped)
           else return
           end()
-        }, true)
+        }
+        stops.push(shared.subscribe(check, true))
+        stops.push(self.connection.subscribe(({ status }) => status === 'waiting' && check(shared.getSnapshot())))
       }),
     stream: (name, { initial } = {}) => sharedStream(self, name, initial) as never,
     signIn() {

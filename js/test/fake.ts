@@ -14,6 +14,7 @@ export class FakeSocket {
   readonly protocols: string[]
   readonly sent: Sent[] = []
   bufferedAmount = 0
+  answersHeartbeats = false
   closedWith: { readonly code: number | undefined; readonly reason: string | undefined } | undefined
   onopen: (() => void) | null = null
   onmessage: ((event: { data: unknown }) => void) | null = null
@@ -28,7 +29,9 @@ export class FakeSocket {
   // The client's side.
 
   send(text: string): void {
-    this.sent.push(JSON.parse(text) as Sent)
+    const frame = JSON.parse(text) as Sent
+    this.sent.push(frame)
+    if (frame.type === 'hello' && this.answersHeartbeats) queueMicrotask(() => this.welcome())
   }
 
   close(code?: number, reason?: string): void {

@@ -48,6 +48,7 @@ async function open(options: LocalOptions = {}, input: { org: number; limit?: nu
   const titles = () => list.getSnapshot().rows.map(({ title }) => title).join('')
   list.subscribe(() => seen.push(titles()))
   const socket = await world.connect()
+  socket.answersHeartbeats = true
   backend.connected(socket)
   /** Lets everything arrive that is on its way. */
   const arrive = async () => {
@@ -239,6 +240,7 @@ describe('what a page writes', () => {
     const { client } = world
     onTestFinished(client.close)
     await world.connect()
+    world.socket.answersHeartbeats = true
     const write = client.mutate(edit({ id: 1, title: 'x' }))
     for (const [status, code] of [[404, 'NOT_FOUND'], [405, 'METHOD_NOT_ALLOWED']] as const) {
       await vi.advanceTimersByTimeAsync(30_000)
@@ -882,6 +884,7 @@ describe('what a page writes', () => {
 
     const { world, end } = page('ann', { upgrade })
     await world.connect({ actor: 'ann' })
+    world.socket.answersHeartbeats = true
     await vi.advanceTimersByTimeAsync(5000)
     expect(sent()).toEqual([['1', 'touch', { id: 1 }]])
     // Only if the server does not know it any more, as what it is now.

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TidewireError } from '../src/error.js'
-import { createDisk } from '../src/local/disk.js'
+import { StoredLists } from '../src/local/stored-lists.js'
 import { createOutbox } from '../src/local/outbox.js'
 import type { Outbox, OutboxOptions, OutboxStorage, Outcome, Write } from '../src/local/write.js'
 import { seeded } from '../src/testing/clock.js'
@@ -823,7 +823,7 @@ describe('storage', () => {
 
 describe('lists', () => {
   const list = (text = '') => ({ version: 1, epoch: 'e', key: ['id'], rows: [{ id: 1, text }], sum: '0' })
-  const open = (storage = new Memory()) => ({ storage, lists: createDisk({ user: 'ann', server: 's', storage }).lists })
+  const open = (storage = new Memory()) => ({ storage, lists: new StoredLists({ user: 'ann', server: 's', storage }) })
 
   it('are written at most once a second, the last of each, and are there for the next page', async () => {
     const { storage, lists } = open()

@@ -131,6 +131,11 @@ export class Shop {
     vi.clearAllTimers()
   }
 
+  /** Deletes the stored query results. */
+  evict(): void {
+    for (const key of this.#storage.keys()) if (key.includes(' lists ')) this.#storage.delete(key)
+  }
+
   /** Lets time pass, serving sockets meanwhile. */
   async run(ms = 500, steps = 10): Promise<void> {
     for (let i = 0; i < steps; i++) {

@@ -206,6 +206,7 @@ describe('with local', () => {
     for (const note of 'abc') write(edit(note))
     await shop.run(10)
     shop.crash()
+    shop.evict()
     Object.assign(shop, { online: true, lagging: true, loseResponse: () => shop.calls.length === 1 })
     const page = shop.open(true)
     await shop.run(5000)

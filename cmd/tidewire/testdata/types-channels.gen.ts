@@ -6,19 +6,19 @@ import { defineChannel as defineChannel_, defineQuery } from 'tidewire'
 export interface RoomRow {
   readonly id: number
 }
-export const room = defineQuery<tw.NoInput, RoomRow>('room')
+export const room = defineQuery<tw.NoInput, RoomRow>('room', { fingerprint: '3622cbb98c0c' })
 
 /** A row of newsChannel. */
 export interface NewsChannelRow {
   readonly id: number
 }
-export const newsChannel = defineQuery<tw.NoInput, NewsChannelRow>('newsChannel')
+export const newsChannel = defineQuery<tw.NoInput, NewsChannelRow>('newsChannel', { fingerprint: '3622cbb98c0c' })
 
 /** A row of defineChannel. */
 export interface DefineChannelRow {
   readonly id: number
 }
-export const defineChannel = defineQuery<tw.NoInput, DefineChannelRow>('defineChannel')
+export const defineChannel = defineQuery<tw.NoInput, DefineChannelRow>('defineChannel', { fingerprint: '3622cbb98c0c' })
 
 export const roomChannel = defineChannel_('room.{id}')
 

@@ -37,14 +37,14 @@ export interface BoardRow {
   readonly code: string | number | null
   readonly total: number | null
 }
-export const board = defineQuery<{ like?: string | null; list: number }, BoardRow>('board')
+export const board = defineQuery<{ like?: string | null; list: number }, BoardRow>('board', { fingerprint: '539e17321c02' })
 
 /** A row of open-cards. */
 export interface OpenCardsRow {
   readonly id: number
   readonly title: string
 }
-export const openCards = defineQuery<{ ids: readonly number[] }, OpenCardsRow>('open-cards')
+export const openCards = defineQuery<{ ids: readonly number[] }, OpenCardsRow>('open-cards', { fingerprint: 'a2e0ecf9e599' })
 
 /** A row of delete. */
 export interface DeleteRow {
@@ -60,27 +60,27 @@ export interface DeleteRow {
   readonly code: string | number | null
   readonly total: number | null
 }
-export const delete_ = defineQuery<tw.NoInput, DeleteRow>('delete')
+export const delete_ = defineQuery<tw.NoInput, DeleteRow>('delete', { fingerprint: '539e17321c02' })
 
 /** A row of übersicht. */
 export interface ÜbersichtRow {
   readonly id: number
 }
-export const übersicht = defineQuery<tw.NoInput, ÜbersichtRow>('übersicht')
+export const übersicht = defineQuery<tw.NoInput, ÜbersichtRow>('übersicht', { fingerprint: '3622cbb98c0c' })
 
 /** A row of 日本. */
 export interface 日本Row {
   readonly id: number
 }
-export const 日本 = defineQuery<tw.NoInput, 日本Row>('日本')
+export const 日本 = defineQuery<tw.NoInput, 日本Row>('日本', { fingerprint: '3622cbb98c0c' })
 
-export const addCard = defineMutation<{ id?: number | string; lane?: string; list: number; note?: string | null; title: string }, CardRecord, Entities>('addCard', { write: { of: 'card', key: ['id'], insert: { done: false, 'due-at': '$now', extra: '$$5 isn\'t much', id: '$id', lane: '$lane', list: '$list', note: '$note', title: '$title' }, defaults: { code: null, lane: 'todo', made: '$now.sql', note: null, total: null } } })
+export const addCard = defineMutation<{ id?: number | string; lane?: string; list: number; note?: string | null; title: string }, CardRecord, Entities>('addCard', { write: { of: 'card', key: ['id'], insert: { done: false, 'due-at': '$now', extra: '$$5 isn\'t much', id: '$id', lane: '$lane', list: '$list', note: '$note', title: '$title' }, defaults: { code: null, lane: 'todo', made: '$now.sql', note: null, total: null } }, fingerprint: '5606717be7f0' })
 
-export const changeCard = defineMutation<{ id: number | string; done?: boolean; note?: string | null; title?: string }, null, Entities>('changeCard', { write: { of: 'card', key: ['id'], update: { done: '$done', note: '$note', title: '$title' } }, conflict: 'server-wins', aliases: ['editCard'] })
+export const changeCard = defineMutation<{ id: number | string; done?: boolean; note?: string | null; title?: string }, null, Entities>('changeCard', { write: { of: 'card', key: ['id'], update: { done: '$done', note: '$note', title: '$title' } }, conflict: 'server-wins', aliases: ['editCard'], fingerprint: '7616b533fe73' })
 
-export const removeCard = defineMutation<{ id: number | string }, null, Entities>('remove-card', { write: { of: 'card', key: ['id'], delete: true } })
+export const removeCard = defineMutation<{ id: number | string }, null, Entities>('remove-card', { write: { of: 'card', key: ['id'], delete: true }, fingerprint: 'd3bdb84e71cc' })
 
-export const sweep = defineMutation<tw.DeclaredInput<MutationTypes, 'sweep', { list: tw.JsonInput }>, tw.DeclaredResult<MutationTypes, 'sweep', null>, Entities>('sweep')
+export const sweep = defineMutation<tw.DeclaredInput<MutationTypes, 'sweep', { list: tw.JsonInput }>, tw.DeclaredResult<MutationTypes, 'sweep', null>, Entities>('sweep', { fingerprint: '13c353412bc5' })
 
 export const checkout = defineMutation<tw.DeclaredInput<MutationTypes, 'checkout'>, tw.DeclaredResult<MutationTypes, 'checkout'>, Entities>('checkout')
 

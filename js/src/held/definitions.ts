@@ -47,6 +47,8 @@ export interface QueryRef<Row = AnyRow> {
   readonly input?: QueryInput | undefined
   /** The query's condition and order, with which `tidewire/local` answers it offline. */
   readonly shape?: Shape
+  /** Names the row type. A stored result with another fingerprint, or none, is not shown. */
+  readonly fingerprint?: string
   /** Only for the type checker. */
   readonly row?: Row
 }
@@ -78,7 +80,7 @@ export function defineChannel<const Pattern extends string>(pattern: Pattern): C
  * client.query(board({ list: 7 }))
  * ```
  */
-export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, options?: Pick<QueryRef, 'shape'>): QueryDefinition<Input, Row> {
+export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, options?: Pick<QueryRef, 'shape' | 'fingerprint'>): QueryDefinition<Input, Row> {
   return ((input?: QueryInput) => ({ query, input, ...options })) as never
 }
 

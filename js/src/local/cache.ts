@@ -1,13 +1,19 @@
 import type { LinkedClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
 import { digest, type List, WITHDRAWN } from '../query/list.js'
-import type { SharedQuery } from '../query/query.js'
-import type { Shape } from '../socket/frames.js'
-import { type CachedList, type CachedLists, stringify } from './disk.js'
+import { queriesOf, type SharedQuery } from '../query/query.js'
+import { stringify } from './disk.js'
+import { addNews, type News } from './news.js'
+import { type CachedList, correctedList } from './stored-list.js'
+import type { StoredLists } from './stored-lists.js'
 
 // As much text as a page leaves for the next one to begin with. It is read and written while the
 // page waits.
 const MAX_LEFT = 500_000
+/** After news of this many records, results come from storage, which has been corrected. */
+const MAX_LEFT_NEWS = 10_000
+/** How many restored results are refreshed without a listener. */
+const MAX_REFRESHED = 16
 
 /** Of a paginated query, only the first window is stored. */
 const isLaterWindow = ({ _shape, _input }: SharedQuery) => _shape?.page && 'reverse' in (_input as object)
@@ -18,72 +24,140 @@ const isLaterWindow = ({ _shape, _input }: SharedQuery) => _shape?.page && 'reve
  * is what the page before has left, by name: it is there at once, and the storage takes a while.
  * With `only`, queries of other names are not kept.
  */
-export function createCache(client: LinkedClient, lists: CachedLists, left: ReadonlyMap<string, CachedList>, only: readonly string[] | undefined, identity?: string) {
+export function createCache(client: LinkedClient, lists: StoredLists, left: Map<string, CachedList>, only: readonly string[] | undefined, identity?: string) {
   const asked = new WeakSet<object>()
-  const kept = new WeakMap<object, List>()
+  const kept = new WeakMap<object, List | undefined>()
+  const live = new WeakSet<object>()
+  const newest = new WeakSet<List>()
+  /** Restored results that the server has not answered yet, the newest last. */
+  const unconfirmed = new Set<SharedQuery>()
+  const sinceLeft: News = new Map()
   let closed = false
 
   const nameOf = ({ name, _input }: SharedQuery) => canonical(identity ? [name, _input, identity] : [name, _input])
-  const cached = ({ _shape: shape }: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape })
+  const definitionOf = ({ _fingerprint }: SharedQuery) => _fingerprint ?? client._options.build ?? ''
+  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, definition: definitionOf(query) })
+  const persisted = () => queriesOf(client).filter((query) => !isLaterWindow(query) && (!only || only.includes(query.name)))
 
-  const each = (call: (query: SharedQuery) => void) =>
-    client._each((one) => {
-      if ('drifts' in one && !isLaterWindow(one as SharedQuery) && (!only || only.includes((one as SharedQuery).name))) call(one as SharedQuery)
+  /** Whether the page's code can read a stored result. */
+  const fits = (query: SharedQuery, { definition }: CachedList) => (definition === undefined ? !query._fingerprint : definition === definitionOf(query))
+
+  function begin(query: SharedQuery, stored: CachedList | undefined, from: 'handover' | 'storage'): void {
+    if (!stored || closed || query._list || !fits(query, stored)) return
+    client._hub._together(() => {
+      query._begin(stored, stored.shape)
+      // The page that left the handover may not have lived to store it.
+      kept.set(query, from === 'storage' ? query._list : undefined)
+      if (from === 'storage' && stored.definition !== undefined) newest.add(query._list as List)
+      unconfirmed.add(query)
+      const [oldest] = unconfirmed
+      if (unconfirmed.size > MAX_REFRESHED) unconfirmed.delete(oldest as SharedQuery)
     })
+  }
+
+  function restore(query: SharedQuery): void {
+    asked.add(query)
+    const name = nameOf(query)
+    const handed = left.get(name)
+    left.delete(name)
+    if (Array.isArray(handed?.rows) && lists._knowsAll) begin(query, correctedList(name, handed, sinceLeft), 'handover')
+    else void lists.get(name).then((stored) => begin(query, stored, 'storage'))
+  }
+
+  /** Stored rows may have crashed their view. Only a new result ends that for the next visit. */
+  function refresh(): void {
+    for (const query of unconfirmed) {
+      const isAbandoned = query._unused() && client._link._connection._connected
+      if (isAbandoned || !query._waiting) unconfirmed.delete(query)
+      if (isAbandoned) client.read({ query: query.name, input: query._input as never }).catch(() => {})
+    }
+  }
+
+  /** Stores the live results, and then the applied writes that they may lack. */
+  function write(unsettled: News): void {
+    void lists.write()
+    lists._correct(unsettled, false)
+    void lists.write()
+  }
 
   return {
-    /** Looks what has changed. Returns whether there are newer lists to keep. */
-    _look(): boolean {
+    /** Stores the results that have changed. Returns whether there were any. */
+    _store(): boolean {
       let newer = false
-      each((query) => {
+      let isUrgent = false
+      for (const query of persisted()) {
         const { _list: list, _waiting: waiting } = query
-        if (list) {
-          if ((waiting && list._epoch !== WITHDRAWN) || kept.get(query) === list) return
-          kept.set(query, list)
-          newer = true
-          lists.put(nameOf(query), cached(query, list))
-        } else if (!asked.has(query) && /loading|stale/.test(query.getSnapshot().status)) {
-          asked.add(query)
-          const begin = (rows: CachedList | undefined) => {
-            if (!Array.isArray(rows?.rows) || closed) return
-            query._begin(rows, rows.shape as Shape | undefined)
-            kept.set(query, query._list as List)
-          }
-          const name = nameOf(query)
-          const rows = left.get(name)
-          if (rows) begin(rows)
-          else void lists.get(name).then(begin)
-        }
-      })
+        const isWithdrawn = list?._epoch === WITHDRAWN
+        if (!list || (waiting && !isWithdrawn) || kept.get(query) === list) continue
+        kept.set(query, list)
+        left.delete(nameOf(query))
+        lists.put(nameOf(query), cached(query, list))
+        newer = true
+        isUrgent ||= isWithdrawn
+      }
+      if (isUrgent) lists._leave()
       return newer
     },
 
-    /** Nobody looks any more. Gives what the next page begins with: names with lists, as JSON. */
-    _leave(): readonly string[] {
-      void lists.write()
+    /** Writes what came from results that are no longer live, before later news can outdate it. */
+    _seal(unsettled: () => News): void {
+      const queries = queriesOf(client)
+      const ended = queries.filter((query) => query._waiting && live.has(query))
+      for (const query of queries) if (!query._waiting) live.add(query)
+      for (const query of ended) live.delete(query)
+      if (ended.length) write(unsettled())
+    },
+
+    /** Loads the results of new queries. */
+    _load(): void {
+      for (const query of persisted()) {
+        if (!query._list && !asked.has(query) && /loading|stale/.test(query.getSnapshot().status)) restore(query)
+      }
+      refresh()
+    },
+
+    _correct(news: News, from: SharedQuery | undefined): void {
+      lists._correct(news, !!only && !!from && !only.includes(from.name))
+      if (sinceLeft.size > MAX_LEFT_NEWS) left.clear()
+      if (left.size) addNews(sinceLeft, news)
+      else sinceLeft.clear()
+    },
+
+    _isNewest: (list: List): boolean => newest.has(list),
+
+    /**
+     * Nobody looks any more. Gives what the next page begins with: names with lists, as JSON.
+     * `unsettled` has the applied writes that the lists may still lack.
+     */
+    _leave(unsettled: News): readonly string[] {
+      write(unsettled)
+      lists._leave()
+      const { _knowsAll: knowsAll } = lists
       const texts: string[] = []
       let room = MAX_LEFT
-      each((query) => {
-        const { _list: list } = query
+      for (const query of persisted()) {
         // What a server has rendered may be another user's than the one who is known here.
-        const text = list && kept.has(query) && stringify([nameOf(query), cached(query, list)])
-        if (!text || text.length > room) return
+        if (!query._list || !kept.has(query) || (query._waiting && !knowsAll)) continue
+        const list = correctedList(nameOf(query), cached(query, query._list), unsettled)
+        const text = list && stringify([nameOf(query), list])
+        if (!text || text.length > room) continue
         room -= text.length
         texts.push(text)
-      })
+      }
       return texts
     },
 
     /** Results that are still being read are not shown any more. */
     _close(): void {
       closed = true
+      void lists.write()
     },
 
     /** The user is gone, what was kept with them, and what lists began with. */
     _clear(): void {
       closed = true
       client._each((one) => asked.has(one) && one._forget())
-      void lists.clear().then(lists.close)
+      void lists.clear().then(() => lists.close())
     },
   }
 }

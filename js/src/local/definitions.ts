@@ -1,9 +1,16 @@
 import { attempt } from '../held/observable.js'
 import type { MutationRef } from '../mutation.js'
+import { randomId } from '../socket/id.js'
 import { type Definition, register, registrations, registry } from '../write/registry.js'
+import { isTemporary } from '../write/temporary.js'
+import type { AnyOptions } from '../write/types.js'
 import { copyInput } from '../write/writing.js'
+import { same } from './record-set.js'
 import type { LocalOptions } from './types.js'
 import type { Write } from './write.js'
+
+type Stored = Pick<Write, 'name' | 'input' | 'definition' | 'upgraded'>
+type Resolved = Definition & { readonly input: unknown }
 
 /** Finds the definition of a stored write, which another tab or version may have made. */
 export class Definitions {
@@ -11,12 +18,14 @@ export class Definitions {
   readonly #own = new Map<string, Definition>()
   readonly #upgrade: LocalOptions['upgrade']
   readonly #loaded: () => void
+  #build: string | undefined
   #waiting = false
 
   /** `loaded` is called when a definition that was missing may have been loaded. */
-  constructor({ mutations = [], upgrade }: LocalOptions, loaded: () => void) {
+  constructor({ mutations = [], upgrade }: LocalOptions, build: string | undefined, loaded: () => void) {
     for (const { mutation, options } of mutations as readonly Definition[]) register({ mutation, options }, this.#own)
     this.#upgrade = upgrade
+    this.#build = build
     this.#loaded = loaded
   }
 
@@ -25,12 +34,14 @@ export class Definitions {
   }
 
   /** What a write means in this version. An unknown one keeps its name and has no options. */
-  _resolve({ name, input }: Pick<Write, 'name' | 'input'>): Definition & { readonly input: unknown } {
+  _resolve(write: Stored): Resolved {
+    const { name, input } = write
     const own = this.#own.get(name)
     const upgraded = own ? undefined : attempt(() => this.#upgrade?.(name, input))
     if (upgraded) {
       this._learn(upgraded)
-      return { mutation: upgraded.mutation, input: upgraded.input, options: upgraded._options }
+      const { mutation, _options: options } = upgraded
+      return { mutation, input: mutation === name ? input : upgraded.input, options }
     }
     const known = own ?? registry.get(name)
     if (!known) this.#awaitRegistration()
@@ -40,7 +51,40 @@ export class Definitions {
   /** A write under its current name. */
   _renew(write: Write): Write {
     const { mutation: name, input, options } = this._resolve(write)
-    return name === write.name ? write : { ...write, name, input: copyInput(input), custom: !!options.send }
+    if (name === write.name) return write
+    const converted = input !== write.input && { definition: this._versionOf(options) }
+    return { ...write, ...converted, name, input: copyInput(input), custom: !!options.send }
+  }
+
+  /** What tells a definition from older ones. If nothing does, every other page may be older. */
+  _versionOf({ fingerprint }: AnyOptions): string {
+    this.#build ??= randomId()
+    return fingerprint ?? this.#build
+  }
+
+  /** The input to send if the server rejects a write of an older definition, if there is one. */
+  _replacement(write: Stored): object | undefined {
+    if (!this.#upgrade || write.upgraded) return undefined
+    const { mutation, options } = this._resolve(write)
+    if (mutation !== write.name || write.definition === this._versionOf(options)) return undefined
+    try {
+      const upgraded = this.#upgrade(write.name, write.input)
+      if (upgraded?.mutation !== mutation) return undefined
+      // Later writes refer to the temporary key, which the application need not know of.
+      const keys = Object.entries(write.input as object).filter(([, value]) => isTemporary(value))
+      const input = { ...Object.fromEntries(keys), ...(copyInput(upgraded.input) as object) }
+      return same(input, write.input) ? undefined : input
+    } catch {
+      // A function that was written for renamed mutations may not expect this one.
+      return undefined
+    }
+  }
+
+  /** A write as its optimistic update sees it: an older one also has the members that it lacks. */
+  _shown(write: Stored): Resolved {
+    const resolved = this._resolve(write)
+    const replacement = this._replacement(write)
+    return replacement ? { ...resolved, input: { ...replacement, ...(write.input as object) } } : resolved
   }
 
   #awaitRegistration(): void {

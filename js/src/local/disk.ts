@@ -1,4 +1,3 @@
-import type { InitialRows } from '../query/query.js'
 import { createTimer } from '../socket/timer.js'
 import type { OutboxStorage } from './write.js'
 
@@ -50,8 +49,14 @@ export function openDisk(options: DiskOptions, lost = () => {}): Disk {
     async _run(shelf, step) {
       const timer = createTimer()
       const late = new Promise<never>((_, reject) => timer._set(LIMIT_MS, reject))
+      // A step that storage gets to after the limit would write over what has happened since.
+      const timely: typeof step = async (open) => {
+        const result = timer._on && (await step(open))
+        if (!timer._on) throw new Error('storage responded too late')
+        return result as never
+      }
       try {
-        return await Promise.race([late, disk._run(shelf, step)])
+        return await Promise.race([late, disk._run(shelf, timely)])
       } finally {
         timer._clear()
       }
@@ -192,112 +197,11 @@ export function kept(name: string, text?: string): boolean {
   }
 }
 
-/** A list as it was last seen, with what the server said of its shape. */
-export type CachedList = InitialRows & { readonly shape?: unknown }
-
 /** JSON of a value, or undefined if it is too deep for that: such a list is not kept. */
 export function stringify(value: unknown): string | undefined {
   try {
     return JSON.stringify(value)
   } catch {
     return undefined
-  }
-}
-
-/** Lists on disk, to be shown before the network answers. */
-export interface CachedLists {
-  /** Resolves with undefined if there is none. Never rejects. */
-  get(key: string): Promise<CachedList | undefined>
-  /** Keeps a list. It is written within a second; of several with the same key, the last. */
-  put(key: string, list: CachedList): void
-  /** Writes now. */
-  write(): Promise<void>
-  /** Forgets all: the user has signed out. */
-  clear(): Promise<void>
-  close(): void
-}
-
-// The shelf begins anew when this changes: pages with another layout do not understand the lists.
-const INDEX = 'index 1'
-const WRITE_MS = 1000
-const MAX_LISTS = 200
-const MAX_TEXT = 50 * 2 ** 20
-export const MAX_AGE_MS = 30 * 86_400_000
-
-/** When each list was used, and its size. */
-const read = (index: string | null | undefined) => new Map<string, [usedAt: number, size: number]>(JSON.parse(index || '[]'))
-
-/**
- * Keeps lists: 200, 50 MiB, and 30 days from their last use. The least used go first. Whatever is
- * wrong with the storage, the page only has no lists from it.
- */
-export function createDisk(options: DiskOptions): { readonly lists: CachedLists } {
-  const disk = openDisk(options)
-  const timer = createTimer()
-  /** What is to be written. Without a list: it was used. */
-  let news = new Map<string, CachedList | undefined>()
-
-  function note(key: string, list?: CachedList): void {
-    news.set(key, list ?? news.get(key))
-    if (!timer._on) timer._set(WRITE_MS, write)
-  }
-
-  function write(): Promise<void> {
-    timer._clear()
-    const changes = news
-    news = new Map()
-    if (!changes.size) return Promise.resolve()
-    return disk
-      ._run('lists', async (shelf) => {
-        const text = await shelf._get(INDEX)
-        if (!text) shelf._clear()
-        const index = read(text)
-        const now = Date.now()
-        for (const [key, list] of changes) {
-          const json = list && stringify(list)
-          const size = json?.length ?? index.get(key)?.[1]
-          if (size === undefined) continue
-          if (json) shelf._set(`list ${key}`, json)
-          index.set(key, [now, size])
-        }
-        let room = MAX_TEXT
-        const kept = [...index]
-          .sort(([, [a]], [, [b]]) => b - a)
-          .filter(([key, [usedAt, size]], i) => {
-            const keep = i < MAX_LISTS && size <= room && now - usedAt < MAX_AGE_MS
-            if (keep) room -= size
-            else shelf._set(`list ${key}`)
-            return keep
-          })
-        shelf._set(INDEX, JSON.stringify(kept))
-      })
-      .catch(() => {})
-  }
-
-  return {
-    lists: {
-      async get(key) {
-        const unwritten = news.get(key)
-        if (unwritten) return unwritten
-        try {
-          const [index, text] = await disk._run('lists', (shelf) => Promise.all([shelf._get(INDEX), shelf._get(`list ${key}`)]))
-          const known = read(index).get(key)
-          if (!known || !text || Date.now() - known[0] > MAX_AGE_MS) return undefined
-          note(key)
-          return JSON.parse(text) as CachedList
-        } catch {
-          return undefined
-        }
-      },
-      put: note,
-      write,
-      clear() {
-        news.clear()
-        return disk._run('lists', async (shelf) => shelf._clear()).catch(() => {})
-      },
-      close() {
-        void write().then(disk._close)
-      },
-    },
   }
 }

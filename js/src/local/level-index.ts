@@ -30,7 +30,7 @@ interface Difference {
 const differences = /* @__PURE__ */ new WeakMap<readonly WireRow[], WeakMap<readonly WireRow[], Difference>>()
 
 /** The row objects that only one of two versions of a result has. */
-function differenceOf(before: readonly WireRow[], after: readonly WireRow[]): Difference {
+export function differenceOf(before: readonly WireRow[], after: readonly WireRow[]): Difference {
   const known = cached(differences, before, () => new WeakMap())
   return cached(known, after, () => {
     // Engines read the elements of frozen arrays slowly, but copy them fast.

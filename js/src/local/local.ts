@@ -1,7 +1,9 @@
 import type { LinkedClient } from '../client.js'
 import type { Observable } from '../held/observable.js'
 import type { MutationRef } from '../mutation.js'
-import { queriesOf } from '../query/query.js'
+import { WITHDRAWN } from '../query/list.js'
+import { queriesOf, type SharedQuery } from '../query/query.js'
+import type { QueryState } from '../query/state.js'
 import type { ServerFrame } from '../socket/frames.js'
 import { sameIdentity } from '../socket/identity.js'
 import { keyed } from '../write/declared.js'
@@ -12,6 +14,7 @@ import type { AnyOptions, Writing } from '../write/types.js'
 import { copyInput, resultOf, underway } from '../write/writing.js'
 import { checked } from './check.js'
 import { Conflicts } from './conflicts.js'
+import { Corrections } from './corrections.js'
 import { Definitions } from './definitions.js'
 import { Dependencies } from './dependencies.js'
 import { type Author, Identity } from './identity.js'
@@ -43,6 +46,7 @@ class LocalClient implements Local {
   readonly #identity: Identity
   readonly #persistence: Persistence
   readonly #overlay: Overlay
+  readonly #corrections: Corrections
   readonly #conflicts: Conflicts
   readonly #dependencies: Dependencies
   readonly #sender: Sender
@@ -51,22 +55,23 @@ class LocalClient implements Local {
   readonly #records: Records
   #burst = 0
   #dirty = false
-  /** A connection has failed, and none has succeeded since. */
-  #unreachable = false
+  /** `lost` after a connection has ended, `down` once the server was not reached, until it is. */
+  #network: 'up' | 'lost' | 'down' = 'up'
 
   constructor(client: LinkedClient, options: LocalOptions, createOutbox: CreateOutbox) {
     this.#client = client
     this.#options = options
     this.#createOutbox = createOutbox
-    this.#definitions = new Definitions(options, () => {
+    this.#definitions = new Definitions(options, client._options.build, () => {
       this.#queue._sync(true)
       this.#queue._outbox?.wake()
     })
     this.#identity = new Identity(client, options, () => this.#restore())
-    this.#persistence = new Persistence(client, options)
+    this.#persistence = new Persistence(client, options, () => this.#corrections._unsettled())
     this.#overlay = new Overlay(client, this.#definitions, !!options.markPending)
     this._store = this.#overlay._store
     this._shown = this.#overlay._updates
+    this.#corrections = new Corrections(this.#overlay, this.#persistence)
     this.#conflicts = new Conflicts(this.#overlay)
     this.#dependencies = new Dependencies(this._store)
     this.#sender = new Sender(client, this.#definitions, this.#identity)
@@ -104,11 +109,20 @@ class LocalClient implements Local {
   _replay(): void {
     this._flush()
     const queries = queriesOf(this.#client)
-    this.#persistence._sync()
-    this.#overlay._replay(this.#queue._settled)
+    const correct = () => this.#corrections._sync(queries, this.#client._link._connection._connected)
+    this.#persistence._sync(correct)
+    this.#overlay._replay((key, update) => {
+      this.#corrections._settled(update)
+      this.#queue._settled(key)
+    }, correct)
     this.#dependencies._sync(this._outbox.getSnapshot().pending, queries)
     answerProvisionally(this._store, queries, this.#offline)
     this.#records._notify()
+  }
+
+  _readsOffline({ _list: list }: SharedQuery, { status }: QueryState<unknown>): boolean {
+    const isOffline = globalThis.navigator?.onLine === false && !this.#client._link._connection._connected
+    return (isOffline || this.#network === 'down') && status === 'stale' && !!list && list._epoch !== WITHDRAWN
   }
 
   _resolve(input: unknown): unknown {
@@ -124,7 +138,7 @@ class LocalClient implements Local {
   }
 
   _ready(): void {
-    this.#unreachable = false
+    this.#network = 'up'
     this.#assign(this.#identity._confirm())
     this.#queue._outbox?.wake()
   }
@@ -170,7 +184,8 @@ class LocalClient implements Local {
   #prepare(name: string, given: unknown, options: AnyOptions): Update {
     const copy = renamed(copyInput(given), this._store._keyOf)
     const input = options.write ? keyed(options.write, copy as Columns) : copy
-    const update = this.#overlay._predict({ name, input, at: Date.now() })
+    const definition = this.#definitions._versionOf(options)
+    const update = this.#overlay._predict({ name, input, at: Date.now(), definition })
     checked(name, this._store, update)
     const before = this.#conflicts._baseline(options, update)
     const [[record, touch] = []] = update._touched
@@ -202,13 +217,13 @@ class LocalClient implements Local {
   }
 
   get #offline(): boolean {
-    return this.#unreachable || globalThis.navigator?.onLine === false
+    return this.#network !== 'up' || globalThis.navigator?.onLine === false
   }
 
   #watchConnectivity(): void {
-    this.#client.connection.subscribe(({ status }) => {
+    this.#client.connection.subscribe(({ status, error }) => {
       if (status !== 'waiting') return
-      this.#unreachable = true
+      this.#network = error?.code === 'CONNECTION_LOST' || error?.code === 'DRAINING' ? 'lost' : 'down'
       this.#overlay._refresh(() => this.#restore())
     })
     if (!globalThis.document) return
@@ -269,6 +284,7 @@ class LocalClient implements Local {
 
   #clearView(): void {
     this.#undo._clear()
+    this.#corrections._clear()
     this.#overlay._clear()
   }
 

@@ -112,7 +112,7 @@ export function retried(rows: Rows, key: string, newKey: string, at: number, cha
   const again = new Map<Row, Row>()
   for (const row of group(rows, key)) {
     const { error, follows, tries, since, attempts, lastError, ...same } = { ...row, ...(row.key === key && changes), at }
-    const { sentAt, merges, sums, ...fresh } = same
+    const { sentAt, merges, upgraded, sums, ...fresh } = same
     again.set(row, error?.code === 'MUTATION_STALLED' && !follows ? same : { ...fresh, key: again.size ? `${newKey}.${again.size}` : newKey })
   }
   const next = rows.map((row) => again.get(row) ?? row)
@@ -198,7 +198,7 @@ export function answered(rows: Rows, batch: Rows, results: readonly Result[], at
     const row = next.get(sent.key)
     const result = results[i] ?? (i < (results[0]?.uncertain ?? 0) ? { later: results[0]?.later as TidewireError } : undefined)
     // Without locks another tab may have been faster.
-    if (!row || !waits(row) || row.merges !== sent.merges) continue
+    if (!row || !waits(row) || row.merges !== sent.merges || row.upgraded !== sent.upgraded) continue
     const now = attempted(row, sent, result, at)
     next.set(row.key, now)
     if (result?.no && result.fault) {

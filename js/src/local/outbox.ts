@@ -12,6 +12,7 @@ import { handedOver } from './baseline.js'
 import { type Disk, kept as keep, nameOf, openDisk } from './disk.js'
 import { readLeftovers, type Tombstone, unstoredOutcomes } from './leftovers.js'
 import { abandoned, added, answered, batched, cancelled, changed, discarded, evicted, failed, followed, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
+import { Recovery } from './recovery.js'
 import type { Outbox, OutboxOptions, OutboxState } from './write.js'
 
 // An answer stays on disk for so long: every tab that runs has read it then.
@@ -55,7 +56,8 @@ type News = 'changed' | 'wake' | 'offer' | 'yield' | boolean
  *
  * # Without a disk
  * When storage fails, is full or does not answer, the tab goes on with what it knows, and sends
- * that itself: `durable` is false. If the storage was only cleared, the tabs put back what they
+ * that itself: `durable` is false. It keeps trying the storage, and merges its rows with those of
+ * other tabs when that works again. If the storage was only cleared, the tabs put back what they
  * know.
  *
  * # A page that goes
@@ -68,7 +70,10 @@ export function createOutbox(options: OutboxOptions): Outbox {
   const name = nameOf(options)
   const state = createStore<OutboxState>({ pending: [], failed: [], sending: false, durable: true })
 
-  let disk: Disk | undefined = openDisk(options, () => void step())
+  const device = openDisk(options, () => void step())
+  /** The device while it works, and otherwise the way back to it. */
+  let disk: Disk | undefined = device
+  let recovery: Recovery | undefined
   /** What was on disk when this tab last looked, the changes since, and both together. */
   let known: Known = { _rows: [] }
   let changes: readonly Change[] = []
@@ -213,7 +218,7 @@ export function createOutbox(options: OutboxOptions): Outbox {
         pause._set(backoff._next(), step)
         persist()
         // Another tab may be better off.
-        resign()
+        if (disk) resign()
       }
       return all.map((row) => {
         const at = batch.indexOf(row)
@@ -222,17 +227,29 @@ export function createOutbox(options: OutboxOptions): Outbox {
         return { ...next, sentAt: now }
       })
     }
+    const ours = known._rows
+    const returning = recovery
+    const attempted = rows
     try {
       if (disk) known = await disk._run('outbox', (shelf) => changed(shelf, known, work))
+      else if (returning?._state === 'responds') {
+        const merged: Change = (theirs) => work(returning._merge(stored, ours, theirs.filter(({ at }) => at > (clearing?.clearedAt ?? 0))))
+        known = await device._run('outbox', (shelf) => changed(shelf, { ...known, _rows: stored }, merged))
+        disk = device
+        recovery = undefined
+        resign()
+      } else if (!closed()) returning?._probe(() => device._run('outbox', (shelf) => shelf._get(0)), step)
     } catch {
       disk = undefined
-      channel?.close()
+      recovery ??= new Recovery()
+      recovery._failed([...stored, ...attempted, ...rows])
+      if (!globalThis.indexedDB) channel?.close()
       release()
       lead()
     }
     fold()
     if (disk) stored = known._rows
-    else known = { _rows: work(known._rows) }
+    else known = { _rows: work(known._rows), _life: known._life }
     if (disk && cleared === clearing) cleared = undefined
     changes = changes.slice(taken.length)
     rows = changes.reduce((rows, change) => followed(change(rows)), known._rows)
@@ -303,7 +320,13 @@ export function createOutbox(options: OutboxOptions): Outbox {
     if (!disk) return
     said = news
     channel?.postMessage(news)
-    if (!leading && !silence._on) silence._set(SILENCE_MS, () => campaign({ steal: true }))
+    if (!leading && !silence._on) silence._set(SILENCE_MS, takeOver)
+  }
+
+  function takeOver(): void {
+    // Stealing succeeds at once, unless the locks themselves do not respond.
+    silence._set(SILENCE_MS, lead)
+    campaign({ steal: true })
   }
 
   /** This tab sends from now on. */
@@ -333,6 +356,7 @@ export function createOutbox(options: OutboxOptions): Outbox {
 
   if (channel) {
     channel.onmessage = ({ data }: MessageEvent<News>) => {
+      if (!disk) return
       if (data === 'yield') return void (leading && !request && resign())
       if (data === 'offer') {
         // Without locks every tab sends.
@@ -405,7 +429,7 @@ export function createOutbox(options: OutboxOptions): Outbox {
       for (const timer of [pause, silence, cleaning]) timer._clear()
       request?.abort()
       void step().then(() => {
-        disk?._close()
+        device._close()
         channel?.close()
         release()
       })

@@ -67,7 +67,7 @@ export class Overlay {
 
   /** Makes an update run the present definition of its write. */
   #define(update: Update): void {
-    const { input, options } = this.#definitions._resolve(update._write)
+    const { input, options } = this.#definitions._shown(update._write)
     const { local, _extends } = options
     const { write, steps } = local && !_extends ? {} : options
     const store = this._store
@@ -103,7 +103,7 @@ export class Overlay {
     }
     for (const write of pending) {
       const update = previous.get(write.key) ?? this._predict(write)
-      const merged = update._write.merges !== write.merges
+      const merged = update._write.merges !== write.merges || update._write.upgraded !== write.upgraded
       update._write = write
       if (redefined || merged) this.#define(update)
       this._updates.set(write.key, update)
@@ -169,12 +169,17 @@ export class Overlay {
     update._question = this.#reach._ask()
   }
 
-  /** Replays all updates over the server's rows. Calls `settled` for each update that has ended. */
-  _replay(settled: (key: string) => void): void {
+  /**
+   * Replays all updates over the server's rows. It first calls `settled` for each update that has
+   * ended, and then `retired` if there were any.
+   */
+  _replay(settled: (key: string, update: Update) => void, retired: () => void): void {
     this.#skipped = this.#throttle._on && this._store._stands()
     if (this.#skipped) return
     if (this._updates.size > THROTTLE_ABOVE) this.#throttle._set(THROTTLE_MS, () => this.#skipped && this._refresh())
+    const { size } = this._updates
     this.#retire(settled)
+    if (this._updates.size < size) retired()
     const updates = [...this._updates.values()]
     const pending = updates.filter(({ _question }) => _question === undefined)
     this._store._replay(
@@ -218,7 +223,7 @@ export class Overlay {
     }
   }
 
-  #retire(settled: (key: string) => void): void {
+  #retire(settled: (key: string, update: Update) => void): void {
     let waiting = false
     for (const [key, update] of this._updates) {
       if (update._question === undefined) continue
@@ -226,7 +231,7 @@ export class Overlay {
         this._store._over(update)
         this.#newRows._add(update)
         this._updates.delete(key)
-        settled(key)
+        settled(key, update)
       } else waiting = true
     }
     if (this._store._keeps()) {

@@ -1,30 +1,43 @@
 import type { LinkedClient } from '../client.js'
-import { queriesOf } from '../query/query.js'
+import type { List } from '../query/list.js'
+import { queriesOf, type SharedQuery } from '../query/query.js'
 import { sameIdentity } from '../socket/identity.js'
 import { createCache } from './cache.js'
-import { type CachedList, type CachedLists, createDisk, kept, MAX_AGE_MS, recalled } from './disk.js'
+import { kept, recalled } from './disk.js'
 import type { Author } from './identity.js'
+import type { News } from './news.js'
+import type { CachedList } from './stored-list.js'
+import { MAX_AGE_MS, StoredLists } from './stored-lists.js'
 import type { LocalOptions } from './types.js'
 
-/** What a hidden page leaves in localStorage, where the next one can read it synchronously. */
-type Handover = readonly [user?: string, at?: number, ...lists: (readonly [string, CachedList])[]]
+/**
+ * What a hidden page leaves in localStorage, where the next one can read it synchronously. The text
+ * among the results is the revision of the storage, and they are outdated once that has changed.
+ */
+type Handover = readonly [user?: string, at?: number, ...lists: ([string, CachedList] | string)[]]
 
 /** The `persist` option: keeps query results on the device, separately for each author. */
 export class Persistence {
   readonly #client: LinkedClient
   readonly #options: LocalOptions
   readonly #key: string
+  readonly #unsettled: () => News
   #author: Author | undefined
-  #lists: CachedLists | undefined
+  #lists: StoredLists | undefined
   #cache: ReturnType<typeof createCache> | undefined
   #handedOver = false
 
-  constructor(client: LinkedClient, options: LocalOptions) {
+  /** `unsettled` gives the applied writes that the results may not have yet. */
+  constructor(client: LinkedClient, options: LocalOptions, unsettled: () => News) {
+    this.#unsettled = unsettled
     this.#client = client
     this.#options = options
     this.#key = `tidewire ${client._options.url}`
     const page = globalThis.document as Document | undefined
-    if (options.persist) page?.addEventListener('visibilitychange', () => this._save(page.visibilityState === 'hidden'))
+    if (!options.persist || !page) return
+    page.addEventListener('visibilitychange', () => this._save(page.visibilityState === 'hidden'))
+    // A tab that closes in the background has been hidden all along.
+    addEventListener('pagehide', () => this.#lists?._leave())
   }
 
   /** Shows an author's results from now on. `_clear` must come before another user. */
@@ -38,17 +51,40 @@ export class Persistence {
     }
     const { persist, storage } = this.#options
     const [user, at = 0, ...lists] = (persist ? recalled(this.#key) : []) as Handover
-    const handover = new Map(user === author.user && Date.now() - at < MAX_AGE_MS ? lists.filter(Array.isArray) : [])
+    this.#lists ??= new StoredLists({ user: author.user, server: String(this.#client._options.url), storage })
+    const revision = lists.find((entry) => typeof entry === 'string')
+    const isCurrent = user === author.user && Date.now() - at < MAX_AGE_MS && revision === this.#lists._revision
+    const handover = new Map(isCurrent ? lists.filter((entry) => Array.isArray(entry)) : [])
     // A page that persists nothing still deletes, at sign-out, what other pages have persisted.
     const only =
       typeof persist === 'object' ? persist.map((query) => query({} as never).query) : persist ? undefined : []
-    this.#lists ??= createDisk({ user: author.user, server: String(this.#client._options.url), storage }).lists
     this.#cache = createCache(this.#client, this.#lists, handover, only, author.identity)
   }
 
-  /** Loads the results of new queries and stores those that have changed. */
-  _sync(): void {
-    if (this.#cache?._look() && this.#handedOver) this._save(false)
+  get _enabled(): boolean {
+    return !!this.#options.persist
+  }
+
+  /**
+   * Loads the results of new queries, calls `correct`, and stores the results that have changed.
+   */
+  _sync(correct: () => void): void {
+    const cache = this._enabled ? this.#cache : undefined
+    cache?._seal(this.#unsettled)
+    cache?._load()
+    correct()
+    if (cache?._store() && this.#handedOver) this._save(false)
+  }
+
+  /** Applies the news of a query or a write to the stored results. */
+  _correct(news: News, from?: SharedQuery): void {
+    if (this._enabled) this.#cache?._correct(news, from)
+    if (this.#handedOver) this._save(false)
+  }
+
+  /** Whether a result was restored with all that the device knows of its records. */
+  _isNewest(list: List): boolean {
+    return !!this.#cache?._isNewest(list)
   }
 
   /** Writes the handover, with or without query results. */
@@ -56,7 +92,9 @@ export class Persistence {
     if (!this.#options.persist || !this.#author) return
     this.#handedOver = withResults
     const head = [JSON.stringify(this.#author.user), Date.now()]
-    const lists = (withResults && this.#cache?._leave()) || []
+    const lists = [...((withResults && this.#cache?._leave(this.#unsettled())) || [])]
+    const revision = this.#lists?._revision
+    if (lists.length && revision) lists.push(JSON.stringify(revision))
     // There may be no room for the results.
     if (!kept(this.#key, `[${[...head, ...lists]}]`)) kept(this.#key, `[${head}]`)
   }

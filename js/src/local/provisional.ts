@@ -37,7 +37,7 @@ function select(store: Store, query: SharedQuery, shape: Shape): readonly Column
 export function answerProvisionally(store: Store, queries: readonly SharedQuery[], offline: boolean): void {
   for (const query of queries) {
     const previous = query._provisional
-    if (query._list || !(offline || previous.length)) continue
+    if (query._list || !(offline || query._overdue || previous.length)) continue
     const shape = shapeOf(query, queries)
     const rows = shape ? select(store, query, shape) : []
     if (rows.length === previous.length && rows.every((row, i) => shape && sameJoined(shape, row, previous[i] ?? {})))

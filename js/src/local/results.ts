@@ -90,6 +90,13 @@ export class Results {
     return this._sources(of).some(({ _query, _indexes }) => isLive(_query) && _indexes.some((one) => one._get(name)))
   }
 
+  /** The columns that the results which follow the server have of a record. */
+  _live(of: string, name: string): WireRow | undefined {
+    const indexes = this._sources(of).flatMap(({ _query, _indexes }) => (isLive(_query) ? _indexes : []))
+    const rows = indexes.flatMap((index) => index._get(name) ?? [])
+    return rows.length ? Object.assign({}, ...rows) : undefined
+  }
+
   /** Drops all rows, as when another user signs in. */
   _clear(): void {
     this.#indexes = new WeakMap()

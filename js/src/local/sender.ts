@@ -1,7 +1,7 @@
 import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import type { Connection } from '../socket/connection.js'
-import { mergeConflict } from '../write/conflict.js'
+import { mergeConflict, pick } from '../write/conflict.js'
 import { isTemporary, parseName, temporaries } from '../write/keys.js'
 import { classify, type Problem, post } from '../write/request.js'
 import { callSend } from '../write/send.js'
@@ -66,9 +66,11 @@ export class Sender {
           }),
         },
       ]
-    if (this.#isCustom(first)) return [await this.#call(first, signal)]
+    if (this.#isCustom(first)) return [this.#upgraded(first, await this.#call(first, signal))]
+    // Nothing may overtake a write that is sent again after its rejection.
+    const followsOlder = (i: number) => i > 0 && !!this.#definitions._replacement(writes[i - 1] as Write)
     const end = writes.findIndex(
-      (write) => lacksKey(write) || this.#isCustom(write) || write.identity !== first.identity,
+      (write, i) => lacksKey(write) || this.#isCustom(write) || write.identity !== first.identity || followsOlder(i),
     )
     const batch = end < 0 ? writes : writes.slice(0, end)
     const body = { mutations: batch.map((write, i) => this.#encode(write, batch.slice(0, i))) }
@@ -102,7 +104,7 @@ export class Sender {
         _connection: this.#connection,
         _options: options,
         _input: withoutKeys(input),
-        _key: write.key,
+        _key: idempotencyKey(write),
         _signal: signal,
         _post: (name, input, key, signal) =>
           post(this.#connection, this.#url, {
@@ -125,7 +127,7 @@ export class Sender {
     const { name, input } = this.#outdated.has(key) ? this.#definitions._renew(write) : write
     const from = rebaseSources(write, earlier)
     return {
-      key,
+      key: idempotencyKey(write),
       name,
       input: withoutKeys(input),
       before,
@@ -144,7 +146,27 @@ export class Sender {
     }
     const merged = mergeConflict(options, write, attempt)
     // The server stores no conflict, so the key is reused. An earlier client retries with it too.
-    return merged ? { again: merged } : (attempt as Outcome)
+    return merged ? { again: merged } : this.#upgraded(write, attempt as Outcome)
+  }
+
+  /**
+   * Replaces the rejected input of a write that an older definition has made.
+   *
+   * The key stays wherever it can, so that the server applies at most one of the two inputs. But
+   * the server stores a refusal under its key. That proves that the old input is never applied, and
+   * the new one needs another key. A backend's refusal proves nothing about an earlier attempt.
+   */
+  #upgraded(write: Write, outcome: Outcome): Outcome {
+    const code = ('no' in outcome && outcome.no?.code) || ''
+    const isStored = code === 'MUTATION_REFUSED' || code === 'WRITE_FORBIDDEN'
+    const input = (isStored || code === 'INPUT_INVALID') && this.#definitions._replacement(write)
+    if (!input) return outcome
+    const { options } = this.#definitions._resolve(write)
+    const isDeclared = !options.send && (options.write ?? options.steps ?? options.fingerprint)
+    const upgraded = isStored && (isDeclared || !write.sentAt) ? 'new-key' : 'same-key'
+    const columns = options.write?.update
+    const before = write.before && columns && { before: pick(write.before, Object.keys(columns)) }
+    return { again: { input, upgraded, definition: this.#definitions._versionOf(options), ...before } }
   }
 
   /** HTTP may work where the WebSocket does not. */
@@ -160,6 +182,8 @@ export class Sender {
     if (done) wake()
   }
 }
+
+const idempotencyKey = ({ key, upgraded }: Write) => (upgraded === 'new-key' ? `${key}.u` : key)
 
 /** Whether a write has a temporary key of a record that it does not create itself. */
 const lacksKey = ({ input, creates = [] }: Write) =>

@@ -1,6 +1,7 @@
 import { freeze } from '../held/freeze.js'
 import type { List } from '../query/list.js'
 import type { Shape, WireRow } from '../socket/frames.js'
+import { pick } from '../write/conflict.js'
 import { firstKeys, keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId, Tx } from '../write/tx.js'
 import { Arrivals, type Unnamed } from './arrivals.js'
@@ -8,6 +9,7 @@ import { entitiesOf, hasOpaqueSubquery } from './conditions.js'
 import { join } from './join.js'
 import type { Level, LevelIndex } from './level-index.js'
 import { ListRows } from './list-rows.js'
+import type { News } from './news.js'
 import { afterWrite, cached, keyedRow, RecordSet, type Shown, sameRows, unchanged } from './record-set.js'
 import { type Listed, Results } from './results.js'
 import { type Records, View } from './view.js'
@@ -210,6 +212,26 @@ export class Store implements Records {
     this.#loose.delete(name)
     keep(this.#loose, name, freeze(record))
     this.#entities.delete(record.of)
+  }
+
+  get _hasLoose(): boolean {
+    return this.#loose.size > 0
+  }
+
+  /** Applies news to the records that are held outside of results. */
+  _supersede(news: News): void {
+    const correct = (records: Map<string, Shown> | undefined) => {
+      for (const [name, record] of records ?? []) {
+        const values = news.get(name)
+        if (values === undefined || !record.row) continue
+        const row = values && Object.freeze({ ...record.row, ...pick(values, Object.keys(record.row)) })
+        if (row) records?.set(name, { ...record, row })
+        else records?.delete(name)
+        this.#entities.delete(record.of)
+      }
+    }
+    correct(this.#loose)
+    this.#each((query) => correct(this.#kept.get(query)))
   }
 
   /**

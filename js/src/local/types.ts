@@ -1,6 +1,8 @@
 import type { QueryRef } from '../held/definitions.js'
 import type { Observable } from '../held/observable.js'
 import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
+import type { SharedQuery } from '../query/query.js'
+import type { QueryState } from '../query/state.js'
 import type { ServerFrame } from '../socket/frames.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { Steps } from './steps.js'
@@ -34,7 +36,8 @@ export interface LocalOptions {
   readonly user?: string | (() => string | undefined) | undefined
   /**
    * Gives the write that takes the place of one that an older page has left, if neither a mutation
-   * nor an alias has its name.
+   * nor an alias has its name. A write that an older definition of the same name has queued is
+   * sent as it is, and replaced once if the server rejects it.
    */
   readonly upgrade?: ((name: string, input: unknown) => MutationRef | undefined) | undefined
 }
@@ -79,6 +82,8 @@ export interface Local {
   _replay(): void
   /** Brings snapshots up to date during a burst of writes. */
   _flush(): void
+  /** Whether `client.read` returns a held result, because the server cannot be reached. */
+  _readsOffline(query: SharedQuery, state: QueryState<unknown>): boolean
   /** A query's input with real keys, or undefined while it still has a temporary one. */
   _resolve(input: unknown): unknown
   /** A frame has come. If it is a message there may be records in it. */

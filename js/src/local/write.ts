@@ -38,6 +38,12 @@ export interface Write {
   readonly merges?: number
   /** The fingerprint of the claims that it was made with. It is never sent with others. */
   readonly identity?: string | undefined
+  /** The fingerprint of the definition that made it, or else the build or the page. */
+  readonly definition?: string
+  /**
+   * `upgrade` has replaced its rejected input. It says under which idempotency key that is sent.
+   */
+  readonly upgraded?: 'same-key' | 'new-key'
   /** It goes through its mutation's `send` function. */
   readonly custom?: boolean
   /** How many attempts to send it have failed. Absent: none. */

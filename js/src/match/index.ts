@@ -44,6 +44,8 @@ export interface PredicateNode extends PredicateValue {
   readonly fold?: boolean
   /** False: only the database can tell. */
   readonly exact?: boolean
+  /** Of an expression that finds the words of a parameter in some columns. */
+  readonly search?: { readonly columns: readonly string[]; readonly param: string }
   /** Of a subquery over one table: the entities of that table. */
   readonly inner?: readonly InnerRows[]
 }

@@ -10,6 +10,7 @@ const MAX_HELD = 256
 export interface HubQuery extends Active {
   /** Its name in the frames of this connection, while it is subscribed. */
   _qid: string | undefined
+  readonly _waiting?: boolean
   /** Its rows, if it is a live window of the same query and paginated list. */
   _windowOf?(query: string, listName: () => string): List | undefined
 }
@@ -57,6 +58,9 @@ export function createHub(link: Link) {
     /** The rows of the newest live window of a paginated list. */
     _windowOf: (name: string, listName: () => string): List | undefined =>
       [...inUse].flatMap((query) => query._windowOf?.(name, listName) ?? []).pop(),
+
+    /** Whether the server has announced a snapshot that has not arrived yet. */
+    _isReceiving: (): boolean => [...inUse].some(({ _qid, _waiting }) => _qid && _waiting),
 
     /** The connection is gone. */
     _lost(): void {

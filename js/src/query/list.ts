@@ -25,6 +25,9 @@ export interface List {
 /** The epoch of a list that a denial has emptied. */
 export const WITHDRAWN = 'withdrawn'
 
+/** The epoch of a list that the client has changed. No patch of the server fits it. */
+export const CORRECTED = 'corrected'
+
 // As the server writes the key of a deleted row.
 function keyOf(columns: readonly string[], row: WireRow): string {
   return canonical(columns.length > 1 ? columns.map((column) => row[column]) : row[columns[0] as string])

@@ -6,9 +6,10 @@ import { createRepair } from '../held/repair.js'
 import type { Link } from '../link.js'
 import { decode, type ItemsFrame, type PartFrame, type PatchFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
 import { withPart } from '../socket/parts.js'
+import { createTimer } from '../socket/timer.js'
 import { canonical } from './checksum.js'
 import type { Hub } from './hub.js'
-import { digest, fromItems, fromSnapshot, type List, patched, shortSums, WITHDRAWN } from './list.js'
+import { CORRECTED, digest, fromItems, fromSnapshot, type List, patched, shortSums, WITHDRAWN } from './list.js'
 import type { QueryState } from './state.js'
 
 /** The rows of a live query as a server read them. Plain data. */
@@ -20,6 +21,8 @@ export type InitialRows<Row = AnyRow> = Omit<SnapshotFrame, 'type' | 'qid' | 'ro
 }
 
 const NONE: QueryState<AnyRow>['rows'] = []
+/** Without an answer for this long, the network may be dropping packets. */
+const OVERDUE_MS = 1000
 
 /** The one implementation of a live query. The hub hands it frames while it is in use. */
 export function createSharedQuery(link: Link, hub: Hub, name: string, input: unknown, invalid?: TidewireError) {
@@ -40,6 +43,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   let offered: List | undefined // the rows of another window, to which the next snapshot may refer
   let denial: TidewireError | undefined // of a policy, while the server keeps the subscription
 
+  const patience = createTimer()
   const repair = createRepair(connection._newBackoff(), ask)
 
   /** The same for all windows of a paginated list. */
@@ -72,6 +76,10 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
 
   function show(): void {
     if (list) self._provisional = NONE
+    if (!waiting || !listening) {
+      patience._clear()
+      self._overdue = false
+    }
     const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale, followed)
     if (self._provisional.length && standing.status === 'loading') store._set({ status: 'stale', rows: self._provisional, provisional: true })
     else store._set({ ...standing, rows: list ? (self._shown ?? list._rows) : NONE })
@@ -87,7 +95,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     const resolved = link._local ? link._local._resolve(input) : input
     self._blocked = resolved === undefined
     if (self._blocked) return show()
-    const offer = first && !afresh ? hub._windowOf(name, listName) : undefined
+    const own = list?._epoch === CORRECTED ? list : undefined
+    const offer = first ? (afresh ? own : hub._windowOf(name, listName)) : undefined
     if (first) offered = offer
     queue._control(
       {
@@ -115,6 +124,15 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     waiting = true
     afresh ||= repair._tried
     repair._request()
+  }
+
+  function overdue(): void {
+    if (!self._expectsAnswer()) return
+    // On a slow link, the reply to a probe would wait behind a snapshot that is on its way.
+    if (!hub._isReceiving()) connection._probe()
+    hub._together(() => {
+      self._overdue = true
+    })
   }
 
   /** Frames are not for this subscription any more. */
@@ -183,6 +201,11 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     /** The shape in its definition, and the rows selected with it while there is no result. */
     _declared: undefined as Shape | undefined,
     _provisional: NONE,
+    /** The fingerprint of the row type in its definition. */
+    _fingerprint: undefined as string | undefined,
+    /** It has waited a second for the server. */
+    _overdue: false,
+    _expectsAnswer: (): boolean => waiting && listening > 0 && !self._blocked && store.getSnapshot().status !== 'refused',
     /** Its input has a temporary key, so it is not subscribed yet. */
     _blocked: false,
     _refuse: hold._refused,
@@ -216,6 +239,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     /** With `now`, the rows are `live` when they are no older than this call. */
     subscribe(run: (state: QueryState<AnyRow>) => void, now?: boolean): () => void {
       self.getSnapshot()
+      if (waiting && !listening) patience._set(OVERDUE_MS, overdue)
       listening++
       // What has changed since comes after the answer that says so.
       afresh ||= now && waiting
@@ -236,10 +260,20 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
      */
     _begin(rows: InitialRows, shape?: Shape): void {
       if (list) return
-      list = fromSnapshot(rows, undefined)
       self._shape ??= shape
       self._window = rows.window
       followed = !!shape
+      self._replace(rows)
+    },
+
+    /** Takes other rows while it does not follow the server. */
+    _replace(rows: InitialRows): void {
+      list = fromSnapshot(rows, list)
+      if (rows.epoch === CORRECTED) {
+        afresh = true
+        // A row that was taken out may still exist, so this must not read as "not found".
+        followed &&= rows.rows.length > 0
+      }
       show()
     },
 
@@ -292,7 +326,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
           parts = undefined
           if (!waiting) offered = undefined
           // Another node may count otherwise.
-          if (list && !waiting && frame.epoch !== list._epoch) list = { ...list, _version: frame.offset as number, _epoch: frame.epoch as string }
+          if (list && !waiting && !afresh && frame.epoch !== list._epoch) list = { ...list, _version: frame.offset as number, _epoch: frame.epoch as string }
           // Somebody wants the rows of now since this was asked for.
           if (afresh && !waiting) askAgain()
           show()

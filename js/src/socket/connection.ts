@@ -81,7 +81,10 @@ export function createConnection(options: ConnectionOptions, handler: Connection
       queue._control(hello())
       handler._beat()
     },
-    () => drop(4000, new TidewireError('SERVER_SILENT')),
+    () => {
+      self._brokeAt = Date.now()
+      drop(4000, new TidewireError('SERVER_SILENT'))
+    },
   )
 
   // Each attempt has its number. What an earlier one still says, a late close above all, is not
@@ -352,6 +355,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
 
   function closed(event: Closed, opened: boolean): void {
     const cause = opened ? `closed with ${event.code} ${event.reason}`.trim() : ''
+    if (goodSince && event.code === 1006) self._brokeAt = Date.now()
     if (!opened && backoff._failures % DIALS_PER_TOKEN === 2) tokens._lost()
     if (event.code === 1008 && !tokens._refused(grantToken)) {
       stop('signed-out', new TidewireError('SOCKET_UNAUTHENTICATED', { cause }))
@@ -447,6 +451,10 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     _standby: false,
     /** Whether the server has subscriptions to durable streams. */
     _streams: false,
+    /** When a connection last ended without a close from the server. */
+    _brokeAt: -Infinity,
+    /** Gives the server two seconds to show that the connection still works. */
+    _probe: (): void => heartbeat._ask(),
 
     /** Returns a backoff with the client's bounds and a failure count of its own. */
     _newBackoff: () => createBackoff(random, options.backoff),

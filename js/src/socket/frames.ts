@@ -84,12 +84,25 @@ export interface Shape {
   readonly params: Readonly<Record<string, unknown>>
   /** Only the server can tell whether a row shows. */
   readonly policy?: true
+  /** The query has access rules other than its entity's. */
+  readonly restricted?: true
   /** The members of a row that are related rows or aggregates. `columns` has their names too. */
-  readonly include?: Readonly<Record<string, RelatedShape | { readonly kind: 'count' | 'sum' | 'min' | 'max' }>>
+  readonly include?: Readonly<Record<string, RelatedShape | AggregateShape>>
+}
+
+interface IncludeIdentity {
+  /** Equal for includes with the same definition. Earlier servers send none. */
+  readonly id?: string
+  /** The parameters on which its value depends. */
+  readonly reads?: readonly string[]
+}
+
+interface AggregateShape extends IncludeIdentity {
+  readonly kind: 'count' | 'sum' | 'min' | 'max'
 }
 
 /** Included rows. `where` reads the query's parameters, and `parent.column`. */
-export interface RelatedShape extends Omit<Shape, 'params'> {
+export interface RelatedShape extends Omit<Shape, 'params'>, IncludeIdentity {
   readonly kind: 'one' | 'many'
   /** Their columns, with the parent's columns that they equal. Absent through a junction table. */
   readonly on?: Readonly<Record<string, string>>
@@ -201,6 +214,8 @@ export interface SubscribedFrame {
   readonly data?: unknown
   /** Of a live query over an entity, if it was asked for. */
   readonly shape?: Shape
+  /** With `shape`: it changes with the query's definition. Earlier servers send none. */
+  readonly fingerprint?: string
   /** Of a live query: see {@link StatusFrame}. */
   readonly stale?: boolean
 }

@@ -2,6 +2,7 @@
 import { TidewireError } from '../error.js'
 import type { Connection } from '../socket/connection.js'
 import type { Fingerprint } from '../socket/identity.js'
+import { watchRequest } from './patience.js'
 import { isUndeployed, REQUEST_TIMEOUT_MS } from './retry.js'
 import type { Columns, RecordId } from './tx.js'
 
@@ -69,7 +70,10 @@ export function classify(problem: Problem): Attempt {
 }
 
 /** Rejects after the timeout or when `outer` aborts, even if `run` ignores its signal. */
-export function bounded<T>(outer: AbortSignal, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+export function bounded<T>(
+  outer: AbortSignal,
+  run: (signal: AbortSignal, abort: () => void) => Promise<T>,
+): Promise<T> {
   const controller = new AbortController()
   const abort = () => controller.abort()
   const timer = setTimeout(abort, REQUEST_TIMEOUT_MS)
@@ -77,7 +81,7 @@ export function bounded<T>(outer: AbortSignal, run: (signal: AbortSignal) => Pro
   return new Promise<T>((resolve, reject) => {
     controller.signal.addEventListener('abort', () => reject(new Error('no response in time')))
     if (outer.aborted) abort()
-    else run(controller.signal).then(resolve, reject)
+    else run(controller.signal, abort).then(resolve, reject)
   }).finally(() => {
     clearTimeout(timer)
     outer.removeEventListener('abort', abort)
@@ -126,14 +130,20 @@ export async function post(connection: Connection, url: string | URL, request: R
     ...(key && { 'Idempotency-Key': key }),
     ...(token && { Authorization: `Bearer ${token}` }),
   }
-  return bounded<Attempt>(request.signal, async (signal) => {
+  let retryAfterMs: number | undefined
+  return bounded<Attempt>(request.signal, async (signal, abort) => {
+    const stopWatching = watchRequest(connection, () => {
+      retryAfterMs = 1
+      abort()
+    })
+    signal.addEventListener('abort', stopWatching)
     const response = await fetch(address, {
       method: 'POST',
       credentials: connection._credentials,
       headers,
       body: JSON.stringify(body),
       signal,
-    })
+    }).finally(stopWatching)
     const { ok, status } = response
     const answer = await response.json().catch(() => {})
     if (ok && answer) return { done: answer }
@@ -156,7 +166,7 @@ export async function post(connection: Connection, url: string | URL, request: R
       later: new TidewireError('CONNECTION_FAILED', { cause }),
       fault: !ok && status !== 511 && !isOutage(status),
     }
-  }).catch((error) => ({ later: new TidewireError('CONNECTION_FAILED', { cause: String(error) }) }))
+  }).catch((error) => ({ later: new TidewireError('CONNECTION_FAILED', { cause: String(error), retryAfterMs }) }))
 }
 
 /** Classifies the response of an application's endpoint. */

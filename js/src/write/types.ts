@@ -69,6 +69,8 @@ export interface MutationOptions<Input, Result> {
   readonly undo?:
     | ((input: Input, before: Before) => readonly [mutation: string, input: unknown] | undefined)
     | undefined
+  /** Names the input type, so that `upgrade` can tell the writes of an older definition. */
+  readonly fingerprint?: string | undefined
   /** Earlier names: writes that an older page has left are understood. */
   readonly aliases?: readonly string[] | undefined
 }

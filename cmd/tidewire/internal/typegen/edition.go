@@ -9,7 +9,7 @@ type edition int
 
 const (
 	present edition = iota
-	// wholeResponses, of bb17bb23, has no optional columns in responses.
+	// wholeResponses, of bb17bb23, has no optional columns in responses, and no fingerprints.
 	wholeResponses
 	// looseInputs, of 084b307f, uses no types of the package, and has no streams or documents.
 	looseInputs
@@ -22,19 +22,7 @@ const (
 // describedBy reports whether a file is the model's module in some edition.
 func (t *typeModel) describedBy(file []byte) (bool, error) {
 	for e := present; e <= withoutRecords; e++ {
-		model := *t
-		model.edition = e
-		if e >= looseInputs {
-			model.cfg.DurableStreams = nil
-			model.cfg.Documents = nil
-		}
-		if e >= withoutChannels {
-			model.cfg.Channels = nil
-		}
-		if e >= withoutRecords {
-			model.entities = nil
-		}
-		module, err := typescript(&model)
+		module, err := t.inEdition(e)
 		if err != nil {
 			return false, err
 		}
@@ -61,4 +49,49 @@ func (t *typeModel) existedIn(e edition) bool {
 		}
 	}
 	return e < withoutRecords || !t.local
+}
+
+func (t *typeModel) inEdition(e edition) ([]byte, error) {
+	model := *t
+	model.edition = e
+	if e >= looseInputs {
+		model.cfg.DurableStreams = nil
+		model.cfg.Documents = nil
+	}
+	if e >= withoutChannels {
+		model.cfg.Channels = nil
+	}
+	if e >= withoutRecords {
+		model.entities = nil
+	}
+	return typescript(&model)
+}
+
+// inEditionOf returns the module in the edition that shares the most lines with a file, so that
+// the two differ only where the declarations do.
+func (t *typeModel) inEditionOf(file []byte) (closest []byte, err error) {
+	lines := map[string]bool{}
+	for line := range bytes.Lines(file) {
+		lines[string(line)] = true
+	}
+	most := -1
+	for e := present; e <= withoutRecords; e++ {
+		module, err := t.inEdition(e)
+		if err != nil {
+			return nil, err
+		}
+		shared := 0
+		for line := range bytes.Lines(module) {
+			if len(line) > len("}\n") && lines[string(line)] {
+				shared++
+			}
+		}
+		if shared > most {
+			closest, most = module, shared
+		}
+		if e >= looseInputs && !t.existedIn(e+1) {
+			break
+		}
+	}
+	return closest, nil
 }

@@ -329,23 +329,23 @@ func (t *typeModel) mayOmit(m config.Mutation, name string) bool {
 	})
 }
 
-// shapeOption returns the option with which a client answers a query from the rows that it has.
-// It is empty if that takes more than the input, such as a claim or a default.
-func shapeOption(q *query.Query, c config.Query) string {
+// offlineShape returns the shape with which a client answers a query from the rows that it has.
+// There is none if that takes more than the input, such as a claim or a default.
+func offlineShape(q *query.Query, c config.Query) (live.Shape, bool) {
 	if c.Entity == "" || c.Policy != "" || len(q.Watches()) > 0 || len(c.Orders) > 0 || c.Every != 0 {
-		return ""
+		return live.Shape{}, false
 	}
 	params := map[string]any{}
 	for _, p := range q.InputParams() {
 		if params[p.Name] = nil; q.Definition.Input[p.Name].Default != nil {
-			return ""
+			return live.Shape{}, false
 		}
 	}
 	raw, _ := json.Marshal(params) // only nulls
 	if needsMore(q.Predicate().Where, params) {
-		return ""
+		return live.Shape{}, false
 	}
 	s := live.ShapeOf(q)
 	s.Of, s.Params = c.Entity, raw
-	return ", { shape: " + literal(s) + " }"
+	return s, true
 }

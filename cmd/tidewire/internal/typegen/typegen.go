@@ -40,14 +40,22 @@ func Generate(ctx context.Context, cfg config.Config, local bool, limit time.Dur
 	return typescript(model)
 }
 
-// IsCurrent reports whether a file has the module of [Generate], or the one that an earlier release
-// would write.
-func IsCurrent(ctx context.Context, cfg config.Config, local bool, limit time.Duration, file []byte) (bool, error) {
+// Check reports whether a file has the module of [Generate], or the one that an earlier release
+// would write. If not, it describes the changes that break a page which was built with the file.
+func Check(ctx context.Context, cfg config.Config, local bool, limit time.Duration, file []byte) (current bool, breaking []string, err error) {
 	model, err := inspect(ctx, cfg, local, limit)
 	if err != nil {
-		return false, err
+		return false, nil, err
 	}
-	return model.describedBy(file)
+	current, err = model.describedBy(file)
+	if current || err != nil {
+		return current, nil, err
+	}
+	module, err := model.inEditionOf(file)
+	if err != nil {
+		return false, nil, err
+	}
+	return false, breakingChanges(file, module), nil
 }
 
 func inspect(ctx context.Context, cfg config.Config, local bool, limit time.Duration) (*typeModel, error) {
@@ -112,15 +120,12 @@ func typescript(d *typeModel) ([]byte, error) {
 		if err := take(name, id, rows); err != nil {
 			return nil, err
 		}
-		c, options := d.cfg.Queries[slices.IndexFunc(d.cfg.Queries, func(c config.Query) bool { return c.Name == name })], ""
+		c := d.cfg.Queries[slices.IndexFunc(d.cfg.Queries, func(c config.Query) bool { return c.Name == name })]
 		if q.Definition.Derived() {
 			q, c.Entity = withoutKey(q), "" // its rows are no records
 		}
-		if d.local {
-			options = shapeOption(q, c)
-		}
 		fmt.Fprintf(&b, "\n/** A row of %s. */\n%s", name, d.rowInterface(rows, c.Entity, q.Table, q.Columns, q.Nested...))
-		fmt.Fprintf(&b, "export const %s = defineQuery<%s, %s>(%s%s)\n", id, d.queryInput(q), rows, quoted(name), options)
+		fmt.Fprintf(&b, "export const %s = defineQuery<%s, %s>(%s%s)\n", id, d.queryInput(q), rows, quoted(name), d.queryOptions(q, c))
 	}
 	for _, m := range d.Mutations {
 		id := identifier(m.Name)
@@ -194,6 +199,10 @@ func (t *typeModel) predictionOf(m server.DeclaredMutation, w write.Description)
 	}
 	if len(m.Input) > 0 {
 		options = append(options, "input: "+literal(m.InputRules()))
+	}
+	// The input of a call is the backend's, and may change without the configuration.
+	if t.edition < wholeResponses && m.Write != nil {
+		options = append(options, t.inputFingerprint(m))
 	}
 	if len(options) == 0 {
 		return ""

@@ -1,0 +1,72 @@
+package typegen
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+func fingerprintOption(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return "fingerprint: " + quoted(hex.EncodeToString(sum[:6]))
+}
+
+// withoutLocal returns the model of the server's own types, so that --local changes no fingerprint.
+func (t *typeModel) withoutLocal() *typeModel {
+	plain := *t
+	plain.local = false
+	return &plain
+}
+
+// inputFingerprint returns the option that changes with the inputs that a mutation accepts.
+func (t *typeModel) inputFingerprint(m server.DeclaredMutation) string {
+	rules := m.InputRules()
+	return fingerprintOption(t.withoutLocal().mutationInput(m, rules) + literal(rules))
+}
+
+// queryOptions returns the second argument of defineQuery, with its comma.
+func (t *typeModel) queryOptions(q *query.Query, c config.Query) string {
+	var options []string
+	if t.edition < wholeResponses {
+		options = append(options, fingerprintOption(t.withoutLocal().rowInterface("", c.Entity, q.Table, q.Columns, q.Nested...)))
+	}
+	shape, hasShape := offlineShape(q, c)
+	if t.local && hasShape {
+		if t.edition >= wholeResponses {
+			removeIdentifiers(&shape)
+		}
+		options = append(options, "shape: "+literal(shape))
+	}
+	if options == nil {
+		return ""
+	}
+	return ", { " + strings.Join(options, ", ") + " }"
+}
+
+// removeIdentifiers makes a shape what earlier releases wrote.
+func removeIdentifiers(s *live.Shape) {
+	s.Restricted = false
+	if s.Where != nil {
+		removeSearches(s.Where.Where)
+	}
+	for name, include := range s.Include {
+		include.ID = ""
+		include.Reads = nil
+		if include.Shape != nil {
+			removeIdentifiers(include.Shape)
+		}
+		s.Include[name] = include
+	}
+}
+
+func removeSearches(n *query.PredicateNode) {
+	n.Search = nil
+	for _, arg := range n.Args {
+		removeSearches(arg)
+	}
+}

@@ -1,0 +1,62 @@
+/** A query result as the device stores it. */
+import { rowsIn } from '../query/included.js'
+import { CORRECTED } from '../query/list.js'
+import type { InitialRows } from '../query/query.js'
+import type { Shape, WireRow } from '../socket/frames.js'
+import { type Level, nameIn } from './level-index.js'
+import { corrected, type News, relatedOf } from './news.js'
+import { cached } from './record-set.js'
+
+export interface CachedList extends InitialRows {
+  readonly shape?: Shape | undefined
+  /** The fingerprint of its row type, or else the page's build. Earlier clients store neither. */
+  readonly definition?: string
+}
+
+/** As a name in the news for the device, this deletes all results. */
+export const ALL_LISTS = 'all lists'
+
+/** The key of a result in storage. As a name in the news for the device, it deletes the result. */
+export const listKey = (key: string) => `list ${key}`
+
+/** A stored result with the news applied, or undefined if nothing of it remains. */
+export function correctedList(key: string, list: CachedList, news: News): CachedList | undefined {
+  if (news.has(ALL_LISTS) || news.has(listKey(key))) return undefined
+  if (!list.shape || !news.size) return list
+  const rows = corrected(list.shape, list.shape.params, list.rows, news)
+  if (rows === list.rows) return list
+  return rows.length ? { ...list, rows, version: 0, epoch: CORRECTED } : undefined
+}
+
+/** 24 bits of FNV-1a. A collision only makes a write read a result that it does not change. */
+export function hashOf(name: string): number {
+  let hash = 0x811c9dc5
+  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
+  return (hash ^ (hash >>> 24)) & 0xffffff
+}
+
+const hashes = /* @__PURE__ */ new WeakMap<WireRow, number>()
+
+/** The hashes of the names of a result's records, with the included ones. */
+export function contentsOf({ shape, rows }: CachedList): number[] {
+  const contents = new Set<number>()
+  function visit(level: Level, rows: readonly WireRow[]): void {
+    const related = relatedOf(level)
+    for (const row of rows) {
+      contents.add(cached(hashes, row, () => hashOf(nameIn(level, row))))
+      for (const [member, include] of related) visit(include, rowsIn(row[member]))
+    }
+  }
+  if (shape?.key) visit(shape, rows)
+  return [...contents]
+}
+
+/** Undefined if a text is no result. */
+export function parseList(text: string | null | undefined): CachedList | undefined {
+  try {
+    const list = JSON.parse(text ?? '') as CachedList
+    return Array.isArray(list.rows) ? list : undefined
+  } catch {
+    return undefined
+  }
+}

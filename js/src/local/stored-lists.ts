@@ -1,0 +1,232 @@
+import { WITHDRAWN } from '../query/list.js'
+import { randomId } from '../socket/id.js'
+import { createTimer } from '../socket/timer.js'
+import type { Columns } from '../write/tx.js'
+import { type Disk, type DiskOptions, kept, openDisk, recalled, type Shelf, stringify } from './disk.js'
+import { addNews, type News } from './news.js'
+import { ALL_LISTS, type CachedList, contentsOf, correctedList, hashOf, listKey, parseList } from './stored-list.js'
+
+// The shelf begins anew when this changes: pages with another layout do not understand the lists.
+const INDEX = 'index 1'
+const WRITE_MS = 1000
+/** A result with more rows is written when the page is idle. */
+const LARGE_ROWS = 1000
+const MAX_LISTS = 200
+const MAX_TEXT = 50 * 2 ** 20
+/** If more news than this cannot be stored, all results are given up. */
+const MAX_UNSTORED_TEXT = 500_000
+export const MAX_AGE_MS = 30 * 86_400_000
+
+/** An earlier client stores no `contents`, and drops them when it uses a result. */
+type Index = Map<string, [usedAt: number, size: number, contents?: number[] | undefined]>
+
+const parseIndex = (text: string | null | undefined): Index => new Map(JSON.parse(text || '[]'))
+
+/** What one transaction writes. */
+class Batch {
+  /** Results that were live until the batch ended. One that is undefined was only used. */
+  readonly _lists = new Map<string, CachedList | undefined>()
+  /** For all other results. */
+  readonly _news: News = new Map()
+  /** The records whose news has values that the application does not persist. */
+  readonly _private = new Set<string>()
+
+  /** What must not be forgotten if the batch is never written. */
+  _essentials(): News {
+    const news = new Map(this._news)
+    for (const name of this._private) news.set(name, null)
+    for (const [key, list] of this._lists) {
+      if (list && (!list.shape || list.epoch === WITHDRAWN)) news.set(listKey(key), null)
+    }
+    return news
+  }
+}
+
+/**
+ * A user's query results on the device: 200, 50 MiB, and 30 days from their last use. The least
+ * used go first. Whatever is wrong with the storage, the page only has no results from it.
+ *
+ * # No outdated rows
+ * The transaction that stores live results also corrects the others. If it fails, or the page
+ * closes first, its news goes to localStorage. Every tab applies that to what it reads, and the
+ * next transaction of any tab stores it. Tabs need no clock, because each writes only what is live.
+ */
+export class StoredLists {
+  readonly #disk: Disk
+  readonly #timer = createTimer()
+  readonly #unstoredKey: string
+  readonly #revisionKey: string
+  #batch = new Batch()
+  /** Batches that have ended and are being written, the oldest first. */
+  readonly #writing = new Set<Batch>()
+  #written = Promise.resolve()
+  /** The news of failed transactions, where there is no localStorage. */
+  #unstored: News = new Map()
+  /** The revision that this page knows all of. Null once another tab has made one. */
+  #known: unknown
+
+  constructor(options: DiskOptions) {
+    this.#disk = openDisk(options)
+    this.#unstoredKey = `tidewire:unstored ${options.server} ${options.user}`
+    this.#revisionKey = `tidewire:revision ${options.server} ${options.user}`
+    this.#known = this._revision
+  }
+
+  /** Changes whenever any tab has news. */
+  get _revision(): unknown {
+    return recalled(this.#revisionKey)[0]
+  }
+
+  /** Whether the device has no news that this page lacks. */
+  get _knowsAll(): boolean {
+    return this.#known === this._revision
+  }
+
+  /** Resolves with undefined if there is none. Never rejects. */
+  async get(key: string): Promise<CachedList | undefined> {
+    const unwritten = this.#batch._lists.get(key)
+    if (unwritten) return unwritten
+    try {
+      await this.#written
+      const news = this.#readUnstored()
+      const [index, text] = await this.#disk._run('lists', (shelf) =>
+        Promise.all([shelf._get(INDEX), shelf._get(listKey(key))]),
+      )
+      const known = parseIndex(index).get(key)
+      const list = parseList(text)
+      if (!known || !list || Date.now() - known[0] > MAX_AGE_MS) return undefined
+      this.put(key, this.#batch._lists.get(key))
+      for (const batch of [...this.#writing, this.#batch]) addNews(news, batch._news)
+      return correctedList(key, list, news)
+    } catch {
+      return undefined
+    }
+  }
+
+  /** Stores a live result within a second. Call `write` as soon as it is no longer live. */
+  put(key: string, list: CachedList | undefined): void {
+    this.#batch._lists.set(key, list)
+    this.#schedule()
+  }
+
+  /** Corrects the stored results. Private values only replace those that are stored already. */
+  _correct(news: News, isPrivate: boolean): void {
+    addNews(this.#batch._news, news)
+    if (isPrivate) for (const name of news.keys()) this.#batch._private.add(name)
+    this.#schedule()
+  }
+
+  /** Writes now. Never rejects. */
+  write(): Promise<void> {
+    this.#timer._clear()
+    const batch = this.#batch
+    if (!batch._lists.size && !batch._news.size) return this.#written
+    this.#batch = new Batch()
+    this.#writing.add(batch)
+    this.#written = this.#written.then(() => this.#store(batch))
+    if (batch._essentials().size) {
+      const knewAll = this._knowsAll
+      kept(this.#revisionKey, JSON.stringify([randomId()]))
+      this.#known = knewAll ? this._revision : null
+    }
+    return this.#written
+  }
+
+  /** Writes now, in a page that may end before storage responds. */
+  _leave(): void {
+    void this.write()
+    for (const batch of this.#writing) this.#keepUnstored(batch)
+  }
+
+  /** Deletes all results: the user has signed out. */
+  clear(): Promise<void> {
+    this.#batch = new Batch()
+    this.#writing.clear()
+    kept(this.#unstoredKey)
+    kept(this.#revisionKey)
+    return this.#disk._run('lists', async (shelf) => shelf._clear()).catch(() => {})
+  }
+
+  close(): void {
+    void this.write().then(this.#disk._close)
+  }
+
+  #schedule(): void {
+    if (this.#timer._on) return
+    this.#timer._set(WRITE_MS, () => {
+      const isLarge = [...this.#batch._lists.values()].some((list) => list && list.rows.length > LARGE_ROWS)
+      if (isLarge && 'requestIdleCallback' in globalThis) requestIdleCallback(() => this.write(), { timeout: WRITE_MS })
+      else void this.write()
+    })
+  }
+
+  async #store(batch: Batch): Promise<void> {
+    if (!this.#writing.has(batch)) return
+    const unstored = this.#readUnstored()
+    const before = stringify([...unstored])
+    const news = addNews(unstored, batch._news)
+    try {
+      await this.#disk._run('lists', (shelf) => update(shelf, batch, news))
+      if (stringify([...this.#readUnstored()]) === before) {
+        this.#unstored.clear()
+        kept(this.#unstoredKey)
+      }
+    } catch {
+      if (this.#writing.has(batch)) this.#keepUnstored(batch)
+    }
+    this.#writing.delete(batch)
+  }
+
+  #readUnstored(): News {
+    const entries = recalled(this.#unstoredKey).filter(Array.isArray) as [string, Columns | null][]
+    return addNews(new Map(entries), this.#unstored)
+  }
+
+  #keepUnstored(batch: Batch): void {
+    const news = addNews(this.#readUnstored(), batch._essentials())
+    if (!news.size) return
+    const everything: News = new Map([[ALL_LISTS, null]])
+    const text = stringify([...news])
+    const fits = !!text && text.length <= MAX_UNSTORED_TEXT
+    const isKept = (fits && kept(this.#unstoredKey, text)) || kept(this.#unstoredKey, stringify([...everything]))
+    if (isKept) this.#unstored.clear()
+    else this.#unstored = fits ? news : everything
+  }
+}
+
+/** Corrects the stored results, adds those of a batch, and evicts what exceeds the bounds. */
+async function update(shelf: Shelf<string>, { _lists: lists }: Batch, news: News): Promise<void> {
+  const text = news.has(ALL_LISTS) ? undefined : await shelf._get(INDEX)
+  if (!text) shelf._clear()
+  const index = parseIndex(text)
+  const now = Date.now()
+  function set(key: string, list: CachedList | undefined, usedAt = now): void {
+    const json = list && stringify(list)
+    shelf._set(listKey(key), json)
+    if (list && json) index.set(key, [usedAt, json.length, contentsOf(list)])
+    else index.delete(key)
+  }
+
+  const changed = new Set([...news.keys()].map(hashOf))
+  for (const [key, [usedAt, size, contents]] of news.size ? index : []) {
+    const mayChange = !contents || news.has(listKey(key)) || contents.some((hash) => changed.has(hash))
+    if (!mayChange || lists.get(key)) continue
+    const list = parseList(await shelf._get(listKey(key)))
+    const next = list && correctedList(key, list, news)
+    if (list && next === list) index.set(key, [usedAt, size, contents ?? contentsOf(list)])
+    else set(key, next, usedAt)
+  }
+  for (const [key, list] of lists) {
+    const entry = index.get(key)
+    if (list) set(key, list)
+    else if (entry) entry[0] = now
+  }
+
+  let room = MAX_TEXT
+  const newestFirst = [...index].sort(([, [a]], [, [b]]) => b - a)
+  for (const [i, [key, [usedAt, size]]] of newestFirst.entries()) {
+    if (i < MAX_LISTS && size <= room && now - usedAt < MAX_AGE_MS) room -= size
+    else set(key, undefined)
+  }
+  shelf._set(INDEX, JSON.stringify(newestFirst.filter(([key]) => index.has(key))))
+}

@@ -1,0 +1,264 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { defineMutation, defineQuery } from '../src/index.js'
+import { type Columns, local } from '../src/local/index.js'
+import { changesOf, corrected } from '../src/local/news.js'
+import { createOutbox } from '../src/local/outbox.js'
+import type { Shape } from '../src/socket/frames.js'
+import * as release from '../testdata/bb17bb23/client.js'
+import { Device, editIssue, type Filter, type Issue, issue, issues, shapeOf, type Tab } from './device.js'
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => {
+  vi.useRealTimers()
+  vi.unstubAllGlobals()
+})
+
+const typed = (fingerprint?: string) => defineQuery<Filter, Issue>('issues', fingerprint ? { fingerprint } : {})()
+
+async function visit(device: Device, tab: Tab, ref = issues()): Promise<readonly Issue[]> {
+  const { stop, rows } = tab.watch(ref)
+  await device.run()
+  const shown = rows()
+  stop()
+  await device.run()
+  return shown
+}
+
+describe('a stored result', () => {
+  type Version = { released?: true; fingerprint?: string; build?: string }
+  it.each<[Version, Version, number]>([
+    [{ fingerprint: 'a', build: '1' }, { fingerprint: 'a', build: '2' }, 12],
+    [{ fingerprint: 'a' }, { fingerprint: 'b' }, 0],
+    [{ build: '1' }, { build: '1' }, 12],
+    [{ build: '1' }, { build: '2' }, 0],
+    [{ released: true }, { build: '2' }, 12],
+    [{ released: true }, { fingerprint: 'a' }, 0],
+    [{}, { released: true }, 12],
+  ])('of %j, opened by %j, has %d rows', async (before, after, count) => {
+    const device = new Device()
+    const open = ({ build, released }: Version) => device.open({}, { build }, released && (release as never))
+    const first = open(before)
+    await visit(device, first, typed(before.fingerprint))
+    await first.close()
+    for (const source of ['handover', 'storage']) {
+      const tab = Object.assign(open(after), { network: 'down' })
+      expect(await visit(device, tab, typed(after.fingerprint)), source).toHaveLength(count)
+      delete device.localStorage['tidewire ws://server.test/v1/socket']
+    }
+  })
+
+  it('is refreshed although its view has crashed', async () => {
+    const device = new Device()
+    const first = device.open()
+    await visit(device, first)
+    await first.close()
+    device.update(0, { version: 1 })
+    const crashed = device.open()
+    crashed.watch(issues()).stop()
+    await device.run(2000)
+    await crashed.close()
+    expect(crashed.subscriptions.size).toBe(0)
+    expect((await visit(device, device.openOffline()))[0]?.version).toBe(1)
+  })
+
+  it.each(['this', 'the released'])('of %s client follows a write, a revocation and a filter', async (which) => {
+    const device = new Device()
+    const first = device.open({}, {}, which === 'this' ? undefined : (release as never))
+    for (const ref of [issue({ id: 0 }), issue({ id: 2 }), issues({ state: 0 })]) await visit(device, first, ref)
+    await first.close()
+    const second = device.open()
+    second.watch(issues({ project: 0, state: 0 }))
+    await device.run()
+    second.client.mutate(editIssue({ id: 0, state: 1 }))
+    device.rows.delete(2)
+    await device.run()
+    await second.close()
+    expect([...device.texts.values()].join()).not.toContain('"id":2,')
+    const offline = device.openOffline()
+    expect(await visit(device, offline, issue({ id: 0 }))).toMatchObject([{ state: 1 }])
+    expect(await visit(device, offline, issue({ id: 2 }))).toEqual([])
+    expect(await visit(device, offline, issues({ state: 0 }))).toHaveLength(10)
+  })
+
+  it('is what an offline read returns', async () => {
+    const device = new Device()
+    const tab = device.open()
+    await visit(device, tab)
+    tab.network = 'down'
+    const read = vi.fn()
+    void tab.client.read(issues()).then(read)
+    await device.run(2000)
+    expect(read).toHaveBeenCalledWith([...device.rows.values()])
+  })
+})
+
+describe('news', () => {
+  const level = { key: ['id'], columns: ['id'] }
+  const shape: Shape = {
+    ...shapeOf({ limit: 1 }),
+    include: {
+      owner: { ...level, kind: 'one', of: 'user', on: { id: 'ownerId' } },
+      notes: { ...level, kind: 'many', of: 'note', on: { issue: 'id' } },
+      votes: { kind: 'count', id: 'a' },
+    },
+  }
+  const row = { id: 5, ownerId: 1, owner: { id: 1 }, notes: [{ id: 1 }], votes: 0 }
+
+  it.each([
+    [{ id: 4 }, []],
+    [{ id: 6 }, ['issue:5']],
+    [{ ownerId: 2, owner: { id: 2 } }, []],
+    [{ owner: null }, ['user:1']],
+    [{ notes: [] }, ['note:1']],
+  ])('of %j takes back %j', (change, names) => {
+    expect([...changesOf(shape, [row], [{ ...row, ...change }])._left.keys()]).toEqual(names)
+  })
+
+  it('corrects only includes with the same definition', () => {
+    const { _news } = changesOf(shape, [row], [{ ...row, votes: 3 }])
+    const other: Shape = { ...shape, include: { total: { kind: 'count', id: 'a' }, votes: { kind: 'count', id: 'b' } } }
+    expect(corrected(other, {}, [{ id: 5, total: 0, votes: 0 }], _news)).toEqual([{ id: 5, total: 3, votes: 0 }])
+  })
+})
+
+describe('upgrade, for a write of the same name', () => {
+  const addNote = defineMutation<Columns>('addNote', { fingerprint: 'with kind' })
+  const upgrade = (name: string, input: unknown) =>
+    name === 'addNote' ? addNote({ ...(input as Columns), kind: `${(input as Columns).kind ?? ''}text` }) : undefined
+
+  async function queued(): Promise<Device> {
+    const device = new Device()
+    const old = device.open({}, {}, release as never)
+    await visit(device, old)
+    old.network = 'down'
+    await device.run()
+    for (const name of ['addNote', 'editNote']) old.client.mutate(release.defineMutation(name)({ note: 1 }) as never)
+    await device.run()
+    await old.close()
+    vi.clearAllTimers()
+    return device
+  }
+
+  async function reopen(device: Device) {
+    const tab = device.open({ upgrade })
+    tab.watch(issues())
+    await device.run(5000)
+    const failed = () => local.outbox(tab.client).getSnapshot().failed
+    return { tab, failed: () => failed().map(({ input }) => input) }
+  }
+
+  it.each(['MUTATION_REFUSED', 'INPUT_INVALID'].flatMap((code) => [0, 1, 2].map((lost) => [code, lost] as const)))(
+    'applies it once and in order after %s, if response %d is lost',
+    async (code, lost) => {
+      const device = await queued()
+      let responses = 0
+      device.rejects = ({ name, input }) => (name === 'addNote' && !input.kind ? code : undefined)
+      device.losesResponse = () => ++responses === lost
+      const { failed } = await reopen(device)
+      expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1, kind: 'text' }, { note: 1 }])
+      expect(failed()).toEqual([])
+    },
+  )
+
+  it('leaves a write that succeeds as it is', async () => {
+    const device = await queued()
+    await reopen(device)
+    expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1 }, { note: 1 }])
+  })
+
+  it('converts once, and never a write of the present definition', async () => {
+    const device = await queued()
+    device.rejects = ({ name }) => (name === 'addNote' ? 'MUTATION_REFUSED' : undefined)
+    const { tab, failed } = await reopen(device)
+    tab.client.mutate(addNote({ kind: 'list' })).accepted.catch(() => {})
+    await device.run()
+    expect(failed()).toEqual([{ note: 1, kind: 'text' }, { kind: 'list' }])
+  })
+})
+
+describe('a silent network', () => {
+  it('opens a listed row after a second, and is noticed after three', async () => {
+    const device = new Device()
+    const tab = device.open()
+    tab.watch(issues())
+    await device.run()
+    tab.network = 'silent'
+    const { state } = tab.watch(issue({ id: 3 }))
+    await device.run(1000)
+    expect(state()).toMatchObject({ provisional: true, rows: [{ id: 3 }] })
+    await device.run(2000)
+    expect(tab.world.state.error?.code).toBe('SERVER_SILENT')
+  })
+
+  it('holds a write for three seconds on each dead connection', async () => {
+    const device = new Device()
+    const tab = device.open()
+    tab.watch(issues())
+    await device.run()
+    tab.world.socket.end(1006)
+    await device.run(1000)
+    device.deadConnections = 2
+    tab.client.mutate(editIssue({ id: 0, state: 1 }))
+    await device.run(7000)
+    expect(device.applied).toHaveLength(1)
+  })
+})
+
+describe('the outbox', () => {
+  const never = () => new Promise(() => {})
+  const LOCKS = {
+    missing: undefined,
+    granted: { request: async (_: string, __: object, held: () => unknown) => Promise.resolve().then(held) },
+    forbidden: { request: () => Promise.reject(new Error('forbidden')) },
+    hanging: { request: never },
+  }
+  const STORAGE = { missing: undefined, failing: { open: () => undefined }, hanging: { open: () => ({}) } }
+  const cases = Object.keys(LOCKS).flatMap((locks) => Object.keys(STORAGE).map((storage) => [locks, storage]))
+
+  it.each(cases)('sends around each outage, with locks %s and storage %s', async (locks, storage) => {
+    vi.stubGlobal('navigator', { locks: LOCKS[locks as 'missing'] })
+    vi.stubGlobal('indexedDB', STORAGE[storage as 'missing'])
+    const sent: string[] = []
+    let online = false
+    const outbox = createOutbox({
+      user: 'ann',
+      server: `${locks} ${storage}`,
+      ready: () => online,
+      send: async (writes) => writes.map(({ name }) => ({ done: sent.push(name) })),
+      accepted() {},
+    })
+    for (const name of 'abcd') {
+      outbox.add({ name, input: {} })
+      outbox.wake()
+      await vi.advanceTimersByTimeAsync(11_000)
+      online = !online
+    }
+    outbox.close()
+    await vi.advanceTimersByTimeAsync(0)
+    expect(sent).toEqual([...'abcd'])
+  })
+
+  it('returns to storage that works again, with what was written and cancelled meanwhile', async () => {
+    const device = new Device()
+    const tab = device.open()
+    await visit(device, tab)
+    tab.network = 'down'
+    await device.run()
+    const edit = (id: number) => tab.client.mutate(editIssue({ id, state: 1 }))
+    const durable = () => local.outbox(tab.client).getSnapshot().durable
+    edit(0)
+    const cancelled = edit(1)
+    cancelled.accepted.catch(() => {})
+    await device.run()
+    tab.storageFails = true
+    edit(2)
+    expect([await cancelled.cancel(), durable()]).toEqual([true, false])
+    tab.storageFails = false
+    await device.run(40_000)
+    expect(durable()).toBe(true)
+    await tab.close()
+    vi.clearAllTimers()
+    await visit(device, device.open())
+    expect(device.applied.map(({ input }) => input.id)).toEqual([0, 2])
+  })
+})
