@@ -70,7 +70,9 @@ func (d *Database) Check(ctx context.Context) []Finding {
 	if c.stop {
 		return c.found
 	}
-	c.poolerSettings()
+	for _, f := range d.pooler.findings() {
+		c.add(codePoolerSettings, false, f.Message, f.Fix)
+	}
 	c.replication(ctx)
 	c.publication(ctx)
 	c.tables(ctx)

@@ -210,6 +210,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
 	sqlinfo.AttachedOf(d).Pooled = d.pooled
+	sqlinfo.AttachedOf(d).PoolerFindings = d.pooler.findings()
 	return d, nil
 }
 

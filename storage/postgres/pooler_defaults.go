@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/tidewire/tidewire/internal/finding"
 )
 
 // A pooler can prepare its sessions with SET, as PgBouncer's connect_query does. In a session,
@@ -19,7 +21,7 @@ import (
 // as it is harmless. Like the settings of the URL, they then apply within each transaction.
 
 const (
-	codePoolerSettings Code = "PG_POOLER_SETTINGS"
+	codePoolerSettings = "PG_POOLER_SETTINGS"
 
 	maxSamples = 8
 	// samplingHold is how long a request for another session waits before the pool counts as full.
@@ -170,17 +172,18 @@ func commonSettings(samples []sample, known evidence) (adopted, ignored map[stri
 	return adopted, ignored
 }
 
-func (c *check) poolerSettings() {
+func (p *pooler) findings() (found []finding.Finding) {
 	report := func(settings map[string]string, consequence string) {
 		var list []string
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
 			list = append(list, fmt.Sprintf("%s = %q", name, settings[name]))
 		}
 		if list != nil {
-			c.add(codePoolerSettings, false, "at the start, the pooler's sessions had "+strings.Join(list, ", ")+consequence,
-				"put the values that Tidewire needs in the database URL, or move them from connect_query to ALTER ROLE … SET")
+			found = append(found, finding.Warn(codePoolerSettings, "database", "at the start, the pooler's sessions had "+strings.Join(list, ", ")+consequence,
+				"put the values that Tidewire needs in the database URL, or move them from connect_query to ALTER ROLE … SET"))
 		}
 	}
-	report(c.d.pooler.adopted, ", which Tidewire takes for the pooler's configuration and uses")
-	report(c.d.pooler.ignored, ", which Tidewire does not use, because another client may have left that")
+	report(p.adopted, ", which Tidewire takes for the pooler's configuration and uses")
+	report(p.ignored, ", which Tidewire does not use, because another client may have left that")
+	return found
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -14,6 +15,8 @@ type Attached struct {
 	LockWaits    activity.LockWaits
 	// Pooled means that a second connection may be served only after the first has been returned.
 	Pooled bool
+	// PoolerFindings are about the settings that the sessions had at the start.
+	PoolerFindings []finding.Finding
 }
 
 // AttachedOf returns that of a database. It is zero for any other database, and for nil.

@@ -77,6 +77,7 @@ var list = []check{
 	{run: (*examination).refusedRoles, needs: database | onPostgres | probe},
 	{run: (*examination).defaultConnections, needs: database | onPostgres | probe},
 	{run: (*examination).databaseConnections, needs: database | onPostgres | probe},
+	{run: (*examination).poolerSettings, needs: database | onPostgres},
 	{run: (*examination).replication, needs: database | onPostgres | probe},
 	{run: (*examination).writeGrants, needs: database | onPostgres},
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/wire"
@@ -97,10 +98,16 @@ func (x *examination) databaseConnections(ctx context.Context) {
 	x.connections(ctx, x.postgres, "database", x.cfg.Connections().OnDatabaseServer())
 }
 
+func (x *examination) poolerSettings(context.Context) {
+	x.found(sqlinfo.AttachedOf(x.db).PoolerFindings...)
+}
+
 func (x *examination) replication(ctx context.Context) {
-	// databaseConnections knows of the other nodes, and this check does not.
-	aboutConnections := func(f postgres.Finding) bool { return f.Code == postgres.CodeConnections }
-	x.foundInPostgres(slices.DeleteFunc(x.postgres.Check(ctx), aboutConnections))
+	// databaseConnections knows of the other nodes, and poolerSettings also runs on a server.
+	hasOwnCheck := func(f postgres.Finding) bool {
+		return f.Code == postgres.CodeConnections || f.Code == "PG_POOLER_SETTINGS"
+	}
+	x.foundInPostgres(slices.DeleteFunc(x.postgres.Check(ctx), hasOwnCheck))
 }
 
 func (x *examination) writeGrants(ctx context.Context) {
