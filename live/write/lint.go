@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -25,6 +26,43 @@ func (w *Write) Lint() (mistakes []string) {
 	if p == nil {
 		return nil
 	}
+	return append(w.lintValues(p), w.alwaysForbidden(p)...)
+}
+
+// alwaysForbidden finds declared values that fail the rules for the new row.
+func (w *Write) alwaysForbidden(p *plan) []string {
+	columns := w.contradicted(p, p.proposed)
+	// A rule that excludes any key, such as FALSE, is meant to forbid the write.
+	if columns == "" || plans.Of(p.proposed).Excludes(p.table.Key[0], row.IntValue(0), false) {
+		return nil
+	}
+	fix := "change the value or the rule"
+	if w.def.Update != nil && p.alone.visible != nil && w.contradicted(p, p.alone.visible) == columns {
+		fix = "to let an update hide its row, add may_hide: [" + columns + "]"
+	}
+	return []string{"WRITE_ALWAYS_FORBIDDEN: its value of " + columns + " fails the rules for the new row: " + fix}
+}
+
+// countedUpsert returns an earlier step that upserts into another table, such as a like, if this
+// write counts it by a constant amount. An upsert that has an amount itself is meant to be
+// repeated.
+func (w *Write) countedUpsert(p *plan) *step {
+	if !w.inSteps || !slices.ContainsFunc(p.sets, func(s set) bool { return s.adds && s.param == "" }) {
+		return nil
+	}
+	for _, earlier := range w.whole.steps[:w.step.index] {
+		if earlier.Upsert != nil && earlier.Increment == nil && earlier.insert.table != w.table {
+			return earlier
+		}
+	}
+	return nil
+}
+
+func (w *Write) lintValues(p *plan) (mistakes []string) {
+	if upsert := w.countedUpsert(p); upsert != nil {
+		mistakes = append(mistakes, "it counts again whenever the upsert of "+upsert.label()+" finds its row: to count each row once, use insert there")
+	}
+	upserts := w.def.Insert != nil && w.step != nil && w.step.Upsert != nil
 	if missing := w.missingColumns(p); missing != "" {
 		mistakes = append(mistakes, missing+", unless a trigger does")
 	}
@@ -33,6 +71,9 @@ func (w *Write) Lint() (mistakes []string) {
 		case expression.Match(s.literal):
 			mistakes = append(mistakes, fmt.Sprintf(
 				"column %s gets the literal text %s: for a computed value, use $new.uuid, $now or $actor.CLAIM", name, s.literal))
+		case upserts && s.fromClient() && slices.Contains(p.table.Key, s.column) && hasSequence(p.table.Columns[s.column]):
+			mistakes = append(mistakes, "the upsert inserts the client's "+name+", which does not advance its sequence, so a later insert can fail "+
+				"with UNIQUE: find the row by another unique key with on, or use a UUID")
 		case s.param == "uuid" && name != "uuid":
 			mistakes = append(mistakes, "column "+name+" gets $uuid from the client: for a server-generated id, use $new.uuid")
 		}

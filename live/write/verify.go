@@ -64,10 +64,10 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 		return w.ofParts(func(part *Write) ([]string, error) { return part.Warnings(ctx) })
 	}
 	p := w.plan.Load()
-	out := w.Lint()
 	if p == nil {
-		return out, nil
+		return nil, nil
 	}
+	out := w.lintValues(p)
 	late, err := w.lateCheckWarnings(ctx, p)
 	out = append(out, late...)
 	if err != nil || p.table.Engine != row.SQLite {

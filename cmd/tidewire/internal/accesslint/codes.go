@@ -27,6 +27,7 @@ const (
 	CodeProbe       = "HIDDEN_DATA_PROBE"
 	CodeReturning   = "RETURNING_UNRESTRICTED"
 	CodeInclude     = "INCLUDE_AMBIGUOUS"
+	CodeRace        = "RULE_WITHOUT_STRICT"
 	CodeUniqueInput = "UNIQUE_INPUT_NOT_HIDDEN"
 )
 

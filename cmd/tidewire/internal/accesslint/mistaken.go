@@ -51,7 +51,7 @@ func alwaysForbidden(cfg config.Config, m config.Mutation) (found []finding.Find
 		}
 	}
 	for _, column := range slices.Sorted(maps.Keys(values)) {
-		c := constant{column: column, value: values[column]}
+		c := constant{column: column, value: values[column], rules: cfg.Rules}
 		failed, fix := "the rule for its new row", fmt.Sprintf("change the value, or allow it in the %s of entity %q", own, e.Name)
 		switch {
 		case !hasName(m.MayHide, column) && c.contradicts(visible):
@@ -73,6 +73,8 @@ func alwaysForbidden(cfg config.Config, m config.Mutation) (found []finding.Find
 type constant struct {
 	column string
 	value  any
+	rules  []config.Rule             // those that have not been entered, so that a cycle ends
+	args   map[string]syntax.Operand // of the rule that has been entered last
 }
 
 // contradicts reports whether a rule fails for every row with the value.
@@ -96,9 +98,40 @@ func (c constant) fails(e syntax.Expr, negated bool) bool {
 		}
 		return !slices.ContainsFunc(e.Args, func(arg syntax.Expr) bool { return !c.fails(arg, negated) })
 	case syntax.Test:
+		if i := calledRule(c.rules, e); i >= 0 {
+			return c.failsRule(i, c.substitute(e.Left.Call.Args...), e.Not != negated)
+		}
+		e.Left = c.substitute(e.Left)[0]
+		e.Args = c.substitute(e.Args...)
 		return e.Left.Kind == syntax.IsColumn && e.Left.Call == nil && strings.EqualFold(e.Left.Text, c.column) && c.failsTest(e, e.Not != negated)
 	}
 	return false
+}
+
+// failsRule is fails for the call of a named rule.
+func (c constant) failsRule(i int, args []syntax.Operand, negated bool) bool {
+	rule := c.rules[i]
+	body, err := syntax.ParseCondition(rule.Where)
+	if err != nil || len(args) != len(rule.Args) {
+		return false
+	}
+	c.rules = slices.Concat(c.rules[:i], c.rules[i+1:])
+	c.args = map[string]syntax.Operand{}
+	for n, name := range rule.Args {
+		c.args[name] = args[n]
+	}
+	return c.fails(body, negated)
+}
+
+// substitute returns operands with the arguments of a rule in place of its parameters.
+func (c constant) substitute(operands ...syntax.Operand) []syntax.Operand {
+	operands = slices.Clone(operands)
+	for i, o := range operands {
+		if arg, given := c.args[o.Text]; given && o.Kind == syntax.IsParam {
+			operands[i] = arg
+		}
+	}
+	return operands
 }
 
 // holdsAt has, for each comparison, the results of [cmp.Compare] with which it holds.

@@ -27,10 +27,20 @@ func TestWriteThatItsOwnRuleAlwaysForbids(t *testing.T) {
 		{"x IN ('open', y)", "gone", false},
 		{"x = 'Open'", "open", false},
 		{"x > 5", 1, true},
+		{"isOpen(x)", "gone", true},
+		{"isOpen(x)", "open", false},
+		{"NOT isOpen(x)", "open", true},
+		{"isOpen(y)", "gone", false},
+		{"endless(x)", 1, false},
 		{"x <= $now", "$now", false},
 	} {
 		values := map[string]any{"x": c.value}
 		found := accesslint.Mistaken(config.Config{
+			Rules: []config.Rule{
+				{Name: "isOpen", Args: []string{"a"}, Where: "same($a, 'open')"},
+				{Name: "same", Args: []string{"b", "a"}, Where: "$b = $a"},
+				{Name: "endless", Args: []string{"a"}, Where: "endless($a)"},
+			},
 			Entities: []config.Entity{{Name: "e", Visible: c.visible}},
 			Mutations: []config.Mutation{
 				{Name: "sets", Entity: "e", Update: values},
@@ -40,6 +50,35 @@ func TestWriteThatItsOwnRuleAlwaysForbids(t *testing.T) {
 		})
 		if len(found) > 1 || (len(found) == 1) != c.forbidden {
 			t.Errorf("%s with %v: %v, want a warning: %t", c.visible, c.value, found, c.forbidden)
+		}
+	}
+}
+
+func TestRuleThatReadsItsOwnTableNeedsStrict(t *testing.T) {
+	role := map[string]any{"role": "$role"}
+	for _, c := range []struct {
+		rule  string
+		write config.Mutation
+		races bool
+	}{
+		{"owns(org)", config.Mutation{Delete: true}, true},
+		{"owns(org)", config.Mutation{Update: role}, true},
+		{"owns(org)", config.Mutation{Update: map[string]any{"nick": "$nick"}}, false},
+		{"owns(org)", config.Mutation{Insert: role}, false},
+		{"NOT owns(org)", config.Mutation{Insert: role}, true},
+		{"(SELECT count(*) FROM members m WHERE m.org = members.org) < 3", config.Mutation{Insert: role}, true},
+		{"org IN (SELECT id FROM orgs)", config.Mutation{Delete: true}, false},
+	} {
+		c.write.Entity = "member"
+		for _, strict := range []bool{false, true} {
+			found := accesslint.Racing(config.Config{
+				Rules:     []config.Rule{{Name: "owns", Args: []string{"o"}, Where: "$o IN (SELECT org FROM members WHERE role = 'owner')"}},
+				Entities:  []config.Entity{{Name: "member", From: "members", Write: c.rule, Strict: strict}},
+				Mutations: []config.Mutation{c.write},
+			})
+			if (len(found) == 1) != (c.races && !strict) {
+				t.Errorf("%+v with strict %t: %v", c, strict, found)
+			}
 		}
 	}
 }

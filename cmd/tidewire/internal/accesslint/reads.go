@@ -10,12 +10,13 @@ import (
 
 // read is the use of a table by a subquery.
 type read struct {
-	reader  string    // the declaration that has the subquery
-	name    string    // of the table, without its schema
-	entity  bool      // name is an entity's
-	columns condition // a superset: all tokens that no other table qualifies
-	negated bool      // a row denies access
-	parent  bool      // the rows are found by their id: they are resources, not grants
+	reader     string    // the declaration that has the subquery
+	name       string    // of the table, without its schema
+	entity     bool      // name is an entity's
+	columns    condition // a superset: all tokens that no other table qualifies
+	negated    bool      // a row denies access
+	aggregated bool      // the subquery is a count, a minimum or a maximum
+	parent     bool      // the rows are found by their id: they are resources, not grants
 }
 
 // readsOf finds the tables of a rule's subqueries. IN VISIBLE is not among them: it reads only a
@@ -73,6 +74,7 @@ func (f *readFinder) subquery(s *syntax.Selection, of syntax.Test, negated bool)
 	for _, item := range s.From {
 		r := tokens.readOf(strings.ToLower(item.Name.Text), spellName(item.Alias.Text))
 		r.entity = item.Visible
+		r.aggregated = s.Aggregate != ""
 		for _, denies := range slices.Compact([]bool{byOwnTest, negated}) {
 			r.negated = denies
 			f.found = append(f.found, r)

@@ -14,6 +14,7 @@ func (x *examination) access(context.Context) {
 	x.found(accesslint.Unruled(x.cfg)...)
 	x.found(accesslint.Wider(x.cfg)...)
 	x.found(accesslint.Mistaken(x.cfg)...)
+	x.found(accesslint.Racing(x.cfg)...)
 	x.found(accesslint.Advise(x.cfg)...)
 }
 
@@ -30,5 +31,5 @@ func OpensAccess(f finding.Finding) bool {
 // MayBeIntended reports whether a warning passes even `tidewire doctor --strict`.
 func MayBeIntended(f finding.Finding) bool {
 	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeReturning || f.Code == accesslint.CodeInclude ||
-		f.Code == accesslint.CodeUniqueInput
+		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeRace
 }

@@ -82,7 +82,8 @@ func (x *examination) uniqueInputs(ctx context.Context, q *query.Query) {
 		if i < 0 || slices.Contains(q.Table.Key, i) {
 			continue
 		}
-		if name = q.Table.Columns[i].Name; (shown == nil || slices.Contains(shown, name)) && isUnique(ctx, x.db, q.Table, name) {
+		name = q.Table.Columns[i].Name
+		if (shown == nil || slices.Contains(shown, name)) && isUnique(ctx, x.db, q.Table, name) {
 			x.warn(accesslint.CodeUniqueInput, def.Name,
 				fmt.Sprintf("query %q: updates of entity %q return its columns also to users who do not know a row's %s", def.Name, def.Entity, name),
 				fmt.Sprintf("if %s is a secret, add it to the entity's hide", name))
