@@ -80,8 +80,18 @@ func (w *Write) readClock(ctx context.Context, tx Tx) (time.Time, Tx, error) {
 	return at, tx, err
 }
 
-// begunTx is a transaction whose first batch has read the clock. It treats the next batch as
-// [sqltx.Batcher] promises for the first.
+// afterRequirement returns the transaction for a single write whose require has taken the first
+// batch. Steps do not rely on being in that batch.
+func (w *Write) afterRequirement(tx Tx) Tx {
+	batcher, batches := tx.(sqltx.Batcher)
+	if !batches || w.requirement == nil || w.def.Steps != nil || w.def.Where != "" {
+		return tx
+	}
+	return &begunTx{Tx: tx, batcher: batcher}
+}
+
+// begunTx is a transaction whose first batch has read the clock or a condition. It treats the next
+// batch as [sqltx.Batcher] promises for the first.
 type begunTx struct {
 	Tx
 	batcher sqltx.Batcher

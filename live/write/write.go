@@ -250,7 +250,7 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 		return nil, nil, invalid(w.name, err)
 	}
 	w.useDeclared(&in, inputs.From(ctx))
-	at, timed, err := w.readClock(ctx, tx.(Tx))
+	at, timed, err := w.readClock(ctx, w.afterRequirement(tx.(Tx)))
 	if err != nil {
 		return nil, nil, err
 	}

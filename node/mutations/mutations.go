@@ -274,9 +274,9 @@ func (ms *Mutations) write(m Mutation, require *write.Requirement) (run mutation
 		return run, nil, err
 	}
 	store, err := db.Writes(context.Background())
-	// A batch claims the key together with the write, and a condition has to come between them.
-	// Steps do not rely on being in the first batch.
-	batches := m.Write.SQL == nil && (require == nil || m.Write.Steps != nil || m.Write.Where != "")
+	// A single write with a condition is not batched, so that a failure does not repeat its
+	// triggers. With a webhook it is, since the reads for the event would each take a round trip.
+	batches := m.Write.SQL == nil && (require == nil || m.Write.Steps != nil || m.Write.Where != "" || len(m.Webhooks) > 0)
 	if s, ok := store.(interface{ Batched() mutation.Store }); ok && batches {
 		store = s.Batched()
 	}

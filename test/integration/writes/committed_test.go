@@ -266,6 +266,9 @@ func TestCommittedAddsAtMostOneRoundTrip(t *testing.T) {
 				return meter.URL
 			})
 			w.exec("INSERT INTO markers SELECT n, n, 'ann', 1 FROM generate_series(10, 200) AS n")
+			if kind == onPolicies { // The event then needs a column that the role's own read lacks.
+				w.exec("REVOKE SELECT ON items FROM app_user; GRANT SELECT (id, ticket_id) ON items TO app_user")
+			}
 			next := 10
 			// The least of some writes leaves out those that also read the catalog.
 			count := func(m tidewire.Mutation, input func() object) int64 {
@@ -289,6 +292,10 @@ func TestCommittedAddsAtMostOneRoundTrip(t *testing.T) {
 				{"insert", "", tidewire.Write{Entity: "ticket", Insert: object{"org_id": 1}}, func() object { return nil }},
 				{"update", "", update, byKey},
 				{"update with require", "$id > 0", update, byKey},
+				{"unreadable update with require", "$id IN VISIBLE item", tidewire.Write{Entity: "item", Update: object{"text": "a"}}, func() object { return object{"id": 1} }},
+				{"insert with require", "1 IN VISIBLE org", tidewire.Write{Entity: "ticket", Insert: object{"org_id": 1}}, func() object { return nil }},
+				{"delete with require", "$id IN WRITABLE marker", tidewire.Write{Entity: "marker", Delete: true}, byKey},
+				{"steps with require", "$org IN VISIBLE org", openTicket, func() object { return object{"org": 1, "items": texts("a", "b", "c")} }},
 				{"delete", "", tidewire.Write{Entity: "marker", Delete: true}, byKey},
 				{"upsert", "", markRead, func() object { return object{"ticket": -next, "user": "ann", "seen": 1} }},
 				{"steps", "", openTicket, func() object { return object{"org": 1, "items": texts("a", "b", "c")} }},
@@ -304,6 +311,34 @@ func TestCommittedAddsAtMostOneRoundTrip(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCommittedChangesNoResponseOfAWriteWithRequire(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		before := w.dump()
+		values := object{"id": "$id", "ticket_id": "$id", "user_id": "ann", "seen": "$seen"}
+		for _, def := range []tidewire.Write{{Update: object{"note": "a"}}, {Update: object{"seen": "$seen"}}, {Insert: values}, {Upsert: values}, {Delete: true}} {
+			def.Entity = "marker"
+			var responses [2]string
+			for i, hooks := range [][]tidewire.WebhookType{nil, committed} {
+				name := w.declareWhole(tidewire.Mutation{Write: &def, Require: "$seen > 0", Webhooks: hooks})
+				for n, input := range []object{{"id": 1, "seen": 0}, {"id": 1, "seen": 5}, {"id": 1, "seen": 95}, {"id": 2, "seen": 5}, {"id": 9, "seen": 5}} {
+					for range 2 {
+						r := w.sendWithKey("ann", name, fmt.Sprint(name, n), input)
+						responses[i] += fmt.Sprintln(r.verdict(), r.Repeated, r.Row, r.Records)
+					}
+					if n == 1 { // The next write meets a table that has changed.
+						w.exec("ALTER TABLE markers ADD COLUMN extra int")
+					}
+				}
+				w.exec("ALTER TABLE markers DROP COLUMN extra")
+				w.restore(before)
+			}
+			if responses[0] != responses[1] {
+				t.Errorf("with the webhook, %+v gives\n%swant\n%s", def, responses[1], responses[0])
+			}
+		}
+	})
 }
 
 func TestCommittedEventsArriveSoon(t *testing.T) {
