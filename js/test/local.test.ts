@@ -96,6 +96,11 @@ it('the keys that a page makes are UUIDs of version 7, in the order of their tim
   expect([...ids].sort()).toEqual(ids)
 })
 
+it('the keys of one millisecond are in order too', () => {
+  const ids = Array.from({ length: 5000 }, local.id)
+  expect(ids.every((id, i) => id.length === 36 && id > (ids[i - 1] ?? ''))).toBe(true)
+})
+
 describe('what a page writes', () => {
   // Shows L13, L17 and S39.
   it('shows at once and everywhere, with one call of listeners, and leaves other rows and lists alone', async () => {

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
 import { local } from '../src/local/index.js'
+import { type Prediction, Store } from '../src/local/store.js'
 import { sumOf } from '../src/local/sums.js'
 import { count, placeOrder, Shop } from './shop.js'
 
@@ -99,4 +100,15 @@ it('shows a decrement of the rows that certainly match, also of pending ones', a
   expect(shown()).toEqual({ lines: -2, a: 3 })
   await take.cancel()
   expect(shown()).toEqual({ lines: 0 })
+})
+
+it('remembers the keys of all records of a write, also beyond 1,000', () => {
+  const store = new Store(() => {})
+  const keys = Array.from({ length: 2001 }, local.temporary)
+  const insertAll: Prediction['_run'] = (tx) => {
+    for (const key of keys) tx.insert('line', key, {})
+  }
+  store._replay([{ _run: insertAll, _at: 0, _touched: new Map() }])
+  for (const [id, key] of keys.entries()) store._name('line', key, id)
+  expect([store._keyOf(keys[0]), store._first('line:0')]).toEqual([0, keys[0]])
 })

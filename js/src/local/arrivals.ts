@@ -33,8 +33,8 @@ export class Arrivals {
     this.#refresh = refresh
   }
 
-  _own(name: string): void {
-    keep(this.#own, name, true)
+  _own(name: string, pending: number): void {
+    keep(this.#own, name, true, pending)
   }
 
   /**

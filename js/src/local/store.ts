@@ -77,6 +77,8 @@ export class Store implements Records {
   /** The real keys of the newest records, by the temporary ones, and these by name. */
   readonly #real = new Map<string, RecordId>()
   readonly #first = new Map<string, string>()
+  /** The most records that were pending at once. One response may name them all. */
+  #mostPending = 0
   /** Records that came without a list. */
   readonly #loose = new Map<string, Shown>()
   #touched = new Map<string, Shown>()
@@ -303,15 +305,15 @@ export class Store implements Records {
 
   /** The database has given a record its key. */
   _name(of: string, temporary: string, id: RecordId): void {
-    keep(this.#real, temporary, id)
-    keep(this.#first, nameOf(of, id), temporary)
+    keep(this.#real, temporary, id, this.#mostPending)
+    keep(this.#first, nameOf(of, id), temporary, this.#mostPending)
     this.#lastNamed.set(of, temporary)
     this.#world = []
   }
 
   /** A response has named a record, so its row is no duplicate of one that waits for its key. */
   _own(name: string): void {
-    this.#arrivals._own(name)
+    this.#arrivals._own(name, this.#mostPending)
   }
 
   /** The real key in the place of a temporary one, or the same. */
@@ -344,6 +346,7 @@ export class Store implements Records {
         prediction._touched = new Map()
       }
     }
+    this.#mostPending = Math.max(this.#mostPending, touched.size)
     this.#arrivals._hide(touched, unnamed, (of, id) => this._server(of, id))
     this.#touched = touched
     this.#invalidate()
@@ -414,14 +417,14 @@ export class Store implements Records {
   _over({ _touched: touched }: Prediction): void {
     if (!touched.size) return
     for (const [name, { of }] of touched) {
-      this.#arrivals._own(name)
+      this.#arrivals._own(name, this.#mostPending)
       this.#entities.delete(of)
     }
     this.#each((query) => {
       if (!query._list) return
       const kept = this.#kept.get(query) ?? new Map<string, Shown>()
       for (const [name, touch] of touched) {
-        if (query._waiting) keep(kept, name, afterWrite(kept.get(name), touch))
+        if (query._waiting) keep(kept, name, afterWrite(kept.get(name), touch), this.#mostPending)
         // Its own row is newer.
         else kept.delete(name)
       }

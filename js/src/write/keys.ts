@@ -23,23 +23,31 @@ export function parseName(name: string): RecordRef {
   }
 }
 
-/** Puts a value into a map that has the newest 1,000. */
-export function keep<T>(map: Map<string, T>, key: string, value: T): void {
+/** Puts a value into a map that has the newest 1,000, or some more. */
+export function keep<T>(map: Map<string, T>, key: string, value: T, more = 0): void {
   map.set(key, value)
-  if (map.size > 1000) map.delete(map.keys().next().value as string)
+  if (map.size > 1000 + more) map.delete(map.keys().next().value as string)
 }
 
 /** A primary key for a record that the database will number. */
 export const temporary = (): string => TEMPORARY + randomId()
 
-/** A UUIDv7: it sorts by the time when it was made. */
+/** The millisecond of the last id, and its counter. */
+let idTime = 0
+let idCount = 0
+
+/** A UUIDv7: it sorts by the time when it was made, and by a counter within a millisecond. */
 export function newId(): string {
-  const time = Date.now().toString(16).padStart(12, '0')
+  const now = Date.now()
   const bytes = crypto.getRandomValues(new Uint8Array(10))
-  bytes[0] = ((bytes[0] as number) & 15) | 112
-  bytes[2] = ((bytes[2] as number) & 63) | 128
-  const random = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
-  return [time.slice(0, 8), time.slice(8), random.slice(0, 4), random.slice(4, 8), random.slice(8)].join('-')
+  // A random start keeps ids hard to guess.
+  idCount = now === idTime ? idCount + 1 : new DataView(bytes.buffer).getUint16(0)
+  idTime = now
+  // The counter has the 12 bits after the version and the 6 after the variant.
+  bytes.set([112 | ((idCount >> 14) & 15), idCount >> 6, 128 | (idCount & 63)])
+  const time = now.toString(16).padStart(12, '0')
+  const rest = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
+  return [time.slice(0, 8), time.slice(8), rest.slice(0, 4), rest.slice(4, 8), rest.slice(8)].join('-')
 }
 
 /** What rows were called before the database gave them a key. */
