@@ -1,10 +1,13 @@
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import * as ai from 'ai'
-import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
+import { defineEntity } from '../src/index.js'
+import { createBackend } from '../src/server.js'
 import type { ActorClient, RunningTestServer } from '../src/testing/node.js'
-import { LONG } from '../test/settings.js'
+import { LONG, SPEED } from '../test/settings.js'
 import { startPostgres } from './postgres.js'
 import { joinConfigs, query, runPrinted, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
@@ -28,6 +31,20 @@ type Write = ReturnType<typeof write>
 async function race(...writes: [ActorClient, Write][]) {
   const outcomes = await Promise.allSettled(writes.map(([client, one]) => client.mutate(one).accepted))
   return outcomes.filter(({ status }) => status === 'fulfilled').length
+}
+
+/** Sends a write, and returns the records of its response, which the client does not pass on. */
+async function recordsOf(client: ActorClient, one: Write) {
+  const send = fetch
+  let records: unknown
+  const spy = vi.spyOn(globalThis, 'fetch').mockImplementation(async (...request) => {
+    const response = await send(...request)
+    const body = (await response.clone().json()) as { records?: unknown }
+    records ??= body.records
+    return response
+  })
+  await client.mutate(one).accepted.finally(() => spy.mockRestore())
+  return records
 }
 
 /** Subscribes to a query, and polls one of its columns. */
@@ -258,6 +275,74 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     }
   })
 
+  it('gives two founders at once an organization each, and a removed one nothing', async () => {
+    const create = write('createOrg', { name: 'Twin' })
+    const [first, second] = [app.as('first'), app.as('second')]
+    const results = await Promise.all([first.expectAllowed(create), second.expectAllowed(create)])
+    const org = (results[0] as { founder: { org_id: string } }).founder.org_id
+    expect(await first.read(query('members', { org }))).toMatchObject([{ user_id: 'first' }])
+    await (await member('heir', 'owner', org)).expectAllowed(remove('first', org))
+    await first.expectAllowed(create)
+    for (const outsider of [first, second, stranger]) expect(await outsider.read(query('members', { org }))).toEqual([])
+  })
+
+  it('uses an invitation once, when two accept it or it is withdrawn at the same time', async () => {
+    for (const name of ['shared', 'withdrawn']) {
+      const email = `${name}@example.com`
+      const accept = (n: number): [ActorClient, Write] => [
+        app.as({ id: name + n, claims: { email } }),
+        write('accept', { org: 'a', role: 'viewer' }),
+      ]
+      await owner.expectAllowed(write('invite', { org: 'a', email, role: 'viewer' }))
+      const withdraw = write('withdraw', { org_id: 'a', email })
+      expect(await race(accept(1), name === 'shared' ? accept(2) : [owner, withdraw])).toBe(1)
+      expect(await race(accept(3))).toBe(0)
+    }
+  })
+
+  it('opens no link that is made while its creator is removed', async () => {
+    const leaver = await member('leaver', 'editor')
+    const share = write('share', { ticket: '1', until: '2999-01-01T00:00:00.000Z' })
+    await stranger.expectDenied(share)
+    expect(await race([leaver, share], [editor, share])).toBe(2)
+    await race([leaver, share], [owner, remove('leaver')])
+    await leaver.expectDenied(share)
+    for (const { id } of await app.sql(`SELECT id FROM share_links WHERE creator = 'leaver'`)) {
+      await app.as({ id: 'guest', claims: { link: id } }).expectDenied(query('tickets'), '1')
+    }
+  })
+
+  it('tells a backend that a guest can read a comment, but not change it', async () => {
+    const share = write('share', { ticket: '2', until: '2999-01-01T00:00:00.000Z' })
+    const link = (await editor.expectAllowed(share)) as { id: string }
+    await editor.expectAllowed(write('comment', { id: 'kept', ticket: '2', body: 'Kept' }))
+    const tw = createBackend({ url: app.url, key: app.key })
+    const actor = { id: 'guest', claims: { link: link.id } }
+    const actions = ['read', 'update', 'delete'] as const
+    const answers = actions.map((action) => tw.can(defineEntity('comment')('kept'), action, { actor }))
+    expect(await Promise.all(answers)).toEqual([true, false, false])
+  })
+
+  it("keeps each user's newest marker when several devices write at once", async () => {
+    const mark = (id: string, year: number): [ActorClient, Write] => [
+      app.as({ id, claims: { device: year } }),
+      write('markRead', { ticket: '2', seen: `${year}-06-01T00:00:00.000Z` }),
+    ]
+    expect(await race(mark('viewer', 2022), mark('viewer', 2021), mark('editor', 2019), mark('editor', 2020))).toBe(4)
+    const years = `SELECT substr(CAST(seen AS text), 1, 4) AS y FROM markers WHERE ticket_id = '2' ORDER BY user_id`
+    expect(await app.sql(years)).toEqual([{ y: '2020' }, { y: '2022' }])
+  })
+
+  it('keeps the items of one user when two create the same ticket at once', async () => {
+    const open = (title: string) =>
+      write('openTicket', { id: '5', org: 'a', title, items: [{ id: title, position: 1, text: title }] })
+    await stranger.expectDenied(open('foreign'))
+    expect(await race([owner, open('one')], [editor, open('other')])).toBe(1)
+    const [ticket] = (await viewer.read(query('ticket', { id: '5' }))) as { title: string }[]
+    expect(ticket).toMatchObject({ items: [{ text: ticket?.title }] })
+    await stranger.expectDenied(query('ticket', { id: '5' }), '5')
+  })
+
   it('tells each user whether they can edit', async () => {
     const flags = watch(await member('flagged', 'editor'), 'desk', { org: 'a' }, 'canEdit')
     const others = watch(editor, 'desk', { org: 'a' }, 'canEdit')
@@ -277,6 +362,9 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     const rename = write('renameCustomer', { id: 'c', name: 'New' })
     expect(await race([editor, rename], [owner, rename], [stranger, rename])).toBe(2)
     expect(await editor.read(query('customers', { org: 'a' }))).toEqual([{ id: 'c', org_id: 'a', name: 'New' }])
+    await expect(recordsOf(editor, rename)).resolves.toEqual([
+      { of: 'customer', id: 'c', row: { id: 'c', org_id: 'a', name: 'New' } },
+    ])
     await editor.expectDenied(query('contacts', { org: 'a' }), 'c')
     await stranger.expectDenied(query('contacts', { org: 'a' }), 'c')
     await owner.expectAllowed(remove('caller'))
@@ -388,8 +476,16 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
       modules: { ai },
     })
     const rename = (id: string) => toolsOf({ id }).renameTicket.execute({ id: '2', title: `By ${id}` })
-    await rename('editor')
-    await expect(rename('viewer')).rejects.toMatchObject({ code: 'WRITE_FORBIDDEN' })
+    await member('agent', 'editor')
+    await rename('agent')
+    await owner.expectAllowed(remove('agent'))
+    const rejected = (id: string, code: string) => expect(rename(id)).rejects.toMatchObject({ code })
+    await Promise.all([
+      rename('editor'),
+      rejected('viewer', 'WRITE_FORBIDDEN'),
+      rejected('stranger', 'RECORD_GONE'),
+      rejected('agent', 'RECORD_GONE'),
+    ])
     expect(await app.sql(`SELECT title FROM tickets WHERE id = '2'`)).toEqual([{ title: 'By editor' }])
   })
 })
@@ -405,4 +501,59 @@ it.runIf(LONG)('each recipe works with the first alone', async () => {
     const app = await servePrinted(joinConfigs(roles, recipe), SQLITE_TABLES + ROWS)
     await app.as('viewer').expectAllowed(query('tickets'), '1').finally(app.close)
   }
+})
+
+/** Starts a proxy that keeps the tag of each statement that PostgreSQL completes. */
+async function logStatements(database: string) {
+  const url = new URL(database)
+  const port = Number(url.port)
+  const tags: string[] = []
+  const proxy = createServer({ noDelay: true }, (client) => {
+    const server = connect({ port, host: url.hostname, noDelay: true })
+    let pending = Buffer.alloc(0)
+    server.on('data', (data: Buffer) => {
+      pending = Buffer.concat([pending, data])
+      while (pending.length >= 5 && pending.length > pending.readUInt32BE(1)) {
+        const end = pending.readUInt32BE(1)
+        if (pending.toString('ascii', 0, 1) === 'C') tags.push(pending.toString('ascii', 5, end))
+        pending = pending.subarray(end + 1)
+      }
+    })
+    client.on('error', () => server.destroy())
+    server.on('error', () => client.destroy())
+    client.pipe(server).pipe(client)
+  })
+  await new Promise<void>((resolve) => proxy.listen(0, url.hostname, resolve))
+  onTestFinished(() => void proxy.close())
+  url.port = String((proxy.address() as AddressInfo).port)
+  return { url: url.href, tags }
+}
+
+it.runIf(LONG || SPEED)('a new page in a large tree takes fewer statements than it has readers', async () => {
+  const postgres = await startPostgres()
+  if (!postgres) throw new Error('PostgreSQL is not installed')
+  onTestFinished(() => postgres.stop())
+  const { url, tags } = await logStatements(postgres.url)
+  const tree = `; INSERT INTO pages SELECT n, 'a', CASE WHEN n > 0 THEN (n - 1) / 10 END FROM generate_series(0, 4999) n;
+    INSERT INTO members SELECT 'a', 'u' || n, 'viewer' FROM generate_series(1, 40) n;
+    INSERT INTO shares SELECT 'a', '0', 'u' || n, true FROM generate_series(1, 40) n; ANALYZE`
+  const app = await servePrinted(joinConfigs(...blocks('yaml')), TABLES + ROWS + tree, { postgres: url })
+  onTestFinished(() => app.close())
+  const lists = []
+  for (let n = 1; n <= 40; n++) {
+    const reader = app.as(`u${n}`)
+    lists.push(watch(reader, 'children', { parent: '100' }))
+    await watch(reader, 'children', { parent: `${n}` })().toHaveLength(10)
+    await watch(reader, 'breadcrumbs', { id: `${1000 + n}` })().toContain('0')
+  }
+  const runs: string[][] = []
+  for (const id of 'abcdefghi') {
+    tags.length = 0
+    await app.as('u1').mutate(write('addPage', { id, org: 'a', parent: '100', title: id })).accepted
+    for (const list of lists) await list().toContain(id)
+    runs.push([...tags])
+  }
+  const median = runs.sort((a, b) => a.length - b.length)[4] ?? []
+  console.log(`a new page: ${runs.map((run) => run.length)} statements; the median has ${median}`)
+  expect(median.length).toBeLessThan(40)
 })
