@@ -243,6 +243,35 @@ func TestWritesReportConflictsAndCreatedRows(t *testing.T) {
 	testenv.Eventually(t, "the retry", func() bool { return len(o.Waiting())+len(o.Failed()) == 0 })
 }
 
+func TestInvalidFieldsAreReportedAndKeptInTheOutbox(t *testing.T) {
+	t.Parallel()
+	n := tenantNode(t)
+	run := func(context.Context, mutation.Tx, *mutation.Call) (any, []mutation.Record, error) {
+		return nil, nil, nil
+	}
+	check(t, n.Mutation(tidewire.Mutation{
+		Name: "form", Guard: tidewire.Public, Run: mutation.Mutation{Store: mutation.NewMemory(), Run: run},
+		Input: []tidewire.Input{{Name: "title", Max: 2}, {Name: "kind"}},
+	}))
+	path := filepath.Join(t.TempDir(), "outbox")
+	o := openOutbox(t, path)
+	c, stop := begin(t, client.Options{URL: "ws://" + n.addr, Outbox: o, Token: tokenOf(`{"sub":"ann"}`, "")})
+	input := map[string]string{"title": "long"}
+	const want = "[{title max must have at most 2 bytes} {kind required is required}]"
+	_, err := c.Mutate(t.Context(), "form", input, client.MutateOptions{})
+	if r, ok := errors.AsType[*client.Refused](err); !ok || r.Details == nil || fmt.Sprint(r.Details.Fields) != want {
+		t.Errorf("Mutate = %v, want the fields %s", err, want)
+	}
+	_, err = c.Enqueue("form", input)
+	check(t, err)
+	testenv.Eventually(t, "the rejection", func() bool { return len(o.Failed()) == 1 })
+	stop()
+	check(t, o.Close())
+	if got := fmt.Sprint(openOutbox(t, path).Failed()[0].Refused.Details.Fields); got != want {
+		t.Errorf("the outbox has the fields %s, want %s", got, want)
+	}
+}
+
 func TestRejectedPublicationsKeepTheirOrder(t *testing.T) {
 	for code, want := range map[wire.Code]string{wire.CodeFrameRateLimit: "[0 1 2 3 4 5]", wire.CodeHistoryUnavailable: "[0 4 5]"} {
 		synctest.Test(t, func(t *testing.T) {

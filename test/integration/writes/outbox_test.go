@@ -2,6 +2,7 @@ package writes_test
 
 import (
 	"crypto/rand"
+	"fmt"
 	"log/slog"
 	"net/url"
 	"strings"
@@ -65,6 +66,16 @@ func TestAFormerSenderCannotLoseAnEvent(t *testing.T) {
 			t.Errorf("Uninstall with a backlog = %v", err)
 		}
 		take(outbox.Turn{Sender: "other", Handled: rest}, "")
+		// The last number is lower after a restore, and ahead after the clock has gone back.
+		for _, last := range []int64{0, 2 * rest[1].Seq} {
+			w.exec(fmt.Sprint("UPDATE ", w.eventTable(), "_lease SET seq = ", last))
+			add("('d', 1, 1, 1, '')")
+			next := take(outbox.Turn{Sender: "other"}, "d")
+			if next[0].Seq <= max(last, rest[1].Seq/2) {
+				t.Errorf("after %d, the next number is %d", last, next[0].Seq)
+			}
+			take(outbox.Turn{Sender: "other", Handled: next}, "")
+		}
 		check(uninstall())
 		if w.sql.Try(expire) == nil {
 			t.Error("the lease is left behind")

@@ -39,6 +39,7 @@ func TestAmountsThatCannotBeLeftOut(t *testing.T) {
 		{tidewire.Write{Entity: "ticket", Increment: object{"votes": "$n"}}, "", "ok"},
 		{tidewire.Write{Entity: "ticket", Increment: object{"votes": "$n"}}, "$n IS NULL OR $n < 5", "INPUT_INVALID"},
 		{tidewire.Write{Entity: "ticket", Decrement: object{"votes": "$n"}, Update: object{"locked": "$n"}}, "", "INPUT_INVALID"},
+		{tidewire.Write{Entity: "ticket", Decrement: object{"votes": "$n"}}, "", "INPUT_INVALID"},
 		// Its generated type makes the input optional.
 		{tidewire.Write{Entity: "ticket", Increment: object{"votes": "$n"}, Update: object{"locked": "$n"}}, "", "ok"},
 		{steps(tidewire.Step{Entity: "ticket", Key: key, Increment: object{"votes": "$n"}}), "", "INPUT_INVALID at 0"},

@@ -4,12 +4,16 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -68,6 +72,10 @@ func TestWhereIsBoundedAndIgnoresHiddenRows(t *testing.T) {
 		}
 		upTo := where("id <= $upTo")
 		w.wantVerdict("ann", upTo, object{"upTo": 1001}, "MUTATION_REFUSED TOO_MANY_ROWS")
+		first := tidewire.Step{Entity: "card", Where: "id = 1", Decrement: object{"stock": 1}}
+		others := tidewire.Step{Entity: "card", Where: "id > 1", Delete: true}
+		w.wantVerdict("ann", w.declare(steps(first, others)), nil, "MUTATION_REFUSED TOO_MANY_ROWS at 1")
+		w.wantVerdict("ann", where("$upTo IS NULL OR id <= $upTo"), object{"upTo": nil}, "INPUT_INVALID")
 		w.wantVerdict("ann", upTo, object{}, "INPUT_INVALID")
 		w.wantVerdict("ann", upTo, object{"upTo": nil}, "INPUT_INVALID")
 		w.wantVerdict("bob", upTo, object{"upTo": 1004}, "WRITE_FORBIDDEN")
@@ -126,12 +134,15 @@ func TestWhereDropsARowThatStopsMatchingAndLocksNoHiddenOne(t *testing.T) {
 	onPostgreSQL(t, func(_ *testing.T, w *world, _ *testenv.Meter) {
 		w.addCards(4)
 		w.exec("UPDATE cards SET owner = 'bob' WHERE id = 4")
-		name := w.declare(tidewire.Write{Entity: "card", Where: "stock = 10", Delete: true})
+		name := w.declare(tidewire.Write{Entity: "card", Where: "stock = $n", Delete: true})
+		// A first call begins again after it has read the catalog, and would then match anew.
+		w.exec("INSERT INTO cards (id, stock) VALUES (5, 5)")
+		w.wantCount("ann", name, object{"n": 5}, 1)
 		hidden, other := must(w.sql.SQL.Begin()), must(w.sql.SQL.Begin())
 		must(hidden.Exec("SELECT FROM cards WHERE id = 4 FOR UPDATE"))
 		must(other.Exec("UPDATE cards SET stock = 1 WHERE id = 2"))
 		var sent sync.WaitGroup
-		sent.Go(func() { w.wantCount("ann", name, nil, 2) })
+		sent.Go(func() { w.wantCount("ann", name, object{"n": 10}, 2) })
 		w.waitsForLock()
 		check(other.Commit())
 		sent.Wait()
@@ -165,4 +176,49 @@ func TestWhereFollowsAMigration(t *testing.T) {
 		w.exec("ALTER TABLE markers DROP COLUMN note")
 		w.wantCount("ann", name, object{"upTo": 9}, 1)
 	})
+}
+
+func TestWhereEvaluatesNoHiddenRowAndWritesInKeyOrder(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.addCards(12)
+		w.exec(`UPDATE cards SET body = '1'; UPDATE cards SET owner = 'zoe', body = 'no JSON' WHERE id = 12`)
+		// Databases test a subquery last, and PostgreSQL alone can evaluate this policy.
+		e := tidewire.Entity{Name: "held", From: "cards", Visible: "owner = $actor.id OR EXISTS (SELECT 1 FROM members WHERE user_id = cards.owner)"}
+		parses := "body::int = 1"
+		switch w.kind {
+		case onSQLite:
+			parses = "body->>'a' IS NULL"
+		case onPolicies:
+			w.exec(`CREATE FUNCTION holds(who text) RETURNS boolean STABLE LANGUAGE plpgsql AS $$ BEGIN LOOP RETURN who = me(); END LOOP; END $$;
+				ALTER POLICY reads ON cards USING (holds(owner))`)
+			e = tidewire.Entity{Name: "held", From: "cards", RowSecurity: true}
+		}
+		check(w.node.Entity(e))
+		name := w.announce(tidewire.Write{Entity: "held", Where: parses, Delete: true})
+		w.wantCount("ann", name, nil, 11)
+		var event struct{ Records []struct{ ID int } }
+		check(json.Unmarshal([]byte(strings.Trim(w.rows("SELECT body FROM " + w.eventTable())[0], "'")), &event))
+		if got := fmt.Sprint(event.Records); got != "[{1} {2} {3} {4} {5} {6} {7} {8} {9} {10} {11}]" {
+			t.Errorf("the rows were written in the order %s", got)
+		}
+	})
+}
+
+func TestWhereBindsAQueuedWriteToItsClaims(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onSQLite, nil)
+	w.node = app.NewNode(t, tidewire.Options{Database: w.db, Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
+		return &tidewire.Grant{Actor: tidewire.Actor{ID: "ann", Claims: object{"team": r.Header.Get("X-User")}}}, nil
+	}})
+	check(w.node.Entity(tidewire.Entity{Name: "tag", From: "tags"}))
+	name := w.declareWhole(tidewire.Mutation{Claims: []string{}, Write: &tidewire.Write{Entity: "tag", Where: "name = $actor.team", Delete: true}})
+	request := httptest.NewRequest(http.MethodPost, "/v1/mutations", strings.NewReader(`{"mutations": []}`))
+	request.Header = http.Header{"X-User": {"red"}, "Content-Type": {"application/json"}}
+	recorder := httptest.NewRecorder()
+	w.node.ServeHTTP(recorder, request)
+	var answer struct{ Author struct{ Identity string } }
+	check(json.Unmarshal(recorder.Body.Bytes(), &answer))
+	queued := name + "?identity=" + url.QueryEscape(answer.Author.Identity)
+	w.wantVerdict("red", queued, nil, "ok")
+	w.wantVerdict("blue", queued, nil, "IDENTITY_CHANGED")
 }
