@@ -24,6 +24,7 @@ func (n *Node) initRoutes() {
 		rest.ForBackends(http.MethodGet, "/v1/queries/{name}", n.serveQuery(queries.HTTP.Serve), "input", "actor"),
 		rest.ForBackends(http.MethodGet, "/v1/queries/{name}/explain", n.serveQuery(queries.HTTP.Explain), "row", "input", "actor"),
 		rest.ForBackends(http.MethodGet, "/v1/row-guards/{kind}/{name}", n.serveRowGuard, "actor", "action"),
+		rest.ForBackends(http.MethodPost, "/v1/row-guards/{kind}/{name}/adopt", n.serveAdoption),
 		rest.ForBackends(http.MethodGet, "/v1/stats", n.serveStats),
 		rest.ForBackends(http.MethodGet, "/v1/cluster", n.serveCluster),
 		rest.ForAll("/healthz", n.serveHealth),

@@ -37,6 +37,7 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 			n.queries.Redeclare(from.queries, unchanged)
 		}
 		n.documents.Redeclare(from.documents)
+		n.rowGuards().Redeclare(from.rowGuards())
 		n.holders.RecheckAll(ctx)
 	})
 	if err != nil {

@@ -29,7 +29,12 @@ func (n *Node) initRowGuards() {
 	if n.queries == nil {
 		return
 	}
+	keepers := map[string]rowguard.Keeper{}
+	for kind, link := range n.rowGuardUsers() {
+		keepers[kind] = link.Keeper
+	}
 	guards := rowguard.New(rowguard.Options{
+		Store: n.durable.Store, Keepers: keepers,
 		Engine: *rowcheck.EngineOf(n.queries), Limit: n.opts.Limits.RowGuards, Waits: n.gate.Waits,
 		Timeout: n.opts.CommandTimeout, Silence: n.opts.ReauthorizeInterval, Logger: n.log,
 	})
@@ -60,8 +65,22 @@ func (n *Node) serveRowGuard(w http.ResponseWriter, r *http.Request) {
 	rest.Answer(w, explanation)
 }
 
-func (n *Node) explainRowGuard(r *http.Request) (any, error) {
-	kind, name := r.PathValue("kind"), r.PathValue("name")
+// serveAdoption is POST /v1/row-guards/{kind}/{name}/adopt.
+func (n *Node) serveAdoption(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), n.opts.CommandTimeout)
+	defer cancel()
+	rule, err := n.rowGuardOf(r.PathValue("kind"), r.PathValue("name"))
+	if err == nil {
+		err = n.rowGuards().Adopt(ctx, rule, r.PathValue("name"))
+	}
+	if err != nil {
+		n.problems.Write(w, err)
+		return
+	}
+	w.WriteHeader(http.StatusNoContent)
+}
+
+func (n *Node) rowGuardOf(kind, name string) (*rowguard.Rule, error) {
 	users := n.rowGuardUsers()
 	if users[kind] == nil {
 		return nil, wire.Errorf(wire.CodeNotFound, "the kind is %.64q, want one of %s", kind, strings.Join(slices.Sorted(maps.Keys(users)), ", "))
@@ -69,6 +88,15 @@ func (n *Node) explainRowGuard(r *http.Request) (any, error) {
 	rule := users[kind].RuleOf(name)
 	if rule == nil {
 		return nil, wire.Errorf(wire.CodeNotFound, "the %s %.255q has no row guard", kind, name)
+	}
+	return rule, nil
+}
+
+func (n *Node) explainRowGuard(r *http.Request) (any, error) {
+	kind, name := r.PathValue("kind"), r.PathValue("name")
+	rule, err := n.rowGuardOf(kind, name)
+	if err != nil {
+		return nil, err
 	}
 	action := access.Action(r.URL.Query().Get("action"))
 	if action != "" && action != access.Subscribe && action != access.Publish {

@@ -256,6 +256,19 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Explanation"}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/row-guards/{kind}/{name}/adopt:
+    post:
+      summary: Give a row the data of deleted rows with its key
+      description: It applies to all objects, streams and documents that the row guards through the same entity.
+      operationId: adoptRetainedData
+      security: [{key: []}]
+      parameters:
+        - {name: kind, in: path, required: true, schema: {enum: [object, stream, document]}}
+        - {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 255}}
+      responses:
+        "204":
+          description: Nothing is withheld from the users of the row.
+        default: {$ref: "#/components/responses/Problem"}
   /v1/messages:
     post:
       summary: Publish several messages, in order

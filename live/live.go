@@ -165,7 +165,7 @@ type Engine struct {
 	//lint:ignore U1000 rowcheck.EngineOf reaches it.
 	rowCheckPoint
 	rowChecks *rowChecks
-	tap       atomic.Pointer[feed.Sink] // see [rowChecks.Tap]
+	taps      atomic.Pointer[[]feed.Sink] // see [rowChecks.Tap]
 
 	opts  Options
 	log   *slog.Logger
@@ -348,8 +348,8 @@ func (s sink) Commit(tx *feed.Tx) {
 	s.e.outage.overload.enterCommit(s.e.now())
 	s.e.commit(tx)
 	s.e.outage.overload.leaveCommit(s.e.now())
-	if tap := s.e.tap.Load(); tap != nil {
-		(*tap).Commit(tx)
+	for _, tap := range s.tapped() {
+		tap.Commit(tx)
 	}
 }
 
@@ -359,7 +359,7 @@ func (sink) AcceptsInvalidate() {}
 // Reset implements [feed.Sink].
 func (s sink) Reset(at feed.Position, reason string) {
 	s.e.reset(at, reason)
-	if tap := s.e.tap.Load(); tap != nil {
-		(*tap).Reset(at, reason)
+	for _, tap := range s.tapped() {
+		tap.Reset(at, reason)
 	}
 }

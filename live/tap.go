@@ -2,13 +2,26 @@ package live
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-func (c *rowChecks) Tap(sink feed.Sink) { c.tap.Store(&sink) }
+func (c *rowChecks) Tap(tap feed.Sink) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	taps := append(slices.Clone(sink{c.Engine}.tapped()), tap)
+	c.taps.Store(&taps)
+}
+
+func (s sink) tapped() []feed.Sink {
+	if taps := s.e.taps.Load(); taps != nil {
+		return *taps
+	}
+	return nil
+}
 
 func (c *rowChecks) KeyValues(ctx context.Context, entity string, key rowcheck.Key) ([]row.Value, error) {
 	p, err := c.plan(ctx, rowcheck.Rule{Entity: entity})

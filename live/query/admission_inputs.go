@@ -94,6 +94,15 @@ func (q *Query) operandsOf(n *node) *operands {
 	return o
 }
 
+// ownColumnsOf returns the columns of the query's table that some conditions read.
+func (q *Query) ownColumnsOf(conditions []*node) []int {
+	o := &operands{q: q}
+	for _, n := range conditions {
+		o.add(n)
+	}
+	return slices.DeleteFunc(o.columns, func(term int) bool { return q.terms[term].source.index != 0 })
+}
+
 // add takes nodes, and the parts of expressions that [writer.fragments] takes.
 func (o *operands) add(parts ...any) {
 	for _, part := range parts {

@@ -43,18 +43,36 @@ func (o *oldRecord) examine(ctx context.Context) error {
 	return err
 }
 
-// isDenied reports whether guards or conditions on the actor keep a column from the user. Comparing
-// it would confirm a guess. A row that has only left a filter is compared as usual.
+// isDenied reports whether guards or conditions on the actor may keep a column from the user.
+// Comparing it would confirm a guess. A row that has only left a filter is compared as usual. If a
+// guard has failed that could allow the column, the error lets the client try again.
 func (o *oldRecord) isDenied(ctx context.Context, column string) (bool, error) {
 	onlyFilters := func(v *view) bool {
-		return v.shows(column) && !v.Personal && v.Query.Policy == nil && len(v.GuardInput) == 0
+		return v.shows(column) && !v.Personal && v.Query.Policy == nil && v.guard == exposure.Allowed
 	}
 	s := o.subject
 	if s == nil || anyShows(s.open, column) || slices.ContainsFunc(s.conditional, onlyFilters) {
 		return false, nil
 	}
-	err := o.examine(ctx)
-	return o.audience.verdictOn(s, cell{column: column}) == exposure.Denied, err
+	if err := o.examine(ctx); err != nil {
+		return true, err
+	}
+	if o.audience.verdictOn(s, cell{column: column}) == exposure.Allowed {
+		return false, nil
+	}
+	for asked, verdict := range o.audience.verdicts {
+		if verdict == exposure.Undecided && s.couldShow(asked.query, column) {
+			const message = "a query's guard could not decide whether the user may see the column in before"
+			return true, &wire.Error{Code: wire.CodeGuardFailed, Message: message, Retry: wire.Spread(wire.RetryLater)}
+		}
+	}
+	return true, nil
+}
+
+// couldShow reports whether a query whose guard has not denied the actor has a column.
+func (s *scope) couldShow(q *exposure.Query, column string) bool {
+	return slices.ContainsFunc(s.undecided, func(v *exposure.View) bool { return v.Query == q && v.Shows(column) }) ||
+		slices.ContainsFunc(s.conditional, func(v *view) bool { return v.Query == q && v.shows(column) })
 }
 
 // conflict returns the rejection that shows the record as it is.

@@ -1,7 +1,9 @@
 package mutations
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/live/write"
@@ -12,6 +14,7 @@ import (
 // function, which decides that by itself.
 func (ms *Mutations) respond(ctx context.Context, w *write.Write, c *mutation.Call, attempt exposure.Attempt) (mutation.Answer, error) {
 	if w == nil {
+		*exposure.NarrowedOf(c) = true
 		return attempt(ctx)
 	}
 	ms.mu.RLock()
@@ -27,14 +30,26 @@ func (ms *Mutations) respondWithStored(ctx context.Context, m *declared, c *muta
 	if m != nil {
 		return ms.respond(ctx, m.write, c, stored)
 	}
+	if *exposure.NarrowedOf(c) {
+		return a, nil
+	}
+	if mayHaveRows(a.Result) { // Only the declaration could tell which columns they have.
+		a.Result = json.RawMessage("null")
+	}
 	if a.Row == nil || len(a.Records) != 1 || ms.Database == nil {
 		return a, nil
 	}
 	// Any write of the inserted record's entity can judge the row. This one never runs.
 	w, err := write.NewSteps(c.Name, write.Definition{Entity: a.Records[0].Of, Insert: map[string]any{"": nil}}, ms.Entity, ms.Database)
 	if err != nil { // The entity is gone too, so there are no queries to judge by.
+		a.Row = nil
 		return a, nil
 	}
 	w.UseCatalog(ms.Catalog)
 	return ms.respond(ctx, w, c, stored)
+}
+
+// mayHaveRows reports whether a result is an object or an array.
+func mayHaveRows(result json.RawMessage) bool {
+	return bytes.HasPrefix(result, []byte("{")) || bytes.HasPrefix(result, []byte("["))
 }

@@ -93,6 +93,7 @@ func New(c Config) *Objects {
 		Places: c.Waits, PlacesPerClient: c.WaitsPerClient, Writes: c.Writes, AnonymousWrites: c.Offices,
 	})
 	requests.LinksOf(o).Rows.RuleOf = func(id string) *rowguard.Rule { return o.subjectOf(id).Row }
+	requests.LinksOf(o).Rows.Keeper = o.findRetained
 	requests.LinksOf(o).Requests = o.requests
 	o.tenure, o.endTenure = context.WithCancel(o.requests.Running())
 	return o
@@ -151,12 +152,14 @@ func (o *Objects) about(action access.Action, handle handler) http.HandlerFunc {
 				r.RemoteAddr = client
 			}
 		}
-		c, err := o.requests.Admit(r, o.subjectOf(id), action)
+		subject := o.subjectOf(id)
+		subject.Retained = strings.HasSuffix(r.URL.Path, "/log")
+		c, err := o.requests.Admit(r, subject, action)
 		if err == nil {
 			defer c.End()
 		}
 		done := false
-		if err == nil && !strings.HasSuffix(r.URL.Path, "/log") { // logs are on all nodes
+		if err == nil && !subject.Retained { // logs are on all nodes
 			done, err = o.elsewhere(w, r, id, passedOn)
 		}
 		if err == nil && !done {

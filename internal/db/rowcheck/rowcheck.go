@@ -42,6 +42,18 @@ type Key interface {
 	Column(name string) (text string, ok bool)
 }
 
+// Audience says what decides who sees the rows of an entity.
+type Audience struct {
+	Table row.Name
+	// Key has the columns of the primary key, and Columns the others that the rule reads.
+	Key, Columns []string
+	// Partial means that two rows can have different users although they agree in Columns: the rule
+	// reads the key, as a membership does, or a policy may read anything.
+	Partial bool
+	// Related are the tables of the rule's subqueries.
+	Related []row.Name
+}
+
 // Engine follows checks. Its methods may be called from any goroutine.
 type Engine interface {
 	// Configure bounds the checks, and sets the function that is called when a check may have
@@ -70,10 +82,16 @@ type Engine interface {
 	// Count returns the number of checks, including the released ones that are still cached.
 	Count() int
 	// Tap passes each later transaction and reset to a sink, after it has reached the checks. The
-	// sink must accept [feed.Invalidate], and must not block. There is at most one.
+	// sink must accept [feed.Invalidate], and must not block.
 	Tap(sink feed.Sink)
 	// KeyValues returns the values of a key, in the order of the entity's primary key.
 	KeyValues(ctx context.Context, entity string, key Key) ([]row.Value, error)
+	// Audience describes the read rule of an entity.
+	Audience(ctx context.Context, entity string) (Audience, error)
+	// ReadRow returns all columns of a row whatever the rules say, or nil if it does not exist.
+	ReadRow(ctx context.Context, entity string, key Key) (*row.Table, row.Row, error)
+	// Spell returns the text that a [Key] has for a value.
+	Spell(row.Type, row.Value) string
 	// Writer returns the identity under which an actor writes an entity with row_security. It is
 	// nil for other entities, and if the actor has no role to write with.
 	Writer(ctx context.Context, entity string, actor json.RawMessage) (*sqlrole.Identity, error)

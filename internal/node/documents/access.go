@@ -272,7 +272,7 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 		return
 	}
 	if k.takesNotices {
-		k.notify(address, notice{Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes})
+		k.notify(address, notice{Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes, Generation: m.generation})
 	}
 	m.scheduleCheck()
 	changed := rowguard.WatcherFunc(func() { k.conn.Must(laneAccess, m.review) })
@@ -325,6 +325,10 @@ func (m *member) acquire() error {
 		return err
 	}
 	if err := m.read.sync(ctx); err != nil {
+		return err
+	}
+	m.generation, err = m.read.checkRetained(ctx, m.name)
+	if err != nil {
 		return err
 	}
 	if err := m.write.confirm(ctx); err != nil && !access.Denied(err) {

@@ -80,7 +80,11 @@ func (v *visit) ask(ctx context.Context, aliases []alias, action access.Action) 
 	if err != nil {
 		return err
 	}
-	return all.sync(ctx)
+	if err := all.sync(ctx); err != nil {
+		return err
+	}
+	_, err = all.checkRetained(ctx, v.doc.name)
+	return err
 }
 
 // requireRow returns an error if the row that the document belongs to does not exist.

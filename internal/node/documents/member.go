@@ -16,6 +16,7 @@ type member struct {
 	address, name string
 	actor         string
 	doc           *document
+	generation    int64          // of the row's key
 	sharers       []*declaration // the other patterns over its table
 	aliases       []alias        // begins with its own name
 	read, write   holds          // write is empty unless all aliases have a write condition

@@ -15,6 +15,9 @@ type notice struct {
 	Actor *string `json:"actor,omitempty"`
 	// MaxBytes is set for noticeOpened and noticeTooLarge.
 	MaxBytes int `json:"maxBytes,omitempty"`
+	// Generation is set for noticeOpened if the key has been reused. A copy with a lower one is that
+	// of a deleted row.
+	Generation int64 `json:"generation,omitempty"`
 	// Code and Reason are set for noticeClosed. They are those of a socket's close.
 	Code   uint16 `json:"code,omitempty"`
 	Reason string `json:"reason,omitempty"`

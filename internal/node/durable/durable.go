@@ -129,6 +129,7 @@ type Stats struct {
 func New(c Config) *Streams {
 	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
+	s.Rows.Keeper = s.findRetained
 	s.declarations, s.replaced = context.WithCancel(context.Background())
 	s.largeBodies = semaphore.NewWeighted(largeBodyBytes)
 	s.feeds.byName = map[string]*feed{}
@@ -216,13 +217,26 @@ type target struct {
 
 func (s *Streams) find(name string) target {
 	s.mu.Lock()
-	t := target{streams: s, subject: requests.Subject{Kind: &streamKind, Name: name, Guards: s.Rows.Guards}, inForce: s.declarations}
+	t := target{streams: s, subject: requests.Subject{Kind: &streamKind, Name: name, Guards: s.Rows.Guards, Retained: true}, inForce: s.declarations}
 	s.mu.Unlock()
 	if d, params, ok := s.rules.Match(name); ok {
 		t.declared = d
 		t.subject.Params, t.subject.Guard, t.subject.Row = params, &d.guard, d.row
 	}
 	return t
+}
+
+// findRetained is the [rowguard.Keeper] of streams.
+func (s *Streams) findRetained(ctx context.Context, at rowguard.Place) (rowguard.Retained, error) {
+	t := s.find(at.Name)
+	if at.Name == "" || t.declared == nil {
+		return rowguard.Retained{}, nil
+	}
+	end, err := t.load(ctx)
+	if err != nil || !end.exists() {
+		return rowguard.Retained{}, err
+	}
+	return rowguard.Retained{Exists: true, Since: end.state.created}, nil
 }
 
 // logName cannot be that of a channel's or an object's log.

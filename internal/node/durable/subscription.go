@@ -133,6 +133,9 @@ func (sub *subscription) admit(ctx context.Context) error {
 	if err := hold.Sync(ctx); err != nil {
 		return err
 	}
+	if _, err := hold.CheckRetained(ctx, sub.name); err != nil {
+		return err
+	}
 	sub.mu.Lock()
 	defer sub.mu.Unlock()
 	if answer := hold.Answer(); answer != nil && !rowguard.Undecided(answer) {

@@ -32,6 +32,8 @@ type Subject struct {
 	// Row is nil without a row guard. Guards follow it, and are nil without a database.
 	Row    *rowguard.Rule
 	Guards *rowguard.Guards
+	// Retained means that the request is about stored data, which can outlive the row.
+	Retained bool
 }
 
 // Caller is who makes a request: a backend, or a client whom the guards allow its action. It does
@@ -141,6 +143,9 @@ func (rs *Requests) authorize(ctx context.Context, c *Caller, action access.Acti
 		}
 	}
 	c.row, err = s.Guards.Allow(ctx, rowguard.Request{Rule: s.Row, Name: s.Name, Actor: c.grant.Actor, Action: action, Client: c.Client})
+	if err == nil && s.Retained {
+		_, err = c.row.CheckRetained(ctx, s.Name)
+	}
 	return err
 }
 

@@ -51,6 +51,8 @@ type Hold struct {
 	key    key
 	action access.Action
 	client string
+	// openedVisible means that the answer was yes before the first barrier.
+	openedVisible bool
 
 	// replacing is held while another check is acquired. It is taken before mu.
 	replacing sync.Mutex
@@ -104,6 +106,7 @@ func (g *Guards) Open(ctx context.Context, r Request) (*Hold, error) {
 		return nil, g.told(r.Rule, err)
 	}
 	h.swap(check, r.Actor)
+	h.openedVisible = h.Answer() == nil
 	return h, nil
 }
 

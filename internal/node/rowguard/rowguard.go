@@ -17,6 +17,13 @@
 // A question may need a read, and that may be slow. Whoever serves many receivers waits for them
 // only within [Guards.Grace], and then holds back the data of those that are still undecided.
 //
+// # Reused keys
+//
+// Objects, streams and documents can outlive their row. A [ledger] therefore stores a digest of
+// each row that has such data, and follows it through the feed. When the key of a deleted row goes
+// to a row with another audience, [Hold.CheckRetained] denies the data from before the deletion.
+// Events beyond [maxRowEvents] are dropped with a warning, and count as a gap in the feed.
+//
 // # Outages
 //
 // Without the feed, tickets pass while the database answers, and each question waits for a read
@@ -41,6 +48,7 @@ import (
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -54,6 +62,8 @@ type Link struct {
 	Exposure *exposure.Columns
 	// RuleOf is set by a type that has patterns. It returns the rule of a name, or nil.
 	RuleOf func(name string) *Rule
+	// Keeper is set by a type whose data can outlive a row without a bound in time.
+	Keeper Keeper
 	// Flush is set by a type that holds messages behind the barrier. It returns when those that
 	// are held now have been sent, or when ctx ends.
 	Flush func(ctx context.Context)
@@ -68,6 +78,9 @@ func LinkOf(holder attach.Holder[Link]) *Link { return attach.Of(holder) }
 // Options configure [Guards]. All are required.
 type Options struct {
 	Engine rowcheck.Engine
+	// Store has the records of the ledger, and Keepers find the retained data of each kind.
+	Store   stream.Store
+	Keepers map[string]Keeper
 	// Limit bounds the checks of the node.
 	Limit int
 	// Timeout bounds the first read of a check.
@@ -86,6 +99,7 @@ type Guards struct {
 	log     *ratelog.Logger
 	line    budget.Line
 	barrier *barrier.Barrier
+	ledger  *ledger
 	started time.Time
 
 	confirmed atomic.Int64 // when the last successful round began, on the clock of now
@@ -107,6 +121,7 @@ type Guards struct {
 func New(o Options) *Guards {
 	g := &Guards{opts: o, log: ratelog.New(o.Logger), barrier: barrier.New(), started: time.Now(), holds: map[rowcheck.Check]*Hold{}}
 	g.ctx, g.stop = context.WithCancel(context.Background())
+	g.ledger = newLedger(g)
 	o.Engine.Configure(o.Limit, g.checkChanged)
 	return g
 }
@@ -126,6 +141,7 @@ func (g *Guards) Declare(what, pattern string, guard *access.RowGuard) (*Rule, e
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rules = append(g.rules, r)
+	g.ledger.follow(g.rules)
 	return r, nil
 }
 
@@ -178,6 +194,8 @@ func (g *Guards) Run(ctx context.Context) error {
 	defer watchdog.Wait()
 	watchdog.Go(func() { g.watchSilence(ctx) })
 	watchdog.Go(func() { g.watchUnconfirmed(ctx) })
+	g.ledger.findTables(ctx)
+	watchdog.Go(func() { g.ledger.run(ctx) })
 	g.runRounds(ctx)
 	return nil
 }

@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 type Rule struct {
 	access.RowGuard
 	subject      string // such as `channel "project.{id}"`
+	kind, text   string // the two parts of the subject
 	placeholders []string
 	pattern      *access.Rules[struct{}] // has the one pattern
 }
@@ -29,7 +31,7 @@ func NewRule(what, pattern string, guard *access.RowGuard) (*Rule, error) {
 	if guard == nil {
 		return nil, nil
 	}
-	r := &Rule{RowGuard: *guard, subject: fmt.Sprintf("%s %q", what, pattern)}
+	r := &Rule{RowGuard: *guard, kind: what, text: pattern, subject: fmt.Sprintf("%s %q", what, pattern)}
 	r.Key = maps.Clone(guard.Key)
 	r.pattern = access.NewRules[struct{}](what, nil)
 	if err := r.pattern.Declare(pattern, struct{}{}); err != nil {
@@ -141,4 +143,16 @@ func (k *key) Column(name string) (string, bool) {
 		return "", false
 	}
 	return k.values[i], true
+}
+
+// nameOf returns the name for a key. It is empty unless the pattern has exactly one.
+func (r *Rule) nameOf(key columnKey) string {
+	name := r.text
+	for column, text := range key {
+		name = strings.ReplaceAll(name, "{"+cmp.Or(r.Key[column], column)+"}", text)
+	}
+	if !wire.ValidChannel(name) {
+		return ""
+	}
+	return name
 }

@@ -22,6 +22,8 @@ func Of[T any](holder attach.Holder[T]) *T { return attach.Of(holder) }
 type Query[Q any] struct {
 	// Restricted means that an access rule applies to the query's own rows.
 	Restricted bool
+	// RuleColumns returns the columns of its own table that those rules read.
+	RuleColumns func() []int
 	// LastWindow means that the query is the largest window of a list that ends there. Its limit
 	// lacks the row by which clients learn that more follow.
 	LastWindow bool

@@ -258,3 +258,44 @@ func TestAnswersThatWereStoredWholeAreNarrowed(t *testing.T) {
 		}
 	})
 }
+
+func TestGuessesUnderAnUndecidedGuardRevealNothing(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		for where, want := range map[string]string{
+			"": "GUARD_FAILED", "team = 1": "GUARD_FAILED", "team = 2": "GUARD_FAILED", "team = $team": "GUARD_FAILED",
+			"team > $least": "CONFLICT", // No row gives this input, so the guard can never be asked.
+		} {
+			payroll := payrollWhere(where)
+			payroll.Guard = func(context.Context, tidewire.Access) error { return errors.New("the backend is down") }
+			w.serveStaff(payroll)
+			for _, guess := range []int{7001, 5} {
+				got := w.post("bob", "update", "", fmt.Sprintf(`{"input": {"id": 1, "salary": 7001}, "before": {"salary": %d}}`, guess))
+				if !strings.Contains(got, want) {
+					t.Errorf("where %q: the guess %d gives %s, want %s", where, guess, got, want)
+				}
+			}
+		}
+	})
+}
+
+func TestRemovedMutationsRepeatOnlyLimitedRows(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		const body = `{"input": {"id": 1}, "sentAgoMs": 1}`
+		for key, payroll := range map[string]tidewire.Query{"whole": {}, "limited": ownPayroll} {
+			w.serveStaff(payroll)
+			def := tidewire.Write{SQL: []string{"UPDATE people SET name = 'x' WHERE id = $id RETURNING id, name, salary"}}
+			check(w.node.Mutation(tidewire.Mutation{Name: "old", Guard: tidewire.Public, Write: &def}))
+			w.wantSalary(key, w.post("bob", "old", key, body), key == "whole")
+			if w.kind == onPolicies && key == "whole" {
+				w.exec(`UPDATE tidewire_meta.tidewire_mutations SET answer = answer::jsonb - 'narrowed'`)
+			}
+			w.serveStaff(ownPayroll)
+			got := w.post("bob", "old", key, body)
+			if strings.Contains(got, salary) || !strings.Contains(got, `"repeated":true`) || strings.Contains(got, `"name"`) != (key == "limited") {
+				t.Errorf("the repetition of the %s answer = %s", key, got)
+			}
+		}
+	})
+}

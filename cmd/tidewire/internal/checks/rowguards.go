@@ -37,7 +37,7 @@ func (x *examination) rowGuardKeys(ctx context.Context) {
 		if err != nil {
 			x.failDatabase(err)
 		} else if reused {
-			const problem = "%s[%d] %q: SQLite can give the key of a deleted row of %s to a new row, whose users could then read what was kept for the old one"
+			const problem = "%s[%d] %q: SQLite can give the key of a deleted row of %s to a new row, whose users could then read what was kept for the old one, or be refused because of it"
 			x.warn("KEY_REUSED", g.Pattern,
 				fmt.Sprintf(problem, g.List, g.Index, g.Pattern, table.Name.Table),
 				"declare the key as INTEGER PRIMARY KEY AUTOINCREMENT")

@@ -1,0 +1,204 @@
+package rowguard
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/workers"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+const (
+	// maxRowEvents bounds the events that wait for the store. Updates may take half of it.
+	maxRowEvents = 100_000
+	// maxVerified bounds the rows that need no look at the store.
+	maxVerified   = 50_000
+	ledgerWorkers = 4
+	// ledgerPause lets the updates of a busy row share one write.
+	ledgerPause = 100 * time.Millisecond
+	// ledgerRetry is the pause after a failure, and bounds the last pass of a node that stops.
+	ledgerRetry = time.Second
+)
+
+// rowID names a row of an entity.
+type rowID struct {
+	entity string
+	key    string // the texts of its key columns, joined by keySeparator
+}
+
+// keySeparator cannot be part of a name.
+const keySeparator = "\x00"
+
+// backlog is what the record of a row has yet to reflect.
+type backlog struct {
+	events []rowEvent
+	// taken is how many of the events are being applied.
+	taken int
+	// used means that the row has data or users, and so needs a record.
+	used bool
+}
+
+// ledger keeps an [owner] for each row that guards retained data. The feed queues events, which are
+// applied in the background, or at once when somebody opens the row's data.
+type ledger struct {
+	guards *Guards
+	tap    sync.Once
+	wake   chan struct{} // has an element if there may be work
+
+	mu        sync.Mutex // guards below; nothing is locked under it
+	rules     []*Rule
+	audiences map[string]rowcheck.Audience // by entity
+	outdated  bool                         // the audiences may not fit the rules
+	position  feed.Position
+	lastGap   time.Time // when the feed last left changes out
+	backlogs  map[rowID]*backlog
+	queued    int
+	// verified has the rows whose record is current, and withholds nothing.
+	verified map[rowID]bool
+	busy     map[rowID]chan struct{} // closed when the row's record is free again
+}
+
+func newLedger(g *Guards) *ledger {
+	return &ledger{
+		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
+		backlogs: map[rowID]*backlog{}, verified: map[rowID]bool{}, busy: map[rowID]chan struct{}{},
+	}
+}
+
+// follow sets the rules. Without one over retained data, the ledger gets nothing from the feed.
+func (l *ledger) follow(rules []*Rule) {
+	rules = slices.DeleteFunc(slices.Clone(rules), func(r *Rule) bool { return l.guards.opts.Keepers[r.kind] == nil })
+	if len(rules) > 0 {
+		l.tap.Do(func() { l.guards.opts.Engine.Tap(l) })
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rules = rules
+	l.outdated = true
+	clear(l.verified)
+	for entity := range l.audiences {
+		if !slices.ContainsFunc(rules, func(r *Rule) bool { return r.Entity == entity }) {
+			delete(l.audiences, entity)
+		}
+	}
+	l.signal()
+}
+
+func (l *ledger) signal() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (l *ledger) rulesOf(entity string) []*Rule {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(l.rules), func(r *Rule) bool { return r.Entity != entity })
+}
+
+// audienceOf also makes the ledger follow the entity's table.
+func (l *ledger) audienceOf(ctx context.Context, entity string) (rowcheck.Audience, error) {
+	audience, err := l.guards.opts.Engine.Audience(ctx, entity)
+	if err != nil {
+		return audience, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.audiences[entity] = audience
+	return audience, nil
+}
+
+// findTables reports whether the tables of all rules are followed.
+func (l *ledger) findTables(ctx context.Context) bool {
+	l.mu.Lock()
+	rules, outdated := l.rules, l.outdated
+	l.outdated = false
+	l.mu.Unlock()
+	if !outdated {
+		return true
+	}
+	complete := true
+	for _, r := range rules {
+		if _, err := l.audienceOf(ctx, r.Entity); err != nil {
+			complete = false
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.outdated = l.outdated || !complete
+	return complete
+}
+
+func (l *ledger) backlogLocked(id rowID) *backlog {
+	if l.backlogs[id] == nil {
+		l.backlogs[id] = &backlog{}
+	}
+	return l.backlogs[id]
+}
+
+// run applies the backlogs until ctx ends, and once more then.
+func (l *ledger) run(ctx context.Context) {
+	for received(ctx, l.wake) {
+		complete := l.findTables(ctx)
+		pause := ledgerPause
+		if !l.flush(ctx, readIfUsed) || !complete {
+			pause = ledgerRetry
+			l.signal()
+		}
+		backoff.Sleep(ctx, pause)
+	}
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), ledgerRetry)
+	defer cancel()
+	l.flush(last, eventsOnly)
+}
+
+// flush reports whether it has applied all backlogs. It gives up when the store fails.
+func (l *ledger) flush(ctx context.Context, mode settling) bool {
+	l.mu.Lock()
+	ids := slices.Collect(maps.Keys(l.backlogs))
+	l.mu.Unlock()
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	workers.Each(ids, ledgerWorkers, func(id rowID) {
+		if ctx.Err() != nil {
+			return
+		}
+		if _, err := l.settle(ctx, id, mode); err != nil && !errors.Is(err, context.Canceled) {
+			l.guards.log.Warn("the changes of rows that guard retained data could not be stored", err.Error())
+			giveUp()
+		}
+	})
+	return ctx.Err() == nil
+}
+
+// lock lets one goroutine at a time work on the record of a row.
+func (l *ledger) lock(ctx context.Context, id rowID) (unlock func(), err error) {
+	mine := make(chan struct{})
+	for {
+		l.mu.Lock()
+		other := l.busy[id]
+		if other == nil {
+			l.busy[id] = mine
+		}
+		l.mu.Unlock()
+		if other == nil {
+			break
+		}
+		if !received(ctx, other) {
+			return nil, ctx.Err()
+		}
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.busy, id)
+		close(mine)
+	}, nil
+}

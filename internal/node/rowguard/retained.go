@@ -1,0 +1,145 @@
+package rowguard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// Place says where a row may have retained data.
+type Place struct {
+	Pattern string
+	// Name is empty if only the row is known, and the pattern has many names for it.
+	Name string
+	Key  rowcheck.Key
+}
+
+// Retained describes data that can outlive its row.
+type Retained struct {
+	Exists bool
+	// Since is when its oldest part was written. It is zero for data without dates.
+	Since time.Time
+}
+
+// Keeper looks for the retained data of one kind.
+type Keeper func(context.Context, Place) (Retained, error)
+
+// ErrNoRecord is wrapped by the error of [Hold.CheckRetained] if a store has failed.
+var ErrNoRecord = errors.New("the record of the row could not be read or written")
+
+func idOf(entity string, audience rowcheck.Audience, key rowcheck.Key) rowID {
+	texts := make([]string, len(audience.Key))
+	for i, column := range audience.Key {
+		texts[i], _ = key.Column(column)
+	}
+	return rowID{entity, strings.Join(texts, keySeparator)}
+}
+
+// CheckRetained denies the data of a name if it was kept for a deleted row with another audience.
+// It is called when the first [Hold.Sync] has said yes.
+//
+// The generation is zero until the key goes to another audience, and then rises each time.
+func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64, err error) {
+	if h == nil {
+		return 0, nil
+	}
+	g, rule := h.guards, h.key.rule
+	audience, err := g.ledger.audienceOf(ctx, rule.Entity)
+	if err != nil {
+		return 0, g.told(rule, err)
+	}
+	if !h.openedVisible { // The yes may be about a row that is newer than the first barrier.
+		if err := h.Sync(ctx); err != nil {
+			return 0, err
+		}
+	}
+	id := idOf(rule.Entity, audience, &h.key)
+	if g.ledger.isVerified(id) {
+		return 0, nil
+	}
+	o, err := g.ledger.settle(ctx, id, opening)
+	switch {
+	case errors.Is(err, errUnconfirmedRow), err == nil && o.isDeleted():
+		return 0, g.told(rule, errUnconfirmedRow)
+	case err != nil:
+		return 0, errRecord(err)
+	case o.ForeignUntil.IsZero():
+		return 0, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
+	defer cancel()
+	found, err := g.opts.Keepers[rule.kind](ctx, Place{Pattern: rule.text, Name: name, Key: &h.key})
+	if err != nil {
+		return 0, g.told(rule, err)
+	}
+	if slices.Contains(o.Leftovers, rule.subject) || !found.Since.IsZero() && !found.Since.After(o.ForeignUntil) {
+		g.log.Warn("withholding the data of a deleted row from a new row with its key; delete the data, or adopt it", rule.kind+" "+name)
+		return 0, &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + rule.kind + " belongs to a deleted row with the same key", Err: access.ErrDenied}
+	}
+	return o.ForeignUntil.UnixMilli(), nil
+}
+
+func errRecord(cause error) error {
+	return &wire.Error{
+		Code: wire.CodeHistoryUnavailable, Message: ErrNoRecord.Error(), Retry: wire.Spread(wire.RetryLater),
+		Err: fmt.Errorf("%w: %w", ErrNoRecord, cause),
+	}
+}
+
+// NoteRetained says that a name has data now. It does not block. rule may be nil.
+func (g *Guards) NoteRetained(rule *Rule, name string) {
+	if rule == nil {
+		return
+	}
+	l, key := g.ledger, rule.KeyOf(name)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	audience, followed := l.audiences[rule.Entity]
+	if id := idOf(rule.Entity, audience, key); followed && !l.verified[id] && len(l.backlogs) < maxRowEvents {
+		l.backlogLocked(id).used = true
+		l.signal()
+	}
+}
+
+// Adopt gives the present row of a name all that was kept for earlier rows with its key.
+func (g *Guards) Adopt(ctx context.Context, rule *Rule, name string) error {
+	if g.opts.Keepers[rule.kind] == nil {
+		return wire.Errorf(wire.CodeNotFound, "nothing of a %s is withheld, so there is nothing to adopt", rule.kind)
+	}
+	audience, err := g.ledger.audienceOf(ctx, rule.Entity)
+	if err != nil {
+		return g.told(rule, err)
+	}
+	if err := g.CheckKey(rule, name); err != nil {
+		return err
+	}
+	o, err := g.ledger.settle(ctx, idOf(rule.Entity, audience, rule.KeyOf(name)), adopting)
+	if err != nil {
+		return errRecord(err)
+	}
+	if o.isDeleted() {
+		return wire.Errorf(wire.CodeRecordGone, "the row of the %s %q is deleted; commit the new row first", rule.kind, name)
+	}
+	return nil
+}
+
+// Redeclare takes the rules of guards that have never run, except those of objects, which a reload
+// does not change. g may be nil.
+func (g *Guards) Redeclare(from *Guards) {
+	if g == nil {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.rules = slices.Concat(
+		slices.DeleteFunc(slices.Clone(g.rules), func(r *Rule) bool { return r.kind != "object" }),
+		slices.DeleteFunc(slices.Clone(from.rules), func(r *Rule) bool { return r.kind == "object" }))
+	g.ledger.follow(g.rules)
+}

@@ -1,0 +1,65 @@
+package live
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+func (c *rowChecks) Audience(ctx context.Context, entity string) (rowcheck.Audience, error) {
+	p, err := c.plan(ctx, rowcheck.Rule{Entity: entity})
+	if err != nil {
+		return rowcheck.Audience{}, err
+	}
+	table := p.q.Table
+	a := rowcheck.Audience{Table: table.Identity(), Key: p.t.checkedKey, Partial: p.t.policy != nil || p.q.Role != ""}
+	for _, column := range plans.Of(p.q).RuleColumns() {
+		if slices.Contains(table.Key, column) {
+			a.Partial = true
+		} else {
+			a.Columns = append(a.Columns, table.Columns[column].Name)
+		}
+	}
+	for _, inner := range p.q.InnerTables() {
+		a.Related = append(a.Related, inner.Identity())
+	}
+	return a, nil
+}
+
+func (c *rowChecks) Spell(typ row.Type, value row.Value) string { return spell(typ, value) }
+
+func (c *rowChecks) ReadRow(ctx context.Context, entity string, key rowcheck.Key) (*row.Table, row.Row, error) {
+	p, err := c.plan(ctx, rowcheck.Rule{Entity: entity})
+	if err != nil {
+		return nil, nil, err
+	}
+	table := p.q.Table
+	keyed := make(row.Row, len(table.Columns))
+	var all row.Mask
+	for i := range table.Columns {
+		all = all.With(i)
+	}
+	for _, i := range table.Key {
+		text, _ := key.Column(table.Columns[i].Name)
+		keyed[i], err = parseKey(table.Columns[i].Type, text)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	sql, args := plans.Of(p.q).ByKeys([]row.Row{keyed}, all)
+	matches := func(r row.Row) bool { return table.KeyOf(r) == table.KeyOf(keyed) }
+	var found []row.Row
+	err = c.opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {
+		found, err = s.Select(ctx, feed.Select{Table: table, SQL: sql, Args: args, Match: matches})
+		return err
+	})
+	if err != nil || len(found) == 0 {
+		return table, nil, err
+	}
+	return table, found[0], nil
+}
