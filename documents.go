@@ -37,6 +37,9 @@ type DocumentOptions struct {
 	// Webhooks may have [WebhookChanged], which needs Options.Webhook and two more columns in
 	// Updates: actor text, and notified boolean NOT NULL DEFAULT false.
 	Webhooks []WebhookType
+	// MinEditorVersion keeps the documents from clients that name a lower version of their editor,
+	// which would delete the content that it does not know. Zero admits all.
+	MinEditorVersion int
 }
 
 // WebhookChanged follows the edits of a document, at least once and in no order.

@@ -150,3 +150,4 @@ documents:
     row: {entity: conversation, write: id IN WRITABLE conversation}
     updates: note_updates
     seed: app
+    min_editor_version: 1

@@ -1,6 +1,6 @@
 import type { Channel } from './channel/channel.js'
 import { type Core, createCore } from './core.js'
-import { copiesOf, deleteCopies } from './document-copies.js'
+import { copiesOf, deleteCopies, unsavedCopies } from './document-copies.js'
 import type { TidewireError } from './error.js'
 import type { LocalOption } from './link.js'
 import type { AnyRow, ChannelDefinition, ChannelRef, ChannelTypes, ParamNames, Params, QueryRef } from './held/definitions.js'
@@ -128,9 +128,13 @@ export interface Client {
    * gone when it returns. Returns how many messages, and writes of `tidewire/local`, were not sent,
    * or not confirmed. Those writes wait for the same user, unless they are discarded. A write
    * without `tidewire/local` that is not confirmed rejects, or is done. The documents that
-   * `tidewire/yjs` keeps on the device are deleted, with their unsaved edits.
+   * `tidewire/yjs` keeps on the device are deleted. Those with unsaved edits are counted too, and
+   * stay with `documents: 'keep-unsaved'`. `signOut` of `tidewire/yjs` first tries to send them.
    */
-  signOut(options?: { readonly unsent?: 'keep' | 'discard' | undefined }): number
+  signOut(options?: {
+    readonly unsent?: 'keep' | 'discard' | undefined
+    readonly documents?: 'delete' | 'keep-unsaved' | undefined
+  }): number
   /**
    * Dials now. Subscribing and publishing do so by themselves; after {@link close} only this does.
    */
@@ -239,12 +243,14 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       tabs._tell(false)
       connection._signIn()
     },
-    signOut({ unsent } = {}) {
+    signOut({ unsent, documents } = {}) {
       const count = publisher._waiting() + (link._local?._leave(unsent === 'discard') ?? 0)
-      void deleteCopies(copiesOf(options.url, connection._me?.actor))
+      const copies = copiesOf(options.url, connection._me?.actor)
+      const unsaved = new Set([...unsavedCopies(copies), ...(link._unsavedDocuments?.() ?? [])])
+      void deleteCopies(copies, documents === 'keep-unsaved')
       tabs._tell(true)
       connection._signOut()
-      return count
+      return count + unsaved.size
     },
     mutate: (write) => (link._local?._mutate(write) ?? write._write(self, write)) as never,
     wake: () => connection._woken('visible'),

@@ -5,13 +5,28 @@
 export const copiesOf = (url: string | URL, user?: string) =>
   `tidewire ${url}\n${user === undefined ? '' : `${user}\n`}`
 
+/** Returns the keys of `localStorage` that have a prefix. */
+export function storedKeys(prefix: string): string[] {
+  try {
+    return Object.keys(localStorage).filter((key) => key.startsWith(prefix))
+  } catch {
+    return []
+  }
+}
+
+/** Returns the databases with unsaved edits. A mark's key is their name, a tab and an id. */
+export const unsavedCopies = (prefix: string) => storedKeys(prefix).flatMap((key) => key.split('\t').slice(0, -1))
+
 /**
  * Deletes those databases. This belongs to the client, because the page on which the user signs out
  * may never load `tidewire/yjs`.
  */
-export async function deleteCopies(prefix: string): Promise<void> {
+export async function deleteCopies(prefix: string, keepUnsaved: boolean): Promise<void> {
   try {
-    for (const { name } of await indexedDB.databases()) if (name?.startsWith(prefix)) indexedDB.deleteDatabase(name)
+    if (!keepUnsaved) for (const key of storedKeys(prefix)) localStorage.removeItem(key)
+    const kept = unsavedCopies(prefix)
+    for (const { name } of await indexedDB.databases())
+      if (name?.startsWith(prefix) && !kept.includes(name)) indexedDB.deleteDatabase(name)
   } catch {
     // There is no storage, or the browser forbids it.
   }

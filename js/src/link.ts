@@ -24,6 +24,8 @@ export interface Link {
   readonly _stateIntervalMs: number
   /** What shows writes before the server has them, if the page has that. */
   _local?: Local | undefined
+  /** Returns the databases of the documents that have unsaved edits in this page's memory. */
+  _unsavedDocuments?: () => string[]
   /** A subscription id never used before by this client. */
   _next(): string
   /** The live queries, which the frames that are about no channel are for. */

@@ -10,6 +10,9 @@ import { colorOf } from './Avatar'
 import type { User } from './client'
 import { Versions } from './Versions'
 
+// Raise this and min_editor_version in tidewire.yaml when an extension adds a kind of content.
+const EDITOR_VERSION = 1
+
 const LABELS: Record<DocumentStatus, string> = {
   connecting: 'Connecting…',
   saving: 'Saving…',
@@ -39,18 +42,25 @@ function Editor({ provider, editable, me }: { provider: HocuspocusProvider; edit
 }
 
 export function Note({ conversation, me }: { conversation: string; me: User }) {
-  const { provider, status, reason, editable } = useDocument(noteDocument({ id: conversation }), {
+  const { provider, status, reason, editable, unsaved, outdated } = useDocument(noteDocument({ id: conversation }), {
     persist: !me.isGuest,
+    editorVersion: EDITOR_VERSION,
   })
   return (
     <section className="note">
       <header>
         <h2>Shared note</h2>
-        <small>{LABELS[status]}</small>
+        <small>{outdated ? 'Out of date' : LABELS[status]}</small>
         {!me.isGuest && <Versions conversation={conversation} saved={status === 'saved'} />}
         {reason && <small className="reason">{reason}</small>}
+        {unsaved && status !== 'saving' && <small className="reason">Some edits are only on this device.</small>}
+        {outdated && (
+          <button type="button" onClick={() => location.reload()}>
+            Reload
+          </button>
+        )}
       </header>
-      {provider && <Editor provider={provider} editable={editable} me={me} />}
+      {provider && status !== 'denied' && <Editor provider={provider} editable={editable} me={me} />}
     </section>
   )
 }

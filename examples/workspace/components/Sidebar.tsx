@@ -2,10 +2,11 @@
 
 import Link from 'next/link'
 import { usePathname, useRouter } from 'next/navigation'
-import { type ReactNode, useState } from 'react'
+import { type ReactNode, useEffect, useState } from 'react'
 import type { InitialRows } from 'tidewire'
 import { local } from 'tidewire/local'
 import { useConnection, useLiveQuery, useMutation } from 'tidewire/react'
+import { saveDocuments } from 'tidewire/yjs'
 import { startConversation, type WorkspacesRow, workspaces } from '@/tidewire.gen'
 import { Avatar } from './Avatar'
 import { authClient, client, type User } from './client'
@@ -68,6 +69,8 @@ function Workspace({ id, name, conversations }: WorkspacesRow) {
 }
 
 async function signOut() {
+  const unsaved = await saveDocuments()
+  if (unsaved.length > 0 && !confirm('Some edits of notes are not saved. Sign out and lose them?')) return
   await authClient.signOut()
   client.signOut()
   location.assign('/sign-in')
@@ -76,6 +79,8 @@ async function signOut() {
 export function Sidebar({ me, initial }: { me: User; initial: InitialRows }) {
   const { rows } = useLiveQuery(workspaces(), { initial })
   const { status } = useConnection()
+  // Notes that were edited offline are sent from any page.
+  useEffect(() => void saveDocuments(), [])
   // On a phone the menu is open on one page, so navigating closes it.
   const path = usePathname()
   const [openOn, setOpenOn] = useState<string>()

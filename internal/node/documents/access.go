@@ -198,7 +198,10 @@ func isFinal(err error) bool {
 // refuse tells the client why an address has no member.
 func (k *socket) refuse(address string, err error) {
 	e, told := errors.AsType[*wire.Error](err)
+	outdated, isOutdated := errors.AsType[*outdatedError](err)
 	switch {
+	case isOutdated:
+		k.refuseOutdated(address, outdated)
 	case isFinal(err) && e.Code == wire.CodeSocketUnauthenticated && k.takesNotices:
 		k.deny(address, closeUnauthorized, e.Message)
 	case isFinal(err):
@@ -272,7 +275,10 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 		return
 	}
 	if k.takesNotices {
-		k.notify(address, notice{Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes, Generation: m.generation})
+		k.notify(address, notice{
+			Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes,
+			Generation: m.generation, MinEditorVersion: minEditorVersion(m.aliases),
+		})
 	}
 	m.scheduleCheck()
 	changed := rowguard.WatcherFunc(func() { k.conn.Must(laneAccess, m.review) })
@@ -280,6 +286,9 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 	m.write.watch(changed)
 	if arrival.TakeReauthorization(m.actor) || clients.IsRevoked(grant) { // while the member could not be found
 		m.reauthorize(s.ctx)
+	}
+	if decl, _, _ := s.rules.Match(name); decl != m.decl.Load() { // A reload has missed the member.
+		m.recheck(s.ctx)
 	}
 	m.review()
 	m.sendAllCursors()
@@ -325,6 +334,9 @@ func (m *member) acquire() error {
 		return err
 	}
 	if err := m.read.sync(ctx); err != nil {
+		return err
+	}
+	if err := m.checkEditor(m.aliases); err != nil {
 		return err
 	}
 	m.generation, err = m.read.checkRetained(ctx, m.name)
@@ -392,6 +404,10 @@ func (m *member) recheck(ctx context.Context) {
 	m.decl.Store(decl)
 	m.doc.decl.Store(decl)
 	aliases := redeclared(m.aliases, append(sharers, decl))
+	if err := m.checkEditor(aliases); err != nil {
+		m.revokeUnder(aliases, err)
+		return
+	}
 	err := m.askGuards(access.Again(ctx), aliases)
 	if over := m.credential.guardGrace.Note(err); over || access.Denied(err) {
 		m.revokeUnder(aliases, err)

@@ -44,6 +44,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,6 +79,8 @@ type Options struct {
 	Columns  map[string]string
 	Seed     func(context.Context, access.Access) ([]byte, error)
 	Webhooks []webhooks.Type
+
+	MinEditorVersion int
 }
 
 const (
@@ -95,6 +98,8 @@ func (o Options) Check(pattern string) error {
 		return errors.New("row: the barrier cannot be turned off for a document")
 	case o.Updates == "":
 		return errors.New("updates is missing: it names the table that stores the edits")
+	case o.MinEditorVersion < 0 || o.MinEditorVersion > math.MaxInt32:
+		return fmt.Errorf("min_editor_version is %d, want 0 to %d", o.MinEditorVersion, math.MaxInt32)
 	case o.MaxBytes < 0 || o.MaxBytes > largestMaxBytes:
 		return fmt.Errorf("max_bytes is %d, want at most %d", o.MaxBytes, largestMaxBytes)
 	}

@@ -15,9 +15,11 @@ type notice struct {
 	Actor *string `json:"actor,omitempty"`
 	// MaxBytes is set for noticeOpened and noticeTooLarge.
 	MaxBytes int `json:"maxBytes,omitempty"`
-	// Generation is set for noticeOpened if the key has been reused. A copy with a lower one is that
-	// of a deleted row.
+	// Generation is set for noticeOpened if the key has been reused. A copy with a lower one is
+	// that of a deleted row.
 	Generation int64 `json:"generation,omitempty"`
+	// MinEditorVersion is set for noticeOpened, and for the noticeClosed of an older editor.
+	MinEditorVersion int `json:"minEditorVersion,omitempty"`
 	// Code and Reason are set for noticeClosed. They are those of a socket's close.
 	Code   uint16 `json:"code,omitempty"`
 	Reason string `json:"reason,omitempty"`

@@ -48,7 +48,7 @@ const (
 	closeForbidden    = 4403
 	closeIdle         = 4408
 	closeTooLarge     = 4413
-	closeUnreadable   = 4422 // only in a notice
+	closeUnreadable   = 4422 // in a notice, or for an outdated editor
 )
 
 // subprotocol is what a y-websocket client offers beside its token, which must not be echoed.

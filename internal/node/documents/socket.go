@@ -46,7 +46,8 @@ type socket struct {
 	paceKey string        // its own bucket in [Config].Requests
 	request *http.Request // the handshake of a Hocuspocus socket, or nil for y-websocket
 	// takesNotices means that the client understands every [notice].
-	takesNotices bool
+	takesNotices  bool
+	editorVersion string // from the URL
 
 	opened   atomic.Bool  // it has had a member
 	expelled atomic.Bool  // what it has sent must not be stored any more
@@ -142,6 +143,7 @@ func (s *Service) accept(w http.ResponseWriter, r *http.Request) (*socket, error
 	return &socket{
 		service: s, conn: conn, since: time.Now(), members: map[string]*member{},
 		address: access.Address(r.RemoteAddr), paceKey: strconv.FormatUint(conn.ID(), 10),
+		editorVersion: r.URL.Query().Get(editorVersionKey),
 	}, nil
 }
 

@@ -1,10 +1,16 @@
-import { IndexeddbPersistence, storeState } from 'y-indexeddb'
+import { fetchUpdates, IndexeddbPersistence, storeState } from 'y-indexeddb'
 import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
+import { type Copy, databaseOf, listCopies } from './copies.js'
+import { UnsavedMarks } from './marks.js'
 
 /** A database that takes longer to open no longer holds back the document. It is merged later. */
 const LOAD_PATIENCE_MS = 3000
+/** The tab that makes an edit has this time to save it, before the others read it. */
+const OTHER_TAB_MS = 300
 const WRITABLE = 'writable'
+const DENIED = 'denied'
+const GENERATION = 'generation'
 /** The key of a snapshot of what the server is known to have. A snapshot has no content. */
 const SAVED = 'saved'
 
@@ -25,6 +31,10 @@ export class DeviceCopy {
   durable = false
   /** Whether the user could edit the document when it was last connected. */
   writable: boolean | undefined
+  /** Whether the server's last answer was a denial. */
+  wasDenied = false
+  /** That of the row which the content is from. It is undefined if the copy was never connected. */
+  generation: number | undefined
   /** Resolves when the copy is in the document, or cannot be had in time. */
   readonly loaded: Promise<void>
   readonly #store: IndexeddbPersistence
@@ -34,9 +44,19 @@ export class DeviceCopy {
   #recorded = false
   /** Whether this tab or another may have erased the content after a denial. */
   #erased = false
+  readonly #copy: Copy
+  readonly #marks: UnsavedMarks
+  readonly #changed: (() => void) | undefined
+  readonly #reading = createTimer()
+  #closed = false
 
-  constructor(database: string, doc: Y.Doc, changed: () => void) {
-    this.#store = new IndexeddbPersistence(database, doc)
+  /** With `changed`, the copy is that of an editor, and gets the edits of other tabs. */
+  constructor(copy: Copy, doc: Y.Doc, changed?: () => void, inherits = false) {
+    this.#copy = copy
+    this.#changed = changed
+    this.#marks = new UnsavedMarks(databaseOf(copy))
+    this.#marks.noteRead(this.#marks.refresh())
+    this.#store = new IndexeddbPersistence(databaseOf(copy), doc)
     doc.on('update', () => {
       this.#recorded = false
     })
@@ -44,38 +64,122 @@ export class DeviceCopy {
     this.loaded = new Promise((resolve) => {
       timer._set(LOAD_PATIENCE_MS, resolve)
       // If the browser forbids storage, the document lives in memory.
-      this.#load(changed).then(resolve, () => resolve())
+      this.#load(inherits && copy.editorVersion > 0).then(resolve, () => resolve())
     })
     void this.loaded.then(timer._clear)
   }
 
-  async #load(changed: () => void): Promise<void> {
-    const [writable, saved] = await Promise.all([this.#store.get(WRITABLE), this.#store.get(SAVED)])
+  /** Whether any tab is known to have made an edit that the server has not acknowledged. */
+  get unsaved(): boolean {
+    return this.durable && this.#marks.any
+  }
+
+  get mayBeUnsaved(): boolean {
+    return this.unsaved || !this.#loadedIsSaved
+  }
+
+  /**
+   * Whether it has changes although its user may not write. An editor makes such changes by itself
+   * when it deletes content that it does not know.
+   */
+  get isSuspect(): boolean {
+    return this.writable === false && this.mayBeUnsaved
+  }
+
+  async #load(inherits: boolean): Promise<void> {
+    const keys = [WRITABLE, SAVED, DENIED, GENERATION]
+    const [writable, saved, denied, generation] = await Promise.all(keys.map((key) => this.#store.get(key)))
     // A write to a database that was deleted would throw inside the editor's transaction.
     for (const event of ['versionchange', 'close']) {
       this.#store.db?.addEventListener(event, () => {
         this.close()
-        changed()
+        this.#changed?.()
       })
     }
     await this.#store.whenSynced
     this.writable = writable === undefined ? undefined : writable === 1
+    this.wasDenied = denied === 1
+    const isEmpty = this.#store.doc.store.clients.size === 0
+    // Earlier clients have stored no generation.
+    this.generation = generation ?? (writable === undefined || isEmpty ? undefined : 0)
     this.#loadedIsSaved = isSaved(this.#store.doc, saved)
+    if (this.#closed) return
     this.durable = true
-    changed()
+    if (this.#loadedIsSaved) this.#marks.clear()
+    else if (saved === undefined && this.writable !== false && !this.#marks.any) this.#marks.set()
+    if (!this.#changed) return
+    globalThis.addEventListener?.('storage', this.#marked)
+    if (inherits && isEmpty && writable === undefined) await this.#inherit()
+    this.#followOtherTabs()
+  }
+
+  /** Begins with the copy of the newest earlier editor, which stays for its tabs. */
+  async #inherit(): Promise<void> {
+    const { prefix, name, editorVersion } = this.#copy
+    const all = await listCopies(prefix)
+    const earlier = all.filter((copy) => copy.name === name && copy.editorVersion < editorVersion)
+    const [newest] = earlier.sort((a, b) => b.editorVersion - a.editorVersion)
+    if (!newest) return
+    const doc = new Y.Doc()
+    const source = new DeviceCopy(newest, doc)
+    await source.loaded
+    const hasConnected = this.generation !== undefined || this.wasDenied
+    if (this.durable && source.durable && !source.isSuspect && !hasConnected) {
+      if (source.generation !== undefined) this.opened(source.generation)
+      if (source.writable !== undefined) this.#setWritable(source.writable)
+      Y.applyUpdate(this.#store.doc, Y.encodeStateAsUpdate(doc))
+      this.#loadedIsSaved = !source.mayBeUnsaved && !this.unsaved
+      if (this.#loadedIsSaved) this.settled(false)
+      else this.edited()
+    }
+    source.close()
+    doc.destroy()
+  }
+
+  readonly #marked = ({ key }: StorageEvent) => {
+    if (this.#marks.concerns(key)) this.#followOtherTabs()
+  }
+
+  #followOtherTabs(): void {
+    this.#marks.refresh()
+    if (!this.#marks.unread) this.#reading._clear()
+    else if (!this.#reading._on) this.#reading._set(OTHER_TAB_MS, () => void this.#read().catch(() => {}))
+    this.#changed?.()
+  }
+
+  async #read(): Promise<void> {
+    const marks = this.#marks.refresh()
+    await fetchUpdates(this.#store)
+    this.#marks.noteRead(marks)
+    if (this.durable) this.#followOtherTabs()
+  }
+
+  /** Notes an edit that did not come from the server. */
+  edited(): void {
+    if (!this.durable) return
+    this.#marks.set()
+    // Another tab may read the copy before the edit is in it, so the mark changes again afterwards.
+    this.#store.db?.transaction('updates').addEventListener('complete', () => this.durable && this.#marks.renew())
+  }
+
+  opened(generation: number): void {
+    if (generation !== this.generation) this.#set(GENERATION, generation)
+    this.generation = generation
   }
 
   /** Notes that this page has no unsaved edit. If `complete`, the server has the whole document. */
   settled(complete: boolean): void {
     this.#loadedIsSaved ||= complete
+    if (complete && this.durable) this.#marks.clear()
     if (!this.durable || !this.#loadedIsSaved || this.#recorded) return
     this.#recorded = true
-    this.#store.set(SAVED, Y.encodeSnapshot(Y.snapshot(this.#store.doc)).slice().buffer).catch(() => {})
+    this.#set(SAVED, Y.encodeSnapshot(Y.snapshot(this.#store.doc)).slice().buffer)
   }
 
   /** Erases the content unless it has unsaved edits. No tab can add one during the transaction. */
   denied(): void {
     this.#setWritable(false)
+    this.#setDenied(true)
     if (!this.durable || !this.#store.db) return
     this.#erased = true
     clearTimeout(this.#store._storeTimeoutId) // A compaction would store the content again.
@@ -92,22 +196,30 @@ export class DeviceCopy {
 
   granted(writable: boolean): void {
     this.#setWritable(writable)
+    this.#setDenied(false)
     if (this.durable && this.#erased) storeState(this.#store).catch(() => {})
     this.#erased = false
   }
 
   #setWritable(writable: boolean): void {
-    if (this.durable && writable !== this.writable) this.#store.set(WRITABLE, Number(writable)).catch(() => {})
+    if (writable !== this.writable) this.#set(WRITABLE, Number(writable))
     this.writable = writable
   }
 
-  close(): void {
-    this.durable = false
-    this.#store.destroy().catch(() => {})
+  #setDenied(denied: boolean): void {
+    if (denied !== this.wasDenied) this.#set(DENIED, Number(denied))
+    this.wasDenied = denied
   }
 
-  delete(): void {
+  #set(key: string, value: number | ArrayBuffer): void {
+    if (this.durable) this.#store.set(key, value).catch(() => {})
+  }
+
+  close(): void {
+    this.#closed = true
     this.durable = false
-    this.#store.clearData().catch(() => {})
+    this.#reading._clear()
+    globalThis.removeEventListener?.('storage', this.#marked)
+    this.#store.destroy().catch(() => {})
   }
 }

@@ -1,18 +1,25 @@
 import type { LinkedClient } from '../client.js'
-import { copiesOf } from '../document-copies.js'
+import { copiesOf, unsavedCopies } from '../document-copies.js'
+import { TidewireError } from '../error.js'
 import { createStore, type Store } from '../held/observable.js'
 import { pageWide } from '../held/page.js'
 import { Identity } from '../local/identity.js'
 import type { ConnectionState } from '../socket/state.js'
 import { createTimer, type Timer } from '../socket/timer.js'
+import { openChannel } from '../tabs.js'
+import { type Copy, copyIn, databaseOf, deleteCopy, listCopies } from './copies.js'
+import { Courier } from './courier.js'
+import { MAX_EDITOR_VERSION } from './messages.js'
 import { checkProvider } from './provider.js'
 import { Session } from './session.js'
 import { DocumentSocket, type Outage } from './socket.js'
-import { absent, type DocumentState } from './types.js'
+import { absent, type DocumentOptions, type DocumentState } from './types.js'
 import { UnsavedDocuments } from './unsaved.js'
 
 /** A document outlasts its last user by this time, so that mounting again costs nothing. */
 const LINGER_MS = 100
+/** How often a page that waits for its edits looks whether they are saved. */
+const SAVE_POLL_MS = 25
 
 export const CONNECTING = /* @__PURE__ */ absent('connecting')
 
@@ -20,9 +27,12 @@ export const CONNECTING = /* @__PURE__ */ absent('connecting')
 interface Entry {
   readonly name: string
   readonly persist: boolean
+  readonly editorVersion: number
   readonly store: Store<DocumentState>
   readonly lingering: Timer
   session?: Session | undefined
+  /** Its copy was discarded, so the next one must not start from that of an earlier editor. */
+  isFresh?: boolean
 }
 
 const byClient = /* @__PURE__ */ pageWide('documents', () => new WeakMap<LinkedClient, Documents>())
@@ -42,6 +52,10 @@ export class Documents {
   /** Edits outlast their session here, because the device may have no storage. */
   readonly #unsaved = new UnsavedDocuments()
   #identity: Identity | undefined
+  /** It exists once the server has named the user. */
+  #courier: Courier | undefined
+  /** Tells the user's other tabs of each copy that is discarded. */
+  #discards: BroadcastChannel | undefined
   /** Empty for an anonymous client, and undefined while it is not known. */
   #user: string | undefined
   /** What a document shows while the user is not known. */
@@ -58,20 +72,78 @@ export class Documents {
   }
 
   /** Keeps a document open until the returned function is called, and its edits are saved. */
-  watch(name: string, persist: boolean, run: (state: DocumentState) => void): () => void {
-    if (!this.#identity) {
-      const identity = new Identity(this.#client, {}, () => {})
-      this.#identity = identity
-      this.#client.connection.subscribe((state) => this.#follow(state, identity))
-    }
-    const entry = this.#entries.get(name) ?? this.#add(name, persist)
-    if (!this.#identity._confirmed) this.#client._link._connection._use()
+  watch(name: string, options: DocumentOptions, run: (state: DocumentState) => void): () => void {
+    this.#followUser()
+    const entry = this.#entries.get(name) ?? this.#add(name, options)
     return entry.store.subscribe(run)
   }
 
-  #add(name: string, persist: boolean): Entry {
+  #followUser(): void {
+    if (!this.#identity) {
+      const identity = new Identity(this.#client, {}, () => {})
+      this.#identity = identity
+      this.#client._link._unsavedDocuments = () => this.#unsavedInPage()
+      this.#client.connection.subscribe((state) => this.#follow(state, identity))
+    }
+    if (!this.#identity._confirmed) this.#client._link._connection._use()
+  }
+
+  /** Waits for the edits that can be saved, and returns the names of the unsaved documents. */
+  async save(timeoutMs: number): Promise<string[]> {
+    this.#followUser()
+    const deadline = Date.now() + timeoutMs
+    const until = async (isDone: () => unknown) => {
+      while (!isDone() && Date.now() < deadline) await new Promise((resolve) => setTimeout(resolve, SAVE_POLL_MS))
+    }
+    await until(() => this.#courier)
+    void this.#courier?.run()
+    await until(() => !this.#courier?.isBusy && ![...this.#entries.values()].some(({ session }) => session?.isBusy))
+    const prefix = copiesOf(this.#client._options.url, this.#user ?? this.#identity?._last?.user ?? '')
+    const databases = [...unsavedCopies(prefix), ...this.#unsavedInPage()].filter((one) => one.startsWith(prefix))
+    return [...new Set(databases.map((database) => copyIn(prefix, database).name))].sort()
+  }
+
+  #unsavedInPage(): string[] {
+    const open = [...this.#entries.values()].filter(({ session }) => session?.unsaved)
+    return [...open.map((entry) => this.#databaseOf(entry)), ...this.#unsaved.onlyInMemory()]
+  }
+
+  async discard(name: string): Promise<void> {
+    this.#followUser()
+    if (this.#user === undefined) throw new TidewireError('SIGNED_OUT')
+    const prefix = this.#prefix
+    const stored = await listCopies(prefix)
+    const inPage = this.#unsavedInPage().filter((database) => database.startsWith(prefix))
+    const all = [...new Set([...stored.map(databaseOf), ...inPage])].map((database) => copyIn(prefix, database))
+    this.#discard(all.filter((copy) => copy.name === name))
+  }
+
+  #discard(copies: readonly Copy[]): void {
+    for (const copy of copies) {
+      deleteCopy(copy)
+      this.#discards?.postMessage(copy)
+      this.#beginAnew(copy)
+    }
+  }
+
+  #beginAnew(copy: Copy): void {
+    this.#unsaved.take(databaseOf(copy))
+    const entry = this.#entries.get(copy.name)
+    if (!entry || this.#databaseOf(entry) !== databaseOf(copy)) return
+    entry.session?.end()
+    entry.session = undefined
+    entry.isFresh = true
+    entry.store._set(CONNECTING)
+    this.#begin(entry)
+  }
+
+  #add(name: string, { persist = true, editorVersion = 0 }: DocumentOptions): Entry {
+    if (!Number.isInteger(editorVersion) || editorVersion < 0 || editorVersion > MAX_EDITOR_VERSION)
+      throw new RangeError(
+        `editorVersion is ${editorVersion}, but must be a whole number from 0 to ${MAX_EDITOR_VERSION}`,
+      )
     const store = createStore(this.#absent, undefined, (watched) => watched || this.#closeIfDone(entry))
-    const entry: Entry = { name, persist, store, lingering: createTimer() }
+    const entry: Entry = { name, persist, editorVersion, store, lingering: createTimer() }
     this.#entries.set(name, entry)
     this.#begin(entry)
     return entry
@@ -85,8 +157,16 @@ export class Documents {
     })
   }
 
+  get #prefix(): string {
+    return copiesOf(this.#client._options.url, this.#user)
+  }
+
+  #copyOf({ name, editorVersion }: Entry): Copy {
+    return { prefix: this.#prefix, name, editorVersion }
+  }
+
   #databaseOf(entry: Entry): string {
-    return copiesOf(this.#client._options.url, this.#user) + entry.name
+    return databaseOf(this.#copyOf(entry))
   }
 
   #begin(entry: Entry): void {
@@ -94,23 +174,29 @@ export class Documents {
     const connection = this.#client._link._connection
     const database = this.#databaseOf(entry)
     entry.session = new Session({
-      name: entry.name,
+      copy: this.#copyOf(entry),
       user: this.#user,
       socket: this.#socket,
       backoff: connection._newBackoff(),
-      database: entry.persist ? database : undefined,
+      persist: entry.persist,
+      inherits: !entry.isFresh,
+      generation: this.#unsaved.generationOf(database),
       unsaved: this.#unsaved.take(database),
       changed: (state) => {
         entry.store._set(state)
         if (!entry.store._busy()) this.#closeIfDone(entry)
       },
       doubtUser: connection._signIn,
+      obsolete: () => this.#discard([this.#copyOf(entry)]),
     })
   }
 
   #end(entry: Entry, copy: 'keep' | 'delete'): void {
-    const unsaved = entry.session?.end(copy)
+    const unsaved = entry.session?.end()
     entry.session = undefined
+    // The marks are still there if `signOut` was asked to keep unsaved copies.
+    const isKept = copy === 'keep' || unsavedCopies(this.#prefix).includes(this.#databaseOf(entry))
+    if (!isKept) deleteCopy(this.#copyOf(entry))
     if (unsaved && copy === 'keep') this.#unsaved.keep(this.#databaseOf(entry), unsaved)
   }
 
@@ -125,10 +211,11 @@ export class Documents {
     } else if (state.status === 'connected') {
       this.#socket.blocked = (state.transport ?? 'websocket') !== 'websocket'
       this.#setUser(identity._confirm().user, CONNECTING)
-      if (identity._confirmed) this.#socket.allow()
+      if (identity._confirmed) this.#connected()
     } else if (!identity._confirmed || state.status === 'stopped') {
       const outage = outageOf(state)
       const user = this.#user ?? state.user ?? identity._assume(outage.status === 'offline')?.user
+      this.#stopCourier()
       this.#socket.suspend(outage)
       // A client without a token may still be known by a cookie, so it is not taken for anonymous
       // early.
@@ -136,10 +223,40 @@ export class Documents {
     }
   }
 
+  #connected(): void {
+    this.#socket.allow()
+    this.#courier ??= new Courier({
+      user: this.#user ?? '',
+      prefix: this.#prefix,
+      socket: this.#socket,
+      backoff: this.#client._link._connection._newBackoff(),
+      isOpen: (database) =>
+        [...this.#entries.values()].some((one) => one.persist && this.#databaseOf(one) === database),
+    })
+    void this.#courier.run()
+  }
+
+  #stopCourier(): void {
+    this.#courier?.stop()
+    this.#courier = undefined
+  }
+
+  /** Outside a page there are no tabs, and a channel would keep the program from ending. */
+  #hearDiscards(user: string | undefined): void {
+    this.#discards?.close()
+    const hasTabs = user !== undefined && globalThis.document
+    this.#discards = hasTabs ? openChannel(copiesOf(this.#client._options.url, user)) : undefined
+    this.#discards?.addEventListener('message', ({ data }: MessageEvent<Copy>) => this.#beginAnew(data))
+  }
+
   /** Nothing of one user is left in the page when the next one's documents begin. */
   #setUser(user: string | undefined, meanwhile: DocumentState, copies: 'keep' | 'delete' = 'keep'): void {
     const entries = [...this.#entries.values()]
-    if (user !== this.#user) for (const entry of entries) this.#end(entry, copies)
+    if (user !== this.#user) {
+      this.#stopCourier()
+      this.#hearDiscards(user)
+      for (const entry of entries) this.#end(entry, copies)
+    }
     this.#user = user
     this.#absent = meanwhile
     for (const entry of entries) {

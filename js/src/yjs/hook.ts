@@ -15,6 +15,9 @@ export const MEMBERS = [
   'reason',
   'editable',
   'durable',
+  'loaded',
+  'unsaved',
+  'outdated',
   'doc',
   'provider',
   'awareness',
@@ -22,14 +25,14 @@ export const MEMBERS = [
 
 export function documentHook(): Hook<[string | Off, DocumentOptions?], DocumentState> {
   let last: { readonly documents: Documents; readonly name: string; readonly view: View<DocumentState> } | undefined
-  return (name, { client, persist = true } = {}) => {
+  return (name, { client, ...options } = {}) => {
     if (!name) return OFF_VIEW
     const documents = documentsOf(theClient(client))
     if (last?.documents === documents && last.name === name) return last.view
     const view: View<DocumentState> = {
       getSnapshot: () => documents.getSnapshot(name),
       _first: () => CONNECTING,
-      subscribe: (run) => documents.watch(name, persist, run),
+      subscribe: (run) => documents.watch(name, options, run),
     }
     last = { documents, name, view }
     return view

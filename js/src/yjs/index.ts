@@ -7,7 +7,8 @@
  * page.subscribe(({ status, doc }) => show(status, doc))
  * ```
  */
-import { theClient } from '../client.js'
+import type { ClientOption } from '../bind.js'
+import { type Client, theClient } from '../client.js'
 import { createStore, type Observable } from '../held/observable.js'
 import { CONNECTING, documentsOf } from './documents.js'
 import type { DocumentOptions, DocumentState } from './types.js'
@@ -23,8 +24,37 @@ export interface DocumentHandle extends Observable<DocumentState> {
 /**
  * Opens a document with the client's address and identity. All handles of a name share one copy.
  */
-export function openDocument(name: string, { client, persist = true }: DocumentOptions = {}): DocumentHandle {
+export function openDocument(name: string, { client, ...options }: DocumentOptions = {}): DocumentHandle {
   const { getSnapshot, subscribe, _set } = createStore(CONNECTING)
-  const close = documentsOf(theClient(client)).watch(name, persist, _set)
+  const close = documentsOf(theClient(client)).watch(name, options, _set)
   return { getSnapshot, subscribe, close }
+}
+
+/** Options of {@link saveDocuments}. */
+export interface SaveOptions extends ClientOption {
+  /** The longest wait for the server. The default is 2,000, and 0 only counts. */
+  readonly timeoutMs?: number | undefined
+}
+
+/**
+ * Sends the user's unsaved edits, also those of closed documents and tabs, and resolves with the
+ * names of the documents that still have some. The page goes on sending them afterwards.
+ */
+export function saveDocuments({ client, timeoutMs = 2000 }: SaveOptions = {}): Promise<string[]> {
+  return documentsOf(theClient(client)).save(timeoutMs)
+}
+
+/** Calls {@link saveDocuments} and then `client.signOut`, whose count it resolves with. */
+export async function signOut(options: SaveOptions & Parameters<Client['signOut']>[0] = {}): Promise<number> {
+  const client = theClient(options.client)
+  await saveDocuments(options)
+  return client.signOut(options)
+}
+
+/**
+ * Deletes the user's copies of a document with their unsaved edits. Tabs that have it open get a
+ * new `doc` with the server's content.
+ */
+export function discardDocument(name: string, { client }: ClientOption = {}): Promise<void> {
+  return documentsOf(theClient(client)).discard(name)
 }

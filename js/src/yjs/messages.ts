@@ -25,11 +25,30 @@ export const UNAUTHORIZED = 4401
 export const FORBIDDEN = 4403
 export const UNREADABLE = 4422
 
+export const MAX_EDITOR_VERSION = 0x7fff_ffff
+
+let lastAddress = 0
+
+/** Returns an address that no earlier connection of a document has had. */
+export function newAddress(name: string, editorVersion: number): string {
+  lastAddress++
+  return `${name}\0${lastAddress}${editorVersion ? `;editor_version=${editorVersion}` : ''}`
+}
+
+export interface Opened {
+  readonly type: 'opened'
+  readonly actor: string
+  readonly maxBytes: number
+  /** It rises when the key of a deleted row goes to a row with other users. */
+  readonly generation?: number
+  readonly minEditorVersion?: number
+}
+
 /** What the server says in a stateless message. */
 export type Notice =
-  | { readonly type: 'opened'; readonly actor: string; readonly maxBytes: number }
+  | Opened
   | { readonly type: 'too-large'; readonly maxBytes: number }
-  | { readonly type: 'closed'; readonly code: number; readonly reason: string }
+  | { readonly type: 'closed'; readonly code: number; readonly reason: string; readonly minEditorVersion?: number }
 
 export type Part = number | string | Uint8Array
 

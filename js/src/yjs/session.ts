@@ -3,6 +3,7 @@ import * as Y from 'yjs'
 import { TidewireError } from '../error.js'
 import type { Backoff } from '../socket/backoff.js'
 import { createTimer } from '../socket/timer.js'
+import type { Copy } from './copies.js'
 import { DeviceCopy } from './device.js'
 import * as wire from './messages.js'
 import { createProvider, setUnsynced } from './provider.js'
@@ -15,24 +16,28 @@ import type { Unsaved } from './unsaved.js'
 const DENIED_RETRY_MS = 25_000
 
 export interface SessionOptions {
-  readonly name: string
+  readonly copy: Copy
   /** Empty for an anonymous client. */
   readonly user: string
   readonly socket: DocumentSocket
   readonly backoff: Backoff
-  /** The name of its database on the device, if it has one. */
-  readonly database: string | undefined
+  readonly persist: boolean
+  /** Whether a new copy starts from that of an earlier editor. */
+  readonly inherits: boolean
   /** Edits that an earlier session could not save. */
   readonly unsaved: Uint8Array | undefined
+  /** The generation of the row to which those edits belong. */
+  readonly generation: number | undefined
   readonly changed: (state: DocumentState) => void
   /** The server takes the client's credential for that of another user. */
   readonly doubtUser: () => void
+  /** The content is that of a deleted row, and has no unsaved edits. */
+  readonly obsolete: () => void
 }
 
-let lastAddress = 0
-
 /** Whether the server has refused the document, and will say when to ask again. */
-const isRefusal = (outage: Outage | undefined) => outage?.status === 'denied' || !!outage?.unreadable
+const isRefusal = (outage: Outage | undefined) =>
+  outage?.status === 'denied' || !!outage?.unreadable || !!outage?.outdated
 
 /** One user's copy of one document, and its connections one after another. */
 export class Session implements Member {
@@ -49,6 +54,8 @@ export class Session implements Member {
   /** As the server said last. */
   #writable: boolean | undefined
   #token: string | undefined
+  #generation: number | undefined
+  #loaded = false
   #ended = false
 
   constructor(options: SessionOptions) {
@@ -59,26 +66,32 @@ export class Session implements Member {
     })
     if (options.unsaved) Y.applyUpdate(this.#doc, options.unsaved)
     this.#saver.dirty = !!options.unsaved
-    if (options.database && globalThis.indexedDB)
-      this.#device = new DeviceCopy(options.database, this.#doc, () => this.#publish())
+    this.#generation = options.generation
+    if (options.persist && globalThis.indexedDB)
+      this.#device = new DeviceCopy(options.copy, this.#doc, () => this.#publish(), options.inherits)
     void Promise.resolve(this.#device?.loaded).then(() => this.#start())
   }
 
   /** Whether it has edits that it can still save by itself. */
   get isBusy(): boolean {
     if (isRefusal(this.#outage)) return false
-    return this.#saver.dirty && ['connecting', 'saving', 'offline'].includes(this.#status())
+    return this.unsaved && ['connecting', 'saving', 'offline'].includes(this.#status())
+  }
+
+  get unsaved(): boolean {
+    return this.#saver.dirty || !!this.#device?.unsaved
   }
 
   /** Ends the session, and returns the document if this page has edits that are not saved. */
-  end(copy: 'keep' | 'delete'): Unsaved | undefined {
+  end(): Unsaved | undefined {
     const durable = !!this.#device?.durable
-    const unsaved = this.#saver.dirty ? { update: Y.encodeStateAsUpdate(this.#doc), durable } : undefined
+    const unsaved = this.#saver.dirty
+      ? { update: Y.encodeStateAsUpdate(this.#doc), durable, generation: this.#generation }
+      : undefined
     this.#ended = true
     this.#disconnect({ status: 'offline' })
     this.#options.socket.leave(this)
-    if (copy === 'delete') this.#device?.delete()
-    else this.#device?.close()
+    this.#device?.close()
     this.#provider?.destroy()
     this.#doc.destroy()
     return unsaved
@@ -87,13 +100,22 @@ export class Session implements Member {
   #start(): void {
     if (this.#ended) return
     this.#writable = this.#device?.writable
+    this.#loaded = this.#device?.generation !== undefined && this.#doc.store.clients.size > 0
+    if (this.#device?.wasDenied) this.#outage = { status: 'denied', reason: 'access was denied when last connected' }
     // This listener comes first, so that no other sees an edit while the status is "saved".
     this.#doc.on('update', (update, origin, _, transaction) => {
-      if (origin !== this.#provider) this.#saver.edited(update)
+      if (origin !== this.#provider) {
+        this.#device?.edited()
+        this.#saver.edited(update)
+      }
       if (transaction.deleteSet.clients.size > 0) this.#saver.deleted()
       this.#publish()
     })
-    this.#provider = createProvider(this.#options.name, this.#doc, (...parts) => this.#outage || this.#send(...parts))
+    this.#provider = createProvider(
+      this.#options.copy.name,
+      this.#doc,
+      (...parts) => this.#outage || this.#send(...parts),
+    )
     this.#options.socket.join(this)
     this.#publish()
   }
@@ -115,8 +137,8 @@ export class Session implements Member {
   #open(): void {
     this.#retry._clear()
     this.#send(wire.CLOSE)
-    lastAddress++
-    this.address = `${this.#options.name}\0${lastAddress}`
+    const { name, editorVersion } = this.#options.copy
+    this.address = wire.newAddress(name, editorVersion)
     void this.#sendToken()
   }
 
@@ -206,17 +228,33 @@ export class Session implements Member {
   #takeVector(vector: Uint8Array): void {
     const { socket, backoff } = this.#options
     socket.synced()
+    this.#loaded = true
     if (this.#writable) this.#saver.sendDifference(vector, backoff._failures > 0)
     else backoff._failures = 0
   }
 
   #takeNotice(notice: wire.Notice): void {
-    if (notice.type === 'closed') this.#closed(notice.code, notice.reason)
+    if (notice.type === 'closed' && notice.minEditorVersion)
+      this.#fail({ status: 'offline', reason: notice.reason, outdated: true }, DENIED_RETRY_MS)
+    else if (notice.type === 'closed') this.#closed(notice.code, notice.reason)
     else if (notice.type === 'too-large') this.#saver.overflowed(notice.maxBytes)
     else if (notice.type !== 'opened') return
-    else if (notice.actor === this.#options.user) this.#saver.maxBytes = notice.maxBytes
+    else if (notice.actor === this.#options.user) this.#opened(notice)
     // One user's edits must never be stored as those of another.
     else this.#fail({ status: 'offline', reason: 'another user has signed in' }, undefined, this.#options.doubtUser)
+  }
+
+  #opened({ maxBytes, generation = 0 }: wire.Opened): void {
+    this.#saver.maxBytes = maxBytes
+    this.#generation ??= this.#device?.generation ?? generation
+    if (generation <= this.#generation) {
+      this.#device?.opened(this.#generation)
+      return
+    }
+    this.#send(wire.CLOSE)
+    this.address = undefined
+    if (this.unsaved) this.#closed(wire.FORBIDDEN, 'this device has unsaved edits of a deleted row with the same key')
+    else this.#options.obsolete()
   }
 
   #closed(code: number, reason: string): void {
@@ -242,7 +280,7 @@ export class Session implements Member {
         this.#fail(this.#outage ?? { status: 'connecting' })
         break
       default:
-        this.#fail({ status: 'offline', reason })
+        this.#fail({ status: 'offline', reason, answered: true })
     }
   }
 
@@ -260,16 +298,22 @@ export class Session implements Member {
     if (this.#ended || !provider) return
     const { backoff, changed } = this.#options
     const { state, dirty, maxBytes } = this.#saver
-    const status = this.#status()
+    let status = this.#status()
     if (status === 'saved') backoff._failures = 0
-    if (!dirty && !this.#outage) this.#device?.settled(status === 'saved')
+    // An editor may have answered the server's update with an edit whose event is still to come.
+    const isInTransaction = this.#doc._transactionCleanups.length > 0
+    if (!dirty && !this.#outage && !isInTransaction) this.#device?.settled(status === 'saved')
+    if (status === 'saved' && this.unsaved) status = 'saving' // Another tab has made an edit.
     const refused = isRefusal(this.#outage)
     // A document that this device has never connected may be edited once connecting has failed.
-    if (status === 'offline' && !refused) this.#writable ??= true
+    if (status === 'offline' && !refused && !this.#outage?.answered) this.#writable ??= true
     changed({
       ...absent(status, status === 'too-large' ? `the document may have ${maxBytes} bytes` : this.#outage?.reason),
       editable: !refused && !!this.#writable,
       durable: !!this.#device?.durable,
+      loaded: this.#loaded,
+      unsaved: this.unsaved,
+      outdated: !!this.#outage?.outdated,
       doc: this.#doc,
       provider,
       awareness: provider.awareness ?? undefined,

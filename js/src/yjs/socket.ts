@@ -10,6 +10,10 @@ export interface Outage {
   readonly reason?: string | undefined
   /** The server has the document, but cannot read it. */
   readonly unreadable?: boolean
+  /** The document needs a newer editor. */
+  readonly outdated?: boolean
+  /** The server was reached, and could not open the document. */
+  readonly answered?: boolean
 }
 
 /** A document as its socket sees it. */

@@ -23,9 +23,15 @@ export interface DocumentState {
   readonly editable: boolean
   /** Whether edits that are not saved survive a reload. */
   readonly durable: boolean
+  /** Whether the content has ever come from the server. Until then, an empty one means nothing. */
+  readonly loaded: boolean
+  /** Whether any tab has made an edit that the server has not acknowledged. */
+  readonly unsaved: boolean
+  /** Whether the document needs a higher `editorVersion`. It is `offline` until a reload. */
+  readonly outdated: boolean
   /**
    * These three are there once the user is known and the copy on the device is loaded. They are
-   * replaced only when the user changes. Do not destroy them.
+   * replaced only when the user changes, or the copy is discarded. Do not destroy them.
    */
   readonly doc: Doc | undefined
   readonly provider: HocuspocusProvider | undefined
@@ -36,9 +42,25 @@ export interface DocumentState {
 export interface DocumentOptions extends ClientOption {
   /** False keeps the document in memory only. The first to open it on a page decides. */
   readonly persist?: boolean | undefined
+  /**
+   * A whole number that rises when the editor learns a new kind of content. The server compares it
+   * with `min_editor_version`. The default is 0. The first to open it on a page decides.
+   */
+  readonly editorVersion?: number | undefined
 }
 
 /** The state of a document that is not there yet. */
 export function absent(status: DocumentStatus, reason?: string): DocumentState {
-  return { status, reason, editable: false, durable: false, doc: undefined, provider: undefined, awareness: undefined }
+  return {
+    status,
+    reason,
+    editable: false,
+    durable: false,
+    loaded: false,
+    unsaved: false,
+    outdated: false,
+    doc: undefined,
+    provider: undefined,
+    awareness: undefined,
+  }
 }

@@ -8,6 +8,8 @@ export interface Unsaved {
   readonly update: Uint8Array
   /** Whether the device has a copy too. */
   readonly durable: boolean
+  /** That of the row, if the document was ever connected. */
+  readonly generation?: number | undefined
 }
 
 /**
@@ -27,10 +29,19 @@ export class UnsavedDocuments {
       this.#all.delete(name)
       if (dropped.durable) continue
       console.warn(
-        `tidewire: too many closed documents have unsaved edits; those of ${name.split('\n').pop()} are lost`,
+        `tidewire: too many closed documents have unsaved edits; those of ${name.split('\n')[2] ?? name.split('\n').pop()} are lost`,
       )
     }
     this.#all.set(database, unsaved)
+  }
+
+  generationOf(database: string): number | undefined {
+    return this.#all.get(database)?.generation
+  }
+
+  /** Returns the databases of the documents that are only here. */
+  onlyInMemory(): string[] {
+    return [...this.#all].filter(([, { durable }]) => !durable).map(([database]) => database)
   }
 
   take(database: string): Uint8Array | undefined {

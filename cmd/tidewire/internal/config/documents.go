@@ -20,11 +20,13 @@ type Document struct {
 
 	Seed     string   `koanf:"seed" yaml:"seed,omitempty"`
 	Webhooks []string `koanf:"webhooks" yaml:"webhooks,omitempty"`
+
+	MinEditorVersion int `koanf:"min_editor_version" yaml:"min_editor_version,omitempty"`
 }
 
 // Options returns the declaration without its guard and its seed.
 func (d Document) Options() docs.Options {
-	o := docs.Options{Row: d.Row.Options(), Updates: d.Updates, Touch: d.Touch, MaxBytes: d.MaxBytes, Columns: d.Columns}
+	o := docs.Options{Row: d.Row.Options(), Updates: d.Updates, Touch: d.Touch, MaxBytes: d.MaxBytes, Columns: d.Columns, MinEditorVersion: d.MinEditorVersion}
 	for _, name := range d.Webhooks {
 		o.Webhooks = append(o.Webhooks, webhooks.Type(name))
 	}

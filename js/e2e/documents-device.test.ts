@@ -1,0 +1,237 @@
+// What a device knows of its copies, with the guide's editor in Chromium.
+import { writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { launch } from './browser.js'
+import { newDevice, storedCopies } from './device.js'
+import { configuration, type Database, hocuspocus, KEY, startDatabase, yWebsocket } from './documents.js'
+import { Fixture } from './fixture.js'
+import { sign } from './jwt.js'
+import { DemoServer } from './server.js'
+import { documented } from './site.js'
+
+const guide = (text: string) => documented('guides/documents.md', text)
+
+let database: Database
+let server: DemoServer
+let fixture: Fixture
+let browser: Browser
+
+const configWith = (setting: string) =>
+  configuration(database)
+    .replace(/.*'small\..*\n/, '')
+    .replace('touch: edited_at', setting)
+
+async function requireEditor(version: number): Promise<void> {
+  writeFileSync(server.file('tidewire.yaml'), configWith(`min_editor_version: ${version}`))
+  const headers = { authorization: `Bearer ${KEY}` }
+  expect((await fetch(`${server.url}/v1/config/reload`, { method: 'POST', headers })).status).toBe(200)
+}
+
+beforeAll(async () => {
+  database = await startDatabase('SQLite')
+  server = await DemoServer.start(configWith(''))
+  // Only version 2 of the editor knows horizontal rules.
+  const editor = guide('function mountEditor').replace('undoRedo:', 'horizontalRule: version === 2 && {}, undoRedo:')
+  writeFileSync(server.file('editor.ts'), editor)
+  writeFileSync(
+    server.file('page.tsx'),
+    `import React from 'react'
+    import { createRoot } from 'react-dom/client'
+    import { createClient } from 'tidewire'
+    import * as yjs from 'tidewire/yjs'
+    const [id, version] = location.search.slice(1).split(',').map(Number)
+    const client = createClient({ url: '/v1/socket', token: '${sign({ sub: 'ann' })}', backoff: { minMs: 20, maxMs: 200 } })
+    ${guide('function leave')}
+    ${guide('function VersionedPage').replace('editorVersion: 2', 'editorVersion: version')}
+    Object.assign(window, { client, version, leave, yjs })
+    yjs.openDocument('page.' + id, { editorVersion: version }).subscribe(({ doc, provider, awareness, ...state }) => {
+      window.state = state
+    })
+    createRoot(document.querySelector('#root')).render(<VersionedPage id={id} />)`,
+  )
+  const nodePaths = ['../node_modules', 'node_modules'].map((folder) => fileURLToPath(new URL(folder, import.meta.url)))
+  fixture = await Fixture.serve(server.url, server.file('page.tsx'), { nodePaths })
+  browser = await launch()
+})
+afterAll(async () => {
+  await browser?.close()
+  fixture?.stop()
+  await server?.stop()
+})
+
+const urlOf = (id: number, version = 0) => `${fixture.url}/?${id},${version}`
+const has = (tab: Page, state: object) => expect.poll(() => tab.evaluate('window.state')).toMatchObject(state)
+const shows = (tab: Page, text: string) => expect.poll(() => tab.textContent('.tiptap')).toBe(text)
+const table = (id: number) => database.rebuild(id).getXmlFragment('default').toString()
+const setRole = (id: number, role: string) => database.sql(`UPDATE members SET role = '${role}' WHERE page_id = ${id}`)
+
+async function append(tab: Page, content: string): Promise<void> {
+  await tab.waitForSelector('.tiptap[contenteditable=true]')
+  await tab.evaluate(`document.querySelector('.tiptap').editor.chain().focus('end').insertContent('${content}').run()`)
+  await storedCopies(tab)
+}
+
+/** Returns a device with a tab that has saved the text "one". */
+async function begin() {
+  const device = await newDevice(browser)
+  onTestFinished(async () => {
+    await device.context.close()
+    expect(device.errors).toEqual([])
+  })
+  const id = database.page()
+  const tab = await device.open(urlOf(id))
+  await append(tab, 'one')
+  await has(tab, { status: 'saved' })
+  async function editOffline(): Promise<void> {
+    await device.goOffline()
+    await has(tab, { status: 'offline' })
+    await append(tab, 'two')
+  }
+  return { device, id, tab, editOffline }
+}
+
+it('a tab says saved only with the edits of a closed one', async () => {
+  const { device, id, tab, editOffline } = await begin()
+  const other = await device.open(urlOf(id))
+  await has(other, { status: 'saved' })
+  await editOffline()
+  await tab.close()
+  await has(other, { unsaved: true })
+  device.goOnline()
+  await has(other, { status: 'saved', unsaved: false })
+  expect(table(id)).toBe('<paragraph>onetwo</paragraph>')
+  await shows(other, 'onetwo')
+})
+
+it('another page sends the edits of a closed document', async () => {
+  const { device, id, tab, editOffline } = await begin()
+  await editOffline()
+  await tab.goto(urlOf(database.page()))
+  await has(tab, { status: 'offline', loaded: false })
+  expect(await tab.evaluate('yjs.saveDocuments({ timeoutMs: 0 })')).toEqual([`page.${id}`])
+  device.goOnline()
+  await expect.poll(() => table(id)).toBe('<paragraph>onetwo</paragraph>')
+  expect(await tab.evaluate('yjs.saveDocuments({ timeoutMs: 60000 })')).toEqual([])
+})
+
+it("the guide's page asks before it signs out, and unsaved copies can be kept", async () => {
+  const { device, id, tab, editOffline } = await begin()
+  await editOffline()
+  const asked = tab.waitForEvent('dialog').then((dialog) => dialog.dismiss().then(() => dialog.message()))
+  await tab.evaluate('leave()')
+  expect(await asked).toContain('unsaved edits: 1')
+  expect(await tab.evaluate(`client.signOut({ documents: 'keep-unsaved' })`)).toBe(1)
+  device.goOnline()
+  await tab.goto(urlOf(database.page()))
+  expect(await tab.evaluate('yjs.signOut({ timeoutMs: 60000 })')).toBe(0)
+  expect(table(id)).toBe('<paragraph>onetwo</paragraph>')
+  await expect.poll(() => storedCopies(tab)).toEqual([])
+})
+
+it('signing out counts an unsaved copy, and deletes it by default', async () => {
+  const { tab, editOffline } = await begin()
+  await editOffline()
+  expect(await tab.evaluate('client.signOut()')).toBe(1)
+  await expect.poll(() => storedCopies(tab)).toEqual([])
+  expect(await tab.evaluate('Object.keys(localStorage).join()')).not.toContain('page.')
+})
+
+it('a denial erases a copy that is not opened again, and outlasts an offline reload', async () => {
+  const { device, id, tab } = await begin()
+  await storedCopies(tab)
+  await tab.close()
+  database.sql(`DELETE FROM members WHERE page_id = ${id}`)
+  const later = await device.open(urlOf(database.page()))
+  await expect.poll(() => storedCopies(later)).toEqual(['', ''])
+  await device.goOffline()
+  await later.goto(urlOf(id))
+  await has(later, { status: 'denied', editable: false })
+})
+
+it('an edit that may no longer be saved is marked, until it is discarded in any tab', async () => {
+  const { device, id, tab, editOffline } = await begin()
+  await editOffline()
+  setRole(id, 'reader')
+  device.goOnline()
+  const other = await device.open(urlOf(id))
+  for (const one of [tab, other]) await has(one, { status: 'read-only', unsaved: true, loaded: true })
+  await other.evaluate(`yjs.discardDocument('page.${id}')`)
+  for (const one of [tab, other]) {
+    await has(one, { status: 'read-only', unsaved: false, durable: true })
+    await shows(one, 'one')
+  }
+})
+
+it.each(['saved', 'unsaved'])('the %s copy of a deleted row stays out of a new row with its key', async (copy) => {
+  const { device, id, tab, editOffline } = await begin()
+  const witness = hocuspocus(server.url, `page.${id}`, { user: 'bob' })
+  await expect.poll(() => witness.provider.synced).toBe(true)
+  await (copy === 'saved' ? device.goOffline() : editOffline())
+  database.sql(`DELETE FROM pages WHERE id = ${id}; DELETE FROM members WHERE page_id = ${id} AND user_id = 'bob'`)
+  // The feed of SQLite could otherwise join the two transactions.
+  await expect.poll(() => witness.denials).not.toEqual([])
+  database.sql(`INSERT INTO pages VALUES (${id}, '2030-01-01')`)
+  device.goOnline()
+  if (copy === 'unsaved') {
+    await has(tab, { status: 'denied', unsaved: true, reason: expect.stringContaining('deleted row') })
+    await tab.evaluate(`yjs.discardDocument('page.${id}')`)
+  }
+  await shows(tab, '')
+  await append(tab, 'new')
+  await has(tab, { status: 'saved' })
+  await tab.reload()
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('<paragraph>new</paragraph>')
+})
+
+it('an older editor gets no newer content, and its edits arrive after the reload', async () => {
+  onTestFinished(() => requireEditor(0))
+  const { device, id, tab, editOffline } = await begin()
+  await editOffline()
+  const second = await newDevice(browser)
+  const old = await second.open(urlOf(id, 1))
+  await has(old, { status: 'saved' })
+  await requireEditor(2)
+  await old.getByRole('button', { name: 'Reload to keep editing' }).waitFor()
+  const current = await second.open(urlOf(id, 2))
+  await has(current, { status: 'saved' })
+  await append(current, '<hr><p>below</p>')
+  await has(current, { status: 'saved' })
+  await old.reload()
+  await has(old, { status: 'offline', outdated: true, editable: false })
+  await shows(old, 'one')
+  const plain = yWebsocket(server.url, `page.${id}`, { user: 'bob' })
+  await expect.poll(() => plain.closes).toEqual([4422])
+  const named = yWebsocket(server.url, `page.${id}?editor_version=2`, { user: 'bob' })
+  await expect.poll(() => named.provider.synced).toBe(true)
+
+  device.goOnline()
+  await has(tab, { outdated: true, unsaved: true })
+  await device.goOffline()
+  await tab.goto(urlOf(id, 2))
+  await shows(tab, 'onetwo')
+  device.goOnline()
+  expect(await tab.evaluate('yjs.saveDocuments({ timeoutMs: 60000 })')).toEqual([])
+  expect(table(id)).toBe('<paragraph>onetwo</paragraph><horizontalrule></horizontalrule><paragraph>below</paragraph>')
+})
+
+it("what a reader's older editor has deleted by itself is kept unsent", async () => {
+  onTestFinished(() => requireEditor(0))
+  const { id, tab } = await begin()
+  await tab.goto(urlOf(id, 2))
+  await append(tab, '<hr><p>below</p>')
+  await has(tab, { status: 'saved' })
+  setRole(id, 'reader')
+  const reader = await (await newDevice(browser)).open(urlOf(id))
+  await has(reader, { status: 'read-only', loaded: true })
+  await shows(reader, 'onebelow')
+  await expect.poll(async () => (await storedCopies(reader)).join()).not.toContain('horizontalrule')
+  await requireEditor(2)
+  setRole(id, 'editor')
+  await reader.goto(urlOf(id, 2))
+  await has(reader, { status: 'saved' })
+  expect(await reader.evaluate('yjs.saveDocuments({ timeoutMs: 60000 })')).toEqual([`page.${id}`])
+  expect(table(id)).toContain('horizontalrule')
+})
