@@ -16,6 +16,7 @@ allowed_origins:
 trusted_proxies: [] # addresses or CIDR ranges whose X-Forwarded-For is used
 compression: false # permessage-deflate, for publications of at least 256 bytes
 env_file: [] # such as .env; the environment takes precedence
+import: [] # files with further declarations, such as tidewire/*.yaml
 reload: manual # watch also reloads when this file changes
 profiling: false # CPU and memory profiles for admin keys
 http_connections: 16384 # those without a WebSocket

@@ -149,12 +149,12 @@ func (c *devCmd) Run(ctx context.Context, p *program) error {
 		if ctx.Err() != nil {
 			return nil // stopped before the database was there
 		}
-		return err
+		return config.Locate(err, data, p.getenv, nil, source.imports...)
 	}
 	defer func() { _ = d.http.Close() }()
 	d.greet(c, port)
 	d.check(ctx, cfg, p.stdout)
-	return d.follow(ctx, look{file: file, data: string(data)}, cfg)
+	return d.follow(ctx, look{file: file, data: string(data), imports: textOf(source.imports)}, cfg)
 }
 
 // check gives the present server its findings, and prints them.
@@ -451,6 +451,7 @@ func (d *dev) take(ctx context.Context, now look) (config.Config, error) {
 	cfg, err := d.source.decode(d.p, now.file, []byte(now.data))
 	if err == nil {
 		err = d.replace(ctx, cfg)
+		err = config.Locate(err, []byte(now.data), d.p.getenv, nil, d.source.imports...)
 	}
 	return cfg, err
 }

@@ -113,3 +113,21 @@ func TestInitGuideAllowsMovesWithinATenant(t *testing.T) {
 		applyMutation(t, s, "createTask", "create", `{"project_id":3}`)
 	})
 }
+
+func TestInitSuggestsAccessThroughGroups(t *testing.T) {
+	const schema = `CREATE TABLE users (id text PRIMARY KEY); CREATE TABLE "groups" (id int PRIMARY KEY);
+	CREATE TABLE group_users (group_id int REFERENCES "groups", user_id text REFERENCES users, PRIMARY KEY (group_id, user_id));
+	CREATE TABLE spaces (id int PRIMARY KEY, name text);
+	CREATE TABLE space_members (id int PRIMARY KEY, space_id int NOT NULL REFERENCES spaces, user_id text REFERENCES users, group_id int REFERENCES "groups");
+	INSERT INTO users VALUES ('ann'), ('bob'), ('eve'); INSERT INTO "groups" VALUES (1); INSERT INTO group_users VALUES (1, 'bob');
+	INSERT INTO spaces (id) VALUES (1), (2); INSERT INTO space_members VALUES (1, 1, 'ann', 1), (2, 2, NULL, 1)`
+	withEachDatabase(t, schema, func(t *testing.T, url string, _ func(string)) {
+		config, _ := initProject(t, "--database", url)
+		s := serveProject(t, config, acceptSuggestions...)
+		for user, want := range map[string]string{"ann": "1", "bob": "2", "eve": ""} {
+			if got := visibleIDs(t, s, token(t, user, nil), "spaces"); got != want {
+				t.Errorf("%s sees the spaces %q, want %q", user, got, want)
+			}
+		}
+	})
+}

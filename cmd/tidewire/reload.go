@@ -19,7 +19,7 @@ func (c *serveCmd) reloadOn(ctx context.Context, hangups <-chan os.Signal, p *pr
 	if s.Loaded.Reload == config.ReloadWatch {
 		ticks = time.Tick(watchInterval)
 	}
-	watch := fileWatch{tried: look{file: file, data: string(c.source)}}
+	watch := fileWatch{tried: look{file: file, data: string(c.source), imports: textOf(c.imports)}}
 	for {
 		var outcome chan<- error
 		select {
@@ -72,7 +72,7 @@ func (c *serveCmd) reload(ctx context.Context, p *program, s *server.Server, fil
 		err = s.Reload(ctx, next)
 	}
 	if err != nil {
-		return config.Locate(err, data, p.getenv, nil)
+		return config.Locate(err, data, p.getenv, nil, again.imports...)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -28,8 +29,9 @@ type serveCmd struct {
 	Dev         bool   `hidden:""` // deprecated: see applyDevFlag
 	PrintConfig bool   `help:"Print the resulting configuration without secrets, and exit."`
 
-	source   []byte // the file that load has read
-	database string // overrides the configured one
+	source   []byte        // the file that load has read
+	imports  []config.File // as they were last decoded
+	database string        // overrides the configured one
 	// mayBeUnset reports whether a placeholder can stand for a secret's variable. Nil means never.
 	mayBeUnset func(name string, isURL bool) bool
 }
@@ -90,7 +92,7 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 		logger.Info(checks.FallbackNotice)
 	}
 	s.Warn()
-	s.WarnEnv(p.environ, c.source)
+	s.WarnEnv(p.environ, slices.Concat(c.source, []byte(textOf(c.imports))))
 	s.Loaded, s.Level = loaded, level
 	ctx, cancel := context.WithCancel(ctx)
 	var monitor checks.Monitor
@@ -149,7 +151,7 @@ func (c *serveCmd) load(p *program) (config.Config, string, error) {
 
 // locate adds the line to an error about the loaded file.
 func (c *serveCmd) locate(p *program, err error) error {
-	return config.Locate(err, c.source, p.getenv, nil)
+	return config.Locate(err, c.source, p.getenv, nil, c.imports...)
 }
 
 // noFile stands for the name of a configuration file if there is none.
@@ -184,7 +186,11 @@ func (c *serveCmd) decode(p *program, path string, data []byte) (config.Config, 
 	if err != nil {
 		return config.Config{}, err
 	}
-	cfg, err := config.Decode(data, c.withPlaceholders(env.get, data), flags)
+	c.imports, err = config.ReadImports(path, data)
+	if err != nil {
+		return config.Config{}, err
+	}
+	cfg, err := config.Decode(data, c.withPlaceholders(env.get, data), flags, c.imports...)
 	if env.err != nil {
 		return config.Config{}, env.err
 	}

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"os"
+	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -14,8 +17,8 @@ const (
 	watchRetry = time.Minute
 )
 
-// look is what the configuration file was at some moment.
-type look struct{ file, data, err string }
+// look is what the configuration file and its imports were at some moment.
+type look struct{ file, data, imports, err string }
 
 // look reads the file. It returns before for what is not a regular file, since reading a pipe may
 // never end.
@@ -27,7 +30,20 @@ func (c *serveCmd) look(p *program, before look) look {
 	if err != nil {
 		return look{file: file, err: wire.AsError(err).Message}
 	}
-	return look{file: file, data: string(data)}
+	imports, err := config.ReadImports(file, data)
+	if err != nil {
+		return look{file: file, err: wire.AsError(err).Message}
+	}
+	return look{file: file, data: string(data), imports: textOf(imports)}
+}
+
+// textOf joins the paths and the contents of files.
+func textOf(files []config.File) string {
+	var text strings.Builder
+	for _, f := range files {
+		fmt.Fprintf(&text, "%s\x00%s\x00", f.Path, f.Data)
+	}
+	return text.String()
 }
 
 // fileWatch decides when `reload: watch` reloads. It compares contents, because Kubernetes replaces

@@ -52,7 +52,8 @@ const escalate = defineMutation('escalate')
 const editor = { id: 'ann', claims: { role: 'editor' } }
 
 function desk(tables = schema('INTEGER', 'BLOB'), config = CONFIG): TestServerOptions {
-  const migrations = { 'db/2_tables.sql': tables, 'db/10_rows/up.sql': ROWS, 'db/10_rows/down.sql': 'wrong' }
+  const dump = `\\restrict k3y\n${ROWS};\n\\unrestrict k3y\n`
+  const migrations = { 'db/2_tables.sql': tables, 'db/10_rows/up.sql': dump, 'db/10_rows/down.sql': 'wrong' }
   const root = project({ 'tidewire.yaml': config, ...migrations })
   return { binary: inject('binary'), config: join(root, 'tidewire.yaml'), setup: join(root, 'db') }
 }

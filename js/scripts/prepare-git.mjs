@@ -2,7 +2,7 @@
 // script of the root package.json and packs the root. This script builds the package in js and puts
 // its files, package.json included, at the root, so that npm packs what `npm pack` does in js.
 import { execSync } from 'node:child_process'
-import { cpSync, existsSync, realpathSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -23,7 +23,18 @@ if (!isTemporaryClone) {
 const npm = (command) =>
   execSync(`npm ${command} --global=false`, { cwd: js, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
 
-npm('ci --include=dev --include=optional --ignore-scripts')
+// The build needs its tools and the types of the peers, but nothing that only the tests use. npm
+// takes the locked versions of those that the manifest still names.
+const BUILD_TOOLS = ['esbuild', 'terser', 'typescript', '@types/react']
+const manifestPath = join(js, 'package.json')
+const original = readFileSync(manifestPath, 'utf8')
+const manifest = JSON.parse(original)
+const isNeeded = ([name]) => BUILD_TOOLS.includes(name) || name in manifest.peerDependencies
+manifest.devDependencies = Object.fromEntries(Object.entries(manifest.devDependencies).filter(isNeeded))
+writeFileSync(manifestPath, JSON.stringify(manifest))
+npm('install --no-save --no-audit --package-lock --include=dev --include=optional --ignore-scripts')
+writeFileSync(manifestPath, original)
+
 npm('run build')
 const [{ files }] = JSON.parse(npm('pack --dry-run --json --ignore-scripts'))
 for (const { path } of files) cpSync(join(js, path), join(root, path))

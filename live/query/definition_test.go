@@ -40,9 +40,9 @@ func TestUnsupportedDefinitionsAreRefused(t *testing.T) {
 		def   query.Definition
 		text  string
 	}{
-		{posts(), query.Definition{Visible: "title = $title"}, "visible at 9: $title is the subscriber's choice"},
-		{posts(), query.Definition{Visible: "title = $title", EntityVisible: "done"}, "visible at 9: $title is the subscriber's choice"},
-		{posts(), query.Definition{EntityVisible: "title = $title"}, "entity at 9: $title is the subscriber's choice"},
+		{posts(), query.Definition{Visible: "title = $title"}, "visible at 9: an access rule cannot read the input $title"},
+		{posts(), query.Definition{Visible: "title = $title", EntityVisible: "done"}, "visible at 9: an access rule cannot read the input $title"},
+		{posts(), query.Definition{EntityVisible: "title = $title"}, "entity at 9: an access rule cannot read the input $title"},
 		{posts(), query.Definition{Visible: "TRUE) OR (TRUE", EntityVisible: "done"}, "visible at 5: expected AND, OR or the end"},
 		{posts(), query.Definition{Where: "org ="}, "where at 6: expected a column, a $parameter or a literal, not the end"},
 		{posts(), query.Definition{Where: "nope = 1"}, `where at 1: table app.posts has no column "nope"`},
@@ -85,7 +85,7 @@ func TestUnsupportedDefinitionsAreRefused(t *testing.T) {
 		{posts(), query.Definition{Order: "org sideways"}, "order at 5: expected ,"},
 		{posts(), query.Definition{Order: "org COLLATE \"C\""}, "COLLATE is for columns of text"},
 		{posts(), query.Definition{Order: "title COLLATE \"de_DE\""}, "the collations of an order"},
-		{posts(), query.Definition{Visible: "org = $org"}, "what it may see is not"},
+		{posts(), query.Definition{Visible: "org = $org"}, "an access rule cannot read the input"},
 		{posts(), query.Definition{Limit: -1}, "the limit is 0 to"},
 		{posts(), query.Definition{Limit: 100000}, "the limit is 0 to"},
 		{posts(), query.Definition{Columns: []string{"nope"}}, `no column "nope" to show`},

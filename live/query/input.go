@@ -397,7 +397,7 @@ func (c *compiler) param(o syntax.Operand, t row.Type, list bool) arg {
 		return c.parentParam(o, t)
 	}
 	if c.part != "where" && !strings.HasPrefix(name, actorPrefix) {
-		c.fail(o.Pos, "$%s is the subscriber's choice, and what it may see is not: $actor.%s?", name, name)
+		c.fail(o.Pos, "an access rule cannot read the input $%s, because clients choose their inputs: use $actor.id or $actor.CLAIM, or move the test to where", name)
 	}
 	params := c.q.params
 	i := slices.IndexFunc(params, func(p param) bool { return p.name == name })

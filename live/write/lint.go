@@ -15,6 +15,13 @@ import (
 // expression matches a JSON string that was probably meant to be evaluated.
 var expression = regexp.MustCompile(`(?i)^"([a-z_][\w.]*\(('.*'|\d*)\)|current_(timestamp|date)|(actor|new)\.\S+)"$`)
 
+var (
+	// embeddedParam matches a JSON string with a parameter inside. One that begins with $ has been
+	// escaped on purpose.
+	embeddedParam = regexp.MustCompile(`^"[^$].*\$\{?[A-Za-z_]`)
+	sqlQuoted     = regexp.MustCompile(`^"'.*'"$`)
+)
+
 // Lint returns likely mistakes in the declaration, each with its fix. [Write.Prepare] has been
 // called.
 func (w *Write) Lint() (mistakes []string) {
@@ -74,6 +81,11 @@ func (w *Write) lintValues(p *plan) (mistakes []string) {
 		case upserts && s.fromClient() && slices.Contains(p.table.Key, s.column) && hasSequence(p.table.Columns[s.column]):
 			mistakes = append(mistakes, "the upsert inserts the client's "+name+", which does not advance its sequence, so a later insert can fail "+
 				"with UNIQUE: find the row by another unique key with on, or use a UUID")
+		case embeddedParam.Match(s.literal):
+			mistakes = append(mistakes, fmt.Sprintf(
+				"column %s gets the literal text %s, because values are not computed: send the value as an input, or use sql", name, s.literal))
+		case sqlQuoted.Match(s.literal):
+			mistakes = append(mistakes, fmt.Sprintf("column %s gets the literal text %s, with its single quotes: remove them", name, s.literal))
 		case s.param == "uuid" && name != "uuid":
 			mistakes = append(mistakes, "column "+name+" gets $uuid from the client: for a server-generated id, use $new.uuid")
 		}

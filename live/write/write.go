@@ -262,6 +262,9 @@ func (w *Write) Run(ctx context.Context, tx mutation.Tx, c *mutation.Call) (any,
 	if _, batches := tx.(sqltx.Batcher); batches && denied(err) && w.storesTimeAsRole() && !w.hasList() {
 		return nil, nil, sqltx.ErrUnbatched // The node's clock may be to blame: see [Write.readClock].
 	}
+	if isTooLong(err) {
+		return nil, nil, &tooLongError{err, in.given}
+	}
 	if err == nil {
 		err = in.journal.finish(ctx, timed)
 	}

@@ -34,6 +34,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/ratelog"
+	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -305,6 +306,9 @@ func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Cal
 	if m != nil {
 		c.Name, c.Aliases = m.Name, m.Aliases // an alias has the same keys
 		err = ms.Gate.Ask(ctx, &m.guard, "mutation", access.Access{Actor: actor, Channel: m.Name}, access.Mutate)
+		if access.Denied(err) {
+			err = &rejection.Advised{Err: err, Fix: "Sign in as a user whom the guard of this mutation allows, or change that guard."}
+		}
 	}
 	if err != nil {
 		// The actor may have lost the right after the write was done, or the write its name.

@@ -9,6 +9,9 @@ import (
 // exceptions lists the recorded results that were wrong and have been corrected. Each entry needs a
 // comment that says why the released result was wrong. A failing replay prints the entry to add.
 var exceptions = []exception{
+	// The advice for a denied mutation was about channels, objects and queries.
+	{"e2545df/replay/mutations.postgres.txt", 71, ".body.fix", `"Access is denied by default. Declare the channel, object or query with a guard that allows it. For a backend key, check its role."`, `"Sign in as a user whom the guard of this mutation allows, or change that guard."`},
+	{"e2545df/replay/mutations.sqlite.txt", 71, ".body.fix", `"Access is denied by default. Declare the channel, object or query with a guard that allows it. For a backend key, check its role."`, `"Sign in as a user whom the guard of this mutation allows, or change that guard."`},
 	// These messages named Go packages. The reference of errors says that messages may change.
 	{"e2545df/replay/errors.postgres.txt", 19, ".body.detail", `"query: invalid input: query \"tasks\": parameter project is missing"`, `"query \"tasks\": parameter project is missing"`},
 	{"e2545df/replay/errors.postgres.txt", 21, ".body.detail", `"query: invalid input: query \"tasks\": parameter project: row: not a value of the type integer: \"one\""`, `"query \"tasks\": parameter project: not a value of the type integer: \"one\""`},

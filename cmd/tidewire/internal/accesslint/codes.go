@@ -24,6 +24,7 @@ const (
 
 // These codes are risks that may be intended.
 const (
+	CodeSuspect     = "CONDITION_SUSPECT"
 	CodeProbe       = "HIDDEN_DATA_PROBE"
 	CodeReturning   = "RETURNING_UNRESTRICTED"
 	CodeInclude     = "INCLUDE_AMBIGUOUS"

@@ -15,6 +15,7 @@ func (x *examination) access(context.Context) {
 	x.found(accesslint.Wider(x.cfg)...)
 	x.found(accesslint.Mistaken(x.cfg)...)
 	x.found(accesslint.Racing(x.cfg)...)
+	x.found(accesslint.Misspelled(x.cfg)...)
 	x.found(accesslint.Advise(x.cfg)...)
 }
 

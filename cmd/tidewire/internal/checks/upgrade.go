@@ -51,8 +51,8 @@ func (x *examination) changedBehavior(context.Context) {
 		},
 		{
 			secured, "row_security",
-			"an error that a policy raises empties the result with 403, and policies do not see the settings of a pooler's connect_query",
-			"handle TOPIC_FORBIDDEN, and move such settings to ALTER ROLE … SET",
+			"an error that a policy raises empties the result with 403",
+			"handle TOPIC_FORBIDDEN where you expected DATABASE_UNAVAILABLE",
 		},
 		{
 			secured && touches, "documents.touch",

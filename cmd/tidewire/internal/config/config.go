@@ -51,6 +51,7 @@ type Config struct {
 	TrustedProxies []string `koanf:"trusted_proxies" yaml:"trusted_proxies"`
 	Compression    bool     `koanf:"compression" yaml:"compression"`
 	EnvFile        []string `koanf:"env_file" yaml:"env_file"`
+	Import         []string `koanf:"import" yaml:"import,omitempty"` // empty once the files are joined
 	Reload         string   `koanf:"reload" yaml:"reload"`
 	Profiling      bool     `koanf:"profiling" yaml:"profiling"`
 

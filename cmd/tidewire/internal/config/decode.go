@@ -38,38 +38,32 @@ func ReadFile(path string) ([]byte, error) {
 
 // Decode joins all sources of the configuration. Later ones win: the defaults, the file, the
 // environment, and the flags by key.
-func Decode(file []byte, getenv func(string) string, flags map[string]any) (Config, error) {
-	c, err := decode(file, getenv, flags)
+func Decode(file []byte, getenv func(string) string, flags map[string]any, imports ...File) (Config, error) {
+	c, err := decode(file, getenv, flags, imports...)
 	if err != nil && len(file) <= maxConfigBytes {
 		err = explainWhitespace(file, err, func(file []byte) error {
-			_, err := decode(file, getenv, flags)
+			_, err := decode(file, getenv, flags, imports...)
 			return err
 		})
 	}
-	return c, Locate(err, file, getenv, flags)
+	return c, Locate(err, file, getenv, flags, imports...)
 }
 
-func decode(file []byte, getenv func(string) string, flags map[string]any) (Config, error) {
+func decode(file []byte, getenv func(string) string, flags map[string]any, imports ...File) (Config, error) {
 	if len(file) > maxConfigBytes {
 		return Config{}, Errorf("the file has more than %d bytes", maxConfigBytes)
 	}
 	c := Defaults()
 	k := koanf.New(".")
-	settings, err := parse(file, getenv)
+	settings, err := parseChecked(file, getenv)
 	if err != nil {
 		return Config{}, err
 	}
-	if _, err := coerce("", settings, reflect.TypeFor[Config]()); err != nil {
+	if err := addImports(settings, file, imports, getenv); err != nil {
 		return Config{}, err
 	}
 	if err := k.Load(confmap.Provider(settings, ""), nil); err != nil {
 		return Config{}, Errorf("%v", err)
-	}
-	if documents(file) > 1 {
-		return Config{}, Errorf("the file has more than one YAML document: remove the line --- and join them")
-	}
-	if err := checkKeys("", k.Raw(), reflect.TypeFor[Config]()); err != nil {
-		return Config{}, err
 	}
 	env, err := EnvValues(getenv)
 	if err != nil {
@@ -95,11 +89,32 @@ func decode(file []byte, getenv func(string) string, flags map[string]any) (Conf
 	if err := c.rejectUnexpandedSecrets(); err != nil {
 		return Config{}, err
 	}
+	c.Import = nil
 	c.normalize()
 	if err := c.resolveDatabase(getenv); err != nil {
 		return Config{}, err
 	}
 	return c, c.check()
+}
+
+// parseChecked returns the settings of one file, if it has only known keys.
+func parseChecked(file []byte, getenv func(string) string) (map[string]any, error) {
+	settings, err := parse(file, getenv)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := coerce("", settings, reflect.TypeFor[Config]()); err != nil {
+		return nil, err
+	}
+	k := koanf.New(".")
+	if err := k.Load(confmap.Provider(settings, ""), nil); err != nil {
+		return nil, Errorf("%v", err)
+	}
+	if documents(file) > 1 {
+		return nil, Errorf("the file has more than one YAML document: remove the line --- and join them")
+	}
+	settings = k.Raw()
+	return settings, checkKeys("", settings, reflect.TypeFor[Config]())
 }
 
 // documents counts the YAML documents of a file, up to two. The parser of the configuration reads

@@ -21,6 +21,7 @@ var expressions = []string{
 	"mutations.decrement", "mutations.where",
 	"channels.row.write", "objects.row.write", "entities.update_check",
 	"durable_streams.guard", "durable_streams.row.write", "documents.guard", "documents.row.write",
+	"import", // These paths are needed before the environment is known.
 	"auth.jwt.require", "auth.issuers.require",
 }
 

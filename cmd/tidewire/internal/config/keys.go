@@ -133,6 +133,9 @@ func suggestion(path, name string, fields map[string]reflect.Type) string {
 	case "database_env", "database_url":
 		return "; write database: ${NAME}, or set DATABASE_URL or TIDEWIRE_DATABASE"
 	}
+	if ours := otherNames[name]; fields[ours] != nil {
+		return "; did you mean " + JoinKey(path, ours) + "?"
+	}
 	best, least := "", 3
 	for _, field := range sortedKeys(fields) {
 		if d := distance(name, field); d < least {

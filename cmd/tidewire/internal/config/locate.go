@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -19,9 +20,9 @@ import (
 // as in: queries[2] "board": order: …
 var leadingKey = regexp.MustCompile(`^(?:unknown key |')?([\w.\[\]-]+)(?: "[^"]*": (\w+))?`)
 
-// Locate adds to a configuration error the line of the key that it starts with, unless the
-// environment or a flag overrides that key. It returns other errors unchanged.
-func Locate(err error, file []byte, getenv func(string) string, flags map[string]any) error {
+// Locate adds to a configuration error the place of the key that it starts with, and advice, unless
+// the environment or a flag overrides that key. It returns other errors unchanged.
+func Locate(err error, file []byte, getenv func(string) string, flags map[string]any, imports ...File) error {
 	switch e := err.(type) {
 	case interface{ Unwrap() []error }:
 		parts := slices.Clone(e.Unwrap())
@@ -29,38 +30,97 @@ func Locate(err error, file []byte, getenv func(string) string, flags map[string
 			return err
 		}
 		for i, part := range parts {
-			parts[i] = Locate(part, file, getenv, flags)
+			parts[i] = Locate(part, file, getenv, flags, imports...)
 		}
 		return errors.Join(parts...)
 	case *wire.Error:
 		m := leadingKey.FindStringSubmatch(e.Message)
-		var doc yaml.Node
-		if e.Code != wire.CodeConfigInvalid || m == nil || getenv(EnvName(m[1])) != "" || flags[m[1]] != nil ||
-			yaml.Unmarshal(file, &doc) != nil || len(doc.Content) == 0 {
+		if e.Code != wire.CodeConfigInvalid || m == nil || getenv(EnvName(m[1])) != "" || flags[m[1]] != nil {
 			return err
 		}
 		path := strings.FieldsFunc(m[1]+"."+m[2], func(r rune) bool { return strings.ContainsRune(".[]", r) })
-		if line := lineOf(doc.Content[0], path); line > 0 {
-			return &wire.Error{Code: e.Code, Message: fmt.Sprintf("%s (line %d)", e.Message, line), Err: e.Err}
+		at := placeOf(path, file, imports)
+		if at.line == 0 {
+			return err
 		}
+		message := withAdvice(e.Message, at)
+		if at.file != "" { // The position in a list is that within the file.
+			message = strings.Replace(message, "["+path[1]+"]", fmt.Sprintf("[%d]", at.index), 1)
+		}
+		return &wire.Error{Code: e.Code, Message: fmt.Sprintf("%s (%s)", message, at), Err: e.Err}
 	}
 	return err
 }
 
-// lineOf returns the line of the deepest part of a path that the file has, or 0.
-func lineOf(n *yaml.Node, path []string) int {
+// place is where the deepest part of a path is written that the files have.
+type place struct {
+	file     string // empty for the main file
+	index    int    // of the declaration in its list within an imported file
+	line     int    // zero if no part is written
+	key      string
+	value    *yaml.Node
+	inBraces bool
+}
+
+func (p place) String() string {
+	if p.file == "" {
+		return fmt.Sprint("line ", p.line)
+	}
+	return p.inFull()
+}
+
+func (p place) inFull() string {
+	return fmt.Sprintf("line %d of %s", p.line, cmp.Or(p.file, "the main file"))
+}
+
+// placeOf takes a path in the joined configuration.
+func placeOf(path []string, main []byte, imports []File) place {
+	if imports == nil || len(path) < 2 || !slices.Contains(importable, path[0]) {
+		return place{}.within(rootOf(main), path)
+	}
+	index, _ := strconv.Atoi(path[1]) // A position follows the name of a list.
+	for _, f := range slices.Concat([]File{{Data: main}}, imports) {
+		root := rootOf(f.Data)
+		var settings map[string]any
+		_ = root.Decode(&settings) // A malformed file has an error of its own.
+		items, _ := settings[path[0]].([]any)
+		if index < len(items) {
+			return place{file: f.Path, index: index}.within(root, slices.Concat(path[:1], []string{strconv.Itoa(index)}, path[2:]))
+		}
+		index -= len(items)
+	}
+	return place{}
+}
+
+// rootOf returns an empty node for a file that is empty or malformed.
+func rootOf(data []byte) *yaml.Node {
+	var doc yaml.Node
+	if yaml.Unmarshal(data, &doc) != nil || len(doc.Content) == 0 {
+		return &yaml.Node{}
+	}
+	return doc.Content[0]
+}
+
+// within follows a path from a node, as far as that has it.
+func (p place) within(n *yaml.Node, path []string) place {
 	if len(path) == 0 {
-		return 0
+		return p
 	}
 	for i, child := range n.Content {
 		switch {
 		case n.Kind == yaml.SequenceNode && strconv.Itoa(i) == path[0]:
-			return max(child.Line, lineOf(child, path[1:]))
+			p.value = child
 		case n.Kind == yaml.MappingNode && i%2 == 0 && child.Value == path[0]:
-			return max(child.Line, lineOf(n.Content[i+1], path[1:]))
+			p.value = n.Content[i+1]
+		default:
+			continue
 		}
+		p.line = child.Line
+		p.key = path[0]
+		p.inBraces = n.Style&yaml.FlowStyle != 0
+		return p.within(p.value, path[1:])
 	}
-	return 0
+	return p
 }
 
 var reportedLine = regexp.MustCompile(`^yaml: (line \d+: )?`)
@@ -73,9 +133,6 @@ func relocate(file []byte, err error) error {
 		again := yaml.Unmarshal(bytes.Join(lines[:i+1], nil), new(yaml.Node))
 		return again != nil && again.Error() == err.Error()
 	})
-	hint := ""
-	if bytes.Contains(lines[i], []byte(`: "`)) || bytes.Contains(lines[i], []byte(`: '`)) {
-		hint = `; a value that starts with a quote must be quoted as a whole, as in '"createdAt" DESC'`
-	}
+	hint := syntaxAdvice(lines[:i+1], err.Error())
 	return fmt.Errorf("line %d: %s%s", i+1, reportedLine.ReplaceAllString(err.Error(), ""), hint)
 }

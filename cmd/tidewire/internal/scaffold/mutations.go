@@ -138,6 +138,7 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 		mayUpdate := !e.hasPolicies() || slices.Contains(access.Update.Columns, c.Name)
 		switch {
 		case c.Computed:
+		case strings.Contains(c.Type.Name, "tsvector"): // A trigger or the application keeps a search index.
 		case c.Name == chat.column && chat.human != "":
 			insert.set(c.Name, chat.human)
 		case c.Name == owner, c.Default == "auth.uid()": // that default is NULL unless the write runs as the user

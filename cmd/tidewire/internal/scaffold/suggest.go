@@ -143,6 +143,9 @@ func (p *Plan) memberRules(t *survey.Table, user string) (rules []string) {
 // memberRule returns "" if the membership has a status whose values only the application knows.
 func (p *Plan) memberRule(m membership, user string) string {
 	where := survey.Quote(m.user) + " = " + user
+	if groups := p.groupRules(m, user); groups != nil {
+		where = "(" + where + " OR " + strings.Join(groups, " OR ") + ")"
+	}
 	for _, c := range m.table.Def.Columns {
 		name, set, unset := snake(c.Name), " IS TRUE", " IS NOT TRUE"
 		if strings.HasSuffix(name, "_at") {
@@ -160,6 +163,33 @@ func (p *Plan) memberRule(m membership, user string) string {
 	from := p.tableSQL(m.table)
 	return fmt.Sprintf("%s IN (SELECT %s FROM %s WHERE %s)", survey.Quote(m.group.Targets[0]), survey.Quote(m.group.Columns[0]), from, where)
 }
+
+// groupRules returns the tests for a membership that names a group in place of a user. Groups
+// within groups are not followed.
+func (p *Plan) groupRules(m membership, user string) (rules []string) {
+	if nullTests(m.table, survey.ForeignKey{Columns: []string{m.user}}) == "" || isGroup(m.group) || p.shapes[m.table.Name].person {
+		return nil
+	}
+	for _, k := range p.shapes[m.table.Name].parents {
+		if !isGroup(k) || len(k.Columns) != 1 || nullTests(m.table, k) == "" {
+			continue
+		}
+		for _, inGroup := range p.members[k.Name] {
+			if inGroup.table.Def == nil || inGroup.table == m.table || !slices.Equal(inGroup.group.Targets, k.Targets) {
+				continue
+			}
+			inGroup.group.Targets = k.Columns // The rule is about this column, and not the group's key.
+			if rule := p.memberRule(inGroup, user); rule != "" {
+				rules = append(rules, survey.Quote(m.user)+" IS NULL AND "+rule)
+			}
+		}
+	}
+	return rules
+}
+
+var groupTable = regexp.MustCompile(`(^|_)(group|team)$`)
+
+func isGroup(k survey.ForeignKey) bool { return groupTable.MatchString(singular(snake(k.Table))) }
 
 // writeRule checks the references that clients can set. It repeats the test of the owner, so
 // that showing a row to more users does not let them change it.

@@ -12,6 +12,8 @@ type DisposesLater = SymbolConstructor extends { readonly asyncDispose: infer Ke
   : unknown
 
 // Tools that keep both directions of a migration name the reverse one so.
+// pg_dump wraps its output in these commands of psql, which are not SQL.
+const DUMP_GUARD = /^\\(?:un)?restrict \w+$/gm
 const DOWN_MIGRATION = /(^|[\\/._-])down\.sql$/
 
 async function filesOf(path: string): Promise<string[]> {
@@ -28,7 +30,7 @@ async function runSetup(server: ServerProcess, step: SetupStep, databaseUrl: str
     return
   }
   for (const file of await filesOf(step)) {
-    const sql = (await readFile(file, 'utf8')).replace(/^\uFEFF/, '')
+    const sql = (await readFile(file, 'utf8')).replace(/^\uFEFF/, '').replace(DUMP_GUARD, '')
     await server._request({ op: 'sql', sql }).catch(({ message }: Error) => {
       throw new Error(`setup: ${file}: ${message}`)
     })
