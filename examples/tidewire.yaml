@@ -106,6 +106,7 @@ documents: []
 #    updates: page_updates
 #    touch: edited_at
 #    max_bytes: 8MiB
+#    min_editor_version: 0     # raise it when the editor gets a new kind of content
 #    # columns: {part: part}   # with page.{id}.{part}: a document for each value of this column
 #    # seed: app               # asks the backend for the first content
 #    # webhooks: [changed]     # needs two more columns, which tidewire doctor prints

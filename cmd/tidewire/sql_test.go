@@ -40,7 +40,7 @@ func wantParts(t *testing.T, text string, err error, parts ...string) {
 func TestSQLSetsAndAggregatesInYAML(t *testing.T) {
 	onBothDatabases(t, reportsDDL, func(t *testing.T, config string, _ func(string)) {
 		out, _, err := tw(t, nil, "types", "--local", "-c", writeConfig(t, config+reports))
-		wantParts(t, out, err, "readonly project_id: number | null\n  readonly open: number\n", "LoadRow>('load')\n", "<{ title: string }, NamedRow>('named')\n", "readonly n: number | null")
+		wantParts(t, out, err, "readonly project_id: number | null\n  readonly open: number\n", "LoadRow>('load', { fingerprint", "<{ title: string }, NamedRow>('named', { fingerprint", "readonly n: number | null")
 		s := serve(t, config+reports, nil)
 		applyMutation(t, s, "add", "1", `{"id":"d","project":1}`)
 		if code, body := tryMutation(t, s, "add", "2", `{"id":"e","project":2}`); code != 403 {
