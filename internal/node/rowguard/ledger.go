@@ -56,6 +56,8 @@ type ledger struct {
 	audiences map[string]rowcheck.Audience // by entity
 	outdated  bool                         // the audiences may not fit the rules
 	position  feed.Position
+	resetTo   feed.Position // where the feed last began
+	lastReset time.Time
 	lastGap   time.Time // when the feed last left changes out
 	backlogs  map[rowID]*backlog
 	queued    int

@@ -16,6 +16,8 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.position = at
+	l.resetTo = at
+	l.lastReset = time.Now()
 	l.noteGapLocked()
 }
 

@@ -16,10 +16,6 @@ import (
 	"github.com/tidewire/tidewire/stream"
 )
 
-// positionLife is how long the position of a record counts. It covers the lag between the feeds of
-// two nodes, and ends because positions begin anew when a database is restored.
-const positionLife = time.Hour
-
 // settling says what [ledger.settle] does beside applying the backlog.
 type settling uint8
 
@@ -196,20 +192,28 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	} else if needed, err := r.needsRecord(ctx); !needed {
 		return o, err
 	}
-	var applied feed.Position
-	if time.Since(stored.Time) < positionLife {
-		applied = feed.Position(o.Position)
-	}
+	applied := r.validPosition(feed.Position(o.Position), stored.Time)
 	if err := r.revise(ctx, &o, applied); err != nil {
 		return o, err
 	}
-	if bytes.Equal(o.encode(), stored.Data) {
+	if bytes.Equal(o.encode(), stored.Data) && applied == feed.Position(o.Position) {
 		return o, nil
 	}
 	o.Position = []byte(max(applied, r.upTo))
 	opts := stream.AppendOptions{Expect: &page.Head.Position, Retain: stream.Retention{Count: 1}, Lasting: true}
 	_, err = store.Append(ctx, r.id.logName(), o.encode(), opts)
 	return o, err
+}
+
+// validPosition returns the position of a record, or none if the feed has begun before it since the
+// record was written. The database was then restored or replaced, and uses such positions again.
+func (l *ledger) validPosition(p feed.Position, written time.Time) feed.Position {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if written.Before(l.lastReset) && p > l.resetTo {
+		return ""
+	}
+	return p
 }
 
 // needsRecord decides about a row that has none. Its data may be older than its row guard, so a

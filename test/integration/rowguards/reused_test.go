@@ -91,10 +91,13 @@ func TestBackendDeletesOrHandsOverTheDataOfADeletedRow(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		opts := tidewire.Options{Streams: stream.NewMemory(stream.MemoryOptions{})}
 		first := startRetaining(t, db, inOrg, opts)
+		peer := startRetaining(t, db, inOrg, opts)
 		first.keepSecrets()
 		db.Exec(deleteSeven)
 		first.catchUp()
+		peer.catchUp()
 		db.Exec(foreignSeven)
+		peer.wantBoth("eve/other", "deleted row")
 		first.wantBoth("eve/other", "deleted row")
 
 		later := startRetaining(t, db, inOrg, opts) // Its feed has had none of this.
@@ -117,6 +120,21 @@ func TestBackendDeletesOrHandsOverTheDataOfADeletedRow(t *testing.T) {
 		later.mustRequest("POST", adopt, "")
 		first.wantRead("eve/other", runPath, "secret")
 	})
+}
+
+func TestRowsOfARestoredDatabaseGetTheirData(t *testing.T) {
+	t.Parallel()
+	db, opts := openSQLite(t), tidewire.Options{Streams: stream.NewMemory(stream.MemoryOptions{})}
+	t.Run("before the restore", func(t *testing.T) {
+		n := startRetaining(t, db, inOrg, opts)
+		n.keepSecrets()
+		db.Exec(deleteSeven)
+		n.catchUp()
+		if status, text := n.request("POST", "/v1/row-guards/object/project.7/adopt", backendKey, ""); !strings.Contains(text, "RECORD_GONE") {
+			t.Errorf("a deleted row adopts: %d %s", status, text)
+		}
+	})
+	startRetaining(t, openSQLite(t), inOrg, opts).wantBoth("ann/acme", "secret")
 }
 
 func TestDataMayPrecedeItsRow(t *testing.T) {
