@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/coder/websocket"
 )
@@ -28,7 +29,8 @@ type documentAccess struct {
 // openDocument asks a server for a document as a provider does, and leaves before it syncs. The
 // test process cannot do so itself, because Node 20 has no WebSocket.
 func openDocument(ctx context.Context, url, name, token string) (documentAccess, error) {
-	conn, _, err := websocket.Dial(ctx, url+"/v1/hocuspocus", nil)
+	// Only the rules decide here, so the probe passes for the newest editor.
+	conn, _, err := websocket.Dial(ctx, fmt.Sprintf("%s/v1/hocuspocus?editor_version=%d", url, math.MaxInt32), nil)
 	if err != nil {
 		return documentAccess{}, err
 	}

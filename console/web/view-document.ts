@@ -47,7 +47,9 @@ export function viewDocument({ declaration, typed, body, token, key, signal }: V
   }
   poll(showSize, signal)
 
-  const socket = new WebSocket(new URL('v1/hocuspocus', location.href).href.replace(/^http/, 'ws'))
+  // This view never edits, so it passes for the newest editor.
+  const url = new URL(`v1/hocuspocus?editor_version=${2 ** 31 - 1}`, location.href)
+  const socket = new WebSocket(url.href.replace(/^http/, 'ws'))
   socket.binaryType = 'arraybuffer'
   signal.addEventListener('abort', () => socket.close())
   const onOpen = () => socket.send(new Uint8Array([...encode(name), TYPE_AUTH, AUTH_TOKEN, ...encode(token)]))

@@ -234,6 +234,8 @@ async function leaveAndReturn(ann: Page, bob: Page): Promise<void> {
   await bob.locator('.tiptap > p').first().click()
   await bob.keyboard.press('End')
   await bob.keyboard.type(' A date.')
+  await bob.getByText('Some edits are only on this device.').waitFor()
+  await lookAt(bob, 'unsaved', [DESKTOP])
   await storedOnDevice(bob)
   await bob.goto('about:blank')
   expect(await ann.locator('.tiptap').innerText()).not.toContain('A date.')
