@@ -48,6 +48,9 @@ const tutorial = "docs/guides/tutorial.md"
 // recipes has one application in all its blocks, which js/e2e/recipes.test.ts runs.
 const recipes = "docs/guides/recipes.md"
 
+// schemaChanges has the steps of one application, which js/e2e/guide-schema-changes.test.ts takes.
+const schemaChanges = "docs/guides/schema-changes.md"
+
 // example is a block of code in the documentation.
 type example struct{ page, language, text string }
 
@@ -87,7 +90,7 @@ func examples(t *testing.T) (found []example) {
 func in(t *testing.T, languages string) (some []example) {
 	t.Helper()
 	for _, e := range examples(t) {
-		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.language != "" && strings.Contains(languages, e.language) {
+		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.language != "" && strings.Contains(languages, e.language) {
 			some = append(some, e)
 		}
 	}
@@ -110,7 +113,7 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 	for _, e := range examples(t) {
 		_, skipped := notRun[e.String()]
 		known := strings.Contains("go yaml sh sql ts tsx vue svelte "+frameworks, e.language) && e.language != ""
-		if !skipped && !known {
+		if !skipped && !known && e.page != schemaChanges {
 			t.Errorf("no test runs %s", e)
 		}
 		delete(left, e.String())

@@ -32,6 +32,7 @@ const PROGRAMS = [
       'documents-*',
       'durable-chat',
       'guide-rules',
+      'guide-schema-changes',
       'predictions',
       'quickstart',
       'recipes',
