@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+	"github.com/ncruces/go-sqlite3/ext/fts5"
 )
 
 const busyTimeout = 30 * time.Second
@@ -45,7 +46,7 @@ func (db *SQLite) Run(ctx context.Context, sql string, params []any) (rows []Row
 	}
 	defer func() { err = errors.Join(err, conn.Close()) }()
 	conn.SetInterrupt(ctx)
-	if err := errors.Join(conn.BusyTimeout(busyTimeout), conn.Exec("PRAGMA synchronous = OFF")); err != nil {
+	if err := errors.Join(fts5.Register(conn), conn.BusyTimeout(busyTimeout), conn.Exec("PRAGMA synchronous = OFF")); err != nil {
 		return nil, err
 	}
 	for sql != "" {
