@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/spare"
+	"github.com/tidewire/tidewire/live"
 )
 
 // maxSpareWait bounds the wait for spare subscriptions to end. One may be behind a slow guard.
@@ -51,6 +52,20 @@ func (sp *spares) Make(ctx context.Context, freed uint64, most int) bool {
 
 // SetSpare implements [spare.Subscription].
 func (s *subscription) SetSpare(end spare.End) {
+	if end != nil {
+		s.giveWay.Store(&end)
+	}
 	s.spare.Store(end != nil)
 	s.queries.spares.all.Set(nil, s, end)
+}
+
+// displaceSpareOf ends the client's spare subscription to an entry, which it may hold only once. A
+// client cannot tell that two inputs, such as a missing member and null, select the same entry.
+func (s *subscription) displaceSpareOf(e *live.Entry) {
+	for _, other := range s.lists.all() {
+		if other != s && other.spare.Load() && other.held() == e {
+			end := *other.giveWay.Load()
+			end()
+		}
+	}
 }

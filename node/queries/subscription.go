@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/db/livehooks"
+	"github.com/tidewire/tidewire/internal/node/spare"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/source"
@@ -33,6 +34,7 @@ type subscription struct {
 	orderSum bool // likewise
 	together bool // likewise
 	spare    atomic.Bool
+	giveWay  atomic.Pointer[spare.End] // ends it, if it is still spare
 
 	actor json.RawMessage // the attributes under which the entry was read
 	since *wire.Since     // what the client has, until the first answer
@@ -221,6 +223,9 @@ func (s *subscription) read() {
 
 // enter makes the subscription live with an entry that was read.
 func (s *subscription) enter(e *live.Entry, err error) {
+	if err == nil {
+		s.displaceSpareOf(e)
+	}
 	switch {
 	case err != nil && s.readAsSpare && !s.spare.Load() && !s.ended: // It may displace others now.
 		s.read()

@@ -81,6 +81,21 @@ func TestTheOldestSpareSubscriptionOfAConnectionGivesWay(t *testing.T) {
 	}
 }
 
+func TestASpareSubscriptionGivesWayToTheSameQuery(t *testing.T) {
+	t.Parallel()
+	p := openRawPage(t, startWithLimits(t, tidewire.Limits{}).URL, "ann")
+	p.askForTotal(1, true)
+	p.want("subscribed", "snapshot")
+	p.send(`{"type":"subscribe","sid":"again","query":"total","input":{"least":"%d"}}`, 1) // another spelling
+	sids := map[string]string{}
+	for _, f := range p.want(anyFrame, anyFrame, anyFrame) {
+		sids[f.Type] = f.SID
+	}
+	if sids["unsubscribed"] != "1" || sids["subscribed"] != "again" {
+		t.Errorf("%v", sids)
+	}
+}
+
 func TestNoOpeningIsRefusedWhileASpareSubscriptionExists(t *testing.T) {
 	t.Parallel()
 	const most = 20
