@@ -117,7 +117,7 @@ interface Source<S> extends Pick<View<S>, 'subscribe' | '_tell'> {
 function createViews<S extends Standing>(none: S, key: keyof S) {
   const views = new WeakMap<object, readonly [way: unknown, view: View<S>]>()
   let first: object | undefined
-  let previous: readonly [items: readonly unknown[] | undefined, person: object] | undefined
+  let previous: readonly [items: readonly unknown[] | undefined, person: object, source: object] | undefined
 
   return <T extends object>(client: LinkedClient, one: T | Off, way: unknown, open: (one: T, first: boolean) => Source<S>): View<S> => {
     const [before, known] = views.get(one || client) ?? []
@@ -130,14 +130,20 @@ function createViews<S extends Standing>(none: S, key: keyof S) {
     function show(next: S): S {
       const { _person, _stopped } = client._link._connection
       // A component that has just been made is about to follow; on a server too.
-      const status = one && (next === none || (next.status === 'idle' && !_stopped)) ? 'loading' : next.status
+      let status = one && (next === none || (next.status === 'idle' && !_stopped)) ? 'loading' : next.status
       let items = next[key] as readonly unknown[] | undefined
       let begun: object | undefined
-      if (status !== 'loading') previous = [items, _person]
+      const isProvisional = 'provisional' in next
+      if (isProvisional && items?.length && status === 'loading') status = 'stale'
+      if (status !== 'loading' || isProvisional) previous = [items, _person, source]
       else if (items?.length === 0) {
         // Nobody sees what was another user's.
-        if (source._keep && previous?.[1] === _person) items = previous[0]
-        else if (source._begin && belongsTo(source._begin[0], _person)) {
+        if (source._keep && previous?.[1] === _person) {
+          // Rows that this very input has lost were taken back.
+          if (previous[2] === source) previous = [items, _person, source]
+          items = previous[0]
+          if (client._link._local?._instant && items?.length) begun = { previous: true }
+        } else if (source._begin && belongsTo(source._begin[0], _person)) {
           items = source._begin[1]
           begun = source._begin[2]
         }
@@ -171,6 +177,8 @@ export function messagesHook(): Hook<[Ref<ChannelRef>, MessagesHookOptions?], Me
   }
 }
 
+const LOADING: QueryState<never> = { status: 'loading', rows: [] }
+
 export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], QueryState<never>> {
   const views = createViews<QueryState<never>>({ status: 'idle', rows: [] }, 'rows')
   return (query, { keepPrevious, initial, live = true, client } = {}) => {
@@ -180,7 +188,10 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
       const { getSnapshot, subscribe } = shared
       let read: QueryState<unknown> | undefined // once, when it is not live
       return {
-        getSnapshot: () => read ?? getSnapshot(),
+        getSnapshot() {
+          const state = read ?? getSnapshot()
+          return !live && state.provisional && from._link._local?._instant ? LOADING : state
+        },
         subscribe(run) {
           // Then only what has changed since is sent.
           if (first) from.query(query as string, { initial })

@@ -203,7 +203,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       return core._channel(typeof ref === 'string' ? ref : ref.channel) as never
     },
     query(ref, { initial } = {}) {
-      const { query, input = {}, shape, fingerprint }: QueryRef<unknown> = typeof ref === 'string' ? { query: ref } : ref
+      const { query, input = {}, shape, fingerprint, template }: QueryRef<unknown> = typeof ref === 'string' ? { query: ref } : ref
       let text = '{}'
       let invalid: TidewireError | undefined
       try {
@@ -216,7 +216,9 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       const one = core._shared(key, () => createSharedQuery(link, hub, query, JSON.parse(key)[1], invalid))
       one._declared ??= shape
       one._fingerprint ??= fingerprint
+      if (template !== undefined) one._template = template
       if (initial && belongsTo(initial, connection._person)) one._begin(initial)
+      link._local?._opening(one)
       return one as never
     },
     read: (query, { signal } = {}) =>

@@ -58,7 +58,7 @@ export function paginate<Row = AnyRow>(
   query: QueryRef<Row> | string,
   { around, initial }: PaginateOptions = {},
 ): PagedQuery<Row> {
-  const { _connection } = (client as LinkedClient)._link
+  const { _connection, _local } = (client as LinkedClient)._link
   const first = client.query(query, { initial: around ? undefined : initial }) as unknown as SharedQuery
   const subscriptions = new Map<SharedQuery, () => void>()
   let shown: SharedQuery | undefined // none until a window around a row has arrived
@@ -83,18 +83,23 @@ export function paginate<Row = AnyRow>(
   }
 
   function view(of: SharedQuery) {
-    const { rows } = of.getSnapshot()
+    const { rows, provisional } = of.getSnapshot()
     const size = sizeOf(of)
     const at = positionOf(of)
     // An optimistic delete does not end the list.
     const sent = viewOf(of._list?._rows ?? [], size, at)
     const now = viewOf(rows, size, at)
-    return { rows: now.rows, hasMore: now.hasMore || sent.hasMore, hasPrevious: now.hasPrevious || sent.hasPrevious }
+    const mayLack = !!provisional && !!_local?._instant
+    return {
+      rows: now.rows,
+      hasMore: now.hasMore || sent.hasMore || mayLack,
+      hasPrevious: now.hasPrevious || sent.hasPrevious,
+    }
   }
 
   const load = (reverse: boolean) => () => {
     const page = shown?._shape?.page
-    if (next || !shown || !page || !view(shown)[reverse ? 'hasPrevious' : 'hasMore']) return
+    if (next || !shown?._list || !page || !view(shown)[reverse ? 'hasPrevious' : 'hasMore']) return
     failure = undefined
     request('step', step(shown, reverse, most ?? page.max))
     update()

@@ -160,8 +160,8 @@ type Maker = ReturnType<typeof createMaker>
 // One for each hook: a page has only those that it uses.
 export const useConnection = (hook: Maker) => hook(connectionHook, [...STANDING, 'user', 'attempt', 'updateAvailable', 'tabs', 'session', 'connection', 'transport', 'limits', 'data'])
 export const useMessages = (hook: Maker) => hook(messagesHook, [...STANDING, 'messages', 'hasMore', 'truncated'], ['send', 'retry', 'discard', 'more'])
-export const useLiveQuery = (hook: Maker) => hook(rowsHook, [...STANDING, 'rows', 'provisional'])
-export const usePagedQuery = (hook: Maker) => hook(pagesHook, [...STANDING, 'rows', 'provisional', 'hasMore', 'hasPrevious', 'loadingMore'], ['loadMore', 'loadPrevious', 'jumpToStart', 'jumpToEnd', 'jumpTo'])
+export const useLiveQuery = (hook: Maker) => hook(rowsHook, [...STANDING, 'rows', 'provisional', 'unknown', 'previous'])
+export const usePagedQuery = (hook: Maker) => hook(pagesHook, [...STANDING, 'rows', 'provisional', 'unknown', 'previous', 'hasMore', 'hasPrevious', 'loadingMore'], ['loadMore', 'loadPrevious', 'jumpToStart', 'jumpToEnd', 'jumpTo'])
 export const usePresence = (hook: Maker) => hook(presenceHook, [...STANDING, 'members', 'total', 'version'], ['setState'])
 export const useEvents = (hook: Maker) => hook(eventsHook, STANDING)
 // The definition is called, not followed.

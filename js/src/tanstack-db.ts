@@ -72,7 +72,7 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
       sync({ begin, write, commit, markReady, markError }) {
         let before = new Map<Key, Row>()
         let ready = false
-        return find(query).subscribe(({ status, rows, error }) => {
+        return find(query).subscribe(({ status, rows, error, provisional }) => {
           const now = new Map(rows.map((row) => [getKey(row), row]))
           begin()
           for (const [key, value] of before) if (!now.has(key)) write({ type: 'delete', value })
@@ -80,7 +80,9 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
           commit()
           before = now
           if (ready) return
-          ready = status === 'live' || status === 'stale'
+          // Without `instant`, the provisional rows of a page that is offline are all that it gets.
+          const isEarly = provisional && (link._local?._instant || (link._connection._connected && globalThis.navigator?.onLine !== false))
+          ready = status === 'live' || (status === 'stale' && !isEarly)
           if (ready) markReady()
           else if (status === 'refused') markError(error)
         })

@@ -172,7 +172,8 @@ export class Device {
     const rows = [...this.rows.values()].filter(matches).slice(0, limit)
     const sum = sumOf(rows)
     if (sum === subscription.sum) return
-    if (!subscription.sum) socket.reply({ type: 'subscribed', sid, qid: sid, shape: shapeOf(subscription.input) })
+    const shape = shapeOf(subscription.input)
+    if (!subscription.sum) socket.reply({ type: 'subscribed', sid, qid: sid, shape, fingerprint: 'served' })
     subscription.sum = sum
     socket.reply({ type: 'snapshot', qid: sid, version: 1, epoch: 'e', key: ['id'], rows, sum })
   }

@@ -170,7 +170,7 @@ export class ManyServer {
     switch (frame.type) {
       case 'hello':
         connection.session = `s-${frame['client']}`
-        this.#say(connection, { type: 'welcome', protocol: 1, connection: 'c', session: connection.session, actor: 'ann', heartbeatMs: 15_000, ...(this.expiresInMs && { expiresInMs: this.expiresInMs }), limits: { channels: this.limit } })
+        this.#say(connection, { type: 'welcome', spare: true, protocol: 1, connection: 'c', session: connection.session, actor: 'ann', heartbeatMs: 15_000, ...(this.expiresInMs && { expiresInMs: this.expiresInMs }), limits: { channels: this.limit } })
         return
       case 'subscribe':
         if (query) this.#follow(connection, frame)

@@ -507,6 +507,25 @@ describe('pages that share a connection', () => {
     expect(world.server.sockets.flatMap((socket) => socket.of('subscribe'))).toHaveLength(1)
   })
 
+  it('a subscription is spare only while no page shows it', async () => {
+    const world = new World()
+    const open = () => world.open('ann', { local: (client) => createLocal(client, { instant: true }, memoryOutbox) }).client.query('board')
+    const marks = async () => {
+      await world.pass(200)
+      return world.server.sockets.flatMap((socket) => socket.of('spare')).map(({ spare }) => spare)
+    }
+    const stops = [open(), open()].map((list) => list.subscribe(() => {}))
+    await world.pass(100)
+    stops.pop()?.()
+    expect(await marks()).toEqual([])
+    stops.pop()?.()
+    expect(await marks()).toEqual([true])
+    const stop = world.open().client.query('board').subscribe(() => {})
+    expect(await marks()).toEqual([true, false])
+    stop()
+    expect(await marks()).toEqual([true, false, true])
+  })
+
   it('a page that does not accept edits gets none, also of those on their way', async () => {
     const world = new World()
     world.server.commit('board', (table) => [table.put(1, 'a', 0)])

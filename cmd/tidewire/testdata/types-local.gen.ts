@@ -32,14 +32,14 @@ export interface IssuesRow {
   readonly title: string
   readonly state: 'open' | 'done'
 }
-export const issues = defineQuery<{ state?: 'open' | 'done' | null }, IssuesRow>('issues', { fingerprint: 'ba76e4163519', shape: {"of":"issue","key":["id"],"columns":["id","number","title","state"],"where":{"engine":"postgresql","columns":{"state":{"type":"enum","labels":["open","done"]}},"where":{"op":"or","args":[{"op":"param is null","param":"state"},{"op":"=","column":"state","param":"state"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"state":null}} })
+export const issues = defineQuery<{ state?: 'open' | 'done' | null }, IssuesRow>('issues', { fingerprint: 'ba76e4163519', shape: {"of":"issue","key":["id"],"columns":["id","number","title","state"],"where":{"engine":"postgresql","columns":{"state":{"type":"enum","labels":["open","done"]}},"where":{"op":"or","args":[{"op":"param is null","param":"state"},{"op":"=","column":"state","param":"state"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"state":null}}, template: {"fingerprint":"5d68e81d20eb","defaults":{"state":null}} })
 
 /** A row of pages. */
 export interface PagesRow {
   readonly id: number | string
   readonly title: string
 }
-export const pages = defineQuery<{ order?: 'newest' | 'oldest'; limit?: number; from?: object; reverse?: boolean }, PagesRow>('pages', { fingerprint: 'a2e0ecf9e599' })
+export const pages = defineQuery<{ order?: 'newest' | 'oldest'; limit?: number; from?: object; reverse?: boolean }, PagesRow>('pages', { fingerprint: 'a2e0ecf9e599', template: {"fingerprint":"d9c11b867852","orders":{"newest":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"oldest":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]}},"shape":{"of":"issue","key":["id"],"columns":["id","title"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":11,"page":{"size":10,"max":160}}} })
 
 /** A row of threads. */
 export interface ThreadsRow {
@@ -47,14 +47,14 @@ export interface ThreadsRow {
   readonly issueId: number | string
   readonly issue: { readonly id: number | string; readonly title: string; readonly all: ReadonlyArray<{ readonly id: string; readonly issueId: number | string }>; readonly replies: number } | null
 }
-export const threads = defineQuery<tw.NoInput, ThreadsRow>('threads', { fingerprint: '2766180fc62d', shape: {"of":"comment","key":["id"],"columns":["id","issueId","issue"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"issue":{"kind":"one","id":"e7b1494271bf","on":{"id":"issueId"},"of":"issue","key":["id"],"columns":["id","title","all","replies"],"where":{"engine":"postgresql","columns":{"id":{"type":"int"},"org":{"type":"int"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.issueId"},{"op":"=","column":"org","param":"actor.o.id"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"include":{"all":{"kind":"many","id":"df8a5b01f0ec","on":{"issueId":"id"},"of":"comment","key":["id"],"columns":["id","issueId"],"where":{"engine":"postgresql","columns":{"issueId":{"type":"int"}},"where":{"op":"=","column":"issueId","param":"parent.id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]}},"replies":{"kind":"count","id":"7a676cac2b6f"}}}}} })
+export const threads = defineQuery<tw.NoInput, ThreadsRow>('threads', { fingerprint: '2766180fc62d', shape: {"of":"comment","key":["id"],"columns":["id","issueId","issue"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"issue":{"kind":"one","id":"e7b1494271bf","on":{"id":"issueId"},"of":"issue","key":["id"],"columns":["id","title","all","replies"],"where":{"engine":"postgresql","columns":{"id":{"type":"int"},"org":{"type":"int"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.issueId"},{"op":"=","column":"org","param":"actor.o.id"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"include":{"all":{"kind":"many","id":"df8a5b01f0ec","on":{"issueId":"id"},"of":"comment","key":["id"],"columns":["id","issueId"],"where":{"engine":"postgresql","columns":{"issueId":{"type":"int"}},"where":{"op":"=","column":"issueId","param":"parent.id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]}},"replies":{"kind":"count","id":"7a676cac2b6f"}}}}}, template: {"fingerprint":"4db58eff8027"} })
 
 /** A row of commentRecord. */
 export interface CommentRecordRow {
   readonly id: string
   readonly issueId: number | string
 }
-export const commentRecord = defineQuery<tw.NoInput, CommentRecordRow>('commentRecord', { fingerprint: '480a172f9c10' })
+export const commentRecord = defineQuery<tw.NoInput, CommentRecordRow>('commentRecord', { fingerprint: '480a172f9c10', template: {"fingerprint":"0aeb6f2a2ac5","shape":{"of":"comment","key":["id"],"columns":["id","issueId"],"where":{"engine":"postgresql","columns":{"issueId":{"type":"int"}},"where":{"op":"=","column":"issueId","param":"actor.issue"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]}}} })
 
 export const addIssue = defineMutation<{ title: string; id?: string }, { readonly id: number; readonly number: number; readonly title: string; readonly state: 'open' | 'done' }, Entities>('addIssue', { write: { of: 'issue', key: ['id'], insert: { org: '$actor.o.id', title: '$title' }, defaults: { state: 'open' } }, fingerprint: '414f0d25955d' })
 

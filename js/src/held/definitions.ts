@@ -1,4 +1,5 @@
 import type { RecordId, RecordRef } from '../write/tx.js'
+import type { Order } from '../match/index.js'
 import type { Shape } from '../socket/frames.js'
 
 /** What a channel carries. A member left out is `unknown`. */
@@ -41,12 +42,25 @@ export type QueryInput = Readonly<Record<string, unknown>>
 /** A row whose columns are not known to the type checker. */
 export type AnyRow = Readonly<Record<string, unknown>>
 
+/** What a client needs to work out the shape of a query for any input. */
+interface Template {
+  /** That of the server's definition. If the server sends another, the template is not used. */
+  readonly fingerprint: string
+  /** The optional inputs. */
+  readonly defaults?: QueryInput
+  readonly orders?: Readonly<Record<string, Order>>
+  /** Default: the `shape` of the query. */
+  readonly shape?: Omit<Shape, 'params'>
+}
+
 /** A live query with an input, and the type of its rows. It is plain data. */
 export interface QueryRef<Row = AnyRow> {
   readonly query: string
   readonly input?: QueryInput | undefined
   /** The query's condition and order, with which `tidewire/local` answers it offline. */
   readonly shape?: Shape
+  /** `tidewire types --local` writes it for `instant`. Null: only the server may answer. */
+  readonly template?: Template | null
   /** Names the row type. A stored result with another fingerprint, or none, is not shown. */
   readonly fingerprint?: string
   /** Only for the type checker. */
@@ -80,7 +94,7 @@ export function defineChannel<const Pattern extends string>(pattern: Pattern): C
  * client.query(board({ list: 7 }))
  * ```
  */
-export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, options?: Pick<QueryRef, 'shape' | 'fingerprint'>): QueryDefinition<Input, Row> {
+export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, options?: Pick<QueryRef, 'shape' | 'fingerprint' | 'template'>): QueryDefinition<Input, Row> {
   return ((input?: QueryInput) => ({ query, input, ...options })) as never
 }
 

@@ -1,10 +1,12 @@
 import type { LinkedClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
-import { digest, type List, WITHDRAWN } from '../query/list.js'
+import { CORRECTED, digest, type List, WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
 import { stringify } from './disk.js'
+import type { Keeper } from './keeper.js'
 import { addNews, type News } from './news.js'
-import { type CachedList, correctedList } from './stored-list.js'
+import { sameRows } from './record-set.js'
+import { type CachedList, correctedList, listKey } from './stored-list.js'
 import type { StoredLists } from './stored-lists.js'
 
 // As much text as a page leaves for the next one to begin with. It is read and written while the
@@ -14,6 +16,8 @@ const MAX_LEFT = 500_000
 const MAX_LEFT_NEWS = 10_000
 /** How many restored results are refreshed without a listener. */
 const MAX_REFRESHED = 16
+/** How many results a page with `instant` restores before it opens them. */
+const MAX_RESTORED = 64
 
 /** Of a paginated query, only the first window is stored. */
 const isLaterWindow = ({ _shape, _input }: SharedQuery) => _shape?.page && 'reverse' in (_input as object)
@@ -22,9 +26,10 @@ const isLaterWindow = ({ _shape, _input }: SharedQuery) => _shape?.page && 'reve
  * Shows lists as the user saw them last, until the server answers, and keeps what the page has. The
  * server is told what the page begins with: it sends the difference, or all if that is none. `left`
  * is what the page before has left, by name: it is there at once, and the storage takes a while.
- * With `only`, queries of other names are not kept.
+ * With `only`, queries of other names are not kept. With a `keeper`, the device has exactly the
+ * results of the tab that wrote last, and a new page restores them all.
  */
-export function createCache(client: LinkedClient, lists: StoredLists, left: Map<string, CachedList>, only: readonly string[] | undefined, identity?: string) {
+export function createCache(client: LinkedClient, lists: StoredLists, left: Map<string, CachedList>, only: readonly string[] | undefined, identity?: string, keeper?: Keeper) {
   const asked = new WeakSet<object>()
   const kept = new WeakMap<object, List | undefined>()
   const live = new WeakSet<object>()
@@ -32,24 +37,34 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   /** Restored results that the server has not answered yet, the newest last. */
   const unconfirmed = new Set<SharedQuery>()
   const sinceLeft: News = new Map()
+  /** The stored definitions of restored queries that the application has not asked for yet. */
+  const presumed = new WeakMap<SharedQuery, string | undefined>()
+  const defined = new WeakSet<SharedQuery>()
+  /** With a keeper: the names of the results that this page has last asked the device to hold. */
+  let held: readonly string[] | undefined
+  let hasRestoredAll = false
   let closed = false
 
   const nameOf = ({ name, _input }: SharedQuery) => canonical(identity ? [name, _input, identity] : [name, _input])
   const definitionOf = ({ _fingerprint }: SharedQuery) => _fingerprint ?? client._options.build ?? ''
-  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, definition: definitionOf(query) })
+  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, definition: presumed.has(query) ? presumed.get(query) : definitionOf(query) })
   const persisted = () => queriesOf(client).filter((query) => !isLaterWindow(query) && (!only || only.includes(query.name)))
 
   /** Whether the page's code can read a stored result. */
-  const fits = (query: SharedQuery, { definition }: CachedList) => (definition === undefined ? !query._fingerprint : definition === definitionOf(query))
+  const fits = (query: SharedQuery, definition: string | undefined) => (definition === undefined ? !query._fingerprint : definition === definitionOf(query))
 
   function begin(query: SharedQuery, stored: CachedList | undefined, from: 'handover' | 'storage'): void {
-    if (!stored || closed || query._list || !fits(query, stored)) return
+    // Once the kept results are current, no row is shown that the server has not vouched for.
+    if (!stored || closed || query._list || keeper?._phase === 'current') return
+    if (keeper && !defined.has(query)) presumed.set(query, stored.definition)
+    else if (!fits(query, stored.definition)) return
     client._hub._together(() => {
       query._begin(stored, stored.shape)
       // The page that left the handover may not have lived to store it.
       kept.set(query, from === 'storage' ? query._list : undefined)
       if (from === 'storage' && stored.definition !== undefined) newest.add(query._list as List)
-      unconfirmed.add(query)
+      if (!keeper) unconfirmed.add(query)
+      else if (!query._listening) keeper._close(query)
       const [oldest] = unconfirmed
       if (unconfirmed.size > MAX_REFRESHED) unconfirmed.delete(oldest as SharedQuery)
     })
@@ -62,6 +77,37 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
     left.delete(name)
     if (Array.isArray(handed?.rows) && lists._knowsAll) begin(query, correctedList(name, handed, sinceLeft), 'handover')
     else void lists.get(name).then((stored) => begin(query, stored, 'storage'))
+  }
+
+  /** Restores results by name, so that they can answer other queries. */
+  function restoreAll(names: readonly string[]): void {
+    for (const name of closed ? [] : names.slice(0, MAX_RESTORED).reverse()) {
+      const [query, input, owner] = JSON.parse(name) as [string, never, string?]
+      if (owner !== (identity || undefined) || (only && !only.includes(query))) continue
+      const known = queriesOf(client).find((one) => nameOf(one) === name)
+      const shared = known ?? (client.query({ query, input }) as unknown as SharedQuery)
+      if (!known) defined.delete(shared)
+      if (!asked.has(shared)) restore(shared)
+    }
+  }
+
+  /** The results that the device is to hold. One that is not live stays as it is stored. */
+  function holdings(): Map<string, CachedList | undefined> | undefined {
+    if (closed || keeper?._phase !== 'current') return undefined
+    const queries = persisted().filter(({ _list, _withheld }) => _list && !_withheld)
+    return new Map(queries.map((query) => [nameOf(query), query._waiting ? undefined : cached(query, query._list as List)]))
+  }
+
+  /** Deletes the results that the page no longer holds. Returns whether its set has changed. */
+  function prune(): boolean {
+    const names = [...(holdings()?.keys() ?? [])]
+    if (held && sameRows(names, held)) return false
+    const gone = (held ?? [...left.keys()]).filter((name) => !names.includes(name))
+    held = names
+    left.clear()
+    lists._correct(new Map(gone.map((name) => [listKey(name), null])), false)
+    lists._holdOnly(holdings)
+    return true
   }
 
   /** Stored rows may have crashed their view. Only a new result ends that for the next visit. */
@@ -83,7 +129,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   return {
     /** Stores the results that have changed. Returns whether there were any. */
     _store(): boolean {
-      let newer = false
+      let newer = keeper?._phase === 'current' && prune()
       let isUrgent = false
       for (const query of persisted()) {
         const { _list: list, _waiting: waiting } = query
@@ -110,6 +156,13 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
 
     /** Loads the results of new queries. */
     _load(): void {
+      if (keeper?._phase === 'current') return
+      if (keeper && !hasRestoredAll) {
+        hasRestoredAll = true
+        for (const query of persisted()) defined.add(query)
+        restoreAll([...left.keys()])
+        void lists._keys().then((names) => client._hub._together(() => restoreAll(names)))
+      }
       for (const query of persisted()) {
         if (!query._list && !asked.has(query) && /loading|stale/.test(query.getSnapshot().status)) restore(query)
       }
@@ -121,6 +174,15 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
       if (sinceLeft.size > MAX_LEFT_NEWS) left.clear()
       if (left.size) addNews(sinceLeft, news)
       else sinceLeft.clear()
+    },
+
+    _check(query: SharedQuery): void {
+      const isUnfit = presumed.has(query) && !fits(query, presumed.get(query))
+      defined.add(query)
+      presumed.delete(query)
+      if (isUnfit) kept.delete(query)
+      if (!query._list || !query._waiting || !isUnfit) return
+      query._replace({ version: 0, epoch: CORRECTED, key: [], rows: [], sum: '' })
     },
 
     _isNewest: (list: List): boolean => newest.has(list),
@@ -137,7 +199,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
       let room = MAX_LEFT
       for (const query of persisted()) {
         // What a server has rendered may be another user's than the one who is known here.
-        if (!query._list || !kept.has(query) || (query._waiting && !knowsAll)) continue
+        if (!query._list || !kept.has(query) || query._withheld || (query._waiting && !knowsAll)) continue
         const list = correctedList(nameOf(query), cached(query, query._list), unsettled)
         const text = list && stringify([nameOf(query), list])
         if (!text || text.length > room) continue

@@ -99,7 +99,7 @@ export class Corrections {
     if (!list || !shape) return void this.#seen.delete(query)
     if (before?._rows === list._rows) return
     this.#seen.set(query, { _shape: shape, _rows: list._rows })
-    if (!isNeeded) return
+    if (!isNeeded || (before && list._epoch === CORRECTED)) return
     if (!before && query._waiting) {
       // The device has all of this page's news, and perhaps that of other tabs.
       if (this.#persistence._isNewest(list)) addNews(this.#news, changesOf(shape, [], list._rows)._news)

@@ -10,8 +10,10 @@ import {
 } from '../match/index.js'
 import { isTemporary } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
+import { searchFor } from './words.js'
 
 function relax(node: PredicateNode, params: Columns, row: Columns): PredicateNode {
+  if (node.search) return { op: 'const', value: searchFor(node.search, params)(row) }
   const [text, part] = [row[node.column ?? ''], params[node.param ?? '']]
   if (node.op.endsWith('substring') && text !== undefined) {
     const found = String(text).toLowerCase().includes(String(part).toLowerCase())
@@ -50,8 +52,10 @@ export function guessOrder(order: Order | undefined): (a: Columns, b: Columns) =
     order?.keys.map((key) => ({ ...key, _exact: compareRows({ ...order, keys: [key] }), _undecided: false })) ?? []
 
   function compare(key: (typeof keys)[number], a: Columns, b: Columns): number {
-    const [x, y] = [sortValue(key, a), sortValue(key, b)]
+    const x = sortValue(key, a)
+    const y = sortValue(key, b)
     const sign = key.desc ? -1 : 1
+    if (Number.isInteger(x) && Number.isInteger(y)) return sign * ((x as number) - (y as number))
     // Of two new rows, the second was made later.
     if (isUnassigned(y)) return -sign
     if (isUnassigned(x)) return sign

@@ -20,6 +20,8 @@
  * that is refused goes to the failed list, and does not hold up the next.
  */
 import { type Client, theClient } from '../client.js'
+import type { QueryRef } from '../held/definitions.js'
+import type { Unsubscribe } from '../held/dispose.js'
 import type { Observable } from '../held/observable.js'
 import type { LocalOption } from '../link.js'
 import { keyOf, newId, temporary } from '../write/keys.js'
@@ -30,7 +32,7 @@ import type { Columns, RecordRef } from '../write/tx.js'
 import type { Local, LocalOptions, OutboxView, RecordState } from './types.js'
 
 export type { DeclaredStep, DeclaredWrite } from '../write/declared.js'
-export type { FailedItem, LocalOptions, OutboxView, PendingItem, RecordState } from './types.js'
+export type { FailedItem, InstantOptions, LocalOptions, OutboxView, PendingItem, RecordState } from './types.js'
 export type { Before, Columns, Conflict, RecordId, RecordRef, Tx } from '../write/tx.js'
 export type { FailedWrite, OutboxStorage, Write } from './write.js'
 
@@ -50,6 +52,11 @@ export const local = /* @__PURE__ */ Object.assign((options: LocalOptions = {}):
    * It needs the option `markPending`, and the row itself: a copy is never pending.
    */
   isPending,
+  /**
+   * Subscribes to a query without showing it, so that it can answer others. Returns a function that
+   * stops that; with `instant`, the result is then kept like that of any closed query.
+   */
+  preload: (query: QueryRef<unknown>, client?: Client): Unsubscribe => theClient(client).query(query).subscribe(() => {}),
   /** What waits to be sent, and what was refused: of the client given, or of the newest. */
   outbox: (client?: Client): Observable<OutboxView> => localOf(client)._outbox,
   /**

@@ -18,9 +18,10 @@ import { Corrections } from './corrections.js'
 import { Definitions } from './definitions.js'
 import { Dependencies } from './dependencies.js'
 import { type Author, Identity } from './identity.js'
+import { Keeper } from './keeper.js'
 import { Overlay } from './overlay.js'
 import { Persistence } from './persistence.js'
-import { answerProvisionally } from './provisional.js'
+import { ProvisionalAnswers } from './provisional.js'
 import { Queue } from './queue.js'
 import { Records } from './records.js'
 import { Sender } from './sender.js'
@@ -36,6 +37,7 @@ type CreateOutbox = (options: OutboxOptions) => Outbox
 
 /** Connects the parts of `tidewire/local` to each other and to a client. None imports this file. */
 class LocalClient implements Local {
+  readonly _instant: boolean
   readonly _outbox: Local['_outbox']
   readonly _shown: Local['_shown']
   readonly _store: Local['_store']
@@ -53,6 +55,10 @@ class LocalClient implements Local {
   readonly #queue: Queue
   readonly #undo: UndoStack
   readonly #records: Records
+  readonly #keeper: Keeper | undefined
+  readonly #answers: ProvisionalAnswers
+  /** The query that the application is asking for right now. */
+  #opening: SharedQuery | undefined
   #burst = 0
   #dirty = false
   /** `lost` after a connection has ended, `down` once the server was not reached, until it is. */
@@ -67,10 +73,14 @@ class LocalClient implements Local {
       this.#queue._outbox?.wake()
     })
     this.#identity = new Identity(client, options, () => this.#restore())
-    this.#persistence = new Persistence(client, options, () => this.#corrections._unsettled())
     this.#overlay = new Overlay(client, this.#definitions, !!options.markPending)
     this._store = this.#overlay._store
     this._shown = this.#overlay._updates
+    const { instant } = options
+    this._instant = !!instant
+    this.#keeper = instant ? new Keeper(client, this._store, instant === true ? {} : instant) : undefined
+    this.#answers = new ProvisionalAnswers(this._store, this._instant, () => this.#overlay._refresh())
+    this.#persistence = new Persistence(client, options, this.#keeper, () => this.#corrections._unsettled())
     this.#corrections = new Corrections(this.#overlay, this.#persistence)
     this.#conflicts = new Conflicts(this.#overlay)
     this.#dependencies = new Dependencies(this._store)
@@ -109,20 +119,38 @@ class LocalClient implements Local {
   _replay(): void {
     this._flush()
     const queries = queriesOf(this.#client)
+    this.#keeper?._sync(queries)
     const correct = () => this.#corrections._sync(queries, this.#client._link._connection._connected)
     this.#persistence._sync(correct)
     this.#overlay._replay((key, update) => {
       this.#corrections._settled(update)
       this.#queue._settled(key)
     }, correct)
+    this.#answers._sync(queries, this.#offline, this.#opening)
     this.#dependencies._sync(this._outbox.getSnapshot().pending, queries)
-    answerProvisionally(this._store, queries, this.#offline)
     this.#records._notify()
   }
 
-  _readsOffline({ _list: list }: SharedQuery, { status }: QueryState<unknown>): boolean {
+  _opening(query: SharedQuery): void {
+    if (!this._instant || query._listening) return
+    this.#persistence._check(query)
+    if (!query._lacksRows || query._provisional) return
+    this.#opening = query
+    this.#client._hub._together(() => {})
+    this.#opening = undefined
+  }
+
+  _listened(query: SharedQuery): void {
+    const keeper = this.#keeper
+    if (!keeper) return
+    if (query._listening) this.#client._hub._together(() => keeper._open(query))
+    else keeper._close(query)
+  }
+
+  _readsOffline({ _list: list }: SharedQuery, { status, provisional }: QueryState<unknown>): boolean {
     const isOffline = globalThis.navigator?.onLine === false && !this.#client._link._connection._connected
-    return (isOffline || this.#network === 'down') && status === 'stale' && !!list && list._epoch !== WITHDRAWN
+    const isHeld = status === 'stale' && !provisional && list?._epoch !== WITHDRAWN
+    return isHeld && (isOffline || this.#network === 'down')
   }
 
   _resolve(input: unknown): unknown {
@@ -135,11 +163,13 @@ class LocalClient implements Local {
 
   _heard(frame: ServerFrame): void {
     if (frame.type === 'message') this.#records._receive(frame)
+    this.#keeper?._heard(frame)
   }
 
   _ready(): void {
     this.#network = 'up'
     this.#assign(this.#identity._confirm())
+    this.#keeper?._connected()
     this.#queue._outbox?.wake()
   }
 
@@ -222,6 +252,7 @@ class LocalClient implements Local {
 
   #watchConnectivity(): void {
     this.#client.connection.subscribe(({ status, error }) => {
+      if (status !== 'connected') this.#keeper?._disconnected()
       if (status !== 'waiting') return
       this.#network = error?.code === 'CONNECTION_LOST' || error?.code === 'DRAINING' ? 'lost' : 'down'
       this.#overlay._refresh(() => this.#restore())
@@ -284,6 +315,7 @@ class LocalClient implements Local {
 
   #clearView(): void {
     this.#undo._clear()
+    this.#keeper?._clear()
     this.#corrections._clear()
     this.#overlay._clear()
   }

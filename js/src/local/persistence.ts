@@ -5,6 +5,7 @@ import { sameIdentity } from '../socket/identity.js'
 import { createCache } from './cache.js'
 import { kept, recalled } from './disk.js'
 import type { Author } from './identity.js'
+import type { Keeper } from './keeper.js'
 import type { News } from './news.js'
 import type { CachedList } from './stored-list.js'
 import { MAX_AGE_MS, StoredLists } from './stored-lists.js'
@@ -21,6 +22,7 @@ export class Persistence {
   readonly #client: LinkedClient
   readonly #options: LocalOptions
   readonly #key: string
+  readonly #keeper: Keeper | undefined
   readonly #unsettled: () => News
   #author: Author | undefined
   #lists: StoredLists | undefined
@@ -28,7 +30,8 @@ export class Persistence {
   #handedOver = false
 
   /** `unsettled` gives the applied writes that the results may not have yet. */
-  constructor(client: LinkedClient, options: LocalOptions, unsettled: () => News) {
+  constructor(client: LinkedClient, options: LocalOptions, keeper: Keeper | undefined, unsettled: () => News) {
+    this.#keeper = keeper
     this.#unsettled = unsettled
     this.#client = client
     this.#options = options
@@ -58,7 +61,7 @@ export class Persistence {
     // A page that persists nothing still deletes, at sign-out, what other pages have persisted.
     const only =
       typeof persist === 'object' ? persist.map((query) => query({} as never).query) : persist ? undefined : []
-    this.#cache = createCache(this.#client, this.#lists, handover, only, author.identity)
+    this.#cache = createCache(this.#client, this.#lists, handover, only, author.identity, this.#keeper)
   }
 
   get _enabled(): boolean {
@@ -80,6 +83,11 @@ export class Persistence {
   _correct(news: News, from?: SharedQuery): void {
     if (this._enabled) this.#cache?._correct(news, from)
     if (this.#handedOver) this._save(false)
+  }
+
+  /** Discards a result that was restored before its definition was known, if that is another. */
+  _check(query: SharedQuery): void {
+    this.#cache?._check(query)
   }
 
   /** Whether a result was restored with all that the device knows of its records. */

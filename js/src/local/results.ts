@@ -11,6 +11,8 @@ export interface Listed {
   readonly _list?: List | undefined
   /** The result does not follow the server now. */
   readonly _waiting?: boolean
+  /** The result is not offered to other queries, because the server may have taken rows back. */
+  readonly _withheld?: boolean
   /** What is shown instead of the server's rows. */
   _shown?: readonly WireRow[] | undefined
   /** Publishes a change of `_shown`. */
@@ -62,7 +64,8 @@ export class Results {
     const find = () => {
       const sources: Source[] = []
       this.#each((query) => {
-        if (query._list && query._shape) sources.push({ _query: query, _indexes: this._indexesOf(query, of) })
+        if (query._list && query._shape && !query._withheld)
+          sources.push({ _query: query, _indexes: this._indexesOf(query, of) })
       })
       return sources.sort((a, b) => freshness(a._query) - freshness(b._query))
     }
@@ -95,6 +98,10 @@ export class Results {
     const indexes = this._sources(of).flatMap(({ _query, _indexes }) => (isLive(_query) ? _indexes : []))
     const rows = indexes.flatMap((index) => index._get(name) ?? [])
     return rows.length ? Object.assign({}, ...rows) : undefined
+  }
+
+  _drop(query: Listed): void {
+    this.#indexes.delete(query)
   }
 
   /** Drops all rows, as when another user signs in. */

@@ -5,7 +5,7 @@ import { pick } from '../write/conflict.js'
 import { firstKeys, keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId, Tx } from '../write/tx.js'
 import { Arrivals, type Unnamed } from './arrivals.js'
-import { entitiesOf, hasOpaqueSubquery } from './conditions.js'
+import { entitiesOf, hasOpaqueSubquery, readsOf } from './conditions.js'
 import { join } from './join.js'
 import type { Level, LevelIndex } from './level-index.js'
 import { ListRows } from './list-rows.js'
@@ -56,7 +56,6 @@ interface Entity {
   /** The results and optimistic rows that it was derived from. */
   _inputs?: readonly unknown[]
   _changed?: RecordSet
-  _known?: RecordSet
 }
 
 /**
@@ -125,8 +124,26 @@ export class Store implements Records {
   }
 
   /** The shown records of an entity: those with all of a shape's columns, and new ones. */
-  _all(shape: Level): Columns[] {
-    return [...this.#known(shape.of).values()].map((record) => this._complete(shape, record)).filter((row) => row !== null)
+  *_all(shape: Level): Generator<Columns> {
+    const { of, columns, include, order } = shape
+    const changed = this._changed({}, of)
+    const own = columns.filter((column) => !include?.[column])
+    const needed = [...own, ...readsOf(shape)._columns, ...(order?.keys.map(({ column, include = column }) => include) ?? [])]
+    const freshestFirst = this._results._sources(of).flatMap(({ _indexes }) => _indexes).reverse()
+    const seen = new Set(changed.keys())
+    for (const index of freshestFirst) {
+      const suffices = needed.every((column) => index._level.columns.includes(column))
+      for (const name of index._names()) {
+        if (seen.has(name)) continue
+        seen.add(name)
+        const row = suffices ? index._get(name) : this._server(of, parseName(name).id)
+        if (row && (suffices || own.every((column) => column in row))) yield row
+      }
+    }
+    for (const record of changed.values()) {
+      const row = this._complete(shape, record)
+      if (row) yield row
+    }
   }
 
   _complete({ key, columns, include }: Level, record: Shown): Columns | null {
@@ -146,20 +163,9 @@ export class Store implements Records {
     return cached(this.#entities, of, () => ({}))
   }
 
-  /** The records of an entity that any query or write has. */
-  #known(of: string): RecordSet {
-    const entity = this.#entity(of)
-    if (entity._known) return entity._known
-    const known = new RecordSet()
-    for (const index of this._results._sources(of).flatMap(({ _indexes }) => _indexes)) {
-      for (const name of index._names()) {
-        const { id } = parseName(name)
-        cached(known, name, () => ({ of, id, row: this._get(of, id) ?? null }))
-      }
-    }
-    for (const [name, record] of this._changed({}, of)) known.set(name, record)
-    entity._known = known
-    return known
+  /** Another object whenever a result or a write has changed the records of an entity. */
+  _version(of: string): object {
+    return this.#entity(of)
   }
 
   _changed(query: Listed, of: string): RecordSet {
@@ -176,8 +182,8 @@ export class Store implements Records {
   #invalidate(): void {
     const inputs = new Map<string, unknown[]>([...this.#entities.keys()].map((of) => [of, []]))
     const add = (of: string, ...values: unknown[]) => cached(inputs, of, (): unknown[] => []).push(...values)
-    this.#each(({ _shape, _list, _waiting }) => {
-      if (_shape && _list) for (const of of entitiesOf(_shape)) add(of, _shape, _list, _waiting)
+    this.#each(({ _shape, _list, _waiting, _withheld }) => {
+      if (_shape && _list) for (const of of entitiesOf(_shape)) add(of, _shape, _list, _waiting, _withheld)
     })
     for (const [name, { of, row, _written, _pending }] of this.#touched) add(of, name, row, _written?.size, _pending)
     for (const [of, _inputs] of inputs) {
@@ -454,13 +460,17 @@ export class Store implements Records {
     this._results._clear()
     this.#loose.clear()
     this.#entities.clear()
-    this.#each((query) => {
-      this.#kept.delete(query)
-      this.#lists.delete(query)
-      this.#inputs.delete(query)
-      // Channels are among them.
-      if ('drifts' in query) query._shown = undefined
-    })
+    // Channels are among them.
+    this.#each((query) => 'drifts' in query && this._drop(query))
+  }
+
+  /** Forgets all that was derived from a query's result. */
+  _drop(query: Listed): void {
+    this.#kept.delete(query)
+    this.#lists.delete(query)
+    this.#inputs.delete(query)
+    this._results._drop(query)
+    query._shown = undefined
   }
 }
 

@@ -10,7 +10,7 @@ import { cached } from './record-set.js'
 export interface CachedList extends InitialRows {
   readonly shape?: Shape | undefined
   /** The fingerprint of its row type, or else the page's build. Earlier clients store neither. */
-  readonly definition?: string
+  readonly definition?: string | undefined
 }
 
 /** As a name in the news for the device, this deletes all results. */

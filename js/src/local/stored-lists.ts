@@ -22,6 +22,8 @@ type Index = Map<string, [usedAt: number, size: number, contents?: number[] | un
 
 const parseIndex = (text: string | null | undefined): Index => new Map(JSON.parse(text || '[]'))
 
+type Lists = ReadonlyMap<string, CachedList | undefined>
+
 /** What one transaction writes. */
 class Batch {
   /** Results that were live until the batch ended. One that is undefined was only used. */
@@ -30,6 +32,8 @@ class Batch {
   readonly _news: News = new Map()
   /** The records whose news has values that the application does not persist. */
   readonly _private = new Set<string>()
+  /** If set, these results replace all others. Only those that the device lacks are written. */
+  _only: Lists | undefined
 
   /** What must not be forgotten if the batch is never written. */
   _essentials(): News {
@@ -64,6 +68,7 @@ export class StoredLists {
   #unstored: News = new Map()
   /** The revision that this page knows all of. Null once another tab has made one. */
   #known: unknown
+  #holdings: (() => Lists | undefined) | undefined
 
   constructor(options: DiskOptions) {
     this.#disk = openDisk(options)
@@ -103,6 +108,19 @@ export class StoredLists {
     }
   }
 
+  /** The names of the stored results, the last used first. Never rejects. */
+  _keys(): Promise<string[]> {
+    return this.#disk._run('lists', async (shelf) => [...parseIndex(await shelf._get(INDEX)).keys()]).catch(() => [])
+  }
+
+  /** Makes each write, and one within a second, replace all results with those of `holdings`. */
+  _holdOnly(holdings: () => Lists | undefined): void {
+    this.#holdings = holdings
+    this.#batch._only = holdings()
+    for (const key of this.#batch._lists.keys()) if (!this.#batch._only?.has(key)) this.#batch._lists.delete(key)
+    this.#schedule()
+  }
+
   /** Stores a live result within a second. Call `write` as soon as it is no longer live. */
   put(key: string, list: CachedList | undefined): void {
     this.#batch._lists.set(key, list)
@@ -120,7 +138,10 @@ export class StoredLists {
   write(): Promise<void> {
     this.#timer._clear()
     const batch = this.#batch
-    if (!batch._lists.size && !batch._news.size) return this.#written
+    if (!batch._lists.size && !batch._news.size && !batch._only) return this.#written
+    // If the connection has just ended, the names still hold, but their rows may be older.
+    const names = batch._only && new Map([...batch._only.keys()].map((key) => [key, undefined]))
+    batch._only = this.#holdings?.() ?? names
     this.#batch = new Batch()
     this.#writing.add(batch)
     this.#written = this.#written.then(() => this.#store(batch))
@@ -195,7 +216,7 @@ export class StoredLists {
 }
 
 /** Corrects the stored results, adds those of a batch, and evicts what exceeds the bounds. */
-async function update(shelf: Shelf<string>, { _lists: lists }: Batch, news: News): Promise<void> {
+async function update(shelf: Shelf<string>, { _lists: lists, _only: only }: Batch, news: News): Promise<void> {
   const text = news.has(ALL_LISTS) ? undefined : await shelf._get(INDEX)
   if (!text) shelf._clear()
   const index = parseIndex(text)
@@ -207,6 +228,7 @@ async function update(shelf: Shelf<string>, { _lists: lists }: Batch, news: News
     else index.delete(key)
   }
 
+  for (const key of index.keys()) if (only && !only.has(key)) set(key, undefined)
   const changed = new Set([...news.keys()].map(hashOf))
   for (const [key, [usedAt, size, contents]] of news.size ? index : []) {
     const mayChange = !contents || news.has(listKey(key)) || contents.some((hash) => changed.has(hash))
@@ -221,6 +243,7 @@ async function update(shelf: Shelf<string>, { _lists: lists }: Batch, news: News
     if (list) set(key, list)
     else if (entry) entry[0] = now
   }
+  for (const [key, list] of only ?? []) if (list && !index.has(key)) set(key, list)
 
   let room = MAX_TEXT
   const newestFirst = [...index].sort(([, [a]], [, [b]]) => b - a)

@@ -9,8 +9,21 @@ import type { Steps } from './steps.js'
 import type { Prediction, Store } from './store.js'
 import type { FailedWrite, OutboxState, OutboxStorage, Write } from './write.js'
 
+/** Options of `instant`. */
+export interface InstantOptions {
+  /** How many closed queries stay subscribed. Default 4. */
+  readonly keep?: number | undefined
+  /** For how many milliseconds of being connected. Default 300,000. */
+  readonly keepMs?: number | undefined
+}
+
 /** Options of `local`. */
 export interface LocalOptions {
+  /**
+   * Answers a new query at once where a subscribed result proves the answer, and keeps closed
+   * queries subscribed for a while. The page and the device then hold no other results.
+   */
+  readonly instant?: boolean | InstantOptions | undefined
   /**
    * Definitions for stored writes. Every `defineMutation` registers itself, so this is only needed
    * to choose between definitions with the same name.
@@ -75,6 +88,11 @@ export interface OutboxView extends Omit<OutboxState, 'failed'> {
 
 /** What `tidewire/local` does for a client. */
 export interface Local {
+  readonly _instant: boolean
+  /** The application has asked for a query, perhaps in a render before it subscribes. */
+  _opening(query: SharedQuery): void
+  /** A query has got its first listener, or lost its last. */
+  _listened(query: SharedQuery): void
   _mutate(write: MutationRef): Writing
   /** Takes back the user's last write that can be. */
   _undo(): Promise<boolean>

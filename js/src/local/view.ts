@@ -140,6 +140,7 @@ export class View implements Context {
       for (const index of indexes) {
         const row = index._get(name)
         if (!row || !wanted || !same(index._level.include?.[member], wanted)) continue
+        if (wanted.reads?.some((input) => !same(this._params?.[input], query._shape?.params?.[input]))) continue
         if (!('of' in wanted) || this.#hasSameParams(wanted, query)) best = { _row: row, _isSibling: isSibling }
       }
     }

@@ -1,5 +1,5 @@
 import { TidewireError } from '../error.js'
-import type { AnyRow } from '../held/definitions.js'
+import type { AnyRow, QueryRef } from '../held/definitions.js'
 import { createHold, type Standing } from '../held/hold.js'
 import { createStore, disposer } from '../held/observable.js'
 import { createRepair } from '../held/repair.js'
@@ -24,6 +24,8 @@ const NONE: QueryState<AnyRow>['rows'] = []
 /** Without an answer for this long, the network may be dropping packets. */
 const OVERDUE_MS = 1000
 
+type Provisional = Pick<QueryState<AnyRow>, 'rows' | 'unknown'>
+
 /** The one implementation of a live query. The hub hands it frames while it is in use. */
 export function createSharedQuery(link: Link, hub: Hub, name: string, input: unknown, invalid?: TidewireError) {
   const { _connection: connection, _next } = link
@@ -41,6 +43,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   let distrusted = false // the snapshot already had another sum: asking again would not help
   let parts: string | undefined // the beginning of a frame that arrives in parts
   let offered: List | undefined // the rows of another window, to which the next snapshot may refer
+  let spare = false // the server was last told that it may end the subscription
+  let askedAsSpare = false // so was the last subscribe, which the server then refuses more readily
   let denial: TidewireError | undefined // of a policy, while the server keeps the subscription
 
   const patience = createTimer()
@@ -53,7 +57,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     connection,
     {
       name,
-      _wanted: () => +(listening > 0),
+      _wanted: (): number => +(listening > 0 || self._kept),
       _ask(level) {
         if (level) ask(true)
         else {
@@ -75,13 +79,15 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   }
 
   function show(): void {
-    if (list) self._provisional = NONE
+    if (!self._lacksRows) self._provisional = undefined
     if (!waiting || !listening) {
       patience._clear()
       self._overdue = false
     }
     const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale, followed)
-    if (self._provisional.length && standing.status === 'loading') store._set({ status: 'stale', rows: self._provisional, provisional: true })
+    const { _provisional: answer } = self
+    const status = answer?.rows.length && standing.status === 'loading' ? 'stale' : standing.status
+    if (answer && status !== 'refused') store._set({ status, ...answer, provisional: true })
     else store._set({ ...standing, rows: list ? (self._shown ?? list._rows) : NONE })
   }
 
@@ -98,6 +104,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     const own = list?._epoch === CORRECTED ? list : undefined
     const offer = first ? (afresh ? own : hub._windowOf(name, listName)) : undefined
     if (first) offered = offer
+    spare = askedAsSpare = self._kept
     queue._control(
       {
         type: 'subscribe',
@@ -109,6 +116,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
         parts: true,
         edits: true,
         orderSum: true,
+        spare: spare || undefined,
         together: true,
         // A row takes 8 bytes, and the list at most half of a frame.
         have: offer && shortSums(offer, queue._limits.frameBytes >> 4),
@@ -198,9 +206,39 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     _window: undefined as number | undefined,
     /** What is shown instead of the rows of the server. */
     _shown: undefined as QueryState<AnyRow>['rows'] | undefined,
-    /** The shape in its definition, and the rows selected with it while there is no result. */
+    /** The shape and the template in its definition. */
     _declared: undefined as Shape | undefined,
-    _provisional: NONE,
+    _template: undefined as QueryRef['template'],
+    /** The server's fingerprint of its definition. */
+    _served: undefined as string | undefined,
+    /** The rows that were selected from other results, while it has none. */
+    _provisional: undefined as Provisional | undefined,
+    _answer(answer: Provisional | undefined): void {
+      if (answer === self._provisional) return
+      self._provisional = answer
+      show()
+    },
+    get _lacksRows(): boolean {
+      return !list || (list._epoch === CORRECTED && !list._rows.length)
+    },
+    /** Its rows are not offered to other queries. */
+    _withheld: false,
+    /** It stays subscribed without a listener. */
+    _kept: false,
+    _keep(kept: boolean): void {
+      self._kept = kept
+      if (hold._level && kept !== spare && (kept || listening)) {
+        spare = kept
+        queue._control({ type: 'spare', sid, spare })
+      }
+      hold._changed()
+    },
+    get _listening(): boolean {
+      return listening > 0
+    },
+    get _status(): Standing['status'] {
+      return store.getSnapshot().status
+    },
     /** The fingerprint of the row type in its definition. */
     _fingerprint: undefined as string | undefined,
     /** It has waited a second for the server. */
@@ -241,15 +279,18 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       self.getSnapshot()
       if (waiting && !listening) patience._set(OVERDUE_MS, overdue)
       listening++
+      self._kept = false
       // What has changed since comes after the answer that says so.
       afresh ||= now && waiting
       // Before run is called: it is told that the rows are on their way.
       if (!hold._level) hold._settle()
       hold._changed()
+      if (listening === 1) link._local?._listened(self)
       const off = store.subscribe(run)
       return disposer(() => {
         off()
         listening--
+        if (!listening) link._local?._listened(self)
         hold._changed()
       })
     },
@@ -296,7 +337,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     /** Another user has come: nothing of the one before stays. */
     _forget(): void {
       list = parts = offered = undefined
-      self._provisional = NONE
+      self._provisional = undefined
       followed = afresh = false
       show()
     },
@@ -320,6 +361,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
         } else if (frame.type === 'subscribed') {
           self._qid = frame.qid
           self._shape = frame.shape
+          self._served = frame.fingerprint
+          askedAsSpare = false
           stale = !!frame.stale
           waiting = !list || !frame.recovered // then a snapshot follows
           followed ||= !waiting
@@ -338,7 +381,11 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
             self._shown = undefined
             afresh = true
           }
-          hold._refused(new TidewireError(frame.code as string, frame))
+          if (self._kept || askedAsSpare || 'spare' in frame) {
+            // A kept query just ends. One that was opened meanwhile subscribes again.
+            self._kept = false
+            hold._lost()
+          } else hold._refused(new TidewireError(frame.code as string, frame))
         }
       }
     },

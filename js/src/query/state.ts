@@ -6,6 +6,12 @@ import type { Standing } from '../held/hold.js'
  */
 export interface QueryState<Row> extends Standing {
   readonly rows: readonly Row[]
-  /** Offline, with `tidewire/local`: the rows come from other queries, and some may be missing. */
+  /** With `tidewire/local`: the rows come from other queries, and some may be missing. */
   readonly provisional?: true
+  /**
+   * The includes of provisional rows that no result has supplied. Their values are placeholders.
+   */
+  readonly unknown?: readonly string[]
+  /** With `instant`, in a hook with `keepPrevious`: the rows are those of the last input. */
+  readonly previous?: true
 }

@@ -17,6 +17,8 @@ export interface Want {
   readonly _sid: string
   /** It waits for access if a row guard rejects it. */
   readonly _standby: boolean
+  /** The page only keeps the result. */
+  _spare?: boolean
   /** It was told where it is, and gets what follows. */
   _placed: boolean
   /** It has everything up to here. Undefined if nothing is numbered. */
@@ -62,6 +64,11 @@ export class Subscription {
   _stale: boolean | undefined
   /** What the server has said of a live query's rows, if a page has asked. */
   _shape: unknown
+  _fingerprint: unknown
+  /** The server was last told that no page shows it. */
+  _spare = false
+  /** So it was in the first subscribe, which the server then refuses more readily. */
+  _beganSpare = false
   /** The beginning of a frame that arrives in parts. Pages get it when it is whole. */
   _parts: string | undefined
   /** The channel's state from the application, as of the start of the subscription. */

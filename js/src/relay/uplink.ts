@@ -131,6 +131,14 @@ export class Uplink {
         page._tell({ type: 'unsubscribed', sid })
         return
       }
+      case 'spare':
+        for (const sub of this.#subs.values()) {
+          const want = sub._wants.get(page)
+          if (!want || want._sid !== frame['sid']) continue
+          want._spare = !!frame['spare']
+          this.#mark(sub)
+        }
+        return
       case 'publish':
         this.#publish(page, frame, text)
         return
@@ -199,7 +207,9 @@ export class Uplink {
     }
     if (sub && !edits && 'edits' in sub._what && sub._what.edits) sub = this.#withoutEdits(key, sub, sub._what)
     if (!sub) {
-      if (this.#subs.size + this.#standby._size >= this.#queue._limits.channels && this.#pages.size > 1) {
+      // The server ends spare subscriptions to make room.
+      const needed = [...this.#subs.values()].filter(({ _spare }) => !_spare).length
+      if (!frame['spare'] && needed + this.#standby._size >= this.#queue._limits.channels && this.#pages.size > 1) {
         // It does not fit: this page gets another connection, with what it has missed.
         this._open = false
         page._end(4004, 'full')
@@ -207,12 +217,15 @@ export class Uplink {
       }
       // All pages get the items for the first page's offer, so each has to check their order.
       sub = this.#add(key, query === undefined ? { channel: channel as string } : { query, input, shape, parts: true, edits, orderSum: edits, together: edits })
+      sub._spare = sub._beganSpare = !!frame['spare']
       // A list may go on from what the page has; a channel says at first where it is.
       this.#ask(sub, BEAT, sub._channel === undefined ? since : undefined, undefined, have)
     }
     const before = sub._wants.get(page)
     const want: Want = before ?? { _sid: sid, _standby: !!frame['standby'], _placed: false, _at: undefined, _asks: [], _lacks: false, _roster: 'no', _data: undefined, _acked: undefined }
     sub._wants.set(page, want)
+    want._spare = !!frame['spare']
+    this.#mark(sub)
     want._asks.push(since ?? (before ? undefined : {}))
     if (ack && want._acked === undefined) {
       want._acked = 0
@@ -230,6 +243,13 @@ export class Uplink {
     this.#answer(sub, page, want)
     this.#read(sub)
     this.#roster(sub)
+  }
+
+  /** Tells the server whether a subscription is spare, which it is only if it is for all pages. */
+  #mark(sub: Subscription): void {
+    const spare = [...sub._wants.values()].every(({ _spare }) => _spare)
+    if (spare !== sub._spare) this.#send({ type: 'spare', sid: sub._sid, spare })
+    sub._spare = spare
   }
 
   #add(key: string, what: Subscription['_what']): Subscription {
@@ -260,7 +280,7 @@ export class Uplink {
       if (since) {
         want._lacks = !this.#place(sub, page, want, since)
         if (want._lacks) return
-      } else page._tell({ type: 'subscribed', sid, channel: sub._channel, qid: sub._qid, shape: sub._shape, stale: sub._stale, ...(want._at !== undefined && { offset: want._at, epoch: sub._ring._epoch }) })
+      } else page._tell({ type: 'subscribed', sid, channel: sub._channel, qid: sub._qid, shape: sub._shape, fingerprint: sub._fingerprint, stale: sub._stale, ...(want._at !== undefined && { offset: want._at, epoch: sub._ring._epoch }) })
       asks.shift()
     }
   }
@@ -270,7 +290,7 @@ export class Uplink {
     sub._asked.push(why)
     const presence = sub._observes ? { observe: true, resync } : undefined
     const standby = sub._channel === undefined ? undefined : this.#welcome?.standby
-    this.#send({ type: 'subscribe', sid: sub._sid, ...sub._what, since, have, presence, ack: sub._acks || undefined, standby })
+    this.#send({ type: 'subscribe', sid: sub._sid, ...sub._what, since, have, presence, ack: sub._acks || undefined, standby, spare: sub._spare || undefined })
   }
 
   /**
@@ -280,7 +300,7 @@ export class Uplink {
   #place(sub: Subscription, page: Page, want: Want, since: Since): boolean {
     const { _ring: ring, _channel: channel, _qid: qid } = sub
     const { _head: head, _epoch: epoch } = ring
-    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, stale: sub._stale, data: want._placed ? undefined : sub._initial }
+    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, fingerprint: sub._fingerprint, stale: sub._stale, data: want._placed ? undefined : sub._initial }
     let frames: readonly Numbered[] | undefined = []
     let recovered: boolean | undefined
     if (channel !== undefined && head === undefined) {
@@ -380,6 +400,7 @@ export class Uplink {
       this.#announce(sub, page, want)
     }
     if (sub._wants.size) {
+      this.#mark(sub)
       this.#acknowledge(sub)
       return
     }
@@ -572,6 +593,7 @@ export class Uplink {
     sub._stale = frame['stale'] as boolean | undefined
     if ('data' in frame) sub._initial = frame['data']
     sub._shape = frame['shape'] ?? sub._shape
+    sub._fingerprint = frame['fingerprint'] ?? sub._fingerprint
     if (why === READ) {
       this.#begun(sub, frame)
       return
@@ -704,7 +726,7 @@ export class Uplink {
     if (re === 'subscribe') {
       const why = sub._asked.shift()
       sub._awaits = false
-      if (!sub._live) this.#ended(sub, frame)
+      if (!sub._live) this.#ended(sub, sub._beganSpare ? { ...frame, spare: true } : frame)
       else if (why === READ) {
         // The pages ask again.
         sub._reading = undefined

@@ -85,6 +85,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
       self._brokeAt = Date.now()
       drop(4000, new TidewireError('SERVER_SILENT'))
     },
+    () => queue._control(hello()),
   )
 
   // Each attempt has its number. What an earlier one still says, a late close above all, is not
@@ -303,6 +304,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     login._welcomed(frame.cookies)
     self._ordered = !!frame.ordered
     self._standby = !!frame.standby
+    self._spare = !!frame.spare
     self._streams = !!frame.streams
     me = defined<NonNullable<typeof me>>({ session, actor })
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
@@ -449,12 +451,14 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     /** Whether the server keeps a publisher's order across rejections. */
     _ordered: false,
     _standby: false,
+    /** Whether the server can end kept results when it needs room. */
+    _spare: false,
     /** Whether the server has subscriptions to durable streams. */
     _streams: false,
     /** When a connection last ended without a close from the server. */
     _brokeAt: -Infinity,
     /** Gives the server two seconds to show that the connection still works. */
-    _probe: (): void => heartbeat._ask(),
+    _probe: heartbeat._probe,
 
     /** Returns a backoff with the client's bounds and a failure count of its own. */
     _newBackoff: () => createBackoff(random, options.backoff),

@@ -27,6 +27,7 @@ export type ClientFrame =
   | SubscribeFrame
   | QueryFrame
   | { readonly type: 'unsubscribe'; readonly sid: string }
+  | { readonly type: 'spare'; readonly sid: string; readonly spare: boolean }
   | { readonly type: 'reach'; readonly id: string }
   | { readonly type: 'ack'; readonly channel: string; readonly offset: number }
   | { readonly type: 'presence'; readonly channel: string; readonly data: unknown }
@@ -60,6 +61,8 @@ export interface QueryFrame {
   readonly edits?: true | undefined
   /** Rows of another result: the last 8 hex digits of each one's checksum. */
   readonly have?: string | undefined
+  /** The server may end the subscription to make room for another. */
+  readonly spare?: true | undefined
   /** Asks for {@link ItemsFrame.orderSum}. */
   readonly orderSum?: true | undefined
   /** Asks that a commit also waits for this query if that needs a read. */
@@ -147,6 +150,8 @@ export interface Welcome {
   readonly ordered?: boolean
   /** The server honors {@link SubscribeFrame.standby}. */
   readonly standby?: boolean
+  /** The server honors {@link QueryFrame.spare}. */
+  readonly spare?: boolean
   /** Durable streams can be subscribed to, as the channels `stream/NAME`. */
   readonly streams?: boolean
   /** The server identifies clients without a token by their cookies. */
@@ -266,6 +271,8 @@ export interface RefusedFrame {
 
 export interface UnsubscribedFrame {
   readonly type: 'unsubscribed'
+  /** A spare subscription has made room for another. */
+  readonly spare?: true
   /** The server keeps the subscription: see {@link SubscribeFrame.standby}. */
   readonly standby?: boolean
   readonly sid: string

@@ -7,9 +7,9 @@ const PROBE_MS = 2000
  * Notices a connection that is gone without a close. It beats each interval; two intervals without
  * anything from the server are its end. Timers alone prove nothing: a machine that slept or a
  * throttled tab runs them late, with the server's answers still unread. So a late beat asks again
- * and gives the server a short time.
+ * and gives the server a short time. `ping` asks for a reply like `beat`, and does nothing else.
  */
-export function createHeartbeat(beat: () => void, dead: () => void) {
+export function createHeartbeat(beat: () => void, dead: () => void, ping = beat) {
   let everyMs = 0
   let dueAt = 0
   const timer = createTimer()
@@ -32,19 +32,19 @@ export function createHeartbeat(beat: () => void, dead: () => void) {
     else dead()
   }
 
-  function ask(again: boolean): void {
+  function ask(again: boolean, send = beat): void {
     const due = Date.now() + PROBE_MS
     received = false
     probeTimer._set(PROBE_MS, () => {
       // Other frames may have been buffered before the network changed, or the reply may be queued
       // behind them. Only another probe can tell.
-      if (received) ask(true)
+      if (received) ask(true, send)
       // Fired late: the answer may be waiting behind this timer. Ask once more, and only once,
       // for in a throttled tab every timer is late.
-      else if (again && Date.now() - due > PROBE_MS) ask(false)
+      else if (again && Date.now() - due > PROBE_MS) ask(false, send)
       else dead()
     })
-    beat()
+    send()
   }
 
   const self = {
@@ -78,6 +78,11 @@ export function createHeartbeat(beat: () => void, dead: () => void) {
      */
     _ask(quiet = false): void {
       if (timer._on && !probeTimer._on && (!quiet || Date.now() - heardAt > everyMs)) ask(true)
+    },
+
+    /** The same with `ping`, which gives a server that is merely slow no further work. */
+    _probe(): void {
+      if (timer._on && !probeTimer._on) ask(true, ping)
     },
   }
   return self

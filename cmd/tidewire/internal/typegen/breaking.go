@@ -102,7 +102,7 @@ func (c *comparison) input(path, oldType, nextType string, oldRules, nextRules i
 		accepted = append(accepted, names...)
 		before, found := old.member(names...)
 		if !after.optional && (!found || before.optional) {
-			c.add("input %s is now required; give it a default%s", name, c.forMutation(", or convert queued writes with upgrade"))
+			c.add("input %s is now required; make it optional%s", name, c.forMutation(", give it a default, or convert queued writes with upgrade"))
 		}
 		if found {
 			oldRule := cmp.Or(oldRules.Find(before.name), &inputs.Rule{})

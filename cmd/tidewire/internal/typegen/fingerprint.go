@@ -42,6 +42,9 @@ func (t *typeModel) queryOptions(q *query.Query, c config.Query) string {
 		}
 		options = append(options, "shape: "+literal(shape))
 	}
+	if t.local && t.edition < wholeResponses && c.Entity != "" {
+		options = append(options, "template: "+literal(templateOf(q, c, hasShape)))
+	}
 	if options == nil {
 		return ""
 	}

@@ -51,7 +51,7 @@ export interface TicketsRow {
   readonly title: string
   readonly votes: number
 }
-export const tickets = defineQuery<tw.NoInput, TicketsRow>('tickets', { fingerprint: '049bfc1cdbc0', shape: {"of":"ticket","key":["id"],"columns":["id","title","votes"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"int","affinity":"integer"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}} })
+export const tickets = defineQuery<tw.NoInput, TicketsRow>('tickets', { fingerprint: '049bfc1cdbc0', shape: {"of":"ticket","key":["id"],"columns":["id","title","votes"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"int","affinity":"integer"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}}, template: {"fingerprint":"437a11d17fb8"} })
 
 /** A row of items. */
 export interface ItemsRow {
@@ -59,7 +59,7 @@ export interface ItemsRow {
   readonly ticket_id: number | string
   readonly text: string
 }
-export const items = defineQuery<tw.NoInput, ItemsRow>('items', { fingerprint: 'bc06bf68a214', shape: {"of":"item","key":["id"],"columns":["id","ticket_id","text"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"int","affinity":"integer"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}} })
+export const items = defineQuery<tw.NoInput, ItemsRow>('items', { fingerprint: 'bc06bf68a214', shape: {"of":"item","key":["id"],"columns":["id","ticket_id","text"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"int","affinity":"integer"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}}, template: {"fingerprint":"14082fd593a7"} })
 
 /** A row of markers. */
 export interface MarkersRow {
@@ -70,7 +70,7 @@ export interface MarkersRow {
   readonly seen: number
   readonly visits: number
 }
-export const markers = defineQuery<tw.NoInput, MarkersRow>('markers', { fingerprint: '52a9255bffcc', shape: {"of":"marker","key":["id"],"columns":["id","ticket_id","user_id","first","seen","visits"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"int","affinity":"integer"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}} })
+export const markers = defineQuery<tw.NoInput, MarkersRow>('markers', { fingerprint: '52a9255bffcc', shape: {"of":"marker","key":["id"],"columns":["id","ticket_id","user_id","first","seen","visits"],"order":{"engine":"sqlite","columns":[{"name":"id","type":"int","affinity":"integer"}],"keys":[{"column":"id","desc":false,"nulls":"first"}]},"params":{}}, template: {"fingerprint":"75cc77d32250"} })
 
 export const addVotes = defineMutation<{ id: number | string; by: number }, null, Entities>('addVotes', { steps: [{ of: 'ticket', key: ['id'], where: { id: '$id' }, increment: { votes: '$by' } }], fingerprint: 'a9e64268611b' })
 

@@ -358,6 +358,30 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
       expect(text()).toBe('live his')
     })
 
+    it('with instant, a held row shows at once, and provisional and previous rows are marked', async () => {
+      const world = new World({ local: local({ instant: true, storage: new Map<string, string>() }) })
+      const shape = { of: 'card', key: ['id'], columns: ['id', 'n'], params: {} }
+      const where = { engine: 'postgresql', columns: { id: { type: 'int' } }, where: { op: '=', column: 'id', param: 'id' } }
+      const card = defineQuery<{ id: string }, Card>('card', { shape: { ...shape, where, include: { votes: { kind: 'count' } } } })
+      const Page: Component = ({ useLiveQuery }, id) => {
+        const query = useLiveQuery(() => card({ id: id() }), { keepPrevious: true })
+        const once = useLiveQuery(() => card({ id: id() }), { live: false })
+        return () => `${[query.status, query.rows[0]?.n, query.provisional, query.unknown, query.previous, once.status]}`
+      }
+      const table = new Table()
+      table.put(1, 'held', 0)
+      local.preload(board({ list: 'a' }))
+      const socket = await connected(world)
+      socket.reply({ type: 'subscribed', sid: socket.of('subscribe')[0]?.sid, qid: table.qid, shape })
+      socket.reply(table.snapshot)
+      await mount(Page, '1')
+      expect(text()).toBe('stale,held,true,votes,,loading')
+      await mount(Page, '2')
+      expect(text()).toBe('loading,held,,,true,loading')
+      await act(() => socket.end(1006))
+      expect(text()).toBe('loading,,true,,,loading')
+    })
+
     it('live: false reads the rows of now when a component comes back to them', async () => {
       const world = new World()
       const table = new Table()

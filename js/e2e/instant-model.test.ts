@@ -1,0 +1,249 @@
+// Compares the first state of random queries with the database.
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, inject, it, onTestFinished, vi } from 'vitest'
+import { WebSocket } from 'ws'
+import type { LinkedClient } from '../src/client.js'
+import type { AnyRow, MutationRef, QueryRef, QueryState } from '../src/index.js'
+import { local } from '../src/local/index.js'
+import { queriesOf } from '../src/query/query.js'
+import type { ReachedFrame } from '../src/socket/frames.js'
+import { type RunningTestServer, startTestServer } from '../src/testing/node.js'
+import { generator } from '../test/random.js'
+import { sized, testSeed } from '../test/settings.js'
+import { startPostgres } from './postgres.js'
+
+const ISSUES = 30
+const WORDS = ['red fox', 'red hen', 'grey fox']
+const ids = Array.from({ length: ISSUES }, (_, id) => id)
+const SCHEMA = `
+CREATE TABLE members (project int, name text, PRIMARY KEY (project, name));
+CREATE TABLE issues (id integer PRIMARY KEY, project int NOT NULL, state int NOT NULL, pos int NOT NULL, title text NOT NULL);
+CREATE TABLE notes (id integer PRIMARY KEY, issue int NOT NULL REFERENCES issues);
+INSERT INTO members VALUES (0, 'ann'), (1, 'ann');
+INSERT INTO issues VALUES ${ids.map((id) => `(${id}, ${+(id > 8)}, ${id % 2}, ${id % 7}, '${WORDS[id % 3]}')`)};`
+const FTS = `CREATE VIRTUAL TABLE issues_fts USING fts5(title);
+INSERT INTO issues_fts (rowid, title) SELECT id, title FROM issues;`
+const CONFIG = `
+database: \${DATABASE:-sqlite:unused.db}
+auth: {anonymous: true}
+entities:
+  - name: issue
+    from: issues
+    visible: $actor.id IS NOT NULL AND project IN (SELECT project FROM members WHERE name = $actor.id)
+    writable: [state, pos]
+  - {name: note, from: notes, visible: issue IN VISIBLE issue}
+queries:
+  - name: issues
+    entity: issue
+    where: project = $project AND ($state IS NULL OR state = $state) AND search(title, $text)
+    input: [{name: state, optional: true}, {name: text, optional: true}]
+    orders: {low: 'pos, id', high: 'pos DESC, id'}
+    order: low
+    page: {size: 6, max: 24}
+    include: {notes: {count: note, by: issue}}
+    guard: authenticated
+  - name: issue
+    entity: issue
+    where: id = $id
+    include: {notes: {count: note, by: issue}, thread: {many: note, by: issue, order: id}}
+    guard: authenticated
+  - {name: noted, entity: issue, visible: id IN (SELECT issue FROM notes), order: 'pos, id', guard: authenticated}
+mutations:
+  - {name: move, entity: issue, update: {state: $state, pos: $pos}, guard: authenticated}
+`
+const VISIBLE = 'project IN (SELECT project FROM members)'
+
+type Generated = Record<'issues' | 'issue' | 'noted', (input?: AnyRow) => QueryRef> & {
+  move(input: AnyRow): MutationRef
+}
+
+const until = (check: () => unknown) => vi.waitUntil(check, { interval: 2, timeout: 60_000 })
+const nextTask = () => new Promise(setImmediate)
+
+class Tab {
+  readonly client: LinkedClient
+  readonly stops: (() => void)[] = []
+  online: boolean
+  #socket: WebSocket | undefined
+  #reached: ReachedFrame | undefined
+
+  constructor(app: RunningTestServer, storage: Map<string, string>, online: boolean) {
+    this.online = online
+    const adopt = (socket: WebSocket) => {
+      this.#socket = socket
+      if (!this.online) queueMicrotask(() => socket.terminate())
+      socket.on('message', (text) => {
+        const frame = JSON.parse(String(text))
+        if (frame.id === 'test') this.#reached = frame
+      })
+    }
+    class Socket extends WebSocket {
+      constructor(url: string, protocols: string[]) {
+        super(url, protocols)
+        adopt(this)
+      }
+    }
+    this.client = app.as('ann', {
+      WebSocket: Socket as never,
+      backoff: { minMs: 5, maxMs: 10 },
+      local: local({ instant: true, persist: true, storage }),
+    }) as never
+    this.client.connect()
+  }
+
+  /** Returns the state of a first render, and subscribes. */
+  open(ref: QueryRef): QueryState<AnyRow> {
+    const query = this.client.query(ref)
+    const state = query.getSnapshot()
+    this.stops.push(query.subscribe(() => {}))
+    if (this.stops.length > 2) this.stops.shift()?.()
+    return state
+  }
+
+  async disconnect(): Promise<void> {
+    this.online = false
+    this.#socket?.terminate()
+    await until(() => this.client.connection.getSnapshot().status !== 'connected')
+    await nextTask()
+  }
+
+  /** Waits until every subscription has all commits. */
+  async catchUp(): Promise<void> {
+    this.online = true
+    const subscribed = () => queriesOf(this.client).filter(({ _status }) => _status !== 'idle')
+    await until(() => this.client._link._connection._connected)
+    const waiting = () => subscribed().flatMap((one) => (one._waiting ? [[one._input, one.getSnapshot()]] : []))
+    await expect.poll(waiting, { interval: 2 }).toEqual([])
+    this.#reached = undefined
+    this.client._link._connection._queue._control({ type: 'reach', id: 'test' })
+    const { lists } = (await until(() => this.#reached)) as ReachedFrame
+    await until(() =>
+      subscribed().every(({ _qid = '', _list }) => (_list?._version ?? 0) >= (lists[_qid]?.offset ?? 0)),
+    )
+  }
+
+  /** The issues that any state or record shows. */
+  shown(): unknown[] {
+    const rows = queriesOf(this.client).flatMap((query) => query.getSnapshot().rows.map(({ id }) => id))
+    return [...rows, ...ids.filter((id) => this.client._link._local?._store._get('issue', id))]
+  }
+}
+
+async function start(postgres: string | undefined) {
+  const folder = mkdtempSync(join(inject('folder'), 'instant-'))
+  const file = (name: string, text: string | Buffer) => {
+    writeFileSync(join(folder, name), text)
+    return join(folder, name)
+  }
+  const config = file('tidewire.yaml', CONFIG)
+  const setup = file('schema.sql', postgres ? SCHEMA : SCHEMA + FTS)
+  const app = await startTestServer({ binary: inject('binary'), config, setup, postgres })
+  onTestFinished(app.close)
+  const env = { ...process.env, DATABASE: app.databaseUrl }
+  const types = execFileSync(inject('binary'), ['types', '--local', '-c', config], { env })
+  return { app, generated: (await import(file('generated.ts', types))) as Generated }
+}
+
+/** A random query, with the end of its SQL. */
+function randomQuery({ issue, issues, noted }: Generated, pick: (count: number) => number): [QueryRef, string] {
+  const kind = pick(12)
+  const id = pick(ISSUES)
+  if (kind < 3) return [issue({ id }), `id = ${id}`]
+  if (kind < 4) return [noted(), 'id IN (SELECT issue FROM notes) ORDER BY pos, id']
+  const input = {
+    project: pick(2),
+    state: [0, 1][pick(4)],
+    text: ['RE', 'fox', ' '][pick(6)],
+    order: ['high'][pick(3)],
+    limit: [10, 24][pick(3)],
+  }
+  const words = `' ' || title LIKE '% ${input.text?.trim().toLowerCase() ?? ''}%'`
+  const where = `project = ${input.project} AND state = ${input.state ?? 'state'} AND ${words}`
+  return [issues(input), `${where} ORDER BY pos ${input.order ? 'DESC' : ''}, id`]
+}
+
+it.for(['SQLite', 'PostgreSQL'])('on %s, no local answer has a hidden, old or misplaced row', async (engine, test) => {
+  const postgres = engine === 'PostgreSQL' ? await startPostgres() : undefined
+  if (engine === 'PostgreSQL' && !postgres) {
+    expect(process.env.CI, 'PostgreSQL is not installed').not.toBe('true')
+    test.skip()
+  }
+  onTestFinished(() => postgres?.stop())
+  const { app, generated } = await start(postgres?.url)
+  const random = generator(testSeed())
+  const pick = (count: number) => Math.floor(random() * count)
+  const storage = new Map<string, string>()
+  const tabs = [new Tab(app, storage, true), new Tab(app, storage, true)]
+  const catchUp = () => Promise.all(tabs.map((tab) => tab.catchUp()))
+  const counts = { opened: 0, provisional: 0, restored: 0 }
+
+  async function expectVisible(shown: readonly unknown[], where: string): Promise<void> {
+    const hidden = await app.sql(`SELECT id FROM issues WHERE NOT ${VISIBLE}`)
+    expect(
+      hidden.filter(({ id }) => shown.includes(id)),
+      where,
+    ).toEqual([])
+  }
+
+  async function compare(tab: Tab, write?: MutationRef): Promise<void> {
+    const [ref, rest] = randomQuery(generated, pick)
+    const writing = write && tab.client.mutate(write)
+    const { rows, provisional, unknown = [] } = tab.open(ref)
+    await writing?.settled
+    const count = '(SELECT count(*) FROM notes WHERE issue = issues.id)'
+    const stored = await app.sql(`SELECT *, ${count} notes, ${count} thread FROM issues WHERE ${VISIBLE} AND ${rest}`)
+    const known = rows.map((row) => {
+      const members = Object.entries(row).filter(([member]) => !unknown.includes(member))
+      return Object.fromEntries(members.map(([member, value]) => [member, Array.isArray(value) ? value.length : value]))
+    })
+    expect(stored.slice(0, rows.length), rest).toMatchObject(known)
+    counts.opened++
+    if (provisional) counts.provisional++
+  }
+
+  async function reloadOffline(at: number): Promise<void> {
+    for (const tab of tabs) await tab.disconnect()
+    tabs[at]?.client.close()
+    const lists = [...storage].filter(([key]) => key.includes(' lists list '))
+    await expectVisible(
+      lists.flatMap(([, text]) => JSON.parse(text).rows.map(({ id }: AnyRow) => id)),
+      'storage',
+    )
+    const tab = new Tab(app, storage, false)
+    tabs[at] = tab
+    await nextTask()
+    tab.open(randomQuery(generated, pick)[0])
+    counts.restored += tab.shown().length
+    await expectVisible(tab.shown(), 'an offline page')
+  }
+
+  async function toggleMembership(project: number): Promise<void> {
+    const missing = await app.sql('SELECT 1 - min(project) project FROM members HAVING count(*) = 1')
+    if (missing[0]) await app.sql(`INSERT INTO members VALUES (${missing[0].project}, 'ann')`)
+    else await app.sql(`DELETE FROM members WHERE project = ${project}`)
+  }
+
+  await catchUp()
+  for (let step = 0; step < sized(100, 300, 3000); step++) {
+    const at = pick(2)
+    const tab = tabs[at] as Tab
+    const change = { id: pick(ISSUES), state: pick(2), pos: pick(7) }
+    const action = pick(24)
+    if (action < 2) await tab.disconnect()
+    if (action === 1 || action === 2) await toggleMembership(change.state)
+    else if (action < 5)
+      await app.sql(`UPDATE issues SET state = ${change.state}, pos = ${change.pos} WHERE id = ${change.id}`)
+    else if (action < 7) await app.sql(`INSERT INTO notes VALUES (${step}, ${change.id})`)
+    else if (action < 8) await reloadOffline(at)
+    else await compare(tab, action < 11 && tab.shown().includes(change.id) ? generated.move(change) : undefined)
+    await catchUp()
+    await expectVisible(
+      tabs.flatMap((tab) => tab.shown()),
+      `step ${step}`,
+    )
+  }
+  expect(counts.provisional).toBeGreaterThan(counts.opened / 10)
+  expect(counts.restored).toBeGreaterThan(0)
+})

@@ -1,0 +1,115 @@
+/** Selects the rows of a query from the results of other queries. */
+import { CORRECTED } from '../query/list.js'
+import type { SharedQuery } from '../query/query.js'
+import type { Shape } from '../socket/frames.js'
+import { nameOf } from '../write/keys.js'
+import type { Columns, RecordId } from '../write/tx.js'
+import { type Conjunct, conjunctsOf, contains, fixedKeys, remaining } from './conjuncts.js'
+import { guessOrder } from './guess.js'
+import { includeKey } from './news.js'
+import { same } from './record-set.js'
+import type { Store } from './store.js'
+
+/** A scan can be interrupted after this many rows. */
+const STRIDE = 512
+
+/** Yields where it can be interrupted, and returns the rows in their order. */
+export type Selection = Generator<void, readonly Columns[]>
+
+export const ownColumns = ({ columns, include }: Shape): string[] => columns.filter((column) => !include?.[column])
+
+/** A paginated query's limit includes a row that is never shown. */
+const sizeOf = ({ limit, page }: Shape) => (limit ? limit - (page ? 1 : 0) : Infinity)
+
+/** The first rows that pass some tests. Without an order, the rows are sorted already. */
+function* scan(rows: Iterable<Columns>, tests: readonly Conjunct[], size: number, order: Shape['order']): Selection {
+  const compare = guessOrder(order)
+  let found: Columns[] = []
+  let edge: Columns | undefined
+  let count = 0
+  for (const row of rows) {
+    if (tests.every(({ _passes }) => _passes(row)) && !(edge && compare(edge, row) < 0)) found.push(row)
+    if (!order && found.length === size) break
+    count++
+    if (count % STRIDE) continue
+    // Once the page is full, most further rows cost one comparison.
+    if (order && found.length > size) {
+      found = found.sort(compare).slice(0, size)
+      edge = found.at(-1)
+    }
+    yield
+  }
+  return order ? found.sort(compare).slice(0, size) : found
+}
+
+/** The record with a key, from any result or write, if it meets the rest of the condition. */
+function lookUp(store: Store, shape: Shape, id: RecordId): Columns | undefined {
+  const { of } = shape
+  const name = nameOf(of, id)
+  const holders = store._results._sources(of).filter(({ _indexes }) => _indexes.some((index) => index._get(name)))
+  const written = store._changed({}, of).get(name)
+  const row = (written || holders.length > 0) && store._complete(shape, { of, id, row: store._get(of, id) ?? null })
+  if (!row) return undefined
+  // A list that has the row vouches for the tests of columns that the page does not see.
+  const lists = holders.flatMap(({ _query: { _shape }, _indexes }) =>
+    _shape?.of === of && _indexes[0]?._get(name) ? [_shape] : [],
+  )
+  const unproven = remaining(shape, lists)
+  const isNew = !holders.length
+  const passes = (test: Conjunct) =>
+    test._columns?.some((column) => !(column in row)) ? isNew || !unproven.includes(test) : test._passes(row)
+  return conjunctsOf(shape).every(passes) ? row : undefined
+}
+
+/** How a source answers a query. */
+interface Proof {
+  readonly _rows: readonly Columns[]
+  readonly _tests: readonly Conjunct[]
+  readonly _isSorted: boolean
+  /** No limit has cut the source. Otherwise it gives only the beginning of the answer. */
+  readonly _isWhole: boolean
+}
+
+function prove(shape: Shape, source: SharedQuery): Proof | undefined {
+  const { _shape: held, _list: list } = source
+  if (!list || held?.of !== shape.of || held.policy || held.restricted || !contains(held, shape)) return undefined
+  const tests = remaining(shape, [held])
+  const columns = ownColumns(held)
+  const has = (member: string) =>
+    shape.include?.[member]
+      ? includeKey(shape, member, shape.params) === (includeKey(held, member, held.params) ?? null)
+      : columns.includes(member)
+  const sorted = shape.order?.keys.map(({ column, include = column }) => include) ?? []
+  const isSorted = same(held.order?.keys, shape.order?.keys)
+  const needed = [...ownColumns(shape), ...sorted.filter((member) => !isSorted || shape.include?.[member])]
+  if (!needed.every(has) || !tests.every(({ _columns }) => _columns?.every(has))) return undefined
+  source._catchUp?.()
+  const rows = source._shown ?? list._rows
+  // A correction may have taken rows out of a list that was full.
+  const isWhole = !held.limit || (list._epoch !== CORRECTED && Math.max(rows.length, list._rows.length) < held.limit)
+  return isWhole || isSorted ? { _rows: rows, _tests: tests, _isSorted: isSorted, _isWhole: isWhole } : undefined
+}
+
+/** The rows that one source proves to be the answer, or its beginning. */
+export function* proven(store: Store, shape: Shape): Selection {
+  const keys = fixedKeys(shape)
+  if (keys) return keys.flatMap<Columns>((id) => lookUp(store, shape, id) ?? []).slice(0, 1)
+  const proofs = store._results._sources(shape.of).flatMap(({ _query }) => prove(shape, _query as SharedQuery) ?? [])
+  const size = sizeOf(shape)
+  let longest: readonly Columns[] = []
+  // A sorted source is the cheapest, because its scan ends with the page.
+  for (const { _rows, _tests, _isSorted, _isWhole } of proofs.reverse().sort((a, b) => +b._isSorted - +a._isSorted)) {
+    const rows = yield* scan([..._rows], _tests, size, _isSorted ? undefined : shape.order)
+    if (_isWhole || rows.length === size) return rows
+    if (rows.length > longest.length) longest = rows
+  }
+  return longest
+}
+
+/** All held records that match. Others may belong between them. */
+export function* matching(store: Store, shape: Shape): Selection {
+  if (fixedKeys(shape)) return yield* proven(store, shape)
+  // Only the database can rank a search.
+  const keys = shape.order?.keys.filter(({ column }) => column !== 'relevance' || shape.columns.includes(column)) ?? []
+  return yield* scan(store._all(shape), conjunctsOf(shape), sizeOf(shape), shape.order && { ...shape.order, keys })
+}
