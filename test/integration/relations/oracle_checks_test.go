@@ -12,13 +12,14 @@ import (
 	"github.com/tidewire/tidewire/live/query"
 )
 
-// checkSharing makes sure that the trial tests gates where the rules allow them.
+// checkSharing makes sure that the trial tests gates where the rules allow them. A translated
+// policy also asks for a signed-in actor, so the labels give each actor a board of their own.
 func (tr *trial) checkSharing() {
 	shared := tr.e.Stats().Shared
 	tr.counts.SharedResults += shared
 	for _, v := range tr.viewers {
 		seesBoard := tr.queries[v.query].Name == "board" && tr.expected(v, 0) != "[]"
-		if tr.shareable && tr.form != evaluated && tr.failing == nil && seesBoard && shared == 0 {
+		if tr.shareable && tr.form == handWritten && tr.failing == nil && seesBoard && shared == 0 {
 			tr.fail(v, "no result is shared")
 		}
 	}
