@@ -80,7 +80,7 @@ func (g *group) leave() {
 func (g *group) tell() {
 	switch hooks := livehooks.Of(&g.e.opts).Commits; {
 	case g.span != nil:
-		hooks.SettledLate(g.entries)
+		hooks.SettledLate(g.commit, g.entries)
 		g.span.release()
 	case len(g.late) > 0:
 		for _, span := range g.late {

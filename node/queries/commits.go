@@ -29,7 +29,9 @@ type settling struct {
 	mu        sync.Mutex      // guards below, and is held while the client is told
 	awaited   map[uint64]bool // the calls of Await that have not been released
 	unsettled []uint64        // of which the client has been sent frames
-	revokedAt uint64          // no commit up to this one waits
+	// catchingUp are those of late results that may publish further frames.
+	catchingUp map[uint64]bool
+	revokedAt  uint64 // no commit up to this one waits
 }
 
 func (c *commits) Wanted() bool { return c.together.Load() > 0 }
@@ -141,21 +143,35 @@ func (c *commits) PublishLate(e *live.Entry, f live.Frame) {
 	c.queries.publishFor(maskTogether, e, f)
 	c.eachClient([]*live.Entry{e}, func(_ source.Client, l *lists) {
 		if slices.ContainsFunc(l.all(), func(s *subscription) bool { return s.together }) {
-			l.settling.addLocked(f.Commit)
+			// A commit stays behind if the client leaves its result meanwhile.
+			if l.settling.catchingUp == nil || len(l.settling.catchingUp) > maxUnsettled {
+				l.settling.catchingUp = map[uint64]bool{}
+			}
+			l.settling.catchingUp[f.Commit] = true
 		}
 	})
 	f.Commit = 0 // The others have been told that it is settled.
 	c.queries.publishFor(maskPlain|maskEdits, e, f)
 }
 
-func (c *commits) SettledLate(published []*live.Entry) {
-	c.eachClient(published, func(cl source.Client, l *lists) { c.flushIfDueLocked(cl, &l.settling) })
+func (c *commits) SettledLate(commit uint64, published []*live.Entry) {
+	c.eachClient(published, func(cl source.Client, l *lists) {
+		if s := &l.settling; s.catchingUp[commit] {
+			delete(s.catchingUp, commit)
+			s.addLocked(commit)
+			c.flushIfDueLocked(cl, s)
+		}
+	})
 }
 
 func (c *commits) Revoked(e *live.Entry, latest uint64) {
 	c.eachClient([]*live.Entry{e}, func(cl source.Client, l *lists) {
 		l.settling.revokedAt = max(l.settling.revokedAt, latest)
 		l.settling.awaited = nil
+		for commit := range l.settling.catchingUp {
+			l.settling.addLocked(commit)
+		}
+		l.settling.catchingUp = nil
 		c.flushLocked(cl, &l.settling)
 	})
 }

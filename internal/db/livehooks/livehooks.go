@@ -30,7 +30,7 @@ type Commits[E, F any] interface {
 	// PublishLate takes the place of the option Publish for a frame with which a late result
 	// catches up. SettledLate follows for these results, just before their release.
 	PublishLate(result E, frame F)
-	SettledLate(published []E)
+	SettledLate(commit uint64, published []E)
 	// Revoked follows a frame that may take access away. Neither it nor any commit up to the latest
 	// may wait for a late result.
 	Revoked(result E, latest uint64)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"sync"
@@ -29,6 +31,11 @@ type pageFrame struct {
 	Type, SID, Code string
 	Commit          uint64
 	Spare           bool
+	QID             string
+	Ops             []struct {
+		Put *struct{ ID int }
+		Del *int
+	}
 }
 
 func openRawPage(t *testing.T, url, user string) *rawPage {
@@ -216,4 +223,73 @@ func TestASlowListIsNotWaitedForLong(t *testing.T) {
 	resume()
 	p.want("patch")
 	p.sync()
+}
+
+// holdingPage applies frames as the protocol prescribes, but has no timeout.
+type holdingPage struct {
+	held      []pageFrame
+	unsettled map[uint64]bool
+	lists     map[int]map[string]bool // the ids of the results that show each task
+}
+
+func (h *holdingPage) take(f pageFrame) {
+	if f.Type == "settled" {
+		delete(h.unsettled, f.Commit)
+	} else {
+		h.held = append(h.held, f)
+		h.unsettled[f.Commit] = true
+	}
+	delete(h.unsettled, 0)
+	lowest := slices.Min(append(slices.Collect(maps.Keys(h.unsettled)), math.MaxUint64))
+	var waiting []pageFrame
+	for _, f := range h.held {
+		if f.Commit >= lowest || slices.ContainsFunc(waiting, func(o pageFrame) bool { return o.QID == f.QID }) {
+			waiting = append(waiting, f)
+		} else {
+			h.apply(f)
+		}
+	}
+	h.held = waiting
+}
+
+func (h *holdingPage) apply(f pageFrame) {
+	for _, op := range f.Ops {
+		if op.Del != nil {
+			delete(h.lists[*op.Del], f.QID)
+		} else if op.Put != nil {
+			if h.lists[op.Put.ID] == nil {
+				h.lists[op.Put.ID] = map[string]bool{}
+			}
+			h.lists[op.Put.ID][f.QID] = true
+		}
+	}
+}
+
+func TestRowsThatMoveInBurstsAreInExactlyOneList(t *testing.T) {
+	onLanes(t, func(t *testing.T, l *lanes) {
+		p, random := l.open(true, "todo", "done"), testenv.NewRand(testenv.Seed(t), 0)
+		h := &holdingPage{unsettled: map[uint64]bool{}, lists: map[int]map[string]bool{}}
+		l.Exec("INSERT INTO task VALUES (10, 1, 1), (11, 1, 1), (12, 1, 2), (13, 1, 2)")
+		for range 20 {
+			for range 6 {
+				l.Exec(fmt.Sprint("UPDATE task SET lane = 3 - lane WHERE id = ", 10+random.IntN(4)))
+			}
+			p.send(`{"type":"reach","id":"1"}`)
+			var burst []pageFrame
+			for reached := false; !reached || len(h.held) > 0; {
+				f := p.want(anyFrame)[0]
+				burst = append(burst, f)
+				reached = reached || f.Type == "reached"
+				h.take(f)
+				for id, lists := range h.lists {
+					if len(lists) != 1 {
+						t.Fatalf("task %d is in %d lists after %s", id, len(lists), must(json.Marshal(burst)))
+					}
+				}
+			}
+		}
+		if len(h.lists) != 4 {
+			t.Errorf("the page has the tasks %v", h.lists)
+		}
+	})
 }
