@@ -93,6 +93,14 @@ describe('a local answer', () => {
     expect(state()).toMatchObject({ status: 'stale', rows: [{ id: 5 }, { id: 2 }] })
   })
 
+  it('does not come from a result whose subscription has failed, which still shows its writes', async () => {
+    const { tab } = await start()
+    tab.world.socket.reply({ type: 'unsubscribed', sid: [...tab.subscriptions.keys()][0], code: 'INTERNAL' })
+    expect(tab.watch(issue({ id: 3 })).rows()).toEqual([])
+    tab.client.mutate(editIssue({ id: 0, state: 1 }))
+    expect(tab.watch(list()).rows()[0]?.state).toBe(1)
+  })
+
   it('continues a long scan after a frame', async () => {
     const { tab, device } = await start()
     for (let id = 12; id < 2000; id++) device.rows.set(id, { id, project: 0, state: 0, version: 0 })

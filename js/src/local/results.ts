@@ -59,13 +59,18 @@ export class Results {
     }
   }
 
-  /** All results with their indexes of an entity, the freshest last. */
+  /** The results that may supply rows to other queries. */
   _sources(of: string): readonly Source[] {
+    return this._held(of).filter(({ _query }) => !_query._withheld)
+  }
+
+  /** The same, with the withheld results that are on the screen. The freshest is the last. */
+  _held(of: string): readonly Source[] {
     const find = () => {
       const sources: Source[] = []
       this.#each((query) => {
-        if (query._list && query._shape && !query._withheld)
-          sources.push({ _query: query, _indexes: this._indexesOf(query, of) })
+        if (query._withheld && query._unused?.()) return
+        if (query._list && query._shape) sources.push({ _query: query, _indexes: this._indexesOf(query, of) })
       })
       return sources.sort((a, b) => freshness(a._query) - freshness(b._query))
     }

@@ -111,7 +111,7 @@ export class Store implements Records {
   _server(of: string, id: RecordId): Columns | undefined {
     const name = nameOf(of, id)
     const rows: Columns[] = []
-    for (const { _query: query, _indexes: indexes } of this._results._sources(of)) {
+    for (const { _query: query, _indexes: indexes } of this._results._held(of)) {
       const kept = this.#kept.get(query)?.get(name)
       if (kept?.row && entitiesOf(query._shape as Shape).includes(of)) rows.push(kept.row)
       if (kept) continue
