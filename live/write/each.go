@@ -48,6 +48,9 @@ func (q *sequence) writeEach(ctx context.Context, s *step, items []item) ([]muta
 		before := q.speculation.traffic()
 		q.last = traits{}
 		record, err := q.writeAndEnd(ctx, s, items[i])
+		if err != nil && i > 0 {
+			err = q.unlessCascaded(ctx, s, items[i], err)
+		}
 		if err != nil {
 			return nil, s.failed(&i, err)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -71,6 +72,32 @@ func (q *sequence) writeMatching(ctx context.Context, s *step) error {
 		q.result[s.Name] = counted{len(items)}
 	}
 	return nil
+}
+
+// unlessCascaded returns the error of an item, or nil if the item is a matched row that the deletion
+// of an earlier one has deleted too, as a parent does its child. A row that has only become hidden
+// still rejects the mutation.
+func (q *sequence) unlessCascaded(ctx context.Context, s *step, it item, cause error) error {
+	refusal, refused := errors.AsType[*mutation.Refusal](cause)
+	if !refused || refusal.Code != wire.CodeRecordGone || s.Where == "" || !s.change.def.Delete {
+		return cause
+	}
+	if q.speculation != nil { // An ordinary transaction decides.
+		q.decided = false
+		return cause
+	}
+	return s.change.perform(ctx, q.tx, q.inputOf(s, it), q, func(r *run) error {
+		b, keyed := &builder{t: r.table}, r.keyed()
+		b.text("SELECT ", keyList(r.table), " FROM ", b.table(), " WHERE TRUE")
+		for _, c := range r.table.Key {
+			b.text(" AND ", sqltext.Quote(r.table.Columns[c].Name), " = ", b.bind(keyed[c]))
+		}
+		remaining, err := q.tx.Select(ctx, b.query())
+		if len(remaining) > 0 {
+			return cause
+		}
+		return err
+	})
 }
 
 // match locks the rows of a step, and returns their keys in order.

@@ -169,6 +169,23 @@ func TestWhereOverManyRowsTakesAtMostTwiceTheRoundTripsOfOne(t *testing.T) {
 	})
 }
 
+func TestWhereDeletesRowsThatCascadeToEachOther(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.exec("ALTER TABLE tickets ADD parent integer REFERENCES tickets ON DELETE CASCADE")
+		name := w.declare(tidewire.Write{Entity: "ticket", Where: "id >= $least", Delete: true})
+		for _, firstChild := range []int{101, 120} { // The second is behind a group of writes.
+			for id := 100; id < 125; id++ {
+				w.exec(fmt.Sprintf("INSERT INTO tickets (id, org_id) VALUES (%d, 1)", id))
+			}
+			w.exec(fmt.Sprintf("UPDATE tickets SET parent = id - 1 WHERE id IN (%d, %d)", firstChild, firstChild+1))
+			w.wantCount("ann", name, object{"least": 100}, 25)
+			if left := w.rows("SELECT id FROM tickets WHERE id >= 100"); len(left) > 0 {
+				t.Fatalf("the tickets %v are left", left)
+			}
+		}
+	})
+}
+
 func TestWhereFollowsAMigration(t *testing.T) {
 	onEach(t, func(_ *testing.T, w *world) {
 		name := w.declare(tidewire.Write{Entity: "marker", Where: "id <= $upTo", Increment: object{"seen": 1}})
