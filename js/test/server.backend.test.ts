@@ -172,6 +172,14 @@ it('retries a mutation as a user under one key, and rejects what the rules rejec
   expect(fetch).toHaveBeenCalledTimes(3)
 })
 
+it('with asRefusal, turns a rejection into a refusal, but not an outage', async () => {
+  const write = () => outcome(tw.mutate(defineMutation('add')({}), { actor: { id: 'ann' }, asRefusal: true }))
+  fetch.mockImplementation(respond(403, { code: 'WRITE_FORBIDDEN', detail: 'no' }))
+  expect(await write()).toMatchObject({ name: 'TidewireRefusal', reason: 'WRITE_FORBIDDEN', message: 'no' })
+  fetch.mockImplementation(respond(503, { code: 'DATABASE_UNAVAILABLE' }))
+  expect(await write()).toMatchObject({ name: 'TidewireError', code: 'DATABASE_UNAVAILABLE' })
+})
+
 it.each([
   ['workerd', new Error('Network connection lost.')],
   ['Bun', Object.assign(new Error('Unable to connect.'), { code: 'ConnectionRefused' })],

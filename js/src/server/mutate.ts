@@ -1,6 +1,7 @@
 import { TidewireError } from '../error.js'
 import type { MutationRef } from '../mutation.js'
 import type { ReadOptions } from './read.js'
+import { Refusal } from './refusal.js'
 import { type Endpoint, request } from './request.js'
 
 /** Options of `Backend.mutate`. */
@@ -13,6 +14,26 @@ export interface BackendMutateOptions {
    * a new key, which only this call's own retries share.
    */
   readonly key?: string | undefined
+  /**
+   * Throws a {@link Refusal} if the server rejects the write for good. The handler of a `call`
+   * mutation then passes the rejection on to its client, in place of having it retried.
+   */
+  readonly asRefusal?: boolean | undefined
+}
+
+const REJECTIONS = new Set([
+  'CONFLICT',
+  'INPUT_INVALID',
+  'MUTATION_REFUSED',
+  'RECORD_GONE',
+  'TOPIC_FORBIDDEN',
+  'WRITE_FORBIDDEN',
+])
+
+/** Returns other errors unchanged, since they may pass. */
+function toRefusal(error: unknown): unknown {
+  const isRejection = error instanceof TidewireError && REJECTIONS.has(error.code)
+  return isRejection ? new Refusal(error.reason ?? error.code, error.cause) : error
 }
 
 /** Runs a declared mutation as a user. */
@@ -30,6 +51,8 @@ export async function mutate<Result>(
     headers: { 'idempotency-key': key },
     body: JSON.stringify({ actor, input: write.input }),
     expects: 'result',
+  }).catch((error: unknown) => {
+    throw options.asRefusal ? toRefusal(error) : error
   })
   return (row ?? result) as Result
 }

@@ -21,7 +21,7 @@ func (x *examination) webhooks(ctx context.Context) {
 	case !responded, response.Status >= http.StatusBadGateway && response.Status <= http.StatusGatewayTimeout:
 		x.warn("WEBHOOKS_FAILING", "app.url",
 			fmt.Sprintf("webhooks: the backend cannot be reached: %v", err),
-			"start the backend, or correct app.url; until then, events wait for up to 24 hours")
+			"start the backend, or correct app.url; until then, events wait for up to 24 hours, and committed ones without limit")
 	default:
 		const otherwise = `respond to a body that has "events" with status 204, also for types that the handler does not know`
 		x.fail("WEBHOOKS_FAILING", "app.url",
