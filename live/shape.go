@@ -46,7 +46,18 @@ type IncludeShape struct {
 	On map[string]string `json:"on,omitempty"`
 	// Through has the entities over the junction table that show both of its columns.
 	Through []query.Junction `json:"through,omitempty"`
+	// Counted is set for a count that does not go through a junction table.
+	Counted *CountedRows `json:"counted,omitempty"`
 	*Shape
+}
+
+// CountedRows lets a client decide whether a row that it writes is in a count. The fields mean the
+// same as in the [IncludeShape] of related rows.
+type CountedRows struct {
+	Of    string            `json:"of"`
+	Key   []string          `json:"key"`
+	On    map[string]string `json:"on"`
+	Where *query.Predicate  `json:"where,omitempty"`
 }
 
 // Shape returns the shape of the entry. ok is false if its query is not over an entity.
@@ -84,12 +95,17 @@ func levelOf(q *query.Query, includes map[string]query.Include) Shape {
 		s.Where = where
 	}
 	for _, n := range q.Nested {
-		include := IncludeShape{Kind: n.Kind, Reads: inputsOf(n)}
+		include := IncludeShape{Kind: n.Kind, Reads: inputsOf(n, includes[n.Name])}
+		var on map[string]string
+		for _, l := range n.Links {
+			on = with(on, n.Query.Table.Columns[l.Child].Name, q.Table.Columns[l.Parent].Name)
+		}
 		if !n.Aggregate() {
 			include.Shape, include.Through = new(levelOf(n.Query, includes[n.Name].Include)), n.Junctions
-			for _, l := range n.Links {
-				include.On = with(include.On, n.Query.Table.Columns[l.Child].Name, q.Table.Columns[l.Parent].Name)
-			}
+			include.On = on
+		} else if n.Kind == "count" && on != nil {
+			rows := levelOf(n.Query, nil)
+			include.Counted = &CountedRows{Of: n.Entity, Key: rows.Key, On: on, Where: rows.Where}
 		}
 		include.ID = includeID(s.Of, includes[n.Name], include.Shape)
 		s.Columns, s.Include = append(s.Columns, n.Name), with(s.Include, n.Name, include)

@@ -40,18 +40,29 @@ func includeID(parent string, inc query.Include, rows *Shape) string {
 	return digestOf(values...)
 }
 
-// inputsOf returns the inputs that an include reads, on any level.
-func inputsOf(n *query.Nested) (names []string) {
+// inputsOf returns the inputs that an include may read, on any level. Its query also lists those
+// that only the root reads, because the two share their parameters.
+func inputsOf(n *query.Nested, inc query.Include) (names []string) {
+	where := n.Query.Predicate().Where
 	for _, p := range n.Query.InputParams() {
-		if !strings.HasPrefix(p.Name, "parent.") {
+		// A predicate omits the parameters of expressions and subqueries, so the text counts too. A
+		// false match, as in a literal, only keeps a client from reusing the value.
+		isRead := hasParam(where, p.Name) || strings.Contains(inc.Where, "$"+p.Name)
+		if isRead && !strings.HasPrefix(p.Name, "parent.") {
 			names = append(names, p.Name)
 		}
 	}
 	for _, inner := range n.Query.Nested {
-		names = append(names, inputsOf(inner)...)
+		names = append(names, inputsOf(inner, inc.Include[inner.Name])...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+func hasParam(n *query.PredicateNode, param string) bool {
+	return n.Param == param || n.List == param ||
+		slices.ContainsFunc(n.Values, func(v query.PredicateValue) bool { return v.Param == param }) ||
+		slices.ContainsFunc(n.Args, func(arg *query.PredicateNode) bool { return hasParam(arg, param) })
 }
 
 // fingerprintOf names what a query selects. It is the same for all inputs, orders and windows.

@@ -60,6 +60,9 @@ it('two tabs of one user write to their own tenants, online and after an offline
   const tabs = [await open(1), await open(2)]
   const add = (tab: Tab, title: string) => tab.evaluate((title) => page.write('add', { title }).settled, title)
   for (const round of 'ab') await Promise.all(tabs.map((tab, i) => add(tab, `${round}${i + 1}`)))
+  // Tabs share one handover, so a result is certain to survive a reload only once it is stored.
+  const stored = async () => JSON.stringify(await context.storageState({ indexedDB: true }))
+  for (const title of ['b1', 'b2']) await expect.poll(stored).toContain(`${title}\\"}],\\"sum`)
   await server.stop()
   for (const [i, tab] of tabs.entries()) {
     await tab.reload()
@@ -153,7 +156,7 @@ it.each([
   ['a lost response', '39', []],
   ['an older server', '39', []],
   ['a rejected edit', '39', [6]],
-  ["another user's edit", '7', Array.from({ length: 36 }, (_, i) => i + 4)],
+  ["another user's edit", '27', Array.from({ length: 22 }, (_, i) => i + 18)],
 ])('queued edits of one row share requests, interrupted by %s', async (event, title, failed) => {
   sql(`INSERT INTO cards VALUES (1, 1, 'first'); CREATE TRIGGER picky BEFORE UPDATE ON cards
     WHEN new.title = 'bad' BEGIN SELECT RAISE(ABORT, 'bad'); END`)
@@ -166,7 +169,7 @@ it.each([
     if (event === 'a lost response') return route.fetch().then(() => route.abort())
     if (event === 'an older server') return route.fulfill({ status: 400, json: { status: 400, code: 'BODY_INVALID' } })
     // A value that a later edit has too, which must not pass for the user's own.
-    if (event === "another user's edit") sql("UPDATE cards SET title = '7'")
+    if (event === "another user's edit") sql("UPDATE cards SET title = '27'")
     return route.continue()
   })
   const edits = Array.from({ length: 40 }, (_, i) => (event === 'a rejected edit' && i === 6 ? 'bad' : `${i}`))

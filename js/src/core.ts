@@ -35,13 +35,14 @@ export function createCore(options: ClientOptions, share: Link['_share'] = (valu
         link._local?._ready()
         publisher._ready(session)
         each((one) => one._ready())
+        link._hub?._ready()
       },
       _take(frame) {
         if (frame.type === 'published' && (frame.epoch || !frame.offset)) publisher._done(frame)
         else if (frame.type === 'refused' && frame.re === 'publish') publisher._refused(frame)
         else {
-          link._local?._heard(frame)
           const { channel } = frame as { readonly channel?: string }
+          if (channel) link._local?._heard(frame)
           ;(channel ? active.get(channel) : link._hub)?._take(frame)
         }
       },

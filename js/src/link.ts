@@ -29,7 +29,7 @@ export interface Link {
   /** A subscription id never used before by this client. */
   _next(): string
   /** The live queries, which the frames that are about no channel are for. */
-  _hub?: Pick<Active, '_take' | '_lost'>
+  _hub?: Pick<Active, '_ready' | '_take' | '_lost'>
   /**
    * Connects, and tells active of the connection, or does so no more. What has the name of a
    * channel gets the frames that are about it.

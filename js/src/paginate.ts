@@ -73,7 +73,9 @@ export function paginate<Row = AnyRow>(
   function open(at: Position): SharedQuery {
     const limit = at.limit === (shown ?? first)._shape?.page?.size && !positionOf(first).limit ? undefined : at.limit
     if (samePlace(at, positionOf(first)) && limit === positionOf(first).limit) return first
-    const input = { ...positionOf(first), limit, from: at.from, reverse: !!at.reverse }
+    // A first window must be the same query as one that is preloaded with only its limit.
+    const omitsReverse = _local?._instant && !at.reverse && !at.from
+    const input = { ...positionOf(first), limit, from: at.from, reverse: omitsReverse ? undefined : !!at.reverse }
     return client.query({ query: first.name, input }) as unknown as SharedQuery
   }
 

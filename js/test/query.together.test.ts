@@ -204,3 +204,48 @@ async function transfers(): Promise<void> {
     expect(query.drifts).toBe(0)
   }
 }
+
+describe('resubscriptions', () => {
+  /** Both queries change while the connection is down. `frames` are the server's responses. */
+  async function reconnected() {
+    const all = await follow('a', 'b')
+    all.world.socket.end(1006)
+    const patches = [all.patch('a', '1'), all.patch('b', '1')]
+    const socket = await all.world.reconnect({ spare: true })
+    const frames = socket.of('subscribe').flatMap(({ sid, query }, i) => {
+      const subscribed = { type: 'subscribed', sid, qid: `q-${query}`, recovered: true, offset: 1, epoch: 'e.1' }
+      return [subscribed, patches[i] as Frame]
+    })
+    const at = { offset: 2, epoch: 'e.1' }
+    const reached = { type: 'reached', id: socket.of('reach')[0]?.id, lists: { 'q-a': at, 'q-b': at, 'other-tab': at } }
+    all.told.length = 0
+    return { ...all, frames, reached, lastSid: socket.of('subscribe')[1]?.sid }
+  }
+
+  it.each([0, 3, 4])('are shown together, with reached at position %i', async (position) => {
+    const { say, frames, reached, expectShown } = await reconnected()
+    say(...frames.slice(0, position), reached, ...frames.slice(position))
+    expectShown('1 1', '1 1', '1 1')
+  })
+
+  it('wait at most 250 ms for a slow one', async () => {
+    const { say, frames, shown } = await reconnected()
+    say(...frames.slice(0, 2))
+    await vi.advanceTimersByTimeAsync(249)
+    expect(shown()).toBe('0 0')
+    await vi.advanceTimersByTimeAsync(1)
+    expect(shown()).toBe('1 0')
+  })
+
+  it('do not delay a denial', async () => {
+    const { say, shown, lastSid } = await reconnected()
+    say({ type: 'refused', re: 'subscribe', sid: lastSid, code: 'TOPIC_FORBIDDEN' } as Frame)
+    expect(shown()).toBe('0 ')
+  })
+
+  it('do not delay a new change, which may be a revocation', async () => {
+    const { say, frames, reached, patch, shown } = await reconnected()
+    say(...frames.slice(0, 2), reached, patch('a', '2'))
+    expect(shown()).toBe('2 0')
+  })
+})

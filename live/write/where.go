@@ -74,9 +74,9 @@ func (q *sequence) writeMatching(ctx context.Context, s *step) error {
 	return nil
 }
 
-// unlessCascaded returns the error of an item, or nil if the item is a matched row that the deletion
-// of an earlier one has deleted too, as a parent does its child. A row that has only become hidden
-// still rejects the mutation.
+// unlessCascaded returns the error of an item, or nil if the item is a matched row that the
+// deletion of an earlier one has deleted too, as a parent does its child. A row that has only
+// become hidden still rejects the mutation.
 func (q *sequence) unlessCascaded(ctx context.Context, s *step, it item, cause error) error {
 	refusal, refused := errors.AsType[*mutation.Refusal](cause)
 	if !refused || refusal.Code != wire.CodeRecordGone || s.Where == "" || !s.change.def.Delete {

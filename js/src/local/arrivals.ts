@@ -1,14 +1,33 @@
 import { keep, parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import type { LevelIndex } from './level-index.js'
-import type { Shown } from './record-set.js'
+import { joinKey, type Shown } from './record-set.js'
 import type { Results } from './results.js'
 
 /** A new record that waits for its key. */
 export interface Unnamed {
   readonly of: string
-  /** Once its write was sent: the supplied values, by which its row is recognized. */
-  readonly _sent?: readonly (readonly [column: string, value: unknown])[]
+  /** The supplied values, by which its row is recognized once its write is sent. */
+  readonly _values: readonly (readonly [column: string, value: unknown])[]
+  readonly _isSent: boolean
+  /** The names of older rows with these values, if they are known. */
+  readonly _lookalikes: readonly string[] | undefined
+}
+
+/** Whether a row has a record's values, as far as it has the columns. */
+export const resembles = ({ _values: values }: Unnamed, row: Columns): boolean =>
+  values.every(([column, value]) => !(column in row) || row[column] === value)
+
+/** The names of the server's rows with a record's values. Undefined if no result shows those. */
+export function rowsLike(results: Results, record: Unnamed): string[] | undefined {
+  const values = Object.fromEntries(record._values.filter(([, value]) => value !== null))
+  const columns = Object.keys(values)
+  const indexes = results
+    ._sources(record.of)
+    .flatMap(({ _indexes }) => _indexes)
+    .filter(({ _level }) => columns.every((column) => _level.columns.includes(column)))
+  if (!columns.length || !indexes.length) return undefined
+  return indexes.flatMap((index) => [...index._having(columns, joinKey(values, columns) as string)])
 }
 
 /** How long any new row waits for the response that says whether this page has made it. */
@@ -47,15 +66,20 @@ export class Arrivals {
     stored: (of: string, id: RecordId) => Columns | undefined,
   ): void {
     this.#note(new Set(unnamed.map(({ of }) => of)))
-    const sent = unnamed.filter(({ _sent }) => _sent)
+    const sent = unnamed.filter(({ _isSent }) => _isSent)
     for (const [name, { of, id, _until }] of this.#unsure) {
       if (touched.has(name) || this.#own.has(name)) continue
       const row = stored(of, id) ?? {}
-      const twin = sent.findIndex(
-        (one) => one.of === of && one._sent?.every(([column, value]) => !(column in row) || row[column] === value),
-      )
+      const twin = sent.findIndex((one) => one.of === of && resembles(one, row))
       if (twin >= 0) sent.splice(twin, 1)
       if (twin >= 0 || Date.now() < _until) touched.set(name, { of, id, row: null })
+    }
+    for (const record of sent) {
+      const { _lookalikes: older } = record
+      if (!older) continue
+      const isTwin = (name: string) => !older.includes(name) && !touched.has(name) && !this.#own.has(name)
+      const twin = rowsLike(this.#results, record)?.find(isTwin)
+      if (twin) touched.set(twin, { ...parseName(twin), row: null })
     }
   }
 

@@ -44,13 +44,14 @@ export const levelsOf = (level: Level): Level[] => [
 
 const entities = /* @__PURE__ */ new WeakMap<Level, readonly string[]>()
 
-/** The entities whose rows a shape shows, is linked by or is filtered by, on any level. */
+/** The entities whose rows a shape shows, counts, is linked by or is filtered by, on any level. */
 export function entitiesOf(shape: Level): readonly string[] {
   return cached(entities, shape, () => {
     const used = levelsOf(shape).flatMap((level: Level & { readonly through?: readonly { of: string }[] }) => [
       level,
       ...(level.through ?? []),
       ...readsOf(level)._inner,
+      ...Object.values(level.include ?? {}).flatMap((include) => ('counted' in include && include.counted) || []),
     ])
     return distinct(used.map(({ of }) => of))
   })

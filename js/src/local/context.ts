@@ -1,7 +1,23 @@
-import type { WireRow } from '../socket/frames.js'
+import type { CountedRows, WireRow } from '../socket/frames.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import type { Level } from './level-index.js'
 import type { RecordSet, Shown } from './record-set.js'
+
+/** The row whose include is predicted. */
+export interface Parent {
+  readonly _id: unknown
+  /** Its columns, after the writes. */
+  readonly _row: Columns
+  readonly _change: Shown | undefined
+  /** Its row as the server has sent it with this include, if it has. */
+  readonly _stored: WireRow | undefined
+}
+
+/** Applies the writes to included counts. */
+export interface Counter {
+  /** The count to show, or undefined if no write concerns it. A new parent lacks `stored`. */
+  _value(rows: CountedRows, params: Columns, parent: Parent, stored: number | undefined): number | undefined
+}
 
 /**
  * What the page knows, as one query may use it. If that query follows the server, `_joining`,
@@ -29,6 +45,8 @@ export interface Context {
   _elsewhere(level: Level, name: string, member: string): WireRow | undefined
   /** The row of a record, or null if it lacks columns of the level. */
   _complete(level: Level, record: Shown): Columns | null
+  /** A count after the writes, if it follows any. `stored` is the server's. */
+  _count(rows: CountedRows, parent: Parent, stored: number | undefined): number | undefined
   /** The temporary key that a record had. */
   _first(name: string): string | undefined
 }

@@ -1,13 +1,13 @@
-/** Shows optimistic updates in the included rows of a result. Aggregates stay the server's. */
+/** Shows optimistic updates in the included rows and the counts of a result. */
 import { idOf, rowsIn } from '../query/included.js'
 import type { RelatedShape, WireRow } from '../socket/frames.js'
 import { firstKeys, isTemporary } from '../write/keys.js'
 import type { Columns } from '../write/tx.js'
-import type { Context } from './context.js'
+import type { Context, Parent } from './context.js'
 import { type Level, nameIn } from './level-index.js'
 import { asPending, isPending } from './pending-rows.js'
 import { columnsOver, same, sameRows } from './record-set.js'
-import { type Parent, related } from './related.js'
+import { related } from './related.js'
 
 /** Whether two joined rows are equal. Included rows that are one object are not visited. */
 export function sameJoined(shape: Level, a: WireRow, b: WireRow): boolean {
@@ -37,8 +37,11 @@ export function join(context: Context, shape: Level, row: WireRow, held: WireRow
   for (const [member, include] of Object.entries(shape.include ?? {})) {
     const stored = held ?? (isTemporary(id) ? undefined : context._elsewhere(shape, name, member))
     let value: unknown = stored?.[member] ?? (include.kind === 'count' ? 0 : null)
-    if ('of' in include)
-      value = included(context, include, { _id: id, _row: columns, _change: change, _stored: stored }, value)
+    const parent = { _id: id, _row: columns, _change: change, _stored: stored }
+    if ('of' in include) value = included(context, include, parent, value)
+    else if (include.counted && (stored || (change && !change._written))) {
+      value = context._count(include.counted, parent, stored?.[member] as number | undefined) ?? value
+    }
     if (value !== row[member]) next = Object.freeze({ ...next, [member]: value })
   }
   if (change?._pending) next = asPending(next)

@@ -101,6 +101,20 @@ export class ListRows {
     return joined as WireRow[]
   }
 
+  /** Like `_join` when no included record is written, so that only the written rows can change. */
+  _joinWritten(view: View, shape: Shape, rows: readonly WireRow[], index: LevelIndex): readonly WireRow[] {
+    this.#last = undefined
+    if (!this.#made.size) return rows
+    const joined = [...rows]
+    for (const [name, { _row: row }] of this.#made) {
+      const at = joined.indexOf(row)
+      if (at < 0) continue
+      joined[at] = join(view, shape, row, index._get(name))
+      this._telling.push(at)
+    }
+    return joined
+  }
+
   /** Rows that the server has sent just as they were shown stay the same objects. */
   #confirm(list: List, index: LevelIndex): void {
     let confirmed = false

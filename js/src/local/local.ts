@@ -15,16 +15,19 @@ import { copyInput, resultOf, underway } from '../write/writing.js'
 import { checked } from './check.js'
 import { Conflicts } from './conflicts.js'
 import { Corrections } from './corrections.js'
+import { Counts } from './counts.js'
 import { Definitions } from './definitions.js'
 import { Dependencies } from './dependencies.js'
 import { type Author, Identity } from './identity.js'
 import { Keeper } from './keeper.js'
+import { lookalikesOf } from './lookalikes.js'
 import { Overlay } from './overlay.js'
 import { Persistence } from './persistence.js'
 import { ProvisionalAnswers } from './provisional.js'
 import { Queue } from './queue.js'
 import { Records } from './records.js'
 import { Sender } from './sender.js'
+import { withoutSiblings } from './siblings.js'
 import { Ticket } from './ticket.js'
 import type { Local, LocalOptions, RecordState, Update } from './types.js'
 import { UndoStack } from './undo.js'
@@ -78,6 +81,7 @@ class LocalClient implements Local {
     this._shown = this.#overlay._updates
     const { instant } = options
     this._instant = !!instant
+    if (instant) this._store._counts = new Counts(this._store)
     this.#keeper = instant ? new Keeper(client, this._store, instant === true ? {} : instant) : undefined
     this.#answers = new ProvisionalAnswers(this._store, this._instant, () => this.#overlay._refresh())
     this.#persistence = new Persistence(client, options, this.#keeper, () => this.#corrections._unsettled())
@@ -217,15 +221,18 @@ class LocalClient implements Local {
     const definition = this.#definitions._versionOf(options)
     const update = this.#overlay._predict({ name, input, at: Date.now(), definition })
     checked(name, this._store, update)
-    const before = this.#conflicts._baseline(options, update)
-    const [[record, touch] = []] = update._touched
+    const own = { ...update, _touched: withoutSiblings(options, update._touched) }
+    const lookalikes = lookalikesOf(this._store, update)
+    const before = this.#conflicts._baseline(options, own)
+    const [[record, touch] = []] = own._touched
     const { steps } = options
     const isSingle = !steps || (steps.length === 1 && !steps[0]?.each && !steps[0]?.match)
     // A write that adds, or that may write other records, cannot stand for an earlier one.
     const replaces = options.merge && isSingle && !steps?.[0]?.increment && !steps?.[0]?.decrement && (record || !steps)
     update._write = {
       ...update._write,
-      ...this.#dependencies._of(update),
+      ...this.#dependencies._of(own),
+      ...(lookalikes && { lookalikes }),
       ...(update._steps && { keys: { ...update._steps._keys }, sums: { ...update._steps._sums } }),
       ...(touch?._columns && isSingle && { sets: [...touch._columns] }),
       ...(before && { before }),
@@ -304,7 +311,7 @@ class LocalClient implements Local {
       canSend: (write) => this.#sender._canSend(write),
       ready: () => this.#sender._ready(() => this.#queue._outbox?.wake()),
       rebases: () => this.#sender._rebases,
-      renew: (write) => this.#overlay._withSums(this.#definitions._renew(write)),
+      renew: (write) => this.#overlay._beforeSending(this.#definitions._renew(write)),
       send: (writes, signal) => this.#sender._send(writes, signal),
       accepted: (write, answer) =>
         this.#queue._applied(write, answer ?? {}, resultOf(this.#definitions._resolve(write).options, answer ?? {})),

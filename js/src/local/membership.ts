@@ -28,7 +28,7 @@ export function mayMove(level: Level, record: Shown, isFull: boolean): boolean {
 }
 
 /** A level's condition without its cursor and its join, which are decided separately. */
-function filterOf({ where, on, through, key }: AnyLevel): Predicate | undefined {
+export function filterOf({ where, on, through, key }: AnyLevel): Predicate | undefined {
   if (!where) return undefined
   const junction = through && leavesOf(where.where).find(isJunction)
   function isJunction({ op, column = key[0], inner }: PredicateNode): boolean {
@@ -74,7 +74,8 @@ export interface Candidate {
 /** Whether a candidate is shown, as far as the level's filter and policy go. */
 export function passes(context: Context, level: AnyLevel, params: Columns, candidate: Candidate): boolean {
   const { _record: record, _row: row } = candidate
-  const isNew = () => !!record && !record._written && !context._server(record.of, record.id)
+  // An inserted row stays new when another result gets it first, because this one may only lag.
+  const isNew = () => !!record && !record._written && !candidate._held
   function predict(leaf: PredicateNode): PredicateNode {
     if (leaf.op !== 'set' && leaf.op !== 'not set') return leaf
     const found = findsRows(context, level, leaf, row, isNew)
@@ -85,5 +86,5 @@ export function passes(context: Context, level: AnyLevel, params: Columns, candi
   const truth = where ? match(where, params, row) : true
   if (truth === false || truth === null) return false
   if (candidate._held || (truth && !level.policy)) return true
-  return isPossible(where, params, row) && !candidate._wasExcluded()
+  return isPossible(where, params, row) && (isNew() || !candidate._wasExcluded())
 }

@@ -4,10 +4,10 @@ import { isTemporary, TEMPORARY } from '../write/temporary.js'
 import type { Columns, RecordId, RecordRef } from '../write/tx.js'
 import type { Write } from './write.js'
 
-/** Which records a write has made that had temporary keys, by these. */
+/** Which records a write has made that had temporary or proposed keys, by these. */
 export function named({ creates = [], needs = [], keys }: Write, answer: unknown): ReadonlyMap<string, RecordRef> {
   const names = new Map<string, RecordRef>()
-  if (!creates.some((name) => name.includes(TEMPORARY))) return names
+  if (!keys && !creates.some((name) => name.includes(TEMPORARY))) return names
   const { records = [], result } = (answer ?? {}) as {
     readonly records?: readonly AnsweredRecord[]
     readonly result?: { readonly key?: RecordId } | null
@@ -15,7 +15,7 @@ export function named({ creates = [], needs = [], keys }: Write, answer: unknown
   if (keys) {
     for (const [index, { of, id }] of records.entries()) {
       const own = keys[index]
-      if (isTemporary(own) && id !== null && !names.has(own) && creates.includes(nameOf(of, own)))
+      if (own && own !== id && id !== null && !names.has(own) && creates.includes(nameOf(of, own)))
         names.set(own, { of, id })
     }
     return names

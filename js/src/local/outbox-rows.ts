@@ -2,11 +2,12 @@ import type { TidewireError } from '../error.js'
 import { freeze } from '../held/freeze.js'
 import { randomId } from '../socket/id.js'
 import { sameIdentity } from '../socket/identity.js'
+import { MAX_BATCH, MAX_BATCH_BYTES } from '../write/batch.js'
 import type { Answer } from '../write/request.js'
 import { giveUp, stalled } from '../write/retry.js'
 import { detached, SHARE_ABOVE, type Sharing, shared } from './baseline.js'
 import type { Shelf } from './disk.js'
-import { nameOf } from '../write/keys.js'
+import { nameOf, parseName } from '../write/keys.js'
 import { rebaseSources } from './rebase.js'
 import { TEMPORARY } from '../write/temporary.js'
 import type { FailedWrite, Retry, Write } from './write.js'
@@ -135,16 +136,12 @@ export function evicted(rows: Rows): Rows {
   return gone.size ? rows.filter((row) => !gone.has(row)) : rows
 }
 
-const MAX_BATCH = 250
-// The server takes 256 KiB; a row has more than is sent of it.
-const MAX_BATCH_BYTES = 262_000
-
 /**
  * What is sent in the next request. It ends before a write that depends on an answer: its record is
  * created in the same request, or its `before` is about a record that an earlier one may change.
  * And while it is not known what became of the first, nothing joins them: the others can still be
- * taken back. A write that has failed by itself goes alone. Up to `rebases` writes leave their
- * `before` to the server, and need no answer first.
+ * taken back. A write that has failed by itself goes alone. Up to `rebases` writes leave that
+ * to the server, and need no answer first.
  */
 export function batched(rows: Rows, rebases = 0): Rows {
   const batch: Row[] = []
@@ -220,6 +217,13 @@ export function answered(rows: Rows, batch: Rows, results: readonly Result[], at
   return [...next.values()]
 }
 
+/** Whether an insert has failed because its record, a link such as a like, exists already. */
+function isDuplicate({ error, follows, creates = [] }: FailedWrite, record: string): boolean {
+  if (error.reason !== 'UNIQUE' || follows || creates.length > 1 || record.includes(TEMPORARY)) return false
+  const { id } = parseName(record)
+  return Array.isArray(id) && error.columns?.length === id.length
+}
+
 /**
  * Lets writes to a record whose creation has failed fail with it. One that was made later is about
  * a record that the user sees: so it is there.
@@ -230,7 +234,7 @@ export function followed(rows: Rows): Rows {
   return rows.map((row) => {
     const cause = waits(row) && row.needs?.map((record) => lost.get(record)).find((creation) => creation && sameIdentity(row.identity, creation.identity) && row.at <= creation.error.at)
     const next = cause ? { ...row, error: cause.error, follows: cause.follows ?? cause.key } : row
-    if (failed(next)) next.creates?.forEach((record) => lost.set(record, next))
+    if (failed(next)) for (const record of next.creates ?? []) if (!isDuplicate(next, record)) lost.set(record, next)
     return next
   })
 }

@@ -4,14 +4,15 @@ import { createTimer } from '../socket/timer.js'
 import { pick } from '../write/conflict.js'
 import { predict } from '../write/declared.js'
 import { normalize } from '../write/input.js'
-import { isTemporary, nameOf, renamed } from '../write/keys.js'
+import { nameOf, renamed } from '../write/keys.js'
 import { createReach, type Reach } from '../write/reach.js'
 import type { Answer, AnsweredRecord } from '../write/request.js'
 import type { Columns, Tx } from '../write/tx.js'
-import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
+import { lookalikesOf, unnamedRecords } from './lookalikes.js'
 import { named } from './named.js'
-import { NewRows, textsOf } from './new-rows.js'
+import { NewRows } from './new-rows.js'
+import { withSiblings } from './siblings.js'
 import { Steps } from './steps.js'
 import { type Listed, Store, type StoreTx, type Touch } from './store.js'
 import type { Update } from './types.js'
@@ -70,22 +71,30 @@ export class Overlay {
     const { input, options } = this.#definitions._shown(update._write)
     const { local, _extends } = options
     const { write, steps } = local && !_extends ? {} : options
+    // A function may already update the table's other entities, and an amount must count once.
+    const own = local ? steps?.map((step) => ({ ...step, also: [] })) : steps
+    const writes = write ? [write, ...(local ? [] : (write.also ?? [])).map((of) => ({ ...write, of }))] : []
     const store = this._store
     update._steps = steps && (update._steps ?? new Steps(store, () => update._write))
     update._run = (tx) => {
       const rules = options.send ? undefined : options.input
       const sent = normalize(rules, renamed(input, store._keyOf) as Columns, { defaults: false })
       const current = normalize(rules, sent, { defaults: true })
-      if (steps) update._steps?._run(steps, tx as StoreTx, current, this._user, sent)
-      else if (write) predict(write, tx, current, store._shapeOf(write.of), this._user)
+      if (own) update._steps?._run(own, tx as StoreTx, current, this._user, sent)
+      else for (const one of writes) predict(one, tx, current, store._shapeOf(one.of), this._user)
       local?.(tx, current)
     }
   }
 
-  /** A write with the sums that this tab shows, for tabs that first see it once it is sent. */
-  _withSums(write: Write): Write {
-    const sums = this._updates.get(write.key)?._steps?._sums
-    return sums ? { ...write, sums: { ...write.sums, ...sums } } : write
+  /** A write with what this tab knows now, for tabs that first see it once it is sent. */
+  _beforeSending(write: Write): Write {
+    const update = this._updates.get(write.key)
+    const sums = update?._steps?._sums
+    return {
+      ...write,
+      ...(sums && { sums: { ...write.sums, ...sums } }),
+      ...(update && write.lookalikes && { lookalikes: lookalikesOf(this._store, update) }),
+    }
   }
 
   /** Adds an update that has been run. Later writes see it at once, queries after a replay. */
@@ -143,17 +152,20 @@ export class Overlay {
     const ahead = (answer.now ?? Number.NaN) - Date.now()
     if (Math.abs(ahead - store._ahead) > 100) store._ahead = ahead
     const names = named(write, answer)
-    for (const [temporary, { of, id }] of names) store._name(of, temporary, id)
+    const { options } = this.#definitions._resolve(write)
+    for (const [temporary, { of, id }] of names) {
+      for (const entity of withSiblings(options, of)) store._name(entity, temporary, id)
+    }
     if (names.size) for (const query of queriesOf(this.#client)) query._unblock()
 
     const { records = [] } = answer
     const { _touched: predicted, _run: run } = update
     const known = records.filter(({ id }) => id !== null)
-    const entities = new Set(known.map(({ of }) => of))
-    const answered = new Set(known.map(({ of, id }) => nameOf(of, id)))
+    const entities = new Set(known.flatMap(({ of }) => withSiblings(options, of)))
+    const answered = new Set(known.flatMap(({ of, id }) => withSiblings(options, of).map((one) => nameOf(one, id))))
     // In a long backlog, the update may end before a replay has run it with the real keys.
     for (const name of answered) store._own(name)
-    const { steps = [] } = update._steps ? this.#definitions._resolve(write).options : {}
+    const { steps = [] } = update._steps ? options : {}
     const isSum = (of: string, column: string) =>
       steps.some((step) => step.of === of && (step.increment?.[column] ?? step.decrement?.[column]))
     if (update._steps) update._steps._records = records
@@ -247,16 +259,4 @@ export class Overlay {
 function inserts({ _touched }: Update): boolean {
   for (const { row, _columns } of _touched.values()) if (row && !_columns) return true
   return false
-}
-
-function unnamedRecords({ _touched, _write: { sentAt, input } }: Update): Unnamed[] {
-  const supplied = new Set(textsOf(input))
-  const isSupplied = (value: unknown) =>
-    !isTemporary(value) && (!value || typeof value !== 'object') && supplied.has(String(value))
-  return [..._touched.values()]
-    .filter(({ id, row, _columns }) => row && !_columns && [id].flat().some(isTemporary))
-    .map(({ of, row }) => {
-      if (!sentAt) return { of }
-      return { of, _sent: Object.entries(row ?? {}).filter(([, value]) => isSupplied(value)) }
-    })
 }

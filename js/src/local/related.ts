@@ -4,7 +4,7 @@ import type { RelatedShape, WireRow } from '../socket/frames.js'
 import { nameOf } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { readsOf } from './conditions.js'
-import type { Context } from './context.js'
+import type { Context, Parent } from './context.js'
 import { guessOrder, search } from './guess.js'
 import { nameIn } from './level-index.js'
 import { linksOf } from './links.js'
@@ -12,16 +12,6 @@ import { mayMove, mayPass, passes } from './membership.js'
 import { columnsOver, hasWritten, type Shown, same } from './record-set.js'
 
 const PARENT = 'parent.'
-
-/** The row whose include is predicted. */
-export interface Parent {
-  readonly _id: unknown
-  /** Its columns, after the writes. */
-  readonly _row: Columns
-  readonly _change: Shown | undefined
-  /** Its row as the server has sent it with this include, if it has. */
-  readonly _stored: WireRow | undefined
-}
 
 /** An included row, and the server's version of it under the same parent. */
 interface Child {
@@ -53,7 +43,7 @@ function joins({ on }: RelatedShape, parent: Columns, row: Columns): boolean | u
   return on && known.length === pairs.length ? true : undefined
 }
 
-function withParent(params: Columns, parent: Columns): Columns {
+export function withParent(params: Columns, parent: Columns): Columns {
   const bound: Record<string, unknown> = { ...params }
   for (const column in parent) bound[PARENT + column] = parent[column]
   return bound

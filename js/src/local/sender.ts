@@ -11,11 +11,13 @@ import { rebaseSources } from './rebase.js'
 import type { Outcome, Write } from './write.js'
 
 const PROBE_TIMEOUT_MS = 10_000
+/** After a request that succeeded as a whole, the next may be this many times as long. */
+const GROWTH = 16
 
 /** Turns the outbox's writes into requests, and responses into outcomes. */
 export class Sender {
   /**
-   * How many writes of the next request may be rebased. It doubles while they succeed: a failure
+   * How many writes of the next request may be rebased. It grows while they succeed: a failure
    * ends the batch, and the rest have been marked as sent in vain.
    */
   _rebases = 0
@@ -80,8 +82,10 @@ export class Sender {
       sameClaims: () => this.#identity._hasClaimsOf(first.identity),
       signal,
     })
-    const supported = done && 'canRebase' in done
-    this._rebases = supported ? 2 * (done.results ?? []).filter(({ error }) => !error).length : 0
+    const announced = this.#connection._spare
+    const supported = done && (announced || 'canRebase' in done)
+    const applied = supported ? (done.results ?? []).filter(({ error }) => !error).length : 0
+    this._rebases = applied * (announced && applied === batch.length ? GROWTH : 2)
     if (later) return [{ later, fault, unsent, uncertain: unsent ? 0 : batch.length }]
     // Any write may have caused the rejection of a whole batch. After a fault the first goes alone.
     if (no) return [batch.length > 1 ? { later: no, fault: true, unsent: true, afterMs: 1 } : { no }]

@@ -6,6 +6,7 @@ import { firstKeys, keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId, Tx } from '../write/tx.js'
 import { Arrivals, type Unnamed } from './arrivals.js'
 import { entitiesOf, hasOpaqueSubquery, readsOf } from './conditions.js'
+import type { Counter } from './context.js'
 import { join } from './join.js'
 import type { Level, LevelIndex } from './level-index.js'
 import { ListRows } from './list-rows.js'
@@ -34,6 +35,14 @@ export interface Prediction {
   _marks?: boolean
   /** What that depended on. */
   _saw?: Saw | undefined
+}
+
+/** A counter that the store tells of each replay. */
+export interface ReplayedCounter extends Counter {
+  /** Takes the predictions of a replay, after they have run. */
+  _follow(predictions: readonly Prediction[]): void
+  /** Calls `add` with each entity that a write changes, and an object that stands for the write. */
+  _inputs(add: (of: string, write: object) => void): void
 }
 
 /** What a prediction has seen: as long as it would see the same, it does the same. */
@@ -67,6 +76,8 @@ interface Entity {
  */
 export class Store implements Records {
   readonly _results: Results
+  /** Set if included counts follow the writes. */
+  _counts: ReplayedCounter | undefined
   readonly #arrivals: Arrivals
   readonly #each: (call: (query: Listed) => void) => void
   /** Milliseconds by which the server's clock is ahead. */
@@ -186,6 +197,7 @@ export class Store implements Records {
       if (_shape && _list) for (const of of entitiesOf(_shape)) add(of, _shape, _list, _waiting, _withheld)
     })
     for (const [name, { of, row, _written, _pending }] of this.#touched) add(of, name, row, _written?.size, _pending)
+    this._counts?._inputs(add)
     for (const [of, _inputs] of inputs) {
       const before = this.#entities.get(of)?._inputs
       if (!before || !sameRows(before, _inputs)) this.#entities.set(of, { _inputs })
@@ -355,6 +367,7 @@ export class Store implements Records {
     this.#mostPending = Math.max(this.#mostPending, touched.size)
     this.#arrivals._hide(touched, unnamed, (of, id) => this._server(of, id))
     this.#touched = touched
+    this._counts?._follow(predictions)
     this.#invalidate()
     this.#each((query) => {
       // Such as the windows that a paginated query has left, until they are garbage collected.
@@ -401,7 +414,12 @@ export class Store implements Records {
         if (row) firstKeys.set(row, temporary)
       }
     }
-    return joins ? lists._join(view, shape, rows, top(), names) : rows
+    if (!joins) return rows
+    const affectsIncludes = Object.values(shape.include ?? {}).some((include) => {
+      if ('of' in include) return entitiesOf(include).some((of) => this.#lastNamed.has(of) || view._changed(of).size)
+      return this._counts && include.counted && view._changed(include.counted.of).size
+    })
+    return affectsIncludes ? lists._join(view, shape, rows, top(), names) : lists._joinWritten(view, shape, rows, top())
   }
 
   /** Rows that no query has as its result, with their includes. */

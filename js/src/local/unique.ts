@@ -4,17 +4,34 @@ import { joinKey } from './record-set.js'
 import type { Results } from './results.js'
 import type { StoreTx } from './store.js'
 
+const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d)?)(\.\d+)?(Z|[+-]\d\d:\d\d)$/
+
+/** Whether a value is a time with a zone, which the database may spell in another way. */
+export const isInstant = (value: unknown): boolean => INSTANT.test(String(value))
+
+/** A text that is equal for equal values. `Date` alone would lose the microseconds. */
+function comparable(value: unknown): string {
+  const [, date, time, fraction = 0, zone] = INSTANT.exec(String(value)) ?? []
+  return date ? `${Date.parse(`${date}T${time}${zone}`)} ${Number(fraction)}` : String(value)
+}
+
 /**
  * Finds the shown record that has the values of a unique key. Undefined: there is none. Null: there
  * may be one, in a query that lacks some of the key's columns.
  */
 export function findUnique(results: Results, tx: StoreTx, of: string, values: Columns): RecordId | null | undefined {
   const columns = Object.keys(values)
-  const matches = (row: Columns) => columns.every((column) => String(row[column]) === String(values[column]))
+  // SQLite stores a time as the text that it was given.
+  const isText = results._sources(of).some(({ _query }) => _query._shape?.order?.engine === 'sqlite')
+  const textOf = isText ? String : comparable
+  const matches = (row: Columns, among = columns) =>
+    among.every((column) => textOf(row[column]) === textOf(values[column]))
   let unsure = false
   for (const index of results._sources(of).flatMap(({ _indexes }) => _indexes)) {
     const shown = columns.filter((column) => index._level.columns.includes(column))
-    for (const name of index._having(shown, joinKey(values, shown) ?? '')) {
+    const indexed = shown.filter((column) => isText || !isInstant(values[column]))
+    for (const name of index._having(indexed, joinKey(values, indexed) ?? '')) {
+      if (!matches(index._get(name) ?? {}, shown)) continue
       const { id } = parseName(name)
       const row = tx.get(of, id)
       if (row && matches(row)) return id

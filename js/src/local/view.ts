@@ -1,16 +1,18 @@
-import type { RelatedShape, Shape, WireRow } from '../socket/frames.js'
+import type { CountedRows, RelatedShape, Shape, WireRow } from '../socket/frames.js'
 import { isTemporary, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { entitiesOf, levelsOf, readsOf } from './conditions.js'
-import type { Context } from './context.js'
+import type { Context, Counter, Parent } from './context.js'
 import type { Level } from './level-index.js'
 import { collectLinks, originalsOf } from './links.js'
 import { cached, joinKey, keyedRow, RecordSet, type Shown, same } from './record-set.js'
 import { isLive, type Listed, type Results, type Source } from './results.js'
+import { sameInclude } from './same-include.js'
 
 /** What a view needs of the store. */
 export interface Records {
   readonly _results: Results
+  readonly _counts: Counter | undefined
   /** The records of an entity that a query shows in place of the server's. */
   _changed(query: Listed, of: string): RecordSet
   /** All records that writes change. */
@@ -139,7 +141,7 @@ export class View implements Context {
       if (best?._isSibling && !isSibling) continue
       for (const index of indexes) {
         const row = index._get(name)
-        if (!row || !wanted || !same(index._level.include?.[member], wanted)) continue
+        if (!row || !wanted || !sameInclude(index._level.include?.[member], wanted)) continue
         if (wanted.reads?.some((input) => !same(this._params?.[input], query._shape?.params?.[input]))) continue
         if (!('of' in wanted) || this.#hasSameParams(wanted, query)) best = { _row: row, _isSibling: isSibling }
       }
@@ -150,6 +152,12 @@ export class View implements Context {
   _complete(level: Level, record: Shown): Columns | null {
     this._lookups++
     return this.#records._complete(level, record)
+  }
+
+  _count(rows: CountedRows, parent: Parent, stored: number | undefined): number | undefined {
+    const value = this.#records._counts?._value(rows, this._params, parent, stored)
+    if (value !== undefined) this._lookups++
+    return value
   }
 
   _first(name: string): string | undefined {

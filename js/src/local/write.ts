@@ -26,6 +26,8 @@ export interface Write {
   readonly creates?: readonly string[]
   /** Of steps: the temporary keys of new rows, by the index of their records in the response. */
   readonly keys?: Readonly<Record<number, string>>
+  /** Of inserts without a key: the rows that had the same values before it was sent. */
+  readonly lookalikes?: readonly string[] | undefined
   /** Of increments: the values that are shown while the server's rows may or may not have it. */
   readonly sums?: Readonly<Record<string, unknown>>
   /** `last`: it takes the place of a write with the same text that was never sent. */

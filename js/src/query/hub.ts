@@ -1,9 +1,8 @@
 import type { ItemsFrame, PatchFrame, ServerFrame, SnapshotFrame } from '../socket/frames.js'
 import type { Active, Link } from '../link.js'
 import type { List } from './list.js'
+import { HOLD_MS, RESUMPTION_ID, Resumption } from './resumption.js'
 
-// How long a frame waits for the others of its commit: what the server says of that may not come.
-const HOLD_MS = 250
 const MAX_HELD = 256
 
 /** A live query as the hub sees it. */
@@ -11,6 +10,9 @@ export interface HubQuery extends Active {
   /** Its name in the frames of this connection, while it is subscribed. */
   _qid: string | undefined
   readonly _waiting?: boolean
+  readonly _list?: List | undefined
+  readonly _kept?: boolean
+  _expectsAnswer?(): boolean
   /** Its rows, if it is a live window of the same query and paginated list. */
   _windowOf?(query: string, listName: () => string): List | undefined
 }
@@ -28,6 +30,8 @@ type Held = (SnapshotFrame | ItemsFrame | PatchFrame) & { _done?: boolean }
 export function createHub(link: Link) {
   const inUse = new Set<HubQuery>()
   let held: Held[] = []
+  let resumption: Resumption | undefined
+  let connections = 0
   let later: Set<() => void> | undefined // what is to be called when all queries have changed
   const give = (frame: ServerFrame) => self._together(() => [...inUse].forEach((query) => query._take(frame)))
 
@@ -44,7 +48,22 @@ export function createHub(link: Link) {
   }
 
   const self = {
+    /** A connection is there, and the queries have subscribed. */
+    _ready(): void {
+      connections++
+      const asked = [...inUse].filter((query) => query._kept || query._expectsAnswer?.())
+      const shown = asked.filter(({ _list, _kept }) => _list && !_kept)
+      if (connections < 2 || shown.length < 2 || !link._connection._spare) return
+      link._connection._queue._control({ type: 'reach', id: RESUMPTION_ID })
+      resumption = new Resumption(asked.length, (frames) => {
+        resumption = undefined
+        self._together(() => frames.forEach(self._take))
+      })
+    },
+
     _take(frame: ServerFrame): void {
+      if (resumption) return resumption._take(frame)
+      link._local?._heard(frame)
       if (frame.type === 'settled') {
         for (const other of held) if (other.commit === frame.commit) other._done = true
         release()
@@ -65,6 +84,8 @@ export function createHub(link: Link) {
     /** The connection is gone. */
     _lost(): void {
       held = []
+      resumption?._abandon()
+      resumption = undefined
     },
 
     /** Runs change, and calls the listeners of all that has changed when it is over. */

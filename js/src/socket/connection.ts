@@ -451,7 +451,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     /** Whether the server keeps a publisher's order across rejections. */
     _ordered: false,
     _standby: false,
-    /** Whether the server can end kept results when it needs room. */
+    /** Whether the server can end kept results. Such a server also has `reach` and `rebase`. */
     _spare: false,
     /** Whether the server has subscriptions to durable streams. */
     _streams: false,

@@ -102,6 +102,12 @@ interface IncludeIdentity {
 
 interface AggregateShape extends IncludeIdentity {
   readonly kind: 'count' | 'sum' | 'min' | 'max'
+  readonly counted?: CountedRows
+}
+
+/** The rows that a count counts. Earlier servers do not describe them. */
+export interface CountedRows extends Pick<Shape, 'of' | 'key' | 'where'> {
+  readonly on: Readonly<Record<string, string>>
 }
 
 /** Included rows. `where` reads the query's parameters, and `parent.column`. */

@@ -10,6 +10,8 @@ import type { Columns, RecordId, Tx } from './tx.js'
  */
 export interface DeclaredWrite {
   readonly of: string
+  /** The other entities of the same table, whose queries show the write too. */
+  readonly also?: readonly string[]
   /** The columns of the primary key, which are also those of the input. */
   readonly key: readonly string[]
   readonly insert?: Columns

@@ -5,9 +5,10 @@ import { createBackoff } from '../socket/backoff.js'
 import type { Connection } from '../socket/connection.js'
 import { randomId } from '../socket/id.js'
 import { claimsOf, type Fingerprint, sameIdentity } from '../socket/identity.js'
+import { encodeBatch, MAX_BATCH } from './batch.js'
 import { mergeConflict, pick } from './conflict.js'
 import { requireValid } from './input.js'
-import { type Answer, type Attempt, post } from './request.js'
+import { type Answer, type Attempt, classify, post } from './request.js'
 import { faultDelay, giveUp, MAX_DELAY_MS, stalled } from './retry.js'
 import { type Changes, Seen } from './seen.js'
 import { callSend } from './send.js'
@@ -16,6 +17,8 @@ import type { AnyOptions, Progress, Writing } from './types.js'
 import { copyInput, Deferred, resultOf, underway } from './writing.js'
 
 const MAX_WRITES = 10_000
+/** Fewer waiting writes are sent one by one, so that each can be cancelled until its turn. */
+const MIN_BATCH = 4
 /** After this time, awaited writes of other mutations may pass a running `send` function. */
 const DEADLOCK_MS = 10_000
 
@@ -40,6 +43,8 @@ interface Entry {
   _sentAt?: number | undefined
   _failingSince?: number | undefined
   _started?: boolean
+  /** Its outcome in the request of an earlier write. */
+  _outcome?: Attempt
   /** Its `send` function has been running for DEADLOCK_MS. */
   _slow?: boolean
   /** A `send` function may have taken its promise. */
@@ -49,7 +54,7 @@ interface Entry {
 }
 
 /**
- * The writes of a client without `tidewire/local`: in memory, sent one at a time, in order.
+ * The writes of a client without `tidewire/local`: in memory, sent in order, one request at a time.
  *
  * A `send` function makes inner writes with the `mutate` of its context, which bypasses this queue.
  * Awaiting `client.mutate` there is deprecated, but released programs do it, and such a write must
@@ -61,6 +66,8 @@ class DirectQueue {
   readonly #url: string | URL
   readonly #seen: Seen
   #entries = new Set<Entry>()
+  /** It shrinks when a request ends early, because the rest was sent in vain. */
+  #batchLimit = MAX_BATCH
   /** The writes whose `send` function could be running code right now. */
   readonly #callers = new Set<Entry>()
 
@@ -145,16 +152,13 @@ class DirectQueue {
   async #deliver(entry: Entry): Promise<unknown> {
     const backoff = createBackoff(Math.random, { maxMs: MAX_DELAY_MS })
     let faults = 0
-    while (this.#entries.has(entry)) {
-      const attempt = await this.#attempt(entry)
+    for (let isFirst = true; this.#entries.has(entry); isFirst = false) {
+      const attempt = (isFirst && entry._outcome) || (await this.#attempt(entry, isFirst))
       const { done, no, later, fault } = attempt
       if (done) return this.#applied(entry, done)
       if (!this.#entries.has(entry)) break
       if (later) {
-        entry._progress = {
-          attempts: (entry._progress.attempts ?? 0) + 1,
-          lastError: { code: later.code, message: later.cause },
-        }
+        noteFailure(entry, later)
         if (fault) this.#checkStall(entry, later, ++faults)
         await this.#sleep(entry, fault ? faultDelay(faults, Math.random) : (later.retryAfterMs ?? backoff._next()))
       } else {
@@ -175,11 +179,14 @@ class DirectQueue {
     throw final
   }
 
-  async #attempt(entry: Entry): Promise<Attempt> {
+  async #attempt(entry: Entry, mayBatch: boolean): Promise<Attempt> {
     const connection = this.#connection
     if (!entry._people.includes(connection._cleared) || connection._state.getSnapshot().status === 'signed-out')
       throw new TidewireError('SIGNED_OUT')
     if (!sameIdentity(entry._identity, connection._identity)) throw new TidewireError('IDENTITY_CHANGED')
+    const run = mayBatch && connection._spare ? this.#runFrom(entry) : []
+    const mutations = encodeBatch(run)
+    if (mutations.length >= MIN_BATCH) return this.#attemptBatch(entry, run.slice(0, mutations.length), mutations)
     const { name, key, input, before, _sentAt: sentAt } = entry
     const { signal } = entry._cancelled
     const sentAgoMs = sentAt ? Date.now() - sentAt : 0
@@ -215,7 +222,42 @@ class DirectQueue {
     return attempt
   }
 
-  /** Posts a write as the author of an entry. It is rejected if no retry could be theirs. */
+  /** The write at the head of the queue, and those of the same author that wait behind it. */
+  #runFrom(first: Entry): Entry[] {
+    const run: Entry[] = []
+    for (const entry of this.#entries) {
+      const hasSameAuthor =
+        entry._identity === first._identity &&
+        entry._claims === first._claims &&
+        entry._people.includes(this.#connection._cleared)
+      const isNext = run.length ? !entry._started : entry === first
+      if (!isNext || !hasSameAuthor || run.length === this.#batchLimit) break
+      run.push(entry)
+    }
+    return run
+  }
+
+  /** Sends several writes, and returns the outcome of the first. The others keep theirs. */
+  async #attemptBatch(first: Entry, batch: readonly Entry[], mutations: readonly object[]): Promise<Attempt> {
+    const sentAt = batch.map(({ _sentAt }) => _sentAt)
+    for (const entry of batch) entry._sentAt ??= Date.now()
+    const attempt = await this.#post(first, '', { mutations }, '', first._cancelled.signal)
+    const { done: { results = [] } = {}, later, unsent } = attempt
+    this.#batchLimit = results.length === batch.length ? MAX_BATCH : Math.min(MAX_BATCH, MIN_BATCH + 2 * results.length)
+    for (const [i, entry] of batch.entries()) {
+      const answer = results[i]
+      if (answer) entry._outcome = answer.error ? classify(answer.error) : { done: answer }
+      else if (!later || unsent) entry._sentAt = sentAt[i]
+      else if (entry !== first) noteFailure(entry, later)
+    }
+    // Any write may have caused the rejection of the whole request, so the first then goes alone.
+    return first._outcome ?? (later ? attempt : this.#attempt(first, false))
+  }
+
+  /**
+   * Posts a write, or without a name a batch, as the author of an entry. It is rejected if no retry
+   * could be theirs.
+   */
   async #post(entry: Entry, name: string, body: object, key: string, signal: AbortSignal): Promise<Attempt> {
     let hasToken = false
     const check = (token: string | undefined) => {
@@ -223,7 +265,7 @@ class DirectQueue {
       this.#bindClaims(entry, token)
     }
     const attempt = await post(this.#connection, this.#url, {
-      path: `/${encodeURIComponent(name)}`,
+      path: name && `/${encodeURIComponent(name)}`,
       body,
       key,
       identity: entry._identity,
@@ -276,6 +318,10 @@ class DirectQueue {
       }
     })
   }
+}
+
+function noteFailure(entry: Entry, { code, cause }: TidewireError): void {
+  entry._progress = { attempts: (entry._progress.attempts ?? 0) + 1, lastError: { code, message: cause } }
 }
 
 const queues = /* @__PURE__ */ pageWide('queues', () => new WeakMap<LinkedClient, DirectQueue>())

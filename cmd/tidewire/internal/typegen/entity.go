@@ -231,7 +231,7 @@ func interfaceOf(name string, members []string) string {
 // optimistic returns the entity whose pending writes a row type allows for, or nil.
 func (t *typeModel) optimistic(entity string) *entityType {
 	if t.local {
-		return t.entities[entity]
+		return t.withSiblingInserts(entity)
 	}
 	return nil
 }

@@ -60,6 +60,7 @@ func removeIdentifiers(s *live.Shape) {
 	for name, include := range s.Include {
 		include.ID = ""
 		include.Reads = nil
+		include.Counted = nil
 		if include.Shape != nil {
 			removeIdentifiers(include.Shape)
 		}

@@ -34,7 +34,7 @@ func stepsOf(m server.DeclaredMutation, w write.Description) []write.StepDescrip
 func (t *typeModel) stepsOption(steps []write.StepDescription, params []write.Param) string {
 	all := make([]string, len(steps))
 	for i, s := range steps {
-		all[i] = stepLiteral(s, t.keyInput(s, params))
+		all[i] = t.stepLiteral(s, t.keyInput(s, params))
 	}
 	return "steps: [" + strings.Join(all, ", ") + "]"
 }
@@ -55,8 +55,8 @@ func (t *typeModel) keyInput(s write.StepDescription, params []write.Param) stri
 	return name
 }
 
-func stepLiteral(s write.StepDescription, keyInput string) string {
-	members := []string{"of: " + quoted(s.Entity), "key: " + literal(s.Key)}
+func (t *typeModel) stepLiteral(s write.StepDescription, keyInput string) string {
+	members := []string{t.targetOf(s.Entity), "key: " + literal(s.Key)}
 	add := func(name string, values map[string]any) {
 		if len(values) > 0 {
 			members = append(members, name+": "+literal(values))

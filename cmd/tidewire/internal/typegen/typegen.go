@@ -186,7 +186,7 @@ func (t *typeModel) predictionOf(m server.DeclaredMutation, w write.Description)
 		case m.Update != nil:
 			what = "update: " + literal(w.Values)
 		}
-		options = append(options, fmt.Sprintf("write: { of: %s, key: %s, %s }", quoted(m.Entity), literal(w.Key), what))
+		options = append(options, fmt.Sprintf("write: { %s, key: %s, %s }", t.targetOf(m.Entity), literal(w.Key), what))
 	}
 	if steps := stepsOf(m, w); steps != nil {
 		options = append(options, t.stepsOption(steps, w.Params))

@@ -1,0 +1,42 @@
+/**
+ * Recognizes the row of a sent insert in a page that did not see it arrive, as after a reload. The
+ * write lists the rows that had the same values before it was sent, so any other is its own.
+ */
+import { isTemporary, nameOf } from '../write/keys.js'
+import { resembles, rowsLike, type Unnamed } from './arrivals.js'
+import { textsOf } from './new-rows.js'
+import type { Store } from './store.js'
+import type { Update } from './types.js'
+
+/** With more rows than this, the values say too little. */
+const MAX_LOOKALIKES = 50
+
+/** The records of a write that wait for their keys, with the values that its input supplies. */
+export function unnamedRecords({ _touched, _write: { sentAt, input, lookalikes } }: Update): Unnamed[] {
+  const supplied = new Set(textsOf(input))
+  const isSupplied = (value: unknown) =>
+    !isTemporary(value) && (!value || typeof value !== 'object') && supplied.has(String(value))
+  return [..._touched.values()]
+    .filter(({ id, row, _columns }) => row && !_columns && [id].flat().some(isTemporary))
+    .map(({ of, row }) => ({
+      of,
+      _values: Object.entries(row ?? {}).filter(([, value]) => isSupplied(value)),
+      _isSent: !!sentAt,
+      _lookalikes: lookalikes,
+    }))
+}
+
+/** The value of `lookalikes` for a write that has not been sent. */
+export function lookalikesOf(store: Store, update: Update): readonly string[] | undefined {
+  const { lookalikes: known } = update._write
+  const records = unnamedRecords(update)
+  const held = records.map((record) => rowsLike(store._results, record)).filter((names) => !!names)
+  if (!held.length) return known
+  const names = new Set([...(known ?? []), ...held.flat()])
+  // Since the write was made, earlier ones may have been applied whose rows no result has yet.
+  for (const { of, id, row } of known ? store._written() : []) {
+    if (row && !isTemporary(id) && records.some((one) => one.of === of && resembles(one, row)))
+      names.add(nameOf(of, id))
+  }
+  return names.size > MAX_LOOKALIKES ? undefined : [...names]
+}
