@@ -26,10 +26,12 @@ export interface FixtureOptions {
   readonly alias?: Readonly<Record<string, string>>
   /** Whether the page can measure 5 µs instead of 100. */
   readonly precise?: boolean
+  /** Leaves out the checks that libraries make during development. */
+  readonly production?: boolean
 }
 
 /** Bundles a program of the folder fixtures, or of another by its whole path. */
-export async function bundle(name: string, { entry = 'source', nodePaths = [], alias }: FixtureOptions = {}): Promise<string> {
+export async function bundle(name: string, { entry = 'source', nodePaths = [], alias, production }: FixtureOptions = {}): Promise<string> {
   const { outputFiles } = await build({
     entryPoints: [resolve(HERE, 'fixtures', name)],
     bundle: true,
@@ -37,7 +39,7 @@ export async function bundle(name: string, { entry = 'source', nodePaths = [], a
     format: 'esm',
     target: 'es2022',
     write: false,
-    define: { 'process.env.NODE_ENV': '"development"', ...(TRANSPORT && { TRANSPORT: JSON.stringify(TRANSPORT) }) },
+    define: { 'process.env.NODE_ENV': production ? '"production"' : '"development"', ...(TRANSPORT && { TRANSPORT: JSON.stringify(TRANSPORT) }) },
     // Otherwise the package refers to itself, by what its package.json publishes.
     ...(entry === 'source' && { alias: { ...alias, tidewire: CLIENT, 'tidewire/react': `${HERE}../src/react.ts`, 'tidewire/local': `${HERE}../src/local/index.ts`, 'tidewire/yjs/react': `${HERE}../src/yjs/react.ts`, 'tidewire/yjs': `${HERE}../src/yjs/index.ts` } }),
     tsconfigRaw: {},

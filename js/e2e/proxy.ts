@@ -9,6 +9,8 @@ interface Pair {
 /** The network between a browser and the server, which a test can break. */
 export class Proxy {
   readonly url: string
+  /** Data is delayed by half of this in each direction. */
+  roundTripMs = 0
   readonly #server: Server
   readonly #pairs = new Set<Pair>()
   #dark = false
@@ -30,7 +32,11 @@ export class Proxy {
     const ends = [pair.near, pair.far] as const
     for (const [from, to] of [ends, [ends[1], ends[0]]] as const) {
       from.on('error', () => {}) // its close follows
-      from.on('data', (data) => pair.dark || to.write(data))
+      from.on('data', (data) => {
+        if (pair.dark) return
+        if (this.roundTripMs) setTimeout(() => to.write(data), this.roundTripMs / 2)
+        else to.write(data)
+      })
       from.on('close', () => {
         // In the dark, the other end does not learn of it.
         if (!pair.dark) to.destroy()

@@ -1,18 +1,18 @@
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { cpSync, readFileSync, symlinkSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Browser, Page } from 'playwright-core'
 import { build, type PreviewServer, preview } from 'vite'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
-import { launch } from './browser.js'
+import { launch, screenshot, screenshotFolder } from './browser.js'
 import { startPostgres } from './postgres.js'
 import { freePort } from './server.js'
 
 declare const axe: { run(): Promise<{ violations: { id: string }[] }> }
 
 const modules = fileURLToPath(new URL('../node_modules', import.meta.url))
-const root = join(inject('folder'), 'tracker')
+const root = join(inject('folder'), 'tracker/examples/tracker')
 const PATIENT = { timeout: 60_000 }
 const SLOW = 300_000
 let browser: Browser
@@ -20,10 +20,8 @@ let browser: Browser
 beforeAll(async () => {
   const filter = (file: string) => !/node_modules|tracker\.db/.test(file)
   cpSync(fileURLToPath(new URL('../../examples/tracker', import.meta.url)), root, { recursive: true, filter })
-  mkdirSync(join(root, 'node_modules'))
-  for (const name of ['react', 'react-dom', '@types', 'vite'])
-    symlinkSync(join(modules, name), join(root, 'node_modules', name))
-  symlinkSync(dirname(modules), join(root, 'node_modules/tidewire'))
+  symlinkSync(dirname(modules), join(root, '../../js'))
+  execFileSync('npm', ['ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: root })
   execFileSync(join(modules, '.bin/tsc'), ['-p', root], { stdio: 'inherit' })
   await build({ root, logLevel: 'error' })
   vi.stubEnv('PATH', dirname(inject('binary')) + delimiter + process.env.PATH)
@@ -42,6 +40,9 @@ async function enter(page: Page, label: string, text: string): Promise<void> {
   await page.getByLabel(label).fill(text)
   await page.keyboard.press('Enter')
 }
+
+/** Everything that a page has in IndexedDB, as one text. */
+const storedText = async (page: Page) => JSON.stringify(await page.context().storageState({ indexedDB: true }))
 
 describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, (engine) => {
   let site: PreviewServer
@@ -120,7 +121,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await lead.getByLabel('Assignee').selectOption('support')
     await lead.getByRole('button', { name: 'design' }).click()
     await enter(lead, 'New comment', '<b>Today?</b>')
-    await shows(lead, `${TOP} > *`).toEqual(['Normal', 'Write the notes', 'design', '', 'S'])
+    await shows(lead, `${TOP} > *`).toEqual(['Normal', 'Write the notes', 'design', '1', 'S'])
     await shows(lead, 'article b, article p').toEqual(['Team lead', '<b>Today?</b>'])
     await shows(support, '.issues').toEqual(['No issues'])
     await lead.context().setOffline(false)
@@ -151,6 +152,31 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await page.context().setOffline(false)
     await shows(page, 'footer').toEqual(['Connected · nothing to save'])
     for (const tab of [page, other]) await shows(tab, `${issue} .label`).toEqual(labels)
+  })
+
+  it('reloads offline, and then filters, searches and opens an issue', async () => {
+    const page = await signIn('tester')
+    await page.waitForFunction(() => navigator.serviceWorker.controller)
+    await page.getByLabel('Show').selectOption('closed')
+    await page.waitForSelector('.issues a[href$="/99996"]')
+    await expect.poll(() => storedText(page), PATIENT).toMatch(/^(?=.*build 99996)(?=.*build 99300)/)
+    await page.context().setOffline(true)
+    await page.route('**', (route) => route.abort())
+    await page.routeWebSocket(/v1/, (socket) => socket.close())
+    await page.reload()
+    await page.waitForSelector(`${TOP}[href$="/99999"]`)
+    await page.getByLabel('Show').selectOption('closed')
+    await page.waitForSelector(`${TOP}[href$="/99996"]`)
+    await page.getByLabel('Show').selectOption('open')
+    await page.getByLabel('Search').fill('nothing')
+    await shows(page, '.issues').toEqual(['No matches on this device'])
+    await page.getByLabel('Search').fill('inbox')
+    await page.click(TOP)
+    await shows(page, '.notice').toEqual([
+      'From this device. The server may have more.',
+      'Comments have not been loaded yet.',
+    ])
+    await screenshot(page, { path: join(screenshotFolder('tracker'), 'offline.png') })
   })
 
   it.runIf(engine === 'SQLite')('fits a desktop and a phone, and passes axe', async () => {

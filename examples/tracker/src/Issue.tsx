@@ -19,17 +19,18 @@ import {
 type Context = { project: ProjectsRow; labels: readonly LabelsRow[] }
 
 export function Issue({ id, ...context }: Context & { id: string }) {
-  const { rows, status } = useLiveQuery(issue({ id }))
+  const { rows, status, provisional, unknown } = useLiveQuery(issue({ id }))
+  const waiting = provisional ? 'This issue is not on this device' : 'Loading…'
   return (
     <aside aria-label="Issue">
       <a href={`#/${context.project.id}`}>← All issues</a>
       {rows[0] ? (
         <>
           <Fields row={rows[0]} {...context} />
-          <Thread row={rows[0]} />
+          <Thread row={rows[0]} partial={!!unknown?.includes('comments')} />
         </>
       ) : (
-        <p className="empty">{status === 'loading' ? 'Loading…' : 'This issue is not available'}</p>
+        <p className="empty">{status === 'loading' ? waiting : 'This issue is not available'}</p>
       )}
     </aside>
   )
@@ -94,7 +95,7 @@ function Fields({ row, project, labels }: Context & { row: IssueRow }) {
   )
 }
 
-function Thread({ row: { id, comments, visit } }: { row: IssueRow }) {
+function Thread({ row: { id, comments, visit }, partial }: { row: IssueRow; partial: boolean }) {
   const seen = comments.filter(({ author_id }) => author_id !== me).at(-1)?.created ?? 0
   // biome-ignore lint/correctness/useExhaustiveDependencies: a rollback must not repeat the write
   useEffect(() => {
@@ -103,6 +104,7 @@ function Thread({ row: { id, comments, visit } }: { row: IssueRow }) {
   return (
     <>
       <h2>Comments</h2>
+      {partial && <p className="notice">Comments have not been loaded yet.</p>}
       {comments.map((comment) => (
         <article key={comment.id}>
           <div className="controls">

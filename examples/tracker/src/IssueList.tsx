@@ -7,10 +7,27 @@ import { createIssue, type IssuesRow, issues, type ProjectsRow } from './tidewir
 
 type Filter = Parameters<typeof issues>[0]
 
+/** These results answer the other state, the other orders and a search at once, also offline. */
+function preload(project: string): () => void {
+  const filters: Filter[] = [
+    { project, state: 'open', limit: 320 },
+    { project, state: 'closed' },
+    { project, state: 'open', order: 'oldest' },
+    { project, state: 'open', order: 'priority' },
+    { project, state: 'open', order: 'title' },
+  ]
+  const stops = filters.map((filter) => local.preload(issues(filter)))
+  return () => {
+    for (const stop of stops) stop()
+  }
+}
+
 export function IssueList({ project, selected }: { project: ProjectsRow; selected?: string }) {
   const [filter, setFilter] = useState<Filter>({ project: project.id, state: 'open' })
   const page = usePagedQuery(issues(filter), { keepPrevious: true })
   const scroller = useRef<HTMLDivElement>(null)
+  useEffect(() => preload(project.id), [project.id])
+  const waiting = page.provisional ? 'No matches on this device' : 'Loading…'
 
   function change({ target }: { target: { name: string; value: string } }) {
     setFilter({ ...filter, [target.name]: target.value || undefined })
@@ -53,6 +70,7 @@ export function IssueList({ project, selected }: { project: ProjectsRow; selecte
       <Create label="New issue" onCreate={create} />
       <div
         className="issues"
+        data-previous={page.previous}
         ref={scroller}
         onScroll={loadNearEdges}
         aria-busy={page.status === 'loading' || page.loadingMore}
@@ -61,9 +79,13 @@ export function IssueList({ project, selected }: { project: ProjectsRow; selecte
           <Row key={issue.id} issue={issue} selected={issue.id === selected} />
         ))}
         {!page.rows.length && (
-          <p className="empty">{page.error?.message ?? (page.status === 'loading' ? 'Loading…' : 'No issues')}</p>
+          <p className="empty">{page.error?.message ?? (page.status === 'loading' ? waiting : 'No issues')}</p>
         )}
       </div>
+      <p className="notice" role="status">
+        {page.previous && 'These are the previous results. Loading…'}
+        {page.provisional && page.rows.length > 0 && 'From this device. The server may have more.'}
+      </p>
     </main>
   )
 }

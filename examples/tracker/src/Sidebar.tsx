@@ -2,7 +2,7 @@ import { local } from 'tidewire/local'
 import { useLiveQuery, usePresence } from 'tidewire/react'
 import { Avatar, Create } from './parts'
 import { client, me, switchAccount } from './session'
-import { addMember, createProject, onlineChannel, type ProjectsRow, removeMember, users } from './tidewire.gen'
+import { addMember, createProject, issues, onlineChannel, type ProjectsRow, removeMember, users } from './tidewire.gen'
 
 function create(name: string) {
   const id = local.id()
@@ -11,6 +11,9 @@ function create(name: string) {
   location.hash = `/${id}`
 }
 
+/** A query that is stopped at once stays among the kept results. */
+const prefetch = (project: string) => local.preload(issues({ project, state: 'open' }))()
+
 export function Sidebar({ projects, current }: { projects: readonly ProjectsRow[]; current?: ProjectsRow }) {
   const everybody = useLiveQuery(users()).rows
   const online = usePresence(onlineChannel(), null).members
@@ -18,7 +21,12 @@ export function Sidebar({ projects, current }: { projects: readonly ProjectsRow[
     <nav aria-label="Workspace">
       <h2>Projects</h2>
       {projects.map(({ id, name }) => (
-        <a key={id} href={`#/${id}`} aria-current={id === current?.id ? 'page' : undefined}>
+        <a
+          key={id}
+          href={`#/${id}`}
+          aria-current={id === current?.id ? 'page' : undefined}
+          onPointerEnter={() => prefetch(id)}
+        >
           {name}
         </a>
       ))}

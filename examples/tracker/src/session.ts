@@ -7,7 +7,7 @@ export const me = sessionStorage.getItem('account') ?? ''
 export const client = createClient({
   url: '/v1/socket',
   token: async () => (me ? (await fetch(`/token/${me}`)).text() : null),
-  local: local({ persist: true }),
+  local: local({ instant: true, persist: true }),
 })
 
 export function switchAccount(account: string): void {
