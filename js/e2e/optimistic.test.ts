@@ -225,7 +225,9 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
 
   it('deletes a row after a duplicate insert of it has failed', async () => {
     const writes = [api.like({ id: 'a' }), api.like({ id: 'a' }), api.unlike({ ticket: 'a', who: `user${users}` })]
-    expect(await outcomes(open(), writes)).toEqual(['ok', 'UNIQUE', 'ok'])
+    const client = open()
+    await watch(client, api.tickets(), 'id')
+    expect(await outcomes(client, writes)).toEqual(['ok', 'UNIQUE', 'ok'])
     expect(await app.sql('SELECT * FROM likes')).toEqual([])
   })
 
