@@ -144,7 +144,7 @@ var ways = []way{
 	// If hidden rows did not count, the condition would allow more.
 	{
 		name: "deny list", query: over("shelf", query.Definition{Visible: "NOT " + isDocument}), oracle: "SELECT id FROM shelf WHERE NOT " + isDocument,
-		exception: "A negation in the `visible` of a query", past: everyRule,
+		exception: "A negated subquery", past: everyRule,
 	},
 	// These two say that they read whole tables. PostgreSQL still filters a statement that it
 	// evaluates.

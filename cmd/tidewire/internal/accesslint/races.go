@@ -52,6 +52,8 @@ func undercutsRule(cfg config.Config, e config.Entity, m config.Mutation) bool {
 		switch {
 		case r.name != tableOf(e):
 			return false
+		case r.parent && !r.negated && !r.aggregated && !slices.ContainsFunc(r.columns, isActor):
+			return false // It looks one row up by its id, usually the old version of the written one.
 		case len(m.Insert) > 0:
 			return r.negated || r.aggregated
 		}
