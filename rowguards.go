@@ -29,12 +29,13 @@ func (n *Node) initRowGuards() {
 	if n.queries == nil {
 		return
 	}
-	keepers := map[string]rowguard.Keeper{}
+	n.documents.Rows.Keeper.Store = n.durable.Store
+	keepers := map[string]*rowguard.Keeper{}
 	for kind, link := range n.rowGuardUsers() {
 		keepers[kind] = link.Keeper
 	}
 	guards := rowguard.New(rowguard.Options{
-		Store: n.durable.Store, Keepers: keepers,
+		Database: n.opts.Database, Keepers: keepers,
 		Engine: *rowcheck.EngineOf(n.queries), Limit: n.opts.Limits.RowGuards, Waits: n.gate.Waits,
 		Timeout: n.opts.CommandTimeout, Silence: n.opts.ReauthorizeInterval, Logger: n.log,
 	})

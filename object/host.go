@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/objectlog"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -49,6 +50,8 @@ type Options struct {
 
 // Host runs the events of objects in this process. Its methods may be used concurrently.
 type Host struct {
+	//lint:ignore U1000 objectlog.LinkOf reaches it.
+	logPoint
 	opts    Options
 	seed    maphash.Seed
 	shards  [64]shard
@@ -60,6 +63,8 @@ type Host struct {
 
 	making sync.Mutex // held while room is made; taken before all others
 }
+
+type logPoint = objectlog.Point
 
 type shard struct {
 	mu      sync.Mutex // guards objects and instance.events; taken after instance.mu
@@ -112,6 +117,7 @@ func NewHost(opts Options) (*Host, error) {
 		opts.Log = stream.NewMemory(stream.MemoryOptions{})
 	}
 	h := &Host{opts: opts, seed: maphash.MakeSeed(), backlog: "backlog over 1 MiB"}
+	objectlog.LinkOf(h).Store = opts.Log
 	if opts.MaxBacklog != DefaultBacklog {
 		h.backlog = fmt.Sprintf("backlog over %d bytes", opts.MaxBacklog)
 	}

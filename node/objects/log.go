@@ -66,7 +66,6 @@ func (o *Objects) serveAppend(w http.ResponseWriter, r *http.Request, id string,
 	return o.Host.Do(r.Context(), id, func(ctx context.Context, e *object.Event) error {
 		a, err := e.AppendFor(ctx, shareOf(c), text, key)
 		if err == nil {
-			o.rowGuards().NoteRetained(o.subjectOf(id).Row, id)
 			rest.Answer(w, map[string]any{"seq": a.Offset, "epoch": a.Epoch, "duplicate": a.Duplicate})
 		}
 		return err

@@ -93,7 +93,7 @@ func New(c Config) *Objects {
 		Places: c.Waits, PlacesPerClient: c.WaitsPerClient, Writes: c.Writes, AnonymousWrites: c.Offices,
 	})
 	requests.LinksOf(o).Rows.RuleOf = func(id string) *rowguard.Rule { return o.subjectOf(id).Row }
-	requests.LinksOf(o).Rows.Keeper = o.findRetained
+	o.initKeeper()
 	requests.LinksOf(o).Requests = o.requests
 	o.tenure, o.endTenure = context.WithCancel(o.requests.Running())
 	return o

@@ -2,14 +2,11 @@ package objects
 
 import (
 	"context"
-	"errors"
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/object"
-	"github.com/tidewire/tidewire/stream"
 )
 
 type linkPoint = attach.Point[requests.Links]
@@ -61,21 +58,3 @@ func (o *Objects) Reauthorize(ctx context.Context, actor string) { o.requests.Re
 // Hold withholds new messages and log entries from the waiting requests of an actor until release
 // is called.
 func (o *Objects) Hold(actor string) (release func()) { return o.requests.Hold(actor) }
-
-// findRetained is the [rowguard.Keeper] of objects.
-func (o *Objects) findRetained(ctx context.Context, at rowguard.Place) (found rowguard.Retained, err error) {
-	if at.Name == "" {
-		return found, nil
-	}
-	err = o.Host.Do(ctx, at.Name, func(ctx context.Context, e *object.Event) error {
-		page, err := e.Read(ctx, stream.Position{}, 1)
-		if errors.Is(err, stream.ErrGap) {
-			page, err = e.Read(ctx, stream.Position{Offset: page.Head.First - 1}, 1)
-		}
-		if len(page.Entries) > 0 {
-			found = rowguard.Retained{Exists: true, Since: page.Entries[0].Time}
-		}
-		return err
-	})
-	return found, err
-}

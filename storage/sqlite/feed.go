@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -26,7 +27,7 @@ const (
 	logSQL = `SELECT * FROM main._tidewire_changes WHERE id > ? AND id <= ? ORDER BY id`
 )
 
-func position(id int64) feed.Position { return feed.Position(fmt.Sprintf("%016x", id)) }
+func position(id int64) feed.Position { return sqlitelog.Position(id) }
 
 // event is one call of the sink: a transaction or a reset.
 type event struct {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
@@ -37,11 +38,11 @@ CREATE TABLE IF NOT EXISTS main._tidewire_replaced (def INTEGER, moving INTEGER 
 )
 
 const (
-	opCut = iota
-	opInsert
-	opUpdate
-	opDelete
-	opReplaced
+	opCut      = sqlitelog.OpCut
+	opInsert   = sqlitelog.OpInsert
+	opUpdate   = sqlitelog.OpUpdate
+	opDelete   = sqlitelog.OpDelete
+	opReplaced = sqlitelog.OpReplaced
 )
 
 // triggers returns the triggers that follow a table, by name. def is the number of the table.

@@ -215,7 +215,7 @@ func New(cfg Config) *Service {
 	s.Arrivals = clients.NewArrivals(cfg.Admissions)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.commits.wake = make(chan struct{}, 1)
-	s.Rows.Keeper = s.findRetained
+	s.Rows.Keeper = &rowguard.Keeper{Find: leftovers{s}.find, Database: leftovers{s}}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule {
 		if d, _, ok := s.rules.Match(name); ok {
 			return d.rule

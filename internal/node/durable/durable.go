@@ -129,7 +129,7 @@ type Stats struct {
 func New(c Config) *Streams {
 	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
-	s.Rows.Keeper = s.findRetained
+	s.Rows.Keeper = &rowguard.Keeper{Find: s.findRetained, Store: c.Store}
 	s.declarations, s.replaced = context.WithCancel(context.Background())
 	s.largeBodies = semaphore.NewWeighted(largeBodyBytes)
 	s.feeds.byName = map[string]*feed{}
@@ -178,7 +178,7 @@ func (s *Streams) Declare(pattern string, o Options) error {
 	o.TTL = cmp.Or(o.TTL, 24*time.Hour)
 	o.Idle = cmp.Or(o.Idle, 5*time.Minute)
 	o.MaxBytes = cmp.Or(o.MaxBytes, 16<<20)
-	row, err := s.Rows.Guards.Declare("stream", pattern, o.Row)
+	row, err := s.Rows.Guards.DeclareExpiring("stream", pattern, o.Row, o.TTL)
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func (s *Streams) find(name string) target {
 	return t
 }
 
-// findRetained is the [rowguard.Keeper] of streams.
+// findRetained is the Find of the [rowguard.Keeper] of streams.
 func (s *Streams) findRetained(ctx context.Context, at rowguard.Place) (rowguard.Retained, error) {
 	t := s.find(at.Name)
 	if at.Name == "" || t.declared == nil {

@@ -26,10 +26,10 @@ const (
 	ledgerRetry = time.Second
 )
 
-// rowID names a row of an entity.
+// rowID names the row that guards some of the data of a rule.
 type rowID struct {
-	entity string
-	key    string // the texts of its key columns, joined by keySeparator
+	scope string // of the rule
+	key   string // the texts of its key columns, joined by keySeparator
 }
 
 // keySeparator cannot be part of a name.
@@ -51,8 +51,9 @@ type ledger struct {
 	tap    sync.Once
 	wake   chan struct{} // has an element if there may be work
 
-	mu        sync.Mutex // guards below; nothing is locked under it
-	rules     []*Rule
+	mu        sync.Mutex                   // guards below; nothing is locked under it
+	rules     map[string]*Rule             // by scope
+	gaps      map[string][]*gap            // by scope, oldest first
 	audiences map[string]rowcheck.Audience // by entity
 	outdated  bool                         // the audiences may not fit the rules
 	position  feed.Position
@@ -69,7 +70,7 @@ type ledger struct {
 func newLedger(g *Guards) *ledger {
 	return &ledger{
 		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
-		backlogs: map[rowID]*backlog{}, verified: map[rowID]bool{}, busy: map[rowID]chan struct{}{},
+		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]bool{}, busy: map[rowID]chan struct{}{},
 	}
 }
 
@@ -81,7 +82,11 @@ func (l *ledger) follow(rules []*Rule) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rules = rules
+	l.rules = map[string]*Rule{}
+	for _, r := range rules {
+		l.rules[r.scope] = r
+	}
+	maps.DeleteFunc(l.gaps, func(scope string, _ []*gap) bool { return l.rules[scope] == nil })
 	l.outdated = true
 	clear(l.verified)
 	for entity := range l.audiences {
@@ -99,10 +104,10 @@ func (l *ledger) signal() {
 	}
 }
 
-func (l *ledger) rulesOf(entity string) []*Rule {
+func (l *ledger) allRules() []*Rule {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(l.rules), func(r *Rule) bool { return r.Entity != entity })
+	return slices.Collect(maps.Values(l.rules))
 }
 
 // audienceOf also makes the ledger follow the entity's table.
@@ -148,9 +153,11 @@ func (l *ledger) backlogLocked(id rowID) *backlog {
 // run applies the backlogs until ctx ends, and once more then.
 func (l *ledger) run(ctx context.Context) {
 	for received(ctx, l.wake) {
-		complete := l.findTables(ctx)
+		found := l.findTables(ctx)
+		replayed := l.replayAllGaps(ctx)
+		flushed := l.flush(ctx, readIfUsed)
 		pause := ledgerPause
-		if !l.flush(ctx, readIfUsed) || !complete {
+		if !found || !replayed || !flushed {
 			pause = ledgerRetry
 			l.signal()
 		}
@@ -161,11 +168,25 @@ func (l *ledger) run(ctx context.Context) {
 	l.flush(last, eventsOnly)
 }
 
-// flush reports whether it has applied all backlogs. It gives up when the store fails.
+// flush reports whether it has applied all backlogs. After a failure it gives up on the other rows
+// of that rule, which depend on the same store and tables.
 func (l *ledger) flush(ctx context.Context, mode settling) bool {
+	byScope := map[string][]rowID{}
 	l.mu.Lock()
-	ids := slices.Collect(maps.Keys(l.backlogs))
+	for id := range l.backlogs {
+		byScope[id.scope] = append(byScope[id.scope], id)
+	}
 	l.mu.Unlock()
+	complete := true
+	for _, ids := range byScope {
+		if !l.flushRows(ctx, ids, mode) {
+			complete = false
+		}
+	}
+	return complete
+}
+
+func (l *ledger) flushRows(ctx context.Context, ids []rowID, mode settling) bool {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	workers.Each(ids, ledgerWorkers, func(id rowID) {

@@ -1,12 +1,13 @@
 package rowguard
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -15,6 +16,9 @@ import (
 func (l *ledger) Reset(at feed.Position, _ string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for scope := range l.rules {
+		l.queueGapLocked(scope, at)
+	}
 	l.position = at
 	l.resetTo = at
 	l.lastReset = time.Now()
@@ -31,14 +35,16 @@ func (l *ledger) noteGapLocked() {
 func (l *ledger) Commit(tx *feed.Tx) {
 	complete := true
 	l.mu.Lock()
-	l.position = tx.Position
-	for entity, audience := range l.audiences {
-		for key, e := range l.netEventsLocked(tx, audience) {
-			if !l.queueLocked(rowID{entity, key}, e) {
-				complete = false
+	for scope, rule := range l.rules {
+		for key, events := range l.eventsLocked(tx, rule) {
+			for _, e := range events {
+				if !l.queueLocked(rowID{scope, key}, e) {
+					complete = false
+				}
 			}
 		}
 	}
+	l.position = tx.Position
 	if !complete {
 		l.noteGapLocked()
 	}
@@ -48,42 +54,65 @@ func (l *ledger) Commit(tx *feed.Tx) {
 	}
 }
 
-// netEventsLocked returns the events of an entity's rows by key. A row that is deleted and inserted
-// again counts as updated, and one that is inserted and deleted again has no event.
-func (l *ledger) netEventsLocked(tx *feed.Tx, audience rowcheck.Audience) map[string]rowEvent {
-	var events map[string]rowEvent
+// eventsLocked returns the events of a rule's rows by key.
+func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
+	audience, followed := l.audiences[rule.Entity]
+	if !followed {
+		l.queueGapLocked(rule.scope, tx.Position)
+		return nil
+	}
+	if !slices.ContainsFunc(tx.Changes, func(c feed.Change) bool { return c.Table.Identity() == audience.Table }) {
+		return nil
+	}
 	withRelated := slices.ContainsFunc(tx.Changes, func(c feed.Change) bool {
 		return c.Op == feed.Delete && slices.Contains(audience.Related, c.Table.Identity())
 	})
+	granted := sync.OnceValue(func() []string { return grantsOf(tx, feed.Insert, audience.Related) })
+	revoked := sync.OnceValue(func() []string { return grantsOf(tx, feed.Delete, audience.Related) })
+	events := map[string][]rowEvent{}
 	for _, change := range tx.Changes {
 		if change.Table.Identity() != audience.Table {
 			continue
 		}
-		e := rowEvent{op: change.Op, position: tx.Position, deletedBy: l.lastGap, withRelated: withRelated}
-		r := change.New
-		switch change.Op {
-		case feed.Truncate, feed.Invalidate:
+		if change.Op == feed.Truncate || change.Op == feed.Invalidate {
 			l.noteGapLocked()
+			l.queueGapLocked(rule.scope, tx.Position)
 			continue
-		case feed.Delete:
+		}
+		r := change.New
+		if change.Op == feed.Delete {
 			r = change.Old
+		}
+		e := eventOf(change.Op, change.Table, r)
+		e.position = tx.Position
+		e.deletedBy = l.lastGap
+		switch change.Op {
+		case feed.Insert:
+			e.grants = granted()
+		case feed.Delete:
 			e.deletedBy = time.Now()
+			e.withRelated = withRelated
+			e.grants = revoked()
 		}
-		if events == nil {
-			events = map[string]rowEvent{}
-		}
-		e.columns = digestsOf(change.Table, r)
 		key := l.keyOfRow(change.Table, r)
-		earlier, repeated := events[key]
-		switch {
-		case !repeated:
-			events[key] = e
-		case earlier.op == feed.Insert && e.op == feed.Delete:
-			delete(events, key)
-		default:
-			events[key] = earlier.followedBy(e)
-		}
+		events[key] = addEvent(events[key], e, change.Table.Engine)
 	}
+	return events
+}
+
+// addEvent adds an event to the earlier ones of its row and transaction. A row that is inserted and
+// deleted again has none. On PostgreSQL, a row that is deleted and inserted again counts as
+// updated. On SQLite it does not, because the feed may have joined two transactions, and the
+// database may have chosen the key.
+func addEvent(events []rowEvent, e rowEvent, engine row.Engine) []rowEvent {
+	last := len(events) - 1
+	switch {
+	case last < 0, events[last].op == feed.Delete && engine == row.SQLite:
+		return append(events, e)
+	case events[last].op == feed.Insert && e.op == feed.Delete:
+		return events[:last]
+	}
+	events[last] = events[last].followedBy(e)
 	return events
 }
 
@@ -91,9 +120,11 @@ func (l *ledger) netEventsLocked(tx *feed.Tx, audience rowcheck.Audience) map[st
 func (e rowEvent) followedBy(next rowEvent) rowEvent {
 	maps.Copy(e.columns, next.columns)
 	next.columns = e.columns
+	next.created = cmp.Or(next.created, e.created)
 	switch e.op {
 	case feed.Insert:
 		next.op = feed.Insert
+		next.grants = e.grants
 	case feed.Delete:
 		next.op = feed.Update
 	}

@@ -3,8 +3,6 @@ package rowguard
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -12,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -28,11 +27,6 @@ const (
 
 var errUnconfirmedRow = errors.New("only the change feed can tell whether the row was moved or replaced")
 
-func (id rowID) logName() string {
-	sum := sha256.Sum256([]byte(id.entity + keySeparator + id.key))
-	return "row-owner/" + hex.EncodeToString(sum[:16])
-}
-
 // columnKey implements [rowcheck.Key].
 type columnKey map[string]string
 
@@ -45,13 +39,16 @@ func (k columnKey) Column(name string) (string, bool) {
 type revision struct {
 	*ledger
 	id       rowID
+	rule     *Rule // nil if a reload has removed it
+	keeper   *Keeper
 	mode     settling
 	audience rowcheck.Audience
 	used     bool
-	read     digests // nil unless a read has found the row
+	read     *rowEvent // nil unless a read has found the row
 	events   []rowEvent
 	upTo     feed.Position // behind the events
 	began    time.Time
+	gapEnd   time.Time // when the feed last left changes out
 }
 
 func (r *revision) key() columnKey {
@@ -60,6 +57,11 @@ func (r *revision) key() columnKey {
 		key[r.audience.Key[i]] = text
 	}
 	return key
+}
+
+func (r *revision) place() Place {
+	key := r.key()
+	return Place{Pattern: r.rule.text, Name: r.rule.nameOf(key), Key: key}
 }
 
 // settle brings the record of a row up to date, and returns it.
@@ -78,31 +80,53 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 	if mode == opening && l.isVerified(id) {
 		return owner{}, nil
 	}
-	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
-	l.mu.Lock()
-	r.audience = l.audiences[id.entity]
-	r.used = mode >= opening || l.backlogLocked(id).used
-	l.mu.Unlock()
-	if r.used && mode != eventsOnly {
+	r := l.newRevision(id, mode)
+	if r.rule != nil && r.used && mode != eventsOnly {
 		if err := r.readRow(ctx); err != nil {
 			return owner{}, err
 		}
 	}
-	var unconfirmed digests
+	var unconfirmed *rowEvent
 	if g.WithoutFeed() {
 		unconfirmed = r.read
 		r.read = nil
 	}
-	r.takeEvents()
+	for !r.takeEvents() {
+		if err := l.replayGaps(ctx, r.rule); err != nil {
+			return owner{}, err
+		}
+	}
 	o, err := r.store(ctx)
+	if errors.Is(err, errStoreFailed) && r.canOpenWithoutStore() {
+		return o, nil
+	}
 	if err != nil {
 		return o, err
 	}
 	r.finish(o)
-	if mode == opening && unconfirmed != nil && o.mayBeReplacedBy(unconfirmed, r.audience) {
+	if mode == opening && unconfirmed != nil && o.mayBeReplacedBy(*unconfirmed, r.audience) {
 		return o, errUnconfirmedRow
 	}
 	return o, nil
+}
+
+func (l *ledger) newRevision(id rowID, mode settling) *revision {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
+	r.used = mode >= opening || l.backlogLocked(id).used
+	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
+		r.rule = rule
+		r.keeper = l.guards.opts.Keepers[rule.kind]
+		r.audience = l.audiences[rule.Entity]
+	}
+	return r
+}
+
+// canOpenWithoutStore reports whether a user may have data in the database while the store is down.
+// The database has each record that withholds such data, unless the deletion is still queued.
+func (r *revision) canOpenWithoutStore() bool {
+	return r.mode == opening && r.keeper.Database != nil && !slices.ContainsFunc(r.events, isDeletion)
 }
 
 func (l *ledger) isVerified(id rowID) bool {
@@ -118,27 +142,35 @@ func (l *ledger) isVerified(id rowID) bool {
 // still shows its deletion.
 func (r *revision) readRow(ctx context.Context) error {
 	g := r.guards
-	table, found, err := g.opts.Engine.ReadRow(ctx, r.id.entity, r.key())
+	table, found, err := g.opts.Engine.ReadRow(ctx, r.rule.Entity, r.key())
 	if err != nil || found == nil {
 		return ctx.Err()
 	}
-	r.read = digestsOf(table, found)
+	r.read = new(eventOf(feed.Update, table, found))
 	return g.Wait(ctx, g.Ticket())
 }
 
 func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update }
 
-func (r *revision) takeEvents() {
+func isDeletion(e rowEvent) bool { return e.op == feed.Delete }
+
+// takeEvents reports false if a gap has to be replayed first.
+func (r *revision) takeEvents() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.rule != nil && len(r.gaps[r.id.scope]) > 0 {
+		return false
+	}
 	b := r.backlogLocked(r.id)
 	b.taken = len(b.events)
 	r.events = b.events
 	r.upTo = r.position
+	r.gapEnd = r.lastGap
 	r.used = r.used || b.used
-	if slices.ContainsFunc(r.events, insertsOrDeletes) {
+	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
 		r.read = nil
 	}
+	return true
 }
 
 // finish removes the events that the record now reflects.
@@ -165,7 +197,7 @@ func (r *revision) finish(o owner) {
 
 // store revises the stored record, and begins again if another node was first.
 func (r *revision) store(ctx context.Context) (owner, error) {
-	if r.audience.Key == nil { // A reload has removed the entity's row guards.
+	if r.rule == nil {
 		return owner{}, nil
 	}
 	for {
@@ -177,32 +209,40 @@ func (r *revision) store(ctx context.Context) (owner, error) {
 }
 
 func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
-	store := r.guards.opts.Store
-	page, err := stream.Last(ctx, store, r.id.logName(), 1)
+	stored, err := r.load(ctx)
 	if err != nil {
 		return o, err
 	}
-	var stored stream.Entry
-	if len(page.Entries) > 0 {
-		stored = page.Entries[0]
-		page.Head.Offset = stored.Offset
+	events := r.events
+	if stored.Data != nil {
 		if err := json.Unmarshal(stored.Data, &o); err != nil {
 			return o, err
 		}
-	} else if needed, err := r.needsRecord(ctx); !needed {
-		return o, err
+	} else {
+		events, err = r.eventsWithoutRecord(ctx)
+		if err != nil || len(events) == 0 && !r.used {
+			return o, err
+		}
 	}
 	applied := r.validPosition(feed.Position(o.Position), stored.Time)
-	if err := r.revise(ctx, &o, applied); err != nil {
+	events = after(events, applied)
+	before := o
+	r.revise(&o, events, applied, period{stored.Time, r.gapEnd})
+	if err := r.reviseLeftover(ctx, &o, before); err != nil {
 		return o, err
 	}
-	if bytes.Equal(o.encode(), stored.Data) && applied == feed.Position(o.Position) {
+	// An undo may leave the record as it was, but its deletion must not be replayed later.
+	isUnchanged := bytes.Equal(o.encode(), stored.Data) && !slices.ContainsFunc(events, isDeletion)
+	if isUnchanged && applied == feed.Position(o.Position) {
 		return o, nil
 	}
 	o.Position = []byte(max(applied, r.upTo))
-	opts := stream.AppendOptions{Expect: &page.Head.Position, Retain: stream.Retention{Count: 1}, Lasting: true}
-	_, err = store.Append(ctx, r.id.logName(), o.encode(), opts)
-	return o, err
+	return o, r.save(ctx, stored, o)
+}
+
+// after returns the events behind a position.
+func after(events []rowEvent, applied feed.Position) []rowEvent {
+	return slices.DeleteFunc(slices.Clone(events), func(e rowEvent) bool { return e.position <= applied })
 }
 
 // validPosition returns the position of a record, or none if the feed has begun before it since the
@@ -216,55 +256,82 @@ func (l *ledger) validPosition(p feed.Position, written time.Time) feed.Position
 	return p
 }
 
-// needsRecord decides about a row that has none. Its data may be older than its row guard, so a
-// deletion looks for that under the names that follow from the key.
-func (r *revision) needsRecord(ctx context.Context) (bool, error) {
-	if r.used || !slices.ContainsFunc(r.events, func(e rowEvent) bool { return e.op == feed.Delete }) {
-		return r.used, nil
-	}
-	for _, rule := range r.rulesOf(r.id.entity) {
-		if found, err := r.find(ctx, rule); err != nil || found.Exists {
-			return found.Exists, err
+// eventsWithoutRecord returns the events that give a row its first record. Its data may be older
+// than its row guard, so a deletion looks for that.
+func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) {
+	var found Retained
+	if slices.ContainsFunc(r.events, isDeletion) {
+		var err error
+		found, err = r.keeper.Find(ctx, r.place())
+		if err != nil {
+			return nil, err
 		}
 	}
-	return false, nil
-}
-
-func (r *revision) find(ctx context.Context, rule *Rule) (Retained, error) {
-	key := r.key()
-	return r.guards.opts.Keepers[rule.kind](ctx, Place{Pattern: rule.text, Name: rule.nameOf(key), Key: key})
-}
-
-// revise applies what has happened behind a position.
-func (r *revision) revise(ctx context.Context, o *owner, applied feed.Position) error {
-	if r.read != nil && applied <= r.upTo {
-		o.observe(r.read, r.audience)
+	delivered := slices.DeleteFunc(slices.Clone(r.events), func(e rowEvent) bool { return e.replayed })
+	if found.Exists && len(delivered) < len(r.events) {
+		if isOlder, err := r.dataPrecedesReplay(ctx); isOlder || err != nil {
+			return r.events, err
+		}
 	}
-	deletedAt, foreignUntil := o.DeletedAt, o.ForeignUntil
+	if r.used || found.Exists && slices.ContainsFunc(delivered, isDeletion) {
+		return delivered, nil
+	}
+	return nil, nil
+}
+
+// dataPrecedesReplay reports whether the row's data is known to be older than a replayed deletion.
+// The log has no times, so data that a later row may have written is left to that row.
+func (r *revision) dataPrecedesReplay(ctx context.Context) (bool, error) {
+	var last rowEvent
 	for _, e := range r.events {
-		if e.position > applied {
-			o.apply(e, r.audience)
+		if e.replayed {
+			last = e
 		}
+	}
+	if isDeletion(last) || r.keeper.Database == nil {
+		return isDeletion(last), nil
+	}
+	age, err := r.keeper.Database.Age(ctx, r.place())
+	return age == sqlitelog.Older, err
+}
+
+// precedesRead reports whether an event is from a gap that ended before the revision began.
+func (r *revision) precedesRead(e rowEvent) bool { return e.replayed && e.deletedBy.Before(r.began) }
+
+// revise applies the events that a record lacks, and what the read has found.
+func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, unwatched period) {
+	for slices.ContainsFunc(events, r.precedesRead) {
+		o.apply(events[0], r.audience, unwatched)
+		events = events[1:]
+	}
+	if r.read != nil && applied <= r.upTo {
+		o.apply(*r.read, r.audience, unwatched)
+	}
+	for _, e := range events {
+		o.apply(e, r.audience, unwatched)
 	}
 	if r.mode == adopting && !o.isDeleted() {
 		o.ForeignUntil = time.Time{}
-		o.Leftovers = nil
+		o.Leftover = false
+	}
+}
+
+// reviseLeftover looks for data in the database that has outlived a new deletion. Data that was
+// left once stays so until none exists, since a compaction may merge it with newer data.
+func (r *revision) reviseLeftover(ctx context.Context, o *owner, before owner) error {
+	isReused := !o.ForeignUntil.IsZero() && !o.ForeignUntil.Equal(before.ForeignUntil) && !o.ForeignUntil.Equal(before.DeletedAt)
+	if r.keeper.Database == nil || !o.isDeleted() && !isReused && !o.Leftover {
 		return nil
 	}
-	hasNewDeletion := o.isDeleted() || !o.ForeignUntil.Equal(foreignUntil) && !o.ForeignUntil.Equal(deletedAt)
-	var leftovers []string
-	for _, rule := range r.rulesOf(r.id.entity) {
-		if !hasNewDeletion && !slices.Contains(o.Leftovers, rule.subject) {
-			continue
-		}
-		found, err := r.find(ctx, rule)
-		if err != nil {
-			return err
-		}
-		if found.Exists && found.Since.IsZero() {
-			leftovers = append(leftovers, rule.subject)
-		}
+	found, err := r.keeper.Find(ctx, r.place())
+	if err != nil {
+		return err
 	}
-	o.Leftovers = leftovers
-	return nil
+	if o.Leftover || !found.Exists {
+		o.Leftover = found.Exists
+		return nil
+	}
+	age, err := r.keeper.Database.Age(ctx, r.place())
+	o.Leftover = age != sqlitelog.Newer
+	return err
 }

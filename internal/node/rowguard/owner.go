@@ -1,8 +1,7 @@
 package rowguard
 
 import (
-	"crypto/sha256"
-	"encoding/base64"
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -13,35 +12,25 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// digests has a hash of each known column of a row, by name.
-type digests map[string]string
-
-func digestsOf(table *row.Table, r row.Row) digests {
-	all := digests{}
-	for i, value := range r {
-		if value.Kind() != row.Absent {
-			sum := sha256.Sum256(row.AppendJSON(nil, table.Columns[i].Type, value))
-			all[table.Columns[i].Name] = base64.RawStdEncoding.EncodeToString(sum[:9])
-		}
-	}
-	return all
-}
-
-// agreeOn reports whether both rows are known to have the same values in some columns.
-func (d digests) agreeOn(columns []string, other digests) bool {
-	return !slices.ContainsFunc(columns, func(column string) bool { return d[column] == "" || d[column] != other[column] })
-}
-
-// rowEvent is the net effect of one transaction on a row.
+// rowEvent is the effect of one transaction on a row. What a read finds counts as an update.
 type rowEvent struct {
 	op       feed.Op
 	columns  digests // after an insert or an update, or before a deletion
+	created  creation
 	position feed.Position
 	// deletedBy is when the node has learned of a deletion. For an insert, it is the last time at
 	// which the node may have missed one.
 	deletedBy time.Time
 	// withRelated means that the transaction also deleted from a table that the rule reads.
 	withRelated bool
+	// grants came with an inserted row, or went with a deleted one: see [grantsOf].
+	grants []string
+	// replayed means that the event is from SQLite's log, where earlier nodes may have seen it too.
+	replayed bool
+}
+
+func eventOf(op feed.Op, table *row.Table, r row.Row) rowEvent {
+	return rowEvent{op: op, columns: digestsOf(table, r), created: creationOf(table, r)}
 }
 
 // owner is the stored record of the row to which the retained data of a key belongs. It has these
@@ -50,14 +39,17 @@ type rowEvent struct {
 //	awaited (no Columns) → present → deleted (with DeletedAt) → present
 type owner struct {
 	Columns   digests   `json:"columns,omitempty"`
+	Created   creation  `json:"created,omitzero"`
 	DeletedAt time.Time `json:"deletedAt,omitzero"`
-	// WithRelated is that of the deletion. The key of a parent may then have been reused as well.
-	WithRelated bool `json:"withRelated,omitempty"`
+	// WithRelated and Grants are those of the deletion. With the first, the key of a parent may
+	// have been reused as well.
+	WithRelated bool     `json:"withRelated,omitempty"`
+	Grants      []string `json:"grants,omitempty"`
 	// ForeignUntil is when the last row with another audience was deleted. Data that began before
 	// then is withheld.
 	ForeignUntil time.Time `json:"foreignUntil,omitzero"`
-	// Leftovers has the patterns whose undated data has outlived a deleted row.
-	Leftovers []string `json:"leftovers,omitempty"`
+	// Leftover means that data in the database, which has no dates, has outlived a deleted row.
+	Leftover bool `json:"leftover,omitempty"`
 	// Position is behind the transactions that the record reflects. Every node gets them all, and
 	// only the first applies one. It has bytes, because a position need not be text.
 	Position []byte `json:"position,omitempty"`
@@ -65,46 +57,69 @@ type owner struct {
 
 func (o *owner) isDeleted() bool { return !o.DeletedAt.IsZero() }
 
-func (o *owner) apply(e rowEvent, audience rowcheck.Audience) {
-	if e.op == feed.Insert && o.Columns != nil && !o.isDeleted() {
-		o.DeletedAt = e.deletedBy
+func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) {
+	if missed := o.missedDeletion(e, unwatched); !missed.IsZero() {
+		o.DeletedAt = missed
 		o.WithRelated = len(audience.Related) > 0
 	}
-	o.observe(e.columns, audience)
+	o.observe(e, audience)
 	if e.op == feed.Delete {
 		o.DeletedAt = e.deletedBy
 		o.WithRelated = e.withRelated
+		o.Grants = e.grants
 	}
 }
 
-// observe notes that the key has a row with some values.
-func (o *owner) observe(columns digests, audience rowcheck.Audience) {
-	if o.isDeleted() && !o.isRestoredBy(columns, audience) {
+// missedDeletion returns a time by which the recorded row was deleted, if an event is about a later
+// row. Otherwise it returns zero.
+func (o *owner) missedDeletion(e rowEvent, unwatched period) time.Time {
+	switch {
+	case o.Columns == nil || o.isDeleted():
+		return time.Time{}
+	case e.op == feed.Insert:
+		return e.deletedBy
+	case e.created.succeeds(o.Created, unwatched):
+		return slices.MinFunc([]time.Time{time.UnixMilli(e.created.Millis).Add(clockSlack), unwatched.to}, time.Time.Compare)
+	}
+	return time.Time{}
+}
+
+// observe notes that the key has a row with the values of an event.
+func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
+	if o.isDeleted() && !o.isRestoredBy(e, audience) {
 		o.ForeignUntil = o.DeletedAt
 	}
 	if o.isDeleted() || o.Columns == nil {
 		o.Columns = digests{}
+		o.Created = creation{}
 	}
-	maps.Copy(o.Columns, columns)
+	maps.Copy(o.Columns, e.columns)
+	o.Created = cmp.Or(e.created, o.Created)
 	o.DeletedAt = time.Time{}
 	o.WithRelated = false
+	o.Grants = nil
 	if o.ForeignUntil.IsZero() {
-		o.Leftovers = nil
+		o.Leftover = false
 	}
 }
 
 // isRestoredBy reports whether a new row has the audience of the deleted one. Where the columns of
-// the rule do not settle that, only an exact copy counts.
-func (o *owner) isRestoredBy(columns digests, audience rowcheck.Audience) bool {
-	if audience.Partial || o.WithRelated {
-		return o.Columns.agreeOn(slices.Collect(maps.Keys(columns)), columns)
+// the rule do not settle that, only an exact copy counts. Two rows without a time of creation can
+// be equal by chance, so they must not come with entirely different members either.
+func (o *owner) isRestoredBy(e rowEvent, audience rowcheck.Audience) bool {
+	if !audience.Partial && !o.WithRelated {
+		return o.Columns.agreeOn(audience.Columns, e.columns)
 	}
-	return o.Columns.agreeOn(audience.Columns, columns)
+	if o.Created == (creation{}) && areDisjoint(o.Grants, e.grants) {
+		return false
+	}
+	return o.Columns.agreeOn(slices.Collect(maps.Keys(e.columns)), e.columns)
 }
 
 // mayBeReplacedBy judges a row that the feed has not delivered.
-func (o *owner) mayBeReplacedBy(columns digests, audience rowcheck.Audience) bool {
-	return o.Columns != nil && !o.Columns.agreeOn(audience.Columns, columns)
+func (o *owner) mayBeReplacedBy(read rowEvent, audience rowcheck.Audience) bool {
+	isNewer := read.created.Column == o.Created.Column && read.created.Millis > o.Created.Millis
+	return o.Columns != nil && (isNewer || !o.Columns.agreeOn(audience.Columns, read.columns))
 }
 
 func (o *owner) encode() []byte {

@@ -34,10 +34,37 @@ func TestRevisionFindsAnotherAudience(t *testing.T) {
 		"the read is out of date":     {stored: owner{Columns: old, DeletedAt: at}, applied: "6", read: foreign},
 		"the first row":               {events: insert(foreign)},
 	} {
-		r := &revision{ledger: newLedger(nil), audience: rowcheck.Audience{Columns: []string{"org"}}, read: c.read, events: c.events, upTo: "5"}
+		r := &revision{ledger: newLedger(nil), audience: rowcheck.Audience{Columns: []string{"org"}}, upTo: "5"}
+		if c.read != nil {
+			r.read = &rowEvent{op: feed.Update, columns: c.read}
+		}
 		c.stored.Columns = maps.Clone(c.stored.Columns)
-		if err := r.revise(t.Context(), &c.stored, c.applied); err != nil || c.stored.ForeignUntil.Equal(at) != c.withheld {
-			t.Errorf("%s: the record is %+v (error %v), want it to withhold: %v", name, c.stored, err, c.withheld)
+		r.revise(&c.stored, after(c.events, c.applied), c.applied, period{})
+		if c.stored.ForeignUntil.Equal(at) != c.withheld {
+			t.Errorf("%s: the record is %+v, want it to withhold: %v", name, c.stored, c.withheld)
+		}
+	}
+}
+
+func TestOnlyACreationWithinAGapIsANewRow(t *testing.T) {
+	at := func(seconds int64) creation { return creation{"created_at timestamptz", seconds * 1000} }
+	unwatched := period{time.Unix(100, 0), time.Unix(200, 0)}
+	for name, c := range map[string]struct {
+		old, now creation
+		gap      period
+		want     bool
+	}{
+		"within the gap":     {at(10), at(150), unwatched, true},
+		"unchanged":          {at(99), at(99), unwatched, false},
+		"a backfill":         {at(10), at(50), unwatched, false},
+		"a later upsert":     {at(10), at(250), unwatched, false},
+		"a new column":       {creation{}, at(150), unwatched, false},
+		"another type":       {creation{"created_at timestamp", 10}, at(150), unwatched, false},
+		"written after it":   {at(10), at(200), period{time.Unix(201, 0), time.Unix(200, 0)}, false},
+		"without any column": {creation{}, creation{}, unwatched, false},
+	} {
+		if got := c.now.succeeds(c.old, c.gap); got != c.want {
+			t.Errorf("%s: succeeds = %v, want %v", name, got, c.want)
 		}
 	}
 }

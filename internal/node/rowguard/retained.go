@@ -3,43 +3,20 @@ package rowguard
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Place says where a row may have retained data.
-type Place struct {
-	Pattern string
-	// Name is empty if only the row is known, and the pattern has many names for it.
-	Name string
-	Key  rowcheck.Key
-}
-
-// Retained describes data that can outlive its row.
-type Retained struct {
-	Exists bool
-	// Since is when its oldest part was written. It is zero for data without dates.
-	Since time.Time
-}
-
-// Keeper looks for the retained data of one kind.
-type Keeper func(context.Context, Place) (Retained, error)
-
-// ErrNoRecord is wrapped by the error of [Hold.CheckRetained] if a store has failed.
-var ErrNoRecord = errors.New("the record of the row could not be read or written")
-
-func idOf(entity string, audience rowcheck.Audience, key rowcheck.Key) rowID {
+func idOf(rule *Rule, audience rowcheck.Audience, key rowcheck.Key) rowID {
 	texts := make([]string, len(audience.Key))
 	for i, column := range audience.Key {
 		texts[i], _ = key.Column(column)
 	}
-	return rowID{entity, strings.Join(texts, keySeparator)}
+	return rowID{rule.scope, strings.Join(texts, keySeparator)}
 }
 
 // CheckRetained denies the data of a name if it was kept for a deleted row with another audience.
@@ -60,7 +37,7 @@ func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64
 			return 0, err
 		}
 	}
-	id := idOf(rule.Entity, audience, &h.key)
+	id := idOf(rule, audience, &h.key)
 	if g.ledger.isVerified(id) {
 		return 0, nil
 	}
@@ -75,11 +52,11 @@ func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
 	defer cancel()
-	found, err := g.opts.Keepers[rule.kind](ctx, Place{Pattern: rule.text, Name: name, Key: &h.key})
+	found, err := g.opts.Keepers[rule.kind].Find(ctx, Place{Pattern: rule.text, Name: name, Key: &h.key})
 	if err != nil {
 		return 0, g.told(rule, err)
 	}
-	if slices.Contains(o.Leftovers, rule.subject) || !found.Since.IsZero() && !found.Since.After(o.ForeignUntil) {
+	if o.Leftover || !found.Since.IsZero() && !found.Since.After(o.ForeignUntil) {
 		g.log.Warn("withholding the data of a deleted row from a new row with its key; delete the data, or adopt it", rule.kind+" "+name)
 		return 0, &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + rule.kind + " belongs to a deleted row with the same key", Err: access.ErrDenied}
 	}
@@ -88,8 +65,8 @@ func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64
 
 func errRecord(cause error) error {
 	return &wire.Error{
-		Code: wire.CodeHistoryUnavailable, Message: ErrNoRecord.Error(), Retry: wire.Spread(wire.RetryLater),
-		Err: fmt.Errorf("%w: %w", ErrNoRecord, cause),
+		Code: wire.CodeHistoryUnavailable, Message: "the record of the row could not be read or written",
+		Retry: wire.Spread(wire.RetryLater), Err: cause,
 	}
 }
 
@@ -102,7 +79,7 @@ func (g *Guards) NoteRetained(rule *Rule, name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	audience, followed := l.audiences[rule.Entity]
-	if id := idOf(rule.Entity, audience, key); followed && !l.verified[id] && len(l.backlogs) < maxRowEvents {
+	if id := idOf(rule, audience, key); followed && !l.verified[id] && len(l.backlogs) < maxRowEvents {
 		l.backlogLocked(id).used = true
 		l.signal()
 	}
@@ -120,12 +97,17 @@ func (g *Guards) Adopt(ctx context.Context, rule *Rule, name string) error {
 	if err := g.CheckKey(rule, name); err != nil {
 		return err
 	}
-	o, err := g.ledger.settle(ctx, idOf(rule.Entity, audience, rule.KeyOf(name)), adopting)
-	if err != nil {
-		return errRecord(err)
-	}
-	if o.isDeleted() {
-		return wire.Errorf(wire.CodeRecordGone, "the row of the %s %q is deleted; commit the new row first", rule.kind, name)
+	for _, other := range g.ledger.allRules() {
+		if other.Entity != rule.Entity {
+			continue
+		}
+		o, err := g.ledger.settle(ctx, idOf(other, audience, rule.KeyOf(name)), adopting)
+		if err != nil {
+			return errRecord(err)
+		}
+		if o.isDeleted() {
+			return wire.Errorf(wire.CodeRecordGone, "the row of the %s %q is deleted; commit the new row first", rule.kind, name)
+		}
 	}
 	return nil
 }

@@ -23,6 +23,8 @@
 // each row that has such data, and follows it through the feed. When the key of a deleted row goes
 // to a row with another audience, [Hold.CheckRetained] denies the data from before the deletion.
 // Events beyond [maxRowEvents] are dropped with a warning, and count as a gap in the feed.
+// A deletion in a gap shows by a later insert of its key, by the row's time of [creation], or in
+// SQLite's log.
 //
 // # Outages
 //
@@ -46,9 +48,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/ratelog"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -62,8 +64,8 @@ type Link struct {
 	Exposure *exposure.Columns
 	// RuleOf is set by a type that has patterns. It returns the rule of a name, or nil.
 	RuleOf func(name string) *Rule
-	// Keeper is set by a type whose data can outlive a row without a bound in time.
-	Keeper Keeper
+	// Keeper is set by a type whose data can outlive a row.
+	Keeper *Keeper
 	// Flush is set by a type that holds messages behind the barrier. It returns when those that
 	// are held now have been sent, or when ctx ends.
 	Flush func(ctx context.Context)
@@ -77,10 +79,10 @@ func LinkOf(holder attach.Holder[Link]) *Link { return attach.Of(holder) }
 
 // Options configure [Guards]. All are required.
 type Options struct {
-	Engine rowcheck.Engine
-	// Store has the records of the ledger, and Keepers find the retained data of each kind.
-	Store   stream.Store
-	Keepers map[string]Keeper
+	Engine   rowcheck.Engine
+	Database feed.Database
+	// Keepers has the keeper of each kind that retains data.
+	Keepers map[string]*Keeper
 	// Limit bounds the checks of the node.
 	Limit int
 	// Timeout bounds the first read of a check.
@@ -131,10 +133,16 @@ func (g *Guards) now() int64 { return max(1, int64(time.Since(g.started))) }
 
 // Declare is [NewRule] for a rule that [Guards.Verify] and [Guards.Run] check.
 func (g *Guards) Declare(what, pattern string, guard *access.RowGuard) (*Rule, error) {
+	return g.DeclareExpiring(what, pattern, guard, 0)
+}
+
+// DeclareExpiring is [Guards.Declare] for a pattern whose data ends after a lifetime.
+func (g *Guards) DeclareExpiring(what, pattern string, guard *access.RowGuard, lifetime time.Duration) (*Rule, error) {
 	r, err := NewRule(what, pattern, guard)
 	if r == nil {
 		return nil, err
 	}
+	r.lifetime = lifetime
 	if g == nil {
 		return nil, r.invalid("there is no database")
 	}
@@ -187,6 +195,11 @@ func (g *Guards) WhyClosed(ctx context.Context, r *Rule) error {
 func (g *Guards) Run(ctx context.Context) error {
 	defer g.renewals.Wait()
 	defer g.stopRenewals()
+	for _, keeper := range g.opts.Keepers {
+		if keeper != nil && keeper.Start != nil {
+			keeper.Start()
+		}
+	}
 	if invalid := g.Verify(ctx); len(invalid) > 0 {
 		return errors.Join(invalid...)
 	}

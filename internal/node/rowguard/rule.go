@@ -22,7 +22,12 @@ type Rule struct {
 	subject      string // such as `channel "project.{id}"`
 	kind, text   string // the two parts of the subject
 	placeholders []string
-	pattern      *access.Rules[struct{}] // has the one pattern
+	// scope is the subject without the names of its placeholders. It identifies the pattern's data,
+	// also after a placeholder or the entity has been renamed.
+	scope string
+	// lifetime is how long the pattern's data lasts at most, or zero without a bound.
+	lifetime time.Duration
+	pattern  *access.Rules[struct{}] // has the one pattern
 }
 
 // NewRule checks all that needs no database. what names the kind of thing that has the pattern. It
@@ -37,9 +42,11 @@ func NewRule(what, pattern string, guard *access.RowGuard) (*Rule, error) {
 	if err := r.pattern.Declare(pattern, struct{}{}); err != nil {
 		return nil, err
 	}
+	r.scope = what + " " + pattern
 	for _, part := range strings.Split(pattern, "{")[1:] {
 		name, _, _ := strings.Cut(part, "}")
 		r.placeholders = append(r.placeholders, name)
+		r.scope = strings.Replace(r.scope, "{"+name+"}", "{}", 1)
 	}
 	if r.Entity == "" {
 		return nil, r.invalid("entity is missing")

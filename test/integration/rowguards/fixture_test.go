@@ -139,6 +139,7 @@ type node struct {
 	t    testing.TB
 	url  string
 	feed *stallable
+	stop func()
 }
 
 type verifier func(token string) (auth.Identity, error)
@@ -187,7 +188,7 @@ func startWith(t testing.TB, db feed.Database, opts tidewire.Options, declare fu
 	opts.Authenticate, opts.Reauthenticate = tidewire.AuthenticateWith(users), tidewire.ReauthenticateWith(users)
 	n.Node = app.NewNode(t, opts)
 	declare(n.Node)
-	app.Serve(t, n.Node, addr)
+	n.stop = app.Serve(t, n.Node, addr).Close
 	return n
 }
 

@@ -67,7 +67,7 @@ func TestDataOfADeletedRowGoesOnlyToTheSameAudience(t *testing.T) {
 		"twice":            {inOrg, []string{deleteSeven, foreignSeven, deleteSeven, foreignSeven}, "eve/other", refused},
 		"a former tenant":  {inOrg, []string{move, deleteSeven, undo}, "ann/acme", refused},
 		"a move":           {inOrg, []string{move}, "eve/other", "secret"},
-		"one transaction":  {inOrg, []string{deleteSeven + ";" + foreignSeven}, "eve/other", "secret"},
+		"an equal row":     {isMember, []string{deleteSeven, strings.ReplaceAll(undo, "ann", "eve")}, "eve/other", refused},
 		"the same tenant":  {inOrg, []string{move, deleteSeven, foreignSeven}, "eve/other", "secret"},
 		"the same members": {isMember, []string{deleteSeven, undo}, "ann/acme", "secret"},
 	} {
@@ -84,6 +84,18 @@ func TestDataOfADeletedRowGoesOnlyToTheSameAudience(t *testing.T) {
 				n.wantBoth(backendKey, "secret")
 			})
 		})
+	}
+}
+
+// SQLite chooses keys by itself, and its feed can join transactions.
+func TestOnlyPostgreSQLReplacesARowInOneTransaction(t *testing.T) {
+	t.Parallel()
+	for want, db := range map[string]*app.Database{"secret": openPostgres(t), "deleted row": openSQLite(t)} {
+		n := startRetaining(t, db, inOrg, tidewire.Options{})
+		n.keepSecrets()
+		n.wantBoth("ann/acme", "secret")
+		db.Exec(deleteSeven + ";" + foreignSeven)
+		n.wantBoth("eve/other", want)
 	}
 }
 

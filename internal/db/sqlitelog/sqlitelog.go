@@ -1,0 +1,170 @@
+// Package sqlitelog searches the change log of an SQLite database for deletions.
+//
+// Triggers write that log also while no node runs, so it has changes that no feed has delivered.
+// Package storage/sqlite describes its tables. Entries from before a table's last migration cannot
+// be read, and neither can those that have been pruned.
+package sqlitelog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// The kinds of entries, as the column op stores them.
+const (
+	OpCut = iota
+	OpInsert
+	OpUpdate
+	OpDelete
+	OpReplaced
+)
+
+const (
+	// MaxDeletions is how many of the newest deletions [Reuses] visits.
+	MaxDeletions = 10_000
+	pageSize     = 256
+)
+
+// Position returns the position behind an entry.
+func Position(id int64) feed.Position { return feed.Position(fmt.Sprintf("%016x", id)) }
+
+// idOf returns zero for the empty position.
+func idOf(p feed.Position) int64 {
+	id, _ := strconv.ParseInt(string(p), 16, 64)
+	return id
+}
+
+// entriesOfTable selects, as c, the entries of the table that the first argument names.
+const entriesOfTable = `FROM main._tidewire_changes c WHERE c.def = (SELECT def FROM main._tidewire_tables WHERE name = ?1)`
+
+// freesKey returns the condition that the entry c leaves its key without a row. Beside a DELETE,
+// that is an update of the key, or an OR REPLACE by a row with another key.
+func freesKey(t *row.Table) string {
+	var keptByUpdate, keptByInsert []string
+	for _, k := range t.Key {
+		keptByUpdate = append(keptByUpdate, fmt.Sprintf("c.v%d IS c.v%d", k, len(t.Columns)+k))
+		keptByInsert = append(keptByInsert, fmt.Sprintf("cause.v%d IS c.v%d", k, k))
+	}
+	isUpsert := fmt.Sprintf(
+		"SELECT cause.op = %d AND %s FROM main._tidewire_changes cause WHERE cause.id > c.id AND cause.op <> %d ORDER BY cause.id LIMIT 1",
+		OpInsert, strings.Join(keptByInsert, " AND "), OpReplaced)
+	return fmt.Sprintf("CASE c.op WHEN %d THEN 1 WHEN %d THEN NOT (%s) WHEN %d THEN (%s) IS NOT 1 ELSE 0 END",
+		OpDelete, OpUpdate, strings.Join(keptByUpdate, " AND "), OpReplaced, isUpsert)
+}
+
+var integer = row.Column{Name: "number", Type: row.Type{Kind: row.Int, Engine: row.SQLite}}
+
+// number runs a statement that returns one integer. It returns zero for NULL.
+func number(ctx context.Context, s feed.Snapshot, sql string, args ...any) (int64, error) {
+	rows, err := s.Select(ctx, feed.Select{Table: &row.Table{Engine: row.SQLite, Columns: []row.Column{integer}}, SQL: sql, Args: args})
+	if err != nil {
+		return 0, err
+	}
+	return rows[0][0].Int(), nil
+}
+
+// Entry is the deletion or the insert of a row.
+type Entry struct {
+	Position feed.Position
+	Op       feed.Op
+	Row      row.Row
+}
+
+// Reuses visits, in their order, the deletions from a table between two positions, and the inserts
+// that take the keys of those rows.
+func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed.Position, visit func(Entry)) error {
+	const inRange = entriesOfTable + " AND c.id >= ?2 AND c.id <= ?3"
+	firstSQL := fmt.Sprintf("SELECT min(id) FROM (SELECT c.id %s AND %s ORDER BY c.id DESC LIMIT %d)", inRange, freesKey(t), MaxDeletions)
+	next, err := number(ctx, s, firstSQL, t.Table, idOf(after)+1, idOf(upTo))
+	if err != nil || next == 0 {
+		return err
+	}
+	cells := make([]string, len(t.Columns))
+	for i := range cells {
+		cells[i] = "c.v" + strconv.Itoa(i)
+	}
+	page := feed.Select{
+		Table: &row.Table{Engine: row.SQLite, Columns: slices.Concat([]row.Column{integer, integer}, t.Columns)},
+		SQL: fmt.Sprintf("SELECT c.id, c.op, %s %s AND (c.op = %d OR %s) ORDER BY c.id LIMIT %d",
+			strings.Join(cells, ", "), inRange, OpInsert, freesKey(t), pageSize),
+	}
+	free := map[row.Value]bool{}
+	for {
+		page.Args = []any{t.Table, next, idOf(upTo)}
+		entries, err := s.Select(ctx, page)
+		if err != nil || len(entries) == 0 {
+			return err
+		}
+		for _, entry := range entries {
+			id, op, r := entry[0].Int(), entry[1].Int(), entry[2:]
+			switch key := t.KeyOf(r); {
+			case op != OpInsert:
+				free[key] = true
+				visit(Entry{Position(id), feed.Delete, r})
+			case free[key]:
+				delete(free, key)
+				visit(Entry{Position(id), feed.Insert, r})
+			}
+			next = id + 1
+		}
+	}
+}
+
+// Age says how rows stand to the last deletion of the key that they refer to.
+type Age uint8
+
+const (
+	// Unknown means that the log lacks the deletion, or some of what followed.
+	Unknown Age = iota
+	// Older means that at least one row has outlived the deletion.
+	Older
+	// Newer means that all rows were written after it.
+	Newer
+)
+
+// Children are the rows of a table that refer to one row of another.
+type Children struct {
+	Table   *row.Table // has a key of one column
+	Columns []string   // hold Key
+	Parent  *row.Table
+	Key     []row.Value
+}
+
+// Age compares the children with the last deletion of their parent's key.
+func (c Children) Age(ctx context.Context, s feed.Snapshot) (Age, error) {
+	var isParent, isChild []string
+	var key []any
+	for i, value := range c.Key {
+		isParent = append(isParent, fmt.Sprintf("c.v%d = ?%d", c.Parent.Key[i], i+2))
+		isChild = append(isChild, fmt.Sprintf("%s = ?%d", sqltext.Quote(c.Columns[i]), i+3))
+		key = append(key, query.Arg(row.SQLite, value))
+	}
+	deletionSQL := fmt.Sprintf("SELECT max(c.id) %s AND %s AND %s", entriesOfTable, strings.Join(isParent, " AND "), freesKey(c.Parent))
+	deletion, err := number(ctx, s, deletionSQL, append([]any{c.Parent.Table}, key...)...)
+	if err != nil || deletion == 0 {
+		return Unknown, err
+	}
+	id := c.Table.Key[0]
+	olderSQL := fmt.Sprintf("SELECT count(*) FROM %s WHERE %s AND %s NOT IN (SELECT c.v%d %s AND c.id > ?2 AND c.op = %d)",
+		sqltext.QuoteTable(c.Table.Name), strings.Join(isChild, " AND "), sqltext.Quote(c.Table.Columns[id].Name), id, entriesOfTable, OpInsert)
+	older, err := number(ctx, s, olderSQL, append([]any{c.Table.Table, deletion}, key...)...)
+	if err != nil {
+		return Unknown, err
+	}
+	if older == 0 {
+		return Newer, nil
+	}
+	cuts, err := number(ctx, s, "SELECT count(*) FROM main._tidewire_changes WHERE id > ?1 AND op = ?2", deletion, int64(OpCut))
+	if err != nil || cuts > 0 {
+		return Unknown, err
+	}
+	return Older, nil
+}

@@ -1,0 +1,129 @@
+package rowguard
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+func digest(text []byte) string {
+	sum := sha256.Sum256(text)
+	return base64.RawStdEncoding.EncodeToString(sum[:9])
+}
+
+// digests has a hash of each known column of a row, by name.
+type digests map[string]string
+
+func digestsOf(table *row.Table, r row.Row) digests {
+	all := digests{}
+	for i, value := range r {
+		if value.Kind() != row.Absent {
+			all[table.Columns[i].Name] = digest(row.AppendJSON(nil, table.Columns[i].Type, value))
+		}
+	}
+	return all
+}
+
+// agreeOn reports whether both rows are known to have the same values in some columns.
+func (d digests) agreeOn(columns []string, other digests) bool {
+	return !slices.ContainsFunc(columns, func(column string) bool { return d[column] == "" || d[column] != other[column] })
+}
+
+// creationColumns are the names that frameworks give to the time of a row's insert.
+var creationColumns = []string{"created_at", "createdAt", "inserted_at", "created", "created_on", "date_created"}
+
+// creation is the time at which a row says that it was inserted. It is zero if the row has none.
+type creation struct {
+	// Column has the name and the type, since a migration of either may change the value.
+	Column string `json:"column"`
+	Millis int64  `json:"millis"`
+}
+
+func creationOf(table *row.Table, r row.Row) creation {
+	for i, column := range table.Columns {
+		if !slices.ContainsFunc(creationColumns, func(name string) bool { return strings.EqualFold(name, column.Name) }) {
+			continue
+		}
+		source := column.Name + " " + column.Type.Name
+		if kind := r[i].Kind(); kind == row.Timestamp || kind == row.TimestampTZ {
+			return creation{source, r[i].Time().UnixMilli()}
+		}
+		if reader := timeformat.ReaderOf(column); reader != nil {
+			if millis, ok := reader.Instant(r[i]); ok {
+				return creation{source, int64(millis)}
+			}
+		}
+	}
+	return creation{}
+}
+
+// clockSlack allows for columns that store whole seconds, and for clocks that differ a little.
+const clockSlack = 2 * time.Second
+
+// period is a time in which the ledger may have missed changes of a row.
+type period struct{ from, to time.Time }
+
+// succeeds reports whether c belongs to another row than earlier, inserted within a period. A
+// backfill also changes the column, but gives it a time before the period.
+func (c creation) succeeds(earlier creation, unwatched period) bool {
+	if c.Column != earlier.Column || c.Millis <= earlier.Millis || !unwatched.from.Before(unwatched.to) {
+		return false
+	}
+	at := time.UnixMilli(c.Millis)
+	return at.After(unwatched.from.Add(-clockSlack)) && at.Before(unwatched.to.Add(clockSlack))
+}
+
+// maxGrants bounds the hashes of [grantsOf] in a record.
+const maxGrants = 64
+
+// grantsOf returns a hash of each row that a transaction has inserted into, or deleted from, the
+// tables of a rule's subqueries. It returns nil if they are too many, or cannot be identified.
+func grantsOf(tx *feed.Tx, op feed.Op, related []row.Name) []string {
+	var grants []string
+	for _, c := range tx.Changes {
+		if c.Op != op || !slices.Contains(related, c.Table.Identity()) {
+			continue
+		}
+		r := c.New
+		if op == feed.Delete {
+			r = c.Old
+		}
+		var text []byte
+		for _, i := range identifyingColumns(c.Table) {
+			if r[i].Kind() == row.Absent {
+				return nil
+			}
+			text = append(row.AppendJSON(text, c.Table.Columns[i].Type, r[i]), ',')
+		}
+		if len(grants) == maxGrants {
+			return nil
+		}
+		grants = append(grants, digest(text))
+	}
+	return grants
+}
+
+// identifyingColumns returns the columns in which a restored membership equals the deleted one. A
+// key of one column and the columns with a default may be generated again.
+func identifyingColumns(table *row.Table) (columns []int) {
+	if len(table.Key) > 1 {
+		return table.Key
+	}
+	for i, column := range table.Columns {
+		if column.Default == "" && !slices.Contains(table.Key, i) {
+			columns = append(columns, i)
+		}
+	}
+	return columns
+}
+
+// areDisjoint reports whether both lists are known, and have nothing in common.
+func areDisjoint(a, b []string) bool {
+	return a != nil && b != nil && !slices.ContainsFunc(a, func(grant string) bool { return slices.Contains(b, grant) })
+}
