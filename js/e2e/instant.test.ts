@@ -35,6 +35,7 @@ queries:
   - {name: done, entity: issue, where: state = 1, include: *count, guard: public}
 mutations:
   - {name: create, entity: issue, insert: {id: $id, title: $title}, guard: public}
+  - {name: add, entity: issue, insert: {title: $title}, guard: public}
   - {name: edit, entity: issue, update: {title: $title}, conflict: server-wins, guard: public}
 `
 
@@ -121,6 +122,50 @@ it.each(['plain', 'share'])('shows a moved row in exactly one lane, also after a
       const torn = states.filter(({ at, sizes: [todo = 0, done = 0] }) => todo + done !== 4 && at < guaranteedUntil)
       expect(torn, `move ${move}`).toEqual([])
     }
+  }
+})
+
+it.each([
+  ['plain', 'list'],
+  ['share', 'list'],
+  ['plain', 'form'],
+])('shows a row with a generated key once in every tab (%s, written beside a %s)', async (flag, view) => {
+  const { app, context, open } = await start(2, 6)
+  let release = () => {}
+  const released = new Promise<void>((resolve) => {
+    release = resolve
+  })
+  await context.route(/\/mutations/, async (route) => {
+    const response = await route.fetch()
+    await released
+    await route.fulfill({ response })
+  })
+  const titles = (tab: Tab) => expect.poll(() => tab.evaluate(() => page.titles.at(-1)), { interval: 10 })
+  const pending = (tab: Tab) => expect.poll(() => tab.evaluate(() => page.pending()), { interval: 10 })
+  async function openWatching(title: string): Promise<Tab> {
+    const tab = await open(flag)
+    await tab.evaluate(() => page.watchTitles())
+    await titles(tab).toContain(title)
+    return tab
+  }
+  const writer = view === 'list' ? await openWatching('grey hen 2') : await open(flag)
+  const second = await openWatching('grey hen 2')
+  await writer.evaluate(() => void page.write([['add', { title: 'new' }]]))
+  await expect.poll(() => app.sql('SELECT id FROM issues')).toHaveLength(3)
+  // A tab that shows this later commit has received the inserted row.
+  await app.sql("UPDATE issues SET title = 'later' WHERE id = 2")
+  const tabs = [second, await openWatching('later'), ...(view === 'list' ? [writer] : [])]
+  for (const tab of tabs) {
+    await titles(tab).toContain('later')
+    await pending(tab).toBe(1)
+  }
+  release()
+  for (const [index, tab] of tabs.entries()) {
+    await pending(tab).toBe(0)
+    await titles(tab).toEqual(['later', 'new'])
+    const states = await tab.evaluate(() => page.titles)
+    const copies = states.map((shown) => shown.filter((title) => title === 'new').length)
+    expect.soft(copies.join(''), `tab ${index}`).toMatch(/^0*1+$/)
   }
 })
 

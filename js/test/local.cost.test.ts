@@ -50,6 +50,9 @@ it('a prediction runs again only when it would see something else', async () => 
   await arrive()
   expect(runs).toBe(1)
   expect(list.getSnapshot().rows.map(({ title }) => title).join('')).toBe(`${'b'.repeat(40)}aaaaaxaaaa`)
+  // A query that the server has not answered tells them nothing new.
+  client.query(tasks({ org: 2 })).subscribe(() => {})
+  expect(runs).toBe(1)
 })
 
 it('many new rows that may be what the page has just made are looked at again once', async () => {

@@ -12,6 +12,8 @@ export interface Unnamed {
   readonly _isSent: boolean
   /** The names of older rows with these values, if they are known. */
   readonly _lookalikes: readonly string[] | undefined
+  /** Its first attempt is in flight, and this tab held no rows of its entities before that. */
+  readonly _mayBeHeld?: boolean
 }
 
 /** Whether a row has a record's values, as far as it has the columns. */
@@ -76,10 +78,11 @@ export class Arrivals {
     }
     for (const record of sent) {
       const { _lookalikes: older } = record
-      if (!older) continue
-      const isTwin = (name: string) => !older.includes(name) && !touched.has(name) && !this.#own.has(name)
-      const twin = rowsLike(this.#results, record)?.find(isTwin)
-      if (twin) touched.set(twin, { ...parseName(twin), row: null })
+      if (!older && !record._mayBeHeld) continue
+      const isTwin = (name: string) => !older?.includes(name) && !touched.has(name) && !this.#own.has(name)
+      const [twin, another] = new Set(rowsLike(this.#results, record)?.filter(isTwin))
+      // Unless the older rows are known, the new row must be the only one with these values.
+      if (twin && (older || !another)) touched.set(twin, { ...parseName(twin), row: null })
     }
   }
 

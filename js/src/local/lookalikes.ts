@@ -12,7 +12,8 @@ import type { Update } from './types.js'
 const MAX_LOOKALIKES = 50
 
 /** The records of a write that wait for their keys, with the values that its input supplies. */
-export function unnamedRecords({ _touched, _write: { sentAt, input, lookalikes } }: Update): Unnamed[] {
+export function unnamedRecords({ _touched, _write, _sawOlderRows }: Update): Unnamed[] {
+  const { sentAt, input, lookalikes, lastError } = _write
   const supplied = new Set(textsOf(input))
   const isSupplied = (value: unknown) =>
     !isTemporary(value) && (!value || typeof value !== 'object') && supplied.has(String(value))
@@ -23,7 +24,15 @@ export function unnamedRecords({ _touched, _write: { sentAt, input, lookalikes }
       _values: Object.entries(row ?? {}).filter(([, value]) => isSupplied(value)),
       _isSent: !!sentAt,
       _lookalikes: lookalikes,
+      _mayBeHeld: !!sentAt && !lastError && !_sawOlderRows,
     }))
+}
+
+/** Notes whether this tab holds rows of an unsent write's entities, and so sees its rows arrive. */
+export function noteOlderRows(store: Store, update: Update): void {
+  if (update._write.sentAt || update._sawOlderRows) return
+  const sources = [...update._touched.values()].flatMap(({ of }) => store._results._sources(of))
+  update._sawOlderRows = sources.some(({ _indexes }) => _indexes.length > 0)
 }
 
 /** The value of `lookalikes` for a write that has not been sent. */

@@ -338,17 +338,19 @@ export class Store implements Records {
   readonly _keyOf = <T>(id: T): T | RecordId => this.#real.get(id as string) ?? id
 
   /**
-   * Shows predictions, in their order, over the newest rows of the server. `unnamed` has the
-   * records that this page has made and the database has not named yet.
+   * Shows predictions, in their order, over the newest rows of the server. Once they have run,
+   * `unnamed` gives the records that they have made and the database has not named yet.
    */
-  _replay(predictions: readonly Prediction[], unnamed: readonly Unnamed[] = []): void {
+  _replay(predictions: readonly Prediction[], unnamed: () => readonly Unnamed[] = () => []): void {
     this._results._unchanging(() => this.#replay(predictions, unnamed))
   }
 
-  #replay(predictions: readonly Prediction[], unnamed: readonly Unnamed[]): void {
+  #replay(predictions: readonly Prediction[], unnamed: () => readonly Unnamed[]): void {
     const touched = new Map<string, Shown>()
     const world: unknown[] = [this._ahead]
-    this.#each(({ _shape }) => world.push(_shape))
+    this.#each(({ _shape }) => {
+      if (_shape) world.push(_shape)
+    })
     if (world.length !== this.#world.length || world.some((one, i) => one !== this.#world[i])) this.#world = world
     for (const prediction of predictions) {
       const { _run, _saw: saw } = prediction
@@ -365,7 +367,7 @@ export class Store implements Records {
       }
     }
     this.#mostPending = Math.max(this.#mostPending, touched.size)
-    this.#arrivals._hide(touched, unnamed, (of, id) => this._server(of, id))
+    this.#arrivals._hide(touched, unnamed(), (of, id) => this._server(of, id))
     this.#touched = touched
     this._counts?._follow(predictions)
     this.#invalidate()
