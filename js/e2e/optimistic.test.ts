@@ -1,7 +1,7 @@
 // Generated optimistic updates and batches, against the real server.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import type { AnyRow, Client, MutationRef, QueryRef } from '../src/index.js'
+import { type AnyRow, type Client, type MutationRef, paginate, type QueryRef } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
 import { startGeneratedApp } from './generated-app.js'
@@ -31,6 +31,7 @@ queries:
   - {name: ticket, entity: ticket, where: id = $id, guard: public}
   - {name: tallies, entity: tally, order: id, guard: public}
   - {name: notes, entity: note, order: id, guard: public}
+  - {name: pages, entity: note, order: id, page: {size: 2, max: 8}, guard: public}
   - {name: slots, entity: slot, guard: public}
 mutations:
   - {name: create, entity: ticket, insert: {id: $id, title: $title}, guard: public}
@@ -47,7 +48,7 @@ mutations:
   - {name: book, entity: slot, upsert: {id: $id, starts: $starts, label: $label}, on: [starts], guard: public}
   - {name: relabel, entity: slot, update: {label: $label}, guard: public}
 `
-type Queries = 'tickets' | 'ticket' | 'tallies' | 'notes' | 'slots'
+type Queries = 'tickets' | 'ticket' | 'tallies' | 'notes' | 'pages' | 'slots'
 type Mutations = 'create' | 'rename' | 'drop' | 'addNote' | 'editNote' | 'like' | 'unlike' | 'book' | 'relabel'
 type Generated = Record<Queries, (input?: AnyRow) => QueryRef> & Record<Mutations, (input: AnyRow) => MutationRef>
 
@@ -118,7 +119,7 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
   function open(options: LocalOptions | null = {}, Socket: unknown = WebSocket) {
     const client = app.as(`user${users}`, {
       WebSocket: Socket as never,
-      ...(options && { local: local({ storage: new Map<string, string>(), ...options }) }),
+      ...(options ? { local: local({ storage: new Map<string, string>(), ...options }) } : { batchWrites: true }),
     })
     onTestFinished(() => client.close())
     return client
@@ -134,7 +135,7 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
 
   describe.each([
     ['the outbox', {}],
-    ['a client without one', null],
+    ['a client with batchWrites', null],
   ])('%s', (_, options) => {
     it('sends 500 writes that create and edit in at most 5 requests', async () => {
       const client = open(options)
@@ -169,6 +170,49 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
       expect(results).toEqual(['ok', 'ok', 'ok', 'ok', 'CHECK', options ? 'CHECK' : 'RECORD_GONE', 'ok', 'ok', 'ok'])
       expect(await app.sql('SELECT title FROM tickets ORDER BY id')).toEqual([{ title: '4' }, { title: 'B' }])
       expect(await app.sql('SELECT id FROM notes')).toHaveLength(2)
+    })
+  })
+
+  it('lets each write be cancelled until its turn by default', async () => {
+    const client = app.as('plain', { WebSocket: WebSocket as never })
+    onTestFinished(() => client.close())
+    await watch(client, api.ticket({ id: 'a' }), 'id')
+    const writes = [...'123456'].map((title) => client.mutate(api.rename({ id: 'a', title })))
+    let cancelled: Promise<boolean> | undefined
+    vi.spyOn(globalThis, 'fetch').mockImplementation((url, init) => {
+      if (String(init?.body).includes('"title":"2"')) cancelled ??= writes.at(-1)?.cancel()
+      return send(url, init)
+    })
+    await Promise.allSettled(writes.map(({ accepted }) => accepted))
+    expect(await cancelled).toBe(true)
+    expect(await app.sql("SELECT title FROM tickets WHERE id = 'a'")).toEqual([{ title: '5' }])
+  })
+
+  describe.runIf(engine === 'SQLite').each([true, false])('a paginated list (instant: %s)', (instant) => {
+    it.each([
+      [4, 'before'],
+      [4, 'after'],
+      [3, 'before'],
+      [3, 'after'],
+      [2, 'before'],
+    ])('stays live beside a limit of %i that is preloaded %s it grows', async (limit, when) => {
+      await app.sql(`INSERT INTO notes (ticket, body) VALUES ${Array(9).fill("('a', 'hi')")}`)
+      const client = open({ instant })
+      const preload = () => local.preload(api.pages({ limit }), client)
+      if (when === 'before') preload()
+      const pages = paginate(client, api.pages())
+      pages.subscribe(() => {})
+      await until(() => pages.getSnapshot().status === 'live' || pages.getSnapshot().error)
+      pages.loadMore()
+      await until(() => !pages.getSnapshot().loadingMore)
+      if (when === 'after') preload()
+      const states = () => [pages.getSnapshot(), client.query(api.pages({ limit })).getSnapshot()]
+      await app.sql("UPDATE notes SET body = 'edited'")
+      await until(() =>
+        states().every(({ rows, status, error }) => error || (status === 'live' && rows[0]?.body === 'edited')),
+      )
+      expect(states().map(({ error }) => error?.message)).toEqual([undefined, undefined])
+      expect(pages.getSnapshot().rows).toHaveLength(4)
     })
   })
 

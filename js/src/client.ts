@@ -65,6 +65,11 @@ export interface ClientOptions {
    */
   readonly local?: LocalOption | undefined
   /**
+   * Without `local`, lets four or more waiting writes share a request. They are then all in flight,
+   * and can no longer be cancelled. Default: each write has a request of its own.
+   */
+  readonly batchWrites?: boolean | undefined
+  /**
    * What may carry the connection. The client prefers WebSocket, then HTTP streaming, then long
    * polling, whatever the order here. Default: all three, or with the option `WebSocket` only that.
    */
@@ -213,7 +218,8 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       }
       // Equal inputs are sent as one text: pages that share a connection have one subscription.
       const key = canonical([query, JSON.parse(text), !invalid])
-      const one = core._shared(key, () => createSharedQuery(link, hub, query, JSON.parse(key)[1], invalid))
+      const preloaded = invalid ? undefined : link._preloaded?.(query, JSON.parse(text))
+      const one = preloaded ?? core._shared(key, () => createSharedQuery(link, hub, query, JSON.parse(key)[1], invalid))
       one._declared ??= shape
       one._fingerprint ??= fingerprint
       if (template !== undefined) one._template = template

@@ -1,6 +1,7 @@
 import type { Publisher } from './channel/publisher.js'
 import type { LinkedClient } from './client.js'
 import type { Local } from './local/types.js'
+import type { SharedQuery } from './query/query.js'
 import type { Connection } from './socket/connection.js'
 import type { ServerFrame } from './socket/frames.js'
 
@@ -22,6 +23,8 @@ export interface Link {
   readonly _connection: Connection
   readonly _publisher: Publisher
   readonly _stateIntervalMs: number
+  /** Finds the preloaded query that has the same window as an input. The first preload sets it. */
+  _preloaded?: (name: string, input: unknown) => SharedQuery | undefined
   /** What shows writes before the server has them, if the page has that. */
   _local?: Local | undefined
   /** Returns the databases of the documents that have unsaved edits in this page's memory. */

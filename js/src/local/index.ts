@@ -20,14 +20,13 @@
  * that is refused goes to the failed list, and does not hold up the next.
  */
 import { type Client, theClient } from '../client.js'
-import type { QueryRef } from '../held/definitions.js'
-import type { Unsubscribe } from '../held/dispose.js'
 import type { Observable } from '../held/observable.js'
 import type { LocalOption } from '../link.js'
 import { keyOf, newId, temporary } from '../write/keys.js'
 import { createLocal } from './local.js'
 import { createOutbox } from './outbox.js'
 import { isPending } from './pending-rows.js'
+import { preload } from './preload.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { Local, LocalOptions, OutboxView, RecordState } from './types.js'
 
@@ -56,7 +55,7 @@ export const local = /* @__PURE__ */ Object.assign((options: LocalOptions = {}):
    * Subscribes to a query without showing it, so that it can answer others. Returns a function that
    * stops that; with `instant`, the result is then kept like that of any closed query.
    */
-  preload: (query: QueryRef<unknown>, client?: Client): Unsubscribe => theClient(client).query(query).subscribe(() => {}),
+  preload,
   /** What waits to be sent, and what was refused: of the client given, or of the newest. */
   outbox: (client?: Client): Observable<OutboxView> => localOf(client)._outbox,
   /**

@@ -14,7 +14,7 @@ function claimsOf(queries: readonly SharedQuery[]): Columns {
 }
 
 /** The limit of a window, which the server rounds up. It includes the row behind the window. */
-function limitOf({ size, max }: NonNullable<Shape['page']>, wanted: unknown): number {
+export function limitOf({ size, max }: NonNullable<Shape['page']>, wanted: unknown): number {
   let limit = size
   while (limit < Math.min(Number(wanted), max)) limit *= 2
   return Math.min(limit, max) + 1

@@ -65,6 +65,7 @@ class DirectQueue {
   readonly #connection: Connection
   readonly #url: string | URL
   readonly #seen: Seen
+  readonly #batchesWrites: boolean
   #entries = new Set<Entry>()
   /** It shrinks when a request ends early, because the rest was sent in vain. */
   #batchLimit = MAX_BATCH
@@ -75,6 +76,7 @@ class DirectQueue {
     this.#connection = client._link._connection
     this.#url = client._options.url
     this.#seen = new Seen(client)
+    this.#batchesWrites = !!client._options.batchWrites
     client.connection.subscribe(({ status }) => {
       if (status === 'connected') for (const entry of this.#entries) this.#bindIdentity(entry)
       if (status === 'connected' || status === 'signed-out') for (const entry of this.#entries) entry._wake?.()
@@ -184,7 +186,7 @@ class DirectQueue {
     if (!entry._people.includes(connection._cleared) || connection._state.getSnapshot().status === 'signed-out')
       throw new TidewireError('SIGNED_OUT')
     if (!sameIdentity(entry._identity, connection._identity)) throw new TidewireError('IDENTITY_CHANGED')
-    const run = mayBatch && connection._spare ? this.#runFrom(entry) : []
+    const run = mayBatch && this.#batchesWrites && connection._spare ? this.#runFrom(entry) : []
     const mutations = encodeBatch(run)
     if (mutations.length >= MIN_BATCH) return this.#attemptBatch(entry, run.slice(0, mutations.length), mutations)
     const { name, key, input, before, _sentAt: sentAt } = entry
