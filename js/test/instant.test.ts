@@ -1,7 +1,9 @@
+import { createCollection } from '@tanstack/db'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defineMutation, defineQuery, paginate, type QueryRef } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
 import type { Shape } from '../src/socket/frames.js'
+import { tidewireCollectionOptions } from '../src/tanstack-db.js'
 import { Device, editIssue, type Filter, type Issue, issue, shapeOf } from './device.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -72,6 +74,30 @@ describe('a local answer', () => {
     await vi.advanceTimersByTimeAsync(10)
     expect(pages.getSnapshot()).toMatchObject({ provisional: true, hasMore: true, unknown: ['notes'] })
     expect(read).not.toHaveBeenCalled()
+  })
+
+  it.each([
+    { instant: true, network: 'up', waitMs: 0, isReady: false },
+    { instant: true, network: 'down', waitMs: 0, isReady: false },
+    { instant: false, network: 'up', waitMs: 1100, isReady: false },
+    { instant: false, network: 'down', waitMs: 0, isReady: true },
+  ] as const)('makes a collection ready only offline and without instant: %o', async (test) => {
+    const { tab, device } = await start({}, { instant: test.instant })
+    tab.network = test.network
+    await device.run()
+    const options = tidewireCollectionOptions({
+      query: list({ project: 1 }),
+      getKey: ({ id }) => id,
+      client: tab.client,
+    })
+    const collection = createCollection({ ...options, startSync: true })
+    // The server answers only during `device.run`.
+    await vi.advanceTimersByTimeAsync(test.waitMs)
+    expect([collection.size, collection.isReady()]).toEqual([6, test.isReady])
+    tab.network = 'up'
+    await device.run(5000)
+    expect([collection.size, collection.isReady()]).toEqual([6, true])
+    await collection.cleanup()
   })
 
   it('empties in the same notification as its source', async () => {
