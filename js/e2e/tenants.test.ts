@@ -60,9 +60,6 @@ it('two tabs of one user write to their own tenants, online and after an offline
   const tabs = [await open(1), await open(2)]
   const add = (tab: Tab, title: string) => tab.evaluate((title) => page.write('add', { title }).settled, title)
   for (const round of 'ab') await Promise.all(tabs.map((tab, i) => add(tab, `${round}${i + 1}`)))
-  // Tabs share one handover, so a result is certain to survive a reload only once it is stored.
-  const stored = async () => JSON.stringify(await context.storageState({ indexedDB: true }))
-  for (const title of ['b1', 'b2']) await expect.poll(stored).toContain(`${title}\\"}],\\"sum`)
   await server.stop()
   for (const [i, tab] of tabs.entries()) {
     await tab.reload()

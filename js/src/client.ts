@@ -96,6 +96,15 @@ export interface QueryOptions {
   readonly initial?: InitialRows | undefined
 }
 
+/** Options of `client.read`. */
+export interface ReadQueryOptions extends ListenOptions {
+  /**
+   * While the server cannot be reached, resolves with the result that `tidewire/local` holds, if
+   * there is one. Default: only with its option `instant`.
+   */
+  readonly offline?: boolean | undefined
+}
+
 /** A connection to a Tidewire server, and everything that a page follows on it. */
 export interface Client {
   /** Where the connection is, and who the user is. */
@@ -112,11 +121,8 @@ export interface Client {
    * tenth of a second longer.
    */
   query<Row = AnyRow>(query: QueryRef<Row> | string, options?: QueryOptions): LiveQuery<Row>
-  /**
-   * Reads the rows of a live query once, with the rights of this client. Offline, a client with
-   * `tidewire/local` returns the result that it holds, if there is one.
-   */
-  read<Row = AnyRow>(query: QueryRef<Row> | string, options?: ListenOptions): Promise<readonly Row[]>
+  /** Reads the rows of a live query once, with the rights of this client. */
+  read<Row = AnyRow>(query: QueryRef<Row> | string, options?: ReadQueryOptions): Promise<readonly Row[]>
   /**
    * Writes: `client.mutate(addCard({ list: 7, title: 'x' }))`. The write is under way when this
    * returns, and is sent again until it is applied, rejected or stalled. Writes keep their order.
@@ -227,7 +233,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       link._local?._opening(one)
       return one as never
     },
-    read: (query, { signal } = {}) =>
+    read: (query, { signal, offline = link._local?._instant } = {}) =>
       new Promise((resolve, reject) => {
         const stops: (() => void)[] = []
         const end = disposer(() => {
@@ -237,7 +243,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
         const shared = self.query(query) as unknown as SharedQuery
         function check(state: QueryState<AnyRow>): void {
           const { status, rows, error, retryAt } = state
-          if (shared._arrived(state) || link._local?._readsOffline(shared, state)) resolve(rows as never)
+          if (shared._arrived(state) || (offline && link._local?._readsOffline(shared, state))) resolve(rows as never)
           else if (error && !retryAt) reject(error)
           else if (status === 'idle') reject(connection._stopped)
           else return

@@ -27,7 +27,7 @@ export type { InitialMessages, ListedMessage, Messages, MessagesOptions, Message
 export type { Presence, RosterHandle, RosterState } from './channel/presence.js'
 export type { Published, PublishOptions } from './channel/publisher.js'
 export type { Member } from './channel/roster.js'
-export { type Client, type ClientOptions, type ClientWithStreams, createClient, type LiveQuery, type QueryOptions, sharedClient } from './client.js'
+export { type Client, type ClientOptions, type ClientWithStreams, createClient, type LiveQuery, type QueryOptions, type ReadQueryOptions, sharedClient } from './client.js'
 // The table itself stays out of the bundle: an application switches on the type.
 export type { Code } from './codes.js'
 export { type ErrorDetails, type FieldError, TidewireError } from './error.js'

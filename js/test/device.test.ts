@@ -80,15 +80,95 @@ describe('a stored result', () => {
     expect(await visit(device, offline, issues({ state: 0 }))).toHaveLength(10)
   })
 
-  it('is what an offline read returns', async () => {
+  it('of the released client opens under every build until the server has replaced it', async () => {
     const device = new Device()
-    const tab = device.open()
-    await visit(device, tab)
+    const first = device.open({}, { build: '1' }, release as never)
+    await visit(device, first)
+    await first.close()
+    for (const build of '23') {
+      const tab = device.openOffline({}, { build })
+      expect(await visit(device, tab), build).toHaveLength(12)
+      await tab.close()
+    }
+  })
+
+  it.each([
+    [{}, {}, 'waits'],
+    [{}, { offline: true }, 'returns it'],
+    [{ instant: true }, {}, 'returns it'],
+    [{ instant: true }, { offline: false }, 'waits'],
+  ])('is held with %j, and an offline read with %j %s', async (options, readOptions, outcome) => {
+    const device = new Device()
+    const tab = device.open(options)
+    tab.watch(issues())
+    await device.run()
     tab.network = 'down'
-    const read = vi.fn()
-    void tab.client.read(issues()).then(read)
+    await device.run()
+    device.update(0, { version: 1 })
+    const read = tab.client.read(issues(), readOptions)
     await device.run(2000)
-    expect(read).toHaveBeenCalledWith([...device.rows.values()])
+    tab.network = 'up'
+    await device.run(10_000)
+    expect((await read)[0]?.version).toBe(outcome === 'waits' ? 1 : 0)
+  })
+})
+
+describe('a row that storage has yet to write, with a second tab', () => {
+  const list = issues({ project: 0 })
+
+  async function arrive(code?: never, otherProject = 1) {
+    const device = new Device()
+    const [tab, other] = [device.open({}, {}, code), device.open({}, {}, code)]
+    tab.watch(list)
+    other.watch(issues({ project: otherProject }))
+    await device.run(2000)
+    for (const id of [12, 13]) device.rows.set(id, { id, project: id % 2, state: 0, version: 0 })
+    for (const one of [tab, other]) one.storageFails = true
+    await device.run()
+    return { device, tab, other }
+  }
+
+  const cases = ['this', 'the released'].flatMap((which) => [0, 1].map((project) => [which, project] as const))
+  it.each(cases)('survives a disconnect and reloads of %s client, beside project %d', async (which, project) => {
+    const code = which === 'this' ? undefined : (release as never)
+    const { device, tab, other } = await arrive(code, project)
+    for (const one of [tab, other]) one.network = 'down'
+    await device.run()
+    await tab.close()
+    for (const reload of [1, 2]) {
+      const next = Object.assign(device.open({}, {}, code), { network: 'down' })
+      expect(await visit(device, next, list), `reload ${reload}`).toHaveLength(7)
+      await next.close()
+    }
+  })
+
+  it('survives when both close, and then moves to storage', async () => {
+    const { device, tab, other } = await arrive()
+    for (const one of [tab, other]) await one.close()
+    expect(await visit(device, device.openOffline(), list)).toHaveLength(7)
+    await device.run(2000)
+    expect(JSON.stringify(device.localStorage)).not.toContain('unwritten')
+    expect(await visit(device, device.openOffline(), list)).toHaveLength(7)
+  })
+
+  it('follows what that tab learns later', async () => {
+    const { device, tab, other } = await arrive()
+    await tab.close()
+    other.watch(issues())
+    await device.run()
+    device.rows.delete(0)
+    device.update(12, { version: 1 })
+    await device.run(2000)
+    const rows = await visit(device, device.openOffline(), list)
+    expect([rows[0]?.id, rows.at(-1)?.version]).toEqual([2, 1])
+  })
+
+  it('is deleted at sign-out', async () => {
+    const { device, tab, other } = await arrive()
+    await tab.close()
+    other.client.signOut()
+    await device.run()
+    expect(JSON.stringify(device.localStorage)).not.toContain('project')
   })
 })
 
@@ -159,6 +239,20 @@ describe('upgrade, for a write of the same name', () => {
       expect(failed()).toEqual([])
     },
   )
+
+  it.each(['MUTATION_REFUSED', 'INPUT_INVALID'])('converts on retry what an old tab failed with %s', async (code) => {
+    const device = await queued()
+    device.rejects = ({ name, input }) => (name === 'addNote' && !input.kind ? code : undefined)
+    const old = device.open({}, {}, release as never)
+    await visit(device, old)
+    await old.close()
+    const { tab, failed } = await reopen(device)
+    expect(failed()).toEqual([{ note: 1 }])
+    local.outbox(tab.client).getSnapshot().failed[0]?.retry()
+    await device.run(5000)
+    expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1 }, { note: 1, kind: 'text' }])
+    expect(failed()).toEqual([])
+  })
 
   it('leaves a write that succeeds as it is', async () => {
     const device = await queued()

@@ -32,6 +32,10 @@ const isLaterWindow = ({ _shape, _input }: SharedQuery) => _shape?.page && 'reve
 export function createCache(client: LinkedClient, lists: StoredLists, left: Map<string, CachedList>, only: readonly string[] | undefined, identity?: string, keeper?: Keeper) {
   const asked = new WeakSet<object>()
   const kept = new WeakMap<object, List | undefined>()
+  /** The form in which each live result was given to storage. */
+  const lastPut = new WeakMap<List, CachedList>()
+  /** The queries whose rows an earlier client has stored, without saying for which definition. */
+  const inherited = new WeakSet<SharedQuery>()
   const live = new WeakSet<object>()
   const newest = new WeakSet<List>()
   /** Restored results that the server has not answered yet, the newest last. */
@@ -47,7 +51,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
 
   const nameOf = ({ name, _input }: SharedQuery) => canonical(identity ? [name, _input, identity] : [name, _input])
   const definitionOf = ({ _fingerprint }: SharedQuery) => _fingerprint ?? client._options.build ?? ''
-  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, definition: presumed.has(query) ? presumed.get(query) : definitionOf(query) })
+  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, definition: presumed.has(query) || inherited.has(query) ? presumed.get(query) : definitionOf(query) })
   const persisted = () => queriesOf(client).filter((query) => !isLaterWindow(query) && (!only || only.includes(query.name)))
 
   /** Whether the page's code can read a stored result. */
@@ -59,6 +63,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
     if (keeper && !defined.has(query)) presumed.set(query, stored.definition)
     else if (!fits(query, stored.definition)) return
     client._hub._together(() => {
+      if (stored.definition === undefined) inherited.add(query)
       query._begin(stored, stored.shape)
       // The page that left the handover may not have lived to store it.
       kept.set(query, from === 'storage' ? query._list : undefined)
@@ -115,13 +120,18 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
     for (const query of unconfirmed) {
       const isAbandoned = query._unused() && client._link._connection._connected
       if (isAbandoned || !query._waiting) unconfirmed.delete(query)
-      if (isAbandoned) client.read({ query: query.name, input: query._input as never }).catch(() => {})
+      if (isAbandoned) client.read({ query: query.name, input: query._input as never }, { offline: false }).catch(() => {})
     }
   }
 
   /** Stores the live results, and then the applied writes that they may lack. */
-  function write(unsettled: News): void {
-    void lists.write()
+  function write(ending: readonly SharedQuery[], unsettled: News): void {
+    lists._seal(
+      ending.flatMap((query) => {
+        const list = query._list && lastPut.get(query._list)
+        return list ? [[nameOf(query), list] as const] : []
+      }),
+    )
     lists._correct(unsettled, false)
     void lists.write()
   }
@@ -137,7 +147,10 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
         if (!list || (waiting && !isWithdrawn) || kept.get(query) === list) continue
         kept.set(query, list)
         left.delete(nameOf(query))
-        lists.put(nameOf(query), cached(query, list))
+        inherited.delete(query)
+        const stored = cached(query, list)
+        lastPut.set(list, stored)
+        lists.put(nameOf(query), stored)
         newer = true
         isUrgent ||= isWithdrawn
       }
@@ -151,7 +164,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
       const ended = queries.filter((query) => query._waiting && live.has(query))
       for (const query of queries) if (!query._waiting) live.add(query)
       for (const query of ended) live.delete(query)
-      if (ended.length) write(unsettled())
+      if (ended.length) write(ended, unsettled())
     },
 
     /** Loads the results of new queries. */
@@ -192,7 +205,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
      * `unsettled` has the applied writes that the lists may still lack.
      */
     _leave(unsettled: News): readonly string[] {
-      write(unsettled)
+      write(persisted().filter(({ _waiting }) => !_waiting), unsettled)
       lists._leave()
       const { _knowsAll: knowsAll } = lists
       const texts: string[] = []

@@ -151,9 +151,9 @@ class LocalClient implements Local {
     else keeper._close(query)
   }
 
-  _readsOffline({ _list: list }: SharedQuery, { status, provisional }: QueryState<unknown>): boolean {
+  _readsOffline({ _list: list, _lacksRows: lacksRows }: SharedQuery, { status }: QueryState<unknown>): boolean {
     const isOffline = globalThis.navigator?.onLine === false && !this.#client._link._connection._connected
-    const isHeld = status === 'stale' && !provisional && list?._epoch !== WITHDRAWN
+    const isHeld = (status === 'stale' || status === 'loading') && !lacksRows && list?._epoch !== WITHDRAWN
     return isHeld && (isOffline || this.#network === 'down')
   }
 

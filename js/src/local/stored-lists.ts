@@ -5,6 +5,7 @@ import type { Columns } from '../write/tx.js'
 import { type Disk, type DiskOptions, kept, openDisk, recalled, type Shelf, stringify } from './disk.js'
 import { addNews, type News } from './news.js'
 import { ALL_LISTS, type CachedList, contentsOf, correctedList, hashOf, listKey, parseList } from './stored-list.js'
+import { type Unwritten, UnwrittenLists } from './unwritten-lists.js'
 
 // The shelf begins anew when this changes: pages with another layout do not understand the lists.
 const INDEX = 'index 1'
@@ -54,12 +55,17 @@ class Batch {
  * The transaction that stores live results also corrects the others. If it fails, or the page
  * closes first, its news goes to localStorage. Every tab applies that to what it reads, and the
  * next transaction of any tab stores it. Tabs need no clock, because each writes only what is live.
+ *
+ * # No lost rows
+ * News cannot add a row, so a result that ends before it is stored goes to {@link UnwrittenLists}.
  */
 export class StoredLists {
   readonly #disk: Disk
   readonly #timer = createTimer()
   readonly #unstoredKey: string
   readonly #revisionKey: string
+  readonly #unwritten: UnwrittenLists
+  readonly #committed = new WeakSet<CachedList>()
   #batch = new Batch()
   /** Batches that have ended and are being written, the oldest first. */
   readonly #writing = new Set<Batch>()
@@ -72,6 +78,7 @@ export class StoredLists {
 
   constructor(options: DiskOptions) {
     this.#disk = openDisk(options)
+    this.#unwritten = new UnwrittenLists(options)
     this.#unstoredKey = `tidewire:unstored ${options.server} ${options.user}`
     this.#revisionKey = `tidewire:revision ${options.server} ${options.user}`
     this.#known = this._revision
@@ -89,8 +96,13 @@ export class StoredLists {
 
   /** Resolves with undefined if there is none. Never rejects. */
   async get(key: string): Promise<CachedList | undefined> {
-    const unwritten = this.#batch._lists.get(key)
-    if (unwritten) return unwritten
+    const live = this.#batch._lists.get(key)
+    if (live) return live
+    const [unwritten, liveAt = 0] = this.#unwritten._get(key) ?? []
+    if (unwritten && Date.now() - liveAt < MAX_AGE_MS) {
+      this.put(key, undefined)
+      return correctedList(key, unwritten, this.#batch._news)
+    }
     try {
       await this.#written
       const news = this.#readUnstored()
@@ -109,8 +121,11 @@ export class StoredLists {
   }
 
   /** The names of the stored results, the last used first. Never rejects. */
-  _keys(): Promise<string[]> {
-    return this.#disk._run('lists', async (shelf) => [...parseIndex(await shelf._get(INDEX)).keys()]).catch(() => [])
+  async _keys(): Promise<string[]> {
+    const unwritten = this.#unwritten._all().keys()
+    const read = async (shelf: Shelf<string>) => [...parseIndex(await shelf._get(INDEX)).keys()]
+    const stored = await this.#disk._run('lists', read).catch(() => [])
+    return [...new Set([...unwritten, ...stored])]
   }
 
   /** Makes each write, and one within a second, replace all results with those of `holdings`. */
@@ -121,7 +136,7 @@ export class StoredLists {
     this.#schedule()
   }
 
-  /** Stores a live result within a second. Call `write` as soon as it is no longer live. */
+  /** Stores a live result within a second. Call `_seal` as soon as it is no longer live. */
   put(key: string, list: CachedList | undefined): void {
     this.#batch._lists.set(key, list)
     this.#schedule()
@@ -134,6 +149,14 @@ export class StoredLists {
     this.#schedule()
   }
 
+  /** Writes now. `ending` has the results that were live until now, as they were last put. */
+  _seal(ending: readonly (readonly [key: string, list: CachedList])[]): void {
+    const lacking = ending.filter(([, list]) => !this.#committed.has(list))
+    for (const [key, list] of lacking) this.put(key, list)
+    void this.write()
+    for (const [key, list] of lacking) this.#unwritten._set(key, list)
+  }
+
   /** Writes now. Never rejects. */
   write(): Promise<void> {
     this.#timer._clear()
@@ -143,6 +166,7 @@ export class StoredLists {
     const names = batch._only && new Map([...batch._only.keys()].map((key) => [key, undefined]))
     batch._only = this.#holdings?.() ?? names
     this.#batch = new Batch()
+    this.#correctUnwritten(batch)
     this.#writing.add(batch)
     this.#written = this.#written.then(() => this.#store(batch))
     if (batch._essentials().size) {
@@ -163,6 +187,7 @@ export class StoredLists {
   clear(): Promise<void> {
     this.#batch = new Batch()
     this.#writing.clear()
+    this.#unwritten._clear()
     kept(this.#unstoredKey)
     kept(this.#revisionKey)
     return this.#disk._run('lists', async (shelf) => shelf._clear()).catch(() => {})
@@ -181,13 +206,27 @@ export class StoredLists {
     })
   }
 
+  #correctUnwritten({ _lists: lists, _news: news, _only: only }: Batch): void {
+    for (const [key, [list, liveAt]] of this.#unwritten._all()) {
+      const next = only && !only.has(key) ? undefined : (lists.get(key) ?? correctedList(key, list, news))
+      if (next !== list) this.#unwritten._set(key, next, liveAt)
+    }
+  }
+
   async #store(batch: Batch): Promise<void> {
     if (!this.#writing.has(batch)) return
     const unstored = this.#readUnstored()
     const before = stringify([...unstored])
     const news = addNews(unstored, batch._news)
     try {
-      await this.#disk._run('lists', (shelf) => update(shelf, batch, news))
+      const moved = await this.#disk._run('lists', async (shelf) => {
+        // Unwritten results are newer than every batch that has ended, so they go with the last.
+        const unwritten = this.#writing.size > 1 ? new Map() : this.#unwritten._all()
+        await update(shelf, batch, news, unwritten)
+        return unwritten
+      })
+      this.#unwritten._remove(moved)
+      for (const list of batch._lists.values()) if (list) this.#committed.add(list)
       if (stringify([...this.#readUnstored()]) === before) {
         this.#unstored.clear()
         kept(this.#unstoredKey)
@@ -216,7 +255,12 @@ export class StoredLists {
 }
 
 /** Corrects the stored results, adds those of a batch, and evicts what exceeds the bounds. */
-async function update(shelf: Shelf<string>, { _lists: lists, _only: only }: Batch, news: News): Promise<void> {
+async function update(
+  shelf: Shelf<string>,
+  { _lists: lists, _only: only }: Batch,
+  news: News,
+  unwritten: ReadonlyMap<string, Unwritten>,
+): Promise<void> {
   const text = news.has(ALL_LISTS) ? undefined : await shelf._get(INDEX)
   if (!text) shelf._clear()
   const index = parseIndex(text)
@@ -238,9 +282,10 @@ async function update(shelf: Shelf<string>, { _lists: lists, _only: only }: Batc
     if (list && next === list) index.set(key, [usedAt, size, contents ?? contentsOf(list)])
     else set(key, next, usedAt)
   }
+  for (const [key, [list, liveAt]] of unwritten) set(key, list, liveAt)
   for (const [key, list] of lists) {
     const entry = index.get(key)
-    if (list) set(key, list)
+    if (list && !unwritten.has(key)) set(key, list)
     else if (entry) entry[0] = now
   }
   for (const [key, list] of only ?? []) if (list && !index.has(key)) set(key, list)
