@@ -13,7 +13,7 @@ import { WebsocketProvider } from 'y-websocket'
 import * as Y from 'yjs'
 import { createClient, type WebSocketLike } from '../src/index.js'
 import { createBackend, toNodeHandler } from '../src/server.js'
-import { openDocument } from '../src/yjs/index.js'
+import { openDocument, signOut } from '../src/yjs/index.js'
 import { generator } from '../test/random.js'
 import { LONG } from '../test/settings.js'
 import { launch } from './browser.js'
@@ -32,12 +32,12 @@ function updateOf(text: string): Uint8Array {
   return Y.encodeStateAsUpdate(doc)
 }
 
-async function open(url: string, name: string, user: string) {
+async function open(url: string, name: string, user: string, backoff = { minMs: 20, maxMs: 200 }) {
   const client = createClient({
     url: `${url}/v1/socket`,
     token: sign({ sub: user }),
     WebSocket: WebSocket as unknown as WebSocketLike,
-    backoff: { minMs: 20, maxMs: 200 },
+    backoff,
   })
   const handle = openDocument(name, { client })
   onTestFinished(() => void client.signOut())
@@ -52,11 +52,15 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
   let server: DemoServer
   const templates = new Set<string>()
   const changes: { seq: number; document: string; actors: readonly string[] }[] = []
+  const failingSeeds = new Set<string>()
   let accepting = true
   const app = createServer(
     toNodeHandler(
       createBackend({ secret: SECRET }).handler({
-        seed: ({ document }) => (templates.has(document) ? updateOf('template') : null),
+        seed({ document }) {
+          if (failingSeeds.has(document)) throw new Error('the template is unavailable')
+          return templates.has(document) ? updateOf('template') : null
+        },
         webhook(event) {
           if (!accepting) throw new Error('the backend is down')
           if (event.type === 'changed') changes.push(event)
@@ -103,6 +107,43 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     const other = backend(database.page())
     const seeded = await Promise.all(all.map(() => other.seed(updateOf('once'))))
     expect([seeded.filter(Boolean).length, textOf(await other.read())]).toEqual([1, 'once'])
+  })
+
+  everywhere('keeps a document closed for writers and readers while its seed fails', async () => {
+    const name = `page.${database.page()}`
+    templates.add(name)
+    failingSeeds.add(name)
+    const [writer, reader] = [await open(server.url, name, 'ann'), await open(server.url, name, 'eve')]
+    for (const { handle, status } of [writer, reader]) {
+      await expect.poll(status).toBe('offline')
+      expect(handle.getSnapshot()).toMatchObject({ editable: false, loaded: false })
+    }
+    failingSeeds.delete(name)
+    await expect.poll(writer.handle.getSnapshot).toMatchObject({ status: 'saved', editable: true, loaded: true })
+    await expect.poll(reader.handle.getSnapshot).toMatchObject({ status: 'read-only', editable: false, loaded: true })
+    expect([textOf(writer.doc), textOf(reader.doc)]).toEqual(['template', 'template'])
+  })
+
+  everywhere('saves the edits that come just before client.signOut', async () => {
+    const page = database.page()
+    const { client, text, status } = await open(server.url, `page.${page}`, 'ann')
+    await expect.poll(status).toBe('saved')
+    for (const letter of 'last words') text.insert(text.length, letter)
+    expect(client.signOut()).toBe(1)
+    await expect.poll(() => textOf(database.rebuild(page))).toBe('last words')
+  })
+
+  everywhere('does not wait out a reconnect delay to save before signing out', async () => {
+    const page = database.page()
+    const network = await Network.start(server.url)
+    onTestFinished(() => network.stop())
+    const { client, text, status } = await open(network.url, `page.${page}`, 'ann', { minMs: 2e9, maxMs: 2e9 })
+    await expect.poll(status).toBe('saved')
+    network.cut()
+    await expect.poll(status).toBe('offline')
+    text.insert(0, 'train')
+    expect(await signOut({ client, timeoutMs: 30_000 })).toBe(0)
+    expect(textOf(database.rebuild(page))).toBe('train')
   })
 
   everywhere('edits as a user under the row guard, and restores for open and offline editors', async () => {

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import * as Y from 'yjs'
 import { launch } from './browser.js'
 import { newDevice, storedCopies } from './device.js'
 import { configuration, type Database, hocuspocus, KEY, startDatabase, yWebsocket } from './documents.js'
@@ -206,6 +207,10 @@ it('an older editor gets no newer content, and its edits arrive after the reload
   await expect.poll(() => plain.closes).toEqual([4422])
   const named = yWebsocket(server.url, `page.${id}?editor_version=2`, { user: 'bob' })
   await expect.poll(() => named.provider.synced).toBe(true)
+  const unnamed = hocuspocus(server.url, `page.${id}`, { user: 'bob' })
+  unnamed.doc.getXmlFragment('default').insert(0, [new Y.XmlElement('old')])
+  await expect.poll(() => unnamed.denials).not.toEqual([])
+  expect(unnamed.doc.getXmlFragment('default').toString()).toBe('<old></old>')
 
   device.goOnline()
   await has(tab, { outdated: true, unsaved: true })

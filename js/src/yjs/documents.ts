@@ -91,6 +91,11 @@ export class Documents {
   /** Waits for the edits that can be saved, and returns the names of the unsaved documents. */
   async save(timeoutMs: number): Promise<string[]> {
     this.#followUser()
+    if (timeoutMs > 0) {
+      // The delay before the next dial may be longer than the whole wait.
+      if (!this.#courier) this.#client.wake()
+      this.#socket.hurry()
+    }
     const deadline = Date.now() + timeoutMs
     const until = async (isDone: () => unknown) => {
       while (!isDone() && Date.now() < deadline) await new Promise((resolve) => setTimeout(resolve, SAVE_POLL_MS))

@@ -68,6 +68,11 @@ export class DocumentSocket {
     if (!this.#socket) this.#dial()
   }
 
+  /** Dials now if it is waiting to reconnect. */
+  hurry(): void {
+    if (!this.#socket) this.#dial()
+  }
+
   /** Closes the socket until {@link allow}. */
   suspend(outage: Outage): void {
     this.#allowed = false
