@@ -1,6 +1,6 @@
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, cpSync, readFileSync } from 'node:fs'
+import { appendFileSync, chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -32,6 +32,7 @@ beforeAll(async () => {
   const filter = (file: string) => !/\/(node_modules|\.data|\.next)$/.test(file)
   cpSync(fileURLToPath(new URL('../../examples/workspace', import.meta.url)), root, { recursive: true, filter })
   chmodSync(inject('folder'), 0o755) // PostgreSQL may run as another user.
+  appendFileSync(join(root, 'tidewire.yaml'), 'reload: watch\n')
   installApplication(root, pack())
 
   const [next, tidewire, database] = [await freePort(), await freePort(), await freePort()]
@@ -253,6 +254,21 @@ async function leaveAndReturn(ann: Page, bob: Page): Promise<void> {
   await home.close()
 }
 
+/** The note asks for a reload for as long as it needs a newer editor. */
+async function outdate(ann: Page): Promise<void> {
+  const file = join(root, 'tidewire.yaml')
+  const config = readFileSync(file, 'utf8')
+  writeFileSync(file, config.replace('min_editor_version: 1', 'min_editor_version: 2'))
+  await shows(ann, '.note > header small').toContain('Out of date')
+  await ann.locator('.tiptap[contenteditable=false]').waitFor()
+  await ann.setViewportSize(PHONE)
+  await press(ann, 'Note')
+  await lookAt(ann, 'outdated')
+  await Promise.all([ann.waitForEvent('load'), press(ann, 'Reload')])
+  writeFileSync(file, config)
+  await shows(ann, '.note > header small').toContain('Saved')
+}
+
 /** A guest reads along until the link is revoked. */
 async function shareAndRevoke(ann: Page, errors: string[]): Promise<void> {
   await press(ann, 'Share')
@@ -381,6 +397,7 @@ it('one membership governs rows, typing, replies and the note', { timeout: SLOW 
   await expect.poll(() => ann.locator('.here .avatar').count()).toBe(2)
   await bob.context().close()
   await shows(people, '.people [data-online]').toEqual(['Online', expect.stringMatching(/^Last seen /)])
+  await outdate(ann)
   expect(output).not.toMatch(/status 500|lacks a claim|Yjs/)
   expect(errors).toEqual([])
 })
