@@ -107,6 +107,8 @@ type Reply struct {
 	Shape json.RawMessage `json:"shape,omitempty"`
 	// Fingerprint comes with Shape, and changes with the query's definition.
 	Fingerprint string `json:"fingerprint,omitempty"`
+	// Origin takes the place of Shape if the rows are no records of an entity.
+	Origin json.RawMessage `json:"origin,omitempty"`
 	// Stale says that the node cannot follow the database, so a live query may lack changes.
 	Stale *bool `json:"stale,omitempty"`
 	// Reason is the application's own code for a rejection.

@@ -172,6 +172,22 @@ describe('a row that storage has yet to write, with a second tab', () => {
   })
 })
 
+it('a denial drops the stored results whose tables are unknown, and a change does not', async () => {
+  const device = new Device()
+  const first = device.open({}, {}, release as never)
+  await visit(device, first)
+  await first.close()
+  for (const [key, text] of device.texts) device.texts.set(key, text.replace('"shape":', '"unused":'))
+  device.open().watch(issues({ project: 1 }))
+  await device.run()
+  device.update(1, { version: 1 })
+  await device.run(2000)
+  expect(await visit(device, device.openOffline())).toHaveLength(12)
+  device.forbidden.add(1)
+  await device.run(2000)
+  expect(await visit(device, device.openOffline())).toEqual([])
+})
+
 describe('news', () => {
   const level = { key: ['id'], columns: ['id'] }
   const shape: Shape = {

@@ -306,6 +306,9 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 	o := hub.LogOptions{Offset: fresh}
 	r := wire.Reply{Type: wire.TypeSubscribed, SID: s.sid, QID: e.ID()}
 	r.Shape, r.Fingerprint = s.shapeOf(e)
+	if s.shape && r.Shape == nil {
+		r.Origin = s.queries.encodeOrigin(e)
+	}
 	if s.stale {
 		r.Stale = new(true)
 	}

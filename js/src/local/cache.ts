@@ -51,7 +51,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
 
   const nameOf = ({ name, _input }: SharedQuery) => canonical(identity ? [name, _input, identity] : [name, _input])
   const definitionOf = ({ _fingerprint }: SharedQuery) => _fingerprint ?? client._options.build ?? ''
-  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, definition: presumed.has(query) || inherited.has(query) ? presumed.get(query) : definitionOf(query) })
+  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, origin: query._origin, definition: presumed.has(query) || inherited.has(query) ? presumed.get(query) : definitionOf(query) })
   const persisted = () => queriesOf(client).filter((query) => !isLaterWindow(query) && (!only || only.includes(query.name)))
 
   /** Whether the page's code can read a stored result. */
@@ -64,6 +64,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
     else if (!fits(query, stored.definition)) return
     client._hub._together(() => {
       if (stored.definition === undefined) inherited.add(query)
+      query._origin ??= stored.origin
       query._begin(stored, stored.shape)
       // The page that left the handover may not have lived to store it.
       kept.set(query, from === 'storage' ? query._list : undefined)
@@ -124,11 +125,21 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
     }
   }
 
+  /** What the device is to have of a result that stops being live. */
+  function finalForm(query: SharedQuery): CachedList | undefined {
+    const { _list: list, _origin: origin } = query
+    if (!list || kept.get(query) !== list) return undefined
+    // Any tab's news deletes a computed result from storage, even one that it leaves unchanged. And
+    // a restored result may have been stored without its origin.
+    const mayBeLacking = origin && (origin.reads || !lastPut.has(list))
+    return mayBeLacking ? cached(query, list) : lastPut.get(list)
+  }
+
   /** Stores the live results, and then the applied writes that they may lack. */
   function write(ending: readonly SharedQuery[], unsettled: News): void {
     lists._seal(
       ending.flatMap((query) => {
-        const list = query._list && lastPut.get(query._list)
+        const list = finalForm(query)
         return list ? [[nameOf(query), list] as const] : []
       }),
     )

@@ -85,7 +85,7 @@ class LocalClient implements Local {
     this.#keeper = instant ? new Keeper(client, this._store, instant === true ? {} : instant) : undefined
     this.#answers = new ProvisionalAnswers(this._store, this._instant, () => this.#overlay._refresh())
     this.#persistence = new Persistence(client, options, this.#keeper, () => this.#corrections._unsettled())
-    this.#corrections = new Corrections(this.#overlay, this.#persistence)
+    this.#corrections = new Corrections(this.#overlay, this.#persistence, this.#definitions)
     this.#conflicts = new Conflicts(this.#overlay)
     this.#dependencies = new Dependencies(this._store)
     this.#sender = new Sender(client, this.#definitions, this.#identity)

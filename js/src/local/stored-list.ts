@@ -2,13 +2,15 @@
 import { rowsIn } from '../query/included.js'
 import { CORRECTED } from '../query/list.js'
 import type { InitialRows } from '../query/query.js'
-import type { Shape, WireRow } from '../socket/frames.js'
+import type { Origin, Shape, WireRow } from '../socket/frames.js'
 import { type Level, nameIn } from './level-index.js'
 import { corrected, type News, relatedOf } from './news.js'
+import { dependenciesOf, isOutdated, recordShapeOf } from './origins.js'
 import { cached } from './record-set.js'
 
 export interface CachedList extends InitialRows {
   readonly shape?: Shape | undefined
+  readonly origin?: Origin | undefined
   /** The fingerprint of its row type, or else the page's build. Earlier clients store neither. */
   readonly definition?: string | undefined
 }
@@ -22,8 +24,10 @@ export const listKey = (key: string) => `list ${key}`
 /** A stored result with the news applied, or undefined if nothing of it remains. */
 export function correctedList(key: string, list: CachedList, news: News): CachedList | undefined {
   if (news.has(ALL_LISTS) || news.has(listKey(key))) return undefined
-  if (!list.shape || !news.size) return list
-  const rows = corrected(list.shape, list.shape.params, list.rows, news)
+  if (!news.size) return list
+  const shape = recordShapeOf(list)
+  if (!shape) return isOutdated(list, news) ? undefined : list
+  const rows = corrected(shape, shape.params, list.rows, news)
   if (rows === list.rows) return list
   return rows.length ? { ...list, rows, version: 0, epoch: CORRECTED } : undefined
 }
@@ -37,8 +41,10 @@ export function hashOf(name: string): number {
 
 const hashes = /* @__PURE__ */ new WeakMap<WireRow, number>()
 
-/** The hashes of the names of a result's records, with the included ones. */
-export function contentsOf({ shape, rows }: CachedList): number[] {
+/** The hashes of the names whose news can change a result. */
+export function contentsOf(list: CachedList): number[] {
+  const shape = recordShapeOf(list)
+  if (!shape) return dependenciesOf(list).map(hashOf)
   const contents = new Set<number>()
   function visit(level: Level, rows: readonly WireRow[]): void {
     const related = relatedOf(level)
@@ -47,7 +53,7 @@ export function contentsOf({ shape, rows }: CachedList): number[] {
       for (const [member, include] of related) visit(include, rowsIn(row[member]))
     }
   }
-  if (shape?.key) visit(shape, rows)
+  if (shape.key) visit(shape, list.rows)
   return [...contents]
 }
 

@@ -4,7 +4,7 @@ import { createHold, type Standing } from '../held/hold.js'
 import { createStore, disposer } from '../held/observable.js'
 import { createRepair } from '../held/repair.js'
 import type { Link } from '../link.js'
-import { decode, type ItemsFrame, type PartFrame, type PatchFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
+import { decode, type ItemsFrame, type Origin, type PartFrame, type PatchFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
 import { withPart } from '../socket/parts.js'
 import { createTimer } from '../socket/timer.js'
 import { canonical } from './checksum.js'
@@ -202,6 +202,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     _qid: undefined as string | undefined,
     /** What the server says of its rows, for who predicts them. */
     _shape: undefined as Shape | undefined,
+    _origin: undefined as Origin | undefined,
     /** The size of its window by the rows that a server has read, until there is a shape. */
     _window: undefined as number | undefined,
     /** What is shown instead of the rows of the server. */
@@ -361,6 +362,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
         } else if (frame.type === 'subscribed') {
           self._qid = frame.qid
           self._shape = frame.shape
+          self._origin = frame.origin
           self._served = frame.fingerprint
           askedAsSpare = false
           stale = !!frame.stale

@@ -65,6 +65,7 @@ export class Subscription {
   /** What the server has said of a live query's rows, if a page has asked. */
   _shape: unknown
   _fingerprint: unknown
+  _origin: unknown
   /** The server was last told that no page shows it. */
   _spare = false
   /** So it was in the first subscribe, which the server then refuses more readily. */

@@ -280,7 +280,7 @@ export class Uplink {
       if (since) {
         want._lacks = !this.#place(sub, page, want, since)
         if (want._lacks) return
-      } else page._tell({ type: 'subscribed', sid, channel: sub._channel, qid: sub._qid, shape: sub._shape, fingerprint: sub._fingerprint, stale: sub._stale, ...(want._at !== undefined && { offset: want._at, epoch: sub._ring._epoch }) })
+      } else page._tell({ type: 'subscribed', sid, channel: sub._channel, qid: sub._qid, shape: sub._shape, fingerprint: sub._fingerprint, origin: sub._origin, stale: sub._stale, ...(want._at !== undefined && { offset: want._at, epoch: sub._ring._epoch }) })
       asks.shift()
     }
   }
@@ -300,7 +300,7 @@ export class Uplink {
   #place(sub: Subscription, page: Page, want: Want, since: Since): boolean {
     const { _ring: ring, _channel: channel, _qid: qid } = sub
     const { _head: head, _epoch: epoch } = ring
-    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, fingerprint: sub._fingerprint, stale: sub._stale, data: want._placed ? undefined : sub._initial }
+    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, fingerprint: sub._fingerprint, origin: sub._origin, stale: sub._stale, data: want._placed ? undefined : sub._initial }
     let frames: readonly Numbered[] | undefined = []
     let recovered: boolean | undefined
     if (channel !== undefined && head === undefined) {
@@ -594,6 +594,7 @@ export class Uplink {
     if ('data' in frame) sub._initial = frame['data']
     sub._shape = frame['shape'] ?? sub._shape
     sub._fingerprint = frame['fingerprint'] ?? sub._fingerprint
+    sub._origin = frame['origin'] ?? sub._origin
     if (why === READ) {
       this.#begun(sub, frame)
       return

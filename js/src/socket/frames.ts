@@ -210,6 +210,12 @@ export interface MessageFrame {
   readonly offset?: number
 }
 
+/** Where the rows of a live query without a shape come from. It has either `of` or `reads`. */
+export interface Origin extends Partial<Pick<Shape, 'of' | 'order' | 'limit'>> {
+  /** The entities and tables from which the rows are computed. */
+  readonly reads?: readonly string[]
+}
+
 export interface SubscribedFrame {
   readonly type: 'subscribed'
   readonly sid: string
@@ -227,6 +233,8 @@ export interface SubscribedFrame {
   readonly shape?: Shape
   /** With `shape`: it changes with the query's definition. Earlier servers send none. */
   readonly fingerprint?: string
+  /** In place of `shape`, for any other live query. Earlier servers send none. */
+  readonly origin?: Origin
   /** Of a live query: see {@link StatusFrame}. */
   readonly stale?: boolean
 }
