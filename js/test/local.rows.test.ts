@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
 import type { Shape, WireRow } from '../src/socket/frames.js'
@@ -23,6 +23,7 @@ async function open(shape: Shape, first: WireRow[], options: LocalOptions = {}) 
       }),
   )
   const world = new World({ local: local(options) })
+  onTestFinished(() => world.client.close())
   const query = world.client.query('list')
   const states: (readonly WireRow[])[] = []
   query.subscribe(({ rows }) => states.push(rows))

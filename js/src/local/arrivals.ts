@@ -12,8 +12,10 @@ export interface Unnamed {
   readonly _isSent: boolean
   /** The names of older rows with these values, if they are known. */
   readonly _lookalikes: readonly string[] | undefined
-  /** Its first attempt is in flight, and this tab held no rows of its entities before that. */
+  /** This tab held no rows of its entities before it was sent, so any result may have its row. */
   readonly _mayBeHeld?: boolean
+  /** An attempt has failed, perhaps without reaching the server. */
+  readonly _hasFailed?: boolean
 }
 
 /** Whether a row has a record's values, as far as it has the columns. */
@@ -31,6 +33,8 @@ export function rowsLike(results: Results, record: Unnamed): string[] | undefine
   if (!columns.length || !indexes.length) return undefined
   return indexes.flatMap((index) => [...index._having(columns, joinKey(values, columns) as string)])
 }
+
+const byKey = (a: string, b: string) => a.length - b.length || (a < b ? -1 : 1)
 
 /** How long any new row waits for the response that says whether this page has made it. */
 const NAMING_MS = 250
@@ -80,9 +84,11 @@ export class Arrivals {
       const { _lookalikes: older } = record
       if (!older && !record._mayBeHeld) continue
       const isTwin = (name: string) => !older?.includes(name) && !touched.has(name) && !this.#own.has(name)
-      const [twin, another] = new Set(rowsLike(this.#results, record)?.filter(isTwin))
-      // Unless the older rows are known, the new row must be the only one with these values.
-      if (twin && (older || !another)) touched.set(twin, { ...parseName(twin), row: null })
+      // Offline, an equal row in a stored result is far more likely to be an older one.
+      const isCurrent = (name: string) => older || !record._hasFailed || this.#results._hasLive(record.of, name)
+      // Generated keys mostly rise, so of several equal rows the last is taken for the new one.
+      const twin = rowsLike(this.#results, record)?.filter(isTwin).filter(isCurrent).sort(byKey).at(-1)
+      if (twin) touched.set(twin, { ...parseName(twin), row: null })
     }
   }
 

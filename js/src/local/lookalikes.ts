@@ -24,7 +24,8 @@ export function unnamedRecords({ _touched, _write, _sawOlderRows }: Update): Unn
       _values: Object.entries(row ?? {}).filter(([, value]) => isSupplied(value)),
       _isSent: !!sentAt,
       _lookalikes: lookalikes,
-      _mayBeHeld: !!sentAt && !lastError && !_sawOlderRows,
+      _mayBeHeld: !!sentAt && !_sawOlderRows,
+      _hasFailed: !!lastError,
     }))
 }
 
