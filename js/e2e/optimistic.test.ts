@@ -16,7 +16,7 @@ const CONFIG = `
 entities:
   - {name: ticket, from: tickets, writable: [title]}
   - {name: tally, from: tickets, columns: [votes]}
-  - {name: note, from: notes, writable: [ticket, body]}
+  - {name: note, from: notes, visible: ticket IN (SELECT id FROM tickets WHERE title <> $actor.id), writable: [ticket, body]}
   - {name: like, from: likes}
   - {name: slot, from: slots, writable: [starts, label]}
 queries:
@@ -33,6 +33,11 @@ queries:
   - {name: notes, entity: note, order: id, guard: public}
   - {name: pages, entity: note, order: id, page: {size: 2, max: 8}, guard: public}
   - {name: slots, entity: slot, guard: public}
+  - {name: total, entity: note, where: ticket = $ticket AND body <> 'draft', values: {n: count(*)}, guard: public}
+  - {name: lanes, entity: note, group: ticket, values: {n: count(*)}, order: n DESC, guard: public}
+  - {name: latest, entity: note, group: ticket, values: {n: count(*), last: max(id)}, guard: public}
+  - {name: longest, entity: note, group: ticket, values: {n: count(*)}, order: n DESC, limit: 1, guard: public}
+  - {name: labels, entity: slot, group: label, values: {n: count(*)}, order: n, guard: public}
 mutations:
   - {name: create, entity: ticket, insert: {id: $id, title: $title}, guard: public}
   - {name: rename, entity: ticket, update: {title: $title}, conflict: server-wins, guard: public}
@@ -48,7 +53,8 @@ mutations:
   - {name: book, entity: slot, upsert: {id: $id, starts: $starts, label: $label}, on: [starts], guard: public}
   - {name: relabel, entity: slot, update: {label: $label}, guard: public}
 `
-type Queries = 'tickets' | 'ticket' | 'tallies' | 'notes' | 'pages' | 'slots'
+type Queries = 'tickets' | 'ticket' | 'tallies' | 'notes' | 'pages' | 'slots' | Totals
+type Totals = 'total' | 'lanes' | 'latest' | 'longest' | 'labels'
 type Mutations = 'create' | 'rename' | 'drop' | 'addNote' | 'editNote' | 'like' | 'unlike' | 'book' | 'relabel'
 type Generated = Record<Queries, (input?: AnyRow) => QueryRef> & Record<Mutations, (input: AnyRow) => MutationRef>
 
@@ -309,6 +315,27 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
     expect(bodies).toEqual(['hi,hi'])
   })
 
+  it.each(['waits for its response', 'has lost its response'])(
+    'shows a new row once in a list that opens while its write %s, beside an equal row',
+    async (state) => {
+      const client = open()
+      await watch(client, api.slots(), 'id')
+      const release = holdResponses()
+      if (state === 'has lost its response') {
+        vi.mocked(fetch).mockImplementationOnce(async (url, init) => {
+          await send(url, init)
+          throw new TypeError('the response was lost')
+        })
+      }
+      const done = outcomes(client, [api.addNote({ ticket: 'a', body: 'hi' })])
+      await catchUp(client, 'SELECT 1 FROM notes LIMIT 1 OFFSET 1')
+      const bodies = await watch(client, api.notes(), 'body')
+      release()
+      await done
+      expect(bodies).toEqual(['hi,hi'])
+    },
+  )
+
   it('counts each write once with instant, where the page can evaluate the condition', async () => {
     const client = open({ instant: true })
     const counts = await watch(client, api.tickets(), 'notes')
@@ -330,6 +357,57 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
     expect([counts, undecidable]).toEqual([expected, ['0,0', '0,0,0']])
   })
 
+  it('counts each write once in totals, and adds, moves and removes their groups', async () => {
+    const client = open({ instant: true })
+    const shown = {
+      total: await watch(client, api.total({ ticket: 'a' }), 'n'),
+      lanes: await watch(client, api.lanes(), 'ticket'),
+      sizes: await watch(client, api.lanes(), 'n'),
+    }
+    const [id] = await watch(client, api.notes(), 'id')
+    const release = holdResponses()
+    const done = outcomes(client, [
+      api.addNote({ ticket: 'b', body: 'first' }),
+      api.addNote({ ticket: 'b', body: 'second' }),
+      api.editNote({ id: Number(id), ticket: 'b' }),
+      api.addNote({ ticket: 'a', body: 'draft' }),
+    ])
+    const expected = {
+      total: ['1', '0'],
+      lanes: ['a', 'a,b', 'b,a', 'b', 'b,a'],
+      sizes: ['1', '1,1', '2,1', '3', '3,1'],
+    }
+    expect(shown).toEqual(expected)
+    await catchUp(client, "SELECT 1 FROM notes WHERE body = 'draft'")
+    release()
+    await done
+    expect(shown).toEqual(expected)
+    await app.sql('DELETE FROM notes')
+    await until(() => shown.lanes.at(-1) === '')
+  })
+
+  it('adds no group whose other values or earlier rows the page does not know', async () => {
+    const client = open({ instant: true })
+    const shown = [await watch(client, api.latest(), 'n'), await watch(client, api.longest(), 'n')]
+    const done = outcomes(client, [api.addNote({ ticket: 'b', body: 'x' }), api.addNote({ ticket: 'a', body: 'x' })])
+    expect(shown.map(String)).toEqual(['1,2', '1,2'])
+    await done
+    expect(shown.map((states) => states.at(-1))).toEqual(['2,1', '2'])
+  })
+
+  it('counts the group of null, and takes a rejected write out of a total', async () => {
+    await app.sql("INSERT INTO slots VALUES ('x', '2030-01-01', NULL), ('y', '2030-01-02', 'set')")
+    const client = open({ instant: true })
+    await client.read(api.slots())
+    const labels = await watch(client, api.labels(), 'n')
+    const total = await watch(client, api.total({ ticket: 'a' }), 'n')
+    await watch(client, api.slots(), 'id')
+    const done = outcomes(client, [api.relabel({ id: 'y', label: null }), api.addNote({ ticket: 'a', body: '' })])
+    expect(labels).toEqual(['1,1', '2'])
+    await done
+    expect({ labels, total }).toEqual({ labels: ['1,1', '2'], total: ['1', '2', '1'] })
+  })
+
   it('takes a rejected write out of a count whose rows no query has', async () => {
     const client = open({ instant: true })
     const counts = await watch(client, api.tickets(), 'notes')
@@ -340,8 +418,9 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
   it('leaves counts to the server without instant', async () => {
     const client = open()
     const counts = await watch(client, api.tickets(), 'notes')
+    const total = await watch(client, api.total({ ticket: 'a' }), 'n')
     const done = outcomes(client, [api.addNote({ ticket: 'a', body: 'second' })])
-    expect(counts).toEqual(['1,0'])
+    expect([counts, total]).toEqual([['1,0'], ['1']])
     await done
     expect(counts).toEqual(['1,0', '2,0'])
   })

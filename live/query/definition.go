@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -227,6 +228,9 @@ func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, err
 	plans.Of(q).Prove = parts.prove
 	parts.catalog = replaying
 	plans.Of(q).Cost = parts.cost
+	if len(def.Values) > 0 {
+		plans.Of(q).CountedRows = sync.OnceValue(parts.countedRows)
+	}
 	return q, nil
 }
 

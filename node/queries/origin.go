@@ -22,12 +22,16 @@ type origin struct {
 	Limit int             `json:"limit,omitempty"`
 	// Reads has the tables from which the rows are computed, and their entities.
 	Reads []string `json:"reads,omitempty"`
+	// Totals may come with Reads: see [live.Entry.TotalsShape].
+	Totals json.RawMessage `json:"totals,omitempty"`
 }
 
 // encodeOrigin returns the origin of an entry that has no shape.
 func (qs *Queries) encodeOrigin(e *live.Entry) json.RawMessage {
 	q := e.Query()
-	raw, err := wire.Marshal(originOf(q, qs.engine.Catalog(qs.ctx).Entities))
+	o := originOf(q, qs.engine.Catalog(qs.ctx).Entities)
+	o.Totals = e.TotalsShape()
+	raw, err := wire.Marshal(o)
 	if err != nil {
 		qs.Logger.Error("the origin of a live query cannot be encoded", "query", q.Definition.Name, "error", err)
 	}

@@ -1,5 +1,5 @@
 /**
- * Lets included counts follow optimistic updates, and counts each write once.
+ * Lets included counts and totals follow optimistic updates, and counts each write once.
  *
  * An unsent write cannot be in the server's count, so its difference is added. Of the sent writes,
  * the count has some prefix, and does not say which. The page then shows the value that it expected
@@ -10,7 +10,7 @@
  */
 import { match } from '../match/index.js'
 import { canonical } from '../query/checksum.js'
-import type { CountedRows } from '../socket/frames.js'
+import type { CountedRows, Totals, WireRow } from '../socket/frames.js'
 import { pick } from '../write/conflict.js'
 import { renamed } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
@@ -20,6 +20,7 @@ import { filterOf } from './membership.js'
 import { cached, joinKey, keyedRow, type Shown } from './record-set.js'
 import { withParent } from './related.js'
 import type { Prediction, ReplayedCounter, Store } from './store.js'
+import { groupKey, totalsOver } from './totals.js'
 import type { Update } from './types.js'
 
 /** A record before and after a write. Null: it does not exist. */
@@ -42,6 +43,9 @@ interface Tracked {
 type Concerning = Map<Tracked, Change[]>
 
 const isUpdate = (prediction: Prediction): prediction is Update => '_write' in prediction
+
+/** How the rows of a count are told from those of other parents or groups. */
+const linkerOf = (rows: CountedRows) => ('counts' in rows ? groupKey : joinKey)
 
 export class Counts implements ReplayedCounter {
   readonly #store: Store
@@ -72,8 +76,13 @@ export class Counts implements ReplayedCounter {
     for (const tracked of this.#tracked.values()) for (const { of } of tracked._changes) add(of, tracked)
   }
 
-  _value(rows: CountedRows, params: Columns, parent: Parent, stored: number | undefined): number | undefined {
-    const link = joinKey(parent._row, Object.values(rows.on))
+  _value(
+    rows: CountedRows,
+    params: Columns,
+    parent: Pick<Parent, '_row'>,
+    stored: number | undefined,
+  ): number | undefined {
+    const link = linkerOf(rows)(parent._row, Object.values(rows.on))
     const concerning = link && this.#indexOf(rows).get(link)
     if (!concerning) return undefined
     const bound = withParent(params, parent._row)
@@ -96,7 +105,7 @@ export class Counts implements ReplayedCounter {
       if (!row) return 0
       const columns = Object.keys(rows.on)
       if (columns.some((column) => !(column in row))) return Number.NaN
-      const truth = joinKey(row, columns) === link && (!filter || match(filter, bound, row))
+      const truth = linkerOf(rows)(row, columns) === link && (!filter || match(filter, bound, row))
       return truth === undefined ? Number.NaN : Number(truth)
     }
 
@@ -115,6 +124,19 @@ export class Counts implements ReplayedCounter {
       }
     }
     return Math.max(0, value)
+  }
+
+  _totals(totals: Totals, stored: readonly WireRow[], shown: readonly WireRow[]): readonly WireRow[] {
+    const columns = Object.keys(totals.on)
+    const written = new Map<string, Columns>()
+    for (const [key, concerning] of this.#indexOf(totals)) {
+      const [[change] = []] = concerning.values()
+      const sample = [change?._after, change?._before].find((row) => row && groupKey(row, columns) === key)
+      if (key && sample) written.set(key, sample)
+    }
+    if (!written.size) return stored
+    const countOf = (_row: Columns, count: number) => this._value(totals, totals.params, { _row }, count) ?? count
+    return totalsOver(totals, stored, shown, written, countOf)
   }
 
   #changesOf({ _touched: touched, _steps: steps }: Update, written: ReadonlyMap<string, Shown>): Change[] {
@@ -148,7 +170,7 @@ export class Counts implements ReplayedCounter {
           if (of !== rows.of) continue
           const whole = (row: Columns | null) => renamed(keyedRow(rows.key, { of, id, row }), this.#store._keyOf)
           const change = { of, id, _before: whole(_before), _after: whole(_after) }
-          const links = [change._before, change._after].map((row) => joinKey(row ?? {}, Object.keys(rows.on)))
+          const links = [change._before, change._after].map((row) => linkerOf(rows)(row ?? {}, Object.keys(rows.on)))
           for (const link of new Set(links)) {
             const concerning = cached(index, link, (): Concerning => new Map())
             cached(concerning, tracked, (): Change[] => []).push(change)

@@ -1,5 +1,5 @@
 import type { List } from '../query/list.js'
-import type { Shape, WireRow } from '../socket/frames.js'
+import type { Origin, Shape, WireRow } from '../socket/frames.js'
 import { indexesFor, type LevelIndex } from './level-index.js'
 import { cached, same } from './record-set.js'
 
@@ -7,6 +7,7 @@ import { cached, same } from './record-set.js'
 export interface Listed {
   readonly name?: string
   readonly _shape?: Shape | undefined
+  readonly _origin?: Origin | undefined
   /** The server's result. */
   readonly _list?: List | undefined
   /** The result does not follow the server now. */

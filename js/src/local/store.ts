@@ -1,6 +1,6 @@
 import { freeze } from '../held/freeze.js'
-import type { List } from '../query/list.js'
-import type { Shape, WireRow } from '../socket/frames.js'
+import { CORRECTED, type List, WITHDRAWN } from '../query/list.js'
+import type { Shape, Totals, WireRow } from '../socket/frames.js'
 import { pick } from '../write/conflict.js'
 import { firstKeys, keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId, Tx } from '../write/tx.js'
@@ -43,6 +43,8 @@ export interface ReplayedCounter extends Counter {
   _follow(predictions: readonly Prediction[]): void
   /** Calls `add` with each entity that a write changes, and an object that stands for the write. */
   _inputs(add: (of: string, write: object) => void): void
+  /** The groups of a query with `values` after the writes, given those that are shown now. */
+  _totals(totals: Totals, stored: readonly WireRow[], shown: readonly WireRow[]): readonly WireRow[]
 }
 
 /** What a prediction has seen: as long as it would see the same, it does the same. */
@@ -76,7 +78,7 @@ interface Entity {
  */
 export class Store implements Records {
   readonly _results: Results
-  /** Set if included counts follow the writes. */
+  /** Set if counts follow the writes. */
   _counts: ReplayedCounter | undefined
   readonly #arrivals: Arrivals
   readonly #each: (call: (query: Listed) => void) => void
@@ -380,9 +382,11 @@ export class Store implements Records {
 
   #render(query: Listed): void {
     query._catchUp = undefined
-    const { _list: list, _shape: shape, _shown: shown } = query
-    if (!query._show || !list || !shape || !this.#outdated(query, shape)) return
-    let rows = this.#rowsOf(query, list, shape)
+    const { _list: list, _shown: shown } = query
+    if (!query._show || !list) return
+    const computed = this.#compute(query, list)
+    if (!computed) return
+    let rows = computed
     // The rows that have just arrived or been written usually show a difference without a search.
     const telling = this.#lists.get(query)?._telling ?? []
     const isSame = (others: readonly WireRow[]) => telling.every((at) => rows[at] === others[at]) && sameRows(rows, others)
@@ -397,6 +401,17 @@ export class Store implements Records {
     if (next === shown) return
     query._shown = next
     query._show()
+  }
+
+  /** The rows to show. Undefined if writes do not reach the query, or if nothing has changed. */
+  #compute(query: Listed, list: List): readonly WireRow[] | undefined {
+    const { _shape: shape, _origin: origin, _shown: shown = [] } = query
+    if (shape) return this.#outdated(query, shape) ? this.#rowsOf(query, list, shape) : undefined
+    // A denial or a deployment may have taken the totals away from rows that followed writes.
+    if (!origin?.totals || !this._counts) return query._shown && list._rows
+    // A result that has been emptied says nothing about its groups.
+    const isEmptied = list._epoch === CORRECTED || list._epoch === WITHDRAWN
+    return isEmptied ? list._rows : this._counts._totals(origin.totals, list._rows, shown)
   }
 
   #rowsOf(query: Listed, list: List, shape: Shape): readonly WireRow[] {
@@ -433,8 +448,9 @@ export class Store implements Records {
   /** Whether all lists show what the last replay has made, whatever has come since. */
   _stands(): boolean {
     let stands = true
-    this.#each(({ _list, _shape, _shown, _unused }) => {
-      if (_list && _shape && !_shown && !_unused?.()) stands = false
+    this.#each(({ _list, _shape, _origin, _shown, _unused }) => {
+      const followsWrites = _shape ?? (this._counts && _origin?.totals)
+      if (_list && followsWrites && !_shown && !_unused?.()) stands = false
     })
     return stands
   }

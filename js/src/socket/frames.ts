@@ -110,6 +110,14 @@ export interface CountedRows extends Pick<Shape, 'of' | 'key' | 'where'> {
   readonly on: Readonly<Record<string, string>>
 }
 
+/** What a query with `values` counts. `on` maps each column of its group to itself. */
+export interface Totals extends CountedRows, Pick<Shape, 'params' | 'order' | 'limit'> {
+  /** The values that are `count(*)`. */
+  readonly counts: readonly string[]
+  /** There are other values too. */
+  readonly partial?: true
+}
+
 /** Included rows. `where` reads the query's parameters, and `parent.column`. */
 export interface RelatedShape extends Omit<Shape, 'params'>, IncludeIdentity {
   readonly kind: 'one' | 'many'
@@ -214,6 +222,7 @@ export interface MessageFrame {
 export interface Origin extends Partial<Pick<Shape, 'of' | 'order' | 'limit'>> {
   /** The entities and tables from which the rows are computed. */
   readonly reads?: readonly string[]
+  readonly totals?: Totals
 }
 
 export interface SubscribedFrame {

@@ -18,6 +18,14 @@ type Attachment[T any] = attach.Point[T]
 // Of returns the attachment that a compiled query or include embeds.
 func Of[T any](holder attach.Holder[T]) *T { return attach.Of(holder) }
 
+// CountedRows describes what the count(*) of a query with values counts.
+type CountedRows[Q any] struct {
+	// Rows selects those rows. It is never run.
+	Rows *Q
+	// Group has the columns that name a group, and Counts the names of the values.
+	Group, Counts []string
+}
+
 // Query is the attachment of a compiled query Q.
 type Query[Q any] struct {
 	// Restricted means that an access rule applies to the query's own rows.
@@ -43,6 +51,9 @@ type Query[Q any] struct {
 	Prove func() *Proved[Q]
 	// Cost reports on the form that Split or Prove gives the query.
 	Cost func() rulecost.Report
+	// CountedRows is set for a query with values. It returns nil unless one of them is a count(*)
+	// that clients can follow.
+	CountedRows func() *CountedRows[Q]
 	// HasProofs means that some of its includes, on any level, are proofs.
 	HasProofs bool
 	// Fields are the members of a row as it is sent: its columns by name, and then its includes.
