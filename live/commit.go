@@ -40,6 +40,9 @@ func (e *Engine) commit(tx *feed.Tx) {
 func (e *Engine) dispatchLocked(tx *feed.Tx, touched []*Entry) {
 	var g *group
 	if tx != nil {
+		if commitHooks(e) == nil { // Nobody waits for outdated entries, so they join no group.
+			e.dependents.missOutdatedLocked(tx, nil)
+		}
 		g = e.newGroup(len(touched) + len(e.dependents.outdated))
 		e.dependents.missOutdatedLocked(tx, g)
 	}

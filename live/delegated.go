@@ -112,6 +112,10 @@ func (p *plan) readContext(ctx context.Context) context.Context {
 func (p *plan) delegate(d *delegation) {
 	p.kind = delegatedPlan
 	p.delegation = d
+	p.rules.unknown = p.rules.unknown || d.outdated
+	for _, entity := range d.entities {
+		p.rules.addPolicies(p.catalog.secured.view.Set.Plan(entity), d.watched)
+	}
 	for i := range p.q.Table.Columns {
 		p.reads = p.reads.With(i)
 	}

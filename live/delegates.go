@@ -122,6 +122,7 @@ func (d *delegates) rereadAll() {
 	d.mu.Unlock()
 	for _, en := range entries {
 		en.mu.Lock()
+		en.late.missUnknownLocked(en)
 		en.rereadLocked()
 		en.mu.Unlock()
 	}

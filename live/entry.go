@@ -43,18 +43,18 @@ type Entry struct {
 	undecidedSince atomic.Int64 // see [reading.lastSeen]
 	sweptAt        int64        // see [sweep]; guarded by mu
 
-	e       *Engine
-	holders *holders // of the table
-	outlet  outlet
-	current atomic.Pointer[strategy] // see [Entry.strategy]
-	pausing *pausing                 // nil if [Engine.Pause] ignores the entry
-	stale   atomic.Bool              // see [Entry.Stale]
-	id      string
-	ident   ident
-	expiry  expiry
+	e        *Engine
+	holders  *holders // of the table
+	outlet   outlet
+	current  atomic.Pointer[strategy] // see [Entry.strategy]
+	pausing  *pausing                 // nil if [Engine.Pause] ignores the entry
+	stale    atomic.Bool              // see [Entry.Stale]
+	admitted atomic.Bool              // the budget of related rows does not refuse it
+	id       string
+	ident    ident
+	expiry   expiry
 
 	deniedAt atomic.Uint64 // the version with which a denial has begun, or zero
-	admitted atomic.Bool   // the budget of related rows does not refuse it
 
 	mu        sync.Mutex // guards below; taken after the table's mu
 	jobs      []job
@@ -184,6 +184,12 @@ func (en *Entry) enqueue(j job) (waits, idle bool) {
 func (en *Entry) work(scratch []touch) (more bool) {
 	for range 64 {
 		en.mu.Lock()
+		due := en.late.takeAlarmLocked()
+		if due != nil {
+			en.mu.Unlock()
+			due.raise(en)
+			continue
+		}
 		en.passLocked()
 		en.late.endIfCaughtUpLocked(en)
 		kind, bound := en.strategy(), en.bound
@@ -277,7 +283,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 			t.img.object() // encodes the row before the lock is taken
 		}
 	}
-	cause := causeOf(en, j)
+	atRisk := riskOfJob(en, j, touches)
 	en.logMu.Lock()
 	w := en.win
 	if j.hidesRow(en, touches) {
@@ -290,7 +296,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	short, low := w.short(), w.low()
 	en.logMu.Unlock()
 	if ok {
-		en.late.publish(en, f, j.group, cause)
+		en.late.publish(en, f, j.group, atRisk)
 	} else {
 		en.outlet.keep(en, j.group)
 	}
@@ -360,9 +366,9 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	case old == nil || newEpoch:
 		en.outlet.restart(en, old == nil)
 	case (ok || verdictChanged) && hadExpired:
-		en.late.publish(en, f, nil, byRevocation)
+		en.late.publish(en, f, nil, risk{scope: anyRow})
 	case ok || verdictChanged:
-		en.late.publish(en, f, nil, byRead)
+		en.late.publish(en, f, nil, riskOfRead(en, res.plan, old, next))
 	default:
 		en.outlet.keep(en, nil)
 	}

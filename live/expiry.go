@@ -207,6 +207,7 @@ func (en *Entry) reachBoundary() {
 	if en.dead.Load() {
 		return
 	}
+	en.late.missUnknownLocked(en)
 	en.strategy().expireLocked()
 	if en.read.intake != dropping {
 		en.rereadLocked()

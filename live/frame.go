@@ -42,11 +42,11 @@ type Frame struct {
 	// contain it, and the frames of [Entry.Since] do not have it.
 	Commit uint64
 
-	revokes bool        // it may take access away: see [frameCause]
-	edited  bool        // see [Frame.HasEdits]
-	madeAt  uint32      // of a retained patch, in seconds on the engine's clock
-	plain   *plainPatch // of an edited frame, for as long as it is retained
-	qid     string      // of an edited frame
+	risk   *risk       // nil unless it may take access away
+	edited bool        // see [Frame.HasEdits]
+	madeAt uint32      // of a retained patch, in seconds on the engine's clock
+	plain  *plainPatch // of an edited frame, for as long as it is retained
+	qid    string      // of an edited frame
 }
 
 // op is one step of a patch. A nil img means del.

@@ -19,6 +19,17 @@ type lateness struct {
 	present *lateSpan // nil unless the entry is late, and is still waited for
 	// overdue means that it has taken too long. It is not waited for again until it has caught up.
 	overdue bool
+	// testified means that its rows have served a [witness]. They may have done so for a later
+	// commit than the one that it is about to miss.
+	testified bool
+	missed    *backlog // nil while it is caught up
+}
+
+// alarm ends the waits for earlier commits when an entry misses a possible revocation. The revoked
+// row may be on its way to this entry, and then no frame would say that a client still shows it.
+type alarm struct {
+	risk   risk
+	latest uint64 // the last of those commits
 }
 
 // lateSpan lasts from the commit for which an entry is late until it has caught up.
@@ -28,8 +39,6 @@ type lateSpan struct {
 	// left it, and when all groups are settled that the entry has missed meanwhile.
 	frames *group
 	timer  *time.Timer
-	// revokes means that the entry may have missed a revocation. The entry's mu guards it.
-	revokes bool
 
 	announced sync.Once
 	release   func()
@@ -48,19 +57,85 @@ func commitHooks(e *Engine) livehooks.Commits[*Entry, Frame] {
 func (l *lateness) missLocked(en *Entry, tx *feed.Tx, g *group, behind bool) {
 	if l.present == nil && g != nil && l.mayBeginLocked(en) {
 		l.beginLocked(en, g.commit)
-		l.present.revokes = behind && en.plan.rules.apply()
+	}
+	if assessesRisks(en) && en.plan.rules.apply() {
+		l.assessLocked(en, tx, g, behind)
 	}
 	span := l.present
 	if span == nil {
 		return
 	}
-	span.revokes = span.revokes || tx != nil && en.plan.rules.mayRevoke(tx, en.held)
 	if g != nil {
 		span.frames.left.Add(1)
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.late = append(g.late, span)
 	}
+}
+
+func (l *lateness) assessLocked(en *Entry, tx *feed.Tx, g *group, behind bool) {
+	if l.missed == nil && behind {
+		l.missUnknownLocked(en)
+	}
+	if l.missed == nil {
+		l.missed = &backlog{}
+	}
+	if tx == nil {
+		return
+	}
+	added := l.missed.add(en, tx)
+	if added.scope == includedRows { // Most of these are changes whose old rows are unknown.
+		added.scope = movedRows
+	}
+	if !added.exists() || commitHooks(en.e) == nil || !en.inUseLocked() {
+		return
+	}
+	latest := en.e.commits.Load()
+	if g != nil && (!l.testified || latest == g.commit) {
+		latest = g.commit - 1
+	}
+	if l.missed.alarm == nil {
+		l.missed.alarm = &alarm{}
+	}
+	a := l.missed.alarm
+	a.risk.add(added)
+	a.latest = max(a.latest, latest)
+	en.e.workers.scheduleLocked(en)
+}
+
+// missUnknownLocked notes that the next read may find a revocation that no transaction announces.
+func (l *lateness) missUnknownLocked(en *Entry) {
+	if l.missed == nil {
+		l.missed = &backlog{}
+	}
+	l.missed.risk = en.plan.rules.anyRisk()
+}
+
+func (l *lateness) takeAlarmLocked() *alarm {
+	if l.missed == nil {
+		return nil
+	}
+	a := l.missed.alarm
+	l.missed.alarm = nil
+	return a
+}
+
+func (a *alarm) raise(en *Entry) {
+	for _, result := range subscribedThrough(en) {
+		livehooks.Of(&en.e.opts).Commits.Revoked(revocationOf(result, a.risk, a.latest))
+	}
+}
+
+// subscribedThrough returns the viewers of a shared entry, or else the entry itself.
+func subscribedThrough(en *Entry) (all []*Entry) {
+	shared, isShared := en.outlet.(*sharedResult)
+	if !isShared {
+		return []*Entry{en}
+	}
+	for _, v := range shared.list() {
+		all = append(all, v.en)
+	}
+	return all
 }
 
 func (l *lateness) mayBeginLocked(en *Entry) bool {
@@ -90,7 +165,8 @@ func (l *lateness) endLocked() {
 		span.timer.Stop()
 		span.frames.leave()
 	}
-	*l = lateness{}
+	l.present = nil
+	l.overdue = false
 }
 
 // endIfCaughtUpLocked is called by the entry's worker between its steps. The jobs that have waited
@@ -98,46 +174,21 @@ func (l *lateness) endLocked() {
 func (l *lateness) endIfCaughtUpLocked(en *Entry) {
 	if !en.read.blocked() && (len(en.jobs) == 0 || en.jobs[0].group != nil) {
 		l.endLocked()
+		l.missed = nil
 	}
-}
-
-// frameCause says whether a frame may take access away, in which case nobody may wait with it.
-type frameCause uint8
-
-const (
-	byChange     frameCause = iota // that no rule reads
-	byRevocation                   // or by a change that may be one
-	byRead                         // which may have found anything, unless the entry knows what it has missed
-)
-
-// causeOf is called before a job changes the window.
-func causeOf(en *Entry, j job) frameCause {
-	if commitHooks(en.e) == nil {
-		return byChange
-	}
-	if j.tx == nil || j.merged {
-		return byRead
-	}
-	en.mu.Lock()
-	defer en.mu.Unlock()
-	if en.plan.rules.mayRevoke(j.tx, en.held) {
-		return byRevocation
-	}
-	return byChange
 }
 
 // publish passes a frame on. If it has no group and the entry is late, it belongs to that span.
-func (l *lateness) publish(en *Entry, f Frame, g *group, cause frameCause) {
-	f.revokes = cause == byRevocation
+func (l *lateness) publish(en *Entry, f Frame, g *group, r risk) {
+	if r.exists() {
+		f.risk = new(r)
+	}
 	if g == nil && commitHooks(en.e) != nil {
 		en.mu.Lock()
 		if span := l.present; span != nil {
 			g = span.frames
 			g.left.Add(1) // The span may end meanwhile.
 			defer g.leave()
-			f.revokes = f.revokes || span.revokes
-		} else if cause == byRead {
-			f.revokes = en.plan.rules.apply()
 		}
 		en.mu.Unlock()
 	}
@@ -159,14 +210,7 @@ func (s *lateSpan) announce(hooks livehooks.Commits[*Entry, Frame]) {
 		s.giveUp()
 		return
 	}
-	late := []*Entry{en}
-	if shared, isShared := en.outlet.(*sharedResult); isShared {
-		late = nil
-		for _, v := range shared.list() {
-			late = append(late, v.en)
-		}
-	}
-	s.release = hooks.Await(s.frames.commit, late)
+	s.release = hooks.Await(s.frames.commit, subscribedThrough(en))
 }
 
 // outdatedEntry is one whose inner rows the present transaction has changed.
@@ -177,7 +221,7 @@ type outdatedEntry struct {
 
 // noteOutdatedLocked is called before a transaction outdates an entry, which may get no job.
 func (d *dependents) noteOutdatedLocked(en *Entry) {
-	if commitHooks(en.e) == nil {
+	if !assessesRisks(en) {
 		return
 	}
 	en.mu.Lock()

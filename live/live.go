@@ -225,6 +225,9 @@ func orElse[T cmp.Ordered](v *T, d T) {
 
 // New makes an engine. It starts nothing: [Engine.Run] does.
 func New(o Options) *Engine {
+	if hooks := livehooks.Of(&o).Commits; hooks != nil {
+		hooks.SetHarmless(harmlessVersions)
+	}
 	e := &Engine{retention: retentionOf(o)}
 	orElse(&o.MaxEntries, 10_000)
 	orElse(&o.MaxRows, 10_000)

@@ -22,6 +22,7 @@ type history struct {
 	snapAt, deltaAt, deltaFrom uint64
 	epoch                      string
 	relayed                    relayed
+	harmless                   harmless
 	// The checksums from which a delta can lead here, once one was asked for that is not among
 	// them. So false ones cost nothing more.
 	sums map[uint64]struct{}

@@ -32,29 +32,31 @@ type subscribers struct{}
 
 func (s subscribers) publish(en *Entry, f Frame, g *group) {
 	en.e.stats.patches.Add(1)
+	noteVersion(en, f.Version, f.risk != nil)
 	if g != nil && g.span != nil {
 		livehooks.Of(&en.e.opts).Commits.PublishLate(en, f)
 	} else {
 		s.send(en, f)
 	}
-	if f.revokes {
-		s.noteRevocation(en)
+	if f.risk != nil {
+		s.noteRevocation(en, *f.risk)
 	}
 	g.published(en)
 }
 
-func (subscribers) noteRevocation(en *Entry) {
+func (subscribers) noteRevocation(en *Entry, r risk) {
 	if hooks := commitHooks(en.e); hooks != nil {
-		hooks.Revoked(en, en.e.commits.Load())
+		hooks.Revoked(revocationOf(en, r, en.e.commits.Load()))
 	}
 }
 
 func (subscribers) keep(*Entry, *group) {}
 
 func (s subscribers) restart(en *Entry, first bool) {
+	noteVersion(en, en.Version(), true)
 	if !first { // The callers of Acquire ask for the first snapshot themselves.
 		s.send(en, en.Snapshot())
-		s.noteRevocation(en)
+		s.noteRevocation(en, risk{scope: anyRow})
 	}
 }
 

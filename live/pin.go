@@ -101,6 +101,7 @@ func (d *dependent) presentAccessLocked(w *window) *access {
 		if len(present) == 0 {
 			return nil
 		}
+		en.late.missUnknownLocked(en)
 		en.rereadLocked() // The waiting jobs would not fit a window from which rows were removed.
 	}
 	for _, s := range w.slots {

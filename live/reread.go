@@ -65,6 +65,7 @@ func (en *Entry) invalidateLocked() {
 	en.captured = nil
 	en.weight = 0
 	en.afterLoss = en.owed
+	en.late.missUnknownLocked(en)
 	en.read.lost = true
 	en.read.void()
 	if en.result != nil { // no worker has taken it yet

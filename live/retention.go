@@ -16,7 +16,7 @@ const minRetained = 2 << 10
 
 // These are the sizes of a [Frame], a [plainPatch] and an [op] themselves.
 const (
-	frameBytes      = 80
+	frameBytes      = 88
 	plainPatchBytes = 64
 	opBytes         = 72
 )

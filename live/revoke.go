@@ -207,7 +207,7 @@ func (d *dependent) showRevoked(en *Entry, next *window) {
 	}
 	en.logMu.Unlock()
 	if ok {
-		f.revokes = true
+		f.risk = &risk{scope: anyRow}
 		en.publish(f, nil)
 	} else {
 		en.outlet.keep(en, nil)

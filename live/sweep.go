@@ -43,6 +43,7 @@ func (s sweep) round(minute uint32) {
 		case en.dead.Load():
 		case sweepMinute(en) == minute:
 			en.sweptAt = e.now()
+			en.late.missUnknownLocked(en)
 			en.rereadLocked()
 		case en.read.began >= en.sweptAt && en.read.phase == readNone:
 			en.sweptAt = 0

@@ -168,7 +168,10 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 	verdictChanged := en.setUndecidedLocked(version.undecided)
 	continuous := version.follows(previous.of) && old == previous.win
 	changed := true
-	revokes := f.revokes || f.Payload == nil
+	atRisk := f.risk
+	if f.Payload == nil || !continuous {
+		atRisk = &risk{scope: anyRow}
+	}
 	switch identical := continuous && previous.whole() && next.whole(); {
 	case identical && version.version == previous.of.version:
 		changed = false
@@ -186,7 +189,7 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 	}
 	en.logMu.Unlock()
 	if changed || verdictChanged {
-		f.revokes = revokes
+		f.risk = atRisk
 		en.publish(f, g)
 	}
 }

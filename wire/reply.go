@@ -124,6 +124,16 @@ type Reply struct {
 	Standby bool `json:"standby,omitempty"`
 	// Spare says that a subscription has given way to another: see [Command.Spare].
 	Spare bool `json:"spare,omitempty"`
+	// Harmless tells a client that resumes a live query with [Command.Together] between which
+	// versions no access was revoked.
+	Harmless *Versions `json:"harmless,omitempty"`
+}
+
+// Versions is a range of the versions of a live query. Without an epoch, it covers them all.
+type Versions struct {
+	Epoch string `json:"epoch,omitempty"`
+	From  uint64 `json:"from"`
+	To    uint64 `json:"to"`
 }
 
 // At returns the reply with a position.

@@ -207,13 +207,13 @@ async function transfers(): Promise<void> {
 
 describe('resubscriptions', () => {
   /** Both queries change while the connection is down. `frames` are the server's responses. */
-  async function reconnected() {
+  async function reconnected(harmless: object | null = { epoch: 'e.1', from: 1, to: 2 }) {
     const all = await follow('a', 'b')
     all.world.socket.end(1006)
     const patches = [all.patch('a', '1'), all.patch('b', '1')]
     const socket = await all.world.reconnect({ spare: true })
     const frames = socket.of('subscribe').flatMap(({ sid, query }, i) => {
-      const subscribed = { type: 'subscribed', sid, qid: `q-${query}`, recovered: true, offset: 1, epoch: 'e.1' }
+      const subscribed = { type: 'subscribed', sid, qid: `q-${query}`, recovered: true, offset: 1, epoch: 'e.1', ...(harmless && { harmless }) }
       return [subscribed, patches[i] as Frame]
     })
     const at = { offset: 2, epoch: 'e.1' }
@@ -235,6 +235,36 @@ describe('resubscriptions', () => {
     expect(shown()).toBe('0 0')
     await vi.advanceTimersByTimeAsync(1)
     expect(shown()).toBe('1 0')
+  })
+
+  it.each([
+    ['says nothing', null],
+    ['has revoked since', { epoch: 'e.1', from: 2, to: 2 }],
+    ['revokes next', { epoch: 'e.1', from: 1, to: 1 }],
+    ['has another result', { epoch: 'e.2', from: 1, to: 2 }],
+  ])('do not delay a change if the server %s', async (_, harmless) => {
+    const { say, frames, shown } = await reconnected(harmless)
+    say(...frames.slice(0, 2))
+    expect(shown()).toBe('1 0')
+  })
+
+  it('are shown together if the queries have no rules', async () => {
+    const { say, frames, reached, expectShown } = await reconnected({ from: 0, to: 2 })
+    say(...frames, reached)
+    expectShown('1 1', '1 1', '1 1')
+  })
+
+  it.each([
+    ['hold a snapshot that only adds a row', [1, 2], false, '0 0'],
+    ['do not delay a snapshot that lacks a row', [], false, ' 0'],
+    ['do not delay such a snapshot in parts', [], true, ' 0'],
+  ])('%s', async (_, ids, inParts, want) => {
+    const { say, frames, shown } = await reconnected(null)
+    const rows = ids.map((id) => ({ id, n: '0' }))
+    const snapshot = { type: 'snapshot', qid: 'q-a', version: 1, epoch: 'e.2', key: ['id'], rows, sum: '' }
+    const part = { type: 'part', qid: 'q-a', text: JSON.stringify(snapshot), first: true, last: true }
+    say({ ...frames[0], recovered: false } as Frame, inParts ? part : snapshot)
+    expect(shown()).toBe(want)
   })
 
   it('do not delay a denial', async () => {

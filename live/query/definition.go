@@ -239,6 +239,7 @@ func (c *compiler) compile() error {
 	def, t := &q.Definition, q.Table
 	plans.Of(q).Sources = q.storedSources
 	plans.Of(q).RuleInputs = q.ruleInputs
+	plans.Of(q).Allows = func(sets any, r row.Row) bool { return sets.(*Sets).allows(r) }
 	switch {
 	case def.Name == "" || len(def.Name) > 256:
 		return errors.New("a name has 1 to 256 bytes")

@@ -182,10 +182,21 @@ func (v *Revocation) Result(r row.Row) (instead row.Row, revoked bool) {
 }
 
 // ruleInputs implements [plans.Query.RuleInputs].
-func (q *Query) ruleInputs() (all []plans.RuleInput) {
+func (q *Query) ruleInputs() []plans.RuleInput {
+	switch {
+	case q.Definition.SQL != "":
+		return q.ruleInputsFor(-1)
+	case q.Definition.Derived():
+		return q.ruleInputsFor(1)
+	}
+	return q.ruleInputsFor(0)
+}
+
+// ruleInputsFor takes the index of the source whose rows the query selects or aggregates.
+func (q *Query) ruleInputsFor(subject int) (all []plans.RuleInput) {
 	for _, s := range q.sources {
 		if s.derived != nil && s.derived.owner != nil && s.derived.owner != q && s.index == 0 {
-			all = append(all, s.derived.owner.ruleInputs()...)
+			all = append(all, s.derived.owner.ruleInputsFor(subject)...)
 		}
 		if s.inRuleSet {
 			input := plans.RuleInput{Table: s.table, Grants: true, Denies: true}
@@ -195,8 +206,31 @@ func (q *Query) ruleInputs() (all []plans.RuleInput) {
 			all = append(all, input)
 		}
 		if s.inRule || len(s.ruled) > 0 {
-			all = append(all, plans.RuleInput{Table: s.table, Columns: s.ruled, Grants: s.inRule, Denies: s.inRule && s.negated})
+			all = append(all, plans.RuleInput{
+				Table: s.table, Columns: s.ruled, Grants: s.inRule, Denies: s.inRule && s.negated,
+				Subject: s.index == subject && !s.inRule,
+			})
 		}
 	}
 	return all
+}
+
+// allows implements [plans.Query.Allows]. The sets have only the inner rows that matter for rows
+// which meet the query's other conditions, so for any other row they cannot decide a negation.
+func (s *Sets) allows(r row.Row) bool {
+	q := s.Query()
+	if slices.ContainsFunc(q.sources, func(src *source) bool { return src.inRule && src.negated }) {
+		return s.Match(r) == True
+	}
+	in, err := s.bound.Input.values()
+	if err != nil {
+		return false
+	}
+	for _, rule := range q.accessRules {
+		where, err := in.bind(rule.where)
+		if err != nil || rule.source != q.sources[0] || s.match(rule.source, where, r) != True {
+			return false
+		}
+	}
+	return true
 }

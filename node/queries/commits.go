@@ -1,11 +1,13 @@
 package queries
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/db/livehooks"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/dialect"
 	"github.com/tidewire/tidewire/node/source"
@@ -17,6 +19,7 @@ import (
 // results, and only if it has asked for that.
 type commits struct {
 	queries  *Queries
+	harmless livehooks.Harmless[*live.Entry]
 	together atomic.Int64  // the subscriptions that have asked
 	waits    atomic.Uint64 // numbers the calls of Await
 }
@@ -26,9 +29,9 @@ const maxUnsettled = 32
 
 // settling is the commits of one client that wait for its late results.
 type settling struct {
-	mu        sync.Mutex      // guards below, and is held while the client is told
-	awaited   map[uint64]bool // the calls of Await that have not been released
-	unsettled []uint64        // of which the client has been sent frames
+	mu        sync.Mutex        // guards below, and is held while the client is told
+	awaited   map[uint64]uint64 // the commit of each call of Await that has not been released
+	unsettled []uint64          // of which the client has been sent frames
 	// catchingUp are those of late results that may publish further frames.
 	catchingUp map[uint64]bool
 	revokedAt  uint64 // no commit up to this one waits
@@ -124,9 +127,9 @@ func (c *commits) Await(commit uint64, late []*live.Entry) (release func()) {
 			return
 		}
 		if s.awaited == nil {
-			s.awaited = map[uint64]bool{}
+			s.awaited = map[uint64]uint64{}
 		}
-		s.awaited[wait] = true
+		s.awaited[wait] = commit
 		waiting[cl] = s
 	})
 	return func() {
@@ -164,14 +167,54 @@ func (c *commits) SettledLate(commit uint64, published []*live.Entry) {
 	})
 }
 
-func (c *commits) Revoked(e *live.Entry, latest uint64) {
-	c.eachClient([]*live.Entry{e}, func(cl source.Client, l *lists) {
-		l.settling.revokedAt = max(l.settling.revokedAt, latest)
-		l.settling.awaited = nil
-		for commit := range l.settling.catchingUp {
-			l.settling.addLocked(commit)
+func (c *commits) Revoked(r livehooks.Revocation[*live.Entry]) {
+	doubtful := map[source.Client]*lists{}
+	c.eachClient([]*live.Entry{r.Result}, func(cl source.Client, l *lists) {
+		if r.RefutedBy == nil {
+			c.stopWaitingLocked(cl, &l.settling, r.Latest)
+		} else if r.Latest > l.settling.revokedAt || l.settling.holdsLocked(r.Latest) {
+			doubtful[cl] = l
 		}
-		l.settling.catchingUp = nil
-		c.flushLocked(cl, &l.settling)
 	})
+	for cl, l := range doubtful {
+		if !r.RefutedBy(l.shownTogether()) {
+			l.settling.mu.Lock()
+			c.stopWaitingLocked(cl, &l.settling, r.Latest)
+			l.settling.mu.Unlock()
+		}
+	}
 }
+
+// shownTogether returns the entries of the subscriptions that wait for late results.
+func (l *lists) shownTogether() (entries []*live.Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.subs {
+		if s.together && s.entry != nil {
+			entries = append(entries, s.entry)
+		}
+	}
+	return entries
+}
+
+// holdsLocked reports whether a commit up to the latest waits.
+func (s *settling) holdsLocked(latest uint64) bool {
+	waiting := slices.Concat(s.unsettled, slices.Collect(maps.Values(s.awaited)), slices.Collect(maps.Keys(s.catchingUp)))
+	return len(waiting) > 0 && slices.Min(waiting) <= latest
+}
+
+// stopWaitingLocked lets no commit up to the latest wait. If one does, later ones are settled too.
+func (c *commits) stopWaitingLocked(cl source.Client, s *settling, latest uint64) {
+	s.revokedAt = max(s.revokedAt, latest)
+	if !s.holdsLocked(latest) {
+		return
+	}
+	s.awaited = nil
+	for commit := range s.catchingUp {
+		s.addLocked(commit)
+	}
+	s.catchingUp = nil
+	c.flushLocked(cl, s)
+}
+
+func (c *commits) SetHarmless(harmless livehooks.Harmless[*live.Entry]) { c.harmless = harmless }

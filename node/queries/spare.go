@@ -19,9 +19,21 @@ type spares struct {
 	all    spare.Queues // in one group
 	ending sync.Mutex   // held while some are being ended
 	freed  atomic.Uint64
+	// lastEnded is when some were last told to end, or nil.
+	lastEnded atomic.Pointer[time.Time]
 }
 
 func (sp *spares) Freed() uint64 { return sp.freed.Load() }
+
+// mayMakeRoom reports whether there are spare subscriptions, or were a moment ago: the last may
+// just have ended for another subscriber of the same result.
+func (sp *spares) mayMakeRoom() bool {
+	if sp.all.Has(nil) {
+		return true
+	}
+	last := sp.lastEnded.Load()
+	return last != nil && time.Since(*last) < maxSpareWait
+}
 
 func (sp *spares) Make(ctx context.Context, freed uint64, most int) bool {
 	sp.ending.Lock()
@@ -31,6 +43,9 @@ func (sp *spares) Make(ctx context.Context, freed uint64, most int) bool {
 	}
 	if sp.freed.Load() != freed {
 		return true
+	}
+	if sp.all.Has(nil) {
+		sp.lastEnded.Store(new(time.Now()))
 	}
 	var ending []<-chan struct{}
 	for range most {

@@ -327,6 +327,10 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 			r = r.At(o.Offset, epoch)
 		}
 	}
+	if since != nil && s.together {
+		epoch, from, to := s.queries.commits.harmless(e)
+		r.Harmless = &wire.Versions{Epoch: epoch, From: from, To: to}
+	}
 	if o.Offset == fresh {
 		if err := s.checkSize(e.SnapshotSize()); err != nil {
 			return err
@@ -434,6 +438,8 @@ func (s *subscription) over(e *live.Entry, why error) {
 	case s.held() != e:
 	case errors.Is(e.Err(), live.ErrRedeclared):
 		s.restart()
+	case errors.Is(e.Err(), live.ErrMemory) && !s.spare.Load() && s.queries.spares.mayMakeRoom():
+		s.restart() // The result has grown, and spare ones give way to an opening.
 	case mayHaveLostAccess(e):
 		s.withdraw()
 		s.client.End(s, why)

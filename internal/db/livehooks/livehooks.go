@@ -31,10 +31,25 @@ type Commits[E, F any] interface {
 	// catches up. SettledLate follows for these results, just before their release.
 	PublishLate(result E, frame F)
 	SettledLate(commit uint64, published []E)
-	// Revoked follows a frame that may take access away. Neither it nor any commit up to the latest
-	// may wait for a late result.
-	Revoked(result E, latest uint64)
+	// Revoked follows a frame that may take access away, or such a commit that a result has missed.
+	Revoked(Revocation[E])
+	// SetHarmless is called once, when the engine is made.
+	SetHarmless(Harmless[E])
 }
+
+// Revocation says that the subscribers of a result may have lost access to something.
+type Revocation[E any] struct {
+	Result E
+	// Latest is the last commit that must not wait for a late result.
+	Latest uint64
+	// RefutedBy, unless nil, reports whether the results of one subscriber prove that it has lost
+	// nothing. It takes the engine's locks.
+	RefutedBy func(results []E) bool
+}
+
+// Harmless returns the last versions of a result between which no access was revoked. The epoch is
+// empty if the query has no rules.
+type Harmless[E any] func(result E) (epoch string, from, to uint64)
 
 // Room ends the subscriptions that clients only keep in case they need them again.
 type Room interface {

@@ -52,6 +52,13 @@ func (q *Queues) Set(group, subscription any, end End) {
 	q.places[m] = q.groups[group].PushBack(queued{m, end})
 }
 
+// Has reports whether a group has a subscription.
+func (q *Queues) Has(group any) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.groups[group] != nil
+}
+
 // TakeOldest removes the first subscription of a group. It returns nil if there is none.
 func (q *Queues) TakeOldest(group any) End {
 	q.mu.Lock()

@@ -9,6 +9,7 @@ const MAX_HELD = 256
 export interface HubQuery extends Active {
   /** Its name in the frames of this connection, while it is subscribed. */
   _qid: string | undefined
+  readonly _sid?: string
   readonly _waiting?: boolean
   readonly _list?: List | undefined
   readonly _kept?: boolean
@@ -55,7 +56,8 @@ export function createHub(link: Link) {
       const shown = asked.filter(({ _list, _kept }) => _list && !_kept)
       if (connections < 2 || shown.length < 2 || !link._connection._spare) return
       link._connection._queue._control({ type: 'reach', id: RESUMPTION_ID })
-      resumption = new Resumption(asked.length, (frames) => {
+      const listOf = (sid: string) => [...inUse].find(({ _sid }) => _sid === sid)?._list
+      resumption = new Resumption(asked.length, listOf, (frames) => {
         resumption = undefined
         self._together(() => frames.forEach(self._take))
       })

@@ -107,6 +107,17 @@ export function patched(list: List, { version, ops }: PatchFrame): List | undefi
   return made({ ...list, _version: version, _entries: entries, _sum: sum })
 }
 
+/** Whether a frame is known to leave all rows of a list as they are. */
+export function keepsRows(list: List, frame: SnapshotFrame | ItemsFrame | PatchFrame): boolean {
+  if (frame.sum === digest(list)) return true
+  if (frame.type === 'patch') {
+    const keys = new Set(list._entries.map(({ _key }) => _key))
+    return frame.ops.every((op) => 'put' in op && !keys.has(keyOf(list._key, op.put)))
+  }
+  const rows = new Set('items' in frame ? [] : frame.rows.map((row) => canonical(row)))
+  return list._entries.every(({ _row }) => rows.has(canonical(_row)))
+}
+
 /** The checksum of the rows, as the server writes it. */
 export function digest(list: List): string {
   return BigInt.asUintN(64, total(list)).toString(16).padStart(16, '0')

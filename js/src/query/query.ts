@@ -198,6 +198,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   const self = {
     name,
     _input: input,
+    _sid: sid,
     drifts: 0,
     _qid: undefined as string | undefined,
     /** What the server says of its rows, for who predicts them. */

@@ -1,5 +1,6 @@
-import type { ReachedFrame, ServerFrame } from '../socket/frames.js'
+import type { ReachedFrame, ServerFrame, SubscribedFrame } from '../socket/frames.js'
 import { createTimer } from '../socket/timer.js'
+import { keepsRows, type List } from './list.js'
 
 export const RESUMPTION_ID = 'resumed'
 /** How long a frame waits for those that it is shown with, which may never come. */
@@ -12,19 +13,29 @@ const MAX_FRAMES = 1024
  *
  * A recovered subscription does not say how many patches follow, so the client sends a `reach`
  * behind its subscriptions, whose response names the versions to wait for.
+ *
+ * A revocation waits for nothing. So a frame that removes or changes a row ends the wait, unless
+ * the server has called its version harmless.
  */
 export class Resumption {
   readonly #frames: ServerFrame[] = []
   /** The version that the frames lead to, by query. Infinity after a snapshot. */
   readonly #versions = new Map<string | undefined, number>()
+  readonly #answers = new Map<string | undefined, SubscribedFrame>()
+  readonly #listOf: (sid: string) => List | undefined
   readonly #timer = createTimer()
   readonly #show: (frames: readonly ServerFrame[]) => void
   #unanswered: number
   #targets: ReachedFrame['lists'] | undefined
 
   /** `show` is called once, with all frames in their order. */
-  constructor(subscriptions: number, show: (frames: readonly ServerFrame[]) => void) {
+  constructor(
+    subscriptions: number,
+    listOf: (sid: string) => List | undefined,
+    show: (frames: readonly ServerFrame[]) => void,
+  ) {
     this.#unanswered = subscriptions
+    this.#listOf = listOf
     this.#show = show
   }
 
@@ -35,6 +46,7 @@ export class Resumption {
     if (frame.type === 'reached' && frame.id === RESUMPTION_ID) this.#targets = frame.lists
     else if (frame.type === 'subscribed') {
       this.#unanswered--
+      this.#answers.set(frame.qid, frame)
       this.#versions.set(frame.qid, frame.recovered ? (frame.offset ?? 0) : -1)
     } else if (frame.type === 'patch') this.#versions.set(frame.qid, frame.version)
     else if (frame.type === 'snapshot' || (frame.type === 'part' && frame.last)) this.#versions.set(frame.qid, Infinity)
@@ -50,9 +62,18 @@ export class Resumption {
     return (this.#versions.get(qid) ?? -1) >= (this.#targets?.[qid]?.offset ?? Infinity)
   }
 
-  /** Any change to a query that has caught up may be a revocation. */
   #mayEndAccess(frame: ServerFrame): boolean {
-    return 'code' in frame || 'denied' in frame || ('sum' in frame && this.#hasCaughtUp(frame.qid))
+    if ('code' in frame || 'denied' in frame) return true
+    if (!('sum' in frame || (frame.type === 'part' && frame.last))) return false
+    if (this.#hasCaughtUp(frame.qid)) return true
+    const { sid = '', harmless } = this.#answers.get(frame.qid) ?? {}
+    const list = this.#listOf(sid)
+    const hasNoRules = harmless && !harmless.epoch
+    if (!list?._rows.length || hasNoRules) return false
+    // The version of a frame in parts is not known here.
+    if (frame.type === 'part') return true
+    const isHarmless = harmless?.epoch === list._epoch && harmless.from <= list._version && frame.version <= harmless.to
+    return !isHarmless && !keepsRows(list, frame)
   }
 
   #end(): void {

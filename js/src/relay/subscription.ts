@@ -66,6 +66,8 @@ export class Subscription {
   _shape: unknown
   _fingerprint: unknown
   _origin: unknown
+  /** The versions between which the server has revoked nothing. */
+  _harmless: unknown
   /** The server was last told that no page shows it. */
   _spare = false
   /** So it was in the first subscribe, which the server then refuses more readily. */

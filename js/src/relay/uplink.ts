@@ -300,7 +300,7 @@ export class Uplink {
   #place(sub: Subscription, page: Page, want: Want, since: Since): boolean {
     const { _ring: ring, _channel: channel, _qid: qid } = sub
     const { _head: head, _epoch: epoch } = ring
-    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, fingerprint: sub._fingerprint, origin: sub._origin, stale: sub._stale, data: want._placed ? undefined : sub._initial }
+    const answer = { type: 'subscribed', sid: want._sid, channel, qid, shape: sub._shape, fingerprint: sub._fingerprint, origin: sub._origin, stale: sub._stale, harmless: sub._harmless, data: want._placed ? undefined : sub._initial }
     let frames: readonly Numbered[] | undefined = []
     let recovered: boolean | undefined
     if (channel !== undefined && head === undefined) {
@@ -590,6 +590,7 @@ export class Uplink {
     const moved = qid !== undefined && qid !== sub._qid
     const shaped = !sub._shape && frame['shape']
     sub._qid = qid
+    sub._harmless = frame['harmless']
     sub._stale = frame['stale'] as boolean | undefined
     if ('data' in frame) sub._initial = frame['data']
     sub._shape = frame['shape'] ?? sub._shape

@@ -236,6 +236,8 @@ export interface SubscribedFrame {
   readonly epoch?: string
   /** The answer to a `since` with a position: whether what follows that one comes. */
   readonly recovered?: boolean
+  /** No access was revoked between these versions. A query without rules has no epoch here. */
+  readonly harmless?: { readonly epoch?: string; readonly from: number; readonly to: number }
   /** The channel's state, from the application. */
   readonly data?: unknown
   /** Of a live query over an entity, if it was asked for. */

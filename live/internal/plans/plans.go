@@ -68,6 +68,9 @@ type Query[Q any] struct {
 	Sources func() []Source
 	// RuleInputs returns what the access rules in that statement read.
 	RuleInputs func() []RuleInput
+	// Allows reports whether the access rules are known to hold for a row of the query's table, by
+	// the inner rows in a *query.Sets. The row need not meet the other conditions.
+	Allows func(sets any, r row.Row) bool
 	// Uses describes the conditions. Like Excludes, it is nil for a query with sql or values.
 	Uses func() Uses
 	// Excludes reports whether the conditions are known to fail for every row that has a value in a
@@ -93,6 +96,8 @@ type RuleInput struct {
 	Grants, Denies bool
 	// Included means that the rules are those of an include.
 	Included bool
+	// Subject means that the columns are those of the row that the query selects or aggregates.
+	Subject bool
 }
 
 // RuleCost serves [rulecost.Of].

@@ -31,8 +31,13 @@ type pageFrame struct {
 	Type, SID, Code string
 	Commit          uint64
 	Spare           bool
-	QID             string
-	Ops             []struct {
+	QID, Epoch      string
+	Version         uint64
+	Harmless        *struct {
+		Epoch    string
+		From, To uint64
+	}
+	Ops []struct {
 		Put *struct{ ID int }
 		Del *int
 	}

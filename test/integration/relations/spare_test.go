@@ -3,9 +3,11 @@ package relations_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -21,6 +23,7 @@ func startWithLimits(t *testing.T, limits tidewire.Limits) *app.Server {
 	}
 	total := query.Definition{Name: "total", From: "sale", Where: "n > $least", Values: map[string]string{"n": "sum(n)"}}
 	return app.Start(t, options, func(node *tidewire.Node) error {
+		check(t, node.Channel("news", tidewire.ChannelOptions{Guard: tidewire.Public}))
 		return node.Query(tidewire.Query{Definition: total, Guard: tidewire.Public})
 	})
 }
@@ -113,4 +116,83 @@ func TestNoOpeningIsRefusedWhileASpareSubscriptionExists(t *testing.T) {
 	for _, p := range newcomers {
 		p.want("subscribed", "snapshot")
 	}
+}
+
+func TestASpareSubscriptionCausesNoRefusalAtAnyLimit(t *testing.T) {
+	t.Parallel()
+	const forQuery = `{"type":"subscribe","sid":"new","query":"total","input":{"least":2}}`
+	const forChannel = `{"type":"subscribe","sid":"new","channel":"news"}`
+	for name, c := range map[string]struct {
+		limits   tidewire.Limits
+		request  string
+		givesWay bool // Otherwise it does not count towards the limit.
+	}{
+		"channels, for a channel":  {tidewire.Limits{Channels: 1}, forChannel, false},
+		"channels, for a query":    {tidewire.Limits{Channels: 1}, forQuery, false},
+		"channels of a connection": {tidewire.Limits{ChannelsPerConnection: 1}, forChannel, false},
+		"tenant, for a channel":    {tidewire.Limits{SubscriptionsPerTenant: 1}, forChannel, true},
+		"tenant, for a query":      {tidewire.Limits{SubscriptionsPerTenant: 1}, forQuery, true},
+		"queries of a connection":  {tidewire.Limits{LiveQueriesPerConnection: 1}, forQuery, true},
+		"queries of the node":      {tidewire.Limits{LiveQueries: 1}, forQuery, true},
+		"a client's share of them": {tidewire.Limits{LiveQueries: 2}, forQuery, true},
+		"related bytes":            {tidewire.Limits{RelatedBytes: 1}, forQuery, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := openRawPage(t, startWithLimits(t, c.limits).URL, "ann")
+			p.askForTotal(1, true)
+			p.want("subscribed", "snapshot")
+			p.send("%s", c.request)
+			want := []string{"subscribed"}
+			if c.request == forQuery {
+				want = append(want, "snapshot")
+			}
+			if c.givesWay {
+				want = append(want, "unsubscribed")
+			}
+			for range want {
+				if f := p.want(anyFrame)[0]; !slices.Contains(want, f.Type) {
+					t.Fatalf("%+v, want %q in any order", f, want)
+				}
+			}
+			p.sync()
+		})
+	}
+}
+
+func TestALargeSpareResultGivesWay(t *testing.T) {
+	testenv.Heavy(t)
+	const subscribe = `{"type":"subscribe","sid":"1","query":"files","input":{"folder":%d},"spare":%t}`
+	const fill = `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 170)
+		INSERT INTO file (folder, body) SELECT %d, hex(zeroblob(51200)) FROM n`
+	db := app.NewDatabase(t, app.SQLite)
+	db.Exec("CREATE TABLE file (id integer PRIMARY KEY, folder integer, body text)")
+	db.Exec(fmt.Sprintf(fill, 1))
+	db.Exec(fmt.Sprintf(fill, 2))
+	// The node has room for one full folder, whose bodies it keeps without sending them.
+	options := tidewire.Options{Database: db.Open(app.OpenOptions{}), Limits: tidewire.Limits{ResultBytes: 8 << 20, TotalResultBytes: 8 << 20}}
+	files := query.Definition{Name: "files", From: "file", Columns: keyOnly, Where: "folder = $folder AND body <> ''"}
+	s := app.Start(t, options, func(node *tidewire.Node) error {
+		return node.Query(tidewire.Query{Definition: files, Guard: tidewire.Public})
+	})
+	open := func(folder int, spare bool) *rawPage {
+		p := openRawPage(t, s.URL, "")
+		p.send(subscribe, folder, spare)
+		p.want("subscribed", "snapshot")
+		return p
+	}
+	kept, opened := open(1, true), open(2, false)
+	kept.want("unsubscribed")
+
+	opened.markSpare(1, true)
+	growing := open(3, false)
+	db.Exec(fmt.Sprintf(fill, 3))
+	for f := (pageFrame{}); f.Type != "subscribed"; {
+		f = growing.want(anyFrame)[0]
+		if f.Code != "" {
+			t.Fatalf("a result that has grown got %+v", f)
+		}
+	}
+	growing.want("snapshot")
+	opened.want("unsubscribed")
 }
