@@ -64,6 +64,20 @@ describe('a local answer', () => {
     expect(state()).toMatchObject({ status: 'refused', rows: [] })
   })
 
+  it.each<[string, Filter, QueryRef<Issue>, number[]]>([
+    ['held matches', { state: 0 }, list({ state: 7 }), [1, 2, 3]],
+    ['held matches, descending', { state: 0 }, list({ state: 7 }, descending), [3, 2, 1]],
+    ['a list in the opposite order', {}, list({ state: 7, limit: 2 }, descending), [3, 2]],
+  ])('sorts pending inserts by when they were made: %s', async (_, source, ref, versions) => {
+    const { tab, device } = await start(source)
+    const insert = { state: 7, version: '$version' }
+    const add = defineMutation('addIssue', { write: { of: 'issue', key: ['id'], insert } })
+    tab.network = 'down'
+    await device.run()
+    for (const version of [1, 2, 3]) tab.client.mutate(add({ version }))
+    expect(tab.watch(ref).state()).toMatchObject({ provisional: true, rows: versions.map((version) => ({ version })) })
+  })
+
   it('names unknown includes, and never passes for complete', async () => {
     const { tab } = await start()
     const ref = list({ state: 0 }, { page: { size: 20, max: 40 }, include: { notes: { kind: 'count', id: 'n' } } })

@@ -34,6 +34,8 @@ export function guessMatch({ where, params }: { where?: Predicate | undefined; p
   return match({ ...where, where: relax(where.where, params ?? {}, known) }, params, known)
 }
 
+export type Comparison = (a: Columns, b: Columns) => number
+
 const isUnassigned = (value: unknown) => value === undefined || isTemporary(value)
 
 /** The value by which a row sorts. Undefined if the row lacks it. */
@@ -46,8 +48,11 @@ function sortValue({ column, include }: OrderKey, row: Columns): unknown {
 /**
  * Like `compareRows`, but always decides. A value that the database has yet to assign is the
  * greatest, as serials and timestamps are. Other undecidable values sort by the user's locale.
+ *
+ * Of two rows with such unassigned values, the second counts as the later one, which suits
+ * `search`. A sort passes rows either way round, so it needs `turnOf`, a row's place in the writes.
  */
-export function guessOrder(order: Order | undefined): (a: Columns, b: Columns) => number {
+export function guessOrder(order: Order | undefined, turnOf?: (row: Columns) => number): Comparison {
   const keys =
     order?.keys.map((key) => ({ ...key, _exact: compareRows({ ...order, keys: [key] }), _undecided: false })) ?? []
 
@@ -56,7 +61,7 @@ export function guessOrder(order: Order | undefined): (a: Columns, b: Columns) =
     const y = sortValue(key, b)
     const sign = key.desc ? -1 : 1
     if (Number.isInteger(x) && Number.isInteger(y)) return sign * ((x as number) - (y as number))
-    // Of two new rows, the second was made later.
+    if (turnOf && isUnassigned(x) && isUnassigned(y)) return sign * (turnOf(a) - turnOf(b))
     if (isUnassigned(y)) return -sign
     if (isUnassigned(x)) return sign
     try {

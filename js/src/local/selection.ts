@@ -5,7 +5,8 @@ import type { Shape } from '../socket/frames.js'
 import { nameOf } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { type Conjunct, conjunctsOf, contains, fixedKeys, remaining } from './conjuncts.js'
-import { guessOrder } from './guess.js'
+import { type Comparison, guessOrder } from './guess.js'
+import { nameIn } from './level-index.js'
 import { includeKey } from './news.js'
 import { same } from './record-set.js'
 import type { Store } from './store.js'
@@ -21,25 +22,30 @@ export const ownColumns = ({ columns, include }: Shape): string[] => columns.fil
 /** A paginated query's limit includes a row that is never shown. */
 const sizeOf = ({ limit, page }: Shape) => (limit ? limit - (page ? 1 : 0) : Infinity)
 
-/** The first rows that pass some tests. Without an order, the rows are sorted already. */
-function* scan(rows: Iterable<Columns>, tests: readonly Conjunct[], size: number, order: Shape['order']): Selection {
-  const compare = guessOrder(order)
+/** Compares rows in an order, if there is one. New records get their keys as they were written. */
+function comparisonOf(store: Store, shape: Shape, order: Shape['order']): Comparison | undefined {
+  const turns = new Map([...store._changed({}, shape.of).keys()].map((name, turn) => [name, turn]))
+  return order && guessOrder(order, (row) => turns.get(nameIn(shape, row)) ?? -1)
+}
+
+/** The first rows that pass some tests. Without `compare`, the rows are sorted already. */
+function* scan(rows: Iterable<Columns>, tests: readonly Conjunct[], size: number, compare?: Comparison): Selection {
   let found: Columns[] = []
   let edge: Columns | undefined
   let count = 0
   for (const row of rows) {
-    if (tests.every(({ _passes }) => _passes(row)) && !(edge && compare(edge, row) < 0)) found.push(row)
-    if (!order && found.length === size) break
+    if (tests.every(({ _passes }) => _passes(row)) && !(compare && edge && compare(edge, row) < 0)) found.push(row)
+    if (!compare && found.length === size) break
     count++
     if (count % STRIDE) continue
     // Once the page is full, most further rows cost one comparison.
-    if (order && found.length > size) {
+    if (compare && found.length > size) {
       found = found.sort(compare).slice(0, size)
       edge = found.at(-1)
     }
     yield
   }
-  return order ? found.sort(compare).slice(0, size) : found
+  return compare ? found.sort(compare).slice(0, size) : found
 }
 
 /** The record with a key, from any result or write, if it meets the rest of the condition. */
@@ -99,7 +105,7 @@ export function* proven(store: Store, shape: Shape): Selection {
   let longest: readonly Columns[] = []
   // A sorted source is the cheapest, because its scan ends with the page.
   for (const { _rows, _tests, _isSorted, _isWhole } of proofs.reverse().sort((a, b) => +b._isSorted - +a._isSorted)) {
-    const rows = yield* scan([..._rows], _tests, size, _isSorted ? undefined : shape.order)
+    const rows = yield* scan([..._rows], _tests, size, _isSorted ? undefined : comparisonOf(store, shape, shape.order))
     if (_isWhole || rows.length === size) return rows
     if (rows.length > longest.length) longest = rows
   }
@@ -111,5 +117,6 @@ export function* matching(store: Store, shape: Shape): Selection {
   if (fixedKeys(shape)) return yield* proven(store, shape)
   // Only the database can rank a search.
   const keys = shape.order?.keys.filter(({ column }) => column !== 'relevance' || shape.columns.includes(column)) ?? []
-  return yield* scan(store._all(shape), conjunctsOf(shape), sizeOf(shape), shape.order && { ...shape.order, keys })
+  const compare = comparisonOf(store, shape, shape.order && { ...shape.order, keys })
+  return yield* scan(store._all(shape), conjunctsOf(shape), sizeOf(shape), compare)
 }
