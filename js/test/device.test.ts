@@ -3,6 +3,7 @@ import { defineMutation, defineQuery } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
 import { changesOf, corrected } from '../src/local/news.js'
 import { createOutbox } from '../src/local/outbox.js'
+import type { FailedItem } from '../src/local/types.js'
 import type { Shape } from '../src/socket/frames.js'
 import * as release from '../testdata/bb17bb23/client.js'
 import { Device, editIssue, type Filter, type Issue, issue, issues, shapeOf, type Tab } from './device.js'
@@ -217,6 +218,52 @@ describe('news', () => {
   })
 })
 
+describe('an insert that waits for its key', () => {
+  const add = defineMutation<Columns>('addIssue', { write: { of: 'issue', key: ['id'], insert: { state: '$state' } } })
+
+  function liveLengths(tab: Tab, ref = issues()): Set<number> {
+    const lengths = new Set<number>()
+    tab.client.query(ref).subscribe(({ status, rows }) => status === 'live' && lengths.add(rows.length))
+    return lengths
+  }
+
+  it.each([false, true])('hides only its own row when an emptied result returns (applied: %s)', async (isApplied) => {
+    const device = Object.assign(new Device(), { welcome: { spare: true } })
+    const first = device.open({ instant: true })
+    first.watch(typed('a'))
+    await device.run()
+    await first.close()
+    const tab = device.openOffline({ instant: true })
+    // The first query restores all stored results, and the new definition then empties its own.
+    tab.watch(issues({ state: 9 }))
+    await device.run()
+    const lengths = liveLengths(tab, typed('b'))
+    tab.client.mutate(add({ state: 7 }))
+    await device.run()
+    if (isApplied) device.rows.set(12, { id: 12, project: 0, state: 7, version: 0 })
+    device.deadConnections = Infinity
+    tab.network = 'up'
+    await device.run(5000)
+    expect([...lengths]).toEqual([13])
+  })
+
+  it('does not hide an older row that enters another result', async () => {
+    const device = new Device()
+    const tab = device.open()
+    const { rows } = tab.watch(issues({ state: 1 }))
+    const lengths = liveLengths(tab)
+    await device.run()
+    device.deadConnections = Infinity
+    lengths.clear()
+    tab.client.mutate(add({ state: 7 }))
+    await device.run()
+    device.update(3, { state: 1 })
+    await device.run()
+    expect([...lengths]).toEqual([13])
+    expect(rows()).toMatchObject([{ id: 3 }])
+  })
+})
+
 describe('upgrade, for a write of the same name', () => {
   const addNote = defineMutation<Columns>('addNote', { fingerprint: 'with kind' })
   const upgrade = (name: string, input: unknown) =>
@@ -268,6 +315,57 @@ describe('upgrade, for a write of the same name', () => {
     await device.run(5000)
     expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1 }, { note: 1, kind: 'text' }])
     expect(failed()).toEqual([])
+  })
+
+  /** Retries in a new tab what an old tab has failed with, and lets an old tab send it. */
+  async function retryBesideOldTab(device: Device, retry: (failed: FailedItem) => void) {
+    async function sendFromOldTab(): Promise<void> {
+      const old = device.open({}, {}, release as never)
+      old.watch(issues())
+      await device.run(5000)
+      await old.close()
+    }
+    await sendFromOldTab()
+    const { tab } = await reopen(device)
+    tab.network = 'down'
+    await device.run()
+    local.outbox(tab.client).getSnapshot().failed.forEach(retry)
+    await device.run()
+    await tab.close()
+    vi.clearAllTimers()
+    await sendFromOldTab()
+  }
+
+  it.each(['MUTATION_REFUSED', 'INPUT_INVALID'])('converts after %s a retry that an old tab sends', async (code) => {
+    const device = await queued()
+    device.rejects = ({ name, input }) => (name === 'addNote' && !input.kind ? code : undefined)
+    await retryBesideOldTab(device, ({ retry }) => {
+      device.losesResponse = vi.fn(() => false).mockReturnValueOnce(true)
+      retry()
+      retry()
+    })
+    expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1 }, { note: 1, kind: 'text' }])
+    expect((await reopen(device)).failed()).toEqual([])
+  })
+
+  it('converts once, however often the write is retried', async () => {
+    const device = await queued()
+    device.rejects = ({ name }) => (name === 'addNote' ? 'INPUT_INVALID' : undefined)
+    for (let i = 0; i < 3; i++) await retryBesideOldTab(device, ({ retry }) => retry())
+    expect((await reopen(device)).failed()).toEqual([{ note: 1, kind: 'text' }])
+  })
+
+  it.each([
+    ['INPUT_INVALID', { kind: 'list' }],
+    ['RECORD_GONE', undefined],
+  ])('does not convert a retry after %s with the input %j', async (code, input) => {
+    const device = await queued()
+    device.rejects = ({ name }) => (name === 'addNote' ? code : undefined)
+    await retryBesideOldTab(device, ({ retry }) => {
+      device.rejects = () => undefined
+      retry(input)
+    })
+    expect(device.applied[1]?.input).toEqual({ note: 1, ...input })
   })
 
   it('leaves a write that succeeds as it is', async () => {

@@ -2,7 +2,7 @@ import { keep, parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import type { LevelIndex } from './level-index.js'
 import { joinKey, type Shown } from './record-set.js'
-import type { Results } from './results.js'
+import { isEmptied, type Results } from './results.js'
 
 /** A new record that waits for its key. */
 export interface Unnamed {
@@ -51,6 +51,8 @@ export class Arrivals {
   /** The newest records that this page is known to have written. They are never hidden. */
   readonly #own = new Map<string, true>()
   #watched = new Set<LevelIndex>()
+  /** Those that were watched before any waiting write was sent. They had only older rows then. */
+  #early: readonly LevelIndex[] = []
 
   /** `refresh` is called when a hidden row may be shown. */
   constructor(results: Results, refresh: () => void) {
@@ -73,6 +75,7 @@ export class Arrivals {
   ): void {
     this.#note(new Set(unnamed.map(({ of }) => of)))
     const sent = unnamed.filter(({ _isSent }) => _isSent)
+    if (!sent.length) this.#early = [...this.#watched]
     for (const [name, { of, id, _until }] of this.#unsure) {
       if (touched.has(name) || this.#own.has(name)) continue
       const row = stored(of, id) ?? {}
@@ -95,6 +98,7 @@ export class Arrivals {
   _clear(): void {
     this.#unsure.clear()
     this.#watched.clear()
+    this.#early = []
   }
 
   /** Notes the rows that have arrived for the entities whose records wait for a key. */
@@ -102,17 +106,21 @@ export class Arrivals {
     for (const [name, { of }] of this.#unsure) if (!entities.has(of)) this.#unsure.delete(name)
     const { size } = this.#unsure
     const watched = new Set<LevelIndex>()
-    for (const { _indexes: indexes } of [...entities].flatMap((of) => this.#results._sources(of))) {
+    for (const { _query: query, _indexes: indexes } of [...entities].flatMap((of) => this.#results._sources(of))) {
       for (const index of indexes) {
+        // The next rows of an emptied result are no newer than those of a first result.
+        if (isEmptied(query) && !this.#watched.has(index)) continue
         watched.add(index)
         for (const name of index._watch()) {
-          if (this.#unsure.has(name) || indexes.some((other) => other._had(name))) continue
+          const hadIt = (other: LevelIndex) => other._had(name)
+          if (this.#unsure.has(name) || indexes.some(hadIt) || this.#early.some(hadIt)) continue
           this.#unsure.set(name, { ...parseName(name), row: null, _until: Date.now() + NAMING_MS })
         }
       }
     }
     for (const index of this.#watched) if (!watched.has(index)) index._unwatch()
     this.#watched = watched
+    this.#early = this.#early.filter((index) => watched.has(index))
     if (this.#unsure.size > size) setTimeout(this.#refresh, NAMING_MS)
   }
 }

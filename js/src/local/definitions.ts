@@ -1,6 +1,7 @@
 import { attempt } from '../held/observable.js'
 import type { MutationRef } from '../mutation.js'
 import { randomId } from '../socket/id.js'
+import { pick } from '../write/conflict.js'
 import { type Definition, register, registrations, registry } from '../write/registry.js'
 import { isTemporary } from '../write/temporary.js'
 import type { AnyOptions } from '../write/types.js'
@@ -11,6 +12,9 @@ import type { Write } from './write.js'
 
 type Stored = Pick<Write, 'name' | 'input' | 'definition' | 'upgraded'>
 type Resolved = Definition & { readonly input: unknown }
+
+/** The codes with which a server may reject the input of an older definition. */
+const REJECTIONS = ['INPUT_INVALID', 'MUTATION_REFUSED', 'WRITE_FORBIDDEN']
 
 /** Finds the definition of a stored write, which another tab or version may have made. */
 export class Definitions {
@@ -78,6 +82,16 @@ export class Definitions {
       // A function that was written for renamed mutations may not expect this one.
       return undefined
     }
+  }
+
+  /** What `upgrade` changes in a write that the server has rejected with a code, if anything. */
+  _conversion(write: Write, code: string): Partial<Write> | undefined {
+    const input = REJECTIONS.includes(code) && this._replacement(write)
+    if (!input) return undefined
+    const { options } = this._resolve(write)
+    const columns = options.write?.update
+    const before = write.before && columns && { before: pick(write.before, Object.keys(columns)) }
+    return { input, upgraded: 'same-key', definition: this._versionOf(options), ...before }
   }
 
   /** A write as its optimistic update sees it: an older one also has the members that it lacks. */

@@ -312,6 +312,7 @@ class LocalClient implements Local {
       ready: () => this.#sender._ready(() => this.#queue._outbox?.wake()),
       rebases: () => this.#sender._rebases,
       renew: (write) => this.#overlay._beforeSending(this.#definitions._renew(write)),
+      convert: (write, code) => this.#definitions._conversion(write, code),
       send: (writes, signal) => this.#sender._send(writes, signal),
       accepted: (write, answer) =>
         this.#queue._applied(write, answer ?? {}, resultOf(this.#definitions._resolve(write).options, answer ?? {})),

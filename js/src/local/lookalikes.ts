@@ -5,6 +5,7 @@
 import { isTemporary, nameOf } from '../write/keys.js'
 import { resembles, rowsLike, type Unnamed } from './arrivals.js'
 import { textsOf } from './new-rows.js'
+import { isEmptied } from './results.js'
 import type { Store } from './store.js'
 import type { Update } from './types.js'
 
@@ -33,7 +34,7 @@ export function unnamedRecords({ _touched, _write, _sawOlderRows }: Update): Unn
 export function noteOlderRows(store: Store, update: Update): void {
   if (update._write.sentAt || update._sawOlderRows) return
   const sources = [...update._touched.values()].flatMap(({ of }) => store._results._sources(of))
-  update._sawOlderRows = sources.some(({ _indexes }) => _indexes.length > 0)
+  update._sawOlderRows = sources.some(({ _query, _indexes }) => _indexes.length > 0 && !isEmptied(_query))
 }
 
 /** The value of `lookalikes` for a write that has not been sent. */

@@ -10,7 +10,7 @@ import type { Shelf } from './disk.js'
 import { nameOf, parseName } from '../write/keys.js'
 import { rebaseSources } from './rebase.js'
 import { TEMPORARY } from '../write/temporary.js'
-import type { FailedWrite, Retry, Write } from './write.js'
+import type { FailedWrite, OutboxOptions, Retry, Write } from './write.js'
 
 /** A write as it lies on disk, with all that is known of it: it waits, has failed, or is done. */
 export interface Row extends Write, Pick<Sharing, 'beforeOf'>, Partial<Pick<FailedWrite, 'error' | 'follows'>> {
@@ -109,12 +109,23 @@ export function discarded(rows: Rows, key: string): Rows {
  * Makes failed writes pending again. A stalled one may have been applied, so it keeps its key and
  * its place. Others go to the end as new writes: an old key would get the old answer.
  */
-export function retried(rows: Rows, key: string, newKey: string, at: number, changes: Partial<Write>): Rows {
+export function retried(
+  rows: Rows,
+  key: string,
+  newKey: string,
+  at: number,
+  changes: Partial<Write>,
+  convert: OutboxOptions['convert'],
+): Rows {
   const again = new Map<Row, Row>()
   for (const row of group(rows, key)) {
     const { error, follows, tries, since, attempts, lastError, ...same } = { ...row, ...(row.key === key && changes), at }
     const { sentAt, merges, upgraded, sums, ...fresh } = same
-    again.set(row, error?.code === 'MUTATION_STALLED' && !follows ? same : { ...fresh, key: again.size ? `${newKey}.${again.size}` : newKey })
+    // The server has not seen a follower's input or an edited one, and may accept it as it is.
+    const wasRejected = error && !follows && same.input === row.input
+    const conversion = wasRejected && convert?.(row, error.code)
+    const renewed = { ...fresh, ...conversion, key: again.size ? `${newKey}.${again.size}` : newKey }
+    again.set(row, error?.code === 'MUTATION_STALLED' && !follows ? same : renewed)
   }
   const next = rows.map((row) => again.get(row) ?? row)
   const stays = (row: Row, i: number) => row.key === rows[i]?.key

@@ -415,7 +415,8 @@ export function createOutbox(options: OutboxOptions): Outbox {
     },
     retry(key, input, before) {
       const [again, at, copy] = [newKey(), Date.now(), input === undefined ? input : JSON.parse(encodeJSON(input))]
-      void change((rows) => retried(rows, key, again, at, { ...(copy !== undefined && { input: copy }), ...(before && { before }) }))
+      const edits = { ...(copy !== undefined && { input: copy }), ...(before && { before }) }
+      void change((rows) => retried(rows, key, again, at, edits, options.convert))
     },
     discard: (key) => change((rows) => discarded(rows, key)),
     wake() {

@@ -1,4 +1,4 @@
-import type { List } from '../query/list.js'
+import { CORRECTED, type List, WITHDRAWN } from '../query/list.js'
 import type { Origin, Shape, WireRow } from '../socket/frames.js'
 import { indexesFor, type LevelIndex } from './level-index.js'
 import { cached, same } from './record-set.js'
@@ -26,6 +26,10 @@ export interface Listed {
 
 /** Whether a query has a result that follows the server. */
 export const isLive = (query: Listed): boolean => !!query._list && !query._waiting
+
+/** Whether a result has lost its rows to a denial or a correction, so that any row may exist. */
+export const isEmptied = ({ _list: list }: Listed): boolean =>
+  (list?._epoch === CORRECTED || list?._epoch === WITHDRAWN) && !list._rows.length
 
 /** A query that is closed has older rows than one that is in use and waits for a connection. */
 function freshness(query: Listed): number {

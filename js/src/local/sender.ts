@@ -1,7 +1,7 @@
 import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import type { Connection } from '../socket/connection.js'
-import { mergeConflict, pick } from '../write/conflict.js'
+import { mergeConflict } from '../write/conflict.js'
 import { isTemporary, parseName, temporaries } from '../write/keys.js'
 import { classify, type Problem, post } from '../write/request.js'
 import { callSend } from '../write/send.js'
@@ -162,15 +162,13 @@ export class Sender {
    */
   #upgraded(write: Write, outcome: Outcome): Outcome {
     const code = ('no' in outcome && outcome.no?.code) || ''
-    const isStored = code === 'MUTATION_REFUSED' || code === 'WRITE_FORBIDDEN'
-    const input = (isStored || code === 'INPUT_INVALID') && this.#definitions._replacement(write)
-    if (!input) return outcome
+    const conversion = this.#definitions._conversion(write, code)
+    if (!conversion) return outcome
     const { options } = this.#definitions._resolve(write)
+    const isStored = code !== 'INPUT_INVALID'
     const isDeclared = !options.send && (options.write ?? options.steps ?? options.fingerprint)
     const upgraded = isStored && (isDeclared || !write.sentAt) ? 'new-key' : 'same-key'
-    const columns = options.write?.update
-    const before = write.before && columns && { before: pick(write.before, Object.keys(columns)) }
-    return { again: { input, upgraded, definition: this.#definitions._versionOf(options), ...before } }
+    return { again: { ...conversion, upgraded } }
   }
 
   /** HTTP may work where the WebSocket does not. */

@@ -123,6 +123,11 @@ export interface OutboxOptions {
    */
   readonly renew?: (write: Write) => Write
   /**
+   * What changes in a rejected write when it is retried. The tab that retries stores it, because
+   * the tab that sends may run older code.
+   */
+  readonly convert?: (write: Write, code: string) => Partial<Write> | undefined
+  /**
    * Sends writes in order, several in one request, and gives an outcome for each that was answered:
    * fewer if it stopped, none if nothing was sent. Rejects when nobody knows what became of them;
    * then `retryAfterMs` of the error counts.
