@@ -34,15 +34,32 @@ func (c *rowChecks) Audience(ctx context.Context, entity string) (rowcheck.Audie
 func (c *rowChecks) Spell(typ row.Type, value row.Value) string { return spell(typ, value) }
 
 func (c *rowChecks) ReadRow(ctx context.Context, entity string, key rowcheck.Key) (*row.Table, row.Row, error) {
+	return c.readColumns(ctx, entity, key, func(*row.Table, row.Column) bool { return true })
+}
+
+func (c *rowChecks) ReadShown(ctx context.Context, entity string, key rowcheck.Key, wanted func(column string) bool) (*row.Table, row.Row, error) {
+	visibility, known := c.Catalog(ctx).Entities[entity]
+	return c.readColumns(ctx, entity, key, func(table *row.Table, column row.Column) bool {
+		return known && wanted(column.Name) && !column.Unreadable && slices.Contains(visibility.Shown(table), column.Name)
+	})
+}
+
+// readColumns returns no row if no column is selected.
+func (c *rowChecks) readColumns(ctx context.Context, entity string, key rowcheck.Key, selects func(*row.Table, row.Column) bool) (*row.Table, row.Row, error) {
 	p, err := c.plan(ctx, rowcheck.Rule{Entity: entity})
 	if err != nil {
 		return nil, nil, err
 	}
 	table := p.q.Table
 	keyed := make(row.Row, len(table.Columns))
-	var all row.Mask
-	for i := range table.Columns {
-		all = all.With(i)
+	if !slices.ContainsFunc(table.Columns, func(column row.Column) bool { return selects(table, column) }) {
+		return table, nil, nil
+	}
+	var selected row.Mask
+	for i, column := range table.Columns {
+		if selects(table, column) {
+			selected = selected.With(i)
+		}
 	}
 	for _, i := range table.Key {
 		text, _ := key.Column(table.Columns[i].Name)
@@ -51,7 +68,7 @@ func (c *rowChecks) ReadRow(ctx context.Context, entity string, key rowcheck.Key
 			return nil, nil, err
 		}
 	}
-	sql, args := plans.Of(p.q).ByKeys([]row.Row{keyed}, all)
+	sql, args := plans.Of(p.q).ByKeys([]row.Row{keyed}, selected)
 	matches := func(r row.Row) bool { return table.KeyOf(r) == table.KeyOf(keyed) }
 	var found []row.Row
 	err = c.opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {

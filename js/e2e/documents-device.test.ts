@@ -22,6 +22,7 @@ let browser: Browser
 const configWith = (setting: string) =>
   configuration(database)
     .replace(/.*'small\..*\n/, '')
+    .replace('visible: id IN', 'visible: team > 0 AND id IN')
     .replace('touch: edited_at', setting)
 
 async function requireEditor(version: number): Promise<void> {
@@ -32,6 +33,7 @@ async function requireEditor(version: number): Promise<void> {
 
 beforeAll(async () => {
   database = await startDatabase('SQLite')
+  database.sql('ALTER TABLE pages ADD team int DEFAULT 1; ALTER TABLE pages ADD created_at text')
   server = await DemoServer.start(configWith(''))
   // Only version 2 of the editor knows horizontal rules.
   const editor = guide('function mountEditor').replace('undoRedo:', 'horizontalRule: version === 2 && {}, undoRedo:')
@@ -173,7 +175,7 @@ it.each(['saved', 'unsaved'])('the %s copy of a deleted row stays out of a new r
   database.sql(`DELETE FROM pages WHERE id = ${id}; DELETE FROM members WHERE page_id = ${id} AND user_id = 'bob'`)
   // The feed of SQLite could otherwise join the two transactions.
   await expect.poll(() => witness.denials).not.toEqual([])
-  database.sql(`INSERT INTO pages VALUES (${id}, '2030-01-01')`)
+  database.sql(`INSERT INTO pages (id, edited_at) VALUES (${id}, '2030-01-01')`)
   device.goOnline()
   if (copy === 'unsaved') {
     await has(tab, { status: 'denied', unsaved: true, reason: expect.stringContaining('deleted row') })
@@ -185,6 +187,50 @@ it.each(['saved', 'unsaved'])('the %s copy of a deleted row stays out of a new r
   await tab.reload()
   await has(tab, { status: 'saved' })
   expect(table(id)).toBe('<paragraph>new</paragraph>')
+})
+
+const replacing = (id: number, team: number, createdAt: string) =>
+  `DELETE FROM page_updates WHERE page_id = ${id}; DELETE FROM pages WHERE id = ${id};
+  INSERT INTO pages (id, team, created_at) VALUES (${id}, ${team}, '${createdAt}')`
+
+it.each([
+  ['replaced in another team', (id: number) => replacing(id, 2, '2020-01-01'), 'new'],
+  ['replaced in its team', (id: number) => replacing(id, 1, '2021-01-01'), 'new'],
+  ['restored without its edits', (id: number) => replacing(id, 1, '2020-01-01'), 'onenew'],
+  ['moved', (id: number) => `UPDATE pages SET team = 2, created_at = '2021-01-01' WHERE id = ${id}`, 'onenew'],
+])('open and closed copies know that a row was %s while no server ran', async (_, change, text) => {
+  const { id, tab } = await begin()
+  database.sql(`UPDATE pages SET created_at = '2020-01-01' WHERE id = ${id}`)
+  await tab.reload()
+  const second = await newDevice(browser)
+  onTestFinished(() => second.context.close())
+  const closed = await second.open(urlOf(id))
+  for (const one of [tab, closed]) await has(one, { status: 'saved' })
+  await storedCopies(closed)
+  await closed.close()
+  await server.stop()
+  await has(tab, { status: 'offline' })
+  database.sql(change(id))
+  await server.start()
+  const reopened = await second.open(urlOf(id))
+  for (const one of [tab, reopened]) await has(one, { status: 'saved' })
+  await append(reopened, 'new')
+  await has(reopened, { status: 'saved' })
+  expect(table(id)).toBe(`<paragraph>${text}</paragraph>`)
+})
+
+it('the edits of a copy that was never connected stay out of a new row with its key', async () => {
+  const { device, tab } = await begin()
+  const id = database.page()
+  await device.goOffline()
+  await tab.goto(urlOf(id))
+  await append(tab, 'secret')
+  await tab.reload()
+  database.sql(replacing(id, 2, '2021-01-01'))
+  device.goOnline()
+  await expect.poll(() => tab.evaluate('window.state.status')).toMatch(/denied|saved/)
+  expect(table(id)).toBe('')
+  await has(tab, { status: 'denied', unsaved: true })
 })
 
 it('an older editor gets no newer content, and its edits arrive after the reload', async () => {

@@ -275,10 +275,7 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 		return
 	}
 	if k.takesNotices {
-		k.notify(address, notice{
-			Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes,
-			Generation: m.generation, MinEditorVersion: minEditorVersion(m.aliases),
-		})
+		k.notify(address, m.openedNotice())
 	}
 	m.scheduleCheck()
 	changed := rowguard.WatcherFunc(func() { k.conn.Must(laneAccess, m.review) })
@@ -342,6 +339,12 @@ func (m *member) acquire() error {
 	m.generation, err = m.read.checkRetained(ctx, m.name)
 	if err != nil {
 		return err
+	}
+	if k.takesNotices && len(m.read) > 0 {
+		m.marks, err = m.read[0].Marks(ctx)
+		if err != nil {
+			return err
+		}
 	}
 	if err := m.write.confirm(ctx); err != nil && !access.Denied(err) {
 		return err

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
 
 // member is one socket's use of one document.
@@ -16,7 +17,8 @@ type member struct {
 	address, name string
 	actor         string
 	doc           *document
-	generation    int64          // of the row's key
+	generation    int64 // of the row's key
+	marks         rowguard.Marks
 	sharers       []*declaration // the other patterns over its table
 	aliases       []alias        // begins with its own name
 	read, write   holds          // write is empty unless all aliases have a write condition

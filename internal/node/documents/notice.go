@@ -2,8 +2,10 @@ package documents
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
 
 // notice says what the protocol of Hocuspocus cannot. It travels as the JSON of a stateless
@@ -18,6 +20,12 @@ type notice struct {
 	// Generation is set for noticeOpened if the key has been reused. A copy with a lower one is
 	// that of a deleted row.
 	Generation int64 `json:"generation,omitempty"`
+	// ReusedMsAgo comes with Generation, for the edits of a copy that was never connected.
+	ReusedMsAgo int64 `json:"reusedMsAgo,omitempty"`
+	// Marks and Vector, the document's state vector, may be set for noticeOpened. They show a
+	// device the reuses that Generation has missed.
+	Marks  rowguard.Marks `json:"marks,omitzero"`
+	Vector []byte         `json:"vector,omitempty"`
 	// MinEditorVersion is set for noticeOpened, and for the noticeClosed of an older editor.
 	MinEditorVersion int `json:"minEditorVersion,omitempty"`
 	// Code and Reason are set for noticeClosed. They are those of a socket's close.
@@ -31,6 +39,22 @@ const (
 	// noticeClosed ends one document of a socket.
 	noticeClosed = "closed"
 )
+
+func (m *member) openedNotice() notice {
+	n := notice{
+		Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes,
+		Generation: m.generation, Marks: m.marks, MinEditorVersion: minEditorVersion(m.aliases),
+	}
+	if m.generation > 0 {
+		n.ReusedMsAgo = max(1, time.Now().UnixMilli()-m.generation)
+	}
+	m.doc.mu.Lock()
+	defer m.doc.mu.Unlock()
+	if m.marks != (rowguard.Marks{}) && m.doc.state != nil {
+		n.Vector = m.doc.state.EncodeVector()
+	}
+	return n
+}
 
 func (k *socket) notify(address string, n notice) {
 	if text, err := json.Marshal(n); err == nil && k.isHocuspocus() {

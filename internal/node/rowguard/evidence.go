@@ -38,6 +38,10 @@ func (d digests) agreeOn(columns []string, other digests) bool {
 // creationColumns are the names that frameworks give to the time of a row's insert.
 var creationColumns = []string{"created_at", "createdAt", "inserted_at", "created", "created_on", "date_created"}
 
+func isCreationColumn(column string) bool {
+	return slices.ContainsFunc(creationColumns, func(name string) bool { return strings.EqualFold(name, column) })
+}
+
 // creation is the time at which a row says that it was inserted. It is zero if the row has none.
 type creation struct {
 	// Column has the name and the type, since a migration of either may change the value.
@@ -47,7 +51,7 @@ type creation struct {
 
 func creationOf(table *row.Table, r row.Row) creation {
 	for i, column := range table.Columns {
-		if !slices.ContainsFunc(creationColumns, func(name string) bool { return strings.EqualFold(name, column.Name) }) {
+		if !isCreationColumn(column.Name) {
 			continue
 		}
 		source := column.Name + " " + column.Type.Name

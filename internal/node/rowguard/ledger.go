@@ -64,13 +64,16 @@ type ledger struct {
 	queued    int
 	// verified has the rows whose record is current, and withholds nothing.
 	verified map[rowID]bool
-	busy     map[rowID]chan struct{} // closed when the row's record is free again
+	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
+	unrecorded map[rowID]rowEvent
+	busy       map[rowID]chan struct{} // closed when the row's record is free again
 }
 
 func newLedger(g *Guards) *ledger {
 	return &ledger{
 		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
-		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]bool{}, busy: map[rowID]chan struct{}{},
+		unrecorded: map[rowID]rowEvent{},
+		gaps:       map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]bool{}, busy: map[rowID]chan struct{}{},
 	}
 }
 

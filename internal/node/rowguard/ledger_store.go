@@ -256,45 +256,6 @@ func (l *ledger) validPosition(p feed.Position, written time.Time) feed.Position
 	return p
 }
 
-// eventsWithoutRecord returns the events that give a row its first record. Its data may be older
-// than its row guard, so a deletion looks for that.
-func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) {
-	var found Retained
-	if slices.ContainsFunc(r.events, isDeletion) {
-		var err error
-		found, err = r.keeper.Find(ctx, r.place())
-		if err != nil {
-			return nil, err
-		}
-	}
-	delivered := slices.DeleteFunc(slices.Clone(r.events), func(e rowEvent) bool { return e.replayed })
-	if found.Exists && len(delivered) < len(r.events) {
-		if isOlder, err := r.dataPrecedesReplay(ctx); isOlder || err != nil {
-			return r.events, err
-		}
-	}
-	if r.used || found.Exists && slices.ContainsFunc(delivered, isDeletion) {
-		return delivered, nil
-	}
-	return nil, nil
-}
-
-// dataPrecedesReplay reports whether the row's data is known to be older than a replayed deletion.
-// The log has no times, so data that a later row may have written is left to that row.
-func (r *revision) dataPrecedesReplay(ctx context.Context) (bool, error) {
-	var last rowEvent
-	for _, e := range r.events {
-		if e.replayed {
-			last = e
-		}
-	}
-	if isDeletion(last) || r.keeper.Database == nil {
-		return isDeletion(last), nil
-	}
-	age, err := r.keeper.Database.Age(ctx, r.place())
-	return age == sqlitelog.Older, err
-}
-
 // precedesRead reports whether an event is from a gap that ended before the revision began.
 func (r *revision) precedesRead(e rowEvent) bool { return e.replayed && e.deletedBy.Before(r.began) }
 

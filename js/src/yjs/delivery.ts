@@ -2,6 +2,7 @@ import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
 import type { Copy } from './copies.js'
 import { DeviceCopy } from './device.js'
+import { afterOpening, isOfDeletedRow } from './lineage.js'
 import * as wire from './messages.js'
 import { Saver } from './saver.js'
 import type { DocumentSocket, Member, Outage } from './socket.js'
@@ -97,13 +98,14 @@ export class Delivery implements Member {
     }
   }
 
-  #opened({ actor, maxBytes, generation = 0, minEditorVersion = 0 }: wire.Opened): void {
+  #opened(opened: wire.Opened): void {
+    const { actor, maxBytes, minEditorVersion = 0 } = opened
     const device = this.#device
     this.#saver.maxBytes = maxBytes
     if (actor !== this.#user) this.end('failed')
-    else if (generation > (device.generation ?? generation)) this.#denied()
+    else if (isOfDeletedRow(device.lineage, opened)) this.#denied()
     else if (this.#copy.editorVersion < minEditorVersion && device.isSuspect) this.end('answered')
-    else device.opened(generation)
+    else device.setLineage(afterOpening(device.lineage, opened))
   }
 
   #takeAuth(step: number, scope: string): void {

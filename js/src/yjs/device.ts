@@ -2,6 +2,7 @@ import { fetchUpdates, IndexeddbPersistence, storeState } from 'y-indexeddb'
 import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
 import { type Copy, databaseOf, listCopies } from './copies.js'
+import type { Lineage } from './lineage.js'
 import { UnsavedMarks } from './marks.js'
 
 /** A database that takes longer to open no longer holds back the document. It is merged later. */
@@ -11,6 +12,7 @@ const OTHER_TAB_MS = 300
 const WRITABLE = 'writable'
 const DENIED = 'denied'
 const GENERATION = 'generation'
+const ROW = 'row'
 /** The key of a snapshot of what the server is known to have. A snapshot has no content. */
 const SAVED = 'saved'
 
@@ -33,8 +35,7 @@ export class DeviceCopy {
   writable: boolean | undefined
   /** Whether the server's last answer was a denial. */
   wasDenied = false
-  /** That of the row which the content is from. It is undefined if the copy was never connected. */
-  generation: number | undefined
+  lineage: Lineage = {}
   /** Resolves when the copy is in the document, or cannot be had in time. */
   readonly loaded: Promise<void>
   readonly #store: IndexeddbPersistence
@@ -87,8 +88,8 @@ export class DeviceCopy {
   }
 
   async #load(inherits: boolean): Promise<void> {
-    const keys = [WRITABLE, SAVED, DENIED, GENERATION]
-    const [writable, saved, denied, generation] = await Promise.all(keys.map((key) => this.#store.get(key)))
+    const keys = [WRITABLE, SAVED, DENIED, GENERATION, ROW]
+    const [writable, saved, denied, generation, row] = await Promise.all(keys.map((key) => this.#store.get(key)))
     // A write to a database that was deleted would throw inside the editor's transaction.
     for (const event of ['versionchange', 'close']) {
       this.#store.db?.addEventListener(event, () => {
@@ -100,8 +101,12 @@ export class DeviceCopy {
     this.writable = writable === undefined ? undefined : writable === 1
     this.wasDenied = denied === 1
     const isEmpty = this.#store.doc.store.clients.size === 0
-    // Earlier clients have stored no generation.
-    this.generation = generation ?? (writable === undefined || isEmpty ? undefined : 0)
+    this.lineage = {
+      ...JSON.parse(row ?? '{}'),
+      // Earlier clients have stored no generation.
+      generation: generation ?? (writable === undefined || isEmpty ? undefined : 0),
+      saved: saved instanceof ArrayBuffer ? Y.decodeSnapshot(new Uint8Array(saved)).sv : undefined,
+    }
     this.#loadedIsSaved = isSaved(this.#store.doc, saved)
     if (this.#closed) return
     this.durable = true
@@ -123,9 +128,9 @@ export class DeviceCopy {
     const doc = new Y.Doc()
     const source = new DeviceCopy(newest, doc)
     await source.loaded
-    const hasConnected = this.generation !== undefined || this.wasDenied
+    const hasConnected = this.lineage.generation !== undefined || this.wasDenied
     if (this.durable && source.durable && !source.isSuspect && !hasConnected) {
-      if (source.generation !== undefined) this.opened(source.generation)
+      this.setLineage(source.lineage)
       if (source.writable !== undefined) this.#setWritable(source.writable)
       Y.applyUpdate(this.#store.doc, Y.encodeStateAsUpdate(doc))
       this.#loadedIsSaved = !source.mayBeUnsaved && !this.unsaved
@@ -157,14 +162,19 @@ export class DeviceCopy {
   /** Notes an edit that did not come from the server. */
   edited(): void {
     if (!this.durable) return
+    const { generation, editedAt } = this.lineage
+    if (generation === undefined && !editedAt) this.setLineage({ editedAt: Date.now() })
     this.#marks.set()
     // Another tab may read the copy before the edit is in it, so the mark changes again afterwards.
     this.#store.db?.transaction('updates').addEventListener('complete', () => this.durable && this.#marks.renew())
   }
 
-  opened(generation: number): void {
-    if (generation !== this.generation) this.#set(GENERATION, generation)
-    this.generation = generation
+  /** Stores all but the state vector, which is part of the saved snapshot. */
+  setLineage(lineage: Lineage): void {
+    const { generation, marks, editedAt } = lineage
+    if (generation !== undefined && generation !== this.lineage.generation) this.#set(GENERATION, generation)
+    this.#set(ROW, JSON.stringify({ marks, editedAt }))
+    this.lineage = lineage
   }
 
   /** Notes that this page has no unsaved edit. If `complete`, the server has the whole document. */
@@ -211,7 +221,7 @@ export class DeviceCopy {
     this.wasDenied = denied
   }
 
-  #set(key: string, value: number | ArrayBuffer): void {
+  #set(key: string, value: number | string | ArrayBuffer): void {
     if (this.durable) this.#store.set(key, value).catch(() => {})
   }
 

@@ -185,7 +185,7 @@ export class Documents {
       backoff: connection._newBackoff(),
       persist: entry.persist,
       inherits: !entry.isFresh,
-      generation: this.#unsaved.generationOf(database),
+      lineage: this.#unsaved.lineageOf(database),
       unsaved: this.#unsaved.take(database),
       changed: (state) => {
         entry.store._set(state)

@@ -41,6 +41,12 @@ export interface Opened {
   readonly maxBytes: number
   /** It rises when the key of a deleted row goes to a row with other users. */
   readonly generation?: number
+  /** How long ago the row of the last generation was deleted. */
+  readonly reusedMsAgo?: number
+  /** Hashes of the row's time of creation, and of the columns that decide who sees it. */
+  readonly marks?: { readonly created?: string; readonly audience?: string }
+  /** With `marks`: the document's state vector, in Base64. */
+  readonly vector?: string
   readonly minEditorVersion?: number
 }
 

@@ -5,6 +5,7 @@ import type { Backoff } from '../socket/backoff.js'
 import { createTimer } from '../socket/timer.js'
 import type { Copy } from './copies.js'
 import { DeviceCopy } from './device.js'
+import { afterOpening, isOfDeletedRow, type Lineage } from './lineage.js'
 import * as wire from './messages.js'
 import { createProvider, setUnsynced } from './provider.js'
 import { Saver } from './saver.js'
@@ -26,8 +27,8 @@ export interface SessionOptions {
   readonly inherits: boolean
   /** Edits that an earlier session could not save. */
   readonly unsaved: Uint8Array | undefined
-  /** The generation of the row to which those edits belong. */
-  readonly generation: number | undefined
+  /** What is known of the row to which those edits belong. */
+  readonly lineage: Lineage | undefined
   readonly changed: (state: DocumentState) => void
   /** The server takes the client's credential for that of another user. */
   readonly doubtUser: () => void
@@ -54,7 +55,7 @@ export class Session implements Member {
   /** As the server said last. */
   #writable: boolean | undefined
   #token: string | undefined
-  #generation: number | undefined
+  #lineage: Lineage
   #loaded = false
   #ended = false
 
@@ -66,7 +67,7 @@ export class Session implements Member {
     })
     if (options.unsaved) Y.applyUpdate(this.#doc, options.unsaved)
     this.#saver.dirty = !!options.unsaved
-    this.#generation = options.generation
+    this.#lineage = options.lineage ?? {}
     if (options.persist && globalThis.indexedDB)
       this.#device = new DeviceCopy(options.copy, this.#doc, () => this.#publish(), options.inherits)
     void Promise.resolve(this.#device?.loaded).then(() => this.#start())
@@ -86,7 +87,7 @@ export class Session implements Member {
   end(): Unsaved | undefined {
     const durable = !!this.#device?.durable
     const unsaved = this.#saver.dirty
-      ? { update: Y.encodeStateAsUpdate(this.#doc), durable, generation: this.#generation }
+      ? { update: Y.encodeStateAsUpdate(this.#doc), durable, lineage: this.#lineage }
       : undefined
     this.#ended = true
     this.#disconnect({ status: 'offline' })
@@ -100,11 +101,12 @@ export class Session implements Member {
   #start(): void {
     if (this.#ended) return
     this.#writable = this.#device?.writable
-    this.#loaded = this.#device?.generation !== undefined && this.#doc.store.clients.size > 0
+    this.#loaded = this.#device?.lineage.generation !== undefined && this.#doc.store.clients.size > 0
     if (this.#device?.wasDenied) this.#outage = { status: 'denied', reason: 'access was denied when last connected' }
     // This listener comes first, so that no other sees an edit while the status is "saved".
     this.#doc.on('update', (update, origin, _, transaction) => {
       if (origin !== this.#provider) {
+        this.#lineage = { editedAt: Date.now(), ...this.#lineage }
         this.#device?.edited()
         this.#saver.edited(update)
       }
@@ -229,8 +231,13 @@ export class Session implements Member {
     const { socket, backoff } = this.#options
     socket.synced()
     this.#loaded = true
+    this.#noteSaved(vector)
     if (this.#writable) this.#saver.sendDifference(vector, backoff._failures > 0)
     else backoff._failures = 0
+  }
+
+  #noteSaved(vector: Uint8Array): void {
+    this.#lineage = { ...this.#lineage, saved: Y.decodeStateVector(vector) }
   }
 
   #takeNotice(notice: wire.Notice): void {
@@ -244,11 +251,14 @@ export class Session implements Member {
     else this.#fail({ status: 'offline', reason: 'another user has signed in' }, undefined, this.#options.doubtUser)
   }
 
-  #opened({ maxBytes, generation = 0 }: wire.Opened): void {
-    this.#saver.maxBytes = maxBytes
-    this.#generation ??= this.#device?.generation ?? generation
-    if (generation <= this.#generation) {
-      this.#device?.opened(this.#generation)
+  #opened(opened: wire.Opened): void {
+    this.#saver.maxBytes = opened.maxBytes
+    // Until this page has been connected, the device knows more about the content.
+    const isNew = this.#lineage.generation === undefined
+    const lineage = isNew ? { ...this.#lineage, ...this.#device?.lineage } : this.#lineage
+    if (!isOfDeletedRow(lineage, opened)) {
+      this.#lineage = afterOpening(lineage, opened)
+      this.#device?.setLineage(this.#lineage)
       return
     }
     this.#send(wire.CLOSE)
@@ -303,6 +313,7 @@ export class Session implements Member {
     // An editor may have answered the server's update with an edit whose event is still to come.
     const isInTransaction = this.#doc._transactionCleanups.length > 0
     if (!dirty && !this.#outage && !isInTransaction) this.#device?.settled(status === 'saved')
+    if (status === 'saved' && !isInTransaction) this.#noteSaved(Y.encodeStateVector(this.#doc))
     if (status === 'saved' && this.unsaved) status = 'saving' // Another tab has made an edit.
     const refused = isRefusal(this.#outage)
     // A document that this device has never connected may be edited once connecting has failed.

@@ -1,3 +1,5 @@
+import type { Lineage } from './lineage.js'
+
 /** The bytes that are kept, beside the newest document. */
 export const UNSAVED_BYTES = 32 << 20
 /** About what an entry takes beside its update. */
@@ -8,8 +10,7 @@ export interface Unsaved {
   readonly update: Uint8Array
   /** Whether the device has a copy too. */
   readonly durable: boolean
-  /** That of the row, if the document was ever connected. */
-  readonly generation?: number | undefined
+  readonly lineage?: Lineage | undefined
 }
 
 /**
@@ -35,8 +36,8 @@ export class UnsavedDocuments {
     this.#all.set(database, unsaved)
   }
 
-  generationOf(database: string): number | undefined {
-    return this.#all.get(database)?.generation
+  lineageOf(database: string): Lineage | undefined {
+    return this.#all.get(database)?.lineage
   }
 
   /** Returns the databases of the documents that are only here. */

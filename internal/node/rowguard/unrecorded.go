@@ -1,0 +1,78 @@
+package rowguard
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqlitelog"
+)
+
+// maxUnrecorded bounds the deletions that a node remembers without a record.
+const maxUnrecorded = 10_000
+
+// eventsWithoutRecord returns the events that give a row its first record. Its data may be older
+// than its row guard, so a deletion looks for that.
+func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) {
+	var found Retained
+	if slices.ContainsFunc(r.events, isDeletion) {
+		var err error
+		found, err = r.keeper.Find(ctx, r.place())
+		if err != nil {
+			return nil, err
+		}
+	}
+	delivered := slices.DeleteFunc(slices.Clone(r.events), func(e rowEvent) bool { return e.replayed })
+	if found.Exists && len(delivered) < len(r.events) {
+		if isOlder, err := r.dataPrecedesReplay(ctx); isOlder || err != nil {
+			return r.events, err
+		}
+	}
+	if reuse := r.reuseForDevices(delivered); reuse != nil {
+		return reuse, nil
+	}
+	if r.used || found.Exists && slices.ContainsFunc(delivered, isDeletion) {
+		return delivered, nil
+	}
+	return nil, nil
+}
+
+// dataPrecedesReplay reports whether the row's data is known to be older than a replayed deletion.
+// The log has no times, so data that a later row may have written is left to that row.
+func (r *revision) dataPrecedesReplay(ctx context.Context) (bool, error) {
+	var last rowEvent
+	for _, e := range r.events {
+		if e.replayed {
+			last = e
+		}
+	}
+	if isDeletion(last) || r.keeper.Database == nil {
+		return isDeletion(last), nil
+	}
+	age, err := r.keeper.Database.Age(ctx, r.place())
+	return age == sqlitelog.Older, err
+}
+
+// reuseForDevices returns the events of a document's key that has been reused, or nil. A device may
+// have a copy although the server has neither edits nor a record. A record for every deleted row
+// would fill the store, so the deletion waits in memory until its key returns.
+func (r *revision) reuseForDevices(delivered []rowEvent) []rowEvent {
+	if r.keeper.Database == nil || len(r.events) == 0 {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last := r.events[len(r.events)-1]; isDeletion(last) {
+		if len(r.unrecorded) >= maxUnrecorded {
+			clear(r.unrecorded)
+		}
+		r.unrecorded[r.id] = last
+		return nil
+	}
+	if deletion, known := r.unrecorded[r.id]; known {
+		return append([]rowEvent{deletion}, delivered...)
+	}
+	if slices.ContainsFunc(delivered, isDeletion) {
+		return delivered
+	}
+	return nil
+}
