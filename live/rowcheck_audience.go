@@ -2,10 +2,13 @@ package live
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
@@ -37,8 +40,20 @@ func (c *rowChecks) ReadRow(ctx context.Context, entity string, key rowcheck.Key
 	return c.readColumns(ctx, entity, key, func(*row.Table, row.Column) bool { return true })
 }
 
-func (c *rowChecks) ReadShown(ctx context.Context, entity string, key rowcheck.Key, wanted func(column string) bool) (*row.Table, row.Row, error) {
+func (c *rowChecks) ReadShown(ctx context.Context, entity string, key rowcheck.Key, actor json.RawMessage, wanted func(column string) bool) (*row.Table, row.Row, error) {
 	visibility, known := c.Catalog(ctx).Entities[entity]
+	if declared, _ := c.Entity(entity); declared.RowSecurity {
+		all, err := c.policies.Plans(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		set, refused := all.For(actor)
+		if refused != nil {
+			return nil, nil, refused
+		}
+		granted := set.Plan(entity).Columns[rlsplan.RoleOf(sqlrole.Anonymous(actor))]
+		visibility.Columns = plans.Narrow(visibility.Columns, granted)
+	}
 	return c.readColumns(ctx, entity, key, func(table *row.Table, column row.Column) bool {
 		return known && wanted(column.Name) && !column.Unreadable && slices.Contains(visibility.Shown(table), column.Name)
 	})

@@ -90,9 +90,9 @@ type Engine interface {
 	Audience(ctx context.Context, entity string) (Audience, error)
 	// ReadRow returns all columns of a row whatever the rules say, or nil if it does not exist.
 	ReadRow(ctx context.Context, entity string, key Key) (*row.Table, row.Row, error)
-	// ReadShown is ReadRow with NULL in all but the wanted columns that the entity shows. Without
-	// any of those, it returns nil.
-	ReadShown(ctx context.Context, entity string, key Key, wanted func(column string) bool) (*row.Table, row.Row, error)
+	// ReadShown is ReadRow with NULL in all but the wanted columns that the entity shows to an
+	// actor. Without any of those, it returns nil.
+	ReadShown(ctx context.Context, entity string, key Key, actor json.RawMessage, wanted func(column string) bool) (*row.Table, row.Row, error)
 	// Spell returns the text that a [Key] has for a value.
 	Spell(row.Type, row.Value) string
 	// Writer returns the identity under which an actor writes an entity with row_security. It is

@@ -11,7 +11,7 @@ import (
 
 // Marks let a device tell a row from an earlier one with its key, also if no node has seen the
 // deletion. Each has the form "source:hash", and only those with one source can be compared. A hash
-// can be guessed, so marks are made only of columns that the entity shows.
+// can be guessed, so marks are made only of columns that the entity shows to the actor.
 type Marks struct {
 	// Created stands for the row's time of creation.
 	Created string `json:"created,omitempty"`
@@ -26,7 +26,10 @@ func (h *Hold) Marks(ctx context.Context) (Marks, error) {
 	if err != nil {
 		return Marks{}, g.told(rule, err)
 	}
-	table, found, err := g.opts.Engine.ReadShown(ctx, rule.Entity, &h.key, func(column string) bool {
+	h.mu.Lock()
+	actor := attributes(h.actor)
+	h.mu.Unlock()
+	table, found, err := g.opts.Engine.ReadShown(ctx, rule.Entity, &h.key, actor, func(column string) bool {
 		return isCreationColumn(column) || slices.Contains(audience.Columns, column)
 	})
 	if err != nil {
