@@ -1,3 +1,4 @@
+import type { SubscribedFrame } from '../socket/frames.js'
 import type { Page } from './page.js'
 import { Ring, trim } from './ring.js'
 
@@ -67,7 +68,7 @@ export class Subscription {
   _fingerprint: unknown
   _origin: unknown
   /** The versions between which the server has revoked nothing. */
-  _harmless: unknown
+  _harmless: SubscribedFrame['harmless']
   /** The server was last told that no page shows it. */
   _spare = false
   /** So it was in the first subscribe, which the server then refuses more readily. */

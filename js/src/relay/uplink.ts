@@ -316,7 +316,7 @@ export class Uplink {
       recovered = frames && true
       if (!frames && since.epoch && channel === undefined) frames = ring._all
     } else if (channel === undefined) frames = ring._all
-    if (!frames) return false
+    if (!frames || hasOutgrownHarmless(sub, since)) return false
     want._placed = true
     want._at = head
     const offset = frames[0] ? frames[0]._at - 1 : head
@@ -590,7 +590,7 @@ export class Uplink {
     const moved = qid !== undefined && qid !== sub._qid
     const shaped = !sub._shape && frame['shape']
     sub._qid = qid
-    sub._harmless = frame['harmless']
+    sub._harmless = frame['harmless'] as Subscription['_harmless']
     sub._stale = frame['stale'] as boolean | undefined
     if ('data' in frame) sub._initial = frame['data']
     sub._shape = frame['shape'] ?? sub._shape
@@ -754,6 +754,15 @@ export class Uplink {
       page._tell({ ...frame, sid: want._sid })
     }
   }
+}
+
+/**
+ * Whether a page returns within the versions that were harmless for an earlier page, and more have
+ * followed. Only the server can say whether those are harmless too, so that moves show whole.
+ */
+function hasOutgrownHarmless({ _harmless: harmless, _ring: ring }: Subscription, { epoch, offset = -1 }: Since): boolean {
+  if (!epoch || harmless?.epoch !== epoch) return false
+  return harmless.from <= offset && offset <= harmless.to && harmless.to < (ring._head ?? 0)
 }
 
 /** Adds to a frame of which page it is. */
