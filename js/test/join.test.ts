@@ -75,7 +75,7 @@ it('joins a new child to a new parent', () => {
 it('shows a new child once if its row arrives before its key', () => {
   const id = temporary()
   const { store, query, predictions } = predict((tx) => tx.insert('note', id, { task: 2 }))
-  const unnamed = [{ of: 'note', _values: [], _isSent: true, _lookalikes: undefined }]
+  const unnamed = [{ of: 'note', id: 'new', row: {}, _supplied: [], _isSent: true, _lookalikes: undefined }]
   store._replay(predictions, () => unnamed)
   query._list = listOf([first, { ...second, notes: [{ id: 8, user: null }] }])
   store._replay(predictions, () => unnamed)

@@ -1,53 +1,78 @@
-import { keep, parseName } from '../write/keys.js'
+import { createTimer } from '../socket/timer.js'
+import { keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
-import type { LevelIndex } from './level-index.js'
-import { joinKey, type Shown } from './record-set.js'
-import { isEmptied, type Results } from './results.js'
+import { type LevelIndex, nameIn } from './level-index.js'
+import type { Shown } from './record-set.js'
+import { isEmptied, isLive, type Results } from './results.js'
+import { looseKey } from './spelling.js'
 
 /** A new record that waits for its key. */
-export interface Unnamed {
-  readonly of: string
-  /** The supplied values, by which its row is recognized once its write is sent. */
-  readonly _values: readonly (readonly [column: string, value: unknown])[]
+export interface Unnamed extends Shown {
+  readonly row: Columns
+  /** The columns that the input supplies, by which its row is recognized once its write is sent. */
+  readonly _supplied: readonly string[]
   readonly _isSent: boolean
   /** The names of older rows with these values, if they are known. */
   readonly _lookalikes: readonly string[] | undefined
-  /** This tab held no rows of its entities before it was sent, so any result may have its row. */
-  readonly _mayBeHeld?: boolean
   /** An attempt has failed, perhaps without reaching the server. */
   readonly _hasFailed?: boolean
 }
 
 /** Whether a row has a record's values, as far as it has the columns. */
-export const resembles = ({ _values: values }: Unnamed, row: Columns): boolean =>
-  values.every(([column, value]) => !(column in row) || row[column] === value)
+export function resembles(record: Unnamed, row: Columns): boolean {
+  const columns = record._supplied.filter((column) => column in row)
+  return looseKey(row, columns) === looseKey(record.row, columns)
+}
 
 /** The names of the server's rows with a record's values. Undefined if no result shows those. */
-export function rowsLike(results: Results, record: Unnamed): string[] | undefined {
-  const values = Object.fromEntries(record._values.filter(([, value]) => value !== null))
-  const columns = Object.keys(values)
+export function rowsLike(results: Results, { of, row, _supplied: columns }: Unnamed): string[] | undefined {
   const indexes = results
-    ._sources(record.of)
+    ._sources(of)
     .flatMap(({ _indexes }) => _indexes)
     .filter(({ _level }) => columns.every((column) => _level.columns.includes(column)))
   if (!columns.length || !indexes.length) return undefined
-  return indexes.flatMap((index) => [...index._having(columns, joinKey(values, columns) as string)])
+  return indexes.flatMap((index) => [...index._having(columns, looseKey(row, columns), looseKey)])
 }
 
-const byKey = (a: string, b: string) => a.length - b.length || (a < b ? -1 : 1)
+const byFallingKey = ([a]: [string, unknown], [b]: [string, unknown]) => b.length - a.length || (a < b ? 1 : -1)
 
 /** How long any new row waits for the response that says whether this page has made it. */
 const NAMING_MS = 250
+/** How long it waits with `instant`, while a sent insert has no row with its values. */
+export const REWRITTEN_MS = 5000
+
+/**
+ * A row of the server that may be that of a waiting insert. Its state only ever changes to `shown`,
+ * so a row that has been on the screen is never hidden.
+ *
+ * - `hidden`: the optimistic row is shown in its place.
+ * - `standIn`: the results that have it show it in place of the optimistic row.
+ * - `shown`: it is taken for another row.
+ */
+interface Candidate {
+  _state: 'hidden' | 'standIn' | 'shown'
+  readonly _at: number
+}
 
 /**
  * Prevents duplicates. The row of an insert can arrive before the response that has its key, and
  * would then be shown beside its own optimistic row.
+ *
+ * Only the response tells that row from an equal one. Until then, the one of the two that the page
+ * has shown first stays, and the other waits.
  */
 export class Arrivals {
+  /** How long a row with other values waits, in case the server has rewritten them. */
+  _patienceMs = NAMING_MS
+  /** The names of the optimistic records that rows stand in for, by the names of the rows. */
+  readonly _standIns = new Map<string, string>()
   readonly #results: Results
   readonly #refresh: () => void
+  readonly #timer = createTimer()
   /** The rows that have arrived while a record of their entity waits for its key, by name. */
-  readonly #unsure = new Map<string, Shown & { readonly _until: number }>()
+  readonly #arrived = new Map<string, Candidate>()
+  /** The equal rows in results that began after the write was sent. They may be of any age. */
+  readonly #found = new Map<string, Candidate>()
   /** The newest records that this page is known to have written. They are never hidden. */
   readonly #own = new Map<string, true>()
   #watched = new Set<LevelIndex>()
@@ -74,37 +99,74 @@ export class Arrivals {
     stored: (of: string, id: RecordId) => Columns | undefined,
   ): void {
     this.#note(new Set(unnamed.map(({ of }) => of)))
-    const sent = unnamed.filter(({ _isSent }) => _isSent)
-    if (!sent.length) this.#early = [...this.#watched]
-    for (const [name, { of, id, _until }] of this.#unsure) {
-      if (touched.has(name) || this.#own.has(name)) continue
+    const sent = new Set(unnamed.filter(({ _isSent }) => _isSent))
+    if (!sent.size) this.#early = [...this.#watched]
+    for (const record of sent) this.#find(record, touched)
+    this._standIns.clear()
+    let nextMs = Infinity
+    // Generated keys mostly rise, so of several equal rows the last is taken for the new one.
+    for (const [name, candidate] of [...this.#arrived, ...[...this.#found].sort(byFallingKey)]) {
+      const { _state: state } = candidate
+      if (state === 'shown' || this.#own.has(name) || (state === 'hidden' && touched.has(name))) continue
+      const { of, id } = parseName(name)
       const row = stored(of, id) ?? {}
-      const twin = sent.findIndex((one) => one.of === of && resembles(one, row))
-      if (twin >= 0) sent.splice(twin, 1)
-      if (twin >= 0 || Date.now() < _until) touched.set(name, { of, id, row: null })
+      const isOlder = (one: Unnamed) =>
+        one._lookalikes?.includes(name) || (this.#found.has(name) && this.#isShownWithout(one, name))
+      const possible = [...sent].filter((one) => one.of === of && !isOlder(one))
+      const twin = possible.find((one) => resembles(one, row))
+      const waitMs = candidate._at + (possible.length ? this._patienceMs : NAMING_MS) - Date.now()
+      if (waitMs > 0) nextMs = Math.min(nextMs, waitMs)
+      if (twin) sent.delete(twin)
+      if (state === 'hidden' && (twin || waitMs > 0)) touched.set(name, { of, id, row: null })
+      else if (twin) this._standIns.set(name, nameOf(of, twin.id))
+      else candidate._state = 'shown'
     }
-    for (const record of sent) {
-      const { _lookalikes: older } = record
-      if (!older && !record._mayBeHeld) continue
-      const isTwin = (name: string) => !older?.includes(name) && !touched.has(name) && !this.#own.has(name)
+    if (nextMs < Infinity) this.#timer._set(nextMs, this.#refresh)
+  }
+
+  /** Whether a live result shows a record and lacks a row, which is then not that of the record. */
+  #isShownWithout({ of, id }: Unnamed, name: string): boolean {
+    return this.#results
+      ._sources(of)
+      .some(
+        ({ _query, _indexes }) =>
+          isLive(_query) &&
+          !_indexes.some((index) => index._get(name)) &&
+          _query._shown?.some((row) => row[_query._shape?.key[0] as string] === id),
+      )
+  }
+
+  /** Notes the rows with a sent record's values that were not seen to arrive. */
+  #find(record: Unnamed, touched: ReadonlyMap<string, Shown>): void {
+    const { of, id, row, _lookalikes: older } = record
+    for (const name of rowsLike(this.#results, record) ?? []) {
+      if (this.#isKnown(name) || older?.includes(name)) continue
+      const isEdited = touched.get(nameOf(of, id))?.row !== row
+      const state = isEdited || this.#isShownWithout(record, name) ? 'hidden' : 'standIn'
       // Offline, an equal row in a stored result is far more likely to be an older one.
-      const isCurrent = (name: string) => older || !record._hasFailed || this.#results._hasLive(record.of, name)
-      // Generated keys mostly rise, so of several equal rows the last is taken for the new one.
-      const twin = rowsLike(this.#results, record)?.filter(isTwin).filter(isCurrent).sort(byKey).at(-1)
-      if (twin) touched.set(twin, { ...parseName(twin), row: null })
+      const isCurrent = older || !record._hasFailed || this.#results._hasLive(of, name)
+      // The page does not know the new key yet, so a row that it asks for by key is another.
+      const isAskedFor = this.#results
+        ._sources(of)
+        .some(({ _query: { _shape: shape } }) => shape && nameIn(shape, shape.params ?? {}) === name)
+      this.#found.set(name, { _state: isCurrent && !isAskedFor ? state : 'shown', _at: Date.now() })
     }
   }
 
+  #isKnown(name: string): boolean {
+    return this.#arrived.has(name) || this.#found.has(name) || this.#early.some((index) => index._had(name))
+  }
+
   _clear(): void {
-    this.#unsure.clear()
-    this.#watched.clear()
-    this.#early = []
+    this.#note(new Set())
+    this._standIns.clear()
   }
 
   /** Notes the rows that have arrived for the entities whose records wait for a key. */
   #note(entities: ReadonlySet<string>): void {
-    for (const [name, { of }] of this.#unsure) if (!entities.has(of)) this.#unsure.delete(name)
-    const { size } = this.#unsure
+    for (const candidates of [this.#arrived, this.#found]) {
+      for (const name of candidates.keys()) if (!entities.has(parseName(name).of)) candidates.delete(name)
+    }
     const watched = new Set<LevelIndex>()
     for (const { _query: query, _indexes: indexes } of [...entities].flatMap((of) => this.#results._sources(of))) {
       for (const index of indexes) {
@@ -112,15 +174,13 @@ export class Arrivals {
         if (isEmptied(query) && !this.#watched.has(index)) continue
         watched.add(index)
         for (const name of index._watch()) {
-          const hadIt = (other: LevelIndex) => other._had(name)
-          if (this.#unsure.has(name) || indexes.some(hadIt) || this.#early.some(hadIt)) continue
-          this.#unsure.set(name, { ...parseName(name), row: null, _until: Date.now() + NAMING_MS })
+          if (this.#isKnown(name) || indexes.some((other) => other._had(name))) continue
+          this.#arrived.set(name, { _state: 'hidden', _at: Date.now() })
         }
       }
     }
     for (const index of this.#watched) if (!watched.has(index)) index._unwatch()
     this.#watched = watched
     this.#early = this.#early.filter((index) => watched.has(index))
-    if (this.#unsure.size > size) setTimeout(this.#refresh, NAMING_MS)
   }
 }

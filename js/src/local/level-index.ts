@@ -17,7 +17,7 @@ interface Entry {
 }
 
 interface ColumnIndex {
-  readonly _columns: readonly string[]
+  _keyOf(row: WireRow): string | undefined
   readonly _names: Map<string | undefined, Set<string>>
 }
 
@@ -90,10 +90,10 @@ export class LevelIndex {
     return this.#entries.keys()
   }
 
-  /** The names of the records whose columns have the values of a {@link joinKey}. */
-  _having(columns: readonly string[], values: string): Iterable<string> {
-    const index = cached(this.#byColumns, JSON.stringify(columns), () => {
-      const index: ColumnIndex = { _columns: columns, _names: new Map() }
+  /** The names of the records whose columns have the values of a {@link joinKey} or other key. */
+  _having(columns: readonly string[], values: string, keyOf = joinKey): Iterable<string> {
+    const index = cached(this.#byColumns, JSON.stringify([columns, keyOf === joinKey]), () => {
+      const index: ColumnIndex = { _keyOf: (row) => keyOf(row, columns), _names: new Map() }
       for (const [name, { _row }] of this.#entries) namesLike(index, _row).add(name)
       return index
     })
@@ -151,13 +151,13 @@ export class LevelIndex {
     for (const index of this.#byColumns.values()) {
       const names = namesLike(index, row)
       names.delete(name)
-      if (!names.size) index._names.delete(joinKey(row, index._columns))
+      if (!names.size) index._names.delete(index._keyOf(row))
     }
   }
 }
 
-const namesLike = ({ _columns, _names }: ColumnIndex, row: WireRow) =>
-  cached(_names, joinKey(row, _columns), () => new Set<string>())
+const namesLike = ({ _keyOf, _names }: ColumnIndex, row: WireRow) =>
+  cached(_names, _keyOf(row), () => new Set<string>())
 
 /** An empty index for each level of a shape, the top level first. */
 export function indexesFor(level: Level, path: readonly string[] = []): LevelIndex[] {

@@ -3,49 +3,46 @@
  * write lists the rows that had the same values before it was sent, so any other is its own.
  */
 import { isTemporary, nameOf } from '../write/keys.js'
+import type { Columns } from '../write/tx.js'
 import { resembles, rowsLike, type Unnamed } from './arrivals.js'
 import { textsOf } from './new-rows.js'
-import { isEmptied } from './results.js'
-import type { Store } from './store.js'
+import type { Shown, Store } from './store.js'
 import type { Update } from './types.js'
 
 /** With more rows than this, the values say too little. */
 const MAX_LOOKALIKES = 50
 
 /** The records of a write that wait for their keys, with the values that its input supplies. */
-export function unnamedRecords({ _touched, _write, _sawOlderRows }: Update): Unnamed[] {
+export function unnamedRecords({ _touched, _write }: Update): Unnamed[] {
   const { sentAt, input, lookalikes, lastError } = _write
   const supplied = new Set(textsOf(input))
-  const isSupplied = (value: unknown) =>
-    !isTemporary(value) && (!value || typeof value !== 'object') && supplied.has(String(value))
+  const isSupplied = (value: unknown) => !isTemporary(value) && typeof value !== 'object' && supplied.has(String(value))
   return [..._touched.values()]
     .filter(({ id, row, _columns }) => row && !_columns && [id].flat().some(isTemporary))
-    .map(({ of, row }) => ({
+    .map(({ of, id, row }) => ({
       of,
-      _values: Object.entries(row ?? {}).filter(([, value]) => isSupplied(value)),
+      id,
+      row: row as Columns,
+      _supplied: Object.keys(row as Columns).filter((column) => isSupplied(row?.[column])),
       _isSent: !!sentAt,
       _lookalikes: lookalikes,
-      _mayBeHeld: !!sentAt && !_sawOlderRows,
       _hasFailed: !!lastError,
     }))
 }
 
-/** Notes whether this tab holds rows of an unsent write's entities, and so sees its rows arrive. */
-export function noteOlderRows(store: Store, update: Update): void {
-  if (update._write.sentAt || update._sawOlderRows) return
-  const sources = [...update._touched.values()].flatMap(({ of }) => store._results._sources(of))
-  update._sawOlderRows = sources.some(({ _query, _indexes }) => _indexes.length > 0 && !isEmptied(_query))
-}
-
 /** The value of `lookalikes` for a write that has not been sent. */
-export function lookalikesOf(store: Store, update: Update): readonly string[] | undefined {
+export function lookalikesOf(
+  store: Store,
+  update: Update,
+  written: Iterable<Shown> = [],
+): readonly string[] | undefined {
   const { lookalikes: known } = update._write
   const records = unnamedRecords(update)
   const held = records.map((record) => rowsLike(store._results, record)).filter((names) => !!names)
   if (!held.length) return known
   const names = new Set([...(known ?? []), ...held.flat()])
   // Since the write was made, earlier ones may have been applied whose rows no result has yet.
-  for (const { of, id, row } of known ? store._written() : []) {
+  for (const { of, id, row } of written) {
     if (row && !isTemporary(id) && records.some((one) => one.of === of && resembles(one, row)))
       names.add(nameOf(of, id))
   }

@@ -12,6 +12,7 @@ import { handedOver } from './baseline.js'
 import { type Disk, kept as keep, nameOf, openDisk } from './disk.js'
 import { readLeftovers, type Tombstone, unstoredOutcomes } from './leftovers.js'
 import { abandoned, added, answered, batched, cancelled, changed, discarded, evicted, failed, followed, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
+import { sameRows } from './record-set.js'
 import { Recovery } from './recovery.js'
 import type { Outbox, OutboxOptions, OutboxState } from './write.js'
 
@@ -446,5 +447,5 @@ export function createOutbox(options: OutboxOptions): Outbox {
 
 /** The old array if it has the same. */
 function kept<T>(old: readonly T[], now: readonly T[]): readonly T[] {
-  return old.length === now.length && old.every((one, i) => one === now[i]) ? old : now
+  return sameRows(old, now) ? old : now
 }

@@ -9,7 +9,7 @@ import { createReach, type Reach } from '../write/reach.js'
 import type { Answer, AnsweredRecord } from '../write/request.js'
 import type { Columns, Tx } from '../write/tx.js'
 import type { Definitions } from './definitions.js'
-import { lookalikesOf, noteOlderRows, unnamedRecords } from './lookalikes.js'
+import { lookalikesOf, unnamedRecords } from './lookalikes.js'
 import { named } from './named.js'
 import { NewRows } from './new-rows.js'
 import { withSiblings } from './siblings.js'
@@ -93,7 +93,7 @@ export class Overlay {
     return {
       ...write,
       ...(sums && { sums: { ...write.sums, ...sums } }),
-      ...(update && write.lookalikes && { lookalikes: lookalikesOf(this._store, update) }),
+      ...(update && { lookalikes: lookalikesOf(this._store, update, this._store._written()) }),
     }
   }
 
@@ -194,11 +194,9 @@ export class Overlay {
     if (this._updates.size < size) retired()
     const updates = [...this._updates.values()]
     const pending = updates.filter(({ _question }) => _question === undefined)
-    this._store._replay([...this.#newRows._neededBy(updates), ...updates], () => {
-      const inserting = pending.filter(inserts)
-      for (const update of inserting) noteOlderRows(this._store, update)
-      return inserting.flatMap(unnamedRecords)
-    })
+    this._store._replay([...this.#newRows._neededBy(updates), ...updates], () =>
+      pending.filter(inserts).flatMap(unnamedRecords),
+    )
     this.#byRecord.clear()
     for (const update of pending) this.#index(update)
   }

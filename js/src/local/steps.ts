@@ -4,9 +4,10 @@ import { isTemporary, nameOf, temporary } from '../write/keys.js'
 import type { AnsweredRecord } from '../write/request.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { matching } from './matching.js'
+import { isInstant } from './spelling.js'
 import type { Store, StoreTx } from './store.js'
 import { negated, sumOf } from './sums.js'
-import { findUnique, isInstant } from './unique.js'
+import { findUnique } from './unique.js'
 import type { Write } from './write.js'
 
 /** One step, or one item of it. */

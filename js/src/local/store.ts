@@ -80,7 +80,7 @@ export class Store implements Records {
   readonly _results: Results
   /** Set if counts follow the writes. */
   _counts: ReplayedCounter | undefined
-  readonly #arrivals: Arrivals
+  readonly _arrivals: Arrivals
   readonly #each: (call: (query: Listed) => void) => void
   /** Milliseconds by which the server's clock is ahead. */
   _ahead = 0
@@ -107,7 +107,7 @@ export class Store implements Records {
   constructor(each: (call: (query: Listed) => void) => void, refresh = () => {}) {
     this.#each = each
     this._results = new Results(each)
-    this.#arrivals = new Arrivals(this._results, refresh)
+    this._arrivals = new Arrivals(this._results, refresh)
   }
 
   /** The record as it is shown. */
@@ -185,10 +185,15 @@ export class Store implements Records {
     const select = (records: Iterable<[string, Shown]> = []) => new RecordSet([...records].filter(([, record]) => record.of === of))
     const entity = this.#entity(of)
     entity._changed ??= select(this.#touched)
-    const kept = this.#kept.has(query) ? select(this.#kept.get(query)) : undefined
-    if (!kept?.size) return entity._changed
-    for (const [name, record] of entity._changed) kept.set(name, afterWrite(kept.get(name), record))
-    return kept
+    const { _standIns: standIns } = this._arrivals
+    if (!this.#kept.has(query) && !standIns.size) return entity._changed
+    const changed = select(this.#kept.get(query))
+    for (const [name, record] of entity._changed) changed.set(name, afterWrite(changed.get(name), record))
+    for (const [name, optimistic] of standIns) {
+      if (this._results._indexesOf(query, of).some((index) => index._get(name))) changed.delete(optimistic)
+      else if (changed.has(optimistic)) changed.set(name, { ...parseName(name), row: null })
+    }
+    return changed
   }
 
   /** Replaces the entities whose results or optimistic rows differ from the last replay's. */
@@ -199,6 +204,7 @@ export class Store implements Records {
       if (_shape && _list) for (const of of entitiesOf(_shape)) add(of, _shape, _list, _waiting, _withheld)
     })
     for (const [name, { of, row, _written, _pending }] of this.#touched) add(of, name, row, _written?.size, _pending)
+    for (const name of this._arrivals._standIns.keys()) add(parseName(name).of, name)
     this._counts?._inputs(add)
     for (const [of, _inputs] of inputs) {
       const before = this.#entities.get(of)?._inputs
@@ -333,7 +339,7 @@ export class Store implements Records {
 
   /** A response has named a record, so its row is no duplicate of one that waits for its key. */
   _own(name: string): void {
-    this.#arrivals._own(name, this.#mostPending)
+    this._arrivals._own(name, this.#mostPending)
   }
 
   /** The real key in the place of a temporary one, or the same. */
@@ -353,7 +359,7 @@ export class Store implements Records {
     this.#each(({ _shape }) => {
       if (_shape) world.push(_shape)
     })
-    if (world.length !== this.#world.length || world.some((one, i) => one !== this.#world[i])) this.#world = world
+    if (!sameRows(world, this.#world)) this.#world = world
     for (const prediction of predictions) {
       const { _run, _saw: saw } = prediction
       if (saw?._run === _run && saw._world === this.#world && saw._records.every(({ of, id, row }) => unchanged(this.#read(touched, of, id), row))) {
@@ -369,7 +375,7 @@ export class Store implements Records {
       }
     }
     this.#mostPending = Math.max(this.#mostPending, touched.size)
-    this.#arrivals._hide(touched, unnamed(), (of, id) => this._server(of, id))
+    this._arrivals._hide(touched, unnamed(), (of, id) => this._server(of, id))
     this.#touched = touched
     this._counts?._follow(predictions)
     this.#invalidate()
@@ -459,7 +465,7 @@ export class Store implements Records {
   _over({ _touched: touched }: Prediction): void {
     if (!touched.size) return
     for (const [name, { of }] of touched) {
-      this.#arrivals._own(name, this.#mostPending)
+      this._arrivals._own(name, this.#mostPending)
       this.#entities.delete(of)
     }
     this.#each((query) => {
@@ -492,7 +498,7 @@ export class Store implements Records {
   /** Another user has come. */
   _clear(): void {
     this.#touched = new Map()
-    this.#arrivals._clear()
+    this._arrivals._clear()
     this._results._clear()
     this.#loose.clear()
     this.#entities.clear()

@@ -121,8 +121,6 @@ export interface Local {
 
 /** The optimistic update of one write. */
 export interface Update extends Prediction {
-  /** This tab held rows of the written entities before the write was sent. */
-  _sawOlderRows?: boolean
   _write: Omit<Write, 'key'>
   /** Set if it is generated for an upsert, an increment or steps. */
   _steps?: Steps | undefined

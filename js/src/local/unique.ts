@@ -2,18 +2,8 @@ import { parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { joinKey } from './record-set.js'
 import type { Results } from './results.js'
+import { comparable, isInstant } from './spelling.js'
 import type { StoreTx } from './store.js'
-
-const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d)?)(\.\d+)?(Z|[+-]\d\d:\d\d)$/
-
-/** Whether a value is a time with a zone, which the database may spell in another way. */
-export const isInstant = (value: unknown): boolean => INSTANT.test(String(value))
-
-/** A text that is equal for equal values. `Date` alone would lose the microseconds. */
-function comparable(value: unknown): string {
-  const [, date, time, fraction = 0, zone] = INSTANT.exec(String(value)) ?? []
-  return date ? `${Date.parse(`${date}T${time}${zone}`)} ${Number(fraction)}` : String(value)
-}
 
 /**
  * Finds the shown record that has the values of a unique key. Undefined: there is none. Null: there
