@@ -219,6 +219,48 @@ it.each([
   expect(table(id)).toBe(`<paragraph>${text}</paragraph>`)
 })
 
+it.each([
+  ['its last edit', 'NULL', 1],
+  ['all edits', "'2020-01-01 10:11:12'", 0],
+])('a copy returns what a restore has lost of a moved row: %s', async (_, createdAt, keptRows) => {
+  const { id, tab } = await begin()
+  const backup = [Y.mergeUpdates(database.rows(id))].slice(0, keptRows)
+  database.sql(`UPDATE pages SET created_at = ${createdAt} WHERE id = ${id}`)
+  await tab.reload()
+  await has(tab, { status: 'saved' })
+  database.sql(`UPDATE pages SET team = 2 WHERE id = ${id}`)
+  await append(tab, 'two')
+  await has(tab, { status: 'saved' })
+  await server.stop()
+  await has(tab, { status: 'offline' })
+  database.sql(`DELETE FROM page_updates WHERE page_id = ${id}`)
+  for (const update of backup) database.insert(id, update)
+  await server.start()
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('<paragraph>onetwo</paragraph>')
+})
+
+it('a copy that shares only a template with a changed row is neither sent nor erased', async () => {
+  const { id: source, tab } = await begin()
+  const template = Y.mergeUpdates(database.rows(source))
+  const id = database.page()
+  database.insert(id, template)
+  await tab.goto(urlOf(id))
+  await has(tab, { status: 'saved' })
+  await append(tab, 'secret')
+  await has(tab, { status: 'saved' })
+  await server.stop()
+  await has(tab, { status: 'offline' })
+  database.sql(replacing(id, 2, ''))
+  database.insert(id, template)
+  await server.start()
+  await expect.poll(() => tab.evaluate('window.state.status')).toMatch(/denied|saved/)
+  expect(table(id)).toBe('<paragraph>one</paragraph>')
+  expect((await storedCopies(tab)).join()).toContain('secret')
+  await tab.evaluate(`yjs.discardDocument('page.${id}')`)
+  await has(tab, { status: 'saved' })
+})
+
 it('the edits of a copy that was never connected stay out of a new row with its key', async () => {
   const { device, tab } = await begin()
   const id = database.page()

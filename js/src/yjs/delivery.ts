@@ -2,7 +2,7 @@ import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
 import type { Copy } from './copies.js'
 import { DeviceCopy } from './device.js'
-import { afterOpening, isOfDeletedRow } from './lineage.js'
+import { afterOpening, originOf } from './lineage.js'
 import * as wire from './messages.js'
 import { Saver } from './saver.js'
 import type { DocumentSocket, Member, Outage } from './socket.js'
@@ -102,8 +102,10 @@ export class Delivery implements Member {
     const { actor, maxBytes, minEditorVersion = 0 } = opened
     const device = this.#device
     this.#saver.maxBytes = maxBytes
+    const origin = originOf(device.lineage, opened)
     if (actor !== this.#user) this.end('failed')
-    else if (isOfDeletedRow(device.lineage, opened)) this.#denied()
+    else if (origin === 'deleted-row') this.#denied()
+    else if (origin === 'uncertain') this.end('answered')
     else if (this.#copy.editorVersion < minEditorVersion && device.isSuspect) this.end('answered')
     else device.setLineage(afterOpening(device.lineage, opened))
   }

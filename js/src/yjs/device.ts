@@ -171,9 +171,9 @@ export class DeviceCopy {
 
   /** Stores all but the state vector, which is part of the saved snapshot. */
   setLineage(lineage: Lineage): void {
-    const { generation, marks, editedAt } = lineage
+    const { generation, marks, editedAt, beganEmpty } = lineage
     if (generation !== undefined && generation !== this.lineage.generation) this.#set(GENERATION, generation)
-    this.#set(ROW, JSON.stringify({ marks, editedAt }))
+    this.#set(ROW, JSON.stringify({ marks, editedAt, beganEmpty }))
     this.lineage = lineage
   }
 

@@ -43,7 +43,7 @@ export interface Opened {
   readonly generation?: number
   /** How long ago the row of the last generation was deleted. */
   readonly reusedMsAgo?: number
-  /** Hashes of the row's time of creation, and of the columns that decide who sees it. */
+  /** Hashes of the row's time of creation and, unless that is exact, of the columns of its rule. */
   readonly marks?: { readonly created?: string; readonly audience?: string }
   /** With `marks`: the document's state vector, in Base64. */
   readonly vector?: string

@@ -5,7 +5,7 @@ import type { Backoff } from '../socket/backoff.js'
 import { createTimer } from '../socket/timer.js'
 import type { Copy } from './copies.js'
 import { DeviceCopy } from './device.js'
-import { afterOpening, isOfDeletedRow, type Lineage } from './lineage.js'
+import { afterOpening, type Lineage, originOf } from './lineage.js'
 import * as wire from './messages.js'
 import { createProvider, setUnsynced } from './provider.js'
 import { Saver } from './saver.js'
@@ -256,14 +256,18 @@ export class Session implements Member {
     // Until this page has been connected, the device knows more about the content.
     const isNew = this.#lineage.generation === undefined
     const lineage = isNew ? { ...this.#lineage, ...this.#device?.lineage } : this.#lineage
-    if (!isOfDeletedRow(lineage, opened)) {
+    const origin = originOf(lineage, opened)
+    if (origin === 'this-row') {
       this.#lineage = afterOpening(lineage, opened)
       this.#device?.setLineage(this.#lineage)
       return
     }
     this.#send(wire.CLOSE)
     this.address = undefined
-    if (this.unsaved) this.#closed(wire.FORBIDDEN, 'this device has unsaved edits of a deleted row with the same key')
+    if (origin === 'uncertain')
+      this.#fail({ status: 'denied', reason: 'this copy may be of a deleted row with the same key' }, DENIED_RETRY_MS)
+    else if (this.unsaved)
+      this.#closed(wire.FORBIDDEN, 'this device has unsaved edits of a deleted row with the same key')
     else this.#options.obsolete()
   }
 
