@@ -220,7 +220,7 @@ func TestImportsPointOneWay(t *testing.T) {
 var accessors = []string{
 	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.MutatorOf", "committed.ServiceOf",
 	"exposure.GuardInputsOf", "exposure.NarrowedOf", "exposure.ResponderOf", "inputs.RulesOf", "livehooks.Of",
-	"logbatch.AppenderOf", "mutation.narrowedOf", "objectlog.LinkOf", "plans.Of",
+	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "plans.Of",
 	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
 	"timeformat.ObserverOf",
 }

@@ -118,6 +118,7 @@ func NewHost(opts Options) (*Host, error) {
 	}
 	h := &Host{opts: opts, seed: maphash.MakeSeed(), backlog: "backlog over 1 MiB"}
 	objectlog.LinkOf(h).Store = opts.Log
+	objectlog.LinkOf(h).Lifetime = opts.Retain.Age
 	if opts.MaxBacklog != DefaultBacklog {
 		h.backlog = fmt.Sprintf("backlog over %d bytes", opts.MaxBacklog)
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/logs"
 )
 
 // MemoryOptions configures a [Memory].
@@ -36,6 +38,8 @@ type Memory struct {
 	now      func() time.Time
 	bytes    atomic.Int64
 	writers  writers
+	//lint:ignore U1000 logs.AnnexesOf reaches it.
+	annexPoint
 
 	first string       // the epoch of all names that never lost a log
 	seed  maphash.Seed // for the buckets
@@ -47,6 +51,8 @@ type Memory struct {
 	// changes, and only few other names are affected.
 	removed []uint32
 }
+
+type annexPoint = logs.AnnexPoint
 
 // buckets is the number of groups of names that share an epoch while they have no log.
 const buckets = 1 << 16

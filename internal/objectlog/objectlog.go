@@ -4,6 +4,7 @@ package objectlog
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
 )
@@ -12,9 +13,13 @@ import (
 type Link struct {
 	// Store is the stream.Store of the logs. This layer cannot import that type.
 	Store any
+	// Lifetime is the age at which entries expire, or zero.
+	Lifetime time.Duration
 	// Appended is set by the node. It gets the id of an object whose log has grown, and must not
 	// block.
 	Appended atomic.Pointer[func(id string)]
+	// Trimmed is like Appended, for a log that may have become empty.
+	Trimmed atomic.Pointer[func(id string)]
 }
 
 // Point holds a [Link].

@@ -101,7 +101,7 @@ func New(c Config) *Objects {
 
 // Declare declares the objects whose ids match a pattern: see [access.Rules].
 func (o *Objects) Declare(pattern string, opts Options) error {
-	row, err := o.rowGuards().Declare("object", pattern, opts.Row)
+	row, err := o.rowGuards().DeclareExpiring("object", pattern, opts.Row, o.logLifetime())
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package objects
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
@@ -17,29 +18,37 @@ func (o *Objects) initKeeper() {
 		return
 	}
 	logs := objectlog.LinkOf(o.Host)
-	note := func(id string) {
-		if guards := o.rowGuards(); guards != nil {
-			guards.NoteRetained(o.subjectOf(id).Row, id)
-		}
+	appended := func(id string) { o.rowGuards().NoteRetained(o.subjectOf(id).Row, id) }
+	trimmed := func(id string) { o.rowGuards().NoteRemoved(o.subjectOf(id).Row, id) }
+	start := func() {
+		logs.Appended.Store(&appended)
+		logs.Trimmed.Store(&trimmed)
 	}
-	requests.LinksOf(o).Rows.Keeper = &rowguard.Keeper{Find: o.findRetained, Store: logs.Store.(stream.Store), Start: func() { logs.Appended.Store(&note) }}
+	requests.LinksOf(o).Rows.Keeper = &rowguard.Keeper{Find: o.findRetained, Store: logs.Store.(stream.Store), Start: start}
 }
 
-func (o *Objects) findRetained(ctx context.Context, at rowguard.Place) (found rowguard.Retained, err error) {
+// logLifetime returns zero if logs last until they are deleted.
+func (o *Objects) logLifetime() time.Duration {
+	if o.Host == nil {
+		return 0
+	}
+	return objectlog.LinkOf(o.Host).Lifetime
+}
+
+// findRetained reads the store itself, so that it neither starts an object nor waits for one.
+func (o *Objects) findRetained(ctx context.Context, at rowguard.Place) (rowguard.Retained, error) {
+	store := objectlog.LinkOf(o.Host).Store.(stream.Store)
 	if at.Name == "" {
 		// Logs cannot be listed. Any store but the memory may have one from before its row guard.
-		_, inMemory := objectlog.LinkOf(o.Host).Store.(*stream.Memory)
+		_, inMemory := store.(*stream.Memory)
 		return rowguard.Retained{Exists: !inMemory}, nil
 	}
-	err = o.Host.Do(ctx, at.Name, func(ctx context.Context, e *object.Event) error {
-		page, err := e.Read(ctx, stream.Position{}, 1)
-		if errors.Is(err, stream.ErrGap) {
-			page, err = e.Read(ctx, stream.Position{Offset: page.Head.First - 1}, 1)
-		}
-		if len(page.Entries) > 0 {
-			found = rowguard.Retained{Exists: true, Since: page.Entries[0].Time}
-		}
-		return err
-	})
-	return found, err
+	page, err := store.Read(ctx, object.LogName(at.Name), stream.Position{}, 1)
+	for errors.Is(err, stream.ErrGap) && ctx.Err() == nil {
+		page, err = store.Read(ctx, object.LogName(at.Name), stream.Position{Offset: page.Head.First - 1}, 1)
+	}
+	if len(page.Entries) == 0 {
+		return rowguard.Retained{}, err
+	}
+	return rowguard.Retained{Exists: true, Since: page.Entries[0].Time}, nil
 }

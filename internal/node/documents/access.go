@@ -341,7 +341,7 @@ func (m *member) acquire() error {
 		return err
 	}
 	if k.takesNotices && len(m.read) > 0 {
-		m.marks, err = m.read[0].Marks(ctx)
+		m.marks, err = m.read[0].Marks(ctx, s.secret.get)
 		if err != nil {
 			return err
 		}

@@ -166,6 +166,7 @@ type Service struct {
 	outgoing atomic.Int64    // the large queues of sockets
 	encoding sync.Mutex      // see [Service.encodeAlone]; nothing is locked under it
 	refusals *budget.Clients // see [socket.closeRefused]
+	secret   markSecret
 	// queues are the tables that have the changed webhook, and inserted says that one has a new
 	// row.
 	queues   atomic.Pointer[[]row.Name]
@@ -215,6 +216,7 @@ func New(cfg Config) *Service {
 	s.Arrivals = clients.NewArrivals(cfg.Admissions)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.commits.wake = make(chan struct{}, 1)
+	s.secret.service = s
 	s.Rows.Keeper = &rowguard.Keeper{Find: leftovers{s}.find, Database: leftovers{s}}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule {
 		if d, _, ok := s.rules.Match(name); ok {

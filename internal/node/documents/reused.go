@@ -120,6 +120,17 @@ func (k leftovers) Save(ctx context.Context, at rowguard.Place, offset uint64, r
 	})
 }
 
+func (k leftovers) Delete(ctx context.Context, at rowguard.Place, offset uint64) error {
+	e, err := k.editsAt(ctx, at)
+	if e == nil {
+		return err
+	}
+	return k.service.transact(ctx, func(tx write.Tx) error {
+		_, err := tx.Run(ctx, "DELETE FROM _tidewire_leftovers WHERE document = ?1 AND version = ?2", []any{e.id(), int64(offset)})
+		return err
+	})
+}
+
 // checkRetained is [rowguard.Hold.CheckRetained] for the document's own name.
 func (hs holds) checkRetained(ctx context.Context, name string) (generation int64, err error) {
 	if len(hs) == 0 {

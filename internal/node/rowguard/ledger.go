@@ -40,9 +40,18 @@ type backlog struct {
 	events []rowEvent
 	// taken is how many of the events are being applied.
 	taken int
-	// used means that the row has data or users, and so needs a record.
-	used bool
+	// notes counts the writes and removals of the row's data, and names has what was written.
+	notes int
+	names []string
 }
+
+// verification says that the record of a row was found current, and withholds nothing.
+type verification struct {
+	at time.Time
+	inventory
+}
+
+func (v verification) isFresh() bool { return time.Since(v.at) < renewAfter }
 
 // ledger keeps an [owner] for each row that guards retained data. The feed queues events, which are
 // applied in the background, or at once when somebody opens the row's data.
@@ -62,8 +71,7 @@ type ledger struct {
 	lastGap   time.Time // when the feed last left changes out
 	backlogs  map[rowID]*backlog
 	queued    int
-	// verified has the rows whose record is current, and withholds nothing.
-	verified map[rowID]bool
+	verified  map[rowID]verification
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]chan struct{} // closed when the row's record is free again
@@ -73,7 +81,7 @@ func newLedger(g *Guards) *ledger {
 	return &ledger{
 		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
 		unrecorded: map[rowID]rowEvent{},
-		gaps:       map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]bool{}, busy: map[rowID]chan struct{}{},
+		gaps:       map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]verification{}, busy: map[rowID]chan struct{}{},
 	}
 }
 

@@ -2,6 +2,7 @@ package rowguard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,7 +44,9 @@ type revision struct {
 	keeper   *Keeper
 	mode     settling
 	audience rowcheck.Audience
-	used     bool
+	used     bool      // the row has data or users, and so needs a record
+	notes    int       // of the backlog
+	names    []string  // that may have data
 	read     *rowEvent // nil unless a read has found the row
 	events   []rowEvent
 	upTo     feed.Position // behind the events
@@ -64,11 +67,12 @@ func (r *revision) place() Place {
 	return Place{Pattern: r.rule.text, Name: r.rule.nameOf(key), Key: key}
 }
 
-// settle brings the record of a row up to date, and returns it.
+// settle brings the record of a row up to date, and returns it. opened has the name that a user
+// opens, if any.
 //
 // A read may be ahead of the feed, and show a new row before the deletion of the old one has
 // arrived. So it counts only after a barrier, and only if no insert or deletion waits then.
-func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, error) {
+func (l *ledger) settle(ctx context.Context, id rowID, mode settling, opened ...string) (owner, error) {
 	g := l.guards
 	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
 	defer cancel()
@@ -96,14 +100,18 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 			return owner{}, err
 		}
 	}
+	r.names = append(r.names, opened...)
 	o, err := r.store(ctx)
-	if errors.Is(err, errStoreFailed) && r.canOpenWithoutStore() {
+	switch {
+	case err == nil:
+		r.finish(o)
+	case errors.Is(err, errUnsaved) && mode == opening:
+		// A full store can still be read. The events stay queued, so the answer stays the same.
+	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
 		return o, nil
-	}
-	if err != nil {
+	default:
 		return o, err
 	}
-	r.finish(o)
 	if mode == opening && unconfirmed != nil && o.mayBeReplacedBy(*unconfirmed, r.audience) {
 		return o, errUnconfirmedRow
 	}
@@ -114,7 +122,7 @@ func (l *ledger) newRevision(id rowID, mode settling) *revision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
-	r.used = mode >= opening || l.backlogLocked(id).used
+	r.used = mode >= opening || l.backlogLocked(id).notes > 0
 	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
 		r.rule = rule
 		r.keeper = l.guards.opts.Keepers[rule.kind]
@@ -135,7 +143,7 @@ func (l *ledger) isVerified(id rowID) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.verified[id]
+	return l.verified[id].isFresh()
 }
 
 // readRow goes on without the row if it cannot be read, as when a column is not granted. The feed
@@ -166,7 +174,13 @@ func (r *revision) takeEvents() bool {
 	r.events = b.events
 	r.upTo = r.position
 	r.gapEnd = r.lastGap
-	r.used = r.used || b.used
+	r.notes = b.notes
+	r.names = slices.Clone(b.names)
+	r.used = r.used || b.notes > 0
+	if r.used {
+		// The inventory may shrink, so each write from now on has to be noted.
+		delete(r.verified, r.id)
+	}
 	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
 		r.read = nil
 	}
@@ -181,8 +195,9 @@ func (r *revision) finish(o owner) {
 	b.events = b.events[b.taken:]
 	r.queued -= b.taken
 	b.taken = 0
-	b.used = b.used && !r.used
-	if len(b.events) == 0 && !b.used {
+	b.notes -= r.notes
+	b.names = slices.DeleteFunc(b.names, func(name string) bool { return b.notes == 0 || o.covers(name) })
+	if len(b.events) == 0 && b.notes == 0 {
 		delete(r.backlogs, r.id)
 	}
 	isCurrent := r.read != nil && r.lastGap.Before(r.began) && !slices.ContainsFunc(b.events, insertsOrDeletes)
@@ -192,7 +207,7 @@ func (r *revision) finish(o owner) {
 	if len(r.verified) >= maxVerified {
 		clear(r.verified)
 	}
-	r.verified[r.id] = true
+	r.verified[r.id] = verification{r.began, o.inventory}
 }
 
 // store revises the stored record, and begins again if another node was first.
@@ -227,14 +242,23 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	applied := r.validPosition(feed.Position(o.Position), stored.Time)
 	events = after(events, applied)
 	before := o
-	r.revise(&o, events, applied, period{stored.Time, r.gapEnd})
+	seenAt := cmp.Or(o.SeenAt, stored.Time)
+	r.revise(&o, events, applied, period{seenAt, r.gapEnd})
+	o.Lifetime = max(o.Lifetime, r.rule.lifetime)
+	if err := r.reviseInventory(ctx, &o.inventory); err != nil {
+		return o, err
+	}
 	if err := r.reviseLeftover(ctx, &o, before); err != nil {
 		return o, err
 	}
 	// An undo may leave the record as it was, but its deletion must not be replayed later.
 	isUnchanged := bytes.Equal(o.encode(), stored.Data) && !slices.ContainsFunc(events, isDeletion)
-	if isUnchanged && applied == feed.Position(o.Position) {
+	if isUnchanged && applied == feed.Position(o.Position) && !r.needsRenewal(stored, o) {
 		return o, nil
+	}
+	o.SeenAt = time.Time{}
+	if r.read == nil && len(events) == 0 {
+		o.SeenAt = seenAt
 	}
 	o.Position = []byte(max(applied, r.upTo))
 	return o, r.save(ctx, stored, o)

@@ -2,25 +2,30 @@ package rowguard
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // Marks let a device tell a row from an earlier one with its key, also if no node has seen the
-// deletion. Each has the form "source:hash", and only those with one source can be compared. A hash
-// can be guessed, so marks are made only of columns that the entity shows to the actor.
+// deletion. Each has the form "source:hash", and only those with one source can be compared. The
+// actor's queries may hide the columns, so the hash is keyed with a secret, and differs from row to
+// row. Columns that the entity itself hides are left out.
 type Marks struct {
 	// Created stands for the row's time of creation.
 	Created string `json:"created,omitempty"`
-	// Audience stands for the columns that the rule reads.
+	// Audience stands for the columns that the rule reads. It is empty if the time of creation
+	// identifies the row, which then keeps its marks when it moves.
 	Audience string `json:"audience,omitempty"`
 }
 
-// Marks reads the row of a hold.
-func (h *Hold) Marks(ctx context.Context) (Marks, error) {
+// Marks reads the row of a hold. It asks for the secret only if the row has marks, and returns none
+// if the secret is empty.
+func (h *Hold) Marks(ctx context.Context, getSecret func(context.Context) (string, error)) (Marks, error) {
 	g, rule := h.guards, h.key.rule
 	audience, err := g.ledger.audienceOf(ctx, rule.Entity)
 	if err != nil {
@@ -38,15 +43,39 @@ func (h *Hold) Marks(ctx context.Context) (Marks, error) {
 	if found == nil {
 		return Marks{}, nil
 	}
-	return marksOf(table, found, audience.Columns), nil
+	secret, err := getSecret(ctx)
+	if secret == "" {
+		return Marks{}, err
+	}
+	return marker{secret, idOf(rule, audience, &h.key)}.marksOf(table, found, audience.Columns), nil
 }
 
-func marksOf(table *row.Table, r row.Row, ruleColumns []string) (m Marks) {
-	mark := func(source string, value any) string {
-		return digest([]byte(source)) + ":" + digest(fmt.Append(nil, value))
+// marker makes the marks of one row.
+type marker struct {
+	secret string
+	id     rowID
+}
+
+func (k marker) hash(value any) string {
+	mac := hmac.New(sha256.New, []byte(k.secret))
+	mac.Write(fmt.Appendf(nil, "%q %q %v", k.id.scope, k.id.key, value))
+	return digest(mac.Sum(nil))
+}
+
+// mark keys the source too, so that marks from different secrets are never compared.
+func (k marker) mark(source, value any) string { return k.hash(source) + ":" + k.hash(value) }
+
+// midnightStep divides the time of midnight in every zone. A multiple of it may be a mere date,
+// which two rows can share.
+const midnightStep = 15 * time.Minute
+
+func (k marker) marksOf(table *row.Table, r row.Row, ruleColumns []string) (m Marks) {
+	created := creationOf(table, r)
+	if created != (creation{}) {
+		m.Created = k.mark(created.Column, created.Millis)
 	}
-	if created := creationOf(table, r); created != (creation{}) {
-		m.Created = mark(created.Column, created.Millis)
+	if created.Millis%midnightStep.Milliseconds() != 0 {
+		return m
 	}
 	all := digestsOf(table, r)
 	var values []string
@@ -54,7 +83,7 @@ func marksOf(table *row.Table, r row.Row, ruleColumns []string) (m Marks) {
 		values = append(values, all[column])
 	}
 	if values != nil {
-		m.Audience = mark(strings.Join(ruleColumns, keySeparator), values)
+		m.Audience = k.mark(ruleColumns, values)
 	}
 	return m
 }

@@ -53,6 +53,12 @@ type owner struct {
 	// Position is behind the transactions that the record reflects. Every node gets them all, and
 	// only the first applies one. It has bytes, because a position need not be text.
 	Position []byte `json:"position,omitempty"`
+	// SeenAt is set if the record was last written without news of its row. It is the time of the
+	// last write with such news.
+	SeenAt time.Time `json:"seenAt,omitzero"`
+	// Lifetime is the longest that the rule has had, since a reload does not shorten that of data.
+	Lifetime time.Duration `json:"lifetime,omitempty"`
+	inventory
 }
 
 func (o *owner) isDeleted() bool { return !o.DeletedAt.IsZero() }

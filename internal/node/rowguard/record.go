@@ -6,16 +6,16 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"time"
 
+	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 
 // errStoreFailed is wrapped by the errors of a keeper's store, as opposed to those of the database.
 var errStoreFailed = errors.New("the store has failed")
 
-// expiryMargin is how long the record of a deleted row outlasts data that expires.
-const expiryMargin = time.Hour
+// errUnsaved means that a record was loaded and revised, but that the store has not taken it.
+var errUnsaved = errors.New("the store has not taken the record")
 
 // storedRecord is an encoded [owner], with the place where it was found. It has no data if the row
 // has no record.
@@ -27,7 +27,7 @@ type storedRecord struct {
 
 func (id rowID) logName() string {
 	sum := sha256.Sum256([]byte(id.scope + keySeparator + id.key))
-	return "row-owner/" + hex.EncodeToString(sum[:16])
+	return logs.RecordPrefix + hex.EncodeToString(sum[:16])
 }
 
 // load prefers the database, where a record stays once it has withheld data there.
@@ -57,18 +57,34 @@ func (r *revision) load(ctx context.Context) (storedRecord, error) {
 
 // save returns [stream.ErrMoved] if another node has replaced the record since it was loaded.
 func (r *revision) save(ctx context.Context, old storedRecord, o owner) error {
+	db := r.keeper.Database
 	switch {
+	case old.inDatabase && o.isDeleted() && !o.Leftover:
+		if err := r.saveInStore(ctx, nil, o); err != nil {
+			return err
+		}
+		return db.Delete(ctx, r.place(), old.Offset)
 	case old.inDatabase:
-		return r.keeper.Database.Save(ctx, r.place(), old.Offset, o.encode())
-	case o.Leftover, r.mode == adopting && r.keeper.Database != nil && r.onSQLite():
-		return r.keeper.Database.Save(ctx, r.place(), 0, o.encode())
+		return db.Save(ctx, r.place(), old.Offset, o.encode())
+	case o.Leftover, r.mode == adopting && db != nil && r.onSQLite() && !o.isDeleted():
+		return db.Save(ctx, r.place(), 0, o.encode())
 	}
-	opts := stream.AppendOptions{Expect: &stream.Position{Offset: old.Offset, Epoch: old.epoch}, Retain: stream.Retention{Count: 1}, Lasting: true}
-	if o.isDeleted() && r.rule.lifetime > 0 {
-		opts.Retain.Age = r.rule.lifetime + expiryMargin
+	return r.saveInStore(ctx, &stream.Position{Offset: old.Offset, Epoch: old.epoch}, o)
+}
+
+func (r *revision) saveInStore(ctx context.Context, expect *stream.Position, o owner) error {
+	expiry := r.expiryOf(o)
+	opts := stream.AppendOptions{Expect: expect, Retain: stream.Retention{Count: 1, Age: expiry.age}, Lasting: true}
+	if expiry.age > 0 {
+		// A full store in memory first evicts the logs of a client that has most of them.
+		opts.Client = "expiring records"
 	}
-	if _, err := r.keeper.Store.Append(ctx, r.id.logName(), o.encode(), opts); err != nil {
-		return fmt.Errorf("%w: %w", errStoreFailed, err)
+	saved, err := r.keeper.Store.Append(ctx, r.id.logName(), o.encode(), opts)
+	if err == nil && expiry.isSpare {
+		err = r.queueSpare(ctx, spare{r.id.logName(), saved.Position})
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUnsaved, err)
 	}
 	return nil
 }

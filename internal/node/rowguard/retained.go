@@ -41,7 +41,7 @@ func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64
 	if g.ledger.isVerified(id) {
 		return 0, nil
 	}
-	o, err := g.ledger.settle(ctx, id, opening)
+	o, err := g.ledger.settle(ctx, id, opening, name)
 	switch {
 	case errors.Is(err, errUnconfirmedRow), err == nil && o.isDeleted():
 		return 0, g.told(rule, errUnconfirmedRow)
@@ -72,17 +72,35 @@ func errRecord(cause error) error {
 
 // NoteRetained says that a name has data now. It does not block. rule may be nil.
 func (g *Guards) NoteRetained(rule *Rule, name string) {
-	if rule == nil {
-		return
+	if rule != nil {
+		g.ledger.note(rule, rule.KeyOf(name), name)
 	}
-	l, key := g.ledger, rule.KeyOf(name)
+}
+
+// NoteRemoved says that a name may have no data any more. It does not block. rule may be nil.
+func (g *Guards) NoteRemoved(rule *Rule, name string) {
+	if rule != nil {
+		g.ledger.note(rule, rule.KeyOf(name), "")
+	}
+}
+
+// note has the record of a row revised, unless it covers the name that was written. That name is
+// empty after a removal.
+func (l *ledger) note(rule *Rule, key rowcheck.Key, written string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	audience, followed := l.audiences[rule.Entity]
-	if id := idOf(rule, audience, key); followed && !l.verified[id] && len(l.backlogs) < maxRowEvents {
-		l.backlogLocked(id).used = true
-		l.signal()
+	id := idOf(rule, audience, key)
+	isCovered := l.verified[id].isFresh() && (!l.listsData(rule) || l.verified[id].covers(written))
+	if !followed || isCovered || len(l.backlogs) >= maxRowEvents {
+		return
 	}
+	b := l.backlogLocked(id)
+	b.notes++
+	if written != "" && len(b.names) <= maxListed && !slices.Contains(b.names, written) {
+		b.names = append(b.names, written)
+	}
+	l.signal()
 }
 
 // Adopt gives the present row of a name all that was kept for earlier rows with its key.

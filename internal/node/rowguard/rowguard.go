@@ -24,7 +24,7 @@
 // to a row with another audience, [Hold.CheckRetained] denies the data from before the deletion.
 // Events beyond [maxRowEvents] are dropped with a warning, and count as a gap in the feed.
 // A deletion in a gap shows by a later insert of its key, by the row's time of [creation], or in
-// SQLite's log.
+// SQLite's log. A record has the [expiry] of its data.
 //
 // # Outages
 //
@@ -123,6 +123,11 @@ type Guards struct {
 func New(o Options) *Guards {
 	g := &Guards{opts: o, log: ratelog.New(o.Logger), barrier: barrier.New(), started: time.Now(), holds: map[rowcheck.Check]*Hold{}}
 	g.ctx, g.stop = context.WithCancel(context.Background())
+	for kind, keeper := range o.Keepers {
+		if keeper != nil {
+			keeper.Store = recordStore(kind, keeper.Store)
+		}
+	}
 	g.ledger = newLedger(g)
 	o.Engine.Configure(o.Limit, g.checkChanged)
 	return g

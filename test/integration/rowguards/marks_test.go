@@ -2,6 +2,7 @@ package rowguards_test
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -56,5 +57,54 @@ func TestMarksSayNothingOfColumnsThatTheUserCannotRead(t *testing.T) {
 				t.Errorf("the notice is %q, want marks: %v", notice, c.wantMarks)
 			}
 		})
+	}
+}
+
+// marksIn returns the marks that a new node gives to Ann, whose query hides their columns.
+func marksIn(t *testing.T, db *app.Database, opts tidewire.Options) string {
+	n := startWith(t, db.Open(app.OpenOptions{}), opts, func(n *tidewire.Node) {
+		names := tidewire.Query{Entity: "project", Guard: tidewire.Authenticated}
+		names.Name = "names"
+		names.Columns = []string{"id", "name"}
+		check(t,
+			n.Entity(tidewire.Entity{Name: "project", From: "projects", Visible: "org <> 'banned'"}), n.Query(names),
+			n.Document("page.{id}", tidewire.DocumentOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "project"}, Updates: "edits"}))
+	})
+	defer n.stop()
+	return regexp.MustCompile(`"marks":{.*?}`).FindString(n.openedNotice())
+}
+
+func TestMarksCannotBeComputedFromAGuess(t *testing.T) {
+	t.Parallel()
+	for edits, open := range map[string]func(testing.TB) *app.Database{
+		editsTable: openSQLite,
+		"CREATE TABLE edits (id serial PRIMARY KEY, page integer NOT NULL REFERENCES projects, data bytea)": openPostgres,
+	} {
+		db, guessed := open(t), open(t)
+		db.Exec(edits)
+		guessed.Exec(edits)
+		marks := marksIn(t, db, tidewire.Options{})
+		if marksIn(t, guessed, tidewire.Options{}) == marks {
+			t.Errorf("another database with the same values also gives %s", marks)
+		}
+		if later := marksIn(t, db, tidewire.Options{}); later != marks {
+			t.Errorf("a restart changes %s to %s", marks, later)
+		}
+		db.Exec("UPDATE projects SET org = 'other'")
+		if marksIn(t, db, tidewire.Options{}) == marks {
+			t.Errorf("another audience also gives %s", marks)
+		}
+	}
+}
+
+func TestStoreKeepsTheSecretOfMarksIfTheDatabaseRefusesIt(t *testing.T) {
+	t.Parallel()
+	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
+	db.Exec(`CREATE TABLE edits (id serial PRIMARY KEY, page integer NOT NULL REFERENCES projects, data bytea);
+		CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN RAISE insufficient_privilege; END';
+		CREATE EVENT TRIGGER refuse ON ddl_command_start WHEN TAG IN ('CREATE SCHEMA') EXECUTE FUNCTION refuse()`)
+	marks, later, guessed := marksIn(t, db, opts), marksIn(t, db, opts), marksIn(t, db, tidewire.Options{})
+	if marks != later || marks == guessed {
+		t.Errorf("got %s, then %s, and %s with another store; want only the last to differ", marks, later, guessed)
 	}
 }

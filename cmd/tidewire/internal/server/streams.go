@@ -184,6 +184,9 @@ func (s *Streams) examine(ctx context.Context, store config.Engine, log *slog.Lo
 // noStore stands for a store that could not be opened. It refuses everything.
 type noStore struct{ err error }
 
+// Unopened implements logs.Unopened, so that documents keep the records of their rows in memory.
+func (noStore) Unopened() {}
+
 func (n noStore) Append(context.Context, string, []byte, stream.AppendOptions) (stream.Appended, error) {
 	return stream.Appended{}, n.err
 }

@@ -1,0 +1,219 @@
+package rowguards_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/stream"
+)
+
+const day = 24 * time.Hour
+
+// recordStore stands for a store that outlives nodes. It knows how long it keeps each record.
+type recordStore struct {
+	*stream.Memory
+	full atomic.Bool
+	ages sync.Map // by the name of the log
+}
+
+func newRecordStore() *recordStore {
+	return &recordStore{Memory: stream.NewMemory(stream.MemoryOptions{})}
+}
+
+func (s *recordStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
+	if s.full.Load() {
+		return stream.Appended{}, errors.New("the store is full")
+	}
+	appended, err := s.Memory.Append(ctx, name, data, opts)
+	if err == nil && path.Dir(name) == "row-owner" {
+		s.ages.Store(name, opts.Retain.Age)
+	}
+	return appended, err
+}
+
+// count returns how many records were written, and how many of them will be left after some time.
+func (s *recordStore) count(after time.Duration) (written, left int) {
+	for name, value := range s.ages.Range {
+		written++
+		head, age := must(s.Head(context.Background(), name.(string))), value.(time.Duration)
+		if head.First <= head.Offset && (age == 0 || age > after) {
+			left++
+		}
+	}
+	return written, left
+}
+
+func (s *recordStore) wantLeft(t *testing.T, after time.Duration, want int) {
+	t.Helper()
+	testenv.Eventually(t, fmt.Sprintf("%d records that outlast %v", want, after), func() bool {
+		written, left := s.count(after)
+		return written > 0 && left == want
+	})
+}
+
+func startNotes(t *testing.T, db *app.Database, store stream.Store, pattern string) *node {
+	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{Streams: store}, func(n *tidewire.Node) {
+		declareProjects(t, n, inOrg)
+		check(t, n.Object(pattern, tidewire.ObjectOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "project"}}))
+	})
+	n.catchUp()
+	return n
+}
+
+func TestRecordGoesWithTheLastObjectOfItsRow(t *testing.T) {
+	t.Parallel()
+	for pattern, names := range map[string][]string{"notes.{id}": {"notes.7"}, "notes.{id}.{part}": {"notes.7.a", "notes.7.b"}} {
+		t.Run(pattern, func(t *testing.T) {
+			t.Parallel()
+			db, store := openSQLite(t), newRecordStore()
+			n := startNotes(t, db, store, pattern)
+			for _, name := range names {
+				n.mustRequest("POST", "/v1/objects/"+name+"/log", `{"text":"secret"}`)
+				n.wantRead("ann/acme", "/v1/objects/"+name+"/log", "secret")
+			}
+			db.Exec(deleteSeven)
+			for _, name := range names {
+				// The adoption is refused, after it has brought the record up to date.
+				n.request("POST", "/v1/row-guards/object/"+name+"/adopt", backendKey, "")
+				store.wantLeft(t, 10_000*day, 1)
+				n.mustRequest("DELETE", "/v1/objects/"+name+"/log?keep=0", "")
+			}
+			store.wantLeft(t, 31*day, 0)
+		})
+	}
+}
+
+func TestRecordsOfStreamsAndEmptyObjectsExpire(t *testing.T) {
+	t.Parallel()
+	store := newRecordStore()
+	n := startRetaining(t, openSQLite(t), inOrg, tidewire.Options{Streams: store})
+	n.mustRequest("PUT", runPath, `"secret"`)
+	n.wantRead("ann/acme", runPath, "secret")
+	n.wantRead("ann/acme", objectPath, "entries")
+	store.wantLeft(t, day, 1)
+	store.wantLeft(t, 2*day, 0)
+	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+	store.wantLeft(t, 10_000*day, 1)
+}
+
+func TestNewStreamRenewsTheRecordOfItsRow(t *testing.T) {
+	t.Parallel()
+	var hours atomic.Int64
+	now := func() time.Time { return time.Now().Add(time.Duration(hours.Load()) * time.Hour) }
+	db, store := openSQLite(t), &recordStore{Memory: stream.NewMemory(stream.MemoryOptions{Now: now})}
+	for _, hour := range []int64{-20, 0} {
+		hours.Store(hour)
+		n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
+		n.mustRequest("PUT", fmt.Sprint(runPath, hour), `"secret"`)
+		n.stop()
+	}
+	hours.Store(20)
+	if _, left := store.count(0); left != 1 {
+		t.Errorf("%d records are left while the second stream lasts, want 1", left)
+	}
+}
+
+// unopenedStore is what the server has if it cannot create the file of object logs.
+type unopenedStore struct{ *remoteStore }
+
+func (unopenedStore) Unopened() {}
+
+func TestDocumentOfAReusedKeyOpensWithoutAStore(t *testing.T) {
+	t.Parallel()
+	db, store := openSQLite(t), unopenedStore{newRemoteStore()}
+	store.down.Store(true)
+	db.Exec(editsTable + ";" + editsTrigger)
+	n := startDocuments(t, db, tidewire.Options{DurableStreams: store})
+	must(db.SQL.Exec(reuseSeven + ";" + freshEdit))
+	n.wantDocument("eve", http.StatusOK, "fresh")
+}
+
+func TestRecordOfADeletedDocumentExpires(t *testing.T) {
+	t.Parallel()
+	db, store := openSQLite(t), newRecordStore()
+	db.Exec(editsTable + ";" + editsTrigger + ";" + secretEdit)
+	startDocuments(t, db, tidewire.Options{Streams: store}).wantDocument("ann", http.StatusOK, "secret")
+	store.wantLeft(t, 31*day, 1)
+	db.Exec(deleteSeven)
+	store.wantLeft(t, 31*day, 0)
+	store.wantLeft(t, 29*day, 1)
+}
+
+func TestRecordLeavesTheDatabaseWithTheLeftoverEdits(t *testing.T) {
+	t.Parallel()
+	db := openSQLite(t)
+	db.Exec(editsTable + ";" + secretEdit)
+	n := startDocuments(t, db, tidewire.Options{})
+	must(db.SQL.Exec(reuseSeven))
+	n.wantDocument("eve", http.StatusForbidden, "deleted row")
+	db.Exec("DELETE FROM edits;" + deleteSeven)
+	testenv.Eventually(t, "the record's removal", func() bool { return len(db.Rows("SELECT 1 FROM _tidewire_leftovers")) == 0 })
+}
+
+func insertProjects(count int) string {
+	return fmt.Sprintf(`WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < %d)
+		INSERT INTO projects (id, org) SELECT 100 + i, 'acme' FROM n`, count)
+}
+
+func TestRecordsWithoutKnownDataAreBounded(t *testing.T) {
+	t.Parallel()
+	const bound, rows = 10_000, 11_000
+	db, store := openSQLite(t), newRecordStore()
+	db.Exec(insertProjects(rows))
+	n := startNotes(t, db, store, "notes.{id}.{part}")
+	n.mustRequest("POST", "/v1/objects/notes.7.a/log", `{"text":"secret"}`)
+	db.Exec(deleteSeven)
+	for part := range 10 {
+		n.catchUp()
+		db.Exec(fmt.Sprintf("DELETE FROM projects WHERE id > 100 AND id %% 10 = %d", part))
+	}
+	testenv.Eventually(t, "the bound", func() bool {
+		written, left := store.count(0)
+		return written == rows+1 && left == bound+1
+	})
+	db.Exec(foreignSeven)
+	n.wantRead("eve/other", "/v1/objects/notes.7.a/log", "deleted row")
+}
+
+func TestRecordsAndDataDoNotEvictEachOtherFromMemory(t *testing.T) {
+	t.Parallel()
+	const maxLogs = 4
+	db := openSQLite(t)
+	db.Exec(insertProjects(maxLogs))
+	n := startRetaining(t, db, inOrg, tidewire.Options{Streams: stream.NewMemory(stream.MemoryOptions{MaxLogs: maxLogs})})
+	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+	for i := range maxLogs {
+		n.wantRead("ann/acme", fmt.Sprintf("/v1/objects/project.%d/log", 101+i), "entries")
+	}
+	n.wantRead("ann/acme", objectPath, "secret")
+
+	db.Exec(deleteSeven + ";" + foreignSeven)
+	n.wantRead("eve/other", objectPath, "deleted row")
+	for i := range maxLogs {
+		n.wantRead(backendKey, objectPath, "secret")
+		n.mustRequest("POST", fmt.Sprintf("/v1/objects/other.%d/log", i), `{"text":"filler"}`)
+	}
+	n.wantRead("eve/other", objectPath, "deleted row")
+}
+
+func TestDataCanBeReadWhileTheStoreRefusesRecords(t *testing.T) {
+	t.Parallel()
+	db, store := openSQLite(t), newRecordStore()
+	opts := tidewire.Options{Streams: store}
+	startWith(t, db.Open(app.OpenOptions{}), opts, func(*tidewire.Node) {}).mustRequest("POST", objectPath, `{"text":"secret"}`)
+	store.full.Store(true)
+	n := startRetaining(t, db, inOrg, opts)
+	n.wantRead("ann/acme", objectPath, "secret")
+	db.Exec(deleteSeven + ";" + foreignSeven)
+	n.wantRead("eve/other", objectPath, "deleted row")
+}
