@@ -302,6 +302,7 @@ func (en *Entry) enqueueReplayed(tx *feed.Tx) {
 func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
 	var all gaps
 	d.unpin()
+	d.fetch.rounds = 0 // The read has ended that wait, so the next fetch gets its full time.
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	// Borrowed groups and the rows agree only after the first job, which the replay has made.
@@ -340,6 +341,7 @@ func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Boun
 		return nil, 0
 	}
 	if behind := en.read.intake == dropping || d.hasProofs && en.read.blocked(); !behind {
+		d.cancelRevocationLocked() // A proof of the old window may have started the timer.
 		return w, all
 	}
 	if d.timer != nil { // the change may be as old as the read

@@ -51,7 +51,9 @@ func (p *proofPin) closeLocked() {
 func (p pinner) changed() {
 	p.en.mu.Lock()
 	defer p.en.mu.Unlock()
-	p.revokeSoonLocked()
+	if p.en.read.blocked() { // Otherwise its next wait starts the timer.
+		p.revokeSoonLocked()
+	}
 }
 
 func (d *dependent) blockedLocked() {

@@ -60,13 +60,14 @@ func (d *dependent) revokeInLocked(delay time.Duration) {
 		d.timer.Reset(delay)
 		return
 	}
+	var timer *time.Timer
 	tracker := d.tracker
-	d.timer = time.AfterFunc(delay, func() {
+	timer = time.AfterFunc(delay, func() {
 		en.e.dependents.mu.Lock()
 		defer en.e.dependents.mu.Unlock()
 		en.mu.Lock()
 		defer en.mu.Unlock()
-		if d.tracker != tracker || tracker == nil { // a read has arrived
+		if d.timer != timer || d.tracker != tracker || tracker == nil { // a read has arrived
 			return
 		}
 		d.timer = nil
@@ -78,6 +79,7 @@ func (d *dependent) revokeInLocked(delay time.Duration) {
 		d.revoked = true
 		en.e.workers.scheduleLocked(en)
 	})
+	d.timer = timer
 }
 
 // cancelRevocationLocked is called when the entry shows a read, and has no revocation to make.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -196,6 +197,38 @@ func TestIncludedRowThatHidesItselfLeavesAheadOfASlowFetch(t *testing.T) {
 		testenv.Eventually(t, "the revocation", func() bool { return authors(member) == "p1 - p3 p4 p5 p6" })
 		release()
 		b.wantAuthors(member, "p1 - p3 p4 p5 p6 -")
+	})
+}
+
+// The first fetch gives way to a whole read while its timer still runs. The second must get a
+// timer of its own, which here is too long to end.
+func TestAnEarlierFetchDoesNotShortenTheWaitForARead(t *testing.T) {
+	var turn sync.Mutex // The deadline holds for the whole process.
+	aloneWithChat(t, live.Options{}, func(t *testing.T, b *board) {
+		turn.Lock()
+		defer turn.Unlock()
+		author := map[string]query.Include{"author": {One: "person", By: "author_id", Columns: []string{"name"}}}
+		check(t, b.DeclareOver("message", query.Definition{Name: "own", Where: "id < 20", Order: "id", Include: author}, nil))
+		member := b.open("own", "", 1)
+		usual := timing.RevokeAfter.Duration()
+		release := b.holdReads()
+		b.db.exec("INSERT INTO message VALUES (17, 1, 7, '')")
+		b.awaitHeldRead()
+		b.db.exec("INSERT INTO member VALUES (2, 1)")
+		release()
+		b.wantAuthors(member, "p1 p2 p3 p4 p5 p6 p7")
+		b.takeFrames(member)
+
+		restore := timing.RevokeAfter.Extend(time.Hour)
+		defer restore()
+		release = b.holdReads()
+		b.db.exec("INSERT INTO message VALUES (18, 1, 8, ''); UPDATE message SET channel_id = NULL WHERE id = 11")
+		time.Sleep(2 * usual)
+		release()
+		b.wantAuthors(member, "p2 p3 p4 p5 p6 p7 -")
+		if frames := b.takeFrames(member); len(frames) != 1 {
+			t.Errorf("one transaction has made %d frames", len(frames))
+		}
 	})
 }
 
