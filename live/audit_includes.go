@@ -84,6 +84,6 @@ func (e *Engine) endAudit(a *nest.Audit, c *cut, draft *nest.Draft) map[nest.Dif
 	for _, cells := range found {
 		e.stats.differences.Add(uint64(cells))
 	}
-	e.dispatchLocked(nil, takeUpdates(leases, nil, nil))
+	e.dispatchLocked(nil, nil, takeUpdates(leases, nil, nil))
 	return found
 }

@@ -175,6 +175,7 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 	}
 	p.sharing = newSharing(p)
 	p.proved = provedFormOf(p)
+	p.rules.addProofs(p.proved)
 	t.plans[tp] = p
 	tp.plan.Store(p)
 	return p, nil

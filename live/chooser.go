@@ -123,7 +123,7 @@ func (c *chooser) dispatchLocked() {
 			en.chosen.Owner.(*dependent).holdReplayed()
 		}
 	}
-	c.e.dispatchLocked(nil, touched)
+	c.e.dispatchLocked(nil, nil, touched)
 }
 
 func entryOf(l *choice.List) *Entry { return l.Owner.(*dependent).en }

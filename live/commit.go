@@ -14,6 +14,15 @@ import (
 // the queues of the entries that it concerns.
 func (e *Engine) commit(tx *feed.Tx) {
 	e.admit()
+	g, origins := e.route(tx)
+	if g != nil && len(origins) > 0 {
+		e.awaitDestinations(tx, g, origins)
+	}
+}
+
+// route queues the jobs of a transaction. If it returns origins, its group has a further place for
+// [Engine.awaitDestinations].
+func (e *Engine) route(tx *feed.Tx) (g *group, origins []*Entry) {
 	e.dependents.mu.Lock()
 	defer e.dependents.mu.Unlock()
 	e.stats.transactions.Add(1)
@@ -30,22 +39,34 @@ func (e *Engine) commit(tx *feed.Tx) {
 	touched = e.delegates.commit(completed, touched)
 	touched = e.dependents.commitIncludesLocked(completed, touched)
 	e.stats.affected.Add(uint64(len(touched)))
-	e.dispatchLocked(tx, touched)
+	origins = e.dependents.originsLocked(e, touched)
+	places := len(touched)
+	if len(origins) > 0 {
+		places++
+	}
+	g = e.groupLocked(tx, completed, places)
+	e.dispatchLocked(tx, g, touched)
 	clear(touched)
 	e.touched = touched[:0]
+	return g, origins
 }
 
-// dispatchLocked queues the jobs of the touched entries. tx is nil if they come from a read. The
-// caller holds the lock of the dependents.
-func (e *Engine) dispatchLocked(tx *feed.Tx, touched []*Entry) {
-	var g *group
-	if tx != nil {
-		if commitHooks(e) == nil { // Nobody waits for outdated entries, so they join no group.
-			e.dependents.missOutdatedLocked(tx, nil)
-		}
-		g = e.newGroup(len(touched) + len(e.dependents.outdated))
-		e.dependents.missOutdatedLocked(tx, g)
+// groupLocked makes the group of a transaction, which may be nil. completed is the transaction with
+// the old rows that memory has.
+func (e *Engine) groupLocked(tx, completed *feed.Tx, places int) *group {
+	if commitHooks(e) == nil { // Nobody waits for outdated entries, so they join no group.
+		e.dependents.missOutdatedLocked(tx, nil)
+		return e.newGroup(places)
 	}
+	g := e.newGroup(places + len(e.dependents.outdated))
+	e.departures.commit(completed)
+	e.dependents.missOutdatedLocked(tx, g)
+	return g
+}
+
+// dispatchLocked queues the jobs of the touched entries. tx and g are nil if they come from a read.
+// The caller holds the lock of the dependents.
+func (e *Engine) dispatchLocked(tx *feed.Tx, g *group, touched []*Entry) {
 	e.pending.Add(int64(len(touched)))
 	ready, aside := e.ready[:0], 0
 	for _, en := range touched {

@@ -155,7 +155,7 @@ func (en *Entry) enqueue(j job) (waits, idle bool) {
 		en.hurryForRowLocked(j)
 	}
 	if en.read.blocked() || j.hit.kind == hitReread {
-		en.late.missLocked(en, j.tx, j.group, en.read.blocked())
+		en.late.missLocked(en, j, en.read.blocked())
 	}
 	if !en.acceptLocked(j) {
 		en.strategy().missLocked(en, j)
@@ -297,6 +297,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	en.logMu.Unlock()
 	if ok {
 		en.late.publish(en, f, j.group, atRisk)
+		noteDepartures(en, ops)
 	} else {
 		en.outlet.keep(en, j.group)
 	}
@@ -330,10 +331,12 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	// read.
 	en.holders.setReading(en, res.denied)
 	hadUnknownBoundaries := en.expiry.partial.Load()
+	expiring := expiresWhileHeld(en)
 	hadExpired := en.renewExpiryLocked(res)
 	verdictChanged := en.setUndecidedLocked(res.undecided) || hadExpired && en.ident.t.verdictOnly
 	var f Frame
 	var ok bool
+	var ops []op
 	if old == nil || newEpoch {
 		en.version++
 		en.epoch = en.e.nextEpoch()
@@ -344,7 +347,8 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		if !next.borrowed && res.plan.isRevocable() && old.mayLoseData(next) {
 			en.forgetLocked()
 		}
-		f, ok = en.patchLocked(old.succeed(next))
+		ops = old.succeed(next)
+		f, ok = en.patchLocked(ops)
 		// Time may explain the difference. A client that resumes must not be sent what has expired.
 		mayHaveExpired := hadExpired || hadUnknownBoundaries && res.through == 0
 		// Nor may it resume from before a decision of a gate.
@@ -365,10 +369,11 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	switch {
 	case old == nil || newEpoch:
 		en.outlet.restart(en, old == nil)
-	case (ok || verdictChanged) && hadExpired:
+	case (ok || verdictChanged) && expiring:
 		en.late.publish(en, f, nil, risk{scope: anyRow})
 	case ok || verdictChanged:
 		en.late.publish(en, f, nil, riskOfRead(en, res.plan, old, next))
+		noteDepartures(en, ops)
 	default:
 		en.outlet.keep(en, nil)
 	}

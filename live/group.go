@@ -35,6 +35,7 @@ func (e *Engine) newGroup(entries int) *group {
 	commit := e.commits.Add(1)
 	g := &group{e: e, commit: commit, entries: make([]*Entry, 0, min(entries, 16))}
 	g.left.Store(int32(entries))
+	e.departures.groupOpened(commit)
 	return g
 }
 
@@ -72,8 +73,12 @@ func (g *group) leave() {
 		return
 	}
 	left := g.left.Add(-1)
-	if left == 0 && (g.span != nil || len(g.entries)+len(g.shared)+len(g.late) > 0) {
+	switch {
+	case left != 0:
+	case g.span != nil || len(g.entries)+len(g.shared)+len(g.late) > 0:
 		g.e.workers.settle(g)
+	default:
+		g.e.departures.groupSettled()
 	}
 }
 
@@ -98,12 +103,13 @@ func (g *group) tell() {
 			en.addUnsettled(-1)
 		}
 	}
+	g.e.departures.groupSettled()
 }
 
 // leaveLocked takes the entry's jobs out of their groups. The caller holds the entry's mu.
 func (en *Entry) leaveLocked() {
 	for i := range en.jobs {
-		en.late.missLocked(en, en.jobs[i].tx, en.jobs[i].group, true)
+		en.late.missLocked(en, en.jobs[i], true)
 		en.jobs[i].group.leave()
 		en.jobs[i].group = nil
 	}

@@ -16,7 +16,7 @@ func noteVersion(en *Entry, version uint64, mayRevoke bool) {
 	h.to = version
 }
 
-// harmlessVersions implements [livehooks.Harmless].
+// harmlessVersions implements [livehooks.Results.Harmless].
 func harmlessVersions(en *Entry) (epoch string, from, to uint64) {
 	en.mu.Lock()
 	defer en.mu.Unlock()

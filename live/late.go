@@ -23,6 +23,13 @@ type lateness struct {
 	// commit than the one that it is about to miss.
 	testified bool
 	missed    *backlog // nil while it is caught up
+	alarm     *alarm   // nil unless the entry's worker has one to raise
+	// lastGrouped is the last frame that had a commit. A client holds the entry's later frames
+	// behind it. Only the entry's worker uses it, without the lock.
+	lastGrouped struct {
+		commit uint64
+		at     int64 // on the engine's clock
+	}
 }
 
 // alarm ends the waits for earlier commits when an entry misses a possible revocation. The revoked
@@ -52,14 +59,15 @@ func commitHooks(e *Engine) livehooks.Commits[*Entry, Frame] {
 	return nil
 }
 
-// missLocked notes that only a read will show a transaction, before the entry leaves its group. tx
-// and g may be nil. behind means that the entry was waiting for a read before.
-func (l *lateness) missLocked(en *Entry, tx *feed.Tx, g *group, behind bool) {
+// missLocked notes that only a read will show a job, before the entry leaves its group. behind
+// means that the entry was waiting for a read before.
+func (l *lateness) missLocked(en *Entry, j job, behind bool) {
+	g := j.group
 	if l.present == nil && g != nil && l.mayBeginLocked(en) {
 		l.beginLocked(en, g.commit)
 	}
 	if assessesRisks(en) && en.plan.rules.apply() {
-		l.assessLocked(en, tx, g, behind)
+		l.assessLocked(en, j, behind)
 	}
 	span := l.present
 	if span == nil {
@@ -73,33 +81,38 @@ func (l *lateness) missLocked(en *Entry, tx *feed.Tx, g *group, behind bool) {
 	}
 }
 
-func (l *lateness) assessLocked(en *Entry, tx *feed.Tx, g *group, behind bool) {
-	if l.missed == nil && behind {
-		l.missUnknownLocked(en)
-	}
+func (l *lateness) assessLocked(en *Entry, j job, behind bool) {
 	if l.missed == nil {
 		l.missed = &backlog{}
+		if behind {
+			l.missed.risk = en.plan.rules.anyRisk()
+		}
 	}
-	if tx == nil {
+	if j.tx == nil || j.merged { // The parts of a merged job were assessed when they began to wait.
 		return
 	}
-	added := l.missed.add(en, tx)
-	if added.scope == includedRows { // Most of these are changes whose old rows are unknown.
+	added := l.missed.add(en, j)
+	// The includes that a client shows are followed by their own result, or by [departures].
+	if added.scope == includedRows {
 		added.scope = movedRows
 	}
-	if !added.exists() || commitHooks(en.e) == nil || !en.inUseLocked() {
-		return
-	}
 	latest := en.e.commits.Load()
-	if g != nil && (!l.testified || latest == g.commit) {
+	if g := j.group; g != nil && (!l.testified || latest == g.commit) {
 		latest = g.commit - 1
 	}
-	if l.missed.alarm == nil {
-		l.missed.alarm = &alarm{}
+	l.alarmLocked(en, added, latest)
+}
+
+// alarmLocked has the entry's worker end the waits for the commits up to the latest.
+func (l *lateness) alarmLocked(en *Entry, r risk, latest uint64) {
+	if !r.exists() || commitHooks(en.e) == nil || !en.inUseLocked() || en.dead.Load() {
+		return
 	}
-	a := l.missed.alarm
-	a.risk.add(added)
-	a.latest = max(a.latest, latest)
+	if l.alarm == nil {
+		l.alarm = &alarm{}
+	}
+	l.alarm.risk.add(r)
+	l.alarm.latest = max(l.alarm.latest, latest)
 	en.e.workers.scheduleLocked(en)
 }
 
@@ -109,14 +122,14 @@ func (l *lateness) missUnknownLocked(en *Entry) {
 		l.missed = &backlog{}
 	}
 	l.missed.risk = en.plan.rules.anyRisk()
+	if assessesRisks(en) && en.ready == nil {
+		l.alarmLocked(en, l.missed.risk, en.e.commits.Load())
+	}
 }
 
 func (l *lateness) takeAlarmLocked() *alarm {
-	if l.missed == nil {
-		return nil
-	}
-	a := l.missed.alarm
-	l.missed.alarm = nil
+	a := l.alarm
+	l.alarm = nil
 	return a
 }
 
@@ -147,6 +160,7 @@ func (l *lateness) beginLocked(en *Entry, commit uint64) {
 	span := &lateSpan{en: en}
 	span.frames = &group{e: en.e, commit: commit, span: span}
 	span.frames.left.Store(1)
+	en.e.departures.groupOpened(commit)
 	span.timer = time.AfterFunc(timing.MaxLate.Duration(), span.giveUp)
 	l.present = span
 }
@@ -192,6 +206,10 @@ func (l *lateness) publish(en *Entry, f Frame, g *group, r risk) {
 		}
 		en.mu.Unlock()
 	}
+	if g != nil {
+		l.lastGrouped.commit = max(l.lastGrouped.commit, g.commit)
+		l.lastGrouped.at = en.e.now()
+	}
 	en.publish(f, g)
 }
 
@@ -233,7 +251,7 @@ func (d *dependents) noteOutdatedLocked(en *Entry) {
 func (d *dependents) missOutdatedLocked(tx *feed.Tx, g *group) {
 	for _, o := range d.outdated {
 		o.en.mu.Lock()
-		o.en.late.missLocked(o.en, tx, g, o.behind)
+		o.en.late.missLocked(o.en, job{tx: tx, hit: hit{kind: hitReread}, group: g}, o.behind)
 		o.en.mu.Unlock()
 		g.leave()
 	}

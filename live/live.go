@@ -193,6 +193,8 @@ type Engine struct {
 	lastDef   *row.Table
 	lastTable *table
 
+	departures departures
+
 	began      atomic.Bool   // the feed has begun
 	following  chan struct{} // closed when the feed has begun and its tables are known
 	followOnce sync.Once
@@ -225,8 +227,9 @@ func orElse[T cmp.Ordered](v *T, d T) {
 
 // New makes an engine. It starts nothing: [Engine.Run] does.
 func New(o Options) *Engine {
-	if hooks := livehooks.Of(&o).Commits; hooks != nil {
-		hooks.SetHarmless(harmlessVersions)
+	if results := livehooks.Of(&o).Results; results != nil {
+		results.Harmless = harmlessVersions
+		results.Totals = totalsShapeOf
 	}
 	e := &Engine{retention: retentionOf(o)}
 	orElse(&o.MaxEntries, 10_000)

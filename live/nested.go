@@ -215,7 +215,7 @@ func (d *dependent) holdReplayed() {
 // adoptLocked moves the cells of a draft into the store, and sends the changes to the entries that
 // hold them.
 func (e *Engine) adoptLocked(draft *nest.Draft, since []*feed.Tx) {
-	e.dispatchLocked(nil, takeUpdates(e.dependents.includes.Adopt(draft, since), nil, nil))
+	e.dispatchLocked(nil, nil, takeUpdates(e.dependents.includes.Adopt(draft, since), nil, nil))
 }
 
 // updates returns the updates of includes in some jobs.

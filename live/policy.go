@@ -31,30 +31,34 @@ func (r PolicyRow) Value(column string) (row.Value, bool) {
 	return r.Row[i], true
 }
 
-// allows asks the policy about a row.
+// allows asks the policy about a row, and counts the outcome.
 func (en *Entry) allows(t *row.Table, r row.Row) (visible bool, err error) {
-	policy := en.ident.t.policy
-	if policy == nil {
+	if en.ident.t.policy == nil {
 		return true, nil
 	}
+	visible, err = en.askPolicy(PolicyRow{t, r})
+	switch {
+	case err != nil:
+		en.e.stats.policyErrors.Add(1)
+		en.ident.t.undecided(en.e, err)
+	case !visible:
+		en.e.stats.denied.Add(1)
+	}
+	return visible, err
+}
+
+func (en *Entry) askPolicy(r PolicyRow) (visible bool, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			visible, err = false, fmt.Errorf("live: the policy of %s panicked: %v", en.ident.t.def.Name, p)
 		}
-		switch {
-		case err != nil:
-			en.e.stats.policyErrors.Add(1)
-			en.ident.t.undecided(en.e, err)
-		case !visible:
-			en.e.stats.denied.Add(1)
-		}
 	}()
-	for i := range r {
-		if r[i].Kind() == row.Absent {
-			return false, fmt.Errorf("live: the value of column %s is not known", t.Columns[i].Name)
+	for i, v := range r.Row {
+		if v.Kind() == row.Absent {
+			return false, fmt.Errorf("live: the value of column %s is not known", r.Table.Columns[i].Name)
 		}
 	}
-	return policy(en.attributes, PolicyRow{t, r})
+	return en.ident.t.policy(en.attributes, r)
 }
 
 // undecided logs that a policy could not decide. It logs at most once in ten seconds for each

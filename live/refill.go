@@ -116,7 +116,7 @@ func (c *cut) queueRefill(rd *reading) {
 		}
 	}
 	rd.inner.holdReplayed()
-	en.e.dispatchLocked(nil, []*Entry{en})
+	en.e.dispatchLocked(nil, nil, []*Entry{en})
 }
 
 // finishRefill ends a refill. If its rows have not reached the entry, the result is read whole.

@@ -115,7 +115,7 @@ func (en *Entry) postpone(j job, needs outcome) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	en.hurryForRowLocked(j)
-	en.late.missLocked(en, j.tx, j.group, en.read.blocked())
+	en.late.missLocked(en, j, en.read.blocked())
 	if needs == outcomeEvaluate {
 		en.awaitEvaluationLocked(j)
 		return

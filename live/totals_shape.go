@@ -19,9 +19,8 @@ type totalsShape struct {
 	Limit   int             `json:"limit,omitempty"`
 }
 
-// TotalsShape is the counterpart of [Entry.Shape] for a query with Values, as the member
-// origin.totals of the protocol. It is nil if a client can predict none of the values.
-func (en *Entry) TotalsShape() json.RawMessage {
+// totalsShapeOf implements [livehooks.Results.Totals].
+func totalsShapeOf(en *Entry) json.RawMessage {
 	q := en.Query()
 	describe := plans.Of(q).CountedRows
 	if describe == nil || describe() == nil {

@@ -2,6 +2,7 @@ package live
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/tidewire/tidewire/internal/db/livehooks"
 	"github.com/tidewire/tidewire/live/feed"
@@ -27,15 +28,24 @@ func revocationOf(en *Entry, r risk, latest uint64) livehooks.Revocation[*Entry]
 		return v
 	}
 	q := en.Query()
+	passPolicy := sync.OnceValue(func() bool {
+		return !slices.ContainsFunc(r.rewritten, func(p PolicyRow) bool { return !policyAllows(en, p) })
+	})
 	v.RefutedBy = func(results []*Entry) bool {
 		for _, ch := range r.moved {
 			if !slices.ContainsFunc(results, func(other *Entry) bool { return witness{other}.sees(q, ch) }) {
 				return false
 			}
 		}
-		return true
+		return passPolicy()
 	}
 	return v
+}
+
+// policyAllows neither counts nor logs a failure, because the row is no longer in the result.
+func policyAllows(en *Entry, p PolicyRow) bool {
+	visible, err := en.askPolicy(p)
+	return visible && err == nil
 }
 
 // hasRulesOf reports whether a query shows only rows that the rules of another allow.
@@ -104,11 +114,25 @@ func (w witness) allowsOwnPartLocked(t *row.Table, r row.Row) (allowed bool, res
 	case *dependent:
 		// An outdated tracker lacks the rows that a new row leads to, which a negation would need.
 		denies := slices.ContainsFunc(en.plan.rules.tables, func(input plans.RuleInput) bool { return input.Denies })
-		if kind.tracker != nil && (!denies || !kind.changed) {
-			sets = kind.tracker.Sets()
+		if kind.tracker == nil || denies && kind.changed {
+			break
+		}
+		sets = kind.tracker.Sets()
+		if en.chosen != nil && en.chosen.chooser.plan == en.plan {
+			return en.chosen.chooser.provesLocked(sets, r), nil
 		}
 	}
 	return sets.Query() == q && plans.Of(q).Allows(sets, r), nil
+}
+
+// provesLocked reports whether the store has proofs by which a row belongs to the list of some own
+// rows.
+func (c *chooser) provesLocked(own *query.Sets, r row.Row) (proved bool) {
+	c.e.dependents.includes.Prove(c.plan.proved.Includes, r, func(e *plans.Evidence) {
+		plans.Of(own).Evidence = e
+		proved = own.Match(r) == query.True
+	})
+	return proved
 }
 
 // showsEqual reports whether the entry shows a row with the same values in all that the rules read.

@@ -19,7 +19,6 @@ import (
 // results, and only if it has asked for that.
 type commits struct {
 	queries  *Queries
-	harmless livehooks.Harmless[*live.Entry]
 	together atomic.Int64  // the subscriptions that have asked
 	waits    atomic.Uint64 // numbers the calls of Await
 }
@@ -111,6 +110,17 @@ func (c *commits) SettledExceptLate(commit uint64, published []*live.Entry) {
 		l.settling.addLocked(commit)
 		c.flushIfDueLocked(cl, &l.settling)
 	})
+}
+
+func (c *commits) ShownWith(results []*live.Entry) (all []*live.Entry) {
+	c.eachClient(results, func(_ source.Client, l *lists) {
+		for _, s := range l.all() {
+			if e := s.held(); e != nil && s.together && !s.spare.Load() {
+				all = append(all, e)
+			}
+		}
+	})
+	return all
 }
 
 func (c *commits) Await(commit uint64, late []*live.Entry) (release func()) {
@@ -216,5 +226,3 @@ func (c *commits) stopWaitingLocked(cl source.Client, s *settling, latest uint64
 	s.catchingUp = nil
 	c.flushLocked(cl, s)
 }
-
-func (c *commits) SetHarmless(harmless livehooks.Harmless[*live.Entry]) { c.harmless = harmless }

@@ -22,7 +22,7 @@ type origin struct {
 	Limit int             `json:"limit,omitempty"`
 	// Reads has the tables from which the rows are computed, and their entities.
 	Reads []string `json:"reads,omitempty"`
-	// Totals may come with Reads: see [live.Entry.TotalsShape].
+	// Totals may come with Reads, and lets a client apply its writes to counts.
 	Totals json.RawMessage `json:"totals,omitempty"`
 }
 
@@ -30,7 +30,7 @@ type origin struct {
 func (qs *Queries) encodeOrigin(e *live.Entry) json.RawMessage {
 	q := e.Query()
 	o := originOf(q, qs.engine.Catalog(qs.ctx).Entities)
-	o.Totals = e.TotalsShape()
+	o.Totals = qs.results.Totals(e)
 	raw, err := wire.Marshal(o)
 	if err != nil {
 		qs.Logger.Error("the origin of a live query cannot be encoded", "query", q.Definition.Name, "error", err)

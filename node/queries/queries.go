@@ -112,6 +112,7 @@ type Queries struct {
 	plainReaders plainReaders
 	returning    returning
 	commits      commits
+	results      livehooks.Results[*live.Entry]
 	spares       spares
 	withdrawals  atomic.Uint64 // numbers the results of [subscription.withdraw]
 	tooLarge     *ratelog.Logger
@@ -150,6 +151,7 @@ func New(c Config) *Queries {
 	}
 	hooks := livehooks.Of(&options)
 	hooks.Commits = &qs.commits
+	hooks.Results = &qs.results
 	hooks.Room = &qs.spares
 	qs.engine = live.New(options)
 	*rowcheck.EngineOf(qs) = *rowcheck.EngineOf(qs.engine)

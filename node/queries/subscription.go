@@ -328,7 +328,7 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 		}
 	}
 	if since != nil && s.together {
-		epoch, from, to := s.queries.commits.harmless(e)
+		epoch, from, to := s.queries.results.Harmless(e)
 		r.Harmless = &wire.Versions{Epoch: epoch, From: from, To: to}
 	}
 	if o.Offset == fresh {

@@ -4,14 +4,16 @@ package livehooks
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/tidewire/tidewire/internal/attach"
 )
 
-// Hooks are attached to the options of an engine. Either may be nil.
+// Hooks are attached to the options of an engine. Each may be nil.
 type Hooks[E, F any] struct {
 	Commits Commits[E, F]
 	Room    Room
+	Results *Results[E]
 }
 
 // Of returns the hooks of an engine's options.
@@ -22,6 +24,9 @@ func Of[E, F any](options attach.Holder[Hooks[E, F]]) *Hooks[E, F] { return atta
 type Commits[E, F any] interface {
 	// Wanted reports whether any subscriber asks for that.
 	Wanted() bool
+	// ShownWith returns all results that the subscribers of some results would wait for. It may
+	// name one several times.
+	ShownWith(results []E) []E
 	// Await says that some results are late for a commit, before that is settled. The engine calls
 	// release once, when they have caught up or have taken too long.
 	Await(commit uint64, late []E) (release func())
@@ -33,8 +38,6 @@ type Commits[E, F any] interface {
 	SettledLate(commit uint64, published []E)
 	// Revoked follows a frame that may take access away, or such a commit that a result has missed.
 	Revoked(Revocation[E])
-	// SetHarmless is called once, when the engine is made.
-	SetHarmless(Harmless[E])
 }
 
 // Revocation says that the subscribers of a result may have lost access to something.
@@ -47,9 +50,15 @@ type Revocation[E any] struct {
 	RefutedBy func(results []E) bool
 }
 
-// Harmless returns the last versions of a result between which no access was revoked. The epoch is
-// empty if the query has no rules.
-type Harmless[E any] func(result E) (epoch string, from, to uint64)
+// Results describes results for the frames of a node. The engine fills it in when it is made.
+type Results[E any] struct {
+	// Harmless returns the last versions of a result between which no access was revoked. The epoch
+	// is empty if the query has no rules.
+	Harmless func(result E) (epoch string, from, to uint64)
+	// Totals returns the member origin.totals of the protocol, or nil if a client can predict none
+	// of the query's values.
+	Totals func(result E) json.RawMessage
+}
 
 // Room ends the subscriptions that clients only keep in case they need them again.
 type Room interface {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/coder/websocket"
@@ -89,7 +90,21 @@ func (p *rawPage) sync() {
 // stoppable is a database whose reads wait while stopped is locked.
 type stoppable struct {
 	feed.Database
+	feed.Sink
 	stopped sync.RWMutex
+	commits atomic.Int64 // that the engine has matched
+}
+
+func (s *stoppable) Run(ctx context.Context, sink feed.Sink) error {
+	s.Sink = sink
+	return s.Database.Run(ctx, s)
+}
+
+func (s *stoppable) Commit(tx *feed.Tx) {
+	s.Sink.Commit(tx)
+	if len(tx.Changes) > 0 {
+		s.commits.Add(1)
+	}
 }
 
 func (s *stoppable) Unwrap() feed.Database { return s.Database }

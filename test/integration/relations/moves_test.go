@@ -1,14 +1,17 @@
 package relations_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"sync"
 	"testing"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -19,17 +22,24 @@ const projectsDDL = `CREATE TABLE task (id integer PRIMARY KEY, project integer,
 	CREATE TABLE ban (id integer PRIMARY KEY, project integer, who text);
 	INSERT INTO task VALUES (1, 1, 1), (2, 1, 1), (3, 2, 1), (4, 3, 1); INSERT INTO note VALUES (1, 1);
 	INSERT INTO member VALUES (1, 1, 'ann'), (2, 2, 'ann'), (3, 3, 'bob'), (4, 4, 'ann');
-	INSERT INTO ban VALUES (1, 3, 'ann')`
+	INSERT INTO ban VALUES (1, 3, 'ann');
+	CREATE TABLE project (id integer PRIMARY KEY, team integer); INSERT INTO project VALUES (1, 1), (2, 2), (3, 3), (4, 4);
+	CREATE TABLE remark (id integer PRIMARY KEY, task integer, hidden integer); INSERT INTO remark VALUES (1, 1, 0)`
 
-const projectsPolicy = `GRANT SELECT ON task, note, member TO colleague; ALTER TABLE task ENABLE ROW LEVEL SECURITY;
+const projectsPolicy = `GRANT SELECT ON task, note, remark, member TO colleague; ALTER TABLE task ENABLE ROW LEVEL SECURITY;
 	CREATE POLICY reads ON task USING (project IN (SELECT project FROM member WHERE who = current_setting('app.actor')))`
 
 const inOwnProject = "project IN (SELECT project FROM member WHERE who = $actor.id)"
+
+// inOwnTeam is decided by proofs, unless a query pins the project.
+const inOwnTeam = "project IN (SELECT id FROM project WHERE team IN (SELECT project FROM member WHERE who = $actor.id))"
 
 // projects serves the lanes of several projects. A row enters the query "counted" only by a read.
 type projects struct {
 	*lanes
 	evaluated bool
+	byTeam    bool
+	deciding  *sync.RWMutex // stops the policy of the query "policed" while it is locked
 }
 
 func onProjects(t *testing.T, test func(*testing.T, projects)) {
@@ -39,6 +49,7 @@ func onProjects(t *testing.T, test func(*testing.T, projects)) {
 	const pinned, ranged = "project = $project", "project >= $project AND project <= $project"
 	for name, form := range map[string]struct{ where, visible string }{
 		"shared": {pinned, inOwnProject}, "own": {ranged, inOwnProject}, "negated": {pinned, unbanned},
+		"proved": {ranged, inOwnTeam},
 	} {
 		t.Run(name, func(t *testing.T) {
 			app.OnDatabases(t, func(t *testing.T, db *app.Database) {
@@ -67,7 +78,19 @@ func startProjects(t *testing.T, db *app.Database, where string, task tidewire.E
 	check(t, node.Entity(task), node.Entity(tidewire.Entity{Name: "note", From: "note"}))
 	check(t, node.Entity(tidewire.Entity{Name: "listing", From: "task", Visible: "project > 0"}))
 	notes := map[string]query.Include{"notes": {Count: "note", By: "task"}}
+	check(t, node.Entity(tidewire.Entity{Name: "remark", From: "remark", Visible: "hidden = 0"}))
+	remarks := map[string]query.Include{"remarks": {Many: "remark", By: "task"}}
+	deciding := &sync.RWMutex{}
+	notInLane7 := func(_ json.RawMessage, r live.PolicyRow) (bool, error) {
+		deciding.RLock()
+		defer deciding.RUnlock()
+		lane, _ := r.Value("lane")
+		return lane.Int() != 7, nil
+	}
 	for _, q := range []tidewire.Query{
+		{Entity: "task", Definition: query.Definition{Name: "policed"}, Policy: notInLane7},
+		{Entity: "task", Definition: query.Definition{Name: "first", Order: "id", Limit: 1}},
+		{Entity: "task", Definition: query.Definition{Name: "annotated", Include: remarks}},
 		{Entity: "task", Definition: query.Definition{Name: "plain"}},
 		{Entity: "task", Definition: query.Definition{Name: "counted", Include: notes}},
 		{Entity: "task", Definition: query.Definition{Name: "total", Values: map[string]string{"n": "count(*)"}}},
@@ -80,7 +103,27 @@ func startProjects(t *testing.T, db *app.Database, where string, task tidewire.E
 	keys := query.Definition{Name: "keys", Columns: keyOnly, Where: "id >= $project AND lane = $lane"}
 	check(t, node.Query(tidewire.Query{Entity: "task", Definition: keys, Guard: tidewire.Public}))
 	l.url = app.Serve(t, node, "").URL
-	return projects{l, task.RowSecurity}
+	if task.Visible == inOwnTeam {
+		l.loadProofs()
+	}
+	return projects{l, task.RowSecurity, task.Visible == inOwnTeam, deciding}
+}
+
+// loadProofs lets a row leave the lists without includes for the projects 2 and 3 without a read.
+func (l *lanes) loadProofs() {
+	for user, project := range map[string]int{"ann": 2, "bob": 3} {
+		p := openRawPage(l.t, l.url, user)
+		for _, name := range []string{"plain", "keys"} {
+			p.askForLane(name, project, 1, "null")
+			p.want("subscribed", "snapshot")
+		}
+	}
+}
+
+func (l projects) commitAndAwaitFeed(sql string) {
+	before := l.reads.commits.Load()
+	check(l.t, l.Begin(sql).Commit())
+	testenv.Eventually(l.t, "the commit", func() bool { return l.reads.commits.Load() > before })
 }
 
 func (p *rawPage) askForLane(name string, project, lane int, since string) {
@@ -90,8 +133,12 @@ func (p *rawPage) askForLane(name string, project, lane int, since string) {
 
 // openWith opens the list that has task 1, and another.
 func (l projects) openWith(name string, project, lane int) *rawPage {
+	return l.openBoth("plain", name, project, lane)
+}
+
+func (l projects) openBoth(first, name string, project, lane int) *rawPage {
 	p := openRawPage(l.t, l.url, "ann")
-	p.askForLane("plain", 1, 1, "null")
+	p.askForLane(first, 1, 1, "null")
 	p.want("subscribed", "snapshot")
 	p.askForLane(name, project, lane, "null")
 	p.want("subscribed", "snapshot")
@@ -103,6 +150,9 @@ func TestAMovedRowIsInOneListUnderEveryKindOfRule(t *testing.T) {
 	for name, to := range map[string]struct{ project, lane int }{"lane": {1, 2}, "project": {2, 1}, "empty project": {4, 1}} {
 		t.Run(name, func(t *testing.T) {
 			onProjects(t, func(t *testing.T, l projects) {
+				if l.byTeam && to.project == 4 {
+					t.Skip("both lists wait for the proof, and either may get it first")
+				}
 				waits, unconcerned := l.openWith("counted", to.project, to.lane), l.openWith("counted", 1, 9)
 				resume := l.stopReads()
 				l.Exec(fmt.Sprintf("UPDATE task SET project = %d, lane = %d WHERE id = 1", to.project, to.lane))
@@ -118,6 +168,20 @@ func TestAMovedRowIsInOneListUnderEveryKindOfRule(t *testing.T) {
 	}
 }
 
+func TestAMoveIntoAnEmptyListIsWholeOnceItsProofIsRead(t *testing.T) {
+	testenv.Extend(t, timing.MaxLate)
+	testenv.Extend(t, timing.RevokeAfter)
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
+		l := startProjects(t, db, "project >= $project AND project <= $project", tidewire.Entity{Visible: inOwnTeam})
+		p := l.openBoth("counted", "plain", 1, 9)
+		p.send(`{"type":"subscribe","sid":"to","query":"counted","input":{"project":4,"lane":1},"edits":true,"together":true}`)
+		p.want("subscribed", "snapshot")
+		p.sync()
+		l.Exec("UPDATE task SET project = 4 WHERE id = 1")
+		p.wantOneCommit("patch", "patch", "settled")
+	})
+}
+
 func TestATotalFollowsAMoveBetweenProjectsInTheSameFrame(t *testing.T) {
 	onProjects(t, func(t *testing.T, l projects) {
 		p := l.openWith("counted", 2, 1)
@@ -130,6 +194,44 @@ func TestATotalFollowsAMoveBetweenProjectsInTheSameFrame(t *testing.T) {
 		}
 		p.wantOneCommit("patch", "patch", "patch", "settled")
 	})
+}
+
+const dismissBob = "DELETE FROM member WHERE who = 'bob'; INSERT INTO ban VALUES (2, 1, 'bob')"
+
+func TestAMoveIsWholeUnlessItsCommitRevokes(t *testing.T) {
+	const move = "UPDATE task SET lane = 2 WHERE id = 1; "
+	const bulk = "WITH RECURSIVE n(i) AS (SELECT 10 UNION ALL SELECT i + 1 FROM n WHERE i < 400) INSERT INTO task SELECT i, 3, 9 FROM n"
+	const hide = "; UPDATE task SET project = 3 WHERE id = 2"
+	for name, c := range map[string]struct{ query, sql, revoke string }{
+		"under a policy function":   {"policed", "UPDATE task SET lane = 3 WHERE id = 4", "; UPDATE task SET lane = 7 WHERE id = 2"},
+		"with another's membership": {"plain", dismissBob, hide},
+		"in a large transaction":    {"plain", bulk, hide},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onProjects(t, func(t *testing.T, l projects) {
+				if l.evaluated && c.sql == dismissBob {
+					t.Skip("only PostgreSQL knows whose access a membership decides")
+				}
+				waits, unconcerned := l.openBoth(c.query, "counted", 1, 2), l.openBoth(c.query, "counted", 1, 9)
+				resume := l.stopReads()
+				check(t, l.Begin(move+c.sql).Commit())
+				unconcerned.wantOneCommit("patch", "settled")
+				resume()
+				waits.wantOneCommit("patch", "patch", "settled")
+			})
+		})
+		t.Run(name+", revoking", func(t *testing.T) {
+			onProjects(t, func(t *testing.T, l projects) {
+				if l.evaluated && c.sql == dismissBob {
+					t.Skip("both lists need a read")
+				}
+				p := l.openBoth(c.query, "counted", 1, 2)
+				l.stopReads()
+				check(t, l.Begin(move+c.sql+c.revoke).Commit())
+				p.wantOneCommit("patch", "settled")
+			})
+		})
+	}
 }
 
 const loseProject2 = "DELETE FROM member WHERE project = 2; INSERT INTO ban VALUES (2, 2, 'ann')"

@@ -1,0 +1,245 @@
+package live
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/layout"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// departures follows the rows that have left a result, for as long as a client may hold the frame
+// that removes them. The feed no longer routes their changes to that result, so nothing else would
+// end the client's wait when they are revoked.
+//
+// It is empty whenever all groups are settled. On a node that is never so quiet, it keeps what the
+// last two periods of [timing.MaxLate] have added.
+type departures struct {
+	mu      sync.Mutex // guards below; taken after all other locks
+	open    int        // the groups that are not settled
+	last    uint64     // the highest number of a group
+	settled uint64     // no client holds a commit up to this one
+	// recent has the last transactions, because the feed may be ahead of the worker that removes a
+	// row. It lacks some of those that followed the commits up to forgotten.
+	recent    []recentTx
+	forgotten uint64
+
+	present, previous departuresByRules
+	presentSince      time.Time
+}
+
+// recentTx has the number of the transaction's group, or else that of the last group before it.
+type recentTx struct {
+	tx     *feed.Tx
+	commit uint64
+}
+
+// maxRecent bounds how far the feed may be ahead before a removal counts as a revocation.
+const maxRecent = 256
+
+// departure is what one frame has taken from a result.
+type departure struct {
+	en     *Entry
+	commit uint64 // the frame is held for as long as this commit is
+	// rows are the versions that clients show. For totals they are the rows of the source.
+	rows map[row.Value]row.Row
+}
+
+// departed has the departures of the entries of one plan.
+type departed struct {
+	all   []*departure
+	byKey map[row.Value][]*departure
+}
+
+type departuresByRules map[*ruleInputs]*departed
+
+// endangered is a departure that a transaction may have revoked.
+type endangered struct {
+	*departure
+	risk risk
+}
+
+func (d *departures) groupOpened(commit uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.open++
+	d.last = max(d.last, commit)
+}
+
+func (d *departures) groupSettled() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.open--
+	if d.open == 0 {
+		d.settled = d.last
+		d.recent = nil
+		d.present = nil
+		d.previous = nil
+	}
+}
+
+// commit ends the waits for the departures that a transaction may revoke. The feed's goroutine
+// calls it after it has made the transaction's group, and before any worker has its jobs.
+func (d *departures) commit(tx *feed.Tx) {
+	for _, e := range d.endangeredBy(tx) {
+		e.endWaits()
+	}
+}
+
+func (d *departures) endangeredBy(tx *feed.Tx) []endangered {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.open == 0 {
+		return nil
+	}
+	d.rememberLocked(tx)
+	if time.Since(d.presentSince) > timing.MaxLate.Duration() {
+		d.previous = d.present
+		d.present = nil
+		d.presentSince = time.Now()
+	}
+	return append(d.previous.endangeredBy(tx), d.present.endangeredBy(tx)...)
+}
+
+func (d *departures) rememberLocked(tx *feed.Tx) {
+	if len(tx.Changes) > maxExamined {
+		tx = nil // It would not be examined, and need not stay in memory.
+	}
+	if len(d.recent) == maxRecent {
+		d.forgotten = d.recent[0].commit
+		d.recent[0] = recentTx{}
+		d.recent = d.recent[1:]
+	}
+	d.recent = append(d.recent, recentTx{tx, d.last})
+}
+
+// endangeredBy also removes the plans of which no wait is left.
+func (all departuresByRules) endangeredBy(tx *feed.Tx) (found []endangered) {
+	for rules, of := range all {
+		if toAny := rules.riskToDeparted(tx, nil); toAny.exists() {
+			for _, left := range of.all {
+				found = append(found, endangered{left, toAny})
+			}
+			delete(all, rules)
+			continue
+		}
+		changed := map[*departure]bool{}
+		for key := range newVersions(rules.subject(), tx) {
+			for _, left := range of.byKey[key] {
+				changed[left] = true
+			}
+		}
+		for left := range changed {
+			found = append(found, endangered{left, rules.riskToDeparted(tx, left.rows)})
+		}
+	}
+	return found
+}
+
+// newVersions yields the rows of a table that a transaction writes, with their keys.
+func newVersions(t *row.Table, tx *feed.Tx) iter.Seq2[row.Value, row.Row] {
+	return func(yield func(row.Value, row.Row) bool) {
+		for _, ch := range tx.Changes {
+			if ch.New == nil || ch.Table.Identity() != t.Identity() {
+				continue
+			}
+			order, fits := layout.Of(t, ch.Table)
+			if !fits {
+				continue
+			}
+			if now := order.Apply(ch.New); !yield(t.KeyOf(now), now) {
+				return
+			}
+		}
+	}
+}
+
+// add follows a departure, and returns the risk of the transactions that have overtaken it.
+func (d *departures) add(rules *ruleInputs, left *departure) risk {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if left.commit <= d.settled {
+		return risk{}
+	}
+	own := slices.IndexFunc(d.recent, func(r recentTx) bool { return r.commit == left.commit })
+	if own < 0 || left.commit <= d.forgotten {
+		return risk{scope: anyRow}
+	}
+	missed := left.catchUp(rules, d.recent[own:])
+	if d.present == nil {
+		d.present = departuresByRules{}
+	}
+	if d.present[rules] == nil {
+		d.present[rules] = &departed{byKey: map[row.Value][]*departure{}}
+	}
+	of := d.present[rules]
+	of.all = append(of.all, left)
+	for key := range left.rows {
+		of.byKey[key] = append(of.byKey[key], left)
+	}
+	return missed
+}
+
+// catchUp returns the risk of some transactions, except for the first, which is its own commit.
+// Totals do not know their rows, so they follow all that these transactions have written.
+func (left *departure) catchUp(rules *ruleInputs, since []recentTx) (missed risk) {
+	isTotal := rules.q.Definition.Derived()
+	for i, r := range since {
+		switch {
+		case r.tx == nil && (i > 0 || isTotal), isTotal && len(left.rows) > maxExamined:
+			return risk{scope: anyRow}
+		case i > 0:
+			missed.add(rules.riskToDeparted(r.tx, left.rows))
+		}
+		if isTotal {
+			maps.Insert(left.rows, newVersions(rules.subject(), r.tx))
+		}
+	}
+	return missed
+}
+
+func (e endangered) endWaits() {
+	if e.risk.exists() {
+		e.en.mu.Lock()
+		defer e.en.mu.Unlock()
+		e.en.late.alarmLocked(e.en, e.risk, e.commit)
+	}
+}
+
+// noteDepartures is called by the entry's worker after it has published the frame of some steps.
+func noteDepartures(en *Entry, steps []op) {
+	last := en.late.lastGrouped
+	mayBeHeld := last.commit != 0 && time.Duration(en.e.now()-last.at) < timing.MaxLate.Duration()
+	if !mayBeHeld || commitHooks(en.e) == nil || !assessesRisks(en) {
+		return
+	}
+	en.mu.Lock()
+	rules := en.plan.rules
+	inUse := en.inUseLocked()
+	en.mu.Unlock()
+	q := en.win.q
+	// A changed total or include may have lost a row too.
+	composite := q.Definition.Derived() || len(q.Nested) > 0
+	takes := func(o op) bool { return o.key != nil || composite && o.old != nil }
+	if !inUse || !rules.apply() || !slices.ContainsFunc(steps, takes) {
+		return
+	}
+	left := &departure{en: en, commit: last.commit, rows: map[row.Value]row.Row{}}
+	if !q.Definition.Derived() {
+		if q.Table != rules.q.Table { // The table was altered, and the new epoch ends all waits.
+			return
+		}
+		for _, o := range steps {
+			if o.key != nil {
+				left.rows[q.Table.KeyOf(o.key)] = o.key
+			}
+		}
+	}
+	missed := en.e.departures.add(rules, left)
+	endangered{left, missed}.endWaits()
+}
