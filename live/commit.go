@@ -58,8 +58,14 @@ func (e *Engine) groupLocked(tx, completed *feed.Tx, places int) *group {
 		e.dependents.missOutdatedLocked(tx, nil)
 		return e.newGroup(places)
 	}
-	g := e.newGroup(places + len(e.dependents.outdated))
-	e.departures.commit(completed)
+	places += len(e.dependents.outdated)
+	g := e.newGroup(places)
+	// A frame without a group would show the row in one list while a client holds its removal from
+	// another.
+	if places == 1 && e.departures.updatesAgain(tx) {
+		g = e.openGroup(places)
+	}
+	e.departures.commit(completed, places > 1)
 	e.dependents.missOutdatedLocked(tx, g)
 	return g
 }

@@ -29,8 +29,33 @@ type departures struct {
 	recent    []recentTx
 	forgotten uint64
 
-	present, previous departuresByRules
+	present, previous period
 	presentSince      time.Time
+}
+
+// period is what [departures] has collected in one [timing.MaxLate].
+type period struct {
+	departed departuresByRules
+	updated  map[tableRow]bool // by transactions that concerned several results
+}
+
+type tableRow struct {
+	table row.Name
+	key   row.Value
+}
+
+// updatedRows yields nothing for a transaction that is too large to be examined.
+func updatedRows(tx *feed.Tx) iter.Seq[tableRow] {
+	return func(yield func(tableRow) bool) {
+		if len(tx.Changes) > maxExamined {
+			return
+		}
+		for _, ch := range tx.Changes {
+			if ch.Op == feed.Update && !yield(tableRow{ch.Table.Identity(), ch.Table.KeyOf(ch.New)}) {
+				return
+			}
+		}
+	}
 }
 
 // recentTx has the number of the transaction's group, or else that of the last group before it.
@@ -78,20 +103,36 @@ func (d *departures) groupSettled() {
 	if d.open == 0 {
 		d.settled = d.last
 		d.recent = nil
-		d.present = nil
-		d.previous = nil
+		d.present = period{}
+		d.previous = period{}
 	}
+}
+
+// updatesAgain reports whether a client may hold an earlier update of a row of a transaction.
+func (d *departures) updatesAgain(tx *feed.Tx) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.open == 0 {
+		return false
+	}
+	for r := range updatedRows(tx) {
+		if d.present.updated[r] || d.previous.updated[r] {
+			return true
+		}
+	}
+	return false
 }
 
 // commit ends the waits for the departures that a transaction may revoke. The feed's goroutine
 // calls it after it has made the transaction's group, and before any worker has its jobs.
-func (d *departures) commit(tx *feed.Tx) {
-	for _, e := range d.endangeredBy(tx) {
+func (d *departures) commit(tx *feed.Tx, concernsSeveral bool) {
+	for _, e := range d.note(tx, concernsSeveral) {
 		e.endWaits()
 	}
 }
 
-func (d *departures) endangeredBy(tx *feed.Tx) []endangered {
+// note remembers a transaction, and returns the departures that it endangers.
+func (d *departures) note(tx *feed.Tx, concernsSeveral bool) []endangered {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.open == 0 {
@@ -100,10 +141,22 @@ func (d *departures) endangeredBy(tx *feed.Tx) []endangered {
 	d.rememberLocked(tx)
 	if time.Since(d.presentSince) > timing.MaxLate.Duration() {
 		d.previous = d.present
-		d.present = nil
+		d.present = period{}
 		d.presentSince = time.Now()
 	}
-	return append(d.previous.endangeredBy(tx), d.present.endangeredBy(tx)...)
+	if concernsSeveral {
+		d.present.noteUpdates(tx)
+	}
+	return append(d.previous.departed.endangeredBy(tx), d.present.departed.endangeredBy(tx)...)
+}
+
+func (p *period) noteUpdates(tx *feed.Tx) {
+	for r := range updatedRows(tx) {
+		if p.updated == nil {
+			p.updated = map[tableRow]bool{}
+		}
+		p.updated[r] = true
+	}
 }
 
 func (d *departures) rememberLocked(tx *feed.Tx) {
@@ -171,18 +224,22 @@ func (d *departures) add(rules *ruleInputs, left *departure) risk {
 		return risk{scope: anyRow}
 	}
 	missed := left.catchUp(rules, d.recent[own:])
-	if d.present == nil {
-		d.present = departuresByRules{}
+	d.present.follow(rules, left)
+	return missed
+}
+
+func (p *period) follow(rules *ruleInputs, left *departure) {
+	if p.departed == nil {
+		p.departed = departuresByRules{}
 	}
-	if d.present[rules] == nil {
-		d.present[rules] = &departed{byKey: map[row.Value][]*departure{}}
+	if p.departed[rules] == nil {
+		p.departed[rules] = &departed{byKey: map[row.Value][]*departure{}}
 	}
-	of := d.present[rules]
+	of := p.departed[rules]
 	of.all = append(of.all, left)
 	for key := range left.rows {
 		of.byKey[key] = append(of.byKey[key], left)
 	}
-	return missed
 }
 
 // catchUp returns the risk of some transactions, except for the first, which is its own commit.

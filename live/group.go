@@ -32,6 +32,10 @@ func (e *Engine) newGroup(entries int) *group {
 	if entries < 2 || e.opts.Settled == nil {
 		return nil
 	}
+	return e.openGroup(entries)
+}
+
+func (e *Engine) openGroup(entries int) *group {
 	commit := e.commits.Add(1)
 	g := &group{e: e, commit: commit, entries: make([]*Entry, 0, min(entries, 16))}
 	g.left.Store(int32(entries))

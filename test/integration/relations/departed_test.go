@@ -89,6 +89,26 @@ func TestAMoveStaysWholeWhileOthersLoseAccess(t *testing.T) {
 	})
 }
 
+// The second commit concerns a single list, and yet must not overtake the first.
+func TestARowWhoseRemovalIsHeldEntersNoOtherListBefore(t *testing.T) {
+	onProjects(t, func(t *testing.T, l projects) {
+		if l.evaluated || l.byTeam {
+			t.Skip("the second commit needs a read too")
+		}
+		p := l.openWith("counted", 1, 2)
+		p.askForLane("first", 1, 5, "null")
+		p.want("subscribed", "snapshot")
+		p.sync()
+		l.stopReads()
+		l.Exec(leaveAndMove)
+		leaves := p.want("patch")[0]
+		l.Exec("UPDATE task SET lane = 5 WHERE id = 1")
+		if enters := p.want("patch")[0]; enters.Commit <= leaves.Commit {
+			t.Errorf("%+v is not held behind %+v", enters, leaves)
+		}
+	})
+}
+
 func TestARowThatIsReplacedByAHiddenOneWaitsForNothing(t *testing.T) {
 	onProjects(t, func(t *testing.T, l projects) {
 		replace := "DELETE FROM task WHERE id = 1; INSERT INTO task VALUES (1, 3, 1)"

@@ -52,13 +52,20 @@ type annsTasks struct {
 	member  map[int]bool
 }
 
+func (a *annsTasks) reset() string {
+	a.project = map[int]int{10: 1, 11: 1, 12: 1, 13: 2}
+	a.member = map[int]bool{1: true, 2: true}
+	return `UPDATE task SET lane = 1, project = 1 + id / 13 WHERE id = 2 OR id >= 10; DELETE FROM ban WHERE project < 3;
+		INSERT INTO member VALUES (1, 1, 'ann'), (2, 2, 'ann') ON CONFLICT DO NOTHING`
+}
+
 func (a *annsTasks) write() string {
 	task, project := 10+a.IntN(4), 1+a.IntN(2)
 	switch kind := a.IntN(10); {
 	case kind < 5:
-		return fmt.Sprintf("UPDATE task SET lane = %d WHERE id = %d", 1+a.IntN(3), task)
+		return fmt.Sprintf("UPDATE task SET lane = %d WHERE id = %d", pick(a.Rand, 1, 2, 3, 3), task)
 	case kind < 8:
-		a.project[task] = pick(a.Rand, 1, 1, 2, 3)
+		a.project[task] = pick(a.Rand, 1, 2, 3, 3)
 		return fmt.Sprintf("UPDATE task SET project = %d WHERE id = %d", a.project[task], task)
 	case !a.member[project]:
 		a.member[project] = true
@@ -84,7 +91,7 @@ func TestHoldingFramesNeverKeepsAHiddenRow(t *testing.T) {
 		}
 		go s.follow(p)
 		l.Exec("INSERT INTO task VALUES (10, 1, 1), (11, 1, 1), (12, 1, 1), (13, 2, 1)")
-		tasks := annsTasks{testenv.NewRand(testenv.Seed(t), 0), map[int]int{10: 1, 11: 1, 12: 1, 13: 2}, map[int]bool{1: true, 2: true}}
+		tasks := annsTasks{Rand: testenv.NewRand(testenv.Seed(t), 0)}
 		keepsNoHiddenRow := func() bool {
 			for id, lists := range s.holding.lists {
 				for list := range lists {
@@ -96,12 +103,14 @@ func TestHoldingFramesNeverKeepsAHiddenRow(t *testing.T) {
 			return true
 		}
 		for round := range 15 {
+			check(t, l.Begin(tasks.reset()).Commit())
 			p.send(`{"type":"reach","id":"1"}`)
 			s.await(t, "all frames", func() bool { return s.reached > round && len(s.holding.held) == 0 })
-			story := []string{fmt.Sprint("the end of the wait, from ", tasks.project, tasks.member)}
+			story := []string{"the end of the wait after"}
 			resume := l.stopReads()
-			for range 4 {
-				sql := tasks.write() + "; " + tasks.write()
+			l.commitAndAwaitFeed("UPDATE task SET lane = 2 WHERE id = 2") // The page waits from here on.
+			for range 6 {
+				sql := tasks.write()
 				story = append(story, sql)
 				l.commitAndAwaitFeed(sql + "; UPDATE task SET lane = lane + 1 WHERE id = 4") // It is never empty.
 				time.Sleep(3 * time.Millisecond)                                             // A frame that comes later is checked with the next commit.

@@ -287,29 +287,54 @@ func (h *holdingPage) apply(f pageFrame) {
 
 func TestRowsThatMoveInBurstsAreInExactlyOneList(t *testing.T) {
 	onLanes(t, func(t *testing.T, l *lanes) {
-		p, random := l.open(true, "todo", "done"), testenv.NewRand(testenv.Seed(t), 0)
-		h := &holdingPage{unsettled: map[uint64]bool{}, lists: map[int]map[string]bool{}}
-		l.Exec("INSERT INTO task VALUES (10, 1, 1), (11, 1, 1), (12, 1, 2), (13, 1, 2)")
-		for range 20 {
-			for range 6 {
-				l.Exec(fmt.Sprint("UPDATE task SET lane = 3 - lane WHERE id = ", 10+random.IntN(4)))
-			}
-			p.send(`{"type":"reach","id":"1"}`)
-			var burst []pageFrame
-			for reached := false; !reached || len(h.held) > 0; {
-				f := p.want(anyFrame)[0]
-				burst = append(burst, f)
-				reached = reached || f.Type == "reached"
-				h.take(f)
-				for id, lists := range h.lists {
-					if len(lists) != 1 {
-						t.Fatalf("task %d is in %d lists after %s", id, len(lists), must(json.Marshal(burst)))
-					}
+		l.moveInBursts(l.open(true, "todo", "done"), "lane")
+	})
+}
+
+func TestRowsThatMoveInBurstsAreInOneListUnderEveryKindOfRule(t *testing.T) {
+	for _, columns := range [][]string{{"lane"}, {"lane", "project"}} {
+		t.Run(fmt.Sprint(columns), func(t *testing.T) {
+			onProjects(t, func(t *testing.T, l projects) {
+				if l.evaluated {
+					t.Skip("a read under the role can find a move that the feed has yet to deliver")
+				}
+				p := l.openWith("counted", 1, 2)
+				for i, name := range []string{"annotated", "policed"} {
+					p.askForLane(name, 2, i+1, "null")
+					p.want("subscribed", "snapshot")
+				}
+				p.sync()
+				l.moveInBursts(p, columns...)
+			})
+		})
+	}
+}
+
+// moveInBursts switches columns of four new tasks between 1 and 2, and checks each screen.
+func (l *lanes) moveInBursts(p *rawPage, columns ...string) {
+	t := l.t
+	random := testenv.NewRand(testenv.Seed(t), 0)
+	h := &holdingPage{unsettled: map[uint64]bool{}, lists: map[int]map[string]bool{}}
+	l.Exec("INSERT INTO task VALUES (10, 1, 1), (11, 1, 1), (12, 1, 2), (13, 1, 2)")
+	for range 20 {
+		for range 6 {
+			l.Exec(fmt.Sprintf("UPDATE task SET %s = 3 - %[1]s WHERE id = %[2]d", pick(random, columns...), 10+random.IntN(4)))
+		}
+		p.send(`{"type":"reach","id":"1"}`)
+		var burst []string
+		for reached := false; !reached || len(h.held) > 0; {
+			f := p.want(anyFrame)[0]
+			burst = append(burst, fmt.Sprintf("\n%s %d %.4s %s", f.Type, f.Commit, f.QID, must(json.Marshal(f.Ops))))
+			reached = reached || f.Type == "reached"
+			h.take(f)
+			for id, lists := range h.lists {
+				if len(lists) != 1 {
+					t.Fatalf("task %d is in %d lists after %s", id, len(lists), burst)
 				}
 			}
 		}
-		if len(h.lists) != 4 {
-			t.Errorf("the page has the tasks %v", h.lists)
-		}
-	})
+	}
+	if len(h.lists) != 4 {
+		t.Errorf("the page has the tasks %v", h.lists)
+	}
 }
