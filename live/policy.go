@@ -10,6 +10,7 @@ import (
 )
 
 // Policy decides whether an actor may see a row. Calls come from several goroutines at a time.
+// It is also asked about a row that has just left a result, to tell a move from a revocation.
 //
 // An error means that the policy could not decide. The row then stays as it was, shown or not. The
 // failure is counted and logged, and the entry is read again after [Options.Retry]. After ten
