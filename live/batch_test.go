@@ -115,7 +115,7 @@ func (s *server) cold(e *Engine, asks []ask) (entries []*Entry, errs []error) {
 		e.mu.Lock()
 		n := 0
 		for _, en := range e.entries {
-			n += en.refs
+			n += int(en.refs)
 		}
 		entries := len(e.entries)
 		e.mu.Unlock()

@@ -270,9 +270,10 @@ func (e endangered) endWaits() {
 
 // noteDepartures is called by the entry's worker after it has published the frame of some steps.
 func noteDepartures(en *Entry, steps []op) {
-	last := en.late.lastGrouped
-	mayBeHeld := last.commit != 0 && time.Duration(en.e.now()-last.at) < timing.MaxLate.Duration()
-	if !mayBeHeld || commitHooks(en.e) == nil || !assessesRisks(en) {
+	if en.late.lastCommit == 0 || commitHooks(en.e) == nil || !assessesRisks(en) {
+		return
+	}
+	if age := time.Duration(clockMillis(en.e)-en.late.lastMillis) * time.Millisecond; age > timing.MaxLate.Duration() {
 		return
 	}
 	en.mu.Lock()
@@ -286,7 +287,7 @@ func noteDepartures(en *Entry, steps []op) {
 	if !inUse || !rules.apply() || !slices.ContainsFunc(steps, takes) {
 		return
 	}
-	left := &departure{en: en, commit: last.commit, rows: map[row.Value]row.Row{}}
+	left := &departure{en: en, commit: en.late.lastCommit, rows: map[row.Value]row.Row{}}
 	if !q.Definition.Derived() {
 		if q.Table != rules.q.Table { // The table was altered, and the new epoch ends all waits.
 			return

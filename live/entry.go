@@ -76,8 +76,8 @@ type Entry struct {
 
 	actor      json.RawMessage // for the role
 	attributes json.RawMessage // for the policy: actor without the token's own claims
-	refs       int             // guarded by e.mu
 	client     string          // that it counts for while it is in use; guarded by e.mu
+	refs       int32           // guarded by e.mu
 	lingering  bool            // guarded by e.mu: the entry is among its pool's lingerers
 	expires    int64           // guarded by e.mu: when it ends unless it is acquired again
 }

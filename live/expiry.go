@@ -24,14 +24,14 @@ import (
 type expiry struct {
 	// until is the window's first known boundary in Unix microseconds, or zero.
 	until atomic.Int64
-	// partial means that the window may have unknown boundaries, so it is read at an interval.
-	partial atomic.Bool
 	// readAt is when the read of the window began, in Unix microseconds.
 	readAt atomic.Int64
+	// partial means that the window may have unknown boundaries, so it is read at an interval.
+	partial atomic.Bool
 
 	// Guarded by the mu of [expiries].
+	place  int32 // one more than the index in the heap; zero if the entry is not there
 	wakeAt int64 // in Unix microseconds
-	place  int   // one more than the index in the heap; zero if the entry is not there
 }
 
 // validity is the time for which the result of a read is right. It is zero if time does not matter.
@@ -256,7 +256,7 @@ func (x *expiries) wakeBy(en *Entry, at time.Time) {
 		return
 	case state.place > 0:
 		state.wakeAt = at.UnixMicro()
-		heap.Fix(&x.waiting, state.place-1)
+		heap.Fix(&x.waiting, int(state.place)-1)
 	default:
 		state.wakeAt = at.UnixMicro()
 		heap.Push(&x.waiting, en)
@@ -272,7 +272,7 @@ func (x *expiries) wakeBy(en *Entry, at time.Time) {
 func (x *expiries) remove(en *Entry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if place := en.expiry.place; place > 0 {
+	if place := int(en.expiry.place); place > 0 {
 		heap.Remove(&x.waiting, place-1)
 	}
 }
@@ -327,13 +327,13 @@ func (h byWakeTime) Less(i, j int) bool { return h[i].expiry.wakeAt < h[j].expir
 
 func (h byWakeTime) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].expiry.place, h[j].expiry.place = i+1, j+1
+	h[i].expiry.place, h[j].expiry.place = int32(i+1), int32(j+1)
 }
 
 func (h *byWakeTime) Push(x any) {
 	en := x.(*Entry)
 	*h = append(*h, en)
-	en.expiry.place = len(*h)
+	en.expiry.place = int32(len(*h))
 }
 
 func (h *byWakeTime) Pop() any {

@@ -22,15 +22,17 @@ type lateness struct {
 	// testified means that its rows have served a [witness]. They may have done so for a later
 	// commit than the one that it is about to miss.
 	testified bool
-	missed    *backlog // nil while it is caught up
-	alarm     *alarm   // nil unless the entry's worker has one to raise
-	// lastGrouped is the last frame that had a commit. A client holds the entry's later frames
-	// behind it. Only the entry's worker uses it, without the lock.
-	lastGrouped struct {
-		commit uint64
-		at     int64 // on the engine's clock
-	}
+	// These describe the last frame that had a commit, behind which a client holds the entry's
+	// later frames. Only the entry's worker uses them, without the lock.
+	lastMillis uint32
+	lastCommit uint64
+
+	missed *backlog // nil while it is caught up
+	alarm  *alarm   // nil unless the entry's worker has one to raise
 }
+
+// clockMillis is the engine's clock in few bytes. It wraps, so only differences have a meaning.
+func clockMillis(e *Engine) uint32 { return uint32(time.Duration(e.now()).Milliseconds()) }
 
 // alarm ends the waits for earlier commits when an entry misses a possible revocation. The revoked
 // row may be on its way to this entry, and then no frame would say that a client still shows it.
@@ -207,8 +209,8 @@ func (l *lateness) publish(en *Entry, f Frame, g *group, r risk) {
 		en.mu.Unlock()
 	}
 	if g != nil {
-		l.lastGrouped.commit = max(l.lastGrouped.commit, g.commit)
-		l.lastGrouped.at = en.e.now()
+		l.lastCommit = max(l.lastCommit, g.commit)
+		l.lastMillis = clockMillis(en.e)
 	}
 	en.publish(f, g)
 }
