@@ -257,6 +257,9 @@ func (n *Node) initWrites() {
 	}
 	*committed.ServiceOf(&c) = n.committed
 	n.writes = mutations.New(c)
+	if c.Database != nil {
+		n.sessions.Lookup = n.writes.Lookup
+	}
 	rowguard.LinkOf(n).Exposure = &n.writes.Exposure
 }
 

@@ -213,6 +213,9 @@ type kept struct {
 	Refusal *Refusal        `json:"refusal,omitempty"`
 	// Narrowed is the mark of [narrowedOf]. An answer without rows needs none.
 	Narrowed bool `json:"narrowed,omitempty"`
+	// Name is the mutation that can narrow Result for a lookup, which has no input to check against
+	// the hash. It is missing if Result is narrowed already, or if Records name the rows.
+	Name string `json:"name,omitempty"`
 }
 
 func (k kept) answer() (Answer, error) {
@@ -298,6 +301,9 @@ func (m Mutation) once(ctx context.Context, c *Call, hash []byte, keep time.Dura
 			}
 		}
 		k.Narrowed = *narrowedOf(c) && (result != nil || k.Row != nil)
+		if result != nil && !k.Narrowed && len(records) == 0 {
+			k.Name = c.Name
+		}
 		return keepAnswer(ctx, tx, k)
 	})
 	return a, before, err

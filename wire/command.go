@@ -21,7 +21,8 @@ const (
 	TypeAuth        = "auth"
 	TypeAck         = "ack"
 	TypeReach       = "reach"
-	TypeSpare       = "spare" // see [Command.Spare]
+	TypeSpare       = "spare"  // see [Command.Spare]
+	TypeLookup      = "lookup" // asks which of the client's own writes have been applied
 )
 
 // Command is one message from a client. Which members are set depends on Type.
@@ -177,6 +178,8 @@ func (c *Command) check(limits Limits) error {
 		return c.needChannel()
 	case TypeReach:
 		return c.needID()
+	case TypeLookup:
+		return first(c.needID(), c.needData("data", c.Data, 0))
 	case TypeAuth:
 		if c.Token == "" || len(c.Token) > MaxTokenBytes {
 			return Errorf(CodeDataInvalid, "token must have 1 to %d bytes", MaxTokenBytes)

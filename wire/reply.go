@@ -21,6 +21,7 @@ const (
 	TypeSettled         = "settled"
 	TypeStatus          = "status" // of a live query: see [Reply.Stale]
 	TypeReached         = "reached"
+	TypeFound           = "found" // answers [TypeLookup]
 	TypeSkipped         = "skipped"
 	TypeRefused         = "refused"
 	TypeGranted         = "granted" // see [Command.Standby]
@@ -72,6 +73,8 @@ type Welcome struct {
 	Spare bool `json:"spare,omitempty"`
 	// Streams says that durable streams can be subscribed to: see [StreamPrefix].
 	Streams bool `json:"streams,omitempty"`
+	// Lookup says that the server answers [TypeLookup].
+	Lookup bool `json:"lookup,omitempty"`
 	// Cookies says that the server identifies clients without a token by their cookies.
 	Cookies bool `json:"cookies,omitempty"`
 	// Claims is a fingerprint of all claims, if Cookies is set. Tabs share a connection only while
@@ -113,7 +116,7 @@ type Reply struct {
 	Stale *bool `json:"stale,omitempty"`
 	// Reason is the application's own code for a rejection.
 	Reason string `json:"reason,omitempty"`
-	// Data is the state of a channel for a new subscriber.
+	// Data is the state of a channel for a new subscriber, or what a lookup has found.
 	Data json.RawMessage `json:"data,omitempty"`
 	// Identity replaces [Welcome.Identity] when a token was accepted.
 	Identity string `json:"identity,omitempty"`

@@ -124,6 +124,7 @@ type Mutations struct {
 	// Latency times mutations. It may be nil, and is set before Run.
 	Latency  *latency.Histogram
 	running  places
+	lookups  places // apart from running, whose places may all wait for a lock
 	failures *ratelog.Logger
 	// permissions is nil without a database.
 	permissions *write.Permissions

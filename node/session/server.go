@@ -57,7 +57,7 @@ type Config struct {
 	Tenants *access.Tenants
 	// Reauthenticate checks a token that a client sends on an open connection. Nil refuses all.
 	Reauthenticate func(ctx context.Context, token string) (*access.Grant, error)
-	// Waits bounds the clients that wait for Reauthenticate.
+	// Waits bounds the clients that wait for Reauthenticate or Lookup.
 	Waits *budget.Waits
 
 	// Limits are announced to clients, and FramesPerSecond and FrameBurst are held here.
@@ -87,6 +87,9 @@ type Config struct {
 	Standby bool
 	// Streams is announced as [wire.Welcome.Streams].
 	Streams bool
+	// Lookup turns the data of a [wire.TypeLookup] into that of its answer, which has about limit
+	// bytes at most. Nil announces no lookups.
+	Lookup func(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error)
 }
 
 // Server holds the sessions of a node. Its methods may be called from any goroutine.
@@ -98,6 +101,7 @@ type Server struct {
 	progress        progress
 	spares          spare.Queues // each under its session, and under the name of its tenant
 	renewals        budget.Line  // clients that wait for Reauthenticate
+	lookups         budget.Line  // clients that wait for Lookup
 	live            atomic.Int64 // sessions begun and not yet ended
 	refreshFailures atomic.Uint64
 	over            atomic.Bool // after Drain: commands that still wait, for a store that hangs, are not done

@@ -205,6 +205,8 @@ func (s *Session) command(c wire.Command) error {
 	case wire.TypeSpare:
 		s.markSpare(c.SID, c.Spare)
 		return nil
+	case wire.TypeLookup:
+		return s.queue(lookupLane, c, s.lookUp)
 	case wire.TypeAck: // which waits for nothing; one that is late, or about nothing, changes nothing
 		s.conn.Ack(c.Channel, c.Offset)
 		return nil
@@ -330,6 +332,7 @@ func (s *Session) welcome(first bool) {
 		Spare:       true,
 		Standby:     sv.Standby,
 		Streams:     sv.Streams,
+		Lookup:      sv.Lookup != nil,
 	}
 	w.Session, _ = s.Identity()
 	if g := s.grant(); g != nil {

@@ -1,6 +1,7 @@
 package rowsecurity_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/query"
@@ -102,6 +104,14 @@ var sharedKinds = []sharedKind{
 	{name: "input", run: func(_ *testing.T, _ *database, _ *server, u *user) {
 		u.wantWrite("validated", object{"doc": 1}, ok)
 		u.wantWrite("validated", object{"doc": 0}, wire.CodeInputInvalid)
+	}},
+	{name: "lookup", run: func(t *testing.T, _ *database, s *server, u *user) {
+		key := app.OutboxKey(1)
+		u.writeWith("update", object{"id": 1}, client.MutateOptions{Key: key})
+		header := http.Header{"X-Claims": {string(must(json.Marshal(u.claims)))}}
+		if got := app.LookUp(t, s.url, header, object{"update": []string{key}}); !strings.Contains(got, `"id":1`) {
+			t.Errorf("the lookup has found %s", got)
+		}
 	}},
 	{name: "committed", run: func(_ *testing.T, _ *database, s *server, u *user) {
 		u.wantWrite("announced", object{"id": 1, "tag": "1"}, ok)
