@@ -129,8 +129,10 @@ it.each([
   ['plain', 'list'],
   ['share', 'list'],
   ['plain', 'form'],
-])('shows a row with a generated key once in every tab (%s, written beside a %s)', async (flag, view) => {
+])('shows a rewritten row with a generated key once in every tab (%s, written beside a %s)', async (flag, view) => {
   const { app, context, open } = await start(2, 6)
+  await app.sql(`CREATE TRIGGER rewrite AFTER INSERT ON issues
+    BEGIN UPDATE issues SET title = title || '!' WHERE id = new.id; END`)
   let release = () => {}
   const released = new Promise<void>((resolve) => {
     release = resolve
@@ -156,15 +158,15 @@ it.each([
   await app.sql("UPDATE issues SET title = 'later' WHERE id = 2")
   const tabs = [second, await openWatching('later'), ...(view === 'list' ? [writer] : [])]
   for (const tab of tabs) {
-    await titles(tab).toContain('later')
+    await titles(tab).toEqual(['later', 'new!'])
     await pending(tab).toBe(1)
   }
   release()
   for (const [index, tab] of tabs.entries()) {
     await pending(tab).toBe(0)
-    await titles(tab).toEqual(['later', 'new'])
+    await titles(tab).toEqual(['later', 'new!'])
     const states = await tab.evaluate(() => page.titles)
-    const copies = states.map((shown) => shown.filter((title) => title === 'new').length)
+    const copies = states.map((shown) => shown.filter((title) => String(title).startsWith('new')).length)
     expect.soft(copies.join(''), `tab ${index}`).toMatch(/^0*1+$/)
   }
 })

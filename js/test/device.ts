@@ -97,6 +97,9 @@ export class Device {
   readonly forbidden = new Set<unknown>()
   readonly applied: Call[] = []
   welcome = {}
+  /** What a lookup finds, by idempotency key. */
+  readonly found = new Map<string, object | null>()
+  lookups: 'answered' | 'ignored' | 'refused' = 'answered'
   /** The code with which the server rejects a write, if it does. */
   rejects: (call: Call) => string | undefined = () => undefined
   losesResponse = () => false
@@ -164,6 +167,13 @@ export class Device {
     }
     const lists = Object.fromEntries([...subscriptions.keys()].map((sid) => [sid, { offset: 1, epoch: 'e' }]))
     for (const { type, id } of frames) if (type === 'reach') socket.reply({ type: 'reached', id, lists })
+    for (const { type, id } of frames) if (type === 'lookup') this.#lookUp(socket, id)
+  }
+
+  #lookUp(socket: FakeSocket, id: unknown): void {
+    const refusal = { type: 'refused', re: 'lookup', id, code: 'DATABASE_UNAVAILABLE', retryAfterMs: 500 }
+    if (this.lookups === 'answered') socket.reply({ type: 'found', id, data: Object.fromEntries(this.found) })
+    if (this.lookups === 'refused') socket.reply(refusal)
   }
 
   #push(socket: FakeSocket, sid: unknown, subscription: Subscription): void {

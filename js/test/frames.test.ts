@@ -28,6 +28,7 @@ const required: { readonly [T in ServerFrame['type']]: Readonly<Record<string, s
   settled: { commit: 'number' },
   status: { qid: 'string', stale: 'boolean' },
   reached: { id: 'string', lists: 'object' },
+  found: { id: 'string', data: 'object' },
   published: { id: 'string' },
   skipped: { channel: 'string', count: 'number' },
   granted: { sid: 'string', channel: 'string' },

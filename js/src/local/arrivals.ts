@@ -3,7 +3,7 @@ import { keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { type LevelIndex, nameIn } from './level-index.js'
 import type { Shown } from './record-set.js'
-import { isEmptied, isLive, type Results } from './results.js'
+import { isEmptied, isLive, type Listed, type Results } from './results.js'
 import { looseKey } from './spelling.js'
 
 /** A new record that waits for its key. */
@@ -16,6 +16,16 @@ export interface Unnamed extends Shown {
   readonly _lookalikes: readonly string[] | undefined
   /** An attempt has failed, perhaps without reaching the server. */
   readonly _hasFailed?: boolean
+  /** The server says which row is its own, so its values decide nothing. */
+  readonly _isExact?: boolean
+  /** It is not shown yet, because its row may be. */
+  readonly _isWithheld?: boolean
+}
+
+/** What is needed here of `lookups.ts`. */
+interface Questions {
+  readonly _next: number
+  _awaits(question: number): boolean
 }
 
 /** Whether a row has a record's values, as far as it has the columns. */
@@ -33,6 +43,8 @@ export function rowsLike(results: Results, { of, row, _supplied: columns }: Unna
   if (!columns.length || !indexes.length) return undefined
   return indexes.flatMap((index) => [...index._having(columns, looseKey(row, columns), looseKey)])
 }
+
+const entitiesIn = (records: readonly Unnamed[]) => new Set(records.map(({ of }) => of))
 
 const byFallingKey = ([a]: [string, unknown], [b]: [string, unknown]) => b.length - a.length || (a < b ? 1 : -1)
 
@@ -52,20 +64,24 @@ export const REWRITTEN_MS = 5000
 interface Candidate {
   _state: 'hidden' | 'standIn' | 'shown'
   readonly _at: number
+  /** The number of the first lookup after it has arrived. */
+  readonly _question?: number | undefined
 }
 
 /**
  * Prevents duplicates. The row of an insert can arrive before the response that has its key, and
  * would then be shown beside its own optimistic row.
  *
- * Only the response tells that row from an equal one. Until then, the one of the two that the page
- * has shown first stays, and the other waits.
+ * New rows of the entity therefore wait for the response, or for a lookup to account for
+ * them. Where the server cannot tell, a row is recognized by its values. Of two rows that may be
+ * the same, the one that the page has shown first stays, and the other waits.
  */
 export class Arrivals {
   /** How long a row with other values waits, in case the server has rewritten them. */
   _patienceMs = NAMING_MS
   /** The names of the optimistic records that rows stand in for, by the names of the rows. */
   readonly _standIns = new Map<string, string>()
+  _lookups: Questions | undefined
   readonly #results: Results
   readonly #refresh: () => void
   readonly #timer = createTimer()
@@ -75,7 +91,10 @@ export class Arrivals {
   readonly #found = new Map<string, Candidate>()
   /** The newest records that this page is known to have written. They are never hidden. */
   readonly #own = new Map<string, true>()
-  #watched = new Set<LevelIndex>()
+  /** The entities whose records wait for a key, and those of them that a lookup will name. */
+  #entities = new Set<string>()
+  #exact = new Set<string>()
+  #watched = new Map<LevelIndex, Listed>()
   /** Those that were watched before any waiting write was sent. They had only older rows then. */
   #early: readonly LevelIndex[] = []
 
@@ -90,17 +109,21 @@ export class Arrivals {
   }
 
   /**
-   * Adds deletions to `touched` for the new rows that may be duplicates: for all of them for a
-   * moment, and for one with the same values until the response comes.
+   * Adds deletions to `touched` for the new rows that may be duplicates: until a lookup has
+   * answered. Without one, all wait for a moment, and one with the same values for the response.
    */
   _hide(
     touched: Map<string, Shown>,
     unnamed: readonly Unnamed[],
     stored: (of: string, id: RecordId) => Columns | undefined,
   ): void {
-    this.#note(new Set(unnamed.map(({ of }) => of)))
-    const sent = new Set(unnamed.filter(({ _isSent }) => _isSent))
-    if (!sent.size) this.#early = [...this.#watched]
+    const guessed = unnamed.filter(({ _isExact }) => !_isExact)
+    this.#entities = entitiesIn(unnamed)
+    this.#exact = entitiesIn(unnamed.filter(({ _isExact }) => _isExact))
+    this._note()
+    for (const { of, id, _isWithheld } of unnamed) if (_isWithheld) touched.delete(nameOf(of, id))
+    if (!unnamed.some(({ _isSent }) => _isSent)) this.#early = [...this.#watched.keys()]
+    const sent = new Set(guessed.filter(({ _isSent }) => _isSent))
     for (const record of sent) this.#find(record, touched)
     this._standIns.clear()
     let nextMs = Infinity
@@ -109,6 +132,14 @@ export class Arrivals {
       const { _state: state } = candidate
       if (state === 'shown' || this.#own.has(name) || (state === 'hidden' && touched.has(name))) continue
       const { of, id } = parseName(name)
+      if (this.#exact.has(of) && !this.#isVetted(name) && this._lookups?._awaits(candidate._question ?? 0)) {
+        touched.set(name, { of, id, row: null })
+        continue
+      }
+      if (!guessed.some((one) => one.of === of)) {
+        candidate._state = 'shown'
+        continue
+      }
       const row = stored(of, id) ?? {}
       const isOlder = (one: Unnamed) =>
         one._lookalikes?.includes(name) || (this.#found.has(name) && this.#isShownWithout(one, name))
@@ -122,6 +153,27 @@ export class Arrivals {
       else candidate._state = 'shown'
     }
     if (nextMs < Infinity) this.#timer._set(nextMs, this.#refresh)
+  }
+
+  /** The names of the rows that may be those of waiting inserts. */
+  _suspects(): string[] {
+    this._note()
+    const candidates = [...this.#arrived, ...this.#found]
+    return candidates.filter(([name, { _state }]) => _state !== 'shown' && !this.#own.has(name)).map(([name]) => name)
+  }
+
+  _isHidden(name: string): boolean {
+    return this.#arrived.get(name)?._state === 'hidden'
+  }
+
+  /** Takes the present rows of a query for its first result, in which none is new. */
+  _restart(query: Listed): void {
+    for (const of of this.#entities) for (const index of this.#results._indexesOf(query, of)) index._unwatch()
+  }
+
+  /** Whether a row is older than the waiting writes, or of a first result that has been let in. */
+  #isVetted(name: string): boolean {
+    return [...this.#watched].some(([index, query]) => !query._unvetted && index._had(name))
   }
 
   /** Whether a live result shows a record and lacks a row, which is then not that of the record. */
@@ -158,28 +210,31 @@ export class Arrivals {
   }
 
   _clear(): void {
-    this.#note(new Set())
+    this.#entities.clear()
+    this._note()
     this._standIns.clear()
   }
 
   /** Notes the rows that have arrived for the entities whose records wait for a key. */
-  #note(entities: ReadonlySet<string>): void {
+  _note(): void {
+    const entities = this.#entities
     for (const candidates of [this.#arrived, this.#found]) {
       for (const name of candidates.keys()) if (!entities.has(parseName(name).of)) candidates.delete(name)
     }
-    const watched = new Set<LevelIndex>()
-    for (const { _query: query, _indexes: indexes } of [...entities].flatMap((of) => this.#results._sources(of))) {
+    const watched = new Map<LevelIndex, Listed>()
+    const resultsOf = (of: string) => (this.#exact.has(of) ? this.#results._all(of) : this.#results._sources(of))
+    for (const { _query: query, _indexes: indexes } of [...entities].flatMap(resultsOf)) {
       for (const index of indexes) {
         // The next rows of an emptied result are no newer than those of a first result.
-        if (isEmptied(query) && !this.#watched.has(index)) continue
-        watched.add(index)
+        if (isEmptied(query) && !this.#watched.has(index) && !this.#exact.has(index._level.of)) continue
+        watched.set(index, query)
         for (const name of index._watch()) {
           if (this.#isKnown(name) || indexes.some((other) => other._had(name))) continue
-          this.#arrived.set(name, { _state: 'hidden', _at: Date.now() })
+          this.#arrived.set(name, { _state: 'hidden', _at: Date.now(), _question: this._lookups?._next })
         }
       }
     }
-    for (const index of this.#watched) if (!watched.has(index)) index._unwatch()
+    for (const index of this.#watched.keys()) if (!watched.has(index)) index._unwatch()
     this.#watched = watched
     this.#early = this.#early.filter((index) => watched.has(index))
   }

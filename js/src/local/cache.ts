@@ -2,9 +2,10 @@ import type { LinkedClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
 import { CORRECTED, digest, type List, WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
+import { parseName } from '../write/keys.js'
 import { stringify } from './disk.js'
 import type { Keeper } from './keeper.js'
-import { addNews, type News } from './news.js'
+import { addNews, corrected, type News } from './news.js'
 import { sameRows } from './record-set.js'
 import { type CachedList, correctedList, listKey } from './stored-list.js'
 import type { StoredLists } from './stored-lists.js'
@@ -46,13 +47,27 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   const defined = new WeakSet<SharedQuery>()
   /** With a keeper: the names of the results that this page has last asked the device to hold. */
   let held: readonly string[] | undefined
+  /** The rows that are left out of stored results, as deletions. */
+  let omitted: News = new Map()
   let hasRestoredAll = false
   let closed = false
 
   const nameOf = ({ name, _input }: SharedQuery) => canonical(identity ? [name, _input, identity] : [name, _input])
   const definitionOf = ({ _fingerprint }: SharedQuery) => _fingerprint ?? client._options.build ?? ''
-  const cached = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, origin: query._origin, definition: presumed.has(query) || inherited.has(query) ? presumed.get(query) : definitionOf(query) })
+  const whole = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, origin: query._origin, definition: presumed.has(query) || inherited.has(query) ? presumed.get(query) : definitionOf(query) })
   const persisted = () => queriesOf(client).filter((query) => !isLaterWindow(query) && (!only || only.includes(query.name)))
+
+  function holdsAny(query: SharedQuery, names: readonly string[]): boolean {
+    const results = client._link._local?._store._results
+    return names.some((name) => results?._indexesOf(query, parseName(name).of).some((index) => index._get(name)))
+  }
+
+  /** A result as the device is to have it. */
+  function cached(query: SharedQuery, list: List): CachedList {
+    const { _shape: shape } = query
+    const rows = shape && holdsAny(query, [...omitted.keys()]) ? corrected(shape, shape.params, list._rows, omitted) : list._rows
+    return { ...whole(query, list), ...(rows !== list._rows && { rows, version: 0, epoch: CORRECTED }) }
+  }
 
   /** Whether the page's code can read a stored result. */
   const fits = (query: SharedQuery, definition: string | undefined) => (definition === undefined ? !query._fingerprint : definition === definitionOf(query))
@@ -101,7 +116,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   function holdings(): Map<string, CachedList | undefined> | undefined {
     if (closed || keeper?._phase !== 'current') return undefined
     const queries = persisted().filter(({ _list, _withheld }) => _list && !_withheld)
-    return new Map(queries.map((query) => [nameOf(query), query._waiting ? undefined : cached(query, query._list as List)]))
+    return new Map(queries.map((query) => [nameOf(query), query._waiting || query._unvetted ? undefined : cached(query, query._list as List)]))
   }
 
   /** Deletes the results that the page no longer holds. Returns whether its set has changed. */
@@ -148,6 +163,18 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   }
 
   return {
+    /** Leaves these rows out from now on. Returns whether they are others than before. */
+    _omit(names: readonly string[]): boolean {
+      const next: News = new Map(names.map((name) => [name, null]))
+      const changed = [...names, ...omitted.keys()].filter((name) => next.has(name) !== omitted.has(name))
+      if (!changed.length) return false
+      omitted = next
+      for (const query of persisted()) {
+        if (!query._waiting && kept.has(query) && holdsAny(query, changed)) kept.set(query, undefined)
+      }
+      return true
+    },
+
     /** Stores the results that have changed. Returns whether there were any. */
     _store(): boolean {
       let newer = keeper?._phase === 'current' && prune()
@@ -155,7 +182,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
       for (const query of persisted()) {
         const { _list: list, _waiting: waiting } = query
         const isWithdrawn = list?._epoch === WITHDRAWN
-        if (!list || (waiting && !isWithdrawn) || kept.get(query) === list) continue
+        if (!list || (waiting && !isWithdrawn) || (query._unvetted && !isWithdrawn) || kept.get(query) === list) continue
         kept.set(query, list)
         left.delete(nameOf(query))
         inherited.delete(query)

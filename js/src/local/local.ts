@@ -4,7 +4,7 @@ import type { MutationRef } from '../mutation.js'
 import { WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
-import type { ServerFrame } from '../socket/frames.js'
+import type { RowsFrame, ServerFrame } from '../socket/frames.js'
 import { sameIdentity } from '../socket/identity.js'
 import { keyed } from '../write/declared.js'
 import { requireValid } from '../write/input.js'
@@ -19,6 +19,7 @@ import { Corrections } from './corrections.js'
 import { Counts } from './counts.js'
 import { Definitions } from './definitions.js'
 import { Dependencies } from './dependencies.js'
+import { FirstResults } from './first-results.js'
 import { type Author, Identity } from './identity.js'
 import { Keeper } from './keeper.js'
 import { lookalikesOf } from './lookalikes.js'
@@ -52,6 +53,7 @@ class LocalClient implements Local {
   readonly #identity: Identity
   readonly #persistence: Persistence
   readonly #overlay: Overlay
+  readonly #firstResults: FirstResults
   readonly #corrections: Corrections
   readonly #conflicts: Conflicts
   readonly #dependencies: Dependencies
@@ -80,6 +82,7 @@ class LocalClient implements Local {
     this.#overlay = new Overlay(client, this.#definitions, !!options.markPending)
     this._store = this.#overlay._store
     this._shown = this.#overlay._updates
+    this.#firstResults = new FirstResults(this.#overlay._lookups, this._store._arrivals)
     const { instant } = options
     this._instant = !!instant
     if (instant) {
@@ -88,7 +91,13 @@ class LocalClient implements Local {
     }
     this.#keeper = instant ? new Keeper(client, this._store, instant === true ? {} : instant) : undefined
     this.#answers = new ProvisionalAnswers(this._store, this._instant, () => this.#overlay._refresh())
-    this.#persistence = new Persistence(client, options, this.#keeper, () => this.#corrections._unsettled())
+    this.#persistence = new Persistence(
+      client,
+      options,
+      this.#keeper,
+      () => this.#corrections._unsettled(),
+      () => this.#overlay._twins(),
+    )
     this.#corrections = new Corrections(this.#overlay, this.#persistence, this.#definitions)
     this.#conflicts = new Conflicts(this.#overlay)
     this.#dependencies = new Dependencies(this._store)
@@ -126,6 +135,7 @@ class LocalClient implements Local {
 
   _replay(): void {
     this._flush()
+    this.#firstResults._release()
     const queries = queriesOf(this.#client)
     this.#keeper?._sync(queries)
     const correct = () => this.#corrections._sync(queries, this.#client._link._connection._connected)
@@ -134,6 +144,7 @@ class LocalClient implements Local {
       this.#corrections._settled(update)
       this.#queue._settled(key)
     }, correct)
+    this.#persistence._replayed()
     this.#answers._sync(queries, this.#offline, this.#opening)
     this.#dependencies._sync(this._outbox.getSnapshot().pending, queries)
     this.#records._notify()
@@ -172,6 +183,14 @@ class LocalClient implements Local {
   _heard(frame: ServerFrame): void {
     if (frame.type === 'message') this.#records._receive(frame)
     this.#keeper?._heard(frame)
+    this.#overlay._lookups._heard(frame)
+    if (frame.type !== 'subscribed' || !frame.shape) return
+    const query = queriesOf(this.#client).find(({ _sid }) => _sid === frame.sid)
+    if (query) this.#firstResults._shaping(query, frame.shape)
+  }
+
+  _defers(query: SharedQuery, frame: RowsFrame): boolean {
+    return this.#firstResults._defers(query, frame)
   }
 
   _ready(): void {
@@ -263,7 +282,9 @@ class LocalClient implements Local {
 
   #watchConnectivity(): void {
     this.#client.connection.subscribe(({ status, error }) => {
-      if (status !== 'connected') this.#keeper?._disconnected()
+      if (status === 'connected') return
+      this.#keeper?._disconnected()
+      this.#overlay._lookups._abandon()
       if (status !== 'waiting') return
       this.#network = error?.code === 'CONNECTION_LOST' || error?.code === 'DRAINING' ? 'lost' : 'down'
       this.#overlay._refresh(() => this.#restore())

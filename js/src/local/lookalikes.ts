@@ -6,28 +6,29 @@ import { isTemporary, nameOf } from '../write/keys.js'
 import type { Columns } from '../write/tx.js'
 import { resembles, rowsLike, type Unnamed } from './arrivals.js'
 import { textsOf } from './new-rows.js'
-import type { Shown, Store } from './store.js'
+import type { Shown, Store, Touch } from './store.js'
 import type { Update } from './types.js'
 
 /** With more rows than this, the values say too little. */
 const MAX_LOOKALIKES = 50
+
+/** Whether a write has made a record that waits for its key. */
+export const isUnnamed = ({ id, row, _columns }: Touch): boolean => !!row && !_columns && [id].flat().some(isTemporary)
 
 /** The records of a write that wait for their keys, with the values that its input supplies. */
 export function unnamedRecords({ _touched, _write }: Update): Unnamed[] {
   const { sentAt, input, lookalikes, lastError } = _write
   const supplied = new Set(textsOf(input))
   const isSupplied = (value: unknown) => !isTemporary(value) && typeof value !== 'object' && supplied.has(String(value))
-  return [..._touched.values()]
-    .filter(({ id, row, _columns }) => row && !_columns && [id].flat().some(isTemporary))
-    .map(({ of, id, row }) => ({
-      of,
-      id,
-      row: row as Columns,
-      _supplied: Object.keys(row as Columns).filter((column) => isSupplied(row?.[column])),
-      _isSent: !!sentAt,
-      _lookalikes: lookalikes,
-      _hasFailed: !!lastError,
-    }))
+  return [..._touched.values()].filter(isUnnamed).map(({ of, id, row }) => ({
+    of,
+    id,
+    row: row as Columns,
+    _supplied: Object.keys(row as Columns).filter((column) => isSupplied(row?.[column])),
+    _isSent: !!sentAt,
+    _lookalikes: lookalikes,
+    _hasFailed: !!lastError,
+  }))
 }
 
 /** The value of `lookalikes` for a write that has not been sent. */

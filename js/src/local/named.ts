@@ -5,7 +5,10 @@ import type { Columns, RecordId, RecordRef } from '../write/tx.js'
 import type { Write } from './write.js'
 
 /** Which records a write has made that had temporary or proposed keys, by these. */
-export function named({ creates = [], needs = [], keys }: Write, answer: unknown): ReadonlyMap<string, RecordRef> {
+export function named(
+  { creates = [], needs = [], keys }: Omit<Write, 'key'>,
+  answer: unknown,
+): ReadonlyMap<string, RecordRef> {
   const names = new Map<string, RecordRef>()
   if (!keys && !creates.some((name) => name.includes(TEMPORARY))) return names
   const { records = [], result } = (answer ?? {}) as {

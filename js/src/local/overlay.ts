@@ -7,9 +7,12 @@ import { normalize } from '../write/input.js'
 import { nameOf, renamed } from '../write/keys.js'
 import { createReach, type Reach } from '../write/reach.js'
 import type { Answer, AnsweredRecord } from '../write/request.js'
-import type { Columns, Tx } from '../write/tx.js'
+import { TEMPORARY } from '../write/temporary.js'
+import type { Columns, RecordRef, Tx } from '../write/tx.js'
+import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
-import { lookalikesOf, unnamedRecords } from './lookalikes.js'
+import { isUnnamed, lookalikesOf, unnamedRecords } from './lookalikes.js'
+import { Lookups } from './lookups.js'
 import { named } from './named.js'
 import { NewRows } from './new-rows.js'
 import { withSiblings } from './siblings.js'
@@ -22,9 +25,15 @@ import type { Write } from './write.js'
 const THROTTLE_ABOVE = 50
 const THROTTLE_MS = 50
 
+/** A record, and the key that it had before the server named it. */
+interface Renamed extends RecordRef {
+  readonly _temporary: string
+}
+
 /** The optimistic updates of a client, each shown until the live queries have its write. */
 export class Overlay {
   readonly _store: Store
+  readonly _lookups: Lookups
   /** By write key, in the order of the writes. */
   readonly _updates = new Map<string, Update>()
   /** The value of `$actor.id`. */
@@ -48,6 +57,8 @@ export class Overlay {
       (call) => client._each((one) => call(one as Listed)),
       () => this._refresh(),
     )
+    this._lookups = new Lookups(client._link._connection, this._updates, () => this._refresh())
+    this._store._arrivals._lookups = this._lookups
     this.#marksPending = marksPending
     this.#newRows = new NewRows(this._store)
     this.#reach = createReach(client, () => this._refresh())
@@ -83,6 +94,11 @@ export class Overlay {
       if (own) update._steps?._run(own, tx as StoreTx, current, this._user, sent)
       else for (const one of writes) predict(one, tx, current, store._shapeOf(one.of), this._user)
       local?.(tx, current)
+      // The server may have rewritten the predicted values.
+      for (const { of, id } of update._named ?? []) {
+        const row = store._server(of, id)
+        if (row) tx.update(of, id, row)
+      }
     }
   }
 
@@ -90,8 +106,10 @@ export class Overlay {
   _beforeSending(write: Write): Write {
     const update = this._updates.get(write.key)
     const sums = update?._steps?._sums
+    const isFindable = this.#client._link._connection._lookup && write.creates?.some((name) => name.includes(TEMPORARY))
     return {
       ...write,
+      ...(isFindable && { findable: true }),
       ...(sums && { sums: { ...write.sums, ...sums } }),
       ...(update && { lookalikes: lookalikesOf(this._store, update, this._store._written()) }),
     }
@@ -112,6 +130,7 @@ export class Overlay {
     }
     for (const write of pending) {
       const update = previous.get(write.key) ?? this._predict(write)
+      if (!previous.has(write.key)) update._shownAfter = 'undecided'
       const merged = update._write.merges !== write.merges || update._write.upgraded !== write.upgraded
       update._write = write
       if (redefined || merged) this.#define(update)
@@ -151,12 +170,8 @@ export class Overlay {
     // Predicted times should not move with each response.
     const ahead = (answer.now ?? Number.NaN) - Date.now()
     if (Math.abs(ahead - store._ahead) > 100) store._ahead = ahead
-    const names = named(write, answer)
     const { options } = this.#definitions._resolve(write)
-    for (const [temporary, { of, id }] of names) {
-      for (const entity of withSiblings(options, of)) store._name(entity, temporary, id)
-    }
-    if (names.size) for (const query of queriesOf(this.#client)) query._unblock()
+    this.#name(this.#recordsOf(write, answer))
 
     const { records = [] } = answer
     const { _touched: predicted, _run: run } = update
@@ -194,17 +209,83 @@ export class Overlay {
     if (this._updates.size < size) retired()
     const updates = [...this._updates.values()]
     const pending = updates.filter(({ _question }) => _question === undefined)
+    this.#nameFound(pending)
     this._store._replay([...this.#newRows._neededBy(updates), ...updates], () =>
-      pending.filter(inserts).flatMap(unnamedRecords),
+      pending.filter(inserts).flatMap((update) => this.#unnamed(update)),
     )
+    this._lookups._plan()
     this.#byRecord.clear()
     for (const update of pending) this.#index(update)
+  }
+
+  /**
+   * The names of the rows that are, or may be, those of inserts in the outbox. The device must not
+   * store them, because the next page would show them beside their optimistic rows.
+   */
+  _twins(): string[] {
+    if (!this.#client._link._connection._lookup) return []
+    const names = this._store._arrivals._suspects()
+    for (const { _write, _found, _question, _touched } of this._updates.values()) {
+      if (!_found || _question !== undefined) continue
+      for (const { of, id } of this.#recordsOf(_write, _found)) names.push(nameOf(of, id))
+      // The key of a child may contain that of its new parent.
+      for (const [name, { row, _written }] of _touched) if (row && !_written) names.push(name)
+    }
+    return names
   }
 
   _clear(): void {
     this._updates.clear()
     this.#newRows._clear()
     this._store._clear()
+  }
+
+  /** The records to which an answer gives their keys, in all entities of their tables. */
+  #recordsOf(write: Update['_write'], answer: Answer): Renamed[] {
+    const { options } = this.#definitions._resolve(write)
+    return [...named(write, answer)].flatMap(([_temporary, { of, id }]) =>
+      withSiblings(options, of).map((of) => ({ of, id, _temporary })),
+    )
+  }
+
+  #name(records: readonly Renamed[]): void {
+    for (const { of, id, _temporary } of records) this._store._name(of, _temporary, id)
+    if (records.length) for (const query of queriesOf(this.#client)) query._unblock()
+  }
+
+  /**
+   * Gives the records of found writes their keys once a result has one of the rows. An earlier edit
+   * by the real key would take predicted values for the server's, and could lose a false conflict.
+   */
+  #nameFound(pending: readonly Update[]): void {
+    for (const update of pending) {
+      const { _write: write, _found: found } = update
+      if (!found || update._named) continue
+      const records = this.#recordsOf(write, found)
+      const children = (found.records ?? []).filter(
+        ({ id }) => Array.isArray(id) && records.some((parent) => id.includes(parent.id)),
+      )
+      if (records.length && ![...records, ...children].some(({ of, id }) => this._store._server(of, id))) continue
+      update._named = records
+      this.#name(records)
+      for (const { of, id } of records) this._store._own(nameOf(of, id))
+    }
+  }
+
+  /** The records of a pending write whose rows the page cannot tell from others yet. */
+  #unnamed(update: Update): Unnamed[] {
+    const lookups = this._lookups
+    const { sentAt = Infinity } = update._write
+    if (update._found && !update._named) return []
+    if (update._shownAfter === 'undecided') {
+      const mayHaveRow = lookups._rowsAt >= sentAt
+      update._shownAfter = mayHaveRow ? lookups._next : 0
+    }
+    const _isExact = lookups._covers(update)
+    // A tab that did not know of the write may have stored its row, so a new page always asks.
+    if (_isExact && sentAt < lookups._startedAt) lookups._awaits(1)
+    const _isWithheld = _isExact && lookups._awaits(update._shownAfter ?? 0)
+    return unnamedRecords(update).map((record) => ({ ...record, _isExact, _isWithheld }))
   }
 
   #index(update: Update): void {
@@ -256,6 +337,6 @@ export class Overlay {
 }
 
 function inserts({ _touched }: Update): boolean {
-  for (const { row, _columns } of _touched.values()) if (row && !_columns) return true
+  for (const touch of _touched.values()) if (isUnnamed(touch)) return true
   return false
 }

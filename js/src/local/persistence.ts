@@ -24,13 +24,24 @@ export class Persistence {
   readonly #key: string
   readonly #keeper: Keeper | undefined
   readonly #unsettled: () => News
+  readonly #twins: () => readonly string[]
   #author: Author | undefined
   #lists: StoredLists | undefined
   #cache: ReturnType<typeof createCache> | undefined
   #handedOver = false
 
-  /** `unsettled` gives the applied writes that the results may not have yet. */
-  constructor(client: LinkedClient, options: LocalOptions, keeper: Keeper | undefined, unsettled: () => News) {
+  /**
+   * `unsettled` gives the applied writes that the results may not have yet, and `twins` the names
+   * of the rows that must not be stored.
+   */
+  constructor(
+    client: LinkedClient,
+    options: LocalOptions,
+    keeper: Keeper | undefined,
+    unsettled: () => News,
+    twins: () => readonly string[],
+  ) {
+    this.#twins = twins
     this.#keeper = keeper
     this.#unsettled = unsettled
     this.#client = client
@@ -73,10 +84,18 @@ export class Persistence {
    */
   _sync(correct: () => void): void {
     const cache = this._enabled ? this.#cache : undefined
+    cache?._omit(this.#twins())
     cache?._seal(this.#unsettled)
     cache?._load()
     correct()
     if (cache?._store() && this.#handedOver) this._save(false)
+  }
+
+  /** Stores the results again if a replay has found out whose some of their rows are. */
+  _replayed(): void {
+    const cache = this._enabled ? this.#cache : undefined
+    const hasChanged = cache?._omit(this.#twins()) && cache._store()
+    if (hasChanged && this.#handedOver) this._save(false)
   }
 
   /** Applies the news of a query or a write to the stored results. */

@@ -14,6 +14,8 @@ export interface Listed {
   readonly _waiting?: boolean
   /** The result is not offered to other queries, because the server may have taken rows back. */
   readonly _withheld?: boolean
+  /** The rows that a server has rendered may have that of an insert which waits for its key. */
+  readonly _unvetted?: boolean
   /** What is shown instead of the server's rows. */
   _shown?: readonly WireRow[] | undefined
   /** Publishes a change of `_shown`. */
@@ -71,15 +73,20 @@ export class Results {
 
   /** The same, with the withheld results that are on the screen. The freshest is the last. */
   _held(of: string): readonly Source[] {
-    const find = () => {
-      const sources: Source[] = []
-      this.#each((query) => {
-        if (query._withheld && query._unused?.()) return
-        if (query._list && query._shape) sources.push({ _query: query, _indexes: this._indexesOf(query, of) })
-      })
-      return sources.sort((a, b) => freshness(a._query) - freshness(b._query))
-    }
+    const find = () =>
+      this._all(of)
+        .filter(({ _query }) => !(_query._withheld && _query._unused?.()))
+        .sort((a, b) => freshness(a._query) - freshness(b._query))
     return this.#sources ? cached(this.#sources, of, find) : find()
+  }
+
+  /** All results, in no order. */
+  _all(of: string): Source[] {
+    const sources: Source[] = []
+    this.#each((query) => {
+      if (query._list && query._shape) sources.push({ _query: query, _indexes: this._indexesOf(query, of) })
+    })
+    return sources
   }
 
   /** The current indexes of a result's levels that show an entity, the top level first. */

@@ -185,7 +185,7 @@ export class Sender {
   }
 }
 
-const idempotencyKey = ({ key, upgraded }: Write) => (upgraded === 'new-key' ? `${key}.u` : key)
+export const idempotencyKey = ({ key, upgraded }: Write) => (upgraded === 'new-key' ? `${key}.u` : key)
 
 /** Whether a write has a temporary key of a record that it does not create itself. */
 const lacksKey = ({ input, creates = [] }: Write) =>

@@ -12,9 +12,16 @@ export function comparable(value: unknown): string {
   return date ? `${Date.parse(`${date}T${time}${zone}`)} ${Number(fraction)}` : String(value)
 }
 
+const INTEGER = /^-?[1-9]\d*(?=(\.0*)?$)/
+
+function loose(value: unknown): string | null {
+  if (value === null || value === undefined) return null
+  const text = comparable(typeof value === 'boolean' ? Number(value) : value).trim()
+  if (!text || Number.isNaN(Number(text))) return text.toLowerCase()
+  // A number would round the integers beyond 2^53.
+  return INTEGER.exec(text)?.[0] ?? String(Number(text))
+}
+
 /** A text of some columns that ignores case, outer spaces and the spelling of numbers and times. */
 export const looseKey = (row: Columns, columns: readonly string[]): string =>
-  columns
-    .map((column) => row[column])
-    .map((value) => (Number.isNaN(Number(value)) ? comparable(value).trim().toLowerCase() : Number(value)))
-    .join()
+  JSON.stringify(columns.map((column) => loose(row[column])))

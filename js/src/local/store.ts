@@ -2,7 +2,7 @@ import { freeze } from '../held/freeze.js'
 import { CORRECTED, type List, WITHDRAWN } from '../query/list.js'
 import type { Shape, Totals, WireRow } from '../socket/frames.js'
 import { pick } from '../write/conflict.js'
-import { firstKeys, keep, nameOf, parseName } from '../write/keys.js'
+import { firstKeys, isTemporary, keep, nameOf, parseName } from '../write/keys.js'
 import type { Columns, RecordId, Tx } from '../write/tx.js'
 import { Arrivals, type Unnamed } from './arrivals.js'
 import { entitiesOf, hasOpaqueSubquery, readsOf } from './conditions.js'
@@ -186,22 +186,32 @@ export class Store implements Records {
     const entity = this.#entity(of)
     entity._changed ??= select(this.#touched)
     const { _standIns: standIns } = this._arrivals
-    if (!this.#kept.has(query) && !standIns.size) return entity._changed
+    if (!this.#kept.has(query) && !standIns.size && !query._unvetted) return entity._changed
     const changed = select(this.#kept.get(query))
     for (const [name, record] of entity._changed) changed.set(name, afterWrite(changed.get(name), record))
     for (const [name, optimistic] of standIns) {
       if (this._results._indexesOf(query, of).some((index) => index._get(name))) changed.delete(optimistic)
       else if (changed.has(optimistic)) changed.set(name, { ...parseName(name), row: null })
     }
+    if (query._unvetted) this.#keepRendered(query, of, changed)
     return changed
+  }
+
+  /** Lets a query show the rows that a server has rendered, and no record that may repeat one. */
+  #keepRendered(query: Listed, of: string, changed: RecordSet): void {
+    const indexes = this._results._indexesOf(query, of)
+    for (const [name, { id, row }] of changed) {
+      const isHiddenOnScreen = !row && this._arrivals._isHidden(name) && indexes.some((index) => index._had(name))
+      if (isHiddenOnScreen || [id].flat().some(isTemporary)) changed.delete(name)
+    }
   }
 
   /** Replaces the entities whose results or optimistic rows differ from the last replay's. */
   #invalidate(): void {
     const inputs = new Map<string, unknown[]>([...this.#entities.keys()].map((of) => [of, []]))
     const add = (of: string, ...values: unknown[]) => cached(inputs, of, (): unknown[] => []).push(...values)
-    this.#each(({ _shape, _list, _waiting, _withheld }) => {
-      if (_shape && _list) for (const of of entitiesOf(_shape)) add(of, _shape, _list, _waiting, _withheld)
+    this.#each(({ _shape, _list, _waiting, _withheld, _unvetted }) => {
+      if (_shape && _list) for (const of of entitiesOf(_shape)) add(of, _shape, _list, _waiting, _withheld, _unvetted)
     })
     for (const [name, { of, row, _written, _pending }] of this.#touched) add(of, name, row, _written?.size, _pending)
     for (const name of this._arrivals._standIns.keys()) add(parseName(name).of, name)

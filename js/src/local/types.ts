@@ -3,7 +3,8 @@ import type { Observable } from '../held/observable.js'
 import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
 import type { SharedQuery } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
-import type { ServerFrame } from '../socket/frames.js'
+import type { RowsFrame, ServerFrame } from '../socket/frames.js'
+import type { Answer } from '../write/request.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { Steps } from './steps.js'
 import type { Prediction, Store } from './store.js'
@@ -106,6 +107,8 @@ export interface Local {
   _resolve(input: unknown): unknown
   /** A frame has come. If it is a message there may be records in it. */
   _heard(frame: ServerFrame): void
+  /** Whether a query must not take a frame now. It then gets the frame again. */
+  _defers(query: SharedQuery, frame: RowsFrame): boolean
   /** The server has said who the user is. */
   _ready(): void
   /** Another user has come. */
@@ -126,4 +129,13 @@ export interface Update extends Prediction {
   _steps?: Steps | undefined
   /** The read-your-writes barrier that ends it. Undefined until the server applies the write. */
   _question?: number
+  /** What a lookup has found before the response. Null means that the server cannot tell. */
+  _found?: Answer | null | undefined
+  /** The records that have got their keys from `_found`. */
+  _named?: readonly RecordRef[] | undefined
+  /**
+   * Of a write that another page has made: the lookup before which its new records are not shown,
+   * because their rows may be on the screen. It is `undecided` until the first replay.
+   */
+  _shownAfter?: number | 'undecided'
 }

@@ -28,6 +28,8 @@ export interface Write {
   readonly keys?: Readonly<Record<number, string>>
   /** Of inserts without a key: the rows that had the same values before it was sent. */
   readonly lookalikes?: readonly string[] | undefined
+  /** Of the same: its server looks up writes, so no stored result has its rows while it waits. */
+  readonly findable?: true
   /** Of increments: the values that are shown while the server's rows may or may not have it. */
   readonly sums?: Readonly<Record<string, unknown>>
   /** `last`: it takes the place of a write with the same text that was never sent. */

@@ -4,7 +4,7 @@ import { createHold, type Standing } from '../held/hold.js'
 import { createStore, disposer } from '../held/observable.js'
 import { createRepair } from '../held/repair.js'
 import type { Link } from '../link.js'
-import { decode, type ItemsFrame, type Origin, type PartFrame, type PatchFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
+import { decode, type Origin, type PartFrame, type RowsFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
 import { withPart } from '../socket/parts.js'
 import { createTimer } from '../socket/timer.js'
 import { canonical } from './checksum.js'
@@ -84,7 +84,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       patience._clear()
       self._overdue = false
     }
-    const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale, followed)
+    const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale && !self._inDoubt, followed)
     const { _provisional: answer } = self
     const status = answer?.rows.length && standing.status === 'loading' ? 'stale' : standing.status
     if (answer && status !== 'refused') store._set({ status, ...answer, provisional: true })
@@ -147,6 +147,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   function cut(): void {
     repair._reset()
     self._qid = parts = offered = undefined
+    self._deferred = undefined
     waiting = true
   }
 
@@ -158,7 +159,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     if (whole) hub._take(whole)
   }
 
-  function take(frame: SnapshotFrame | ItemsFrame | PatchFrame): void {
+  function take(frame: RowsFrame): void {
+    if (link._local?._defers(self, frame)) return
     const { type, version, sum } = frame
     if (type === 'snapshot') {
       const next = 'items' in frame ? fromItems(frame, offered ?? list) : fromSnapshot(frame, list ?? offered)
@@ -225,6 +227,12 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     },
     /** Its rows are not offered to other queries. */
     _withheld: false,
+    /** Its result waits for the key of an insert: see `local/first-results.ts`. */
+    _inDoubt: false,
+    /** While in doubt: the frames that it has yet to take, a snapshot first. */
+    _deferred: undefined as RowsFrame[] | undefined,
+    /** While in doubt: the rows that it already shows may have that of the insert. */
+    _unvetted: false,
     /** It stays subscribed without a listener. */
     _kept: false,
     _keep(kept: boolean): void {
@@ -269,7 +277,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       return waiting
     },
     /** Whether a state has the rows that the server has, even if the server calls them stale. */
-    _arrived: ({ status }: QueryState<AnyRow>): boolean => status === 'live' || (status === 'stale' && !waiting),
+    _arrived: ({ status }: QueryState<AnyRow>): boolean => status === 'live' || (status === 'stale' && !waiting && !self._inDoubt),
     getSnapshot(): QueryState<AnyRow> {
       link._local?._flush()
       self._catchUp?.()
@@ -325,7 +333,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
 
     // An answer may have been lost. Asking again would restart one that is arriving in parts.
     _beat(): void {
-      if (!waiting || parts || !hold._level || store.getSnapshot().status === 'refused') return
+      if (!waiting || parts || self._deferred || !hold._level || store.getSnapshot().status === 'refused') return
       leaving = 0
       ask()
     },
@@ -340,6 +348,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     _forget(): void {
       list = parts = offered = undefined
       self._provisional = undefined
+      self._deferred = undefined
       followed = afresh = false
       show()
     },

@@ -157,6 +157,7 @@ export class Uplink {
         return
       }
       case 'reach':
+      case 'lookup':
         // Pages count their questions each for itself.
         this.#send({ ...frame, id: `${page._tab} ${frame['id']}` })
         return
@@ -520,6 +521,7 @@ export class Uplink {
         if (this.#refused(frame, text)) return
         break
       case 'reached':
+      case 'found':
         this.#reached(frame)
         return
       case 'unsubscribed': {
@@ -712,7 +714,7 @@ export class Uplink {
       this.#renewing.shift()?._post(text)
       return true
     }
-    if (re === 'reach') {
+    if (re === 'reach' || re === 'lookup') {
       this.#reached(frame)
       return true
     }

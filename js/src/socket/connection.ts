@@ -305,6 +305,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     self._ordered = !!frame.ordered
     self._standby = !!frame.standby
     self._spare = !!frame.spare
+    self._lookup = !!frame.lookup
     self._streams = !!frame.streams
     me = defined<NonNullable<typeof me>>({ session, actor })
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
@@ -453,6 +454,8 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     _standby: false,
     /** Whether the server can end kept results. Such a server also has `reach` and `rebase`. */
     _spare: false,
+    /** Whether the server looks up writes. Undefined before the first connection. */
+    _lookup: undefined as boolean | undefined,
     /** Whether the server has subscriptions to durable streams. */
     _streams: false,
     /** When a connection last ended without a close from the server. */

@@ -29,6 +29,7 @@ export type ClientFrame =
   | { readonly type: 'unsubscribe'; readonly sid: string }
   | { readonly type: 'spare'; readonly sid: string; readonly spare: boolean }
   | { readonly type: 'reach'; readonly id: string }
+  | { readonly type: 'lookup'; readonly id: string; readonly data: Readonly<Record<string, readonly string[]>> }
   | { readonly type: 'ack'; readonly channel: string; readonly offset: number }
   | { readonly type: 'presence'; readonly channel: string; readonly data: unknown }
   | { readonly type: 'state'; readonly channel: string; readonly data: unknown }
@@ -166,6 +167,8 @@ export interface Welcome {
   readonly standby?: boolean
   /** The server honors {@link QueryFrame.spare}. */
   readonly spare?: boolean
+  /** The server answers `lookup` with a {@link FoundFrame}. */
+  readonly lookup?: boolean
   /** Durable streams can be subscribed to, as the channels `stream/NAME`. */
   readonly streams?: boolean
   /** The server identifies clients without a token by their cookies. */
@@ -266,6 +269,16 @@ export interface ReachedFrame {
   readonly id: string
   readonly lists: Readonly<Record<string, Position>>
 }
+
+/** The applied writes of a `lookup`, by idempotency key. Null means that the server cannot tell. */
+export interface FoundFrame {
+  readonly type: 'found'
+  readonly id: string
+  readonly data: Readonly<Record<string, object | null>>
+}
+
+/** A frame that changes the rows of a live query. */
+export type RowsFrame = SnapshotFrame | ItemsFrame | PatchFrame
 
 /**
  * The answer to a publish; or, without `epoch`, the note in the place of a message that was not
@@ -382,6 +395,7 @@ export type ServerFrame =
   | SettledFrame
   | StatusFrame
   | ReachedFrame
+  | FoundFrame
   | Welcome
   | MessageFrame
   | PresenceFrame

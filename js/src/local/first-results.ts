@@ -1,0 +1,89 @@
+import type { SharedQuery } from '../query/query.js'
+import type { RowsFrame, Shape } from '../socket/frames.js'
+import type { Arrivals } from './arrivals.js'
+import { entitiesOf } from './conditions.js'
+import type { Lookups } from './lookups.js'
+import { isEmptied } from './results.js'
+
+/** With this many frames behind it, a snapshot waits no longer. */
+const MAX_DEFERRED = 1024
+
+/**
+ * Makes whole results wait for a lookup while an insert into one of their entities has no key. Any
+ * row of such a result may be that of the insert. Until the lookup or the response arrives, the
+ * query is not `live`, and shows the following:
+ *
+ * - One without rows defers its frames, as if they had not arrived. It has nothing to remove.
+ * - One that resumes takes them, so that removals show. {@link Arrivals} hides the new rows.
+ * - One that a server has rendered keeps those rows, without the optimistic one.
+ */
+export class FirstResults {
+  readonly #lookups: Lookups
+  readonly #arrivals: Arrivals
+  /** The number of the question that each query waits for. */
+  readonly #waiting = new Map<SharedQuery, number>()
+  #releasing: RowsFrame | undefined
+
+  constructor(lookups: Lookups, arrivals: Arrivals) {
+    this.#lookups = lookups
+    this.#arrivals = arrivals
+  }
+
+  /** A query is about to get a shape, with which optimistic updates reach its rows. */
+  _shaping(query: SharedQuery, shape: Shape): void {
+    if (query._shape || !query._list) return
+    this.#lookups._rowsAt = Date.now()
+    if (!this.#isInDoubt(shape)) return
+    query._unvetted = true
+    this.#wait(query)
+  }
+
+  /** Whether a query must not take a frame now. It then gets the frame again. */
+  _defers(query: SharedQuery, frame: RowsFrame): boolean {
+    if (frame === this.#releasing) return false
+    this.#lookups._rowsAt = Date.now()
+    // Several frames may share a replay, and the rows of this one must count as new.
+    this.#arrivals._note()
+    const isEmpty = frame.type === 'snapshot' && !('items' in frame) && !frame.rows.length
+    if (!isEmpty && query._deferred?.[0]?.qid === frame.qid) {
+      query._deferred.push(frame)
+      return true
+    }
+    query._deferred = undefined
+    const isFirst = frame.type === 'snapshot' && (query._waiting || isEmptied(query))
+    if (isEmpty || !isFirst || !this.#isInDoubt(query._shape)) return false
+    this.#wait(query)
+    if (!query._list?._rows.length) query._deferred = [frame]
+    return !!query._deferred
+  }
+
+  /** Shows the results that need wait no longer. A replay must follow. */
+  _release(): void {
+    for (const [query, question] of this.#waiting) {
+      const frames = query._deferred ?? []
+      if (frames.length < MAX_DEFERRED && this.#isInDoubt(query._shape) && this.#lookups._awaits(question)) continue
+      this.#waiting.delete(query)
+      query._deferred = undefined
+      query._inDoubt = false
+      query._unvetted = false
+      const [snapshot, ...later] = frames
+      if (snapshot) {
+        this.#releasing = snapshot
+        query._take(snapshot)
+        this.#releasing = undefined
+        this.#arrivals._restart(query)
+      }
+      for (const frame of later) query._take(frame)
+      query._show()
+    }
+  }
+
+  #wait(query: SharedQuery): void {
+    query._inDoubt = true
+    this.#waiting.set(query, this.#lookups._next)
+  }
+
+  #isInDoubt(shape: Shape | undefined): boolean {
+    return !!shape && this.#lookups._open(entitiesOf(shape)).length > 0
+  }
+}
