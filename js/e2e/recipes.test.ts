@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import * as ai from 'ai'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { defineEntity } from '../src/index.js'
+import { local } from '../src/local/index.js'
 import { createBackend } from '../src/server.js'
 import type { ActorClient, RunningTestServer } from '../src/testing/node.js'
 import { LONG, SPEED } from '../test/settings.js'
@@ -66,7 +67,7 @@ function examine(command: string[], database: string, recipes: string[]) {
     encoding: 'utf8',
     env: { SECRET: 'x'.repeat(32) },
   })
-  return { status, output: stdout + stderr }
+  return { status, stdout, output: stdout + stderr }
 }
 
 describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
@@ -207,6 +208,33 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     await viewer.expectAllowed(write('markRead', { ticket: '1', seen: first.created_at }))
     expect(await viewer.read(query('inbox'))).toContainEqual(expect.objectContaining({ id: '1', unread: 0 }))
     await stranger.expectDenied(write('markRead', { ticket: '1', seen: second.created_at }))
+  })
+
+  it('clears the unread count while markRead is unsent', async () => {
+    const api = await runPrinted(examine(['types', '--local'], app.databaseUrl, blocks('yaml')).stdout)
+    const { unreadOf } = await runPrinted(documented('guides/recipes.md', 'unreadOf'))
+    await member('reader', 'viewer')
+    const reader = app.as('reader', { local: local() })
+    const inbox = reader.query(api.inbox())
+    const counts: number[] = []
+    inbox.subscribe(({ rows: [row] }) => row && counts.push(unreadOf(row)))
+    const comment = async (id: string) => {
+      const added = (await editor.expectAllowed(write('comment', { id, ticket: '1', body: id }))) as {
+        created_at: string
+      }
+      await expect.poll(() => inbox.getSnapshot().rows[0]).toMatchObject({ newest: added.created_at })
+      return added.created_at
+    }
+    // The first write inserts the marker, and the second moves it.
+    for (const id of ['c3', 'c4']) {
+      const seen = await comment(id)
+      expect(counts.splice(0).at(-1)).toBeGreaterThan(0)
+      const marking = reader.mutate(api.markRead({ ticket: '1', seen }))
+      expect(counts.at(-1)).toBe(0)
+      await marking.settled
+      await reader.mutate(api.markRead({ ticket: '1', seen: '2020-01-01T00:00:00.000Z' })).settled
+      expect(new Set(counts)).toEqual(new Set([0]))
+    }
   })
 
   it('counts one vote for each member', async () => {

@@ -190,7 +190,12 @@ export class Overlay {
       for (const [name, { of, id, _columns }] of predicted) {
         if (!_columns && entities.has(of) && !answered.has(name)) tx.delete(of, id)
       }
-      for (const record of known) this.#adopt(tx, record, predicted.get(nameOf(record.of, record.id)), isSum)
+      for (const [index, record] of records.entries()) {
+        if (record.id === null) continue
+        const name = nameOf(record.of, record.id)
+        const stays = (column: string) => isSum(record.of, column) || update._steps?._setsAfter(index, name, column)
+        this.#adopt(tx, record, predicted.get(name), stays)
+      }
     }
     update._marks = false
     update._question = this.#reach._ask()
@@ -298,19 +303,20 @@ export class Overlay {
 
   /**
    * A query's row takes precedence over a response's, except in the predicted columns. Incremented
-   * ones have the response's value already, unless the query's is newer.
+   * ones have the response's value already, unless the query's is newer. They stay as they are,
+   * like those that a later step has set.
    */
   #adopt(
     tx: Tx,
     { of, id, row }: AnsweredRecord,
     predicted: Touch | undefined,
-    isSum: (of: string, column: string) => unknown,
+    stays: (column: string) => unknown,
   ): void {
     if (row === undefined) return
     if (row === null) tx.delete(of, id)
     else if (!this._store._server(of, id)) tx.insert(of, id, row)
     else if (predicted) {
-      const columns = [...(predicted._columns ?? Object.keys(row))].filter((column) => !isSum(of, column))
+      const columns = [...(predicted._columns ?? Object.keys(row))].filter((column) => !stays(column))
       tx.update(of, id, pick(row, columns))
     }
   }

@@ -64,6 +64,8 @@ export class Steps {
   readonly _upserted = new Set<string>()
   /** The records that each condition has matched, by the index of its turn and the entity. */
   readonly #matched = new Map<string, RecordId[]>()
+  /** The index of the last such turn that has set a column, by the names of record and column. */
+  readonly #lastSet = new Map<string, number>()
   readonly #store: Store
   readonly #write: () => Omit<Write, 'key'>
 
@@ -78,6 +80,7 @@ export class Steps {
   _run(steps: readonly DeclaredStep[], tx: StoreTx, input: Columns, user: string | undefined, sent = input): void {
     this._needs = []
     this._creates = []
+    this.#lastSet.clear()
     const scope: Record<string, unknown> = { ...input }
     const note = (into: typeof scope, prefix: string, row: unknown) => {
       for (const [name, value] of Object.entries(row ?? {})) into[`${prefix}.${name}`] = value
@@ -106,6 +109,11 @@ export class Steps {
     }
   }
 
+  /** Whether a condition has set a column after a turn, whose record then has an older value. */
+  _setsAfter(index: number, name: string, column: string): boolean {
+    return (this.#lastSet.get(`${name} ${column}`) ?? -1) > index
+  }
+
   /** Applies a turn with a condition. Rows that arrive after the response are left alone. */
   #takeMatching(turn: Turn, where: Predicate, params: Columns): void {
     const { _tx: tx, _step: step, _index: index } = turn
@@ -113,6 +121,7 @@ export class Steps {
     if (!this._records) this.#matched.set(name, matching(this.#store._results, tx, step.of, where, params))
     for (const matched of this.#matched.get(name) ?? []) {
       const id = this.#store._keyOf(matched)
+      for (const column in step.update) this.#lastSet.set(`${nameOf(step.of, id)} ${column}`, index)
       if (step.delete) tx.delete(step.of, id)
       else tx.update(step.of, id, (shown) => ({ ...turn._values(step.update), ...this.#sums(turn, id, shown) }))
     }
