@@ -48,9 +48,10 @@ beforeAll(async () => {
     const client = createClient({ url: '/v1/socket', token: '${sign({ sub: 'ann' })}', backoff: { minMs: 20, maxMs: 200 } })
     ${guide('function leave')}
     ${guide('function VersionedPage').replace('editorVersion: 2', 'editorVersion: version')}
-    Object.assign(window, { client, version, leave, yjs })
+    ${guide('function recover')}
+    Object.assign(window, { client, version, leave, recover, yjs })
     yjs.openDocument('page.' + id, { editorVersion: version }).subscribe(({ doc, provider, awareness, ...state }) => {
-      window.state = state
+      Object.assign(window, { state, doc })
     })
     createRoot(document.querySelector('#root')).render(<VersionedPage id={id} />)`,
   )
@@ -240,8 +241,123 @@ it.each([
   expect(table(id)).toBe('<paragraph>onetwo</paragraph>')
 })
 
-it('a copy that shares only a template with a changed row is neither sent nor erased', async () => {
+/** Waits until the copies that are set aside have some texts. */
+function hasAside(tab: Page, ...texts: string[]) {
+  const read = async () => {
+    const updates: number[][] = await tab.evaluate('(window.state?.setAside ?? []).map((update) => [...update])')
+    return updates.map((update) => {
+      const doc = new Y.Doc()
+      Y.applyUpdate(doc, Uint8Array.from(update))
+      return doc.getXmlFragment('default').toString()
+    })
+  }
+  return expect.poll(read).toEqual(texts.map((text) => `<paragraph>${text}</paragraph>`))
+}
+
+async function whileStopped(tab: Page, change: () => unknown): Promise<void> {
+  await server.stop()
+  await has(tab, { status: 'offline' })
+  await change()
+  // A migration takes the change out of SQLite's log.
+  database.sql(`ALTER TABLE pages ADD extra_${database.page()} int`)
+  await server.start()
+}
+
+const moveAndLose = (id: number) =>
+  database.sql(`UPDATE pages SET team = team + 1 WHERE id = ${id}; DELETE FROM page_updates WHERE page_id = ${id}`)
+
+it('a move and the loss of all history set each copy aside, and the page can bring it back', async () => {
+  const { device, id, tab } = await begin()
+  const other = await device.open(urlOf(id))
+  await has(other, { status: 'saved' })
+  await whileStopped(tab, () => moveAndLose(id))
+  for (const one of [tab, other]) await has(one, { status: 'saved' })
+  expect((await storedCopies(tab)).join()).toContain('one')
+  await hasAside(other, 'one')
+  await append(tab, 'new')
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('<paragraph>new</paragraph>')
+  await expect.poll(() => other.textContent('.tiptap')).toMatch(/^new/)
+
+  await whileStopped(tab, () => moveAndLose(id))
+  await hasAside(tab, 'one', 'new')
+  await device.goOffline()
+  await tab.reload()
+  await hasAside(tab, 'one', 'new')
+  await tab.evaluate(`recover('page.${id}', window.doc, state.setAside.slice(0, 1))`)
+  device.goOnline()
+  await expect.poll(() => table(id)).toBe('<paragraph>one</paragraph>')
+  for (const one of [tab, other]) await hasAside(one)
+})
+
+it.each(['a denial', 'a denial while it is closed', 'signing out'])('a copy set aside goes with %s', async (end) => {
+  const { id, tab } = await begin()
+  await whileStopped(tab, () => moveAndLose(id))
+  await hasAside(tab, 'one')
+  if (end.includes('closed')) await tab.goto('about:blank')
+  if (end === 'signing out') expect(await tab.evaluate('client.signOut()')).toBe(0)
+  else database.sql(`DELETE FROM members WHERE page_id = ${id}`)
+  if (end.includes('closed')) {
+    await tab.clock.setSystemTime(Date.now() + 3_600_000)
+    await tab.goto(urlOf(database.page()))
+  }
+  await hasAside(tab)
+  await expect.poll(async () => (await storedCopies(tab)).join()).not.toContain('one')
+})
+
+it('unsaved edits that are set aside are counted, never sent, and outlast a denial', async () => {
+  const { id, tab } = await begin()
+  await whileStopped(tab, () => append(tab, 'two').then(() => moveAndLose(id)))
+  await has(tab, { status: 'saved' })
+  await tab.goto(urlOf(id, 2))
+  await has(tab, { status: 'saved' })
+  expect(await tab.evaluate('yjs.saveDocuments({ timeoutMs: 60000 })')).toEqual([`page.${id}`])
+  expect(table(id)).toBe('')
+  database.sql(`DELETE FROM members WHERE page_id = ${id}`)
+  await has(tab, { status: 'denied' })
+  await tab.reload()
+  await hasAside(tab, 'onetwo')
+})
+
+it('a copy that loads after the document has opened is judged before it is sent', async () => {
+  const { device, id, tab } = await begin()
+  await storedCopies(tab)
+  await tab.goto(urlOf(database.page()))
+  await tab.evaluate(`indexedDB.databases().then((all) => new Promise((resolve) => {
+    indexedDB.open(all.find(({ name }) => name.endsWith('page.${id}')).name).onsuccess = ({ target }) => {
+      const store = target.result.transaction('updates', 'readwrite').objectStore('updates')
+      const hold = () => window.released || (store.count().onsuccess = hold)
+      hold()
+      resolve()
+    }
+  }))`)
+  await whileStopped(tab, () => moveAndLose(id))
+  const slow = await device.open(urlOf(id))
+  await has(slow, { status: 'saved', durable: false })
+  await tab.evaluate('window.released = true')
+  await has(slow, { status: 'saved', durable: true })
+  expect(table(id)).toBe('')
+  await hasAside(slow, 'one')
+})
+
+it('a document without a stored copy is set aside in memory', async () => {
+  const { id, tab } = await begin()
+  await tab.addInitScript(`Object.defineProperty(window, 'indexedDB', { value: undefined })`)
+  await tab.reload()
+  await has(tab, { status: 'saved', durable: false })
+  await whileStopped(tab, () => moveAndLose(id))
+  await hasAside(tab, 'one')
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('')
+  await tab.evaluate(`yjs.discardDocument('page.${id}')`)
+  await hasAside(tab)
+})
+
+it.each(['one', 'onetwo'])('a copy that shares only the template "%s" is set aside', async (text) => {
   const { id: source, tab } = await begin()
+  await tab.reload()
+  if (text === 'onetwo') await append(tab, 'two')
+  await has(tab, { status: 'saved' })
   const template = Y.mergeUpdates(database.rows(source))
   const id = database.page()
   database.insert(id, template)
@@ -249,15 +365,16 @@ it('a copy that shares only a template with a changed row is neither sent nor er
   await has(tab, { status: 'saved' })
   await append(tab, 'secret')
   await has(tab, { status: 'saved' })
-  await server.stop()
-  await has(tab, { status: 'offline' })
-  database.sql(replacing(id, 2, ''))
-  database.insert(id, template)
-  await server.start()
-  await expect.poll(() => tab.evaluate('window.state.status')).toMatch(/denied|saved/)
-  expect(table(id)).toBe('<paragraph>one</paragraph>')
-  expect((await storedCopies(tab)).join()).toContain('secret')
+  await whileStopped(tab, () => {
+    database.sql(replacing(id, 2, ''))
+    database.insert(id, template)
+  })
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe(`<paragraph>${text}</paragraph>`)
+  await shows(tab, text)
+  await hasAside(tab, `${text}secret`)
   await tab.evaluate(`yjs.discardDocument('page.${id}')`)
+  await hasAside(tab)
   await has(tab, { status: 'saved' })
 })
 

@@ -1,6 +1,6 @@
 import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
-import type { Copy } from './copies.js'
+import { type Copy, isSetAside } from './copies.js'
 import { DeviceCopy } from './device.js'
 import { afterOpening, originOf } from './lineage.js'
 import * as wire from './messages.js'
@@ -105,7 +105,7 @@ export class Delivery implements Member {
     const origin = originOf(device.lineage, opened)
     if (actor !== this.#user) this.end('failed')
     else if (origin === 'deleted-row') this.#denied()
-    else if (origin === 'uncertain') this.end('answered')
+    else if (origin === 'uncertain' || isSetAside(this.#copy)) this.end('answered')
     else if (this.#copy.editorVersion < minEditorVersion && device.isSuspect) this.end('answered')
     else device.setLineage(afterOpening(device.lineage, opened))
   }

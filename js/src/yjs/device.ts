@@ -1,8 +1,8 @@
 import { fetchUpdates, IndexeddbPersistence, storeState } from 'y-indexeddb'
 import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
-import { type Copy, databaseOf, listCopies } from './copies.js'
-import type { Lineage } from './lineage.js'
+import { type Copy, databaseOf, isSetAside, listCopies } from './copies.js'
+import { EMPTY_VECTOR, type Lineage } from './lineage.js'
 import { UnsavedMarks } from './marks.js'
 
 /** A database that takes longer to open no longer holds back the document. It is merged later. */
@@ -38,6 +38,8 @@ export class DeviceCopy {
   lineage: Lineage = {}
   /** Resolves when the copy is in the document, or cannot be had in time. */
   readonly loaded: Promise<void>
+  /** Like `loaded`, however long it takes. */
+  readonly complete: Promise<void>
   readonly #store: IndexeddbPersistence
   /** Whether the server has all that was loaded from the device. */
   #loadedIsSaved = false
@@ -61,11 +63,12 @@ export class DeviceCopy {
     doc.on('update', () => {
       this.#recorded = false
     })
+    // If the browser forbids storage, the document lives in memory.
+    this.complete = this.#load(inherits && copy.editorVersion > 0 && !copy.serial).catch(() => {})
     const timer = createTimer()
     this.loaded = new Promise((resolve) => {
       timer._set(LOAD_PATIENCE_MS, resolve)
-      // If the browser forbids storage, the document lives in memory.
-      this.#load(inherits && copy.editorVersion > 0).then(resolve, () => resolve())
+      void this.complete.then(resolve)
     })
     void this.loaded.then(timer._clear)
   }
@@ -87,6 +90,11 @@ export class DeviceCopy {
     return this.writable === false && this.mayBeUnsaved
   }
 
+  /** Whether an update with some origin is the stored copy, whose lineage is not known yet. */
+  isLoading(origin: unknown): boolean {
+    return origin === this.#store && !this.durable && !this.#closed
+  }
+
   async #load(inherits: boolean): Promise<void> {
     const keys = [WRITABLE, SAVED, DENIED, GENERATION, ROW]
     const [writable, saved, denied, generation, row] = await Promise.all(keys.map((key) => this.#store.get(key)))
@@ -101,8 +109,10 @@ export class DeviceCopy {
     this.writable = writable === undefined ? undefined : writable === 1
     this.wasDenied = denied === 1
     const isEmpty = this.#store.doc.store.clients.size === 0
+    const { beganEmpty, ...known } = JSON.parse(row ?? '{}')
     this.lineage = {
-      ...JSON.parse(row ?? '{}'),
+      firstVector: beganEmpty ? EMPTY_VECTOR : undefined, // Earlier clients have stored only that.
+      ...known,
       // Earlier clients have stored no generation.
       generation: generation ?? (writable === undefined || isEmpty ? undefined : 0),
       saved: saved instanceof ArrayBuffer ? Y.decodeSnapshot(new Uint8Array(saved)).sv : undefined,
@@ -122,7 +132,7 @@ export class DeviceCopy {
   async #inherit(): Promise<void> {
     const { prefix, name, editorVersion } = this.#copy
     const all = await listCopies(prefix)
-    const earlier = all.filter((copy) => copy.name === name && copy.editorVersion < editorVersion)
+    const earlier = all.filter((copy) => copy.name === name && copy.editorVersion < editorVersion && !isSetAside(copy))
     const [newest] = earlier.sort((a, b) => b.editorVersion - a.editorVersion)
     if (!newest) return
     const doc = new Y.Doc()
@@ -171,9 +181,9 @@ export class DeviceCopy {
 
   /** Stores all but the state vector, which is part of the saved snapshot. */
   setLineage(lineage: Lineage): void {
-    const { generation, marks, editedAt, beganEmpty } = lineage
+    const { generation, marks, editedAt, firstVector, openedAt } = lineage
     if (generation !== undefined && generation !== this.lineage.generation) this.#set(GENERATION, generation)
-    this.#set(ROW, JSON.stringify({ marks, editedAt, beganEmpty }))
+    this.#set(ROW, JSON.stringify({ marks, editedAt, firstVector, openedAt }))
     this.lineage = lineage
   }
 

@@ -7,13 +7,14 @@ import { Identity } from '../local/identity.js'
 import type { ConnectionState } from '../socket/state.js'
 import { createTimer, type Timer } from '../socket/timer.js'
 import { openChannel } from '../tabs.js'
-import { type Copy, copyIn, databaseOf, deleteCopy, listCopies } from './copies.js'
+import { type Copy, copyIn, databaseOf, deleteCopy, isSetAside, listCopies, serialInUse, setAside } from './copies.js'
 import { Courier } from './courier.js'
 import { MAX_EDITOR_VERSION } from './messages.js'
 import { checkProvider } from './provider.js'
 import { Session } from './session.js'
+import { type Content, CopiesSetAside } from './set-aside.js'
 import { DocumentSocket, type Outage } from './socket.js'
-import { absent, type DocumentOptions, type DocumentState } from './types.js'
+import { absent, type DocumentOptions, type DocumentState, NO_COPIES } from './types.js'
 import { UnsavedDocuments } from './unsaved.js'
 
 /** A document outlasts its last user by this time, so that mounting again costs nothing. */
@@ -33,6 +34,10 @@ interface Entry {
   session?: Session | undefined
   /** Its copy was discarded, so the next one must not start from that of an earlier editor. */
   isFresh?: boolean
+  /** That of the session's copy. */
+  serial: number
+  /** The last read of the copies that are set aside. */
+  reading?: Promise<unknown>
 }
 
 const byClient = /* @__PURE__ */ pageWide('documents', () => new WeakMap<LinkedClient, Documents>())
@@ -51,6 +56,7 @@ export class Documents {
   readonly #entries = new Map<string, Entry>()
   /** Edits outlast their session here, because the device may have no storage. */
   readonly #unsaved = new UnsavedDocuments()
+  readonly #setAside = new CopiesSetAside()
   #identity: Identity | undefined
   /** It exists once the server has named the user. */
   #courier: Courier | undefined
@@ -110,17 +116,23 @@ export class Documents {
 
   #unsavedInPage(): string[] {
     const open = [...this.#entries.values()].filter(({ session }) => session?.unsaved)
-    return [...open.map((entry) => this.#databaseOf(entry)), ...this.#unsaved.onlyInMemory()]
+    return [
+      ...open.map((entry) => this.#databaseOf(entry)),
+      ...this.#unsaved.onlyInMemory(),
+      ...this.#setAside.unsavedInMemory(),
+    ]
   }
 
-  async discard(name: string): Promise<void> {
+  async discard(name: string, only?: 'set-aside'): Promise<void> {
     this.#followUser()
     if (this.#user === undefined) throw new TidewireError('SIGNED_OUT')
     const prefix = this.#prefix
+    this.#setAside.forget({ prefix, name })
     const stored = await listCopies(prefix)
     const inPage = this.#unsavedInPage().filter((database) => database.startsWith(prefix))
     const all = [...new Set([...stored.map(databaseOf), ...inPage])].map((database) => copyIn(prefix, database))
-    this.#discard(all.filter((copy) => copy.name === name))
+    this.#discard(all.filter((copy) => copy.name === name && (!only || isSetAside(copy))))
+    await this.#showSetAside(name)
   }
 
   #discard(copies: readonly Copy[]): void {
@@ -134,12 +146,40 @@ export class Documents {
   #beginAnew(copy: Copy): void {
     this.#unsaved.take(databaseOf(copy))
     const entry = this.#entries.get(copy.name)
-    if (!entry || this.#databaseOf(entry) !== databaseOf(copy)) return
+    if (entry && this.#databaseOf(entry) === databaseOf(copy)) this.#restart(entry)
+  }
+
+  #restart(entry: Entry): void {
     entry.session?.end()
     entry.session = undefined
     entry.isFresh = true
     entry.store._set(CONNECTING)
     this.#begin(entry)
+  }
+
+  #putAside(entry: Entry, content: Content): void {
+    const copy = this.#copyOf(entry)
+    if (entry.persist) {
+      setAside(copy)
+      entry.serial++ // The device may have refused to store that.
+    }
+    if (!content.durable || !isSetAside(copy)) this.#setAside.keepInMemory(copy, content)
+    this.#restart(entry)
+  }
+
+  async #showSetAside(name: string): Promise<void> {
+    const entry = this.#entries.get(name)
+    if (!entry?.session) return
+    const { session, store } = entry
+    const reading = this.#setAside.read(this.#copyOf(entry))
+    entry.reading = reading
+    const updates = await reading
+    if (entry.reading !== reading || entry.session !== session) return
+    store._set({ ...store.getSnapshot(), setAside: updates.length > 0 ? updates : NO_COPIES })
+  }
+
+  #eraseSetAside(entry: Entry): void {
+    void this.#setAside.eraseSaved(this.#copyOf(entry)).then(() => this.#showSetAside(entry.name))
   }
 
   #add(name: string, { persist = true, editorVersion = 0 }: DocumentOptions): Entry {
@@ -148,7 +188,7 @@ export class Documents {
         `editorVersion is ${editorVersion}, but must be a whole number from 0 to ${MAX_EDITOR_VERSION}`,
       )
     const store = createStore(this.#absent, undefined, (watched) => watched || this.#closeIfDone(entry))
-    const entry: Entry = { name, persist, editorVersion, store, lingering: createTimer() }
+    const entry: Entry = { name, persist, editorVersion, serial: 0, store, lingering: createTimer() }
     this.#entries.set(name, entry)
     this.#begin(entry)
     return entry
@@ -166,8 +206,8 @@ export class Documents {
     return copiesOf(this.#client._options.url, this.#user)
   }
 
-  #copyOf({ name, editorVersion }: Entry): Copy {
-    return { prefix: this.#prefix, name, editorVersion }
+  #copyOf({ name, editorVersion, serial }: Entry): Copy {
+    return { prefix: this.#prefix, name, editorVersion, serial }
   }
 
   #databaseOf(entry: Entry): string {
@@ -177,6 +217,10 @@ export class Documents {
   #begin(entry: Entry): void {
     if (this.#user === undefined || entry.session) return
     const connection = this.#client._link._connection
+    // Edits that are only in memory continue in their own copy, even if that has been set aside.
+    const inMemory = this.#unsaved.onlyInMemory()
+    const inUse = serialInUse(this.#copyOf(entry))
+    while (entry.serial < inUse && !inMemory.includes(this.#databaseOf(entry))) entry.serial++
     const database = this.#databaseOf(entry)
     entry.session = new Session({
       copy: this.#copyOf(entry),
@@ -188,12 +232,18 @@ export class Documents {
       lineage: this.#unsaved.lineageOf(database),
       unsaved: this.#unsaved.take(database),
       changed: (state) => {
-        entry.store._set(state)
+        entry.store._set({ ...state, setAside: entry.store.getSnapshot().setAside })
         if (!entry.store._busy()) this.#closeIfDone(entry)
       },
       doubtUser: connection._signIn,
-      obsolete: () => this.#discard([this.#copyOf(entry)]),
+      obsolete: () => {
+        this.#discard([this.#copyOf(entry)])
+        this.#eraseSetAside(entry)
+      },
+      uncertain: (content) => this.#putAside(entry, content),
+      denied: () => this.#eraseSetAside(entry),
     })
+    void this.#showSetAside(entry.name)
   }
 
   #end(entry: Entry, copy: 'keep' | 'delete'): void {
@@ -203,13 +253,17 @@ export class Documents {
     const isKept = copy === 'keep' || unsavedCopies(this.#prefix).includes(this.#databaseOf(entry))
     if (!isKept) deleteCopy(this.#copyOf(entry))
     if (unsaved && copy === 'keep') this.#unsaved.keep(this.#databaseOf(entry), unsaved)
+    entry.serial = 0
   }
 
   #follow(state: ConnectionState, identity: Identity): void {
     if (state.status === 'signed-out') {
       // A token that has expired also signs the user out, who may come back for their edits.
       const isDeliberate = state.error?.code === 'SIGNED_OUT'
-      if (isDeliberate) this.#unsaved.clear()
+      if (isDeliberate) {
+        this.#unsaved.clear()
+        this.#setAside.forget()
+      }
       identity._forget()
       this.#socket.suspend({ status: 'connecting' })
       this.#setUser(undefined, absent('denied', 'nobody is signed in'), isDeliberate ? 'delete' : 'keep')
@@ -251,7 +305,10 @@ export class Documents {
     this.#discards?.close()
     const hasTabs = user !== undefined && globalThis.document
     this.#discards = hasTabs ? openChannel(copiesOf(this.#client._options.url, user)) : undefined
-    this.#discards?.addEventListener('message', ({ data }: MessageEvent<Copy>) => this.#beginAnew(data))
+    this.#discards?.addEventListener('message', ({ data }: MessageEvent<Copy>) => {
+      this.#beginAnew(data)
+      void this.#showSetAside(data.name)
+    })
   }
 
   /** Nothing of one user is left in the page when the next one's documents begin. */

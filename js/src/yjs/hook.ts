@@ -18,6 +18,7 @@ export const MEMBERS = [
   'loaded',
   'unsaved',
   'outdated',
+  'setAside',
   'doc',
   'provider',
   'awareness',

@@ -51,10 +51,16 @@ export async function signOut(options: SaveOptions & Parameters<Client['signOut'
   return client.signOut(options)
 }
 
+/** Options of {@link discardDocument}. */
+export interface DiscardOptions extends ClientOption {
+  /** Deletes only the copies in `setAside`, and leaves the open document as it is. */
+  readonly only?: 'set-aside' | undefined
+}
+
 /**
  * Deletes the user's copies of a document with their unsaved edits. Tabs that have it open get a
  * new `doc` with the server's content.
  */
-export function discardDocument(name: string, { client }: ClientOption = {}): Promise<void> {
-  return documentsOf(theClient(client)).discard(name)
+export function discardDocument(name: string, { client, only }: DiscardOptions = {}): Promise<void> {
+  return documentsOf(theClient(client)).discard(name, only)
 }

@@ -3,12 +3,13 @@ import * as Y from 'yjs'
 import { TidewireError } from '../error.js'
 import type { Backoff } from '../socket/backoff.js'
 import { createTimer } from '../socket/timer.js'
-import type { Copy } from './copies.js'
+import { type Copy, isSetAside } from './copies.js'
 import { DeviceCopy } from './device.js'
 import { afterOpening, type Lineage, originOf } from './lineage.js'
 import * as wire from './messages.js'
 import { createProvider, setUnsynced } from './provider.js'
 import { Saver } from './saver.js'
+import type { Content } from './set-aside.js'
 import type { DocumentSocket, Member, Outage } from './socket.js'
 import { absent, type DocumentState, type DocumentStatus } from './types.js'
 import type { Unsaved } from './unsaved.js'
@@ -34,6 +35,10 @@ export interface SessionOptions {
   readonly doubtUser: () => void
   /** The content is that of a deleted row, and has no unsaved edits. */
   readonly obsolete: () => void
+  /** The content may be that of another row. The session has to end. */
+  readonly uncertain: (content: Content) => void
+  /** The server has denied the document. */
+  readonly denied: () => void
 }
 
 /** Whether the server has refused the document, and will say when to ask again. */
@@ -105,6 +110,7 @@ export class Session implements Member {
     if (this.#device?.wasDenied) this.#outage = { status: 'denied', reason: 'access was denied when last connected' }
     // This listener comes first, so that no other sees an edit while the status is "saved".
     this.#doc.on('update', (update, origin, _, transaction) => {
+      if (this.#device?.isLoading(origin)) this.#takeLateCopy(this.#device)
       if (origin !== this.#provider) {
         this.#lineage = { editedAt: Date.now(), ...this.#lineage }
         this.#device?.edited()
@@ -120,6 +126,16 @@ export class Session implements Member {
     )
     this.#options.socket.join(this)
     this.#publish()
+  }
+
+  /** The server has to open the document again, so that the copy is judged before it is sent. */
+  #takeLateCopy(device: DeviceCopy): void {
+    this.#send(wire.CLOSE)
+    this.lost(this.#outage ?? { status: 'connecting' })
+    void device.complete.then(() => {
+      this.#lineage = { editedAt: this.#lineage.editedAt }
+      if (this.#options.socket.isOpen && !this.#ended) this.#open()
+    })
   }
 
   connected(): void {
@@ -257,15 +273,20 @@ export class Session implements Member {
     const isNew = this.#lineage.generation === undefined
     const lineage = isNew ? { ...this.#lineage, ...this.#device?.lineage } : this.#lineage
     const origin = originOf(lineage, opened)
-    if (origin === 'this-row') {
+    // Another tab may have set the copy aside.
+    if (origin === 'this-row' && !(this.#device && isSetAside(this.#options.copy))) {
       this.#lineage = afterOpening(lineage, opened)
       this.#device?.setLineage(this.#lineage)
       return
     }
     this.#send(wire.CLOSE)
     this.address = undefined
-    if (origin === 'uncertain')
-      this.#fail({ status: 'denied', reason: 'this copy may be of a deleted row with the same key' }, DENIED_RETRY_MS)
+    if (origin !== 'deleted-row')
+      this.#options.uncertain({
+        update: Y.encodeStateAsUpdate(this.#doc),
+        durable: !!this.#device?.durable,
+        unsaved: this.unsaved,
+      })
     else if (this.unsaved)
       this.#closed(wire.FORBIDDEN, 'this device has unsaved edits of a deleted row with the same key')
     else this.#options.obsolete()
@@ -279,6 +300,7 @@ export class Session implements Member {
         backoff._failures = 0
         this.#fail({ status: 'denied', reason }, DENIED_RETRY_MS)
         this.#device?.denied()
+        this.#options.denied()
         this.#provider?.permissionDeniedHandler(reason)
         break
       case wire.UNREADABLE:

@@ -30,8 +30,14 @@ export interface DocumentState {
   /** Whether the document needs a higher `editorVersion`. It is `offline` until a reload. */
   readonly outdated: boolean
   /**
+   * The copies that this device has set aside, as Yjs updates, because they may be those of a
+   * deleted row with the same key. Apply one to `doc` to bring its content back.
+   */
+  readonly setAside: readonly Uint8Array[]
+  /**
    * These three are there once the user is known and the copy on the device is loaded. They are
-   * replaced only when the user changes, or the copy is discarded. Do not destroy them.
+   * replaced only when the user changes, or the copy is discarded or set aside. Do not destroy
+   * them.
    */
   readonly doc: Doc | undefined
   readonly provider: HocuspocusProvider | undefined
@@ -49,6 +55,8 @@ export interface DocumentOptions extends ClientOption {
   readonly editorVersion?: number | undefined
 }
 
+export const NO_COPIES: DocumentState['setAside'] = []
+
 /** The state of a document that is not there yet. */
 export function absent(status: DocumentStatus, reason?: string): DocumentState {
   return {
@@ -59,6 +67,7 @@ export function absent(status: DocumentStatus, reason?: string): DocumentState {
     loaded: false,
     unsaved: false,
     outdated: false,
+    setAside: NO_COPIES,
     doc: undefined,
     provider: undefined,
     awareness: undefined,
