@@ -355,7 +355,6 @@ func (e *Event) Trim(ctx context.Context, r stream.Retention) error {
 		return err
 	}
 	defer done()
-	defer e.noteTrimmed()
 	return e.explain(e.host.opts.Log.Trim(ctx, LogName(e.object.id), r))
 }
 
@@ -367,14 +366,7 @@ func (e *Event) Reset(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	defer e.noteTrimmed()
 	return e.explain(e.host.opts.Log.Reset(ctx, LogName(e.object.id)))
-}
-
-func (e *Event) noteTrimmed() {
-	if trimmed := objectlog.LinkOf(e.host).Trimmed.Load(); trimmed != nil {
-		(*trimmed)(e.object.id)
-	}
 }
 
 // Follow yields the entries of the object's log behind a position, once each and in order, and

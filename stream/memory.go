@@ -69,6 +69,7 @@ func NewMemory(opts MemoryOptions) *Memory {
 	if m.now == nil {
 		m.now = time.Now
 	}
+	logs.AnnexesOf(m).Names = m.names
 	return m
 }
 

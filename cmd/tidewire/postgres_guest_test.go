@@ -44,7 +44,8 @@ func TestPostgresIsUnchangedByInspectionAndAfterUninstall(t *testing.T) {
 	s := serve(t, yaml, nil)
 	applyMutation(t, s, "add", "k", `{"body":"a"}`)
 	db.want("SELECT schemaname FROM pg_tables WHERE tablename = 'tidewire_mutations'", "tidewire_meta")
-	db.sql("CREATE TABLE tidewire_meta.tidewire_secret ()") // Documents create this table.
+	db.sql("CREATE TABLE tidewire_meta.tidewire_secret ()") // Documents create these tables.
+	db.sql("CREATE TABLE tidewire_meta.tidewire_generations ()")
 	if _, _, err := tw(t, nil, "uninstall", "-c", path); err == nil || !strings.Contains(err.Error(), "stop it first") {
 		t.Errorf("uninstall beside a server = %v", err)
 	}

@@ -17,18 +17,30 @@ const (
 // RecordPrefix begins the names of the logs of row guards.
 const RecordPrefix = "row-owner/"
 
+// IsRecord reports whether a log belongs to the row guards. A full store must not evict such a log,
+// because it withholds other logs, and does not count it toward its size.
+func IsRecord(name string) bool { return strings.HasPrefix(name, RecordPrefix) }
+
 // IsTransient reports whether a store may forget a log once all of its entries have expired. Nobody
 // keeps a position in such a log while it is empty.
 func IsTransient(name string) bool {
-	return strings.HasPrefix(name, StreamPrefix) || strings.HasPrefix(name, ReadPrefix) || strings.HasPrefix(name, RecordPrefix)
+	return strings.HasPrefix(name, StreamPrefix) || strings.HasPrefix(name, ReadPrefix) || IsRecord(name)
 }
 
-// AnnexPoint holds further stores that last as long as a store in memory, and take none of its
-// room. This layer cannot import their type.
-type AnnexPoint = attach.Point[sync.Map]
+// Annexes is what a store in memory shares with the row guards.
+type Annexes struct {
+	// Map holds further stores by their purpose. They last as long as this one, and take none of
+	// its room. This layer cannot import their type.
+	sync.Map
+	// Names returns the names with a prefix whose logs have entries.
+	Names func(prefix string) []string
+}
 
-// AnnexesOf returns those stores by their purpose.
-func AnnexesOf(store attach.Holder[sync.Map]) *sync.Map { return attach.Of(store) }
+// AnnexPoint holds [Annexes].
+type AnnexPoint = attach.Point[Annexes]
+
+// AnnexesOf returns those of a store.
+func AnnexesOf(store attach.Holder[Annexes]) *Annexes { return attach.Of(store) }
 
 // Unopened marks a store that could not be opened, and so refuses every call.
 type Unopened interface{ Unopened() }

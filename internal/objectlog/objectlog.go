@@ -18,8 +18,6 @@ type Link struct {
 	// Appended is set by the node. It gets the id of an object whose log has grown, and must not
 	// block.
 	Appended atomic.Pointer[func(id string)]
-	// Trimmed is like Appended, for a log that may have become empty.
-	Trimmed atomic.Pointer[func(id string)]
 }
 
 // Point holds a [Link].

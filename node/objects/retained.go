@@ -19,12 +19,8 @@ func (o *Objects) initKeeper() {
 	}
 	logs := objectlog.LinkOf(o.Host)
 	appended := func(id string) { o.rowGuards().NoteRetained(o.subjectOf(id).Row, id) }
-	trimmed := func(id string) { o.rowGuards().NoteRemoved(o.subjectOf(id).Row, id) }
-	start := func() {
-		logs.Appended.Store(&appended)
-		logs.Trimmed.Store(&trimmed)
-	}
-	requests.LinksOf(o).Rows.Keeper = &rowguard.Keeper{Find: o.findRetained, Store: logs.Store.(stream.Store), Start: start}
+	start := func() { logs.Appended.Store(&appended) }
+	requests.LinksOf(o).Rows.Keeper = &rowguard.Keeper{Find: o.findRetained, Store: logs.Store.(stream.Store), Prefix: object.LogName(""), Start: start}
 }
 
 // logLifetime returns zero if logs last until they are deleted.
@@ -38,11 +34,6 @@ func (o *Objects) logLifetime() time.Duration {
 // findRetained reads the store itself, so that it neither starts an object nor waits for one.
 func (o *Objects) findRetained(ctx context.Context, at rowguard.Place) (rowguard.Retained, error) {
 	store := objectlog.LinkOf(o.Host).Store.(stream.Store)
-	if at.Name == "" {
-		// Logs cannot be listed. Any store but the memory may have one from before its row guard.
-		_, inMemory := store.(*stream.Memory)
-		return rowguard.Retained{Exists: !inMemory}, nil
-	}
 	page, err := store.Read(ctx, object.LogName(at.Name), stream.Position{}, 1)
 	for errors.Is(err, stream.ErrGap) && ctx.Err() == nil {
 		page, err = store.Read(ctx, object.LogName(at.Name), stream.Position{Offset: page.Head.First - 1}, 1)

@@ -149,7 +149,7 @@ func New(o Options) (*Store, error) {
 	}
 	s.cuts.Store(1)
 	s.life, s.end = context.WithCancel(context.Background())
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: s.listNames}
 	s.tails.Store = s
 	return s, nil
 }

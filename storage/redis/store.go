@@ -150,7 +150,7 @@ func New(o Options) (*Store, error) {
 	s := &Store{opts: o, copies: copies, server: server, log: o.Logger, dialing: make(chan struct{}, 1)}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.server.DialCtxFn = s.dial
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: s.listNames}
 	s.tails.Store = s
 	return s, nil
 }

@@ -13,7 +13,7 @@ const lookSQL = `SELECT at, before FROM stream_entries WHERE log = ? AND "offset
 
 type reader struct {
 	*conn
-	log, look, entries *statement
+	log, look, entries, names *statement
 }
 
 func newReader(path string, busy time.Duration) (*reader, error) {
@@ -24,6 +24,7 @@ func newReader(path string, busy time.Duration) (*reader, error) {
 	r := &reader{
 		conn:    c,
 		log:     c.prepare(`SELECT generation, id, epoch, head, first, age FROM stream_state LEFT JOIN stream_logs ON name = ?1 WHERE stream_state.rowid = ?2`),
+		names:   c.prepare(`SELECT name FROM stream_logs WHERE name > ? AND name < ? ORDER BY name LIMIT 1000`),
 		look:    c.prepare(lookSQL),
 		entries: c.prepare(`SELECT "offset", at, data FROM stream_entries WHERE log = ? AND "offset" > ? ORDER BY "offset" LIMIT ?`),
 	}

@@ -15,8 +15,54 @@ const warnFull = time.Hour
 
 // weight is the class of a log's size: each one is twice as large as the one before. It seldom
 // changes, so appends seldom write to its index. A log without entries has the weight 0.
+//
+// The weight of a row's record is its negated room, so that it is never the largest log.
 func (l *log) weight() int64 {
+	if l.isRecord {
+		return -l.room()
+	}
 	return int64(bits.Len64(uint64(max(0, l.bytes-l.gone+(l.head+1-l.tail)*entryOverhead))))
+}
+
+// room estimates what a record takes of the file, whose pages may be half empty.
+func (l *log) room() int64 {
+	const (
+		logBytes = 300
+		// A larger entry gets an overflow page.
+		inlineBytes   = 950
+		overflowBytes = 4096
+	)
+	entries, data := l.head+1-l.tail, l.bytes-l.gone
+	switch {
+	case entries == 0:
+		return 0
+	case data/entries > inlineBytes:
+		return logBytes + data + entries*overflowBytes
+	}
+	return logBytes + 2*(data+entries*entryOverhead)
+}
+
+// countRecord keeps the room of all records current when a log gets another weight.
+func (w *writer) countRecord(l *log, weight int64) {
+	if w.recordBytes != nil {
+		*w.recordBytes += min(l.weighed, 0) - min(weight, 0)
+	}
+}
+
+// isOverBound reports whether the file is too large without its records.
+func (w *writer) isOverBound() (bool, error) {
+	used, err := w.used()
+	if err != nil || used <= w.maxBytes {
+		return false, err
+	}
+	if w.recordBytes == nil {
+		if _, err := w.records.row(); err != nil {
+			return false, err
+		}
+		w.recordBytes = new(w.records.ColumnInt64(0))
+		w.records.done()
+	}
+	return used-*w.recordBytes > w.maxBytes, nil
 }
 
 // used returns how many bytes of the file are in use.
@@ -36,8 +82,8 @@ func (w *writer) used() (int64, error) {
 // logs without entries. Then the largest log loses the older half of its entries, and so on.
 func (w *writer) makeRoom(limit, now int64) error {
 	for limit > 0 {
-		used, err := w.used()
-		if err != nil || used <= w.maxBytes {
+		isOver, err := w.isOverBound()
+		if err != nil || !isOver {
 			return err
 		}
 		n, err := w.forgetEmpty()
@@ -71,10 +117,14 @@ func (w *writer) halveLargest(now int64) (n int64, err error) {
 	if err != nil || !found {
 		return 0, err
 	}
-	name, l := w.largest.ColumnText(0), scanLog(w.largest, 1)
+	name := w.largest.ColumnText(0)
+	l := scanLog(name, w.largest, 1)
 	w.largest.done()
 	if known := w.logs[name]; known != nil {
 		l = known
+	}
+	if l.isRecord { // An earlier version has weighed it as data.
+		return 1, w.saveLog(l)
 	}
 	if l.first == l.tail { // otherwise there are trimmed entries to delete
 		l.first += (l.head + 2 - l.first) / 2

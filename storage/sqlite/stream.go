@@ -31,8 +31,8 @@ type StreamOptions struct {
 	// MaxBatchBytes bounds one commit, counting the data and 1 KiB for each append. Zero means 4
 	// MiB.
 	MaxBatchBytes int
-	// MaxBytes bounds the file, with all that is in it. Beyond it the largest logs lose their
-	// oldest entries, so small logs keep theirs. Zero means 4 GiB.
+	// MaxBytes bounds the file, apart from the records of row guards. Beyond it the largest logs
+	// lose their oldest entries, so small logs keep theirs. Zero means 4 GiB.
 	MaxBytes int64
 	// Readers is how many reads run at once, each on its own connection. Zero means 4.
 	Readers int
@@ -173,7 +173,7 @@ func openStream(path string, opts StreamOptions) (*Stream, error) {
 		closing:  make(chan struct{}),
 		watchers: map[string][]*watcher{},
 	}
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: logbatch.Paged(s.namesBetween)}
 	db, lock, file, err := open(path, opts.BusyTimeout)
 	if err != nil {
 		return nil, err

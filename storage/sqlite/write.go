@@ -42,6 +42,7 @@ type log struct {
 	due               int64 // 0 means never
 	gone              int64 // the data of the entries before tail
 	weighed           int64 // the weight in the log's row
+	isRecord          bool  // see logs.IsRecord
 
 	retain stream.Retention // of the newest append of this transaction
 	grown  bool             // retain has to be applied
@@ -58,15 +59,16 @@ type writer struct {
 	// checkpoints.
 	pages, next, limit int
 
-	begin, commit                                      *statement
-	state, find, add, save, retire, remove, regenerate *statement
-	look, insert, deleteUpTo                           *statement
-	key, remember, forget, oldestKeys                  *statement
-	dueLogs                                            *statement
-	weigh, empty, largest, allPages, freedPages        *statement
+	begin, commit                                        *statement
+	state, find, add, save, retire, remove, regenerate   *statement
+	look, insert, deleteUpTo                             *statement
+	key, remember, forget, oldestKeys                    *statement
+	dueLogs                                              *statement
+	weigh, empty, largest, records, allPages, freedPages *statement
 
 	maxBytes, pageSize int64
-	lost               bool // entries were lost because the file is full
+	recordBytes        *int64 // the room of all records; nil until the file is full
+	lost               bool   // entries were lost because the file is full
 }
 
 const logColumns = `id, epoch, head, first, tail, bytes, age, keyed, coalesce(due, 0), gone, weight`
@@ -88,6 +90,7 @@ func newWriter(c *conn) (*writer, error) {
 		dueLogs:    c.prepare(`SELECT name, ` + logColumns + ` FROM stream_logs WHERE due <= ? ORDER BY due LIMIT 1`),
 
 		weigh:      c.prepare(`UPDATE stream_logs SET weight = ?2 WHERE id = ?1`),
+		records:    c.prepare(`SELECT -coalesce(sum(weight), 0) FROM stream_logs WHERE weight < 0`),
 		empty:      c.prepare(`SELECT id, name FROM stream_logs WHERE weight = 0 LIMIT 1`),
 		largest:    c.prepare(`SELECT name, ` + logColumns + ` FROM stream_logs WHERE weight > 0 ORDER BY weight DESC, id LIMIT 1`),
 		allPages:   c.prepare(`PRAGMA page_count`),
@@ -130,6 +133,9 @@ func (w *writer) init() error {
 func (w *writer) transaction(f func() error) (err error) {
 	clear(w.logs)
 	defer func() {
+		if err != nil {
+			w.recordBytes = nil
+		}
 		if !w.GetAutocommit() { // SQLite may have rolled back itself
 			err = errors.Join(err, w.Exec("ROLLBACK"))
 		}
@@ -168,14 +174,17 @@ func (w *writer) findLog(name string) (*log, error) {
 		return nil, err
 	}
 	defer w.find.done()
-	l := scanLog(w.find, 0)
+	l := scanLog(name, w.find, 0)
 	w.logs[name] = l
 	return l, nil
 }
 
-func scanLog(s *statement, first int) *log {
+func scanLog(name string, s *statement, first int) *log {
 	n := func(i int) int64 { return s.ColumnInt64(first + i) }
-	return &log{id: n(0), epoch: s.ColumnText(first + 1), head: n(2), first: n(3), tail: n(4), bytes: n(5), age: n(6), keyed: n(7), due: n(8), gone: n(9), weighed: n(10)}
+	return &log{
+		id: n(0), epoch: s.ColumnText(first + 1), head: n(2), first: n(3), tail: n(4), bytes: n(5), age: n(6),
+		keyed: n(7), due: n(8), gone: n(9), weighed: n(10), isRecord: logs.IsRecord(name),
+	}
 }
 
 func (w *writer) saveLog(l *log) error {
@@ -186,6 +195,7 @@ func (w *writer) saveLog(l *log) error {
 	if weight == l.weighed {
 		return nil
 	}
+	w.countRecord(l, weight)
 	l.weighed = weight
 	return w.weigh.ints(1, l.id, weight).exec()
 }
@@ -204,7 +214,7 @@ func (w *writer) makeLog(name string) (*log, error) {
 	if err := w.add.text(1, name).text(2, epoch).exec(); err != nil {
 		return nil, err
 	}
-	l := &log{id: w.LastInsertRowID(), epoch: epoch, first: 1, tail: 1}
+	l := &log{id: w.LastInsertRowID(), epoch: epoch, first: 1, tail: 1, isRecord: logs.IsRecord(name)}
 	w.logs[name] = l
 	return l, nil
 }
@@ -342,7 +352,7 @@ func (w *writer) finish(l *log, now int64) error {
 	if err := w.trim(l, l.retain, now); err != nil {
 		return err
 	}
-	if dead := l.first - l.tail; dead >= slackEntries || dead*l.entrySize() >= slackBytes {
+	if dead := l.first - l.tail; dead >= slackEntries || dead*l.entrySize() >= slackBytes || dead > 0 && l.isRecord {
 		if _, err := w.deleteDead(l); err != nil {
 			return err
 		}
@@ -449,7 +459,8 @@ func (w *writer) sweep(now int64) (more bool, err error) {
 		if !found {
 			return w.shrink()
 		}
-		name, l := w.dueLogs.ColumnText(0), scanLog(w.dueLogs, 1)
+		name := w.dueLogs.ColumnText(0)
+		l := scanLog(name, w.dueLogs, 1)
 		w.dueLogs.done()
 		n, err := w.sweepLog(l, name, now)
 		if err != nil {
@@ -476,6 +487,7 @@ func (w *writer) sweepLog(l *log, name string, now int64) (n int64, err error) {
 	case name == "":
 		return n, w.remove.ints(1, l.id).exec()
 	case l.first > l.head && logs.IsTransient(name):
+		w.countRecord(l, 0)
 		return n, errors.Join(w.remove.ints(1, l.id).exec(), w.regenerate.ints(1, transientBucket).text(2, stream.NewEpoch()).exec())
 	case l.age > 0 && l.first <= l.head:
 		found, err := w.look.ints(1, l.id, l.first).row()

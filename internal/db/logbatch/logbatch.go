@@ -1,4 +1,4 @@
-// Package logbatch appends to many logs of a [stream.Store] at once.
+// Package logbatch appends to many logs of a [stream.Store] at once, and lists them.
 //
 // SQLite and PostgreSQL store a batch in one transaction. Redis and NATS get all of its appends
 // before the first answer is awaited. Any other store gets concurrent calls of Append.
@@ -29,6 +29,8 @@ type Appender struct {
 	Store stream.Store
 	// Append gets at least one entry, and only those that pass [stream.Check].
 	Append func(ctx context.Context, entries []*Entry)
+	// List is what [ListerOf] returns.
+	List Lister
 }
 
 // Point is embedded by the stores that take batches.

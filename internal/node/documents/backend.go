@@ -201,6 +201,7 @@ func (v *visit) rowOf(update *yupdate.Update) newRow {
 
 func (v *visit) noteStored(r newRow) {
 	s := v.doc.service
+	s.Rows.Guards.NoteRetained(v.doc.decl.Load().rule, v.doc.name)
 	s.stats.commits.Add(1)
 	s.stats.rows.Add(1)
 	s.stats.bytes.Add(uint64(len(r.data)))

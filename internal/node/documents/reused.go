@@ -15,15 +15,19 @@ import (
 )
 
 // leftovers implements [rowguard.DatabaseKeeper]. Edits outlive their row only on SQLite, where
-// foreign keys may be off. Its table is created when that first happens.
+// foreign keys may be off.
 type leftovers struct{ service *Service }
 
-const (
-	createLeftovers = `CREATE TABLE IF NOT EXISTS _tidewire_leftovers (
-	document TEXT NOT NULL PRIMARY KEY, version INTEGER NOT NULL, at INTEGER NOT NULL, record TEXT NOT NULL)`
-	saveLeftover = `INSERT INTO _tidewire_leftovers VALUES (?1, ?2 + 1, ?3, ?4)
-	ON CONFLICT (document) DO UPDATE SET version = ?2 + 1, at = ?3, record = ?4 WHERE version = ?2`
-)
+const recordColumns = "document text NOT NULL PRIMARY KEY, version bigint NOT NULL, at bigint NOT NULL, record text NOT NULL"
+
+func (k leftovers) onSQLite() bool { return k.service.cfg.Database.Engine() == row.SQLite }
+
+func (k leftovers) table() ownTable {
+	if k.onSQLite() {
+		return k.service.ownTable("leftovers")
+	}
+	return k.service.ownTable("generations")
+}
 
 // rowEdits are the edits of all documents of one row in one table.
 type rowEdits struct {
@@ -36,18 +40,21 @@ func (e *rowEdits) keyColumns() []string { return e.identity[:len(e.key)] }
 // id does not depend on the pattern, which can change while the edits stay.
 func (e *rowEdits) id() string {
 	id := fmt.Appendf(nil, "%q %q", e.Updates.Table, e.keyColumns())
+	if e.Updates.Engine != row.SQLite {
+		id = fmt.Appendf(id, " %q", e.Updates.Schema)
+	}
 	for i, value := range e.key {
 		id = row.AppendJSON(append(id, ' '), e.Entity.Columns[e.Entity.Key[i]].Type, value)
 	}
 	return string(id)
 }
 
-// editsAt returns nil if no edits can be left at a place.
+// editsAt returns nil if a reload has removed the pattern.
 func (k leftovers) editsAt(ctx context.Context, at rowguard.Place) (*rowEdits, error) {
 	s := k.service
 	all := s.declarations()
 	i := slices.IndexFunc(all, func(d *declaration) bool { return d.pattern == at.Pattern })
-	if i < 0 || s.cfg.Database.Engine() != row.SQLite {
+	if i < 0 {
 		return nil, nil
 	}
 	l, err := s.layoutOf(ctx, all[i])
@@ -62,6 +69,9 @@ func (k leftovers) editsAt(ctx context.Context, at rowguard.Place) (*rowEdits, e
 }
 
 func (k leftovers) find(ctx context.Context, at rowguard.Place) (rowguard.Retained, error) {
+	if !k.onSQLite() {
+		return rowguard.Retained{}, nil
+	}
 	e, err := k.editsAt(ctx, at)
 	if e == nil {
 		return rowguard.Retained{}, err
@@ -88,19 +98,34 @@ func (k leftovers) Load(ctx context.Context, at rowguard.Place) (stream.Entry, e
 	if e == nil {
 		return stream.Entry{}, err
 	}
-	exists := e.statement("SELECT 1 FROM sqlite_schema WHERE name = '_tidewire_leftovers'")
-	tables, err := k.service.read(ctx, e.selection(exists, e.computed("found", row.Int)))
-	if len(tables) == 0 {
-		return stream.Entry{}, err
-	}
-	q := e.statement("SELECT version, at, record FROM _tidewire_leftovers WHERE document = ")
-	q.argument(e.id())
-	found, err := k.service.read(ctx, e.selection(q, e.computed("version", row.Int), e.computed("at", row.Int), e.computed("record", row.Text)))
+	found, err := k.selectRecords(ctx, "document = $1", e.id())
 	if len(found) == 0 {
 		return stream.Entry{}, err
 	}
-	r := found[0]
-	return stream.Entry{Offset: uint64(r[0].Int()), Time: time.UnixMicro(r[1].Int()), Data: []byte(r[2].Text())}, nil
+	return entryOf(found[0]), nil
+}
+
+func (k leftovers) selectRecords(ctx context.Context, condition, document string) ([]row.Row, error) {
+	table := k.table()
+	kinds := []row.Kind{row.Text, row.Int, row.Int, row.Text}
+	return table.read(ctx, kinds, "SELECT document, version, at, record FROM "+table.name+" WHERE "+condition, document)
+}
+
+func entryOf(r row.Row) stream.Entry {
+	return stream.Entry{Offset: uint64(r[1].Int()), Time: time.UnixMicro(r[2].Int()), Data: []byte(r[3].Text())}
+}
+
+func (k leftovers) Each(ctx context.Context, visit func(stream.Entry)) error {
+	for after := ""; ; {
+		page, err := k.selectRecords(ctx, "document > $1 ORDER BY document LIMIT 256", after)
+		if len(page) == 0 {
+			return err
+		}
+		for _, r := range page {
+			visit(entryOf(r))
+			after = r[0].Text()
+		}
+	}
 }
 
 func (k leftovers) Save(ctx context.Context, at rowguard.Place, offset uint64, record []byte) error {
@@ -108,11 +133,15 @@ func (k leftovers) Save(ctx context.Context, at rowguard.Place, offset uint64, r
 	if e == nil {
 		return err
 	}
+	table := k.table()
+	upsert := "INSERT INTO " + table.name + ` AS kept VALUES ($1, $2, $3, $4)
+		ON CONFLICT (document) DO UPDATE SET version = excluded.version, at = excluded.at, record = excluded.record
+		WHERE kept.version + 1 = excluded.version`
 	return k.service.transact(ctx, func(tx write.Tx) error {
-		if _, err := tx.Run(ctx, createLeftovers, nil); err != nil {
+		if err := table.create(ctx, tx, recordColumns); err != nil {
 			return err
 		}
-		saved, err := tx.Run(ctx, saveLeftover, []any{e.id(), int64(offset), time.Now().UnixMicro(), string(record)})
+		saved, err := tx.Run(ctx, upsert, []any{e.id(), fmt.Sprint(offset + 1), fmt.Sprint(time.Now().UnixMicro()), string(record)})
 		if err == nil && saved == 0 {
 			return stream.ErrMoved
 		}
@@ -126,7 +155,7 @@ func (k leftovers) Delete(ctx context.Context, at rowguard.Place, offset uint64)
 		return err
 	}
 	return k.service.transact(ctx, func(tx write.Tx) error {
-		_, err := tx.Run(ctx, "DELETE FROM _tidewire_leftovers WHERE document = ?1 AND version = ?2", []any{e.id(), int64(offset)})
+		_, err := tx.Run(ctx, "DELETE FROM "+k.table().name+" WHERE document = $1 AND version = $2", []any{e.id(), fmt.Sprint(offset)})
 		return err
 	})
 }

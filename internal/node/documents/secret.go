@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/logs"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/stream"
@@ -47,32 +46,9 @@ func (m *markSecret) get(ctx context.Context) (string, error) {
 	return text, nil
 }
 
-// secretTable describes the table of the secret in one kind of database.
-type secretTable struct {
-	name string
-	// readable selects a row if the table exists, and the role may read it.
-	readable string
-	// preparation runs before the table is created.
-	preparation []string
-}
-
-func secretTableOf(engine row.Engine) secretTable {
-	if engine == row.SQLite {
-		return secretTable{name: "_tidewire_secret", readable: "SELECT name FROM sqlite_schema WHERE name = '_tidewire_secret'"}
-	}
-	return secretTable{
-		name: "tidewire_meta.tidewire_secret",
-		readable: `SELECT relname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-			WHERE nspname = 'tidewire_meta' AND relname = 'tidewire_secret'
-			AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`,
-		// IF NOT EXISTS would need the right to create a schema even where that one exists.
-		preparation: []string{"DO $$ BEGIN IF to_regnamespace('tidewire_meta') IS NULL THEN CREATE SCHEMA tidewire_meta; END IF; END $$"},
-	}
-}
-
 // fromDatabase returns an empty secret if the database can be read, but does not take one.
 func (m *markSecret) fromDatabase(ctx context.Context) (string, error) {
-	table := secretTableOf(m.service.cfg.Database.Engine())
+	table := m.service.ownTable("secret")
 	if text, err := m.read(ctx, table); text != "" || err != nil {
 		return text, err
 	}
@@ -84,30 +60,18 @@ func (m *markSecret) fromDatabase(ctx context.Context) (string, error) {
 	return text, err
 }
 
-func (m *markSecret) read(ctx context.Context, table secretTable) (string, error) {
-	if found, err := m.selectText(ctx, table.readable); found == "" {
-		return "", err
-	}
-	return m.selectText(ctx, "SELECT secret FROM "+table.name)
-}
-
-func (m *markSecret) selectText(ctx context.Context, sql string) (string, error) {
-	engine := m.service.cfg.Database.Engine()
-	column := row.Column{Name: "text", Type: row.Type{Kind: row.Text, Engine: engine}}
-	rows, err := m.service.read(ctx, feed.Select{Table: &row.Table{Engine: engine, Columns: []row.Column{column}}, SQL: sql})
+func (m *markSecret) read(ctx context.Context, table ownTable) (string, error) {
+	rows, err := table.read(ctx, []row.Kind{row.Text}, "SELECT secret FROM "+table.name)
 	if len(rows) == 0 {
 		return "", err
 	}
 	return rows[0][0].Text(), err
 }
 
-func (m *markSecret) create(ctx context.Context, table secretTable) error {
-	definition := "CREATE TABLE IF NOT EXISTS " + table.name + " (id integer PRIMARY KEY, secret text NOT NULL)"
+func (m *markSecret) create(ctx context.Context, table ownTable) error {
 	return m.service.transact(ctx, func(tx write.Tx) error {
-		for _, sql := range append(table.preparation, definition) {
-			if _, err := tx.Run(ctx, sql, nil); err != nil {
-				return err
-			}
+		if err := table.create(ctx, tx, "id integer PRIMARY KEY, secret text NOT NULL"); err != nil {
+			return err
 		}
 		_, err := tx.Run(ctx, "INSERT INTO "+table.name+" VALUES (1, $1) ON CONFLICT DO NOTHING", []any{rand.Text()})
 		return err

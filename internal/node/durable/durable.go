@@ -129,7 +129,7 @@ type Stats struct {
 func New(c Config) *Streams {
 	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
-	s.Rows.Keeper = &rowguard.Keeper{Find: s.findRetained, Store: c.Store}
+	s.Rows.Keeper = &rowguard.Keeper{Find: s.findRetained, Store: c.Store, Prefix: logs.StreamPrefix}
 	s.declarations, s.replaced = context.WithCancel(context.Background())
 	s.largeBodies = semaphore.NewWeighted(largeBodyBytes)
 	s.feeds.byName = map[string]*feed{}
@@ -229,7 +229,7 @@ func (s *Streams) find(name string) target {
 // findRetained is the Find of the [rowguard.Keeper] of streams.
 func (s *Streams) findRetained(ctx context.Context, at rowguard.Place) (rowguard.Retained, error) {
 	t := s.find(at.Name)
-	if at.Name == "" || t.declared == nil {
+	if t.declared == nil {
 		return rowguard.Retained{}, nil
 	}
 	end, err := t.load(ctx)

@@ -2,8 +2,10 @@ package rowguard
 
 import (
 	"context"
+	"math"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/internal/logs"
@@ -12,33 +14,55 @@ import (
 
 // Keeper gives the ledger access to one kind of data that can outlive its row.
 type Keeper struct {
-	// Find looks for the data.
+	// Find looks for the data. Unless Database is set, the place has a name.
 	Find func(context.Context, Place) (Retained, error)
 	// Store has the records. Unless Database is set, it has the data too, so that the two are lost
 	// and restored together. [New] replaces it by its [recordStore].
 	Store stream.Store
+	// Prefix turns a name into that of its log, unless Database is set.
+	Prefix string
 	// Start may be nil. It is called when the guards begin to run, which those of a reload never
 	// do.
 	Start func()
 	// Database is set for data in the application's database.
 	Database DatabaseKeeper
+
+	data stream.Store // what Store was before New
 }
 
 // recordStore returns the store for the records of one kind of data. A store in memory evicts whole
-// logs by their number, so its records are kept apart.
-func recordStore(kind string, data stream.Store) stream.Store {
-	switch data := data.(type) {
+// logs by their number, so its records are kept apart, where only a sweep removes them. Those of
+// documents may be evicted, because the database has what must last.
+func (k *Keeper) recordStore(kind string) stream.Store {
+	var bounds stream.MemoryOptions
+	switch data := k.data.(type) {
 	case *stream.Memory:
-		annex, _ := logs.AnnexesOf(data).LoadOrStore(kind, stream.NewMemory(stream.MemoryOptions{}))
+		if k.Database == nil {
+			bounds = stream.MemoryOptions{MaxLogs: math.MaxInt, MaxBytes: math.MaxInt64}
+		}
+		annex, _ := logs.AnnexesOf(data).LoadOrStore(kind, stream.NewMemory(bounds))
 		return annex.(stream.Store)
 	case logs.Unopened:
-		return stream.NewMemory(stream.MemoryOptions{})
+		return stream.NewMemory(bounds)
 	}
-	return data
+	return k.data
 }
 
-// DatabaseKeeper keeps the records that withhold data in the application's database beside that
-// data, since the store may be in memory or down.
+// isSwept reports whether a sweep can find out which records of the store have no data.
+func (k *Keeper) isSwept() bool { return k.Database == nil && logbatch.ListerOf(k.data) != nil }
+
+// mayHaveData is true for logs whose names are unknown, since only a sweep searches for those.
+func (k *Keeper) mayHaveData(ctx context.Context, at Place) (bool, error) {
+	if k.Database == nil && at.Name == "" {
+		return true, nil
+	}
+	found, err := k.Find(ctx, at)
+	return found.Exists, err
+}
+
+// DatabaseKeeper keeps records beside data in the application's database, since the store may be in
+// memory or down. SQLite gets whole records. On PostgreSQL, no data outlives its row, so it gets
+// only the generations of reused keys.
 type DatabaseKeeper interface {
 	// Age says whether the data is older than the last deletion of its row.
 	Age(context.Context, Place) (sqlitelog.Age, error)
@@ -48,6 +72,8 @@ type DatabaseKeeper interface {
 	Save(ctx context.Context, at Place, offset uint64, record []byte) error
 	// Delete removes the record if it still has an offset.
 	Delete(ctx context.Context, at Place, offset uint64) error
+	// Each visits all records. visit may call the other methods.
+	Each(ctx context.Context, visit func(stream.Entry)) error
 }
 
 // Place says where a row may have retained data.
@@ -60,7 +86,6 @@ type Place struct {
 
 // Retained describes data that can outlive its row.
 type Retained struct {
-	// Exists is also true if there may be data that cannot be searched for.
 	Exists bool
 	// Since is when its oldest part was written. It is zero for data in the database.
 	Since time.Time

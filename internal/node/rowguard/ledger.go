@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
@@ -40,18 +41,9 @@ type backlog struct {
 	events []rowEvent
 	// taken is how many of the events are being applied.
 	taken int
-	// notes counts the writes and removals of the row's data, and names has what was written.
+	// notes counts the writes of the row's data.
 	notes int
-	names []string
 }
-
-// verification says that the record of a row was found current, and withholds nothing.
-type verification struct {
-	at time.Time
-	inventory
-}
-
-func (v verification) isFresh() bool { return time.Since(v.at) < renewAfter }
 
 // ledger keeps an [owner] for each row that guards retained data. The feed queues events, which are
 // applied in the background, or at once when somebody opens the row's data.
@@ -59,6 +51,8 @@ type ledger struct {
 	guards *Guards
 	tap    sync.Once
 	wake   chan struct{} // has an element if there may be work
+	// added counts the records that this node has added to stores since its last sweep.
+	added atomic.Int64
 
 	mu        sync.Mutex                   // guards below; nothing is locked under it
 	rules     map[string]*Rule             // by scope
@@ -71,7 +65,7 @@ type ledger struct {
 	lastGap   time.Time // when the feed last left changes out
 	backlogs  map[rowID]*backlog
 	queued    int
-	verified  map[rowID]verification
+	verified  map[rowID]time.Time // when a record was found current, and withheld nothing
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]chan struct{} // closed when the row's record is free again
@@ -81,7 +75,7 @@ func newLedger(g *Guards) *ledger {
 	return &ledger{
 		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
 		unrecorded: map[rowID]rowEvent{},
-		gaps:       map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]verification{}, busy: map[rowID]chan struct{}{},
+		gaps:       map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]chan struct{}{},
 	}
 }
 

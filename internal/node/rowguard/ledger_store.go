@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -46,7 +47,6 @@ type revision struct {
 	audience rowcheck.Audience
 	used     bool      // the row has data or users, and so needs a record
 	notes    int       // of the backlog
-	names    []string  // that may have data
 	read     *rowEvent // nil unless a read has found the row
 	events   []rowEvent
 	upTo     feed.Position // behind the events
@@ -67,12 +67,11 @@ func (r *revision) place() Place {
 	return Place{Pattern: r.rule.text, Name: r.rule.nameOf(key), Key: key}
 }
 
-// settle brings the record of a row up to date, and returns it. opened has the name that a user
-// opens, if any.
+// settle brings the record of a row up to date, and returns it.
 //
 // A read may be ahead of the feed, and show a new row before the deletion of the old one has
 // arrived. So it counts only after a barrier, and only if no insert or deletion waits then.
-func (l *ledger) settle(ctx context.Context, id rowID, mode settling, opened ...string) (owner, error) {
+func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, error) {
 	g := l.guards
 	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
 	defer cancel()
@@ -100,7 +99,6 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling, opened ...
 			return owner{}, err
 		}
 	}
-	r.names = append(r.names, opened...)
 	o, err := r.store(ctx)
 	switch {
 	case err == nil:
@@ -108,7 +106,8 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling, opened ...
 	case errors.Is(err, errUnsaved) && mode == opening:
 		// A full store can still be read. The events stay queued, so the answer stays the same.
 	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
-		return o, nil
+		o, _, err = r.loadGeneration(ctx)
+		return o, err
 	default:
 		return o, err
 	}
@@ -143,8 +142,10 @@ func (l *ledger) isVerified(id rowID) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.verified[id].isFresh()
+	return l.isVerifiedLocked(id)
 }
+
+func (l *ledger) isVerifiedLocked(id rowID) bool { return time.Since(l.verified[id]) < renewAfter }
 
 // readRow goes on without the row if it cannot be read, as when a column is not granted. The feed
 // still shows its deletion.
@@ -175,12 +176,7 @@ func (r *revision) takeEvents() bool {
 	r.upTo = r.position
 	r.gapEnd = r.lastGap
 	r.notes = b.notes
-	r.names = slices.Clone(b.names)
 	r.used = r.used || b.notes > 0
-	if r.used {
-		// The inventory may shrink, so each write from now on has to be noted.
-		delete(r.verified, r.id)
-	}
 	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
 		r.read = nil
 	}
@@ -196,7 +192,6 @@ func (r *revision) finish(o owner) {
 	r.queued -= b.taken
 	b.taken = 0
 	b.notes -= r.notes
-	b.names = slices.DeleteFunc(b.names, func(name string) bool { return b.notes == 0 || o.covers(name) })
 	if len(b.events) == 0 && b.notes == 0 {
 		delete(r.backlogs, r.id)
 	}
@@ -207,7 +202,7 @@ func (r *revision) finish(o owner) {
 	if len(r.verified) >= maxVerified {
 		clear(r.verified)
 	}
-	r.verified[r.id] = verification{r.began, o.inventory}
+	r.verified[r.id] = r.began
 }
 
 // store revises the stored record, and begins again if another node was first.
@@ -238,21 +233,26 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 		if err != nil || len(events) == 0 && !r.used {
 			return o, err
 		}
+		o, _, err = r.loadGeneration(ctx)
+		if err != nil {
+			return o, err
+		}
 	}
 	applied := r.validPosition(feed.Position(o.Position), stored.Time)
 	events = after(events, applied)
 	before := o
+	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, stored.Time)
 	r.revise(&o, events, applied, period{seenAt, r.gapEnd})
 	o.Lifetime = max(o.Lifetime, r.rule.lifetime)
-	if err := r.reviseInventory(ctx, &o.inventory); err != nil {
-		return o, err
-	}
 	if err := r.reviseLeftover(ctx, &o, before); err != nil {
 		return o, err
 	}
+	if !o.ForeignUntil.Equal(before.ForeignUntil) || r.used && !o.ForeignUntil.IsZero() {
+		r.keepGeneration(ctx, o.ForeignUntil)
+	}
 	// An undo may leave the record as it was, but its deletion must not be replayed later.
-	isUnchanged := bytes.Equal(o.encode(), stored.Data) && !slices.ContainsFunc(events, isDeletion)
+	isUnchanged := bytes.Equal(r.essential(o, before, stored).encode(), stored.Data) && !slices.ContainsFunc(events, isDeletion)
 	if isUnchanged && applied == feed.Position(o.Position) && !r.needsRenewal(stored, o) {
 		return o, nil
 	}
@@ -261,6 +261,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 		o.SeenAt = seenAt
 	}
 	o.Position = []byte(max(applied, r.upTo))
+	r.label(&o)
 	return o, r.save(ctx, stored, o)
 }
 

@@ -58,7 +58,9 @@ type owner struct {
 	SeenAt time.Time `json:"seenAt,omitzero"`
 	// Lifetime is the longest that the rule has had, since a reload does not shorten that of data.
 	Lifetime time.Duration `json:"lifetime,omitempty"`
-	inventory
+	// Scope and Key are those of the [rowID], for sweeps. Only the records of documents have a Key.
+	Scope string `json:"scope,omitempty"`
+	Key   string `json:"key,omitempty"`
 }
 
 func (o *owner) isDeleted() bool { return !o.DeletedAt.IsZero() }

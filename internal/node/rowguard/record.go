@@ -25,60 +25,72 @@ type storedRecord struct {
 	inDatabase bool
 }
 
+func (s storedRecord) position() *stream.Position {
+	return &stream.Position{Offset: s.Offset, Epoch: s.epoch}
+}
+
 func (id rowID) logName() string {
 	sum := sha256.Sum256([]byte(id.scope + keySeparator + id.key))
 	return logs.RecordPrefix + hex.EncodeToString(sum[:16])
 }
 
-// load prefers the database, where a record stays once it has withheld data there.
+// load prefers the database, where a record stays for as long as its row or its data.
 func (r *revision) load(ctx context.Context) (storedRecord, error) {
-	if db := r.keeper.Database; db != nil {
+	if db := r.keeper.Database; db != nil && r.onSQLite() {
 		entry, err := db.Load(ctx, r.place())
 		if err != nil || entry.Data != nil {
 			return storedRecord{Entry: entry, inDatabase: true}, err
 		}
 	}
-	head, err := r.keeper.Store.Head(ctx, r.id.logName())
+	return loadFrom(ctx, r.keeper.Store, r.id.logName())
+}
+
+func loadFrom(ctx context.Context, store stream.Store, log string) (storedRecord, error) {
+	head, err := store.Head(ctx, log)
 	if err != nil {
 		return storedRecord{}, fmt.Errorf("%w: %w", errStoreFailed, err)
 	}
 	if head.First > head.Offset {
 		return storedRecord{Entry: stream.Entry{Offset: head.Offset}, epoch: head.Epoch}, nil
 	}
-	page, err := r.keeper.Store.Read(ctx, r.id.logName(), stream.Position{Offset: head.Offset - 1, Epoch: head.Epoch}, 1)
+	page, err := store.Read(ctx, log, stream.Position{Offset: head.Offset - 1, Epoch: head.Epoch}, 1)
 	if err != nil && !errors.Is(err, stream.ErrGap) {
 		return storedRecord{}, fmt.Errorf("%w: %w", errStoreFailed, err)
 	}
 	if len(page.Entries) == 0 {
 		return storedRecord{}, stream.ErrMoved
 	}
-	return storedRecord{Entry: page.Entries[0], epoch: head.Epoch}, nil
+	entry := page.Entries[0]
+	if len(entry.Data) == 0 { // A sweep has removed the record.
+		entry.Data = nil
+	}
+	return storedRecord{Entry: entry, epoch: head.Epoch}, nil
+}
+
+// label notes in a record what a sweep needs to find its data.
+func (r *revision) label(o *owner) {
+	o.Scope = r.id.scope
+	if r.keeper.Database != nil {
+		o.Key = r.id.key
+	}
 }
 
 // save returns [stream.ErrMoved] if another node has replaced the record since it was loaded.
 func (r *revision) save(ctx context.Context, old storedRecord, o owner) error {
-	db := r.keeper.Database
 	switch {
-	case old.inDatabase && o.isDeleted() && !o.Leftover:
-		if err := r.saveInStore(ctx, nil, o); err != nil {
-			return err
-		}
-		return db.Delete(ctx, r.place(), old.Offset)
+	case r.belongsInDatabase(o):
+		return r.saveInDatabase(ctx, old, o)
 	case old.inDatabase:
-		return db.Save(ctx, r.place(), old.Offset, o.encode())
-	case o.Leftover, r.mode == adopting && db != nil && r.onSQLite() && !o.isDeleted():
-		return db.Save(ctx, r.place(), 0, o.encode())
+		return r.moveToStore(ctx, old.Offset, o)
+	case old.Data == nil && r.keeper.isSwept():
+		r.added.Add(1)
 	}
-	return r.saveInStore(ctx, &stream.Position{Offset: old.Offset, Epoch: old.epoch}, o)
+	return r.saveInStore(ctx, old.position(), o)
 }
 
 func (r *revision) saveInStore(ctx context.Context, expect *stream.Position, o owner) error {
 	expiry := r.expiryOf(o)
 	opts := stream.AppendOptions{Expect: expect, Retain: stream.Retention{Count: 1, Age: expiry.age}, Lasting: true}
-	if expiry.age > 0 {
-		// A full store in memory first evicts the logs of a client that has most of them.
-		opts.Client = "expiring records"
-	}
 	saved, err := r.keeper.Store.Append(ctx, r.id.logName(), o.encode(), opts)
 	if err == nil && expiry.isSpare {
 		err = r.queueSpare(ctx, spare{r.id.logName(), saved.Position})

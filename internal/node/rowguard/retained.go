@@ -22,7 +22,8 @@ func idOf(rule *Rule, audience rowcheck.Audience, key rowcheck.Key) rowID {
 // CheckRetained denies the data of a name if it was kept for a deleted row with another audience.
 // It is called when the first [Hold.Sync] has said yes.
 //
-// The generation is zero until the key goes to another audience, and then rises each time.
+// The generation is zero until the key goes to another audience, and then rises each time. It is
+// the time of the deletion, so it also rises above one that a restore or an adoption has removed.
 func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64, err error) {
 	if h == nil {
 		return 0, nil
@@ -41,7 +42,7 @@ func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64
 	if g.ledger.isVerified(id) {
 		return 0, nil
 	}
-	o, err := g.ledger.settle(ctx, id, opening, name)
+	o, err := g.ledger.settle(ctx, id, opening)
 	switch {
 	case errors.Is(err, errUnconfirmedRow), err == nil && o.isDeleted():
 		return 0, g.told(rule, errUnconfirmedRow)
@@ -73,33 +74,20 @@ func errRecord(cause error) error {
 // NoteRetained says that a name has data now. It does not block. rule may be nil.
 func (g *Guards) NoteRetained(rule *Rule, name string) {
 	if rule != nil {
-		g.ledger.note(rule, rule.KeyOf(name), name)
+		g.ledger.note(rule, rule.KeyOf(name))
 	}
 }
 
-// NoteRemoved says that a name may have no data any more. It does not block. rule may be nil.
-func (g *Guards) NoteRemoved(rule *Rule, name string) {
-	if rule != nil {
-		g.ledger.note(rule, rule.KeyOf(name), "")
-	}
-}
-
-// note has the record of a row revised, unless it covers the name that was written. That name is
-// empty after a removal.
-func (l *ledger) note(rule *Rule, key rowcheck.Key, written string) {
+// note has the record of a row revised, unless it is verified.
+func (l *ledger) note(rule *Rule, key rowcheck.Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	audience, followed := l.audiences[rule.Entity]
 	id := idOf(rule, audience, key)
-	isCovered := l.verified[id].isFresh() && (!l.listsData(rule) || l.verified[id].covers(written))
-	if !followed || isCovered || len(l.backlogs) >= maxRowEvents {
+	if !followed || l.isVerifiedLocked(id) || len(l.backlogs) >= maxRowEvents {
 		return
 	}
-	b := l.backlogLocked(id)
-	b.notes++
-	if written != "" && len(b.names) <= maxListed && !slices.Contains(b.names, written) {
-		b.names = append(b.names, written)
-	}
+	l.backlogLocked(id).notes++
 	l.signal()
 }
 

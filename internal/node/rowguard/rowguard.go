@@ -24,7 +24,7 @@
 // to a row with another audience, [Hold.CheckRetained] denies the data from before the deletion.
 // Events beyond [maxRowEvents] are dropped with a warning, and count as a gap in the feed.
 // A deletion in a gap shows by a later insert of its key, by the row's time of [creation], or in
-// SQLite's log. A record has the [expiry] of its data.
+// SQLite's log. A record lasts until [Guards.Sweep] finds its data gone.
 //
 // # Outages
 //
@@ -125,7 +125,8 @@ func New(o Options) *Guards {
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	for kind, keeper := range o.Keepers {
 		if keeper != nil {
-			keeper.Store = recordStore(kind, keeper.Store)
+			keeper.data = keeper.Store
+			keeper.Store = keeper.recordStore(kind)
 		}
 	}
 	g.ledger = newLedger(g)
@@ -214,6 +215,7 @@ func (g *Guards) Run(ctx context.Context) error {
 	watchdog.Go(func() { g.watchUnconfirmed(ctx) })
 	g.ledger.findTables(ctx)
 	watchdog.Go(func() { g.ledger.run(ctx) })
+	watchdog.Go(func() { g.runSweeps(ctx) })
 	g.runRounds(ctx)
 	return nil
 }

@@ -13,16 +13,16 @@ const maxUnrecorded = 10_000
 // eventsWithoutRecord returns the events that give a row its first record. Its data may be older
 // than its row guard, so a deletion looks for that.
 func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) {
-	var found Retained
+	hasData := false
 	if slices.ContainsFunc(r.events, isDeletion) {
 		var err error
-		found, err = r.keeper.Find(ctx, r.place())
+		hasData, err = r.keeper.mayHaveData(ctx, r.place())
 		if err != nil {
 			return nil, err
 		}
 	}
 	delivered := slices.DeleteFunc(slices.Clone(r.events), func(e rowEvent) bool { return e.replayed })
-	if found.Exists && len(delivered) < len(r.events) {
+	if hasData && len(delivered) < len(r.events) {
 		if isOlder, err := r.dataPrecedesReplay(ctx); isOlder || err != nil {
 			return r.events, err
 		}
@@ -30,7 +30,7 @@ func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) 
 	if reuse := r.reuseForDevices(delivered); reuse != nil {
 		return reuse, nil
 	}
-	if r.used || found.Exists && slices.ContainsFunc(delivered, isDeletion) {
+	if r.used || hasData && slices.ContainsFunc(delivered, isDeletion) {
 		return delivered, nil
 	}
 	return nil, nil

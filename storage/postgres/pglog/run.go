@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -132,28 +133,35 @@ func (s *Store) cleanOnce(ctx context.Context, period time.Duration) error {
 	return nil
 }
 
+// usedSQL leaves the records of rows out of a size that is over the bound. It counts them as
+// tidewire.used does. A record is the newest entry of its log, so it is never shed.
+const usedSQL = `SELECT CASE WHEN size <= $1 THEN size ELSE size - (
+		SELECT coalesce(sum(length(data) + 300), 0) FROM tidewire.entries
+		WHERE name > '` + logs.RecordPrefix + `' AND name < '` + logs.RecordPrefix + `~') END
+	FROM tidewire.used($1) size`
+
 // makeRoom holds the tables to their size: the logs with the most data lose the older half of it.
 // Each is a transaction of its own, as appends lock logs in another order.
 func (s *Store) makeRoom(ctx context.Context) error {
 	const most = 100
 	var size int64
 	used := func() error {
-		return s.scanRow(ctx, "SELECT tidewire.used($1)", []any{s.opts.MaxBytes}, &size)
+		return s.scanRow(ctx, usedSQL, []any{s.opts.MaxBytes}, &size)
 	}
 	if err := used(); err != nil {
 		return err
 	}
 	if size > s.opts.MaxBytes {
-		logs := map[string]int64{}
+		largest := map[string]int64{}
 		var name []byte
 		var bytes int64
 		if err := s.eachRow(ctx, "SELECT * FROM tidewire.largest($1)", []any{most}, []any{&name, &bytes}, func() error {
-			logs[string(name)] = bytes
+			largest[string(name)] = bytes
 			return nil
 		}); err != nil {
 			return err
 		}
-		for name, bytes := range logs {
+		for name, bytes := range largest {
 			shed := s.writing("SELECT tidewire.shed($1, " + nowSQL("$2") + ", $3)")
 			if err := s.change(ctx, "making room", shed, []byte(name), s.now(), max(bytes/2, 1)); err != nil {
 				return err

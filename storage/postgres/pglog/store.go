@@ -146,7 +146,7 @@ func New(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.reads = connpool.NewLimit(min(o.Reads, s.conns.size-1))
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch}
+	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: logbatch.Paged(s.namesBetween)}
 	s.tails.Store, s.tails.Rewound = s, s.renewEpochs
 	return s, nil
 }

@@ -466,3 +466,32 @@ func TestEntriesComeWithoutNotifications(t *testing.T) {
 	until(func(used float64) bool { return used < full })
 	want("room")
 }
+
+func TestRecordsOfRowsTakeNoRoomFromData(t *testing.T) {
+	t.Parallel()
+	s := open(t, pglog.Options{URL: testenv.Postgres(t), MaxBytes: 2 << 20})
+	put := func(log string, size int) {
+		t.Helper()
+		if _, err := s.Append(t.Context(), log, make([]byte, size), stream.AppendOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	clean := func() {
+		t.Helper()
+		for range 3 {
+			if err := s.CleanOnce(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	names := []string{"data", "data", "row-owner/a", "row-owner/b", "row-owner/c", "row-owner/d"}
+	for _, name := range names {
+		put(name, 500_000)
+		clean()
+	}
+	for _, name := range names {
+		if head, err := s.Head(t.Context(), name); err != nil || head.First != 1 {
+			t.Errorf("%s begins at %d, %v", name, head.First, err)
+		}
+	}
+}

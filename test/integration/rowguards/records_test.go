@@ -12,14 +12,18 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/db/logbatch"
+	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/object"
+	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 )
 
 const day = 24 * time.Hour
 
-// recordStore stands for a store that outlives nodes. It knows how long it keeps each record.
+// recordStore stands for an application's own store. It knows how long it keeps each record.
 type recordStore struct {
 	*stream.Memory
 	full atomic.Bool
@@ -31,7 +35,7 @@ func newRecordStore() *recordStore {
 }
 
 func (s *recordStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
-	if s.full.Load() {
+	if s.full.Load() || opts.Client != "" { // A full store in PostgreSQL refuses only clients.
 		return stream.Appended{}, errors.New("the store is full")
 	}
 	appended, err := s.Memory.Append(ctx, name, data, opts)
@@ -70,36 +74,89 @@ func startNotes(t *testing.T, db *app.Database, store stream.Store, pattern stri
 	return n
 }
 
-func TestRecordGoesWithTheLastObjectOfItsRow(t *testing.T) {
+// countRecords returns how many records a store keeps, or in memory those of its objects.
+func countRecords(t *testing.T, store stream.Store) int {
+	store = recordsBeside(store)
+	kept := map[string]bool{}
+	check(t, logbatch.ListerOf(store)(t.Context(), logs.RecordPrefix, func(names []string) error {
+		for _, name := range names {
+			if last := must(stream.Last(t.Context(), store, name, 1)).Entries; len(last) > 0 && len(last[0].Data) > 0 {
+				kept[name] = true
+			}
+		}
+		return nil
+	}))
+	return len(kept)
+}
+
+func onEachStore(t *testing.T, test func(*testing.T, stream.Store)) {
 	t.Parallel()
-	for pattern, names := range map[string][]string{"notes.{id}": {"notes.7"}, "notes.{id}.{part}": {"notes.7.a", "notes.7.b"}} {
-		t.Run(pattern, func(t *testing.T) {
-			t.Parallel()
-			db, store := openSQLite(t), newRecordStore()
+	t.Run("memory", func(t *testing.T) { test(t, stream.NewMemory(stream.MemoryOptions{})) })
+	t.Run("sqlite", func(t *testing.T) { test(t, openFile(t, sqlite.StreamOptions{})) })
+	for name := range engines {
+		t.Run(name, func(t *testing.T) { test(t, startEngine(t, name)) })
+	}
+}
+
+func (n *node) wantAfterSweep(t *testing.T, store stream.Store, after time.Duration, want int) {
+	t.Helper()
+	// The ledger applies deletions in the background.
+	testenv.Eventually(t, fmt.Sprintf("%d records that outlast a sweep after %v", want, after), func() bool {
+		n.sweep(after)
+		return countRecords(t, store) == want
+	})
+}
+
+func TestRecordGoesWithTheLastObjectOfItsRow(t *testing.T) {
+	onEachStore(t, func(t *testing.T, store stream.Store) {
+		for pattern, names := range map[string][]string{"notes.{id}": {"notes.7"}, "notes.{id}.{part}": {"notes.7.a", "notes.7.b"}} {
+			db := openSQLite(t)
 			n := startNotes(t, db, store, pattern)
 			for _, name := range names {
 				n.mustRequest("POST", "/v1/objects/"+name+"/log", `{"text":"secret"}`)
 				n.wantRead("ann/acme", "/v1/objects/"+name+"/log", "secret")
 			}
 			db.Exec(deleteSeven)
+			n.settleDeleted("object", names[0])
 			for _, name := range names {
-				// The adoption is refused, after it has brought the record up to date.
-				n.request("POST", "/v1/row-guards/object/"+name+"/adopt", backendKey, "")
-				store.wantLeft(t, 10_000*day, 1)
+				n.wantAfterSweep(t, store, 10_000*day, 1)
 				n.mustRequest("DELETE", "/v1/objects/"+name+"/log?keep=0", "")
 			}
-			store.wantLeft(t, 31*day, 0)
-		})
-	}
+			n.wantAfterSweep(t, store, 0, 0)
+		}
+	})
 }
 
-func TestRecordsOfStreamsAndEmptyObjectsExpire(t *testing.T) {
+func TestSweepKeepsWhatIsWithheldUntilTheStoreLosesIt(t *testing.T) {
+	onEachStore(t, func(t *testing.T, store stream.Store) {
+		earlier := make([]logbatch.Entry, 1100) // These fill the first page of names.
+		for i := range earlier {
+			earlier[i] = logbatch.Entry{Name: object.LogName(fmt.Sprint("a.", i)), Data: []byte("filler")}
+		}
+		logbatch.Append(t.Context(), store, earlier)
+		db := openSQLite(t)
+		n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
+		n.keepSecrets()
+		db.Exec(deleteSeven + ";" + foreignSeven)
+		n.wantBoth("eve/other", "deleted row")
+		n.sweep(10_000 * day)
+		n.wantBoth("eve/other", "deleted row")
+
+		before := countRecords(t, store)
+		check(t, store.Reset(t.Context(), object.LogName("project.7")), store.Reset(t.Context(), logs.StreamPrefix+"reply.7.first"))
+		n.wantAfterSweep(t, store, time.Minute, before)
+		n.wantAfterSweep(t, store, 2*time.Hour, 0)
+		n.wantRead("eve/other", objectPath, "entries")
+		n.wantAfterSweep(t, store, 0, 1)
+	})
+}
+
+func TestRecordOfAStreamExpiresInAStoreThatCannotBeSwept(t *testing.T) {
 	t.Parallel()
 	store := newRecordStore()
 	n := startRetaining(t, openSQLite(t), inOrg, tidewire.Options{Streams: store})
 	n.mustRequest("PUT", runPath, `"secret"`)
 	n.wantRead("ann/acme", runPath, "secret")
-	n.wantRead("ann/acme", objectPath, "entries")
 	store.wantLeft(t, day, 1)
 	store.wantLeft(t, 2*day, 0)
 	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
@@ -143,7 +200,6 @@ func TestRecordOfADeletedDocumentExpires(t *testing.T) {
 	db, store := openSQLite(t), newRecordStore()
 	db.Exec(editsTable + ";" + editsTrigger + ";" + secretEdit)
 	startDocuments(t, db, tidewire.Options{Streams: store}).wantDocument("ann", http.StatusOK, "secret")
-	store.wantLeft(t, 31*day, 1)
 	db.Exec(deleteSeven)
 	store.wantLeft(t, 31*day, 0)
 	store.wantLeft(t, 29*day, 1)
@@ -165,22 +221,20 @@ func insertProjects(count int) string {
 		INSERT INTO projects (id, org) SELECT 100 + i, 'acme' FROM n`, count)
 }
 
-func TestRecordsWithoutKnownDataAreBounded(t *testing.T) {
+func TestSweepRemovesTheRecordsOfDeletedRowsWithoutData(t *testing.T) {
 	t.Parallel()
-	const bound, rows = 10_000, 11_000
-	db, store := openSQLite(t), newRecordStore()
+	const rows = 11_000
+	db, store := openSQLite(t), stream.NewMemory(stream.MemoryOptions{})
 	db.Exec(insertProjects(rows))
+	must(store.Append(t.Context(), object.LogName("notes.7.a"), []byte("secret"), stream.AppendOptions{}))
 	n := startNotes(t, db, store, "notes.{id}.{part}")
-	n.mustRequest("POST", "/v1/objects/notes.7.a/log", `{"text":"secret"}`)
 	db.Exec(deleteSeven)
 	for part := range 10 {
 		n.catchUp()
 		db.Exec(fmt.Sprintf("DELETE FROM projects WHERE id > 100 AND id %% 10 = %d", part))
 	}
-	testenv.Eventually(t, "the bound", func() bool {
-		written, left := store.count(0)
-		return written == rows+1 && left == bound+1
-	})
+	testenv.Eventually(t, "the records", func() bool { return countRecords(t, store) == rows+1 })
+	n.wantAfterSweep(t, store, 0, 1)
 	db.Exec(foreignSeven)
 	n.wantRead("eve/other", "/v1/objects/notes.7.a/log", "deleted row")
 }

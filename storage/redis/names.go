@@ -1,0 +1,45 @@
+package redis
+
+import (
+	"context"
+	"strings"
+
+	"github.com/redis/rueidis"
+)
+
+// listNames is a logbatch.Lister. It asks every server of a Redis Cluster.
+func (s *Store) listNames(ctx context.Context, prefix string, visit func([]string) error) error {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	for _, server := range client.Nodes() {
+		if err := s.scanNames(ctx, server, prefix, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) scanNames(ctx context.Context, server rueidis.Client, prefix string, visit func([]string) error) error {
+	const beforeName = "}:entries:"
+	pattern := s.opts.Prefix + ":{*" + beforeName + prefix + "*"
+	for cursor := uint64(0); ; {
+		limited, cancel := context.WithTimeout(ctx, s.opts.Timeout)
+		page, err := server.Do(limited, server.B().Scan().Cursor(cursor).Match(pattern).Count(1000).Build()).AsScanEntry()
+		cancel()
+		if err != nil {
+			return err
+		}
+		var names []string
+		for _, key := range page.Elements {
+			if _, name, _ := strings.Cut(key, beforeName); strings.HasPrefix(name, prefix) {
+				names = append(names, name)
+			}
+		}
+		if err := visit(names); err != nil || page.Cursor == 0 {
+			return err
+		}
+		cursor = page.Cursor
+	}
+}

@@ -1,0 +1,31 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/tidewire/tidewire/stream"
+)
+
+// namesBetween returns one page for logbatch.Paged.
+func (s *Stream) namesBetween(ctx context.Context, after, before string) ([]string, error) {
+	select {
+	case r := <-s.readers:
+		defer func() { s.readers <- r }()
+		return r.namesBetween(after, before)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-s.closing:
+		return nil, stream.ErrClosed
+	}
+}
+
+func (r *reader) namesBetween(after, before string) (names []string, _ error) {
+	r.names.text(1, after).text(2, before)
+	for {
+		found, err := r.names.row()
+		if err != nil || !found {
+			return names, err
+		}
+		names = append(names, r.names.ColumnText(0))
+	}
+}
