@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/storage/redis"
 	"github.com/tidewire/tidewire/stream"
@@ -46,6 +47,21 @@ func exchange(t *testing.T, a, b stream.Store, data string) {
 	}
 }
 
+// wantListed fails unless a store lists all logs of [exchange].
+func wantListed(t *testing.T, s stream.Store) {
+	t.Helper()
+	listed := map[string]bool{}
+	err := logbatch.ListerOf(s)(t.Context(), "log", func(names []string) error {
+		for _, name := range names {
+			listed[name] = true
+		}
+		return nil
+	})
+	if err != nil || len(listed) != 100 {
+		t.Errorf("%d logs are listed (error %v), want 100", len(listed), err)
+	}
+}
+
 // A user needs the rights that the documentation names, and no others.
 func TestStoreOfAUserWithFewRights(t *testing.T) {
 	t.Parallel()
@@ -57,6 +73,7 @@ func TestStoreOfAUserWithFewRights(t *testing.T) {
 		t.Fatalf("%+v, %v", found, err)
 	}
 	exchange(t, s, open(t, o), "1")
+	wantListed(t, s)
 }
 
 // Shows S40.
@@ -70,6 +87,7 @@ func TestStoreInARedisCluster(t *testing.T) {
 		t.Fatalf("%+v, %v", found, err)
 	}
 	exchange(t, a, b, "1")
+	wantListed(t, a)
 	for _, n := range nodes {
 		if do(t, n, "RANDOMKEY") == "" {
 			t.Errorf("%s has no log", n.Addr)

@@ -137,6 +137,9 @@ func TestSweepKeepsWhatIsWithheldUntilTheStoreLosesIt(t *testing.T) {
 		db := openSQLite(t)
 		n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
 		n.keepSecrets()
+		// The entry has the time of the store's clock, and the deletion that of the node's.
+		written := must(stream.Last(t.Context(), store, object.LogName("project.7"), 1)).Entries[0].Time
+		testenv.Eventually(t, "the node's clock", func() bool { return time.Now().After(written) })
 		db.Exec(deleteSeven + ";" + foreignSeven)
 		n.wantBoth("eve/other", "deleted row")
 		n.sweep(10_000 * day)
