@@ -102,6 +102,7 @@ type result struct {
 	tree     *nest.Tree
 	totals   *groupTotals
 	valid    validity
+	lead     lead
 	// borrowsGroups means that some of its includes come from the store, and were not read.
 	borrowsGroups bool
 	verdict       *gate.Verdict // nil unless a gate was read in place of the rows
@@ -198,7 +199,12 @@ func (en *Entry) work(scratch []touch) (more bool) {
 			en.mu.Unlock()
 			return false
 		}
-		if en.result != nil {
+		if res := en.result; res != nil && res.lead.phase == leadUnreviewed {
+			en.mu.Unlock()
+			reviewLead(en, res)
+			continue
+		}
+		if en.result != nil && en.result.lead.phase == leadOver {
 			res := en.takeResultLocked()
 			res.bound = bound
 			en.mu.Unlock()

@@ -94,6 +94,9 @@ func (l *lateness) assessLocked(en *Entry, j job, behind bool) {
 		return
 	}
 	added := l.missed.add(en, j)
+	if added.exists() {
+		reconsiderLeadLocked(en)
+	}
 	// The includes that a client shows are followed by their own result, or by [departures].
 	if added.scope == includedRows {
 		added.scope = movedRows
@@ -124,6 +127,7 @@ func (l *lateness) missUnknownLocked(en *Entry) {
 		l.missed = &backlog{}
 	}
 	l.missed.risk = en.plan.rules.anyRisk()
+	reconsiderLeadLocked(en)
 	if assessesRisks(en) && en.ready == nil {
 		l.alarmLocked(en, l.missed.risk, en.e.commits.Load())
 	}

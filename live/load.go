@@ -208,6 +208,7 @@ func (r *reads) endPage(q *question, fence feed.Fence, paged func(*reading)) {
 			rd.en.rereadAfter(r.e.opts.Retry)
 		}
 		rd.res.fence, rd.paged = fence, true
+		rd.res.lead.snapshot = fence
 		size := &rd.en.ident.t.size
 		size.Add((int64(rd.bytes) - size.Load()) / 8)
 		paged(rd)

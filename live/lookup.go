@@ -228,6 +228,9 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 			}
 			for i, l := range trip {
 				l.take(found[i], &copies)
+				if len(found[i]) < len(l.asked) { // A missing row is hidden, or has moved on.
+					l.rd.res.lead.snapshot = s.Fence()
+				}
 			}
 		}
 		reader := &roleReader{snapshot: snapshot, current: &sqlrole.Identity{}} // that of the last lookup

@@ -181,6 +181,7 @@ func (r *reads) finish(rd *reading, err error) {
 		if rd.evaluation == nil {
 			en.read.duty.record(e.now(), rd.cost)
 		}
+		rd.res.lead.beginLocked(en)
 		en.result = rd.res
 		e.workers.scheduleLocked(en)
 		en.mu.Unlock()

@@ -87,12 +87,15 @@ func (p *rawPage) sync() {
 	p.want("reached")
 }
 
-// stoppable is a database whose reads wait while stopped is locked.
+// stoppable is a database whose reads, commits and probes wait while stopped, delayed and probing
+// are locked.
 type stoppable struct {
 	feed.Database
 	feed.Sink
-	stopped sync.RWMutex
-	commits atomic.Int64 // that the engine has matched
+	stopped, delayed, probing sync.RWMutex
+
+	finished atomic.Int64 // reads
+	commits  atomic.Int64 // that the engine has matched
 }
 
 func (s *stoppable) Run(ctx context.Context, sink feed.Sink) error {
@@ -101,6 +104,8 @@ func (s *stoppable) Run(ctx context.Context, sink feed.Sink) error {
 }
 
 func (s *stoppable) Commit(tx *feed.Tx) {
+	s.delayed.RLock()
+	defer s.delayed.RUnlock()
 	s.Sink.Commit(tx)
 	if len(tx.Changes) > 0 {
 		s.commits.Add(1)
@@ -112,7 +117,14 @@ func (s *stoppable) Unwrap() feed.Database { return s.Database }
 func (s *stoppable) Read(ctx context.Context, f func(feed.Snapshot) error) error {
 	s.stopped.RLock()
 	defer s.stopped.RUnlock()
+	defer s.finished.Add(1)
 	return s.Database.Read(ctx, f)
+}
+
+func (s *stoppable) Probe(ctx context.Context) error {
+	s.probing.RLock()
+	defer s.probing.RUnlock()
+	return s.Database.Probe(ctx)
 }
 
 // lanes serves a board whose first task is in the lists "todo" and "red".
@@ -252,6 +264,27 @@ type holdingPage struct {
 	lists     map[int]map[string]bool // the ids of the results that show each task
 }
 
+func newHoldingPage() *holdingPage {
+	return &holdingPage{unsettled: map[uint64]bool{}, lists: map[int]map[string]bool{}}
+}
+
+// followMoves takes the frames of all commits so far, and wants each task in one list throughout.
+func (h *holdingPage) followMoves(p *rawPage) {
+	p.send(`{"type":"reach","id":"1"}`)
+	var burst []string
+	for reached := false; !reached || len(h.held) > 0; {
+		f := p.want(anyFrame)[0]
+		burst = append(burst, fmt.Sprintf("\n%s %d %.4s %s", f.Type, f.Commit, f.QID, must(json.Marshal(f.Ops))))
+		reached = reached || f.Type == "reached"
+		h.take(f)
+		for id, lists := range h.lists {
+			if len(lists) != 1 {
+				p.t.Fatalf("task %d is in %d lists after %s", id, len(lists), burst)
+			}
+		}
+	}
+}
+
 func (h *holdingPage) take(f pageFrame) {
 	if f.Type == "settled" {
 		delete(h.unsettled, f.Commit)
@@ -295,9 +328,6 @@ func TestRowsThatMoveInBurstsAreInOneListUnderEveryKindOfRule(t *testing.T) {
 	for _, columns := range [][]string{{"lane"}, {"lane", "project"}} {
 		t.Run(fmt.Sprint(columns), func(t *testing.T) {
 			onProjects(t, func(t *testing.T, l projects) {
-				if l.evaluated {
-					t.Skip("a read under the role can find a move that the feed has yet to deliver")
-				}
 				p := l.openWith("counted", 1, 2)
 				for i, name := range []string{"annotated", "policed"} {
 					p.askForLane(name, 2, i+1, "null")
@@ -314,25 +344,13 @@ func TestRowsThatMoveInBurstsAreInOneListUnderEveryKindOfRule(t *testing.T) {
 func (l *lanes) moveInBursts(p *rawPage, columns ...string) {
 	t := l.t
 	random := testenv.NewRand(testenv.Seed(t), 0)
-	h := &holdingPage{unsettled: map[uint64]bool{}, lists: map[int]map[string]bool{}}
+	h := newHoldingPage()
 	l.Exec("INSERT INTO task VALUES (10, 1, 1), (11, 1, 1), (12, 1, 2), (13, 1, 2)")
 	for range 20 {
 		for range 6 {
 			l.Exec(fmt.Sprintf("UPDATE task SET %s = 3 - %[1]s WHERE id = %[2]d", pick(random, columns...), 10+random.IntN(4)))
 		}
-		p.send(`{"type":"reach","id":"1"}`)
-		var burst []string
-		for reached := false; !reached || len(h.held) > 0; {
-			f := p.want(anyFrame)[0]
-			burst = append(burst, fmt.Sprintf("\n%s %d %.4s %s", f.Type, f.Commit, f.QID, must(json.Marshal(f.Ops))))
-			reached = reached || f.Type == "reached"
-			h.take(f)
-			for id, lists := range h.lists {
-				if len(lists) != 1 {
-					t.Fatalf("task %d is in %d lists after %s", id, len(lists), burst)
-				}
-			}
-		}
+		h.followMoves(p)
 	}
 	if len(h.lists) != 4 {
 		t.Errorf("the page has the tasks %v", h.lists)
