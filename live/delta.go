@@ -42,12 +42,7 @@ func (r *recent) add(tx *feed.Tx, op feed.Op, old, now row.Row, most int) {
 	if r.skip {
 		return
 	}
-	p := past{r.number, old, now, 2 * cellSize}
-	for _, x := range [...]row.Row{old, now} {
-		for i := range x {
-			p.bytes += cellSize + len(x[i].Text())
-		}
-	}
+	p := past{r.number, old, now, changeBytes(old, now)}
 	r.changes, r.bytes = append(r.changes, p), r.bytes+p.bytes
 	for r.bytes > most {
 		first := r.changes[0].tx
@@ -197,4 +192,15 @@ func (en *Entry) leadBack(w *window, bound *query.Bound, changes []past, sum uin
 		}
 	}
 	return true
+}
+
+// changeBytes estimates the memory of both versions of a row.
+func changeBytes(old, now row.Row) int {
+	total := 2 * cellSize
+	for _, version := range [...]row.Row{old, now} {
+		for i := range version {
+			total += cellSize + len(version[i].Text())
+		}
+	}
+	return total
 }

@@ -26,8 +26,9 @@ type departures struct {
 	settled uint64     // no client holds a commit up to this one
 	// recent has the last transactions, because the feed may be ahead of the worker that removes a
 	// row. It lacks some of those that followed the commits up to forgotten.
-	recent    []recentTx
-	forgotten uint64
+	recent      []recentTx
+	forgotten   uint64
+	recentBytes int
 
 	present, previous period
 	presentSince      time.Time
@@ -62,10 +63,14 @@ func updatedRows(tx *feed.Tx) iter.Seq[tableRow] {
 type recentTx struct {
 	tx     *feed.Tx
 	commit uint64
+	bytes  int
 }
 
-// maxRecent bounds how far the feed may be ahead before a removal counts as a revocation.
-const maxRecent = 256
+// These bound how far the feed may be ahead before a removal counts as a revocation.
+const (
+	maxRecent      = 256
+	maxRecentBytes = 16 << 20
+)
 
 // departure is what one frame has taken from a result.
 type departure struct {
@@ -103,6 +108,7 @@ func (d *departures) groupSettled() {
 	if d.open == 0 {
 		d.settled = d.last
 		d.recent = nil
+		d.recentBytes = 0
 		d.present = period{}
 		d.previous = period{}
 	}
@@ -160,15 +166,21 @@ func (p *period) noteUpdates(tx *feed.Tx) {
 }
 
 func (d *departures) rememberLocked(tx *feed.Tx) {
-	if len(tx.Changes) > maxExamined {
-		tx = nil // It would not be examined, and need not stay in memory.
+	added := recentTx{commit: d.last}
+	if len(tx.Changes) <= maxExamined { // A larger one would not be examined.
+		added.tx = tx
+		for _, ch := range tx.Changes {
+			added.bytes += changeBytes(ch.Old, ch.New)
+		}
 	}
-	if len(d.recent) == maxRecent {
+	d.recent = append(d.recent, added)
+	d.recentBytes += added.bytes
+	for len(d.recent) > maxRecent || d.recentBytes > maxRecentBytes {
 		d.forgotten = d.recent[0].commit
+		d.recentBytes -= d.recent[0].bytes
 		d.recent[0] = recentTx{}
 		d.recent = d.recent[1:]
 	}
-	d.recent = append(d.recent, recentTx{tx, d.last})
 }
 
 // endangeredBy also removes the plans of which no wait is left.
