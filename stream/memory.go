@@ -70,6 +70,7 @@ func NewMemory(opts MemoryOptions) *Memory {
 		m.now = time.Now
 	}
 	logs.AnnexesOf(m).Names = m.names
+	logs.AnnexesOf(m).Now = m.now
 	return m
 }
 

@@ -4,6 +4,7 @@ package logs
 import (
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
 )
@@ -34,6 +35,8 @@ type Annexes struct {
 	sync.Map
 	// Names returns the names with a prefix whose logs have entries.
 	Names func(prefix string) []string
+	// Now is the store's clock.
+	Now func() time.Time
 }
 
 // AnnexPoint holds [Annexes].

@@ -236,7 +236,8 @@ func (s *Streams) findRetained(ctx context.Context, at rowguard.Place) (rowguard
 	if err != nil || !end.exists() {
 		return rowguard.Retained{}, err
 	}
-	return rowguard.Retained{Exists: true, Since: end.state.created}, nil
+	since, err := t.createdInStore(ctx, end)
+	return rowguard.Retained{Exists: true, Since: since}, err
 }
 
 // logName cannot be that of a channel's or an object's log.

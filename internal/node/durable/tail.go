@@ -76,6 +76,25 @@ func (t target) readTail(ctx context.Context) (tail, error) {
 	return end, err
 }
 
+// createdInStore returns when a stream began, by the store's clock. If a full store has dropped its
+// first entry, the oldest one that is left says how long before it that was.
+func (t target) createdInStore(ctx context.Context, end tail) (time.Time, error) {
+	store := t.streams.Store
+	page, err := store.Read(ctx, t.logName(), stream.Position{Offset: end.state.start - 1}, 1)
+	for errors.Is(err, stream.ErrGap) && ctx.Err() == nil {
+		page, err = store.Read(ctx, t.logName(), stream.Position{Offset: page.Head.First - 1}, 1)
+	}
+	if len(page.Entries) == 0 {
+		return time.Time{}, err
+	}
+	oldest := page.Entries[0]
+	if oldest.Offset == end.state.start {
+		return oldest.Time, nil
+	}
+	s, _, err := decode(oldest.Data)
+	return oldest.Time.Add(-max(0, s.written.Sub(s.created))), err
+}
+
 // A stream with Stream-TTL lives on while it is written or read. A read must not change its log, so
 // it leaves its time in a second one, which keeps only the newest entry.
 func (t target) readLogName() string { return logs.ReadPrefix + t.subject.Name }

@@ -3,6 +3,7 @@ package rowguard
 import (
 	"context"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/logbatch"
@@ -27,7 +28,8 @@ type Keeper struct {
 	// Database is set for data in the application's database.
 	Database DatabaseKeeper
 
-	data stream.Store // what Store was before New
+	data  stream.Store // what Store was before New
+	clock atomic.Pointer[clockReading]
 }
 
 // recordStore returns the store for the records of one kind of data. A store in memory evicts whole
@@ -40,6 +42,7 @@ func (k *Keeper) recordStore(kind string) stream.Store {
 		if k.Database == nil {
 			bounds = stream.MemoryOptions{MaxLogs: math.MaxInt, MaxBytes: math.MaxInt64}
 		}
+		bounds.Now = logs.AnnexesOf(data).Now
 		annex, _ := logs.AnnexesOf(data).LoadOrStore(kind, stream.NewMemory(bounds))
 		return annex.(stream.Store)
 	case logs.Unopened:
@@ -87,6 +90,7 @@ type Place struct {
 // Retained describes data that can outlive its row.
 type Retained struct {
 	Exists bool
-	// Since is when its oldest part was written. It is zero for data in the database.
+	// Since is when its oldest part was written, by the store's clock. It is zero for data in the
+	// database.
 	Since time.Time
 }

@@ -43,6 +43,8 @@ type backlog struct {
 	taken int
 	// notes counts the writes of the row's data.
 	notes int
+	// emptyAt is when a search began that has found no data of the row.
+	emptyAt time.Time
 }
 
 // ledger keeps an [owner] for each row that guards retained data. The feed queues events, which are
@@ -52,10 +54,12 @@ type ledger struct {
 	tap    sync.Once
 	wake   chan struct{} // has an element if there may be work
 	// added counts the records that this node has added to stores since its last sweep.
-	added atomic.Int64
+	added   atomic.Int64
+	crowded chan struct{} // has an element if those have reached sweepAfterAdded
 
-	mu        sync.Mutex                   // guards below; nothing is locked under it
-	rules     map[string]*Rule             // by scope
+	mu        sync.Mutex       // guards below; nothing is locked under it
+	rules     map[string]*Rule // by scope, including former ones
+	listings  map[*Rule]listing
 	gaps      map[string][]*gap            // by scope, oldest first
 	audiences map[string]rowcheck.Audience // by entity
 	outdated  bool                         // the audiences may not fit the rules
@@ -74,8 +78,8 @@ type ledger struct {
 func newLedger(g *Guards) *ledger {
 	return &ledger{
 		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
-		unrecorded: map[rowID]rowEvent{},
-		gaps:       map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]chan struct{}{},
+		unrecorded: map[rowID]rowEvent{}, listings: map[*Rule]listing{}, crowded: make(chan struct{}, 1),
+		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]chan struct{}{},
 	}
 }
 
@@ -87,13 +91,20 @@ func (l *ledger) follow(rules []*Rule) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	earlier := l.rules
 	l.rules = map[string]*Rule{}
+	for scope, r := range earlier {
+		if l.guards.opts.Keepers[r.kind].Database == nil && hasRuleFor(rules, r.kind, r.Entity) {
+			l.rules[scope] = r.asFormer()
+		}
+	}
 	for _, r := range rules {
 		l.rules[r.scope] = r
 	}
 	maps.DeleteFunc(l.gaps, func(scope string, _ []*gap) bool { return l.rules[scope] == nil })
 	l.outdated = true
 	clear(l.verified)
+	clear(l.listings)
 	for entity := range l.audiences {
 		if !slices.ContainsFunc(rules, func(r *Rule) bool { return r.Entity == entity }) {
 			delete(l.audiences, entity)
@@ -115,6 +126,10 @@ func (l *ledger) allRules() []*Rule {
 	return slices.Collect(maps.Values(l.rules))
 }
 
+func (l *ledger) rulesOf(entity string) []*Rule {
+	return slices.DeleteFunc(l.allRules(), func(r *Rule) bool { return r.Entity != entity })
+}
+
 // audienceOf also makes the ledger follow the entity's table.
 func (l *ledger) audienceOf(ctx context.Context, entity string) (rowcheck.Audience, error) {
 	audience, err := l.guards.opts.Engine.Audience(ctx, entity)
@@ -130,14 +145,14 @@ func (l *ledger) audienceOf(ctx context.Context, entity string) (rowcheck.Audien
 // findTables reports whether the tables of all rules are followed.
 func (l *ledger) findTables(ctx context.Context) bool {
 	l.mu.Lock()
-	rules, outdated := l.rules, l.outdated
+	outdated := l.outdated
 	l.outdated = false
 	l.mu.Unlock()
 	if !outdated {
 		return true
 	}
 	complete := true
-	for _, r := range rules {
+	for _, r := range l.allRules() {
 		if _, err := l.audienceOf(ctx, r.Entity); err != nil {
 			complete = false
 		}
@@ -159,10 +174,11 @@ func (l *ledger) backlogLocked(id rowID) *backlog {
 func (l *ledger) run(ctx context.Context) {
 	for received(ctx, l.wake) {
 		found := l.findTables(ctx)
+		joined := l.joinLists(ctx)
 		replayed := l.replayAllGaps(ctx)
 		flushed := l.flush(ctx, readIfUsed)
 		pause := ledgerPause
-		if !found || !replayed || !flushed {
+		if !found || !joined || !replayed || !flushed {
 			pause = ledgerRetry
 			l.signal()
 		}
@@ -192,6 +208,7 @@ func (l *ledger) flush(ctx context.Context, mode settling) bool {
 }
 
 func (l *ledger) flushRows(ctx context.Context, ids []rowID, mode settling) bool {
+	l.searchForBulk(ctx, ids)
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	workers.Each(ids, ledgerWorkers, func(id rowID) {

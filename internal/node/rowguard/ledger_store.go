@@ -47,6 +47,7 @@ type revision struct {
 	audience rowcheck.Audience
 	used     bool      // the row has data or users, and so needs a record
 	notes    int       // of the backlog
+	emptyAt  time.Time // of the backlog
 	read     *rowEvent // nil unless a read has found the row
 	events   []rowEvent
 	upTo     feed.Position // behind the events
@@ -176,6 +177,7 @@ func (r *revision) takeEvents() bool {
 	r.upTo = r.position
 	r.gapEnd = r.lastGap
 	r.notes = b.notes
+	r.emptyAt = b.emptyAt
 	r.used = r.used || b.notes > 0
 	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
 		r.read = nil
@@ -223,6 +225,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err != nil {
 		return o, err
 	}
+	if stored.Data == nil && r.rule.isFormer && r.notes == 0 {
+		return o, nil
+	}
 	events := r.events
 	if stored.Data != nil {
 		if err := json.Unmarshal(stored.Data, &o); err != nil {
@@ -238,13 +243,17 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 			return o, err
 		}
 	}
-	applied := r.validPosition(feed.Position(o.Position), stored.Time)
+	written := cmp.Or(o.WrittenAt, stored.Time)
+	applied := r.validPosition(feed.Position(o.Position), written)
 	events = after(events, applied)
 	before := o
 	before.Columns = maps.Clone(o.Columns)
-	seenAt := cmp.Or(o.SeenAt, stored.Time)
+	seenAt := cmp.Or(o.SeenAt, written)
 	r.revise(&o, events, applied, period{seenAt, r.gapEnd})
 	o.Lifetime = max(o.Lifetime, r.rule.lifetime)
+	if err := r.keeper.addStoreTimes(ctx, &o); err != nil {
+		return o, err
+	}
 	if err := r.reviseLeftover(ctx, &o, before); err != nil {
 		return o, err
 	}
@@ -256,6 +265,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if isUnchanged && applied == feed.Position(o.Position) && !r.needsRenewal(stored, o) {
 		return o, nil
 	}
+	o.WrittenAt = time.Now()
 	o.SeenAt = time.Time{}
 	if r.read == nil && len(events) == 0 {
 		o.SeenAt = seenAt
@@ -298,6 +308,7 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	}
 	if r.mode == adopting && !o.isDeleted() {
 		o.ForeignUntil = time.Time{}
+		o.ForeignInStore = time.Time{}
 		o.Leftover = false
 	}
 }

@@ -48,6 +48,12 @@ type owner struct {
 	// ForeignUntil is when the last row with another audience was deleted. Data that began before
 	// then is withheld.
 	ForeignUntil time.Time `json:"foreignUntil,omitzero"`
+	// DeletedInStore and ForeignInStore are those two times by the clock of the store with the
+	// data. They are zero until [Keeper.addStoreTimes] has set them.
+	DeletedInStore time.Time `json:"deletedInStore,omitzero"`
+	ForeignInStore time.Time `json:"foreignInStore,omitzero"`
+	// WrittenAt is by the clock of a node. Earlier versions have only the time of the entry.
+	WrittenAt time.Time `json:"writtenAt,omitzero"`
 	// Leftover means that data in the database, which has no dates, has outlived a deleted row.
 	Leftover bool `json:"leftover,omitempty"`
 	// Position is behind the transactions that the record reflects. Every node gets them all, and
@@ -64,6 +70,12 @@ type owner struct {
 }
 
 func (o *owner) isDeleted() bool { return !o.DeletedAt.IsZero() }
+
+// withholds judges the data of a reused key. Without the store's time, it withholds every log.
+func (o *owner) withholds(found Retained) bool {
+	isNewer := !o.ForeignInStore.IsZero() && found.Since.After(o.ForeignInStore)
+	return o.Leftover || !found.Since.IsZero() && !isNewer
+}
 
 func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) {
 	if missed := o.missedDeletion(e, unwatched); !missed.IsZero() {
@@ -96,6 +108,7 @@ func (o *owner) missedDeletion(e rowEvent, unwatched period) time.Time {
 func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
 	if o.isDeleted() && !o.isRestoredBy(e, audience) {
 		o.ForeignUntil = o.DeletedAt
+		o.ForeignInStore = o.DeletedInStore
 	}
 	if o.isDeleted() || o.Columns == nil {
 		o.Columns = digests{}
@@ -104,6 +117,7 @@ func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
 	maps.Copy(o.Columns, e.columns)
 	o.Created = cmp.Or(e.created, o.Created)
 	o.DeletedAt = time.Time{}
+	o.DeletedInStore = time.Time{}
 	o.WithRelated = false
 	o.Grants = nil
 	if o.ForeignUntil.IsZero() {

@@ -83,7 +83,7 @@ func (r *revision) save(ctx context.Context, old storedRecord, o owner) error {
 	case old.inDatabase:
 		return r.moveToStore(ctx, old.Offset, o)
 	case old.Data == nil && r.keeper.isSwept():
-		r.added.Add(1)
+		r.countAdded()
 	}
 	return r.saveInStore(ctx, old.position(), o)
 }

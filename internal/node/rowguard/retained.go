@@ -38,7 +38,20 @@ func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64
 			return 0, err
 		}
 	}
-	id := idOf(rule, audience, &h.key)
+	others, err := g.ledger.otherRecordsOf(ctx, rule, audience, name)
+	if err != nil {
+		return 0, errRecord(err)
+	}
+	for _, id := range others {
+		if _, err := h.checkRecord(ctx, id, name); err != nil {
+			return 0, err
+		}
+	}
+	return h.checkRecord(ctx, idOf(rule, audience, &h.key), name)
+}
+
+func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (generation int64, _ error) {
+	g, rule := h.guards, h.key.rule
 	if g.ledger.isVerified(id) {
 		return 0, nil
 	}
@@ -57,7 +70,7 @@ func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64
 	if err != nil {
 		return 0, g.told(rule, err)
 	}
-	if o.Leftover || !found.Since.IsZero() && !found.Since.After(o.ForeignUntil) {
+	if o.withholds(found) {
 		g.log.Warn("withholding the data of a deleted row from a new row with its key; delete the data, or adopt it", rule.kind+" "+name)
 		return 0, &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + rule.kind + " belongs to a deleted row with the same key", Err: access.ErrDenied}
 	}
@@ -103,10 +116,12 @@ func (g *Guards) Adopt(ctx context.Context, rule *Rule, name string) error {
 	if err := g.CheckKey(rule, name); err != nil {
 		return err
 	}
-	for _, other := range g.ledger.allRules() {
-		if other.Entity != rule.Entity {
-			continue
+	for _, declared := range g.ledger.rulesOf(rule.Entity) {
+		if err := g.ledger.advanceListing(ctx, declared, listRead); err != nil {
+			return errRecord(err)
 		}
+	}
+	for _, other := range g.ledger.rulesOf(rule.Entity) {
 		o, err := g.ledger.settle(ctx, idOf(other, audience, rule.KeyOf(name)), adopting)
 		if err != nil {
 			return errRecord(err)

@@ -215,7 +215,8 @@ func (g *Guards) Run(ctx context.Context) error {
 	watchdog.Go(func() { g.watchUnconfirmed(ctx) })
 	g.ledger.findTables(ctx)
 	watchdog.Go(func() { g.ledger.run(ctx) })
-	watchdog.Go(func() { g.runSweeps(ctx) })
+	watchdog.Go(func() { g.runStoreSweeps(ctx) })
+	watchdog.Go(func() { g.runDatabaseSweeps(ctx) })
 	g.runRounds(ctx)
 	return nil
 }

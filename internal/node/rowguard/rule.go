@@ -28,6 +28,8 @@ type Rule struct {
 	// lifetime is how long the pattern's data lasts at most, or zero without a bound.
 	lifetime time.Duration
 	pattern  *access.Rules[struct{}] // has the one pattern
+	// isFormer means that the pattern is no longer declared, but may still have records.
+	isFormer bool
 }
 
 // NewRule checks all that needs no database. what names the kind of thing that has the pattern. It

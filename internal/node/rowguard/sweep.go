@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/logs"
@@ -20,42 +20,70 @@ import (
 
 const (
 	sweepInterval = time.Hour
+	// databaseSweepInterval is longer, because each record costs the application's database a read.
+	databaseSweepInterval = 24 * time.Hour
+	// sweepBatch bounds the records that a sweep has in memory. Each batch searches for data anew.
+	sweepBatch = 200_000
 	// sweepAfterAdded is the number of new records that brings a sweep forward.
 	sweepAfterAdded = 10_000
-	// sweepPause is the time before the first sweep, and the least between two.
+	// sweepPause is the time before the first sweep.
 	sweepPause = time.Minute
 	// sweepRest is how many times as long as a sweep took the node waits after it, unless it adds
 	// many records.
 	sweepRest = 50
 )
 
-func (g *Guards) runSweeps(ctx context.Context) {
-	var due time.Time
-	for backoff.Sleep(ctx, sweepPause) {
-		began := time.Now()
-		if began.Before(due) && g.ledger.added.Load() < sweepAfterAdded {
-			continue
+func (l *ledger) countAdded() {
+	if l.added.Add(1) != sweepAfterAdded {
+		return
+	}
+	select {
+	case l.crowded <- struct{}{}:
+	default:
+	}
+}
+
+func (g *Guards) runStoreSweeps(ctx context.Context) {
+	g.repeatSweep(ctx, sweepInterval, g.ledger.crowded, func() error {
+		if added := g.ledger.added.Swap(0); added > 0 {
+			g.ledger.rejoinLists()
 		}
-		g.ledger.added.Store(0)
-		if err := g.Sweep(ctx, began); err != nil && ctx.Err() == nil {
+		return g.sweepEach(ctx, time.Now(), (*sweep).checkStore)
+	})
+}
+
+func (g *Guards) runDatabaseSweeps(ctx context.Context) {
+	g.repeatSweep(ctx, databaseSweepInterval, nil, func() error { return g.sweepEach(ctx, time.Now(), (*sweep).checkDatabase) })
+}
+
+func (g *Guards) repeatSweep(ctx context.Context, interval time.Duration, early <-chan struct{}, sweep func() error) {
+	for pause := sweepPause; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-early:
+		case <-time.After(pause):
+		}
+		began := time.Now()
+		if err := sweep(); err != nil && ctx.Err() == nil {
 			g.log.Warn("the records of rows without data could not be removed", err.Error())
 		}
-		due = began.Add(max(sweepInterval, sweepRest*time.Since(began)))
+		pause = max(interval, sweepRest*time.Since(began))
 	}
 }
 
 // Sweep removes the records whose data is gone, however that has happened. It leaves those of
-// patterns that this node does not have. Any number of nodes may sweep at once.
+// patterns that this node does not follow. Any number of nodes may sweep at once.
 func (g *Guards) Sweep(ctx context.Context, now time.Time) error {
+	return errors.Join(g.sweepEach(ctx, now, (*sweep).checkStore), g.sweepEach(ctx, now, (*sweep).checkDatabase))
+}
+
+func (g *Guards) sweepEach(ctx context.Context, now time.Time, check func(*sweep, context.Context) error) error {
 	var errs []error
 	for kind, keeper := range g.opts.Keepers {
 		s := sweep{ledger: g.ledger, keeper: keeper, now: now, patterns: g.ledger.patternsOf(kind)}
-		switch {
-		case len(s.patterns) == 0:
-		case keeper.Database != nil:
-			errs = append(errs, s.checkDatabase(ctx))
-		case keeper.isSwept():
-			errs = append(errs, s.checkStore(ctx))
+		if len(s.patterns) > 0 {
+			errs = append(errs, check(&s, ctx))
 		}
 	}
 	return errors.Join(errs...)
@@ -65,6 +93,14 @@ func (g *Guards) Sweep(ctx context.Context, now time.Time) error {
 type followedPattern struct {
 	rule     *Rule
 	audience rowcheck.Audience
+}
+
+// rowOf reports false if the pattern does not match a name.
+func (p followedPattern) rowOf(name string) (rowID, bool) {
+	if _, _, matches := p.rule.pattern.Match(name); !matches {
+		return rowID{}, false
+	}
+	return idOf(p.rule, p.audience, p.rule.KeyOf(name)), true
 }
 
 // patternsOf returns those of one kind of data by their scope.
@@ -90,27 +126,56 @@ type sweep struct {
 	doomed map[string]*stream.Position
 }
 
-// checkStore searches for data twice. The first search saves loading most records. The second comes
+func (s *sweep) checkStore(ctx context.Context) error {
+	if !s.keeper.isSwept() {
+		return nil
+	}
+	s.doomed = map[string]*stream.Position{}
+	err := logbatch.ListerOf(s.keeper.Store)(ctx, logs.RecordPrefix, func(names []string) error {
+		for _, log := range names {
+			if folder, _ := path.Split(log); folder == logs.RecordPrefix {
+				s.doomed[log] = &stream.Position{}
+			}
+			if len(s.doomed) < sweepBatch {
+				continue
+			}
+			if err := s.checkBatch(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.checkBatch(ctx)
+}
+
+// checkBatch searches for data twice. The first search saves loading most records. The second comes
 // after the loading, so it finds all data that those versions guard, and only those versions are
 // removed. Later data is noted, and so gets a new record.
-func (s *sweep) checkStore(ctx context.Context) error {
-	s.doomed = map[string]*stream.Position{}
-	for _, step := range []func(context.Context) error{s.listRecords, s.keepWithData, s.keepInUse, s.keepWithData} {
-		if err := step(ctx); err != nil || len(s.doomed) == 0 {
+func (s *sweep) checkBatch(ctx context.Context) error {
+	defer clear(s.doomed)
+	for _, step := range []func(context.Context) error{s.keepWithData, s.keepInUse, s.keepWithData} {
+		if len(s.doomed) == 0 {
+			return nil
+		}
+		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	return s.eachDoomed(ctx, func(log string) error { return removeRecord(ctx, s.keeper.Store, log, s.doomed[log]) })
+	return s.eachDoomed(ctx, removers, func(log string) error { return removeRecord(ctx, s.keeper.Store, log, s.doomed[log]) })
 }
 
-// sweepWorkers lets a sweep remove records faster than the ledger adds them.
-const sweepWorkers = 8 * ledgerWorkers
+// removers lets a sweep remove records faster than the ledger adds them. Stores batch appends. A
+// read takes a connection, so a sweep makes no more of those at once than the ledger does.
+const removers = 8 * ledgerWorkers
 
 // eachDoomed calls f concurrently until it fails. A revised record is no failure.
-func (s *sweep) eachDoomed(ctx context.Context, f func(log string) error) error {
+func (s *sweep) eachDoomed(ctx context.Context, atOnce int, f func(log string) error) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	workers.Each(slices.Collect(maps.Keys(s.doomed)), sweepWorkers, func(log string) {
+	workers.Each(slices.Collect(maps.Keys(s.doomed)), atOnce, func(log string) {
 		if ctx.Err() != nil {
 			return
 		}
@@ -119,15 +184,6 @@ func (s *sweep) eachDoomed(ctx context.Context, f func(log string) error) error 
 		}
 	})
 	return context.Cause(ctx)
-}
-
-func (s *sweep) listRecords(ctx context.Context) error {
-	return logbatch.ListerOf(s.keeper.Store)(ctx, logs.RecordPrefix, func(names []string) error {
-		for _, log := range names {
-			s.doomed[log] = &stream.Position{}
-		}
-		return nil
-	})
 }
 
 func (s *sweep) keepWithData(ctx context.Context) error {
@@ -144,10 +200,11 @@ func (s *sweep) keepWithData(ctx context.Context) error {
 func (s *sweep) keepRecordsOf(ctx context.Context, log string) error {
 	name := strings.TrimPrefix(log, s.keeper.Prefix)
 	for _, p := range s.patterns {
-		if _, _, matches := p.rule.pattern.Match(name); !matches {
+		id, matches := p.rowOf(name)
+		if !matches {
 			continue
 		}
-		record := idOf(p.rule, p.audience, p.rule.KeyOf(name)).logName()
+		record := id.logName()
 		if s.doomed[record] == nil {
 			continue
 		}
@@ -171,7 +228,7 @@ func (s *sweep) hasEntries(ctx context.Context, listed string) (bool, error) {
 // keepInUse keeps the records of other patterns, and those of rows that a node may have verified.
 // Such a node writes data without a note.
 func (s *sweep) keepInUse(ctx context.Context) error {
-	err := s.eachDoomed(ctx, func(log string) error {
+	err := s.eachDoomed(ctx, ledgerWorkers, func(log string) error {
 		stored, err := loadFrom(ctx, s.keeper.Store, log)
 		if o, isOwn := s.decode(stored.Data); isOwn && (o.isDeleted() || s.now.Sub(stored.Time) > expiryMargin) {
 			*s.doomed[log] = *stored.position()
@@ -196,6 +253,9 @@ func removeRecord(ctx context.Context, store stream.Store, log string, at *strea
 
 // checkDatabase goes on after a failure, since the key of a record may no longer fit its table.
 func (s *sweep) checkDatabase(ctx context.Context) (failure error) {
+	if s.keeper.Database == nil {
+		return nil
+	}
 	err := s.keeper.Database.Each(ctx, func(stored stream.Entry) {
 		failure = cmp.Or(failure, s.checkInDatabase(ctx, stored))
 	})

@@ -14,7 +14,7 @@ const maxUnrecorded = 10_000
 // than its row guard, so a deletion looks for that.
 func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) {
 	hasData := false
-	if slices.ContainsFunc(r.events, isDeletion) {
+	if hasDeletionSince(r.events, r.emptyAt) {
 		var err error
 		hasData, err = r.keeper.mayHaveData(ctx, r.place())
 		if err != nil {

@@ -80,6 +80,9 @@ func countRecords(t *testing.T, store stream.Store) int {
 	kept := map[string]bool{}
 	check(t, logbatch.ListerOf(store)(t.Context(), logs.RecordPrefix, func(names []string) error {
 		for _, name := range names {
+			if path.Dir(name) != "row-owner" {
+				continue
+			}
 			if last := must(stream.Last(t.Context(), store, name, 1)).Entries; len(last) > 0 && len(last[0].Data) > 0 {
 				kept[name] = true
 			}
@@ -137,9 +140,6 @@ func TestSweepKeepsWhatIsWithheldUntilTheStoreLosesIt(t *testing.T) {
 		db := openSQLite(t)
 		n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
 		n.keepSecrets()
-		// The entry has the time of the store's clock, and the deletion that of the node's.
-		written := must(stream.Last(t.Context(), store, object.LogName("project.7"), 1)).Entries[0].Time
-		testenv.Eventually(t, "the node's clock", func() bool { return time.Now().After(written) })
 		db.Exec(deleteSeven + ";" + foreignSeven)
 		n.wantBoth("eve/other", "deleted row")
 		n.sweep(10_000 * day)
@@ -226,20 +226,39 @@ func insertProjects(count int) string {
 
 func TestSweepRemovesTheRecordsOfDeletedRowsWithoutData(t *testing.T) {
 	t.Parallel()
-	const rows = 11_000
+	const parts, rowsPerPart = 10, 900
 	db, store := openSQLite(t), stream.NewMemory(stream.MemoryOptions{})
-	db.Exec(insertProjects(rows))
+	db.Exec(insertProjects(parts * rowsPerPart))
 	must(store.Append(t.Context(), object.LogName("notes.7.a"), []byte("secret"), stream.AppendOptions{}))
 	n := startNotes(t, db, store, "notes.{id}.{part}")
 	db.Exec(deleteSeven)
-	for part := range 10 {
-		n.catchUp()
-		db.Exec(fmt.Sprintf("DELETE FROM projects WHERE id > 100 AND id %% 10 = %d", part))
+	for part := range parts {
+		db.Exec(fmt.Sprintf("DELETE FROM projects WHERE id > 100 AND id %% %d = %d", parts, part))
+		testenv.Eventually(t, "the records", func() bool { return countRecords(t, store) == (part+1)*rowsPerPart+1 })
 	}
-	testenv.Eventually(t, "the records", func() bool { return countRecords(t, store) == rows+1 })
 	n.wantAfterSweep(t, store, 0, 1)
 	db.Exec(foreignSeven)
 	n.wantRead("eve/other", "/v1/objects/notes.7.a/log", "deleted row")
+}
+
+func TestBulkDeletionLeavesRecordsOnlyForRowsWithData(t *testing.T) {
+	t.Parallel()
+	db, store := openSQLite(t), stream.NewMemory(stream.MemoryOptions{})
+	db.Exec(insertProjects(1500))
+	for _, name := range []string{"notes.7.a", "notes.8.a"} {
+		must(store.Append(t.Context(), object.LogName(name), []byte("secret"), stream.AppendOptions{}))
+	}
+	n := startNotes(t, db, store, "notes.{id}.{part}")
+	// The ledger gets to the second deletion when it has finished with the first.
+	for i, deletion := range []string{"DELETE FROM members; DELETE FROM projects WHERE id <> 8", "DELETE FROM projects"} {
+		db.Exec(deletion)
+		testenv.Eventually(t, "the record", func() bool { return countRecords(t, store) > i })
+	}
+	if got := countRecords(t, store); got != 2 {
+		t.Errorf("%d rows have a record, want the 2 with data", got)
+	}
+	db.Exec(foreignSeven)
+	n.wantRead("eve/other", notesLog, "deleted row")
 }
 
 func TestRecordsAndDataDoNotEvictEachOtherFromMemory(t *testing.T) {
