@@ -353,16 +353,22 @@ it('a document without a stored copy is set aside in memory', async () => {
   await hasAside(tab)
 })
 
-it.each(['one', 'onetwo'])('a copy that shares only the template "%s" is set aside', async (text) => {
+it.each([
+  ['one', 'before'],
+  ['onetwo', 'before'],
+  ['one', 'after'],
+])('a copy that shares only the template "%s" from %s its first connection is set aside', async (text, when) => {
   const { id: source, tab } = await begin()
   await tab.reload()
   if (text === 'onetwo') await append(tab, 'two')
   await has(tab, { status: 'saved' })
   const template = Y.mergeUpdates(database.rows(source))
   const id = database.page()
-  database.insert(id, template)
+  if (when === 'before') database.insert(id, template)
   await tab.goto(urlOf(id))
   await has(tab, { status: 'saved' })
+  if (when === 'after') database.insert(id, template)
+  await shows(tab, text)
   await append(tab, 'secret')
   await has(tab, { status: 'saved' })
   await whileStopped(tab, () => {
@@ -376,6 +382,18 @@ it.each(['one', 'onetwo'])('a copy that shares only the template "%s" is set asi
   await tab.evaluate(`yjs.discardDocument('page.${id}')`)
   await hasAside(tab)
   await has(tab, { status: 'saved' })
+})
+
+it('a copy stays out of a row that replaces its own while the pattern is edited', async () => {
+  onTestFinished(() => requireEditor(0))
+  const { id, tab } = await begin()
+  await whileStopped(tab, () => {
+    database.sql(replacing(id, 2, ''))
+    writeFileSync(server.file('tidewire.yaml'), configWith('').replace('page.{id}', 'pag{rest}.{id}'))
+  })
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('')
+  await hasAside(tab, 'one')
 })
 
 it('the edits of a copy that was never connected stay out of a new row with its key', async () => {

@@ -4,25 +4,30 @@ import { originOf } from '../src/yjs/lineage.js'
 
 const vectorOf = (clocks: object) => new Map(Object.entries(clocks).map(([client, clock]) => [Number(client), clock]))
 const encode = (clocks: object) => btoa(String.fromCharCode(...Y.encodeStateVector(vectorOf(clocks))))
-const marks = { created: 'c:1', audience: 'a:1' }
+const marks = { created: 'c:1', audience: 'a:1', pattern: 'p:1' }
 const copy = {
   generation: 0,
   marks,
-  firstVector: encode({ 1: 5, 2: 4 }),
-  saved: vectorOf({ 0: 5, 1: 5, 2: 5, 3: 5 }),
+  saved: vectorOf({ 0: 5, 1: 5, 2: 5, 3: 5, 4: 5 }),
+  authors: [2, 3],
   openedAt: Date.now() - 3_600_000,
 }
 const moved = { marks: { ...marks, audience: 'a:2' } }
+const edited = { marks: { created: 'x:2', audience: 'y:2', pattern: 'p:2' } }
 
 it.each([
-  ['a move', moved, { 0: 5, 1: 5, 2: 5, 3: 5 }, 'this-row'],
+  ['a move', moved, { 0: 5, 1: 5, 2: 5, 3: 5, 4: 5 }, 'this-row'],
   ['a restore', { marks }, {}, 'this-row'],
   ['no shared edits', moved, { 9: 5 }, 'uncertain'],
   ['a template in the code', moved, { 0: 5 }, 'uncertain'],
   ['a template of one session', moved, { 1: 5 }, 'uncertain'],
-  ['a template of two sessions', moved, { 1: 5, 2: 4 }, 'uncertain'],
+  ['a template of two sessions', moved, { 1: 5, 4: 4 }, 'uncertain'],
   ['an earlier version of the template', moved, { 1: 3 }, 'uncertain'],
   ['a later version of the template', moved, { 1: 9 }, 'uncertain'],
+  ['a template from after the first connection', moved, { 4: 5 }, 'uncertain'],
+  ['an edited pattern', edited, { 0: 5, 1: 5, 2: 5, 3: 5, 4: 5 }, 'this-row'],
+  ['an edited pattern and no shared edits', edited, {}, 'uncertain'],
+  ['an edited pattern and a restore', edited, { 3: 1 }, 'this-row'],
   ['a part of a later session', moved, { 3: 1 }, 'this-row'],
   ['a session that went on', moved, { 1: 5, 2: 5 }, 'this-row'],
   ['a later duplicate', { marks: { created: 'c:2' } }, { 1: 5, 2: 5 }, 'uncertain'],

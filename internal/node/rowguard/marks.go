@@ -21,6 +21,8 @@ type Marks struct {
 	// Audience stands for the columns that the rule reads. It is empty if the time of creation
 	// identifies the row, which then keeps its marks when it moves.
 	Audience string `json:"audience,omitempty"`
+	// Pattern stands for the document's pattern, since an edit of it gives the others a new source.
+	Pattern string `json:"pattern,omitempty"`
 }
 
 // Marks reads the row of a hold. It asks for the secret only if the row has marks, and returns none
@@ -70,6 +72,7 @@ func (k marker) mark(source, value any) string { return k.hash(source) + ":" + k
 const midnightStep = 15 * time.Minute
 
 func (k marker) marksOf(table *row.Table, r row.Row, ruleColumns []string) (m Marks) {
+	m.Pattern = marker{k.secret, rowID{key: k.id.key}}.mark("pattern", k.id.scope)
 	created := creationOf(table, r)
 	if created != (creation{}) {
 		m.Created = k.mark(created.Column, created.Millis)

@@ -2,7 +2,7 @@ import { fetchUpdates, IndexeddbPersistence, storeState } from 'y-indexeddb'
 import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
 import { type Copy, databaseOf, isSetAside, listCopies } from './copies.js'
-import { EMPTY_VECTOR, type Lineage } from './lineage.js'
+import type { Lineage } from './lineage.js'
 import { UnsavedMarks } from './marks.js'
 
 /** A database that takes longer to open no longer holds back the document. It is merged later. */
@@ -109,10 +109,8 @@ export class DeviceCopy {
     this.writable = writable === undefined ? undefined : writable === 1
     this.wasDenied = denied === 1
     const isEmpty = this.#store.doc.store.clients.size === 0
-    const { beganEmpty, ...known } = JSON.parse(row ?? '{}')
     this.lineage = {
-      firstVector: beganEmpty ? EMPTY_VECTOR : undefined, // Earlier clients have stored only that.
-      ...known,
+      ...JSON.parse(row ?? '{}'),
       // Earlier clients have stored no generation.
       generation: generation ?? (writable === undefined || isEmpty ? undefined : 0),
       saved: saved instanceof ArrayBuffer ? Y.decodeSnapshot(new Uint8Array(saved)).sv : undefined,
@@ -181,9 +179,9 @@ export class DeviceCopy {
 
   /** Stores all but the state vector, which is part of the saved snapshot. */
   setLineage(lineage: Lineage): void {
-    const { generation, marks, editedAt, firstVector, openedAt } = lineage
+    const { generation, marks, editedAt, authors, openedAt } = lineage
     if (generation !== undefined && generation !== this.lineage.generation) this.#set(GENERATION, generation)
-    this.#set(ROW, JSON.stringify({ marks, editedAt, firstVector, openedAt }))
+    this.#set(ROW, JSON.stringify({ marks, editedAt, authors, openedAt }))
     this.lineage = lineage
   }
 

@@ -9,8 +9,8 @@ export interface Lineage {
   readonly marks?: Opened['marks']
   /** The state vector of what the server is known to have stored. */
   readonly saved?: ReadonlyMap<number, number> | undefined
-  /** The server's state vector when this copy first connected, which may be that of a template. */
-  readonly firstVector?: string | undefined
+  /** The random Yjs client ids under which this device has made edits that were saved. */
+  readonly authors?: readonly number[] | undefined
   /** When the server last opened the document for this copy. */
   readonly openedAt?: number | undefined
   /** When a copy that was never connected got its first edit. */
@@ -27,22 +27,23 @@ const differ = (a: string | undefined, b: string | undefined) =>
  */
 export type Origin = 'this-row' | 'deleted-row' | 'uncertain'
 
-/** The state vector of an empty document, in Base64. */
-export const EMPTY_VECTOR = 'AA=='
+/** A copy keeps its first authors, whose edits are the last that a restore loses. */
+const MAX_AUTHORS = 8
 
 const decode = (vector: string | undefined) =>
   vector ? Y.decodeStateVector(Uint8Array.from(atob(vector), (byte) => byte.charCodeAt(0))) : undefined
 
 /**
- * The row is the same if both sides have an edit from after the copy's first connection. Earlier
- * ones may be a template that many rows share. Templates in a page's code use the client 0.
+ * The row is the same if the server has an edit that this device has made in the copy. Any other
+ * edit may be from a template that many rows share, whenever it arrived.
  */
-function originByHistory({ saved, firstVector }: Lineage, stored: Lineage['saved']): Origin {
-  const first = decode(firstVector)
-  if (!first || !saved || !stored) return 'uncertain'
-  const isProof = ([client, clock]: [number, number]) =>
-    client !== 0 && Math.min(clock, stored.get(client) ?? 0) > (first.get(client) ?? 0)
-  return [...saved].some(isProof) ? 'this-row' : 'uncertain'
+function originByHistory({ authors }: Lineage, stored: Lineage['saved']): Origin {
+  return authors?.some((client) => stored?.has(client)) ? 'this-row' : 'uncertain'
+}
+
+/** Whether a copy has to note the client id that Yjs has drawn for its session. */
+export function isNewAuthor({ authors = [], saved }: Lineage, client: number): boolean {
+  return !!saved?.has(client) && !authors.includes(client) && authors.length < MAX_AUTHORS
 }
 
 /**
@@ -65,19 +66,21 @@ export function originOf(lineage: Lineage, opened: Opened): Origin {
   }
   // This is no proof of a deletion, because a backfill or a restore can change the time too.
   const isRecreated = differ(marks?.created, opened.marks?.created)
-  if (!saved?.size) return isRecreated ? 'uncertain' : 'this-row'
+  // The other marks of an edited pattern cannot be compared.
+  const isRedeclared = differ(marks?.pattern, opened.marks?.pattern)
+  if (!saved?.size) return isRecreated || isRedeclared ? 'uncertain' : 'this-row'
   if ([...saved].every(([client, clock]) => (stored?.get(client) ?? 0) >= clock)) return 'this-row'
   if (isRecreated) return 'uncertain'
-  return isMoved ? originByHistory(lineage, stored) : 'this-row'
+  return isMoved || isRedeclared ? originByHistory(lineage, stored) : 'this-row'
 }
 
 /** The lineage of a copy that the server has opened for its own row. */
-export function afterOpening({ generation = 0, saved, firstVector }: Lineage, opened: Opened): Lineage {
+export function afterOpening({ generation = 0, saved, authors }: Lineage, opened: Opened): Lineage {
   return {
     generation: Math.max(generation, opened.generation ?? 0),
     marks: opened.marks,
     saved,
-    firstVector: firstVector ?? opened.vector,
+    authors,
     openedAt: Date.now(),
   }
 }

@@ -44,7 +44,7 @@ export interface Opened {
   /** How long ago the row of the last generation was deleted. */
   readonly reusedMsAgo?: number
   /** Hashes of the row's time of creation and, unless that is exact, of the columns of its rule. */
-  readonly marks?: { readonly created?: string; readonly audience?: string }
+  readonly marks?: { readonly created?: string; readonly audience?: string; readonly pattern?: string }
   /** With `marks`: the document's state vector, in Base64. */
   readonly vector?: string
   readonly minEditorVersion?: number

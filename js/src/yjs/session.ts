@@ -5,7 +5,7 @@ import type { Backoff } from '../socket/backoff.js'
 import { createTimer } from '../socket/timer.js'
 import { type Copy, isSetAside } from './copies.js'
 import { DeviceCopy } from './device.js'
-import { afterOpening, type Lineage, originOf } from './lineage.js'
+import { afterOpening, isNewAuthor, type Lineage, originOf } from './lineage.js'
 import * as wire from './messages.js'
 import { createProvider, setUnsynced } from './provider.js'
 import { Saver } from './saver.js'
@@ -51,6 +51,8 @@ export class Session implements Member {
   address: string | undefined
   readonly #options: SessionOptions
   readonly #doc = new Y.Doc()
+  /** A page may set another id later, to write a template. */
+  readonly #randomClient = this.#doc.clientID
   readonly #saver: Saver
   readonly #retry = createTimer()
   readonly #device: DeviceCopy | undefined
@@ -254,6 +256,9 @@ export class Session implements Member {
 
   #noteSaved(vector: Uint8Array): void {
     this.#lineage = { ...this.#lineage, saved: Y.decodeStateVector(vector) }
+    if (!isNewAuthor(this.#lineage, this.#randomClient)) return
+    this.#lineage = { ...this.#lineage, authors: [...(this.#lineage.authors ?? []), this.#randomClient] }
+    this.#device?.setLineage(this.#lineage)
   }
 
   #takeNotice(notice: wire.Notice): void {
