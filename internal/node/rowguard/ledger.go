@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxRowEvents bounds the events that wait for the store. Updates may take half of it.
+	// maxRowEvents bounds the events that wait for the store: see [roomFor].
 	maxRowEvents = 100_000
 	// maxVerified bounds the rows that need no look at the store.
 	maxVerified   = 50_000

@@ -85,7 +85,6 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		}
 		e := eventOf(change.Op, change.Table, r)
 		e.position = tx.Position
-		e.deletedBy = l.lastGap
 		switch change.Op {
 		case feed.Insert:
 			e.grants = granted()
@@ -139,10 +138,26 @@ func (l *ledger) keyOfRow(table *row.Table, r row.Row) string {
 	return strings.Join(texts, keySeparator)
 }
 
+// roomFor returns the length of the queue from which an event is dropped. Inserts have the most
+// room, because an insert also shows that the deletion before it was dropped.
+func roomFor(op feed.Op) int {
+	switch op {
+	case feed.Update:
+		return maxRowEvents / 2
+	case feed.Insert:
+		return maxRowEvents * 3 / 2
+	}
+	return maxRowEvents
+}
+
 // queueLocked reports false if there is no room for the event.
 func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
-	if l.queued >= maxRowEvents || e.op == feed.Update && l.queued >= maxRowEvents/2 {
+	if l.queued >= roomFor(e.op) {
+		l.lastGap = time.Now()
 		return false
+	}
+	if e.op == feed.Insert && !e.replayed {
+		e.deletedBy = l.lastGap
 	}
 	if e.op != feed.Update {
 		delete(l.verified, id)

@@ -1,0 +1,29 @@
+package rowguard
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+func TestReuseShowsWhileDeletionsFillTheQueue(t *testing.T) {
+	t.Parallel()
+	l, id := newLedger(nil), rowID{key: "7"}
+	l.lastGap = time.Now().Add(-time.Hour)
+	l.queued = maxRowEvents
+	written := time.Now()
+	insert := rowEvent{op: feed.Insert, columns: digests{"org": "other"}, deletedBy: l.lastGap}
+	if l.queueLocked(id, rowEvent{op: feed.Delete}) {
+		t.Fatal("the queue has no bound")
+	}
+	if !l.queueLocked(id, insert) {
+		t.Fatal("the insert is dropped too")
+	}
+	o := owner{Columns: digests{"org": "acme"}}
+	o.apply(l.backlogs[id].events[0], rowcheck.Audience{Columns: []string{"org"}}, period{})
+	if o.ForeignUntil.Before(written) {
+		t.Errorf("data is withheld until %v, but some was written at %v", o.ForeignUntil, written)
+	}
+}
