@@ -20,6 +20,8 @@ export interface Unnamed extends Shown {
   readonly _isExact?: boolean
   /** It is not shown yet, because its row may be. */
   readonly _isWithheld?: boolean
+  /** Many lookups have missed its write, so a row with other values is hardly its own. */
+  readonly _isStuck?: boolean
 }
 
 /** What is needed here of `lookups.ts`. */
@@ -52,6 +54,8 @@ const byFallingKey = ([a]: [string, unknown], [b]: [string, unknown]) => b.lengt
 const NAMING_MS = 250
 /** How long it waits with `instant`, while a sent insert has no row with its values. */
 export const REWRITTEN_MS = 5000
+/** How many rows of other writes a result may lack while there is no connection. */
+const MAX_HIDDEN_OFFLINE = 8
 
 /**
  * A row of the server that may be that of a waiting insert. Its state only ever changes to `shown`,
@@ -89,6 +93,8 @@ export class Arrivals {
   readonly #arrived = new Map<string, Candidate>()
   /** The equal rows in results that began after the write was sent. They may be of any age. */
   readonly #found = new Map<string, Candidate>()
+  /** The names of both kinds that were not `shown` when `_suspects` last looked. */
+  readonly #undecided = new Set<string>()
   /** The newest records that this page is known to have written. They are never hidden. */
   readonly #own = new Map<string, true>()
   /** The entities whose records wait for a key, and those of them that a lookup will name. */
@@ -118,7 +124,7 @@ export class Arrivals {
     stored: (of: string, id: RecordId) => Columns | undefined,
   ): void {
     const guessed = unnamed.filter(({ _isExact }) => !_isExact)
-    this.#entities = entitiesIn(unnamed)
+    this.#follow(entitiesIn(unnamed))
     this.#exact = entitiesIn(unnamed.filter(({ _isExact }) => _isExact))
     this._note()
     for (const { of, id, _isWithheld } of unnamed) if (_isWithheld) touched.delete(nameOf(of, id))
@@ -145,7 +151,8 @@ export class Arrivals {
         one._lookalikes?.includes(name) || (this.#found.has(name) && this.#isShownWithout(one, name))
       const possible = [...sent].filter((one) => one.of === of && !isOlder(one))
       const twin = possible.find((one) => resembles(one, row))
-      const waitMs = candidate._at + (possible.length ? this._patienceMs : NAMING_MS) - Date.now()
+      const waitMs =
+        candidate._at + (possible.some(({ _isStuck }) => !_isStuck) ? this._patienceMs : NAMING_MS) - Date.now()
       if (waitMs > 0) nextMs = Math.min(nextMs, waitMs)
       if (twin) sent.delete(twin)
       if (state === 'hidden' && (twin || waitMs > 0)) touched.set(name, { of, id, row: null })
@@ -158,8 +165,20 @@ export class Arrivals {
   /** The names of the rows that may be those of waiting inserts. */
   _suspects(): string[] {
     this._note()
-    const candidates = [...this.#arrived, ...this.#found]
-    return candidates.filter(([name, { _state }]) => _state !== 'shown' && !this.#own.has(name)).map(([name]) => name)
+    for (const name of this.#undecided) {
+      const candidate = this.#arrived.get(name) ?? this.#found.get(name)
+      if (candidate?._state === 'shown' || this.#own.has(name)) this.#undecided.delete(name)
+    }
+    return [...this.#undecided]
+  }
+
+  /** Whether a result shows no inserts, or lacks all or many more rows than they can explain. */
+  _hidesTooMuch(inserts: number): boolean {
+    return [...this.#watched].some(([index, query]) => {
+      const names = [...index._names()]
+      const hidden = names.filter((name) => this._isHidden(name) && !this.#own.has(name)).length
+      return query._unvetted || hidden > inserts + (hidden < names.length ? MAX_HIDDEN_OFFLINE : 0)
+    })
   }
 
   _isHidden(name: string): boolean {
@@ -173,7 +192,8 @@ export class Arrivals {
 
   /** Whether a row is older than the waiting writes, or of a first result that has been let in. */
   #isVetted(name: string): boolean {
-    return [...this.#watched].some(([index, query]) => !query._unvetted && index._had(name))
+    for (const [index, query] of this.#watched) if (index._had(name) && !query._unvetted) return true
+    return false
   }
 
   /** Whether a live result shows a record and lacks a row, which is then not that of the record. */
@@ -202,6 +222,7 @@ export class Arrivals {
         ._sources(of)
         .some(({ _query: { _shape: shape } }) => shape && nameIn(shape, shape.params ?? {}) === name)
       this.#found.set(name, { _state: isCurrent && !isAskedFor ? state : 'shown', _at: Date.now() })
+      this.#undecided.add(name)
     }
   }
 
@@ -210,17 +231,24 @@ export class Arrivals {
   }
 
   _clear(): void {
-    this.#entities.clear()
+    this.#follow(new Set())
     this._note()
     this._standIns.clear()
+  }
+
+  /** Forgets the rows of all other entities. */
+  #follow(entities: Set<string>): void {
+    const hasFewer = [...this.#entities].some((of) => !entities.has(of))
+    this.#entities = entities
+    if (!hasFewer) return
+    for (const candidates of [this.#arrived, this.#found, this.#undecided]) {
+      for (const name of candidates.keys()) if (!entities.has(parseName(name).of)) candidates.delete(name)
+    }
   }
 
   /** Notes the rows that have arrived for the entities whose records wait for a key. */
   _note(): void {
     const entities = this.#entities
-    for (const candidates of [this.#arrived, this.#found]) {
-      for (const name of candidates.keys()) if (!entities.has(parseName(name).of)) candidates.delete(name)
-    }
     const watched = new Map<LevelIndex, Listed>()
     const resultsOf = (of: string) => (this.#exact.has(of) ? this.#results._all(of) : this.#results._sources(of))
     for (const { _query: query, _indexes: indexes } of [...entities].flatMap(resultsOf)) {
@@ -231,6 +259,7 @@ export class Arrivals {
         for (const name of index._watch()) {
           if (this.#isKnown(name) || indexes.some((other) => other._had(name))) continue
           this.#arrived.set(name, { _state: 'hidden', _at: Date.now(), _question: this._lookups?._next })
+          this.#undecided.add(name)
         }
       }
     }

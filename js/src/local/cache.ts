@@ -2,7 +2,7 @@ import type { LinkedClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
 import { CORRECTED, digest, type List, WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
-import { parseName } from '../write/keys.js'
+import { entitiesOf } from './conditions.js'
 import { stringify } from './disk.js'
 import type { Keeper } from './keeper.js'
 import { addNews, corrected, type News } from './news.js'
@@ -48,7 +48,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   /** With a keeper: the names of the results that this page has last asked the device to hold. */
   let held: readonly string[] | undefined
   /** The rows that are left out of stored results, as deletions. */
-  let omitted: News = new Map()
+  const omitted: News = new Map()
   let hasRestoredAll = false
   let closed = false
 
@@ -59,7 +59,9 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
 
   function holdsAny(query: SharedQuery, names: readonly string[]): boolean {
     const results = client._link._local?._store._results
-    return names.some((name) => results?._indexesOf(query, parseName(name).of).some((index) => index._get(name)))
+    if (!names.length || !results || !query._shape) return false
+    const indexes = entitiesOf(query._shape).flatMap((of) => results._indexesOf(query, of))
+    return indexes.some((index) => names.some((name) => index._get(name)))
   }
 
   /** A result as the device is to have it. */
@@ -163,12 +165,19 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   }
 
   return {
-    /** Leaves these rows out from now on. Returns whether they are others than before. */
+    /** Leaves these distinct rows out from now on. Returns whether they are others than before. */
     _omit(names: readonly string[]): boolean {
-      const next: News = new Map(names.map((name) => [name, null]))
-      const changed = [...names, ...omitted.keys()].filter((name) => next.has(name) !== omitted.has(name))
+      const changed = names.filter((name) => !omitted.has(name))
+      for (const name of changed) omitted.set(name, null)
+      if (omitted.size > names.length) {
+        const staying = new Set(names)
+        for (const name of omitted.keys()) {
+          if (staying.has(name)) continue
+          omitted.delete(name)
+          changed.push(name)
+        }
+      }
       if (!changed.length) return false
-      omitted = next
       for (const query of persisted()) {
         if (!query._waiting && kept.has(query) && holdsAny(query, changed)) kept.set(query, undefined)
       }

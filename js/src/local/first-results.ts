@@ -1,3 +1,4 @@
+import { CORRECTED } from '../query/list.js'
 import type { SharedQuery } from '../query/query.js'
 import type { RowsFrame, Shape } from '../socket/frames.js'
 import type { Arrivals } from './arrivals.js'
@@ -5,8 +6,9 @@ import { entitiesOf } from './conditions.js'
 import type { Lookups } from './lookups.js'
 import { isEmptied } from './results.js'
 
-/** With this many frames behind it, a snapshot waits no longer. */
-const MAX_DEFERRED = 1024
+/** The frames behind a snapshot take about this many bytes at most. */
+const MAX_DEFERRED_BYTES = 1 << 20
+const MIN_FRAME_BYTES = 1024
 
 /**
  * Makes whole results wait for a lookup while an insert into one of their entities has no key. Any
@@ -22,6 +24,7 @@ export class FirstResults {
   readonly #arrivals: Arrivals
   /** The number of the question that each query waits for. */
   readonly #waiting = new Map<SharedQuery, number>()
+  readonly #bytes = new WeakMap<RowsFrame[], number>()
   #releasing: RowsFrame | undefined
 
   constructor(lookups: Lookups, arrivals: Arrivals) {
@@ -46,7 +49,7 @@ export class FirstResults {
     this.#arrivals._note()
     const isEmpty = frame.type === 'snapshot' && !('items' in frame) && !frame.rows.length
     if (!isEmpty && query._deferred?.[0]?.qid === frame.qid) {
-      query._deferred.push(frame)
+      this.#append(query, query._deferred, frame)
       return true
     }
     query._deferred = undefined
@@ -61,21 +64,43 @@ export class FirstResults {
   _release(): void {
     for (const [query, question] of this.#waiting) {
       const frames = query._deferred ?? []
-      if (frames.length < MAX_DEFERRED && this.#isInDoubt(query._shape) && this.#lookups._awaits(question)) continue
+      if (this.#isInDoubt(query._shape) && this.#lookups._awaits(question)) continue
       this.#waiting.delete(query)
       query._deferred = undefined
       query._inDoubt = false
       query._unvetted = false
       const [snapshot, ...later] = frames
       if (snapshot) {
-        this.#releasing = snapshot
-        query._take(snapshot)
-        this.#releasing = undefined
+        this.#give(query, snapshot)
         this.#arrivals._restart(query)
       }
       for (const frame of later) query._take(frame)
       query._show()
     }
+  }
+
+  /** The user is leaving. The end of their writes must not bring their deferred rows to light. */
+  _discard(): void {
+    for (const query of this.#waiting.keys()) query._deferred = undefined
+  }
+
+  /** With too many frames, a query goes on as one that resumes from no rows. */
+  #append(query: SharedQuery, frames: RowsFrame[], frame: RowsFrame): void {
+    const bytes = (this.#bytes.get(frames) ?? 0) + Math.max(MIN_FRAME_BYTES, JSON.stringify(frame).length)
+    this.#bytes.set(frames, bytes)
+    frames.push(frame)
+    if (bytes < MAX_DEFERRED_BYTES) return
+    query._deferred = undefined
+    query._replace({ version: 0, epoch: CORRECTED, key: [], rows: [], sum: '' })
+    this.#arrivals._note()
+    this.#wait(query)
+    for (const one of frames) this.#give(query, one)
+  }
+
+  #give(query: SharedQuery, frame: RowsFrame): void {
+    this.#releasing = frame
+    query._take(frame)
+    this.#releasing = undefined
   }
 
   #wait(query: SharedQuery): void {
@@ -84,6 +109,6 @@ export class FirstResults {
   }
 
   #isInDoubt(shape: Shape | undefined): boolean {
-    return !!shape && this.#lookups._open(entitiesOf(shape)).length > 0
+    return !!shape && this.#lookups._hasOpen(entitiesOf(shape))
   }
 }

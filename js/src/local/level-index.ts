@@ -65,6 +65,8 @@ export class LevelIndex {
   #rows: readonly WireRow[] = []
   /** While changes are watched: the records that were not here at the start, and those gone. */
   #watched: { readonly _arrived: Set<string>; readonly _left: Set<string> } | undefined
+  /** The arrivals that `_watch` has not returned yet. */
+  readonly #unreported = new Set<string>()
 
   constructor(level: Level, path: readonly string[]) {
     this._level = level
@@ -100,10 +102,12 @@ export class LevelIndex {
     return index._names.get(values) ?? []
   }
 
-  /** Starts to note which records arrive, unless it does already. Returns their names. */
-  _watch(): ReadonlySet<string> {
+  /** Starts to note which records arrive, unless it does already. Returns each name once. */
+  _watch(): readonly string[] {
     this.#watched ??= { _arrived: new Set(), _left: new Set() }
-    return this.#watched._arrived
+    const names = [...this.#unreported].filter((name) => this.#watched?._arrived.has(name))
+    this.#unreported.clear()
+    return names
   }
 
   _unwatch(): void {
@@ -132,6 +136,7 @@ export class LevelIndex {
       this.#entries.set(name, { _row: row, _count: 1 })
       const returned = this.#watched?._left.delete(name)
       if (!returned) this.#watched?._arrived.add(name)
+      if (this.#watched) this.#unreported.add(name)
     }
     for (const index of this.#byColumns.values()) namesLike(index, row).add(name)
   }

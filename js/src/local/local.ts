@@ -201,11 +201,13 @@ class LocalClient implements Local {
   }
 
   _forget(): void {
+    this.#firstResults._discard()
     this.#identity._forget()
     this.#overlay._refresh(() => this.#close())
   }
 
   _leave(discard: boolean): number {
+    this.#firstResults._discard()
     const { pending } = this._outbox.getSnapshot()
     if (discard) this.#assume(true)
     if (discard && this.#queue._assigned) this.#queue._outbox?.clear()
@@ -284,7 +286,7 @@ class LocalClient implements Local {
     this.#client.connection.subscribe(({ status, error }) => {
       if (status === 'connected') return
       this.#keeper?._disconnected()
-      this.#overlay._lookups._abandon()
+      this.#overlay._disconnected()
       if (status !== 'waiting') return
       this.#network = error?.code === 'CONNECTION_LOST' || error?.code === 'DRAINING' ? 'lost' : 'down'
       this.#overlay._refresh(() => this.#restore())

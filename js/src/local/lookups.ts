@@ -1,5 +1,5 @@
 import type { Connection } from '../socket/connection.js'
-import type { ServerFrame } from '../socket/frames.js'
+import type { FoundFrame, ServerFrame } from '../socket/frames.js'
 import { randomId } from '../socket/id.js'
 import { createTimer } from '../socket/timer.js'
 import { MAX_BATCH } from '../write/batch.js'
@@ -11,11 +11,21 @@ import type { Update } from './types.js'
 /** A prompt response arrives within this time of its row, and makes the lookup unnecessary. */
 const GRACE_MS = 100
 /** The worker of an earlier version passes no refusal on, so a question can stay unanswered. */
-const REPEAT_MS = 10_000
-/** After this many refusals in a row, values have to decide. */
-const MAX_REFUSALS = 3
+const TIMEOUT_MS = 10_000
+/** A write that so many lookups have missed is stuck, and must not cost one for each new row. */
+const MAX_MISSES = 40
+const MAX_MISSES_UNSENT = 8
 /** A key and the name of its mutation take at most about this much of a frame. */
 const KEY_BYTES = 128
+
+export const isStuck = ({ _write, _misses = 0 }: Update): boolean =>
+  _misses >= (_write.sentAt ? MAX_MISSES : MAX_MISSES_UNSENT)
+
+/** Whether a write has a record that waits for its key: of some entities, or of any. */
+export function inserts({ _touched }: Update, entities?: readonly string[]): boolean {
+  for (const touch of _touched.values()) if ((!entities || entities.includes(touch.of)) && isUnnamed(touch)) return true
+  return false
+}
 
 interface Question {
   /** It is random, because the worker of an earlier version gives each answer to all tabs. */
@@ -45,7 +55,6 @@ export class Lookups {
   readonly #timer = createTimer()
   #underway: Question | undefined
   #answered = 0
-  #refusals = 0
   #isWanted = false
 
   constructor(connection: Connection, updates: ReadonlyMap<string, Update>, refresh: () => void) {
@@ -55,18 +64,23 @@ export class Lookups {
   }
 
   /** Whether the server has yet to name the rows of a write, and is expected to be able to. */
-  _covers({ _write: write, _found, _question }: Update): boolean {
+  _covers(update: Update): boolean {
+    const { _write: write, _found, _question } = update
+    const { _lookup: hasLookups, _connected: connected } = this.#connection
     // A page without lookups may have stored the row of a write that it has sent.
-    const { _lookup: hasLookups } = this.#connection
-    const isOffered = write.sentAt ? write.findable && hasLookups !== false : hasLookups
-    return !!isOffered && !write.custom && _found === undefined && _question === undefined
+    const isOffered = write.sentAt ? write.findable && hasLookups !== false : hasLookups && connected
+    return !!isOffered && !write.custom && _found === undefined && _question === undefined && !isStuck(update)
   }
 
-  /** The covered writes, with their keys, that have an unnamed record of some entities, or any. */
-  _open(entities?: readonly string[]): [string, Update][] {
-    const inserts = ({ _touched }: Update) =>
-      [..._touched.values()].some((touch) => isUnnamed(touch) && (!entities || entities.includes(touch.of)))
+  /** The covered inserts, with their keys. */
+  _open(): [string, Update][] {
     return [...this.#updates].filter(([, update]) => this._covers(update) && inserts(update))
+  }
+
+  /** Whether a covered write inserts into some entities, or into any. */
+  _hasOpen(entities?: readonly string[]): boolean {
+    for (const update of this.#updates.values()) if (this._covers(update) && inserts(update, entities)) return true
+    return false
   }
 
   /** Whether a question has no answer yet. It is then asked soon. */
@@ -94,25 +108,22 @@ export class Lookups {
   _heard(frame: ServerFrame): void {
     const question = this.#underway
     if (!question || (frame.type !== 'found' && frame.type !== 'refused') || frame.id !== question._id) return
+    this.#end(question, frame.type === 'found' ? frame.data : undefined)
+  }
+
+  /** A failed question is not repeated, because rows wait for it. Values decide instead. */
+  #end(question: Question, found?: FoundFrame['data']): void {
     this._abandon()
-    if (frame.type === 'refused') {
-      this.#refusals++
-      if (frame.retryAfterMs && this.#refusals < MAX_REFUSALS) {
-        this.#timer._set(frame.retryAfterMs, () => this.#ask())
-        return
-      }
-    }
     for (const [key, update] of question._updates) {
-      update._found = frame.type === 'found' ? (frame.data[key] as Answer | null | undefined) : null
+      update._found = found ? (found[key] as Answer | null | undefined) : null
+      if (update._found === undefined) update._misses = (update._misses ?? 0) + 1
     }
-    this.#refusals = 0
     this.#answered = question._number
     this.#refresh()
   }
 
   #ask(): void {
     const { _connected: connected, _queue: queue } = this.#connection
-    this.#underway = undefined
     const open = this._open()
     if (!connected || !open.length) return
     // Writes are sent in order. Another tab may just have sent those that seem unsent here.
@@ -122,9 +133,10 @@ export class Lookups {
     const data: Record<string, string[]> = Object.create(null)
     for (const [key, { _write }] of updates) data[_write.name] = [...(data[_write.name] ?? []), key]
     const id = randomId()
-    this.#underway = { _id: id, _number: this._next, _updates: updates }
+    const question = { _id: id, _number: this._next, _updates: updates }
+    this.#underway = question
     this._next++
-    this.#timer._set(REPEAT_MS, () => this.#ask())
+    this.#timer._set(TIMEOUT_MS, () => this.#end(question))
     queue._control({ type: 'lookup', id, data })
   }
 }

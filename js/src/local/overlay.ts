@@ -11,8 +11,8 @@ import { TEMPORARY } from '../write/temporary.js'
 import type { Columns, RecordRef, Tx } from '../write/tx.js'
 import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
-import { isUnnamed, lookalikesOf, unnamedRecords } from './lookalikes.js'
-import { Lookups } from './lookups.js'
+import { lookalikesOf, unnamedRecords } from './lookalikes.js'
+import { inserts, isStuck, Lookups } from './lookups.js'
 import { named } from './named.js'
 import { NewRows } from './new-rows.js'
 import { withSiblings } from './siblings.js'
@@ -216,7 +216,7 @@ export class Overlay {
     const pending = updates.filter(({ _question }) => _question === undefined)
     this.#nameFound(pending)
     this._store._replay([...this.#newRows._neededBy(updates), ...updates], () =>
-      pending.filter(inserts).flatMap((update) => this.#unnamed(update)),
+      pending.filter((update) => inserts(update)).flatMap((update) => this.#unnamed(update)),
     )
     this._lookups._plan()
     this.#byRecord.clear()
@@ -228,15 +228,24 @@ export class Overlay {
    * store them, because the next page would show them beside their optimistic rows.
    */
   _twins(): string[] {
-    if (!this.#client._link._connection._lookup) return []
-    const names = this._store._arrivals._suspects()
+    const isFindable = [...this._updates.values()].some(({ _write }) => _write.findable)
+    if (!isFindable && !this.#client._link._connection._lookup) return []
+    const suspects = this._store._arrivals._suspects()
+    const names: string[] = []
     for (const { _write, _found, _question, _touched } of this._updates.values()) {
       if (!_found || _question !== undefined) continue
       for (const { of, id } of this.#recordsOf(_write, _found)) names.push(nameOf(of, id))
       // The key of a child may contain that of its new parent.
       for (const [name, { row, _written }] of _touched) if (row && !_written) names.push(name)
     }
-    return names
+    return names.length ? [...new Set([...suspects, ...names])] : suspects
+  }
+
+  /** No lookup is answered for now. Values decide if too much would be missing until one is. */
+  _disconnected(): void {
+    this._lookups._abandon()
+    const open = this._lookups._open()
+    if (this._store._arrivals._hidesTooMuch(open.length)) for (const [, update] of open) update._found = null
   }
 
   _clear(): void {
@@ -290,7 +299,7 @@ export class Overlay {
     // A tab that did not know of the write may have stored its row, so a new page always asks.
     if (_isExact && sentAt < lookups._startedAt) lookups._awaits(1)
     const _isWithheld = _isExact && lookups._awaits(update._shownAfter ?? 0)
-    return unnamedRecords(update).map((record) => ({ ...record, _isExact, _isWithheld }))
+    return unnamedRecords(update).map((record) => ({ ...record, _isExact, _isWithheld, _isStuck: isStuck(update) }))
   }
 
   #index(update: Update): void {
@@ -322,10 +331,18 @@ export class Overlay {
   }
 
   #retire(settled: (key: string, update: Update) => void): void {
+    const lookups = this._lookups
     let waiting = false
+    let hidesRows: boolean | undefined
+    // A row that a write has made without naming it may be hidden because of a later insert.
+    const showsRowsOf = (update: Update) => {
+      hidesRows ??= lookups._hasOpen() && this._store._arrivals._suspects().length > 0
+      update._endsAfter ??= lookups._next
+      return !hidesRows || !lookups._awaits(update._endsAfter)
+    }
     for (const [key, update] of this._updates) {
       if (update._question === undefined) continue
-      if (this.#reach._has(update._question)) {
+      if (this.#reach._has(update._question) && showsRowsOf(update)) {
         this._store._over(update)
         this.#newRows._add(update)
         this._updates.delete(key)
@@ -340,9 +357,4 @@ export class Overlay {
     this.#catchUp = undefined
     if (!waiting) this.#reach._stop()
   }
-}
-
-function inserts({ _touched }: Update): boolean {
-  for (const touch of _touched.values()) if (isUnnamed(touch)) return true
-  return false
 }

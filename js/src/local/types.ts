@@ -131,6 +131,10 @@ export interface Update extends Prediction {
   _question?: number
   /** What a lookup has found before the response. Null means that the server cannot tell. */
   _found?: Answer | null | undefined
+  /** How many lookups have not found it. */
+  _misses?: number
+  /** Of an applied write: the lookup that its rows may wait for, because of a later insert. */
+  _endsAfter?: number
   /** The records that have got their keys from `_found`. */
   _named?: readonly RecordRef[] | undefined
   /**

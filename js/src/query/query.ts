@@ -135,7 +135,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   }
 
   function overdue(): void {
-    if (!self._expectsAnswer()) return
+    if (!self._expectsAnswer() || self._deferred) return
     // On a slow link, the reply to a probe would wait behind a snapshot that is on its way.
     if (!hub._isReceiving()) connection._probe()
     hub._together(() => {
@@ -371,6 +371,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
           use(listening + hold._level > 0)
         } else if (frame.type === 'subscribed') {
           self._qid = frame.qid
+          self._deferred = undefined
           self._shape = frame.shape
           self._origin = frame.origin
           self._served = frame.fingerprint

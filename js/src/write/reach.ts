@@ -96,7 +96,7 @@ export function createReach(client: LinkedClient, answered: () => void) {
       if (!lists || answer < question) return false
       for (const query of all) {
         const { _qid: qid = '', _list: list, _waiting: waiting } = query
-        if (waiting || !list) return false
+        if (waiting || !list || query._inDoubt) return false
         const at = lists[qid]
         if (at && at.epoch === list._epoch && list._version < at.offset) return false
         if (!at && unnamed < 3) {
