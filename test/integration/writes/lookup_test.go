@@ -131,3 +131,30 @@ func TestALookupIsBoundedInWhatItReadsAndSends(t *testing.T) {
 		}
 	})
 }
+
+func TestALookupShowsNoColumnThatARepetitionHides(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		const body = `{"input": {}, "sentAgoMs": 1}`
+		w.createStaff()
+		key := app.OutboxKey(1)
+		serve := func(payroll tidewire.Query, guard tidewire.Guard) {
+			w.serveStaff(payroll)
+			def := tidewire.Write{SQL: []string{"UPDATE people SET name = 'x' RETURNING salary"}}
+			check(w.node.Mutation(tidewire.Mutation{Name: "only", Guard: guard, Write: &def}))
+		}
+		serve(tidewire.Query{}, tidewire.Public)
+		if got := w.post("bob", "only", key, body); !strings.Contains(got, salary) {
+			t.Fatalf("the first response = %s, want the salary", got)
+		}
+
+		serve(ownPayroll, onlyIf(func(tidewire.Access) bool { return false }))
+		a := asker{w, app.Serve(t, w.node, "").URL}
+		repeated := w.post("bob", "only", key, body)
+		for _, name := range []string{"only", "insert"} {
+			found := a.lookUp("bob", name, []string{key})
+			if !strings.HasPrefix(found, `{"1":{`) || strings.Contains(found, salary) != strings.Contains(repeated, salary) {
+				t.Errorf("the lookup as %s = %s, but the repetition = %s", name, found, repeated)
+			}
+		}
+	})
+}
