@@ -8,9 +8,9 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 )
 
-// A read may see a move that the feed has yet to deliver. If its result were shown at once, a client
-// would have the row in two lists or in none until the other list hears of the move. So the result
-// waits for the feed. Its entry stays blocked meanwhile, and is thereby late for that move.
+// A read may see a move that the feed has yet to deliver. If its result were shown at once, a
+// client would have the row in two lists or in none until the other list hears of the move. So the
+// result waits for the feed. Its entry stays blocked meanwhile, and is thereby late for that move.
 //
 // A read of inner rows always waits for the feed. The others do so here, but only for a client with
 // another result of the same table, and never with a possible revocation.
