@@ -46,6 +46,7 @@ type fetching struct {
 	// Guarded by the entry's mu.
 	needed []*nest.Group // by the job at the head of the queue; nil unless it waits for them
 	routed int           // the jobs for whose sake the running fetch also waits for the entry's chooser
+	began  int64         // when the jobs began to wait, on the engine's clock
 	timer  *time.Timer
 	duty   duty
 }
@@ -64,12 +65,11 @@ func (d *dependent) awaitFetchLocked(j job) bool {
 	f.needed = f.found
 	f.found = nil
 	d.requestFetchLocked()
-	switch {
-	case !en.plan.restricted:
-	case f.timer == nil:
+	if f.rounds == 1 {
+		f.began = en.e.now()
+	}
+	if en.plan.restricted && f.timer == nil {
 		f.timer = time.AfterFunc(timing.RevokeAfter.Duration(), d.checkWaitingJobs)
-	case f.rounds == 1: // The timer of an earlier wait would cut this one short.
-		f.timer.Reset(timing.RevokeAfter.Duration())
 	}
 	return true
 }
@@ -96,9 +96,14 @@ func (d *dependent) checkWaitingJobs() {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	f := &d.fetch
+	remaining := timing.RevokeAfter.Duration() - time.Duration(en.e.now()-f.began)
 	switch {
 	case f.needed == nil || en.dead.Load():
 		f.timer = nil
+	case remaining > 0:
+		// The timer is that of an earlier wait. A new wait cannot simply reset it, because it may
+		// have fired already.
+		f.timer.Reset(remaining)
 	case mayRevoke(en.plan.q, en.held, en.jobs...):
 		f.timer = nil
 		en.rereadLocked()
