@@ -30,6 +30,6 @@ func (n *Node) Mutate(ctx context.Context, actor Actor, name string, input any, 
 	if err != nil {
 		return mutation.Answer{}, wire.Errorf(wire.CodeInputInvalid, "the input of %s: %v", name, err)
 	}
-	run := *clients.MutatorOf(n.writes)
+	run := clients.WritesOf(n.writes).RunAs
 	return run(ctx, actorjson.New(actor.ID, actor.Claims), name, cmp.Or(o.Key, rand.Text()), raw)
 }

@@ -257,9 +257,7 @@ func (n *Node) initWrites() {
 	}
 	*committed.ServiceOf(&c) = n.committed
 	n.writes = mutations.New(c)
-	if c.Database != nil {
-		n.sessions.Lookup = n.writes.Lookup
-	}
+	*clients.WritesOf(n.sessions) = *clients.WritesOf(n.writes)
 	rowguard.LinkOf(n).Exposure = &n.writes.Exposure
 }
 

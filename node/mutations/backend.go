@@ -19,8 +19,8 @@ import (
 // A backend can run a mutation as one of its users. The write then has that user's guard, rules,
 // idempotency keys and bound on concurrent writes, as if the user's own client had sent it.
 
-// runner gives the node [Mutations.runAs].
-type runner = attach.Point[clients.Mutator]
+// runner gives the node [Mutations.runAs] and [Mutations.lookUp].
+type runner = attach.Point[clients.Writes]
 
 // onBehalfOf returns the client that stands for a backend's user.
 func onBehalfOf(actor access.Actor) client {

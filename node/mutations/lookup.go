@@ -35,9 +35,9 @@ func isSecret(key string) bool {
 	return outboxKey.MatchString(key) && strings.IndexByte(key, '/') >= minSecretPrefix
 }
 
-// Lookup tells a client which records its own writes have made, and runs none of them. data and the
+// lookUp tells a client which records its own writes have made, and runs none of them. data and the
 // result are those of the frames "lookup" and "found". It needs [Config.Database].
-func (ms *Mutations) Lookup(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error) {
+func (ms *Mutations) lookUp(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error) {
 	byStore, err := ms.keysByStore(data)
 	if err != nil {
 		return nil, err

@@ -115,7 +115,7 @@ type writable interface {
 
 // Mutations are those of a node. Their methods may be called from any goroutine.
 type Mutations struct {
-	//lint:ignore U1000 clients.MutatorOf reaches it through a promoted method.
+	//lint:ignore U1000 clients.WritesOf reaches it through a promoted method.
 	runner
 
 	Config
@@ -188,7 +188,10 @@ func (d *declared) prepare(ctx context.Context) error {
 func New(c Config) *Mutations {
 	ms := &Mutations{Config: c, failures: ratelog.New(c.Logger), byName: map[string]*declared{}}
 	ms.shown = &ms.Exposure
-	*clients.MutatorOf(ms) = ms.runAs
+	clients.WritesOf(ms).RunAs = ms.runAs
+	if c.Database != nil {
+		clients.WritesOf(ms).Lookup = ms.lookUp
+	}
 	if c.Database != nil && c.Entity != nil {
 		ms.permissions = write.NewPermissions(c.Entity, c.Database, c.Catalog)
 	}

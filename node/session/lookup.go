@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -14,10 +16,14 @@ const (
 	lookupTimeout = 3 * time.Second
 )
 
+// writesPoint lets the node connect its sessions to its mutations.
+type writesPoint = attach.Point[clients.Writes]
+
 // lookUp tells the client which of its writes have been applied.
 func (s *Session) lookUp(c wire.Command) error {
 	sv := s.server
-	if sv.Lookup == nil {
+	lookUp := clients.WritesOf(sv).Lookup
+	if lookUp == nil {
 		return wire.Errorf(wire.CodeProtocolVersion, "this server has no database in which to look up writes")
 	}
 	leave, ok := sv.Waits.Enter(&sv.lookups, false)
@@ -27,7 +33,7 @@ func (s *Session) lookUp(c wire.Command) error {
 	defer leave()
 	ctx, cancel := context.WithTimeout(context.Background(), min(sv.CommandTimeout, lookupTimeout))
 	defer cancel()
-	found, err := sv.Lookup(ctx, s, c.Data, sv.Limits.FrameBytes)
+	found, err := lookUp(ctx, s, c.Data, sv.Limits.FrameBytes)
 	if err != nil {
 		return err
 	}

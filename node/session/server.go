@@ -57,7 +57,7 @@ type Config struct {
 	Tenants *access.Tenants
 	// Reauthenticate checks a token that a client sends on an open connection. Nil refuses all.
 	Reauthenticate func(ctx context.Context, token string) (*access.Grant, error)
-	// Waits bounds the clients that wait for Reauthenticate or Lookup.
+	// Waits bounds the clients that wait for Reauthenticate, or for a lookup of their writes.
 	Waits *budget.Waits
 
 	// Limits are announced to clients, and FramesPerSecond and FrameBurst are held here.
@@ -87,13 +87,13 @@ type Config struct {
 	Standby bool
 	// Streams is announced as [wire.Welcome.Streams].
 	Streams bool
-	// Lookup turns the data of a [wire.TypeLookup] into that of its answer, which has about limit
-	// bytes at most. Nil announces no lookups.
-	Lookup func(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error)
 }
 
 // Server holds the sessions of a node. Its methods may be called from any goroutine.
 type Server struct {
+	//lint:ignore U1000 clients.WritesOf reaches it through a promoted method.
+	writesPoint
+
 	Config
 	observer        Observer
 	started         time.Time
@@ -101,7 +101,7 @@ type Server struct {
 	progress        progress
 	spares          spare.Queues // each under its session, and under the name of its tenant
 	renewals        budget.Line  // clients that wait for Reauthenticate
-	lookups         budget.Line  // clients that wait for Lookup
+	lookups         budget.Line  // clients that wait for a lookup
 	live            atomic.Int64 // sessions begun and not yet ended
 	refreshFailures atomic.Uint64
 	over            atomic.Bool // after Drain: commands that still wait, for a store that hangs, are not done
