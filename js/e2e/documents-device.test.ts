@@ -396,6 +396,20 @@ it('a copy stays out of a row that replaces its own while the pattern is edited'
   await hasAside(tab, 'one')
 })
 
+it.each([
+  ['stays out of a new row', (id: number) => database.sql(replacing(id, 2, '')), ''],
+  ['is sent to its own row', () => {}, '<paragraph>onetwo</paragraph>'],
+])('a copy with marks from a lost secret %s', async (_, change, stored) => {
+  const { id, tab } = await begin()
+  await whileStopped(tab, async () => {
+    await append(tab, 'two')
+    change(id)
+    database.sql("UPDATE _tidewire_secret SET secret = secret || 'x'")
+  })
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe(stored)
+})
+
 it('the edits of a copy that was never connected stay out of a new row with its key', async () => {
   const { device, tab } = await begin()
   const id = database.page()

@@ -14,6 +14,7 @@ const copy = {
 }
 const moved = { marks: { ...marks, audience: 'a:2' } }
 const edited = { marks: { created: 'x:2', audience: 'y:2', pattern: 'p:2' } }
+const rekeyed = { marks: { created: 'x:2', audience: 'y:2', pattern: 'z:2' } }
 
 it.each([
   ['a move', moved, { 0: 5, 1: 5, 2: 5, 3: 5, 4: 5 }, 'this-row'],
@@ -31,7 +32,11 @@ it.each([
   ['a part of a later session', moved, { 3: 1 }, 'this-row'],
   ['a session that went on', moved, { 1: 5, 2: 5 }, 'this-row'],
   ['a later duplicate', { marks: { created: 'c:2' } }, { 1: 5, 2: 5 }, 'uncertain'],
-  ['marks from another secret', { marks: { created: 'x:2' } }, {}, 'this-row'],
+  ['another secret', rekeyed, { 0: 5, 1: 5, 2: 5, 3: 5, 4: 5 }, 'this-row'],
+  ['another secret and a restore', rekeyed, { 3: 1 }, 'this-row'],
+  ['another secret and no shared edits', rekeyed, {}, 'uncertain'],
+  ['an edited rule and no shared edits', { marks: { ...marks, audience: 'y:2' } }, {}, 'uncertain'],
+  ['a server without marks', {}, {}, 'this-row'],
   ['a restore after a reuse', { marks, generation: 1 }, { 1: 5, 2: 5 }, 'this-row'],
   ['a restore without edits after a reuse', { marks, generation: 1 }, {}, 'uncertain'],
   ['a reuse on the same day', { ...moved, generation: 1, reusedMsAgo: 1 }, { 1: 5, 2: 5 }, 'deleted-row'],

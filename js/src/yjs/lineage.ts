@@ -22,6 +22,13 @@ const differ = (a: string | undefined, b: string | undefined) =>
   !!a && !!b && a !== b && a.split(':')[0] === b.split(':')[0]
 
 /**
+ * Whether a row still has all marks of a copy. Those from another secret, rule or pattern confirm
+ * nothing. A server without marks sends no state vector either, so there is nothing to judge by.
+ */
+const isConfirmed = (copy: Opened['marks'], row: Opened['marks']) =>
+  !row || (['created', 'audience', 'pattern'] as const).every((mark) => !copy?.[mark] || copy[mark] === row[mark])
+
+/**
  * Whose content a copy has. `deleted-row` needs a deletion that the server has seen. An `uncertain`
  * copy is neither sent nor erased.
  */
@@ -71,7 +78,7 @@ export function originOf(lineage: Lineage, opened: Opened): Origin {
   if (!saved?.size) return isRecreated || isRedeclared ? 'uncertain' : 'this-row'
   if ([...saved].every(([client, clock]) => (stored?.get(client) ?? 0) >= clock)) return 'this-row'
   if (isRecreated) return 'uncertain'
-  return isMoved || isRedeclared ? originByHistory(lineage, stored) : 'this-row'
+  return isConfirmed(marks, opened.marks) ? 'this-row' : originByHistory(lineage, stored)
 }
 
 /** The lineage of a copy that the server has opened for its own row. */
