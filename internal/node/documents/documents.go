@@ -40,6 +40,7 @@ package documents
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -217,6 +218,7 @@ func New(cfg Config) *Service {
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.commits.wake = make(chan struct{}, 1)
 	s.secret.service = s
+	s.secret.own = rand.Text()
 	s.Rows.Keeper = &rowguard.Keeper{Find: leftovers{s}.find, Database: leftovers{s}}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule {
 		if d, _, ok := s.rules.Match(name); ok {

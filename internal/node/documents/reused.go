@@ -3,7 +3,6 @@ package documents
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
@@ -49,19 +48,27 @@ func (e *rowEdits) id() string {
 	return string(id)
 }
 
+// declarationOf returns nil if a reload has removed the pattern.
+func (k leftovers) declarationOf(pattern string) *declaration {
+	for _, d := range k.service.declarations() {
+		if d.pattern == pattern {
+			return d
+		}
+	}
+	return nil
+}
+
 // editsAt returns nil if a reload has removed the pattern.
 func (k leftovers) editsAt(ctx context.Context, at rowguard.Place) (*rowEdits, error) {
-	s := k.service
-	all := s.declarations()
-	i := slices.IndexFunc(all, func(d *declaration) bool { return d.pattern == at.Pattern })
-	if i < 0 {
+	s, d := k.service, k.declarationOf(at.Pattern)
+	if d == nil {
 		return nil, nil
 	}
-	l, err := s.layoutOf(ctx, all[i])
+	l, err := s.layoutOf(ctx, d)
 	if err != nil {
 		return nil, err
 	}
-	key, err := s.cfg.Engine.KeyValues(ctx, all[i].Row.Entity, at.Key)
+	key, err := s.cfg.Engine.KeyValues(ctx, d.Row.Entity, at.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -124,6 +131,29 @@ func (k leftovers) Each(ctx context.Context, visit func(stream.Entry)) error {
 		for _, r := range page {
 			visit(entryOf(r))
 			after = r[0].Text()
+		}
+	}
+}
+
+func (k leftovers) EachKey(ctx context.Context, pattern string, visit func(*row.Table, row.Row)) error {
+	d := k.declarationOf(pattern)
+	if d == nil || !k.onSQLite() {
+		return nil
+	}
+	l, err := k.service.layoutOf(ctx, d)
+	if err != nil {
+		return err
+	}
+	var after row.Row
+	for {
+		keys := l.selectKeys(after)
+		page, err := k.service.read(ctx, keys)
+		if len(page) == 0 {
+			return err
+		}
+		for _, key := range page {
+			visit(keys.Table, key)
+			after = key
 		}
 	}
 }

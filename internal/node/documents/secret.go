@@ -1,13 +1,16 @@
 package documents
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/stream"
@@ -18,11 +21,19 @@ import (
 // have replaced it.
 const secretLasts = 10 * time.Minute
 
+// secretRetry is how long the background waits for SQLite's lock, and how long it pauses then.
+const secretRetry = time.Second
+
 // markSecret is the random key of the hashes in a row's marks. It is kept in the database, so that
-// all nodes share it, and restarts and restores keep it. It is safe for concurrent use.
+// all nodes share it, and restarts and restores keep it. Until the database takes it, it is in the
+// store, or else only in this node. It is safe for concurrent use.
 type markSecret struct {
 	service *Service
 	cached  atomic.Pointer[loadedSecret]
+	// own becomes the secret if there is none yet.
+	own string
+	// retrying is held by the goroutine that waits for SQLite's lock.
+	retrying sync.Mutex
 }
 
 type loadedSecret struct {
@@ -30,34 +41,66 @@ type loadedSecret struct {
 	at   time.Time
 }
 
-// get returns an empty secret if none can be kept anywhere.
 func (m *markSecret) get(ctx context.Context) (string, error) {
 	if cached := m.cached.Load(); cached != nil && time.Since(cached.at) < secretLasts {
 		return cached.text, nil
 	}
-	text, err := m.fromDatabase(ctx)
+	text, err := m.load(ctx)
 	if err != nil {
 		return "", &wire.Error{Code: wire.CodeGuardFailed, Message: "the database is unavailable", Retry: wire.Spread(wire.RetryLater), Err: err}
-	}
-	if text == "" {
-		text = m.fromStore(ctx)
 	}
 	m.cached.Store(&loadedSecret{text, time.Now()})
 	return text, nil
 }
 
-// fromDatabase returns an empty secret if the database can be read, but does not take one.
-func (m *markSecret) fromDatabase(ctx context.Context) (string, error) {
+// load creates the secret if the database has none.
+func (m *markSecret) load(ctx context.Context) (string, error) {
 	table := m.service.ownTable("secret")
 	if text, err := m.read(ctx, table); text != "" || err != nil {
 		return text, err
 	}
-	refusal := m.create(ctx, table)
-	text, err := m.read(ctx, table) // Another node may have been first.
-	if text == "" && refusal != nil {
-		m.service.log.Warn("the table "+table.name+" could not be created, so devices may miss a reused key after a restart", refusal.Error())
+	proposed := cmp.Or(m.fromStore(ctx), m.own)
+	if timedOut := m.offer(ctx, table, proposed, rowguard.OpeningPatience); timedOut {
+		m.service.spawn(func() { m.keepOffering(table, proposed) })
 	}
-	return text, err
+	text, err := m.read(ctx, table) // Another node may have been first.
+	return cmp.Or(text, proposed), err
+}
+
+// offer writes a secret unless the database has one. The patience applies only to SQLite, where
+// any write of the application holds it up.
+func (m *markSecret) offer(ctx context.Context, table ownTable, text string, patience time.Duration) (timedOut bool) {
+	if m.service.cfg.Database.Engine() == row.SQLite {
+		// A node that stops still finishes the attempt, since devices may have marks already.
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+		defer cancel()
+		ctx = limited
+	}
+	refusal := m.create(ctx, table, text)
+	if refusal == nil {
+		return false
+	}
+	if ctx.Err() != nil {
+		return true
+	}
+	if kept, _ := m.read(ctx, table); kept == "" {
+		m.service.log.Warn("the table "+table.name+" could not be created, so devices may set copies aside after a restore", refusal.Error())
+	}
+	return false
+}
+
+func (m *markSecret) keepOffering(table ownTable, text string) {
+	if !m.retrying.TryLock() {
+		return
+	}
+	defer m.retrying.Unlock()
+	defer m.cached.Store(nil) // Another node may have been first.
+	for {
+		timedOut := m.offer(m.service.ctx, table, text, secretRetry)
+		if !timedOut || !backoff.Sleep(m.service.ctx, secretRetry) {
+			return
+		}
+	}
 }
 
 func (m *markSecret) read(ctx context.Context, table ownTable) (string, error) {
@@ -68,12 +111,12 @@ func (m *markSecret) read(ctx context.Context, table ownTable) (string, error) {
 	return rows[0][0].Text(), err
 }
 
-func (m *markSecret) create(ctx context.Context, table ownTable) error {
+func (m *markSecret) create(ctx context.Context, table ownTable, text string) error {
 	return m.service.transact(ctx, func(tx write.Tx) error {
 		if err := table.create(ctx, tx, "id integer PRIMARY KEY, secret text NOT NULL"); err != nil {
 			return err
 		}
-		_, err := tx.Run(ctx, "INSERT INTO "+table.name+" VALUES (1, $1) ON CONFLICT DO NOTHING", []any{rand.Text()})
+		_, err := tx.Run(ctx, "INSERT INTO "+table.name+" VALUES (1, $1) ON CONFLICT DO NOTHING", []any{text})
 		return err
 	})
 }
@@ -89,13 +132,12 @@ func (m *markSecret) fromStore(ctx context.Context) string {
 	if len(page.Entries) > 0 {
 		return string(page.Entries[0].Data)
 	}
-	text := rand.Text()
-	_, err = store.Append(ctx, name, []byte(text), stream.AppendOptions{Expect: &page.Head.Position, Lasting: true})
+	_, err = store.Append(ctx, name, []byte(m.own), stream.AppendOptions{Expect: &page.Head.Position, Lasting: true})
 	if errors.Is(err, stream.ErrMoved) {
 		return m.fromStore(ctx)
 	}
 	if err != nil {
 		return ""
 	}
-	return text
+	return m.own
 }

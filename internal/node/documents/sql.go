@@ -93,6 +93,27 @@ func (l *layout) selectAny(table row.Name, columns []string, values []row.Value)
 	return feed.Select{Table: found, SQL: s.sql.String(), Args: s.args}
 }
 
+// selectKeys selects a page of the keys of the rows that have edits. after is nil for the first.
+func (l *layout) selectKeys(after row.Row) feed.Select {
+	keys := &row.Table{Engine: l.Updates.Engine}
+	var names []string
+	for i, column := range l.Entity.Key {
+		keys.Columns = append(keys.Columns, l.Entity.Columns[column])
+		keys.Key = append(keys.Key, i)
+		names = append(names, sqltext.Quote(l.identity[i]))
+	}
+	list := strings.Join(names, ", ")
+	s := l.statement("SELECT DISTINCT ", list, " FROM ", sqltext.QuoteTable(l.Updates.Name))
+	s.text(" WHERE ", strings.Join(names, " IS NOT NULL AND "), " IS NOT NULL")
+	if after != nil {
+		s.text(" AND (", list, ") > (")
+		s.values(after...)
+		s.text(")")
+	}
+	s.text(" ORDER BY ", list, " LIMIT 1000")
+	return feed.Select{Table: keys, SQL: s.sql.String(), Args: s.args}
+}
+
 func (l *layout) selectOf(key []row.Value, expression string, kind row.Kind) feed.Select {
 	s := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", ", expression, " FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
 	s.equals(l.identity, key)

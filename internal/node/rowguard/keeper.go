@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -77,6 +78,9 @@ type DatabaseKeeper interface {
 	Delete(ctx context.Context, at Place, offset uint64) error
 	// Each visits all records. visit may call the other methods.
 	Each(ctx context.Context, visit func(stream.Entry)) error
+	// EachKey visits the keys for which a pattern has data that can outlive its row. The table has
+	// only the columns of the key. visit may call the other methods.
+	EachKey(ctx context.Context, pattern string, visit func(*row.Table, row.Row)) error
 }
 
 // Place says where a row may have retained data.

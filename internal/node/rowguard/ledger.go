@@ -56,6 +56,8 @@ type ledger struct {
 	// added counts the records that this node has added to stores since its last sweep.
 	added   atomic.Int64
 	crowded chan struct{} // has an element if those have reached sweepAfterAdded
+	// overflowed has an element if there may be an overflow to drain.
+	overflowed chan struct{}
 
 	mu        sync.Mutex       // guards below; nothing is locked under it
 	rules     map[string]*Rule // by scope, including former ones
@@ -69,17 +71,19 @@ type ledger struct {
 	lastGap   time.Time // when the feed last left changes out
 	backlogs  map[rowID]*backlog
 	queued    int
-	verified  map[rowID]time.Time // when a record was found current, and withheld nothing
+	overflows map[string][]*overflow // by scope, oldest first
+	verified  map[rowID]time.Time    // when a record was found current, and withheld nothing
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
-	busy       map[rowID]chan struct{} // closed when the row's record is free again
+	busy       map[rowID]*turn
 }
 
 func newLedger(g *Guards) *ledger {
 	return &ledger{
 		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
 		unrecorded: map[rowID]rowEvent{}, listings: map[*Rule]listing{}, crowded: make(chan struct{}, 1),
-		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]chan struct{}{},
+		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]*turn{},
+		overflows: map[string][]*overflow{}, overflowed: make(chan struct{}, 1),
 	}
 }
 
@@ -102,6 +106,7 @@ func (l *ledger) follow(rules []*Rule) {
 		l.rules[r.scope] = r
 	}
 	maps.DeleteFunc(l.gaps, func(scope string, _ []*gap) bool { return l.rules[scope] == nil })
+	maps.DeleteFunc(l.overflows, func(scope string, _ []*overflow) bool { return l.rules[scope] == nil })
 	l.outdated = true
 	clear(l.verified)
 	clear(l.listings)
@@ -113,9 +118,11 @@ func (l *ledger) follow(rules []*Rule) {
 	l.signal()
 }
 
-func (l *ledger) signal() {
+func (l *ledger) signal() { notify(l.wake) }
+
+func notify(c chan<- struct{}) {
 	select {
-	case l.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -186,7 +193,9 @@ func (l *ledger) run(ctx context.Context) {
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), ledgerRetry)
 	defer cancel()
-	l.flush(last, eventsOnly)
+	if !l.flush(last, eventsOnly) {
+		l.guards.log.Warn("the node stops before it has stored the changes of rows that guard retained data", "a reused key may go unnoticed")
+	}
 }
 
 // flush reports whether it has applied all backlogs. After a failure it gives up on the other rows
@@ -223,9 +232,18 @@ func (l *ledger) flushRows(ctx context.Context, ids []rowID, mode settling) bool
 	return ctx.Err() == nil
 }
 
+// turn is the work of one goroutine on the record of a row.
+type turn struct {
+	mode settling
+	// interrupt is set for background work that may wait for SQLite's write lock. An opening ends
+	// such work and takes it over.
+	interrupt context.CancelFunc
+	done      chan struct{} // closed when the record is free again
+}
+
 // lock lets one goroutine at a time work on the record of a row.
-func (l *ledger) lock(ctx context.Context, id rowID) (unlock func(), err error) {
-	mine := make(chan struct{})
+func (l *ledger) lock(ctx context.Context, id rowID, mine *turn) (unlock func(), err error) {
+	mine.done = make(chan struct{})
 	for {
 		l.mu.Lock()
 		other := l.busy[id]
@@ -236,7 +254,11 @@ func (l *ledger) lock(ctx context.Context, id rowID) (unlock func(), err error) 
 		if other == nil {
 			break
 		}
-		if !received(ctx, other) {
+		if mine.mode == opening && other.interrupt != nil {
+			other.interrupt()
+			l.signal()
+		}
+		if !received(ctx, other.done) {
 			return nil, ctx.Err()
 		}
 	}
@@ -244,6 +266,6 @@ func (l *ledger) lock(ctx context.Context, id rowID) (unlock func(), err error) 
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.busy, id)
-		close(mine)
+		close(mine.done)
 	}, nil
 }

@@ -50,7 +50,7 @@ func (l *ledger) Commit(tx *feed.Tx) {
 	}
 	l.mu.Unlock()
 	if !complete {
-		l.guards.log.Warn("too many rows that guard retained data have changed", "a reused key may go unnoticed")
+		l.guards.log.Warn("too many rows that guard retained data have changed", "only the keys of deleted rows are kept")
 	}
 }
 
@@ -138,8 +138,9 @@ func (l *ledger) keyOfRow(table *row.Table, r row.Row) string {
 	return strings.Join(texts, keySeparator)
 }
 
-// roomFor returns the length of the queue from which an event is dropped. Inserts have the most
-// room, because an insert also shows that the deletion before it was dropped.
+// roomFor returns the length of the queue from which an event is dropped. A deletion then goes to
+// an [overflow], and a read makes up for the others. Inserts have the most room, because an insert
+// also shows a deletion that the feed has missed.
 func roomFor(op feed.Op) int {
 	switch op {
 	case feed.Update:
@@ -153,6 +154,9 @@ func roomFor(op feed.Op) int {
 // queueLocked reports false if there is no room for the event.
 func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	if l.queued >= roomFor(e.op) {
+		if isDeletion(e) {
+			l.overflowLocked(id, e)
+		}
 		l.lastGap = time.Now()
 		return false
 	}
@@ -163,6 +167,9 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 		delete(l.verified, id)
 	}
 	b := l.backlogLocked(id)
+	earlier := l.overflowedLocked(id, b.events)
+	b.events = append(b.events, earlier...)
+	l.queued += len(earlier)
 	if last := len(b.events) - 1; last >= b.taken && e.op == feed.Update && b.events[last].op == feed.Update {
 		b.events[last] = b.events[last].followedBy(e)
 	} else {

@@ -22,7 +22,9 @@ func TestReuseShowsWhileDeletionsFillTheQueue(t *testing.T) {
 		t.Fatal("the insert is dropped too")
 	}
 	o := owner{Columns: digests{"org": "acme"}}
-	o.apply(l.backlogs[id].events[0], rowcheck.Audience{Columns: []string{"org"}}, period{})
+	for _, e := range l.backlogs[id].events {
+		o.apply(e, rowcheck.Audience{Columns: []string{"org"}}, period{})
+	}
 	if o.ForeignUntil.Before(written) {
 		t.Errorf("data is withheld until %v, but some was written at %v", o.ForeignUntil, written)
 	}

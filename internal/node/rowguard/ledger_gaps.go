@@ -55,7 +55,7 @@ func (l *ledger) replayAllGaps(ctx context.Context) bool {
 
 // replayGaps adds what has happened in the gaps of a rule to its backlogs.
 func (l *ledger) replayGaps(ctx context.Context, rule *Rule) error {
-	unlock, err := l.lock(ctx, rowID{scope: keySeparator + rule.scope}) // No row has this id.
+	unlock, err := l.lock(ctx, rowID{scope: keySeparator + rule.scope}, &turn{}) // No row has this id.
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ type settling uint8
 const (
 	eventsOnly settling = iota
 	readIfUsed          // read the row if a backend has written its data
+	draining            // read the row, because it has data and is in an overflow
 	opening             // read the row, because a user opens its data
 	adopting            // read the row, and withhold nothing from it any more
 )
@@ -53,6 +54,8 @@ type revision struct {
 	upTo     feed.Position // behind the events
 	began    time.Time
 	gapEnd   time.Time // when the feed last left changes out
+	// isUnexplained means that the read has found another audience, and that no event says why.
+	isUnexplained bool
 }
 
 func (r *revision) key() columnKey {
@@ -76,7 +79,11 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 	g := l.guards
 	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
 	defer cancel()
-	unlock, err := l.lock(ctx, id)
+	mine := &turn{mode: mode}
+	if mode < opening && l.writesToSQLite(id) {
+		mine.interrupt = cancel
+	}
+	unlock, err := l.lock(ctx, id, mine)
 	if err != nil {
 		return owner{}, err
 	}
@@ -104,6 +111,9 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 	switch {
 	case err == nil:
 		r.finish(o)
+	case errors.Is(err, errUnsaved) && r.isUnexplained && r.keeper.Database == nil:
+		// The store may also have refused the row's deletion, which another node then retries.
+		return o, err
 	case errors.Is(err, errUnsaved) && mode == opening:
 		// A full store can still be read. The events stay queued, so the answer stays the same.
 	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
@@ -122,7 +132,7 @@ func (l *ledger) newRevision(id rowID, mode settling) *revision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
-	r.used = mode >= opening || l.backlogLocked(id).notes > 0
+	r.used = mode >= draining || l.backlogLocked(id).notes > 0
 	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
 		r.rule = rule
 		r.keeper = l.guards.opts.Keepers[rule.kind]
@@ -173,7 +183,7 @@ func (r *revision) takeEvents() bool {
 	}
 	b := r.backlogLocked(r.id)
 	b.taken = len(b.events)
-	r.events = b.events
+	r.events = slices.Concat(b.events, r.overflowedLocked(r.id, b.events))
 	r.upTo = r.position
 	r.gapEnd = r.lastGap
 	r.notes = b.notes
@@ -250,6 +260,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)
 	r.revise(&o, events, applied, period{seenAt, r.gapEnd})
+	r.isUnexplained = r.read != nil && len(events) == 0 && !before.isDeleted() && before.mayBeReplacedBy(*r.read, r.audience)
 	o.Lifetime = max(o.Lifetime, r.rule.lifetime)
 	if err := r.keeper.addStoreTimes(ctx, &o); err != nil {
 		return o, err

@@ -25,8 +25,7 @@ type Marks struct {
 	Pattern string `json:"pattern,omitempty"`
 }
 
-// Marks reads the row of a hold. It asks for the secret only if the row has marks, and returns none
-// if the secret is empty.
+// Marks reads the row of a hold. It asks for the secret only if the row has marks.
 func (h *Hold) Marks(ctx context.Context, getSecret func(context.Context) (string, error)) (Marks, error) {
 	g, rule := h.guards, h.key.rule
 	audience, err := g.ledger.audienceOf(ctx, rule.Entity)
@@ -46,7 +45,7 @@ func (h *Hold) Marks(ctx context.Context, getSecret func(context.Context) (strin
 		return Marks{}, nil
 	}
 	secret, err := getSecret(ctx)
-	if secret == "" {
+	if err != nil {
 		return Marks{}, err
 	}
 	return marker{secret, idOf(rule, audience, &h.key)}.marksOf(table, found, audience.Columns), nil

@@ -15,7 +15,7 @@ import (
 // rowEvent is the effect of one transaction on a row. What a read finds counts as an update.
 type rowEvent struct {
 	op       feed.Op
-	columns  digests // after an insert or an update, or before a deletion
+	columns  digests // after an insert or an update, or before a deletion; nil from an overflow
 	created  creation
 	position feed.Position
 	// deletedBy is when the node has learned of a deletion. For an insert, it is the last time at
@@ -25,7 +25,8 @@ type rowEvent struct {
 	withRelated bool
 	// grants came with an inserted row, or went with a deleted one: see [grantsOf].
 	grants []string
-	// replayed means that the event is from SQLite's log, where earlier nodes may have seen it too.
+	// replayed means that the event is from SQLite's log or an [overflow]. Later events of its row
+	// may be missing, and other nodes may have seen it too.
 	replayed bool
 }
 
@@ -82,9 +83,12 @@ func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) 
 		o.DeletedAt = missed
 		o.WithRelated = len(audience.Related) > 0
 	}
-	o.observe(e, audience)
+	if e.columns != nil {
+		o.observe(e, audience)
+	}
 	if e.op == feed.Delete {
 		o.DeletedAt = e.deletedBy
+		o.DeletedInStore = time.Time{}
 		o.WithRelated = e.withRelated
 		o.Grants = e.grants
 	}

@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,9 +11,22 @@ import (
 	"github.com/tidewire/tidewire/stream"
 )
 
-// lockPatience bounds the write of a record that withholds nothing, so that a document opens while
-// the application has locked the database.
-const lockPatience = time.Second
+// These bound a write to SQLite, which the application may have locked.
+const (
+	// OpeningPatience is for a write that the opening of a document waits for. It is enough for a
+	// database without a lock. After it, the write is left to the background.
+	OpeningPatience = 20 * time.Millisecond
+	// lockPatience is for a record that withholds nothing, since other records wait behind it.
+	lockPatience = time.Second
+)
+
+// writesToSQLite reports whether the record of a row may belong in the database.
+func (l *ledger) writesToSQLite(id rowID) bool {
+	l.mu.Lock()
+	rule := l.rules[id.scope]
+	l.mu.Unlock()
+	return rule != nil && l.guards.opts.Keepers[rule.kind].Database != nil && l.onSQLite()
+}
 
 // belongsInDatabase reports whether a record guards edits that can outlive their row.
 func (r *revision) belongsInDatabase(o owner) bool {
@@ -29,12 +43,15 @@ func (r *revision) essential(o, before owner, stored storedRecord) *owner {
 	return &o
 }
 
-// saveInDatabase falls back on the store for a record that withholds nothing. Its next use then
-// moves it.
+// saveInDatabase falls back on the store for a record that withholds nothing. It is moved when a
+// lock has ended, or after another failure with its next use.
 func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner) error {
 	isRequired := o.Leftover || r.mode == adopting
 	patience := lockPatience
-	if isRequired {
+	switch {
+	case r.mode == opening:
+		patience = OpeningPatience
+	case isRequired:
 		patience = r.guards.opts.Timeout
 	}
 	limited, cancel := context.WithTimeout(ctx, patience)
@@ -44,6 +61,9 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 		offset = old.Offset
 	}
 	err := r.keeper.Database.Save(limited, r.place(), offset, o.encode())
+	if err != nil && limited.Err() != nil {
+		return r.postpone(ctx, old, o, err)
+	}
 	switch {
 	case err == nil && !old.inDatabase && old.Data != nil:
 		_ = removeRecord(ctx, r.keeper.Store, r.id.logName(), old.position()) // It also expires.
@@ -55,6 +75,20 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 	}
 	r.guards.log.Warn("the record of a document's row could not be written to the database", err.Error())
 	return r.saveInStore(ctx, old.position(), o)
+}
+
+// postpone has the background repeat a write that has timed out. A first record waits in the store.
+func (r *revision) postpone(ctx context.Context, old storedRecord, o owner, cause error) error {
+	r.mu.Lock()
+	r.backlogLocked(r.id).notes++
+	r.mu.Unlock()
+	r.signal()
+	if !old.inDatabase && !o.Leftover && r.mode != adopting {
+		if err := r.saveInStore(ctx, old.position(), o); err != nil || r.mode == opening {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %w", errUnsaved, cmp.Or(ctx.Err(), cause))
 }
 
 func (r *revision) moveToStore(ctx context.Context, offset uint64, o owner) error {

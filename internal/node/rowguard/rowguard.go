@@ -22,9 +22,9 @@
 // Objects, streams and documents can outlive their row. A [ledger] therefore stores a digest of
 // each row that has such data, and follows it through the feed. When the key of a deleted row goes
 // to a row with another audience, [Hold.CheckRetained] denies the data from before the deletion.
-// Events beyond [maxRowEvents] are dropped with a warning, and count as a gap in the feed.
-// A deletion in a gap shows by a later insert of its key, by the row's time of [creation], or in
-// SQLite's log. A record lasts until [Guards.Sweep] finds its data gone.
+// When the ledger's queue is full, deletions go to an [overflow], and other events are dropped.
+// A deletion that the feed has missed shows by a later insert of its key, by the row's time of
+// [creation], or in SQLite's log. A record lasts until [Guards.Sweep] finds its data gone.
 //
 // # Outages
 //
@@ -215,6 +215,7 @@ func (g *Guards) Run(ctx context.Context) error {
 	watchdog.Go(func() { g.watchUnconfirmed(ctx) })
 	g.ledger.findTables(ctx)
 	watchdog.Go(func() { g.ledger.run(ctx) })
+	watchdog.Go(func() { g.ledger.drainOverflows(ctx) })
 	watchdog.Go(func() { g.runStoreSweeps(ctx) })
 	watchdog.Go(func() { g.runDatabaseSweeps(ctx) })
 	g.runRounds(ctx)

@@ -34,12 +34,8 @@ const (
 )
 
 func (l *ledger) countAdded() {
-	if l.added.Add(1) != sweepAfterAdded {
-		return
-	}
-	select {
-	case l.crowded <- struct{}{}:
-	default:
+	if added := l.added.Add(1); added == sweepAfterAdded {
+		notify(l.crowded)
 	}
 }
 

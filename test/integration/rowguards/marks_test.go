@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coder/websocket"
 
@@ -106,5 +107,26 @@ func TestStoreKeepsTheSecretOfMarksIfTheDatabaseRefusesIt(t *testing.T) {
 	marks, later, guessed := marksIn(t, db, opts), marksIn(t, db, opts), marksIn(t, db, tidewire.Options{})
 	if marks != later || marks == guessed {
 		t.Errorf("got %s, then %s, and %s with another store; want only the last to differ", marks, later, guessed)
+	}
+}
+
+func TestOpeningBehindALockIsRecordedAfterwards(t *testing.T) {
+	t.Parallel()
+	db := openSQLite(t)
+	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT '2020-01-01 10:11:12';" + editsTable + ";" + secretEdit)
+	n := startDocuments(t, db, tidewire.Options{})
+	n.request("GET", "/v1/documents/page.7", backendKey, "")
+	locking := must(db.SQL.Begin())
+	defer func() { _ = locking.Rollback() }()
+	must(locking.Exec("UPDATE projects SET name = 'locked'"))
+	began := time.Now()
+	notice := n.openedNotice()
+	t.Logf("the opening took %v", time.Since(began))
+	check(t, locking.Rollback())
+	awaitRowIn(t, db, "_tidewire_secret")
+	awaitRowIn(t, db, "_tidewire_leftovers")
+	n.stop()
+	if later := startDocuments(t, db, tidewire.Options{}).openedNotice(); later != notice {
+		t.Errorf("a restart changes %q to %q", notice, later)
 	}
 }

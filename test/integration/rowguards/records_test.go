@@ -215,6 +215,7 @@ func TestRecordLeavesTheDatabaseWithTheLeftoverEdits(t *testing.T) {
 	n := startDocuments(t, db, tidewire.Options{})
 	must(db.SQL.Exec(reuseSeven))
 	n.wantDocument("eve", http.StatusForbidden, "deleted row")
+	awaitRowIn(t, db, "_tidewire_leftovers")
 	db.Exec("DELETE FROM edits;" + deleteSeven)
 	testenv.Eventually(t, "the record's removal", func() bool { return len(db.Rows("SELECT 1 FROM _tidewire_leftovers")) == 0 })
 }

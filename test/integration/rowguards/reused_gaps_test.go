@@ -221,6 +221,7 @@ func TestOutageOfTheStoreOpensNoLeftoverEdits(t *testing.T) {
 	n.wantDocument("eve", http.StatusServiceUnavailable, "record")
 	store.down.Store(false)
 	n.wantDocument("eve", http.StatusForbidden, "deleted row")
+	awaitRowIn(t, db, "_tidewire_leftovers WHERE record ->> 'leftover'") // A slow write ends later.
 	store.down.Store(true)
 	n.wantDocument("eve", http.StatusForbidden, "deleted row")
 }

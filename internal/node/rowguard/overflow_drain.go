@@ -1,0 +1,134 @@
+package rowguard
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/logbatch"
+	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/stream"
+)
+
+// drainOverflows moves deletions from overflows to records, until ctx ends. The overflows of a
+// store that cannot be searched stay.
+func (l *ledger) drainOverflows(ctx context.Context) {
+	for received(ctx, l.overflowed) {
+		began := time.Now()
+		for _, rule := range l.allRules() {
+			if err := l.drainOldest(ctx, rule); err != nil && ctx.Err() == nil {
+				l.guards.log.Warn("the deletions of rows that guard retained data could not be stored", err.Error())
+			}
+		}
+		backoff.Sleep(ctx, max(ledgerRetry, time.Since(began)))
+	}
+}
+
+func (l *ledger) drainOldest(ctx context.Context, rule *Rule) error {
+	d := l.newDrain(rule)
+	if d == nil {
+		return nil
+	}
+	defer notify(l.overflowed)
+	for range 2 { // A lister can leave a name out.
+		if err := d.run(ctx); err != nil {
+			return err
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.overflows[rule.scope] = slices.DeleteFunc(l.overflows[rule.scope], func(f *overflow) bool { return f == d.deleted })
+	return nil
+}
+
+// drain searches for the rows of a sealed overflow that have data, and revises their records.
+type drain struct {
+	followedPattern
+	ledger  *ledger
+	keeper  *Keeper
+	deleted *overflow
+}
+
+// newDrain seals the oldest overflow of a rule. It returns nil if none can be drained.
+func (l *ledger) newDrain(rule *Rule) *drain {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all, audience, keeper := l.overflows[rule.scope], l.audiences[rule.Entity], l.guards.opts.Keepers[rule.kind]
+	canSearch := keeper.Database != nil || keeper.isSwept()
+	if len(all) == 0 || audience.Key == nil || !canSearch {
+		return nil
+	}
+	all[0].isSealed = true
+	return &drain{followedPattern{rule, audience}, l, keeper, all[0]}
+}
+
+func (d *drain) run(ctx context.Context) error {
+	search := d.searchLogs
+	if d.keeper.Database != nil {
+		search = d.searchDocuments
+	}
+	work, ctx := errgroup.WithContext(ctx)
+	work.SetLimit(1 + ledgerWorkers)
+	revise := func(id rowID) {
+		if ctx.Err() != nil || !d.deleted.has(id.logName()) {
+			return
+		}
+		work.Go(func() error {
+			_, err := d.ledger.settle(ctx, id, draining)
+			return err
+		})
+	}
+	work.Go(func() error { return search(ctx, revise) })
+	return work.Wait()
+}
+
+func (d *drain) searchLogs(ctx context.Context, visit func(rowID)) error {
+	return logbatch.ListerOf(d.keeper.data)(ctx, d.keeper.Prefix, func(names []string) error {
+		for _, log := range names {
+			if id, matches := d.rowOf(strings.TrimPrefix(log, d.keeper.Prefix)); matches {
+				visit(id)
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// searchDocuments visits the rows with edits, and those with a record, which may have copies on
+// devices.
+func (d *drain) searchDocuments(ctx context.Context, visit func(rowID)) error {
+	err := d.keeper.Database.EachKey(ctx, d.rule.text, func(table *row.Table, key row.Row) {
+		visit(rowID{d.rule.scope, d.ledger.keyOfRow(table, key)})
+	})
+	if err != nil {
+		return err
+	}
+	visitRecord := func(record stream.Entry) {
+		var o owner
+		if err := json.Unmarshal(record.Data, &o); err == nil {
+			visit(rowID{d.rule.scope, o.Key})
+		}
+	}
+	list := logbatch.ListerOf(d.keeper.Store)
+	if err := d.keeper.Database.Each(ctx, visitRecord); err != nil || list == nil {
+		return err
+	}
+	return list(ctx, logs.RecordPrefix, func(names []string) error {
+		for _, log := range names {
+			if !d.deleted.has(log) {
+				continue
+			}
+			stored, err := loadFrom(ctx, d.keeper.Store, log)
+			if err != nil {
+				return err
+			}
+			visitRecord(stored.Entry)
+		}
+		return ctx.Err()
+	})
+}
