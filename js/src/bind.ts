@@ -203,14 +203,19 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
             if (person === _connection._person) return
             person = _connection._person
             stop()
+            const { _arrived: arrived, _whenWhole: whenWhole } = shared as unknown as SharedQuery
+            let isStopped = false
+            function finish(): void {
+              if (isStopped || !arrived(getSnapshot() as never)) return
+              read = getSnapshot()
+              setTimeout(() => end())
+            }
             const end = (subscribe as SharedQuery['subscribe'])((now) => {
-              if ((shared as unknown as SharedQuery)._arrived(now)) {
-                read = now
-                setTimeout(() => end())
-              }
+              if (arrived(now)) whenWhole(finish)
               run()
             }, true)
             stop = () => {
+              isStopped = true
               end()
               read = undefined
             }

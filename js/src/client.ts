@@ -241,10 +241,16 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
           queueMicrotask(() => stops.forEach((stop) => stop())) // subscribe may not have returned yet
         }, signal)
         const shared = self.query(query) as unknown as SharedQuery
+        function finish(): void {
+          // The user may have changed while rows were hidden.
+          if (shared._lacksRows || shared._status === 'refused') return
+          resolve(shared.getSnapshot().rows as never)
+          end()
+        }
         function check(state: QueryState<AnyRow>): void {
-          const { status, rows, error, retryAt } = state
-          if (shared._arrived(state) || (offline && link._local?._readsOffline(shared, state))) resolve(rows as never)
-          else if (error && !retryAt) reject(error)
+          const { status, error, retryAt } = state
+          if (shared._arrived(state) || (offline && link._local?._readsOffline(shared, state))) return shared._whenWhole(finish)
+          if (error && !retryAt) reject(error)
           else if (status === 'idle') reject(connection._stopped)
           else return
           end()

@@ -114,7 +114,11 @@ export class Device {
     vi.stubGlobal('localStorage', this.localStorage)
     vi.stubGlobal('addEventListener', () => {})
     vi.stubGlobal('fetch', this.#fetch)
-    onTestFinished(() => void vi.unstubAllGlobals())
+    onTestFinished(() => {
+      // An open client would hear a later test's sign-out, in real time, and use its globals.
+      for (const { client } of this.#tabs) client.close()
+      vi.unstubAllGlobals()
+    })
   }
 
   open(options: LocalOptions = {}, client: Partial<ClientOptions> = {}, code: Code = { createClient, local }): Tab {

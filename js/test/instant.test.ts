@@ -84,7 +84,7 @@ describe('a local answer', () => {
     const pages = paginate(tab.client, ref)
     pages.subscribe(() => {})
     const read = vi.fn()
-    void tab.client.read(ref).then(read)
+    tab.client.read(ref).then(read, () => {})
     await vi.advanceTimersByTimeAsync(10)
     expect(pages.getSnapshot()).toMatchObject({ provisional: true, hasMore: true, unknown: ['notes'] })
     expect(read).not.toHaveBeenCalled()

@@ -14,7 +14,7 @@ afterEach(() => {
 
 /** A client with one list, whose server answers one write at a time, when the test says so. */
 async function open(shape: Shape, first: WireRow[], options: LocalOptions = {}) {
-  let respond = (_: Response) => {}
+  let respond = (_: object) => {}
   vi.stubGlobal(
     'fetch',
     () =>
@@ -40,7 +40,8 @@ async function open(shape: Shape, first: WireRow[], options: LocalOptions = {}) 
   /** Answers the oldest write, changes the list, and lets the write settle. */
   async function answer(result: object, rows?: WireRow[]): Promise<void> {
     await vi.advanceTimersByTimeAsync(500)
-    respond(Response.json({ results: [result] }))
+    // The body of a real response is a stream, which does not follow the fake clock.
+    respond({ ok: true, status: 200, json: async () => ({ results: [result] }) })
     await vi.advanceTimersByTimeAsync(50)
     if (rows) show(rows)
     socket.reply({ type: 'reached', id: socket.of('reach').at(-1)?.id, lists: { q: { offset: version, epoch: 'e' } } })

@@ -44,15 +44,15 @@ describe.each([false, true])('with instant: %s', (instant) => {
     await device.run()
     states.length = 0
     const keys = pendingOf(tab).map(({ key }) => key)
-    /** Applies an insert, and rewrites its state. */
-    function commit(id: number, index = 0): void {
-      store(id, 8, index + 1)
+    /** Applies an insert, and rewrites its state if rows wait long enough for a lookup. */
+    function commit(id: number, index = 0, rewrites = instant): void {
+      store(id, rewrites ? 8 : 7, index + 1)
       device.found.set(keys[index] as string, { records: [{ of: 'issue', id }] })
     }
     return { device, tab, states, keys, store, commit }
   }
 
-  it('shows an equal row of another user, and a rewritten row once', async () => {
+  it('shows an equal row of another user, and its own row once', async () => {
     const { device, tab, states, store, commit } = await start()
     store(1)
     await device.run(1000)
@@ -85,17 +85,17 @@ describe.each([false, true])('with instant: %s', (instant) => {
     device.lookups = 'ignored'
     commit(1)
     device.rows.delete(0)
-    await device.run(8000)
+    await device.run(500)
     tab.network = 'down'
     store(2)
-    await device.run(8000)
+    await device.run(500)
     device.lookups = 'answered'
     tab.network = 'up'
     await device.run(40_000)
-    expect(states).toEqual(['live new', 'stale new', 'live 1 2'])
+    expect(states).toEqual(['live new', 'stale new', ...(instant ? [] : ['live new']), 'live 1 2'])
   })
 
-  it('makes a first result live only when it is whole', async () => {
+  it.runIf(instant)('makes a first result live only when it is whole', async () => {
     const { device, tab, store, commit } = await start()
     store(1)
     commit(2)
@@ -106,11 +106,11 @@ describe.each([false, true])('with instant: %s', (instant) => {
 
   it.each([
     ['answered', 'stale 0 1 new'],
-    ['ignored', 'stale 0 new'],
+    ['ignored', instant ? 'stale 0 new' : 'stale 0 1 new'],
   ] as const)('shows the row once after an offline reload, if the lookup was %s', async (lookups, shown) => {
     const { device, tab, store, commit } = await start()
     device.lookups = lookups
-    store(1)
+    store(1, instant || lookups === 'answered' ? 7 : 5)
     commit(2)
     await device.run(3000)
     await tab.close()
@@ -196,6 +196,8 @@ describe.each([false, true])('with instant: %s', (instant) => {
       const random = generator(seed)
       const { device, store, commit, ...first } = await start(3)
       let { tab } = first
+      // In a long outage values decide, and they cannot tell a rewritten row.
+      const rewrites = instant && round % 2 === 0
       let committed = 0
       const wrong: string[] = []
       function follow(filter: Filter): void {
@@ -211,11 +213,11 @@ describe.each([false, true])('with instant: %s', (instant) => {
       for (let id = 1; id < 30; id++) {
         const action = Math.floor(random() * 8)
         if (action === 0 && committed < 3) {
-          commit(id, committed)
+          commit(id, committed, rewrites)
           committed++
         } else if (action === 1) store(id, 7, 0)
         else if (action === 2) follow({ limit: 100 + id })
-        else if (action === 3) tab.network = random() < 0.5 ? 'down' : 'up'
+        else if (action === 3) tab.network = random() < 0.5 && !rewrites ? 'down' : 'up'
         else if (action === 4) {
           await tab.close(random() < 0.3)
           tab = random() < 0.3 ? device.openOffline({ instant }) : device.open({ instant })

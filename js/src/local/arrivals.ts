@@ -4,7 +4,7 @@ import type { Columns, RecordId } from '../write/tx.js'
 import { type LevelIndex, nameIn } from './level-index.js'
 import type { Shown } from './record-set.js'
 import { isEmptied, isLive, type Listed, type Results } from './results.js'
-import { looseKey } from './spelling.js'
+import { loose, looseKey } from './spelling.js'
 
 /** A new record that waits for its key. */
 export interface Unnamed extends Shown {
@@ -16,7 +16,7 @@ export interface Unnamed extends Shown {
   readonly _lookalikes: readonly string[] | undefined
   /** An attempt has failed, perhaps without reaching the server. */
   readonly _hasFailed?: boolean
-  /** The server says which row is its own, so its values decide nothing. */
+  /** The server says which row is its own, so its values decide only until then. */
   readonly _isExact?: boolean
   /** It is not shown yet, because its row may be. */
   readonly _isWithheld?: boolean
@@ -27,13 +27,15 @@ export interface Unnamed extends Shown {
 /** What is needed here of `lookups.ts`. */
 interface Questions {
   readonly _next: number
-  _awaits(question: number): boolean
+  readonly _connection: { readonly _connected: boolean }
+  readonly _due: number
+  _doubt(): void
+  _awaits(question?: number): boolean
 }
 
 /** Whether a row has a record's values, as far as it has the columns. */
 export function resembles(record: Unnamed, row: Columns): boolean {
-  const columns = record._supplied.filter((column) => column in row)
-  return looseKey(row, columns) === looseKey(record.row, columns)
+  return record._supplied.every((column) => !(column in row) || loose(row[column]) === loose(record.row[column]))
 }
 
 /** The names of the server's rows with a record's values. Undefined if no result shows those. */
@@ -43,7 +45,8 @@ export function rowsLike(results: Results, { of, row, _supplied: columns }: Unna
     .flatMap(({ _indexes }) => _indexes)
     .filter(({ _level }) => columns.every((column) => _level.columns.includes(column)))
   if (!columns.length || !indexes.length) return undefined
-  return indexes.flatMap((index) => [...index._having(columns, looseKey(row, columns), looseKey)])
+  const values = looseKey(row, columns)
+  return indexes.flatMap((index) => [...index._having(columns, values, looseKey)])
 }
 
 const entitiesIn = (records: readonly Unnamed[]) => new Set(records.map(({ of }) => of))
@@ -52,21 +55,18 @@ const byFallingKey = ([a]: [string, unknown], [b]: [string, unknown]) => b.lengt
 
 /** How long any new row waits for the response that says whether this page has made it. */
 const NAMING_MS = 250
-/** How long it waits with `instant`, while a sent insert has no row with its values. */
-export const REWRITTEN_MS = 5000
-/** How many rows of other writes a result may lack while there is no connection. */
-const MAX_HIDDEN_OFFLINE = 8
+/** How long it waits with `instant`: for a lookup, or while a sent insert has no equal row. */
+const REWRITTEN_MS = 5000
 
 /**
- * A row of the server that may be that of a waiting insert. Its state only ever changes to `shown`,
- * so a row that has been on the screen is never hidden.
+ * A row of the server that may be that of a waiting insert. Once it is taken for another row, it is
+ * never a candidate again, so a row that has been on the screen is never hidden.
  *
  * - `hidden`: the optimistic row is shown in its place.
  * - `standIn`: the results that have it show it in place of the optimistic row.
- * - `shown`: it is taken for another row.
  */
 interface Candidate {
-  _state: 'hidden' | 'standIn' | 'shown'
+  readonly _state: 'hidden' | 'standIn'
   readonly _at: number
   /** The number of the first lookup after it has arrived. */
   readonly _question?: number | undefined
@@ -76,13 +76,15 @@ interface Candidate {
  * Prevents duplicates. The row of an insert can arrive before the response that has its key, and
  * would then be shown beside its own optimistic row.
  *
- * New rows of the entity therefore wait for the response, or for a lookup to account for
- * them. Where the server cannot tell, a row is recognized by its values. Of two rows that may be
- * the same, the one that the page has shown first stays, and the other waits.
+ * New rows of the entity therefore wait for the response, or for a lookup to account for them.
+ * Where the server cannot tell, or not in time, a row is recognized by its values. Of two rows that
+ * may be the same, the one that the page has shown first stays, and the other waits.
  */
 export class Arrivals {
-  /** How long a row with other values waits, in case the server has rewritten them. */
-  _patienceMs = NAMING_MS
+  /** With `instant`, rows wait longer, and whole results wait too. */
+  _isPatient = false
+  /** The names of the candidates that a timer or a lookup is about to decide. */
+  readonly _awaited = new Set<string>()
   /** The names of the optimistic records that rows stand in for, by the names of the rows. */
   readonly _standIns = new Map<string, string>()
   _lookups: Questions | undefined
@@ -93,8 +95,10 @@ export class Arrivals {
   readonly #arrived = new Map<string, Candidate>()
   /** The equal rows in results that began after the write was sent. They may be of any age. */
   readonly #found = new Map<string, Candidate>()
-  /** The names of both kinds that were not `shown` when `_suspects` last looked. */
-  readonly #undecided = new Set<string>()
+  /** The names of all present and former candidates. */
+  readonly #seen = new Set<string>()
+  /** The names of the rows that have the values of a sent record. */
+  readonly #alike = new Set<string>()
   /** The newest records that this page is known to have written. They are never hidden. */
   readonly #own = new Map<string, true>()
   /** The entities whose records wait for a key, and those of them that a lookup will name. */
@@ -112,77 +116,81 @@ export class Arrivals {
 
   _own(name: string, pending: number): void {
     keep(this.#own, name, true, pending)
+    this.#dismiss(name)
   }
 
   /**
-   * Adds deletions to `touched` for the new rows that may be duplicates: until a lookup has
-   * answered. Without one, all wait for a moment, and one with the same values for the response.
+   * Adds deletions to `touched` for the new rows that may be duplicates. All wait for a limited
+   * time, and one with the same values for the response. A lookup ends both waits.
    */
   _hide(
     touched: Map<string, Shown>,
     unnamed: readonly Unnamed[],
     stored: (of: string, id: RecordId) => Columns | undefined,
   ): void {
-    const guessed = unnamed.filter(({ _isExact }) => !_isExact)
+    const guessed = entitiesIn(unnamed.filter(({ _isExact }) => !_isExact))
     this.#follow(entitiesIn(unnamed))
     this.#exact = entitiesIn(unnamed.filter(({ _isExact }) => _isExact))
     this._note()
     for (const { of, id, _isWithheld } of unnamed) if (_isWithheld) touched.delete(nameOf(of, id))
     if (!unnamed.some(({ _isSent }) => _isSent)) this.#early = [...this.#watched.keys()]
-    const sent = new Set(guessed.filter(({ _isSent }) => _isSent))
+    const sent = new Set(unnamed.filter(({ _isSent, _isWithheld }) => _isSent && !_isWithheld))
+    this.#alike.clear()
     for (const record of sent) this.#find(record, touched)
     this._standIns.clear()
+    this._awaited.clear()
+    const patienceMs = this._isPatient ? REWRITTEN_MS : NAMING_MS
+    const now = Date.now()
     let nextMs = Infinity
     // Generated keys mostly rise, so of several equal rows the last is taken for the new one.
     for (const [name, candidate] of [...this.#arrived, ...[...this.#found].sort(byFallingKey)]) {
-      const { _state: state } = candidate
-      if (state === 'shown' || this.#own.has(name) || (state === 'hidden' && touched.has(name))) continue
+      const { _state: state, _at: at, _question: question } = candidate
+      if (state === 'hidden' && touched.has(name)) continue
       const { of, id } = parseName(name)
-      if (this.#exact.has(of) && !this.#isVetted(name) && this._lookups?._awaits(candidate._question ?? 0)) {
-        touched.set(name, { of, id, row: null })
-        continue
-      }
-      if (!guessed.some((one) => one.of === of)) {
-        candidate._state = 'shown'
-        continue
-      }
-      const row = stored(of, id) ?? {}
+      const isAsked = this.#exact.has(of) && !this.#isVetted(name) && this._lookups?._awaits(question)
       const isOlder = (one: Unnamed) =>
         one._lookalikes?.includes(name) || (this.#found.has(name) && this.#isShownWithout(one, name))
-      const possible = [...sent].filter((one) => one.of === of && !isOlder(one))
-      const twin = possible.find((one) => resembles(one, row))
-      const waitMs =
-        candidate._at + (possible.some(({ _isStuck }) => !_isStuck) ? this._patienceMs : NAMING_MS) - Date.now()
-      if (waitMs > 0) nextMs = Math.min(nextMs, waitMs)
-      if (twin) sent.delete(twin)
-      if (state === 'hidden' && (twin || waitMs > 0)) touched.set(name, { of, id, row: null })
-      else if (twin) this._standIns.set(name, nameOf(of, twin.id))
-      else candidate._state = 'shown'
+      let waitMs = isAsked && state === 'hidden' ? at + patienceMs - now : 0
+      let twin: Unnamed | undefined
+      if (waitMs <= 0 && (isAsked || guessed.has(of))) {
+        const row = stored(of, id) ?? {}
+        const possible = [...sent].filter((one) => one.of === of && (isAsked || !one._isExact) && !isOlder(one))
+        twin = possible.find((one) => resembles(one, row))
+        if (state === 'hidden')
+          waitMs = at + (possible.some(({ _isStuck }) => !_isStuck) ? patienceMs : NAMING_MS) - now
+      }
+      if (twin) {
+        sent.delete(twin)
+        this.#alike.add(name)
+        if (isAsked && this._lookups?._connection._connected) this._awaited.add(name)
+      } else if (waitMs > 0) {
+        nextMs = Math.min(nextMs, waitMs)
+        this._awaited.add(name)
+      } else {
+        if (isAsked) this._lookups?._doubt()
+        this.#dismiss(name)
+        continue
+      }
+      if (twin && state === 'standIn') this._standIns.set(name, nameOf(of, twin.id))
+      else touched.set(name, { of, id, row: null, _isHidden: true })
     }
     if (nextMs < Infinity) this.#timer._set(nextMs, this.#refresh)
   }
 
-  /** The names of the rows that may be those of waiting inserts. */
+  /** The names of the rows that the device must not store, as they may be those of inserts. */
   _suspects(): string[] {
+    return this._candidates().filter((name) => this._isPatient || this.#alike.has(name))
+  }
+
+  /** The names of the rows that may be those of waiting inserts. */
+  _candidates(): string[] {
     this._note()
-    for (const name of this.#undecided) {
-      const candidate = this.#arrived.get(name) ?? this.#found.get(name)
-      if (candidate?._state === 'shown' || this.#own.has(name)) this.#undecided.delete(name)
-    }
-    return [...this.#undecided]
+    return [...this.#arrived.keys(), ...this.#found.keys()]
   }
 
-  /** Whether a result shows no inserts, or lacks all or many more rows than they can explain. */
-  _hidesTooMuch(inserts: number): boolean {
-    return [...this.#watched].some(([index, query]) => {
-      const names = [...index._names()]
-      const hidden = names.filter((name) => this._isHidden(name) && !this.#own.has(name)).length
-      return query._unvetted || hidden > inserts + (hidden < names.length ? MAX_HIDDEN_OFFLINE : 0)
-    })
-  }
-
-  _isHidden(name: string): boolean {
-    return this.#arrived.get(name)?._state === 'hidden'
+  #dismiss(name: string): void {
+    this.#arrived.delete(name)
+    this.#found.delete(name)
   }
 
   /** Takes the present rows of a query for its first result, in which none is new. */
@@ -192,6 +200,7 @@ export class Arrivals {
 
   /** Whether a row is older than the waiting writes, or of a first result that has been let in. */
   #isVetted(name: string): boolean {
+    if (!this._isPatient || this.#found.has(name)) return false
     for (const [index, query] of this.#watched) if (index._had(name) && !query._unvetted) return true
     return false
   }
@@ -212,6 +221,7 @@ export class Arrivals {
   #find(record: Unnamed, touched: ReadonlyMap<string, Shown>): void {
     const { of, id, row, _lookalikes: older } = record
     for (const name of rowsLike(this.#results, record) ?? []) {
+      this.#alike.add(name)
       if (this.#isKnown(name) || older?.includes(name)) continue
       const isEdited = touched.get(nameOf(of, id))?.row !== row
       const state = isEdited || this.#isShownWithout(record, name) ? 'hidden' : 'standIn'
@@ -221,13 +231,14 @@ export class Arrivals {
       const isAskedFor = this.#results
         ._sources(of)
         .some(({ _query: { _shape: shape } }) => shape && nameIn(shape, shape.params ?? {}) === name)
-      this.#found.set(name, { _state: isCurrent && !isAskedFor ? state : 'shown', _at: Date.now() })
-      this.#undecided.add(name)
+      this.#seen.add(name)
+      if (!isCurrent || isAskedFor) continue
+      this.#found.set(name, { _state: state, _at: Date.now(), _question: this._lookups?._due })
     }
   }
 
   #isKnown(name: string): boolean {
-    return this.#arrived.has(name) || this.#found.has(name) || this.#early.some((index) => index._had(name))
+    return this.#seen.has(name) || this.#own.has(name) || this.#early.some((index) => index._had(name))
   }
 
   _clear(): void {
@@ -241,7 +252,7 @@ export class Arrivals {
     const hasFewer = [...this.#entities].some((of) => !entities.has(of))
     this.#entities = entities
     if (!hasFewer) return
-    for (const candidates of [this.#arrived, this.#found, this.#undecided]) {
+    for (const candidates of [this.#arrived, this.#found, this.#seen]) {
       for (const name of candidates.keys()) if (!entities.has(parseName(name).of)) candidates.delete(name)
     }
   }
@@ -250,16 +261,17 @@ export class Arrivals {
   _note(): void {
     const entities = this.#entities
     const watched = new Map<LevelIndex, Listed>()
-    const resultsOf = (of: string) => (this.#exact.has(of) ? this.#results._all(of) : this.#results._sources(of))
+    const waitsWhole = (of: string) => this._isPatient && this.#exact.has(of)
+    const resultsOf = (of: string) => (waitsWhole(of) ? this.#results._all(of) : this.#results._sources(of))
     for (const { _query: query, _indexes: indexes } of [...entities].flatMap(resultsOf)) {
       for (const index of indexes) {
         // The next rows of an emptied result are no newer than those of a first result.
-        if (isEmptied(query) && !this.#watched.has(index) && !this.#exact.has(index._level.of)) continue
+        if (isEmptied(query) && !this.#watched.has(index) && !waitsWhole(index._level.of)) continue
         watched.set(index, query)
         for (const name of index._watch()) {
           if (this.#isKnown(name) || indexes.some((other) => other._had(name))) continue
           this.#arrived.set(name, { _state: 'hidden', _at: Date.now(), _question: this._lookups?._next })
-          this.#undecided.add(name)
+          this.#seen.add(name)
         }
       }
     }

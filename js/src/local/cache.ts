@@ -2,10 +2,10 @@ import type { LinkedClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
 import { CORRECTED, digest, type List, WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
-import { entitiesOf } from './conditions.js'
 import { stringify } from './disk.js'
 import type { Keeper } from './keeper.js'
 import { addNews, corrected, type News } from './news.js'
+import type { Overlay } from './overlay.js'
 import { sameRows } from './record-set.js'
 import { type CachedList, correctedList, listKey } from './stored-list.js'
 import type { StoredLists } from './stored-lists.js'
@@ -30,7 +30,7 @@ const isLaterWindow = ({ _shape, _input }: SharedQuery) => _shape?.page && 'reve
  * With `only`, queries of other names are not kept. With a `keeper`, the device has exactly the
  * results of the tab that wrote last, and a new page restores them all.
  */
-export function createCache(client: LinkedClient, lists: StoredLists, left: Map<string, CachedList>, only: readonly string[] | undefined, identity?: string, keeper?: Keeper) {
+export function createCache(client: LinkedClient, overlay: Overlay, lists: StoredLists, left: Map<string, CachedList>, only: readonly string[] | undefined, identity?: string, keeper?: Keeper) {
   const asked = new WeakSet<object>()
   const kept = new WeakMap<object, List | undefined>()
   /** The form in which each live result was given to storage. */
@@ -47,8 +47,8 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   const defined = new WeakSet<SharedQuery>()
   /** With a keeper: the names of the results that this page has last asked the device to hold. */
   let held: readonly string[] | undefined
-  /** The rows that are left out of stored results, as deletions. */
-  const omitted: News = new Map()
+  /** The rows that are left out of stored results. */
+  let omitted = new Set<string>()
   let hasRestoredAll = false
   let closed = false
 
@@ -57,18 +57,14 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   const whole = (query: SharedQuery, list: List): CachedList => ({ version: list._version, epoch: list._epoch, key: list._key, rows: list._rows, sum: digest(list), shape: query._shape, origin: query._origin, definition: presumed.has(query) || inherited.has(query) ? presumed.get(query) : definitionOf(query) })
   const persisted = () => queriesOf(client).filter((query) => !isLaterWindow(query) && (!only || only.includes(query.name)))
 
-  function holdsAny(query: SharedQuery, names: readonly string[]): boolean {
-    const results = client._link._local?._store._results
-    if (!names.length || !results || !query._shape) return false
-    const indexes = entitiesOf(query._shape).flatMap((of) => results._indexesOf(query, of))
-    return indexes.some((index) => names.some((name) => index._get(name)))
-  }
+  const { _results: results } = overlay._store
 
   /** A result as the device is to have it. */
   function cached(query: SharedQuery, list: List): CachedList {
     const { _shape: shape } = query
-    const rows = shape && holdsAny(query, [...omitted.keys()]) ? corrected(shape, shape.params, list._rows, omitted) : list._rows
-    return { ...whole(query, list), ...(rows !== list._rows && { rows, version: 0, epoch: CORRECTED }) }
+    const deletions: News = new Map(results._within(query, [...omitted]).map((name) => [name, null]))
+    const rows = shape && deletions.size ? corrected(shape, shape.params, list._rows, deletions) : list._rows
+    return { ...whole(query, list), unaware: [overlay._awareUntil(), Date.now()], ...(rows !== list._rows && { rows, version: 0, epoch: CORRECTED }) }
   }
 
   /** Whether the page's code can read a stored result. */
@@ -81,6 +77,7 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
     else if (!fits(query, stored.definition)) return
     client._hub._together(() => {
       if (stored.definition === undefined) inherited.add(query)
+      overlay._unaware.set(nameOf(query), stored.unaware ?? [0, Date.now()])
       query._origin ??= stored.origin
       query._begin(stored, stored.shape)
       // The page that left the handover may not have lived to store it.
@@ -114,16 +111,17 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
     }
   }
 
+  const holding = () => persisted().filter(({ _list, _withheld }) => _list && !_withheld)
+
   /** The results that the device is to hold. One that is not live stays as it is stored. */
   function holdings(): Map<string, CachedList | undefined> | undefined {
     if (closed || keeper?._phase !== 'current') return undefined
-    const queries = persisted().filter(({ _list, _withheld }) => _list && !_withheld)
-    return new Map(queries.map((query) => [nameOf(query), query._waiting || query._unvetted ? undefined : cached(query, query._list as List)]))
+    return new Map(holding().map((query) => [nameOf(query), query._waiting || query._unvetted ? undefined : cached(query, query._list as List)]))
   }
 
   /** Deletes the results that the page no longer holds. Returns whether its set has changed. */
   function prune(): boolean {
-    const names = [...(holdings()?.keys() ?? [])]
+    const names = closed ? [] : holding().map(nameOf)
     if (held && sameRows(names, held)) return false
     const gone = (held ?? [...left.keys()]).filter((name) => !names.includes(name))
     held = names
@@ -165,23 +163,14 @@ export function createCache(client: LinkedClient, lists: StoredLists, left: Map<
   }
 
   return {
-    /** Leaves these distinct rows out from now on. Returns whether they are others than before. */
-    _omit(names: readonly string[]): boolean {
-      const changed = names.filter((name) => !omitted.has(name))
-      for (const name of changed) omitted.set(name, null)
-      if (omitted.size > names.length) {
-        const staying = new Set(names)
-        for (const name of omitted.keys()) {
-          if (staying.has(name)) continue
-          omitted.delete(name)
-          changed.push(name)
-        }
-      }
-      if (!changed.length) return false
+    /** Leaves these rows out from now on. */
+    _omit(names: readonly string[]): void {
+      const before = omitted
+      omitted = new Set(names)
+      const changed = [...before, ...names].filter((name) => before.has(name) !== omitted.has(name))
       for (const query of persisted()) {
-        if (!query._waiting && kept.has(query) && holdsAny(query, changed)) kept.set(query, undefined)
+        if (!query._waiting && kept.has(query) && results._within(query, changed).length) kept.set(query, undefined)
       }
-      return true
     },
 
     /** Stores the results that have changed. Returns whether there were any. */

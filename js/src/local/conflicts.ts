@@ -50,6 +50,9 @@ export class Conflicts {
     const { before, needs: [name = ''] = [] } = waiting
     // The user has not seen a merged value, so a later write must be merged with it too.
     if (!before || answer.conflict || applied.merges) return waiting
+    // A lookup lets the page show a new row before the response, with later edits of others.
+    const isNew = applied.findable && [...named(applied, answer).values()].some(({ of, id }) => nameOf(of, id) === name)
+    if (isNew && write.needs?.[0] === name && write.at > (applied.sentAt as number)) return waiting
     const touched = this.#predicted.get(answer) ?? this.#overlay._updates.get(applied.key)?._touched
     if (touched) this.#predicted.set(answer, touched)
     const predicted = touched?.get(name)
@@ -60,7 +63,7 @@ export class Conflicts {
     const written = (column: string) =>
       predicted?._columns?.has(column) ?? sets?.includes(column) ?? column in (applied.before ?? before)
     // A repeated response has no row. Without the predicted one, this write would go unchecked.
-    const row = record.row ?? answer.row ?? predicted?.row ?? this.#predictUnseen(applied, name)
+    const row = record.row ?? answer.row ?? (isNew ? undefined : predicted?.row) ?? this.#predictUnseen(applied, name)
     const values = Object.entries(before).map(([column, value]) => [column, written(column) ? row[column] : value])
     return { ...waiting, before: Object.fromEntries(values) }
   }

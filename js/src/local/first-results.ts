@@ -8,7 +8,7 @@ import { isEmptied } from './results.js'
 
 /** The frames behind a snapshot take about this many bytes at most. */
 const MAX_DEFERRED_BYTES = 1 << 20
-const MIN_FRAME_BYTES = 1024
+const FRAME_OVERHEAD_BYTES = 1024
 
 /**
  * Makes whole results wait for a lookup while an insert into one of their entities has no key. Any
@@ -18,6 +18,8 @@ const MIN_FRAME_BYTES = 1024
  * - One without rows defers its frames, as if they had not arrived. It has nothing to remove.
  * - One that resumes takes them, so that removals show. {@link Arrivals} hides the new rows.
  * - One that a server has rendered keeps those rows, without the optimistic one.
+ *
+ * Without `instant` no result waits. Values decide until the lookup has answered.
  */
 export class FirstResults {
   readonly #lookups: Lookups
@@ -37,6 +39,8 @@ export class FirstResults {
     if (query._shape || !query._list) return
     this.#lookups._rowsAt = Date.now()
     if (!this.#isInDoubt(shape)) return
+    this.#lookups._doubt()
+    if (!this.#arrivals._isPatient) return
     query._unvetted = true
     this.#wait(query)
   }
@@ -55,15 +59,21 @@ export class FirstResults {
     query._deferred = undefined
     const isFirst = frame.type === 'snapshot' && (query._waiting || isEmptied(query))
     if (isEmpty || !isFirst || !this.#isInDoubt(query._shape)) return false
+    if (!this.#arrivals._isPatient) {
+      this.#lookups._doubt()
+      return false
+    }
     this.#wait(query)
     if (!query._list?._rows.length) query._deferred = [frame]
     return !!query._deferred
   }
 
-  /** Shows the results that need wait no longer. A replay must follow. */
-  _release(): void {
+  /** Shows the results that need wait no longer, and calls `released`. A replay must follow. */
+  _release(released: () => void): void {
     for (const [query, question] of this.#waiting) {
       const frames = query._deferred ?? []
+      // Without a subscription there may be no lookup for long, and inserts must show.
+      if (!query._qid && query._waiting) query._unvetted = false
       if (this.#isInDoubt(query._shape) && this.#lookups._awaits(question)) continue
       this.#waiting.delete(query)
       query._deferred = undefined
@@ -76,6 +86,7 @@ export class FirstResults {
       }
       for (const frame of later) query._take(frame)
       query._show()
+      released()
     }
   }
 
@@ -86,7 +97,7 @@ export class FirstResults {
 
   /** With too many frames, a query goes on as one that resumes from no rows. */
   #append(query: SharedQuery, frames: RowsFrame[], frame: RowsFrame): void {
-    const bytes = (this.#bytes.get(frames) ?? 0) + Math.max(MIN_FRAME_BYTES, JSON.stringify(frame).length)
+    const bytes = (this.#bytes.get(frames) ?? 0) + FRAME_OVERHEAD_BYTES + JSON.stringify(frame).length
     this.#bytes.set(frames, bytes)
     frames.push(frame)
     if (bytes < MAX_DEFERRED_BYTES) return

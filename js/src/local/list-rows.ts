@@ -37,6 +37,8 @@ interface Joined {
 export class ListRows {
   /** The rows of written records, without their includes' writes, by name. */
   #made = new Map<string, Made>()
+  /** The last row of the list, if that was full. */
+  #edge: WireRow | undefined
   #last: Joined | undefined
   /** The positions of the rows that the last computation has made or joined. */
   _telling: number[] = []
@@ -52,7 +54,10 @@ export class ListRows {
 
     this.#made = new Map()
     const rows = [...list._rows]
-    const edge = shape.limit && rows.length >= shape.limit ? rows.at(-1) : undefined
+    const last = shape.limit && rows.length >= shape.limit ? rows.at(-1) : undefined
+    // A hidden row must not push out the optimistic row that is shown in its place.
+    const edge = last && records.get(nameIn(shape, last))?._isHidden ? this.#edge : last
+    this.#edge = edge
     const moves: (readonly [old: WireRow | undefined, next: WireRow | undefined])[] = []
     for (const [name, record] of records) {
       const old = stored._get(name)

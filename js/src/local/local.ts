@@ -12,7 +12,6 @@ import { renamed } from '../write/keys.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { AnyOptions, Writing } from '../write/types.js'
 import { copyInput, resultOf, underway } from '../write/writing.js'
-import { REWRITTEN_MS } from './arrivals.js'
 import { checked } from './check.js'
 import { Conflicts } from './conflicts.js'
 import { Corrections } from './corrections.js'
@@ -63,6 +62,8 @@ class LocalClient implements Local {
   readonly #records: Records
   readonly #keeper: Keeper | undefined
   readonly #answers: ProvisionalAnswers
+  /** Each of these ends a read if its rows are decided. */
+  readonly #reads = new Set<() => void>()
   /** The query that the application is asking for right now. */
   #opening: SharedQuery | undefined
   #burst = 0
@@ -85,10 +86,8 @@ class LocalClient implements Local {
     this.#firstResults = new FirstResults(this.#overlay._lookups, this._store._arrivals)
     const { instant } = options
     this._instant = !!instant
-    if (instant) {
-      this._store._counts = new Counts(this._store)
-      this._store._arrivals._patienceMs = REWRITTEN_MS
-    }
+    this._store._arrivals._isPatient = this._instant
+    if (instant) this._store._counts = new Counts(this._store)
     this.#keeper = instant ? new Keeper(client, this._store, instant === true ? {} : instant) : undefined
     this.#answers = new ProvisionalAnswers(this._store, this._instant, () => this.#overlay._refresh())
     this.#persistence = new Persistence(
@@ -96,7 +95,7 @@ class LocalClient implements Local {
       options,
       this.#keeper,
       () => this.#corrections._unsettled(),
-      () => this.#overlay._twins(),
+      this.#overlay,
     )
     this.#corrections = new Corrections(this.#overlay, this.#persistence, this.#definitions)
     this.#conflicts = new Conflicts(this.#overlay)
@@ -135,7 +134,8 @@ class LocalClient implements Local {
 
   _replay(): void {
     this._flush()
-    this.#firstResults._release()
+    // A result that becomes live must have its rows at once, so this ends the throttling.
+    this.#firstResults._release(() => this.#overlay._refresh())
     const queries = queriesOf(this.#client)
     this.#keeper?._sync(queries)
     const correct = () => this.#corrections._sync(queries, this.#client._link._connection._connected)
@@ -144,10 +144,24 @@ class LocalClient implements Local {
       this.#corrections._settled(update)
       this.#queue._settled(key)
     }, correct)
-    this.#persistence._replayed()
+    this.#persistence._store()
     this.#answers._sync(queries, this.#offline, this.#opening)
     this.#dependencies._sync(this._outbox.getSnapshot().pending, queries)
     this.#records._notify()
+    for (const check of this.#reads) this.#client._hub._tell(check)
+  }
+
+  _whenWhole(query: SharedQuery, done: () => void): void {
+    const { _awaited: awaited } = this._store._arrivals
+    // Later rows do not count, because in a busy table some always wait.
+    const names = this._store._results._within(query, [...awaited])
+    const check = () => {
+      if (names.some((name) => awaited.has(name))) return
+      this.#reads.delete(check)
+      done()
+    }
+    this.#reads.add(check)
+    check()
   }
 
   _opening(query: SharedQuery): void {
@@ -286,7 +300,7 @@ class LocalClient implements Local {
     this.#client.connection.subscribe(({ status, error }) => {
       if (status === 'connected') return
       this.#keeper?._disconnected()
-      this.#overlay._disconnected()
+      this.#overlay._lookups._abandon()
       if (status !== 'waiting') return
       this.#network = error?.code === 'CONNECTION_LOST' || error?.code === 'DRAINING' ? 'lost' : 'down'
       this.#overlay._refresh(() => this.#restore())

@@ -23,14 +23,12 @@ export const isStuck = ({ _write, _misses = 0 }: Update): boolean =>
 
 /** Whether a write has a record that waits for its key: of some entities, or of any. */
 export function inserts({ _touched }: Update, entities?: readonly string[]): boolean {
-  for (const touch of _touched.values()) if ((!entities || entities.includes(touch.of)) && isUnnamed(touch)) return true
-  return false
+  return [..._touched.values()].some((touch) => (!entities || entities.includes(touch.of)) && isUnnamed(touch))
 }
 
 interface Question {
   /** It is random, because the worker of an earlier version gives each answer to all tabs. */
   readonly _id: string
-  readonly _number: number
   /** By idempotency key. */
   readonly _updates: ReadonlyMap<string, Update>
 }
@@ -46,10 +44,11 @@ interface Question {
 export class Lookups {
   /** The number of the next question. */
   _next = 1
+  /** The question that accounts for the rows which were shown without waiting for one. */
+  _due = 0
   /** When the server last sent rows. */
   _rowsAt = 0
-  readonly _startedAt = Date.now()
-  readonly #connection: Connection
+  readonly _connection: Connection
   readonly #updates: ReadonlyMap<string, Update>
   readonly #refresh: () => void
   readonly #timer = createTimer()
@@ -58,7 +57,7 @@ export class Lookups {
   #isWanted = false
 
   constructor(connection: Connection, updates: ReadonlyMap<string, Update>, refresh: () => void) {
-    this.#connection = connection
+    this._connection = connection
     this.#updates = updates
     this.#refresh = refresh
   }
@@ -66,33 +65,33 @@ export class Lookups {
   /** Whether the server has yet to name the rows of a write, and is expected to be able to. */
   _covers(update: Update): boolean {
     const { _write: write, _found, _question } = update
-    const { _lookup: hasLookups, _connected: connected } = this.#connection
+    const { _lookup: hasLookups, _connected: connected } = this._connection
     // A page without lookups may have stored the row of a write that it has sent.
     const isOffered = write.sentAt ? write.findable && hasLookups !== false : hasLookups && connected
     return !!isOffered && !write.custom && _found === undefined && _question === undefined && !isStuck(update)
   }
 
-  /** The covered inserts, with their keys. */
-  _open(): [string, Update][] {
-    return [...this.#updates].filter(([, update]) => this._covers(update) && inserts(update))
-  }
-
   /** Whether a covered write inserts into some entities, or into any. */
   _hasOpen(entities?: readonly string[]): boolean {
-    for (const update of this.#updates.values()) if (this._covers(update) && inserts(update, entities)) return true
-    return false
+    return [...this.#updates.values()].some((update) => this._covers(update) && inserts(update, entities))
   }
 
   /** Whether a question has no answer yet. It is then asked soon. */
-  _awaits(question: number): boolean {
+  _awaits(question = 0): boolean {
     const awaits = question > this.#answered
     this.#isWanted ||= awaits
     return awaits
   }
 
+  /** Rows are shown that may be those of inserts. The next question corrects that. */
+  _doubt(): void {
+    this._due = this._next
+  }
+
   /** Ends a replay, and plans a question if anything has waited in it. */
   _plan(): void {
-    const isWanted = this.#isWanted
+    if (!this._hasOpen()) this._due = 0
+    const isWanted = this.#isWanted || this._due > this.#answered
     this.#isWanted = false
     if (this.#underway) return
     if (!isWanted) this.#timer._clear()
@@ -107,7 +106,8 @@ export class Lookups {
 
   _heard(frame: ServerFrame): void {
     const question = this.#underway
-    if (!question || (frame.type !== 'found' && frame.type !== 'refused') || frame.id !== question._id) return
+    if (!question || !('id' in frame) || frame.id !== question._id) return
+    // Any other frame with this id is a refusal.
     this.#end(question, frame.type === 'found' ? frame.data : undefined)
   }
 
@@ -118,13 +118,13 @@ export class Lookups {
       update._found = found ? (found[key] as Answer | null | undefined) : null
       if (update._found === undefined) update._misses = (update._misses ?? 0) + 1
     }
-    this.#answered = question._number
+    this.#answered = this._next - 1
     this.#refresh()
   }
 
   #ask(): void {
-    const { _connected: connected, _queue: queue } = this.#connection
-    const open = this._open()
+    const { _connected: connected, _queue: queue } = this._connection
+    const open = [...this.#updates].filter(([, update]) => this._covers(update) && inserts(update))
     if (!connected || !open.length) return
     // Writes are sent in order. Another tab may just have sent those that seem unsent here.
     const asked = open.splice(0, Math.min(MAX_BATCH, queue._limits.frameBytes / KEY_BYTES))
@@ -133,7 +133,7 @@ export class Lookups {
     const data: Record<string, string[]> = Object.create(null)
     for (const [key, { _write }] of updates) data[_write.name] = [...(data[_write.name] ?? []), key]
     const id = randomId()
-    const question = { _id: id, _number: this._next, _updates: updates }
+    const question = { _id: id, _updates: updates }
     this.#underway = question
     this._next++
     this.#timer._set(TIMEOUT_MS, () => this.#end(question))

@@ -18,6 +18,7 @@ import { NewRows } from './new-rows.js'
 import { withSiblings } from './siblings.js'
 import { Steps } from './steps.js'
 import { type Listed, Store, type StoreTx, type Touch } from './store.js'
+import type { Period } from './stored-list.js'
 import type { Update } from './types.js'
 import type { Write } from './write.js'
 
@@ -36,6 +37,8 @@ export class Overlay {
   readonly _lookups: Lookups
   /** By write key, in the order of the writes. */
   readonly _updates = new Map<string, Update>()
+  /** The value of `unaware` of each restored result. */
+  readonly _unaware = new Map<string, Period>()
   /** The value of `$actor.id`. */
   _user: string | undefined
   readonly #client: LinkedClient
@@ -53,11 +56,10 @@ export class Overlay {
   constructor(client: LinkedClient, definitions: Definitions, marksPending: boolean) {
     this.#client = client
     this.#definitions = definitions
-    this._store = new Store(
-      (call) => client._each((one) => call(one as Listed)),
-      () => this._refresh(),
-    )
-    this._lookups = new Lookups(client._link._connection, this._updates, () => this._refresh())
+    // In a busy table, waits end all the time. Their replays are throttled like those of patches.
+    const replay = () => client._hub._together(() => {})
+    this._store = new Store((call) => client._each((one) => call(one as Listed)), replay)
+    this._lookups = new Lookups(client._link._connection, this._updates, replay)
     this._store._arrivals._lookups = this._lookups
     this.#marksPending = marksPending
     this.#newRows = new NewRows(this._store)
@@ -130,7 +132,10 @@ export class Overlay {
     }
     for (const write of pending) {
       const update = previous.get(write.key) ?? this._predict(write)
-      if (!previous.has(write.key)) update._shownAfter = 'undecided'
+      if (!previous.has(write.key) && this._lookups._rowsAt >= (write.sentAt ?? Infinity)) {
+        this._lookups._doubt()
+        if (this._store._arrivals._isPatient) update._shownAfter = this._lookups._next
+      }
       const merged = update._write.merges !== write.merges || update._write.upgraded !== write.upgraded
       update._write = write
       if (redefined || merged) this.#define(update)
@@ -230,22 +235,22 @@ export class Overlay {
   _twins(): string[] {
     const isFindable = [...this._updates.values()].some(({ _write }) => _write.findable)
     if (!isFindable && !this.#client._link._connection._lookup) return []
-    const suspects = this._store._arrivals._suspects()
-    const names: string[] = []
+    const names = this._store._arrivals._suspects()
     for (const { _write, _found, _question, _touched } of this._updates.values()) {
       if (!_found || _question !== undefined) continue
       for (const { of, id } of this.#recordsOf(_write, _found)) names.push(nameOf(of, id))
       // The key of a child may contain that of its new parent.
       for (const [name, { row, _written }] of _touched) if (row && !_written) names.push(name)
     }
-    return names.length ? [...new Set([...suspects, ...names])] : suspects
+    return names
   }
 
-  /** No lookup is answered for now. Values decide if too much would be missing until one is. */
-  _disconnected(): void {
-    this._lookups._abandon()
-    const open = this._lookups._open()
-    if (this._store._arrivals._hidesTooMuch(open.length)) for (const [, update] of open) update._found = null
+  /** When the last write was sent whose rows this page keeps out of the results that it stores. */
+  _awareUntil(): number {
+    return Math.max(
+      0,
+      ...[...this._updates.values()].map(({ _write, _shownAfter }) => (!_shownAfter && _write.sentAt) || 0),
+    )
   }
 
   _clear(): void {
@@ -291,14 +296,16 @@ export class Overlay {
     const lookups = this._lookups
     const { sentAt = Infinity } = update._write
     if (update._found && !update._named) return []
-    if (update._shownAfter === 'undecided') {
-      const mayHaveRow = lookups._rowsAt >= sentAt
-      update._shownAfter = mayHaveRow ? lookups._next : 0
-    }
+    if (!this.#client._link._connection._connected) update._shownAfter = 0
     const _isExact = lookups._covers(update)
-    // A tab that did not know of the write may have stored its row, so a new page always asks.
-    if (_isExact && sentAt < lookups._startedAt) lookups._awaits(1)
-    const _isWithheld = _isExact && lookups._awaits(update._shownAfter ?? 0)
+    // A result that was stored after the write was sent may have its row. The first lookup tells,
+    // and until then values do, unless the tab that stored it has left equal rows out.
+    for (const [after, until] of this._unaware.values()) {
+      if (!_isExact || sentAt > until) continue
+      lookups._awaits(1)
+      if (sentAt > after) lookups._due ||= 1
+    }
+    const _isWithheld = _isExact && lookups._awaits(update._shownAfter)
     return unnamedRecords(update).map((record) => ({ ...record, _isExact, _isWithheld, _isStuck: isStuck(update) }))
   }
 
@@ -333,16 +340,13 @@ export class Overlay {
   #retire(settled: (key: string, update: Update) => void): void {
     const lookups = this._lookups
     let waiting = false
-    let hidesRows: boolean | undefined
-    // A row that a write has made without naming it may be hidden because of a later insert.
-    const showsRowsOf = (update: Update) => {
-      hidesRows ??= lookups._hasOpen() && this._store._arrivals._suspects().length > 0
-      update._endsAfter ??= lookups._next
-      return !hidesRows || !lookups._awaits(update._endsAfter)
-    }
+    const hidesRows = lookups._hasOpen() && this._store._arrivals._candidates().length > 0
     for (const [key, update] of this._updates) {
       if (update._question === undefined) continue
-      if (this.#reach._has(update._question) && showsRowsOf(update)) {
+      const isReached = this.#reach._has(update._question)
+      if (isReached) update._endsAfter ??= lookups._next
+      // A row that a write has made without naming it may be hidden because of a later insert.
+      if (isReached && !(hidesRows && lookups._awaits(update._endsAfter))) {
         this._store._over(update)
         this.#newRows._add(update)
         this._updates.delete(key)

@@ -7,6 +7,7 @@ import { kept, recalled } from './disk.js'
 import type { Author } from './identity.js'
 import type { Keeper } from './keeper.js'
 import type { News } from './news.js'
+import type { Overlay } from './overlay.js'
 import type { CachedList } from './stored-list.js'
 import { MAX_AGE_MS, StoredLists } from './stored-lists.js'
 import type { LocalOptions } from './types.js'
@@ -24,24 +25,21 @@ export class Persistence {
   readonly #key: string
   readonly #keeper: Keeper | undefined
   readonly #unsettled: () => News
-  readonly #twins: () => readonly string[]
+  readonly #overlay: Overlay
   #author: Author | undefined
   #lists: StoredLists | undefined
   #cache: ReturnType<typeof createCache> | undefined
   #handedOver = false
 
-  /**
-   * `unsettled` gives the applied writes that the results may not have yet, and `twins` the names
-   * of the rows that must not be stored.
-   */
+  /** `unsettled` gives the applied writes that the results may not have yet. */
   constructor(
     client: LinkedClient,
     options: LocalOptions,
     keeper: Keeper | undefined,
     unsettled: () => News,
-    twins: () => readonly string[],
+    overlay: Overlay,
   ) {
-    this.#twins = twins
+    this.#overlay = overlay
     this.#keeper = keeper
     this.#unsettled = unsettled
     this.#client = client
@@ -72,30 +70,27 @@ export class Persistence {
     // A page that persists nothing still deletes, at sign-out, what other pages have persisted.
     const only =
       typeof persist === 'object' ? persist.map((query) => query({} as never).query) : persist ? undefined : []
-    this.#cache = createCache(this.#client, this.#lists, handover, only, author.identity, this.#keeper)
+    this.#cache = createCache(this.#client, this.#overlay, this.#lists, handover, only, author.identity, this.#keeper)
   }
 
   get _enabled(): boolean {
     return !!this.#options.persist
   }
 
-  /**
-   * Loads the results of new queries, calls `correct`, and stores the results that have changed.
-   */
+  /** Loads the results of new queries, and calls `correct`. */
   _sync(correct: () => void): void {
     const cache = this._enabled ? this.#cache : undefined
-    cache?._omit(this.#twins())
+    cache?._omit(this.#overlay._twins())
     cache?._seal(this.#unsettled)
     cache?._load()
     correct()
-    if (cache?._store() && this.#handedOver) this._save(false)
   }
 
-  /** Stores the results again if a replay has found out whose some of their rows are. */
-  _replayed(): void {
+  /** Stores the results that have changed, or of which other rows must be left out now. */
+  _store(): void {
     const cache = this._enabled ? this.#cache : undefined
-    const hasChanged = cache?._omit(this.#twins()) && cache._store()
-    if (hasChanged && this.#handedOver) this._save(false)
+    cache?._omit(this.#overlay._twins())
+    if (cache?._store() && this.#handedOver) this._save(false)
   }
 
   /** Applies the news of a query or a write to the stored results. */

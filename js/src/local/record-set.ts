@@ -10,6 +10,8 @@ export interface Shown {
   readonly _written?: ReadonlySet<string> | undefined
   /** Its rows are marked as having a pending write. */
   readonly _pending?: boolean | undefined
+  /** It is not deleted, but may be the row of an insert that waits for its key. */
+  readonly _isHidden?: boolean
 }
 
 /** A record after one more write. */

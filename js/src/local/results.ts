@@ -1,5 +1,6 @@
 import { CORRECTED, type List, WITHDRAWN } from '../query/list.js'
 import type { Origin, Shape, WireRow } from '../socket/frames.js'
+import { entitiesOf } from './conditions.js'
 import { indexesFor, type LevelIndex } from './level-index.js'
 import { cached, same } from './record-set.js'
 
@@ -103,6 +104,13 @@ export class Results {
     const indexes = known._all.filter(({ _level }) => _level.of === of)
     for (const index of indexes) index._update(list._rows)
     return indexes
+  }
+
+  /** Those of some records that a result has. */
+  _within(query: Listed, names: readonly string[]): string[] {
+    if (!names.length || !query._shape) return []
+    const indexes = entitiesOf(query._shape).flatMap((of) => this._indexesOf(query, of))
+    return names.filter((name) => indexes.some((index) => index._get(name)))
   }
 
   /** Whether a result that follows the server has a record. */

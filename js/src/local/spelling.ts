@@ -14,7 +14,8 @@ export function comparable(value: unknown): string {
 
 const INTEGER = /^-?[1-9]\d*(?=(\.0*)?$)/
 
-function loose(value: unknown): string | null {
+/** A text of a value that ignores case, outer spaces and the spelling of numbers and times. */
+export function loose(value: unknown): string | null {
   if (value === null || value === undefined) return null
   const text = comparable(typeof value === 'boolean' ? Number(value) : value).trim()
   if (!text || Number.isNaN(Number(text))) return text.toLowerCase()
@@ -22,6 +23,6 @@ function loose(value: unknown): string | null {
   return INTEGER.exec(text)?.[0] ?? String(Number(text))
 }
 
-/** A text of some columns that ignores case, outer spaces and the spelling of numbers and times. */
+/** The same for some columns of a row. */
 export const looseKey = (row: Columns, columns: readonly string[]): string =>
   JSON.stringify(columns.map((column) => loose(row[column])))

@@ -200,8 +200,8 @@ export class Store implements Records {
   /** Lets a query show the rows that a server has rendered, and no record that may repeat one. */
   #keepRendered(query: Listed, of: string, changed: RecordSet): void {
     const indexes = this._results._indexesOf(query, of)
-    for (const [name, { id, row }] of changed) {
-      const isHiddenOnScreen = !row && this._arrivals._isHidden(name) && indexes.some((index) => index._had(name))
+    for (const [name, { id }] of changed) {
+      const isHiddenOnScreen = this.#touched.get(name)?._isHidden && indexes.some((index) => index._had(name))
       if (isHiddenOnScreen || [id].flat().some(isTemporary)) changed.delete(name)
     }
   }

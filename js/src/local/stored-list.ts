@@ -8,7 +8,11 @@ import { corrected, type News, relatedOf } from './news.js'
 import { dependenciesOf, isOutdated, recordShapeOf } from './origins.js'
 import { cached } from './record-set.js'
 
+export type Period = readonly [after: number, until: number]
+
 export interface CachedList extends InitialRows {
+  /** It may have the rows of inserts that were sent in this time. Absent means at any time. */
+  readonly unaware?: Period
   readonly shape?: Shape | undefined
   readonly origin?: Origin | undefined
   /** The fingerprint of its row type, or else the page's build. Earlier clients store neither. */

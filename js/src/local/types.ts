@@ -103,6 +103,8 @@ export interface Local {
   _flush(): void
   /** Whether `client.read` returns a held result, because the server cannot be reached. */
   _readsOffline(query: SharedQuery, state: QueryState<unknown>): boolean
+  /** Calls `done` once the rows of a query that may now be those of inserts are decided. */
+  _whenWhole(query: SharedQuery, done: () => void): void
   /** A query's input with real keys, or undefined while it still has a temporary one. */
   _resolve(input: unknown): unknown
   /** A frame has come. If it is a message there may be records in it. */
@@ -138,8 +140,8 @@ export interface Update extends Prediction {
   /** The records that have got their keys from `_found`. */
   _named?: readonly RecordRef[] | undefined
   /**
-   * Of a write that another page has made: the lookup before which its new records are not shown,
-   * because their rows may be on the screen. It is `undecided` until the first replay.
+   * Of a write that another page has sent: the lookup before which its new records are not shown,
+   * because their rows may be on the screen.
    */
-  _shownAfter?: number | 'undecided'
+  _shownAfter?: number
 }

@@ -278,6 +278,8 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     },
     /** Whether a state has the rows that the server has, even if the server calls them stale. */
     _arrived: ({ status }: QueryState<AnyRow>): boolean => status === 'live' || (status === 'stale' && !waiting && !self._inDoubt),
+    /** Calls `done` once no row that has arrived is hidden for a moment by `tidewire/local`. */
+    _whenWhole: (done: () => void): void => (link._local ? link._local._whenWhole(self, done) : done()),
     getSnapshot(): QueryState<AnyRow> {
       link._local?._flush()
       self._catchUp?.()
