@@ -76,13 +76,10 @@ function watch(client: Client, ref: QueryRef<Item>, query: Observable<QueryState
     states,
     shows: (texts: string[], status = 'live') =>
       expect.poll(() => states.at(-1), { interval: 10 }).toEqual({ status, texts }),
-    /**
-     * From the first state that has the row, each has it once. Without `instant`, a row that was
-     * rewritten may show twice until the lookup has answered.
-     */
-    expectOnce(text: string, isAlways = true): void {
+    /** From the first state that has the row, each has it once, whether rewritten or not. */
+    expectOnce(text: string): void {
       const copies = states.map(({ texts }) => texts.filter((one) => one.startsWith(text)).length)
-      expect(copies.join(''), JSON.stringify(states)).toMatch(isAlways ? /^0*1+$/ : /^0*1*2*1+$/)
+      expect(copies.join(''), JSON.stringify(states)).toMatch(/^0*1+$/)
     },
   }
 }
@@ -143,11 +140,11 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       await write.settled
       for (const view of [first, later, reloaded]) {
         await view.shows(both)
-        view.expectOnce('ann milk', instant)
+        view.expectOnce('ann milk')
         view.expectOnce('bob milk')
       }
       for (const { status, texts } of [...later.states, ...reloaded.states]) {
-        if (instant && status === 'live') expect(texts).toHaveLength(2)
+        if (status === 'live') expect(texts).toHaveLength(2)
       }
     })
 
@@ -167,7 +164,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       network.responses.open()
       await edit.settled
       await view.shows(['ann a2', 'ann b!', 'ann c!', 'ann d!'])
-      for (const title of 'abcd') view.expectOnce(`ann ${title}`, instant)
+      for (const title of 'abcd') view.expectOnce(`ann ${title}`)
     })
 
     it('shows a rewritten row once in windows that grow and move before the response', async () => {
@@ -190,7 +187,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       await view.shows(['ann f!', 'bob e'])
       network.responses.open()
       await write.settled
-      view.expectOnce('ann f', instant)
+      view.expectOnce('ann f')
     })
   })
 })

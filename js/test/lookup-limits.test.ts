@@ -1,4 +1,4 @@
-// What lookups must not cost: time without `instant`, rows of a read or a window, and edits.
+// What lookups must not cost: unbounded waits, rows of a read or a window, and edits.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { rowsHook } from '../src/bind.js'
 import { defineMutation } from '../src/index.js'
@@ -30,8 +30,8 @@ function watch(tab: Tab, filter: Filter = {}): string[] {
 }
 
 /** A page that shows issue 0. Its writes get no response. */
-async function start(instant: boolean, filter: Filter = {}) {
-  const device = Object.assign(new Device(), { deadConnections: Infinity, welcome: { spare: true, lookup: true } })
+async function start(instant: boolean, filter: Filter = {}, lookup = true) {
+  const device = Object.assign(new Device(), { deadConnections: Infinity, welcome: { spare: true, lookup } })
   const store = (id: number, state = 0) => device.rows.set(id, { id, project: 0, state, version: 0 })
   device.rows.clear()
   store(0)
@@ -58,10 +58,9 @@ async function start(instant: boolean, filter: Filter = {}) {
   return { device, tab, states, store, insert, pending, reloadOffline }
 }
 
-describe('without instant, while a lookup has no answer', () => {
+describe('without instant, on a server without lookups', () => {
   async function waiting() {
-    const page = await start(false)
-    page.device.lookups = 'ignored'
+    const page = await start(false, {}, false)
     await page.insert()
     return page
   }
@@ -91,6 +90,19 @@ describe('without instant, while a lookup has no answer', () => {
 })
 
 describe.each([false, true])('with instant: %s', (instant) => {
+  it('bounds the waits for a lookup that has no answer', async () => {
+    const { device, tab, states, store, insert } = await start(instant)
+    device.lookups = 'ignored'
+    await insert()
+    store(1)
+    const opened = watch(tab, { project: 0 })
+    await device.run(4)
+    await device.run(5100)
+    expect(states.at(-1)).toBe('live 0 1 new')
+    await device.run(5200)
+    expect(opened.at(-1)).toBe('live 0 1 new')
+  })
+
   it("shows another user's row in time after a disconnect", async () => {
     const { device, tab, states, store, insert } = await start(instant)
     const commit = await insert()

@@ -84,8 +84,7 @@ describe.each([false, true])('with instant: %s', (instant) => {
     return { device, tab, store, insert }
   }
 
-  // Only `instant` defers frames.
-  it.runIf(instant).each<[string, (served: Served, tab: Tab) => unknown]>([
+  it.each<[string, (served: Served, tab: Tab) => unknown]>([
     ['a patch', ({ patch }) => patch([row(0)], { del: SECRET })],
     ['a withdrawal', ({ snapshot }) => snapshot([], { epoch: WITHDRAWN })],
     [
@@ -255,7 +254,7 @@ describe.each([false, true])('with instant: %s', (instant) => {
     expect(reloaded.at(-1)).toBe('stale 0 2 new')
   })
 
-  it.runIf(instant).each([
+  it.each([
     [1100, 0],
     [12, 100_000],
   ])('bounds %d deferred frames with %d further bytes, and shows the row once', async (count, bytes) => {

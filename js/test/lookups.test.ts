@@ -44,15 +44,15 @@ describe.each([false, true])('with instant: %s', (instant) => {
     await device.run()
     states.length = 0
     const keys = pendingOf(tab).map(({ key }) => key)
-    /** Applies an insert, and rewrites its state if rows wait long enough for a lookup. */
-    function commit(id: number, index = 0, rewrites = instant): void {
+    /** Applies an insert, and by default rewrites its state. */
+    function commit(id: number, index = 0, rewrites = true): void {
       store(id, rewrites ? 8 : 7, index + 1)
       device.found.set(keys[index] as string, { records: [{ of: 'issue', id }] })
     }
     return { device, tab, states, keys, store, commit }
   }
 
-  it('shows an equal row of another user, and its own row once', async () => {
+  it('shows an equal row of another user, and a rewritten row once', async () => {
     const { device, tab, states, store, commit } = await start()
     store(1)
     await device.run(1000)
@@ -83,7 +83,8 @@ describe.each([false, true])('with instant: %s', (instant) => {
   it('removes rows without an answer, and asks again on the next connection', async () => {
     const { device, tab, states, store, commit } = await start()
     device.lookups = 'ignored'
-    commit(1)
+    // Offline, only `instant` waits this long for a row with other values.
+    commit(1, 0, instant)
     device.rows.delete(0)
     await device.run(500)
     tab.network = 'down'
@@ -92,10 +93,10 @@ describe.each([false, true])('with instant: %s', (instant) => {
     device.lookups = 'answered'
     tab.network = 'up'
     await device.run(40_000)
-    expect(states).toEqual(['live new', 'stale new', ...(instant ? [] : ['live new']), 'live 1 2'])
+    expect(states).toEqual(['live new', 'stale new', 'live 1 2'])
   })
 
-  it.runIf(instant)('makes a first result live only when it is whole', async () => {
+  it('makes a first result live only when it is whole', async () => {
     const { device, tab, store, commit } = await start()
     store(1)
     commit(2)
@@ -106,11 +107,11 @@ describe.each([false, true])('with instant: %s', (instant) => {
 
   it.each([
     ['answered', 'stale 0 1 new'],
-    ['ignored', instant ? 'stale 0 new' : 'stale 0 1 new'],
+    ['ignored', 'stale 0 new'],
   ] as const)('shows the row once after an offline reload, if the lookup was %s', async (lookups, shown) => {
     const { device, tab, store, commit } = await start()
     device.lookups = lookups
-    store(1, instant || lookups === 'answered' ? 7 : 5)
+    store(1)
     commit(2)
     await device.run(3000)
     await tab.close()
@@ -197,7 +198,7 @@ describe.each([false, true])('with instant: %s', (instant) => {
       const { device, store, commit, ...first } = await start(3)
       let { tab } = first
       // In a long outage values decide, and they cannot tell a rewritten row.
-      const rewrites = instant && round % 2 === 0
+      const rewrites = round % 2 === 0
       let committed = 0
       const wrong: string[] = []
       function follow(filter: Filter): void {

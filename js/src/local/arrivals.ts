@@ -55,8 +55,8 @@ const byFallingKey = ([a]: [string, unknown], [b]: [string, unknown]) => b.lengt
 
 /** How long any new row waits for the response that says whether this page has made it. */
 const NAMING_MS = 250
-/** How long it waits with `instant`: for a lookup, or while a sent insert has no equal row. */
-const REWRITTEN_MS = 5000
+/** How long it waits for a lookup, and with `instant` while a sent insert has no equal row. */
+export const REWRITTEN_MS = 5000
 
 /**
  * A row of the server that may be that of a waiting insert. Once it is taken for another row, it is
@@ -81,8 +81,8 @@ interface Candidate {
  * may be the same, the one that the page has shown first stays, and the other waits.
  */
 export class Arrivals {
-  /** With `instant`, rows wait longer, and whole results wait too. */
-  _isPatient = false
+  /** How long a row with other values waits while no lookup can decide it. */
+  _patienceMs = NAMING_MS
   /** The names of the candidates that a timer or a lookup is about to decide. */
   readonly _awaited = new Set<string>()
   /** The names of the optimistic records that rows stand in for, by the names of the rows. */
@@ -97,8 +97,6 @@ export class Arrivals {
   readonly #found = new Map<string, Candidate>()
   /** The names of all present and former candidates. */
   readonly #seen = new Set<string>()
-  /** The names of the rows that have the values of a sent record. */
-  readonly #alike = new Set<string>()
   /** The newest records that this page is known to have written. They are never hidden. */
   readonly #own = new Map<string, true>()
   /** The entities whose records wait for a key, and those of them that a lookup will name. */
@@ -135,11 +133,12 @@ export class Arrivals {
     for (const { of, id, _isWithheld } of unnamed) if (_isWithheld) touched.delete(nameOf(of, id))
     if (!unnamed.some(({ _isSent }) => _isSent)) this.#early = [...this.#watched.keys()]
     const sent = new Set(unnamed.filter(({ _isSent, _isWithheld }) => _isSent && !_isWithheld))
-    this.#alike.clear()
     for (const record of sent) this.#find(record, touched)
     this._standIns.clear()
     this._awaited.clear()
-    const patienceMs = this._isPatient ? REWRITTEN_MS : NAMING_MS
+    const patienceMs = this._patienceMs
+    const isConnected = this._lookups?._connection._connected
+    const lookupMs = isConnected ? REWRITTEN_MS : patienceMs
     const now = Date.now()
     let nextMs = Infinity
     // Generated keys mostly rise, so of several equal rows the last is taken for the new one.
@@ -150,7 +149,7 @@ export class Arrivals {
       const isAsked = this.#exact.has(of) && !this.#isVetted(name) && this._lookups?._awaits(question)
       const isOlder = (one: Unnamed) =>
         one._lookalikes?.includes(name) || (this.#found.has(name) && this.#isShownWithout(one, name))
-      let waitMs = isAsked && state === 'hidden' ? at + patienceMs - now : 0
+      let waitMs = isAsked && state === 'hidden' ? at + lookupMs - now : 0
       let twin: Unnamed | undefined
       if (waitMs <= 0 && (isAsked || guessed.has(of))) {
         const row = stored(of, id) ?? {}
@@ -161,8 +160,7 @@ export class Arrivals {
       }
       if (twin) {
         sent.delete(twin)
-        this.#alike.add(name)
-        if (isAsked && this._lookups?._connection._connected) this._awaited.add(name)
+        if (isAsked && isConnected) this._awaited.add(name)
       } else if (waitMs > 0) {
         nextMs = Math.min(nextMs, waitMs)
         this._awaited.add(name)
@@ -175,11 +173,6 @@ export class Arrivals {
       else touched.set(name, { of, id, row: null, _isHidden: true })
     }
     if (nextMs < Infinity) this.#timer._set(nextMs, this.#refresh)
-  }
-
-  /** The names of the rows that the device must not store, as they may be those of inserts. */
-  _suspects(): string[] {
-    return this._candidates().filter((name) => this._isPatient || this.#alike.has(name))
   }
 
   /** The names of the rows that may be those of waiting inserts. */
@@ -200,7 +193,7 @@ export class Arrivals {
 
   /** Whether a row is older than the waiting writes, or of a first result that has been let in. */
   #isVetted(name: string): boolean {
-    if (!this._isPatient || this.#found.has(name)) return false
+    if (this.#found.has(name)) return false
     for (const [index, query] of this.#watched) if (index._had(name) && !query._unvetted) return true
     return false
   }
@@ -221,7 +214,6 @@ export class Arrivals {
   #find(record: Unnamed, touched: ReadonlyMap<string, Shown>): void {
     const { of, id, row, _lookalikes: older } = record
     for (const name of rowsLike(this.#results, record) ?? []) {
-      this.#alike.add(name)
       if (this.#isKnown(name) || older?.includes(name)) continue
       const isEdited = touched.get(nameOf(of, id))?.row !== row
       const state = isEdited || this.#isShownWithout(record, name) ? 'hidden' : 'standIn'
@@ -261,12 +253,11 @@ export class Arrivals {
   _note(): void {
     const entities = this.#entities
     const watched = new Map<LevelIndex, Listed>()
-    const waitsWhole = (of: string) => this._isPatient && this.#exact.has(of)
-    const resultsOf = (of: string) => (waitsWhole(of) ? this.#results._all(of) : this.#results._sources(of))
+    const resultsOf = (of: string) => (this.#exact.has(of) ? this.#results._all(of) : this.#results._sources(of))
     for (const { _query: query, _indexes: indexes } of [...entities].flatMap(resultsOf)) {
       for (const index of indexes) {
         // The next rows of an emptied result are no newer than those of a first result.
-        if (isEmptied(query) && !this.#watched.has(index) && !waitsWhole(index._level.of)) continue
+        if (isEmptied(query) && !this.#watched.has(index) && !this.#exact.has(index._level.of)) continue
         watched.set(index, query)
         for (const name of index._watch()) {
           if (this.#isKnown(name) || indexes.some((other) => other._had(name))) continue

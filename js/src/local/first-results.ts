@@ -18,8 +18,6 @@ const FRAME_OVERHEAD_BYTES = 1024
  * - One without rows defers its frames, as if they had not arrived. It has nothing to remove.
  * - One that resumes takes them, so that removals show. {@link Arrivals} hides the new rows.
  * - One that a server has rendered keeps those rows, without the optimistic one.
- *
- * Without `instant` no result waits. Values decide until the lookup has answered.
  */
 export class FirstResults {
   readonly #lookups: Lookups
@@ -40,7 +38,6 @@ export class FirstResults {
     this.#lookups._rowsAt = Date.now()
     if (!this.#isInDoubt(shape)) return
     this.#lookups._doubt()
-    if (!this.#arrivals._isPatient) return
     query._unvetted = true
     this.#wait(query)
   }
@@ -59,10 +56,6 @@ export class FirstResults {
     query._deferred = undefined
     const isFirst = frame.type === 'snapshot' && (query._waiting || isEmptied(query))
     if (isEmpty || !isFirst || !this.#isInDoubt(query._shape)) return false
-    if (!this.#arrivals._isPatient) {
-      this.#lookups._doubt()
-      return false
-    }
     this.#wait(query)
     if (!query._list?._rows.length) query._deferred = [frame]
     return !!query._deferred

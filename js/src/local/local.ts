@@ -12,6 +12,7 @@ import { renamed } from '../write/keys.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { AnyOptions, Writing } from '../write/types.js'
 import { copyInput, resultOf, underway } from '../write/writing.js'
+import { REWRITTEN_MS } from './arrivals.js'
 import { checked } from './check.js'
 import { Conflicts } from './conflicts.js'
 import { Corrections } from './corrections.js'
@@ -86,8 +87,10 @@ class LocalClient implements Local {
     this.#firstResults = new FirstResults(this.#overlay._lookups, this._store._arrivals)
     const { instant } = options
     this._instant = !!instant
-    this._store._arrivals._isPatient = this._instant
-    if (instant) this._store._counts = new Counts(this._store)
+    if (instant) {
+      this._store._counts = new Counts(this._store)
+      this._store._arrivals._patienceMs = REWRITTEN_MS
+    }
     this.#keeper = instant ? new Keeper(client, this._store, instant === true ? {} : instant) : undefined
     this.#answers = new ProvisionalAnswers(this._store, this._instant, () => this.#overlay._refresh())
     this.#persistence = new Persistence(

@@ -134,7 +134,7 @@ export class Overlay {
       const update = previous.get(write.key) ?? this._predict(write)
       if (!previous.has(write.key) && this._lookups._rowsAt >= (write.sentAt ?? Infinity)) {
         this._lookups._doubt()
-        if (this._store._arrivals._isPatient) update._shownAfter = this._lookups._next
+        update._shownAfter = this._lookups._next
       }
       const merged = update._write.merges !== write.merges || update._write.upgraded !== write.upgraded
       update._write = write
@@ -235,7 +235,7 @@ export class Overlay {
   _twins(): string[] {
     const isFindable = [...this._updates.values()].some(({ _write }) => _write.findable)
     if (!isFindable && !this.#client._link._connection._lookup) return []
-    const names = this._store._arrivals._suspects()
+    const names = this._store._arrivals._candidates()
     for (const { _write, _found, _question, _touched } of this._updates.values()) {
       if (!_found || _question !== undefined) continue
       for (const { of, id } of this.#recordsOf(_write, _found)) names.push(nameOf(of, id))
