@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -28,6 +29,7 @@ type document struct {
 	rows   map[row.Value]struct{} // see [table.byRow]
 
 	inbox inbox
+	fence feed.Fence // of the last load; owned by the pump
 
 	mu      sync.Mutex // guards below, and the fields of members that say so
 	state   *yupdate.Update
@@ -42,87 +44,6 @@ type document struct {
 	charged   int // what the state and the cursors count toward the node's memory
 	closed    bool
 	upkeep    upkeep
-}
-
-// inbox is the work of a document's pump, a goroutine that exists while there is some.
-type inbox struct {
-	mu      sync.Mutex // guards below; taken after the mu of a document or of the tables
-	rows    []row.Row  // pairs of id and data
-	bytes   int
-	stale   bool // the rows must be read again
-	moved   bool // cursors have changed
-	pumping bool
-}
-
-// rowOverhead is about what a row or a message takes in a queue, beside its data.
-const rowOverhead = 128
-
-// arrive queues a row from the feed. If the pump is far behind, it reads the table instead.
-func (d *document) arrive(r row.Row) {
-	in := &d.inbox
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	size := len(r[1].Text()) + rowOverhead
-	if in.bytes > d.decl.Load().MaxBytes || !d.service.hasRoom(size) {
-		in.stale = true
-	} else {
-		in.rows = append(in.rows, r)
-		in.bytes += size
-		d.service.memory.Add(int64(size))
-	}
-	d.wakeLocked()
-}
-
-func (d *document) reread() {
-	d.inbox.mu.Lock()
-	defer d.inbox.mu.Unlock()
-	d.inbox.stale = true
-	d.wakeLocked()
-}
-
-func (d *document) cursorsMoved() {
-	d.inbox.mu.Lock()
-	defer d.inbox.mu.Unlock()
-	d.inbox.moved = true
-	d.wakeLocked()
-}
-
-func (d *document) wakeLocked() {
-	if !d.inbox.pumping {
-		d.inbox.pumping = true
-		d.service.spawn(d.pump)
-	}
-}
-
-// pump applies the inbox and tells the members. Work that arrives meanwhile is merged into one
-// message.
-func (d *document) pump() {
-	in := &d.inbox
-	for {
-		in.mu.Lock()
-		rows, bytes, stale, moved := in.rows, in.bytes, in.stale, in.moved
-		in.rows = nil
-		in.stale = false
-		in.moved = false
-		idle := len(rows) == 0 && !stale && !moved
-		in.pumping = !idle
-		in.mu.Unlock()
-		if idle {
-			return
-		}
-		if stale {
-			d.refresh()
-		} else if len(rows) > 0 {
-			d.apply(rows)
-		}
-		if moved {
-			d.sendCursors()
-		}
-		in.mu.Lock()
-		in.bytes -= bytes
-		in.mu.Unlock()
-		d.service.memory.Add(-int64(bytes))
-	}
 }
 
 // merge returns the union of rows. It skips those that a backend has filled with something else.
@@ -293,6 +214,7 @@ func (d *document) load() error {
 	if err := guards.Wait(ctx, guards.Ticket()); err != nil {
 		return err
 	}
+	d.fence = stored.fence
 	return d.replace(stored)
 }
 
@@ -385,6 +307,9 @@ func (s *Service) openDocument(ctx context.Context, decl *declaration, name stri
 		err = d.loadErr
 	case <-s.ctx.Done():
 		err = s.ctx.Err()
+	}
+	if err == nil && !created {
+		err = d.awaitCurrent(ctx)
 	}
 	if err != nil {
 		d.release()

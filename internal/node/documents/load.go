@@ -27,6 +27,7 @@ type loader struct {
 	unmergedBytes int
 	charged       int // toward the loads and the working memory of the service
 
+	fence      feed.Fence
 	merged     *yupdate.Update
 	rows       int
 	largest    int         // the size of the largest row
@@ -61,7 +62,7 @@ func (d *document) readRows() (_ *loader, err error) {
 	defer func() { op.End(err) }()
 	err = s.cfg.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(snapshot feed.Snapshot) error {
 		ld.release() // An earlier attempt may have read some rows.
-		*ld = loader{doc: d, opens: ld.opens}
+		*ld = loader{doc: d, opens: ld.opens, fence: snapshot.Fence()}
 		return rowstream.Select(ctx, snapshot, l.selectRows(d.key), sink)
 	})
 	if errors.Is(err, rowstream.ErrRowTooLarge) || errors.Is(err, errMemory) {

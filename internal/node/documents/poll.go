@@ -134,7 +134,7 @@ func (s *Service) pollGroup(decl *declaration, group []*document, seen map[*docu
 			c.doc.reread()
 		}
 		for _, r := range c.rows {
-			c.doc.arrive(r)
+			c.doc.arrive(arrival{row: r})
 		}
 	}
 	return nil

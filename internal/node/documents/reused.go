@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live/feed"
@@ -21,11 +22,11 @@ const recordColumns = "document text NOT NULL PRIMARY KEY, version bigint NOT NU
 
 func (k leftovers) onSQLite() bool { return k.service.cfg.Database.Engine() == row.SQLite }
 
-func (k leftovers) table() ownTable {
+func (k leftovers) table() owntable.Table {
 	if k.onSQLite() {
-		return k.service.ownTable("leftovers")
+		return owntable.For(k.service.cfg.Database, "leftovers")
 	}
-	return k.service.ownTable("generations")
+	return owntable.For(k.service.cfg.Database, "generations")
 }
 
 // rowEdits are the edits of all documents of one row in one table.
@@ -115,7 +116,7 @@ func (k leftovers) Load(ctx context.Context, at rowguard.Place) (stream.Entry, e
 func (k leftovers) selectRecords(ctx context.Context, condition, document string) ([]row.Row, error) {
 	table := k.table()
 	kinds := []row.Kind{row.Text, row.Int, row.Int, row.Text}
-	return table.read(ctx, kinds, "SELECT document, version, at, record FROM "+table.name+" WHERE "+condition, document)
+	return table.Read(ctx, kinds, "SELECT document, version, at, record FROM "+table.Name+" WHERE "+condition, document)
 }
 
 func entryOf(r row.Row) stream.Entry {
@@ -164,11 +165,11 @@ func (k leftovers) Save(ctx context.Context, at rowguard.Place, offset uint64, r
 		return err
 	}
 	table := k.table()
-	upsert := "INSERT INTO " + table.name + ` AS kept VALUES ($1, $2, $3, $4)
+	upsert := "INSERT INTO " + table.Name + ` AS kept VALUES ($1, $2, $3, $4)
 		ON CONFLICT (document) DO UPDATE SET version = excluded.version, at = excluded.at, record = excluded.record
 		WHERE kept.version + 1 = excluded.version`
 	return k.service.transact(ctx, func(tx write.Tx) error {
-		if err := table.create(ctx, tx, recordColumns); err != nil {
+		if err := table.Create(ctx, tx, recordColumns); err != nil {
 			return err
 		}
 		saved, err := tx.Run(ctx, upsert, []any{e.id(), fmt.Sprint(offset + 1), fmt.Sprint(time.Now().UnixMicro()), string(record)})
@@ -185,7 +186,7 @@ func (k leftovers) Delete(ctx context.Context, at rowguard.Place, offset uint64)
 		return err
 	}
 	return k.service.transact(ctx, func(tx write.Tx) error {
-		_, err := tx.Run(ctx, "DELETE FROM "+k.table().name+" WHERE document = $1 AND version = $2", []any{e.id(), fmt.Sprint(offset)})
+		_, err := tx.Run(ctx, "DELETE FROM "+k.table().Name+" WHERE document = $1 AND version = $2", []any{e.id(), fmt.Sprint(offset)})
 		return err
 	})
 }

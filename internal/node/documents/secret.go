@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live/row"
@@ -55,7 +56,7 @@ func (m *markSecret) get(ctx context.Context) (string, error) {
 
 // load creates the secret if the database has none.
 func (m *markSecret) load(ctx context.Context) (string, error) {
-	table := m.service.ownTable("secret")
+	table := owntable.For(m.service.cfg.Database, "secret")
 	if text, err := m.read(ctx, table); text != "" || err != nil {
 		return text, err
 	}
@@ -69,7 +70,7 @@ func (m *markSecret) load(ctx context.Context) (string, error) {
 
 // offer writes a secret unless the database has one. The patience applies only to SQLite, where
 // any write of the application holds it up.
-func (m *markSecret) offer(ctx context.Context, table ownTable, text string, patience time.Duration) (timedOut bool) {
+func (m *markSecret) offer(ctx context.Context, table owntable.Table, text string, patience time.Duration) (timedOut bool) {
 	if m.service.cfg.Database.Engine() == row.SQLite {
 		// A node that stops still finishes the attempt, since devices may have marks already.
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
@@ -84,12 +85,12 @@ func (m *markSecret) offer(ctx context.Context, table ownTable, text string, pat
 		return true
 	}
 	if kept, _ := m.read(ctx, table); kept == "" {
-		m.service.log.Warn("the table "+table.name+" could not be created, so devices may set copies aside after a restore", refusal.Error())
+		m.service.log.Warn("the table "+table.Name+" could not be created, so devices may set copies aside after a restore", refusal.Error())
 	}
 	return false
 }
 
-func (m *markSecret) keepOffering(table ownTable, text string) {
+func (m *markSecret) keepOffering(table owntable.Table, text string) {
 	if !m.retrying.TryLock() {
 		return
 	}
@@ -103,20 +104,20 @@ func (m *markSecret) keepOffering(table ownTable, text string) {
 	}
 }
 
-func (m *markSecret) read(ctx context.Context, table ownTable) (string, error) {
-	rows, err := table.read(ctx, []row.Kind{row.Text}, "SELECT secret FROM "+table.name)
+func (m *markSecret) read(ctx context.Context, table owntable.Table) (string, error) {
+	rows, err := table.Read(ctx, []row.Kind{row.Text}, "SELECT secret FROM "+table.Name)
 	if len(rows) == 0 {
 		return "", err
 	}
 	return rows[0][0].Text(), err
 }
 
-func (m *markSecret) create(ctx context.Context, table ownTable, text string) error {
+func (m *markSecret) create(ctx context.Context, table owntable.Table, text string) error {
 	return m.service.transact(ctx, func(tx write.Tx) error {
-		if err := table.create(ctx, tx, "id integer PRIMARY KEY, secret text NOT NULL"); err != nil {
+		if err := table.Create(ctx, tx, "id integer PRIMARY KEY, secret text NOT NULL"); err != nil {
 			return err
 		}
-		_, err := tx.Run(ctx, "INSERT INTO "+table.name+" VALUES (1, $1) ON CONFLICT DO NOTHING", []any{text})
+		_, err := tx.Run(ctx, "INSERT INTO "+table.Name+" VALUES (1, $1) ON CONFLICT DO NOTHING", []any{text})
 		return err
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -193,20 +194,7 @@ func actorValue(id string) row.Value {
 
 // transact commits what f does, or nothing. After a lock it may call f again.
 func (s *Service) transact(ctx context.Context, f func(write.Tx) error) error {
-	db, ok := feed.As[interface {
-		Writes(context.Context) (mutation.Store, error)
-	}](s.cfg.Database)
-	if !ok {
-		return errors.New("the database cannot be written to")
-	}
-	store, err := db.Writes(ctx)
-	if err != nil {
-		return err
-	}
-	if keyed, ok := store.(interface{ Unkeyed() mutation.Store }); ok {
-		store = keyed.Unkeyed()
-	}
-	return store.Write(lanes.Repeatable(ctx), func(tx mutation.Tx) error { return f(tx.(write.Tx)) })
+	return owntable.Transact(ctx, s.cfg.Database, f)
 }
 
 // isRefusal reports whether a constraint or a trigger rejected a statement.

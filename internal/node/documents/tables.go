@@ -194,7 +194,7 @@ func (t tap) Commit(tx *feed.Tx) {
 			t.inserted.Store(true)
 		}
 		for _, table := range t.tables.byName[name] {
-			table.routeLocked(change, shrunk)
+			table.routeLocked(tx, change, shrunk)
 		}
 	}
 	for d := range shrunk {
@@ -202,11 +202,11 @@ func (t tap) Commit(tx *feed.Tx) {
 	}
 }
 
-func (t *table) routeLocked(change *feed.Change, shrunk map[*document]bool) {
+func (t *table) routeLocked(tx *feed.Tx, change *feed.Change, shrunk map[*document]bool) {
 	switch change.Op {
 	case feed.Insert:
 		// The feed of SQLite may join transactions, so an insert there can be an unrelated edit.
-		if d := t.routeInsertLocked(change); d != nil && change.Table.Engine == row.PostgreSQL {
+		if d := t.routeInsertLocked(tx, change); d != nil && change.Table.Engine == row.PostgreSQL {
 			delete(shrunk, d)
 		}
 	case feed.Delete:
@@ -232,7 +232,7 @@ func (t *table) routeLocked(change *feed.Change, shrunk map[*document]bool) {
 }
 
 // routeInsertLocked returns the open document of the row, or nil.
-func (t *table) routeInsertLocked(change *feed.Change) *document {
+func (t *table) routeInsertLocked(tx *feed.Tx, change *feed.Change) *document {
 	key, known := t.keyOf(change)
 	if !known {
 		t.rereadLocked()
@@ -250,7 +250,7 @@ func (t *table) routeInsertLocked(change *feed.Change) *document {
 	if column := change.Table.Column(dataColumn); column < 0 || change.New[column].Kind() == row.Absent {
 		d.reread()
 	} else {
-		d.arrive(row.Row{id, change.New[column]})
+		d.arrive(arrival{row.Row{id, change.New[column]}, &feed.Tx{ID: tx.ID, Position: tx.Position}})
 	}
 	return d
 }

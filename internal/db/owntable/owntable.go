@@ -1,0 +1,91 @@
+// Package owntable reads and writes the small tables that Tidewire keeps in the application's
+// database.
+package owntable
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// Table is one such table. Its first write creates it.
+type Table struct {
+	Name string
+
+	db feed.Database
+	// readable selects a row if the table exists, and the role may read it.
+	readable string
+	// preparation runs before the table is created.
+	preparation []string
+}
+
+// For returns the table for a purpose, which is a part of its name.
+func For(db feed.Database, purpose string) Table {
+	name := "tidewire_" + purpose
+	if db.Engine() == row.SQLite {
+		return Table{db: db, Name: "_" + name, readable: "SELECT name FROM sqlite_schema WHERE name = '_" + name + "'"}
+	}
+	return Table{
+		db: db, Name: "tidewire_meta." + name,
+		readable: `SELECT relname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+			WHERE nspname = 'tidewire_meta' AND relname = '` + name + `'
+			AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`,
+		// IF NOT EXISTS would need the right to create a schema even where that one exists.
+		preparation: []string{"DO $$ BEGIN IF to_regnamespace('tidewire_meta') IS NULL THEN CREATE SCHEMA tidewire_meta; END IF; END $$"},
+	}
+}
+
+// Create creates the table unless it exists.
+func (t Table) Create(ctx context.Context, tx write.Tx, columns string) error {
+	for _, sql := range append(t.preparation, "CREATE TABLE IF NOT EXISTS "+t.Name+" ("+columns+")") {
+		if _, err := tx.Run(ctx, sql, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Read runs a statement whose columns have some kinds. It returns no rows without the table.
+func (t Table) Read(ctx context.Context, kinds []row.Kind, sql string, args ...any) (rows []row.Row, err error) {
+	err = t.db.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
+		found, err := s.Select(ctx, feed.Select{Table: t.result(row.Text), SQL: t.readable})
+		if len(found) == 0 {
+			return err
+		}
+		rows, err = s.Select(ctx, feed.Select{Table: t.result(kinds...), SQL: sql, Args: args})
+		return err
+	})
+	return rows, err
+}
+
+func (t Table) result(kinds ...row.Kind) *row.Table {
+	result := &row.Table{Engine: t.db.Engine()}
+	for i, kind := range kinds {
+		result.Columns = append(result.Columns, row.Column{Name: strconv.Itoa(i), Type: row.Type{Kind: kind, Engine: result.Engine}})
+	}
+	return result
+}
+
+// Transact commits what f does, or nothing. After a lock it may call f again.
+func Transact(ctx context.Context, db feed.Database, f func(write.Tx) error) error {
+	writable, ok := feed.As[interface {
+		Writes(context.Context) (mutation.Store, error)
+	}](db)
+	if !ok {
+		return errors.New("the database cannot be written to")
+	}
+	store, err := writable.Writes(ctx)
+	if err != nil {
+		return err
+	}
+	if keyed, ok := store.(interface{ Unkeyed() mutation.Store }); ok {
+		store = keyed.Unkeyed()
+	}
+	return store.Write(lanes.Repeatable(ctx), func(tx mutation.Tx) error { return f(tx.(write.Tx)) })
+}
