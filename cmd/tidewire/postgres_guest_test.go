@@ -46,6 +46,7 @@ func TestPostgresIsUnchangedByInspectionAndAfterUninstall(t *testing.T) {
 	db.want("SELECT schemaname FROM pg_tables WHERE tablename = 'tidewire_mutations'", "tidewire_meta")
 	db.sql("CREATE TABLE tidewire_meta.tidewire_secret ()") // Documents create these tables.
 	db.sql("CREATE TABLE tidewire_meta.tidewire_generations ()")
+	db.sql("CREATE TABLE tidewire_meta.tidewire_deletions ()") // Row guards create this one.
 	if _, _, err := tw(t, nil, "uninstall", "-c", path); err == nil || !strings.Contains(err.Error(), "stop it first") {
 		t.Errorf("uninstall beside a server = %v", err)
 	}

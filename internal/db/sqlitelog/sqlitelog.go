@@ -28,9 +28,9 @@ const (
 )
 
 const (
-	// MaxDeletions is how many of the newest deletions [Reuses] visits.
-	MaxDeletions = 10_000
-	pageSize     = 256
+	// recentDeletions is how many of the newest deletions are never minor.
+	recentDeletions = 10_000
+	pageSize        = 256
 )
 
 // Position returns the position behind an entry.
@@ -60,6 +60,15 @@ func freesKey(t *row.Table) string {
 		OpDelete, OpUpdate, strings.Join(keptByUpdate, " AND "), OpReplaced, isUpsert)
 }
 
+// hasRow returns the condition that the table now has a row with the key of the entry c.
+func hasRow(t *row.Table) string {
+	var sameKey []string
+	for _, k := range t.Key {
+		sameKey = append(sameKey, fmt.Sprintf("present.%s = c.v%d", sqltext.Quote(t.Columns[k].Name), k))
+	}
+	return fmt.Sprintf("EXISTS (SELECT 1 FROM %s present WHERE %s)", sqltext.QuoteTable(t.Name), strings.Join(sameKey, " AND "))
+}
+
 var integer = row.Column{Name: "number", Type: row.Type{Kind: row.Int, Engine: row.SQLite}}
 
 // number runs a statement that returns one integer. It returns zero for NULL.
@@ -76,15 +85,21 @@ type Entry struct {
 	Position feed.Position
 	Op       feed.Op
 	Row      row.Row
+	// IsMinor marks a deletion that many others have followed, and whose key has no row now.
+	IsMinor bool
 }
 
 // Reuses visits, in their order, the deletions from a table between two positions, and the inserts
-// that take the keys of those rows.
+// that take the keys of those that are not minor.
 func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed.Position, visit func(Entry)) error {
 	const inRange = entriesOfTable + " AND c.id >= ?2 AND c.id <= ?3"
-	firstSQL := fmt.Sprintf("SELECT min(id) FROM (SELECT c.id %s AND %s ORDER BY c.id DESC LIMIT %d)", inRange, freesKey(t), MaxDeletions)
-	next, err := number(ctx, s, firstSQL, t.Table, idOf(after)+1, idOf(upTo))
-	if err != nil || next == 0 {
+	recentSQL := fmt.Sprintf("SELECT min(id) FROM (SELECT c.id %s AND %s ORDER BY c.id DESC LIMIT %d)", inRange, freesKey(t), recentDeletions)
+	recent, err := number(ctx, s, recentSQL, t.Table, idOf(after)+1, idOf(upTo))
+	if err != nil || recent == 0 {
+		return err
+	}
+	next, err := number(ctx, s, fmt.Sprintf("SELECT c.id %s AND %s ORDER BY c.id LIMIT 1", inRange, freesKey(t)), t.Table, idOf(after)+1, idOf(upTo))
+	if err != nil {
 		return err
 	}
 	cells := make([]string, len(t.Columns))
@@ -92,9 +107,9 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed
 		cells[i] = "c.v" + strconv.Itoa(i)
 	}
 	page := feed.Select{
-		Table: &row.Table{Engine: row.SQLite, Columns: slices.Concat([]row.Column{integer, integer}, t.Columns)},
-		SQL: fmt.Sprintf("SELECT c.id, c.op, %s %s AND (c.op = %d OR %s) ORDER BY c.id LIMIT %d",
-			strings.Join(cells, ", "), inRange, OpInsert, freesKey(t), pageSize),
+		Table: &row.Table{Engine: row.SQLite, Columns: slices.Concat([]row.Column{integer, integer, integer}, t.Columns)},
+		SQL: fmt.Sprintf("SELECT c.id, c.op, %s, %s %s AND (c.op = %d OR %s) ORDER BY c.id LIMIT %d",
+			hasRow(t), strings.Join(cells, ", "), inRange, OpInsert, freesKey(t), pageSize),
 	}
 	free := map[row.Value]bool{}
 	for {
@@ -104,18 +119,31 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed
 			return err
 		}
 		for _, entry := range entries {
-			id, op, r := entry[0].Int(), entry[1].Int(), entry[2:]
+			id, op, isTaken, r := entry[0].Int(), entry[1].Int(), entry[2].Int() != 0, entry[3:]
 			switch key := t.KeyOf(r); {
+			case op != OpInsert && id < recent && !isTaken:
+				visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true})
 			case op != OpInsert:
 				free[key] = true
-				visit(Entry{Position(id), feed.Delete, r})
+				visit(Entry{Position: Position(id), Op: feed.Delete, Row: r})
 			case free[key]:
 				delete(free, key)
-				visit(Entry{Position(id), feed.Insert, r})
+				visit(Entry{Position: Position(id), Op: feed.Insert, Row: r})
 			}
 			next = id + 1
 		}
 	}
+}
+
+// LastDeletion returns the number of the last entry behind a position that frees a key, or zero.
+func LastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.Value, after feed.Position) (int64, error) {
+	sql := fmt.Sprintf("SELECT max(c.id) %s AND c.id > ?2", entriesOfTable)
+	args := []any{t.Table, idOf(after)}
+	for i, value := range key {
+		args = append(args, query.Arg(row.SQLite, value))
+		sql += fmt.Sprintf(" AND c.v%d = ?%d", t.Key[i], len(args))
+	}
+	return number(ctx, s, sql+" AND "+freesKey(t), args...)
 }
 
 // Age says how rows stand to the last deletion of the key that they refer to.
@@ -140,15 +168,13 @@ type Children struct {
 
 // Age compares the children with the last deletion of their parent's key.
 func (c Children) Age(ctx context.Context, s feed.Snapshot) (Age, error) {
-	var isParent, isChild []string
+	var isChild []string
 	var key []any
 	for i, value := range c.Key {
-		isParent = append(isParent, fmt.Sprintf("c.v%d = ?%d", c.Parent.Key[i], i+2))
 		isChild = append(isChild, fmt.Sprintf("%s = ?%d", sqltext.Quote(c.Columns[i]), i+3))
 		key = append(key, query.Arg(row.SQLite, value))
 	}
-	deletionSQL := fmt.Sprintf("SELECT max(c.id) %s AND %s AND %s", entriesOfTable, strings.Join(isParent, " AND "), freesKey(c.Parent))
-	deletion, err := number(ctx, s, deletionSQL, append([]any{c.Parent.Table}, key...)...)
+	deletion, err := LastDeletion(ctx, s, c.Parent, c.Key, "")
 	if err != nil || deletion == 0 {
 		return Unknown, err
 	}

@@ -63,6 +63,7 @@ type ledger struct {
 	rules     map[string]*Rule // by scope, including former ones
 	listings  map[*Rule]listing
 	gaps      map[string][]*gap            // by scope, oldest first
+	journals  map[string]*journal          // by scope
 	audiences map[string]rowcheck.Audience // by entity
 	outdated  bool                         // the audiences may not fit the rules
 	position  feed.Position
@@ -83,7 +84,7 @@ func newLedger(g *Guards) *ledger {
 		guards: g, wake: make(chan struct{}, 1), lastGap: time.Now(), audiences: map[string]rowcheck.Audience{},
 		unrecorded: map[rowID]rowEvent{}, listings: map[*Rule]listing{}, crowded: make(chan struct{}, 1),
 		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]*turn{},
-		overflows: map[string][]*overflow{}, overflowed: make(chan struct{}, 1),
+		overflows: map[string][]*overflow{}, overflowed: make(chan struct{}, 1), journals: map[string]*journal{},
 	}
 }
 
@@ -107,6 +108,7 @@ func (l *ledger) follow(rules []*Rule) {
 	}
 	maps.DeleteFunc(l.gaps, func(scope string, _ []*gap) bool { return l.rules[scope] == nil })
 	maps.DeleteFunc(l.overflows, func(scope string, _ []*overflow) bool { return l.rules[scope] == nil })
+	maps.DeleteFunc(l.journals, func(scope string, _ *journal) bool { return l.rules[scope] == nil })
 	l.outdated = true
 	clear(l.verified)
 	clear(l.listings)
@@ -183,37 +185,46 @@ func (l *ledger) run(ctx context.Context) {
 		found := l.findTables(ctx)
 		joined := l.joinLists(ctx)
 		replayed := l.replayAllGaps(ctx)
-		flushed := l.flush(ctx, readIfUsed)
+		failed := l.flush(ctx, readIfUsed)
+		trimmed := l.keepJournals(ctx, failed)
 		pause := ledgerPause
-		if !found || !joined || !replayed || !flushed {
+		if !found || !joined || !replayed || len(failed) > 0 || !trimmed {
 			pause = ledgerRetry
 			l.signal()
 		}
 		backoff.Sleep(ctx, pause)
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), ledgerRetry)
+	l.handOver(context.WithoutCancel(ctx))
+}
+
+// handOver leaves to the journal what a node that stops cannot store in time.
+func (l *ledger) handOver(ctx context.Context) {
+	flushing, cancel := context.WithTimeout(ctx, ledgerRetry)
 	defer cancel()
-	if !l.flush(last, eventsOnly) {
-		l.guards.log.Warn("the node stops before it has stored the changes of rows that guard retained data", "a reused key may go unnoticed")
+	l.flush(flushing, eventsOnly)
+	writing, cancel := context.WithTimeout(ctx, journalPatience)
+	defer cancel()
+	for _, rule := range l.allRules() {
+		l.writeJournal(writing, rule, true)
 	}
 }
 
-// flush reports whether it has applied all backlogs. After a failure it gives up on the other rows
-// of that rule, which depend on the same store and tables.
-func (l *ledger) flush(ctx context.Context, mode settling) bool {
+// flush returns the scopes whose backlogs it could not apply. After a failure it gives up on the
+// other rows of that rule, which depend on the same store and tables.
+func (l *ledger) flush(ctx context.Context, mode settling) (failed map[string]bool) {
 	byScope := map[string][]rowID{}
 	l.mu.Lock()
 	for id := range l.backlogs {
 		byScope[id.scope] = append(byScope[id.scope], id)
 	}
 	l.mu.Unlock()
-	complete := true
-	for _, ids := range byScope {
+	failed = map[string]bool{}
+	for scope, ids := range byScope {
 		if !l.flushRows(ctx, ids, mode) {
-			complete = false
+			failed[scope] = true
 		}
 	}
-	return complete
+	return failed
 }
 
 func (l *ledger) flushRows(ctx context.Context, ids []rowID, mode settling) bool {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -23,6 +24,7 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 	l.resetTo = at
 	l.lastReset = time.Now()
 	l.noteGapLocked()
+	l.signal()
 }
 
 // noteGapLocked makes the next user of each row read it again.
@@ -74,9 +76,8 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		if change.Table.Identity() != audience.Table {
 			continue
 		}
-		if change.Op == feed.Truncate || change.Op == feed.Invalidate {
-			l.noteGapLocked()
-			l.queueGapLocked(rule.scope, tx.Position)
+		if omitsRows(change) {
+			l.noteOmissionLocked(rule.scope, tx, audience)
 			continue
 		}
 		r := change.New
@@ -97,6 +98,16 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		events[key] = addEvent(events[key], e, change.Table.Engine)
 	}
 	return events
+}
+
+// noteOmissionLocked makes up for the rows that a transaction does not name.
+func (l *ledger) noteOmissionLocked(scope string, tx *feed.Tx, audience rowcheck.Audience) {
+	l.noteGapLocked()
+	if l.onSQLite() {
+		l.queueGapLocked(scope, tx.Position)
+	} else {
+		l.overflowTableLocked(scope, tx, audience)
+	}
 }
 
 // addEvent adds an event to the earlier ones of its row and transaction. A row that is inserted and
@@ -168,6 +179,9 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	}
 	b := l.backlogLocked(id)
 	earlier := l.overflowedLocked(id, b.events)
+	if s := l.suspicionLocked(id.scope); e.op == feed.Insert && e.position > s.deletion.position {
+		earlier = append(earlier, s.ofMissingRow(b.events)...)
+	}
 	b.events = append(b.events, earlier...)
 	l.queued += len(earlier)
 	if last := len(b.events) - 1; last >= b.taken && e.op == feed.Update && b.events[last].op == feed.Update {

@@ -1,7 +1,6 @@
 package rowguard
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -16,19 +15,26 @@ import (
 type gap struct {
 	after, upTo feed.Position
 	noticed     time.Time
+	// replayedTo keeps a second attempt from queuing an event again. It is owned by the replay.
+	replayedTo feed.Position
 }
 
-// maxGaps bounds the gaps that wait for one rule. Further ones are not replayed.
+// maxGaps bounds the gaps that wait for one rule. Further ones extend the last.
 const maxGaps = 1024
 
 func (l *ledger) onSQLite() bool { return l.guards.opts.Database.Engine() == row.SQLite }
 
 // queueGapLocked has the log between the present position and a later one replayed for a rule.
 func (l *ledger) queueGapLocked(scope string, upTo feed.Position) {
-	if !l.onSQLite() || upTo <= l.position || len(l.gaps[scope]) == maxGaps {
+	if !l.onSQLite() || upTo <= l.position {
 		return
 	}
-	l.gaps[scope] = append(l.gaps[scope], &gap{after: l.position, upTo: upTo, noticed: time.Now()})
+	next, waiting := &gap{after: l.position, upTo: upTo, noticed: time.Now()}, l.gaps[scope]
+	if len(waiting) == maxGaps {
+		next.after = waiting[maxGaps-1].after
+		waiting = waiting[:maxGaps-1]
+	}
+	l.gaps[scope] = append(waiting, next)
 	l.signal()
 }
 
@@ -60,54 +66,58 @@ func (l *ledger) replayGaps(ctx context.Context, rule *Rule) error {
 		return err
 	}
 	defer unlock()
+	if err := l.readJournal(ctx, rule); err != nil {
+		return err
+	}
 	for g := l.nextGap(rule); g != nil; g = l.nextGap(rule) {
-		events, err := l.readGap(ctx, rule, g)
-		if err != nil {
+		if err := l.replayGap(ctx, rule, g); err != nil {
 			return err
 		}
-		l.fillGap(rule, g, events)
+		l.closeGap(rule, g)
 	}
 	return nil
 }
 
-// readGap returns the events of a gap by key.
-func (l *ledger) readGap(ctx context.Context, rule *Rule, g *gap) (events map[string][]rowEvent, _ error) {
+// replayGap queues the events of a gap. The log can have far more deletions than the queue has
+// room for, so most go to an overflow.
+func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 	audience, err := l.audienceOf(ctx, rule.Entity)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	db := l.guards.opts.Database
 	table, err := db.Table(ctx, audience.Table)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	err = db.Read(ctx, func(s feed.Snapshot) error {
-		events = map[string][]rowEvent{}
-		return sqlitelog.Reuses(ctx, s, table, g.after, g.upTo, func(entry sqlitelog.Entry) {
-			e := eventOf(entry.Op, table, entry.Row)
-			e.position = entry.Position
-			e.deletedBy = g.noticed
-			e.withRelated = len(audience.Related) > 0
-			e.replayed = true
-			key := l.keyOfRow(table, entry.Row)
-			events[key] = append(events[key], e)
-		})
-	})
-	return events, err
-}
-
-// fillGap puts the events of a gap before the later ones that the feed has queued meanwhile.
-func (l *ledger) fillGap(rule *Rule, filled *gap, events map[string][]rowEvent) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for key, ofRow := range events {
-		id := rowID{rule.scope, key}
-		for _, e := range ofRow {
+	visit := func(entry sqlitelog.Entry) {
+		if entry.Position <= g.replayedTo {
+			return
+		}
+		g.replayedTo = entry.Position
+		id := rowID{rule.scope, l.keyOfRow(table, entry.Row)}
+		e := rowEvent{op: entry.Op}
+		if !entry.IsMinor {
+			e = eventOf(entry.Op, table, entry.Row)
+		}
+		e.position = entry.Position
+		e.deletedBy = g.noticed
+		e.withRelated = len(audience.Related) > 0
+		e.replayed = true
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if entry.IsMinor {
+			l.overflowLocked(id, e)
+		} else {
 			l.queueLocked(id, e)
 		}
-		if b := l.backlogs[id]; b != nil {
-			slices.SortStableFunc(b.events[b.taken:], func(x, y rowEvent) int { return cmp.Compare(x.position, y.position) })
-		}
 	}
-	l.gaps[rule.scope] = slices.DeleteFunc(l.gaps[rule.scope], func(g *gap) bool { return g == filled })
+	return db.Read(ctx, func(s feed.Snapshot) error { return sqlitelog.Reuses(ctx, s, table, g.after, g.upTo, visit) })
+}
+
+func (l *ledger) closeGap(rule *Rule, replayed *gap) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.gaps[rule.scope] = slices.DeleteFunc(l.gaps[rule.scope], func(g *gap) bool { return g == replayed })
+	notify(l.overflowed)
 }

@@ -28,8 +28,6 @@ const (
 	adopting            // read the row, and withhold nothing from it any more
 )
 
-var errUnconfirmedRow = errors.New("only the change feed can tell whether the row was moved or replaced")
-
 // columnKey implements [rowcheck.Key].
 type columnKey map[string]string
 
@@ -54,17 +52,27 @@ type revision struct {
 	upTo     feed.Position // behind the events
 	began    time.Time
 	gapEnd   time.Time // when the feed last left changes out
+	// unconfirmed takes the place of read while there is no feed.
+	unconfirmed *rowEvent
+	// suspicion is from before the read. isMissing means that the read has confirmed it.
+	suspicion suspicion
+	isMissing bool
 	// isUnexplained means that the read has found another audience, and that no event says why.
 	isUnexplained bool
+	// isCleaned means that the leftover data of a reused key is gone. The new row must write none
+	// until that is saved, or its own data would count as left over.
+	isCleaned bool
 }
 
-func (r *revision) key() columnKey {
+func (id rowID) columns(audience rowcheck.Audience) columnKey {
 	key := columnKey{}
-	for i, text := range strings.SplitN(r.id.key, keySeparator, len(r.audience.Key)) {
-		key[r.audience.Key[i]] = text
+	for i, text := range strings.SplitN(id.key, keySeparator, len(audience.Key)) {
+		key[audience.Key[i]] = text
 	}
 	return key
 }
+
+func (r *revision) key() columnKey { return r.id.columns(r.audience) }
 
 func (r *revision) place() Place {
 	key := r.key()
@@ -97,9 +105,8 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 			return owner{}, err
 		}
 	}
-	var unconfirmed *rowEvent
 	if g.WithoutFeed() {
-		unconfirmed = r.read
+		r.unconfirmed = r.read
 		r.read = nil
 	}
 	for !r.takeEvents() {
@@ -114,16 +121,18 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 	case errors.Is(err, errUnsaved) && r.isUnexplained && r.keeper.Database == nil:
 		// The store may also have refused the row's deletion, which another node then retries.
 		return o, err
-	case errors.Is(err, errUnsaved) && mode == opening:
+	case errors.Is(err, errUnsaved) && mode == opening && !r.isCleaned:
 		// A full store can still be read. The events stay queued, so the answer stays the same.
 	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
 		o, _, err = r.loadGeneration(ctx)
-		return o, err
+		if err != nil {
+			return o, err
+		}
 	default:
 		return o, err
 	}
-	if mode == opening && unconfirmed != nil && o.mayBeReplacedBy(*unconfirmed, r.audience) {
-		return o, errUnconfirmedRow
+	if mode == opening && r.unconfirmed != nil {
+		return o, r.judgeUnconfirmed(ctx, o)
 	}
 	return o, nil
 }
@@ -131,7 +140,7 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 func (l *ledger) newRevision(id rowID, mode settling) *revision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
+	r := &revision{ledger: l, id: id, mode: mode, began: time.Now(), suspicion: l.suspicionLocked(id.scope)}
 	r.used = mode >= draining || l.backlogLocked(id).notes > 0
 	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
 		r.rule = rule
@@ -163,27 +172,48 @@ func (l *ledger) isVerifiedLocked(id rowID) bool { return time.Since(l.verified[
 func (r *revision) readRow(ctx context.Context) error {
 	g := r.guards
 	table, found, err := g.opts.Engine.ReadRow(ctx, r.rule.Entity, r.key())
-	if err != nil || found == nil {
+	switch {
+	case found != nil:
+		r.read = new(eventOf(feed.Update, table, found))
+	case err == nil && r.suspicion.exists():
+		r.isMissing = true
+	case r.mode == draining && r.suspicion.exists() && !r.isUnreadable(err):
+		return err // Only a read can show this deletion, so the drain tries again.
+	default:
 		return ctx.Err()
 	}
-	r.read = new(eventOf(feed.Update, table, found))
 	return g.Wait(ctx, g.Ticket())
+}
+
+// isUnreadable reports whether the read of the row would fail again.
+func (r *revision) isUnreadable(err error) bool {
+	const insufficientPrivilege = "42501"
+	var refusal interface{ SQLState() string }
+	if errors.As(err, &refusal) && refusal.SQLState() == insufficientPrivilege {
+		return true
+	}
+	return r.guards.opts.Engine.CheckKey(rowcheck.Rule{Entity: r.rule.Entity}, r.key()) != nil
 }
 
 func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update }
 
 func isDeletion(e rowEvent) bool { return e.op == feed.Delete }
 
-// takeEvents reports false if a gap has to be replayed first.
+// takeEvents reports false if a gap or the journal has to be replayed first.
 func (r *revision) takeEvents() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.rule != nil && len(r.gaps[r.id.scope]) > 0 {
+	if r.rule != nil && (len(r.gaps[r.id.scope]) > 0 || r.isJournalUnreadLocked(r.rule)) {
 		return false
 	}
 	b := r.backlogLocked(r.id)
 	b.taken = len(b.events)
 	r.events = slices.Concat(b.events, r.overflowedLocked(r.id, b.events))
+	if r.isMissing {
+		r.events = append(r.events, r.suspicion.ofMissingRow(r.events)...)
+	}
+	// A replay adds its events behind later ones from the feed.
+	slices.SortStableFunc(r.events, func(x, y rowEvent) int { return cmp.Compare(x.position, y.position) })
 	r.upTo = r.position
 	r.gapEnd = r.lastGap
 	r.notes = b.notes
@@ -268,6 +298,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.reviseLeftover(ctx, &o, before); err != nil {
 		return o, err
 	}
+	r.isCleaned = before.Leftover && !o.Leftover && !o.ForeignUntil.IsZero()
 	if !o.ForeignUntil.Equal(before.ForeignUntil) || r.used && !o.ForeignUntil.IsZero() {
 		r.keepGeneration(ctx, o.ForeignUntil)
 	}
@@ -303,7 +334,9 @@ func (l *ledger) validPosition(p feed.Position, written time.Time) feed.Position
 }
 
 // precedesRead reports whether an event is from a gap that ended before the revision began.
-func (r *revision) precedesRead(e rowEvent) bool { return e.replayed && e.deletedBy.Before(r.began) }
+func (r *revision) precedesRead(e rowEvent) bool {
+	return (e.replayed || e.isRecovered) && e.deletedBy.Before(r.began)
+}
 
 // revise applies the events that a record lacks, and what the read has found.
 func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, unwatched period) {
@@ -316,6 +349,9 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	}
 	for _, e := range events {
 		o.apply(e, r.audience, unwatched)
+	}
+	if r.unconfirmed != nil && o.Columns == nil && o.FirstSeen == nil {
+		o.FirstSeen = &sighting{r.unconfirmed.columns, r.unconfirmed.created}
 	}
 	if r.mode == adopting && !o.isDeleted() {
 		o.ForeignUntil = time.Time{}

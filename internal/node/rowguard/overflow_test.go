@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"encoding/json"
 	"strconv"
 	"testing"
 
@@ -25,5 +26,30 @@ func TestOverflowsAreBoundedAndForgetNoDeletion(t *testing.T) {
 		if got, want := len(l.overflowedLocked(rowID{key: strconv.Itoa(i)}, nil)), 1-i%2; got != want {
 			t.Fatalf("row %d has %d deletions, want %d", i, got, want)
 		}
+	}
+}
+
+func TestFilterSurvivesTheJournal(t *testing.T) {
+	t.Parallel()
+	stopped, started := newLedger(nil), newLedger(nil)
+	stopped.overflowLocked(rowID{key: "deleted"}, rowEvent{op: feed.Delete, position: "\xff1"})
+	if pages := stopped.unwrittenPages("", false); len(pages) > 0 {
+		t.Error("a filter is written while it grows")
+	}
+	for _, written := range stopped.unwrittenPages("", true) {
+		text, _ := json.Marshal(written)
+		read, err := parsePage(string(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		started.queuePage("", "id", read)
+	}
+	for key, want := range map[string]int{"deleted": 1, "kept": 0} {
+		if got := len(started.overflowedLocked(rowID{key: key}, nil)); got != want {
+			t.Errorf("the %s row has %d deletions, want %d", key, got, want)
+		}
+	}
+	if ids := started.settledPages(""); len(ids) > 0 {
+		t.Error("the page goes before its filter is drained")
 	}
 }

@@ -21,6 +21,9 @@ type rowEvent struct {
 	// deletedBy is when the node has learned of a deletion. For an insert, it is the last time at
 	// which the node may have missed one.
 	deletedBy time.Time
+	// unrecordedBy is set for a deletion that is only suspected. It replaces deletedBy for a key
+	// whose row was never seen, because newer data there is waiting for its row.
+	unrecordedBy time.Time
 	// withRelated means that the transaction also deleted from a table that the rule reads.
 	withRelated bool
 	// grants came with an inserted row, or went with a deleted one: see [grantsOf].
@@ -28,6 +31,9 @@ type rowEvent struct {
 	// replayed means that the event is from SQLite's log or an [overflow]. Later events of its row
 	// may be missing, and other nodes may have seen it too.
 	replayed bool
+	// isJournaled means that the [journal] has the event, and isRecovered that it is from there.
+	isJournaled bool
+	isRecovered bool
 }
 
 func eventOf(op feed.Op, table *row.Table, r row.Row) rowEvent {
@@ -42,6 +48,8 @@ type owner struct {
 	Columns   digests   `json:"columns,omitempty"`
 	Created   creation  `json:"created,omitzero"`
 	DeletedAt time.Time `json:"deletedAt,omitzero"`
+	// FirstSeen is what the first read without a feed has found for an awaited row.
+	FirstSeen *sighting `json:"firstSeen,omitempty"`
 	// WithRelated and Grants are those of the deletion. With the first, the key of a parent may
 	// have been reused as well.
 	WithRelated bool     `json:"withRelated,omitempty"`
@@ -79,6 +87,13 @@ func (o *owner) withholds(found Retained) bool {
 }
 
 func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) {
+	isSuspected := !e.unrecordedBy.IsZero()
+	if isSuspected && o.isDeleted() {
+		return
+	}
+	if isSuspected && o.Columns == nil && o.FirstSeen == nil {
+		e.deletedBy = e.unrecordedBy
+	}
 	if missed := o.missedDeletion(e, unwatched); !missed.IsZero() {
 		o.DeletedAt = missed
 		o.WithRelated = len(audience.Related) > 0
@@ -124,6 +139,7 @@ func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
 	o.DeletedInStore = time.Time{}
 	o.WithRelated = false
 	o.Grants = nil
+	o.FirstSeen = nil
 	if o.ForeignUntil.IsZero() {
 		o.Leftover = false
 	}

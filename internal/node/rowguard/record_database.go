@@ -46,10 +46,10 @@ func (r *revision) essential(o, before owner, stored storedRecord) *owner {
 // saveInDatabase falls back on the store for a record that withholds nothing. It is moved when a
 // lock has ended, or after another failure with its next use.
 func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner) error {
-	isRequired := o.Leftover || r.mode == adopting
+	isRequired := o.Leftover || r.isCleaned || r.mode == adopting
 	patience := lockPatience
 	switch {
-	case r.mode == opening:
+	case r.mode == opening && !r.isCleaned:
 		patience = OpeningPatience
 	case isRequired:
 		patience = r.guards.opts.Timeout

@@ -56,9 +56,11 @@ func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (generati
 		return 0, nil
 	}
 	o, err := g.ledger.settle(ctx, id, opening)
+	doubt, isDoubtful := errors.AsType[doubtfulDataError](err)
 	switch {
-	case errors.Is(err, errUnconfirmedRow), err == nil && o.isDeleted():
+	case errors.Is(err, errUnconfirmedRow), (err == nil || isDoubtful) && o.isDeleted():
 		return 0, g.told(rule, errUnconfirmedRow)
+	case isDoubtful: // The age of the data decides.
 	case err != nil:
 		return 0, errRecord(err)
 	case o.ForeignUntil.IsZero():
@@ -69,6 +71,12 @@ func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (generati
 	found, err := g.opts.Keepers[rule.kind].Find(ctx, Place{Pattern: rule.text, Name: name, Key: &h.key})
 	if err != nil {
 		return 0, g.told(rule, err)
+	}
+	if isDoubtful && found.Exists && found.Since.Before(doubt.before) {
+		return 0, g.told(rule, doubt)
+	}
+	if o.ForeignUntil.IsZero() {
+		return 0, nil
 	}
 	if o.withholds(found) {
 		g.log.Warn("withholding the data of a deleted row from a new row with its key; delete the data, or adopt it", rule.kind+" "+name)

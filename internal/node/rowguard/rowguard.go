@@ -23,6 +23,8 @@
 // each row that has such data, and follows it through the feed. When the key of a deleted row goes
 // to a row with another audience, [Hold.CheckRetained] denies the data from before the deletion.
 // When the ledger's queue is full, deletions go to an [overflow], and other events are dropped.
+// Deletions that a store refuses wait in the [journal].
+//
 // A deletion that the feed has missed shows by a later insert of its key, by the row's time of
 // [creation], or in SQLite's log. A record lasts until [Guards.Sweep] finds its data gone.
 //

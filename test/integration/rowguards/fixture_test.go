@@ -128,6 +128,9 @@ type stallableSink struct {
 	of *stallable
 }
 
+// AcceptsInvalidate implements [feed.InvalidatingSink], as the node's own sink does.
+func (stallableSink) AcceptsInvalidate() {}
+
 func (s stallableSink) Commit(tx *feed.Tx) {
 	s.of.flowing.RLock()
 	defer s.of.flowing.RUnlock()

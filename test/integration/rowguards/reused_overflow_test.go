@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/object"
@@ -35,7 +34,7 @@ func (n *node) fillQueue(db *app.Database) {
 		db.Exec(fmt.Sprintf(hundredTeams, 100*part))
 		n.catchUp()
 	}
-	testenv.Eventually(n.t, "the feed", func() bool { return !rowguard.LinkOf(n.Node).Guards.WithoutFeed() })
+	n.awaitFeed()
 }
 
 func TestFullQueueMissesNoReuseOfAnObject(t *testing.T) {
@@ -43,7 +42,6 @@ func TestFullQueueMissesNoReuseOfAnObject(t *testing.T) {
 	db, store := openPostgres(t), stream.NewMemory(stream.MemoryOptions{})
 	db.Exec(insertProjects(6))
 	const reused, undone, moved, reusedWithoutRecord, movedWithoutRecord, unopened = 101, 102, 103, 104, 105, 106
-	logOf := func(id int) string { return fmt.Sprintf("/v1/objects/project.%d/log", id) }
 	for id := reused; id <= unopened; id++ {
 		must(store.Append(t.Context(), object.LogName(fmt.Sprint("project.", id)), []byte("secret"), stream.AppendOptions{}))
 	}
@@ -88,7 +86,7 @@ func TestFullQueueMissesNoReuseOfADocument(t *testing.T) {
 	n.wantDocument("eve", http.StatusForbidden, "deleted row")
 }
 
-// awaitRowIn waits until SQLite has a table with a row.
+// awaitRowIn waits until the database has a table with a row.
 func awaitRowIn(t *testing.T, db *app.Database, table string) {
 	t.Helper()
 	testenv.Eventually(t, "a row in "+table, func() bool { return db.SQL.QueryRow("SELECT 1 FROM "+table).Scan(new(int)) == nil })
@@ -98,6 +96,8 @@ func TestNewNodeWaitsForADeletionThatAFullStoreHasRefused(t *testing.T) {
 	t.Parallel()
 	db, store := openPostgres(t), newRecordStore()
 	opts := tidewire.Options{Streams: store}
+	// The journal takes nothing either, as with a role that may not write.
+	db.Exec("CREATE SCHEMA tidewire_meta; CREATE TABLE tidewire_meta.tidewire_deletions (id text, scope text, page text, CHECK (false))")
 	witness := startRetaining(t, db, inOrg, opts)
 	witness.keepSecrets()
 	witness.wantBoth("ann/acme", "secret")

@@ -5,10 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coder/websocket"
-
 	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -169,34 +166,4 @@ func TestDataFromBeforeTheRowGuardIsProtected(t *testing.T) {
 		db.Exec(foreignSeven)
 		n.wantRead("eve/other", objectPath, "deleted row")
 	})
-}
-
-func TestEditsThatOutliveTheirRowAreNotOpened(t *testing.T) {
-	t.Parallel()
-	db := openSQLite(t)
-	db.Exec("CREATE TABLE edits (id INTEGER PRIMARY KEY, page INTEGER NOT NULL REFERENCES projects, data BLOB)")
-	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, declareEverything(t))
-	open := func(name string) *user {
-		editor, _, err := websocket.Dial(t.Context(), n.url+"/v1/yjs/page.7", &websocket.DialOptions{Subprotocols: []string{"tidewire.yjs", "tidewire.token." + name}})
-		check(t, err)
-		t.Cleanup(func() { _ = editor.CloseNow() })
-		// A refused socket may be closed already, which the next read shows.
-		_ = editor.Write(t.Context(), websocket.MessageBinary, []byte{0, 0, 1, 0})
-		return &user{t: t, name: name, editor: editor}
-	}
-	ann := open("ann")
-	ann.wantEdit("\x00\x01")
-	ann.edit(1, "secret")
-	testenv.Eventually(t, "the edit", func() bool { return len(db.Rows("SELECT 1 FROM edits")) > 0 })
-	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))
-	n.catchUp()
-	db.Exec(foreignSeven)
-	if _, err := open("eve").readEdits("secret"); websocket.CloseStatus(err) != 4403 {
-		t.Errorf("got the secret, or the error %v; want a close with 4403", err)
-	}
-	db.Exec("DELETE FROM edits")
-	eve := open("eve")
-	eve.wantEdit("\x00\x01")
-	eve.edit(2, "fresh")
-	open("eve").wantEdit("fresh")
 }

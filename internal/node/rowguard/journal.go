@@ -1,0 +1,184 @@
+package rowguard
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/owntable"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/stream"
+)
+
+// PostgreSQL's feed delivers a deletion only once. So the deletions that a store has not taken go
+// to a table, the journal, which a node reads whenever its feed begins. Whoever has written or read
+// a page removes it when the store has all of it. SQLite needs no journal, since it has its log.
+
+const (
+	journalColumns = "id text PRIMARY KEY, scope text NOT NULL, page text NOT NULL"
+	// journalPatience bounds the last write of a node that stops.
+	journalPatience = 2 * time.Second
+)
+
+// journal is what a node knows of the pages of one rule. The ledger's mutex guards it.
+type journal struct {
+	readAt time.Time
+	// pages has the distinct positions in each page, by its id.
+	pages map[string][]feed.Position
+}
+
+func (l *ledger) journalTable() owntable.Table {
+	return owntable.For(l.guards.opts.Database, "deletions")
+}
+
+// hasJournal is false for a store that ends with the node.
+func (l *ledger) hasJournal(rule *Rule) bool {
+	_, inMemory := l.guards.opts.Keepers[rule.kind].Store.(*stream.Memory)
+	return !inMemory && !l.onSQLite()
+}
+
+func (l *ledger) journalLocked(scope string) *journal {
+	if l.journals[scope] == nil {
+		l.journals[scope] = &journal{pages: map[string][]feed.Position{}}
+	}
+	return l.journals[scope]
+}
+
+func (l *ledger) isJournalUnreadLocked(rule *Rule) bool {
+	return l.hasJournal(rule) && !l.journalLocked(rule.scope).readAt.After(l.lastReset)
+}
+
+// readJournal queues what the journal has for a rule. It is a step of [ledger.replayGaps].
+func (l *ledger) readJournal(ctx context.Context, rule *Rule) error {
+	l.mu.Lock()
+	j, isUnread, began := l.journalLocked(rule.scope), l.isJournalUnreadLocked(rule), time.Now()
+	l.mu.Unlock()
+	if !isUnread {
+		return nil
+	}
+	// A revision drops the events of a rule whose table is unknown.
+	if _, err := l.audienceOf(ctx, rule.Entity); err != nil {
+		return err
+	}
+	table := l.journalTable()
+	next := "SELECT id, page FROM " + table.Name + " WHERE scope = $1 AND id > $2 ORDER BY id LIMIT 8"
+	for after := ""; ; {
+		found, err := table.Read(ctx, []row.Kind{row.Text, row.Text}, next, rule.scope, after)
+		if err != nil {
+			return err
+		}
+		if len(found) == 0 {
+			break
+		}
+		for _, r := range found {
+			after = r[0].Text()
+			p, err := parsePage(r[1].Text())
+			if err != nil {
+				return fmt.Errorf("the row %q of %s is damaged: %w", after, table.Name, err)
+			}
+			l.queuePage(rule.scope, after, p)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	j.readAt = began
+	return nil
+}
+
+// writeJournal only warns of a failure, because the deletions also stay in memory. A filter is
+// large, so one that still grows is written only by a node that stops.
+func (l *ledger) writeJournal(ctx context.Context, rule *Rule, withGrowing bool) {
+	if !l.hasJournal(rule) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.guards.opts.Timeout)
+	defer cancel()
+	for _, p := range l.unwrittenPages(rule.scope, withGrowing) {
+		id := rand.Text()
+		if err := l.insertPage(ctx, rule.scope, id, p); err != nil {
+			l.guards.log.Warn("deletions that wait for the store could not be written to the database, so a restart may lose them", err.Error())
+			return
+		}
+		l.markWritten(rule.scope, id, p)
+	}
+}
+
+func (l *ledger) insertPage(ctx context.Context, scope, id string, p page) error {
+	text, _ := json.Marshal(p) // All of its fields have an encoding.
+	table := l.journalTable()
+	return owntable.Transact(ctx, l.guards.opts.Database, func(tx write.Tx) error {
+		if err := table.Create(ctx, tx, journalColumns); err != nil {
+			return err
+		}
+		_, err := tx.Run(ctx, "INSERT INTO "+table.Name+" VALUES ($1, $2, $3)", []any{id, scope, string(text)})
+		return err
+	})
+}
+
+// trimJournal removes the pages of a rule that are no longer needed.
+func (l *ledger) trimJournal(ctx context.Context, rule *Rule) error {
+	ctx, cancel := context.WithTimeout(ctx, l.guards.opts.Timeout)
+	defer cancel()
+	for _, id := range l.settledPages(rule.scope) {
+		err := owntable.Transact(ctx, l.guards.opts.Database, func(tx write.Tx) error {
+			_, err := tx.Run(ctx, "DELETE FROM "+l.journalTable().Name+" WHERE id = $1", []any{id})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		l.mu.Lock()
+		delete(l.journalLocked(rule.scope).pages, id)
+		l.mu.Unlock()
+	}
+	return nil
+}
+
+// settledPages returns the ids of the pages of which nothing waits in memory.
+func (l *ledger) settledPages(scope string) (ids []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	pages := l.journalLocked(scope).pages
+	if len(pages) == 0 {
+		return nil
+	}
+	waiting := map[feed.Position]bool{}
+	for _, f := range l.overflows[scope] {
+		if !f.deletion.isJournaled { // It may have taken over the deletions of any page.
+			return nil
+		}
+		waiting[f.deletion.position] = true
+	}
+	for id, b := range l.backlogs {
+		if id.scope != scope {
+			continue
+		}
+		for _, e := range b.events {
+			waiting[e.position] = true
+		}
+	}
+	for id, positions := range pages {
+		if !slices.ContainsFunc(positions, func(p feed.Position) bool { return waiting[p] }) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// keepJournals follows a flush, and reports whether it has removed all pages that can go.
+func (l *ledger) keepJournals(ctx context.Context, failed map[string]bool) bool {
+	complete := true
+	for _, rule := range l.allRules() {
+		if failed[rule.scope] {
+			l.writeJournal(ctx, rule, false)
+		} else if err := l.trimJournal(ctx, rule); err != nil {
+			complete = false
+		}
+	}
+	return complete
+}
