@@ -419,7 +419,7 @@ func (s *stream) change(op byte, oid uint32, payload []byte) error {
 	if err != nil || src.table == nil || s.lost != "" {
 		return err
 	}
-	if s.overflows(src, op, len(payload)) {
+	if s.overflows(src, op, len(payload)) && !s.isObserved(src, op, payload) {
 		return nil
 	}
 	n := len(src.columns)
@@ -433,7 +433,13 @@ func (s *stream) change(op byte, oid uint32, payload []byte) error {
 		return err
 	}
 	defer clear(s.cells[:2*n])
-	return s.rows(op, r, src, old, new)
+	kept := len(s.tx.Changes)
+	err = s.rows(op, r, src, old, new)
+	if s.invalid != nil && s.lost == "" {
+		s.omit(s.tx.Changes[kept:])
+		s.tx.Changes = s.tx.Changes[:kept]
+	}
+	return err
 }
 
 // The approximate memory of a decoded change and of a cell, without their text.
@@ -459,6 +465,7 @@ func (s *stream) overflows(src *source, op byte, size int) bool {
 		}
 		s.d.log.Info("large transaction; rereading the live queries of its tables", "table", src.table.Name.String(), "limit_bytes", s.d.opts.MaxTransaction)
 		changes := s.tx.Changes
+		s.omit(changes)
 		s.tx.Changes, s.invalid = nil, map[*row.Table]bool{}
 		for _, c := range changes {
 			s.invalidate(c.Table)

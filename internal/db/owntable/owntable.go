@@ -21,8 +21,6 @@ type Table struct {
 	db feed.Database
 	// readable selects a row if the table exists, and the role may read it.
 	readable string
-	// preparation runs before the table is created.
-	preparation []string
 }
 
 // For returns the table for a purpose, which is a part of its name.
@@ -36,19 +34,21 @@ func For(db feed.Database, purpose string) Table {
 		readable: `SELECT relname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 			WHERE nspname = 'tidewire_meta' AND relname = '` + name + `'
 			AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`,
-		// IF NOT EXISTS would need the right to create a schema even where that one exists.
-		preparation: []string{"DO $$ BEGIN IF to_regnamespace('tidewire_meta') IS NULL THEN CREATE SCHEMA tidewire_meta; END IF; END $$"},
 	}
 }
 
 // Create creates the table unless it exists.
 func (t Table) Create(ctx context.Context, tx write.Tx, columns string) error {
-	for _, sql := range append(t.preparation, "CREATE TABLE IF NOT EXISTS "+t.Name+" ("+columns+")") {
-		if _, err := tx.Run(ctx, sql, nil); err != nil {
-			return err
-		}
+	sql := "CREATE TABLE IF NOT EXISTS " + t.Name + " (" + columns + ")"
+	if t.db.Engine() != row.SQLite {
+		// IF NOT EXISTS alone needs the right to create even what exists.
+		sql = `DO $$ BEGIN
+			IF to_regnamespace('tidewire_meta') IS NULL THEN CREATE SCHEMA tidewire_meta; END IF;
+			IF to_regclass('` + t.Name + `') IS NULL THEN ` + sql + `; END IF;
+			END $$`
 	}
-	return nil
+	_, err := tx.Run(ctx, sql, nil)
+	return err
 }
 
 // Read runs a statement whose columns have some kinds. It returns no rows without the table.

@@ -6,6 +6,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
+	"sync/atomic"
 )
 
 // Attached is what PostgreSQL's adapter shares with other packages without exporting it.
@@ -17,6 +18,8 @@ type Attached struct {
 	Pooled bool
 	// PoolerFindings are about the settings that the sessions had at the start.
 	PoolerFindings []finding.Finding
+	// Omissions is set by the row guards of a node.
+	Omissions atomic.Pointer[OmissionObserver]
 }
 
 // AttachedOf returns that of a database. It is zero for any other database, and for nil.

@@ -4,15 +4,16 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
-	"github.com/tidewire/tidewire/stream"
 )
 
 // PostgreSQL's feed delivers a deletion only once. So the deletions that a store has not taken go
@@ -21,8 +22,20 @@ import (
 
 const (
 	journalColumns = "id text PRIMARY KEY, scope text NOT NULL, page text NOT NULL"
+	// journalDelay is how long a store has to take a deletion. Most never reach the journal.
+	journalDelay = time.Second
 	// journalPatience bounds the last write of a node that stops.
-	journalPatience = 2 * time.Second
+	journalPatience = 5 * time.Second
+	// journalRetry is the longest pause after failures.
+	journalRetry = 30 * time.Second
+)
+
+// phase says whether a node still has time to store its deletions.
+type phase uint8
+
+const (
+	running phase = iota
+	stopping
 )
 
 // journal is what a node knows of the pages of one rule. The ledger's mutex guards it.
@@ -36,10 +49,8 @@ func (l *ledger) journalTable() owntable.Table {
 	return owntable.For(l.guards.opts.Database, "deletions")
 }
 
-// hasJournal is false for a store that ends with the node.
 func (l *ledger) hasJournal(rule *Rule) bool {
-	_, inMemory := l.guards.opts.Keepers[rule.kind].Store.(*stream.Memory)
-	return !inMemory && !l.onSQLite()
+	return !l.guards.opts.Keepers[rule.kind].isInMemory() && !l.onSQLite()
 }
 
 func (l *ledger) journalLocked(scope string) *journal {
@@ -90,22 +101,20 @@ func (l *ledger) readJournal(ctx context.Context, rule *Rule) error {
 	return nil
 }
 
-// writeJournal only warns of a failure, because the deletions also stay in memory. A filter is
-// large, so one that still grows is written only by a node that stops.
-func (l *ledger) writeJournal(ctx context.Context, rule *Rule, withGrowing bool) {
+func (l *ledger) writeJournal(ctx context.Context, rule *Rule, p phase) error {
 	if !l.hasJournal(rule) {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.guards.opts.Timeout)
 	defer cancel()
-	for _, p := range l.unwrittenPages(rule.scope, withGrowing) {
+	for _, due := range l.duePages(rule.scope, p) {
 		id := rand.Text()
-		if err := l.insertPage(ctx, rule.scope, id, p); err != nil {
-			l.guards.log.Warn("deletions that wait for the store could not be written to the database, so a restart may lose them", err.Error())
-			return
+		if err := l.insertPage(ctx, rule.scope, id, due); err != nil {
+			return err
 		}
-		l.markWritten(rule.scope, id, p)
+		l.markWritten(rule.scope, id, due)
 	}
+	return nil
 }
 
 func (l *ledger) insertPage(ctx context.Context, scope, id string, p page) error {
@@ -170,15 +179,22 @@ func (l *ledger) settledPages(scope string) (ids []string) {
 	return ids
 }
 
-// keepJournals follows a flush, and reports whether it has removed all pages that can go.
-func (l *ledger) keepJournals(ctx context.Context, failed map[string]bool) bool {
-	complete := true
-	for _, rule := range l.allRules() {
-		if failed[rule.scope] {
-			l.writeJournal(ctx, rule, false)
-		} else if err := l.trimJournal(ctx, rule); err != nil {
-			complete = false
+// runJournals returns when ctx ends. It is apart from the flushes, which may wait for a store.
+func (l *ledger) runJournals(ctx context.Context) {
+	for pause := journalDelay; backoff.Sleep(ctx, pause); {
+		var errs []error
+		for _, rule := range l.allRules() {
+			errs = append(errs, l.writeJournal(ctx, rule, running), l.trimJournal(ctx, rule))
+		}
+		if err := errors.Join(errs...); err != nil && ctx.Err() == nil {
+			l.warnOfJournal(err)
+			pause = min(2*pause, journalRetry)
+		} else {
+			pause = journalDelay
 		}
 	}
-	return complete
+}
+
+func (l *ledger) warnOfJournal(err error) {
+	l.guards.log.Warn("deletions that wait for the store could not be kept in the database, so a restart may lose them", l.journalTable().Name+": "+err.Error())
 }

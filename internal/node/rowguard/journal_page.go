@@ -34,18 +34,18 @@ type pagedEvent struct {
 
 // pagedOverflow is the stored form of an [overflow].
 type pagedOverflow struct {
-	Extent   extent     `json:"extent"`
-	Seed     string     `json:"seed,omitempty"`
-	Bits     []byte     `json:"bits,omitempty"`
-	Count    int        `json:"count,omitempty"`
-	Deletion pagedEvent `json:"deletion"`
+	Seed     string      `json:"seed,omitempty"`
+	Deleted  bloomFilter `json:"deleted,omitempty"`
+	Spared   bloomFilter `json:"spared,omitempty"`
+	Count    int         `json:"count,omitempty"`
+	Deletion pagedEvent  `json:"deletion"`
 }
 
 func parsePage(text string) (p page, _ error) {
 	if err := json.Unmarshal([]byte(text), &p); err != nil {
 		return p, err
 	}
-	if f := p.Overflow; f != nil && f.Extent == listedRows && len(f.Bits) != overflowBits/8 {
+	if f := p.Overflow; f != nil && !(f.Deleted.isValid() && f.Spared.isValid()) {
 		return p, errors.New("its filter has the wrong size")
 	}
 	return p, nil
@@ -71,7 +71,7 @@ func (p pagedEvent) matches(e rowEvent) bool {
 }
 
 func (p *pagedOverflow) matches(f *overflow) bool {
-	return f.extent == p.Extent && f.seed == p.Seed && f.count == p.Count && p.Deletion.matches(f.deletion)
+	return f.seed == p.Seed && f.count == p.Count && p.Deletion.matches(f.deletion)
 }
 
 func (p page) positions() (all []feed.Position) {
@@ -85,31 +85,46 @@ func (p page) positions() (all []feed.Position) {
 	return slices.Clone(slices.Compact(all))
 }
 
-// unwrittenPages has the waiting deletions of a rule, and the inserts that have followed them.
-func (l *ledger) unwrittenPages(scope string, withGrowing bool) (pages []page) {
+// duePages returns what the journal lacks of a rule. While the node runs, that leaves out a queue
+// that is moving, and a filter that still grows, since both can be large.
+func (l *ledger) duePages(scope string, p phase) (pages []page) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var events []pagedEvent
+	isDue := func(e rowEvent) bool {
+		return !e.isJournaled && (p == stopping || time.Since(e.deletedBy) >= journalDelay)
+	}
+	if p == stopping || l.failing[scope] || time.Since(l.progressAt) >= journalDelay {
+		for chunk := range slices.Chunk(l.waitingEventsLocked(scope, isDue), pageEvents) {
+			pages = append(pages, page{Events: chunk})
+		}
+	}
+	for _, f := range l.overflows[scope] {
+		if isDue(f.deletion) && (p == stopping || !f.isGrowing()) {
+			stored := pagedOverflow{f.seed, slices.Clone(f.deleted), slices.Clone(f.spared), f.count, f.deletion.paged("")}
+			pages = append(pages, page{Overflow: &stored})
+		}
+	}
+	return pages
+}
+
+// waitingEventsLocked returns the due deletions of a rule, and the inserts that have followed them.
+func (l *ledger) waitingEventsLocked(scope string, isDue func(rowEvent) bool) (events []pagedEvent) {
 	for id, b := range l.backlogs {
 		first := slices.IndexFunc(b.events, isDeletion)
 		if id.scope != scope || first < 0 {
 			continue
 		}
 		for _, e := range b.events[first:] {
-			if insertsOrDeletes(e) && !e.isJournaled {
-				events = append(events, e.paged(id.key))
+			if e.isJournaled || !insertsOrDeletes(e) {
+				continue
 			}
+			if !isDue(e) {
+				break
+			}
+			events = append(events, e.paged(id.key))
 		}
 	}
-	for chunk := range slices.Chunk(events, pageEvents) {
-		pages = append(pages, page{Events: chunk})
-	}
-	for _, f := range l.overflows[scope] {
-		if !f.deletion.isJournaled && (withGrowing || !f.isGrowing()) {
-			pages = append(pages, page{Overflow: &pagedOverflow{f.extent, f.seed, slices.Clone(f.bits), f.count, f.deletion.paged("")}})
-		}
-	}
-	return pages
+	return events
 }
 
 func (l *ledger) markWritten(scope, id string, p page) {
@@ -156,7 +171,7 @@ func (l *ledger) queuePage(scope, id string, p page) {
 	}
 	if f := p.Overflow; f != nil {
 		l.addOverflowLocked(scope, &overflow{
-			extent: f.Extent, seed: f.Seed, bits: f.Bits, count: f.Count, deletion: f.Deletion.event(), isSealed: f.Extent == listedRows,
+			seed: f.Seed, deleted: f.Deleted, spared: f.Spared, count: f.Count, deletion: f.Deletion.event(),
 		})
 		clear(l.verified)
 	}

@@ -52,6 +52,12 @@ func (k *Keeper) recordStore(kind string) stream.Store {
 	return k.data
 }
 
+// isInMemory reports whether the store ends with the process.
+func (k *Keeper) isInMemory() bool {
+	_, inMemory := k.Store.(*stream.Memory)
+	return inMemory
+}
+
 // isSwept reports whether a sweep can find out which records of the store have no data.
 func (k *Keeper) isSwept() bool { return k.Database == nil && logbatch.ListerOf(k.data) != nil }
 

@@ -2,6 +2,7 @@ package rowguard
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/workers"
 	"github.com/tidewire/tidewire/live/feed"
 )
@@ -58,22 +60,28 @@ type ledger struct {
 	crowded chan struct{} // has an element if those have reached sweepAfterAdded
 	// overflowed has an element if there may be an overflow to drain.
 	overflowed chan struct{}
+	// backfillDue has an element if a rule may need its backfill.
+	backfillDue chan struct{}
+	seed        string // of the filters
 
-	mu        sync.Mutex       // guards below; nothing is locked under it
-	rules     map[string]*Rule // by scope, including former ones
-	listings  map[*Rule]listing
-	gaps      map[string][]*gap            // by scope, oldest first
-	journals  map[string]*journal          // by scope
-	audiences map[string]rowcheck.Audience // by entity
-	outdated  bool                         // the audiences may not fit the rules
-	position  feed.Position
-	resetTo   feed.Position // where the feed last began
-	lastReset time.Time
-	lastGap   time.Time // when the feed last left changes out
-	backlogs  map[rowID]*backlog
-	queued    int
-	overflows map[string][]*overflow // by scope, oldest first
-	verified  map[rowID]time.Time    // when a record was found current, and withheld nothing
+	mu         sync.Mutex       // guards below; nothing is locked under it
+	rules      map[string]*Rule // by scope, including former ones
+	listings   map[*Rule]listing
+	gaps       map[string][]*gap            // by scope, oldest first
+	journals   map[string]*journal          // by scope
+	audiences  map[string]rowcheck.Audience // by entity
+	outdated   bool                         // the audiences may not fit the rules
+	position   feed.Position
+	resetTo    feed.Position // where the feed last began
+	lastReset  time.Time
+	lastGap    time.Time // when the feed last left changes out
+	backlogs   map[rowID]*backlog
+	queued     int
+	progressAt time.Time              // when the background last applied a backlog
+	failing    map[string]bool        // the scopes for which the last flush has failed
+	omissions  map[string]omission    // by scope
+	overflows  map[string][]*overflow // by scope, oldest first
+	verified   map[rowID]time.Time    // when a record was found current, and withheld nothing
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]*turn
@@ -85,6 +93,7 @@ func newLedger(g *Guards) *ledger {
 		unrecorded: map[rowID]rowEvent{}, listings: map[*Rule]listing{}, crowded: make(chan struct{}, 1),
 		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]*turn{},
 		overflows: map[string][]*overflow{}, overflowed: make(chan struct{}, 1), journals: map[string]*journal{},
+		omissions: map[string]omission{}, backfillDue: make(chan struct{}, 1), seed: rand.Text(),
 	}
 }
 
@@ -92,7 +101,10 @@ func newLedger(g *Guards) *ledger {
 func (l *ledger) follow(rules []*Rule) {
 	rules = slices.DeleteFunc(slices.Clone(rules), func(r *Rule) bool { return l.guards.opts.Keepers[r.kind] == nil })
 	if len(rules) > 0 {
-		l.tap.Do(func() { l.guards.opts.Engine.Tap(l) })
+		l.tap.Do(func() {
+			l.guards.opts.Engine.Tap(l)
+			sqlinfo.AttachedOf(l.guards.opts.Database).Omissions.Store(new(sqlinfo.OmissionObserver(l)))
+		})
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,6 +130,7 @@ func (l *ledger) follow(rules []*Rule) {
 		}
 	}
 	l.signal()
+	notify(l.backfillDue)
 }
 
 func (l *ledger) signal() { notify(l.wake) }
@@ -185,10 +198,9 @@ func (l *ledger) run(ctx context.Context) {
 		found := l.findTables(ctx)
 		joined := l.joinLists(ctx)
 		replayed := l.replayAllGaps(ctx)
-		failed := l.flush(ctx, readIfUsed)
-		trimmed := l.keepJournals(ctx, failed)
+		flushed := l.flush(ctx, readIfUsed)
 		pause := ledgerPause
-		if !found || !joined || !replayed || len(failed) > 0 || !trimmed {
+		if !found || !joined || !replayed || !flushed {
 			pause = ledgerRetry
 			l.signal()
 		}
@@ -205,26 +217,31 @@ func (l *ledger) handOver(ctx context.Context) {
 	writing, cancel := context.WithTimeout(ctx, journalPatience)
 	defer cancel()
 	for _, rule := range l.allRules() {
-		l.writeJournal(writing, rule, true)
+		if err := l.writeJournal(writing, rule, stopping); err != nil {
+			l.warnOfJournal(err)
+		}
 	}
 }
 
-// flush returns the scopes whose backlogs it could not apply. After a failure it gives up on the
-// other rows of that rule, which depend on the same store and tables.
-func (l *ledger) flush(ctx context.Context, mode settling) (failed map[string]bool) {
+// flush reports whether it has applied all backlogs. After a failure it gives up on the other rows
+// of that rule, which depend on the same store and tables.
+func (l *ledger) flush(ctx context.Context, mode settling) bool {
 	byScope := map[string][]rowID{}
 	l.mu.Lock()
 	for id := range l.backlogs {
 		byScope[id.scope] = append(byScope[id.scope], id)
 	}
 	l.mu.Unlock()
-	failed = map[string]bool{}
+	failed := map[string]bool{}
 	for scope, ids := range byScope {
 		if !l.flushRows(ctx, ids, mode) {
 			failed[scope] = true
 		}
 	}
-	return failed
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failing = failed
+	return len(failed) == 0
 }
 
 func (l *ledger) flushRows(ctx context.Context, ids []rowID, mode settling) bool {

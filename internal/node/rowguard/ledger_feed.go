@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -24,7 +23,9 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 	l.resetTo = at
 	l.lastReset = time.Now()
 	l.noteGapLocked()
+	clear(l.omissions)
 	l.signal()
+	notify(l.backfillDue)
 }
 
 // noteGapLocked makes the next user of each row read it again.
@@ -47,6 +48,7 @@ func (l *ledger) Commit(tx *feed.Tx) {
 		}
 	}
 	l.position = tx.Position
+	clear(l.omissions)
 	if !complete {
 		l.noteGapLocked()
 	}
@@ -66,9 +68,7 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 	if !slices.ContainsFunc(tx.Changes, func(c feed.Change) bool { return c.Table.Identity() == audience.Table }) {
 		return nil
 	}
-	withRelated := slices.ContainsFunc(tx.Changes, func(c feed.Change) bool {
-		return c.Op == feed.Delete && slices.Contains(audience.Related, c.Table.Identity())
-	})
+	withRelated := deletesRelated(tx, audience)
 	granted := sync.OnceValue(func() []string { return grantsOf(tx, feed.Insert, audience.Related) })
 	revoked := sync.OnceValue(func() []string { return grantsOf(tx, feed.Delete, audience.Related) })
 	events := map[string][]rowEvent{}
@@ -76,8 +76,13 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		if change.Table.Identity() != audience.Table {
 			continue
 		}
+		if change.Op == feed.Truncate {
+			clear(events)
+		}
 		if omitsRows(change) {
-			l.noteOmissionLocked(rule.scope, tx, audience)
+			l.noteGapLocked()
+			l.queueGapLocked(rule.scope, tx.Position)
+			l.omitLocked(rule.scope, change)
 			continue
 		}
 		r := change.New
@@ -97,17 +102,8 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		key := l.keyOfRow(change.Table, r)
 		events[key] = addEvent(events[key], e, change.Table.Engine)
 	}
+	l.commitOmissionLocked(rule.scope, tx, audience)
 	return events
-}
-
-// noteOmissionLocked makes up for the rows that a transaction does not name.
-func (l *ledger) noteOmissionLocked(scope string, tx *feed.Tx, audience rowcheck.Audience) {
-	l.noteGapLocked()
-	if l.onSQLite() {
-		l.queueGapLocked(scope, tx.Position)
-	} else {
-		l.overflowTableLocked(scope, tx, audience)
-	}
 }
 
 // addEvent adds an event to the earlier ones of its row and transaction. A row that is inserted and
@@ -179,9 +175,6 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	}
 	b := l.backlogLocked(id)
 	earlier := l.overflowedLocked(id, b.events)
-	if s := l.suspicionLocked(id.scope); e.op == feed.Insert && e.position > s.deletion.position {
-		earlier = append(earlier, s.ofMissingRow(b.events)...)
-	}
 	b.events = append(b.events, earlier...)
 	l.queued += len(earlier)
 	if last := len(b.events) - 1; last >= b.taken && e.op == feed.Update && b.events[last].op == feed.Update {

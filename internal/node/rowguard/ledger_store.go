@@ -23,7 +23,7 @@ type settling uint8
 const (
 	eventsOnly settling = iota
 	readIfUsed          // read the row if a backend has written its data
-	draining            // read the row, because it has data and is in an overflow
+	draining            // read the row, because a search has found its data
 	opening             // read the row, because a user opens its data
 	adopting            // read the row, and withhold nothing from it any more
 )
@@ -54,9 +54,6 @@ type revision struct {
 	gapEnd   time.Time // when the feed last left changes out
 	// unconfirmed takes the place of read while there is no feed.
 	unconfirmed *rowEvent
-	// suspicion is from before the read. isMissing means that the read has confirmed it.
-	suspicion suspicion
-	isMissing bool
 	// isUnexplained means that the read has found another audience, and that no event says why.
 	isUnexplained bool
 	// isCleaned means that the leftover data of a reused key is gone. The new row must write none
@@ -64,15 +61,13 @@ type revision struct {
 	isCleaned bool
 }
 
-func (id rowID) columns(audience rowcheck.Audience) columnKey {
+func (r *revision) key() columnKey {
 	key := columnKey{}
-	for i, text := range strings.SplitN(id.key, keySeparator, len(audience.Key)) {
-		key[audience.Key[i]] = text
+	for i, text := range strings.SplitN(r.id.key, keySeparator, len(r.audience.Key)) {
+		key[r.audience.Key[i]] = text
 	}
 	return key
 }
-
-func (r *revision) key() columnKey { return r.id.columns(r.audience) }
 
 func (r *revision) place() Place {
 	key := r.key()
@@ -140,7 +135,7 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 func (l *ledger) newRevision(id rowID, mode settling) *revision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := &revision{ledger: l, id: id, mode: mode, began: time.Now(), suspicion: l.suspicionLocked(id.scope)}
+	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
 	r.used = mode >= draining || l.backlogLocked(id).notes > 0
 	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
 		r.rule = rule
@@ -172,27 +167,11 @@ func (l *ledger) isVerifiedLocked(id rowID) bool { return time.Since(l.verified[
 func (r *revision) readRow(ctx context.Context) error {
 	g := r.guards
 	table, found, err := g.opts.Engine.ReadRow(ctx, r.rule.Entity, r.key())
-	switch {
-	case found != nil:
-		r.read = new(eventOf(feed.Update, table, found))
-	case err == nil && r.suspicion.exists():
-		r.isMissing = true
-	case r.mode == draining && r.suspicion.exists() && !r.isUnreadable(err):
-		return err // Only a read can show this deletion, so the drain tries again.
-	default:
+	if err != nil || found == nil {
 		return ctx.Err()
 	}
+	r.read = new(eventOf(feed.Update, table, found))
 	return g.Wait(ctx, g.Ticket())
-}
-
-// isUnreadable reports whether the read of the row would fail again.
-func (r *revision) isUnreadable(err error) bool {
-	const insufficientPrivilege = "42501"
-	var refusal interface{ SQLState() string }
-	if errors.As(err, &refusal) && refusal.SQLState() == insufficientPrivilege {
-		return true
-	}
-	return r.guards.opts.Engine.CheckKey(rowcheck.Rule{Entity: r.rule.Entity}, r.key()) != nil
 }
 
 func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update }
@@ -209,9 +188,6 @@ func (r *revision) takeEvents() bool {
 	b := r.backlogLocked(r.id)
 	b.taken = len(b.events)
 	r.events = slices.Concat(b.events, r.overflowedLocked(r.id, b.events))
-	if r.isMissing {
-		r.events = append(r.events, r.suspicion.ofMissingRow(r.events)...)
-	}
 	// A replay adds its events behind later ones from the feed.
 	slices.SortStableFunc(r.events, func(x, y rowEvent) int { return cmp.Compare(x.position, y.position) })
 	r.upTo = r.position
@@ -232,6 +208,9 @@ func (r *revision) finish(o owner) {
 	b := r.backlogs[r.id]
 	b.events = b.events[b.taken:]
 	r.queued -= b.taken
+	if r.mode < draining {
+		r.progressAt = time.Now()
+	}
 	b.taken = 0
 	b.notes -= r.notes
 	if len(b.events) == 0 && b.notes == 0 {

@@ -1,11 +1,6 @@
 package rowguard
 
 import (
-	cryptorand "crypto/rand"
-	"crypto/sha256"
-	"encoding/binary"
-	"iter"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -13,10 +8,7 @@ import (
 )
 
 const (
-	// An overflow takes 4 MiB. With overflowDeletions in it, it mistakes one in five million other
-	// rows for a deleted one.
-	overflowBits      = 1 << 25
-	bitsPerDeletion   = 16
+	// With overflowDeletions in it, a filter mistakes one in five million other rows for its own.
 	overflowDeletions = 1_000_000
 	// maxOverflows bounds those of one pattern. The last takes any number of deletions, and so
 	// fails closed: it makes more mistakes, but forgets nothing.
@@ -25,90 +17,108 @@ const (
 	overflowPause = time.Minute
 )
 
-// extent says which rows of its pattern an [overflow] is about. The journal stores these numbers.
-type extent uint8
-
-const (
-	listedRows  extent = iota // those in its Bloom filter
-	allRows                   // the table was emptied
-	missingRows               // those that a read does not find, or whose key is inserted later
-)
-
 // overflow stands for deletions of one pattern's rows that are not in the queue, usually for lack
 // of room. A row in it counts as deleted at the time of the last of them. It lasts until
 // [ledger.drainOverflows] has put that in the record of each row with data.
 //
 // The ledger's mutex guards it. Its rows do not change once it is sealed.
 type overflow struct {
-	extent   extent
-	seed     string
-	bits     []byte
+	seed string
+	// deleted is nil if the table was truncated.
+	deleted bloomFilter
+	// spared has the rows that their transaction has inserted again. It may be nil.
+	spared   bloomFilter
 	count    int
 	deletion rowEvent
 	isSealed bool
 }
 
-func newFilter() *overflow {
-	return &overflow{extent: listedRows, seed: cryptorand.Text(), bits: make([]byte, overflowBits/8)}
+func (l *ledger) newFilter() *overflow { return &overflow{seed: l.seed, deleted: newBloomFilter()} }
+
+func (f *overflow) isTruncation() bool { return f.deleted == nil }
+
+// has takes a row by its [rowID.logName], as the other methods do.
+func (f *overflow) has(record string) bool {
+	return f.isTruncation() || f.deleted.has(f.seed+record) && !f.spared.has(f.seed+record)
 }
 
-// bitsOf yields an index and a mask for each bit of a row, which is given by [rowID.logName].
-func (f *overflow) bitsOf(record string) iter.Seq2[uint64, byte] {
-	return func(yield func(uint64, byte) bool) {
-		hash := sha256.Sum256([]byte(f.seed + record))
-		sequence := rand.NewPCG(binary.BigEndian.Uint64(hash[:]), binary.BigEndian.Uint64(hash[8:]))
-		for range bitsPerDeletion {
-			bit := sequence.Uint64() % overflowBits
-			if !yield(bit/8, 1<<(bit%8)) {
-				return
-			}
-		}
-	}
+func (f *overflow) hasRoomFor(record string) bool {
+	return f.count < overflowDeletions && !f.spared.has(f.seed+record)
 }
 
-func (f *overflow) add(record string, e rowEvent) {
-	for i, mask := range f.bitsOf(record) {
-		f.bits[i] |= mask
+// add fails closed where there is no room: no row is spared then.
+func (f *overflow) add(record string) {
+	if !f.hasRoomFor(record) {
+		f.spared = nil
 	}
+	f.deleted.add(f.seed + record)
 	f.count++
-	f.deletion = rowEvent{
-		op: feed.Delete, position: max(f.deletion.position, e.position), deletedBy: time.Now(),
-		withRelated: f.deletion.withRelated || e.withRelated, replayed: true,
-	}
 }
 
-func (f *overflow) mayHave(record string) bool {
-	if f.extent != listedRows {
-		return true
+// spare does nothing in a filter that is too full, since mistakes would let deletions through.
+func (f *overflow) spare(record string) {
+	if f.count > overflowDeletions || !f.has(record) {
+		return
 	}
-	for i, mask := range f.bitsOf(record) {
-		if f.bits[i]&mask == 0 {
-			return false
-		}
+	if f.spared == nil {
+		f.spared = newBloomFilter()
 	}
-	return true
+	f.spared.add(f.seed + record)
 }
 
-func (f *overflow) isOpenFilter() bool { return f.extent == listedRows && !f.isSealed }
+// extendTo makes the overflow's deletion as late as another.
+func (f *overflow) extendTo(e rowEvent) {
+	withRelated := f.deletion.withRelated || e.withRelated
+	if e.position >= f.deletion.position {
+		f.deletion = rowEvent{op: feed.Delete, position: e.position, deletedBy: e.deletedBy, unrecordedBy: e.unrecordedBy, replayed: true}
+	}
+	f.deletion.withRelated = withRelated
+	f.deletion.isJournaled = false
+}
+
+// absorb takes over the deletions of an overflow with the same seed.
+func (f *overflow) absorb(other *overflow) {
+	f.deleted.addAll(other.deleted)
+	f.spared = nil
+	f.count += other.count
+	f.extendTo(other.deletion)
+}
 
 func (f *overflow) isGrowing() bool {
-	return f.isOpenFilter() && time.Since(f.deletion.deletedBy) < overflowPause
+	return !f.isTruncation() && !f.isSealed && time.Since(f.deletion.deletedBy) < overflowPause
+}
+
+// openOverflowLocked returns the last unsealed overflow with a seed, or nil. A truncation has none.
+func (l *ledger) openOverflowLocked(scope, seed string) *overflow {
+	for _, f := range slices.Backward(l.overflows[scope]) {
+		if f.seed == seed && !f.isSealed {
+			return f
+		}
+	}
+	return nil
+}
+
+// addOverflowLocked joins truncations, and also filters once there are too many.
+func (l *ledger) addOverflowLocked(scope string, f *overflow) {
+	open := l.openOverflowLocked(scope, f.seed)
+	if open != nil && (f.isTruncation() || len(l.overflows[scope]) >= maxOverflows) {
+		open.absorb(f)
+	} else {
+		l.overflows[scope] = append(l.overflows[scope], f)
+	}
+	notify(l.overflowed)
 }
 
 // overflowLocked keeps a deletion for which the queue has no room.
 func (l *ledger) overflowLocked(id rowID, deletion rowEvent) {
-	all := l.overflows[id.scope]
-	var last *overflow
-	for _, f := range all {
-		if f.isOpenFilter() {
-			last = f
-		}
+	record, f := id.logName(), l.openOverflowLocked(id.scope, l.seed)
+	if f == nil || len(l.overflows[id.scope]) < maxOverflows && !(f.isGrowing() && f.hasRoomFor(record)) {
+		f = l.newFilter()
+		l.addOverflowLocked(id.scope, f)
 	}
-	if last == nil || len(all) < maxOverflows && (!last.isGrowing() || last.count >= overflowDeletions) {
-		last = newFilter()
-		l.addOverflowLocked(id.scope, last)
-	}
-	last.add(id.logName(), deletion)
+	f.add(record)
+	deletion.deletedBy = time.Now()
+	f.extendTo(deletion)
 	delete(l.verified, id)
 }
 
@@ -117,7 +127,7 @@ func (l *ledger) overflowLocked(id rowID, deletion rowEvent) {
 func (l *ledger) overflowedLocked(id rowID, queued []rowEvent) (deletions []rowEvent) {
 	for _, f := range l.overflows[id.scope] {
 		isQueued := func(e rowEvent) bool { return isDeletion(e) && e.position == f.deletion.position }
-		if f.extent != missingRows && f.mayHave(id.logName()) && !slices.ContainsFunc(queued, isQueued) {
+		if f.has(id.logName()) && !slices.ContainsFunc(queued, isQueued) {
 			deletions = append(deletions, f.deletion)
 		}
 	}

@@ -24,7 +24,6 @@ func (l *ledger) drainOverflows(ctx context.Context) {
 		for _, rule := range l.allRules() {
 			if err := l.drainOldest(ctx, rule); err != nil && ctx.Err() == nil {
 				l.guards.log.Warn("the deletions of rows that guard retained data could not be stored", err.Error())
-				l.writeJournal(ctx, rule, false)
 			}
 		}
 		backoff.Sleep(ctx, max(ledgerRetry, time.Since(began)))
@@ -42,44 +41,18 @@ func (l *ledger) drainOldest(ctx context.Context, rule *Rule) error {
 			return err
 		}
 	}
-	// A row that the search has found may be a new one, whose insert must still meet the overflow.
-	if d.deleted.extent == missingRows {
-		if err := l.awaitFeed(ctx); err != nil {
-			return err
-		}
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.overflows[rule.scope] = slices.DeleteFunc(l.overflows[rule.scope], func(f *overflow) bool { return f == d.deleted })
-	l.signal() // Its page of the journal can go.
 	return nil
-}
-
-// awaitFeed returns when the feed itself has delivered all earlier commits.
-func (l *ledger) awaitFeed(ctx context.Context) error {
-	g := l.guards
-	for {
-		hadFeed := !g.WithoutFeed()
-		if err := g.Wait(ctx, g.Ticket()); err != nil || hadFeed && !g.WithoutFeed() {
-			return err
-		}
-		if !backoff.Sleep(ctx, ledgerRetry) {
-			return ctx.Err()
-		}
-	}
 }
 
 // drain searches for the rows of a sealed overflow that have data, and revises their records.
 type drain struct {
-	followedPattern
+	dataSearch
 	ledger  *ledger
-	keeper  *Keeper
 	deleted *overflow
-	// survivors has keys whose rows a read has found. It is owned by the search.
-	survivors map[string]bool
 }
-
-const maxSurvivors = 100_000
 
 // newDrain seals the oldest overflow of a rule. It returns nil if none can be drained.
 func (l *ledger) newDrain(rule *Rule) *drain {
@@ -91,7 +64,7 @@ func (l *ledger) newDrain(rule *Rule) *drain {
 		return nil
 	}
 	all[0].isSealed = true
-	return &drain{followedPattern{rule, audience}, l, keeper, all[0], map[string]bool{}}
+	return &drain{dataSearch{followedPattern{rule, audience}, keeper}, l, all[0]}
 }
 
 func (d *drain) run(ctx context.Context) error {
@@ -99,42 +72,35 @@ func (d *drain) run(ctx context.Context) error {
 	if d.keeper.Database != nil {
 		search = d.searchDocuments
 	}
+	return reviseFound(ctx, search, func(ctx context.Context, id rowID) error {
+		if !d.deleted.has(id.logName()) {
+			return nil
+		}
+		_, err := d.ledger.settle(ctx, id, draining)
+		return err
+	})
+}
+
+// reviseFound revises a few rows of a search at a time, until either fails.
+func reviseFound(ctx context.Context, search func(context.Context, func(rowID)) error, revise func(context.Context, rowID) error) error {
 	work, ctx := errgroup.WithContext(ctx)
 	work.SetLimit(1 + ledgerWorkers)
-	revise := func(id rowID) {
-		if ctx.Err() != nil || !d.deleted.mayHave(id.logName()) || d.hasSurvived(ctx, id) {
-			return
+	visit := func(id rowID) {
+		if ctx.Err() == nil {
+			work.Go(func() error { return revise(ctx, id) })
 		}
-		work.Go(func() error {
-			_, err := d.ledger.settle(ctx, id, draining)
-			return err
-		})
 	}
-	work.Go(func() error { return search(ctx, revise) })
+	work.Go(func() error { return search(ctx, visit) })
 	return work.Wait()
 }
 
-// hasSurvived saves the revision of a row that is only suspected, since most such rows are still
-// there. The search reads one at a time, so that it takes only one of the database's connections.
-func (d *drain) hasSurvived(ctx context.Context, id rowID) bool {
-	if d.deleted.extent != missingRows {
-		return false
-	}
-	if d.survivors[id.key] {
-		return true
-	}
-	opts := d.ledger.guards.opts
-	ctx, cancel := context.WithTimeout(ctx, opts.Timeout)
-	defer cancel()
-	// After a failure, the revision reads the row again.
-	_, found, _ := opts.Engine.ReadRow(ctx, d.rule.Entity, id.columns(d.audience))
-	if found != nil && len(d.survivors) < maxSurvivors {
-		d.survivors[id.key] = true
-	}
-	return found != nil
+// dataSearch finds the rows of a pattern that have data.
+type dataSearch struct {
+	followedPattern
+	keeper *Keeper
 }
 
-func (d *drain) searchLogs(ctx context.Context, visit func(rowID)) error {
+func (d dataSearch) searchLogs(ctx context.Context, visit func(rowID)) error {
 	return logbatch.ListerOf(d.keeper.data)(ctx, d.keeper.Prefix, func(names []string) error {
 		for _, log := range names {
 			if id, matches := d.rowOf(strings.TrimPrefix(log, d.keeper.Prefix)); matches {
@@ -156,7 +122,9 @@ func (d *drain) searchDocuments(ctx context.Context, visit func(rowID)) error {
 	}
 	visitRecord := func(record stream.Entry) {
 		var o owner
-		if err := json.Unmarshal(record.Data, &o); err == nil {
+		err := json.Unmarshal(record.Data, &o)
+		// A truncation has every key, so it would also take those of other tables.
+		if err == nil && (o.Scope == d.rule.scope || !d.deleted.isTruncation()) {
 			visit(rowID{d.rule.scope, o.Key})
 		}
 	}
@@ -166,7 +134,7 @@ func (d *drain) searchDocuments(ctx context.Context, visit func(rowID)) error {
 	}
 	return list(ctx, logs.RecordPrefix, func(names []string) error {
 		for _, log := range names {
-			if !d.deleted.mayHave(log) {
+			if !d.deleted.has(log) {
 				continue
 			}
 			stored, err := loadFrom(ctx, d.keeper.Store, log)

@@ -33,10 +33,10 @@ func TestFilterSurvivesTheJournal(t *testing.T) {
 	t.Parallel()
 	stopped, started := newLedger(nil), newLedger(nil)
 	stopped.overflowLocked(rowID{key: "deleted"}, rowEvent{op: feed.Delete, position: "\xff1"})
-	if pages := stopped.unwrittenPages("", false); len(pages) > 0 {
+	if pages := stopped.duePages("", running); len(pages) > 0 {
 		t.Error("a filter is written while it grows")
 	}
-	for _, written := range stopped.unwrittenPages("", true) {
+	for _, written := range stopped.duePages("", stopping) {
 		text, _ := json.Marshal(written)
 		read, err := parsePage(string(text))
 		if err != nil {

@@ -21,8 +21,8 @@ type rowEvent struct {
 	// deletedBy is when the node has learned of a deletion. For an insert, it is the last time at
 	// which the node may have missed one.
 	deletedBy time.Time
-	// unrecordedBy is set for a deletion that is only suspected. It replaces deletedBy for a key
-	// whose row was never seen, because newer data there is waiting for its row.
+	// unrecordedBy is a time before a truncation. It replaces deletedBy for a key whose row was
+	// never seen, which may be a new key whose data has arrived ahead of the feed.
 	unrecordedBy time.Time
 	// withRelated means that the transaction also deleted from a table that the rule reads.
 	withRelated bool
@@ -87,11 +87,11 @@ func (o *owner) withholds(found Retained) bool {
 }
 
 func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) {
-	isSuspected := !e.unrecordedBy.IsZero()
-	if isSuspected && o.isDeleted() {
+	isTruncation := !e.unrecordedBy.IsZero()
+	if isTruncation && o.isDeleted() {
 		return
 	}
-	if isSuspected && o.Columns == nil && o.FirstSeen == nil {
+	if isTruncation && o.Columns == nil && o.FirstSeen == nil {
 		e.deletedBy = e.unrecordedBy
 	}
 	if missed := o.missedDeletion(e, unwatched); !missed.IsZero() {

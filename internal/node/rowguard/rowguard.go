@@ -218,6 +218,8 @@ func (g *Guards) Run(ctx context.Context) error {
 	g.ledger.findTables(ctx)
 	watchdog.Go(func() { g.ledger.run(ctx) })
 	watchdog.Go(func() { g.ledger.drainOverflows(ctx) })
+	watchdog.Go(func() { g.ledger.runJournals(ctx) })
+	watchdog.Go(func() { g.ledger.runBackfills(ctx) })
 	watchdog.Go(func() { g.runStoreSweeps(ctx) })
 	watchdog.Go(func() { g.runDatabaseSweeps(ctx) })
 	g.runRounds(ctx)

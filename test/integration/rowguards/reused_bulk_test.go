@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/storage/postgres"
+	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -32,48 +33,90 @@ func storeWithOldObjects(t *testing.T, count int) stream.Store {
 	return store
 }
 
+// startWithSmallTransactions starts a node whose feed takes only a few dozen changes at once.
+func startWithSmallTransactions(t *testing.T, db *app.Database, store stream.Store) *node {
+	limited := app.OpenPostgres(t, postgres.Options{URL: db.Source, MaxTransaction: 4096})
+	return startWith(t, limited, tidewire.Options{Streams: store}, func(n *tidewire.Node) { declareProjects(t, n, inOrg) })
+}
+
 func TestDeletionsWithoutRowsInTheFeedAreFound(t *testing.T) {
 	t.Parallel()
-	const reused, reloaded, reusedWithoutRecord, reusedLater, kept, awaited = 101, 102, 103, 104, 105, 9000
+	const (
+		refused = "deleted row"
+		wipe    = "DELETE FROM projects"
+		few     = "INSERT INTO projects (id, org) SELECT generate_series(101, 102), 'other'"
+		many    = "INSERT INTO projects (id, org) SELECT generate_series(101, 600), 'other'"
+		move    = "UPDATE projects SET org = 'other'"
+	)
 	for name, c := range map[string]struct {
-		deletion  string
-		keepsRows bool
+		transactions []string
+		want         string
 	}{
-		"truncated":              {truncate, false},
-		"truncated and reloaded": {truncate + "; INSERT INTO projects (id, org) VALUES (105, 'other')", true},
-		"too large":              {"DELETE FROM projects WHERE id <> 105; UPDATE projects SET org = 'other'", true},
+		"truncated":                 {[]string{truncate, few}, refused},
+		"truncated, then loaded":    {[]string{truncate, many}, refused},
+		"truncated and filled":      {[]string{truncate + ";" + few}, refused},
+		"truncated and loaded":      {[]string{truncate + ";" + many}, refused},
+		"truncated after the limit": {[]string{move + ";" + truncate + ";" + few}, refused},
+		"deleted":                   {[]string{wipe, few}, refused},
+		"deleted, then loaded":      {[]string{wipe, many}, refused},
+		"deleted after the limit":   {[]string{move + ";" + wipe, many}, refused},
+		"deleted twice":             {[]string{wipe + ";" + many + ";" + wipe, many}, refused},
+		"renumbered":                {[]string{move + "; UPDATE projects SET id = -id WHERE id > 100", many}, refused},
+		"replaced":                  {[]string{wipe + ";" + many}, "entries"},
+		"moved":                     {[]string{wipe + " WHERE id > 102;" + move}, "entries"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			db, store := openPostgres(t), storeWithOldObjects(t, 5)
-			db.Exec(insertProjects(2000))
-			opts := tidewire.Options{Streams: store}
-			limited := app.OpenPostgres(t, postgres.Options{URL: db.Source, MaxTransaction: 4096})
-			n := startWith(t, limited, opts, func(n *tidewire.Node) { declareProjects(t, n, inOrg) })
-			n.wantRead("ann/acme", logOf(reused), "entries")
-			n.wantRead("ann/acme", logOf(reloaded), "entries")
-			n.mustRequest("POST", logOf(awaited), `{"text":"early"}`)
-			db.Exec(c.deletion)
-			db.Exec("INSERT INTO projects (id, org) VALUES (101, 'other'), (102, 'acme'), (103, 'other'), (9000, 'acme'), (9001, 'acme')")
-			n.wantRead("eve/other", logOf(reused), "deleted row")
-			n.wantRead("eve/other", logOf(reusedWithoutRecord), "deleted row")
-			n.wantRead("ann/acme", logOf(reloaded), "entries")
-			n.mustRequest("POST", logOf(9001), `{"text":"fresh"}`)
-			n.wantRead("ann/acme", logOf(9001), "fresh")
-			if c.keepsRows {
-				n.wantRead("eve/other", logOf(kept), "entries")
-				n.wantRead("ann/acme", logOf(awaited), "early")
+			const recorded, unrecorded = 101, 102
+			db := openPostgres(t)
+			db.Exec(insertProjects(500))
+			n := startWithSmallTransactions(t, db, storeWithOldObjects(t, 2))
+			n.wantRead("ann/acme", logOf(recorded), "entries")
+			resume := n.feed.stall()
+			for _, statements := range c.transactions {
+				db.Exec(statements)
 			}
-			if t.Failed() {
-				return
-			}
-
-			testenv.Eventually(t, "a record for each object", func() bool { return countRecords(t, store) >= 7 })
-			n.stop()
-			db.Exec("INSERT INTO projects (id, org) VALUES (104, 'other')")
-			startRetaining(t, db, inOrg, opts).wantRead("eve/other", logOf(reusedLater), "deleted row")
+			resume()
+			n.awaitFeed()
+			n.wantRead("eve/other", logOf(recorded), c.want)
+			n.wantRead("eve/other", logOf(unrecorded), c.want)
 		})
 	}
+}
+
+func TestBulkChangesLockNoNewKeyOut(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	n := startWithSmallTransactions(t, db, storeWithOldObjects(t, 1))
+	n.catchUp()
+	db.Exec("INSERT INTO projects (id) SELECT generate_series(200, 700)")
+	db.Exec(insertProjects(1))
+	n.wantRead("ann/acme", logOf(101), "entries")
+
+	resume := n.feed.stall()
+	db.Exec(truncate)
+	db.Exec("INSERT INTO projects (id, org) VALUES (9000, 'acme')")
+	n.mustRequest("POST", logOf(9000), `{"text":"ahead of the feed"}`)
+	resume()
+	n.wantRead("ann/acme", logOf(9000), "ahead of the feed")
+}
+
+func TestDataOfAnEarlierVersionSurvivesAReload(t *testing.T) {
+	t.Parallel()
+	db, store := openPostgres(t), openFile(t, sqlite.StreamOptions{})
+	db.Exec(insertProjects(2))
+	for _, name := range []string{"project.101", "project.102"} {
+		must(store.Append(t.Context(), object.LogName(name), []byte("secret"), stream.AppendOptions{}))
+	}
+	n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
+	testenv.Eventually(t, "the backfill", func() bool { return countRecords(t, store) == 2 })
+	db.Exec(truncate)
+	n.catchUp()
+	n.stop()
+	db.Exec("INSERT INTO projects (id, org) VALUES (101, 'acme'), (102, 'other')")
+	n = startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
+	n.wantRead("ann/acme", logOf(101), "entries")
+	n.wantRead("eve/other", logOf(102), "deleted row")
 }
 
 func TestChangeLogShowsAReuseBehindManyDeletions(t *testing.T) {

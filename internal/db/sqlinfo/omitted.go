@@ -1,0 +1,16 @@
+package sqlinfo
+
+import (
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// OmissionObserver learns which keys a transaction frees and takes, if the feed replaces its
+// changes by [feed.Invalidate]. It is called before the sink, on the same goroutine.
+type OmissionObserver interface {
+	// WantsOmitted reports whether the changes of a table are worth decoding.
+	WantsOmitted(table *row.Table) bool
+	// Omitted gets the changes in their order, but may miss updates. It must not block. The
+	// transaction may begin again after a lost connection.
+	Omitted(change feed.Change)
+}

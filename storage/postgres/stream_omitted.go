@@ -1,0 +1,29 @@
+package postgres
+
+import (
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// isObserved reports whether a change of a transaction that is too large must be decoded all the
+// same, for a [sqlinfo.OmissionObserver].
+func (s *stream) isObserved(src *source, op byte, payload []byte) bool {
+	const firstTuple = 5 // It follows the type of the message and the number of the relation.
+	keepsKey := op == 'U' && len(payload) > firstTuple && payload[firstTuple] == 'N'
+	if s.lost != "" || keepsKey {
+		return false
+	}
+	observer := sqlinfo.AttachedOf(s.d).Omissions.Load()
+	return observer != nil && (*observer).WantsOmitted(src.table)
+}
+
+// omit tells the observer of changes that the sink will not get.
+func (s *stream) omit(changes []feed.Change) {
+	observer := sqlinfo.AttachedOf(s.d).Omissions.Load()
+	if observer == nil {
+		return
+	}
+	for _, c := range changes {
+		(*observer).Omitted(c)
+	}
+}
