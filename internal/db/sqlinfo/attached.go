@@ -1,12 +1,13 @@
 package sqlinfo
 
 import (
+	"sync/atomic"
+
 	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
-	"sync/atomic"
 )
 
 // Attached is what PostgreSQL's adapter shares with other packages without exporting it.
