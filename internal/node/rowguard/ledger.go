@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/workers"
 	"github.com/tidewire/tidewire/live/feed"
 )
@@ -101,10 +100,7 @@ func newLedger(g *Guards) *ledger {
 func (l *ledger) follow(rules []*Rule) {
 	rules = slices.DeleteFunc(slices.Clone(rules), func(r *Rule) bool { return l.guards.opts.Keepers[r.kind] == nil })
 	if len(rules) > 0 {
-		l.tap.Do(func() {
-			l.guards.opts.Engine.Tap(l)
-			sqlinfo.AttachedOf(l.guards.opts.Database).Omissions.Store(new(sqlinfo.OmissionObserver(l)))
-		})
+		l.tap.Do(func() { l.guards.opts.Engine.Tap(l) })
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -18,6 +19,13 @@ func omitsRows(c feed.Change) bool { return c.Op == feed.Truncate || c.Op == fee
 type omission struct {
 	isTruncated bool
 	filters     []*overflow
+}
+
+// observeOmissions is only for guards that run. A database has one observer, and the guards that a
+// reload declares share that database.
+func (l *ledger) observeOmissions() {
+	var observer sqlinfo.OmissionObserver = l
+	sqlinfo.AttachedOf(l.guards.opts.Database).Omissions.Store(&observer)
 }
 
 // WantsOmitted implements sqlinfo.OmissionObserver.
@@ -66,9 +74,12 @@ func (l *ledger) omitLocked(scope string, change feed.Change) {
 
 // commitOmissionLocked turns the omission of a rule into overflows.
 func (l *ledger) commitOmissionLocked(scope string, tx *feed.Tx, audience rowcheck.Audience) {
+	o, isOmitted := l.omissions[scope]
+	if !isOmitted {
+		return
+	}
 	deletion := rowEvent{op: feed.Delete, position: tx.Position, deletedBy: time.Now(), replayed: true}
 	deletion.withRelated = deletesRelated(tx, audience)
-	o := l.omissions[scope]
 	if o.isTruncated {
 		// The transaction has committed after the beginning of the last round that has passed.
 		deletion.unrecordedBy = l.guards.confirmedAt().Add(-ledgerPause)

@@ -203,6 +203,7 @@ func (g *Guards) WhyClosed(ctx context.Context, r *Rule) error {
 func (g *Guards) Run(ctx context.Context) error {
 	defer g.renewals.Wait()
 	defer g.stopRenewals()
+	g.ledger.observeOmissions()
 	for _, keeper := range g.opts.Keepers {
 		if keeper != nil && keeper.Start != nil {
 			keeper.Start()

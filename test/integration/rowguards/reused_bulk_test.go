@@ -84,6 +84,20 @@ func TestDeletionsWithoutRowsInTheFeedAreFound(t *testing.T) {
 	}
 }
 
+func TestLargeDeletionIsFoundAfterARedeclaration(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	db.Exec(insertProjects(500))
+	n := startWithSmallTransactions(t, db, storeWithOldObjects(t, 1))
+	n.wantRead("ann/acme", logOf(101), "entries")
+	next := must(tidewire.New(tidewire.Options{Database: n.feed, Logger: quiet}))
+	declareProjects(t, next, inOrg)
+	check(t, n.Redeclare(t.Context(), next, nil))
+	db.Exec("DELETE FROM projects")
+	db.Exec("INSERT INTO projects (id, org) SELECT generate_series(101, 600), 'other'")
+	n.wantRead("eve/other", logOf(101), "deleted row")
+}
+
 func TestBulkChangesLockNoNewKeyOut(t *testing.T) {
 	t.Parallel()
 	db := openPostgres(t)
