@@ -85,6 +85,7 @@ type operands struct {
 	q       *Query
 	inputs  []string // once for each use
 	columns []int    // the terms of stored columns
+	joins   []*node  // the equalities of two terms
 	actor   bool
 }
 
@@ -137,6 +138,9 @@ func (o *operands) addNode(n *node) {
 		return
 	}
 	o.actor = o.actor || n.role != ""
+	if n.op == opEq && n.col >= 0 && n.col2 >= 0 {
+		o.joins = append(o.joins, n)
+	}
 	o.add(n.col, n.col2, n.arg)
 	for _, item := range n.list {
 		o.add(item)

@@ -299,6 +299,7 @@ func (c *compiler) compile() error {
 	c.finishAdmission(parts)
 	q.guard(access, rest)
 	plans.Of(q).RuleColumns = func() []int { return q.ownColumnsOf(access) }
+	plans.Of(q).GrantingTables = func() []plans.GrantingTable { return q.grantingTablesOf(access) }
 	q.where = conjunction(parts)
 	q.sparse = q.sparse || c.security().Sparse
 	plans.Of(q).Uses = q.uses

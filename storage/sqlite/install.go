@@ -8,6 +8,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 )
@@ -133,7 +134,7 @@ func (d *Database) mend(ctx context.Context, name string, locked func(time.Durat
 			cut, err = c.mend()
 			if err == nil && undone && !cut {
 				cut = true
-				err = c.run(`INSERT INTO main._tidewire_changes (op, v0) VALUES (?, ?)`, opCut, "the schema was altered and altered back")
+				err = c.run(`INSERT INTO main._tidewire_changes (op, v0) VALUES (?, ?)`, opCut, sqlitelog.UndoneMigration)
 			}
 			if err == nil && name != "" {
 				err = c.followNew(name)

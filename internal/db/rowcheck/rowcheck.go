@@ -54,6 +54,24 @@ type Audience struct {
 	Related []row.Name
 }
 
+// Basis is the data by which the read rule of an entity decides about one row.
+type Basis struct {
+	Table *row.Table
+	// Columns are those of the table that the rule and the policies read.
+	Columns     []string
+	Memberships []Membership
+	// IsIncomplete means that the rule may tell rows apart by something else.
+	IsIncomplete bool
+}
+
+// Membership is a table whose rows give access to the row that they name.
+type Membership struct {
+	Table *row.Table
+	// Key has the columns that hold the key of that row, and Columns the others that the rule is
+	// known to read.
+	Key, Columns []int
+}
+
 // Engine follows checks. Its methods may be called from any goroutine.
 type Engine interface {
 	// Configure bounds the checks, and sets the function that is called when a check may have
@@ -88,6 +106,8 @@ type Engine interface {
 	KeyValues(ctx context.Context, entity string, key Key) ([]row.Value, error)
 	// Audience describes the read rule of an entity.
 	Audience(ctx context.Context, entity string) (Audience, error)
+	// Basis describes it in more detail, and may wait for the database.
+	Basis(ctx context.Context, entity string) (Basis, error)
 	// ReadRow returns all columns of a row whatever the rules say, or nil if it does not exist.
 	ReadRow(ctx context.Context, entity string, key Key) (*row.Table, row.Row, error)
 	// ReadShown is ReadRow with NULL in all but the wanted columns that the entity shows to an

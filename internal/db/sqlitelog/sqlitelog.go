@@ -27,6 +27,9 @@ const (
 	OpReplaced
 )
 
+// UndoneMigration is the reason of a cut that leaves the definitions of all tables as they were.
+const UndoneMigration = "the schema was altered and altered back"
+
 const (
 	// recentDeletions is how many of the newest deletions are never minor.
 	recentDeletions = 10_000

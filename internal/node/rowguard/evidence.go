@@ -35,6 +35,13 @@ func (d digests) agreeOn(columns []string, other digests) bool {
 	return !slices.ContainsFunc(columns, func(column string) bool { return d[column] == "" || d[column] != other[column] })
 }
 
+// differIn reports whether both rows are known to have different values in one of some columns.
+func (d digests) differIn(columns []string, other digests) bool {
+	return slices.ContainsFunc(columns, func(column string) bool {
+		return d[column] != "" && other[column] != "" && d[column] != other[column]
+	})
+}
+
 // creationColumns are the names that frameworks give to the time of a row's insert.
 var creationColumns = []string{"created_at", "createdAt", "inserted_at", "created", "created_on", "date_created"}
 
@@ -69,6 +76,15 @@ func creationOf(table *row.Table, r row.Row) creation {
 
 // clockSlack allows for columns that store whole seconds, and for clocks that differ a little.
 const clockSlack = 2 * time.Second
+
+// isAfter allows for any time zone if the column has none.
+func (c creation) isAfter(t time.Time) bool {
+	const largestOffset = 14 * time.Hour
+	if !strings.HasSuffix(c.Column, "timestamptz") && !strings.HasSuffix(c.Column, " with time zone") {
+		t = t.Add(largestOffset)
+	}
+	return time.UnixMilli(c.Millis).After(t)
+}
 
 // period is a time in which the ledger may have missed changes of a row.
 type period struct{ from, to time.Time }

@@ -49,7 +49,8 @@ func (r *revision) expiryOf(o owner) expiry {
 
 // needsRenewal reports whether a record has to be written although it has not changed.
 func (r *revision) needsRenewal(stored storedRecord, o owner) bool {
-	return r.used && !stored.inDatabase && (r.belongsInDatabase(o) || time.Since(stored.Time) > renewAfter)
+	isOld := time.Since(stored.Time) > renewAfter || r.read != nil && o.WrittenAt.Before(r.gapEnd)
+	return r.used && !stored.inDatabase && (r.belongsInDatabase(o) || isOld)
 }
 
 // spare names one version of a record.

@@ -44,6 +44,8 @@ type backlog struct {
 	taken int
 	// notes counts the writes of the row's data.
 	notes int
+	// regrants counts the changes of its memberships.
+	regrants int
 	// emptyAt is when a search began that has found no data of the row.
 	emptyAt time.Time
 }
@@ -61,7 +63,9 @@ type ledger struct {
 	overflowed chan struct{}
 	// backfillDue has an element if a rule may need its backfill.
 	backfillDue chan struct{}
-	seed        string // of the filters
+	// auditDue has an element if a rule may need a round of its audit.
+	auditDue chan struct{}
+	seed     string // of the filters
 
 	mu         sync.Mutex       // guards below; nothing is locked under it
 	rules      map[string]*Rule // by scope, including former ones
@@ -84,6 +88,10 @@ type ledger struct {
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]*turn
+
+	audits         map[string]*audit // by scope
+	bases          map[string]*basis // by entity
+	basesChangedAt time.Time         // of the last reload or reset
 }
 
 func newLedger(g *Guards) *ledger {
@@ -93,6 +101,7 @@ func newLedger(g *Guards) *ledger {
 		gaps: map[string][]*gap{}, backlogs: map[rowID]*backlog{}, verified: map[rowID]time.Time{}, busy: map[rowID]*turn{},
 		overflows: map[string][]*overflow{}, overflowed: make(chan struct{}, 1), journals: map[string]*journal{},
 		omissions: map[string]omission{}, backfillDue: make(chan struct{}, 1), seed: rand.Text(),
+		audits: map[string]*audit{}, auditDue: make(chan struct{}, 1), bases: map[string]*basis{},
 	}
 }
 
@@ -117,16 +126,20 @@ func (l *ledger) follow(rules []*Rule) {
 	maps.DeleteFunc(l.gaps, func(scope string, _ []*gap) bool { return l.rules[scope] == nil })
 	maps.DeleteFunc(l.overflows, func(scope string, _ []*overflow) bool { return l.rules[scope] == nil })
 	maps.DeleteFunc(l.journals, func(scope string, _ *journal) bool { return l.rules[scope] == nil })
+	maps.DeleteFunc(l.audits, func(scope string, _ *audit) bool { return l.rules[scope] == nil })
 	l.outdated = true
+	l.basesChangedAt = time.Now()
 	clear(l.verified)
 	clear(l.listings)
 	for entity := range l.audiences {
 		if !slices.ContainsFunc(rules, func(r *Rule) bool { return r.Entity == entity }) {
 			delete(l.audiences, entity)
+			delete(l.bases, entity)
 		}
 	}
 	l.signal()
 	notify(l.backfillDue)
+	notify(l.auditDue)
 }
 
 func (l *ledger) signal() { notify(l.wake) }
@@ -248,7 +261,10 @@ func (l *ledger) flushRows(ctx context.Context, ids []rowID, mode settling) bool
 		if ctx.Err() != nil {
 			return
 		}
-		if _, err := l.settle(ctx, id, mode); err != nil && !errors.Is(err, context.Canceled) {
+		_, err := l.settle(ctx, id, mode)
+		if errors.Is(err, errUnjudged) {
+			l.signal()
+		} else if err != nil && !errors.Is(err, context.Canceled) {
 			l.guards.log.Warn("the changes of rows that guard retained data could not be stored", err.Error())
 			giveUp()
 		}

@@ -22,6 +22,10 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 	l.position = at
 	l.resetTo = at
 	l.lastReset = time.Now()
+	l.basesChangedAt = l.lastReset
+	for scope := range l.rules {
+		l.restartAuditLocked(scope)
+	}
 	l.noteGapLocked()
 	clear(l.omissions)
 	l.signal()
@@ -46,6 +50,8 @@ func (l *ledger) Commit(tx *feed.Tx) {
 				}
 			}
 		}
+		l.noteMembershipsLocked(tx, rule)
+		l.noteCommitLocked(scope, tx)
 	}
 	l.position = tx.Position
 	clear(l.omissions)
@@ -83,6 +89,7 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 			l.noteGapLocked()
 			l.queueGapLocked(rule.scope, tx.Position)
 			l.omitLocked(rule.scope, change)
+			l.auditLocked(rule.scope).lacksUpdates = true
 			continue
 		}
 		r := change.New
@@ -158,12 +165,21 @@ func roomFor(op feed.Op) int {
 	return maxRowEvents
 }
 
+// canJoinLocked keeps the updates on both sides of a reset apart, since they are compared.
+func (l *ledger) canJoinLocked(e, next rowEvent) bool {
+	return e.op == feed.Update && next.op == feed.Update && e.position > l.resetTo
+}
+
 // queueLocked reports false if there is no room for the event.
 func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	if l.queued >= roomFor(e.op) {
 		if isDeletion(e) {
 			l.overflowLocked(id, e)
 		}
+		if e.op == feed.Insert {
+			l.noteDroppedInsertLocked(id)
+		}
+		l.auditLocked(id.scope).lacksUpdates = true
 		l.lastGap = time.Now()
 		return false
 	}
@@ -177,7 +193,7 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	earlier := l.overflowedLocked(id, b.events)
 	b.events = append(b.events, earlier...)
 	l.queued += len(earlier)
-	if last := len(b.events) - 1; last >= b.taken && e.op == feed.Update && b.events[last].op == feed.Update {
+	if last := len(b.events) - 1; last >= b.taken && l.canJoinLocked(b.events[last], e) {
 		b.events[last] = b.events[last].followedBy(e)
 	} else {
 		b.events = append(b.events, e)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/live/feed"
@@ -24,6 +25,7 @@ const (
 	eventsOnly settling = iota
 	readIfUsed          // read the row if a backend has written its data
 	draining            // read the row, because a search has found its data
+	auditing            // read the row or fail, because it may have changed unseen
 	opening             // read the row, because a user opens its data
 	adopting            // read the row, and withhold nothing from it any more
 )
@@ -59,6 +61,13 @@ type revision struct {
 	// isCleaned means that the leftover data of a reused key is gone. The new row must write none
 	// until that is saved, or its own data would count as left over.
 	isCleaned bool
+
+	basis         *basis // nil if the rule's rows are not compared
+	isNeverReused bool
+	outage        *outage  // nil unless the row is a suspect
+	likeness      likeness // the worst that a comparison across the outage has found
+	regrants      int      // of the backlog
+	readErr       error
 }
 
 func (r *revision) key() columnKey {
@@ -74,13 +83,26 @@ func (r *revision) place() Place {
 	return Place{Pattern: r.rule.text, Name: r.rule.nameOf(key), Key: key}
 }
 
-// settle brings the record of a row up to date, and returns it.
+// settle brings the record of a row up to date, and returns it. Flushes and audits get
+// [errUnjudged], since they have other rows to work on meanwhile.
+func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, error) {
+	ctx, cancel := context.WithTimeout(ctx, l.guards.opts.Timeout)
+	defer cancel()
+	for {
+		o, err := l.trySettle(ctx, id, mode)
+		waits := mode == opening || mode == draining
+		if !errors.Is(err, errUnjudged) || !waits || !backoff.Sleep(ctx, ledgerPause) {
+			return o, err
+		}
+	}
+}
+
+// trySettle makes one revision.
 //
 // A read may be ahead of the feed, and show a new row before the deletion of the old one has
 // arrived. So it counts only after a barrier, and only if no insert or deletion waits then.
-func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, error) {
-	g := l.guards
-	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
+func (l *ledger) trySettle(ctx context.Context, id rowID, mode settling) (owner, error) {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	mine := &turn{mode: mode}
 	if mode < opening && l.writesToSQLite(id) {
@@ -95,19 +117,16 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 		return owner{}, nil
 	}
 	r := l.newRevision(id, mode)
-	if r.rule != nil && r.used && mode != eventsOnly {
-		if err := r.readRow(ctx); err != nil {
-			return owner{}, err
-		}
-	}
-	if g.WithoutFeed() {
-		r.unconfirmed = r.read
-		r.read = nil
+	if err := r.look(ctx); err != nil {
+		return owner{}, err
 	}
 	for !r.takeEvents() {
 		if err := l.replayGaps(ctx, r.rule); err != nil {
 			return owner{}, err
 		}
+	}
+	if r.outage != nil && r.outage.endedAt.After(r.began) && r.read != nil && mode != adopting {
+		return owner{}, errUnjudged // The row may have been replaced since the read.
 	}
 	o, err := r.store(ctx)
 	switch {
@@ -129,7 +148,37 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 	if mode == opening && r.unconfirmed != nil {
 		return o, r.judgeUnconfirmed(ctx, o)
 	}
+	if mode == opening && r.isUnjudged(o) {
+		return o, cmp.Or(r.readErr, errUnjudged)
+	}
 	return o, nil
+}
+
+// look gets what the revision needs from the database.
+func (r *revision) look(ctx context.Context) (err error) {
+	if r.rule == nil {
+		return nil
+	}
+	r.basis, err = r.basisOf(ctx, r.rule)
+	if err != nil {
+		return err
+	}
+	if r.used && r.mode != eventsOnly {
+		if err := r.readRow(ctx); err != nil {
+			return err
+		}
+	}
+	if r.guards.WithoutFeed() {
+		r.unconfirmed = r.read
+		r.read = nil
+		if r.mode == auditing {
+			return errNoFeed
+		}
+	}
+	if r.mode == auditing {
+		return r.readErr
+	}
+	return nil
 }
 
 func (l *ledger) newRevision(id rowID, mode settling) *revision {
@@ -139,6 +188,7 @@ func (l *ledger) newRevision(id rowID, mode settling) *revision {
 	r.used = mode >= draining || l.backlogLocked(id).notes > 0
 	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
 		r.rule = rule
+		r.isNeverReused = l.isNeverReusedLocked(rule)
 		r.keeper = l.guards.opts.Keepers[rule.kind]
 		r.audience = l.audiences[rule.Entity]
 	}
@@ -168,9 +218,16 @@ func (r *revision) readRow(ctx context.Context) error {
 	g := r.guards
 	table, found, err := g.opts.Engine.ReadRow(ctx, r.rule.Entity, r.key())
 	if err != nil || found == nil {
+		r.readErr = err
 		return ctx.Err()
 	}
-	r.read = new(eventOf(feed.Update, table, found))
+	read := eventOf(feed.Update, table, found)
+	if r.basis.needsHistory() {
+		if err := r.readSurroundings(ctx, &read); err != nil {
+			return err
+		}
+	}
+	r.read = &read
 	return g.Wait(ctx, g.Ticket())
 }
 
@@ -193,6 +250,8 @@ func (r *revision) takeEvents() bool {
 	r.upTo = r.position
 	r.gapEnd = r.lastGap
 	r.notes = b.notes
+	r.regrants = b.regrants
+	r.outage = r.outageLocked()
 	r.emptyAt = b.emptyAt
 	r.used = r.used || b.notes > 0
 	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
@@ -213,11 +272,16 @@ func (r *revision) finish(o owner) {
 	}
 	b.taken = 0
 	b.notes -= r.notes
-	if len(b.events) == 0 && b.notes == 0 {
+	b.regrants -= r.regrants
+	if r.needsMembers(o) {
+		b.notes++
+		r.signal()
+	}
+	if len(b.events) == 0 && b.notes == 0 && b.regrants == 0 {
 		delete(r.backlogs, r.id)
 	}
 	isCurrent := r.read != nil && r.lastGap.Before(r.began) && !slices.ContainsFunc(b.events, insertsOrDeletes)
-	if !isCurrent || o.isDeleted() || !o.ForeignUntil.IsZero() {
+	if !isCurrent || o.isDeleted() || !o.ForeignUntil.IsZero() || !o.UnprovenAt.IsZero() {
 		return
 	}
 	if len(r.verified) >= maxVerified {
@@ -269,6 +333,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)
 	r.revise(&o, events, applied, period{seenAt, r.gapEnd})
+	if err := r.judge(ctx, &o, before); err != nil {
+		return o, err
+	}
 	r.isUnexplained = r.read != nil && len(events) == 0 && !before.isDeleted() && before.mayBeReplacedBy(*r.read, r.audience)
 	o.Lifetime = max(o.Lifetime, r.rule.lifetime)
 	if err := r.keeper.addStoreTimes(ctx, &o); err != nil {
@@ -287,6 +354,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 		return o, nil
 	}
 	o.WrittenAt = time.Now()
+	if r.read != nil && o.UnprovenAt.IsZero() {
+		o.Moment = r.read.moment
+	}
 	o.SeenAt = time.Time{}
 	if r.read == nil && len(events) == 0 {
 		o.SeenAt = seenAt
@@ -319,23 +389,38 @@ func (r *revision) precedesRead(e rowEvent) bool {
 
 // revise applies the events that a record lacks, and what the read has found.
 func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, unwatched period) {
+	r.likeness = sameRow
+	apply := func(e rowEvent) {
+		r.compareAcrossOutage(o, e)
+		o.apply(e, r.audience, unwatched)
+	}
 	for slices.ContainsFunc(events, r.precedesRead) {
-		o.apply(events[0], r.audience, unwatched)
+		apply(events[0])
 		events = events[1:]
 	}
+	// The earliest sight of the row after an outage is the one to compare.
+	for r.outage != nil && len(events) > 0 && o.ComparedAt.Before(r.outage.endedAt) && events[0].position <= r.outage.to {
+		apply(events[0])
+		events = events[1:]
+	}
+	if len(events) > 0 && r.read != nil {
+		r.compareAcrossOutage(o, events[0])
+	}
 	if r.read != nil && applied <= r.upTo {
-		o.apply(*r.read, r.audience, unwatched)
+		apply(*r.read)
+	} else if r.read != nil {
+		r.compareAcrossOutage(o, *r.read)
 	}
 	for _, e := range events {
-		o.apply(e, r.audience, unwatched)
+		apply(e)
 	}
 	if r.unconfirmed != nil && o.Columns == nil && o.FirstSeen == nil {
 		o.FirstSeen = &sighting{r.unconfirmed.columns, r.unconfirmed.created}
+		o.Members = r.unconfirmed.members
+		o.Moment = r.unconfirmed.moment
 	}
 	if r.mode == adopting && !o.isDeleted() {
-		o.ForeignUntil = time.Time{}
-		o.ForeignInStore = time.Time{}
-		o.Leftover = false
+		o.release()
 	}
 }
 

@@ -63,8 +63,12 @@ func (l *ledger) omitLocked(scope string, change feed.Change) {
 			o.filters = append(o.filters, l.newFilter())
 		}
 		o.filters[len(o.filters)-1].add(record)
-	case change.Op == feed.Insert && len(o.filters) > 0:
-		record := rowID{scope, l.keyOfRow(change.Table, change.New)}.logName()
+	case change.Op == feed.Insert && !o.isTruncated:
+		id := rowID{scope, l.keyOfRow(change.Table, change.New)}
+		record := id.logName()
+		if !slices.ContainsFunc(o.filters, func(f *overflow) bool { return f.has(record) }) {
+			l.noteDroppedInsertLocked(id)
+		}
 		for _, f := range o.filters {
 			f.spare(record)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -34,6 +35,9 @@ type rowEvent struct {
 	// isJournaled means that the [journal] has the event, and isRecovered that it is from there.
 	isJournaled bool
 	isRecovered bool
+	// members and moment are set for a read, if [basis.needsHistory].
+	members members
+	moment  rowscan.Moment
 }
 
 func eventOf(op feed.Op, table *row.Table, r row.Row) rowEvent {
@@ -61,6 +65,15 @@ type owner struct {
 	// data. They are zero until [Keeper.addStoreTimes] has set them.
 	DeletedInStore time.Time `json:"deletedInStore,omitzero"`
 	ForeignInStore time.Time `json:"foreignInStore,omitzero"`
+	// IsPresumed means that ForeignUntil rests only on a difference that nothing has explained.
+	IsPresumed bool `json:"isPresumed,omitempty"`
+	// ComparedAt is the end of the last [outage] after which the row was compared with the record.
+	ComparedAt time.Time `json:"comparedAt,omitzero"`
+	// UnprovenAt is when the row may have been replaced by an equal one. Its members will decide.
+	UnprovenAt time.Time `json:"unprovenAt,omitzero"`
+	Members    members   `json:"members,omitzero"`
+	// Moment is one at which the key had the recorded row.
+	Moment rowscan.Moment `json:"moment,omitzero"`
 	// WrittenAt is by the clock of a node. Earlier versions have only the time of the entry.
 	WrittenAt time.Time `json:"writtenAt,omitzero"`
 	// Leftover means that data in the database, which has no dates, has outlived a deleted row.
@@ -102,11 +115,34 @@ func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) 
 		o.observe(e, audience)
 	}
 	if e.op == feed.Delete {
-		o.DeletedAt = e.deletedBy
-		o.DeletedInStore = time.Time{}
-		o.WithRelated = e.withRelated
-		o.Grants = e.grants
+		o.noteDeletion(e)
 	}
+}
+
+func (o *owner) noteDeletion(e rowEvent) {
+	o.DeletedAt = e.deletedBy
+	o.DeletedInStore = time.Time{}
+	o.WithRelated = e.withRelated
+	o.Grants = e.grants
+}
+
+// presumeReplaced withholds the data from before a time, although no deletion is known.
+func (o *owner) presumeReplaced(by time.Time) {
+	o.UnprovenAt = time.Time{}
+	o.Members = members{}
+	if by.After(o.ForeignUntil) {
+		o.IsPresumed = o.IsPresumed || o.ForeignUntil.IsZero()
+		o.ForeignUntil = by
+		o.ForeignInStore = time.Time{}
+	}
+}
+
+// release gives the present row all the data of its key.
+func (o *owner) release() {
+	o.ForeignUntil = time.Time{}
+	o.ForeignInStore = time.Time{}
+	o.IsPresumed = false
+	o.Leftover = false
 }
 
 // missedDeletion returns a time by which the recorded row was deleted, if an event is about a later
@@ -115,6 +151,8 @@ func (o *owner) missedDeletion(e rowEvent, unwatched period) time.Time {
 	switch {
 	case o.Columns == nil || o.isDeleted():
 		return time.Time{}
+	case e.op == feed.Insert && !e.replayed && unwatched.from.After(e.deletedBy):
+		return time.Now() // The row was seen since the last known gap, as when a partition is dropped.
 	case e.op == feed.Insert:
 		return e.deletedBy
 	case e.created.succeeds(o.Created, unwatched):
@@ -125,9 +163,8 @@ func (o *owner) missedDeletion(e rowEvent, unwatched period) time.Time {
 
 // observe notes that the key has a row with the values of an event.
 func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
-	if o.isDeleted() && !o.isRestoredBy(e, audience) {
-		o.ForeignUntil = o.DeletedAt
-		o.ForeignInStore = o.DeletedInStore
+	if o.isDeleted() {
+		o.judgeSuccessor(e, audience)
 	}
 	if o.isDeleted() || o.Columns == nil {
 		o.Columns = digests{}
@@ -142,6 +179,22 @@ func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
 	o.FirstSeen = nil
 	if o.ForeignUntil.IsZero() {
 		o.Leftover = false
+	}
+}
+
+// judgeSuccessor decides about the data of a deleted row when its key has a row again.
+func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
+	hasSameGrants := e.grants != nil && isSubset(e.grants, o.Grants)
+	switch {
+	case !o.isRestoredBy(e, audience):
+		o.ForeignUntil = o.DeletedAt
+		o.ForeignInStore = o.DeletedInStore
+		o.IsPresumed = false
+		o.UnprovenAt = time.Time{}
+		o.Members = members{}
+	case o.Members.Source != "" && !hasSameGrants && !o.Created.identifies(e.created):
+		o.UnprovenAt = o.DeletedAt
+		o.Members.AreGone = false
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/stream"
@@ -35,8 +36,11 @@ func (r *revision) belongsInDatabase(o owner) bool {
 
 // essential returns a record without the changes that are not worth a write to the application's
 // database. Those are in columns that the rule does not read, which SQLite also reports with the
-// row's deletion.
+// row's deletion. A row without a time of creation may be compared by its content, though.
 func (r *revision) essential(o, before owner, stored storedRecord) *owner {
+	if r.basis.needsHistory() && o.Columns.differIn(slices.Concat(r.basis.content, r.basis.Columns), before.Columns) {
+		return &o
+	}
 	if stored.inDatabase && before.Columns != nil && o.Columns.agreeOn(r.audience.Columns, before.Columns) {
 		o.Columns = before.Columns
 	}

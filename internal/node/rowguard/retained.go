@@ -58,7 +58,7 @@ func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (generati
 	o, err := g.ledger.settle(ctx, id, opening)
 	doubt, isDoubtful := errors.AsType[doubtfulDataError](err)
 	switch {
-	case errors.Is(err, errUnconfirmedRow), (err == nil || isDoubtful) && o.isDeleted():
+	case errors.Is(err, errUnconfirmedRow), errors.Is(err, errUnjudged), (err == nil || isDoubtful) && o.isDeleted():
 		return 0, g.told(rule, errUnconfirmedRow)
 	case isDoubtful: // The age of the data decides.
 	case err != nil:
@@ -79,10 +79,21 @@ func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (generati
 		return 0, nil
 	}
 	if o.withholds(found) {
-		g.log.Warn("withholding the data of a deleted row from a new row with its key; delete the data, or adopt it", rule.kind+" "+name)
-		return 0, &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + rule.kind + " belongs to a deleted row with the same key", Err: access.ErrDenied}
+		return 0, g.withhold(rule, name, o)
 	}
 	return o.ForeignUntil.UnixMilli(), nil
+}
+
+// withhold logs the remedy, and returns the denial.
+func (g *Guards) withhold(rule *Rule, name string, o owner) error {
+	warning := "withholding the data of a deleted row from a new row with its key; delete the data, or adopt it"
+	reason := "belongs to a deleted row with the same key"
+	if o.IsPresumed {
+		warning = "withholding the data of a row that has other users and may be a new one; adopt the data, or set row.never_reused if keys never repeat"
+		reason = "may belong to a deleted row with the same key"
+	}
+	g.log.Warn(warning, rule.kind+" "+name)
+	return &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + rule.kind + " " + reason, Err: access.ErrDenied}
 }
 
 func errRecord(cause error) error {

@@ -26,7 +26,9 @@
 // Deletions that a store refuses wait in the [journal].
 //
 // A deletion that the feed has missed shows by a later insert of its key, by the row's time of
-// [creation], or in SQLite's log. A record lasts until [Guards.Sweep] finds its data gone.
+// [creation], or in SQLite's log. Without such evidence, an [audit] compares the rows that were
+// written in an [outage] with their records, and presumes that those with new users are new rows.
+// A record lasts until [Guards.Sweep] finds its data gone.
 //
 // # Outages
 //
@@ -221,6 +223,7 @@ func (g *Guards) Run(ctx context.Context) error {
 	watchdog.Go(func() { g.ledger.drainOverflows(ctx) })
 	watchdog.Go(func() { g.ledger.runJournals(ctx) })
 	watchdog.Go(func() { g.ledger.runBackfills(ctx) })
+	watchdog.Go(func() { g.ledger.runAudits(ctx) })
 	watchdog.Go(func() { g.runStoreSweeps(ctx) })
 	watchdog.Go(func() { g.runDatabaseSweeps(ctx) })
 	g.runRounds(ctx)

@@ -76,7 +76,8 @@ func (r *Rule) Equal(o *Rule) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r.subject == o.subject && r.Entity == o.Entity && r.Write == o.Write && r.NoBarrier == o.NoBarrier && r.Every == o.Every && maps.Equal(r.Key, o.Key)
+	return r.subject == o.subject && r.Entity == o.Entity && r.Write == o.Write && r.NoBarrier == o.NoBarrier &&
+		r.NeverReused == o.NeverReused && r.Every == o.Every && maps.Equal(r.Key, o.Key)
 }
 
 // HasBarrier reports whether the data of backends waits for revocations. r may be nil.

@@ -42,6 +42,12 @@ func (s sighting) explains(read rowEvent, audience rowcheck.Audience) bool {
 // judgeUnconfirmed returns nil if the row that was read may have the data of its key.
 func (r *revision) judgeUnconfirmed(ctx context.Context, o owner) error {
 	read := *r.unconfirmed
+	if r.isNeverReused {
+		return nil
+	}
+	if err := r.compareUnconfirmed(ctx, o); err != nil {
+		return err
+	}
 	switch {
 	case o.mayBeReplacedBy(read, r.audience):
 		return errUnconfirmedRow

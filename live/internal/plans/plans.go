@@ -26,12 +26,22 @@ type CountedRows[Q any] struct {
 	Group, Counts []string
 }
 
+// GrantingTable is one mention of a stored table in an access rule.
+type GrantingTable struct {
+	Table *row.Table
+	Reads row.Mask
+	// Key has the columns that are compared with the key of the query's table. It may be nil.
+	Key []int
+}
+
 // Query is the attachment of a compiled query Q.
 type Query[Q any] struct {
 	// Restricted means that an access rule applies to the query's own rows.
 	Restricted bool
 	// RuleColumns returns the columns of its own table that those rules read.
 	RuleColumns func() []int
+	// GrantingTables returns the tables whose rows can make those rules hold.
+	GrantingTables func() []GrantingTable
 	// LastWindow means that the query is the largest window of a list that ends there. Its limit
 	// lacks the row by which clients learn that more follow.
 	LastWindow bool

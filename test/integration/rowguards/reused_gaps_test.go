@@ -86,10 +86,11 @@ func TestChangeLogShowsAReuseInATransactionThatIsTooLarge(t *testing.T) {
 }
 
 func TestCreationTimeShowsAReuseWhileNoNodeRan(t *testing.T) {
-	for name, c := range map[string]struct{ statements, want string }{
-		"reused":     {deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', CURRENT_TIMESTAMP)", "deleted row"},
-		"moved":      {"UPDATE projects SET org = 'other'", "secret"},
-		"backfilled": {"UPDATE projects SET org = 'other', created_at = '2021-01-01 00:00:00'", "secret"},
+	for name, c := range map[string]struct{ statements, user, want string }{
+		"reused":     {deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', CURRENT_TIMESTAMP)", "eve/other", "deleted row"},
+		"moved":      {"UPDATE projects SET org = 'other'", "eve/other", "secret"},
+		"backfilled": {"UPDATE projects SET created_at = '2021-01-01 00:00:00'", "ann/acme", "secret"},
+		"backdated":  {deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', '2019-01-01 00:00:00')", "eve/other", "deleted row"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
@@ -99,7 +100,7 @@ func TestCreationTimeShowsAReuseWhileNoNodeRan(t *testing.T) {
 				db.Exec("ALTER TABLE projects ADD COLUMN color text") // A migration cuts SQLite's log.
 				n := startRetaining(t, db, inOrg, opts)
 				db.Exec("UPDATE projects SET color = 'red'")
-				n.wantBoth("eve/other", c.want)
+				n.wantBoth(c.user, c.want)
 			})
 		})
 	}

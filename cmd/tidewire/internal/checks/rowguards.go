@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -42,6 +43,27 @@ func (x *examination) rowGuardKeys(ctx context.Context) {
 				fmt.Sprintf(problem, g.List, g.Index, g.Pattern, table.Name.Table),
 				"declare the key as INTEGER PRIMARY KEY AUTOINCREMENT")
 		}
+	}
+}
+
+// rowGuardIdentities warns of the row guards that may withhold the data of a row which has only
+// moved.
+func (x *examination) rowGuardIdentities(ctx context.Context) {
+	for _, g := range x.cfg.RowGuards() {
+		e := entityOf(x.cfg, g.Row.Entity)
+		hasRule := e.Visible != "" || e.Policy != "" || e.RowSecurity
+		canOutliveRow := g.List != "channels" && (g.List != "documents" || x.db.Engine() == row.SQLite)
+		if !hasRule || !canOutliveRow || g.Row.NeverReused {
+			continue
+		}
+		table, err := x.db.Table(ctx, row.ParseName(x.db.Engine(), e.From))
+		if err != nil || rowguard.CreationColumn(table) != "" { // After an error, the entity has its own finding.
+			continue
+		}
+		const problem = "%s[%d] %q: a row of %s that gets other users during an outage or a migration can look like a new row with a reused key, and its data is then withheld"
+		x.warn("ROW_WITHOUT_CREATION_TIME", g.Pattern,
+			fmt.Sprintf(problem, g.List, g.Index, g.Pattern, table.Name.Table),
+			"add never_reused: true to row if keys never repeat, or give the table a created_at column with a default")
 	}
 }
 

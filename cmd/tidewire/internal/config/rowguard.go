@@ -15,6 +15,8 @@ type RowGuard struct {
 	Write   string            `koanf:"write" yaml:"write,omitempty"`
 	Barrier *bool             `koanf:"barrier" yaml:"barrier,omitempty"`
 	Every   time.Duration     `koanf:"every" yaml:"every,omitempty"`
+
+	NeverReused bool `koanf:"never_reused" yaml:"never_reused,omitempty"`
 }
 
 // Options returns nil if there is no row guard.
@@ -22,7 +24,7 @@ func (r RowGuard) Options() *tidewire.RowGuard {
 	if r.Entity == "" {
 		return nil
 	}
-	return &tidewire.RowGuard{Entity: r.Entity, Key: r.Key, Write: r.Write, NoBarrier: r.Barrier != nil && !*r.Barrier, Every: r.Every}
+	return &tidewire.RowGuard{Entity: r.Entity, Key: r.Key, Write: r.Write, NoBarrier: r.Barrier != nil && !*r.Barrier, Every: r.Every, NeverReused: r.NeverReused}
 }
 
 // checkRowGuardValue looks at the file's own value, because after decoding an empty row could not

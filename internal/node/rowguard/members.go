@@ -1,0 +1,137 @@
+package rowguard
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/rowscan"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// maxMembers bounds the memberships that are read from one table for one row.
+const maxMembers = 256
+
+// members stands for the rows of other tables that give access to a row.
+type members struct {
+	// Source is [basis.membersSource]. Only hashes from one source can be compared.
+	Source string   `json:"source"`
+	Hashes []string `json:"hashes,omitempty"`
+	// AreGone means that the row has none at present. The last ones are kept, because applications
+	// delete them just before the row.
+	AreGone bool `json:"areGone,omitempty"`
+}
+
+func isSubset(part, whole []string) bool {
+	return !slices.ContainsFunc(part, func(hash string) bool { return !slices.Contains(whole, hash) })
+}
+
+// followedBy returns what a record keeps after a read.
+func (m members) followedBy(read members) members {
+	if m.Source == read.Source && len(read.Hashes) == 0 {
+		m.AreGone = true
+		return m
+	}
+	read.AreGone = len(read.Hashes) == 0
+	return read
+}
+
+// memberColumns returns the columns that say to whom a membership gives access.
+func memberColumns(m rowcheck.Membership) []int {
+	if len(m.Columns) > 0 {
+		return m.Columns
+	}
+	isUseless := func(i int) bool { return m.Table.Columns[i].Unreadable || isTimeColumn(m.Table.Columns[i]) }
+	identifying := slices.DeleteFunc(slices.Concat(m.Key, identifyingColumns(m.Table)), isUseless)
+	slices.Sort(identifying)
+	return slices.Compact(identifying)
+}
+
+// readSurroundings reads the memberships of the row, and the moment of that read.
+func (r *revision) readSurroundings(ctx context.Context, read *rowEvent) error {
+	opts := r.guards.opts
+	key, err := opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
+	if err != nil {
+		return err
+	}
+	return opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {
+		read.moment, err = rowscan.Now(ctx, s, r.basis.Table)
+		if err != nil || len(r.basis.Memberships) == 0 {
+			return err
+		}
+		read.members, err = r.readMembers(ctx, s, key)
+		return err
+	})
+}
+
+func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.Value) (members, error) {
+	all := members{Source: r.basis.membersSource}
+	for i, m := range r.basis.Memberships {
+		columns := memberColumns(m)
+		found, err := rowscan.WithKey(ctx, s, rowscan.Keyed{Table: m.Table, Key: m.Key}, key, columns, maxMembers)
+		if err != nil {
+			return members{}, err
+		}
+		projected, _ := rowscan.Project(m.Table, columns)
+		for _, member := range found {
+			all.Hashes = append(all.Hashes, digest(fmt.Appendf(nil, "%d %s", i, r.keyOfRow(projected, member))))
+		}
+	}
+	return all, nil
+}
+
+// needsMembers reports whether the memberships of a recorded row have to be read again.
+func (r *revision) needsMembers(o owner) bool {
+	if !r.basis.needsHistory() || len(r.basis.Memberships) == 0 || o.Columns == nil || o.isDeleted() {
+		return false
+	}
+	lacksThem := o.Members.Source != r.basis.membersSource || !o.UnprovenAt.IsZero()
+	return r.regrants > 0 || lacksThem && r.read == nil && slices.ContainsFunc(r.events, isDelivered)
+}
+
+func isDelivered(e rowEvent) bool { return !e.replayed }
+
+// noteMembershipsLocked has the rows read again whose memberships a transaction has changed.
+func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
+	b := l.bases[rule.Entity]
+	if !b.needsHistory() || !l.isComparedLocked(rule) {
+		return
+	}
+	for _, m := range b.Memberships {
+		for _, change := range tx.Changes {
+			if change.Table.Identity() != m.Table.Identity() {
+				continue
+			}
+			if omitsRows(change) || len(l.backlogs) >= maxRowEvents {
+				l.auditLocked(rule.scope).lacksUpdates = true
+				return
+			}
+			if key, isKnown := l.memberKey(m, change); isKnown {
+				l.backlogLocked(rowID{rule.scope, key}).regrants++
+				l.signal()
+			}
+		}
+	}
+}
+
+// memberKey returns the key of the row that a changed membership names. PostgreSQL may leave it out
+// of a deletion.
+func (l *ledger) memberKey(m rowcheck.Membership, change feed.Change) (key string, isKnown bool) {
+	changed := change.New
+	if change.Op == feed.Delete {
+		changed = change.Old
+	}
+	var texts []string
+	for _, k := range m.Key {
+		i := change.Table.Column(m.Table.Columns[k].Name)
+		if i < 0 || changed[i].Kind() == row.Absent {
+			return "", false
+		}
+		texts = append(texts, l.guards.opts.Engine.Spell(change.Table.Columns[i].Type, changed[i]))
+	}
+	return strings.Join(texts, keySeparator), true
+}
