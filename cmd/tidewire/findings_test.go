@@ -29,6 +29,8 @@ queries:
   - {name: richer, entity: person, where: salary > $least, guard: public}
   - {name: paid, entity: person, where: salary = $amount, guard: public}
   - {name: recent, entity: page, where: id > $now, guard: public}
+durable_streams:
+  - {pattern: 'file.{id}', guard: public, row: {entity: person}}
 documents:
   - {pattern: 'page.{id}', guard: public, row: {entity: page, write: id IN WRITABLE page}, updates: edits}
 mutations:
@@ -55,6 +57,7 @@ var mistakes = []mistake{
 	{code: "QUERY_CLIENT_CLOCK", subject: "recent"},
 	{code: "DOCUMENT_WITHOUT_INDEX", subject: "page.{id}"},
 	{code: "MUTATION_RISK", subject: "stamp"},
+	{code: "ROW_WITHOUT_CREATION_TIME", subject: "file.{id}"},
 	{code: "KEY_REUSED", subject: "page.{id}", only: "sqlite"},
 	{code: "RULE_TIME_FORMAT", subject: "staff.ends", only: "sqlite"},
 	{code: "MUTATION_TIME_FORMAT", subject: "stamp", only: "sqlite"},

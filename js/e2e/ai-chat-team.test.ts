@@ -69,7 +69,7 @@ afterAll(async () => {
 })
 
 async function open(id: string, user: string) {
-  await sql`INSERT INTO chats VALUES (${id}) ON CONFLICT DO NOTHING`
+  await sql`INSERT INTO chats (id) VALUES (${id}) ON CONFLICT DO NOTHING`
   await sql`INSERT INTO chat_members VALUES (${id}, ${user})`
   const client = app.as(user, { local: local({ markPending: true }) })
   const fetch = (_: unknown, request?: RequestInit) => POST(new Request(app.url, request))

@@ -141,7 +141,7 @@ afterAll(async () => {
 })
 
 async function create(chat: string): Promise<void> {
-  await sql`INSERT INTO chats VALUES (${chat})`
+  await sql`INSERT INTO chats (id) VALUES (${chat})`
   await sql`INSERT INTO chat_members VALUES (${chat}, 'ann'), (${chat}, 'bob')`
 }
 

@@ -76,7 +76,7 @@ function modelWith(tools: ai.ToolSet = {}, allow: () => unknown = () => true): R
 /** Starts an endpoint for a new chat of Ann and Bob. */
 async function start(options: Partial<Options> = {}) {
   const id = crypto.randomUUID()
-  await sql`INSERT INTO chats VALUES (${id})`
+  await sql`INSERT INTO chats (id) VALUES (${id})`
   await sql`INSERT INTO chat_members VALUES (${id}, 'ann'), (${id}, 'bob')`
   const reply = vi.fn(says(...text('Done')))
   const authorize = vi.fn<Options['authorize']>((request) => request.headers.get('user'))

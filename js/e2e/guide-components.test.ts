@@ -109,7 +109,7 @@ async function createRows(): Promise<number> {
   lastId += 1
   const id = lastId
   await sql.unsafe(`INSERT INTO cards VALUES (${id}, 'acme', ${id}, 'Card ${id}'); INSERT INTO pages VALUES (${id});
-    INSERT INTO chats VALUES ('${id}'); INSERT INTO chat_members VALUES ('${id}', 'ann')`)
+    INSERT INTO chats (id) VALUES ('${id}'); INSERT INTO chat_members VALUES ('${id}', 'ann')`)
   return id
 }
 

@@ -106,6 +106,10 @@ func Since(ctx context.Context, s feed.Snapshot, t *row.Table, then Moment) (His
 	return postgresSince(s, t, then, now)
 }
 
+// maxSorted bounds the work for a key with very many rows. Which of those come first is then up to
+// the database.
+const maxSorted = 5000
+
 // WithKey returns some columns of the first rows that have a key, in the order of those columns.
 func WithKey(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, columns []int, limit int) ([]row.Row, error) {
 	result, selected := Project(in.Table, columns)
@@ -115,8 +119,8 @@ func WithKey(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, co
 	for _, column := range result.Columns {
 		order = append(order, "CAST("+sqltext.Quote(column.Name)+" AS text)") // Not every type has an order.
 	}
-	sql := fmt.Sprintf("SELECT %s FROM %s WHERE (%s) = (%s) ORDER BY %s LIMIT %d",
-		selected, sqltext.QuoteTable(in.Table.Identity()), compared, placeholders, strings.Join(order, ", "), limit)
+	sql := fmt.Sprintf("SELECT * FROM (SELECT %s FROM %s WHERE (%s) = (%s) LIMIT %d) r ORDER BY %s LIMIT %d",
+		selected, sqltext.QuoteTable(in.Table.Identity()), compared, placeholders, maxSorted, strings.Join(order, ", "), limit)
 	return s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -315,6 +316,9 @@ func (r *auditRound) reviseRow(ctx context.Context, id rowID) error {
 	revision := r.newRevision(id, auditing)
 	if revision.rule == nil {
 		return nil
+	}
+	if err := r.guards.opts.Engine.CheckKey(rowcheck.Rule{Entity: r.rule.Entity}, revision.key()); err != nil {
+		return nil // No row can have this key, and nobody can open its data.
 	}
 	loading, cancel := context.WithTimeout(ctx, r.guards.opts.Timeout)
 	defer cancel()

@@ -146,7 +146,7 @@ func (r *revision) isMissingSinceOutage(o *owner) bool {
 // explain reports whether a read has found only recorded members. If it has found none, those of a
 // new row may be yet to come.
 func (m members) explain(read members) bool {
-	return isSubset(read.Hashes, m.Hashes) && (len(read.Hashes) > 0 || m.AreGone || len(m.Hashes) == 0)
+	return isSubset(read.Hashes, m.Hashes) && (len(read.Hashes) > 0 || m.AreGone)
 }
 
 // judgeMembers settles [owner.UnprovenAt] by a read, and records the members that it has found.

@@ -32,6 +32,9 @@ func isSubset(part, whole []string) bool {
 
 // followedBy returns what a record keeps after a read.
 func (m members) followedBy(read members) members {
+	if read.Source == "" {
+		return members{}
+	}
 	if m.Source == read.Source && len(read.Hashes) == 0 {
 		m.AreGone = true
 		return m
@@ -110,10 +113,15 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 				l.auditLocked(rule.scope).lacksUpdates = true
 				return
 			}
-			if key, isKnown := l.memberKey(m, change); isKnown {
-				l.backlogLocked(rowID{rule.scope, key}).regrants++
-				l.signal()
+			key, isKnown := l.memberKey(m, change)
+			if !isKnown {
+				clear(l.verified) // The row is then read when its data is next written or opened.
+				continue
 			}
+			id := rowID{rule.scope, key}
+			delete(l.verified, id)
+			l.backlogLocked(id).regrants++
+			l.signal()
 		}
 	}
 }

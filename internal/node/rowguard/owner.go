@@ -194,7 +194,8 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.Members = members{}
 	case o.Members.Source != "" && !hasSameGrants && !o.Created.identifies(e.created):
 		o.UnprovenAt = o.DeletedAt
-		o.Members.AreGone = false
+		// A row that has only ever had an owner need not wait for members.
+		o.Members.AreGone = len(o.Members.Hashes) == 0 && len(audience.Columns) > 0
 	}
 }
 

@@ -120,3 +120,17 @@ func TestMembershipsOfAPolicyShowAReuse(t *testing.T) {
 		})
 	}
 }
+
+// PostgreSQL reports only the id of such a membership when it is deleted.
+func TestRemovedMemberCannotRecreateTheRow(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	db.Exec("ALTER TABLE members DROP CONSTRAINT members_pkey, ADD id serial PRIMARY KEY;" + addEve)
+	n := startRetaining(t, db, isMember, tidewire.Options{})
+	n.keepSecrets()
+	n.wantBoth("eve/other", "secret")
+	n.commitEach(db, []string{"DELETE FROM members WHERE user_id = 'eve'"})
+	n.wantBoth("ann/acme", "secret")
+	n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
+	n.wantBoth("eve/other", "deleted row")
+}
