@@ -214,6 +214,9 @@ func (m *member) moveCursors(data []byte) error {
 	if err != nil {
 		return err
 	}
+	if m.copy != nil && len(offered) == 1 && offered[0].State != "" {
+		m.nameClient(offered[0].Client)
+	}
 	d := m.doc
 	now := time.Now()
 	var removals []cursor

@@ -19,6 +19,8 @@
 // arrived. Data is sent only after the reader's row guard has applied all that was committed before
 // that data, and after the cluster's barrier. A denied address waits as a [standby].
 //
+// After a key has gone to a row with another audience, a [copyCheck] keeps the old text out.
+//
 // # Backends
 //
 // A backend reads and edits the table through a [visit]. The table is also the queue of the changed

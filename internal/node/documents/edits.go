@@ -60,7 +60,14 @@ func (m *member) edit(data []byte, isDifference bool) error {
 	if len(data) >= largeEdit {
 		_ = m.read.sync(k.service.ctx) // the answer is read below, and the commit fails without a database
 	}
-	switch m.admit(offer{update, isDifference, m.mayWrite()}) {
+	o := offer{update, isDifference, m.mayWrite()}
+	if m.copy != nil {
+		o.update = m.checkOffer(o)
+		if o.update == nil {
+			return nil
+		}
+	}
+	switch m.admit(o) {
 	case editKnown:
 		m.acknowledge(1, isDifference)
 	case editForbidden:

@@ -17,7 +17,8 @@ type member struct {
 	address, name string
 	actor         string
 	doc           *document
-	generation    int64 // of the row's key
+	generation    int64      // of the row's key
+	copy          *copyCheck // nil unless the key was reused, and the client does not check its copy
 	marks         rowguard.Marks
 	sharers       []*declaration // the other patterns over its table
 	aliases       []alias        // begins with its own name
@@ -78,6 +79,11 @@ func (m *member) answerVector(data []byte) error {
 	k, d := m.socket, m.doc
 	if !k.pace() {
 		return nil
+	}
+	if m.copy != nil {
+		if admitted := m.checkVector(data); !admitted {
+			return nil
+		}
 	}
 	d.mu.Lock()
 	size := d.size

@@ -46,7 +46,9 @@ type socket struct {
 	paceKey string        // its own bucket in [Config].Requests
 	request *http.Request // the handshake of a Hocuspocus socket, or nil for y-websocket
 	// takesNotices means that the client understands every [notice].
-	takesNotices  bool
+	takesNotices bool
+	// checksLineage means that the client never sends the copy of a deleted row: see [copyCheck].
+	checksLineage bool
 	editorVersion string // from the URL
 
 	opened   atomic.Bool  // it has had a member
@@ -85,6 +87,7 @@ func (s *Service) AcceptHocuspocus(w http.ResponseWriter, r *http.Request) error
 	}
 	k.request = r.Clone(context.WithoutCancel(r.Context()))
 	k.takesNotices = r.URL.Query().Has("notices")
+	k.checksLineage = k.takesNotices && r.URL.Query().Has("lineage")
 	k.conn.CloseAfter(s.cfg.HelloTimeout, closeIdle, "no token was sent in time")
 	k.start()
 	return nil

@@ -1,0 +1,321 @@
+// The server keeps the copies of a deleted document out of the row that has its key now.
+import { HocuspocusProvider, HocuspocusProviderWebsocket } from '@hocuspocus/provider'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import WebSocket from 'ws'
+import { WebsocketProvider } from 'y-websocket'
+import * as Y from 'yjs'
+import { createClient, type WebSocketLike } from '../src/index.js'
+import { openDocument } from '../src/yjs/index.js'
+import { launch } from './browser.js'
+import { type Database, KEY, startDatabase, textOf } from './documents.js'
+import { Fixture } from './fixture.js'
+import type { Page } from './fixtures/tiptap.js'
+import { SECRET, sign } from './jwt.js'
+import { DemoServer } from './server.js'
+
+declare const page: Page
+
+const REASON = 'this copy may be of a deleted row with the same key; open the document without it'
+const token = sign({ sub: 'ann' })
+const headers = { Authorization: `Bearer ${KEY}` }
+let database: Database
+let server: DemoServer
+
+beforeAll(async () => {
+  database = await startDatabase('SQLite')
+  database.sql('ALTER TABLE pages ADD COLUMN team integer NOT NULL DEFAULT 1')
+  server = await DemoServer.start(`
+database: ${database.url}
+auth: {jwt: {secret: ${SECRET}}}
+backend_keys: [{name: ops, key: ${KEY}, role: admin}]
+entities: [{name: page, from: pages, visible: team > 0}]
+documents: [{pattern: 'page.{id}', guard: authenticated, row: {entity: page, write: team > 0}, updates: page_updates}]
+streams: {objects: memory}`)
+})
+afterAll(() => server?.stop())
+
+const stored = (id: number) => expect.poll(() => textOf(database.rebuild(id)))
+const append = (doc: Y.Doc, text: string) => doc.getText('text').insert(textOf(doc).length, text)
+const load = (doc: Y.Doc, from: Y.Doc) => Y.applyUpdate(doc, Y.encodeStateAsUpdate(from))
+const reuse = (id: number, team = 2) =>
+  database.sql(`DELETE FROM pages WHERE id = ${id}; INSERT INTO pages (id, team) VALUES (${id}, ${team})`)
+
+/** Returns what a page has after it was loaded from the device. */
+function reloaded(from: Y.Doc): Y.Doc {
+  const doc = new Y.Doc()
+  load(doc, from)
+  return doc
+}
+
+function template(text: string): Uint8Array {
+  const doc = new Y.Doc()
+  doc.clientID = 1
+  append(doc, text)
+  return Y.encodeStateAsUpdate(doc)
+}
+
+interface Connection {
+  readonly refusals: string[]
+  isSynced(): boolean
+  disconnect(): Promise<void>
+  reconnect(): void
+}
+
+function hocuspocus(id: number, document: Y.Doc): Connection {
+  const refusals: string[] = []
+  const url = `${server.url.replace('http', 'ws')}/v1/hocuspocus`
+  const socket = new HocuspocusProviderWebsocket({ url, WebSocketPolyfill: WebSocket })
+  const provider = new HocuspocusProvider({
+    websocketProvider: socket,
+    name: `page.${id}`,
+    document,
+    token,
+    onAuthenticationFailed: ({ reason }) => refusals.push(reason),
+  })
+  provider.attach()
+  onTestFinished(() => {
+    provider.destroy()
+    socket.destroy()
+  })
+  return {
+    refusals,
+    isSynced: () => provider.synced && !provider.hasUnsyncedChanges,
+    async disconnect() {
+      socket.disconnect()
+      await expect.poll(() => socket.status).toBe('disconnected')
+    },
+    reconnect: () => void socket.connect(),
+  }
+}
+
+function yWebsocket(id: number, doc: Y.Doc): Connection {
+  const refusals: string[] = []
+  const provider = new WebsocketProvider(`${server.url.replace('http', 'ws')}/v1/yjs`, `page.${id}`, doc, {
+    WebSocketPolyfill: WebSocket as unknown as typeof globalThis.WebSocket,
+    protocols: ['tidewire.yjs', `tidewire.token.${token}`],
+    disableBc: true,
+  })
+  // The provider emits this only if it will not reconnect.
+  provider.on('closed', ({ reason }) => refusals.push(reason))
+  onTestFinished(() => provider.destroy())
+  return {
+    refusals,
+    isSynced: () => provider.synced,
+    disconnect: async () => provider.disconnect(),
+    reconnect: () => provider.connect(),
+  }
+}
+
+async function open(connect: typeof hocuspocus, id: number, doc = new Y.Doc()) {
+  const connection = connect(id, doc)
+  await expect.poll(connection.isSynced).toBe(true)
+  return { ...connection, doc }
+}
+
+/** Returns a reused key, and a disconnected tab that has the document of the deleted row. */
+async function reusedPage(connect = hocuspocus, seed?: Uint8Array) {
+  const id = database.page()
+  if (seed) database.insert(id, seed)
+  const old = await open(connect, id)
+  append(old.doc, 'secret')
+  await stored(id).toContain('secret')
+  await old.disconnect()
+  reuse(id)
+  // Rows that are inserted before the server has seen the reuse could be leftovers.
+  await (await open(connect, id)).disconnect()
+  return { id, old }
+}
+
+async function expectRefusal(id: number, { refusals }: Connection): Promise<void> {
+  const hasLeaked = () => Buffer.concat(database.rows(id)).includes('secret')
+  await expect.poll(() => refusals.length > 0 || hasLeaked()).toBe(true)
+  expect({ refusals, hasLeaked: hasLeaked() }).toEqual({ refusals: [REASON], hasLeaked: false })
+}
+
+describe.each(Object.entries({ hocuspocus, yWebsocket }))('%s', (_, connect) => {
+  it('an old tab is refused, also after a restart, until the document is adopted', async () => {
+    const { id, old } = await reusedPage(connect)
+    await server.stop('SIGTERM')
+    await server.start()
+    append(old.doc, ', queued secret')
+    old.reconnect()
+    await expectRefusal(id, old)
+    expect(database.rows(id)).toEqual([])
+    await fetch(`${server.url}/v1/row-guards/document/page.${id}/adopt`, { method: 'POST', headers })
+    connect(id, reloaded(old.doc))
+    await stored(id).toBe('secret, queued secret')
+  })
+
+  it.each([undefined, template('Title ')])('a copy that loads late is refused, also once mixed (%#)', async (seed) => {
+    const { id, old } = await reusedPage(connect, seed)
+    if (seed) database.insert(id, seed)
+    const tab = await open(connect, id)
+    append(tab.doc, 'new')
+    await stored(id).toContain('new')
+    load(tab.doc, old.doc)
+    await expectRefusal(id, tab)
+    await expectRefusal(id, connect(id, reloaded(tab.doc)))
+    load(old.doc, tab.doc)
+    append(old.doc, ' secret')
+    old.reconnect()
+    await expectRefusal(id, old)
+  })
+
+  it('a tab that is connected during the reuse is refused', async () => {
+    const id = database.page()
+    const tab = await open(connect, id)
+    append(tab.doc, 'secret')
+    await stored(id).toBe('secret')
+    database.sql(`BEGIN; DELETE FROM pages WHERE id = ${id}; INSERT INTO pages (id, team) VALUES (${id}, 2); COMMIT`)
+    await expectRefusal(id, tab)
+  })
+
+  it('a refused copy does not get the deletions in a shared template', async () => {
+    const { id, old } = await reusedPage(connect, template('Title '))
+    database.insert(id, template('Title '))
+    const tab = await open(connect, id)
+    tab.doc.getText('text').delete(0, 6)
+    await stored(id).toBe('')
+    old.reconnect()
+    await expectRefusal(id, old)
+    expect(textOf(old.doc)).toBe('Title secret')
+  })
+
+  it('a longer seed with the same client id is refused', async () => {
+    const { id } = await reusedPage(connect)
+    database.insert(id, template('Title'))
+    const tab = await open(connect, id)
+    Y.applyUpdate(tab.doc, template('Title secret'))
+    await expectRefusal(id, tab)
+  })
+
+  it('the copy of the second row is refused for a third', async () => {
+    const { id } = await reusedPage(connect)
+    const second = await open(connect, id)
+    append(second.doc, 'secret')
+    await stored(id).toBe('secret')
+    await second.disconnect()
+    reuse(id, 3)
+    const third = await open(connect, id)
+    load(third.doc, second.doc)
+    await expectRefusal(id, third)
+  })
+
+  it('first edits that are made offline are stored, also after reloads and a restart', async () => {
+    const { id } = await reusedPage(connect)
+    const tab = await open(connect, id)
+    await expect.poll(() => tab.doc.store.clients.size).toBe(1)
+    await tab.disconnect()
+    expect(database.rows(id)).toEqual([])
+    append(tab.doc, 'one')
+    await server.stop('SIGTERM')
+    await server.start()
+    tab.reconnect()
+    await stored(id).toBe('one')
+    await expect.poll(tab.isSynced).toBe(true)
+
+    const other = await open(connect, id)
+    await other.disconnect()
+    const second = reloaded(other.doc)
+    append(second, ' two')
+    const third = reloaded(second)
+    append(third, ' three')
+    await open(connect, id, third)
+    append(third, ' four')
+    await expect.poll(() => textOf(tab.doc)).toBe('one two three four')
+  })
+
+  it('a key that was never reused takes any history, and gets no stamps', async () => {
+    const id = database.page()
+    const tab = await open(connect, id)
+    Y.applyUpdate(tab.doc, template('imported'))
+    await stored(id).toBe('imported')
+    expect([...tab.doc.store.clients.keys()]).toEqual([1])
+  })
+})
+
+it('a tab of y-websocket sends the offline edits of another tab', async () => {
+  const { id } = await reusedPage()
+  const first = await open(yWebsocket, id)
+  const second = await open(yWebsocket, id)
+  await expect.poll(() => first.doc.store.clients.size).toBe(2)
+  await first.disconnect()
+  await second.disconnect()
+  // Their BroadcastChannel carries edits, but nothing that the server has sent.
+  second.doc.on('update', (update) => Y.applyUpdate(first.doc, update))
+  append(second.doc, 'relayed')
+  first.reconnect()
+  await stored(id).toBe('relayed')
+})
+
+it.each([
+  ['?notices', { status: 'offline', reason: REASON, editable: false }, ''],
+  ['?notices&lineage', { status: 'saved' }, 'imported'],
+])('tidewire/yjs with %s imports history only if it checks its copies', async (search, state, text) => {
+  const { id } = await reusedPage()
+  class Socket extends WebSocket {
+    constructor(url: string, protocols?: string[]) {
+      super(url.replace(/\?notices.*/, search), protocols)
+    }
+  }
+  const client = createClient({ url: `${server.url}/v1/socket`, token, WebSocket: Socket as unknown as WebSocketLike })
+  onTestFinished(() => void client.signOut())
+  const handle = openDocument(`page.${id}`, { client })
+  await expect.poll(() => handle.getSnapshot().status).toBe('saved')
+  Y.applyUpdate(handle.getSnapshot().doc as Y.Doc, template('imported'))
+  await expect.poll(() => handle.getSnapshot()).toMatchObject(state)
+  await stored(id).toBe(text)
+})
+
+it('Tiptap with y-indexeddb works offline on the new row, and keeps its text from the next', async () => {
+  const { id } = await reusedPage()
+  const fixture = await Fixture.serve(server.url, 'tiptap.ts')
+  onTestFinished(() => fixture.stop())
+  const browser = await launch()
+  onTestFinished(() => browser.close())
+  const device = await browser.newContext()
+  let online = true
+  let refused = false
+  await device.routeWebSocket(/hocuspocus/, async (route) => {
+    if (!online) return route.close()
+    route.connectToServer().onMessage((message) => {
+      refused ||= message.includes(REASON)
+      route.send(message)
+    })
+  })
+  const [tab, other] = [await device.newPage(), await device.newPage()]
+  const shown = (on = tab) => expect.poll(() => on.evaluate(() => page.editor.getText()))
+  const type = async (text: string) => {
+    await tab.evaluate((text) => page.editor.chain().focus('end').insertContent(text).run(), text)
+    // A read of the store ends after the writes that came before it.
+    await tab.evaluate(
+      () =>
+        new Promise<void>((resolve) => {
+          const request = page.local.db?.transaction('updates').objectStore('updates').count()
+          request?.addEventListener('success', () => resolve())
+        }),
+    )
+  }
+  for (const one of [tab, other]) {
+    await one.goto(`${fixture.url}/?name=page.${id}&user=ann&token=${token}`)
+    await expect.poll(() => one.evaluate(() => page.provider.synced && page.local.synced)).toBe(true)
+  }
+  await type('Online')
+  await shown(other).toBe('Online')
+  online = false
+  await tab.reload()
+  await shown().toBe('Online')
+  await type(' and offline')
+  online = true
+  await tab.reload()
+  await shown(other).toBe('Online and offline')
+  expect(refused).toBe(false)
+
+  await other.close()
+  await tab.evaluate(() => page.provider.destroy())
+  reuse(id, 3)
+  await tab.reload()
+  await expect.poll(() => refused || database.rows(id).length > 0).toBe(true)
+  expect(database.rows(id)).toEqual([])
+  await shown().toBe('Online and offline')
+})
