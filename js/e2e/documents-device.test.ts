@@ -14,6 +14,9 @@ import { documented } from './site.js'
 
 const guide = (text: string) => documented('guides/documents.md', text)
 
+/** The token outlasts the tests that move a page's clock. */
+const FAR_FUTURE = Math.floor(Date.now() / 1000) + 100 * 86_400
+
 let database: Database
 let server: DemoServer
 let fixture: Fixture
@@ -45,7 +48,7 @@ beforeAll(async () => {
     import { createClient } from 'tidewire'
     import * as yjs from 'tidewire/yjs'
     const [id, version] = location.search.slice(1).split(',').map(Number)
-    const client = createClient({ url: '/v1/socket', token: '${sign({ sub: 'ann' })}', backoff: { minMs: 20, maxMs: 200 } })
+    const client = createClient({ url: '/v1/socket', token: '${sign({ sub: 'ann', exp: FAR_FUTURE })}', backoff: { minMs: 20, maxMs: 200 } })
     ${guide('function leave')}
     ${guide('function VersionedPage').replace('editorVersion: 2', 'editorVersion: version')}
     ${guide('function recover')}
@@ -476,4 +479,141 @@ it("what a reader's older editor has deleted by itself is kept unsent", async ()
   await has(reader, { status: 'saved' })
   expect(await reader.evaluate('yjs.saveDocuments({ timeoutMs: 60000 })')).toEqual([`page.${id}`])
   expect(table(id)).toContain('horizontalrule')
+})
+
+const DAY_MS = 86_400_000
+const setDay = (tab: Page, day: number) => tab.clock.setSystemTime(Date.now() + day * DAY_MS)
+const contentOf = (tab: Page) => tab.evaluate(`doc.getXmlFragment('default').toString()`)
+
+/** Loads a page some days from now. */
+async function visit(tab: Page, day: number, url = tab.url()): Promise<void> {
+  await storedCopies(tab)
+  await tab.goto('about:blank')
+  await setDay(tab, day)
+  await tab.goto(url)
+  await has(tab, { durable: true })
+}
+
+/** The keys of the times at which the server has confirmed access. */
+const DATES = `Object.keys(localStorage).filter((key) => key.includes('confirmed'))`
+const confirmedSince = (tab: Page, day: number) =>
+  tab.evaluate(`${DATES}.filter((key) => localStorage[key] > ${Date.now() + (day - 0.5) * DAY_MS}).length`)
+
+it('a copy is withheld after 30 days, and returns with all edits when access is confirmed', async () => {
+  const { device, id, tab, editOffline } = await begin()
+  const warnings: string[] = []
+  tab.on('console', (message) => warnings.push(message.text()))
+  await editOffline()
+  await visit(tab, 29)
+  await shows(tab, 'onetwo')
+  await visit(tab, 31)
+  expect(await contentOf(tab)).toBe('')
+  await has(tab, { status: 'offline', loaded: false, unsaved: true })
+  await expect.poll(() => warnings.join()).toMatch(/30 days.*persist: true/)
+  await append(tab, 'three')
+  await visit(tab, 32)
+  await shows(tab, 'three')
+  await tab.evaluate('void (window.first = doc)')
+  device.goOnline()
+  await has(tab, { status: 'saved', loaded: true, unsaved: false })
+  expect(await tab.evaluate('first === doc')).toBe(true)
+  for (const text of ['onetwo', 'three']) expect(table(id)).toContain(text)
+  await append(tab, 'four')
+  await has(tab, { status: 'saved' })
+  await device.goOffline()
+  await visit(tab, 61)
+  expect(await contentOf(tab)).toBe(table(id))
+  await visit(tab, 63)
+  expect(await contentOf(tab)).toBe('')
+})
+
+it("a reader's copy is withheld from a newer editor too, and returns as a saved one", async () => {
+  const { device, id, tab } = await begin()
+  setRole(id, 'reader')
+  await has(tab, { status: 'read-only' })
+  await device.goOffline()
+  await visit(tab, 31, urlOf(id, 2))
+  expect(await contentOf(tab)).toBe('')
+  device.goOnline()
+  await has(tab, { status: 'read-only', unsaved: false })
+  await shows(tab, 'one')
+})
+
+it('a denied copy is withheld, and its edits are sent when access returns', async () => {
+  const { device, id, tab, editOffline } = await begin()
+  await editOffline()
+  database.sql(`DELETE FROM members WHERE page_id = ${id}`)
+  device.goOnline()
+  await has(tab, { status: 'denied' })
+  await visit(tab, 31)
+  expect(await contentOf(tab)).toBe('')
+  database.sql(`INSERT INTO members VALUES (${id}, 'ann', 'editor')`)
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('<paragraph>onetwo</paragraph>')
+})
+
+it('a withheld copy is judged before it is sent, and is withheld again when set aside', async () => {
+  const { device, id, tab } = await begin()
+  await whileStopped(tab, () => visit(tab, 31).then(() => moveAndLose(id)))
+  await hasAside(tab, 'one')
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('')
+  await device.goOffline()
+  let hasWarned = false
+  tab.on('console', (message) => {
+    hasWarned ||= message.text().includes('set-aside copy')
+  })
+  await visit(tab, 62)
+  await expect.poll(async () => hasWarned || (await tab.evaluate('state.setAside.length > 0'))).toBe(true)
+  expect(await tab.evaluate('state.setAside.length')).toBe(0)
+  device.goOnline()
+  await hasAside(tab, 'one')
+})
+
+it('nothing is withheld under persist: true, or of a copy that was never connected', async () => {
+  const { device, id, tab } = await begin()
+  await device.goOffline()
+  await tab.goto(urlOf(database.page()))
+  await append(tab, 'own')
+  await visit(tab, 400)
+  await shows(tab, 'own')
+  await tab.evaluate(`void (window.kept = yjs.openDocument('page.${id}', { persist: true }))`)
+  await expect.poll(() => tab.evaluate(`kept.getSnapshot().doc?.getXmlFragment('default').toString()`)).toBe(table(id))
+})
+
+it('a copy without a date is withheld 30 days after it is first seen', async () => {
+  const { device, tab } = await begin()
+  await device.goOffline()
+  await has(tab, { status: 'offline' })
+  await tab.evaluate(`${DATES}.forEach((key) => localStorage.removeItem(key))`)
+  await visit(tab, 100)
+  await shows(tab, 'one')
+  await visit(tab, 131)
+  expect(await contentOf(tab)).toBe('')
+})
+
+it('nothing is withheld from a device that stays connected, however many copies it has', async () => {
+  const { device, id, tab } = await begin()
+  const template = Y.mergeUpdates(database.rows(id))
+  const closed = Array.from({ length: 22 }, () => database.page())
+  for (const page of closed) database.insert(page, template)
+  await tab.evaluate(`void (window.all = [${closed}].map((id) => yjs.openDocument('page.' + id)))`)
+  await expect.poll(() => tab.evaluate(`all.every((one) => one.getSnapshot().status === 'saved')`)).toBe(true)
+  // The test runs the hourly timer by itself, since moving all timers would end the connection.
+  await tab.addInitScript(`{
+    const set = setTimeout
+    window.setTimeout = (run, ms, ...rest) => (ms === 3600000 && (window.hourly = run), set(run, ms, ...rest))
+    const now = Date.now
+    Date.now = () => now() + (window.ahead ?? 0)
+  }`)
+  await tab.reload()
+  await has(tab, { status: 'saved' })
+  await tab.evaluate('yjs.saveDocuments({ timeoutMs: 60000 })')
+  await tab.evaluate(`window.ahead = ${20 * DAY_MS}; hourly()`)
+  await expect.poll(() => confirmedSince(tab, 20)).toBe(closed.length + 1)
+  await device.goOffline()
+  for (const page of [id, ...closed.slice(-1)]) {
+    await visit(tab, 45, urlOf(page))
+    await shows(tab, 'one')
+  }
 })

@@ -43,7 +43,7 @@ function Editor({ provider, editable, me }: { provider: HocuspocusProvider; edit
 
 export function Note({ conversation, me }: { conversation: string; me: User }) {
   const { provider, status, reason, editable, unsaved, outdated } = useDocument(noteDocument({ id: conversation }), {
-    persist: !me.isGuest,
+    persist: me.isGuest ? false : undefined,
     editorVersion: EDITOR_VERSION,
   })
   return (

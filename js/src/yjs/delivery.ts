@@ -1,5 +1,6 @@
 import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
+import { noteConfirmation } from './confirmation.js'
 import { type Copy, isSetAside } from './copies.js'
 import { DeviceCopy } from './device.js'
 import { afterOpening, originOf } from './lineage.js'
@@ -103,6 +104,7 @@ export class Delivery implements Member {
     const device = this.#device
     this.#saver.maxBytes = maxBytes
     const origin = originOf(device.lineage, opened)
+    if (actor === this.#user && origin !== 'deleted-row') noteConfirmation(this.#copy)
     if (actor !== this.#user) this.end('failed')
     else if (origin === 'deleted-row') this.#denied()
     else if (origin === 'uncertain' || isSetAside(this.#copy)) this.end('answered')
@@ -115,6 +117,7 @@ export class Delivery implements Member {
     if (step !== wire.GRANTED) return
     const writable = scope === 'read-write'
     this.#device.granted(writable)
+    noteConfirmation(this.#copy) // An earlier server sends no notice.
     if (writable && this.#device.mayBeUnsaved) this.#send(wire.SYNC, wire.VECTOR, Y.encodeStateVector(this.#doc))
     else this.end('answered')
   }

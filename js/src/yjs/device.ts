@@ -1,7 +1,9 @@
 import { fetchUpdates, IndexeddbPersistence, storeState } from 'y-indexeddb'
 import * as Y from 'yjs'
 import { createTimer } from '../socket/timer.js'
+import { hasLapsed, lastConfirmation } from './confirmation.js'
 import { type Copy, databaseOf, isSetAside, listCopies } from './copies.js'
+import { Gate } from './gate.js'
 import type { Lineage } from './lineage.js'
 import { UnsavedMarks } from './marks.js'
 
@@ -15,6 +17,8 @@ const GENERATION = 'generation'
 const ROW = 'row'
 /** The key of a snapshot of what the server is known to have. A snapshot has no content. */
 const SAVED = 'saved'
+/** The key of what the user has written while the copy was withheld. The copy has that too. */
+const OWN_EDITS = 'own'
 
 /**
  * Whether a document is empty or as it was saved. Comparing the content also finds the edits of
@@ -25,6 +29,15 @@ function isSaved(doc: Y.Doc, saved: unknown): boolean {
   if (pendingStructs || pendingDs) return false
   if (clients.size === 0) return true
   return saved instanceof ArrayBuffer && Y.equalSnapshots(Y.snapshot(doc), Y.decodeSnapshot(new Uint8Array(saved)))
+}
+
+export interface DeviceOptions {
+  /** With this, the copy is that of an editor, and gets the edits of other tabs. */
+  readonly changed?: () => void
+  /** Whether a new copy starts from that of an earlier editor. */
+  readonly inherits?: boolean
+  /** Whether the content is withheld if the last confirmation of access has lapsed. */
+  readonly limited?: boolean
 }
 
 /** The copy of one user's document in IndexedDB. */
@@ -41,6 +54,10 @@ export class DeviceCopy {
   /** Like `loaded`, however long it takes. */
   readonly complete: Promise<void>
   readonly #store: IndexeddbPersistence
+  /** It exists only if the content may have to be withheld. */
+  readonly #gate: Gate | undefined
+  /** Whether anything that was loaded may have come from the server. */
+  #wasConnected = false
   /** Whether the server has all that was loaded from the device. */
   #loadedIsSaved = false
   /** Whether the stored snapshot is that of the document. */
@@ -53,13 +70,14 @@ export class DeviceCopy {
   readonly #reading = createTimer()
   #closed = false
 
-  /** With `changed`, the copy is that of an editor, and gets the edits of other tabs. */
-  constructor(copy: Copy, doc: Y.Doc, changed?: () => void, inherits = false) {
+  constructor(copy: Copy, doc: Y.Doc, { changed, inherits = false, limited }: DeviceOptions = {}) {
     this.#copy = copy
     this.#changed = changed
     this.#marks = new UnsavedMarks(databaseOf(copy))
     this.#marks.noteRead(this.#marks.refresh())
-    this.#store = new IndexeddbPersistence(databaseOf(copy), doc)
+    const confirmedAt = lastConfirmation(copy)
+    if (limited && hasLapsed(confirmedAt)) this.#gate = new Gate(doc, () => this.#storeOwnEdits())
+    this.#store = new IndexeddbPersistence(databaseOf(copy), this.#gate?.stored ?? doc)
     doc.on('update', () => {
       this.#recorded = false
     })
@@ -95,9 +113,31 @@ export class DeviceCopy {
     return origin === this.#store && !this.durable && !this.#closed
   }
 
+  /** Whether the copy has content that the document does not get before {@link release}. */
+  get isWithheld(): boolean {
+    return this.#gate?.isOpen === false && this.#wasConnected && this.content.store.clients.size > 0
+  }
+
+  /** The document together with what is withheld from it. */
+  get content(): Y.Doc {
+    return this.#store.doc
+  }
+
+  /** Gives the document what was withheld. */
+  release(): void {
+    if (!this.#gate || this.#gate.isOpen) return
+    // A copy that is still loading has not been judged, so it arrives like any other late one.
+    this.#gate.open(this.durable ? this.#gate : this.#store)
+  }
+
+  #storeOwnEdits(): void {
+    if (this.#gate) this.#set(OWN_EDITS, this.#gate.ownEdits)
+  }
+
   async #load(inherits: boolean): Promise<void> {
-    const keys = [WRITABLE, SAVED, DENIED, GENERATION, ROW]
-    const [writable, saved, denied, generation, row] = await Promise.all(keys.map((key) => this.#store.get(key)))
+    const keys = [WRITABLE, SAVED, DENIED, GENERATION, ROW, OWN_EDITS]
+    const values = await Promise.all(keys.map((key) => this.#store.get(key)))
+    const [writable, saved, denied, generation, row, ownEdits] = values
     // A write to a database that was deleted would throw inside the editor's transaction.
     for (const event of ['versionchange', 'close']) {
       this.#store.db?.addEventListener(event, () => {
@@ -115,15 +155,19 @@ export class DeviceCopy {
       generation: generation ?? (writable === undefined || isEmpty ? undefined : 0),
       saved: saved instanceof ArrayBuffer ? Y.decodeSnapshot(new Uint8Array(saved)).sv : undefined,
     }
+    const wasOnlyDenied = this.wasDenied && !!this.lineage.editedAt
+    this.#wasConnected = generation !== undefined || (writable !== undefined && !wasOnlyDenied)
     this.#loadedIsSaved = isSaved(this.#store.doc, saved)
     if (this.#closed) return
     this.durable = true
     if (this.#loadedIsSaved) this.#marks.clear()
     else if (saved === undefined && this.writable !== false && !this.#marks.any) this.#marks.set()
-    if (!this.#changed) return
-    globalThis.addEventListener?.('storage', this.#marked)
+    if (this.#changed) globalThis.addEventListener?.('storage', this.#marked)
     if (inherits && isEmpty && writable === undefined) await this.#inherit()
-    this.#followOtherTabs()
+    // The time of the last opening serves a device whose `localStorage` is full.
+    if (!this.#wasConnected || !hasLapsed(this.lineage.openedAt)) this.release()
+    else if (ownEdits instanceof ArrayBuffer) this.#gate?.restore(ownEdits)
+    if (this.#changed) this.#followOtherTabs()
   }
 
   /** Begins with the copy of the newest earlier editor, which stays for its tabs. */
@@ -139,6 +183,7 @@ export class DeviceCopy {
     const hasConnected = this.lineage.generation !== undefined || this.wasDenied
     if (this.durable && source.durable && !source.isSuspect && !hasConnected) {
       this.setLineage(source.lineage)
+      this.#wasConnected = source.#wasConnected
       if (source.writable !== undefined) this.#setWritable(source.writable)
       Y.applyUpdate(this.#store.doc, Y.encodeStateAsUpdate(doc))
       this.#loadedIsSaved = !source.mayBeUnsaved && !this.unsaved
@@ -215,8 +260,13 @@ export class DeviceCopy {
   granted(writable: boolean): void {
     this.#setWritable(writable)
     this.#setDenied(false)
+    this.#forgetOwnEdits()
     if (this.durable && this.#erased) storeState(this.#store).catch(() => {})
     this.#erased = false
+  }
+
+  #forgetOwnEdits(): void {
+    if (this.durable) this.#store.del(OWN_EDITS).catch(() => {})
   }
 
   #setWritable(writable: boolean): void {

@@ -12,7 +12,7 @@ import { Courier } from './courier.js'
 import { MAX_EDITOR_VERSION } from './messages.js'
 import { checkProvider } from './provider.js'
 import { Session } from './session.js'
-import { type Content, CopiesSetAside } from './set-aside.js'
+import { type Content, CopiesSetAside, type Reading } from './set-aside.js'
 import { DocumentSocket, type Outage } from './socket.js'
 import { absent, type DocumentOptions, type DocumentState, NO_COPIES } from './types.js'
 import { UnsavedDocuments } from './unsaved.js'
@@ -28,6 +28,8 @@ export const CONNECTING = /* @__PURE__ */ absent('connecting')
 interface Entry {
   readonly name: string
   readonly persist: boolean
+  /** False if the application has asked for unlimited offline use. */
+  readonly limited: boolean
   readonly editorVersion: number
   readonly store: Store<DocumentState>
   readonly lingering: Timer
@@ -37,7 +39,7 @@ interface Entry {
   /** That of the session's copy. */
   serial: number
   /** The last read of the copies that are set aside. */
-  reading?: Promise<unknown>
+  reading?: Promise<Reading>
 }
 
 const byClient = /* @__PURE__ */ pageWide('documents', () => new WeakMap<LinkedClient, Documents>())
@@ -171,24 +173,37 @@ export class Documents {
     const entry = this.#entries.get(name)
     if (!entry?.session) return
     const { session, store } = entry
-    const reading = this.#setAside.read(this.#copyOf(entry))
+    const reading = this.#setAside.read(this.#copyOf(entry), entry.limited && !session.wasConfirmed)
     entry.reading = reading
-    const updates = await reading
+    const { updates } = await reading
     if (entry.reading !== reading || entry.session !== session) return
     store._set({ ...store.getSnapshot(), setAside: updates.length > 0 ? updates : NO_COPIES })
+  }
+
+  async #showWithheldSetAside(entry: Entry): Promise<void> {
+    const last = await entry.reading
+    if (last?.withheld) await this.#showSetAside(entry.name)
   }
 
   #eraseSetAside(entry: Entry): void {
     void this.#setAside.eraseSaved(this.#copyOf(entry)).then(() => this.#showSetAside(entry.name))
   }
 
-  #add(name: string, { persist = true, editorVersion = 0 }: DocumentOptions): Entry {
+  #add(name: string, { persist, editorVersion = 0 }: DocumentOptions): Entry {
     if (!Number.isInteger(editorVersion) || editorVersion < 0 || editorVersion > MAX_EDITOR_VERSION)
       throw new RangeError(
         `editorVersion is ${editorVersion}, but must be a whole number from 0 to ${MAX_EDITOR_VERSION}`,
       )
     const store = createStore(this.#absent, undefined, (watched) => watched || this.#closeIfDone(entry))
-    const entry: Entry = { name, persist, editorVersion, serial: 0, store, lingering: createTimer() }
+    const entry: Entry = {
+      name,
+      persist: persist === undefined || persist,
+      limited: persist !== true,
+      editorVersion,
+      serial: 0,
+      store,
+      lingering: createTimer(),
+    }
     this.#entries.set(name, entry)
     this.#begin(entry)
     return entry
@@ -228,6 +243,7 @@ export class Documents {
       socket: this.#socket,
       backoff: connection._newBackoff(),
       persist: entry.persist,
+      limited: entry.limited,
       inherits: !entry.isFresh,
       lineage: this.#unsaved.lineageOf(database),
       unsaved: this.#unsaved.take(database),
@@ -242,6 +258,7 @@ export class Documents {
       },
       uncertain: (content) => this.#putAside(entry, content),
       denied: () => this.#eraseSetAside(entry),
+      confirmed: () => void this.#showWithheldSetAside(entry),
     })
     void this.#showSetAside(entry.name)
   }

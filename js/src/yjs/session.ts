@@ -3,8 +3,10 @@ import * as Y from 'yjs'
 import { TidewireError } from '../error.js'
 import type { Backoff } from '../socket/backoff.js'
 import { createTimer } from '../socket/timer.js'
+import { ageOf, noteConfirmation, PRECISION_MS, warnOfWithheld } from './confirmation.js'
 import { type Copy, isSetAside } from './copies.js'
 import { DeviceCopy } from './device.js'
+import { Gate } from './gate.js'
 import { afterOpening, isNewAuthor, type Lineage, originOf } from './lineage.js'
 import * as wire from './messages.js'
 import { createProvider, setUnsynced } from './provider.js'
@@ -24,6 +26,8 @@ export interface SessionOptions {
   readonly socket: DocumentSocket
   readonly backoff: Backoff
   readonly persist: boolean
+  /** Whether the copy is withheld if the last confirmation of access has lapsed. */
+  readonly limited: boolean
   /** Whether a new copy starts from that of an earlier editor. */
   readonly inherits: boolean
   /** Edits that an earlier session could not save. */
@@ -39,6 +43,8 @@ export interface SessionOptions {
   readonly uncertain: (content: Content) => void
   /** The server has denied the document. */
   readonly denied: () => void
+  /** The server has confirmed access for the first time in this session. */
+  readonly confirmed: () => void
 }
 
 /** Whether the server has refused the document, and will say when to ask again. */
@@ -63,6 +69,9 @@ export class Session implements Member {
   #writable: boolean | undefined
   #token: string | undefined
   #lineage: Lineage
+  /** When this session last noted a confirmation of access, or 0. */
+  #confirmedAt = 0
+  #hasWarned = false
   #loaded = false
   #ended = false
 
@@ -75,8 +84,9 @@ export class Session implements Member {
     if (options.unsaved) Y.applyUpdate(this.#doc, options.unsaved)
     this.#saver.dirty = !!options.unsaved
     this.#lineage = options.lineage ?? {}
+    const { inherits, limited } = options
     if (options.persist && globalThis.indexedDB)
-      this.#device = new DeviceCopy(options.copy, this.#doc, () => this.#publish(), options.inherits)
+      this.#device = new DeviceCopy(options.copy, this.#doc, { changed: () => this.#publish(), inherits, limited })
     void Promise.resolve(this.#device?.loaded).then(() => this.#start())
   }
 
@@ -88,6 +98,10 @@ export class Session implements Member {
 
   get unsaved(): boolean {
     return this.#saver.dirty || !!this.#device?.unsaved
+  }
+
+  get wasConfirmed(): boolean {
+    return this.#confirmedAt > 0
   }
 
   /** Ends the session, and returns the document if this page has edits that are not saved. */
@@ -108,12 +122,13 @@ export class Session implements Member {
   #start(): void {
     if (this.#ended) return
     this.#writable = this.#device?.writable
-    this.#loaded = this.#device?.lineage.generation !== undefined && this.#doc.store.clients.size > 0
+    const hasContent = this.#doc.store.clients.size > 0 && !this.#device?.isWithheld
+    this.#loaded = this.#device?.lineage.generation !== undefined && hasContent
     if (this.#device?.wasDenied) this.#outage = { status: 'denied', reason: 'access was denied when last connected' }
     // This listener comes first, so that no other sees an edit while the status is "saved".
     this.#doc.on('update', (update, origin, _, transaction) => {
       if (this.#device?.isLoading(origin)) this.#takeLateCopy(this.#device)
-      if (origin !== this.#provider) {
+      if (origin !== this.#provider && !(origin instanceof Gate)) {
         this.#lineage = { editedAt: Date.now(), ...this.#lineage }
         this.#device?.edited()
         this.#saver.edited(update)
@@ -148,6 +163,19 @@ export class Session implements Member {
     this.address = undefined
     // An outage does not give access back.
     this.#disconnect(this.#outage && isRefusal(this.#outage) ? this.#outage : outage)
+  }
+
+  /** The server would have closed the document if access had ended. */
+  heard(): void {
+    if (!this.#outage && ageOf(this.#confirmedAt) >= PRECISION_MS) this.#confirm()
+  }
+
+  #confirm(): void {
+    const isFirst = !this.wasConfirmed
+    this.#confirmedAt = Date.now()
+    if (this.#device) noteConfirmation(this.#options.copy)
+    this.#device?.release()
+    if (isFirst) this.#options.confirmed()
   }
 
   #send(...parts: wire.Part[]): void {
@@ -282,13 +310,14 @@ export class Session implements Member {
     if (origin === 'this-row' && !(this.#device && isSetAside(this.#options.copy))) {
       this.#lineage = afterOpening(lineage, opened)
       this.#device?.setLineage(this.#lineage)
+      this.#confirm()
       return
     }
     this.#send(wire.CLOSE)
     this.address = undefined
     if (origin !== 'deleted-row')
       this.#options.uncertain({
-        update: Y.encodeStateAsUpdate(this.#doc),
+        update: Y.encodeStateAsUpdate(this.#device?.content ?? this.#doc),
         durable: !!this.#device?.durable,
         unsaved: this.unsaved,
       })
@@ -334,6 +363,12 @@ export class Session implements Member {
     return dirty ? 'saving' : 'connecting'
   }
 
+  #warnIfWithheld(): void {
+    if (this.#hasWarned || !this.#device?.isWithheld) return
+    this.#hasWarned = true
+    warnOfWithheld('stored', this.#options.copy)
+  }
+
   #publish(): void {
     const provider = this.#provider
     if (this.#ended || !provider) return
@@ -346,6 +381,7 @@ export class Session implements Member {
     if (!dirty && !this.#outage && !isInTransaction) this.#device?.settled(status === 'saved')
     if (status === 'saved' && !isInTransaction) this.#noteSaved(Y.encodeStateVector(this.#doc))
     if (status === 'saved' && this.unsaved) status = 'saving' // Another tab has made an edit.
+    if (status === 'offline' || status === 'denied') this.#warnIfWithheld()
     const refused = isRefusal(this.#outage)
     // A document that this device has never connected may be edited once connecting has failed.
     if (status === 'offline' && !refused && !this.#outage?.answered) this.#writable ??= true

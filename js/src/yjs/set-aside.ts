@@ -1,6 +1,7 @@
 import * as Y from 'yjs'
+import { warnOfWithheld } from './confirmation.js'
 import { type Copy, databaseOf, isSetAside, listCopies } from './copies.js'
-import { DeviceCopy } from './device.js'
+import { DeviceCopy, type DeviceOptions } from './device.js'
 import { UNSAVED_BYTES } from './unsaved.js'
 
 /** The document of a session. */
@@ -9,6 +10,13 @@ export interface Content {
   /** Whether the device has it too. */
   readonly durable: boolean
   readonly unsaved: boolean
+}
+
+/** The content of the copies of a document. */
+export interface Reading {
+  readonly updates: readonly Uint8Array[]
+  /** Whether a copy is left out until the server confirms access. */
+  readonly withheld: boolean
 }
 
 type Document = Pick<Copy, 'prefix' | 'name'>
@@ -43,26 +51,35 @@ export class CopiesSetAside {
     this.#inMemory = this.#inMemory.filter(({ copy }) => document && !isOf(document, copy))
   }
 
-  /** Returns the content of the copies of a document. */
-  async read(document: Document): Promise<Uint8Array[]> {
+  /** Returns the content of the copies of a document, except what is withheld. */
+  async read(document: Copy, limited: boolean): Promise<Reading> {
+    let withheld = false
     const updates: Uint8Array[] = []
-    await eachStored(document, (_, doc) => updates.push(Y.encodeStateAsUpdate(doc)))
+    await eachStored(document, { limited }, (device, doc) => {
+      if (device.isWithheld) withheld = true
+      else updates.push(Y.encodeStateAsUpdate(doc))
+    })
     for (const { copy, update } of this.#inMemory) if (isOf(document, copy)) updates.push(update)
-    return updates.filter((update) => update.length > EMPTY_BYTES)
+    if (withheld) warnOfWithheld('set-aside', document)
+    return { updates: updates.filter((update) => update.length > EMPTY_BYTES), withheld }
   }
 
   /** Erases the copies of a document, except those with unsaved edits. */
   eraseSaved(document: Document): Promise<void> {
     this.#inMemory = this.#inMemory.filter(({ copy, unsaved }) => unsaved || !isOf(document, copy))
-    return eachStored(document, (device) => device.denied())
+    return eachStored(document, {}, (device) => device.denied())
   }
 }
 
-async function eachStored(document: Document, visit: (device: DeviceCopy, doc: Y.Doc) => void): Promise<void> {
+async function eachStored(
+  document: Document,
+  options: DeviceOptions,
+  visit: (device: DeviceCopy, doc: Y.Doc) => void,
+): Promise<void> {
   for (const copy of await listCopies(document.prefix)) {
     if (!isOf(document, copy) || !isSetAside(copy)) continue
     const doc = new Y.Doc()
-    const device = new DeviceCopy(copy, doc)
+    const device = new DeviceCopy(copy, doc, options)
     await device.complete
     visit(device, doc)
     device.close()

@@ -23,6 +23,8 @@ export interface Member {
   connected(): void
   lost(outage: Outage): void
   take(message: Reader): void
+  /** The server has sent a message to this member or another. */
+  heard?(): void
 }
 
 const DIAL_TIMEOUT_MS = 10_000
@@ -163,6 +165,7 @@ export class DocumentSocket {
     const address = reader.text()
     const member = [...this.#members].find((one) => one.address === address)
     member?.take(reader)
+    for (const one of this.#members) one.heard?.()
   }
 
   #closed({ code, reason }: CloseEvent): void {

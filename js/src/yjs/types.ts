@@ -46,7 +46,11 @@ export interface DocumentState {
 
 /** Options of `useDocument` and `openDocument`. */
 export interface DocumentOptions extends ClientOption {
-  /** False keeps the document in memory only. The first to open it on a page decides. */
+  /**
+   * By default the document is stored, and opens offline for 30 days after the server last
+   * confirmed access. True lifts that limit, and false keeps the document in memory only. The first
+   * to open it on a page decides.
+   */
   readonly persist?: boolean | undefined
   /**
    * A whole number that rises when the editor learns a new kind of content. The server compares it
