@@ -37,8 +37,9 @@ func (n *Node) newCluster() *cluster.Cluster {
 	if orders == nil {
 		orders = o.Store
 	}
+	n.orders = controlLog{Store: orders, wasRead: make(chan struct{}, 1)}
 	return cluster.New(cluster.Config{
-		Store: o.Store, Orders: orders, Name: n.opts.Name, Address: o.Address, Build: n.opts.Build, Logger: n.log,
+		Store: o.Store, Orders: n.orders, Name: n.opts.Name, Address: o.Address, Build: n.opts.Build, Logger: n.log,
 		Barrier: n.barrier, Obey: n.obey, Spread: n.spread, Missed: n.missedOrders,
 		Reload:    func(ctx context.Context, id string) { n.admin.ReloadOrdered(ctx, id) },
 		Hold:      func() func() { return n.holders.HoldAll() },

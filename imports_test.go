@@ -218,7 +218,8 @@ func TestImportsPointOneWay(t *testing.T) {
 
 // accessors are the functions that may call attach.Of, in alphabetical order.
 var accessors = []string{
-	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.WritesOf", "committed.ServiceOf",
+	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.SessionsOf",
+	"clients.WritesOf", "committed.ServiceOf",
 	"exposure.GuardInputsOf", "exposure.NarrowedOf", "exposure.ResponderOf", "inputs.RulesOf", "livehooks.Of",
 	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "plans.Of",
 	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",

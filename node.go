@@ -89,6 +89,7 @@ type Node struct {
 	webhooks *webhooks.Service
 	cluster  *cluster.Cluster // nil if the node is alone
 	barrier  *barrier.Barrier // nil if the node is alone
+	orders   controlLog       // zero if the node is alone
 	ordered  sync.WaitGroup   // what other nodes have ordered and takes time
 	accepts  *budget.Accepts
 
@@ -257,7 +258,7 @@ func (n *Node) initWrites() {
 	}
 	*committed.ServiceOf(&c) = n.committed
 	n.writes = mutations.New(c)
-	*clients.WritesOf(n.sessions) = *clients.WritesOf(n.writes)
+	clients.SessionsOf(n.sessions).Writes = *clients.WritesOf(n.writes)
 	rowguard.LinkOf(n).Exposure = &n.writes.Exposure
 }
 
@@ -335,6 +336,7 @@ func (n *Node) Run(ctx context.Context) error {
 	work.Go(func() { n.logDropped(workCtx) })
 	if n.cluster != nil {
 		work.Go(func() { n.cluster.Run(workCtx) })
+		work.Go(func() { n.orders.watchOutages(workCtx, n.reconnectUnexpiring) })
 	}
 	failed := make(chan error, 4)
 	run := func(f func(context.Context) error) {

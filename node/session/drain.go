@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -18,9 +19,16 @@ func (s *Session) SendAway(after time.Duration) bool { return s.say(wire.Reconne
 // Spread has every client connect again, in its own slot of the window. Those that cannot be told
 // are closed.
 func (sv *Server) Spread(window time.Duration) {
+	sv.spread(window, func(*access.Grant) bool { return true })
+}
+
+func (sv *Server) spread(window time.Duration, chosen func(*access.Grant) bool) {
 	window = max(window, 0)
 	var all []*Session
 	sv.Each(func(s *Session) {
+		if !chosen(s.grant()) {
+			return
+		}
 		all = append(all, s)
 		if !s.SendAway(time.Duration(rand.Int64N(int64(window) + 1))) {
 			s.close(1012, "service restart")

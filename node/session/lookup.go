@@ -16,13 +16,13 @@ const (
 	lookupTimeout = 3 * time.Second
 )
 
-// writesPoint lets the node connect its sessions to its mutations.
-type writesPoint = attach.Point[clients.Writes]
+// nodePoint lets the node connect its sessions to its mutations, and reconnect some of them.
+type nodePoint = attach.Point[clients.Sessions]
 
 // lookUp tells the client which of its writes have been applied.
 func (s *Session) lookUp(c wire.Command) error {
 	sv := s.server
-	lookUp := clients.WritesOf(sv).Lookup
+	lookUp := clients.SessionsOf(sv).Writes.Lookup
 	if lookUp == nil {
 		return wire.Errorf(wire.CodeProtocolVersion, "this server has no database in which to look up writes")
 	}

@@ -91,8 +91,8 @@ type Config struct {
 
 // Server holds the sessions of a node. Its methods may be called from any goroutine.
 type Server struct {
-	//lint:ignore U1000 clients.WritesOf reaches it through a promoted method.
-	writesPoint
+	//lint:ignore U1000 clients.SessionsOf reaches it through a promoted method.
+	nodePoint
 
 	Config
 	observer        Observer
@@ -109,7 +109,9 @@ type Server struct {
 
 // New makes a server. It starts nothing: see [Server.Run].
 func New(c Config) *Server {
-	return &Server{Config: c, observer: unobserved{}, started: time.Now()}
+	sv := &Server{Config: c, observer: unobserved{}, started: time.Now()}
+	clients.SessionsOf(sv).Reconnect = sv.spread
+	return sv
 }
 
 // RefreshFailures counts the grants that could not be decided again.

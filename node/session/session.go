@@ -332,7 +332,7 @@ func (s *Session) welcome(first bool) {
 		Spare:       true,
 		Standby:     sv.Standby,
 		Streams:     sv.Streams,
-		Lookup:      clients.WritesOf(sv).Lookup != nil,
+		Lookup:      clients.SessionsOf(sv).Writes.Lookup != nil,
 	}
 	w.Session, _ = s.Identity()
 	if g := s.grant(); g != nil {

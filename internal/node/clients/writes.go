@@ -19,5 +19,5 @@ type Writes struct {
 	Lookup func(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error)
 }
 
-// WritesOf returns the slot in a node's mutations, or in its sessions.
+// WritesOf returns the slot in a node's mutations.
 func WritesOf(holder attach.Holder[Writes]) *Writes { return attach.Of(holder) }

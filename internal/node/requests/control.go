@@ -91,6 +91,15 @@ func (rs *Requests) Reconnect(time.Duration) {
 	}
 }
 
+// ReconnectUnexpiring ends the requests of clients whose credentials do not expire.
+func (rs *Requests) ReconnectUnexpiring() {
+	for _, w := range rs.ofClients() {
+		if clients.IsUnexpiring(w.currentGrant()) {
+			w.end()
+		}
+	}
+}
+
 // Drain implements [clients.Holder]. It ends all that waits at once, and rejects more.
 func (rs *Requests) Drain(time.Duration) { rs.stop() }
 
