@@ -1,0 +1,286 @@
+package rowguard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// settling says what [ledger.settle] does beside applying the backlog.
+type settling uint8
+
+const (
+	eventsOnly settling = iota
+	readIfUsed          // read the row if a backend has written its data
+	draining            // read the row, because a search has found its data
+	auditing            // read the row or fail, because it may have changed unseen
+	opening             // read the row, because a user opens its data
+	adopting            // read the row, and withhold nothing from it any more
+)
+
+// columnKey implements [rowcheck.Key].
+type columnKey map[string]string
+
+func (k columnKey) Column(name string) (string, bool) {
+	text, known := k[name]
+	return text, known
+}
+
+// revision is one update of the record of a row.
+type revision struct {
+	*ledger
+	id       rowID
+	rule     *Rule // nil if a reload has removed it
+	keeper   *Keeper
+	mode     settling
+	audience rowcheck.Audience
+	used     bool      // the row has data or users, and so needs a record
+	notes    int       // of the backlog
+	emptyAt  time.Time // of the backlog
+	read     *rowEvent // nil unless a read has found the row
+	events   []rowEvent
+	upTo     feed.Position // behind the events
+	began    time.Time
+	gapEnd   time.Time // when the feed last left changes out
+	// unconfirmed takes the place of read while there is no feed.
+	unconfirmed *rowEvent
+	// isUnexplained means that the read has found another audience, and that no event says why.
+	isUnexplained bool
+	// isCleaned means that the leftover data of a reused key is gone. The new row must write none
+	// until that is saved, or its own data would count as left over.
+	isCleaned bool
+
+	basis         *basis // nil if the rule's rows are not compared
+	isNeverReused bool
+	outage        *outage  // nil unless the row is a suspect
+	likeness      likeness // the worst that a comparison across the outage has found
+	regrants      int      // of the backlog
+	readErr       error
+}
+
+func (r *revision) key() columnKey {
+	key := columnKey{}
+	for i, text := range strings.SplitN(r.id.key, keySeparator, len(r.audience.Key)) {
+		key[r.audience.Key[i]] = text
+	}
+	return key
+}
+
+func (r *revision) place() Place {
+	key := r.key()
+	return Place{Pattern: r.rule.text, Name: r.rule.nameOf(key), Key: key}
+}
+
+// settle brings the record of a row up to date, and returns it. Flushes and audits get
+// [errUnjudged], since they have other rows to work on meanwhile.
+func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, error) {
+	ctx, cancel := context.WithTimeout(ctx, l.guards.opts.Timeout)
+	defer cancel()
+	for {
+		o, err := l.trySettle(ctx, id, mode)
+		waits := mode == opening || mode == draining
+		if !errors.Is(err, errUnjudged) || !waits || !backoff.Sleep(ctx, ledgerPause) {
+			return o, err
+		}
+	}
+}
+
+// trySettle makes one revision.
+//
+// A read may be ahead of the feed, and show a new row before the deletion of the old one has
+// arrived. So it counts only after a barrier, and only if no insert or deletion waits then.
+func (l *ledger) trySettle(ctx context.Context, id rowID, mode settling) (owner, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	mine := &turn{mode: mode}
+	if mode < opening && l.writesToSQLite(id) {
+		mine.interrupt = cancel
+	}
+	unlock, err := l.lock(ctx, id, mine)
+	if err != nil {
+		return owner{}, err
+	}
+	defer unlock()
+	if mode == opening && l.isVerified(id) {
+		return owner{}, nil
+	}
+	r := l.newRevision(id, mode)
+	if err := r.look(ctx); err != nil {
+		return owner{}, err
+	}
+	for !r.takeEvents() {
+		if err := l.replayGaps(ctx, r.rule); err != nil {
+			return owner{}, err
+		}
+	}
+	if r.outage != nil && r.outage.endedAt.After(r.began) && r.read != nil && mode != adopting {
+		return owner{}, errUnjudged // The row may have been replaced since the read.
+	}
+	o, err := r.store(ctx)
+	switch {
+	case err == nil:
+		r.finish(o)
+	case errors.Is(err, errUnsaved) && r.isUnexplained && r.keeper.Database == nil:
+		// The store may also have refused the row's deletion, which another node then retries.
+		return o, err
+	case errors.Is(err, errUnsaved) && mode == opening && !r.isCleaned:
+		// A full store can still be read. The events stay queued, so the answer stays the same.
+	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
+		o, _, err = r.loadGeneration(ctx)
+		if err != nil {
+			return o, err
+		}
+	default:
+		return o, err
+	}
+	if mode == opening && r.unconfirmed != nil {
+		return o, r.judgeUnconfirmed(ctx, o)
+	}
+	if mode == opening && r.isUnjudged(o) {
+		return o, cmp.Or(r.readErr, errUnjudged)
+	}
+	return o, nil
+}
+
+// look gets what the revision needs from the database.
+func (r *revision) look(ctx context.Context) (err error) {
+	if r.rule == nil {
+		return nil
+	}
+	r.basis, err = r.basisOf(ctx, r.rule)
+	if err != nil {
+		return err
+	}
+	if r.used && r.mode != eventsOnly {
+		if err := r.readRow(ctx); err != nil {
+			return err
+		}
+	}
+	if r.guards.WithoutFeed() {
+		r.unconfirmed = r.read
+		r.read = nil
+		if r.mode == auditing {
+			return errNoFeed
+		}
+	}
+	if r.mode == auditing {
+		return r.readErr
+	}
+	return nil
+}
+
+func (l *ledger) newRevision(id rowID, mode settling) *revision {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
+	r.used = mode >= draining || l.backlogLocked(id).notes > 0
+	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
+		r.rule = rule
+		r.isNeverReused = l.isNeverReusedLocked(rule)
+		r.keeper = l.guards.opts.Keepers[rule.kind]
+		r.audience = l.audiences[rule.Entity]
+	}
+	return r
+}
+
+// canOpenWithoutStore reports whether a user may have data in the database while the store is down.
+// The database has each record that withholds such data, unless the deletion is still queued.
+func (r *revision) canOpenWithoutStore() bool {
+	return r.mode == opening && r.keeper.Database != nil && !slices.ContainsFunc(r.events, isDeletion)
+}
+
+func (l *ledger) isVerified(id rowID) bool {
+	if l.guards.WithoutFeed() {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.isVerifiedLocked(id)
+}
+
+func (l *ledger) isVerifiedLocked(id rowID) bool { return time.Since(l.verified[id]) < renewAfter }
+
+// readRow goes on without the row if it cannot be read, as when a column is not granted. The feed
+// still shows its deletion.
+func (r *revision) readRow(ctx context.Context) error {
+	g := r.guards
+	table, found, err := g.opts.Engine.ReadRow(ctx, r.rule.Entity, r.key())
+	if err != nil || found == nil {
+		r.readErr = err
+		return ctx.Err()
+	}
+	read := eventOf(feed.Update, table, found)
+	if r.basis.needsHistory() {
+		if err := r.readSurroundings(ctx, &read); err != nil {
+			return err
+		}
+	}
+	r.read = &read
+	return g.Wait(ctx, g.Ticket())
+}
+
+func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update }
+
+func isDeletion(e rowEvent) bool { return e.op == feed.Delete }
+
+// takeEvents reports false if a gap or the journal has to be replayed first.
+func (r *revision) takeEvents() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.rule != nil && (len(r.gaps[r.id.scope]) > 0 || r.isJournalUnreadLocked(r.rule)) {
+		return false
+	}
+	b := r.backlogLocked(r.id)
+	b.taken = len(b.events)
+	r.events = slices.Concat(b.events, r.overflowedLocked(r.id, b.events))
+	// A replay adds its events behind later ones from the feed.
+	slices.SortStableFunc(r.events, func(x, y rowEvent) int { return cmp.Compare(x.position, y.position) })
+	r.upTo = r.position
+	r.gapEnd = r.lastGap
+	r.notes = b.notes
+	r.regrants = b.regrants
+	r.outage = r.outageLocked()
+	r.emptyAt = b.emptyAt
+	r.used = r.used || b.notes > 0
+	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
+		r.read = nil
+	}
+	return true
+}
+
+// finish removes the events that the record now reflects.
+func (r *revision) finish(o owner) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	b := r.backlogs[r.id]
+	b.events = b.events[b.taken:]
+	r.queued -= b.taken
+	if r.mode < draining {
+		r.progressAt = time.Now()
+	}
+	b.taken = 0
+	b.notes -= r.notes
+	b.regrants -= r.regrants
+	if r.needsMembers(o) {
+		b.notes++
+		r.signal()
+	}
+	if len(b.events) == 0 && b.notes == 0 && b.regrants == 0 {
+		delete(r.backlogs, r.id)
+	}
+	isCurrent := r.read != nil && r.lastGap.Before(r.began) && !slices.ContainsFunc(b.events, insertsOrDeletes)
+	if !isCurrent || o.isDeleted() || !o.ForeignUntil.IsZero() || !o.UnprovenAt.IsZero() {
+		return
+	}
+	if len(r.verified) >= maxVerified {
+		clear(r.verified)
+	}
+	r.verified[r.id] = r.began
+}
