@@ -53,5 +53,6 @@ func (n *Node) reconnectUnexpiring() {
 	n.log.Warn("cluster engine unreachable for an hour; reconnecting clients whose credentials do not expire")
 	n.opts.Invalidate("")
 	clients.SessionsOf(n.sessions).Reconnect(n.opts.DrainWindow, clients.IsUnexpiring)
+	n.documents.ReconnectUnexpiring()
 	n.requests.ReconnectUnexpiring()
 }

@@ -2,7 +2,6 @@ package tidewire
 
 import (
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -58,8 +57,6 @@ func TestLongOutageReconnectsOnlyCredentialsWithoutExpiry(t *testing.T) {
 	a.signIn("of-bob", "bob")
 	a.change("of-bob", func(l *login) { l.lifetime = 24 * time.Hour })
 	ann, bob := a.followInEveryWay("laptop"), a.followInEveryWay("of-bob")
-	// Documents stay open, and ask their guards at intervals.
-	ann = slices.DeleteFunc(ann, func(f *follower) bool { return f.kind == "y-websocket" || f.kind == "hocuspocus" })
 	a.node.reconnectUnexpiring()
 	a.publish("news")
 	bob.wantText("news")

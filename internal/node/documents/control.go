@@ -40,6 +40,15 @@ func (s *Service) Reconnect(time.Duration) {
 	}
 }
 
+// ReconnectUnexpiring is [Service.Reconnect] for the sockets with a credential without expiry.
+func (s *Service) ReconnectUnexpiring() {
+	for _, k := range s.allSockets() {
+		if slices.ContainsFunc(k.allMembers(), func(m *member) bool { return clients.IsUnexpiring(m.grant()) }) {
+			k.expel(closeRestart, "service restart")
+		}
+	}
+}
+
 // DisconnectRevoked closes the sockets that have a withdrawn credential.
 func (s *Service) DisconnectRevoked() {
 	for _, k := range s.allSockets() {
