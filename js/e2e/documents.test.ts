@@ -283,7 +283,10 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
   it('doctor prints a table that it then accepts', { timeout: 300_000 }, () => {
     const file = server.file('doctor.yaml')
     const onePattern = configuration(database).replace(/.*'small\..*\n/, '')
-    writeFileSync(file, onePattern.replace('page_updates', 'drafts'))
+    writeFileSync(
+      file,
+      onePattern.replace('page_updates', 'drafts').replace('&row\n', '&row\n      never_reused: true\n'),
+    )
     const doctor = () => spawnSync(inject('binary'), ['doctor', '-c', file], { encoding: 'utf8' }).stdout
     const [, ddl = ''] = /needs a table like this:\n(.*?CREATE INDEX[^\n]*)/s.exec(doctor()) ?? []
     const [table = '', index = ''] = ddl.split(/(?=CREATE INDEX)/)

@@ -102,10 +102,6 @@ func (m *member) checkVector(data []byte) bool {
 
 // checkOffer is [copyCheck.screen]. It returns nil if the member has been refused or is closing.
 func (m *member) checkOffer(o offer) *yupdate.Update {
-	// A program may speak the protocol of y-websocket without cursors. Its first edit names it.
-	if clients := o.update.Clients(); len(clients) == 1 && !o.isDifference && !m.socket.isHocuspocus() {
-		m.nameClient(clients[0])
-	}
 	d := m.doc
 	d.mu.Lock()
 	if d.state == nil {

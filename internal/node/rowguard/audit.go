@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/live/feed"
 )
 
 const (
@@ -124,7 +125,7 @@ func (r *auditRound) end(ctx context.Context, err error) {
 
 // awaitRecords returns when the records reflect all events from before the round's moment.
 func (r *auditRound) awaitRecords(ctx context.Context) error {
-	for r.hasEarlierEvents() {
+	for r.hasEventsUpTo(r.rule.scope, r.upTo) {
 		if !backoff.Sleep(ctx, ledgerRetry) {
 			return ctx.Err()
 		}
@@ -132,13 +133,13 @@ func (r *auditRound) awaitRecords(ctx context.Context) error {
 	return nil
 }
 
-func (r *auditRound) hasEarlierEvents() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for id, b := range r.backlogs {
-		if id.scope == r.rule.scope && len(b.events) > 0 && b.events[0].position <= r.upTo {
+func (l *ledger) hasEventsUpTo(scope string, position feed.Position) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id, b := range l.backlogs {
+		if id.scope == scope && len(b.events) > 0 && b.events[0].position <= position {
 			return true
 		}
 	}
-	return len(r.gaps[r.rule.scope]) > 0
+	return len(l.gaps[scope]) > 0
 }

@@ -117,6 +117,7 @@ func (r *auditRound) takeWork() {
 		r.outage = r.audit.outage
 	}
 	r.upTo = r.position
+	r.next.Position = []byte(r.upTo)
 	r.lacksUpdates = r.audit.lacksUpdates
 	r.audit.lacksUpdates = false
 	r.audit.hasChanges = false

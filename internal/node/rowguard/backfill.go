@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -8,11 +9,12 @@ import (
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/stream"
 )
 
-// Objects and streams that are older than their row guard have no records. Without one, an undo
-// looks like a reuse, and a missed reuse like an undo. So they get theirs once for each pattern.
+// Data that is older than its row guard has no records. Without one, an undo looks like a reuse,
+// and a missed reuse like an undo. So it gets them once for each pattern.
 
 // backfillRetry is the pause after a failure, since each attempt searches the store anew.
 const backfillRetry = time.Minute
@@ -27,7 +29,7 @@ func (l *ledger) runBackfills(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		l.guards.log.Warn("the rows of older objects and streams could not all be recorded", err.Error())
+		l.guards.log.Warn("the rows of older data could not all be recorded", err.Error())
 		backoff.Sleep(ctx, backfillRetry)
 		notify(l.backfillDue)
 	}
@@ -43,10 +45,15 @@ func (l *ledger) backfillAll(ctx context.Context, done map[string]bool) error {
 	var errs []error
 	for _, rule := range l.allRules() {
 		keeper := l.guards.opts.Keepers[rule.kind]
-		if done[rule.scope] || rule.isFormer || !keeper.isSwept() || keeper.isInMemory() {
+		var err error
+		switch {
+		case done[rule.scope], rule.isFormer:
 			continue
+		case keeper.Database != nil && l.onSQLite() && !rule.NeverReused:
+			err = l.backfillDocuments(ctx, rule, keeper)
+		case keeper.isSwept() && !keeper.isInMemory():
+			err = l.backfill(ctx, rule, keeper)
 		}
-		err := l.backfill(ctx, rule, keeper)
 		done[rule.scope] = err == nil
 		errs = append(errs, err)
 	}
@@ -71,7 +78,7 @@ func (l *ledger) backfill(ctx context.Context, rule *Rule, keeper *Keeper) error
 		if stored.Data != nil || errors.Is(err, stream.ErrMoved) {
 			return nil
 		}
-		_, err = l.settle(ctx, id, draining)
+		_, err = l.settle(ctx, id, backfilling)
 		return err
 	})
 	if err != nil {
@@ -79,4 +86,51 @@ func (l *ledger) backfill(ctx context.Context, rule *Rule, keeper *Keeper) error
 	}
 	_, err = keeper.Store.Append(ctx, marker, []byte(rule.scope), stream.AppendOptions{Retain: stream.Retention{Count: 1}, Lasting: true})
 	return err
+}
+
+// backfillDocuments writes one record at a time, so that the application gets SQLite's lock in
+// between. A checkpoint under a scope of its own says that it has finished.
+func (l *ledger) backfillDocuments(ctx context.Context, rule *Rule, keeper *Keeper) error {
+	marker := &Rule{kind: rule.kind, scope: "backfilled " + rule.scope}
+	if stored, err := l.loadCheckpoint(ctx, marker); !stored.SavedAt.IsZero() || err != nil {
+		return err
+	}
+	if _, err := l.audienceOf(ctx, rule.Entity); err != nil {
+		return err
+	}
+	var failure error
+	hasDocuments := false
+	err := keeper.Database.EachKey(ctx, rule.text, func(table *row.Table, key row.Row) {
+		hasDocuments = true
+		if failure == nil {
+			failure = l.backfillDocument(ctx, rowID{rule.scope, l.keyOfRow(table, key)})
+		}
+	})
+	if err := cmp.Or(err, failure); err != nil || !hasDocuments {
+		return err
+	}
+	return l.saveCheckpoint(ctx, marker, checkpoint{})
+}
+
+func (l *ledger) backfillDocument(ctx context.Context, id rowID) error {
+	r := l.newRevision(id, backfilling)
+	if r.rule == nil {
+		return nil
+	}
+	if stored, err := r.load(ctx); stored.Data != nil || err != nil {
+		return err
+	}
+	_, err := l.settle(ctx, id, backfilling)
+	if errors.Is(err, context.Canceled) { // An opening has taken the work over, or the node stops.
+		return ctx.Err()
+	}
+	backoff.Sleep(ctx, minRoundInterval)
+	return err
+}
+
+// isOrphaned reports whether a backfill has found data without a row. That row was presumably
+// deleted before anybody kept records.
+func (r *revision) isOrphaned(o *owner) bool {
+	isMissing := r.read == nil && r.readErr == nil && len(r.events) == 0
+	return r.mode == backfilling && r.basis != nil && isMissing && o.Columns == nil && !o.isDeleted()
 }

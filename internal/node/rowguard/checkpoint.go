@@ -4,10 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"path"
+	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/stream"
@@ -19,6 +22,9 @@ type checkpoint struct {
 	rowscan.Moment
 	// Signature is that of the [basis] with which the records were made.
 	Signature string `json:"signature"`
+	// Position is one up to which they reflect the feed. It may be later than the moment.
+	Position []byte    `json:"position,omitempty"`
+	SavedAt  time.Time `json:"savedAt"`
 }
 
 func checkpointLog(rule *Rule) string {
@@ -55,6 +61,7 @@ func decodeCheckpoint(data []byte) (c checkpoint) {
 func (l *ledger) saveCheckpoint(ctx context.Context, rule *Rule, c checkpoint) error {
 	ctx, cancel := context.WithTimeout(ctx, lockPatience)
 	defer cancel()
+	c.SavedAt = time.Now()
 	data, _ := json.Marshal(c) // All of its fields have an encoding.
 	if keeper := l.guards.opts.Keepers[rule.kind]; keeper.Database == nil {
 		_, err := keeper.Store.Append(ctx, checkpointLog(rule), data, stream.AppendOptions{Retain: stream.Retention{Count: 1}, Lasting: true})
@@ -68,4 +75,40 @@ func (l *ledger) saveCheckpoint(ctx context.Context, rule *Rule, c checkpoint) e
 		_, err := tx.Run(ctx, "REPLACE INTO "+table.Name+" VALUES ($1, $2)", []any{rule.scope, string(data)})
 		return err
 	})
+}
+
+// extendCheckpoint is for a node that stops. It tells a node that has just started in its place
+// that nothing was missed in between.
+func (l *ledger) extendCheckpoint(ctx context.Context, rule *Rule) {
+	keeper := l.guards.opts.Keepers[rule.kind]
+	l.mu.Lock()
+	a, position := l.auditLocked(rule.scope), l.position
+	isComplete := a.outage.state == outageAudited && !a.lacksUpdates && len(l.overflows[rule.scope]) == 0
+	isCompared := l.isComparedLocked(rule) && l.bases[rule.Entity].needsHistory()
+	l.mu.Unlock()
+	if !isComplete || !isCompared || keeper.Database != nil || l.hasEventsUpTo(rule.scope, position) {
+		return
+	}
+	last, err := l.loadCheckpoint(ctx, rule)
+	if err == nil && last.At != "" {
+		last.Position = []byte(position)
+		_ = l.saveCheckpoint(ctx, rule, last) // Without it, the other node only has less proof.
+	}
+}
+
+// isCoveredByPeer reports whether another node has followed the feed throughout the outage, and has
+// stored what it saw.
+func (r *revision) isCoveredByPeer(ctx context.Context) (isCovered bool, _ error) {
+	last, err := r.loadCheckpoint(ctx, r.rule)
+	isLater := r.outage.to != "" && feed.Position(last.Position) > r.outage.to && last.SavedAt.After(r.outage.endedAt)
+	if err != nil || !isLater || !r.basis.needsHistory() {
+		return false, err
+	}
+	// That node may not have noticed yet that the table was replaced.
+	err = r.guards.opts.Database.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
+		now, err := rowscan.Now(ctx, s, r.basis.Table)
+		isCovered = now.Layout == last.Layout
+		return err
+	})
+	return isCovered, err
 }

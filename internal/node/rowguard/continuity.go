@@ -48,7 +48,7 @@ func (b *basis) compare(o *owner, e rowEvent) likeness {
 	if seen.Created.identifies(e.created) || seen.Columns.agreeOn([]string{b.creationColumn}, e.columns) {
 		return sameRow
 	}
-	hasMembers := b.needsHistory() && o.Members.Source == b.membersSource
+	hasMembers := o.Members.Source == b.membersSource
 	lacksColumn := slices.ContainsFunc(b.Columns, func(name string) bool { return seen.Columns[name] == "" })
 	needsContent := b.IsIncomplete || lacksColumn || len(b.Memberships) > 0 && !hasMembers
 	switch {
@@ -92,6 +92,9 @@ func (r *revision) judge(ctx context.Context, o *owner, before owner) error {
 	if r.isNeverReused && o.IsPresumed {
 		o.release()
 	}
+	if r.isOrphaned(o) {
+		o.presumeReplaced(r.guards.started)
+	}
 	if err := r.judgeOutage(ctx, o, before); err != nil {
 		return err
 	}
@@ -121,6 +124,9 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 		return nil
 	}
 	if isSame, err := r.isProvablySame(ctx, before.Moment, since); isSame || err != nil {
+		return err
+	}
+	if isCovered, err := r.isCoveredByPeer(ctx); isCovered || err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -161,6 +167,9 @@ func (r *revision) judgeMembers(o *owner) {
 	}
 	o.UnprovenAt = time.Time{}
 	o.Members = o.Members.followedBy(read)
+	if !r.basis.needsHistory() {
+		o.Members = members{}
+	}
 }
 
 // isProvablySame asks the database whether the row has lasted since a moment at which its record

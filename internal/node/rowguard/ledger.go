@@ -223,6 +223,9 @@ func (l *ledger) handOver(ctx context.Context) {
 	flushing, cancel := context.WithTimeout(ctx, ledgerRetry)
 	defer cancel()
 	l.flush(flushing, eventsOnly)
+	for _, rule := range l.allRules() {
+		l.extendCheckpoint(flushing, rule)
+	}
 	writing, cancel := context.WithTimeout(ctx, journalPatience)
 	defer cancel()
 	for _, rule := range l.allRules() {

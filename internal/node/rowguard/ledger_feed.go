@@ -113,14 +113,14 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 	return events
 }
 
-// addEvent adds an event to the earlier ones of its row and transaction. A row that is inserted and
-// deleted again has none. On PostgreSQL, a row that is deleted and inserted again counts as
-// updated. On SQLite it does not, because the feed may have joined two transactions, and the
-// database may have chosen the key.
+// addEvent adds an event to the earlier ones of its row and transaction. On PostgreSQL, a row that
+// is inserted and deleted again has none, and one that is deleted and inserted again counts as
+// updated. SQLite keeps each deletion, because the feed may have joined several transactions, and
+// the database may have chosen the key.
 func addEvent(events []rowEvent, e rowEvent, engine row.Engine) []rowEvent {
 	last := len(events) - 1
 	switch {
-	case last < 0, events[last].op == feed.Delete && engine == row.SQLite:
+	case last < 0, engine == row.SQLite && (isDeletion(events[last]) || isDeletion(e)):
 		return append(events, e)
 	case events[last].op == feed.Insert && e.op == feed.Delete:
 		return events[:last]

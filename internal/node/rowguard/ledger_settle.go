@@ -17,12 +17,13 @@ import (
 type settling uint8
 
 const (
-	eventsOnly settling = iota
-	readIfUsed          // read the row if a backend has written its data
-	draining            // read the row, because a search has found its data
-	auditing            // read the row or fail, because it may have changed unseen
-	opening             // read the row, because a user opens its data
-	adopting            // read the row, and withhold nothing from it any more
+	eventsOnly  settling = iota
+	readIfUsed           // read the row if a backend has written its data
+	draining             // read the row, because a search has found its data
+	backfilling          // read the row, because its data is older than its row guard
+	auditing             // read the row or fail, because it may have changed unseen
+	opening              // read the row, because a user opens its data
+	adopting             // read the row, and withhold nothing from it any more
 )
 
 // columnKey implements [rowcheck.Key].
@@ -85,7 +86,7 @@ func (l *ledger) settle(ctx context.Context, id rowID, mode settling) (owner, er
 	defer cancel()
 	for {
 		o, err := l.trySettle(ctx, id, mode)
-		waits := mode == opening || mode == draining
+		waits := mode == opening || mode == draining || mode == backfilling
 		if !errors.Is(err, errUnjudged) || !waits || !backoff.Sleep(ctx, ledgerPause) {
 			return o, err
 		}
@@ -166,7 +167,7 @@ func (r *revision) look(ctx context.Context) (err error) {
 	if r.guards.WithoutFeed() {
 		r.unconfirmed = r.read
 		r.read = nil
-		if r.mode == auditing {
+		if r.mode == auditing || r.mode == backfilling {
 			return errNoFeed
 		}
 	}

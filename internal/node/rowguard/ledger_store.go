@@ -51,6 +51,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 			return o, err
 		}
 	}
+	if err := r.readFormerMembers(ctx, o); err != nil {
+		return o, err
+	}
 	written := cmp.Or(o.WrittenAt, stored.Time)
 	applied := r.validPosition(feed.Position(o.Position), written)
 	events = after(events, applied)
@@ -117,6 +120,9 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	r.likeness = sameRow
 	apply := func(e rowEvent) {
 		r.compareAcrossOutage(o, e)
+		if o.isDeleted() || e.op == feed.Insert && o.Columns != nil {
+			r.assumeNoMembers(o)
+		}
 		o.apply(e, r.audience, unwatched)
 	}
 	for slices.ContainsFunc(events, r.precedesRead) {

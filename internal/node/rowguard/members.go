@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -87,12 +88,28 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 	return all, nil
 }
 
+// readFormerMembers completes a read for a record from before its table had a time of creation.
+func (r *revision) readFormerMembers(ctx context.Context, o owner) error {
+	read := cmp.Or(r.read, r.unconfirmed)
+	if r.basis == nil || read == nil || read.members.Source != "" || o.Members.Source != r.basis.membersSource {
+		return nil
+	}
+	return r.readSurroundings(ctx, read)
+}
+
+// assumeNoMembers makes every member count as new, if a row was deleted before its own were read.
+func (r *revision) assumeNoMembers(o *owner) {
+	if r.basis.needsHistory() && len(r.basis.Memberships) > 0 && o.Members.Source != r.basis.membersSource {
+		o.Members = members{Source: r.basis.membersSource}
+	}
+}
+
 // needsMembers reports whether the memberships of a recorded row have to be read again.
 func (r *revision) needsMembers(o owner) bool {
-	if !r.basis.needsHistory() || len(r.basis.Memberships) == 0 || o.Columns == nil || o.isDeleted() {
+	if r.basis == nil || len(r.basis.Memberships) == 0 || o.Columns == nil || o.isDeleted() {
 		return false
 	}
-	lacksThem := o.Members.Source != r.basis.membersSource || !o.UnprovenAt.IsZero()
+	lacksThem := r.basis.needsHistory() && o.Members.Source != r.basis.membersSource || !o.UnprovenAt.IsZero()
 	return r.regrants > 0 || lacksThem && r.read == nil && slices.ContainsFunc(r.events, isDelivered)
 }
 

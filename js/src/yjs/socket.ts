@@ -125,7 +125,7 @@ export class DocumentSocket {
     const base = new URL(String(url).replace(/^ws/, 'http'), globalThis.location?.href)
     let socket: WebSocket
     try {
-      socket = new WebSocket(new URL('hocuspocus?notices', base).href.replace(/^http/, 'ws'), [])
+      socket = new WebSocket(new URL('hocuspocus?notices&lineage', base).href.replace(/^http/, 'ws'), [])
     } catch (error) {
       this.#fail(String(error))
       return

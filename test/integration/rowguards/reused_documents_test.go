@@ -56,6 +56,8 @@ func TestEditsThatOutliveTheirRowAreNotOpened(t *testing.T) {
 	db.Exec("DELETE FROM edits")
 	eve := n.openPage("eve")
 	eve.wantNoSecretUntil(difference)
+	const cursorOfClientTwo = "\x01\x06\x01\x02\x01\x02{}"
+	check(t, eve.editor.Write(t.Context(), websocket.MessageBinary, []byte(cursorOfClientTwo)))
 	eve.edit(2, "fresh")
 	n.openPage("eve").wantNoSecretUntil("fresh")
 }

@@ -2,6 +2,7 @@ package rowguards_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -146,4 +147,33 @@ func TestDocumentThatIsSharedWhileNoNodeRunsOpens(t *testing.T) {
 	n.stop()
 	db.Exec(editSeven + ";" + addEve)
 	startDocuments(t, db, tidewire.Options{}).wantDocument("eve", http.StatusOK, "secret")
+}
+
+// unauditedStore keeps one node from beginning its audit until it is opened.
+type unauditedStore struct {
+	stream.Store
+	isOpen atomic.Bool
+}
+
+func (s *unauditedStore) Head(ctx context.Context, name string) (stream.Head, error) {
+	if strings.Contains(name, "checkpoints/") && !s.isOpen.Load() {
+		return stream.Head{}, errors.New("the checkpoint is out of reach")
+	}
+	return s.Store.Head(ctx, name)
+}
+
+func TestMoveDuringARollingRestartKeepsTheData(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	db.Exec("DELETE FROM members")
+	store := storeWithSecret(t, db, inOrg)
+	leaving := store.start(t, db, inOrg)
+	held := &unauditedStore{Store: store}
+	next := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{Streams: held}, func(n *tidewire.Node) { declareProjects(t, n, inOrg) })
+	next.catchUp()
+	leaving.commitEach(db, []string{"UPDATE projects SET name = 'busy' WHERE id = 8"})
+	leaving.stop()
+	db.Exec(moveSeven)
+	held.isOpen.Store(true)
+	next.wantRead("eve/other", objectPath, "secret")
 }

@@ -6,7 +6,11 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/object"
+	"github.com/tidewire/tidewire/storage/sqlite"
+	"github.com/tidewire/tidewire/stream"
 )
 
 const (
@@ -133,4 +137,62 @@ func TestRemovedMemberCannotRecreateTheRow(t *testing.T) {
 	n.wantBoth("ann/acme", "secret")
 	n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
 	n.wantBoth("eve/other", "deleted row")
+}
+
+func TestNewTimeOfCreationHidesNoReuse(t *testing.T) {
+	t.Parallel()
+	for user, c := range map[string]struct{ statements, want string }{
+		"ann/acme":  {editSeven + "; UPDATE members SET role = role", "secret"},
+		"eve/other": {deleteSeven + ";" + equalSeven + ";" + addEve, "deleted row"},
+	} {
+		t.Run(user, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *app.Database) {
+				opts := leaveSecrets(t, db, isMember)
+				db.Exec(c.statements)
+				db.Exec("ALTER TABLE projects ADD COLUMN created_at timestamptz DEFAULT '2020-01-01 00:00:00'")
+				startRetaining(t, db, isMember, opts).wantBoth(user, c.want)
+			})
+		})
+	}
+}
+
+func TestRowThatIsDeletedBeforeItHasARecordKeepsItsDataFromOthers(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		opts := tidewire.Options{Streams: stream.NewMemory(stream.MemoryOptions{})}
+		db.Exec(deleteSeven)
+		n := startRetaining(t, db, isMember, opts)
+		resume := n.feed.stall()
+		defer resume()
+		db.Exec("UPDATE projects SET name = 'stalled'")
+		db.Exec(equalSeven)
+		must(opts.Streams.Append(t.Context(), object.LogName("project.7"), []byte("secret"), stream.AppendOptions{}))
+		db.Exec(deleteSeven)
+		db.Exec(equalSeven)
+		db.Exec(addEve)
+		resume()
+		n.wantRead("eve/other", objectPath, "deleted row")
+	})
+}
+
+func TestEditsOfARowThatWasDeletedBeforeTheFirstStartAreWithheld(t *testing.T) {
+	t.Parallel()
+	db := openSQLite(t)
+	db.Exec(editsTable + ";" + secretEdit)
+	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))
+	n := startDocuments(t, db, tidewire.Options{})
+	awaitRowIn(t, db, "_tidewire_leftovers")
+	db.Exec(foreignSeven)
+	n.wantDocument("eve", http.StatusForbidden, "deleted row")
+}
+
+func TestObjectOfARowThatWasDeletedBeforeTheFirstStartIsWithheld(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		store := openFile(t, sqlite.StreamOptions{})
+		must(store.Append(t.Context(), object.LogName("project.7"), []byte("secret"), stream.AppendOptions{}))
+		db.Exec(deleteSeven)
+		n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
+		testenv.Eventually(t, "the backfill", func() bool { return countRecords(t, store) == 1 })
+		db.Exec(foreignSeven)
+		n.wantRead("eve/other", objectPath, "deleted row")
+	})
 }

@@ -82,7 +82,7 @@ func (x *examination) reusedKeys(ctx context.Context, db feed.Database, subject 
 		fix = "declare the key INTEGER PRIMARY KEY AUTOINCREMENT"
 	}
 	x.hint("KEY_REUSED", subject.name,
-		fmt.Sprintf("%s: if a key of %s is ever used again, an open editor or a copy on a device sends the deleted row's text to the new one", subject, entity.Name),
+		fmt.Sprintf("%s: if a key of %s is ever used again during an outage, an open editor or a copy on a device can send the deleted row's text to the new one", subject, entity.Name),
 		"to rule that out, "+fix)
 	return nil
 }

@@ -94,7 +94,7 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
     expect(text()).toBe('connecting false undefined')
     await connected(world, { actor: 'ann' })
     expect(text()).toBe('connecting true undefined')
-    expect(world.sockets.slice(1).map(({ url }) => url)).toEqual(['ws://server.test/v1/hocuspocus?notices'])
+    expect(world.sockets.slice(1).map(({ url }) => url)).toEqual(['ws://server.test/v1/hocuspocus?notices&lineage'])
     await act(() => world.socket.end(1006))
     expect(text()).toBe('offline true the server cannot be reached')
     await act(() => world.client.signOut())
