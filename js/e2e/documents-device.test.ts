@@ -257,14 +257,19 @@ function hasAside(tab: Page, ...texts: string[]) {
   return expect.poll(read).toEqual(texts.map((text) => `<paragraph>${text}</paragraph>`))
 }
 
-async function whileStopped(tab: Page, change: () => unknown): Promise<void> {
+async function acrossRestart(tab: Page, change: () => unknown): Promise<void> {
   await server.stop()
   await has(tab, { status: 'offline' })
   await change()
-  // A migration takes the change out of SQLite's log.
-  database.sql(`ALTER TABLE pages ADD extra_${database.page()} int`)
   await server.start()
 }
+
+const whileStopped = (tab: Page, change: () => unknown) =>
+  acrossRestart(tab, async () => {
+    await change()
+    // A migration takes the change out of SQLite's log.
+    database.sql(`ALTER TABLE pages ADD extra_${database.page()} int`)
+  })
 
 const moveAndLose = (id: number) =>
   database.sql(`UPDATE pages SET team = team + 1 WHERE id = ${id}; DELETE FROM page_updates WHERE page_id = ${id}`)
@@ -374,7 +379,8 @@ it.each([
   await shows(tab, text)
   await append(tab, 'secret')
   await has(tab, { status: 'saved' })
-  await whileStopped(tab, () => {
+  // After a migration, the server itself would withhold these edits from a row that has moved.
+  await acrossRestart(tab, () => {
     database.sql(replacing(id, 2, ''))
     database.insert(id, template)
   })

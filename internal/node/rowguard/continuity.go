@@ -123,6 +123,13 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 	if !isSuspect {
 		return nil
 	}
+	// A document without edits has nothing to withhold, and devices may have its only copies, which
+	// a new generation would erase.
+	if r.keeper.Database != nil {
+		if found, err := r.keeper.Find(ctx, r.place()); !found.Exists || err != nil {
+			return err
+		}
+	}
 	if isSame, err := r.isProvablySame(ctx, before.Moment, since); isSame || err != nil {
 		return err
 	}
