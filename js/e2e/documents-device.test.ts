@@ -257,19 +257,14 @@ function hasAside(tab: Page, ...texts: string[]) {
   return expect.poll(read).toEqual(texts.map((text) => `<paragraph>${text}</paragraph>`))
 }
 
-async function acrossRestart(tab: Page, change: () => unknown): Promise<void> {
+async function whileStopped(tab: Page, change: () => unknown): Promise<void> {
   await server.stop()
   await has(tab, { status: 'offline' })
   await change()
+  // A migration takes the change out of SQLite's log.
+  database.sql(`ALTER TABLE pages ADD extra_${database.page()} int`)
   await server.start()
 }
-
-const whileStopped = (tab: Page, change: () => unknown) =>
-  acrossRestart(tab, async () => {
-    await change()
-    // A migration takes the change out of SQLite's log.
-    database.sql(`ALTER TABLE pages ADD extra_${database.page()} int`)
-  })
 
 const moveAndLose = (id: number) =>
   database.sql(`UPDATE pages SET team = team + 1 WHERE id = ${id}; DELETE FROM page_updates WHERE page_id = ${id}`)
@@ -296,6 +291,40 @@ it('a move and the loss of all history set each copy aside, and the page can bri
   device.goOnline()
   await expect.poll(() => table(id)).toBe('<paragraph>one</paragraph>')
   for (const one of [tab, other]) await hasAside(one)
+})
+
+it('a row that may only have moved does not erase the last copy of an edit', async () => {
+  const { id, tab } = await begin()
+  const backup = Y.mergeUpdates(database.rows(id))
+  await append(tab, 'two')
+  await has(tab, { status: 'saved' })
+  await whileStopped(tab, () => {
+    moveAndLose(id)
+    database.insert(id, backup)
+  })
+  await has(tab, { editable: false, reason: expect.stringContaining('may belong to a deleted row') })
+  await storedCopies(tab)
+  await tab.goto('about:blank')
+  const plain = yWebsocket(server.url, `page.${id}`, { user: 'bob' })
+  await expect.poll(() => plain.closes).not.toEqual([])
+  expect(plain.doc.getXmlFragment('default').toString()).toBe('')
+
+  const headers = { authorization: `Bearer ${KEY}` }
+  await fetch(`${server.url}/v1/row-guards/document/page.${id}/adopt`, { method: 'POST', headers })
+  await tab.goto(urlOf(id))
+  await has(tab, { status: 'saved' })
+  expect(table(id)).toBe('<paragraph>onetwo</paragraph>')
+  expect(plain.closes).toEqual([4422])
+})
+
+it('the only copy of a moved document is kept when its table gets a time of creation', async () => {
+  const { id, tab } = await begin()
+  onTestFinished(() => whileStopped(tab, () => database.sql('ALTER TABLE pages RENAME inserted_at TO unused')))
+  await whileStopped(tab, () => {
+    database.sql("ALTER TABLE pages ADD inserted_at text DEFAULT '2020-01-01'")
+    moveAndLose(id)
+  })
+  await hasAside(tab, 'one')
 })
 
 it.each(['a denial', 'a denial while it is closed', 'signing out'])('a copy set aside goes with %s', async (end) => {
@@ -366,6 +395,7 @@ it.each([
   ['onetwo', 'before'],
   ['one', 'after'],
 ])('a copy that shares only the template "%s" from %s its first connection is set aside', async (text, when) => {
+  onTestFinished(() => requireEditor(0))
   const { id: source, tab } = await begin()
   await tab.reload()
   if (text === 'onetwo') await append(tab, 'two')
@@ -379,10 +409,11 @@ it.each([
   await shows(tab, text)
   await append(tab, 'secret')
   await has(tab, { status: 'saved' })
-  // After a migration, the server itself would withhold these edits from a row that has moved.
-  await acrossRestart(tab, () => {
+  await whileStopped(tab, () => {
     database.sql(replacing(id, 2, ''))
     database.insert(id, template)
+    // The server then takes the row for a moved one, so that only the device can notice the reuse.
+    writeFileSync(server.file('tidewire.yaml'), configWith('').replace('&row', '&row\n      never_reused: true'))
   })
   await has(tab, { status: 'saved' })
   expect(table(id)).toBe(`<paragraph>${text}</paragraph>`)

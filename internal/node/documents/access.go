@@ -195,6 +195,14 @@ func isFinal(err error) bool {
 	return ok && (e.Code == wire.CodeTopicForbidden || e.Code == wire.CodeSocketUnauthenticated || e.Code == wire.CodeChannelInvalid)
 }
 
+// closeCodeOf returns the code for a final error. After closeForbidden, devices erase their copies.
+func closeCodeOf(denial error) uint16 {
+	if rowguard.MayHaveMoved(denial) {
+		return closeUnreadable
+	}
+	return closeForbidden
+}
+
 // refuse tells the client why an address has no member.
 func (k *socket) refuse(address string, err error) {
 	e, told := errors.AsType[*wire.Error](err)
@@ -205,7 +213,7 @@ func (k *socket) refuse(address string, err error) {
 	case isFinal(err) && e.Code == wire.CodeSocketUnauthenticated && k.takesNotices:
 		k.deny(address, closeUnauthorized, e.Message)
 	case isFinal(err):
-		k.deny(address, closeForbidden, e.Message)
+		k.deny(address, closeCodeOf(err), e.Message)
 	case told:
 		k.interrupt(address, closeTryAgain, e.Message)
 	case IsUnreadable(err) && k.isHocuspocus(): // The other documents of the socket go on.
@@ -263,7 +271,7 @@ func (k *socket) open(address, name string, grant *access.Grant, arrival *client
 		m.reportRejection(err)
 		if isFinal(err) && !k.isHocuspocus() {
 			s.stats.denied.Add(1)
-			k.closeRefused(name, closeForbidden, wire.AsError(err).Message)
+			k.closeRefused(name, closeCodeOf(err), wire.AsError(err).Message)
 			return
 		}
 		m.awaitRepair(err)

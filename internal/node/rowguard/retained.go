@@ -3,6 +3,7 @@ package rowguard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -84,16 +85,24 @@ func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (generati
 	return o.ForeignUntil.UnixMilli(), nil
 }
 
+var errMayHaveMoved = fmt.Errorf("%w: the row may be a new one", access.ErrDenied)
+
+// MayHaveMoved reports whether data is withheld from a row that may well be its own. The user may
+// read that row, so a device keeps its copy, which can have edits that a restore has lost.
+func MayHaveMoved(err error) bool { return errors.Is(err, errMayHaveMoved) }
+
 // withhold logs the remedy, and returns the denial.
 func (g *Guards) withhold(rule *Rule, name string, o owner) error {
 	warning := "withholding the data of a deleted row from a new row with its key; delete the data, or adopt it"
 	reason := "belongs to a deleted row with the same key"
+	cause := access.ErrDenied
 	if o.IsPresumed {
+		cause = errMayHaveMoved
 		warning = "withholding the data of a row that has other users and may be a new one; adopt the data, or set row.never_reused if keys never repeat"
 		reason = "may belong to a deleted row with the same key"
 	}
 	g.log.Warn(warning, rule.kind+" "+name)
-	return &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + rule.kind + " " + reason, Err: access.ErrDenied}
+	return &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + rule.kind + " " + reason, Err: cause}
 }
 
 func errRecord(cause error) error {
