@@ -15,6 +15,7 @@ export interface ConversationRecord {
   readonly id: string
   readonly organization_id: string
   readonly title: string
+  readonly created_at: string
 }
 export const conversationRecord = defineEntity<ConversationRecord>('conversation')
 
@@ -127,17 +128,18 @@ export interface Entities {
 export interface WorkspacesRow {
   readonly id: string
   readonly name: string
-  readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string; readonly unread: number }>
+  readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string; readonly created_at: string; readonly unread: number }>
 }
-export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { fingerprint: '06715439d813', shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","id":"23bb7225095c","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","unread"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unread":{"kind":"count","id":"ffbbe507234d","counted":{"of":"message","key":["id"],"on":{"chat":"id"},"where":{"engine":"postgresql","columns":{"author":{"type":"text"},"chat":{"type":"uuid"},"created_at":{"type":"timestamptz"}},"where":{"op":"and","args":[{"op":"=","column":"chat","param":"parent.id"},{"op":"and","args":[{"op":"\u003c\u003e","column":"author","param":"actor.id"},{"op":"not set","exact":false}]}]}}}}}}}}, template: {"fingerprint":"e8c9d0304a63"} })
+export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { fingerprint: '907874891c77', shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","id":"5214897c6d45","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at","unread"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unread":{"kind":"count","id":"ffbbe507234d","counted":{"of":"message","key":["id"],"on":{"chat":"id"},"where":{"engine":"postgresql","columns":{"author":{"type":"text"},"chat":{"type":"uuid"},"created_at":{"type":"timestamptz"}},"where":{"op":"and","args":[{"op":"=","column":"chat","param":"parent.id"},{"op":"and","args":[{"op":"\u003c\u003e","column":"author","param":"actor.id"},{"op":"not set","exact":false}]}]}}}}}}}}, template: {"fingerprint":"c70acb3a68a3"} })
 
 /** A row of conversation. */
 export interface ConversationRow {
   readonly id: string
   readonly organization_id: string
   readonly title: string
+  readonly created_at: string
 }
-export const conversation = defineQuery<{ id: string }, ConversationRow>('conversation', { fingerprint: '75ef83de9254', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"}},"where":{"op":"=","column":"id","param":"id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"id":null}}, template: {"fingerprint":"e5466c309124"} })
+export const conversation = defineQuery<{ id: string }, ConversationRow>('conversation', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"}},"where":{"op":"=","column":"id","param":"id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"id":null}}, template: {"fingerprint":"ce99e25870a0"} })
 
 /** A row of messages. */
 export interface MessagesRow {
@@ -178,8 +180,9 @@ export interface SharedRow {
   readonly id: string
   readonly organization_id: string
   readonly title: string
+  readonly created_at: string
 }
-export const shared = defineQuery<tw.NoInput, SharedRow>('shared', { fingerprint: '75ef83de9254', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"params":{}}, template: {"fingerprint":"95d7bcb2a7e0"} })
+export const shared = defineQuery<tw.NoInput, SharedRow>('shared', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"params":{}}, template: {"fingerprint":"785001c291ba"} })
 
 /** A row of people. */
 export interface PeopleRow {
@@ -210,7 +213,7 @@ export interface MyInvitationsRow {
 }
 export const myInvitations = defineQuery<tw.NoInput, MyInvitationsRow>('myInvitations', { fingerprint: '6a282d68df76', template: {"fingerprint":"a7014b63a4bb","shape":{"of":"invitation","key":["id"],"columns":["id","email","organization_id","workspace"],"where":{"engine":"postgresql","columns":{"email":{"type":"text"}},"where":{"op":"=","column":"email","param":"actor.email"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"include":{"workspace":{"kind":"one","id":"86e43561b53f","on":{"id":"organization_id"},"of":"invitingWorkspace","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.organization_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}} })
 
-export const startConversation = defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' } }, fingerprint: 'ff7fb92de8ef' })
+export const startConversation = defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string; readonly created_at: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' }, defaults: { created_at: '$now' } }, fingerprint: 'ff7fb92de8ef' })
 
 export const sendMessage = defineMutation<{ body?: string | null; conversation: string; id: string }, { readonly id: string; readonly chat: string; readonly author: string; readonly created_at: string; readonly body: string | null; readonly message: unknown; readonly position: number | null; readonly status: string | null; readonly stream: string | null; readonly claim: string | null; readonly version: number | null }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author: '$actor.id', body: '$body', chat: '$conversation', id: '$id' }, defaults: { body: null, claim: null, created_at: '$now', message: null, position: null, status: null, stream: null, version: null } }, fingerprint: '2cd13b7905c8' })
 

@@ -25,7 +25,7 @@ const conversationId = () =>
 
 export const conversations = pgTable(
   'conversations',
-  { id: uuid().primaryKey(), organizationId: organizationId(), title: text().notNull() },
+  { id: uuid().primaryKey(), organizationId: organizationId(), title: text().notNull(), createdAt: time().defaultNow() },
   (table) => [index('conversations_by_organization').on(table.organizationId, table.id)],
 )
 
