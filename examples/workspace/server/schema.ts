@@ -25,7 +25,12 @@ const conversationId = () =>
 
 export const conversations = pgTable(
   'conversations',
-  { id: uuid().primaryKey(), organizationId: organizationId(), title: text().notNull(), createdAt: time().defaultNow() },
+  {
+    id: uuid().primaryKey(),
+    organizationId: organizationId(),
+    title: text().notNull(),
+    createdAt: time().defaultNow(),
+  },
   (table) => [index('conversations_by_organization').on(table.organizationId, table.id)],
 )
 
