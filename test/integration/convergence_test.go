@@ -338,7 +338,7 @@ func (f *liveFleet) run(ctx context.Context, gate *sync.RWMutex) {
 }
 
 func (f *liveFleet) serve(ctx context.Context, c *client) {
-	say := func(text string) { _ = c.conn.Write(ctx, 1, []byte(text)) }
+	say := func(text string) { writeOrClose(ctx, c.conn, []byte(text)) }
 	say(`{"type":"hello","protocol":1}`)
 	f.mu.Lock()
 	for i, q := range f.queries {

@@ -72,7 +72,15 @@ func (p *person) say(ctx context.Context, conn *websocket.Conn, frame any) {
 	if err != nil {
 		p.fail("%v", err)
 	}
-	_ = conn.Write(ctx, websocket.MessageText, data) // the reader notices
+	writeOrClose(ctx, conn, data)
+}
+
+// writeOrClose leaves a failure to the reader. Once ctx has ended, a write can fail while the next
+// succeeds, so an open connection could send a subscription without its hello.
+func writeOrClose(ctx context.Context, conn *websocket.Conn, text []byte) {
+	if err := conn.Write(ctx, websocket.MessageText, text); err != nil && ctx.Err() != nil {
+		_ = conn.CloseNow()
+	}
 }
 
 // visit connects to a node and stays until the connection ends.
