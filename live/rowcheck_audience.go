@@ -37,7 +37,7 @@ func (c *rowChecks) Audience(ctx context.Context, entity string) (rowcheck.Audie
 func (c *rowChecks) Spell(typ row.Type, value row.Value) string { return spell(typ, value) }
 
 func (c *rowChecks) ReadRow(ctx context.Context, entity string, key rowcheck.Key) (*row.Table, row.Row, error) {
-	return c.readColumns(ctx, entity, key, func(*row.Table, row.Column) bool { return true })
+	return c.readColumns(ctx, entity, key, func(_ *row.Table, column row.Column) bool { return !column.Unreadable })
 }
 
 func (c *rowChecks) ReadShown(ctx context.Context, entity string, key rowcheck.Key, actor json.RawMessage, wanted func(column string) bool) (*row.Table, row.Row, error) {

@@ -146,6 +146,23 @@ describe.each(Object.entries({ hocuspocus, yWebsocket }))('%s', (_, connect) => 
     await stored(id).toBe('secret, queued secret')
   })
 
+  it('an old tab is refused after a reuse that no server has seen', async () => {
+    const id = database.page()
+    const old = await open(connect, id)
+    append(old.doc, 'secret')
+    await stored(id).toBe('secret')
+    await old.disconnect()
+    await server.stop('SIGTERM')
+    reuse(id)
+    // A migration takes the change out of SQLite's log.
+    database.sql(`ALTER TABLE pages ADD extra_${id} int`)
+    await server.start()
+    old.reconnect()
+    await expectRefusal(id, old)
+    append((await open(connect, id)).doc, 'new')
+    await stored(id).toBe('new')
+  })
+
   it.each([undefined, template('Title ')])('a copy that loads late is refused, also once mixed (%#)', async (seed) => {
     const { id, old } = await reusedPage(connect, seed)
     if (seed) database.insert(id, seed)

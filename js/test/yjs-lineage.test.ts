@@ -42,5 +42,21 @@ it.each([
   ['a reuse on the same day', { ...moved, generation: 1, reusedMsAgo: 1 }, { 1: 5, 2: 5 }, 'deleted-row'],
   ['a reuse from before the copy', { generation: 1, reusedMsAgo: 7_200_000 }, {}, 'uncertain'],
 ])('judges a copy by %s', (_, row, stored, origin) => {
-  expect(originOf(copy, { type: 'opened', actor: 'ann', maxBytes: 1, vector: encode(stored), ...row })).toBe(origin)
+  expect(originOf(copy, { type: 'opened', actor: 'ann', maxBytes: 1, vector: encode(stored), ...row }, false)).toBe(
+    origin,
+  )
+})
+
+const { authors: _, ...read } = copy
+const everything = Object.fromEntries(copy.saved)
+
+it.each([
+  ['an author whose edit is stored', copy, { 2: 1 }, true, 'this-row'],
+  ['an author whose edits are gone', copy, { 1: 5 }, false, 'uncertain'],
+  ['a reader with nothing to send', read, everything, false, 'this-row'],
+  ['a first edit on what may be a template', read, everything, true, 'uncertain'],
+  ['a device that was never connected', { editedAt: 1 }, {}, true, 'uncertain'],
+])('a presumed reuse does not erase the copy of %s', (_, lineage, stored, unsaved, origin) => {
+  const row = { generation: 1, reusedMsAgo: 1, presumed: true, vector: encode(stored) }
+  expect(originOf(lineage, { type: 'opened', actor: 'ann', maxBytes: 1, ...row }, unsaved)).toBe(origin)
 })

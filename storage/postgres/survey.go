@@ -14,7 +14,7 @@ import (
 const (
 	userSchema   = `n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', '` + keySchema + `')`
 	userRelation = `c.relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT c.relispartition AND
-		c.relname NOT IN ('tidewire_mutations', 'tidewire_events', 'tidewire_events_lease', 'tidewire_secret', 'tidewire_generations', 'tidewire_deletions') AND ` + userSchema
+		c.relname NOT IN ('tidewire_mutations', 'tidewire_events', 'tidewire_events_lease', 'tidewire_secret', 'tidewire_generations', 'tidewire_deletions', 'tidewire_checkpoints') AND ` + userSchema
 )
 
 // clientRoles selects the [survey.Roles] for which a condition over r.oid holds.

@@ -32,7 +32,7 @@ func (d *Database) Uninstall(ctx context.Context, logs bool) (ran, left []string
 		UNION ALL SELECT 2, 'DROP TABLE ' || t, true FROM unnest((`+locateKeys+`)) AS t
 		UNION ALL SELECT 2, format('DROP TABLE %I.%I', nspname, relname), true `+eventTables+`
 		UNION ALL SELECT 2, format('DROP TABLE %I.%I', schemaname, tablename), true FROM pg_tables
-			WHERE schemaname = $3 AND tablename IN ('tidewire_secret', 'tidewire_generations', 'tidewire_deletions')
+			WHERE schemaname = $3 AND tablename IN ('tidewire_secret', 'tidewire_generations', 'tidewire_deletions', 'tidewire_checkpoints')
 		UNION ALL SELECT 3, format('DROP SCHEMA %I', nspname), true FROM pg_namespace WHERE nspname = $3
 		UNION ALL SELECT 4, format('DROP SCHEMA %I CASCADE', nspname), $4::bool AND obj_description(oid, 'pg_namespace') LIKE 'Tidewire logs%'
 			FROM pg_namespace n WHERE `+isLogSchema+`

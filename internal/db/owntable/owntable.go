@@ -5,6 +5,7 @@ package owntable
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
@@ -49,6 +50,36 @@ func (t Table) Create(ctx context.Context, tx write.Tx, columns string) error {
 	}
 	_, err := tx.Run(ctx, sql, nil)
 	return err
+}
+
+// ErrNotCreated means that PostgreSQL answers, but does not let the role create or read the table.
+var ErrNotCreated = errors.New("the table could not be created")
+
+// Write creates the table if necessary, and returns the number of rows that a statement changes.
+func (t Table) Write(ctx context.Context, columns, sql string, args ...any) (changed int64, _ error) {
+	run := func(tx write.Tx) (err error) {
+		if err := t.Create(ctx, tx, columns); err != nil {
+			return err
+		}
+		changed, err = tx.Run(ctx, sql, args)
+		return err
+	}
+	err := Transact(ctx, t.db, run)
+	if t.db.Engine() == row.SQLite {
+		return changed, err
+	}
+	for range 2 { // Another transaction may have created the schema first, and yet another the table.
+		if err != nil && ctx.Err() == nil {
+			err = Transact(ctx, t.db, run)
+		}
+	}
+	if err == nil {
+		return changed, nil
+	}
+	if found, failure := t.Read(ctx, []row.Kind{row.Text}, "SELECT ''"); len(found) == 0 && failure == nil {
+		return 0, fmt.Errorf("%s: %w: %w", t.Name, ErrNotCreated, err)
+	}
+	return 0, err
 }
 
 // Read runs a statement whose columns have some kinds. It returns no rows without the table.

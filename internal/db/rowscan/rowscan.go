@@ -7,8 +7,12 @@ package rowscan
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -106,22 +110,69 @@ func Since(ctx context.Context, s feed.Snapshot, t *row.Table, then Moment) (His
 	return postgresSince(s, t, then, now)
 }
 
-// maxSorted bounds the work for a key with very many rows. Which of those come first is then up to
-// the database.
-const maxSorted = 5000
-
-// WithKey returns some columns of the first rows that have a key, in the order of those columns.
-func WithKey(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, columns []int, limit int) ([]row.Row, error) {
+// selectWithKey returns the statement for some columns of at most limit rows that have a key.
+func selectWithKey(in Keyed, key []row.Value, columns []int, limit int) feed.Select {
 	result, selected := Project(in.Table, columns)
 	_, compared := Project(in.Table, in.Key)
 	placeholders, args := bind(in.Table.Engine, key)
-	var order []string
-	for _, column := range result.Columns {
-		order = append(order, "CAST("+sqltext.Quote(column.Name)+" AS text)") // Not every type has an order.
+	sql := fmt.Sprintf("SELECT %s FROM %s WHERE (%s) = (%s) LIMIT %d", selected, sqltext.QuoteTable(in.Table.Identity()), compared, placeholders, limit)
+	return feed.Select{Table: result, SQL: sql, Args: args}
+}
+
+// WithKey returns some columns of at most limit rows that have a key, in any order.
+func WithKey(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, columns []int, limit int) ([]row.Row, error) {
+	return s.Select(ctx, selectWithKey(in, key, columns, limit))
+}
+
+// maxSummed bounds the work for a key with very many rows.
+const maxSummed = 500_000
+
+// SumWithKey returns a hash of some columns of all rows that have a key. It does not depend on
+// their order. With more than maxSummed rows, it equals no other.
+func SumWithKey(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, columns []int) (string, error) {
+	rows := selectWithKey(in, key, columns, maxSummed+1)
+	_, names := Project(in.Table, columns)
+	aggregate := "sum(hashtextextended(ROW(" + names + ")::text, 0))::text"
+	if in.Table.Engine == row.SQLite { // It has no hash function, so it returns a line for each row.
+		var values []string
+		for _, column := range rows.Table.Columns {
+			values = append(values, "quote("+sqltext.Quote(column.Name)+")")
+		}
+		aggregate = "group_concat(json_array(" + strings.Join(values, ", ") + "), char(10))"
 	}
-	sql := fmt.Sprintf("SELECT * FROM (SELECT %s FROM %s WHERE (%s) = (%s) LIMIT %d) r ORDER BY %s LIMIT %d",
-		selected, sqltext.QuoteTable(in.Table.Identity()), compared, placeholders, maxSorted, strings.Join(order, ", "), limit)
-	return s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})
+	sql := fmt.Sprintf("SELECT %s FROM (%s) r HAVING count(*) BETWEEN 1 AND %d", aggregate, rows.SQL, maxSummed)
+	found, err := texts(ctx, s, in.Table.Engine, 1, sql, rows.Args...)
+	if len(found) == 0 {
+		return rand.Text(), err
+	}
+	var sum uint64
+	for line := range strings.SplitSeq(found[0][0].Text(), "\n") {
+		hash := sha256.Sum256([]byte(line))
+		sum += binary.BigEndian.Uint64(hash[:])
+	}
+	return strconv.FormatUint(sum, 10), nil
+}
+
+// AtBothEnds returns one column of the rows with the lowest and the highest keys, unless it is NULL.
+func AtBothEnds(ctx context.Context, s feed.Snapshot, t *row.Table, column, limit int) ([]row.Row, error) {
+	result, name := Project(t, []int{column})
+	var all []row.Row
+	for _, direction := range []string{" ASC", " DESC"} {
+		var order []string
+		for _, i := range t.Key {
+			order = append(order, sqltext.Quote(t.Columns[i].Name)+direction)
+		}
+		sql := fmt.Sprintf("SELECT %s FROM %s ORDER BY %s LIMIT %d", name, sqltext.QuoteTable(t.Identity()), strings.Join(order, ", "), limit)
+		found, err := s.Select(ctx, feed.Select{Table: result, SQL: sql})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+		if len(found) < limit {
+			break
+		}
+	}
+	return slices.DeleteFunc(all, func(r row.Row) bool { return r[0].Kind() == row.Null }), nil
 }
 
 // KeysAfter returns a page of a table's keys in their order. after is nil for the first.

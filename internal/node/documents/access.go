@@ -348,8 +348,8 @@ func (m *member) acquire() error {
 	if err != nil {
 		return err
 	}
-	if m.generation > 0 && !k.checksLineage {
-		m.copy = &copyCheck{stamps: stamps(m.generation), stamped: map[uint64]bool{}}
+	if m.generation.Number > 0 && !k.checksLineage {
+		m.copy = &copyCheck{stamps: stamps(m.generation.Number), stamped: map[uint64]bool{}}
 	}
 	if k.takesNotices && len(m.read) > 0 {
 		m.marks, err = m.read[0].Marks(ctx, s.secret.get)

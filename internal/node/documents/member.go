@@ -17,7 +17,7 @@ type member struct {
 	address, name string
 	actor         string
 	doc           *document
-	generation    int64      // of the row's key
+	generation    rowguard.Generation
 	copy          *copyCheck // nil unless the key was reused, and the client does not check its copy
 	marks         rowguard.Marks
 	sharers       []*declaration // the other patterns over its table

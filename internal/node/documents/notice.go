@@ -22,6 +22,8 @@ type notice struct {
 	Generation int64 `json:"generation,omitempty"`
 	// ReusedMsAgo comes with Generation, for the edits of a copy that was never connected.
 	ReusedMsAgo int64 `json:"reusedMsAgo,omitempty"`
+	// Presumed means that the row of Generation may only have moved, so no copy must be erased.
+	Presumed bool `json:"presumed,omitempty"`
 	// Marks and Vector, the document's state vector, may be set for noticeOpened. They show a
 	// device the reuses that Generation has missed.
 	Marks  rowguard.Marks `json:"marks,omitzero"`
@@ -43,14 +45,15 @@ const (
 func (m *member) openedNotice() notice {
 	n := notice{
 		Type: noticeOpened, Actor: &m.actor, MaxBytes: m.decl.Load().MaxBytes,
-		Generation: m.generation, Marks: m.marks, MinEditorVersion: minEditorVersion(m.aliases),
+		Generation: m.generation.Number, Marks: m.marks, MinEditorVersion: minEditorVersion(m.aliases),
 	}
-	if m.generation > 0 {
-		n.ReusedMsAgo = max(1, time.Now().UnixMilli()-m.generation)
+	if m.generation.Number > 0 {
+		n.Presumed = m.generation.IsPresumed
+		n.ReusedMsAgo = max(1, time.Now().UnixMilli()-m.generation.Number)
 	}
 	m.doc.mu.Lock()
 	defer m.doc.mu.Unlock()
-	if m.marks != (rowguard.Marks{}) && m.doc.state != nil {
+	if (m.marks != rowguard.Marks{} || n.Presumed) && m.doc.state != nil {
 		n.Vector = m.doc.state.EncodeVector()
 	}
 	return n

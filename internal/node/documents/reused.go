@@ -3,6 +3,9 @@ package documents
 import (
 	"context"
 	"fmt"
+	"math/bits"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/owntable"
@@ -101,22 +104,40 @@ func (k leftovers) Age(ctx context.Context, at rowguard.Place) (age sqlitelog.Ag
 	return age, err
 }
 
-func (k leftovers) Load(ctx context.Context, at rowguard.Place) (stream.Entry, error) {
-	e, err := k.editsAt(ctx, at)
-	if e == nil {
-		return stream.Entry{}, err
+func (k leftovers) Load(ctx context.Context, places ...rowguard.Place) ([]stream.Entry, error) {
+	entries := make([]stream.Entry, len(places))
+	var ids []any
+	var placeholders []string
+	for _, at := range places {
+		e, err := k.editsAt(ctx, at)
+		if e == nil {
+			return entries, err
+		}
+		ids = append(ids, e.id())
 	}
-	found, err := k.selectRecords(ctx, "document = $1", e.id())
-	if len(found) == 0 {
-		return stream.Entry{}, err
+	// The length of the list is a power of two, so that only a few statements are prepared.
+	padded := slices.Clone(ids)
+	for bits.OnesCount(uint(len(padded))) > 1 {
+		padded = append(padded, "")
 	}
-	return entryOf(found[0]), nil
+	for i := range padded {
+		placeholders = append(placeholders, fmt.Sprint("$", i+1))
+	}
+	found, err := k.selectRecords(ctx, "document IN ("+strings.Join(placeholders, ", ")+")", padded...)
+	byID := map[any]stream.Entry{}
+	for _, r := range found {
+		byID[r[0].Text()] = entryOf(r)
+	}
+	for i, id := range ids {
+		entries[i] = byID[id]
+	}
+	return entries, err
 }
 
-func (k leftovers) selectRecords(ctx context.Context, condition, document string) ([]row.Row, error) {
+func (k leftovers) selectRecords(ctx context.Context, condition string, args ...any) ([]row.Row, error) {
 	table := k.table()
 	kinds := []row.Kind{row.Text, row.Int, row.Int, row.Text}
-	return table.Read(ctx, kinds, "SELECT document, version, at, record FROM "+table.Name+" WHERE "+condition, document)
+	return table.Read(ctx, kinds, "SELECT document, version, at, record FROM "+table.Name+" WHERE "+condition, args...)
 }
 
 func entryOf(r row.Row) stream.Entry {
@@ -138,7 +159,7 @@ func (k leftovers) Each(ctx context.Context, visit func(stream.Entry)) error {
 
 func (k leftovers) EachKey(ctx context.Context, pattern string, visit func(*row.Table, row.Row)) error {
 	d := k.declarationOf(pattern)
-	if d == nil || !k.onSQLite() {
+	if d == nil {
 		return nil
 	}
 	l, err := k.service.layoutOf(ctx, d)
@@ -168,16 +189,11 @@ func (k leftovers) Save(ctx context.Context, at rowguard.Place, offset uint64, r
 	upsert := "INSERT INTO " + table.Name + ` AS kept VALUES ($1, $2, $3, $4)
 		ON CONFLICT (document) DO UPDATE SET version = excluded.version, at = excluded.at, record = excluded.record
 		WHERE kept.version + 1 = excluded.version`
-	return k.service.transact(ctx, func(tx write.Tx) error {
-		if err := table.Create(ctx, tx, recordColumns); err != nil {
-			return err
-		}
-		saved, err := tx.Run(ctx, upsert, []any{e.id(), fmt.Sprint(offset + 1), fmt.Sprint(time.Now().UnixMicro()), string(record)})
-		if err == nil && saved == 0 {
-			return stream.ErrMoved
-		}
-		return err
-	})
+	saved, err := table.Write(ctx, recordColumns, upsert, e.id(), fmt.Sprint(offset+1), fmt.Sprint(time.Now().UnixMicro()), string(record))
+	if err == nil && saved == 0 {
+		return stream.ErrMoved
+	}
+	return err
 }
 
 func (k leftovers) Delete(ctx context.Context, at rowguard.Place, offset uint64) error {
@@ -192,9 +208,9 @@ func (k leftovers) Delete(ctx context.Context, at rowguard.Place, offset uint64)
 }
 
 // checkRetained is [rowguard.Hold.CheckRetained] for the document's own name.
-func (hs holds) checkRetained(ctx context.Context, name string) (generation int64, err error) {
+func (hs holds) checkRetained(ctx context.Context, name string) (rowguard.Generation, error) {
 	if len(hs) == 0 {
-		return 0, nil
+		return rowguard.Generation{}, nil
 	}
 	return hs[0].CheckRetained(ctx, name)
 }

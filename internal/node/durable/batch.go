@@ -167,6 +167,7 @@ func (s *Streams) writeAll(ctx context.Context, writes []pendingWrite) {
 	ctx, cancel := context.WithTimeout(ctx, s.StoreTimeout)
 	defer cancel()
 	decideAll(ctx, writes)
+	recordRows(ctx, writes)
 
 	var together, apart []*pendingWrite
 	entries := make([]logbatch.Entry, 0, len(writes))
@@ -198,6 +199,22 @@ func (s *Streams) writeAll(ctx context.Context, writes []pendingWrite) {
 		p.end, appended, p.err = p.change(ctx, "", p.decide)
 		if appended {
 			s.countAppend(p.bytes)
+		}
+	})
+}
+
+// recordRows is [target.recordRow] for many streams.
+func recordRows(ctx context.Context, writes []pendingWrite) {
+	var creations []*pendingWrite
+	for i := range writes {
+		if p := &writes[i]; p.next != nil && !p.end.exists() && p.declared.row != nil {
+			creations = append(creations, p)
+		}
+	}
+	workers.Each(creations, storeCalls, func(p *pendingWrite) {
+		if err := p.recordRow(ctx, p.end); err != nil {
+			p.err = err
+			p.next = nil
 		}
 	})
 }

@@ -159,6 +159,9 @@ func (t target) change(ctx context.Context, key string, decide decision) (end ta
 				return end, false, err
 			}
 		}
+		if err := t.recordRow(ctx, end); err != nil {
+			return end, false, err
+		}
 		at, err := t.appendStep(ctx, key, end, next)
 		if errors.Is(err, stream.ErrMoved) {
 			t.streams.tails.forget(t.subject.Name)
@@ -170,6 +173,17 @@ func (t target) change(ctx context.Context, key string, decide decision) (end ta
 		}
 		return t.stored(end, tail{at: at, state: next.state}), true, nil
 	}
+}
+
+// recordRow is called before an append, which may be the one that creates the stream.
+func (t target) recordRow(ctx context.Context, end tail) error {
+	if end.exists() {
+		return nil
+	}
+	if err := t.streams.Rows.Guards.BeforeWrite(ctx, t.declared.row, t.subject.Name); err != nil {
+		return t.writeFailed(err)
+	}
+	return nil
 }
 
 // decideFromCache returns a step if the cached tail leads to one. No other outcome counts, because

@@ -71,6 +71,7 @@ func (l *ledger) runAudits(ctx context.Context) {
 	var rounds sync.WaitGroup
 	defer rounds.Wait()
 	for ctx.Err() == nil {
+		l.wakeCrowds()
 		rules := l.allRules()
 		for _, rule := range rules {
 			l.startRoundIfDue(ctx, rule, &rounds)

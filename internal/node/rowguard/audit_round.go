@@ -2,6 +2,7 @@ package rowguard
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"sync"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/live/feed"
@@ -17,11 +17,8 @@ import (
 	"github.com/tidewire/tidewire/stream"
 )
 
-const (
-	// With more written keys in one table than maxWritten, all rows with data are compared.
-	maxWritten = 100_000
-	keyPage    = 1000
-)
+// With more written keys in one table than maxWritten, all rows with data are compared.
+const maxWritten = 100_000
 
 // auditRound leads from one checkpoint to the next.
 type auditRound struct {
@@ -77,19 +74,13 @@ func (r *auditRound) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-func (r *auditRound) read(ctx context.Context, f func(context.Context, feed.Snapshot) error) error {
-	ctx, cancel := context.WithTimeout(ctx, r.guards.opts.Timeout)
-	defer cancel()
-	return r.guards.opts.Database.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error { return f(ctx, s) })
-}
-
 // passMoment chooses the moment of the next checkpoint, and waits until the feed is behind it.
 func (r *auditRound) passMoment(ctx context.Context) error {
 	g := r.guards
 	if g.WithoutFeed() {
 		return errNoFeed
 	}
-	err := r.read(ctx, func(ctx context.Context, s feed.Snapshot) (err error) {
+	err := r.readInTime(ctx, func(ctx context.Context, s feed.Snapshot) (err error) {
 		r.next.Moment, err = rowscan.Now(ctx, s, r.basis.Table)
 		return err
 	})
@@ -164,7 +155,7 @@ func (r *auditRound) reviseWritten(ctx context.Context) error {
 // cannot list them, as after a migration or a timeout.
 func (r *auditRound) scan(ctx context.Context, in rowscan.Keyed) map[string]bool {
 	var found []row.Row
-	err := r.read(ctx, func(ctx context.Context, s feed.Snapshot) error {
+	err := r.readInTime(ctx, func(ctx context.Context, s feed.Snapshot) error {
 		history, err := rowscan.Since(ctx, s, r.basis.Table, r.last.Moment)
 		if err == nil {
 			found, err = history.Written(ctx, in, maxWritten+1)
@@ -210,12 +201,11 @@ func (r *auditRound) withChangedMemberships(ctx context.Context, written map[str
 
 // searchAll visits each row that may have data.
 func (r *auditRound) searchAll(ctx context.Context, visit func(rowID)) error {
-	visitKey := func(table *row.Table, key row.Row) { visit(rowID{r.rule.scope, r.keyOfRow(table, key)}) }
-	if r.keeper.Database != nil {
-		return r.keeper.Database.EachKey(ctx, r.rule.text, visitKey)
+	if r.keeper.Database != nil && !r.last.isInStore {
+		return r.searchRecords(ctx, visit)
 	}
 	if !r.keeper.isSwept() {
-		return r.searchTable(ctx, visitKey)
+		return r.searchTable(ctx, r.rule, r.basis.Table, visit)
 	}
 	audience, err := r.audienceOf(ctx, r.rule.Entity)
 	if err != nil {
@@ -230,25 +220,18 @@ func (r *auditRound) searchAll(ctx context.Context, visit func(rowID)) error {
 	return nil
 }
 
-// searchTable is for a store that cannot list its logs.
-func (r *auditRound) searchTable(ctx context.Context, visit func(*row.Table, row.Row)) error {
-	table := r.basis.Table
-	projected, _ := rowscan.Project(table, table.Key)
-	var after row.Row
-	for {
-		var page []row.Row
-		err := r.read(ctx, func(ctx context.Context, s feed.Snapshot) (err error) {
-			page, err = rowscan.KeysAfter(ctx, s, table, after, keyPage)
-			return err
-		})
-		if err != nil || len(page) == 0 {
-			return err
+// searchRecords visits the documents with a record. One without edits may still have copies on
+// devices. A record of an unknown scope may be from before an edit of the pattern.
+func (r *auditRound) searchRecords(ctx context.Context, visit func(rowID)) error {
+	patterns := r.patternsOf(r.rule.kind)
+	return r.keeper.Database.Each(ctx, func(record stream.Entry) {
+		var o owner
+		err := json.Unmarshal(record.Data, &o)
+		known := patterns[o.Scope].rule
+		if err == nil && !o.isTombstone() && !o.isDeleted() && (known == nil || known.Entity == r.rule.Entity) {
+			visit(rowID{r.rule.scope, o.Key})
 		}
-		for _, key := range page {
-			visit(projected, key)
-			after = key
-		}
-	}
+	})
 }
 
 // keySet saves a round from reading a row twice. It takes at most maxWritten keys.
@@ -324,7 +307,7 @@ func (r *auditRound) reviseRow(ctx context.Context, id rowID) error {
 	loading, cancel := context.WithTimeout(ctx, r.guards.opts.Timeout)
 	defer cancel()
 	stored, err := revision.load(loading)
-	if stored.Data == nil && !errors.Is(err, stream.ErrMoved) {
+	if stored.Data == nil {
 		return err
 	}
 	_, err = r.settle(ctx, id, auditing)

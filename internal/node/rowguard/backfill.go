@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"path"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/stream"
 )
 
 // Data that is older than its row guard has no records. Without one, an undo looks like a reuse,
@@ -49,9 +47,11 @@ func (l *ledger) backfillAll(ctx context.Context, done map[string]bool) error {
 		switch {
 		case done[rule.scope], rule.isFormer:
 			continue
-		case keeper.Database != nil && l.onSQLite() && !rule.NeverReused:
+		case rule.NeverReused && !keeper.isSwept():
+			continue
+		case keeper.Database != nil:
 			err = l.backfillDocuments(ctx, rule, keeper)
-		case keeper.isSwept() && !keeper.isInMemory():
+		case !keeper.isInMemory(), keeper.isSwept() && l.hasEarlyData.Load():
 			err = l.backfill(ctx, rule, keeper)
 		}
 		done[rule.scope] = err == nil
@@ -61,7 +61,7 @@ func (l *ledger) backfillAll(ctx context.Context, done map[string]bool) error {
 }
 
 func (l *ledger) backfill(ctx context.Context, rule *Rule, keeper *Keeper) error {
-	marker := logs.RecordPrefix + "backfilled/" + path.Base(rowID{scope: rule.scope}.logName())
+	marker := logOfRule("backfilled", rule)
 	if stored, err := loadFrom(ctx, keeper.Store, marker); stored.Data != nil || err != nil {
 		return err
 	}
@@ -69,22 +69,48 @@ func (l *ledger) backfill(ctx context.Context, rule *Rule, keeper *Keeper) error
 	if err != nil {
 		return err
 	}
-	search := dataSearch{followedPattern{rule, audience}, keeper}
-	err = reviseFound(ctx, search.searchLogs, func(ctx context.Context, id rowID) error {
-		if l.guards.WithoutFeed() {
-			return errNoFeed
-		}
-		stored, err := loadFrom(ctx, keeper.Store, id.logName())
-		if stored.Data != nil || errors.Is(err, stream.ErrMoved) {
-			return nil
-		}
-		_, err = l.settle(ctx, id, backfilling)
+	if err := keepLast(ctx, keeper.Store, logOfRule("keys", rule), []byte(strings.Join(audience.Key, keySeparator))); err != nil {
 		return err
-	})
+	}
+	pattern, entry := followedPattern{rule, audience}, []byte(rule.scope)
+	if keeper.isSwept() {
+		record := func(ctx context.Context, id rowID) error { return l.backfillLog(ctx, id, keeper) }
+		err = reviseFound(ctx, dataSearch{pattern, keeper}.searchLogs, record)
+	} else {
+		entry, err = l.backfillTable(ctx, pattern, keeper)
+	}
 	if err != nil {
 		return err
 	}
-	_, err = keeper.Store.Append(ctx, marker, []byte(rule.scope), stream.AppendOptions{Retain: stream.Retention{Count: 1}, Lasting: true})
+	l.reportBackfill(rule)
+	return keepLast(ctx, keeper.Store, marker, entry)
+}
+
+func (l *ledger) reportBackfill(rule *Rule) {
+	l.guards.opts.Logger.Info("the rows of older data are recorded", "kind", rule.kind, "pattern", rule.text)
+}
+
+// loadKeyColumns returns what a backfill has stored for the nodes that cannot reach the database.
+func (l *ledger) loadKeyColumns(ctx context.Context, rule *Rule) ([]string, error) {
+	keeper := l.guards.opts.Keepers[rule.kind]
+	if keeper.Database != nil {
+		return nil, nil
+	}
+	stored, err := loadFrom(ctx, keeper.Store, logOfRule("keys", rule))
+	if stored.Data == nil {
+		return nil, err
+	}
+	return strings.Split(string(stored.Data), keySeparator), nil
+}
+
+func (l *ledger) backfillLog(ctx context.Context, id rowID, keeper *Keeper) error {
+	if l.guards.WithoutFeed() {
+		return errNoFeed
+	}
+	if stored, err := loadFrom(ctx, keeper.Store, id.logName()); stored.Data != nil || err != nil {
+		return err
+	}
+	_, err := l.settle(ctx, id, backfilling)
 	return err
 }
 
@@ -109,12 +135,13 @@ func (l *ledger) backfillDocuments(ctx context.Context, rule *Rule, keeper *Keep
 	if err := cmp.Or(err, failure); err != nil || !hasDocuments {
 		return err
 	}
+	l.reportBackfill(rule)
 	return l.saveCheckpoint(ctx, marker, checkpoint{})
 }
 
 func (l *ledger) backfillDocument(ctx context.Context, id rowID) error {
 	r := l.newRevision(id, backfilling)
-	if r.rule == nil {
+	if r.rule == nil || r.keeper.isInMemory() && l.isRefused() { // Each start would repeat the work.
 		return nil
 	}
 	if stored, err := r.load(ctx); stored.Data != nil || err != nil {

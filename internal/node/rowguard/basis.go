@@ -20,6 +20,7 @@ type basis struct {
 	// creationColumn is set if every new row gets a time of creation. That identifies the row, so
 	// neither memberships nor checkpoints are kept.
 	creationColumn string
+	timing         timing
 	// content has the columns that stand in where those of the rule are not enough. Times are left
 	// out, since triggers and migrations rewrite them.
 	content []string
@@ -28,25 +29,13 @@ type basis struct {
 	loadedAt      time.Time
 }
 
-// CreationColumn returns the column that tells a row from an earlier one with its key, if any.
-func CreationColumn(table *row.Table) string {
-	for _, c := range table.Columns {
-		isAlwaysSet := c.NotNull || c.Default != ""
-		isTime := c.Type.Kind != row.Bool && !strings.EqualFold(c.Type.Name, "date")
-		if isCreationColumn(c.Name) && isAlwaysSet && isTime && !c.Unreadable {
-			return c.Name
-		}
-	}
-	return ""
-}
-
 func isTimeColumn(c row.Column) bool {
 	hasTimeName := isCreationColumn(c.Name) || strings.HasSuffix(c.Name, "_at") || strings.HasSuffix(c.Name, "At")
 	return hasTimeName || c.Type.Kind == row.Timestamp || c.Type.Kind == row.TimestampTZ
 }
 
-func newBasis(described rowcheck.Basis, loadedAt time.Time) *basis {
-	b := &basis{Basis: described, creationColumn: CreationColumn(described.Table), loadedAt: loadedAt}
+func newBasis(described rowcheck.Basis, t timing, loadedAt time.Time) *basis {
+	b := &basis{Basis: described, creationColumn: t.identifyingColumn(), timing: t, loadedAt: loadedAt}
 	for _, c := range b.Table.Columns {
 		if !isTimeColumn(c) && !c.Computed && !c.Unreadable {
 			b.content = append(b.content, c.Name)
@@ -93,12 +82,8 @@ func (l *ledger) isNeverReusedLocked(rule *Rule) bool {
 	return false
 }
 
-// isComparedLocked reports whether a deletion that nobody has seen could expose a rule's data. On
-// PostgreSQL, the edits of a document never outlive their row.
-func (l *ledger) isComparedLocked(rule *Rule) bool {
-	canOutliveRow := l.guards.opts.Keepers[rule.kind].Database == nil || l.onSQLite()
-	return canOutliveRow && !l.isNeverReusedLocked(rule)
-}
+// isComparedLocked reports whether a deletion that nobody has seen could expose a rule's data.
+func (l *ledger) isComparedLocked(rule *Rule) bool { return !l.isNeverReusedLocked(rule) }
 
 // basisOf returns nil for a rule whose rows are not compared. After a failure it returns the last
 // basis, if there is one.
@@ -120,7 +105,17 @@ func (l *ledger) basisOf(ctx context.Context, rule *Rule) (*basis, error) {
 	if err != nil {
 		return nil, err
 	}
-	loaded := newBasis(described, began)
+	var t timing
+	if known != nil {
+		t = known.timing
+	}
+	sampling, cancel := context.WithTimeout(ctx, l.guards.opts.Timeout)
+	defer cancel()
+	t = timingOf(sampling, l.guards.opts.Database, described.Table, t)
+	if err := sampling.Err(); err != nil && known == nil {
+		return nil, err
+	}
+	loaded := newBasis(described, t, began)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.bases[rule.Entity] = loaded

@@ -3,17 +3,13 @@ package rowguard
 import (
 	"context"
 	"encoding/json"
-	"path"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/internal/db/rowscan"
-	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
-	"github.com/tidewire/tidewire/stream"
 )
 
 // checkpoint says that the records of a rule reflect every row that was written before a moment. It
@@ -25,10 +21,8 @@ type checkpoint struct {
 	// Position is one up to which they reflect the feed. It may be later than the moment.
 	Position []byte    `json:"position,omitempty"`
 	SavedAt  time.Time `json:"savedAt"`
-}
 
-func checkpointLog(rule *Rule) string {
-	return logs.RecordPrefix + "checkpoints/" + path.Base(rowID{scope: rule.scope}.logName())
+	isInStore bool
 }
 
 func (l *ledger) checkpointTable() owntable.Table {
@@ -39,16 +33,24 @@ func (l *ledger) checkpointTable() owntable.Table {
 func (l *ledger) loadCheckpoint(ctx context.Context, rule *Rule) (checkpoint, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.guards.opts.Timeout)
 	defer cancel()
-	if keeper := l.guards.opts.Keepers[rule.kind]; keeper.Database == nil {
-		stored, err := loadFrom(ctx, keeper.Store, checkpointLog(rule))
-		return decodeCheckpoint(stored.Data), err
+	keeper := l.guards.opts.Keepers[rule.kind]
+	if keeper.Database != nil {
+		table := l.checkpointTable()
+		found, err := table.Read(ctx, []row.Kind{row.Text}, "SELECT checkpoint FROM "+table.Name+" WHERE scope = $1", rule.scope)
+		if len(found) > 0 {
+			return decodeCheckpoint([]byte(found[0][0].Text())), nil
+		}
+		if err != nil || l.onSQLite() {
+			return checkpoint{}, err
+		}
 	}
-	table := l.checkpointTable()
-	found, err := table.Read(ctx, []row.Kind{row.Text}, "SELECT checkpoint FROM "+table.Name+" WHERE scope = $1", rule.scope)
-	if len(found) == 0 {
-		return checkpoint{}, err
+	stored, err := loadFrom(ctx, keeper.Store, logOfRule("checkpoints", rule))
+	c := decodeCheckpoint(stored.Data)
+	c.isInStore = stored.Data != nil
+	if keeper.Database != nil { // Documents do not depend on the store.
+		return c, nil
 	}
-	return decodeCheckpoint([]byte(found[0][0].Text())), nil
+	return c, err
 }
 
 func decodeCheckpoint(data []byte) (c checkpoint) {
@@ -63,18 +65,16 @@ func (l *ledger) saveCheckpoint(ctx context.Context, rule *Rule, c checkpoint) e
 	defer cancel()
 	c.SavedAt = time.Now()
 	data, _ := json.Marshal(c) // All of its fields have an encoding.
-	if keeper := l.guards.opts.Keepers[rule.kind]; keeper.Database == nil {
-		_, err := keeper.Store.Append(ctx, checkpointLog(rule), data, stream.AppendOptions{Retain: stream.Retention{Count: 1}, Lasting: true})
-		return err
-	}
-	table := l.checkpointTable()
-	return owntable.Transact(ctx, l.guards.opts.Database, func(tx write.Tx) error {
-		if err := table.Create(ctx, tx, "scope text NOT NULL PRIMARY KEY, checkpoint text NOT NULL"); err != nil {
+	keeper := l.guards.opts.Keepers[rule.kind]
+	if keeper.Database != nil && !l.isRefused() {
+		table := l.checkpointTable()
+		upsert := "INSERT INTO " + table.Name + " VALUES ($1, $2) ON CONFLICT (scope) DO UPDATE SET checkpoint = excluded.checkpoint"
+		_, err := table.Write(ctx, "scope text NOT NULL PRIMARY KEY, checkpoint text NOT NULL", upsert, rule.scope, string(data))
+		if !l.noteRefusal(err) {
 			return err
 		}
-		_, err := tx.Run(ctx, "REPLACE INTO "+table.Name+" VALUES ($1, $2)", []any{rule.scope, string(data)})
-		return err
-	})
+	}
+	return keepLast(ctx, keeper.Store, logOfRule("checkpoints", rule), data)
 }
 
 // extendCheckpoint is for a node that stops. It tells a node that has just started in its place
@@ -86,7 +86,7 @@ func (l *ledger) extendCheckpoint(ctx context.Context, rule *Rule) {
 	isComplete := a.outage.state == outageAudited && !a.lacksUpdates && len(l.overflows[rule.scope]) == 0
 	isCompared := l.isComparedLocked(rule) && l.bases[rule.Entity].needsHistory()
 	l.mu.Unlock()
-	if !isComplete || !isCompared || keeper.Database != nil || l.hasEventsUpTo(rule.scope, position) {
+	if !isComplete || !isCompared || keeper.Database != nil && l.onSQLite() || l.hasEventsUpTo(rule.scope, position) {
 		return
 	}
 	last, err := l.loadCheckpoint(ctx, rule)

@@ -40,7 +40,7 @@ func (o *owner) lastSighting() sighting {
 // identifies reports whether two times of creation are equal, and more than a date.
 func (c creation) identifies(other creation) bool {
 	isDate := strings.HasSuffix(strings.ToLower(c.Column), " date")
-	return c.Column != "" && other.Column != "" && !isDate && c.Millis == other.Millis
+	return c.Column != "" && other.Column != "" && !isDate && !other.isShared && c.Millis == other.Millis
 }
 
 func (b *basis) compare(o *owner, e rowEvent) likeness {
@@ -49,9 +49,13 @@ func (b *basis) compare(o *owner, e rowEvent) likeness {
 		return sameRow
 	}
 	hasMembers := o.Members.Source == b.membersSource
+	lacksMembers := len(b.Memberships) > 0 && !hasMembers
 	lacksColumn := slices.ContainsFunc(b.Columns, func(name string) bool { return seen.Columns[name] == "" })
-	needsContent := b.IsIncomplete || lacksColumn || len(b.Memberships) > 0 && !hasMembers
+	needsContent := b.IsIncomplete || lacksColumn || lacksMembers
+	lacksContent := slices.ContainsFunc(b.content, func(name string) bool { return seen.Columns[name] == "" })
 	switch {
+	case seen.Created.differsFrom(e.created) && (lacksMembers || needsContent && lacksContent):
+		return otherAudience
 	case seen.Columns.differIn(b.Columns, e.columns), needsContent && seen.Columns.differIn(b.content, e.columns):
 		return otherAudience
 	case hasMembers:
@@ -69,18 +73,27 @@ func (r *revision) compareAcrossOutage(o *owner, e rowEvent) {
 	if !isRead && !e.replayed && e.position <= gap.from {
 		return
 	}
-	// The undo test decides about an insert. A creation after the outage is an upsert.
-	isUpsert := !isRead && !r.basis.needsHistory() && e.created.isAfter(gap.endedAt)
+	// The undo test decides about an insert.
+	isUpsert := !isRead && !r.basis.needsHistory() && e.rewritesCreation(o.lastSighting().Created, gap.endedAt)
 	if o.lastSighting().Columns != nil && !o.isDeleted() && e.op != feed.Insert && !isUpsert {
 		found := r.basis.compare(o, e)
 		r.likeness = max(r.likeness, found)
-		if found == sameRow {
-			return // The next comparison is as cheap, and this one need not be written.
+		if found == sameRow && r.keeper.Database != nil {
+			return // The next comparison is as cheap, and this one is not worth a write to the database.
 		}
 	}
 	if isRead || e.position > gap.to {
 		o.ComparedAt = gap.endedAt
 	}
+}
+
+// rewritesCreation reports whether an update has itself replaced the recorded time of creation, as
+// an upsert does. A row from an outage would have a time from before its end.
+func (e rowEvent) rewritesCreation(recorded creation, outageEnd time.Time) bool {
+	const feedDelay = time.Minute
+	at := time.UnixMilli(e.created.Millis)
+	isNow := at.After(outageEnd) && e.receivedAt.Sub(at).Abs() < feedDelay
+	return !recorded.identifies(e.created) && (isNow || e.created.isAfter(outageEnd) || recorded.identifies(e.createdBefore))
 }
 
 // judge finishes a revised record. before is the record as it was loaded.
@@ -123,13 +136,6 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 	if !isSuspect {
 		return nil
 	}
-	// A document without edits has nothing to withhold, and devices may have its only copies, which
-	// a new generation would erase.
-	if r.keeper.Database != nil {
-		if found, err := r.keeper.Find(ctx, r.place()); !found.Exists || err != nil {
-			return err
-		}
-	}
 	if isSame, err := r.isProvablySame(ctx, before.Moment, since); isSame || err != nil {
 		return err
 	}
@@ -153,7 +159,7 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 // isMissingSinceOutage reports whether an audit has found a row gone that no event has deleted.
 func (r *revision) isMissingSinceOutage(o *owner) bool {
 	isUncompared := r.outage != nil && o.ComparedAt.Before(r.outage.endedAt)
-	return r.mode == auditing && isUncompared && r.read == nil && len(r.events) == 0 && o.Columns != nil && !o.isDeleted()
+	return r.mode == auditing && isUncompared && r.read == nil && len(r.events) == 0 && o.lastSighting().Columns != nil && !o.isDeleted()
 }
 
 // explain reports whether a read has found only recorded members. If it has found none, those of a
@@ -230,6 +236,9 @@ func (r *revision) compareUnconfirmed(ctx context.Context, o owner) error {
 		return nil
 	}
 	found := r.basis.compare(&o, *r.unconfirmed)
+	if !o.UnreadAt.IsZero() && !r.unconfirmed.created.precedes(o.UnreadAt) {
+		found = otherAudience
+	}
 	if found < sameIfMembersAre || found == sameIfMembersAre && isSubset(r.unconfirmed.members.Hashes, o.Members.Hashes) {
 		return nil
 	}

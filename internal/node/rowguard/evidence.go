@@ -54,6 +54,8 @@ type creation struct {
 	// Column has the name and the type, since a migration of either may change the value.
 	Column string `json:"column"`
 	Millis int64  `json:"millis"`
+	// isShared is set in an event if a later row may get the same time.
+	isShared bool
 }
 
 func creationOf(table *row.Table, r row.Row) creation {
@@ -63,11 +65,11 @@ func creationOf(table *row.Table, r row.Row) creation {
 		}
 		source := column.Name + " " + column.Type.Name
 		if kind := r[i].Kind(); kind == row.Timestamp || kind == row.TimestampTZ {
-			return creation{source, r[i].Time().UnixMilli()}
+			return creation{Column: source, Millis: r[i].Time().UnixMilli()}
 		}
 		if reader := timeformat.ReaderOf(column); reader != nil {
 			if millis, ok := reader.Instant(r[i]); ok {
-				return creation{source, int64(millis)}
+				return creation{Column: source, Millis: int64(millis)}
 			}
 		}
 	}
@@ -84,6 +86,16 @@ func (c creation) isAfter(t time.Time) bool {
 		t = t.Add(largestOffset)
 	}
 	return time.UnixMilli(c.Millis).After(t)
+}
+
+// precedes reports whether the row provably existed at a time.
+func (c creation) precedes(t time.Time) bool {
+	return c.identifies(c) && time.UnixMilli(c.Millis).Before(t)
+}
+
+// differsFrom ignores what a migration to another precision changes.
+func (c creation) differsFrom(other creation) bool {
+	return c.Column == other.Column && time.UnixMilli(c.Millis).Sub(time.UnixMilli(other.Millis)).Abs() >= time.Second
 }
 
 // period is a time in which the ledger may have missed changes of a row.

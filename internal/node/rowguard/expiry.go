@@ -13,9 +13,8 @@ import (
 // The records of objects and streams do not expire, since a sweep removes them. In a store that
 // cannot be swept, they have the lifetime of their data, which each use renews.
 //
-// What the store has for a document guards only its copies on devices, which cannot be searched
-// for. A deleted row keeps a spare record for those. Spare records are bounded both in age and in
-// number.
+// The store has the record of a document only if the database does not. A deleted row then keeps a
+// spare record for the copies on devices. Spare records are bounded both in age and in number.
 const (
 	// renewAfter is the age at which a use renews a record, and how long a row stays verified.
 	renewAfter = 20 * time.Minute
@@ -50,7 +49,7 @@ func (r *revision) expiryOf(o owner) expiry {
 // needsRenewal reports whether a record has to be written although it has not changed.
 func (r *revision) needsRenewal(stored storedRecord, o owner) bool {
 	isOld := time.Since(stored.Time) > renewAfter || r.read != nil && o.WrittenAt.Before(r.gapEnd)
-	return r.used && !stored.inDatabase && (r.belongsInDatabase(o) || isOld)
+	return r.used && !stored.inDatabase && (r.belongsInDatabase(stored, o) || isOld)
 }
 
 // spare names one version of a record.

@@ -71,21 +71,20 @@ func (k *Keeper) mayHaveData(ctx context.Context, at Place) (bool, error) {
 }
 
 // DatabaseKeeper keeps records beside data in the application's database, since the store may be in
-// memory or down. SQLite gets whole records. On PostgreSQL, no data outlives its row, so it gets
-// only the generations of reused keys.
+// memory or down.
 type DatabaseKeeper interface {
 	// Age says whether the data is older than the last deletion of its row.
 	Age(context.Context, Place) (sqlitelog.Age, error)
-	// Load returns an entry without data if the database has no record.
-	Load(context.Context, Place) (stream.Entry, error)
+	// Load returns an entry for each place of one pattern. It has no data if there is no record.
+	Load(context.Context, ...Place) ([]stream.Entry, error)
 	// Save replaces the record with an offset, or returns [stream.ErrMoved] if there is another.
 	Save(ctx context.Context, at Place, offset uint64, record []byte) error
 	// Delete removes the record if it still has an offset.
 	Delete(ctx context.Context, at Place, offset uint64) error
 	// Each visits all records. visit may call the other methods.
 	Each(ctx context.Context, visit func(stream.Entry)) error
-	// EachKey visits the keys for which a pattern has data that can outlive its row. The table has
-	// only the columns of the key. visit may call the other methods.
+	// EachKey visits the keys for which a pattern has data. The table has only the columns of the
+	// key. visit may call the other methods.
 	EachKey(ctx context.Context, pattern string, visit func(*row.Table, row.Row)) error
 }
 

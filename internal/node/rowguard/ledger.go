@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/workers"
@@ -47,7 +49,8 @@ type backlog struct {
 	// regrants counts the changes of its memberships.
 	regrants int
 	// emptyAt is when a search began that has found no data of the row.
-	emptyAt time.Time
+	emptyAt    time.Time
+	prefetched *prefetched
 }
 
 // ledger keeps an [owner] for each row that guards retained data. The feed queues events, which are
@@ -66,6 +69,10 @@ type ledger struct {
 	// auditDue has an element if a rule may need a round of its audit.
 	auditDue chan struct{}
 	seed     string // of the filters
+	// firstWrites keeps a burst of writes from taking the connections that users need.
+	firstWrites *semaphore.Weighted
+	// hasEarlyData means that data was written before its table was known.
+	hasEarlyData atomic.Bool
 
 	mu         sync.Mutex       // guards below; nothing is locked under it
 	rules      map[string]*Rule // by scope, including former ones
@@ -92,6 +99,12 @@ type ledger struct {
 	audits         map[string]*audit // by scope
 	bases          map[string]*basis // by entity
 	basesChangedAt time.Time         // of the last reload or reset
+	crowds         map[rowID]*crowd
+
+	recorded       map[rowID]time.Time      // when a write last found a record
+	timedOutAt     map[string]time.Time     // by entity, when a write last waited for a read in vain
+	tableBackfills map[string]tableBackfill // by scope
+	refusedAt      time.Time                // when PostgreSQL last refused to create a table
 }
 
 func newLedger(g *Guards) *ledger {
@@ -102,6 +115,8 @@ func newLedger(g *Guards) *ledger {
 		overflows: map[string][]*overflow{}, overflowed: make(chan struct{}, 1), journals: map[string]*journal{},
 		omissions: map[string]omission{}, backfillDue: make(chan struct{}, 1), seed: rand.Text(),
 		audits: map[string]*audit{}, auditDue: make(chan struct{}, 1), bases: map[string]*basis{},
+		crowds: map[rowID]*crowd{}, recorded: map[rowID]time.Time{}, timedOutAt: map[string]time.Time{},
+		tableBackfills: map[string]tableBackfill{}, firstWrites: semaphore.NewWeighted(ledgerWorkers),
 	}
 }
 
@@ -258,6 +273,16 @@ func (l *ledger) flush(ctx context.Context, mode settling) bool {
 
 func (l *ledger) flushRows(ctx context.Context, ids []rowID, mode settling) bool {
 	l.searchForBulk(ctx, ids)
+	for batch := range slices.Chunk(ids, prefetchBatch) {
+		if !l.flushBatch(ctx, batch, mode) {
+			return false
+		}
+	}
+	return true
+}
+
+func (l *ledger) flushBatch(ctx context.Context, ids []rowID, mode settling) bool {
+	l.prefetch(ctx, ids)
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	workers.Each(ids, ledgerWorkers, func(id rowID) {

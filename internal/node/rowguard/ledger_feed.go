@@ -36,6 +36,7 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 func (l *ledger) noteGapLocked() {
 	l.lastGap = time.Now()
 	clear(l.verified)
+	clear(l.recorded)
 }
 
 // Commit implements [feed.Sink].
@@ -98,7 +99,12 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		}
 		e := eventOf(change.Op, change.Table, r)
 		e.position = tx.Position
+		e.receivedAt = time.Now()
 		switch change.Op {
+		case feed.Update:
+			if change.Old != nil {
+				e.createdBefore = creationOf(change.Table, change.Old)
+			}
 		case feed.Insert:
 			e.grants = granted()
 		case feed.Delete:
@@ -134,6 +140,7 @@ func (e rowEvent) followedBy(next rowEvent) rowEvent {
 	maps.Copy(e.columns, next.columns)
 	next.columns = e.columns
 	next.created = cmp.Or(next.created, e.created)
+	next.createdBefore = e.createdBefore
 	switch e.op {
 	case feed.Insert:
 		next.op = feed.Insert
@@ -188,6 +195,8 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	}
 	if e.op != feed.Update {
 		delete(l.verified, id)
+		delete(l.recorded, id)
+		delete(l.crowds, id)
 	}
 	b := l.backlogLocked(id)
 	earlier := l.overflowedLocked(id, b.events)

@@ -17,13 +17,14 @@ import (
 type settling uint8
 
 const (
-	eventsOnly  settling = iota
-	readIfUsed           // read the row if a backend has written its data
-	draining             // read the row, because a search has found its data
-	backfilling          // read the row, because its data is older than its row guard
-	auditing             // read the row or fail, because it may have changed unseen
-	opening              // read the row, because a user opens its data
-	adopting             // read the row, and withhold nothing from it any more
+	eventsOnly   settling = iota
+	readIfUsed            // read the row if a backend has written its data
+	draining              // read the row, because a search has found its data
+	backfilling           // read the row, because its data is older than its row guard
+	auditing              // read the row or fail, because it may have changed unseen
+	firstWriting          // read the row or fail, without waiting for the feed
+	opening               // read the row, because a user opens its data
+	adopting              // read the row, and withhold nothing from it any more
 )
 
 // columnKey implements [rowcheck.Key].
@@ -50,20 +51,22 @@ type revision struct {
 	upTo     feed.Position // behind the events
 	began    time.Time
 	gapEnd   time.Time // when the feed last left changes out
-	// unconfirmed takes the place of read while there is no feed.
+	// unconfirmed takes the place of read while there is no feed, and for a first write.
 	unconfirmed *rowEvent
 	// isUnexplained means that the read has found another audience, and that no event says why.
 	isUnexplained bool
-	// isCleaned means that the leftover data of a reused key is gone. The new row must write none
-	// until that is saved, or its own data would count as left over.
+	// isCleaned means that the leftover data of a reused key is gone, or that a presumed reuse has
+	// left none. The new row must write none until that is saved, or it would count as left over.
 	isCleaned bool
 
 	basis         *basis // nil if the rule's rows are not compared
 	isNeverReused bool
-	outage        *outage  // nil unless the row is a suspect
+	outage        *outage // nil unless the row is a suspect
+	lastOutage    *outage
 	likeness      likeness // the worst that a comparison across the outage has found
 	regrants      int      // of the backlog
 	readErr       error
+	prefetched    prefetched
 }
 
 func (r *revision) key() columnKey {
@@ -134,10 +137,8 @@ func (l *ledger) trySettle(ctx context.Context, id rowID, mode settling) (owner,
 	case errors.Is(err, errUnsaved) && mode == opening && !r.isCleaned:
 		// A full store can still be read. The events stay queued, so the answer stays the same.
 	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
-		o, _, err = r.loadGeneration(ctx)
-		if err != nil {
-			return o, err
-		}
+		o = owner{}
+		r.repeatInBackground()
 	default:
 		return o, err
 	}
@@ -164,14 +165,14 @@ func (r *revision) look(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if r.guards.WithoutFeed() {
+	if r.guards.WithoutFeed() || r.mode == firstWriting {
 		r.unconfirmed = r.read
 		r.read = nil
 		if r.mode == auditing || r.mode == backfilling {
 			return errNoFeed
 		}
 	}
-	if r.mode == auditing {
+	if r.mode == auditing || r.mode == firstWriting {
 		return r.readErr
 	}
 	return nil
@@ -182,6 +183,7 @@ func (l *ledger) newRevision(id rowID, mode settling) *revision {
 	defer l.mu.Unlock()
 	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
 	r.used = mode >= draining || l.backlogLocked(id).notes > 0
+	r.takePrefetchedLocked()
 	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {
 		r.rule = rule
 		r.isNeverReused = l.isNeverReusedLocked(rule)
@@ -217,14 +219,38 @@ func (r *revision) readRow(ctx context.Context) error {
 		r.readErr = err
 		return ctx.Err()
 	}
-	read := eventOf(feed.Update, table, found)
-	if r.basis.needsHistory() {
-		if err := r.readSurroundings(ctx, &read); err != nil {
+	read := r.comparable(eventOf(feed.Update, table, found))
+	if r.needsMoment() {
+		if err := r.readSurroundings(ctx, &read, r.basis.needsHistory()); err != nil {
 			return err
 		}
 	}
 	r.read = &read
+	if r.mode == firstWriting {
+		return nil
+	}
 	return g.Wait(ctx, g.Ticket())
+}
+
+// needsMoment reports whether the database's history may have to vouch for a read. With times of
+// creation, that is so if one is rewritten, or if a truncation is still in the feed.
+func (r *revision) needsMoment() bool {
+	if r.basis == nil {
+		return false
+	}
+	return r.basis.needsHistory() || len(r.basis.Memberships) > 0 || r.mode == firstWriting && !r.onSQLite()
+}
+
+// comparable returns an event with only the evidence that counts for the revision's rule.
+func (r *revision) comparable(e rowEvent) rowEvent {
+	if r.basis == nil {
+		return e
+	}
+	e.created.isShared = r.basis.timing.isShared(e.created)
+	if r.keeper.Database != nil && !r.onSQLite() {
+		e.columns = r.worthAWrite(e.columns)
+	}
+	return e
 }
 
 func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update }
@@ -241,12 +267,18 @@ func (r *revision) takeEvents() bool {
 	b := r.backlogLocked(r.id)
 	b.taken = len(b.events)
 	r.events = slices.Concat(b.events, r.overflowedLocked(r.id, b.events))
+	for i, e := range r.events {
+		r.events[i] = r.comparable(e)
+	}
 	// A replay adds its events behind later ones from the feed.
 	slices.SortStableFunc(r.events, func(x, y rowEvent) int { return cmp.Compare(x.position, y.position) })
 	r.upTo = r.position
 	r.gapEnd = r.lastGap
-	r.notes = b.notes
-	r.regrants = b.regrants
+	if r.mode != firstWriting { // Its read does not replace one that the feed confirms.
+		r.notes = b.notes
+		r.regrants = b.regrants
+	}
+	r.lastOutage = r.auditLocked(r.id.scope).outage
 	r.outage = r.outageLocked()
 	r.emptyAt = b.emptyAt
 	r.used = r.used || b.notes > 0
@@ -269,6 +301,9 @@ func (r *revision) finish(o owner) {
 	b.taken = 0
 	b.notes -= r.notes
 	b.regrants -= r.regrants
+	if r.read != nil {
+		r.restLocked(r.id, r.read.members)
+	}
 	if r.needsMembers(o) {
 		b.notes++
 		r.signal()

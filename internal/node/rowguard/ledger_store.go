@@ -46,7 +46,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 		if err != nil || len(events) == 0 && !r.used {
 			return o, err
 		}
-		o, _, err = r.loadGeneration(ctx)
+		o, err = r.newOwner(ctx)
 		if err != nil {
 			return o, err
 		}
@@ -57,6 +57,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	written := cmp.Or(o.WrittenAt, stored.Time)
 	applied := r.validPosition(feed.Position(o.Position), written)
 	events = after(events, applied)
+	if err := r.placeSighting(ctx, &o, events, cmp.Or(o.SeenAt, written)); err != nil {
+		return o, err
+	}
 	before := o
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)
@@ -72,10 +75,8 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.reviseLeftover(ctx, &o, before); err != nil {
 		return o, err
 	}
-	r.isCleaned = before.Leftover && !o.Leftover && !o.ForeignUntil.IsZero()
-	if !o.ForeignUntil.Equal(before.ForeignUntil) || r.used && !o.ForeignUntil.IsZero() {
-		r.keepGeneration(ctx, o.ForeignUntil)
-	}
+	isNewlyPresumed := o.IsLastPresumed && !o.ForeignUntil.Equal(before.ForeignUntil) && stored.inDatabase
+	r.isCleaned = (before.Leftover || isNewlyPresumed) && !o.Leftover && !o.ForeignUntil.IsZero()
 	// An undo may leave the record as it was, but its deletion must not be replayed later.
 	isUnchanged := bytes.Equal(r.essential(o, before, stored).encode(), stored.Data) && !slices.ContainsFunc(events, isDeletion)
 	if isUnchanged && applied == feed.Position(o.Position) && !r.needsRenewal(stored, o) {
@@ -86,7 +87,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 		o.Moment = r.read.moment
 	}
 	o.SeenAt = time.Time{}
-	if r.read == nil && len(events) == 0 {
+	if r.read == nil && len(events) == 0 && o.FirstSeen == before.FirstSeen {
 		o.SeenAt = seenAt
 	}
 	o.Position = []byte(max(applied, r.upTo))
@@ -119,6 +120,7 @@ func (r *revision) precedesRead(e rowEvent) bool {
 func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, unwatched period) {
 	r.likeness = sameRow
 	apply := func(e rowEvent) {
+		r.judgeUnread(o, e)
 		r.compareAcrossOutage(o, e)
 		if o.isDeleted() || e.op == feed.Insert && o.Columns != nil {
 			r.assumeNoMembers(o)
@@ -140,15 +142,14 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	if r.read != nil && applied <= r.upTo {
 		apply(*r.read)
 	} else if r.read != nil {
+		r.judgeUnread(o, *r.read)
 		r.compareAcrossOutage(o, *r.read)
 	}
 	for _, e := range events {
 		apply(e)
 	}
-	if r.unconfirmed != nil && o.Columns == nil && o.FirstSeen == nil {
-		o.FirstSeen = &sighting{r.unconfirmed.columns, r.unconfirmed.created}
-		o.Members = o.Members.followedBy(r.unconfirmed.members)
-		o.Moment = r.unconfirmed.moment
+	if r.unconfirmed != nil {
+		r.keepUnconfirmed(o)
 	}
 	if r.mode == adopting && !o.isDeleted() {
 		o.release()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
@@ -14,7 +15,8 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// maxMembers bounds the memberships that are read from one table for one row.
+// maxMembers bounds the memberships of one table that a record lists. With more, one hash stands
+// for them all, so that any change counts as a new member.
 const maxMembers = 256
 
 // members stands for the rows of other tables that give access to a row.
@@ -25,6 +27,9 @@ type members struct {
 	// AreGone means that the row has none at present. The last ones are kept, because applications
 	// delete them just before the row.
 	AreGone bool `json:"areGone,omitempty"`
+
+	// sumTime is how long a read has taken for the tables with more than maxMembers.
+	sumTime time.Duration
 }
 
 func isSubset(part, whole []string) bool {
@@ -55,8 +60,8 @@ func memberColumns(m rowcheck.Membership) []int {
 	return slices.Compact(identifying)
 }
 
-// readSurroundings reads the memberships of the row, and the moment of that read.
-func (r *revision) readSurroundings(ctx context.Context, read *rowEvent) error {
+// readSurroundings adds the present moment to a read, and perhaps the memberships of its row.
+func (r *revision) readSurroundings(ctx context.Context, read *rowEvent, withMembers bool) error {
 	opts := r.guards.opts
 	key, err := opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
 	if err != nil {
@@ -64,7 +69,7 @@ func (r *revision) readSurroundings(ctx context.Context, read *rowEvent) error {
 	}
 	return opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {
 		read.moment, err = rowscan.Now(ctx, s, r.basis.Table)
-		if err != nil || len(r.basis.Memberships) == 0 {
+		if err != nil || !withMembers || len(r.basis.Memberships) == 0 {
 			return err
 		}
 		read.members, err = r.readMembers(ctx, s, key)
@@ -75,16 +80,27 @@ func (r *revision) readSurroundings(ctx context.Context, read *rowEvent) error {
 func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.Value) (members, error) {
 	all := members{Source: r.basis.membersSource}
 	for i, m := range r.basis.Memberships {
-		columns := memberColumns(m)
-		found, err := rowscan.WithKey(ctx, s, rowscan.Keyed{Table: m.Table, Key: m.Key}, key, columns, maxMembers)
+		in, columns := rowscan.Keyed{Table: m.Table, Key: m.Key}, memberColumns(m)
+		found, err := rowscan.WithKey(ctx, s, in, key, columns, maxMembers+1)
 		if err != nil {
 			return members{}, err
+		}
+		if len(found) > maxMembers {
+			began := time.Now()
+			sum, err := rowscan.SumWithKey(ctx, s, in, key, columns)
+			if err != nil {
+				return members{}, err
+			}
+			all.Hashes = append(all.Hashes, digest(fmt.Appendf(nil, "%d sum %s", i, sum)))
+			all.sumTime += time.Since(began)
+			continue
 		}
 		projected, _ := rowscan.Project(m.Table, columns)
 		for _, member := range found {
 			all.Hashes = append(all.Hashes, digest(fmt.Appendf(nil, "%d %s", i, r.keyOfRow(projected, member))))
 		}
 	}
+	slices.Sort(all.Hashes)
 	return all, nil
 }
 
@@ -94,7 +110,7 @@ func (r *revision) readFormerMembers(ctx context.Context, o owner) error {
 	if r.basis == nil || read == nil || read.members.Source != "" || o.Members.Source != r.basis.membersSource {
 		return nil
 	}
-	return r.readSurroundings(ctx, read)
+	return r.readSurroundings(ctx, read, true)
 }
 
 // assumeNoMembers makes every member count as new, if a row was deleted before its own were read.
@@ -135,10 +151,7 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 				clear(l.verified) // The row is then read when its data is next written or opened.
 				continue
 			}
-			id := rowID{rule.scope, key}
-			delete(l.verified, id)
-			l.backlogLocked(id).regrants++
-			l.signal()
+			l.noteRegrantLocked(rowID{rule.scope, key})
 		}
 	}
 }

@@ -124,7 +124,7 @@ func (d *drain) searchDocuments(ctx context.Context, visit func(rowID)) error {
 		var o owner
 		err := json.Unmarshal(record.Data, &o)
 		// A truncation has every key, so it would also take those of other tables.
-		if err == nil && (o.Scope == d.rule.scope || !d.deleted.isTruncation()) {
+		if err == nil && !o.isTombstone() && (o.Scope == d.rule.scope || !d.deleted.isTruncation()) {
 			visit(rowID{d.rule.scope, o.Key})
 		}
 	}

@@ -19,6 +19,9 @@ type rowEvent struct {
 	columns  digests // after an insert or an update, or before a deletion; nil from an overflow
 	created  creation
 	position feed.Position
+	// createdBefore is the time of creation before an update, if the feed has the old row.
+	createdBefore creation
+	receivedAt    time.Time
 	// deletedBy is when the node has learned of a deletion. For an insert, it is the last time at
 	// which the node may have missed one.
 	deletedBy time.Time
@@ -35,10 +38,12 @@ type rowEvent struct {
 	// isJournaled means that the [journal] has the event, and isRecovered that it is from there.
 	isJournaled bool
 	isRecovered bool
-	// members and moment are set for a read, if [basis.needsHistory].
+	// members and moment may be set for a read.
 	members members
 	moment  rowscan.Moment
 }
+
+func (e rowEvent) isTruncation() bool { return !e.unrecordedBy.IsZero() }
 
 func eventOf(op feed.Op, table *row.Table, r row.Row) rowEvent {
 	return rowEvent{op: op, columns: digestsOf(table, r), created: creationOf(table, r)}
@@ -52,8 +57,12 @@ type owner struct {
 	Columns   digests   `json:"columns,omitempty"`
 	Created   creation  `json:"created,omitzero"`
 	DeletedAt time.Time `json:"deletedAt,omitzero"`
-	// FirstSeen is what the first read without a feed has found for an awaited row.
+	// FirstSeen is what a read has found for an awaited row before the feed could confirm it.
 	FirstSeen *sighting `json:"firstSeen,omitempty"`
+	// UnreadAt is when data was written although the row could not be read.
+	UnreadAt time.Time `json:"unreadAt,omitzero"`
+	// IsLate means that the row did not exist at its [tableBackfill], or had no data then.
+	IsLate bool `json:"isLate,omitempty"`
 	// WithRelated and Grants are those of the deletion. With the first, the key of a parent may
 	// have been reused as well.
 	WithRelated bool     `json:"withRelated,omitempty"`
@@ -67,6 +76,8 @@ type owner struct {
 	ForeignInStore time.Time `json:"foreignInStore,omitzero"`
 	// IsPresumed means that ForeignUntil rests only on a difference that nothing has explained.
 	IsPresumed bool `json:"isPresumed,omitempty"`
+	// IsLastPresumed means the same of only the last reuse. An earlier one may be certain.
+	IsLastPresumed bool `json:"isLastPresumed,omitempty"`
 	// ComparedAt is the end of the last [outage] after which the row was compared with the record.
 	ComparedAt time.Time `json:"comparedAt,omitzero"`
 	// UnprovenAt is when the row may have been replaced by an equal one. Its members will decide.
@@ -93,6 +104,11 @@ type owner struct {
 
 func (o *owner) isDeleted() bool { return !o.DeletedAt.IsZero() }
 
+// isTombstone reports whether a record says only that its key has had a row.
+func (o *owner) isTombstone() bool {
+	return o.IsLastPresumed && o.lastSighting().Columns == nil && !o.isDeleted() && !o.Leftover
+}
+
 // withholds judges the data of a reused key. Without the store's time, it withholds every log.
 func (o *owner) withholds(found Retained) bool {
 	isNewer := !o.ForeignInStore.IsZero() && found.Since.After(o.ForeignInStore)
@@ -100,11 +116,10 @@ func (o *owner) withholds(found Retained) bool {
 }
 
 func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) {
-	isTruncation := !e.unrecordedBy.IsZero()
-	if isTruncation && o.isDeleted() {
+	if e.isTruncation() && o.isDeleted() {
 		return
 	}
-	if isTruncation && o.Columns == nil && o.FirstSeen == nil {
+	if e.isTruncation() && o.Columns == nil && o.FirstSeen == nil && o.UnreadAt.IsZero() {
 		e.deletedBy = e.unrecordedBy
 	}
 	if missed := o.missedDeletion(e, unwatched); !missed.IsZero() {
@@ -132,6 +147,7 @@ func (o *owner) presumeReplaced(by time.Time) {
 	o.Members = members{}
 	if by.After(o.ForeignUntil) {
 		o.IsPresumed = o.IsPresumed || o.ForeignUntil.IsZero()
+		o.IsLastPresumed = true
 		o.ForeignUntil = by
 		o.ForeignInStore = time.Time{}
 	}
@@ -142,6 +158,8 @@ func (o *owner) release() {
 	o.ForeignUntil = time.Time{}
 	o.ForeignInStore = time.Time{}
 	o.IsPresumed = false
+	o.IsLastPresumed = false
+	o.IsLate = false
 	o.Leftover = false
 }
 
@@ -190,6 +208,7 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.ForeignUntil = o.DeletedAt
 		o.ForeignInStore = o.DeletedInStore
 		o.IsPresumed = false
+		o.IsLastPresumed = false
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}
 	case o.Members.Source != "" && !hasSameGrants && !o.Created.identifies(e.created):
@@ -206,7 +225,7 @@ func (o *owner) isRestoredBy(e rowEvent, audience rowcheck.Audience) bool {
 	if !audience.Partial && !o.WithRelated {
 		return o.Columns.agreeOn(audience.Columns, e.columns)
 	}
-	if o.Created == (creation{}) && areDisjoint(o.Grants, e.grants) {
+	if (o.Created == creation{} || e.created.isShared) && areDisjoint(o.Grants, e.grants) {
 		return false
 	}
 	return o.Columns.agreeOn(slices.Collect(maps.Keys(e.columns)), e.columns)

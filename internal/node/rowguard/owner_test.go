@@ -47,7 +47,9 @@ func TestRevisionFindsAnotherAudience(t *testing.T) {
 }
 
 func TestOnlyACreationWithinAGapIsANewRow(t *testing.T) {
-	at := func(seconds int64) creation { return creation{"created_at timestamptz", seconds * 1000} }
+	at := func(seconds int64) creation {
+		return creation{Column: "created_at timestamptz", Millis: seconds * 1000}
+	}
 	unwatched := period{time.Unix(100, 0), time.Unix(200, 0)}
 	for name, c := range map[string]struct {
 		old, now creation
@@ -59,7 +61,7 @@ func TestOnlyACreationWithinAGapIsANewRow(t *testing.T) {
 		"a backfill":         {at(10), at(50), unwatched, false},
 		"a later upsert":     {at(10), at(250), unwatched, false},
 		"a new column":       {creation{}, at(150), unwatched, false},
-		"another type":       {creation{"created_at timestamp", 10}, at(150), unwatched, false},
+		"another type":       {creation{Column: "created_at timestamp", Millis: 10}, at(150), unwatched, false},
 		"written after it":   {at(10), at(200), period{time.Unix(201, 0), time.Unix(200, 0)}, false},
 		"without any column": {creation{}, creation{}, unwatched, false},
 	} {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"path"
 
 	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/stream"
@@ -34,10 +35,21 @@ func (id rowID) logName() string {
 	return logs.RecordPrefix + hex.EncodeToString(sum[:16])
 }
 
-// load prefers the database, where a record stays for as long as its row or its data.
+// logOfRule names a log that is about a whole pattern.
+func logOfRule(purpose string, rule *Rule) string {
+	return logs.RecordPrefix + purpose + "/" + path.Base(rowID{scope: rule.scope}.logName())
+}
+
+// keepLast replaces the only entry of such a log.
+func keepLast(ctx context.Context, store stream.Store, log string, data []byte) error {
+	_, err := store.Append(ctx, log, data, stream.AppendOptions{Retain: stream.Retention{Count: 1}, Lasting: true})
+	return err
+}
+
+// load prefers the database, where a record outlasts the store.
 func (r *revision) load(ctx context.Context) (storedRecord, error) {
-	if db := r.keeper.Database; db != nil && r.onSQLite() {
-		entry, err := db.Load(ctx, r.place())
+	if r.keeper.Database != nil {
+		entry, err := r.loadFromDatabase(ctx)
 		if err != nil || entry.Data != nil {
 			return storedRecord{Entry: entry, inDatabase: true}, err
 		}
@@ -45,7 +57,20 @@ func (r *revision) load(ctx context.Context) (storedRecord, error) {
 	return loadFrom(ctx, r.keeper.Store, r.id.logName())
 }
 
+// loadFrom reads again if the entry is replaced meanwhile.
 func loadFrom(ctx context.Context, store stream.Store, log string) (storedRecord, error) {
+	for {
+		stored, err := tryLoadFrom(ctx, store, log)
+		if !errors.Is(err, stream.ErrMoved) {
+			return stored, err
+		}
+		if err := ctx.Err(); err != nil {
+			return stored, err
+		}
+	}
+}
+
+func tryLoadFrom(ctx context.Context, store stream.Store, log string) (storedRecord, error) {
 	head, err := store.Head(ctx, log)
 	if err != nil {
 		return storedRecord{}, fmt.Errorf("%w: %w", errStoreFailed, err)
@@ -78,7 +103,7 @@ func (r *revision) label(o *owner) {
 // save returns [stream.ErrMoved] if another node has replaced the record since it was loaded.
 func (r *revision) save(ctx context.Context, old storedRecord, o owner) error {
 	switch {
-	case r.belongsInDatabase(o):
+	case r.belongsInDatabase(old, o):
 		return r.saveInDatabase(ctx, old, o)
 	case old.inDatabase:
 		return r.moveToStore(ctx, old.Offset, o)

@@ -3,16 +3,17 @@ package rowguard
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/stream"
 )
 
-// These bound a write to SQLite, which the application may have locked.
+// These bound a write to the database, which the application may have locked.
 const (
 	// OpeningPatience is for a write that the opening of a document waits for. It is enough for a
 	// database without a lock. After it, the write is left to the background.
@@ -29,9 +30,50 @@ func (l *ledger) writesToSQLite(id rowID) bool {
 	return rule != nil && l.guards.opts.Keepers[rule.kind].Database != nil && l.onSQLite()
 }
 
-// belongsInDatabase reports whether a record guards edits that can outlive their row.
-func (r *revision) belongsInDatabase(o owner) bool {
-	return r.keeper.Database != nil && r.onSQLite() && (o.Leftover || !o.isDeleted())
+// refusalPause is how long a node does not try again to create a table.
+const refusalPause = 10 * time.Minute
+
+// isRefused reports whether the role lacks the right to create tables.
+func (l *ledger) isRefused() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.refusedAt) < refusalPause
+}
+
+// noteRefusal reports whether an error is one.
+func (l *ledger) noteRefusal(err error) bool {
+	if !errors.Is(err, owntable.ErrNotCreated) {
+		return false
+	}
+	l.guards.log.Warn("the records of documents stay in the store of streams, and are lost with it; let the role create tables in tidewire_meta", err.Error())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refusedAt = time.Now()
+	return true
+}
+
+// belongsInDatabase reports whether a record has to outlast the store. That of a deleted document
+// does, because a device can return with its copy at any time.
+func (r *revision) belongsInDatabase(old storedRecord, o owner) bool {
+	switch {
+	case r.keeper.Database == nil, !old.inDatabase && r.isRefused():
+		return false
+	case o.Leftover, !o.isDeleted() && (r.onSQLite() || !o.ForeignUntil.IsZero()):
+		return true
+	}
+	return !r.isNeverReused && (old.inDatabase || r.used)
+}
+
+// worthAWrite returns the columns that PostgreSQL's record of a document has. Its feed does not
+// repeat them with a deletion, so each change of one costs the application's database a write.
+func (r *revision) worthAWrite(all digests) digests {
+	kept := maps.Clone(all)
+	maps.DeleteFunc(kept, func(name, _ string) bool {
+		isInRule := slices.Contains(r.audience.Columns, name) || slices.Contains(r.basis.Columns, name)
+		isContent := r.basis.needsHistory() && slices.Contains(r.basis.content, name)
+		return !isInRule && !isContent && !isCreationColumn(name) && !slices.Contains(r.audience.Key, name)
+	})
+	return kept
 }
 
 // essential returns a record without the changes that are not worth a write to the application's
@@ -41,7 +83,7 @@ func (r *revision) essential(o, before owner, stored storedRecord) *owner {
 	if r.basis.needsHistory() && o.Columns.differIn(slices.Concat(r.basis.content, r.basis.Columns), before.Columns) {
 		return &o
 	}
-	if stored.inDatabase && before.Columns != nil && o.Columns.agreeOn(r.audience.Columns, before.Columns) {
+	if stored.inDatabase && r.onSQLite() && before.Columns != nil && o.Columns.agreeOn(r.audience.Columns, before.Columns) {
 		o.Columns = before.Columns
 	}
 	return &o
@@ -53,9 +95,9 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 	isRequired := o.Leftover || r.isCleaned || r.mode == adopting
 	patience := lockPatience
 	switch {
-	case r.mode == opening && !r.isCleaned:
+	case r.mode == opening && !r.isCleaned && r.onSQLite():
 		patience = OpeningPatience
-	case isRequired:
+	case isRequired, r.mode == firstWriting:
 		patience = r.guards.opts.Timeout
 	}
 	limited, cancel := context.WithTimeout(ctx, patience)
@@ -72,6 +114,8 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 	case err == nil && !old.inDatabase && old.Data != nil:
 		_ = removeRecord(ctx, r.keeper.Store, r.id.logName(), old.position()) // It also expires.
 		return nil
+	case r.noteRefusal(err):
+		return r.saveInStore(ctx, old.position(), o)
 	case err == nil, isRequired, errors.Is(err, stream.ErrMoved):
 		return err
 	case old.inDatabase:
@@ -83,10 +127,7 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 
 // postpone has the background repeat a write that has timed out. A first record waits in the store.
 func (r *revision) postpone(ctx context.Context, old storedRecord, o owner, cause error) error {
-	r.mu.Lock()
-	r.backlogLocked(r.id).notes++
-	r.mu.Unlock()
-	r.signal()
+	r.repeatInBackground()
 	if !old.inDatabase && !o.Leftover && r.mode != adopting {
 		if err := r.saveInStore(ctx, old.position(), o); err != nil || r.mode == opening {
 			return err
@@ -102,33 +143,9 @@ func (r *revision) moveToStore(ctx context.Context, offset uint64, o owner) erro
 	return r.keeper.Database.Delete(ctx, r.place(), offset)
 }
 
-func (r *revision) keepsGenerationApart() bool { return r.keeper.Database != nil && !r.onSQLite() }
-
-// loadGeneration returns a record with only the ForeignUntil that PostgreSQL has, if any.
-func (r *revision) loadGeneration(ctx context.Context) (o owner, offset uint64, err error) {
-	if !r.keepsGenerationApart() {
-		return o, 0, nil
-	}
-	entry, err := r.keeper.Database.Load(ctx, r.place())
-	if entry.Data != nil {
-		err = json.Unmarshal(entry.Data, &o)
-	}
-	return o, entry.Offset, err
-}
-
-// keepGeneration only warns of a failure, because the role may lack the right to create the table.
-// Each opening of the document tries again.
-func (r *revision) keepGeneration(ctx context.Context, foreignUntil time.Time) {
-	if !r.keepsGenerationApart() {
-		return
-	}
-	kept, offset, err := r.loadGeneration(ctx)
-	if err == nil && (foreignUntil.IsZero() || foreignUntil.After(kept.ForeignUntil)) {
-		kept.ForeignUntil = foreignUntil
-		r.label(&kept)
-		err = r.keeper.Database.Save(ctx, r.place(), offset, kept.encode())
-	}
-	if err != nil && !errors.Is(err, stream.ErrMoved) {
-		r.guards.log.Warn("a reused key could not be noted in the database, so devices may miss it after a restart", err.Error())
-	}
+func (r *revision) repeatInBackground() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.backlogLocked(r.id).notes++
+	r.signal()
 }

@@ -20,69 +20,80 @@ func idOf(rule *Rule, audience rowcheck.Audience, key rowcheck.Key) rowID {
 	return rowID{rule.scope, strings.Join(texts, keySeparator)}
 }
 
+// Generation says when a key has last gone to another audience. It is zero until then.
+type Generation struct {
+	// Number rises each time. It is the time of the deletion, so it also rises above one that a
+	// restore or an adoption has removed.
+	Number int64
+	// IsPresumed means that the row may only have moved.
+	IsPresumed bool
+}
+
 // CheckRetained denies the data of a name if it was kept for a deleted row with another audience.
 // It is called when the first [Hold.Sync] has said yes.
-//
-// The generation is zero until the key goes to another audience, and then rises each time. It is
-// the time of the deletion, so it also rises above one that a restore or an adoption has removed.
-func (h *Hold) CheckRetained(ctx context.Context, name string) (generation int64, err error) {
+func (h *Hold) CheckRetained(ctx context.Context, name string) (Generation, error) {
 	if h == nil {
-		return 0, nil
+		return Generation{}, nil
 	}
 	g, rule := h.guards, h.key.rule
 	audience, err := g.ledger.audienceOf(ctx, rule.Entity)
 	if err != nil {
-		return 0, g.told(rule, err)
+		return Generation{}, g.told(rule, err)
 	}
 	if !h.openedVisible { // The yes may be about a row that is newer than the first barrier.
 		if err := h.Sync(ctx); err != nil {
-			return 0, err
+			return Generation{}, err
 		}
 	}
 	others, err := g.ledger.otherRecordsOf(ctx, rule, audience, name)
 	if err != nil {
-		return 0, errRecord(err)
+		return Generation{}, errRecord(err)
 	}
 	for _, id := range others {
 		if _, err := h.checkRecord(ctx, id, name); err != nil {
-			return 0, err
+			return Generation{}, err
 		}
 	}
-	return h.checkRecord(ctx, idOf(rule, audience, &h.key), name)
+	own := idOf(rule, audience, &h.key)
+	generation, err := h.checkRecord(ctx, own, name)
+	if err != nil {
+		return Generation{}, err
+	}
+	return generation, h.checkOrphaned(ctx, own, name)
 }
 
-func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (generation int64, _ error) {
+func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (Generation, error) {
 	g, rule := h.guards, h.key.rule
 	if g.ledger.isVerified(id) {
-		return 0, nil
+		return Generation{}, nil
 	}
 	o, err := g.ledger.settle(ctx, id, opening)
 	doubt, isDoubtful := errors.AsType[doubtfulDataError](err)
 	switch {
 	case errors.Is(err, errUnconfirmedRow), errors.Is(err, errUnjudged), (err == nil || isDoubtful) && o.isDeleted():
-		return 0, g.told(rule, errUnconfirmedRow)
+		return Generation{}, g.told(rule, errUnconfirmedRow)
 	case isDoubtful: // The age of the data decides.
 	case err != nil:
-		return 0, errRecord(err)
+		return Generation{}, errRecord(err)
 	case o.ForeignUntil.IsZero():
-		return 0, nil
+		return Generation{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.opts.Timeout)
 	defer cancel()
 	found, err := g.opts.Keepers[rule.kind].Find(ctx, Place{Pattern: rule.text, Name: name, Key: &h.key})
 	if err != nil {
-		return 0, g.told(rule, err)
+		return Generation{}, g.told(rule, err)
 	}
 	if isDoubtful && found.Exists && found.Since.Before(doubt.before) {
-		return 0, g.told(rule, doubt)
+		return Generation{}, g.told(rule, doubt)
 	}
 	if o.ForeignUntil.IsZero() {
-		return 0, nil
+		return Generation{}, nil
 	}
 	if o.withholds(found) {
-		return 0, g.withhold(rule, name, o)
+		return Generation{}, g.withhold(rule, name, o)
 	}
-	return o.ForeignUntil.UnixMilli(), nil
+	return Generation{o.ForeignUntil.UnixMilli(), o.IsLastPresumed}, nil
 }
 
 var errMayHaveMoved = fmt.Errorf("%w: the row may be a new one", access.ErrDenied)
@@ -96,8 +107,10 @@ func (g *Guards) withhold(rule *Rule, name string, o owner) error {
 	warning := "withholding the data of a deleted row from a new row with its key; delete the data, or adopt it"
 	reason := "belongs to a deleted row with the same key"
 	cause := access.ErrDenied
-	if o.IsPresumed {
+	if o.IsLastPresumed {
 		cause = errMayHaveMoved
+	}
+	if o.IsPresumed {
 		warning = "withholding the data of a row that has other users and may be a new one; adopt the data, or set row.never_reused if keys never repeat"
 		reason = "may belong to a deleted row with the same key"
 	}

@@ -28,7 +28,8 @@
 // A deletion that the feed has missed shows by a later insert of its key, by the row's time of
 // [creation], or in SQLite's log. Without such evidence, an [audit] compares the rows that were
 // written in an [outage] with their records, and presumes that those with new users are new rows.
-// A record lasts until [Guards.Sweep] finds its data gone.
+// A record lasts from [Guards.BeforeWrite] until [Guards.Sweep] finds its data gone. That of a
+// document stays, because copies on devices cannot be searched for.
 //
 // # Outages
 //

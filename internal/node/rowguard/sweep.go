@@ -258,13 +258,17 @@ func (s *sweep) checkDatabase(ctx context.Context) (failure error) {
 	return cmp.Or(err, failure)
 }
 
-// checkInDatabase takes a record out of the database if it has neither a row nor edits.
+// checkInDatabase reduces an old record to a tombstone if it has neither a row nor edits. If keys
+// are never reused, it takes the record out of the database.
 func (s *sweep) checkInDatabase(ctx context.Context, stored stream.Entry) error {
 	o, isOwn := s.decode(stored.Data)
 	if !isOwn {
 		return nil
 	}
 	opts, p := s.ledger.guards.opts, s.patterns[o.Scope]
+	if !p.rule.NeverReused && (o.isTombstone() || s.now.Sub(stored.Time) < spareLifetime) {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, opts.Timeout)
 	defer cancel()
 	r := &revision{ledger: s.ledger, id: rowID{o.Scope, o.Key}, rule: p.rule, keeper: s.keeper, audience: p.audience}
@@ -274,9 +278,13 @@ func (s *sweep) checkInDatabase(ctx context.Context, stored stream.Entry) error 
 	if found, err := s.keeper.Find(ctx, r.place()); found.Exists || err != nil {
 		return err
 	}
-	if r.keepsGenerationApart() {
+	if p.rule.NeverReused {
 		return s.keeper.Database.Delete(ctx, r.place(), stored.Offset)
 	}
-	o.Leftover = false
-	return r.moveToStore(ctx, stored.Offset, o)
+	tombstone := owner{Scope: o.Scope, Key: o.Key, Position: o.Position}
+	tombstone.presumeReplaced(cmp.Or(o.DeletedAt, time.Now()))
+	if err := s.keeper.Database.Save(ctx, r.place(), stored.Offset, tombstone.encode()); !errors.Is(err, stream.ErrMoved) {
+		return err
+	}
+	return nil
 }

@@ -97,3 +97,18 @@ func (r *revision) searchLogForDeletion(ctx context.Context) error {
 	}
 	return err
 }
+
+// keepUnconfirmed puts a read in a record that has nothing better.
+func (r *revision) keepUnconfirmed(o *owner) {
+	read := r.unconfirmed
+	isUnseen := o.lastSighting().Columns == nil
+	if isUnseen {
+		o.FirstSeen = &sighting{read.columns, read.created}
+	}
+	// The feed may have delivered the row's insert, which has no members.
+	lacksMembers := r.mode == firstWriting && !o.isDeleted() && o.Members.Source == ""
+	if (isUnseen || lacksMembers) && o.UnreadAt.IsZero() {
+		o.Members = o.Members.followedBy(read.members)
+		o.Moment = read.moment
+	}
+}

@@ -103,7 +103,7 @@ export class Delivery implements Member {
     const { actor, maxBytes, minEditorVersion = 0 } = opened
     const device = this.#device
     this.#saver.maxBytes = maxBytes
-    const origin = originOf(device.lineage, opened)
+    const origin = originOf(device.lineage, opened, device.mayBeUnsaved)
     if (actor === this.#user && origin !== 'deleted-row') noteConfirmation(this.#copy)
     if (actor !== this.#user) this.end('failed')
     else if (origin === 'deleted-row') this.#denied()

@@ -58,13 +58,19 @@ export function isNewAuthor({ authors = [], saved }: Lineage, client: number): b
  * and the server must lack what was saved. After a move only the first holds, and after a restore
  * of the database only the second. After both, the history decides.
  */
-export function originOf(lineage: Lineage, opened: Opened): Origin {
+export function originOf(lineage: Lineage, opened: Opened, unsaved: boolean): Origin {
   const { generation, marks, saved, editedAt, openedAt } = lineage
   const deletedAt = opened.reusedMsAgo && Date.now() - opened.reusedMsAgo
-  if (generation === undefined) return editedAt && deletedAt && editedAt < deletedAt ? 'deleted-row' : 'this-row'
+  if (generation === undefined) {
+    if (!editedAt || !deletedAt || editedAt >= deletedAt) return 'this-row'
+    return opened.presumed ? 'uncertain' : 'deleted-row'
+  }
   const stored = decode(opened.vector)
+  const isStored = [...(saved ?? [])].every(([client, clock]) => (stored?.get(client) ?? 0) >= clock)
   const isMoved = differ(marks?.audience, opened.marks?.audience)
   if ((opened.generation ?? 0) > generation) {
+    // A copy that has nothing to send is harmless in any row.
+    if (opened.presumed) return saved && isStored && !unsaved ? 'this-row' : originByHistory(lineage, stored)
     // A restore can bring a row back after its key was reused.
     const mayBeRestored = marks?.created && marks.created === opened.marks?.created && !isMoved
     // The copy may come from a node that did not know the generation of the new row.
@@ -76,7 +82,7 @@ export function originOf(lineage: Lineage, opened: Opened): Origin {
   // The other marks of an edited pattern cannot be compared.
   const isRedeclared = differ(marks?.pattern, opened.marks?.pattern)
   if (!saved?.size) return isRecreated || isRedeclared ? 'uncertain' : 'this-row'
-  if ([...saved].every(([client, clock]) => (stored?.get(client) ?? 0) >= clock)) return 'this-row'
+  if (isStored) return 'this-row'
   if (isRecreated) return 'uncertain'
   return isConfirmed(marks, opened.marks) ? 'this-row' : originByHistory(lineage, stored)
 }

@@ -43,9 +43,11 @@ export interface Opened {
   readonly generation?: number
   /** How long ago the row of the last generation was deleted. */
   readonly reusedMsAgo?: number
+  /** The server has seen no deletion for the last generation, so the row may only have moved. */
+  readonly presumed?: boolean
   /** Hashes of the row's time of creation and, unless that is exact, of the columns of its rule. */
   readonly marks?: { readonly created?: string; readonly audience?: string; readonly pattern?: string }
-  /** With `marks`: the document's state vector, in Base64. */
+  /** With `marks` or `presumed`: the document's state vector, in Base64. */
   readonly vector?: string
   readonly minEditorVersion?: number
 }

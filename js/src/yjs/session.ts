@@ -305,7 +305,7 @@ export class Session implements Member {
     // Until this page has been connected, the device knows more about the content.
     const isNew = this.#lineage.generation === undefined
     const lineage = isNew ? { ...this.#lineage, ...this.#device?.lineage } : this.#lineage
-    const origin = originOf(lineage, opened)
+    const origin = originOf(lineage, opened, this.unsaved || (isNew && !!this.#device?.mayBeUnsaved))
     // Another tab may have set the copy aside.
     if (origin === 'this-row' && !(this.#device && isSetAside(this.#options.copy))) {
       this.#lineage = afterOpening(lineage, opened)

@@ -128,7 +128,7 @@ func TestRecordOfADocumentLastsAsLongAsItsEdits(t *testing.T) {
 	const reuse = "PRAGMA foreign_keys = OFF;" + deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', CURRENT_TIMESTAMP)"
 	for change, status := range map[string]int{reuse: http.StatusForbidden, "UPDATE projects SET org = 'other'": http.StatusOK} {
 		db := openSQLite(t)
-		db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT '2020-01-01 00:00:00';" + editsTable + ";" + secretEdit)
+		db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT '2020-01-01 00:00:00'" + datedSeven + editsTable + ";" + secretEdit)
 		n := startDocuments(t, db, tidewire.Options{})
 		n.wantDocument("ann", http.StatusOK, "secret")
 		n.sweep(400 * day)
@@ -181,7 +181,7 @@ func TestGenerationLastsAsLongAsItsRow(t *testing.T) {
 
 		db.Exec(deleteSeven)
 		db.Exec("ALTER TABLE projects ADD color text")
-		startDocuments(t, db, tidewire.Options{}).sweep(0)
+		startNeverReusing(t, db, tidewire.Options{}).sweep(0)
 		if left := db.Rows("SELECT 1 FROM " + table); len(left) > 0 {
 			t.Error("the record outlasts a deletion that no node has seen")
 		}

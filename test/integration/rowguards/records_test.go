@@ -23,6 +23,9 @@ import (
 
 const day = 24 * time.Hour
 
+// deleteEight leaves one row for a backfill to record.
+const deleteEight = "DELETE FROM projects WHERE id = 8"
+
 // recordStore stands for an application's own store. It knows how long it keeps each record.
 type recordStore struct {
 	*stream.Memory
@@ -156,8 +159,9 @@ func TestSweepKeepsWhatIsWithheldUntilTheStoreLosesIt(t *testing.T) {
 
 func TestRecordOfAStreamExpiresInAStoreThatCannotBeSwept(t *testing.T) {
 	t.Parallel()
-	store := newRecordStore()
-	n := startRetaining(t, openSQLite(t), inOrg, tidewire.Options{Streams: store})
+	db, store := openSQLite(t), newRecordStore()
+	db.Exec(deleteEight)
+	n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
 	n.mustRequest("PUT", runPath, `"secret"`)
 	n.wantRead("ann/acme", runPath, "secret")
 	store.wantLeft(t, day, 1)
@@ -171,6 +175,7 @@ func TestNewStreamRenewsTheRecordOfItsRow(t *testing.T) {
 	var hours atomic.Int64
 	now := func() time.Time { return time.Now().Add(time.Duration(hours.Load()) * time.Hour) }
 	db, store := openSQLite(t), &recordStore{Memory: stream.NewMemory(stream.MemoryOptions{Now: now})}
+	db.Exec(deleteEight)
 	for _, hour := range []int64{-20, 0} {
 		hours.Store(hour)
 		n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
@@ -198,11 +203,11 @@ func TestDocumentOfAReusedKeyOpensWithoutAStore(t *testing.T) {
 	n.wantDocument("eve", http.StatusOK, "fresh")
 }
 
-func TestRecordOfADeletedDocumentExpires(t *testing.T) {
+func TestRecordOfADeletedDocumentExpiresIfKeysAreNeverReused(t *testing.T) {
 	t.Parallel()
 	db, store := openSQLite(t), newRecordStore()
 	db.Exec(editsTable + ";" + editsTrigger + ";" + secretEdit)
-	startDocuments(t, db, tidewire.Options{Streams: store}).wantDocument("ann", http.StatusOK, "secret")
+	startNeverReusing(t, db, tidewire.Options{Streams: store}).wantDocument("ann", http.StatusOK, "secret")
 	db.Exec(deleteSeven)
 	store.wantLeft(t, 31*day, 0)
 	store.wantLeft(t, 29*day, 1)
@@ -212,7 +217,7 @@ func TestRecordLeavesTheDatabaseWithTheLeftoverEdits(t *testing.T) {
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + ";" + secretEdit)
-	n := startDocuments(t, db, tidewire.Options{})
+	n := startNeverReusing(t, db, tidewire.Options{})
 	must(db.SQL.Exec(reuseSeven))
 	n.wantDocument("eve", http.StatusForbidden, "deleted row")
 	awaitRowIn(t, db, "_tidewire_leftovers")

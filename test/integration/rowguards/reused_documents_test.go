@@ -91,6 +91,21 @@ const (
 	freshOnPostgres  = `INSERT INTO edits (page, data) VALUES (7, '\x010102000401017405667265736800')`
 )
 
+// declarePages can turn off the comparison, which makes a new row wait for a lost feed.
+func declarePages(t *testing.T, neverReused bool) func(*tidewire.Node) {
+	return func(n *tidewire.Node) {
+		declareProjects(t, n, isMember)
+		guard := &tidewire.RowGuard{Entity: "project", Write: "TRUE", NeverReused: neverReused}
+		check(t, n.Document("page.{id}", tidewire.DocumentOptions{Guard: tidewire.Authenticated, Row: guard, Updates: "edits"}))
+	}
+}
+
+func startNeverReusing(t *testing.T, db *app.Database, opts tidewire.Options) *node {
+	n := startWith(t, db.Open(app.OpenOptions{}), opts, declarePages(t, true))
+	n.catchUp()
+	return n
+}
+
 // Ann belongs to both rows, so she keeps the old document in the node's memory.
 func TestNewRowDoesNotOpenTheCopyInMemory(t *testing.T) {
 	t.Parallel()
@@ -100,7 +115,7 @@ func TestNewRowDoesNotOpenTheCopyInMemory(t *testing.T) {
 			db := openPostgres(t)
 			db.Exec(cascadingEdits + ";" + secretOnPostgres)
 			slow := &slowEdits{stallable: stallable{Database: db.Open(app.OpenOptions{})}}
-			n := startWith(t, slow, tidewire.Options{}, declareEverything(t))
+			n := startWith(t, slow, tidewire.Options{}, declarePages(t, !withFeed))
 			n.openPage("ann").wantEdit("secret")
 			if !withFeed {
 				defer n.loseFeed(db)()
@@ -117,7 +132,7 @@ func TestLateFeedBringsNoEditsOfADeletedRow(t *testing.T) {
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec(cascadingEdits)
-	n := startDocuments(t, db, tidewire.Options{})
+	n := startNeverReusing(t, db, tidewire.Options{})
 	n.wantDocument("ann", http.StatusOK, "")
 	resume := n.loseFeed(db)
 	defer resume()

@@ -94,7 +94,7 @@ func TestCreationTimeShowsAReuseWhileNoNodeRan(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
-				db.Exec("ALTER TABLE projects ADD COLUMN created_at timestamptz DEFAULT '2020-01-01 00:00:00'")
+				db.Exec("ALTER TABLE projects ADD COLUMN created_at timestamptz DEFAULT '2020-01-01 00:00:00'" + datedSeven)
 				opts := leaveSecrets(t, db, inOrg)
 				db.Exec(c.statements)
 				db.Exec("ALTER TABLE projects ADD COLUMN color text") // A migration cuts SQLite's log.

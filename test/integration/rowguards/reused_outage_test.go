@@ -30,6 +30,7 @@ func TestReusedKeyOpensNothingWhileTheFeedIsDown(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
 				db.Exec("ALTER TABLE projects ADD " + name + " timestamptz DEFAULT '2020-01-01 00:00:00'")
 				db.Exec(insertProjects(4) + "; INSERT INTO members SELECT id, 'ann', 'viewer' FROM projects WHERE id > 100")
+				db.Exec("UPDATE projects SET " + name + " = '2020-01-01 10:11:12' WHERE id > 100")
 				store := storeWithOldObjects(t, 4)
 				n := startRetaining(t, db, isMember, tidewire.Options{Streams: store})
 				n.wantRead("ann", logOf(reused), "entries")

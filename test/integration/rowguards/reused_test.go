@@ -13,7 +13,7 @@ import (
 const (
 	inOrg        = "org = $actor.org"
 	deleteSeven  = "DELETE FROM members; DELETE FROM projects WHERE id = 7"
-	foreignSeven = "INSERT INTO projects VALUES (7, 'mine', 'other'); INSERT INTO members VALUES (7, 'eve', 'editor')"
+	foreignSeven = "INSERT INTO projects (id, name, org) VALUES (7, 'mine', 'other'); INSERT INTO members VALUES (7, 'eve', 'editor')"
 	runPath      = "/v1/durable-streams/reply.7.first"
 )
 

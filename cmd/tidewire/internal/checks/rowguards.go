@@ -52,18 +52,17 @@ func (x *examination) rowGuardIdentities(ctx context.Context) {
 	for _, g := range x.cfg.RowGuards() {
 		e := entityOf(x.cfg, g.Row.Entity)
 		hasRule := e.Visible != "" || e.Policy != "" || e.RowSecurity
-		canOutliveRow := g.List != "channels" && (g.List != "documents" || x.db.Engine() == row.SQLite)
-		if !hasRule || !canOutliveRow || g.Row.NeverReused {
+		if !hasRule || g.List == "channels" || g.Row.NeverReused {
 			continue
 		}
 		table, err := x.db.Table(ctx, row.ParseName(x.db.Engine(), e.From))
-		if err != nil || rowguard.CreationColumn(table) != "" { // After an error, the entity has its own finding.
+		if err != nil || rowguard.CreationColumn(ctx, x.db, table) != "" { // After an error, the entity has its own finding.
 			continue
 		}
 		const problem = "%s[%d] %q: a row of %s that gets other users during an outage or a migration can look like a new row with a reused key, and its data is then withheld"
 		x.warn("ROW_WITHOUT_CREATION_TIME", g.Pattern,
 			fmt.Sprintf(problem, g.List, g.Index, g.Pattern, table.Name.Table),
-			"add never_reused: true to row if keys never repeat, or give the table a created_at column with a default")
+			"add never_reused: true to row if keys never repeat, or give the table a created_at column whose default is the present time")
 	}
 }
 

@@ -1,0 +1,51 @@
+package rowguard
+
+import (
+	"maps"
+	"time"
+)
+
+// crowdRest is how many times as long as the read of a crowd took the next one waits.
+const crowdRest = 50
+
+// crowd is a row with more memberships than its record lists. A read sums them all, so their
+// changes share one.
+type crowd struct {
+	restUntil  time.Time
+	hasChanged bool
+}
+
+// noteRegrantLocked has the memberships of a row read again, at once unless it is a resting crowd.
+func (l *ledger) noteRegrantLocked(id rowID) {
+	if c := l.crowds[id]; c != nil && time.Now().Before(c.restUntil) {
+		c.hasChanged = true
+		return
+	}
+	delete(l.verified, id)
+	l.backlogLocked(id).regrants++
+	l.signal()
+}
+
+// restLocked begins the rest after a read.
+func (l *ledger) restLocked(id rowID, read members) {
+	if read.sumTime == 0 {
+		return
+	}
+	if l.crowds[id] == nil {
+		l.crowds[id] = &crowd{}
+	}
+	l.crowds[id].restUntil = time.Now().Add(crowdRest * read.sumTime)
+}
+
+// wakeCrowds ends the rests that are over.
+func (l *ledger) wakeCrowds() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.crowds, func(id rowID, c *crowd) bool {
+		isOver := time.Now().After(c.restUntil)
+		if isOver && c.hasChanged {
+			l.noteRegrantLocked(id)
+		}
+		return isOver
+	})
+}

@@ -1,0 +1,223 @@
+package rowguard
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/rowscan"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/stream"
+)
+
+// A row gets its record before its first data, so that no crash leaves data without one. The write
+// waits for a read of the row, but not for the feed: the record has [owner.FirstSeen] until the
+// background confirms it. Backends can also write while the database is down or locked. The record
+// then has [owner.UnreadAt], and after an outage the row has to prove that it is older.
+const (
+	firstWritePatience = 500 * time.Millisecond
+	// firstWritePause is how long writes do without a read after one has timed out.
+	firstWritePause = 5 * time.Second
+)
+
+// BeforeWrite stores a record for the row of a name, unless it has one. It fails only if the store
+// does, and the data must not be written then. rule may be nil.
+func (g *Guards) BeforeWrite(ctx context.Context, rule *Rule, name string) error {
+	if rule == nil || rule.NeverReused || g.CheckKey(rule, name) != nil {
+		return nil
+	}
+	l, keeper := g.ledger, g.opts.Keepers[rule.kind]
+	if keeper == nil || keeper.Database != nil && !l.onSQLite() { // On PostgreSQL, no edit outlives its row.
+		return nil
+	}
+	audience, err := l.audienceForWrite(ctx, rule)
+	if audience.Key == nil {
+		return err
+	}
+	id := idOf(rule, audience, rule.KeyOf(name))
+	if l.isRecorded(id) {
+		return nil
+	}
+	r := &revision{ledger: l, id: id, rule: rule, keeper: keeper, audience: audience}
+	if keeper.Database != nil { // Documents do not depend on the store.
+		err = r.recordDocument(ctx)
+	} else {
+		err = r.recordLog(ctx)
+	}
+	if err == nil {
+		l.noteRecorded(id)
+	}
+	return err
+}
+
+// audienceForWrite has only the columns of the key if this node has never reached the database. If
+// no node has, it has nothing, and the data is left to the backfill.
+func (l *ledger) audienceForWrite(ctx context.Context, rule *Rule) (rowcheck.Audience, error) {
+	l.mu.Lock()
+	audience, isFollowed := l.audiences[rule.Entity]
+	l.mu.Unlock()
+	find := func(ctx context.Context) (err error) {
+		audience, err = l.audienceOf(ctx, rule.Entity)
+		return err
+	}
+	if isFollowed || l.tryBriefly(ctx, rule, find) {
+		return audience, nil
+	}
+	l.hasEarlyData.Store(true)
+	key, err := l.loadKeyColumns(ctx, rule)
+	return rowcheck.Audience{Key: key}, err
+}
+
+// tryBriefly reports whether some work on the database has succeeded in time.
+func (l *ledger) tryBriefly(ctx context.Context, rule *Rule, work func(context.Context) error) bool {
+	l.mu.Lock()
+	isPaused := time.Since(l.timedOutAt[rule.Entity]) < firstWritePause
+	l.mu.Unlock()
+	if isPaused {
+		return false
+	}
+	limited, cancel := context.WithTimeout(ctx, firstWritePatience)
+	defer cancel()
+	err := l.firstWrites.Acquire(limited, 1)
+	if err == nil {
+		err = work(limited)
+		l.firstWrites.Release(1)
+	}
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.timedOutAt[rule.Entity] = time.Now()
+	}
+	return err == nil
+}
+
+func (l *ledger) isRecorded(id rowID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.isVerifiedLocked(id) || time.Since(l.recorded[id]) < renewAfter
+}
+
+func (l *ledger) noteRecorded(id rowID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.recorded) >= maxVerified {
+		clear(l.recorded)
+	}
+	l.recorded[id] = time.Now()
+}
+
+// coversWrite reports whether a record says whose the next data is.
+func (o *owner) coversWrite() bool {
+	return o.lastSighting().Columns != nil && !o.isDeleted() || !o.UnreadAt.IsZero()
+}
+
+// recordRow waits for the feed only if the key had another row.
+func (r *revision) recordRow(ctx context.Context, o owner) (err error) {
+	if !o.isDeleted() {
+		o, err = r.settle(ctx, r.id, firstWriting)
+	}
+	if err == nil && o.isDeleted() {
+		_, err = r.settle(ctx, r.id, draining)
+	}
+	return err
+}
+
+// recordDocument leaves a failure of the database to the write itself, which needs it too.
+func (r *revision) recordDocument(ctx context.Context) error {
+	if _, o, err := r.loadOwner(ctx); err == nil && !o.coversWrite() {
+		_ = r.recordRow(ctx, o)
+	}
+	return ctx.Err()
+}
+
+func (r *revision) recordLog(ctx context.Context) error {
+	for {
+		if err := r.tryRecordLog(ctx); !errors.Is(err, stream.ErrMoved) {
+			return err
+		}
+	}
+}
+
+func (r *revision) tryRecordLog(ctx context.Context) error {
+	stored, o, err := r.loadOwner(ctx)
+	if err != nil {
+		return err
+	}
+	o.Lifetime = max(o.Lifetime, r.rule.lifetime)
+	if o.coversWrite() {
+		if r.expiryOf(o).age > 0 && time.Since(stored.Time) > renewAfter { // It has to outlast the data.
+			return r.save(ctx, stored, o)
+		}
+		return nil
+	}
+	isFollowed := r.audience.Table != rowcheck.Audience{}.Table
+	if isFollowed && r.tryBriefly(ctx, r.rule, func(ctx context.Context) error { return r.recordRow(ctx, o) }) {
+		return nil
+	}
+	if stored.Data == nil {
+		if o, err = r.newOwner(ctx); err != nil {
+			return err
+		}
+	}
+	o.UnreadAt = time.Now()
+	r.label(&o)
+	return r.save(ctx, stored, o)
+}
+
+func (r *revision) loadOwner(ctx context.Context) (stored storedRecord, o owner, err error) {
+	stored, err = r.load(ctx)
+	if stored.Data != nil {
+		err = json.Unmarshal(stored.Data, &o)
+	}
+	return stored, o, err
+}
+
+// judgeUnread is called before a record takes an event or a read.
+func (r *revision) judgeUnread(o *owner, e rowEvent) {
+	unreadAt, last := o.UnreadAt, r.lastOutage
+	if unreadAt.IsZero() || e.columns == nil {
+		return
+	}
+	o.UnreadAt = time.Time{}
+	precedesOutage := e.position != "" && !e.replayed && e.position <= last.from
+	switch {
+	case r.basis == nil, unreadAt.After(last.endedAt), precedesOutage, isDeletion(e):
+	case e.op != feed.Insert && e.created.precedes(unreadAt):
+	case o.isDeleted():
+		o.noteDeletion(rowEvent{deletedBy: last.endedAt, withRelated: o.WithRelated})
+	case e.op == feed.Insert:
+		o.presumeReplaced(last.endedAt)
+	case r.outage != nil:
+		r.likeness = otherAudience
+	}
+}
+
+// placeSighting finds out whether the row of an unconfirmed read came before some events. The read
+// may have been ahead of the feed, so an insert or a truncation does not always end its row.
+func (r *revision) placeSighting(ctx context.Context, o *owner, events []rowEvent, written time.Time) error {
+	if o.Columns != nil || o.FirstSeen == nil || o.isDeleted() {
+		return nil
+	}
+	isInsert := func(e rowEvent) bool { return e.op == feed.Insert && isDelivered(e) }
+	r.mu.Lock()
+	precedesFeed := written.Before(r.lastReset)
+	r.mu.Unlock()
+	if precedesFeed && slices.ContainsFunc(events, isInsert) {
+		o.Columns, o.Created = o.FirstSeen.Columns, o.FirstSeen.Created
+		return nil
+	}
+	if r.basis == nil || !slices.ContainsFunc(events, rowEvent.isTruncation) {
+		return nil
+	}
+	return r.guards.opts.Database.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
+		now, err := rowscan.Now(ctx, s, r.basis.Table)
+		if err == nil && now.Layout == o.Moment.Layout { // A truncation would have changed it.
+			o.FirstSeen = nil
+		}
+		return err
+	})
+}

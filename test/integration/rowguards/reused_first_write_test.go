@@ -1,0 +1,141 @@
+package rowguards_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/object"
+	"github.com/tidewire/tidewire/stream"
+)
+
+// crashingStore takes nothing behind the first secret, as if its node had crashed then.
+type crashingStore struct {
+	stream.Store
+	hasCrashed atomic.Bool
+	// backfills and checkpoints count the entries that say that those have finished.
+	backfills, checkpoints atomic.Int64
+}
+
+func (s *crashingStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
+	if s.hasCrashed.Load() {
+		return stream.Appended{}, errors.New("the node has crashed")
+	}
+	appended, err := s.Store.Append(ctx, name, data, opts)
+	switch {
+	case strings.Contains(string(data), "secret"):
+		s.hasCrashed.Store(true)
+	case strings.Contains(name, "backfilled/"):
+		s.backfills.Add(1)
+	case strings.Contains(name, "checkpoints/"):
+		s.checkpoints.Add(1)
+	}
+	return appended, err
+}
+
+func startOn(t *testing.T, db *app.Database, store stream.Store, streams string) *node {
+	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{Streams: store}, func(n *tidewire.Node) {
+		declareProjects(t, n, isMember)
+		check(t, n.DurableStream(streams, tidewire.DurableStreamOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "project"}}))
+	})
+	n.catchUp()
+	return n
+}
+
+// startUntilSecret returns a node on a [crashingStore] when its background has nothing left to do.
+func startUntilSecret(t *testing.T, db *app.Database, store stream.Store, streams string) *node {
+	crashing := &crashingStore{Store: store}
+	n := startOn(t, db, crashing, streams)
+	testenv.Eventually(t, "both patterns", func() bool { return crashing.checkpoints.Load() >= 2 && crashing.backfills.Load() >= 2 })
+	return n
+}
+
+func TestCrashAfterTheFirstWriteHidesNoReuse(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		path           string
+		isLocked       bool
+		stopped, later []string
+		want           string
+	}{
+		"an object":              {objectPath, false, []string{deleteSeven, equalSeven, addEve, migrate}, nil, "deleted row"},
+		"a stream":               {streamPath, false, []string{deleteSeven, foreignSeven, migrate}, nil, "deleted row"},
+		"a later insert":         {objectPath, false, []string{deleteSeven, migrate}, []string{foreignSeven}, "deleted row"},
+		"the same row":           {objectPath, false, []string{editSeven, addEve}, nil, "secret"},
+		"unread":                 {objectPath, true, []string{deleteSeven, foreignSeven, migrate}, nil, "deleted row"},
+		"unread, a later insert": {streamPath, true, []string{deleteSeven, migrate}, []string{foreignSeven}, "deleted row"},
+		"unread, the same row":   {streamPath, true, []string{editSeven, addEve}, nil, "secret"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *app.Database) {
+				store := newRemoteStore()
+				n := startUntilSecret(t, db, store, "reply.{id}")
+				resume := func() {}
+				if c.isLocked {
+					resume = n.feed.stallReads()
+				}
+				n.mustRequest(map[string]string{objectPath: "POST", streamPath: "PUT"}[c.path], c.path, `{"text":"secret"}`)
+				resume()
+				n.stop()
+				for _, statements := range c.stopped {
+					db.Exec(statements)
+				}
+				n = startOn(t, db, store, "reply.{id}")
+				n.commitEach(db, c.later)
+				n.wantRead("eve/other", c.path, c.want)
+			})
+		})
+	}
+}
+
+func TestTruncationRightAfterTheFirstWriteHidesNoReuse(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	n := startRetaining(t, db, inOrg, tidewire.Options{})
+	resume := n.feed.stall()
+	defer resume()
+	db.Exec("UPDATE projects SET name = 'stalled' WHERE id = 8")
+	n.keepSecrets()
+	db.Exec(truncate)
+	db.Exec(foreignSeven)
+	resume()
+	n.wantBoth("eve/other", "deleted row")
+}
+
+func TestOlderDataInAStoreThatCannotBeSearchedIsProtected(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ before, stopped, want string }{
+		"a reuse":      {editSeven, deleteSeven + ";" + foreignSeven + ";" + migrate, "deleted row"},
+		"an orphan":    {deleteSeven, foreignSeven, "deleted row"},
+		"the same row": {editSeven, moveSeven + ";" + addEve, "secret"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *app.Database) {
+				const streams = "reply.{id}.{run}"
+				store := newRemoteStore()
+				must(store.Append(t.Context(), object.LogName("project.7"), []byte("secret"), stream.AppendOptions{}))
+				n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{Streams: store}, func(n *tidewire.Node) {
+					check(t, n.DurableStream(streams, tidewire.DurableStreamOptions{Guard: tidewire.Authenticated}))
+				})
+				n.mustRequest("PUT", runPath, `"secret"`)
+				n.stop()
+				db.Exec(c.before)
+				startUntilSecret(t, db, store, streams).stop()
+				db.Exec(c.stopped)
+				n = startOn(t, db, store, streams)
+				for range 2 {
+					n.wantBoth("eve/other", c.want)
+				}
+				n.mustRequest("PUT", runPath+"2", `"fresh"`)
+				n.wantRead("eve/other", runPath+"2", "fresh")
+				n.mustRequest("POST", "/v1/row-guards/object/project.7/adopt", "")
+				n.wantBoth("eve/other", "secret")
+			})
+		})
+	}
+}
