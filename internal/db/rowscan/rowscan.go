@@ -153,7 +153,7 @@ func SumWithKey(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value,
 	return strconv.FormatUint(sum, 10), nil
 }
 
-// AtBothEnds returns one column of the rows with the lowest and the highest keys, unless it is NULL.
+// AtBothEnds returns one column of the rows with the lowest and highest keys, without NULLs.
 func AtBothEnds(ctx context.Context, s feed.Snapshot, t *row.Table, column, limit int) ([]row.Row, error) {
 	result, name := Project(t, []int{column})
 	var all []row.Row

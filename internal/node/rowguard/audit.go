@@ -72,6 +72,7 @@ func (l *ledger) runAudits(ctx context.Context) {
 	defer rounds.Wait()
 	for ctx.Err() == nil {
 		l.wakeCrowds()
+		l.retryUnread()
 		rules := l.allRules()
 		for _, rule := range rules {
 			l.startRoundIfDue(ctx, rule, &rounds)

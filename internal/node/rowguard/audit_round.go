@@ -2,7 +2,6 @@ package rowguard
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"sync"
@@ -14,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/stream"
 )
 
 // With more written keys in one table than maxWritten, all rows with data are compared.
@@ -201,7 +199,7 @@ func (r *auditRound) withChangedMemberships(ctx context.Context, written map[str
 
 // searchAll visits each row that may have data.
 func (r *auditRound) searchAll(ctx context.Context, visit func(rowID)) error {
-	if r.keeper.Database != nil && !r.last.isInStore {
+	if r.keeper.Database != nil {
 		return r.searchRecords(ctx, visit)
 	}
 	if !r.keeper.isSwept() {
@@ -218,20 +216,6 @@ func (r *auditRound) searchAll(ctx context.Context, visit func(rowID)) error {
 		}
 	}
 	return nil
-}
-
-// searchRecords visits the documents with a record. One without edits may still have copies on
-// devices. A record of an unknown scope may be from before an edit of the pattern.
-func (r *auditRound) searchRecords(ctx context.Context, visit func(rowID)) error {
-	patterns := r.patternsOf(r.rule.kind)
-	return r.keeper.Database.Each(ctx, func(record stream.Entry) {
-		var o owner
-		err := json.Unmarshal(record.Data, &o)
-		known := patterns[o.Scope].rule
-		if err == nil && !o.isTombstone() && !o.isDeleted() && (known == nil || known.Entity == r.rule.Entity) {
-			visit(rowID{r.rule.scope, o.Key})
-		}
-	})
 }
 
 // keySet saves a round from reading a row twice. It takes at most maxWritten keys.

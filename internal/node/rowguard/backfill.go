@@ -141,10 +141,10 @@ func (l *ledger) backfillDocuments(ctx context.Context, rule *Rule, keeper *Keep
 
 func (l *ledger) backfillDocument(ctx context.Context, id rowID) error {
 	r := l.newRevision(id, backfilling)
-	if r.rule == nil || r.keeper.isInMemory() && l.isRefused() { // Each start would repeat the work.
+	if r.rule == nil || r.keeper.isInMemory() && l.isRefused(ofRecords) { // Each start would repeat the work.
 		return nil
 	}
-	if stored, err := r.load(ctx); stored.Data != nil || err != nil {
+	if stored, err := r.load(ctx); stored.inDatabase || stored.Data != nil && l.isRefused(ofRecords) || err != nil {
 		return err
 	}
 	_, err := l.settle(ctx, id, backfilling)

@@ -19,7 +19,7 @@ const keyPage = 1000
 
 // tableBackfill is the entry that says that such a backfill has finished.
 type tableBackfill struct {
-	// Began is the start of its node, and BeganInStore is that time by the store's clock.
+	// Began is when its node got the rule, and BeganInStore is that time by the store's clock.
 	Began        time.Time `json:"began"`
 	BeganInStore time.Time `json:"beganInStore"`
 }
@@ -71,7 +71,8 @@ func (l *ledger) backfillTable(ctx context.Context, p followedPattern, keeper *K
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(tableBackfill{l.guards.started, clock.convert(l.guards.started)})
+	began := l.followedSince(p.rule)
+	return json.Marshal(tableBackfill{began, clock.convert(began)})
 }
 
 // orphanedUntil returns the store's time before which late rows have no data. It is zero unless a

@@ -66,11 +66,11 @@ func (l *ledger) saveCheckpoint(ctx context.Context, rule *Rule, c checkpoint) e
 	c.SavedAt = time.Now()
 	data, _ := json.Marshal(c) // All of its fields have an encoding.
 	keeper := l.guards.opts.Keepers[rule.kind]
-	if keeper.Database != nil && !l.isRefused() {
+	if keeper.Database != nil && !l.isRefused(ofCheckpoints) {
 		table := l.checkpointTable()
 		upsert := "INSERT INTO " + table.Name + " VALUES ($1, $2) ON CONFLICT (scope) DO UPDATE SET checkpoint = excluded.checkpoint"
 		_, err := table.Write(ctx, "scope text NOT NULL PRIMARY KEY, checkpoint text NOT NULL", upsert, rule.scope, string(data))
-		if !l.noteRefusal(err) {
+		if !l.noteRefusal(ofCheckpoints, err) {
 			return err
 		}
 	}

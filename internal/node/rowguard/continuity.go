@@ -106,7 +106,7 @@ func (r *revision) judge(ctx context.Context, o *owner, before owner) error {
 		o.release()
 	}
 	if r.isOrphaned(o) {
-		o.presumeReplaced(r.guards.started)
+		o.presumeReplaced(r.followedSince(r.rule))
 	}
 	if err := r.judgeOutage(ctx, o, before); err != nil {
 		return err
@@ -114,7 +114,7 @@ func (r *revision) judge(ctx context.Context, o *owner, before owner) error {
 	if r.read != nil && !o.isDeleted() {
 		r.judgeMembers(o)
 	}
-	if o.IsPresumed && !o.ForeignUntil.Equal(before.ForeignUntil) {
+	if o.IsLastPresumed && !o.ForeignUntil.Equal(before.ForeignUntil) {
 		o.Leftover = o.Leftover || before.Leftover
 	}
 	return nil
@@ -234,6 +234,9 @@ func (r *revision) isUnjudged(o owner) bool {
 func (r *revision) compareUnconfirmed(ctx context.Context, o owner) error {
 	if r.basis == nil || o.lastSighting().Columns == nil {
 		return nil
+	}
+	if r.unconfirmed.members.isCached { // The feed was lost during the revision.
+		return errUnconfirmedRow
 	}
 	found := r.basis.compare(&o, *r.unconfirmed)
 	if !o.UnreadAt.IsZero() && !r.unconfirmed.created.precedes(o.UnreadAt) {

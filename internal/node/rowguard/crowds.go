@@ -13,6 +13,7 @@ const crowdRest = 50
 type crowd struct {
 	restUntil  time.Time
 	hasChanged bool
+	last       members
 }
 
 // noteRegrantLocked has the memberships of a row read again, at once unless it is a resting crowd.
@@ -35,6 +36,22 @@ func (l *ledger) restLocked(id rowID, read members) {
 		l.crowds[id] = &crowd{}
 	}
 	l.crowds[id].restUntil = time.Now().Add(crowdRest * read.sumTime)
+	l.crowds[id].last = members{Source: read.Source, Hashes: read.Hashes, isCached: true}
+}
+
+// restingMembers returns the last read of a resting crowd, if the feed vouches for its row.
+func (r *revision) restingMembers() (last members, isResting bool) {
+	if r.guards.WithoutFeed() {
+		return members{}, false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := r.crowds[r.id]
+	if c == nil || time.Now().After(c.restUntil) || c.last.Source != r.basis.membersSource || r.outageLocked() != nil {
+		return members{}, false
+	}
+	c.hasChanged = true
+	return c.last, true
 }
 
 // wakeCrowds ends the rests that are over.

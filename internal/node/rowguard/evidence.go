@@ -79,18 +79,22 @@ func creationOf(table *row.Table, r row.Row) creation {
 // clockSlack allows for columns that store whole seconds, and for clocks that differ a little.
 const clockSlack = 2 * time.Second
 
-// isAfter allows for any time zone if the column has none.
-func (c creation) isAfter(t time.Time) bool {
+// zoneSlack allows for any time zone if the column has none.
+func (c creation) zoneSlack() time.Duration {
 	const largestOffset = 14 * time.Hour
-	if !strings.HasSuffix(c.Column, "timestamptz") && !strings.HasSuffix(c.Column, " with time zone") {
-		t = t.Add(largestOffset)
+	if strings.HasSuffix(c.Column, "timestamptz") || strings.HasSuffix(c.Column, " with time zone") {
+		return 0
 	}
-	return time.UnixMilli(c.Millis).After(t)
+	return largestOffset
+}
+
+func (c creation) isAfter(t time.Time) bool {
+	return time.UnixMilli(c.Millis).After(t.Add(c.zoneSlack()))
 }
 
 // precedes reports whether the row provably existed at a time.
 func (c creation) precedes(t time.Time) bool {
-	return c.identifies(c) && time.UnixMilli(c.Millis).Before(t)
+	return c.identifies(c) && time.UnixMilli(c.Millis).Before(t.Add(-c.zoneSlack()))
 }
 
 // differsFrom ignores what a migration to another precision changes.

@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,8 +17,7 @@ import (
 
 // A row gets its record before its first data, so that no crash leaves data without one. The write
 // waits for a read of the row, but not for the feed: the record has [owner.FirstSeen] until the
-// background confirms it. Backends can also write while the database is down or locked. The record
-// then has [owner.UnreadAt], and after an outage the row has to prove that it is older.
+// background confirms it. If the database does not answer in time, it has [owner.UnreadAt].
 const (
 	firstWritePatience = 500 * time.Millisecond
 	// firstWritePause is how long writes do without a read after one has timed out.
@@ -54,6 +54,13 @@ func (g *Guards) BeforeWrite(ctx context.Context, rule *Rule, name string) error
 	return err
 }
 
+// SetWritePatience keeps the outcome of a test from depending on the speed of its machine.
+func (g *Guards) SetWritePatience(d time.Duration) {
+	g.ledger.mu.Lock()
+	defer g.ledger.mu.Unlock()
+	g.ledger.writePatience = d
+}
+
 // audienceForWrite has only the columns of the key if this node has never reached the database. If
 // no node has, it has nothing, and the data is left to the backfill.
 func (l *ledger) audienceForWrite(ctx context.Context, rule *Rule) (rowcheck.Audience, error) {
@@ -76,11 +83,12 @@ func (l *ledger) audienceForWrite(ctx context.Context, rule *Rule) (rowcheck.Aud
 func (l *ledger) tryBriefly(ctx context.Context, rule *Rule, work func(context.Context) error) bool {
 	l.mu.Lock()
 	isPaused := time.Since(l.timedOutAt[rule.Entity]) < firstWritePause
+	patience := cmp.Or(l.writePatience, firstWritePatience)
 	l.mu.Unlock()
 	if isPaused {
 		return false
 	}
-	limited, cancel := context.WithTimeout(ctx, firstWritePatience)
+	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	err := l.firstWrites.Acquire(limited, 1)
 	if err == nil {
@@ -165,7 +173,27 @@ func (r *revision) tryRecordLog(ctx context.Context) error {
 	}
 	o.UnreadAt = time.Now()
 	r.label(&o)
+	r.mu.Lock()
+	if stored.Data == nil && !r.awaitsDeletionLocked() { // A restart must not replay earlier deletions.
+		o.Position = []byte(r.position)
+	}
+	r.noteUnreadLocked(r.id, o)
+	r.mu.Unlock()
 	return r.save(ctx, stored, o)
+}
+
+// awaitsDeletionLocked reports whether the feed may have passed a deletion that no record has yet.
+func (r *revision) awaitsDeletionLocked() bool {
+	b := r.backlogs[r.id]
+	isQueued := b != nil && slices.ContainsFunc(b.events, isDeletion) || len(r.overflowedLocked(r.id, nil)) > 0
+	return isQueued || len(r.gaps[r.id.scope]) > 0 || r.isJournalUnreadLocked(r.rule)
+}
+
+// precedesReplay reports whether this node has made a record before it read SQLite's log. The
+// deletions there may then be far older than the data.
+func (r *revision) precedesReplay(o owner) bool {
+	isNew := len(o.Position) == 0 && o.Columns == nil && !o.isDeleted() && o.ForeignUntil.IsZero()
+	return r.onSQLite() && isNew && cmp.Or(o.WrittenAt, o.UnreadAt).After(r.guards.started)
 }
 
 func (r *revision) loadOwner(ctx context.Context) (stored storedRecord, o owner, err error) {
@@ -174,26 +202,6 @@ func (r *revision) loadOwner(ctx context.Context) (stored storedRecord, o owner,
 		err = json.Unmarshal(stored.Data, &o)
 	}
 	return stored, o, err
-}
-
-// judgeUnread is called before a record takes an event or a read.
-func (r *revision) judgeUnread(o *owner, e rowEvent) {
-	unreadAt, last := o.UnreadAt, r.lastOutage
-	if unreadAt.IsZero() || e.columns == nil {
-		return
-	}
-	o.UnreadAt = time.Time{}
-	precedesOutage := e.position != "" && !e.replayed && e.position <= last.from
-	switch {
-	case r.basis == nil, unreadAt.After(last.endedAt), precedesOutage, isDeletion(e):
-	case e.op != feed.Insert && e.created.precedes(unreadAt):
-	case o.isDeleted():
-		o.noteDeletion(rowEvent{deletedBy: last.endedAt, withRelated: o.WithRelated})
-	case e.op == feed.Insert:
-		o.presumeReplaced(last.endedAt)
-	case r.outage != nil:
-		r.likeness = otherAudience
-	}
 }
 
 // placeSighting finds out whether the row of an unconfirmed read came before some events. The read

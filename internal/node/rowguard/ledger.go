@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -104,7 +105,10 @@ type ledger struct {
 	recorded       map[rowID]time.Time      // when a write last found a record
 	timedOutAt     map[string]time.Time     // by entity, when a write last waited for a read in vain
 	tableBackfills map[string]tableBackfill // by scope
-	refusedAt      time.Time                // when PostgreSQL last refused to create a table
+	followedAt     map[string]time.Time     // by scope
+	refusedAt      map[ownTable]time.Time   // when PostgreSQL last refused to create each
+	unread         map[rowID]bool
+	writePatience  time.Duration // zero means firstWritePatience
 }
 
 func newLedger(g *Guards) *ledger {
@@ -117,6 +121,7 @@ func newLedger(g *Guards) *ledger {
 		audits: map[string]*audit{}, auditDue: make(chan struct{}, 1), bases: map[string]*basis{},
 		crowds: map[rowID]*crowd{}, recorded: map[rowID]time.Time{}, timedOutAt: map[string]time.Time{},
 		tableBackfills: map[string]tableBackfill{}, firstWrites: semaphore.NewWeighted(ledgerWorkers),
+		followedAt: map[string]time.Time{}, refusedAt: map[ownTable]time.Time{}, unread: map[rowID]bool{},
 	}
 }
 
@@ -137,7 +142,11 @@ func (l *ledger) follow(rules []*Rule) {
 	}
 	for _, r := range rules {
 		l.rules[r.scope] = r
+		if earlier[r.scope] == nil {
+			l.followedAt[r.scope] = time.Now()
+		}
 	}
+	maps.DeleteFunc(l.followedAt, func(scope string, _ time.Time) bool { return l.rules[scope] == nil })
 	maps.DeleteFunc(l.gaps, func(scope string, _ []*gap) bool { return l.rules[scope] == nil })
 	maps.DeleteFunc(l.overflows, func(scope string, _ []*overflow) bool { return l.rules[scope] == nil })
 	maps.DeleteFunc(l.journals, func(scope string, _ *journal) bool { return l.rules[scope] == nil })
@@ -155,6 +164,13 @@ func (l *ledger) follow(rules []*Rule) {
 	l.signal()
 	notify(l.backfillDue)
 	notify(l.auditDue)
+}
+
+// followedSince returns the node's start, or the reload that has added a rule.
+func (l *ledger) followedSince(rule *Rule) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return cmp.Or(l.followedAt[rule.scope], l.guards.started)
 }
 
 func (l *ledger) signal() { notify(l.wake) }

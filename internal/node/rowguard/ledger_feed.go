@@ -37,6 +37,14 @@ func (l *ledger) noteGapLocked() {
 	l.lastGap = time.Now()
 	clear(l.verified)
 	clear(l.recorded)
+	clear(l.crowds)
+}
+
+// forgetLocked drops what is cached about a key that may have another row now.
+func (l *ledger) forgetLocked(id rowID) {
+	delete(l.verified, id)
+	delete(l.recorded, id)
+	delete(l.crowds, id)
 }
 
 // Commit implements [feed.Sink].
@@ -194,9 +202,7 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 		e.deletedBy = l.lastGap
 	}
 	if e.op != feed.Update {
-		delete(l.verified, id)
-		delete(l.recorded, id)
-		delete(l.crowds, id)
+		l.forgetLocked(id)
 	}
 	b := l.backlogLocked(id)
 	earlier := l.overflowedLocked(id, b.events)

@@ -67,6 +67,9 @@ type revision struct {
 	regrants      int      // of the backlog
 	readErr       error
 	prefetched    prefetched
+	isRowMissing  bool // a read has found none
+	// ruleColumns are read by the rules of all entities of the table, which may share a record.
+	ruleColumns []string
 }
 
 func (r *revision) key() columnKey {
@@ -189,6 +192,7 @@ func (l *ledger) newRevision(id rowID, mode settling) *revision {
 		r.isNeverReused = l.isNeverReusedLocked(rule)
 		r.keeper = l.guards.opts.Keepers[rule.kind]
 		r.audience = l.audiences[rule.Entity]
+		r.ruleColumns = l.ruleColumnsLocked(r.audience.Table)
 	}
 	return r
 }
@@ -217,6 +221,7 @@ func (r *revision) readRow(ctx context.Context) error {
 	table, found, err := g.opts.Engine.ReadRow(ctx, r.rule.Entity, r.key())
 	if err != nil || found == nil {
 		r.readErr = err
+		r.isRowMissing = err == nil
 		return ctx.Err()
 	}
 	read := r.comparable(eventOf(feed.Update, table, found))
@@ -301,9 +306,7 @@ func (r *revision) finish(o owner) {
 	b.taken = 0
 	b.notes -= r.notes
 	b.regrants -= r.regrants
-	if r.read != nil {
-		r.restLocked(r.id, r.read.members)
-	}
+	r.noteUnreadLocked(r.id, o)
 	if r.needsMembers(o) {
 		b.notes++
 		r.signal()
@@ -312,6 +315,9 @@ func (r *revision) finish(o owner) {
 		delete(r.backlogs, r.id)
 	}
 	isCurrent := r.read != nil && r.lastGap.Before(r.began) && !slices.ContainsFunc(b.events, insertsOrDeletes)
+	if isCurrent && o.UnprovenAt.IsZero() {
+		r.restLocked(r.id, r.read.members)
+	}
 	if !isCurrent || o.isDeleted() || !o.ForeignUntil.IsZero() || !o.UnprovenAt.IsZero() {
 		return
 	}

@@ -41,6 +41,12 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 		if err := json.Unmarshal(stored.Data, &o); err != nil {
 			return o, err
 		}
+		if r.precedesReplay(o) {
+			r.used = true
+			if events, err = r.eventsWithoutRecord(ctx); err != nil {
+				return o, err
+			}
+		}
 	} else {
 		events, err = r.eventsWithoutRecord(ctx)
 		if err != nil || len(events) == 0 && !r.used {
@@ -148,6 +154,7 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	for _, e := range events {
 		apply(e)
 	}
+	r.settleUnread(o)
 	if r.unconfirmed != nil {
 		r.keepUnconfirmed(o)
 	}
@@ -173,5 +180,6 @@ func (r *revision) reviseLeftover(ctx context.Context, o *owner, before owner) e
 	}
 	age, err := r.keeper.Database.Age(ctx, r.place())
 	o.Leftover = age != sqlitelog.Newer
+	o.IsOwnLeftover = o.Leftover && o.isDeleted() && o.ForeignUntil.Equal(before.ForeignUntil)
 	return err
 }

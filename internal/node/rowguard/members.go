@@ -30,6 +30,8 @@ type members struct {
 
 	// sumTime is how long a read has taken for the tables with more than maxMembers.
 	sumTime time.Duration
+	// isCached means that they are from an earlier read of a [crowd].
+	isCached bool
 }
 
 func isSubset(part, whole []string) bool {
@@ -78,6 +80,9 @@ func (r *revision) readSurroundings(ctx context.Context, read *rowEvent, withMem
 }
 
 func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.Value) (members, error) {
+	if last, isResting := r.restingMembers(); isResting {
+		return last, nil
+	}
 	all := members{Source: r.basis.membersSource}
 	for i, m := range r.basis.Memberships {
 		in, columns := rowscan.Keyed{Table: m.Table, Key: m.Key}, memberColumns(m)

@@ -119,7 +119,7 @@ func (l *ledger) overflowLocked(id rowID, deletion rowEvent) {
 	f.add(record)
 	deletion.deletedBy = time.Now()
 	f.extendTo(deletion)
-	delete(l.verified, id)
+	l.forgetLocked(id)
 }
 
 // overflowedLocked returns the deletions of a row that are in overflows, and not among its queued

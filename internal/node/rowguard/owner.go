@@ -89,6 +89,8 @@ type owner struct {
 	WrittenAt time.Time `json:"writtenAt,omitzero"`
 	// Leftover means that data in the database, which has no dates, has outlived a deleted row.
 	Leftover bool `json:"leftover,omitempty"`
+	// IsOwnLeftover means that all of that data is from the row that was deleted last.
+	IsOwnLeftover bool `json:"isOwnLeftover,omitempty"`
 	// Position is behind the transactions that the record reflects. Every node gets them all, and
 	// only the first applies one. It has bytes, because a position need not be text.
 	Position []byte `json:"position,omitempty"`
@@ -195,9 +197,10 @@ func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
 	o.WithRelated = false
 	o.Grants = nil
 	o.FirstSeen = nil
-	if o.ForeignUntil.IsZero() {
+	if o.ForeignUntil.IsZero() || o.IsOwnLeftover {
 		o.Leftover = false
 	}
+	o.IsOwnLeftover = false
 }
 
 // judgeSuccessor decides about the data of a deleted row when its key has a row again.
@@ -208,7 +211,8 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.ForeignUntil = o.DeletedAt
 		o.ForeignInStore = o.DeletedInStore
 		o.IsPresumed = false
-		o.IsLastPresumed = false
+		o.IsLastPresumed = o.lacksOnlyHashes(e)
+		o.IsOwnLeftover = false
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}
 	case o.Members.Source != "" && !hasSameGrants && !o.Created.identifies(e.created):
@@ -216,6 +220,12 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		// A row that has only ever had an owner need not wait for members.
 		o.Members.AreGone = len(o.Members.Hashes) == 0 && len(audience.Columns) > 0
 	}
+}
+
+// lacksOnlyHashes reports whether a row equals its record, which lacks some of its columns.
+func (o *owner) lacksOnlyHashes(e rowEvent) bool {
+	names := slices.Collect(maps.Keys(e.columns))
+	return !o.Columns.differIn(names, e.columns) && !o.Columns.agreeOn(names, e.columns)
 }
 
 // isRestoredBy reports whether a new row has the audience of the deleted one. Where the columns of

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/owntable"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -33,22 +34,30 @@ func (l *ledger) writesToSQLite(id rowID) bool {
 // refusalPause is how long a node does not try again to create a table.
 const refusalPause = 10 * time.Minute
 
-// isRefused reports whether the role lacks the right to create tables.
-func (l *ledger) isRefused() bool {
+// ownTable is one that the ledger creates. A role may have been given only one of them.
+type ownTable uint8
+
+const (
+	ofRecords ownTable = iota
+	ofCheckpoints
+)
+
+// isRefused reports whether the role lacks the right to create a table.
+func (l *ledger) isRefused(table ownTable) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.refusedAt) < refusalPause
+	return time.Since(l.refusedAt[table]) < refusalPause
 }
 
 // noteRefusal reports whether an error is one.
-func (l *ledger) noteRefusal(err error) bool {
+func (l *ledger) noteRefusal(table ownTable, err error) bool {
 	if !errors.Is(err, owntable.ErrNotCreated) {
 		return false
 	}
 	l.guards.log.Warn("the records of documents stay in the store of streams, and are lost with it; let the role create tables in tidewire_meta", err.Error())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refusedAt = time.Now()
+	l.refusedAt[table] = time.Now()
 	return true
 }
 
@@ -56,7 +65,7 @@ func (l *ledger) noteRefusal(err error) bool {
 // does, because a device can return with its copy at any time.
 func (r *revision) belongsInDatabase(old storedRecord, o owner) bool {
 	switch {
-	case r.keeper.Database == nil, !old.inDatabase && r.isRefused():
+	case r.keeper.Database == nil, !old.inDatabase && r.isRefused(ofRecords):
 		return false
 	case o.Leftover, !o.isDeleted() && (r.onSQLite() || !o.ForeignUntil.IsZero()):
 		return true
@@ -69,11 +78,24 @@ func (r *revision) belongsInDatabase(old storedRecord, o owner) bool {
 func (r *revision) worthAWrite(all digests) digests {
 	kept := maps.Clone(all)
 	maps.DeleteFunc(kept, func(name, _ string) bool {
-		isInRule := slices.Contains(r.audience.Columns, name) || slices.Contains(r.basis.Columns, name)
+		isInRule := slices.Contains(r.ruleColumns, name) || slices.Contains(r.basis.Columns, name)
 		isContent := r.basis.needsHistory() && slices.Contains(r.basis.content, name)
 		return !isInRule && !isContent && !isCreationColumn(name) && !slices.Contains(r.audience.Key, name)
 	})
 	return kept
+}
+
+func (l *ledger) ruleColumnsLocked(table row.Name) (columns []string) {
+	for entity, audience := range l.audiences {
+		if audience.Table != table {
+			continue
+		}
+		columns = append(columns, audience.Columns...)
+		if b := l.bases[entity]; b != nil {
+			columns = append(columns, b.Columns...)
+		}
+	}
+	return columns
 }
 
 // essential returns a record without the changes that are not worth a write to the application's
@@ -114,7 +136,7 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 	case err == nil && !old.inDatabase && old.Data != nil:
 		_ = removeRecord(ctx, r.keeper.Store, r.id.logName(), old.position()) // It also expires.
 		return nil
-	case r.noteRefusal(err):
+	case r.noteRefusal(ofRecords, err):
 		return r.saveInStore(ctx, old.position(), o)
 	case err == nil, isRequired, errors.Is(err, stream.ErrMoved):
 		return err

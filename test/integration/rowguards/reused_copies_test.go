@@ -1,6 +1,7 @@
 package rowguards_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
@@ -147,4 +148,54 @@ func TestEditOfARowWritesNoRecordAndSpoilsNoUndo(t *testing.T) {
 	}
 	n.commitEach(db, []string{deleteSeven, "INSERT INTO projects SELECT * FROM trash WHERE id = 7;" + addAnn})
 	n.wantGeneration("none")
+}
+
+func TestTableOfRecordsIsUsedIfNoOtherCanBeCreated(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	records := addCascadingEdits(db)
+	db.Exec("DELETE FROM edits; CREATE SCHEMA tidewire_meta")
+	db.Exec("CREATE TABLE " + records + " (document text PRIMARY KEY, version bigint, at bigint, record text)")
+	db.Exec(strings.Replace(refuseSchema, "CREATE SCHEMA", "CREATE TABLE", 1))
+	store := &auditedStore{remoteStore: newRemoteStore()}
+	n := startDocuments(t, db, tidewire.Options{Streams: store})
+	testenv.Eventually(t, "a checkpoint of each pattern", func() bool { return store.checkpoints.Load() >= 3 })
+	n.wantGeneration("none")
+	awaitRecord(t, db, records, "columns")
+}
+
+func TestUndoUnderTwoRulesIsNoReuse(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	records := addCascadingEdits(db)
+	db.Exec("DELETE FROM edits; ALTER TABLE projects ADD created_at timestamptz DEFAULT now(); CREATE TABLE trash AS TABLE projects")
+	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
+		declareProjects(t, n, inOrg)
+		check(t, n.Entity(tidewire.Entity{Name: "named", From: "projects", Visible: "name = 'seven'"}))
+		for pattern, entity := range map[string]string{"page.{id}": "project", "named.{id}": "named"} {
+			guard := &tidewire.RowGuard{Entity: entity, Write: "TRUE"}
+			check(t, n.Document(pattern, tidewire.DocumentOptions{Guard: tidewire.Authenticated, Row: guard, Updates: "edits"}))
+		}
+	})
+	n.catchUp()
+	n.wantGeneration("none")
+	awaitRecord(t, db, records, `"name":`) // Only the other rule reads it.
+	n.commitEach(db, []string{deleteSeven, "INSERT INTO projects SELECT * FROM trash WHERE id = 7"})
+	n.wantGeneration("none")
+}
+
+func TestSecondRowOfAKeyGetsItsEditsBackInAnUndo(t *testing.T) {
+	t.Parallel()
+	db := openSQLite(t)
+	db.Exec(editsTable)
+	n := startDocuments(t, db, tidewire.Options{})
+	n.wantGeneration("none")
+	n.commitEach(db, []string{deleteSeven, sharedSeven})
+	n.wantGeneration("certain")
+	awaitRecord(t, db, "_tidewire_leftovers", "foreignUntil%hashes")
+	db.Exec(freshEdit)
+	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))
+	awaitRecord(t, db, "_tidewire_leftovers", `"leftover"`)
+	db.Exec(sharedSeven)
+	n.wantDocument("eve", http.StatusOK, "fresh")
 }

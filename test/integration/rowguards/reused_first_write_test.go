@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -138,4 +140,72 @@ func TestOlderDataInAStoreThatCannotBeSearchedIsProtected(t *testing.T) {
 			})
 		})
 	}
+}
+
+// letWritesWait makes each first write read its row, however slow the machine is.
+func (n *node) letWritesWait() { rowguard.LinkOf(n.Node).Guards.SetWritePatience(testenv.Patience) }
+
+func TestFirstWriteDuringAMigrationStaysWithItsRow(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		n := startRetaining(t, db, isMember, tidewire.Options{})
+		resume := n.feed.stallReads()
+		defer resume()
+		n.keepSecrets()
+		if db.Kind == app.SQLite {
+			db.Exec(migrate)
+		} else {
+			db.Exec("ALTER TABLE projects ADD rank float DEFAULT random()")
+		}
+		db.Exec(editSeven)
+		resume()
+		n.wantBoth("ann/acme", "secret")
+	})
+}
+
+// lateFeed is a database whose feed begins when a channel is closed.
+type lateFeed struct {
+	*stallable
+	begin chan struct{}
+}
+
+func (l lateFeed) Run(ctx context.Context, sink feed.Sink) error {
+	select {
+	case <-l.begin:
+	case <-ctx.Done():
+	}
+	return l.stallable.Run(ctx, sink)
+}
+
+func TestEarlierDeletionInTheLogWithholdsNoFirstWrite(t *testing.T) {
+	t.Parallel()
+	db := openSQLite(t)
+	n := startRetaining(t, db, inOrg, tidewire.Options{})
+	n.commitEach(db, []string{deleteSeven, foreignSeven})
+	n.stop()
+
+	late := lateFeed{&stallable{Database: db.Open(app.OpenOptions{})}, make(chan struct{})}
+	n = startWith(t, late, tidewire.Options{}, func(n *tidewire.Node) { declareProjects(t, n, inOrg) })
+	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+	close(late.begin)
+	n.wantRead("eve/other", objectPath, "secret")
+	n.stop()
+
+	store := newRemoteStore()
+	n = startUntilSecret(t, db, store, "reply.{id}")
+	defer n.feed.stallReads()()
+	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+	n.stop()
+	startOn(t, db, store, "reply.{id}").wantRead("eve/other", objectPath, "secret")
+}
+
+func TestLocalTimeDoesNotMakeANewRowOlderThanAnUnreadWrite(t *testing.T) {
+	t.Parallel()
+	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
+	addCreationTime(db, "'2021-02-03 04:05:06'")
+	n := startRetaining(t, db, inOrg, opts)
+	defer n.feed.stallReads()()
+	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+	n.stop()
+	db.Exec(deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', now() AT TIME ZONE 'UTC' - interval '5 hours')")
+	startRetaining(t, db, inOrg, opts).wantRead("eve/other", objectPath, "deleted row")
 }
