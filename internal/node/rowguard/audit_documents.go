@@ -7,6 +7,7 @@ import (
 	"path"
 
 	"github.com/tidewire/tidewire/internal/db/logbatch"
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -58,4 +59,51 @@ func (r *auditRound) eachInStore(ctx context.Context, visit func(stream.Entry)) 
 		err = r.searchTable(ctx, r.rule, r.basis.Table, func(id rowID) { load(id.logName()) })
 	}
 	return cmp.Or(context.Cause(ctx), err)
+}
+
+// searchRecordsOf visits those of some keys that have a record. Most rows of a bulk update have
+// none, so they share their statements.
+func (r *auditRound) searchRecordsOf(ctx context.Context, keys map[string]bool, visit func(rowID)) error {
+	audience, err := r.audienceOf(ctx, r.rule.Entity)
+	if err != nil {
+		return err
+	}
+	var rows []rowID
+	var places []Place
+	for key := range keys {
+		one := revision{id: rowID{r.rule.scope, key}, rule: r.rule, audience: audience}
+		if r.guards.opts.Engine.CheckKey(rowcheck.Rule{Entity: r.rule.Entity}, one.key()) == nil {
+			rows = append(rows, one.id)
+			places = append(places, one.place())
+		}
+		if len(rows) == prefetchBatch {
+			if err := r.visitRecorded(ctx, rows, places, visit); err != nil {
+				return err
+			}
+			rows, places = nil, nil
+		}
+	}
+	return r.visitRecorded(ctx, rows, places, visit)
+}
+
+func (r *auditRound) visitRecorded(ctx context.Context, rows []rowID, places []Place, visit func(rowID)) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	entries, err := r.keeper.Database.Load(ctx, places...)
+	if err != nil {
+		return err
+	}
+	for i, id := range rows {
+		stored := storedRecord{Entry: entries[i]}
+		if stored.Data == nil {
+			if stored, err = loadFrom(ctx, r.keeper.Store, id.logName()); err != nil {
+				return err
+			}
+		}
+		if stored.Data != nil {
+			visit(id)
+		}
+	}
+	return nil
 }

@@ -140,6 +140,9 @@ func (r *auditRound) reviseWritten(ctx context.Context) error {
 	search := r.searchAll
 	if changed != nil && r.last.Signature == r.next.Signature {
 		search = func(ctx context.Context, visit func(rowID)) error {
+			if r.keeper.Database != nil {
+				return r.searchRecordsOf(ctx, changed, visit)
+			}
 			for key := range changed {
 				visit(rowID{r.rule.scope, key})
 			}

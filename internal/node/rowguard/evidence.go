@@ -97,9 +97,11 @@ func (c creation) precedes(t time.Time) bool {
 	return c.identifies(c) && time.UnixMilli(c.Millis).Before(t.Add(-c.zoneSlack()))
 }
 
-// differsFrom ignores what a migration to another precision changes.
-func (c creation) differsFrom(other creation) bool {
-	return c.Column == other.Column && time.UnixMilli(c.Millis).Sub(time.UnixMilli(other.Millis)).Abs() >= time.Second
+// differsFrom ignores what a migration to whole seconds or milliseconds changes.
+func (c creation) differsFrom(later creation) bool {
+	distance := time.UnixMilli(c.Millis).Sub(time.UnixMilli(later.Millis)).Abs()
+	isRounded := distance <= time.Millisecond || distance < time.Second && later.Millis%1000 == 0
+	return c.Column == later.Column && !isRounded
 }
 
 // period is a time in which the ledger may have missed changes of a row.

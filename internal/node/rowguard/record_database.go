@@ -54,7 +54,7 @@ func (l *ledger) noteRefusal(table ownTable, err error) bool {
 	if !errors.Is(err, owntable.ErrNotCreated) {
 		return false
 	}
-	l.guards.log.Warn("the records of documents stay in the store of streams, and are lost with it; let the role create tables in tidewire_meta", err.Error())
+	l.guards.log.Warn("without the store of streams, a reused key of a document can go unnoticed; let the role create tables in tidewire_meta", err.Error())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refusedAt[table] = time.Now()

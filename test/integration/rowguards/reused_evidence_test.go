@@ -49,6 +49,7 @@ func TestOnlyARealTimeOfCreationIdentifiesARow(t *testing.T) {
 		}, "'2020-01-01 10:11:12'", "deleted row"},
 		"a constant in the application": {func(db *app.Database) { addCreationTime(db, "'2020-01-01 10:11:12'") }, "'2020-01-01 10:11:12'", "deleted row"},
 		"an equal row of another time":  {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06'") }, "'2019-02-03 04:05:06'", "deleted row"},
+		"an equal row a moment later":   {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06.1'") }, "'2021-02-03 04:05:06.4'", "deleted row"},
 		"the same time":                 {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06'") }, "'2021-02-03 04:05:06'", "secret"},
 	} {
 		t.Run(name, func(t *testing.T) {

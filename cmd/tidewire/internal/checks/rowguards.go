@@ -62,7 +62,7 @@ func (x *examination) rowGuardIdentities(ctx context.Context) {
 		const problem = "%s[%d] %q: a row of %s that gets other users during an outage or a migration can look like a new row with a reused key, and its data is then withheld"
 		x.warn("ROW_WITHOUT_CREATION_TIME", g.Pattern,
 			fmt.Sprintf(problem, g.List, g.Index, g.Pattern, table.Name.Table),
-			"add never_reused: true to row if keys never repeat, or give the table a created_at column whose default is the present time")
+			"add never_reused: true to row if keys never repeat, or give the table a created_at column that defaults to the present time and that Tidewire may read")
 	}
 }
 
