@@ -8,9 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -177,6 +175,7 @@ func (r *revision) tryRecordLog(ctx context.Context) error {
 	if stored.Data == nil && !r.awaitsDeletionLocked() { // A restart must not replay earlier deletions.
 		o.Position = []byte(r.position)
 	}
+	o.Moment = r.moments[r.audience.Table].Moment
 	r.noteUnreadLocked(r.id, o)
 	r.mu.Unlock()
 	return r.save(ctx, stored, o)
@@ -221,11 +220,9 @@ func (r *revision) placeSighting(ctx context.Context, o *owner, events []rowEven
 	if r.basis == nil || !slices.ContainsFunc(events, rowEvent.isTruncation) {
 		return nil
 	}
-	return r.guards.opts.Database.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
-		now, err := rowscan.Now(ctx, s, r.basis.Table)
-		if err == nil && now.Layout == o.Moment.Layout { // A truncation would have changed it.
-			o.FirstSeen = nil
-		}
-		return err
-	})
+	now, err := r.takeMoment(ctx, r.basis.Table)
+	if err == nil && now.Layout == o.Moment.Layout { // A truncation would have changed it.
+		o.FirstSeen = nil
+	}
+	return err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/internal/workers"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 const (
@@ -67,6 +68,8 @@ type ledger struct {
 	overflowed chan struct{}
 	// backfillDue has an element if a rule may need its backfill.
 	backfillDue chan struct{}
+	// momentDue has an element if a table may have changed since its last moment.
+	momentDue chan struct{}
 	// auditDue has an element if a rule may need a round of its audit.
 	auditDue chan struct{}
 	seed     string // of the filters
@@ -109,6 +112,8 @@ type ledger struct {
 	refusedAt      map[ownTable]time.Time   // when PostgreSQL last refused to create each
 	unread         map[rowID]bool
 	writePatience  time.Duration // zero means firstWritePatience
+	moments        map[row.Name]recentMoment
+	changedTables  map[string]*Rule // by entity, since their last moments
 }
 
 func newLedger(g *Guards) *ledger {
@@ -122,6 +127,7 @@ func newLedger(g *Guards) *ledger {
 		crowds: map[rowID]*crowd{}, recorded: map[rowID]time.Time{}, timedOutAt: map[string]time.Time{},
 		tableBackfills: map[string]tableBackfill{}, firstWrites: semaphore.NewWeighted(ledgerWorkers),
 		followedAt: map[string]time.Time{}, refusedAt: map[ownTable]time.Time{}, unread: map[rowID]bool{},
+		moments: map[row.Name]recentMoment{}, changedTables: map[string]*Rule{}, momentDue: make(chan struct{}, 1),
 	}
 }
 

@@ -23,8 +23,9 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 	l.resetTo = at
 	l.lastReset = time.Now()
 	l.basesChangedAt = l.lastReset
-	for scope := range l.rules {
+	for scope, rule := range l.rules {
 		l.restartAuditLocked(scope)
+		l.noteChangedLocked(rule)
 	}
 	l.noteGapLocked()
 	clear(l.omissions)
@@ -83,6 +84,7 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 	if !slices.ContainsFunc(tx.Changes, func(c feed.Change) bool { return c.Table.Identity() == audience.Table }) {
 		return nil
 	}
+	l.noteChangedLocked(rule)
 	withRelated := deletesRelated(tx, audience)
 	granted := sync.OnceValue(func() []string { return grantsOf(tx, feed.Insert, audience.Related) })
 	revoked := sync.OnceValue(func() []string { return grantsOf(tx, feed.Delete, audience.Related) })

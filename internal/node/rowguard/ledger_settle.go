@@ -68,6 +68,8 @@ type revision struct {
 	readErr       error
 	prefetched    prefetched
 	isRowMissing  bool // a read has found none
+	// followsMigration means that an unread write counts as made after one.
+	followsMigration bool
 	// ruleColumns are read by the rules of all entities of the table, which may share a record.
 	ruleColumns []string
 }
@@ -306,7 +308,9 @@ func (r *revision) finish(o owner) {
 	b.taken = 0
 	b.notes -= r.notes
 	b.regrants -= r.regrants
-	r.noteUnreadLocked(r.id, o)
+	if !r.isRowMissing {
+		r.noteUnreadLocked(r.id, o)
+	}
 	if r.needsMembers(o) {
 		b.notes++
 		r.signal()

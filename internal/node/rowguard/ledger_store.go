@@ -66,6 +66,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.placeSighting(ctx, &o, events, cmp.Or(o.SeenAt, written)); err != nil {
 		return o, err
 	}
+	if err := r.findMigration(ctx, o); err != nil {
+		return o, err
+	}
 	before := o
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)
@@ -154,7 +157,6 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	for _, e := range events {
 		apply(e)
 	}
-	r.settleUnread(o)
 	if r.unconfirmed != nil {
 		r.keepUnconfirmed(o)
 	}

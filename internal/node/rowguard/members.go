@@ -70,7 +70,7 @@ func (r *revision) readSurroundings(ctx context.Context, read *rowEvent, withMem
 		return err
 	}
 	return opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {
-		read.moment, err = rowscan.Now(ctx, s, r.basis.Table)
+		read.moment, err = r.momentOf(ctx, s, r.basis.Table)
 		if err != nil || !withMembers || len(r.basis.Memberships) == 0 {
 			return err
 		}

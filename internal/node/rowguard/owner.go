@@ -83,7 +83,7 @@ type owner struct {
 	// UnprovenAt is when the row may have been replaced by an equal one. Its members will decide.
 	UnprovenAt time.Time `json:"unprovenAt,omitzero"`
 	Members    members   `json:"members,omitzero"`
-	// Moment is one at which the key had the recorded row.
+	// Moment is one at which the key had the recorded row, or one before UnreadAt.
 	Moment rowscan.Moment `json:"moment,omitzero"`
 	// WrittenAt is by the clock of a node. Earlier versions have only the time of the entry.
 	WrittenAt time.Time `json:"writtenAt,omitzero"`

@@ -145,9 +145,62 @@ func TestOlderDataInAStoreThatCannotBeSearchedIsProtected(t *testing.T) {
 // letWritesWait makes each first write read its row, however slow the machine is.
 func (n *node) letWritesWait() { rowguard.LinkOf(n.Node).Guards.SetWritePatience(testenv.Patience) }
 
+// noteMoment has the node note the state of the database now, and not within a second.
+func (n *node) noteMoment(db *app.Database) {
+	db.Exec("INSERT INTO members VALUES (8, 'cyd', 'viewer')")
+	n.wantRead("cyd", logOf(8), "entries")
+}
+
+func TestFirstWriteInAnOutageOfTheDatabaseStaysWithItsRow(t *testing.T) {
+	t.Parallel()
+	for want, statements := range map[string]string{"secret": addEve, "deleted row": deleteSeven + ";" + foreignSeven} {
+		t.Run(want, func(t *testing.T) {
+			db := openPostgres(t)
+			lossy := &lossyFeed{stallable: stallable{Database: db.Open(app.OpenOptions{})}}
+			n := startWith(t, lossy, tidewire.Options{}, func(n *tidewire.Node) { declareProjects(t, n, isMember) })
+			n.catchUp()
+			db.Exec(editSeven + "; UPDATE members SET role = role") // No checkpoint vouches for the row.
+			n.noteMoment(db)
+			resume := n.feed.stallReads()
+			defer resume()
+			n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+			lossy.losesNext.Store(true)
+			db.Exec(statements)
+			testenv.Eventually(t, "the reset", func() bool { return !lossy.losesNext.Load() })
+			resume()
+			n.wantRead("eve/other", objectPath, want)
+		})
+	}
+}
+
+// lossyFeed can replace a transaction by a reset, as a lost replication slot does.
+type lossyFeed struct {
+	stallable
+	losesNext atomic.Bool
+}
+
+type lossySink struct {
+	feed.Sink
+	of *lossyFeed
+}
+
+func (l *lossyFeed) Run(ctx context.Context, sink feed.Sink) error {
+	return l.stallable.Run(ctx, lossySink{sink, l})
+}
+
+func (s lossySink) Commit(tx *feed.Tx) {
+	if len(tx.Changes) > 0 && s.of.losesNext.Load() {
+		s.Reset(tx.Position, "lost")
+		s.of.losesNext.Store(false)
+		return
+	}
+	s.Sink.Commit(tx)
+}
+
 func TestFirstWriteDuringAMigrationStaysWithItsRow(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := startRetaining(t, db, isMember, tidewire.Options{})
+		n.noteMoment(db)
 		resume := n.feed.stallReads()
 		defer resume()
 		n.keepSecrets()
