@@ -80,6 +80,24 @@ func Sentinel(t testing.TB, file string) *Service {
 	})
 }
 
+// SentinelOf starts a Sentinel that fails a master over, under the name "main". Start it when the
+// replicas are in sync, because it looks for new ones only every ten seconds.
+//
+// It pings once a second, so a shorter patience takes a healthy master for dead. By default, a
+// failover that it has abandoned is not tried again for six minutes.
+func SentinelOf(t testing.TB, master *Service) *Service {
+	t.Helper()
+	host, port, _ := strings.Cut(master.Addr, ":")
+	conf := "sentinel monitor main " + host + " " + port + " 1\n" +
+		"sentinel down-after-milliseconds main 3000\n" +
+		"sentinel failover-timeout main 10000\n"
+	file := filepath.Join(t.TempDir(), "sentinel.conf")
+	if err := os.WriteFile(file, []byte(conf), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return Sentinel(t, file)
+}
+
 // newService starts a program. args returns its arguments.
 func newService(t testing.TB, program string, args func(port string) []string) *Service {
 	t.Helper()

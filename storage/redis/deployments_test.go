@@ -3,8 +3,6 @@ package redis_test
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -162,16 +160,12 @@ func TestSentinelsNameTheServer(t *testing.T) {
 	master := testenv.Redis(t, "--repl-diskless-sync-delay", "0")
 	_, port, _ := strings.Cut(master.Addr, ":")
 	replica := testenv.Redis(t, "--replicaof", "127.0.0.1", port)
-	conf := filepath.Join(t.TempDir(), "sentinel.conf")
-	if err := os.WriteFile(conf, []byte("sentinel monitor main 127.0.0.1 "+port+" 1\nsentinel down-after-milliseconds main 500\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	sentinel := testenv.Sentinel(t, conf)
-	o := redis.Options{URL: "redis://127.0.0.1:1?addr=" + sentinel.Addr + "&master_set=main"}
-	a, b := open(t, o), open(t, o)
 	testenv.Eventually(t, "the replica follows", func() bool {
 		return strings.Contains(do(t, replica, "INFO", "replication"), "master_link_status:up")
 	})
+	sentinel := testenv.SentinelOf(t, master)
+	o := redis.Options{URL: "redis://127.0.0.1:1?addr=" + sentinel.Addr + "&master_set=main"}
+	a, b := open(t, o), open(t, o)
 	exchange(t, a, b, "1")
 	before, err := a.Head(t.Context(), "log1")
 	if err != nil {

@@ -92,12 +92,14 @@ func TestRedisMayBeACluster(t *testing.T) {
 func TestSentinelsNameTheMaster(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	master := testenv.Redis(t)
+	master := testenv.Redis(t, "--repl-diskless-sync-delay", "0")
 	_, port, _ := strings.Cut(master.Addr, ":")
-	replica := testenv.Redis(t, "--replicaof", "127.0.0.1", port, "--repl-diskless-sync-delay", "0")
-	conf := filepath.Join(t.TempDir(), "sentinel.conf")
-	must(t, os.WriteFile(conf, []byte("sentinel monitor main 127.0.0.1 "+port+" 1\nsentinel down-after-milliseconds main 500\n"), 0o600))
-	sentinel := testenv.Sentinel(t, conf)
+	replica := testenv.Redis(t, "--replicaof", "127.0.0.1", port)
+	promoted := connect(t, replica)
+	testenv.Eventually(t, "the replica follows", func() bool {
+		return strings.Contains(do(t, promoted, "INFO", "replication"), "master_link_status:up")
+	})
+	sentinel := testenv.SentinelOf(t, master)
 	cfg := redisbridge.RedisConfig{Addr: "127.0.0.1:1," + sentinel.Addr, SentinelMaster: "main"}
 	a, b := serve(t, cfg), serve(t, cfg)
 	exchange(t, a, b)
@@ -107,7 +109,6 @@ func TestSentinelsNameTheMaster(t *testing.T) {
 		info, err := watcher.Do(t.Context(), watcher.B().Info().Section("sentinel").Build()).ToString()
 		return err == nil && strings.Contains(info, "slaves=1")
 	})
-	promoted := connect(t, replica)
 	master.Kill()
 	testenv.Eventually(t, "the replica is the master", func() bool {
 		info, err := promoted.Do(t.Context(), promoted.B().Info().Section("replication").Build()).ToString()

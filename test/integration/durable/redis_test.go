@@ -3,8 +3,6 @@ package durable_test
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -79,9 +77,7 @@ func TestAReplyContinuesThroughAFailoverOfRedis(t *testing.T) {
 	spare := testenv.Redis(t, "--replicaof", host, port, "--repl-diskless-sync-delay", "0")
 	awaitInfo(t, replica, "master_link_status:up")
 	awaitInfo(t, spare, "master_link_status:up")
-	file := filepath.Join(t.TempDir(), "sentinel.conf")
-	check(t, os.WriteFile(file, fmt.Appendf(nil, "sentinel monitor main %s %s 1\nsentinel down-after-milliseconds main 3000\n", host, port), 0o600))
-	sentinel := testenv.Sentinel(t, file)
+	sentinel := testenv.SentinelOf(t, master)
 	awaitInfo(t, sentinel, "slaves=2")
 	wantWholeReply(t, "redis://"+sentinel.Addr+"?master_set=main&replicas=1", master.Kill)
 }
