@@ -1,22 +1,32 @@
 // The server keeps the copies of a deleted document out of the row that has its key now.
-import { HocuspocusProvider, HocuspocusProviderWebsocket } from '@hocuspocus/provider'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import WebSocket from 'ws'
-import { WebsocketProvider } from 'y-websocket'
 import * as Y from 'yjs'
 import { createClient, type WebSocketLike } from '../src/index.js'
 import { openDocument } from '../src/yjs/index.js'
 import { launch } from './browser.js'
+import {
+  append,
+  type Connect,
+  type Connection,
+  expectRefusalIn,
+  hocuspocusAt,
+  load,
+  open,
+  REASON,
+  reloaded,
+  template,
+  token,
+  yWebsocketAt,
+} from './copies.js'
 import { type Database, KEY, startDatabase, textOf } from './documents.js'
 import { Fixture } from './fixture.js'
 import type { Page } from './fixtures/tiptap.js'
-import { SECRET, sign } from './jwt.js'
+import { SECRET } from './jwt.js'
 import { DemoServer } from './server.js'
 
 declare const page: Page
 
-const REASON = 'this copy may be of a deleted row with the same key; open the document without it'
-const token = sign({ sub: 'ann' })
 const headers = { Authorization: `Bearer ${KEY}` }
 let database: Database
 let server: DemoServer
@@ -35,82 +45,11 @@ streams: {objects: memory}`)
 afterAll(() => server?.stop())
 
 const stored = (id: number) => expect.poll(() => textOf(database.rebuild(id)))
-const append = (doc: Y.Doc, text: string) => doc.getText('text').insert(textOf(doc).length, text)
-const load = (doc: Y.Doc, from: Y.Doc) => Y.applyUpdate(doc, Y.encodeStateAsUpdate(from))
+const hocuspocus: Connect = (id, doc) => hocuspocusAt(server, id, doc)
+const yWebsocket: Connect = (id, doc) => yWebsocketAt(server, id, doc)
+const expectRefusal = (id: number, connection: Connection) => expectRefusalIn(database, id, connection)
 const reuse = (id: number, team = 2) =>
   database.sql(`DELETE FROM pages WHERE id = ${id}; INSERT INTO pages (id, team) VALUES (${id}, ${team})`)
-
-/** Returns what a page has after it was loaded from the device. */
-function reloaded(from: Y.Doc): Y.Doc {
-  const doc = new Y.Doc()
-  load(doc, from)
-  return doc
-}
-
-function template(text: string): Uint8Array {
-  const doc = new Y.Doc()
-  doc.clientID = 1
-  append(doc, text)
-  return Y.encodeStateAsUpdate(doc)
-}
-
-interface Connection {
-  readonly refusals: string[]
-  isSynced(): boolean
-  disconnect(): Promise<void>
-  reconnect(): void
-}
-
-function hocuspocus(id: number, document: Y.Doc): Connection {
-  const refusals: string[] = []
-  const url = `${server.url.replace('http', 'ws')}/v1/hocuspocus`
-  const socket = new HocuspocusProviderWebsocket({ url, WebSocketPolyfill: WebSocket })
-  const provider = new HocuspocusProvider({
-    websocketProvider: socket,
-    name: `page.${id}`,
-    document,
-    token,
-    onAuthenticationFailed: ({ reason }) => refusals.push(reason),
-  })
-  provider.attach()
-  onTestFinished(() => {
-    provider.destroy()
-    socket.destroy()
-  })
-  return {
-    refusals,
-    isSynced: () => provider.synced && !provider.hasUnsyncedChanges,
-    async disconnect() {
-      socket.disconnect()
-      await expect.poll(() => socket.status).toBe('disconnected')
-    },
-    reconnect: () => void socket.connect(),
-  }
-}
-
-function yWebsocket(id: number, doc: Y.Doc): Connection {
-  const refusals: string[] = []
-  const provider = new WebsocketProvider(`${server.url.replace('http', 'ws')}/v1/yjs`, `page.${id}`, doc, {
-    WebSocketPolyfill: WebSocket as unknown as typeof globalThis.WebSocket,
-    protocols: ['tidewire.yjs', `tidewire.token.${token}`],
-    disableBc: true,
-  })
-  // The provider emits this only if it will not reconnect.
-  provider.on('closed', ({ reason }) => refusals.push(reason))
-  onTestFinished(() => provider.destroy())
-  return {
-    refusals,
-    isSynced: () => provider.synced,
-    disconnect: async () => provider.disconnect(),
-    reconnect: () => provider.connect(),
-  }
-}
-
-async function open(connect: typeof hocuspocus, id: number, doc = new Y.Doc()) {
-  const connection = connect(id, doc)
-  await expect.poll(connection.isSynced).toBe(true)
-  return { ...connection, doc }
-}
 
 /** Returns a reused key, and a disconnected tab that has the document of the deleted row. */
 async function reusedPage(connect = hocuspocus, seed?: Uint8Array) {
@@ -124,12 +63,6 @@ async function reusedPage(connect = hocuspocus, seed?: Uint8Array) {
   // Rows that are inserted before the server has seen the reuse could be leftovers.
   await (await open(connect, id)).disconnect()
   return { id, old }
-}
-
-async function expectRefusal(id: number, { refusals }: Connection): Promise<void> {
-  const hasLeaked = () => Buffer.concat(database.rows(id)).includes('secret')
-  await expect.poll(() => refusals.length > 0 || hasLeaked()).toBe(true)
-  expect({ refusals, hasLeaked: hasLeaked() }).toEqual({ refusals: [REASON], hasLeaked: false })
 }
 
 describe.each(Object.entries({ hocuspocus, yWebsocket }))('%s', (_, connect) => {

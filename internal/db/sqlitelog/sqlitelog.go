@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
@@ -147,6 +148,26 @@ func LastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.
 		sql += fmt.Sprintf(" AND c.v%d = ?%d", t.Key[i], len(args))
 	}
 	return number(ctx, s, sql+" AND "+freesKey(t), args...)
+}
+
+// Marks returns the times of the marks before and behind the entry at a position. One that the log
+// does not have is zero.
+func Marks(ctx context.Context, s feed.Snapshot, p feed.Position) (before, behind time.Time, err error) {
+	before, err = second(ctx, s, "SELECT max(at) FROM main._tidewire_marks WHERE id < ?1", idOf(p))
+	if err != nil {
+		return before, behind, err
+	}
+	behind, err = second(ctx, s, "SELECT min(at) + 1 FROM main._tidewire_marks WHERE id >= ?1", idOf(p))
+	return before, behind, err
+}
+
+// second runs a statement that returns one Unix time. It returns zero for NULL.
+func second(ctx context.Context, s feed.Snapshot, sql string, args ...any) (time.Time, error) {
+	unix, err := number(ctx, s, sql, args...)
+	if unix == 0 {
+		return time.Time{}, err
+	}
+	return time.Unix(unix, 0), nil
 }
 
 // Age says how rows stand to the last deletion of the key that they refer to.

@@ -361,6 +361,9 @@ func (m *member) acquire() error {
 		return err
 	}
 	m.doc, err = s.openDocument(ctx, decl, m.name)
+	if err == nil {
+		m.beginTagCheck()
+	}
 	return err
 }
 

@@ -38,7 +38,7 @@ func (c *copyCheck) admitsVector(data []byte, state *yupdate.Update) bool {
 	for n := r.Count(); n > 0 && len(c.ahead) < authorsPerCopy; n-- {
 		client, clock := r.Number(), r.Number()
 		hasStamp = hasStamp || clock == uint64(c.stamps.length())
-		if clock > 0 && !isStamp(clock) && !state.Covers(client, uint32(clock)) {
+		if clock > 0 && !isStamp(clock) && !isTag(clock) && !state.Covers(client, uint32(clock)) {
 			c.ahead[client] = true
 		}
 	}

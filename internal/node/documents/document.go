@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/node/access"
 )
 
 // document is the node's copy of one document. Several names may lead to it.
@@ -44,6 +45,7 @@ type document struct {
 	charged   int // what the state and the cursors count toward the node's memory
 	closed    bool
 	upkeep    upkeep
+	tagging   tagging
 }
 
 // merge returns the union of rows. It skips those that a backend has filled with something else.
@@ -86,9 +88,11 @@ func (d *document) apply(rows []row.Row) {
 	}
 	d.chargeLocked()
 	audience := d.audienceLocked(rows)
+	members := d.members
 	d.compactIfDueLocked()
 	d.mu.Unlock()
 	if !added.IsEmpty() {
+		d.sendTag(members)
 		d.broadcast(audience, syncMessage(syncUpdate, added.Encode()))
 	}
 	if !d.service.hasRoom(0) { // backends and other nodes can make a document grow
@@ -214,8 +218,29 @@ func (d *document) load() error {
 	if err := guards.Wait(ctx, guards.Ticket()); err != nil {
 		return err
 	}
+	if stored.rows == 0 {
+		d.dismissDenied()
+	}
 	d.fence = stored.fence
 	return d.replace(stored)
+}
+
+// dismissDenied is called before a document loses all of its edits. If they have gone with their
+// row, its members must get the denial, and not the request to send them again.
+func (d *document) dismissDenied() {
+	d.mu.Lock()
+	members, hadEdits := d.members, d.state != nil && !d.state.IsEmpty()
+	d.mu.Unlock()
+	if !hadEdits {
+		return
+	}
+	ctx, cancel := d.service.Rows.Guards.Grace(d.service.ctx)
+	defer cancel()
+	for _, m := range members {
+		if answer := m.read.ask().wait(ctx); access.Denied(answer) {
+			m.review()
+		}
+	}
 }
 
 // replace takes the state of a snapshot, which includes all that the feed has delivered.
@@ -239,6 +264,9 @@ func (d *document) replace(stored *loader) error {
 			missed = news.Encode()
 		}
 	}
+	if lost {
+		d.tagging.forget()
+	}
 	d.setStateLocked(fresh, encoded)
 	d.upkeep.recount(stored.rows)
 	d.compactIfDueLocked()
@@ -249,6 +277,7 @@ func (d *document) replace(stored *loader) error {
 		// missing, so the editors must send it again.
 		d.closeMembers(closeResend, "the table has lost edits")
 	} else if missed != nil {
+		d.sendTag(members)
 		d.broadcast(members, syncMessage(syncUpdate, missed))
 	}
 	return nil
@@ -295,6 +324,7 @@ func (s *Service) openDocument(ctx context.Context, decl *declaration, name stri
 		d := &document{service: s, name: name, key: key, loaded: make(chan struct{})}
 		d.decl.Store(decl)
 		d.room.log = log
+		d.tagging.own = tagRangeOf(l.Updates.Name, key)
 		return d
 	})
 	d.decl.Store(decl)

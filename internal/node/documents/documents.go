@@ -183,6 +183,9 @@ type Service struct {
 	tables   tables
 	repairs  repairs
 
+	tagTurn   sync.Mutex   // see [document.storeTag]; taken before the mu of a document
+	tagWrites atomic.Int64 // the tags that are not stored yet
+
 	ctx   context.Context // ends with Run
 	stop  context.CancelFunc
 	tasks sync.WaitGroup

@@ -61,11 +61,14 @@ func (m *member) edit(data []byte, isDifference bool) error {
 		_ = m.read.sync(k.service.ctx) // the answer is read below, and the commit fails without a database
 	}
 	o := offer{update, isDifference, m.mayWrite()}
-	if m.copy != nil {
+	if m.tags != nil {
+		o.update = m.checkTagsOfOffer(o)
+	}
+	if m.copy != nil && o.update != nil {
 		o.update = m.checkOffer(o)
-		if o.update == nil {
-			return nil
-		}
+	}
+	if o.update == nil {
+		return nil
 	}
 	switch m.admit(o) {
 	case editKnown:

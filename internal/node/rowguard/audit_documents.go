@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"path"
 
 	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -35,29 +33,21 @@ func (r *auditRound) searchRecords(ctx context.Context, visit func(rowID)) error
 }
 
 func (r *auditRound) eachInStore(ctx context.Context, visit func(stream.Entry)) error {
+	if logbatch.ListerOf(r.keeper.Store) != nil {
+		return r.keeper.eachListedRecord(ctx, isRecordLog, visit)
+	}
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	load := func(log string) {
-		if folder, _ := path.Split(log); folder != logs.RecordPrefix || ctx.Err() != nil {
+	err := r.searchTable(ctx, r.rule, r.basis.Table, func(id rowID) {
+		if ctx.Err() != nil {
 			return
 		}
-		stored, err := loadFrom(ctx, r.keeper.Store, log)
+		stored, err := loadFrom(ctx, r.keeper.Store, id.logName())
 		if err != nil {
 			giveUp(err)
 		}
 		visit(stored.Entry)
-	}
-	var err error
-	if list := logbatch.ListerOf(r.keeper.Store); list != nil {
-		err = list(ctx, logs.RecordPrefix, func(names []string) error {
-			for _, log := range names {
-				load(log)
-			}
-			return ctx.Err()
-		})
-	} else {
-		err = r.searchTable(ctx, r.rule, r.basis.Table, func(id rowID) { load(id.logName()) })
-	}
+	})
 	return cmp.Or(context.Cause(ctx), err)
 }
 

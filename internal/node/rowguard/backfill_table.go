@@ -104,7 +104,7 @@ func (l *ledger) orphanedUntil(ctx context.Context, rule *Rule) (time.Time, erro
 // newOwner returns the record of a row that has had none.
 func (r *revision) newOwner(ctx context.Context) (owner, error) {
 	until, err := r.orphanedUntil(ctx, r.rule)
-	return owner{IsLate: !until.IsZero(), Lifetime: r.rule.lifetime}, err
+	return owner{BeganAt: time.Now(), IsLate: !until.IsZero(), Lifetime: r.rule.lifetime}, err
 }
 
 // checkOrphaned denies data that had no row at the time of the backfill.
@@ -132,7 +132,7 @@ func (h *Hold) checkOrphaned(ctx context.Context, id rowID, name string) error {
 		return errRecord(err)
 	}
 	if o.IsLate || stored.Data == nil {
-		return g.withhold(rule, name, owner{IsPresumed: true})
+		return g.withhold(rule, name, owner{Presumed: allArePresumed})
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func (r *revision) judge(ctx context.Context, o *owner, before owner) error {
 		o.UnprovenAt = time.Time{}
 		r.likeness = sameRow
 	}
-	if r.isNeverReused && o.IsPresumed {
+	if r.isNeverReused && o.Presumed == allArePresumed {
 		o.release()
 	}
 	if r.isOrphaned(o) {
@@ -114,7 +114,7 @@ func (r *revision) judge(ctx context.Context, o *owner, before owner) error {
 	if r.read != nil && !o.isDeleted() {
 		r.judgeMembers(o)
 	}
-	if o.IsLastPresumed && !o.ForeignUntil.Equal(before.ForeignUntil) {
+	if o.isLastPresumed() && !o.ForeignUntil.Equal(before.ForeignUntil) {
 		o.Leftover = o.Leftover || before.Leftover
 	}
 	return nil

@@ -8,6 +8,9 @@ import (
 // crowdRest is how many times as long as the read of a crowd took the next one waits.
 const crowdRest = 50
 
+// maxCrowds bounds the resting crowds. Any other is read after each change.
+const maxCrowds = 10_000
+
 // crowd is a row with more memberships than its record lists. A read sums them all, so their
 // changes share one.
 type crowd struct {
@@ -29,7 +32,7 @@ func (l *ledger) noteRegrantLocked(id rowID) {
 
 // restLocked begins the rest after a read.
 func (l *ledger) restLocked(id rowID, read members) {
-	if read.sumTime == 0 {
+	if read.sumTime == 0 || l.crowds[id] == nil && len(l.crowds) >= maxCrowds {
 		return
 	}
 	if l.crowds[id] == nil {

@@ -70,6 +70,27 @@ func (k *Keeper) mayHaveData(ctx context.Context, at Place) (bool, error) {
 	return found.Exists, err
 }
 
+// eachListedRecord visits the wanted records in the store, or none if that cannot be searched.
+func (k *Keeper) eachListedRecord(ctx context.Context, isWanted func(log string) bool, visit func(stream.Entry)) error {
+	list := logbatch.ListerOf(k.Store)
+	if list == nil {
+		return nil
+	}
+	return list(ctx, logs.RecordPrefix, func(names []string) error {
+		for _, log := range names {
+			if !isWanted(log) {
+				continue
+			}
+			stored, err := loadFrom(ctx, k.Store, log)
+			if err != nil {
+				return err
+			}
+			visit(stored.Entry)
+		}
+		return ctx.Err()
+	})
+}
+
 // DatabaseKeeper keeps records beside data in the application's database, since the store may be in
 // memory or down.
 type DatabaseKeeper interface {

@@ -77,6 +77,8 @@ type ledger struct {
 	firstWrites *semaphore.Weighted
 	// hasEarlyData means that data was written before its table was known.
 	hasEarlyData atomic.Bool
+	// lacksDatabase means that the last record of a document has not reached the database.
+	lacksDatabase atomic.Bool
 
 	mu         sync.Mutex       // guards below; nothing is locked under it
 	rules      map[string]*Rule // by scope, including former ones

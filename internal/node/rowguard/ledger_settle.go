@@ -143,6 +143,7 @@ func (l *ledger) trySettle(ctx context.Context, id rowID, mode settling) (owner,
 		// A full store can still be read. The events stay queued, so the answer stays the same.
 	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
 		o = owner{}
+		l.lacksDatabase.Store(true)
 		r.repeatInBackground()
 	default:
 		return o, err

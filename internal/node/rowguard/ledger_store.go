@@ -36,24 +36,20 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if stored.Data == nil && r.rule.isFormer && r.notes == 0 {
 		return o, nil
 	}
-	events := r.events
 	if stored.Data != nil {
 		if err := json.Unmarshal(stored.Data, &o); err != nil {
 			return o, err
 		}
-		if r.precedesReplay(o) {
-			r.used = true
-			if events, err = r.eventsWithoutRecord(ctx); err != nil {
-				return o, err
-			}
+	}
+	events, reusedAt, err := r.historyFor(ctx, stored, o)
+	if err != nil {
+		return o, err
+	}
+	if stored.Data == nil {
+		if len(events) == 0 && !r.used && reusedAt.IsZero() {
+			return o, nil
 		}
-	} else {
-		events, err = r.eventsWithoutRecord(ctx)
-		if err != nil || len(events) == 0 && !r.used {
-			return o, err
-		}
-		o, err = r.newOwner(ctx)
-		if err != nil {
+		if o, err = r.newOwner(ctx); err != nil {
 			return o, err
 		}
 	}
@@ -72,6 +68,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	before := o
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)
+	if !reusedAt.IsZero() {
+		o.presumeReplaced(reusedAt)
+	}
 	r.revise(&o, events, applied, period{seenAt, r.gapEnd})
 	if err := r.judge(ctx, &o, before); err != nil {
 		return o, err
@@ -84,7 +83,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.reviseLeftover(ctx, &o, before); err != nil {
 		return o, err
 	}
-	isNewlyPresumed := o.IsLastPresumed && !o.ForeignUntil.Equal(before.ForeignUntil) && stored.inDatabase
+	isNewlyPresumed := o.isLastPresumed() && !o.ForeignUntil.Equal(before.ForeignUntil) && stored.inDatabase
 	r.isCleaned = (before.Leftover || isNewlyPresumed) && !o.Leftover && !o.ForeignUntil.IsZero()
 	// An undo may leave the record as it was, but its deletion must not be replayed later.
 	isUnchanged := bytes.Equal(r.essential(o, before, stored).encode(), stored.Data) && !slices.ContainsFunc(events, isDeletion)
@@ -102,6 +101,24 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	o.Position = []byte(max(applied, r.upTo))
 	r.label(&o)
 	return o, r.save(ctx, stored, o)
+}
+
+// historyFor returns the events that concern a record. A first record may get the time of an
+// earlier reuse too.
+func (r *revision) historyFor(ctx context.Context, stored storedRecord, o owner) (events []rowEvent, reusedAt time.Time, err error) {
+	if stored.Data != nil && !r.precedesReplay(o) {
+		return r.events, time.Time{}, nil
+	}
+	r.used = r.used || stored.Data != nil
+	events, err = r.eventsWithoutRecord(ctx)
+	if err != nil {
+		return nil, time.Time{}, err
+	}
+	reusedAt, err = r.inheritedReuse(ctx, events)
+	if !reusedAt.IsZero() && !r.used { // The backfill skips a row that has a record.
+		r.repeatInBackground()
+	}
+	return events, reusedAt, err
 }
 
 // after returns the events behind a position.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
-	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -128,21 +127,8 @@ func (d *drain) searchDocuments(ctx context.Context, visit func(rowID)) error {
 			visit(rowID{d.rule.scope, o.Key})
 		}
 	}
-	list := logbatch.ListerOf(d.keeper.Store)
-	if err := d.keeper.Database.Each(ctx, visitRecord); err != nil || list == nil {
+	if err := d.keeper.Database.Each(ctx, visitRecord); err != nil {
 		return err
 	}
-	return list(ctx, logs.RecordPrefix, func(names []string) error {
-		for _, log := range names {
-			if !d.deleted.has(log) {
-				continue
-			}
-			stored, err := loadFrom(ctx, d.keeper.Store, log)
-			if err != nil {
-				return err
-			}
-			visitRecord(stored.Entry)
-		}
-		return ctx.Err()
-	})
+	return d.keeper.eachListedRecord(ctx, d.deleted.has, visitRecord)
 }

@@ -49,6 +49,15 @@ func eventOf(op feed.Op, table *row.Table, r row.Row) rowEvent {
 	return rowEvent{op: op, columns: digestsOf(table, r), created: creationOf(table, r)}
 }
 
+// presumption says which reuses of a key rest only on a difference that nothing has explained.
+type presumption string
+
+const (
+	lastIsCertain  presumption = ""
+	lastIsPresumed presumption = "last" // an earlier one may be certain
+	allArePresumed presumption = "all"
+)
+
 // owner is the stored record of the row to which the retained data of a key belongs. It has these
 // states:
 //
@@ -57,6 +66,8 @@ type owner struct {
 	Columns   digests   `json:"columns,omitempty"`
 	Created   creation  `json:"created,omitzero"`
 	DeletedAt time.Time `json:"deletedAt,omitzero"`
+	// BeganAt is when the record was made. It is zero once all older data is adopted.
+	BeganAt time.Time `json:"beganAt,omitzero"`
 	// FirstSeen is what a read has found for an awaited row before the feed could confirm it.
 	FirstSeen *sighting `json:"firstSeen,omitempty"`
 	// UnreadAt is when data was written although the row could not be read.
@@ -74,10 +85,8 @@ type owner struct {
 	// data. They are zero until [Keeper.addStoreTimes] has set them.
 	DeletedInStore time.Time `json:"deletedInStore,omitzero"`
 	ForeignInStore time.Time `json:"foreignInStore,omitzero"`
-	// IsPresumed means that ForeignUntil rests only on a difference that nothing has explained.
-	IsPresumed bool `json:"isPresumed,omitempty"`
-	// IsLastPresumed means the same of only the last reuse. An earlier one may be certain.
-	IsLastPresumed bool `json:"isLastPresumed,omitempty"`
+	// Presumed says on what ForeignUntil rests.
+	Presumed presumption `json:"presumed,omitempty"`
 	// ComparedAt is the end of the last [outage] after which the row was compared with the record.
 	ComparedAt time.Time `json:"comparedAt,omitzero"`
 	// UnprovenAt is when the row may have been replaced by an equal one. Its members will decide.
@@ -106,9 +115,11 @@ type owner struct {
 
 func (o *owner) isDeleted() bool { return !o.DeletedAt.IsZero() }
 
+func (o *owner) isLastPresumed() bool { return o.Presumed != lastIsCertain }
+
 // isTombstone reports whether a record says only that its key has had a row.
 func (o *owner) isTombstone() bool {
-	return o.IsLastPresumed && o.lastSighting().Columns == nil && !o.isDeleted() && !o.Leftover
+	return o.isLastPresumed() && o.lastSighting().Columns == nil && !o.isDeleted() && !o.Leftover
 }
 
 // withholds judges the data of a reused key. Without the store's time, it withholds every log.
@@ -148,8 +159,10 @@ func (o *owner) presumeReplaced(by time.Time) {
 	o.UnprovenAt = time.Time{}
 	o.Members = members{}
 	if by.After(o.ForeignUntil) {
-		o.IsPresumed = o.IsPresumed || o.ForeignUntil.IsZero()
-		o.IsLastPresumed = true
+		o.Presumed = cmp.Or(o.Presumed, lastIsPresumed)
+		if o.ForeignUntil.IsZero() {
+			o.Presumed = allArePresumed
+		}
 		o.ForeignUntil = by
 		o.ForeignInStore = time.Time{}
 	}
@@ -159,9 +172,9 @@ func (o *owner) presumeReplaced(by time.Time) {
 func (o *owner) release() {
 	o.ForeignUntil = time.Time{}
 	o.ForeignInStore = time.Time{}
-	o.IsPresumed = false
-	o.IsLastPresumed = false
+	o.Presumed = lastIsCertain
 	o.IsLate = false
+	o.BeganAt = time.Time{}
 	o.Leftover = false
 }
 
@@ -210,8 +223,10 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 	case !o.isRestoredBy(e, audience):
 		o.ForeignUntil = o.DeletedAt
 		o.ForeignInStore = o.DeletedInStore
-		o.IsPresumed = false
-		o.IsLastPresumed = o.lacksOnlyHashes(e)
+		o.Presumed = lastIsCertain
+		if o.lacksOnlyHashes(e) {
+			o.Presumed = lastIsPresumed
+		}
 		o.IsOwnLeftover = false
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}

@@ -35,6 +35,12 @@ func (id rowID) logName() string {
 	return logs.RecordPrefix + hex.EncodeToString(sum[:16])
 }
 
+// isRecordLog tells a [rowID.logName] from the other logs of the ledger.
+func isRecordLog(log string) bool {
+	folder, _ := path.Split(log)
+	return folder == logs.RecordPrefix
+}
+
 // logOfRule names a log that is about a whole pattern.
 func logOfRule(purpose string, rule *Rule) string {
 	return logs.RecordPrefix + purpose + "/" + path.Base(rowID{scope: rule.scope}.logName())

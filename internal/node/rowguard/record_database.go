@@ -54,12 +54,15 @@ func (l *ledger) noteRefusal(table ownTable, err error) bool {
 	if !errors.Is(err, owntable.ErrNotCreated) {
 		return false
 	}
-	l.guards.log.Warn("without the store of streams, a reused key of a document can go unnoticed; let the role create tables in tidewire_meta", err.Error())
+	l.guards.log.Warn("the records of documents are only in the store of streams, so copies may be refused after a restore; let the role create tables in tidewire_meta", err.Error())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refusedAt[table] = time.Now()
 	return true
 }
+
+// MayLoseRecords reports whether the records of documents depend on the store at present.
+func (g *Guards) MayLoseRecords() bool { return g.ledger.lacksDatabase.Load() }
 
 // belongsInDatabase reports whether a record has to outlast the store. That of a deleted document
 // does, because a device can return with its copy at any time.
@@ -129,6 +132,9 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 		offset = old.Offset
 	}
 	err := r.keeper.Database.Save(limited, r.place(), offset, o.encode())
+	if !errors.Is(err, stream.ErrMoved) {
+		r.lacksDatabase.Store(err != nil)
+	}
 	if err != nil && limited.Err() != nil {
 		return r.postpone(ctx, old, o, err)
 	}

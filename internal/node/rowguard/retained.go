@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/node/access"
@@ -93,7 +94,25 @@ func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (Generati
 	if o.withholds(found) {
 		return Generation{}, g.withhold(rule, name, o)
 	}
-	return Generation{o.ForeignUntil.UnixMilli(), o.IsLastPresumed}, nil
+	return Generation{o.ForeignUntil.UnixMilli(), o.isLastPresumed()}, nil
+}
+
+// RecordedSince returns a time since which the key of a document has had no other audience.
+func (h *Hold) RecordedSince(ctx context.Context) (time.Time, error) {
+	g, rule := h.guards, h.key.rule
+	audience, err := g.ledger.audienceOf(ctx, rule.Entity)
+	if err != nil {
+		return time.Time{}, g.told(rule, err)
+	}
+	r := &revision{ledger: g.ledger, id: idOf(rule, audience, &h.key), rule: rule, keeper: g.opts.Keepers[rule.kind], audience: audience}
+	stored, o, err := r.loadOwner(ctx)
+	if err != nil {
+		return time.Time{}, errRecord(err)
+	}
+	if stored.Data == nil {
+		return time.Now(), nil
+	}
+	return slices.MaxFunc([]time.Time{o.BeganAt, o.ForeignUntil}, time.Time.Compare), nil
 }
 
 var errMayHaveMoved = fmt.Errorf("%w: the row may be a new one", access.ErrDenied)
@@ -107,10 +126,10 @@ func (g *Guards) withhold(rule *Rule, name string, o owner) error {
 	warning := "withholding the data of a deleted row from a new row with its key; delete the data, or adopt it"
 	reason := "belongs to a deleted row with the same key"
 	cause := access.ErrDenied
-	if o.IsLastPresumed {
+	if o.isLastPresumed() {
 		cause = errMayHaveMoved
 	}
-	if o.IsPresumed {
+	if o.Presumed == allArePresumed {
 		warning = "withholding the data of a row that has other users and may be a new one; adopt the data, or set row.never_reused if keys never repeat"
 		reason = "may belong to a deleted row with the same key"
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -129,7 +128,7 @@ func (s *sweep) checkStore(ctx context.Context) error {
 	s.doomed = map[string]*stream.Position{}
 	err := logbatch.ListerOf(s.keeper.Store)(ctx, logs.RecordPrefix, func(names []string) error {
 		for _, log := range names {
-			if folder, _ := path.Split(log); folder == logs.RecordPrefix {
+			if isRecordLog(log) {
 				s.doomed[log] = &stream.Position{}
 			}
 			if len(s.doomed) < sweepBatch {

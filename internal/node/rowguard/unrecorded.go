@@ -37,7 +37,7 @@ func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) 
 }
 
 // dataPrecedesReplay reports whether the row's data is known to be older than a replayed deletion.
-// The log has no times, so data that a later row may have written is left to that row.
+// Data that a later row may have written is left to [revision.inheritedReuse].
 func (r *revision) dataPrecedesReplay(ctx context.Context) (bool, error) {
 	var last rowEvent
 	for _, e := range r.events {

@@ -140,6 +140,7 @@ func TestEditOfARowWritesNoRecordAndSpoilsNoUndo(t *testing.T) {
 	n := startDocuments(t, db, tidewire.Options{})
 	n.wantGeneration("none")
 	awaitRecord(t, db, records, "columns")
+	n.mustRequest("POST", "/v1/row-guards/document/page.7/adopt", "") // Only the first is a change.
 	before := db.Column("SELECT version FROM " + records)[0]
 	db.Exec(editSeven + "; CREATE TABLE trash AS TABLE projects")
 	n.mustRequest("POST", "/v1/row-guards/document/page.7/adopt", "") // This applies the edit.

@@ -1,0 +1,79 @@
+package documents
+
+import (
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// A tag ties the copies of a document to its row where the row's record can be lost, as when
+// PostgreSQL's role may not create tables. Like a stamp, it is a collected range that Yjs keeps in
+// every copy. It is stored among the edits, and so is deleted with the row. A copy whose tag the
+// document lacks is therefore from a deleted row, or from before a restore.
+//
+// A tag holds only a hash of the document's identity and the time at which it was made. Tags are
+// stored in documents and on devices, so this encoding must never change:
+//
+//	length = shortestTag + hash * ticksPerSecond + the tick within the second
+//	client = the second XOR a hash of the length
+const (
+	shortestTag    = 1<<30 + 1<<28
+	tagHashes      = 1 << 20
+	ticksPerSecond = 250
+	tagTick        = time.Second / ticksPerSecond
+)
+
+func isTag(length uint64) bool {
+	return length >= shortestTag && length < shortestTag+tagHashes*ticksPerSecond
+}
+
+// tagRange is the shortest length of one document's tags. Other tags have come with an import from
+// another document, and mean nothing.
+type tagRange uint64
+
+func tagRangeOf(updates row.Name, key []row.Value) tagRange {
+	hash := crc32.ChecksumIEEE([]byte(updates.Table+" "+keyText(key))) % tagHashes
+	return tagRange(shortestTag + hash*ticksPerSecond)
+}
+
+func (r tagRange) has(length uint64) bool {
+	return length >= uint64(r) && length < uint64(r)+ticksPerSecond
+}
+
+// secondMask gives different ids to the tags of one second, which Yjs would otherwise merge.
+func secondMask(length uint64) uint64 { return uint64(crc32.ChecksumIEEE(fmt.Append(nil, length))) }
+
+// newTag rounds the time up, so that a tag is never older than the record that was made before it.
+func (r tagRange) newTag(now time.Time) *yupdate.Update {
+	at := now.Add(tagTick)
+	length := uint64(r) + uint64(time.Duration(at.Nanosecond())/tagTick)
+	return yupdate.Collected(uint64(at.Unix())^secondMask(length), uint32(length))
+}
+
+func (r tagRange) timeOf(client, length uint64) time.Time {
+	ticks := time.Duration(length - uint64(r))
+	return time.Unix(int64(client^secondMask(length)), 0).Add(ticks * tagTick)
+}
+
+// in returns the tags of an update, and the time of the oldest. That is zero if there is none.
+func (r tagRange) in(update *yupdate.Update) (tags *yupdate.Update, oldest time.Time) {
+	tags = &yupdate.Update{}
+	for author := range update.Authors() {
+		if r.has(author.Collected) {
+			tags.Add(yupdate.Collected(author.Client, uint32(author.Collected)))
+			oldest = earliest(oldest, r.timeOf(author.Client, author.Collected))
+		}
+	}
+	return tags, oldest
+}
+
+// earliest takes a zero for no time.
+func earliest(known, other time.Time) time.Time {
+	if known.IsZero() || other.Before(known) {
+		return other
+	}
+	return known
+}

@@ -1,0 +1,165 @@
+// The role may create no table and the store is in memory, so each restart loses all records of
+// rows. Only the tag in a document then tells its copies from those of a deleted row.
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import * as Y from 'yjs'
+import {
+  append,
+  type Connect,
+  expectRefusalIn,
+  hocuspocusAt,
+  load,
+  open,
+  reloaded,
+  template,
+  yWebsocketAt,
+} from './copies.js'
+import { type Database, KEY, startDatabase, textOf } from './documents.js'
+import { SECRET } from './jwt.js'
+import { DemoServer } from './server.js'
+
+let database: Database
+let server: DemoServer
+
+beforeAll(async () => {
+  database = await startDatabase('PostgreSQL')
+  database.sql(`ALTER TABLE pages ADD team integer NOT NULL DEFAULT 1;
+    CREATE ROLE limited LOGIN REPLICATION;
+    GRANT SELECT, UPDATE ON pages TO limited;
+    GRANT SELECT, INSERT, DELETE ON page_updates TO limited;
+    CREATE PUBLICATION tidewire FOR TABLE pages, page_updates`)
+  const url = new URL(database.url)
+  url.username = 'limited'
+  server = await DemoServer.start(`
+database: ${url}
+auth: {jwt: {secret: ${SECRET}}}
+backend_keys: [{name: ops, key: ${KEY}, role: admin}]
+entities: [{name: page, from: pages, visible: team >= 0}]
+documents:
+  - {pattern: 'page.{id}', guard: authenticated, row: {entity: page, write: team > 0}, updates: page_updates, touch: edited_at}
+streams: {objects: memory}`)
+})
+afterAll(async () => {
+  await server?.stop()
+  await database?.stop()
+})
+
+const stored = (id: number) => expect.poll(() => textOf(database.rebuild(id)))
+const countTags = (doc: Y.Doc) =>
+  [...Y.decodeStateVector(Y.encodeStateVector(doc)).values()].filter((clock) => clock > 2 ** 30).length
+const storedTags = (id: number) => expect.poll(() => countTags(database.rebuild(id)))
+const replace = (id: number) =>
+  database.sql(`DELETE FROM pages WHERE id = ${id}; INSERT INTO pages (id, team) VALUES (${id}, 2)`)
+
+async function crash(meanwhile: () => void): Promise<void> {
+  await server.stop()
+  meanwhile()
+  await server.start()
+}
+
+describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectAt) => {
+  const connect: Connect = (id, doc) => connectAt(server, id, doc)
+
+  /** Returns a disconnected tab whose text is stored. */
+  async function writtenPage(seed?: Uint8Array) {
+    const id = database.page()
+    if (seed) database.insert(id, seed)
+    const tab = await open(connect, id)
+    append(tab.doc, 'secret')
+    await stored(id).toContain('secret')
+    await storedTags(id).toBe(1)
+    await expect.poll(() => countTags(tab.doc)).toBe(1)
+    await tab.disconnect()
+    return { ...tab, id }
+  }
+
+  it('the copy of a replaced row is refused, and that of a moved row is stored', async () => {
+    const [replaced, templated, moved] = [
+      await writtenPage(),
+      await writtenPage(template('Title ')),
+      await writtenPage(),
+    ]
+    await crash(() => {
+      replace(replaced.id)
+      replace(templated.id)
+      database.insert(templated.id, template('Title '))
+      database.sql(`UPDATE pages SET team = 2 WHERE id = ${moved.id}`)
+    })
+    for (const tab of [replaced, templated, moved]) {
+      append(tab.doc, ', queued secret')
+      tab.reconnect()
+    }
+    await expectRefusalIn(database, replaced.id, replaced)
+    await expectRefusalIn(database, templated.id, templated)
+    await stored(moved.id).toBe('secret, queued secret')
+    await storedTags(moved.id).toBe(1)
+
+    const late = await open(connect, templated.id)
+    append(late.doc, 'new')
+    await stored(templated.id).toBe('Title new')
+    load(late.doc, templated.doc)
+    await expectRefusalIn(database, templated.id, late)
+    await expectRefusalIn(database, templated.id, connect(templated.id, reloaded(late.doc)))
+
+    await fetch(`${server.url}/v1/row-guards/document/page.${replaced.id}/adopt`, {
+      method: 'POST',
+      headers: { Authorization: `Bearer ${KEY}` },
+    })
+    connect(replaced.id, reloaded(replaced.doc))
+    await stored(replaced.id).toBe('secret, queued secret')
+  })
+
+  it('a reader has the tag before any text, also if the table does not take it', async () => {
+    const [early, late] = [database.page(), database.page()]
+    database.sql(
+      `UPDATE pages SET team = 0 WHERE id IN (${early}, ${late}); REVOKE INSERT ON page_updates FROM limited`,
+    )
+    database.insert(early, template('secret'))
+    const [first, second] = [await open(connect, early), await open(connect, late)]
+    database.insert(late, template('secret'))
+    await expect.poll(() => textOf(second.doc)).toBe('secret')
+    await first.disconnect()
+    await second.disconnect()
+    await crash(() => {
+      replace(early)
+      replace(late)
+      database.sql('GRANT INSERT ON page_updates TO limited')
+    })
+    first.reconnect()
+    second.reconnect()
+    await expectRefusalIn(database, early, first)
+    await expectRefusalIn(database, late, second)
+  })
+
+  it('a copy that the record accounts for restores its text and its tag', async () => {
+    const tab = await writtenPage()
+    database.sql(`DELETE FROM page_updates WHERE page_id = ${tab.id}`)
+    tab.reconnect()
+    await stored(tab.id).toBe('secret')
+    await storedTags(tab.id).toBe(1)
+    await tab.disconnect()
+    await crash(() => append(tab.doc, ' again'))
+    tab.reconnect()
+    await stored(tab.id).toBe('secret again')
+  })
+
+  it('a new page takes a duplicate of another, and edits from before its first connection', async () => {
+    const doc = reloaded((await writtenPage()).doc)
+    const id = database.page()
+    append(doc, ' duplicate')
+    connect(id, doc)
+    await stored(id).toBe('secret duplicate')
+  })
+
+  it('a tag is no edit, and an empty document gets none', async () => {
+    const [empty, read] = [database.page(), database.page()]
+    database.insert(read, template('text'))
+    await open(connect, empty)
+    await open(connect, read)
+    await storedTags(read).toBe(1)
+    const { id } = await writtenPage()
+    await expect
+      .poll(() => database.sql(`SELECT id FROM pages WHERE id >= ${empty} AND edited_at IS NOT NULL`))
+      .toEqual([`${id}`])
+    expect(database.rows(empty)).toEqual([])
+  })
+})
