@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/object"
+	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -112,4 +114,23 @@ func TestDataThatPrecededItsRowOpensAfterTheUpgrade(t *testing.T) {
 		addCreationTime(db, "CURRENT_TIMESTAMP")
 		startRetaining(t, db, inOrg, opts).wantRead("ann/acme", objectPath, "entries")
 	})
+}
+
+func TestRowGuardFromAReloadWithholdsDataWithoutARow(t *testing.T) {
+	t.Parallel()
+	db, store := openPostgres(t), openFile(t, sqlite.StreamOptions{})
+	declare := func(n *tidewire.Node, guard *tidewire.RowGuard) {
+		declareProjects(t, n, inOrg)
+		check(t, n.DurableStream("reply.{id}", tidewire.DurableStreamOptions{Guard: tidewire.Authenticated, Row: guard}))
+	}
+	db.Exec(deleteSeven)
+	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{Streams: store}, func(n *tidewire.Node) { declare(n, nil) })
+	n.catchUp()
+	n.mustRequest("PUT", streamPath, `"secret"`)
+	next := must(tidewire.New(tidewire.Options{Database: n.feed, Streams: store, Logger: quiet}))
+	declare(next, &tidewire.RowGuard{Entity: "project"})
+	check(t, n.Redeclare(t.Context(), next, nil))
+	testenv.Eventually(t, "the backfill", func() bool { return countRecords(t, store) == 1 })
+	db.Exec(foreignSeven)
+	n.wantRead("eve/other", streamPath, "deleted row")
 }

@@ -1,0 +1,37 @@
+package documents
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tidewire/tidewire/live/row"
+)
+
+func tagsOfPage(key string) tagRange {
+	return tagRangeOf(row.Name{Table: "edits"}, []row.Value{row.TextValue(key)})
+}
+
+func TestTagHasItsTimeAndItsDocument(t *testing.T) {
+	t.Parallel()
+	own, other := tagsOfPage("7"), tagsOfPage("8")
+	for millis := range int64(2000) {
+		at := time.UnixMilli(1_800_000_000_000 + millis)
+		both := own.newTag(at).Union(own.newTag(at.Add(tagTick)))
+		if found, oldest := own.in(both); len(found.Clients()) != 2 || oldest.Before(at) || oldest.Sub(at) > tagTick {
+			t.Fatalf("at %v: got the tags %v since %v", at, found.Clients(), oldest)
+		}
+		if found, _ := other.in(both); !found.IsEmpty() {
+			t.Fatalf("at %v: another document takes the tag for its own", at)
+		}
+	}
+}
+
+// Tags are stored in documents and on devices.
+func TestEncodingOfATagNeverChanges(t *testing.T) {
+	t.Parallel()
+	tag := slices.Collect(tagsOfPage("7").newTag(time.Unix(1_800_000_000, 0)).Authors())[0]
+	if tag.Client != 853029847 || tag.Collected != 1596039781 || !isTag(tag.Collected) || isStamp(tag.Collected) {
+		t.Errorf("got the client %d and the length %d", tag.Client, tag.Collected)
+	}
+}

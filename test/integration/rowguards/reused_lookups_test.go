@@ -1,0 +1,69 @@
+package rowguards_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// countedLookups is a database that counts the statements which load the records of documents.
+type countedLookups struct {
+	stallable
+	statements, keys atomic.Int64
+}
+
+func (c *countedLookups) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	count := func(q feed.Select) {
+		if strings.Contains(q.SQL, "WHERE document IN") {
+			c.statements.Add(1)
+			c.keys.Add(int64(len(q.Args)))
+		}
+	}
+	return c.Database.Read(ctx, func(inner feed.Snapshot) error { return f(watchedSnapshot{inner, count}) })
+}
+
+type watchedSnapshot struct {
+	feed.Snapshot
+	watch func(feed.Select)
+}
+
+func (s watchedSnapshot) Select(ctx context.Context, q feed.Select) ([]row.Row, error) {
+	s.watch(q)
+	return s.Snapshot.Select(ctx, q)
+}
+
+func TestRowsOfABulkUpdateShareTheirLookups(t *testing.T) {
+	t.Parallel()
+	const rows, update = 1000, "UPDATE projects SET name = 'edited'"
+	for _, when := range []string{"in an outage", "while a node runs"} {
+		t.Run(when, func(t *testing.T) {
+			t.Parallel()
+			db := openPostgres(t)
+			records := addCascadingEdits(db)
+			db.Exec(insertProjects(rows))
+			n := startDocuments(t, db, tidewire.Options{})
+			awaitRecord(t, db, records, "members")
+			awaitRowIn(t, db, "tidewire_meta.tidewire_checkpoints OFFSET 1") // One is of the backfill.
+			n.stop()
+			if when == "in an outage" {
+				db.Exec(update)
+			}
+			counted := &countedLookups{stallable: stallable{Database: db.Open(app.OpenOptions{})}}
+			startWith(t, counted, tidewire.Options{}, declarePages(t, false)).wantGeneration("none")
+			if when == "while a node runs" {
+				db.Exec(update)
+			}
+			testenv.Eventually(t, "the lookups", func() bool { return counted.keys.Load() >= rows })
+			if statements := counted.statements.Load(); statements > rows/10 {
+				t.Errorf("%d rows have taken %d statements", rows, statements)
+			}
+		})
+	}
+}
