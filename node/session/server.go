@@ -19,6 +19,7 @@
 // of its connection is renewed or [Server.Reauthorize] is called. A subscription that is just
 // beginning is asked about again when it has begun. A guard that says no ends the subscription; one
 // that cannot decide ends it only after five to ten minutes, and the client may then retry.
+// If a connection has no grant that expires, its guards are asked again each hour.
 //
 // # Bounds
 //
@@ -214,6 +215,7 @@ func (sv *Server) Run(ctx context.Context) {
 	slots := make(chan struct{}, renewals)
 	var all sync.WaitGroup
 	defer all.Wait()
+	all.Go(func() { sv.recheckUnexpiring(ctx) })
 	for {
 		select {
 		case <-ctx.Done():

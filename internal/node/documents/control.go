@@ -160,7 +160,7 @@ func (s *Service) Drain(window time.Duration) {
 		k.close(closeRestart, "service restart")
 	}
 	deadline := time.Now().Add(patience)
-	for (len(s.tables.documents()) > 0 || s.tagWrites.Load() > 0) && time.Now().Before(deadline) {
+	for len(s.tables.documents()) > 0 && time.Now().Before(deadline) {
 		if !backoff.Sleep(s.ctx, poll) {
 			return
 		}

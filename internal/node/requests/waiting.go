@@ -33,7 +33,7 @@ type Waiter struct {
 	mu       sync.Mutex // guards below
 	grant    *access.Grant
 	expiry   *time.Timer // ends the request if a refreshed grant expires before the first one
-	retry    *time.Timer // asks a guard again that could not decide
+	retry    *time.Timer // asks the guard again
 	failures int         // questions in a row that the guard could not decide
 }
 
@@ -56,6 +56,7 @@ func (rs *Requests) Wait(ctx context.Context, c *Caller, o WaitOptions) *Waiter 
 		o.Tenure = rs.running
 	}
 	w.detach = context.AfterFunc(o.Tenure, w.end)
+	w.scheduleRecheck(nil)
 
 	rs.mu.Lock()
 	rs.lastSerial++
@@ -172,7 +173,7 @@ func (w *Waiter) recheck(ctx context.Context) {
 		w.end()
 		return
 	}
-	w.retryIfUndecided(err)
+	w.scheduleRecheck(err)
 	c.row.SetActor(ctx, grant.Actor)
 	w.AccessChanged()
 }
@@ -180,9 +181,10 @@ func (w *Waiter) recheck(ctx context.Context) {
 // recheckBackoff spaces the questions to a guard that keeps failing.
 var recheckBackoff = backoff.Backoff{Initial: 2 * time.Second, Max: 30 * time.Second, Jitter: true}
 
-// retryIfUndecided repeats a question until the guard decides. The request stays meanwhile, and
-// without a retry it would outlast a revocation that came during an outage of the guard.
-func (w *Waiter) retryIfUndecided(err error) {
+// scheduleRecheck repeats a question soon unless the guard has decided. The request stays
+// meanwhile, and without a retry it would outlast a revocation that came during an outage of the
+// guard. An answer lasts until the grant expires, or else for [clients.GuardLifetime].
+func (w *Waiter) scheduleRecheck(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	stopTimer(w.retry)
@@ -190,12 +192,18 @@ func (w *Waiter) retryIfUndecided(err error) {
 	if w.grantGrace.Begun() {
 		check = (*Waiter).reauthorize
 	}
-	if err == nil && !w.grantGrace.Begun() || !w.isOpen() {
+	delay := clients.GuardLifetime
+	isDecided := err == nil && !w.grantGrace.Begun()
+	if isDecided {
 		w.failures = 0
+	} else {
+		w.failures++
+		delay = recheckBackoff.Delay(w.failures)
+	}
+	if !w.isOpen() || w.caller.Backend || isDecided && !w.grant.ExpiresAt.IsZero() {
 		return
 	}
-	w.failures++
-	w.retry = time.AfterFunc(recheckBackoff.Delay(w.failures), func() {
+	w.retry = time.AfterFunc(delay, func() {
 		w.all.decide(w.ctx, []*Waiter{w}, check)
 	})
 }
