@@ -227,7 +227,9 @@ func (c *declarationCheck) checkQuery(tp *template) {
 	}
 	for _, read := range f.reads {
 		switch {
-		case read.Entity != "" || f.limits(read): // an entity has a warning of its own
+		case read.Entity != "": // an entity has a warning of its own
+		case f.limits(read):
+			c.checkGrants(name, read.Table)
 		case read.DenyList:
 			c.reportBypass("query", name, read.Table, "a negation in its visible reads",
 				"select FROM VISIBLE an entity with row_security over that table, or set unfiltered: true on the query if hidden rows must count")
@@ -239,6 +241,24 @@ func (c *declarationCheck) checkQuery(tp *template) {
 				"declare an entity with row_security over that table, or set unfiltered: true on the query if every subscriber may read that")
 		}
 	}
+}
+
+// checkGrants reports a table without row-level security that PostgreSQL would refuse to a query.
+func (c *declarationCheck) checkGrants(name string, table row.Name) {
+	t := c.db.Find(table)
+	if t == nil || t.RowSecurity {
+		return
+	}
+	for _, column := range t.Columns {
+		if column.Select != 0 {
+			return
+		}
+	}
+	c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{
+		Code:    rlsplan.CodeBypassed,
+		Message: fmt.Sprintf("it reads %s, which no client role may read", t.Name),
+		Fix:     "grant the table, read it through an entity with row_security, or set unfiltered: true on the query if every subscriber may read that",
+	}})
 }
 
 // reportPlan gives a query the findings of a plan that it needs.
