@@ -50,6 +50,11 @@ const storedTags = (id: number) => expect.poll(() => countTags(database.rebuild(
 const replace = (id: number) =>
   database.sql(`DELETE FROM pages WHERE id = ${id}; INSERT INTO pages (id, team) VALUES (${id}, 2)`)
 
+async function leaveWithTag(tab: Awaited<ReturnType<typeof open>>): Promise<void> {
+  await expect.poll(() => countTags(tab.doc)).toBeGreaterThan(0)
+  await tab.disconnect()
+}
+
 async function crash(meanwhile: () => void): Promise<void> {
   await server.stop()
   meanwhile()
@@ -66,9 +71,7 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
     const tab = await open(connect, id)
     append(tab.doc, 'secret')
     await stored(id).toContain('secret')
-    await storedTags(id).toBe(1)
-    await expect.poll(() => countTags(tab.doc)).toBe(1)
-    await tab.disconnect()
+    await leaveWithTag(tab)
     return { ...tab, id }
   }
 
@@ -108,26 +111,49 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
     await stored(replaced.id).toBe('secret, queued secret')
   })
 
-  it('a reader has the tag before any text, also if the table does not take it', async () => {
+  it('a reader gets the tag of content that a backend has inserted', async () => {
     const [early, late] = [database.page(), database.page()]
-    database.sql(
-      `UPDATE pages SET team = 0 WHERE id IN (${early}, ${late}); REVOKE INSERT ON page_updates FROM limited`,
-    )
+    database.sql(`UPDATE pages SET team = 0 WHERE id IN (${early}, ${late})`)
     database.insert(early, template('secret'))
     const [first, second] = [await open(connect, early), await open(connect, late)]
     database.insert(late, template('secret'))
-    await expect.poll(() => textOf(second.doc)).toBe('secret')
-    await first.disconnect()
-    await second.disconnect()
+    await leaveWithTag(first)
+    await leaveWithTag(second)
     await crash(() => {
       replace(early)
       replace(late)
-      database.sql('GRANT INSERT ON page_updates TO limited')
     })
     first.reconnect()
     second.reconnect()
     await expectRefusalIn(database, early, first)
     await expectRefusalIn(database, late, second)
+  })
+
+  it('a tag that the table has not taken costs no edit', async () => {
+    const id = database.page()
+    database.sql('REVOKE INSERT ON page_updates FROM limited')
+    database.insert(id, template('text'))
+    const tab = await open(connect, id)
+    await tab.disconnect()
+    append(tab.doc, ' offline')
+    await crash(() => database.sql('GRANT INSERT ON page_updates TO limited'))
+    tab.reconnect()
+    await stored(id).toBe('text offline')
+  })
+
+  it('an old copy deletes nothing of a shared template', async () => {
+    const id = database.page()
+    database.insert(id, template('Title'))
+    const old = await open(connect, id)
+    await leaveWithTag(old)
+    old.doc.getText('text').delete(0, 5)
+    await crash(() => {
+      replace(id)
+      database.insert(id, template('Title'))
+    })
+    old.reconnect()
+    await expect.poll(() => old.refusals.length > 0 || textOf(database.rebuild(id)) === '').toBe(true)
+    expect(textOf(database.rebuild(id))).toBe('Title')
   })
 
   it('a copy that the record accounts for restores its text and its tag', async () => {

@@ -95,7 +95,7 @@ type Entry struct {
 
 // Reuses visits, in their order, the deletions from a table between two positions, and the inserts
 // that take the keys of those that are not minor.
-func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed.Position, visit func(Entry)) error {
+func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed.Position, visit func(Entry) error) error {
 	const inRange = entriesOfTable + " AND c.id >= ?2 AND c.id <= ?3"
 	recentSQL := fmt.Sprintf("SELECT min(id) FROM (SELECT c.id %s AND %s ORDER BY c.id DESC LIMIT %d)", inRange, freesKey(t), recentDeletions)
 	recent, err := number(ctx, s, recentSQL, t.Table, idOf(after)+1, idOf(upTo))
@@ -126,13 +126,16 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed
 			id, op, isTaken, r := entry[0].Int(), entry[1].Int(), entry[2].Int() != 0, entry[3:]
 			switch key := t.KeyOf(r); {
 			case op != OpInsert && id < recent && !isTaken:
-				visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true})
+				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true})
 			case op != OpInsert:
 				free[key] = true
-				visit(Entry{Position: Position(id), Op: feed.Delete, Row: r})
+				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r})
 			case free[key]:
 				delete(free, key)
-				visit(Entry{Position: Position(id), Op: feed.Insert, Row: r})
+				err = visit(Entry{Position: Position(id), Op: feed.Insert, Row: r})
+			}
+			if err != nil {
+				return err
 			}
 			next = id + 1
 		}
@@ -148,6 +151,27 @@ func LastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.
 		sql += fmt.Sprintf(" AND c.v%d = ?%d", t.Key[i], len(args))
 	}
 	return number(ctx, s, sql+" AND "+freesKey(t), args...)
+}
+
+// Additions returns the values in some columns of the rows that the log has inserted into a table.
+// It leaves out a row if a deleted one equals it in those and the compared columns.
+func Additions(ctx context.Context, s feed.Snapshot, t *row.Table, columns, compared []int) ([]row.Row, error) {
+	if followed, err := number(ctx, s, "SELECT count(*) FROM main._tidewire_tables WHERE name = ?1", t.Table); followed == 0 {
+		return nil, err
+	}
+	result := &row.Table{Engine: row.SQLite}
+	var cells, names []string
+	for i, column := range slices.Concat(columns, compared) {
+		cells = append(cells, fmt.Sprintf("c.v%d AS x%d", column, i))
+	}
+	for i, column := range columns {
+		result.Columns = append(result.Columns, t.Columns[column])
+		names = append(names, "x"+strconv.Itoa(i))
+	}
+	entries := "SELECT " + strings.Join(cells, ", ") + " " + entriesOfTable
+	sql := fmt.Sprintf("SELECT DISTINCT %s FROM (%s AND c.op = %d EXCEPT %[2]s AND c.op IN (%[4]d, %[5]d))",
+		strings.Join(names, ", "), entries, OpInsert, OpDelete, OpReplaced)
+	return s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{t.Table}})
 }
 
 // Marks returns the times of the marks before and behind the entry at a position. One that the log

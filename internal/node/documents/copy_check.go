@@ -38,7 +38,7 @@ func (c *copyCheck) admitsVector(data []byte, state *yupdate.Update) bool {
 	for n := r.Count(); n > 0 && len(c.ahead) < authorsPerCopy; n-- {
 		client, clock := r.Number(), r.Number()
 		hasStamp = hasStamp || clock == uint64(c.stamps.length())
-		if clock > 0 && !isStamp(clock) && !isTag(clock) && !state.Covers(client, uint32(clock)) {
+		if clock > 0 && !isStamp(clock) && !state.Covers(client, uint32(clock)) {
 			c.ahead[client] = true
 		}
 	}
@@ -153,7 +153,7 @@ func (m *member) refuseCopy() {
 	k := m.socket
 	m.leave()
 	m.reportRejection(errOldCopy)
-	k.service.log.Warn("refusing a copy that may be of a deleted row with the same key; clear it on the device, or adopt the document", m.name)
+	k.service.log.Warn("refusing a copy that may be of a deleted row with the same key; adopt the document if its row is the same, or else clear the copy on the device", m.name)
 	if k.isHocuspocus() {
 		k.deny(m.address, closeUnreadable, errOldCopy.Message)
 		return

@@ -22,6 +22,7 @@ type document struct {
 	loaded  chan struct{}               // closed by the pump after the first load
 	loadErr error                       // set before loaded is closed
 	room    room
+	ownTags tagRange
 
 	// Guarded by the mu of the service's tables.
 	table  *table
@@ -45,7 +46,7 @@ type document struct {
 	charged   int // what the state and the cursors count toward the node's memory
 	closed    bool
 	upkeep    upkeep
-	tagging   tagging
+	tagState  tagState
 }
 
 // merge returns the union of rows. It skips those that a backend has filled with something else.
@@ -88,11 +89,10 @@ func (d *document) apply(rows []row.Row) {
 	}
 	d.chargeLocked()
 	audience := d.audienceLocked(rows)
-	members := d.members
 	d.compactIfDueLocked()
+	d.tagIfDueLocked()
 	d.mu.Unlock()
 	if !added.IsEmpty() {
-		d.sendTag(members)
 		d.broadcast(audience, syncMessage(syncUpdate, added.Encode()))
 	}
 	if !d.service.hasRoom(0) { // backends and other nodes can make a document grow
@@ -264,10 +264,11 @@ func (d *document) replace(stored *loader) error {
 			missed = news.Encode()
 		}
 	}
-	if lost {
-		d.tagging.forget()
+	if lost && d.tagState == tagPresent {
+		d.tagState = tagWanted
 	}
 	d.setStateLocked(fresh, encoded)
+	d.tagIfDueLocked()
 	d.upkeep.recount(stored.rows)
 	d.compactIfDueLocked()
 	members := d.members
@@ -277,7 +278,6 @@ func (d *document) replace(stored *loader) error {
 		// missing, so the editors must send it again.
 		d.closeMembers(closeResend, "the table has lost edits")
 	} else if missed != nil {
-		d.sendTag(members)
 		d.broadcast(members, syncMessage(syncUpdate, missed))
 	}
 	return nil
@@ -324,7 +324,7 @@ func (s *Service) openDocument(ctx context.Context, decl *declaration, name stri
 		d := &document{service: s, name: name, key: key, loaded: make(chan struct{})}
 		d.decl.Store(decl)
 		d.room.log = log
-		d.tagging.own = tagRangeOf(l.Updates.Name, key)
+		d.ownTags = tagRangeOf(l.Updates.Name, key)
 		return d
 	})
 	d.decl.Store(decl)

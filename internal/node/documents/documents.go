@@ -183,8 +183,7 @@ type Service struct {
 	tables   tables
 	repairs  repairs
 
-	tagTurn   sync.Mutex   // see [document.storeTag]; taken before the mu of a document
-	tagWrites atomic.Int64 // the tags that are not stored yet
+	tagTurn sync.Mutex // see [document.storeTag]; taken before the mu of a document
 
 	ctx   context.Context // ends with Run
 	stop  context.CancelFunc

@@ -104,7 +104,6 @@ func (m *member) answerVector(data []byte) error {
 	defer release()
 	messages, err := m.exchangeVectors(data)
 	if len(messages) > 0 {
-		d.sendTag([]*member{m})
 		d.broadcast([]*member{m}, messages...)
 	}
 	return err

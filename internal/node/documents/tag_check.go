@@ -24,9 +24,7 @@ func (m *member) beginTagCheck() {
 	}
 	m.tags = &tagCheck{}
 	if k.service.Rows.Guards.MayLoseRecords() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.tagging.state = max(d.tagging.state, tagWanted)
+		d.wantTag()
 	}
 }
 
@@ -52,15 +50,15 @@ func (m *member) predatesRecord(tagged time.Time) (bool, error) {
 func (d *document) compareTags(vector []byte) (oldest time.Time, isAhead bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	t, r := &d.tagging, yupdate.NewReader(vector)
+	r := yupdate.NewReader(vector)
 	for n := r.Count(); n > 0 && d.state != nil; n-- {
 		client, clock := r.Number(), r.Number()
 		switch {
 		case clock == 0, isStamp(clock), d.state.Covers(client, uint32(clock)):
-		case !t.own.has(clock):
+		case !d.ownTags.has(clock):
 			isAhead = true
-		case t.fresh == nil || !t.fresh.Has(client):
-			oldest = earliest(oldest, t.own.timeOf(client, clock))
+		default:
+			oldest = earliest(oldest, d.ownTags.timeOf(client, clock))
 		}
 	}
 	return oldest, isAhead
@@ -83,14 +81,14 @@ func (m *member) checkTagsOfVector(vector []byte) bool {
 // closing. An old tag is never stored, because it would let in all other copies that have it.
 func (m *member) checkTagsOfOffer(o offer) *yupdate.Update {
 	d := m.doc
-	if offered, _ := d.tagging.own.in(o.update); offered.IsEmpty() {
+	if offered, _ := d.ownTags.in(o.update); offered.IsEmpty() {
 		return o.update
 	}
 	news := d.unknownPartOf(o.update)
 	if news == nil {
 		return nil
 	}
-	tags, oldest := d.tagging.own.in(news)
+	tags, oldest := d.ownTags.in(news)
 	content := news.Without(tags)
 	if tags.IsEmpty() || !o.writes {
 		return content
@@ -100,22 +98,19 @@ func (m *member) checkTagsOfOffer(o offer) *yupdate.Update {
 		return nil
 	case !isOld:
 		return news
-	case withoutStamps(content).Inserts():
+	case !withoutStamps(content).IsEmpty():
 		m.refuseCopy()
 		return nil
 	}
 	return content
 }
 
-// unknownPartOf counts a fresh tag as known. It returns nil if the document has been discarded.
+// unknownPartOf returns nil if the document has been discarded.
 func (d *document) unknownPartOf(update *yupdate.Update) *yupdate.Update {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.state == nil {
 		return nil
-	}
-	if d.tagging.fresh != nil {
-		update = update.Without(d.tagging.fresh)
 	}
 	return update.Without(d.state)
 }

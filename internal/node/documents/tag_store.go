@@ -1,91 +1,75 @@
 package documents
 
 import (
+	"cmp"
 	"context"
-	"slices"
+	"errors"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/live/write"
 )
 
-// A document gets its tag with its first content, because an empty one must stay without rows for
-// its seed. Members get the tag at once and the table in the background, so that neither a lock
-// delays an opening, nor any copy has content without a tag.
+// A document gets its tag in the background once it has content, because an empty one must stay
+// without rows for its seed. Members get the tag from the table, as they get any edit. If they got
+// it earlier, a failed write would make their copies look like those of a deleted row.
 
-// maxTagWrites bounds the tags that wait for their tables after their documents have closed.
-const maxTagWrites = 10_000
+var tagDelays = backoff.Backoff{Initial: 100 * time.Millisecond, Max: time.Minute}
 
-var tagDelays = backoff.Backoff{Initial: time.Second, Max: time.Minute}
+// errNoEdits can also mean that the feed has delivered the first edit just before snapshots see it.
+var errNoEdits = errors.New("the table has no edits of the document")
 
+// tagState goes tagUnwanted → tagWanted → tagWriting → tagPresent, and back to tagWanted when the
+// table loses edits.
 type tagState uint8
 
 const (
-	tagUnwanted tagState = iota // no member has needed one
-	tagWanted                   // the document may lack one
-	tagPresent                  // the document has one, or has [tagging.fresh]
+	tagUnwanted tagState = iota
+	tagWanted
+	tagWriting
+	tagPresent
 )
 
-// tagging is guarded by the document's mu, except for own, which never changes.
-type tagging struct {
-	own   tagRange
-	state tagState
-	// fresh is the tag that this node has made, until it has come back from the table.
-	fresh *yupdate.Update
-}
-
-// forget is called when the table has lost edits. The key may have another row then.
-func (t *tagging) forget() {
-	t.state = min(t.state, tagWanted)
-	t.fresh = nil
-}
-
-// sendTag is called before members get content.
-func (d *document) sendTag(members []*member) {
+func (d *document) wantTag() {
 	d.mu.Lock()
-	tag := d.freshTagLocked()
-	d.mu.Unlock()
-	if tag == nil {
+	defer d.mu.Unlock()
+	d.tagState = max(d.tagState, tagWanted)
+	d.tagIfDueLocked()
+}
+
+func (d *document) tagIfDueLocked() {
+	if d.tagState != tagWanted {
 		return
 	}
-	checked := slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m.tags == nil })
-	d.broadcast(checked, syncMessage(syncUpdate, tag.Encode()))
+	d.tagState = d.nextTagStateLocked()
+	if d.tagState == tagWriting {
+		d.service.spawn(d.keepStoringTag)
+	}
 }
 
-// freshTagLocked makes a tag if one is due.
-func (d *document) freshTagLocked() *yupdate.Update {
-	t := &d.tagging
+// nextTagStateLocked returns the state that the content calls for.
+func (d *document) nextTagStateLocked() tagState {
 	if d.state == nil || d.state.IsEmpty() {
-		return nil
+		return tagWanted
 	}
-	if t.state == tagWanted {
-		t.state = tagPresent
-		if present, _ := t.own.in(d.state); present.IsEmpty() {
-			tag := t.own.newTag(time.Now())
-			t.fresh = tag
-			d.service.spawn(func() { d.keepStoringTag(tag) })
-		}
+	if present, _ := d.ownTags.in(d.state); present.IsEmpty() {
+		return tagWriting
 	}
-	if t.fresh != nil && t.fresh.Without(d.state).IsEmpty() {
-		t.fresh = nil
-	}
-	return t.fresh
+	return tagPresent
 }
 
-// keepStoringTag makes a last attempt when the document has closed. After that, only a writer's
-// copy can bring the tag to the table.
-func (d *document) keepStoringTag(tag *yupdate.Update) {
+// keepStoringTag gives up when the document closes.
+func (d *document) keepStoringTag() {
 	s := d.service
-	s.tagWrites.Add(1)
-	defer s.tagWrites.Add(-1)
-	for failures := 0; ; failures++ {
-		err := d.storeTag(tag)
+	for failures := 1; ; failures++ {
+		err := d.storeTag()
 		if err == nil {
 			return
 		}
-		s.log.Warn("the tag of a document could not be stored", d.name+": "+err.Error())
-		if d.isClosed() || !backoff.Sleep(s.ctx, tagDelays.Delay(failures)) {
+		if !errors.Is(err, errNoEdits) && s.ctx.Err() == nil {
+			s.log.Warn("the tag of a document could not be stored", d.name+": "+err.Error())
+		}
+		if !backoff.Sleep(s.ctx, tagDelays.Delay(failures)) {
 			return
 		}
 	}
@@ -93,16 +77,27 @@ func (d *document) keepStoringTag(tag *yupdate.Update) {
 
 // storeTag takes turns with all others, because every open document may need a tag after an
 // upgrade.
-func (d *document) storeTag(tag *yupdate.Update) error {
-	s := d.service
-	s.tagTurn.Lock()
-	defer s.tagTurn.Unlock()
+func (d *document) storeTag() error {
+	d.service.tagTurn.Lock()
+	defer d.service.tagTurn.Unlock()
 	d.mu.Lock()
-	isObsolete := d.tagging.fresh != tag || d.closed && s.tagWrites.Load() > maxTagWrites
+	d.tagState = d.nextTagStateLocked()
+	isDue := d.tagState == tagWriting
 	d.mu.Unlock()
-	if isObsolete {
+	if !isDue {
 		return nil
 	}
+	if err := d.insertTag(); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.tagState = tagPresent
+	return nil
+}
+
+func (d *document) insertTag() error {
+	s := d.service
 	ctx, cancel := context.WithTimeout(s.ctx, groupPatience)
 	defer cancel()
 	l, err := s.layoutOf(ctx, d.decl.Load())
@@ -111,8 +106,8 @@ func (d *document) storeTag(tag *yupdate.Update) error {
 	}
 	return s.transact(ctx, func(tx write.Tx) error {
 		if edits, err := tx.Select(ctx, l.selectAny(l.Updates.Name, l.identity, d.key)); len(edits) == 0 {
-			return err
+			return cmp.Or(err, errNoEdits)
 		}
-		return l.insert(ctx, tx, newRow{key: d.key, data: tag.Encode(), notified: true})
+		return l.insert(ctx, tx, newRow{key: d.key, data: d.ownTags.newTag(time.Now()).Encode(), notified: true})
 	})
 }

@@ -26,10 +26,6 @@ const (
 	tagTick        = time.Second / ticksPerSecond
 )
 
-func isTag(length uint64) bool {
-	return length >= shortestTag && length < shortestTag+tagHashes*ticksPerSecond
-}
-
 // tagRange is the shortest length of one document's tags. Other tags have come with an import from
 // another document, and mean nothing.
 type tagRange uint64

@@ -31,7 +31,7 @@ func TestTagHasItsTimeAndItsDocument(t *testing.T) {
 func TestEncodingOfATagNeverChanges(t *testing.T) {
 	t.Parallel()
 	tag := slices.Collect(tagsOfPage("7").newTag(time.Unix(1_800_000_000, 0)).Authors())[0]
-	if tag.Client != 853029847 || tag.Collected != 1596039781 || !isTag(tag.Collected) || isStamp(tag.Collected) {
+	if tag.Client != 853029847 || tag.Collected != 1596039781 || isStamp(tag.Collected) {
 		t.Errorf("got the client %d and the length %d", tag.Client, tag.Collected)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/live/feed"
 )
@@ -26,16 +27,37 @@ func (r *revision) lastReplayedReuse() (last *reuse) {
 		}
 		var deleted owner
 		deleted.apply(deletion, r.audience, period{})
-		if !deleted.isRestoredBy(insert, r.audience) {
+		isEqualByChance := insert.hasNewMembers && !deleted.Created.identifies(insert.created)
+		if isEqualByChance || !deleted.isRestoredBy(insert, r.audience) {
 			last = &reuse{deletion, insert}
 		}
 	}
 	return last
 }
 
+// keysWithNewMembers returns the rows for which the log inserts a membership that it never deletes.
+// Without a record, only that tells an equal row from an undo. b may be nil.
+func (l *ledger) keysWithNewMembers(ctx context.Context, s feed.Snapshot, b *basis) (map[string]bool, error) {
+	keys := map[string]bool{}
+	if !b.needsHistory() {
+		return keys, nil
+	}
+	for _, m := range b.Memberships {
+		added, err := sqlitelog.Additions(ctx, s, m.Table, m.Key, memberColumns(m))
+		if err != nil {
+			return nil, err
+		}
+		projected, _ := rowscan.Project(m.Table, m.Key)
+		for _, key := range added {
+			keys[l.keyOfRow(projected, key)] = true
+		}
+	}
+	return keys, nil
+}
+
 // inheritedReuse returns the time of a reuse that a first record would otherwise lack, or zero.
 // taken are the events that the record gets.
-func (r *revision) inheritedReuse(ctx context.Context, taken []rowEvent) (time.Time, error) {
+func (r *revision) inheritedReuse(ctx context.Context, stored storedRecord, taken []rowEvent) (time.Time, error) {
 	if r.basis == nil || !r.onSQLite() || slices.ContainsFunc(taken, func(e rowEvent) bool { return e.replayed }) {
 		return time.Time{}, nil
 	}
@@ -43,23 +65,33 @@ func (r *revision) inheritedReuse(ctx context.Context, taken []rowEvent) (time.T
 	if found == nil {
 		return time.Time{}, nil
 	}
-	if r.keeper.Database == nil && !r.used { // A document without edits may have copies.
-		if hasData, err := r.keeper.mayHaveData(ctx, r.place()); !hasData || err != nil {
-			return time.Time{}, err
-		}
-	}
-	if isKnown, err := r.hasOlderRecord(ctx); isKnown || err != nil {
+	if isSettled, err := r.isSettled(ctx, stored); isSettled || err != nil {
 		return time.Time{}, err
 	}
 	return r.date(ctx, *found)
 }
 
+// isSettled reports whether a replayed reuse leaves nothing to do.
+func (r *revision) isSettled(ctx context.Context, stored storedRecord) (bool, error) {
+	hasData, err := r.keeper.mayHaveData(ctx, r.place())
+	switch {
+	case err != nil:
+		return false, err
+	case r.keeper.Database == nil && !hasData:
+		return true, nil
+	case r.keeper.Database == nil:
+		return r.hasOlderRecord(ctx)
+	case !hasData || stored.Data != nil:
+		return false, nil // Devices may have copies of the deleted document.
+	}
+	// If an earlier release has served the new row, a check would refuse that row's own copies.
+	age, err := r.keeper.Database.Age(ctx, r.place())
+	return age == sqlitelog.Newer, err
+}
+
 // hasOlderRecord reports whether the row had a record before its pattern was edited. That one still
 // applies, and has a better date or an adoption.
 func (r *revision) hasOlderRecord(ctx context.Context) (bool, error) {
-	if r.keeper.Database != nil { // All patterns share the record of a document.
-		return false, nil
-	}
 	if err := r.advanceListing(ctx, r.rule, listRead); err != nil {
 		return false, err
 	}
@@ -91,7 +123,7 @@ func (r *revision) date(ctx context.Context, found reuse) (time.Time, error) {
 	}
 	// Data that was written under the rule has had a record from the beginning.
 	bounds := []time.Time{r.followedSince(r.rule)}
-	if r.keeper.Database != nil {
+	if r.keeper.Database != nil { // Edits have no times, and the gap may be a later one.
 		bounds = []time.Time{found.deletion.deletedBy}
 	}
 	if !marked.to.IsZero() {

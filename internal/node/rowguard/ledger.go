@@ -77,8 +77,6 @@ type ledger struct {
 	firstWrites *semaphore.Weighted
 	// hasEarlyData means that data was written before its table was known.
 	hasEarlyData atomic.Bool
-	// lacksDatabase means that the last record of a document has not reached the database.
-	lacksDatabase atomic.Bool
 
 	mu         sync.Mutex       // guards below; nothing is locked under it
 	rules      map[string]*Rule // by scope, including former ones
@@ -112,6 +110,7 @@ type ledger struct {
 	tableBackfills map[string]tableBackfill // by scope
 	followedAt     map[string]time.Time     // by scope
 	refusedAt      map[ownTable]time.Time   // when PostgreSQL last refused to create each
+	recordsTable   tableState
 	unread         map[rowID]bool
 	writePatience  time.Duration // zero means firstWritePatience
 	moments        map[row.Name]recentMoment

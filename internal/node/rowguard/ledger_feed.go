@@ -88,6 +88,7 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 	withRelated := deletesRelated(tx, audience)
 	granted := sync.OnceValue(func() []string { return grantsOf(tx, feed.Insert, audience.Related) })
 	revoked := sync.OnceValue(func() []string { return grantsOf(tx, feed.Delete, audience.Related) })
+	replaced := sync.OnceValue(func() replacement { return replacementIn(tx, audience) })
 	events := map[string][]rowEvent{}
 	for _, change := range tx.Changes {
 		if change.Table.Identity() != audience.Table {
@@ -123,6 +124,9 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 			e.grants = revoked()
 		}
 		key := l.keyOfRow(change.Table, r)
+		if !l.onSQLite() && e.op == feed.Insert && slices.ContainsFunc(events[key], isDeletion) {
+			e.replaced = replaced()
+		}
 		events[key] = addEvent(events[key], e, change.Table.Engine)
 	}
 	l.commitOmissionLocked(rule.scope, tx, audience)
@@ -130,9 +134,9 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 }
 
 // addEvent adds an event to the earlier ones of its row and transaction. On PostgreSQL, a row that
-// is inserted and deleted again has none, and one that is deleted and inserted again counts as
-// updated. SQLite keeps each deletion, because the feed may have joined several transactions, and
-// the database may have chosen the key.
+// is inserted and deleted again has none, and one that is deleted and inserted again has a
+// [replacement]. SQLite keeps each deletion, because the feed may have joined several transactions,
+// and the database may have chosen the key.
 func addEvent(events []rowEvent, e rowEvent, engine row.Engine) []rowEvent {
 	last := len(events) - 1
 	switch {
@@ -151,6 +155,7 @@ func (e rowEvent) followedBy(next rowEvent) rowEvent {
 	next.columns = e.columns
 	next.created = cmp.Or(next.created, e.created)
 	next.createdBefore = e.createdBefore
+	next.replaced = max(next.replaced, e.replaced)
 	switch e.op {
 	case feed.Insert:
 		next.op = feed.Insert
@@ -184,7 +189,7 @@ func roomFor(op feed.Op) int {
 
 // canJoinLocked keeps the updates on both sides of a reset apart, since they are compared.
 func (l *ledger) canJoinLocked(e, next rowEvent) bool {
-	return e.op == feed.Update && next.op == feed.Update && e.position > l.resetTo
+	return !insertsOrDeletes(e) && !insertsOrDeletes(next) && e.position > l.resetTo
 }
 
 // queueLocked reports false if there is no room for the event.
@@ -192,6 +197,9 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	if l.queued >= roomFor(e.op) {
 		if isDeletion(e) {
 			l.overflowLocked(id, e)
+		}
+		if e.replaced != notReplaced {
+			l.suspectLocked(id)
 		}
 		if e.op == feed.Insert {
 			l.noteDroppedInsertLocked(id)
@@ -203,7 +211,7 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 	if e.op == feed.Insert && !e.replayed {
 		e.deletedBy = l.lastGap
 	}
-	if e.op != feed.Update {
+	if insertsOrDeletes(e) {
 		l.forgetLocked(id)
 	}
 	b := l.backlogLocked(id)

@@ -90,7 +90,11 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 	if err != nil {
 		return err
 	}
-	visit := func(entry sqlitelog.Entry) {
+	b, err := l.basisOf(ctx, rule)
+	if err != nil {
+		return err
+	}
+	visit := func(entry sqlitelog.Entry, newMembers map[string]bool) {
 		if entry.Position <= g.replayedTo {
 			return
 		}
@@ -104,6 +108,7 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 		e.deletedBy = g.noticed
 		e.withRelated = len(audience.Related) > 0
 		e.replayed = true
+		e.hasNewMembers = newMembers[id.key]
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if entry.IsMinor {
@@ -112,7 +117,18 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 			l.queueLocked(id, e)
 		}
 	}
-	return db.Read(ctx, func(s feed.Snapshot) error { return sqlitelog.Reuses(ctx, s, table, g.after, g.upTo, visit) })
+	return db.Read(ctx, func(s feed.Snapshot) error {
+		var newMembers map[string]bool
+		return sqlitelog.Reuses(ctx, s, table, g.after, g.upTo, func(entry sqlitelog.Entry) (err error) {
+			if entry.Op == feed.Insert && newMembers == nil {
+				newMembers, err = l.keysWithNewMembers(ctx, s, b)
+			}
+			if err == nil {
+				visit(entry, newMembers)
+			}
+			return err
+		})
+	})
 }
 
 func (l *ledger) closeGap(rule *Rule, replayed *gap) {

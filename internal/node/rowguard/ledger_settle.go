@@ -143,7 +143,7 @@ func (l *ledger) trySettle(ctx context.Context, id rowID, mode settling) (owner,
 		// A full store can still be read. The events stay queued, so the answer stays the same.
 	case errors.Is(err, errStoreFailed) && r.canOpenWithoutStore():
 		o = owner{}
-		l.lacksDatabase.Store(true)
+		l.assumeTable(tableMissing)
 		r.repeatInBackground()
 	default:
 		return o, err
@@ -261,7 +261,7 @@ func (r *revision) comparable(e rowEvent) rowEvent {
 	return e
 }
 
-func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update }
+func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update || e.replaced != notReplaced }
 
 func isDeletion(e rowEvent) bool { return e.op == feed.Delete }
 

@@ -114,7 +114,7 @@ func (r *revision) historyFor(ctx context.Context, stored storedRecord, o owner)
 	if err != nil {
 		return nil, time.Time{}, err
 	}
-	reusedAt, err = r.inheritedReuse(ctx, events)
+	reusedAt, err = r.inheritedReuse(ctx, stored, events)
 	if !reusedAt.IsZero() && !r.used { // The backfill skips a row that has a record.
 		r.repeatInBackground()
 	}
@@ -147,6 +147,7 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	r.likeness = sameRow
 	apply := func(e rowEvent) {
 		r.judgeUnread(o, e)
+		r.judgeReplacement(o, e)
 		r.compareAcrossOutage(o, e)
 		if o.isDeleted() || e.op == feed.Insert && o.Columns != nil {
 			r.assumeNoMembers(o)

@@ -41,7 +41,8 @@ func (h *Hold) Marks(ctx context.Context, getSecret func(context.Context) (strin
 	if err != nil {
 		return Marks{}, g.told(rule, err)
 	}
-	if found == nil {
+	// Without its record, even a row that has no such columns needs a mark that shows a new secret.
+	if found == nil && !g.MayLoseRecords() {
 		return Marks{}, nil
 	}
 	secret, err := getSecret(ctx)
@@ -72,6 +73,9 @@ const midnightStep = 15 * time.Minute
 
 func (k marker) marksOf(table *row.Table, r row.Row, ruleColumns []string) (m Marks) {
 	m.Pattern = marker{k.secret, rowID{key: k.id.key}}.mark("pattern", k.id.scope)
+	if r == nil {
+		return m
+	}
 	created := creationOf(table, r)
 	if created != (creation{}) {
 		m.Created = k.mark(created.Column, created.Millis)

@@ -19,6 +19,7 @@ type rowEvent struct {
 	columns  digests // after an insert or an update, or before a deletion; nil from an overflow
 	created  creation
 	position feed.Position
+	replaced replacement
 	// createdBefore is the time of creation before an update, if the feed has the old row.
 	createdBefore creation
 	receivedAt    time.Time
@@ -35,6 +36,8 @@ type rowEvent struct {
 	// replayed means that the event is from SQLite's log or an [overflow]. Later events of its row
 	// may be missing, and other nodes may have seen it too.
 	replayed bool
+	// hasNewMembers may be set for a replayed insert: see [ledger.keysWithNewMembers].
+	hasNewMembers bool
 	// isJournaled means that the [journal] has the event, and isRecovered that it is from there.
 	isJournaled bool
 	isRecovered bool
@@ -231,10 +234,15 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}
 	case o.Members.Source != "" && !hasSameGrants && !o.Created.identifies(e.created):
-		o.UnprovenAt = o.DeletedAt
-		// A row that has only ever had an owner need not wait for members.
-		o.Members.AreGone = len(o.Members.Hashes) == 0 && len(audience.Columns) > 0
+		o.awaitMembers(o.DeletedAt, audience)
 	}
+}
+
+// awaitMembers lets the next members of a row decide whether it was replaced at a time.
+func (o *owner) awaitMembers(at time.Time, audience rowcheck.Audience) {
+	o.UnprovenAt = at
+	// A row that has only ever had an owner need not wait for members.
+	o.Members.AreGone = len(o.Members.Hashes) == 0 && len(audience.Columns) > 0
 }
 
 // lacksOnlyHashes reports whether a row equals its record, which lacks some of its columns.

@@ -61,8 +61,40 @@ func (l *ledger) noteRefusal(table ownTable, err error) bool {
 	return true
 }
 
-// MayLoseRecords reports whether the records of documents depend on the store at present.
-func (g *Guards) MayLoseRecords() bool { return g.ledger.lacksDatabase.Load() }
+// tableState says whether the database takes the records of documents.
+type tableState uint8
+
+const (
+	tableUntried tableState = iota
+	tableWorks
+	tableMissing // or the role may not write to it
+)
+
+// MayLoseRecords reports whether the records of documents depend on the store.
+func (g *Guards) MayLoseRecords() bool {
+	g.ledger.mu.Lock()
+	defer g.ledger.mu.Unlock()
+	return g.ledger.recordsTable == tableMissing
+}
+
+// noteSave ignores failures that pass, such as a lock.
+func (l *ledger) noteSave(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case err == nil:
+		l.recordsTable = tableWorks
+	case errors.Is(err, owntable.ErrNotCreated), owntable.IsDenied(err):
+		l.recordsTable = tableMissing
+	}
+}
+
+// assumeTable sets the state of an untried table.
+func (l *ledger) assumeTable(state tableState) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.recordsTable = cmp.Or(l.recordsTable, state)
+}
 
 // belongsInDatabase reports whether a record has to outlast the store. That of a deleted document
 // does, because a device can return with its copy at any time.
@@ -132,9 +164,7 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 		offset = old.Offset
 	}
 	err := r.keeper.Database.Save(limited, r.place(), offset, o.encode())
-	if !errors.Is(err, stream.ErrMoved) {
-		r.lacksDatabase.Store(err != nil)
-	}
+	r.noteSave(err)
 	if err != nil && limited.Err() != nil {
 		return r.postpone(ctx, old, o, err)
 	}

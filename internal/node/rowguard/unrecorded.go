@@ -39,12 +39,7 @@ func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) 
 // dataPrecedesReplay reports whether the row's data is known to be older than a replayed deletion.
 // Data that a later row may have written is left to [revision.inheritedReuse].
 func (r *revision) dataPrecedesReplay(ctx context.Context) (bool, error) {
-	var last rowEvent
-	for _, e := range r.events {
-		if e.replayed {
-			last = e
-		}
-	}
+	last := r.lastReplayed()
 	if isDeletion(last) || r.keeper.Database == nil {
 		return isDeletion(last), nil
 	}
@@ -56,23 +51,44 @@ func (r *revision) dataPrecedesReplay(ctx context.Context) (bool, error) {
 // have a copy although the server has neither edits nor a record. A record for every deleted row
 // would fill the store, so the deletion waits in memory until its key returns.
 func (r *revision) reuseForDevices(delivered []rowEvent) []rowEvent {
-	if r.keeper.Database == nil || len(r.events) == 0 {
+	if r.keeper.Database == nil {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last := r.events[len(r.events)-1]; isDeletion(last) {
-		if len(r.unrecorded) >= maxUnrecorded {
-			clear(r.unrecorded)
-		}
-		r.unrecorded[r.id] = last
-		return nil
+	if last := r.lastReplayed(); isDeletion(last) && last.columns != nil { // An overflow has no rows.
+		r.rememberLocked(last)
 	}
-	if deletion, known := r.unrecorded[r.id]; known {
+	endsDeleted := len(r.events) > 0 && isDeletion(r.events[len(r.events)-1])
+	if endsDeleted {
+		r.rememberLocked(r.events[len(r.events)-1])
+	}
+	deletion, isKnown := r.unrecorded[r.id]
+	hasLaterEvent := len(r.events) > 0 && !endsDeleted
+	// SQLite's log has no insert for a row that gets the key by an update.
+	hasRow := deletion.replayed && deletion.columns != nil && (r.read != nil || r.unconfirmed != nil)
+	if isKnown && (hasLaterEvent || hasRow) {
 		return append([]rowEvent{deletion}, delivered...)
 	}
-	if slices.ContainsFunc(delivered, isDeletion) {
+	if hasLaterEvent && slices.ContainsFunc(delivered, isDeletion) {
 		return delivered
 	}
 	return nil
+}
+
+func (r *revision) rememberLocked(deletion rowEvent) {
+	if len(r.unrecorded) >= maxUnrecorded {
+		clear(r.unrecorded)
+	}
+	r.unrecorded[r.id] = deletion
+}
+
+// lastReplayed returns the zero value if no event is replayed.
+func (r *revision) lastReplayed() (last rowEvent) {
+	for _, e := range r.events {
+		if e.replayed {
+			last = e
+		}
+	}
+	return last
 }

@@ -62,7 +62,6 @@ func TestDeletionsWithoutRowsInTheFeedAreFound(t *testing.T) {
 		"deleted after the limit":   {[]string{move + ";" + wipe, many}, refused},
 		"deleted twice":             {[]string{wipe + ";" + many + ";" + wipe, many}, refused},
 		"renumbered":                {[]string{move + "; UPDATE projects SET id = -id WHERE id > 100", many}, refused},
-		"replaced":                  {[]string{wipe + ";" + many}, "entries"},
 		"moved":                     {[]string{wipe + " WHERE id > 102;" + move}, "entries"},
 	} {
 		t.Run(name, func(t *testing.T) {

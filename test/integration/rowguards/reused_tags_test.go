@@ -1,6 +1,7 @@
 package rowguards_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/coder/websocket"
@@ -45,6 +46,17 @@ func TestTagKeepsACopyOutAfterItsRecordIsLost(t *testing.T) {
 	}
 }
 
+// The rule reads no column of the row, which has no time of creation either.
+func TestDeviceCanTellThatTheRecordOfAnyRowIsLost(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	addCascadingEdits(db)
+	db.Exec(refuseSchema)
+	if notice := startDocuments(t, db, tidewire.Options{}).openedNotice(); !strings.Contains(notice, `"pattern"`) || !strings.Contains(notice, `"vector"`) {
+		t.Errorf("got %q, want a mark and the vector", notice)
+	}
+}
+
 func TestDocumentGetsNoTagThatItDoesNotNeed(t *testing.T) {
 	t.Parallel()
 	for name, neverReused := range map[string]bool{"the record is in the database": false, "keys are never reused": true} {
@@ -59,8 +71,12 @@ func TestDocumentGetsNoTagThatItDoesNotNeed(t *testing.T) {
 			if !neverReused {
 				awaitRecord(t, db, records, "members")
 			}
-			if got := must(n.openPage("ann").readEdits("secret")); string(got[:len(difference)]) != difference {
-				t.Errorf("got %q, want the content first", got)
+			ann := n.openPage("ann")
+			ann.wantEdit("secret")
+			ann.edit(2, "fresh")
+			n.openPage("bob").wantEdit("fresh")
+			if clients := n.copyOfPage().Clients(); len(clients) != 2 {
+				t.Errorf("got the clients %v, want the two authors", clients)
 			}
 		})
 	}

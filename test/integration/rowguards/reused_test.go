@@ -85,15 +85,14 @@ func TestDataOfADeletedRowGoesOnlyToTheSameAudience(t *testing.T) {
 }
 
 // SQLite chooses keys by itself, and its feed can join transactions.
-func TestOnlyPostgreSQLReplacesARowInOneTransaction(t *testing.T) {
-	t.Parallel()
-	for want, db := range map[string]*app.Database{"secret": openPostgres(t), "deleted row": openSQLite(t)} {
+func TestReplacementInOneTransactionIsAReuse(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := startRetaining(t, db, inOrg, tidewire.Options{})
 		n.keepSecrets()
 		n.wantBoth("ann/acme", "secret")
 		db.Exec(deleteSeven + ";" + foreignSeven)
-		n.wantBoth("eve/other", want)
-	}
+		n.wantBoth("eve/other", "deleted row")
+	})
 }
 
 func TestBackendDeletesOrHandsOverTheDataOfADeletedRow(t *testing.T) {

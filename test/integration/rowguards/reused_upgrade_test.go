@@ -75,9 +75,11 @@ func TestChangeLogShowsAReuseFromBeforeTheUpgrade(t *testing.T) {
 func TestChangeLogKeepsCopiesFromBeforeTheUpgradeOut(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ statements, generation, text string }{
-		"a reuse":            {sharedSeven, "presumed", ""},
-		"a reuse with edits": {sharedSeven + ";" + freshEdit, "presumed", "fresh"},
-		"an undo":            {equalSeven + ";" + addAnn, "none", ""},
+		"a reuse":                   {sharedSeven, "presumed", ""},
+		"a row that is in use":      {sharedSeven + ";" + freshEdit, "none", "fresh"},
+		"other members":             {equalSeven + ";" + addAnn + ";" + addEve, "presumed", ""},
+		"a new key for another row": {"INSERT INTO projects (id) VALUES (9); UPDATE projects SET id = 7 WHERE id = 9;" + addAnn, "certain", ""},
+		"an undo":                   {equalSeven + ";" + addAnn, "none", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -92,6 +94,16 @@ func TestChangeLogKeepsCopiesFromBeforeTheUpgradeOut(t *testing.T) {
 			n.wantGeneration(c.generation)
 			n.wantDocument("ann", http.StatusOK, c.text)
 		})
+	}
+}
+
+func TestMembersShowAReuseFromBeforeTheUpgrade(t *testing.T) {
+	t.Parallel()
+	for user, want := range map[string]string{"ann": "entries", "eve": "deleted row"} {
+		db, opts := openSQLite(t), storeOfAnEarlierRelease(t)
+		startRetaining(t, db, isMember, tidewire.Options{}).stop()
+		db.Exec(deleteSeven + ";" + equalSeven + "; INSERT INTO members VALUES (7, '" + user + "', 'editor')")
+		startRetaining(t, db, isMember, opts).wantRead(user, objectPath, want)
 	}
 }
 
