@@ -62,13 +62,15 @@ func (m *member) edit(data []byte, isDifference bool) error {
 	}
 	o := offer{update, isDifference, m.mayWrite()}
 	if m.tags != nil {
-		o.update = m.checkTagsOfOffer(o)
+		if admitted := m.checkTagsOfOffer(o); !admitted {
+			return nil
+		}
 	}
-	if m.copy != nil && o.update != nil {
+	if m.copy != nil {
 		o.update = m.checkOffer(o)
-	}
-	if o.update == nil {
-		return nil
+		if o.update == nil {
+			return nil
+		}
 	}
 	switch m.admit(o) {
 	case editKnown:

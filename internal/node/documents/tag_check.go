@@ -2,9 +2,9 @@ package documents
 
 import (
 	"context"
+	"iter"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -28,89 +28,60 @@ func (m *member) beginTagCheck() {
 	}
 }
 
-// predatesRecord tells the client to try again if it returns an error.
-func (m *member) predatesRecord(tagged time.Time) (bool, error) {
-	if m.tags.recordedSince == nil {
-		s := m.socket.service
-		ctx, cancel := context.WithTimeout(s.ctx, s.cfg.Timeout)
-		defer cancel()
-		since, err := m.read[0].RecordedSince(ctx)
-		if err != nil {
-			m.leave() // Edits of the copy may be queued already.
-			m.socket.refuse(m.address, err)
-			return false, err
-		}
-		m.tags.recordedSince = &since
-	}
-	return tagged.Before(*m.tags.recordedSince), nil
-}
-
-// compareTags returns the time of a vector's oldest tag that the document lacks, or zero. isAhead
-// means that the document also lacks some of its content.
-func (d *document) compareTags(vector []byte) (oldest time.Time, isAhead bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	r := yupdate.NewReader(vector)
-	for n := r.Count(); n > 0 && d.state != nil; n-- {
-		client, clock := r.Number(), r.Number()
-		switch {
-		case clock == 0, isStamp(clock), d.state.Covers(client, uint32(clock)):
-		case !d.ownTags.has(clock):
-			isAhead = true
-		default:
-			oldest = earliest(oldest, d.ownTags.timeOf(client, clock))
-		}
-	}
-	return oldest, isAhead
-}
-
-// checkTagsOfVector reports false if the member has been refused.
+// checkTagsOfVector reports false if the member has been refused. That has to happen here, because
+// a provider sends its queued edits, which have no tag, before its difference.
 func (m *member) checkTagsOfVector(vector []byte) bool {
-	oldest, isAhead := m.doc.compareTags(vector)
-	if oldest.IsZero() || !isAhead || !m.mayWrite() {
+	return !m.mayWrite() || m.checkTags(m.doc.ownTags.inVector(vector))
+}
+
+// checkTagsOfOffer finds a copy that is loaded after the provider has connected.
+func (m *member) checkTagsOfOffer(o offer) bool {
+	return !o.writes || m.checkTags(m.doc.ownTags.in(o.update))
+}
+
+// checkTags reports false if the member has been refused, or has to try again.
+func (m *member) checkTags(tags iter.Seq[tag]) bool {
+	oldest, lacksAny := m.doc.oldestMissing(tags)
+	if !lacksAny {
 		return true
 	}
-	isOld, err := m.predatesRecord(oldest)
-	if isOld {
-		m.refuseCopy()
-	}
-	return !isOld && err == nil
-}
-
-// checkTagsOfOffer returns what to store of an offer, or nil if the member has been refused or is
-// closing. An old tag is never stored, because it would let in all other copies that have it.
-func (m *member) checkTagsOfOffer(o offer) *yupdate.Update {
-	d := m.doc
-	if offered, _ := d.ownTags.in(o.update); offered.IsEmpty() {
-		return o.update
-	}
-	news := d.unknownPartOf(o.update)
-	if news == nil {
-		return nil
-	}
-	tags, oldest := d.ownTags.in(news)
-	content := news.Without(tags)
-	if tags.IsEmpty() || !o.writes {
-		return content
-	}
-	switch isOld, err := m.predatesRecord(oldest); {
+	since, err := m.loadRecordedSince()
+	switch {
 	case err != nil:
-		return nil
-	case !isOld:
-		return news
-	case !withoutStamps(content).IsEmpty():
+		m.leave()
+		m.socket.refuse(m.address, err)
+		return false
+	case oldest.Before(since):
 		m.refuseCopy()
-		return nil
+		return false
 	}
-	return content
+	return true
 }
 
-// unknownPartOf returns nil if the document has been discarded.
-func (d *document) unknownPartOf(update *yupdate.Update) *yupdate.Update {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.state == nil {
-		return nil
+func (m *member) loadRecordedSince() (time.Time, error) {
+	if known := m.tags.recordedSince; known != nil {
+		return *known, nil
 	}
-	return update.Without(d.state)
+	s := m.socket.service
+	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.Timeout)
+	defer cancel()
+	since, err := m.read[0].RecordedSince(ctx)
+	if err == nil {
+		m.tags.recordedSince = &since
+	}
+	return since, err
+}
+
+// oldestMissing returns the time of the oldest of some tags that the document lacks.
+func (d *document) oldestMissing(tags iter.Seq[tag]) (oldest time.Time, lacksAny bool) {
+	for t := range tags {
+		d.mu.Lock()
+		isMissing := d.state != nil && !d.state.Has(t.client)
+		d.mu.Unlock()
+		if isMissing && (!lacksAny || t.madeAt.Before(oldest)) {
+			oldest = t.madeAt
+			lacksAny = true
+		}
+	}
+	return oldest, lacksAny
 }

@@ -52,10 +52,10 @@ func (d *document) nextTagStateLocked() tagState {
 	if d.state == nil || d.state.IsEmpty() {
 		return tagWanted
 	}
-	if present, _ := d.ownTags.in(d.state); present.IsEmpty() {
-		return tagWriting
+	for range d.ownTags.in(d.state) {
+		return tagPresent
 	}
-	return tagPresent
+	return tagWriting
 }
 
 // keepStoringTag gives up when the document closes.

@@ -3,6 +3,7 @@ package documents
 import (
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
@@ -49,27 +50,37 @@ func (r tagRange) newTag(now time.Time) *yupdate.Update {
 	return yupdate.Collected(uint64(at.Unix())^secondMask(length), uint32(length))
 }
 
-func (r tagRange) timeOf(client, length uint64) time.Time {
-	ticks := time.Duration(length - uint64(r))
-	return time.Unix(int64(client^secondMask(length)), 0).Add(ticks * tagTick)
+// tag is a decoded tag.
+type tag struct {
+	client uint64
+	madeAt time.Time
 }
 
-// in returns the tags of an update, and the time of the oldest. That is zero if there is none.
-func (r tagRange) in(update *yupdate.Update) (tags *yupdate.Update, oldest time.Time) {
-	tags = &yupdate.Update{}
-	for author := range update.Authors() {
-		if r.has(author.Collected) {
-			tags.Add(yupdate.Collected(author.Client, uint32(author.Collected)))
-			oldest = earliest(oldest, r.timeOf(author.Client, author.Collected))
+func (r tagRange) decode(client, length uint64) tag {
+	ticks := time.Duration(length - uint64(r))
+	return tag{client, time.Unix(int64(client^secondMask(length)), 0).Add(ticks * tagTick)}
+}
+
+// in yields the tags of an update.
+func (r tagRange) in(update *yupdate.Update) iter.Seq[tag] {
+	return func(yield func(tag) bool) {
+		for author := range update.Authors() {
+			if r.has(author.Collected) && !yield(r.decode(author.Client, author.Collected)) {
+				return
+			}
 		}
 	}
-	return tags, oldest
 }
 
-// earliest takes a zero for no time.
-func earliest(known, other time.Time) time.Time {
-	if known.IsZero() || other.Before(known) {
-		return other
+// inVector yields the tags of a state vector.
+func (r tagRange) inVector(vector []byte) iter.Seq[tag] {
+	return func(yield func(tag) bool) {
+		reader := yupdate.NewReader(vector)
+		for range reader.Count() {
+			client, clock := reader.Number(), reader.Number()
+			if r.has(clock) && !yield(r.decode(client, clock)) {
+				return
+			}
+		}
 	}
-	return known
 }

@@ -17,11 +17,15 @@ func TestTagHasItsTimeAndItsDocument(t *testing.T) {
 	own, other := tagsOfPage("7"), tagsOfPage("8")
 	for millis := range int64(2000) {
 		at := time.UnixMilli(1_800_000_000_000 + millis)
-		both := own.newTag(at).Union(own.newTag(at.Add(tagTick)))
-		if found, oldest := own.in(both); len(found.Clients()) != 2 || oldest.Before(at) || oldest.Sub(at) > tagTick {
-			t.Fatalf("at %v: got the tags %v since %v", at, found.Clients(), oldest)
+		made := own.newTag(at)
+		found := slices.Collect(own.in(made))
+		if len(found) != 1 || found[0].madeAt.Before(at) || found[0].madeAt.Sub(at) > tagTick || own.newTag(at.Add(tagTick)).Has(found[0].client) {
+			t.Fatalf("at %v: got the tags %v", at, found)
 		}
-		if found, _ := other.in(both); !found.IsEmpty() {
+		if inVector := slices.Collect(own.inVector(made.EncodeVector())); !slices.Equal(inVector, found) {
+			t.Fatalf("at %v: the vector has %v, want %v", at, inVector, found)
+		}
+		if slices.Collect(other.in(made)) != nil {
 			t.Fatalf("at %v: another document takes the tag for its own", at)
 		}
 	}
