@@ -55,7 +55,7 @@ func TestGuardIsAskedEachHourAboutAnAnonymousRequest(t *testing.T) {
 			hasEnded.Store(true)
 		})
 		for hour := range int64(3) {
-			time.Sleep(59 * time.Minute)
+			time.Sleep(50 * time.Minute)
 			if questions.Load() != hour+1 || hasEnded.Load() != (hour == 2) {
 				t.Errorf("in hour %d: %d questions, ended: %v", hour, questions.Load(), hasEnded.Load())
 			}

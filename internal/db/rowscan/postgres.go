@@ -1,6 +1,7 @@
 package rowscan
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -109,4 +110,23 @@ func (h postgresHistory) RulesOutUnseenDeletion(ctx context.Context, key []row.V
 		}
 	}
 	return false, nil
+}
+
+// Outlasts reports whether a PostgreSQL table still has a row with a key that is older than a
+// committed transaction. It returns [ErrUnknown] if the snapshot does not see that transaction yet.
+func Outlasts(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, txID uint64) (bool, error) {
+	id := strconv.FormatUint(txID, 10)
+	const isSeen = "SELECT '' WHERE txid_visible_in_snapshot($1::text::bigint, txid_current_snapshot())"
+	if found, err := texts(ctx, s, row.PostgreSQL, 1, isSeen, id); len(found) == 0 {
+		return false, cmp.Or(err, ErrUnknown)
+	}
+	if isReadable, err := (postgresHistory{snapshot: s}).canReadVersions(ctx, in.Table); !isReadable {
+		return false, err
+	}
+	_, columns := Project(in.Table, in.Key)
+	placeholders, args := bind(row.PostgreSQL, key)
+	sql := fmt.Sprintf("SELECT '' FROM %s WHERE (%s) = (%s) AND ($%d::text::bigint - xmin::text::bigint) & %d BETWEEN 1 AND %d LIMIT 1",
+		sqltext.QuoteTable(in.Table.Identity()), columns, placeholders, len(args)+1, uint32(math.MaxUint32), math.MaxInt32)
+	found, err := texts(ctx, s, row.PostgreSQL, 1, sql, append(args, id)...)
+	return len(found) > 0, err
 }

@@ -153,9 +153,9 @@ func LastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.
 	return number(ctx, s, sql+" AND "+freesKey(t), args...)
 }
 
-// Additions returns the values in some columns of the rows that the log has inserted into a table.
-// It leaves out a row if a deleted one equals it in those and the compared columns.
-func Additions(ctx context.Context, s feed.Snapshot, t *row.Table, columns, compared []int) ([]row.Row, error) {
+// Exchanges returns the values of some columns for which the log both adds a row to a table, and
+// removes one for good. Rows are told apart by the compared columns.
+func Exchanges(ctx context.Context, s feed.Snapshot, t *row.Table, columns, compared []int) ([]row.Row, error) {
 	if followed, err := number(ctx, s, "SELECT count(*) FROM main._tidewire_tables WHERE name = ?1", t.Table); followed == 0 {
 		return nil, err
 	}
@@ -163,14 +163,15 @@ func Additions(ctx context.Context, s feed.Snapshot, t *row.Table, columns, comp
 	var cells, names []string
 	for i, column := range slices.Concat(columns, compared) {
 		cells = append(cells, fmt.Sprintf("c.v%d AS x%d", column, i))
-	}
-	for i, column := range columns {
-		result.Columns = append(result.Columns, t.Columns[column])
 		names = append(names, "x"+strconv.Itoa(i))
 	}
-	entries := "SELECT " + strings.Join(cells, ", ") + " " + entriesOfTable
-	sql := fmt.Sprintf("SELECT DISTINCT %s FROM (%s AND c.op = %d EXCEPT %[2]s AND c.op IN (%[4]d, %[5]d))",
-		strings.Join(names, ", "), entries, OpInsert, OpDelete, OpReplaced)
+	for _, column := range columns {
+		result.Columns = append(result.Columns, t.Columns[column])
+	}
+	last := fmt.Sprintf(`SELECT %s, max(c.id * (c.op = %[2]d)) AS added, max(c.id * (c.op = %[3]d)) AS removed
+		%[4]s AND c.op IN (%[2]d, %[3]d) GROUP BY %[5]s`, strings.Join(cells, ", "), OpInsert, OpDelete, entriesOfTable, strings.Join(names, ", "))
+	sql := fmt.Sprintf("SELECT %[1]s FROM (%[2]s) GROUP BY %[1]s HAVING max(removed = 0) AND max(removed > added)",
+		strings.Join(names[:len(columns)], ", "), last)
 	return s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{t.Table}})
 }
 

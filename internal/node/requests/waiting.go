@@ -3,6 +3,7 @@ package requests
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -178,6 +179,9 @@ func (w *Waiter) recheck(ctx context.Context) {
 	w.AccessChanged()
 }
 
+// recheckSpread keeps the requests that a reload has checked together from staying in step.
+const recheckSpread = 5 * time.Minute
+
 // recheckBackoff spaces the questions to a guard that keeps failing.
 var recheckBackoff = backoff.Backoff{Initial: 2 * time.Second, Max: 30 * time.Second, Jitter: true}
 
@@ -192,7 +196,7 @@ func (w *Waiter) scheduleRecheck(err error) {
 	if w.grantGrace.Begun() {
 		check = (*Waiter).reauthorize
 	}
-	delay := clients.GuardLifetime
+	delay := clients.GuardLifetime - rand.N(recheckSpread)
 	isDecided := err == nil && !w.grantGrace.Begun()
 	if isDecided {
 		w.failures = 0

@@ -35,7 +35,7 @@ func (r *revision) lastReplayedReuse() (last *reuse) {
 	return last
 }
 
-// keysWithNewMembers returns the rows for which the log inserts a membership that it never deletes.
+// keysWithNewMembers returns the rows that have both gained and lost a member in the log.
 // Without a record, only that tells an equal row from an undo. b may be nil.
 func (l *ledger) keysWithNewMembers(ctx context.Context, s feed.Snapshot, b *basis) (map[string]bool, error) {
 	keys := map[string]bool{}
@@ -43,12 +43,12 @@ func (l *ledger) keysWithNewMembers(ctx context.Context, s feed.Snapshot, b *bas
 		return keys, nil
 	}
 	for _, m := range b.Memberships {
-		added, err := sqlitelog.Additions(ctx, s, m.Table, m.Key, memberColumns(m))
+		exchanged, err := sqlitelog.Exchanges(ctx, s, m.Table, m.Key, memberColumns(m))
 		if err != nil {
 			return nil, err
 		}
 		projected, _ := rowscan.Project(m.Table, m.Key)
-		for _, key := range added {
+		for _, key := range exchanged {
 			keys[l.keyOfRow(projected, key)] = true
 		}
 	}

@@ -88,7 +88,7 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 	withRelated := deletesRelated(tx, audience)
 	granted := sync.OnceValue(func() []string { return grantsOf(tx, feed.Insert, audience.Related) })
 	revoked := sync.OnceValue(func() []string { return grantsOf(tx, feed.Delete, audience.Related) })
-	replaced := sync.OnceValue(func() replacement { return replacementIn(tx, audience) })
+	replaced := map[string]*replacement{}
 	events := map[string][]rowEvent{}
 	for _, change := range tx.Changes {
 		if change.Table.Identity() != audience.Table {
@@ -125,10 +125,12 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		}
 		key := l.keyOfRow(change.Table, r)
 		if !l.onSQLite() && e.op == feed.Insert && slices.ContainsFunc(events[key], isDeletion) {
-			e.replaced = replaced()
+			e.replaced = &replacement{txID: tx.ID}
+			replaced[key] = e.replaced
 		}
 		events[key] = addEvent(events[key], e, change.Table.Engine)
 	}
+	l.describeReplacementsLocked(tx, rule, replaced)
 	l.commitOmissionLocked(rule.scope, tx, audience)
 	return events
 }
@@ -155,7 +157,7 @@ func (e rowEvent) followedBy(next rowEvent) rowEvent {
 	next.columns = e.columns
 	next.created = cmp.Or(next.created, e.created)
 	next.createdBefore = e.createdBefore
-	next.replaced = max(next.replaced, e.replaced)
+	next.replaced = cmp.Or(next.replaced, e.replaced)
 	switch e.op {
 	case feed.Insert:
 		next.op = feed.Insert
@@ -198,7 +200,7 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 		if isDeletion(e) {
 			l.overflowLocked(id, e)
 		}
-		if e.replaced != notReplaced {
+		if e.replaced != nil {
 			l.suspectLocked(id)
 		}
 		if e.op == feed.Insert {

@@ -68,6 +68,8 @@ type revision struct {
 	readErr       error
 	prefetched    prefetched
 	isRowMissing  bool // a read has found none
+	// survived has the replacements that a membership of the row has outlasted.
+	survived []*replacement
 	// followsMigration means that an unread write counts as made after one.
 	followsMigration bool
 	// ruleColumns are read by the rules of all entities of the table, which may share a record.
@@ -261,7 +263,7 @@ func (r *revision) comparable(e rowEvent) rowEvent {
 	return e
 }
 
-func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update || e.replaced != notReplaced }
+func insertsOrDeletes(e rowEvent) bool { return e.op != feed.Update || e.replaced != nil }
 
 func isDeletion(e rowEvent) bool { return e.op == feed.Delete }
 

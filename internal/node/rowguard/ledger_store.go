@@ -65,6 +65,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.findMigration(ctx, o); err != nil {
 		return o, err
 	}
+	if err := r.findSurvivors(ctx, o, events); err != nil {
+		return o, err
+	}
 	before := o
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)

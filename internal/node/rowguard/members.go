@@ -102,12 +102,15 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 		}
 		projected, _ := rowscan.Project(m.Table, columns)
 		for _, member := range found {
-			all.Hashes = append(all.Hashes, digest(fmt.Appendf(nil, "%d %s", i, r.keyOfRow(projected, member))))
+			all.Hashes = append(all.Hashes, memberHash(i, r.keyOfRow(projected, member)))
 		}
 	}
 	slices.Sort(all.Hashes)
 	return all, nil
 }
+
+// memberHash takes the index of a membership in its basis, and the text of its columns.
+func memberHash(index int, text string) string { return digest(fmt.Appendf(nil, "%d %s", index, text)) }
 
 // readFormerMembers completes a read for a record from before its table had a time of creation.
 func (r *revision) readFormerMembers(ctx context.Context, o owner) error {
@@ -151,7 +154,7 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 				l.auditLocked(rule.scope).lacksUpdates = true
 				return
 			}
-			key, isKnown := l.memberKey(m, change)
+			key, isKnown := l.spellChanged(m.Table, m.Key, change)
 			if !isKnown {
 				clear(l.verified) // The row is then read when its data is next written or opened.
 				continue
@@ -161,16 +164,15 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 	}
 }
 
-// memberKey returns the key of the row that a changed membership names. PostgreSQL may leave it out
-// of a deletion.
-func (l *ledger) memberKey(m rowcheck.Membership, change feed.Change) (key string, isKnown bool) {
+// spellChanged returns the text of some columns of a changed row, if the feed has them all.
+func (l *ledger) spellChanged(table *row.Table, columns []int, change feed.Change) (text string, isKnown bool) {
 	changed := change.New
 	if change.Op == feed.Delete {
 		changed = change.Old
 	}
 	var texts []string
-	for _, k := range m.Key {
-		i := change.Table.Column(m.Table.Columns[k].Name)
+	for _, k := range columns {
+		i := change.Table.Column(table.Columns[k].Name)
 		if i < 0 || changed[i].Kind() == row.Absent {
 			return "", false
 		}

@@ -19,7 +19,7 @@ type rowEvent struct {
 	columns  digests // after an insert or an update, or before a deletion; nil from an overflow
 	created  creation
 	position feed.Position
-	replaced replacement
+	replaced *replacement // nil unless an update stands for a deletion and an insert
 	// createdBefore is the time of creation before an update, if the feed has the old row.
 	createdBefore creation
 	receivedAt    time.Time

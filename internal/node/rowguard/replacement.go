@@ -1,45 +1,136 @@
 package rowguard
 
 import (
+	"context"
+	"errors"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // A PostgreSQL transaction that deletes a row and inserts its key again may only be saving that
 // row. So it yields an update, after which the row is compared with its record as after an outage.
+// A save may add members or remove some, but a row that has exchanged them is presumed to be new.
 
-// replacement says whether an update stands for a deletion and an insert.
-type replacement uint8
+// replacement is what such a transaction has done to the memberships of one row. It is immutable
+// once its event is queued.
+type replacement struct {
+	txID uint64
+	// members has the inserted ones as a record does.
+	members hashList
+	// granted and revoked have the inserted and the deleted ones by their [identifyingColumns],
+	// since the feed seldom has more of a deleted row.
+	granted, revoked hashList
+	updatesMember    bool
+}
 
-const (
-	notReplaced         replacement = iota
-	replacedAlone                   // the transaction has let no new members in
-	replacedWithMembers             // it may have, or has removed them all
-)
+// hashList stops growing when it is longer than maxMembers, and then proves nothing.
+type hashList []string
 
-// replacementIn returns what a deletion and an insert of one key mean in a transaction.
-func replacementIn(tx *feed.Tx, audience rowcheck.Audience) replacement {
-	changesRelated := func(c feed.Change) bool { return slices.Contains(audience.Related, c.Table.Identity()) }
-	if !slices.ContainsFunc(tx.Changes, changesRelated) {
-		return replacedAlone
+func (l *hashList) add(hash string) {
+	if len(*l) <= maxMembers {
+		*l = append(*l, hash)
 	}
-	rewritesRelated := func(c feed.Change) bool { return changesRelated(c) && (c.Op == feed.Update || omitsRows(c)) }
-	granted, revoked := grantsOf(tx, feed.Insert, audience.Related), grantsOf(tx, feed.Delete, audience.Related)
-	if granted != nil && isSubset(granted, revoked) && !slices.ContainsFunc(tx.Changes, rewritesRelated) {
-		return replacedAlone
+}
+
+func (l hashList) isKnown() bool {
+	return len(l) > 0 && len(l) <= maxMembers && !slices.Contains(l, "")
+}
+
+// nestsWith reports whether one of two lists has all members of the other.
+func (l hashList) nestsWith(other hashList) bool {
+	return l.isKnown() && other.isKnown() && (isSubset(l, other) || isSubset(other, l))
+}
+
+// describeReplacementsLocked completes the replacements of a transaction, which it takes by key.
+func (l *ledger) describeReplacementsLocked(tx *feed.Tx, rule *Rule, replaced map[string]*replacement) {
+	b := l.bases[rule.Entity]
+	if len(replaced) == 0 || b == nil {
+		return
 	}
-	return replacedWithMembers
+	for i, m := range b.Memberships {
+		compared, identifying := memberColumns(m), identifyingColumns(m.Table)
+		for _, change := range tx.Changes {
+			if change.Table.Identity() != m.Table.Identity() || omitsRows(change) {
+				continue
+			}
+			hash := func(columns []int) string {
+				if text, isKnown := l.spellChanged(m.Table, columns, change); isKnown {
+					return memberHash(i, text)
+				}
+				return ""
+			}
+			key, isKnown := l.spellChanged(m.Table, m.Key, change)
+			switch r := replaced[key]; {
+			case !isKnown || r == nil:
+			case change.Op == feed.Insert:
+				r.members.add(hash(compared))
+				r.granted.add(hash(identifying))
+			case change.Op == feed.Delete:
+				r.revoked.add(hash(identifying))
+			case len(r.granted) == 0: // Otherwise the member may be a new one.
+				r.updatesMember = true
+			}
+		}
+	}
+}
+
+func (r *replacement) keepsMembers(recorded members) bool {
+	return r.updatesMember || r.granted.nestsWith(r.revoked) || r.members.nestsWith(recorded.Hashes)
+}
+
+// findSurvivors sets [revision.survived].
+func (r *revision) findSurvivors(ctx context.Context, o owner, events []rowEvent) error {
+	r.survived = nil
+	if r.basis == nil || len(r.basis.Memberships) == 0 {
+		return nil
+	}
+	for _, e := range events {
+		if e.replaced == nil || e.replaced.keepsMembers(o.Members) || r.basis.compare(&o, e) == sameRow {
+			continue
+		}
+		key, err := r.guards.opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
+		if err != nil {
+			return err
+		}
+		found, err := r.hasMemberBefore(ctx, key, e.replaced.txID)
+		if err != nil {
+			return err
+		}
+		if found {
+			r.survived = append(r.survived, e.replaced)
+		}
+	}
+	return nil
+}
+
+func (r *revision) hasMemberBefore(ctx context.Context, key []row.Value, txID uint64) (found bool, _ error) {
+	err := r.readInTime(ctx, func(ctx context.Context, s feed.Snapshot) (err error) {
+		for _, m := range r.basis.Memberships {
+			found, err = rowscan.Outlasts(ctx, s, rowscan.Keyed{Table: m.Table, Key: m.Key}, key, txID)
+			if found || err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, rowscan.ErrUnknown) {
+		return false, errUnjudged
+	}
+	return found, err
 }
 
 // judgeReplacement is called before a record takes an event.
 func (r *revision) judgeReplacement(o *owner, e rowEvent) {
 	seen := o.lastSighting()
-	if e.replaced == notReplaced || r.basis == nil || seen.Columns == nil || o.isDeleted() {
+	if e.replaced == nil || isDeletion(e) || r.basis == nil || seen.Columns == nil || o.isDeleted() {
 		return
 	}
-	if e.replaced == replacedAlone && !r.basis.IsIncomplete && seen.Columns.agreeOn(r.basis.Columns, e.columns) {
+	hasOnlyOwner := len(r.audience.Columns) > 0 && len(e.replaced.granted)+len(e.replaced.revoked)+len(o.Members.Hashes) == 0
+	keepsMembers := hasOnlyOwner || e.replaced.keepsMembers(o.Members) || slices.Contains(r.survived, e.replaced)
+	if keepsMembers && !r.basis.IsIncomplete && seen.Columns.agreeOn(r.basis.Columns, e.columns) {
 		return
 	}
 	switch r.basis.compare(o, e) {

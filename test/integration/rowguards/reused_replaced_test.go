@@ -35,6 +35,12 @@ func TestReplacedRowKeepsItsDataUnlessItHasOtherUsers(t *testing.T) {
 		"a new time and owner":      {inOrg, true, []string{replace + "(7, 'new', 'other', " + later + ")"}, "eve/other", withheld},
 		"a new time and members":    {isMember, true, []string{replace + "(7, 'new', 'acme', " + later + ");" + addEve}, "eve/other", withheld},
 		"a new time, equal members": {isMember, true, []string{replace + "(7, 'new', 'acme', " + later + ");" + addAnn}, "ann/acme", "secret"},
+		"a save that shares":        {isMember, false, []string{replace + "(7, 'new', 'acme');" + addAnn + ";" + addBob + ";" + addEve}, "eve/other", "secret"},
+		"a save, and a share":       {isMember, false, []string{replace + "(7, 'new', 'acme');" + addAnn, addEve}, "eve/other", "secret"},
+		"members before and after":  {isMember, false, []string{"DELETE FROM members", onlyRow + "(7, 'new', 'acme')", addEve}, "eve/other", withheld},
+		"the same with a new time":  {isMember, true, []string{"DELETE FROM members", onlyRow + "(7, 'new', 'acme', " + later + ")", addEve}, "eve/other", withheld},
+		"a member of another row":   {isMember, true, []string{onlyRow + "(7, 'new', 'acme', " + later + "); INSERT INTO members VALUES (8, 'cyd', '')"}, "ann/acme", "secret"},
+		"an updated member":         {isMember, true, []string{onlyRow + "(7, 'new', 'acme', " + later + "); UPDATE members SET role = role"}, "ann/acme", "secret"},
 		"only a new time":           {isMember, true, []string{onlyRow + "(7, 'new', 'acme', " + later + ")"}, "ann/acme", "secret"},
 	} {
 		t.Run(name, func(t *testing.T) {

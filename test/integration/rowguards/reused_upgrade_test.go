@@ -99,11 +99,15 @@ func TestChangeLogKeepsCopiesFromBeforeTheUpgradeOut(t *testing.T) {
 
 func TestMembersShowAReuseFromBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
-	for user, want := range map[string]string{"ann": "entries", "eve": "deleted row"} {
+	for _, c := range []struct{ members, user, want string }{
+		{addAnn, "ann", "entries"},
+		{addAnn + ";" + addBob + ";" + addEve, "ann", "entries"},
+		{addEve, "eve", "deleted row"},
+	} {
 		db, opts := openSQLite(t), storeOfAnEarlierRelease(t)
 		startRetaining(t, db, isMember, tidewire.Options{}).stop()
-		db.Exec(deleteSeven + ";" + equalSeven + "; INSERT INTO members VALUES (7, '" + user + "', 'editor')")
-		startRetaining(t, db, isMember, opts).wantRead(user, objectPath, want)
+		db.Exec(deleteSeven + ";" + equalSeven + ";" + c.members)
+		startRetaining(t, db, isMember, opts).wantRead(c.user, objectPath, c.want)
 	}
 }
 
