@@ -44,9 +44,10 @@ afterAll(async () => {
 })
 
 const stored = (id: number) => expect.poll(() => textOf(database.rebuild(id)))
-const countTags = (doc: Y.Doc) =>
-  [...Y.decodeStateVector(Y.encodeStateVector(doc)).values()].filter((clock) => clock > 2 ** 30).length
+const isStoredTag = (clock: number) => clock > 2 ** 30 && clock < 2 ** 30 + 2 ** 29
+const countTags = (doc: Y.Doc) => [...Y.decodeStateVector(Y.encodeStateVector(doc)).values()].filter(isStoredTag).length
 const storedTags = (id: number) => expect.poll(() => countTags(database.rebuild(id)))
+const move = (id: number) => database.sql(`UPDATE pages SET team = 2 WHERE id = ${id}`)
 const replace = (id: number) =>
   database.sql(`DELETE FROM pages WHERE id = ${id}; INSERT INTO pages (id, team) VALUES (${id}, 2)`)
 
@@ -75,6 +76,15 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
     return { ...tab, id }
   }
 
+  /** Returns a tab that has only opened a page, and has disconnected at once. */
+  async function leftPage(text?: string) {
+    const id = database.page()
+    if (text) database.insert(id, template(text))
+    const tab = await open(connect, id)
+    await tab.disconnect()
+    return { ...tab, id }
+  }
+
   it('the copy of a replaced row is refused, and that of a moved row is stored', async () => {
     const [replaced, templated, moved] = [
       await writtenPage(),
@@ -85,7 +95,7 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
       replace(replaced.id)
       replace(templated.id)
       database.insert(templated.id, template('Title '))
-      database.sql(`UPDATE pages SET team = 2 WHERE id = ${moved.id}`)
+      move(moved.id)
     })
     for (const tab of [replaced, templated, moved]) {
       append(tab.doc, ', queued secret')
@@ -129,16 +139,49 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
     await expectRefusalIn(database, late, second)
   })
 
-  it('a tag that the table has not taken costs no edit', async () => {
-    const id = database.page()
+  it('a tag that the table has not taken neither costs an edit nor lets an old copy in', async () => {
     database.sql('REVOKE INSERT ON page_updates FROM limited')
-    database.insert(id, template('text'))
-    const tab = await open(connect, id)
-    await tab.disconnect()
-    append(tab.doc, ' offline')
-    await crash(() => database.sql('GRANT INSERT ON page_updates TO limited'))
-    tab.reconnect()
-    await stored(id).toBe('text offline')
+    const [same, moved, replaced] = [await leftPage('text'), await leftPage('text'), await leftPage('secret')]
+    await crash(() => {
+      database.sql('GRANT INSERT ON page_updates TO limited')
+      move(moved.id)
+      replace(replaced.id)
+    })
+    for (const tab of [same, moved, replaced]) {
+      append(tab.doc, ' offline')
+      tab.reconnect()
+    }
+    await stored(same.id).toBe('text offline')
+    await stored(moved.id).toBe('text offline')
+    await expectRefusalIn(database, replaced.id, replaced)
+
+    const late = await open(connect, replaced.id)
+    load(late.doc, replaced.doc)
+    await expectRefusalIn(database, replaced.id, late)
+    await expectRefusalIn(database, replaced.id, connect(replaced.id, reloaded(late.doc)))
+  })
+
+  it('the first text of an empty document goes to its own row only', async () => {
+    const [updated, replaced, blank] = [await leftPage(), await leftPage(), await leftPage()]
+    await crash(() => {
+      database.sql(`UPDATE pages SET edited_at = now() WHERE id = ${updated.id}`)
+      replace(replaced.id)
+      replace(blank.id)
+    })
+    for (const tab of [updated, replaced]) {
+      append(tab.doc, 'secret')
+      tab.reconnect()
+    }
+    await stored(updated.id).toBe('secret')
+    await expectRefusalIn(database, replaced.id, replaced)
+
+    // A copy without content becomes one of the new row.
+    const again = await open(connect, blank.id, blank.doc)
+    await again.disconnect()
+    expect(database.rows(blank.id)).toEqual([])
+    await crash(() => append(again.doc, 'new'))
+    again.reconnect()
+    await stored(blank.id).toBe('new')
   })
 
   it('an old copy deletes nothing of a shared template', async () => {

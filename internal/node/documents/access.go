@@ -362,7 +362,7 @@ func (m *member) acquire() error {
 	}
 	m.doc, err = s.openDocument(ctx, decl, m.name)
 	if err == nil {
-		m.beginTagCheck()
+		m.beginTagCheck(ctx)
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func (c *copyCheck) admitsVector(data []byte, state *yupdate.Update) bool {
 	for n := r.Count(); n > 0 && len(c.ahead) < authorsPerCopy; n-- {
 		client, clock := r.Number(), r.Number()
 		hasStamp = hasStamp || clock == uint64(c.stamps.length())
-		if clock > 0 && !isStamp(clock) && !state.Covers(client, uint32(clock)) {
+		if clock > 0 && !isStamp(clock) && !isPart(clock) && !state.Covers(client, uint32(clock)) {
 			c.ahead[client] = true
 		}
 	}
@@ -56,7 +56,8 @@ func (c *copyCheck) isLive(client uint64) bool {
 // screen returns what to store of an offer, with the stamps of its authors. It returns nil if the
 // offer may have text of a deleted row.
 func (c *copyCheck) screen(o offer, state *yupdate.Update) *yupdate.Update {
-	news := withoutStamps(o.update).Without(state)
+	// The stamps of pages that have written nothing stay out of the table.
+	news := withoutRanges(o.update, isStamp).Without(state)
 	c.hasDifference = c.hasDifference || o.isDifference
 	if !o.writes {
 		return news

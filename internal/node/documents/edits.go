@@ -66,6 +66,7 @@ func (m *member) edit(data []byte, isDifference bool) error {
 			return nil
 		}
 	}
+	o.update = withoutRanges(o.update, isPart) // Also an unchecked copy can have provisional tags.
 	if m.copy != nil {
 		o.update = m.checkOffer(o)
 		if o.update == nil {

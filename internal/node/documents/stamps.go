@@ -37,13 +37,16 @@ func (s stamps) id(client uint64) uint64 {
 
 func (s stamps) of(client uint64) *yupdate.Update { return yupdate.Collected(s.id(client), s.length()) }
 
-// withoutStamps keeps the stamps of pages that have written nothing out of the table.
-func withoutStamps(update *yupdate.Update) *yupdate.Update {
+// withoutRanges removes the collected ranges that have certain lengths.
+func withoutRanges(update *yupdate.Update, isRemoved func(length uint64) bool) *yupdate.Update {
 	var found yupdate.Update
 	for author := range update.Authors() {
-		if isStamp(author.Collected) {
+		if isRemoved(author.Collected) {
 			found.Add(yupdate.Collected(author.Client, uint32(author.Collected)))
 		}
+	}
+	if found.IsEmpty() {
+		return update
 	}
 	return update.Without(&found)
 }

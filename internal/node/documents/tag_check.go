@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -14,29 +15,51 @@ import (
 type tagCheck struct {
 	// recordedSince is nil until a tag has needed it.
 	recordedSince *time.Time
+	// identity is zero until it has been read.
+	identity      rowguard.Identity
+	mayLoseRecord bool
+	searches      int // see [searchesPerMember]
+	// passed has the ids of the provisional tags that are known to be harmless.
+	passed map[uint64]bool
+
+	// inForce are those of passed that are not retired. It is guarded by the document's mu.
+	inForce []tag
 }
 
 // beginTagCheck also covers a role that may create tables by now, whose older copies have tags.
-func (m *member) beginTagCheck() {
+func (m *member) beginTagCheck(ctx context.Context) {
 	k, d := m.socket, m.doc
 	if k.checksLineage || len(m.write) == 0 || m.decl.Load().rule.NeverReused || k.service.cfg.Database.Engine() == row.SQLite {
 		return
 	}
-	m.tags = &tagCheck{}
-	if k.service.Rows.Guards.MayLoseRecords() {
-		d.wantTag()
+	m.tags = &tagCheck{mayLoseRecord: k.service.Rows.Guards.MayLoseRecords(), passed: map[uint64]bool{}}
+	if !m.tags.mayLoseRecord {
+		return
+	}
+	if isTagged := d.wantTag(); !isTagged {
+		limited, cancel := context.WithTimeout(ctx, identityPatience)
+		defer cancel()
+		_, _ = m.loadIdentity(limited) // A provisional tag without it only proves less.
 	}
 }
 
 // checkTagsOfVector reports false if the member has been refused. That has to happen here, because
 // a provider sends its queued edits, which have no tag, before its difference.
 func (m *member) checkTagsOfVector(vector []byte) bool {
-	return !m.mayWrite() || m.checkTags(m.doc.ownTags.inVector(vector))
+	writes := m.mayWrite()
+	if writes && !m.checkTags(m.doc.ownTags.inVector(vector)) {
+		return false
+	}
+	return m.checkProvisional(partsOfVector(vector), writes)
 }
 
 // checkTagsOfOffer finds a copy that is loaded after the provider has connected.
 func (m *member) checkTagsOfOffer(o offer) bool {
-	return !o.writes || m.checkTags(m.doc.ownTags.in(o.update))
+	if o.writes && !m.checkTags(m.doc.ownTags.in(o.update)) {
+		return false
+	}
+	parts := partsOfUpdate(o.update)
+	return len(parts.lengths) == 0 || m.checkProvisional(parts, o.writes)
 }
 
 // checkTags reports false if the member has been refused, or has to try again.
@@ -48,14 +71,18 @@ func (m *member) checkTags(tags iter.Seq[tag]) bool {
 	since, err := m.loadRecordedSince()
 	switch {
 	case err != nil:
-		m.leave()
-		m.socket.refuse(m.address, err)
+		m.retryLater(err)
 		return false
 	case oldest.Before(since):
 		m.refuseCopy()
 		return false
 	}
 	return true
+}
+
+func (m *member) retryLater(cause error) {
+	m.leave()
+	m.socket.refuse(m.address, cause)
 }
 
 func (m *member) loadRecordedSince() (time.Time, error) {

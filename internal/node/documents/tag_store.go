@@ -30,11 +30,14 @@ const (
 	tagPresent
 )
 
-func (d *document) wantTag() {
+// wantTag reports whether the node's copy has a tag already.
+func (d *document) wantTag() (isTagged bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.tagState = max(d.tagState, tagWanted)
 	d.tagIfDueLocked()
+	_, isTagged = d.ownTags.first(d.state)
+	return isTagged
 }
 
 func (d *document) tagIfDueLocked() {
@@ -52,7 +55,7 @@ func (d *document) nextTagStateLocked() tagState {
 	if d.state == nil || d.state.IsEmpty() {
 		return tagWanted
 	}
-	for range d.ownTags.in(d.state) {
+	if _, isTagged := d.ownTags.first(d.state); isTagged {
 		return tagPresent
 	}
 	return tagWriting
@@ -75,16 +78,39 @@ func (d *document) keepStoringTag() {
 	}
 }
 
+// refreshTagState reports whether the tag still has to be written.
+func (d *document) refreshTagState() (isDue bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.tagState = d.nextTagStateLocked()
+	return d.tagState == tagWriting
+}
+
+// tagRecheck is how often a document that waits for its turn looks whether it has been closed.
+const tagRecheck = 5 * time.Second
+
+// awaitTagTurn reports false if the document has closed, so only open documents wait for long.
+func (d *document) awaitTagTurn() bool {
+	for !d.isClosed() {
+		select {
+		case d.service.tagTurn <- struct{}{}:
+			return true
+		case <-d.service.ctx.Done():
+			return false
+		case <-time.After(tagRecheck):
+		}
+	}
+	return false
+}
+
 // storeTag takes turns with all others, because every open document may need a tag after an
 // upgrade.
 func (d *document) storeTag() error {
-	d.service.tagTurn.Lock()
-	defer d.service.tagTurn.Unlock()
-	d.mu.Lock()
-	d.tagState = d.nextTagStateLocked()
-	isDue := d.tagState == tagWriting
-	d.mu.Unlock()
-	if !isDue {
+	if hasTurn := d.awaitTagTurn(); !hasTurn {
+		return nil
+	}
+	defer func() { <-d.service.tagTurn }()
+	if isDue := d.refreshTagState(); !isDue {
 		return nil
 	}
 	if err := d.insertTag(); err != nil {

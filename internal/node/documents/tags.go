@@ -43,22 +43,37 @@ func (r tagRange) has(length uint64) bool {
 // secondMask gives different ids to the tags of one second, which Yjs would otherwise merge.
 func secondMask(length uint64) uint64 { return uint64(crc32.ChecksumIEEE(fmt.Append(nil, length))) }
 
-// newTag rounds the time up, so that a tag is never older than the record that was made before it.
-func (r tagRange) newTag(now time.Time) *yupdate.Update {
-	at := now.Add(tagTick)
-	length := uint64(r) + uint64(time.Duration(at.Nanosecond())/tagTick)
-	return yupdate.Collected(uint64(at.Unix())^secondMask(length), uint32(length))
-}
-
 // tag is a decoded tag.
 type tag struct {
-	client uint64
-	madeAt time.Time
+	client, length uint64
+	madeAt         time.Time
 }
+
+func (t tag) update() *yupdate.Update { return yupdate.Collected(t.client, uint32(t.length)) }
+
+// tagAt rounds the time up, so that a tag is never older than the record that was made before it.
+func (r tagRange) tagAt(now time.Time) tag {
+	at := now.Add(tagTick)
+	length := uint64(r) + uint64(time.Duration(at.Nanosecond())/tagTick)
+	return r.decode(uint64(at.Unix())^secondMask(length), length)
+}
+
+func (r tagRange) newTag(now time.Time) *yupdate.Update { return r.tagAt(now).update() }
 
 func (r tagRange) decode(client, length uint64) tag {
 	ticks := time.Duration(length - uint64(r))
-	return tag{client, time.Unix(int64(client^secondMask(length)), 0).Add(ticks * tagTick)}
+	return tag{client, length, time.Unix(int64(client^secondMask(length)), 0).Add(ticks * tagTick)}
+}
+
+// first returns any tag of an update, which may be nil.
+func (r tagRange) first(update *yupdate.Update) (_ tag, found bool) {
+	if update == nil {
+		return tag{}, false
+	}
+	for t := range r.in(update) {
+		return t, true
+	}
+	return tag{}, false
 }
 
 // in yields the tags of an update.
@@ -75,10 +90,20 @@ func (r tagRange) in(update *yupdate.Update) iter.Seq[tag] {
 // inVector yields the tags of a state vector.
 func (r tagRange) inVector(vector []byte) iter.Seq[tag] {
 	return func(yield func(tag) bool) {
+		for client, clock := range clocksOf(vector) {
+			if r.has(clock) && !yield(r.decode(client, clock)) {
+				return
+			}
+		}
+	}
+}
+
+// clocksOf yields each client of a state vector with its clock.
+func clocksOf(vector []byte) iter.Seq2[uint64, uint64] {
+	return func(yield func(client, clock uint64) bool) {
 		reader := yupdate.NewReader(vector)
 		for range reader.Count() {
-			client, clock := reader.Number(), reader.Number()
-			if r.has(clock) && !yield(r.decode(client, clock)) {
+			if !yield(reader.Number(), reader.Number()) {
 				return
 			}
 		}

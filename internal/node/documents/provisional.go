@@ -1,0 +1,128 @@
+package documents
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/rowscan"
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
+)
+
+// A provisional tag covers a copy until its document has a stored tag, which an empty document or a
+// locked table delays. It is never stored, so that a document lacks it says nothing. Instead it
+// carries what the row was like, in further collected ranges:
+//
+//	part      client                           length
+//	the tag   as in a stored tag               as in a stored tag, plus provisionalOffset
+//	proof     see [rowguard.Identity.Proofs]   proofLength
+//	horizon   the horizon XOR the tag's id     shortestHorizon + a hash of that id and the layout
+//	end       a hash of the tag's id           endLength
+//
+// Yjs cannot remove a range, so a tag is retired by its end. That comes in one message with the tag
+// that takes its place. Parts are stored on devices, so this encoding must never change.
+const (
+	provisionalOffset = 1 << 28
+	shortestPart      = shortestTag + provisionalOffset
+	proofLength       = shortestPart + provisionalOffset
+	endLength         = proofLength + 1
+	shortestHorizon   = endLength + 1
+	horizonLengths    = 1 << 24
+)
+
+// provisionalPerCopy bounds the provisional tags that are followed for one member. A copy has one
+// for each tab that first opened the document while it had no tag.
+const provisionalPerCopy = 64
+
+func isPart(length uint64) bool {
+	return length >= shortestPart && length < shortestHorizon+horizonLengths
+}
+
+func (r tagRange) provisional() tagRange { return r + provisionalOffset }
+
+func (t tag) hashWith(text string) uint32 {
+	return crc32.ChecksumIEEE(fmt.Appendf(nil, "%d %s", t.client, text))
+}
+
+func (t tag) endID() uint64 { return uint64(t.hashWith("end")) }
+
+func (t tag) horizonLength(m rowscan.Moment) uint32 {
+	return shortestHorizon + t.hashWith(m.Layout)%horizonLengths
+}
+
+// withParts returns a provisional tag with its proofs and its horizon.
+func (t tag) withParts(identity rowguard.Identity) *yupdate.Update {
+	update := t.update()
+	for _, proof := range identity.Proofs(t.client) {
+		update.Add(yupdate.Collected(uint64(proof), proofLength))
+	}
+	if horizon, ok := identity.Moment.Horizon(); ok {
+		update.Add(yupdate.Collected(uint64(horizon)^t.client, t.horizonLength(identity.Moment)))
+	}
+	return update
+}
+
+// copyParts are the parts of provisional tags that a vector or an update shows of a copy.
+type copyParts struct {
+	lengths    map[uint64]uint64 // by client; at most authorsPerCopy
+	hasContent bool
+}
+
+func (p *copyParts) add(client, length uint64) {
+	switch {
+	case length < shortestStamp:
+		p.hasContent = true
+	case !isPart(length):
+	case p.lengths == nil:
+		p.lengths = map[uint64]uint64{client: length}
+	case len(p.lengths) < authorsPerCopy:
+		p.lengths[client] = length
+	}
+}
+
+func partsOfVector(vector []byte) (p copyParts) {
+	for client, clock := range clocksOf(vector) {
+		if clock > 0 {
+			p.add(client, clock)
+		}
+	}
+	return p
+}
+
+func partsOfUpdate(update *yupdate.Update) (p copyParts) {
+	for author := range update.Authors() {
+		p.add(author.Client, author.Collected)
+	}
+	return p
+}
+
+// tagsInForce returns the oldest provisional tags of a document that are not retired.
+func (p copyParts) tagsInForce(own tagRange) (tags []tag) {
+	for client, length := range p.lengths {
+		if !own.provisional().has(length) {
+			continue
+		}
+		if t := own.provisional().decode(client, length); p.lengths[t.endID()] != endLength {
+			tags = append(tags, t)
+		}
+	}
+	slices.SortFunc(tags, func(a, b tag) int { return a.madeAt.Compare(b.madeAt) })
+	return tags[:min(len(tags), provisionalPerCopy)]
+}
+
+// hasProof reports whether a tag was made for a row, or for one with the same audience.
+func (p copyParts) hasProof(t tag, identity rowguard.Identity) bool {
+	return slices.ContainsFunc(identity.Proofs(t.client), func(proof uint32) bool { return p.lengths[uint64(proof)] == proofLength })
+}
+
+// momentOf returns when a tag was made. It is zero if the table has had another layout then.
+func (p copyParts) momentOf(t tag, now rowscan.Moment) rowscan.Moment {
+	wanted := uint64(t.horizonLength(now))
+	for client, length := range p.lengths {
+		if length == wanted {
+			return now.Rewind(uint32(client ^ t.client))
+		}
+	}
+	return rowscan.Moment{}
+}
