@@ -80,6 +80,8 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
   async function leftPage(text?: string) {
     const id = database.page()
     if (text) database.insert(id, template(text))
+    // The rows only count as older than the tab once all earlier transactions have ended.
+    await expect.poll(() => database.sql('SELECT pg_snapshot_xip(pg_current_snapshot())')).toEqual([])
     const tab = await open(connect, id)
     await tab.disconnect()
     return { ...tab, id }

@@ -214,8 +214,12 @@ func (m *member) moveCursors(data []byte) error {
 	if err != nil {
 		return err
 	}
-	if m.copy != nil && len(offered) == 1 && offered[0].State != "" {
+	namesClient := len(offered) == 1 && offered[0].State != ""
+	if namesClient && m.copy != nil {
 		m.nameClient(offered[0].Client)
+	}
+	if namesClient && m.tags != nil {
+		m.nameAuthor(offered[0].Client)
 	}
 	d := m.doc
 	now := time.Now()

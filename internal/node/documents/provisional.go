@@ -17,7 +17,8 @@ import (
 //	part      client                           length
 //	the tag   as in a stored tag               as in a stored tag, plus provisionalOffset
 //	proof     see [rowguard.Identity.Proofs]   proofLength
-//	horizon   the horizon XOR the tag's id     shortestHorizon + a hash of that id and the layout
+//	horizon   the horizon XOR the tag's id     shortestValue + a hash of that id and the layout
+//	author    the page's id XOR the tag's id   shortestValue + a hash of that id and authorLabel
 //	end       a hash of the tag's id           endLength
 //
 // Yjs cannot remove a range, so a tag is retired by its end. That comes in one message with the tag
@@ -27,8 +28,9 @@ const (
 	shortestPart      = shortestTag + provisionalOffset
 	proofLength       = shortestPart + provisionalOffset
 	endLength         = proofLength + 1
-	shortestHorizon   = endLength + 1
-	horizonLengths    = 1 << 24
+	shortestValue     = endLength + 1
+	valueLengths      = 1 << 24
+	authorLabel       = "author"
 )
 
 // provisionalPerCopy bounds the provisional tags that are followed for one member. A copy has one
@@ -36,7 +38,7 @@ const (
 const provisionalPerCopy = 64
 
 func isPart(length uint64) bool {
-	return length >= shortestPart && length < shortestHorizon+horizonLengths
+	return length >= shortestPart && length < shortestValue+valueLengths
 }
 
 func (r tagRange) provisional() tagRange { return r + provisionalOffset }
@@ -47,8 +49,11 @@ func (t tag) hashWith(text string) uint32 {
 
 func (t tag) endID() uint64 { return uint64(t.hashWith("end")) }
 
-func (t tag) horizonLength(m rowscan.Moment) uint32 {
-	return shortestHorizon + t.hashWith(m.Layout)%horizonLengths
+func (t tag) valueLength(label string) uint32 { return shortestValue + t.hashWith(label)%valueLengths }
+
+// valuePart returns the part that attaches a number to a tag.
+func (t tag) valuePart(label string, value uint64) *yupdate.Update {
+	return yupdate.Collected(value^t.client, t.valueLength(label))
 }
 
 // withParts returns a provisional tag with its proofs and its horizon.
@@ -58,7 +63,7 @@ func (t tag) withParts(identity rowguard.Identity) *yupdate.Update {
 		update.Add(yupdate.Collected(uint64(proof), proofLength))
 	}
 	if horizon, ok := identity.Moment.Horizon(); ok {
-		update.Add(yupdate.Collected(uint64(horizon)^t.client, t.horizonLength(identity.Moment)))
+		update.Add(t.valuePart(identity.Moment.Layout, uint64(horizon)))
 	}
 	return update
 }
@@ -116,13 +121,23 @@ func (p copyParts) hasProof(t tag, identity rowguard.Identity) bool {
 	return slices.ContainsFunc(identity.Proofs(t.client), func(proof uint32) bool { return p.lengths[uint64(proof)] == proofLength })
 }
 
-// momentOf returns when a tag was made. It is zero if the table has had another layout then.
-func (p copyParts) momentOf(t tag, now rowscan.Moment) rowscan.Moment {
-	wanted := uint64(t.horizonLength(now))
+// valuesOf returns the numbers that are attached to a tag. Tabs that open a document at the same
+// time can have the same tag, so there may be several.
+func (p copyParts) valuesOf(t tag, label string) (values []uint64) {
+	wanted := uint64(t.valueLength(label))
 	for client, length := range p.lengths {
 		if length == wanted {
-			return now.Rewind(uint32(client ^ t.client))
+			values = append(values, client^t.client)
 		}
 	}
-	return rowscan.Moment{}
+	return values
+}
+
+// momentOf returns when a tag was made. It is zero if the table had another layout then.
+func (p copyParts) momentOf(t tag, now rowscan.Moment) rowscan.Moment {
+	horizons := p.valuesOf(t, now.Layout)
+	if len(horizons) == 0 {
+		return rowscan.Moment{}
+	}
+	return now.Rewind(uint32(horizons[0]))
 }

@@ -41,7 +41,32 @@ func (m *member) checkProvisional(parts copyParts, writes bool) bool {
 	if message != nil {
 		m.deliver(message)
 	}
+	m.sendAuthor()
 	return true
+}
+
+// sendAuthor attaches the page's client id to its tag, as soon as both are known. An edit under
+// that id then shows the row to be the same, which a template's would not.
+func (m *member) sendAuthor() {
+	c := m.tags
+	if c.issued != nil && c.author != nil && *c.author != 0 { // Zero would give the id of the tag.
+		m.deliver(syncMessage(syncUpdate, c.issued.valuePart(authorLabel, *c.author).Encode()))
+		c.issued = nil
+	}
+}
+
+// nameAuthor takes only the first id, as [member.nameClient] does.
+func (m *member) nameAuthor(client uint64) {
+	if m.tags.author == nil {
+		m.tags.author = &client
+		m.sendAuthor()
+	}
+}
+
+func (d *document) hasAnyOf(clients []uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state != nil && slices.ContainsFunc(clients, d.state.Has)
 }
 
 // areOfThisRow reports whether the row's record or the parts of a copy account for some tags, of
@@ -65,11 +90,15 @@ func (m *member) areOfThisRow(tags []tag, parts copyParts) (bool, error) {
 		if !t.madeAt.Before(since) || identity.IsOlderThan(t.madeAt) || parts.hasProof(t, identity) {
 			continue
 		}
+		// Each of these shows that the row has lasted, and so covers the later tags too.
+		if m.doc.hasAnyOf(parts.valuesOf(t, authorLabel)) {
+			return true, nil
+		}
 		then := parts.momentOf(t, identity.Moment)
 		if then == (rowscan.Moment{}) || !parts.hasContent {
 			return false, nil
 		}
-		return m.hasRowLastedSince(ctx, then) // That covers the later tags too.
+		return m.hasRowLastedSince(ctx, then)
 	}
 	return true, nil
 }
@@ -126,6 +155,7 @@ func (m *member) nextTagLocked(areOwn bool) []byte {
 	}
 	message := c.retireLocked(t.withParts(c.identity))
 	c.passLocked(t)
+	c.issued = &t
 	return message
 }
 

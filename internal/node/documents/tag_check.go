@@ -21,6 +21,9 @@ type tagCheck struct {
 	searches      int // see [searchesPerMember]
 	// passed has the ids of the provisional tags that are known to be harmless.
 	passed map[uint64]bool
+	// issued is a provisional tag that has yet to get author, which is nil until a cursor names it.
+	issued *tag
+	author *uint64
 
 	// inForce are those of passed that are not retired. It is guarded by the document's mu.
 	inForce []tag

@@ -1,10 +1,13 @@
 package documents
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/rowscan"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -37,5 +40,31 @@ func TestEncodingOfATagNeverChanges(t *testing.T) {
 	tag := slices.Collect(tagsOfPage("7").newTag(time.Unix(1_800_000_000, 0)).Authors())[0]
 	if tag.Client != 853029847 || tag.Collected != 1596039781 || isStamp(tag.Collected) {
 		t.Errorf("got the client %d and the length %d", tag.Client, tag.Collected)
+	}
+}
+
+// The parts of provisional tags are stored on devices.
+func TestEncodingOfAProvisionalTagNeverChanges(t *testing.T) {
+	t.Parallel()
+	own := tagsOfPage("7")
+	made := own.provisional().tagAt(time.Unix(1_800_000_000, 0))
+	update := made.withParts(rowguard.Identity{Moment: rowscan.Moment{Layout: "a", At: "4294967290:4294967293:"}})
+	update.Add(made.valuePart(authorLabel, 5))
+	parts := partsOfVector(update.EncodeVector())
+	want := map[uint64]uint64{1514982788: 1891762615, 2779984507: 1880191890, 2779984510: 1864475237}
+	if !maps.Equal(parts.lengths, want) || parts.hasContent || made.endID() != 432311778 {
+		t.Errorf("got the parts %+v and the end %d", parts, made.endID())
+	}
+	if len(parts.tagsInForce(own)) != 1 || parts.tagsInForce(tagsOfPage("8")) != nil || !withoutRanges(update, isPart).IsEmpty() {
+		t.Error("the tag is not recognized in its own document alone")
+	}
+	for now, want := range map[rowscan.Moment]string{
+		{Layout: "a", At: "4294967300:4294967300:"}: "4294967290:4294967290:", // The ids have wrapped around.
+		{Layout: "b", At: "4294967300:4294967300:"}: "",
+		{Layout: "a", At: "900:900:"}:               "",
+	} {
+		if got := parts.momentOf(made, now).At; got != want {
+			t.Errorf("at %v: got the moment %q, want %q", now, got, want)
+		}
 	}
 }

@@ -149,11 +149,13 @@ export class DeviceCopy {
     this.writable = writable === undefined ? undefined : writable === 1
     this.wasDenied = denied === 1
     const isEmpty = this.#store.doc.store.clients.size === 0
+    const known: Lineage = JSON.parse(row ?? '{}')
     this.lineage = {
-      ...JSON.parse(row ?? '{}'),
+      ...known,
       // Earlier clients have stored no generation.
       generation: generation ?? (writable === undefined || isEmpty ? undefined : 0),
       saved: saved instanceof ArrayBuffer ? Y.decodeSnapshot(new Uint8Array(saved)).sv : undefined,
+      inherited: known.marks ? undefined : Y.decodeStateVector(Y.encodeStateVector(this.#store.doc)),
     }
     const wasOnlyDenied = this.wasDenied && !!this.lineage.editedAt
     this.#wasConnected = generation !== undefined || (writable !== undefined && !wasOnlyDenied)

@@ -9,6 +9,8 @@ export interface Lineage {
   readonly marks?: Opened['marks']
   /** The state vector of what the server is known to have stored. */
   readonly saved?: ReadonlyMap<number, number> | undefined
+  /** The state vector of a copy without marks, as an earlier client leaves it. */
+  readonly inherited?: ReadonlyMap<number, number> | undefined
   /** The random Yjs client ids under which this device has made edits that were saved. */
   readonly authors?: readonly number[] | undefined
   /** When the server last opened the document for this copy. */
@@ -48,6 +50,24 @@ function originByHistory({ authors }: Lineage, stored: Lineage['saved']): Origin
   return authors?.some((client) => stored?.has(client)) ? 'this-row' : 'uncertain'
 }
 
+/**
+ * The server gives earlier clients invisible entries, which it marks by lengths that no real
+ * history has. A tag is stored with the edits of one row, and a provisional one is never stored.
+ */
+const SHORTEST_ENTRY = 2 ** 30
+const SHORTEST_TAG = SHORTEST_ENTRY + 2 ** 28
+const SHORTEST_PROVISIONAL = SHORTEST_TAG + 2 ** 28
+
+/** Whether an earlier client's copy has tags that the row does not confirm. */
+function hasDoubtfulTags({ inherited }: Lineage, stored: Lineage['saved']): boolean {
+  if (!inherited || !stored) return false
+  const entries = [...inherited]
+  const tags = entries.filter(([, clock]) => clock >= SHORTEST_TAG && clock < SHORTEST_PROVISIONAL)
+  if (tags.length > 0) return tags.some(([client]) => !stored.has(client))
+  const isAhead = entries.some(([client, clock]) => clock < SHORTEST_ENTRY && clock > (stored.get(client) ?? 0))
+  return isAhead && entries.some(([, clock]) => clock >= SHORTEST_PROVISIONAL)
+}
+
 /** Whether a copy has to note the client id that Yjs has drawn for its session. */
 export function isNewAuthor({ authors = [], saved }: Lineage, client: number): boolean {
   return !!saved?.has(client) && !authors.includes(client) && authors.length < MAX_AUTHORS
@@ -66,7 +86,8 @@ export function originOf(lineage: Lineage, opened: Opened, unsaved: boolean): Or
     return opened.presumed ? 'uncertain' : 'deleted-row'
   }
   const stored = decode(opened.vector)
-  const isStored = [...(saved ?? [])].every(([client, clock]) => (stored?.get(client) ?? 0) >= clock)
+  const savedEdits = [...(saved ?? [])].filter(([, clock]) => clock < SHORTEST_ENTRY)
+  const isStored = savedEdits.every(([client, clock]) => (stored?.get(client) ?? 0) >= clock)
   const isMoved = differ(marks?.audience, opened.marks?.audience)
   if ((opened.generation ?? 0) > generation) {
     // A copy that has nothing to send is harmless in any row.
@@ -81,7 +102,8 @@ export function originOf(lineage: Lineage, opened: Opened, unsaved: boolean): Or
   const isRecreated = differ(marks?.created, opened.marks?.created)
   // The other marks of an edited pattern cannot be compared.
   const isRedeclared = differ(marks?.pattern, opened.marks?.pattern)
-  if (!saved?.size) return isRecreated || isRedeclared ? 'uncertain' : 'this-row'
+  if (hasDoubtfulTags(lineage, stored)) return 'uncertain'
+  if (savedEdits.length === 0) return isRecreated || isRedeclared ? 'uncertain' : 'this-row'
   if (isStored) return 'this-row'
   if (isRecreated) return 'uncertain'
   return isConfirmed(marks, opened.marks) ? 'this-row' : originByHistory(lineage, stored)

@@ -71,12 +71,9 @@ func TestDocumentGetsNoTagThatItDoesNotNeed(t *testing.T) {
 			if !neverReused {
 				awaitRecord(t, db, records, "members")
 			}
-			ann := n.openPage("ann")
-			ann.wantEdit("secret")
-			ann.edit(2, "fresh")
-			n.openPage("bob").wantEdit("fresh")
-			if clients := n.copyOfPage().Clients(); len(clients) != 2 {
-				t.Errorf("got the clients %v, want the two authors", clients)
+			// A document that wants a tag sends a stored or a provisional one before its content.
+			if clients := n.openPage("ann").readCopy().Clients(); len(clients) != 1 {
+				t.Errorf("got the clients %v, want only the author", clients)
 			}
 		})
 	}

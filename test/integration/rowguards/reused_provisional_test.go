@@ -1,0 +1,143 @@
+package rowguards_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/coder/websocket"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+// The steps of Yjs's protocol.
+const (
+	stepVector = iota
+	stepDifference
+	stepUpdate
+)
+
+// readUntil adds what an editor gets to a copy, up to and including a message with a step.
+func (u *user) readUntil(last uint64, into *yupdate.Update) {
+	u.t.Helper()
+	ctx, cancel := context.WithTimeout(u.t.Context(), testenv.Patience)
+	defer cancel()
+	for {
+		_, message, err := u.editor.Read(ctx)
+		check(u.t, err)
+		r := yupdate.NewReader(message)
+		if isSync := r.Number() == 0; !isSync {
+			continue
+		}
+		step := r.Number()
+		if step != stepVector {
+			into.Add(must(yupdate.Parse(r.Bytes())))
+		}
+		if step == last {
+			return
+		}
+	}
+}
+
+// readCopy returns what an editor has when its document has opened.
+func (u *user) readCopy() *yupdate.Update {
+	held := &yupdate.Update{}
+	u.readUntil(stepDifference, held)
+	return held
+}
+
+// offerCopy reports whether the server takes a copy, followed by an edit.
+func (n *node) offerCopy(held *yupdate.Update) (isTaken bool) {
+	n.t.Helper()
+	ann := n.openPage("ann")
+	ann.readCopy()
+	held.Add(must(yupdate.Parse([]byte("\x01\x01\x09\x00\x04\x01\x01t\x07offline\x00"))))
+	ann.sendStep(stepDifference, held.Encode())
+	refusal := make(chan error, 1)
+	go func() {
+		_, err := ann.readEdits("no such text")
+		refusal <- err
+	}()
+	testenv.Eventually(n.t, "a decision", func() bool { return len(refusal) > 0 || n.copyOfPage().Has(9) })
+	isTaken = n.copyOfPage().Has(9)
+	if isTaken {
+		_ = ann.editor.CloseNow()
+	}
+	if err := <-refusal; !isTaken && websocket.CloseStatus(err) != 4422 {
+		n.t.Fatalf("the copy is not stored, and the error is %v", err)
+	}
+	return isTaken
+}
+
+func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
+	t.Parallel()
+	const (
+		dated = "ALTER TABLE projects ADD created_at timestamp DEFAULT now()"
+		// No row that refers to the project stays as it was.
+		rewrite = "UPDATE projects SET name = 'renamed'; UPDATE members SET role = role"
+		move    = rewrite + "; INSERT INTO members VALUES (7, 'eve', 'editor')"
+		reuse   = deleteSeven + ";" + sharedSeven
+		ownEdit = `INSERT INTO edits (page, data) VALUES (7, '\x0101020004010174016100')`
+		seed    = `INSERT INTO edits (page, data) VALUES (7, '\x0101030004010174016100')`
+	)
+	for name, c := range map[string]struct {
+		setUp, meanwhile string
+		isTaken          bool
+	}{
+		"the same members":          {meanwhile: rewrite, isTaken: true},
+		"other members":             {meanwhile: reuse + ";" + seed},
+		"an edit of the page":       {meanwhile: move + ";" + ownEdit, isTaken: true},
+		"the same time of creation": {setUp: dated, meanwhile: move, isTaken: true},
+		"another time of creation":  {setUp: dated, meanwhile: reuse},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openPostgres(t)
+			addCascadingEdits(db)
+			db.Exec("DELETE FROM edits;" + c.setUp)
+			db.Exec(refuseSchema)
+			n := startDocuments(t, db, tidewire.Options{})
+			ann := n.openPage("ann")
+			held := ann.readCopy()
+			const cursorOfClientTwo = "\x01\x06\x01\x02\x01\x02{}"
+			check(t, ann.editor.Write(t.Context(), websocket.MessageBinary, []byte(cursorOfClientTwo)))
+			ann.readUntil(stepUpdate, held)
+			parts := held.Clients()
+			n.stop()
+
+			db.Exec(c.meanwhile)
+			n = startDocuments(t, db, tidewire.Options{})
+			if got := n.offerCopy(held); got != c.isTaken {
+				t.Errorf("the copy is taken: %t, want %t", got, c.isTaken)
+			}
+			for _, part := range parts {
+				if n.copyOfPage().Has(part) {
+					t.Errorf("the part %d is stored", part)
+				}
+			}
+		})
+	}
+}
+
+// The row then changes in all that the provisional tag knows of it.
+func TestStoredTagRetiresTheProvisionalOne(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	addCascadingEdits(db)
+	db.Exec(refuseSchema)
+	n := startDocuments(t, db, tidewire.Options{})
+	lock := must(db.SQL.Begin())
+	must(lock.Exec("LOCK edits IN SHARE MODE"))
+	ann := n.openPage("ann")
+	held := ann.readCopy()
+	check(t, lock.Rollback())
+	ann.readUntil(stepUpdate, held)
+	n.stop()
+
+	db.Exec(`UPDATE projects SET name = 'renamed'; UPDATE edits SET data = data; UPDATE members SET role = role;
+		INSERT INTO members VALUES (7, 'eve', 'editor')`)
+	if !startDocuments(t, db, tidewire.Options{}).offerCopy(held) {
+		t.Error("the copy is refused")
+	}
+}
