@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowscan"
+	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -67,4 +68,25 @@ func TestEncodingOfAProvisionalTagNeverChanges(t *testing.T) {
 			t.Errorf("at %v: got the moment %q, want %q", now, got, want)
 		}
 	}
+}
+
+// BenchmarkTagSearch compares what tags add to a keystroke with the parsing of it.
+func BenchmarkTagSearch(b *testing.B) {
+	keystroke := []byte("\x01\x01\x09\x05\x84\x09\x04\x01a\x00")
+	update, err := yupdate.Parse(keystroke)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Run("parse", func(b *testing.B) {
+		for b.Loop() {
+			_, _ = yupdate.Parse(keystroke)
+		}
+	})
+	b.Run("search", func(b *testing.B) {
+		m := &member{doc: &document{ownTags: tagsOfPage("7")}}
+		for b.Loop() {
+			m.checkTagsOfOffer(offer{update: update, writes: true})
+			withoutRanges(update, isPart)
+		}
+	})
 }
