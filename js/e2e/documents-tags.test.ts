@@ -77,9 +77,9 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
   }
 
   /** Returns a tab that has only opened a page, and has disconnected at once. */
-  async function leftPage(text?: string) {
+  async function leftPage(text: string) {
     const id = database.page()
-    if (text) database.insert(id, template(text))
+    database.insert(id, template(text))
     // The rows only count as older than the tab once all earlier transactions have ended.
     await expect.poll(() => database.sql('SELECT pg_snapshot_xip(pg_current_snapshot())')).toEqual([])
     const tab = await open(connect, id)
@@ -163,27 +163,25 @@ describe.each(Object.entries({ hocuspocusAt, yWebsocketAt }))('%s', (_, connectA
     await expectRefusalIn(database, replaced.id, connect(replaced.id, reloaded(late.doc)))
   })
 
-  it('the first text of an empty document goes to its own row only', async () => {
-    const [updated, replaced, blank] = [await leftPage(), await leftPage(), await leftPage()]
+  it('an empty document stays empty, and its first content comes with a tag', async () => {
+    const [moved, replaced] = [database.page(), database.page()]
+    const [offline, reader] = [await open(connect, moved), await open(connect, replaced)]
+    expect([offline.doc.store.clients.size, reader.doc.store.clients.size]).toEqual([0, 0])
+    await offline.disconnect()
+    database.sql('REVOKE INSERT ON page_updates FROM limited')
+    database.insert(replaced, template('secret'))
+    await expect.poll(() => textOf(reader.doc)).toBe('secret')
+    await reader.disconnect()
     await crash(() => {
-      database.sql(`UPDATE pages SET edited_at = now() WHERE id = ${updated.id}`)
-      replace(replaced.id)
-      replace(blank.id)
+      database.sql('GRANT INSERT ON page_updates TO limited')
+      move(moved)
+      replace(replaced)
     })
-    for (const tab of [updated, replaced]) {
-      append(tab.doc, 'secret')
-      tab.reconnect()
-    }
-    await stored(updated.id).toBe('secret')
-    await expectRefusalIn(database, replaced.id, replaced)
-
-    // A copy without content becomes one of the new row.
-    const again = await open(connect, blank.id, blank.doc)
-    await again.disconnect()
-    expect(database.rows(blank.id)).toEqual([])
-    await crash(() => append(again.doc, 'new'))
-    again.reconnect()
-    await stored(blank.id).toBe('new')
+    append(offline.doc, 'first')
+    offline.reconnect()
+    reader.reconnect()
+    await stored(moved).toBe('first')
+    await expectRefusalIn(database, replaced, reader)
   })
 
   it('an old copy deletes nothing of a shared template', async () => {

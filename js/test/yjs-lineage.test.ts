@@ -63,10 +63,12 @@ it.each([
 
 const TAG = 2 ** 30 + 2 ** 28
 const PROVISIONAL = 2 ** 30 + 2 ** 29
+const END = PROVISIONAL + 2 ** 28 + 1
 
 it.each([
   ['no tag', { 1: 5 }, {}, 'this-row'],
-  ['a tag that the row has', { 1: 5, 7: TAG, 8: PROVISIONAL }, { 1: 2, 7: TAG }, 'this-row'],
+  ['a tag that the row has', { 1: 5, 7: TAG, 8: PROVISIONAL, 9: END }, { 1: 2, 7: TAG }, 'this-row'],
+  ['a tag that has not retired an older one', { 1: 5, 7: TAG, 8: PROVISIONAL }, { 7: TAG }, 'uncertain'],
   ['a tag that the row lacks', { 1: 5, 7: TAG }, { 1: 5 }, 'uncertain'],
   ['a provisional tag and nothing to send', { 1: 5, 8: PROVISIONAL }, { 1: 5 }, 'this-row'],
   ['a provisional tag and unknown text', { 1: 5, 8: PROVISIONAL }, {}, 'uncertain'],

@@ -47,8 +47,8 @@ type document struct {
 	closed    bool
 	upkeep    upkeep
 	tagState  tagState
-	// hasProvisional means that a member may have a provisional tag in force.
-	hasProvisional bool
+	// awaitsTag means that the state lacks a tag that is wanted: see [provisionalSupply].
+	awaitsTag bool
 }
 
 // merge returns the union of rows. It skips those that a backend has filled with something else.
@@ -93,9 +93,8 @@ func (d *document) apply(rows []row.Row) {
 	audience := d.audienceLocked(rows)
 	d.compactIfDueLocked()
 	d.tagIfDueLocked()
-	retirements := d.retireProvisionalLocked(added)
+	d.supplyMembersLocked(added)
 	d.mu.Unlock()
-	deliverEach(retirements)
 	if !added.IsEmpty() {
 		d.broadcast(audience, syncMessage(syncUpdate, added.Encode()))
 	}
@@ -276,14 +275,15 @@ func (d *document) replace(stored *loader) error {
 	d.upkeep.recount(stored.rows)
 	d.compactIfDueLocked()
 	members := d.members
-	retirements := d.retireProvisionalLocked(fresh)
+	if !lost { // Otherwise the state may be that of another row.
+		d.supplyMembersLocked(fresh)
+	}
 	d.mu.Unlock()
 	if lost {
 		// The database was restored, or rows were deleted. Later edits would depend on what is
 		// missing, so the editors must send it again.
 		d.closeMembers(closeResend, "the table has lost edits")
 	} else if missed != nil {
-		deliverEach(retirements)
 		d.broadcast(members, syncMessage(syncUpdate, missed))
 	}
 	return nil

@@ -147,6 +147,9 @@ func (m *member) admitLocked(o offer, mayWait bool) verdict {
 			return editTooLarge
 		}
 	}
+	if !news.IsEmpty() {
+		m.supplyAuthorLocked()
+	}
 	b := m.enqueueLocked(news)
 	b.hasDifference = b.hasDifference || o.isDifference
 	b.authored = b.authored || !news.IsEmpty() && !implied

@@ -10,9 +10,9 @@ import (
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
 
-// A provisional tag covers a copy until its document has a stored tag, which an empty document or a
-// locked table delays. It is never stored, so that a document lacks it says nothing. Instead it
-// carries what the row was like, in further collected ranges:
+// A provisional tag covers a copy until its document has a stored tag, which takes a commit and can
+// wait behind a lock. The server does not store it, so its absence from a document says nothing.
+// Instead it carries what the row was like, in further collected ranges:
 //
 //	part      client                           length
 //	the tag   as in a stored tag               as in a stored tag, plus provisionalOffset
@@ -34,7 +34,7 @@ const (
 )
 
 // provisionalPerCopy bounds the provisional tags that are followed for one member. A copy has one
-// for each tab that first opened the document while it had no tag.
+// for each tab that got content while the document had no tag.
 const provisionalPerCopy = 64
 
 func isPart(length uint64) bool {
@@ -68,29 +68,23 @@ func (t tag) withParts(identity rowguard.Identity) *yupdate.Update {
 	return update
 }
 
-// copyParts are the parts of provisional tags that a vector or an update shows of a copy.
-type copyParts struct {
-	lengths    map[uint64]uint64 // by client; at most authorsPerCopy
-	hasContent bool
-}
+// copyParts has the length of each part that a vector or an update shows of a copy, by client. It
+// has at most authorsPerCopy, and is nil if there are none.
+type copyParts map[uint64]uint64
 
 func (p *copyParts) add(client, length uint64) {
-	switch {
-	case length < shortestStamp:
-		p.hasContent = true
-	case !isPart(length):
-	case p.lengths == nil:
-		p.lengths = map[uint64]uint64{client: length}
-	case len(p.lengths) < authorsPerCopy:
-		p.lengths[client] = length
+	if !isPart(length) || len(*p) == authorsPerCopy {
+		return
 	}
+	if *p == nil {
+		*p = copyParts{}
+	}
+	(*p)[client] = length
 }
 
 func partsOfVector(vector []byte) (p copyParts) {
 	for client, clock := range clocksOf(vector) {
-		if clock > 0 {
-			p.add(client, clock)
-		}
+		p.add(client, clock)
 	}
 	return p
 }
@@ -104,11 +98,11 @@ func partsOfUpdate(update *yupdate.Update) (p copyParts) {
 
 // tagsInForce returns the oldest provisional tags of a document that are not retired.
 func (p copyParts) tagsInForce(own tagRange) (tags []tag) {
-	for client, length := range p.lengths {
+	for client, length := range p {
 		if !own.provisional().has(length) {
 			continue
 		}
-		if t := own.provisional().decode(client, length); p.lengths[t.endID()] != endLength {
+		if t := own.provisional().decode(client, length); p[t.endID()] != endLength {
 			tags = append(tags, t)
 		}
 	}
@@ -118,14 +112,14 @@ func (p copyParts) tagsInForce(own tagRange) (tags []tag) {
 
 // hasProof reports whether a tag was made for a row, or for one with the same audience.
 func (p copyParts) hasProof(t tag, identity rowguard.Identity) bool {
-	return slices.ContainsFunc(identity.Proofs(t.client), func(proof uint32) bool { return p.lengths[uint64(proof)] == proofLength })
+	return slices.ContainsFunc(identity.Proofs(t.client), func(proof uint32) bool { return p[uint64(proof)] == proofLength })
 }
 
 // valuesOf returns the numbers that are attached to a tag. Tabs that open a document at the same
 // time can have the same tag, so there may be several.
 func (p copyParts) valuesOf(t tag, label string) (values []uint64) {
 	wanted := uint64(t.valueLength(label))
-	for client, length := range p.lengths {
+	for client, length := range p {
 		if length == wanted {
 			values = append(values, client^t.client)
 		}

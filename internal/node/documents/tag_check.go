@@ -16,17 +16,10 @@ type tagCheck struct {
 	// recordedSince is nil until a tag has needed it.
 	recordedSince *time.Time
 	// identity is zero until it has been read.
-	identity      rowguard.Identity
-	mayLoseRecord bool
-	searches      int // see [searchesPerMember]
-	// passed has the ids of the provisional tags that are known to be harmless.
-	passed map[uint64]bool
-	// issued is a provisional tag that has yet to get author, which is nil until a cursor names it.
-	issued *tag
-	author *uint64
+	identity rowguard.Identity
+	searches int // see [searchesPerMember]
 
-	// inForce are those of passed that are not retired. It is guarded by the document's mu.
-	inForce []tag
+	supply provisionalSupply // guarded by the document's mu
 }
 
 // beginTagCheck also covers a role that may create tables by now, whose older copies have tags.
@@ -35,14 +28,15 @@ func (m *member) beginTagCheck(ctx context.Context) {
 	if k.checksLineage || len(m.write) == 0 || m.decl.Load().rule.NeverReused || k.service.cfg.Database.Engine() == row.SQLite {
 		return
 	}
-	m.tags = &tagCheck{mayLoseRecord: k.service.Rows.Guards.MayLoseRecords(), passed: map[uint64]bool{}}
-	if !m.tags.mayLoseRecord {
+	mayLoseRecord := k.service.Rows.Guards.MayLoseRecords()
+	m.tags = &tagCheck{supply: provisionalSupply{mayLoseRecord: mayLoseRecord, passed: map[uint64]bool{}}}
+	if !mayLoseRecord {
 		return
 	}
 	if isTagged := d.wantTag(); !isTagged {
 		limited, cancel := context.WithTimeout(ctx, identityPatience)
 		defer cancel()
-		_, _ = m.loadIdentity(limited) // A provisional tag without it only proves less.
+		m.tags.supply.identity, _ = m.loadIdentity(limited) // Without it, a tag only proves less.
 	}
 }
 
@@ -62,7 +56,7 @@ func (m *member) checkTagsOfOffer(o offer) bool {
 		return false
 	}
 	parts := partsOfUpdate(o.update)
-	return len(parts.lengths) == 0 || m.checkProvisional(parts, o.writes)
+	return len(parts) == 0 || m.checkProvisional(parts, o.writes)
 }
 
 // checkTags reports false if the member has been refused, or has to try again.

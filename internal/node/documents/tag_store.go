@@ -37,6 +37,7 @@ func (d *document) wantTag() (isTagged bool) {
 	d.tagState = max(d.tagState, tagWanted)
 	d.tagIfDueLocked()
 	_, isTagged = d.ownTags.first(d.state)
+	d.awaitsTag = !isTagged
 	return isTagged
 }
 

@@ -53,7 +53,7 @@ func TestEncodingOfAProvisionalTagNeverChanges(t *testing.T) {
 	update.Add(made.valuePart(authorLabel, 5))
 	parts := partsOfVector(update.EncodeVector())
 	want := map[uint64]uint64{1514982788: 1891762615, 2779984507: 1880191890, 2779984510: 1864475237}
-	if !maps.Equal(parts.lengths, want) || parts.hasContent || made.endID() != 432311778 {
+	if !maps.Equal(parts, want) || made.endID() != 432311778 {
 		t.Errorf("got the parts %+v and the end %d", parts, made.endID())
 	}
 	if len(parts.tagsInForce(own)) != 1 || parts.tagsInForce(tagsOfPage("8")) != nil || !withoutRanges(update, isPart).IsEmpty() {

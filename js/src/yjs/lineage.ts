@@ -57,15 +57,17 @@ function originByHistory({ authors }: Lineage, stored: Lineage['saved']): Origin
 const SHORTEST_ENTRY = 2 ** 30
 const SHORTEST_TAG = SHORTEST_ENTRY + 2 ** 28
 const SHORTEST_PROVISIONAL = SHORTEST_TAG + 2 ** 28
+const PROOF = SHORTEST_PROVISIONAL + 2 ** 28
+/** Each entry of this length retires one provisional tag. */
+const END = PROOF + 1
 
 /** Whether an earlier client's copy has tags that the row does not confirm. */
 function hasDoubtfulTags({ inherited }: Lineage, stored: Lineage['saved']): boolean {
   if (!inherited || !stored) return false
-  const entries = [...inherited]
-  const tags = entries.filter(([, clock]) => clock >= SHORTEST_TAG && clock < SHORTEST_PROVISIONAL)
-  if (tags.length > 0) return tags.some(([client]) => !stored.has(client))
-  const isAhead = entries.some(([client, clock]) => clock < SHORTEST_ENTRY && clock > (stored.get(client) ?? 0))
-  return isAhead && entries.some(([, clock]) => clock >= SHORTEST_PROVISIONAL)
+  const unknown = [...inherited].filter(([client, clock]) => clock > (stored.get(client) ?? 0))
+  const count = (from: number, to: number) => unknown.filter(([, clock]) => clock >= from && clock < to).length
+  const hasProvisional = count(SHORTEST_PROVISIONAL, PROOF) > count(END, END + 1)
+  return count(SHORTEST_TAG, SHORTEST_PROVISIONAL) > 0 || (hasProvisional && count(0, SHORTEST_ENTRY) > 0)
 }
 
 /** Whether a copy has to note the client id that Yjs has drawn for its session. */

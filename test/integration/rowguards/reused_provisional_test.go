@@ -2,6 +2,7 @@ package rowguards_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"github.com/coder/websocket"
@@ -16,6 +17,12 @@ const (
 	stepVector = iota
 	stepDifference
 	stepUpdate
+)
+
+// After these, neither the project nor a membership is as it was written.
+const (
+	rewriteSeven          = "UPDATE projects SET name = 'renamed'; UPDATE members SET role = role"
+	moveSevenWithoutProof = rewriteSeven + "; INSERT INTO members VALUES (7, 'eve', 'editor')"
 )
 
 // readUntil adds what an editor gets to a copy, up to and including a message with a step.
@@ -73,10 +80,7 @@ func (n *node) offerCopy(held *yupdate.Update) (isTaken bool) {
 func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 	t.Parallel()
 	const (
-		dated = "ALTER TABLE projects ADD created_at timestamp DEFAULT now()"
-		// No row that refers to the project stays as it was.
-		rewrite = "UPDATE projects SET name = 'renamed'; UPDATE members SET role = role"
-		move    = rewrite + "; INSERT INTO members VALUES (7, 'eve', 'editor')"
+		dated   = "ALTER TABLE projects ADD created_at timestamp DEFAULT now()"
 		reuse   = deleteSeven + ";" + sharedSeven
 		ownEdit = `INSERT INTO edits (page, data) VALUES (7, '\x0101020004010174016100')`
 		seed    = `INSERT INTO edits (page, data) VALUES (7, '\x0101030004010174016100')`
@@ -85,10 +89,10 @@ func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 		setUp, meanwhile string
 		isTaken          bool
 	}{
-		"the same members":          {meanwhile: rewrite, isTaken: true},
+		"the same members":          {meanwhile: rewriteSeven, isTaken: true},
 		"other members":             {meanwhile: reuse + ";" + seed},
-		"an edit of the page":       {meanwhile: move + ";" + ownEdit, isTaken: true},
-		"the same time of creation": {setUp: dated, meanwhile: move, isTaken: true},
+		"an edit of the page":       {meanwhile: moveSevenWithoutProof + ";" + ownEdit, isTaken: true},
+		"the same time of creation": {setUp: dated, meanwhile: moveSevenWithoutProof, isTaken: true},
 		"another time of creation":  {setUp: dated, meanwhile: reuse},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -102,11 +106,13 @@ func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 			held := ann.readCopy()
 			const cursorOfClientTwo = "\x01\x06\x01\x02\x01\x02{}"
 			check(t, ann.editor.Write(t.Context(), websocket.MessageBinary, []byte(cursorOfClientTwo)))
-			ann.readUntil(stepUpdate, held)
+			ann.edit(2, "a")
+			ann.readUntil(stepUpdate, held) // The tab leaves before it gets the stored tag.
 			parts := held.Clients()
+			awaitRowIn(t, db, "edits OFFSET 1")
 			n.stop()
 
-			db.Exec(c.meanwhile)
+			db.Exec("DELETE FROM edits;" + c.meanwhile)
 			n = startDocuments(t, db, tidewire.Options{})
 			if got := n.offerCopy(held); got != c.isTaken {
 				t.Errorf("the copy is taken: %t, want %t", got, c.isTaken)
@@ -135,8 +141,26 @@ func TestStoredTagRetiresTheProvisionalOne(t *testing.T) {
 	ann.readUntil(stepUpdate, held)
 	n.stop()
 
-	db.Exec(`UPDATE projects SET name = 'renamed'; UPDATE edits SET data = data; UPDATE members SET role = role;
-		INSERT INTO members VALUES (7, 'eve', 'editor')`)
+	db.Exec("UPDATE edits SET data = data;" + moveSevenWithoutProof)
+	if !startDocuments(t, db, tidewire.Options{}).offerCopy(held) {
+		t.Error("the copy is refused")
+	}
+}
+
+// A backend may send a tab's whole state, and an earlier release stores all that it gets.
+func TestProvisionalTagInTheTableRefusesNoCopy(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	addCascadingEdits(db)
+	db.Exec(refuseSchema)
+	n := startDocuments(t, db, tidewire.Options{})
+	lock := must(db.SQL.Begin())
+	must(lock.Exec("LOCK edits IN SHARE MODE"))
+	held := n.openPage("ann").readCopy()
+	check(t, lock.Rollback())
+	n.stop()
+
+	db.Exec(fmt.Sprintf(`UPDATE edits SET data = '\x%x';`, held.Encode()) + moveSevenWithoutProof)
 	if !startDocuments(t, db, tidewire.Options{}).offerCopy(held) {
 		t.Error("the copy is refused")
 	}
