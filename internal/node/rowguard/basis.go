@@ -18,7 +18,7 @@ const basisLifetime = 30 * time.Second
 type basis struct {
 	rowcheck.Basis
 	// creationColumn is set if every new row gets a time of creation. That identifies the row, so
-	// neither memberships nor checkpoints are kept.
+	// no checkpoints are kept, and memberships only until [owner.YoungUntil].
 	creationColumn string
 	timing         timing
 	// content has the columns that stand in where those of the rule are not enough. Times are left

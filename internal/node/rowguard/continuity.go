@@ -45,7 +45,8 @@ func (c creation) identifies(other creation) bool {
 
 func (b *basis) compare(o *owner, e rowEvent) likeness {
 	seen := o.lastSighting()
-	if seen.Created.identifies(e.created) || seen.Columns.agreeOn([]string{b.creationColumn}, e.columns) {
+	hasSameTime := seen.Created.identifies(e.created) || seen.Columns.agreeOn([]string{b.creationColumn}, e.columns)
+	if hasSameTime && !o.isYoung() {
 		return sameRow
 	}
 	hasMembers := o.Members.Source == b.membersSource
@@ -180,7 +181,10 @@ func (r *revision) judgeMembers(o *owner) {
 	}
 	o.UnprovenAt = time.Time{}
 	o.Members = o.Members.followedBy(read)
-	if !r.basis.needsHistory() {
+	if r.began.After(o.YoungUntil) {
+		o.YoungUntil = time.Time{}
+	}
+	if !r.recordsMembers(o) {
 		o.Members = members{}
 	}
 }

@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -27,7 +28,7 @@ func (r *revision) lastReplayedReuse() (last *reuse) {
 		}
 		var deleted owner
 		deleted.apply(deletion, r.audience, period{})
-		isEqualByChance := insert.hasNewMembers && !deleted.Created.identifies(insert.created)
+		isEqualByChance := insert.hasNewMembers && (insert.isYoung || !deleted.Created.identifies(insert.created))
 		if isEqualByChance || !deleted.isRestoredBy(insert, r.audience) {
 			last = &reuse{deletion, insert}
 		}
@@ -39,7 +40,7 @@ func (r *revision) lastReplayedReuse() (last *reuse) {
 // Without a record, only that tells an equal row from an undo. b may be nil.
 func (l *ledger) keysWithNewMembers(ctx context.Context, s feed.Snapshot, b *basis) (map[string]bool, error) {
 	keys := map[string]bool{}
-	if !b.needsHistory() {
+	if b == nil {
 		return keys, nil
 	}
 	for _, m := range b.Memberships {
@@ -53,6 +54,13 @@ func (l *ledger) keysWithNewMembers(ctx context.Context, s feed.Snapshot, b *bas
 		}
 	}
 	return keys, nil
+}
+
+// isYoungInLog reports whether a replayed insert may have got its time of creation from the clock.
+// Otherwise it has copied that time, as an undo does.
+func isYoungInLog(ctx context.Context, s feed.Snapshot, insert rowEvent) (bool, error) {
+	from, to, err := sqlitelog.Marks(ctx, s, insert.position)
+	return insert.created.isYoungIn(period{from, cmp.Or(to, insert.deletedBy)}), err
 }
 
 // inheritedReuse returns the time of a reuse that a first record would otherwise lack, or zero.

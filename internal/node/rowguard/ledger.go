@@ -104,6 +104,7 @@ type ledger struct {
 	bases          map[string]*basis // by entity
 	basesChangedAt time.Time         // of the last reload or reset
 	crowds         map[rowID]*crowd
+	young          map[rowID]time.Time // when each is to be read again
 
 	recorded       map[rowID]time.Time      // when a write last found a record
 	timedOutAt     map[string]time.Time     // by entity, when a write last waited for a read in vain
@@ -129,6 +130,7 @@ func newLedger(g *Guards) *ledger {
 		tableBackfills: map[string]tableBackfill{}, firstWrites: semaphore.NewWeighted(ledgerWorkers),
 		followedAt: map[string]time.Time{}, refusedAt: map[ownTable]time.Time{}, unread: map[rowID]bool{},
 		moments: map[row.Name]recentMoment{}, changedTables: map[string]*Rule{}, momentDue: make(chan struct{}, 1),
+		young: map[rowID]time.Time{},
 	}
 }
 
@@ -245,6 +247,7 @@ func (l *ledger) run(ctx context.Context) {
 		found := l.findTables(ctx)
 		joined := l.joinLists(ctx)
 		replayed := l.replayAllGaps(ctx)
+		l.queueYoung()
 		flushed := l.flush(ctx, readIfUsed)
 		pause := ledgerPause
 		if !found || !joined || !replayed || !flushed {

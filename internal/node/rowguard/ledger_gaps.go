@@ -94,11 +94,10 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 	if err != nil {
 		return err
 	}
-	visit := func(entry sqlitelog.Entry, newMembers map[string]bool) {
+	visit := func(s feed.Snapshot, entry sqlitelog.Entry, newMembers map[string]bool) (err error) {
 		if entry.Position <= g.replayedTo {
-			return
+			return nil
 		}
-		g.replayedTo = entry.Position
 		id := rowID{rule.scope, l.keyOfRow(table, entry.Row)}
 		e := rowEvent{op: entry.Op}
 		if !entry.IsMinor {
@@ -109,6 +108,13 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 		e.withRelated = len(audience.Related) > 0
 		e.replayed = true
 		e.hasNewMembers = newMembers[id.key]
+		if e.hasNewMembers && e.op == feed.Insert {
+			e.isYoung, err = isYoungInLog(ctx, s, e)
+			if err != nil {
+				return err
+			}
+		}
+		g.replayedTo = entry.Position
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if entry.IsMinor {
@@ -116,6 +122,7 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 		} else {
 			l.queueLocked(id, e)
 		}
+		return nil
 	}
 	return db.Read(ctx, func(s feed.Snapshot) error {
 		var newMembers map[string]bool
@@ -123,10 +130,10 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 			if entry.Op == feed.Insert && newMembers == nil {
 				newMembers, err = l.keysWithNewMembers(ctx, s, b)
 			}
-			if err == nil {
-				visit(entry, newMembers)
+			if err != nil {
+				return err
 			}
-			return err
+			return visit(s, entry, newMembers)
 		})
 	})
 }

@@ -230,8 +230,9 @@ func (r *revision) readRow(ctx context.Context) error {
 		return ctx.Err()
 	}
 	read := r.comparable(eventOf(feed.Update, table, found))
-	if r.needsMoment() {
-		if err := r.readSurroundings(ctx, &read, r.basis.needsHistory()); err != nil {
+	isYoung := r.basis != nil && read.created.isYoungIn(period{r.began, r.began})
+	if r.needsMoment() || isYoung {
+		if err := r.readSurroundings(ctx, &read, r.basis.needsHistory() || isYoung); err != nil {
 			return err
 		}
 	}
@@ -314,6 +315,7 @@ func (r *revision) finish(o owner) {
 	if !r.isRowMissing {
 		r.noteUnreadLocked(r.id, o)
 	}
+	r.noteYoungLocked(o)
 	if r.needsMembers(o) {
 		b.notes++
 		r.signal()

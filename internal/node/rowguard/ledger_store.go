@@ -148,6 +148,7 @@ func (r *revision) precedesRead(e rowEvent) bool {
 // revise applies the events that a record lacks, and what the read has found.
 func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, unwatched period) {
 	r.likeness = sameRow
+	isFirst := o.Columns == nil && len(o.Position) == 0
 	apply := func(e rowEvent) {
 		r.judgeUnread(o, e)
 		r.judgeReplacement(o, e)
@@ -155,7 +156,14 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 		if o.isDeleted() || e.op == feed.Insert && o.Columns != nil {
 			r.assumeNoMembers(o)
 		}
+		if isFirst && e.hasNewMembers && e.isYoung && o.isDeleted() { // Only the log has the old members.
+			o.presumeReplaced(o.DeletedAt)
+		}
+		hasNewTime := e.created.Column != "" && e.created.Millis != o.lastSighting().Created.Millis
 		o.apply(e, r.audience, unwatched)
+		if hasNewTime && isDelivered(e) && !isDeletion(e) {
+			r.noteCreation(o, e.created, cmp.Or(e.receivedAt, r.began))
+		}
 	}
 	for slices.ContainsFunc(events, r.precedesRead) {
 		apply(events[0])

@@ -112,10 +112,14 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 // memberHash takes the index of a membership in its basis, and the text of its columns.
 func memberHash(index int, text string) string { return digest(fmt.Appendf(nil, "%d %s", index, text)) }
 
-// readFormerMembers completes a read for a record from before its table had a time of creation.
+// readFormerMembers completes a read for a record from before its table had a time of creation,
+// or from when its row was young.
 func (r *revision) readFormerMembers(ctx context.Context, o owner) error {
 	read := cmp.Or(r.read, r.unconfirmed)
-	if r.basis == nil || read == nil || read.members.Source != "" || o.Members.Source != r.basis.membersSource {
+	if r.basis == nil || read == nil || read.members.Source != "" || len(r.basis.Memberships) == 0 {
+		return nil
+	}
+	if o.Members.Source != r.basis.membersSource && !o.isYoung() {
 		return nil
 	}
 	return r.readSurroundings(ctx, read, true)
@@ -123,7 +127,7 @@ func (r *revision) readFormerMembers(ctx context.Context, o owner) error {
 
 // assumeNoMembers makes every member count as new, if a row was deleted before its own were read.
 func (r *revision) assumeNoMembers(o *owner) {
-	if r.basis.needsHistory() && len(r.basis.Memberships) > 0 && o.Members.Source != r.basis.membersSource {
+	if r.recordsMembers(o) && len(r.basis.Memberships) > 0 && o.Members.Source != r.basis.membersSource {
 		o.Members = members{Source: r.basis.membersSource}
 	}
 }
@@ -133,7 +137,7 @@ func (r *revision) needsMembers(o owner) bool {
 	if r.basis == nil || len(r.basis.Memberships) == 0 || o.Columns == nil || o.isDeleted() {
 		return false
 	}
-	lacksThem := r.basis.needsHistory() && o.Members.Source != r.basis.membersSource || !o.UnprovenAt.IsZero()
+	lacksThem := r.recordsMembers(&o) && o.Members.Source != r.basis.membersSource || !o.UnprovenAt.IsZero()
 	return r.regrants > 0 || lacksThem && r.read == nil && slices.ContainsFunc(r.events, isDelivered)
 }
 

@@ -38,6 +38,8 @@ type rowEvent struct {
 	replayed bool
 	// hasNewMembers may be set for a replayed insert: see [ledger.keysWithNewMembers].
 	hasNewMembers bool
+	// isYoung is set beside it if the insert may be from the second of its time of creation.
+	isYoung bool
 	// isJournaled means that the [journal] has the event, and isRecovered that it is from there.
 	isJournaled bool
 	isRecovered bool
@@ -69,6 +71,9 @@ type owner struct {
 	Columns   digests   `json:"columns,omitempty"`
 	Created   creation  `json:"created,omitzero"`
 	DeletedAt time.Time `json:"deletedAt,omitzero"`
+	// YoungUntil is set while a later row may have the same time of creation. A read after that
+	// time clears it.
+	YoungUntil time.Time `json:"youngUntil,omitzero"`
 	// BeganAt is when the record was made. It is zero once all older data is adopted.
 	BeganAt time.Time `json:"beganAt,omitzero"`
 	// FirstSeen is what a read has found for an awaited row before the feed could confirm it.
@@ -233,7 +238,7 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.IsOwnLeftover = false
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}
-	case o.Members.Source != "" && !hasSameGrants && !o.Created.identifies(e.created):
+	case o.Members.Source != "" && !hasSameGrants && (o.isYoung() || !o.Created.identifies(e.created)):
 		o.awaitMembers(o.DeletedAt, audience)
 	}
 }

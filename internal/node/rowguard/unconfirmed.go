@@ -104,6 +104,7 @@ func (r *revision) keepUnconfirmed(o *owner) {
 	isUnseen := o.lastSighting().Columns == nil
 	if isUnseen {
 		o.FirstSeen = &sighting{read.columns, read.created}
+		r.noteCreation(o, read.created, r.began)
 	}
 	// The feed may have delivered the row's insert, which has no members.
 	lacksMembers := r.mode == firstWriting && !o.isDeleted() && o.Members.Source == ""

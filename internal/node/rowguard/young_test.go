@@ -1,0 +1,31 @@
+package rowguard
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRowIsYoungOnlyAroundItsSecond(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2024, 5, 6, 7, 8, 9, 0, time.UTC)
+	for _, c := range []struct {
+		typ  string
+		age  time.Duration
+		want bool
+	}{
+		{"timestamptz", time.Second, true},
+		{"timestamptz", -time.Minute, true},
+		{"timestamptz", time.Millisecond, false},
+		{"timestamptz", 3 * time.Second, false},
+		{"timestamptz", 5 * time.Hour, false},
+		{"timestamp", 5 * time.Hour, true},
+		{"timestamp", -330 * time.Minute, true},
+		{"timestamp", time.Minute, false},
+		{"timestamp", 24 * time.Hour, false},
+	} {
+		created := creation{Column: "created_at " + c.typ, Millis: now.Add(-c.age).UnixMilli()}
+		if got := created.isYoungIn(period{now, now}); got != c.want {
+			t.Errorf("a %s from %v ago: isYoungIn = %v, want %v", c.typ, c.age, got, c.want)
+		}
+	}
+}
