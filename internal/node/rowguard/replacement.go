@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/live/feed"
@@ -96,6 +97,9 @@ func (r *revision) findSurvivors(ctx context.Context, o owner, events []rowEvent
 			return err
 		}
 		found, err := r.hasMemberBefore(ctx, key, e.replaced.txID)
+		if errors.Is(err, errUnjudged) && r.mayBeLost(e) {
+			continue // Without a surviving member, the row is compared with its record.
+		}
 		if err != nil {
 			return err
 		}
@@ -104,6 +108,19 @@ func (r *revision) findSurvivors(ctx context.Context, o owner, events []rowEvent
 		}
 	}
 	return nil
+}
+
+// maxInvisible bounds the wait for snapshots to see a delivered transaction. It is long, because a
+// commit stays invisible while it waits for a synchronous standby.
+const maxInvisible = 10 * time.Minute
+
+// mayBeLost reports whether snapshots may never see the transaction of an event. A restore or a
+// failover can lose one, and both reset the feed.
+func (l *ledger) mayBeLost(e rowEvent) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	precedesReset := !e.receivedAt.After(l.lastReset) && time.Since(l.lastReset) > ledgerRetry
+	return precedesReset || time.Since(e.receivedAt) > maxInvisible
 }
 
 func (r *revision) hasMemberBefore(ctx context.Context, key []row.Value, txID uint64) (found bool, _ error) {
