@@ -71,7 +71,9 @@ func (r *revision) compareAcrossOutage(o *owner, e rowEvent) {
 	if gap == nil || e.columns == nil || !o.ComparedAt.Before(gap.endedAt) {
 		return
 	}
-	if !isRead && !e.replayed && e.position <= gap.from {
+	// The journal lacks what came before a replacement, which may include another outage.
+	followsGap := e.replayed || e.isRecovered && e.op == feed.Update
+	if !isRead && !followsGap && e.position <= gap.from {
 		return
 	}
 	// The undo test decides about an insert.

@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -30,6 +31,18 @@ type pagedEvent struct {
 	WithRelated  bool      `json:"withRelated,omitempty"`
 	Grants       []string  `json:"grants,omitempty"`
 	Replayed     bool      `json:"replayed,omitempty"`
+
+	Replaced *pagedReplacement `json:"replaced,omitempty"`
+}
+
+// pagedReplacement is the stored form of a [replacement].
+type pagedReplacement struct {
+	ReceivedAt    time.Time `json:"receivedAt"`
+	TxID          uint64    `json:"txId"`
+	Members       hashList  `json:"members,omitempty"`
+	Granted       hashList  `json:"granted,omitempty"`
+	Revoked       hashList  `json:"revoked,omitempty"`
+	UpdatesMember bool      `json:"updatesMember,omitempty"`
 }
 
 // pagedOverflow is the stored form of an [overflow].
@@ -52,18 +65,29 @@ func parsePage(text string) (p page, _ error) {
 }
 
 func (e rowEvent) paged(key string) pagedEvent {
-	return pagedEvent{
+	p := pagedEvent{
 		Key: key, Op: e.op, Columns: e.columns, Created: e.created, Position: []byte(e.position), DeletedBy: e.deletedBy,
 		UnrecordedBy: e.unrecordedBy, WithRelated: e.withRelated, Grants: e.grants, Replayed: e.replayed,
 	}
+	if r := e.replaced; r != nil {
+		p.Replaced = &pagedReplacement{
+			ReceivedAt: e.receivedAt, TxID: r.txID, Members: r.members, Granted: r.granted, Revoked: r.revoked, UpdatesMember: r.updatesMember,
+		}
+	}
+	return p
 }
 
 func (p pagedEvent) event() rowEvent {
-	return rowEvent{
+	e := rowEvent{
 		op: p.Op, columns: p.Columns, created: p.Created, position: feed.Position(p.Position), deletedBy: p.DeletedBy,
 		unrecordedBy: p.UnrecordedBy, withRelated: p.WithRelated, grants: p.Grants, replayed: p.Replayed,
 		isJournaled: true, isRecovered: true,
 	}
+	if r := p.Replaced; r != nil {
+		e.receivedAt = r.ReceivedAt
+		e.replaced = &replacement{txID: r.TxID, members: r.Members, granted: r.Granted, revoked: r.Revoked, updatesMember: r.UpdatesMember}
+	}
+	return e
 }
 
 func (p pagedEvent) matches(e rowEvent) bool {
@@ -91,7 +115,7 @@ func (l *ledger) duePages(scope string, p phase) (pages []page) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isDue := func(e rowEvent) bool {
-		return !e.isJournaled && (p == stopping || time.Since(e.deletedBy) >= journalDelay)
+		return !e.isJournaled && (p == stopping || time.Since(cmp.Or(e.deletedBy, e.receivedAt)) >= journalDelay)
 	}
 	if p == stopping || l.failing[scope] || time.Since(l.progressAt) >= journalDelay {
 		for chunk := range slices.Chunk(l.waitingEventsLocked(scope, isDue), pageEvents) {
@@ -107,10 +131,11 @@ func (l *ledger) duePages(scope string, p phase) (pages []page) {
 	return pages
 }
 
-// waitingEventsLocked returns the due deletions of a rule, and the inserts that have followed them.
+// waitingEventsLocked returns the due deletions and replacements of a rule, and the inserts that
+// have followed them.
 func (l *ledger) waitingEventsLocked(scope string, isDue func(rowEvent) bool) (events []pagedEvent) {
 	for id, b := range l.backlogs {
-		first := slices.IndexFunc(b.events, isDeletion)
+		first := slices.IndexFunc(b.events, func(e rowEvent) bool { return isDeletion(e) || e.replaced != nil })
 		if id.scope != scope || first < 0 {
 			continue
 		}
