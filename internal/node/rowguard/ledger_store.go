@@ -161,6 +161,9 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 		}
 		hasNewTime := e.created.Column != "" && e.created.Millis != o.lastSighting().Created.Millis
 		o.apply(e, r.audience, unwatched)
+		if isFirst && isDeletion(e) {
+			o.IsInherited = e.replayed && e.columns != nil
+		}
 		if hasNewTime && isDelivered(e) && !isDeletion(e) {
 			r.noteCreation(o, e.created, cmp.Or(e.receivedAt, r.began))
 		}

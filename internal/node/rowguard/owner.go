@@ -82,6 +82,8 @@ type owner struct {
 	UnreadAt time.Time `json:"unreadAt,omitzero"`
 	// IsLate means that the row did not exist at its [tableBackfill], or had no data then.
 	IsLate bool `json:"isLate,omitempty"`
+	// IsInherited means that the deletion is from SQLite's log, and older than the record.
+	IsInherited bool `json:"isInherited,omitempty"`
 	// WithRelated and Grants are those of the deletion. With the first, the key of a parent may
 	// have been reused as well.
 	WithRelated bool     `json:"withRelated,omitempty"`
@@ -215,6 +217,7 @@ func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
 	o.Created = cmp.Or(e.created, o.Created)
 	o.DeletedAt = time.Time{}
 	o.DeletedInStore = time.Time{}
+	o.IsInherited = false
 	o.WithRelated = false
 	o.Grants = nil
 	o.FirstSeen = nil
@@ -227,8 +230,14 @@ func (o *owner) observe(e rowEvent, audience rowcheck.Audience) {
 // judgeSuccessor decides about the data of a deleted row when its key has a row again.
 func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 	hasSameGrants := e.grants != nil && isSubset(e.grants, o.Grants)
+	isRestored := o.isRestoredBy(e, audience)
 	switch {
-	case !o.isRestoredBy(e, audience):
+	case !isRestored && o.IsInherited && e.op != feed.Insert:
+		// The log has no insert for a row that got the key by an update, so an earlier release may
+		// have served this one already.
+		o.presumeReplaced(o.DeletedAt)
+		o.IsOwnLeftover = false
+	case !isRestored:
 		o.ForeignUntil = o.DeletedAt
 		o.ForeignInStore = o.DeletedInStore
 		o.Presumed = lastIsCertain

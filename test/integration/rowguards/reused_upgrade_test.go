@@ -74,11 +74,13 @@ func TestChangeLogShowsAReuseFromBeforeTheUpgrade(t *testing.T) {
 
 func TestChangeLogKeepsCopiesFromBeforeTheUpgradeOut(t *testing.T) {
 	t.Parallel()
+	const renumber = "INSERT INTO projects (id) VALUES (9); UPDATE projects SET id = 7 WHERE id = 9;" + addAnn
 	for name, c := range map[string]struct{ statements, generation, text string }{
 		"a reuse":                   {sharedSeven, "presumed", ""},
 		"a row that is in use":      {sharedSeven + ";" + freshEdit, "none", "fresh"},
 		"other members":             {equalSeven + ";" + addAnn + ";" + addEve, "presumed", ""},
-		"a new key for another row": {"INSERT INTO projects (id) VALUES (9); UPDATE projects SET id = 7 WHERE id = 9;" + addAnn, "certain", ""},
+		"a new key for another row": {renumber, "presumed", ""},
+		"a new key, and edits":      {renumber + ";" + freshEdit, "presumed", "fresh"},
 		"an undo":                   {equalSeven + ";" + addAnn, "none", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
