@@ -194,10 +194,7 @@ func (r *run) selectAsRole(record row.Row) sqltx.Statement {
 }
 
 // denied reports whether PostgreSQL has rejected a statement by a policy or a missing privilege.
-func denied(err error) bool {
-	var raised interface{ SQLState() string }
-	return errors.As(err, &raised) && raised.SQLState() == "42501"
-}
+func denied(err error) bool { return sqltx.IsDenied(err) }
 
 // refreshPatience bounds the check of the catalog after a denial, which holds a connection.
 const refreshPatience = time.Second

@@ -55,12 +55,6 @@ func (t Table) Create(ctx context.Context, tx write.Tx, columns string) error {
 // ErrNotCreated means that PostgreSQL answers, but does not let the role create or read the table.
 var ErrNotCreated = errors.New("the table could not be created")
 
-// IsDenied reports whether PostgreSQL has refused a statement for lack of a privilege.
-func IsDenied(err error) bool {
-	var raised interface{ SQLState() string }
-	return errors.As(err, &raised) && raised.SQLState() == "42501"
-}
-
 // Write creates the table if necessary, and returns the number of rows that a statement changes.
 func (t Table) Write(ctx context.Context, columns, sql string, args ...any) (changed int64, _ error) {
 	run := func(tx write.Tx) (err error) {

@@ -113,3 +113,9 @@ type Violation struct {
 
 func (v *Violation) Error() string { return v.Err.Error() }
 func (v *Violation) Unwrap() error { return v.Err }
+
+// IsDenied reports whether PostgreSQL has rejected a statement by a policy or a missing privilege.
+func IsDenied(err error) bool {
+	var raised interface{ SQLState() string }
+	return errors.As(err, &raised) && raised.SQLState() == "42501"
+}

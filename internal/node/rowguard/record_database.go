@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/owntable"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -84,7 +85,7 @@ func (l *ledger) noteSave(err error) {
 	switch {
 	case err == nil:
 		l.recordsTable = tableWorks
-	case errors.Is(err, owntable.ErrNotCreated), owntable.IsDenied(err):
+	case errors.Is(err, owntable.ErrNotCreated), sqltx.IsDenied(err):
 		l.recordsTable = tableMissing
 	}
 }
