@@ -54,6 +54,8 @@ type creation struct {
 	// Column has the name and the type, since a migration of either may change the value.
 	Column string `json:"column"`
 	Millis int64  `json:"millis"`
+	// IsFiner means that Millis is a whole second only because it leaves out microseconds.
+	IsFiner bool `json:"isFiner,omitempty"`
 	// isShared is set in an event if a later row may get the same time.
 	isShared bool
 }
@@ -65,7 +67,8 @@ func creationOf(table *row.Table, r row.Row) creation {
 		}
 		source := column.Name + " " + column.Type.Name
 		if kind := r[i].Kind(); kind == row.Timestamp || kind == row.TimestampTZ {
-			return creation{Column: source, Millis: r[i].Time().UnixMilli()}
+			at := r[i].Time()
+			return creation{Column: source, Millis: at.UnixMilli(), IsFiner: at.UnixMilli()%1000 == 0 && at.Nanosecond() > 0}
 		}
 		if reader := timeformat.ReaderOf(column); reader != nil {
 			if millis, ok := reader.Instant(r[i]); ok {

@@ -3,6 +3,8 @@ package rowguard
 import (
 	"testing"
 	"time"
+
+	"github.com/tidewire/tidewire/live/row"
 )
 
 func TestRowIsYoungOnlyAroundItsSecond(t *testing.T) {
@@ -27,5 +29,14 @@ func TestRowIsYoungOnlyAroundItsSecond(t *testing.T) {
 		if got := created.isYoungIn(period{now, now}); got != c.want {
 			t.Errorf("a %s from %v ago: isYoungIn = %v, want %v", c.typ, c.age, got, c.want)
 		}
+	}
+}
+
+func TestMicrosecondsAreNoWholeSecond(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2024, 5, 6, 7, 8, 9, 1000, time.UTC)
+	table := &row.Table{Columns: []row.Column{{Name: "created_at"}}}
+	if created := creationOf(table, row.Row{row.TimestampTZValue(now.UnixMicro())}); created.Millis == 0 || created.isYoungIn(period{now, now}) {
+		t.Errorf("%+v is missing or young", created)
 	}
 }
