@@ -96,7 +96,7 @@ func (a *analysis) inspect(ctx context.Context, d *Database, sql string) (*pgcon
 	if _, err := a.conn.ExecParams(ctx, "CREATE TEMPORARY VIEW _tidewire_select AS SELECT 1 FROM ("+sql+") AS q", nil, nil, nil, nil).Close(); err != nil {
 		return nil, err
 	}
-	if err := a.view(ctx, "'pg_temp._tidewire_select'::regclass"); err != nil {
+	if err := a.view(ctx, "'pg_temp._tidewire_select'::regclass", row.Name{}); err != nil {
 		return nil, err
 	}
 	return statement, a.functions(ctx)
@@ -136,8 +136,9 @@ const viewSQL = `SELECT ev_action, (SELECT coalesce(json_agg(json_build_object(
 		UNION SELECT refobjid FROM pg_depend WHERE classid = r.tableoid AND objid = r.oid AND refclassid = 'pg_class'::regclass))
 FROM pg_rewrite r WHERE ev_type = '1' AND ev_class = `
 
-// view adds the relations of a view, whose OID is given in SQL.
-func (a *analysis) view(ctx context.Context, oid string) error {
+// view adds the relations of a view, whose OID is given in SQL. The view that stands for the
+// statement has no name.
+func (a *analysis) view(ctx context.Context, oid string, name row.Name) error {
 	rows, err := script(ctx, a.conn, viewSQL+oid)
 	if err != nil || len(rows) == 0 {
 		return errors.Join(err, errors.New("reading a view's definition failed"))
@@ -154,12 +155,13 @@ func (a *analysis) view(ctx context.Context, oid string) error {
 	for _, r := range relations {
 		if r.View != "" && !slices.Contains(a.views, r.OID) {
 			a.views = append(a.views, r.OID)
-			if err := a.view(ctx, oidText(r.OID)); err != nil {
+			if err := a.view(ctx, oidText(r.OID), r.Name); err != nil {
 				return err
 			}
 		}
 		// Bit 7 of the selected columns stands for the whole row.
 		r.Whole = regexp.MustCompile(`:relid ` + oidText(r.OID) + ` [^{}]*:selectedCols \(b[ \d]* 7\b`).MatchString(tree)
+		a.Mentions = append(a.Mentions, sqlinfo.Mention{Relation: r.Relation, Within: name})
 		if i := slices.IndexFunc(a.Relations, func(o sqlinfo.Relation) bool { return o.Name == r.Name }); i >= 0 {
 			known := &a.Relations[i]
 			known.Columns, known.Whole = append(known.Columns, r.Columns...), known.Whole || r.Whole

@@ -26,7 +26,8 @@ type policyCatalog struct{ d *Database }
 // publication $1 it has what Tidewire cannot have changed itself. The first %s is for
 // searchPathsSQL, and the second for further parts.
 const policyVersionSQL = `WITH relations AS MATERIALIZED (
-	SELECT oid, relname, relnamespace, relowner, relacl, relrowsecurity, relforcerowsecurity, relreplident, relhasindex FROM pg_class
+	SELECT oid, relname, relnamespace, relowner, relacl, relrowsecurity, relforcerowsecurity, relreplident, relhasindex,
+		CASE relkind WHEN 'v' THEN reloptions END AS viewoptions FROM pg_class
 	WHERE oid >= 16384 AND relkind IN ('r', 'p', 'v', 'm', 'f') AND relpersistence <> 't' AND NOT relispartition),
 pub AS (SELECT oid, xmin AS version, pg_has_role(pubowner, 'USAGE') AS owned FROM pg_publication WHERE pubname = $1)
 SELECT sum(hashtextextended(part, 0)), (%s) FROM (
@@ -43,6 +44,7 @@ SELECT sum(hashtextextended(part, 0)), (%s) FROM (
 	UNION ALL SELECT (p.oid, p.xmin)::text FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE p.oid >= 16384 AND nspname !~ '^pg_'
 	UNION ALL SELECT (oid, xmin)::text FROM pg_namespace WHERE nspname !~ '^pg_'
 	UNION ALL SELECT (roleid, member, xmin)::text FROM pg_auth_members
+	UNION ALL SELECT datdba::text FROM pg_database WHERE datname = current_database()
 	UNION ALL SELECT (oid, rolname, rolsuper, rolinherit, rolbypassrls)::text FROM pg_roles
 	UNION ALL SELECT (oid, version)::text FROM pub WHERE NOT owned
 	UNION ALL SELECT (m.oid, m.xmin)::text FROM pub JOIN pg_publication_rel m ON prpubid = pub.oid JOIN relations r ON r.oid = prrelid

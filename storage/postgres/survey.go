@@ -30,6 +30,7 @@ func surveySQL() string {
 	columns := func(table, numbers string) string {
 		return `ARRAY(SELECT (SELECT attname FROM pg_attribute WHERE attrelid = ` + table + ` AND attnum = num) FROM unnest(` + numbers + `) num)`
 	}
+	const invoker = `(SELECT option_value::bool FROM pg_options_to_table(c.reloptions) WHERE option_name = 'security_invoker')`
 	const bypasses = `(r.rolsuper OR r.rolbypassrls OR NOT c.relforcerowsecurity AND pg_has_role(r.oid, c.relowner, 'USAGE'))`
 	return `
 WITH clients AS MATERIALIZED (SELECT *, (rolname = $1)::int + 2 * (rolname = $2)::int AS bit FROM pg_roles WHERE rolname IN ($1, $2)),
@@ -50,7 +51,7 @@ SELECT json_build_object('roles', ` + clientRoles("true") + `, 'user', current_u
 		AND NOT EXISTS (SELECT FROM pg_attribute JOIN pg_collation l ON l.oid = attcollation
 			WHERE attrelid = indrelid AND attnum = ANY (indkey) AND NOT collisdeterministic)),
 	'view', CASE c.relkind WHEN 'v' THEN pg_get_viewdef(c.oid) END,
-	'invoker', (SELECT option_value::bool FROM pg_options_to_table(c.reloptions) WHERE option_name = 'security_invoker'),
+	'invoker', ` + invoker + `,
 	'triggers', ARRAY(SELECT DISTINCT tgfoid::regproc::text FROM pg_trigger WHERE NOT tgisinternal
 		AND (tgrelid = c.oid OR c.relkind = 'p' AND pg_partition_root(tgrelid) = c.oid)),
 	'firings', ARRAY(SELECT json_build_object('function', tgfoid::regproc::text, 'columns', ` + columns("tgrelid", "tgattr::int2[]") + `,
@@ -73,6 +74,15 @@ SELECT json_build_object('roles', ` + clientRoles("true") + `, 'user', current_u
 	FROM pg_class c JOIN schemas n ON n.oid = c.relnamespace
 	WHERE ` + userRelation + ` AND c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')
 	ORDER BY n.nspname <> 'public', n.nspname, c.relname),
+'readGrants', ARRAY(SELECT json_build_object('schema', n.nspname, 'table', c.relname, 'invoker', ` + invoker + `,
+		'usage', ` + clientRoles(`has_schema_privilege(r.oid, n.oid, 'USAGE')`) + `,
+		'all', ` + clientRoles(`has_table_privilege(r.oid, c.oid, 'SELECT')`) + `,
+		'any', ` + clientRoles(`has_any_column_privilege(r.oid, c.oid, 'SELECT')`) + `,
+		'columns', CASE WHEN EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attacl IS NOT NULL) THEN
+			(SELECT json_object_agg(attname, ` + clientRoles(`has_column_privilege(r.oid, c.oid, a.attnum, 'SELECT')`) + `)
+			FROM pg_attribute a WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) END)
+	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+	WHERE c.oid >= 16384 AND c.relkind IN ('r', 'p', 'v') AND c.relpersistence <> 't' AND NOT c.relispartition ORDER BY c.oid),
 'functions', ARRAY(SELECT json_build_object('schema', n.nspname, 'name', proname, 'language', lanname, 'returns', format_type(prorettype, NULL),
 		'body', CASE prosrc WHEN '' THEN substring(pg_get_functiondef(p.oid) FROM '\n((?:RETURN |BEGIN ATOMIC).*)') ELSE prosrc END,
 		'args', ARRAY(SELECT proargnames[i] FROM generate_series(1, pronargs) i), 'set', proretset, 'strict', proisstrict, 'modes', proargmodes IS NOT NULL,

@@ -30,6 +30,8 @@ type Select struct {
 	// Relations are the tables and views that it reads. In PostgreSQL, a view follows those that it
 	// reads itself.
 	Relations []Relation
+	// Mentions say which of them the statement and each view name themselves. SQLite has none.
+	Mentions []Mention
 	// Each of these names one offender, or is empty. Volatile may give another result each time,
 	// Clock reads the time, and Opaque may read tables that Relations lacks.
 	Volatile, Clock, Opaque string
@@ -61,6 +63,27 @@ type Relation struct {
 	Whole   bool
 	// View is what follows the name in a view's definition: "[(columns)] AS SELECT …".
 	View string
+}
+
+// Mention is a relation with the columns that one view, or the statement itself, reads of it.
+type Mention struct {
+	Relation
+	// Within is that view. It is zero for the statement.
+	Within row.Name
+}
+
+// Access is a read of a table or a view for which PostgreSQL may require a grant.
+type Access struct {
+	Relation row.Name
+	// Within is the view that names Relation. It is zero if the query does.
+	Within row.Name
+	// Table is Relation itself or, for a view, one of the tables that it leads to.
+	Table row.Name
+	// Column is empty if no column in particular is read. Whole means that all are.
+	Column string
+	Whole  bool
+	// Compared means that a query without sql filters, sorts or joins by Column.
+	Compared bool
 }
 
 // Param marks the parameter with an index, counted from 0.

@@ -21,6 +21,23 @@ type Database struct {
 	User      string   // the connected role
 	AllRoles  []Role   // PostgreSQL: sorted by name
 	Names
+
+	// ReadGrants has every table and view of PostgreSQL that a query can read. Unlike Tables, it
+	// includes those of extensions and Tidewire's own.
+	ReadGrants []ReadGrants
+}
+
+// ReadGrants says which client roles may read a table or a view, by any kind of grant.
+type ReadGrants struct {
+	row.Name
+	// Usage are the roles that may use its schema. The other fields do not depend on that.
+	Usage Roles
+	// All have SELECT on the relation itself, and Any on at least one column.
+	All, Any Roles
+	// Columns is nil unless some column has a grant of its own.
+	Columns map[string]Roles
+	// Invoker means that it is a view with security_invoker.
+	Invoker bool
 }
 
 // Roles is a set of the PostgreSQL roles that stand for clients.
@@ -145,6 +162,14 @@ func (d *Database) Find(name row.Name) *Table {
 		return d.Tables[i]
 	}
 	return nil
+}
+
+// ReadGrantsOf returns the grants of a table or a view. An unknown one has none.
+func (d *Database) ReadGrantsOf(name row.Name) (_ ReadGrants, found bool) {
+	if i := slices.IndexFunc(d.ReadGrants, func(g ReadGrants) bool { return g.Name == name }); i >= 0 {
+		return d.ReadGrants[i], true
+	}
+	return ReadGrants{}, false
 }
 
 // Describe returns a table for the query compiler.
