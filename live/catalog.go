@@ -74,6 +74,10 @@ type resolved struct {
 }
 
 func (r *resolved) equal(o *resolved) bool {
+	// The query's own table is not among the tables, and may have a new column that the role lacks.
+	if r.secured != nil && o.secured != nil && !reflect.DeepEqual(r.secured.ungranted, o.secured.ungranted) {
+		return false
+	}
 	return maps.Equal(r.tables, o.tables) && reflect.DeepEqual(r.analyses, o.analyses) && reflect.DeepEqual(r.foreignKeys, o.foreignKeys)
 }
 

@@ -34,6 +34,9 @@ type delegation struct {
 	probes     bool       // a read asks PostgreSQL whether rows may be updated
 	outdated   bool       // a read may lock others, because the present policies are unknown
 	ruled      nest.RuledColumns
+	// denial, if not nil, is the outcome of every read, and no statement runs. The role lacks a
+	// grant, and the plan is replaced when it gets that.
+	denial error
 }
 
 func newDelegation(s *secured, q *query.Query) (*delegation, error) {
@@ -169,6 +172,12 @@ func (delegated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBat
 	snapshot, ok := s.(sqlrole.Snapshot)
 	if !ok {
 		return failTogether(b.readings(), errNoRole)
+	}
+	if denial := b.plan().delegation.denial; denial != nil {
+		for _, rd := range b.readings() {
+			rd.deny(snapshot, denial)
+		}
+		return nil
 	}
 	reader := &roleReader{snapshot: snapshot}
 	for _, q := range b.questions {

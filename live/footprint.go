@@ -16,8 +16,8 @@ import (
 // footprint is what a template reads that has to do with row-level security.
 //
 // A query that itself reads an entity with row_security, or the table of one, is filtered: the
-// policies of all its other tables apply as well. Reading such an entity only within the rule of
-// another does not count, since that rule means the same in every query.
+// policies and grants of its other tables apply as well. Reading such an entity only within the
+// rule of another does not count, since that rule means the same in every query.
 type footprint struct {
 	declared   []rlsplan.Entity
 	unfiltered []string // the entities that say so
@@ -30,6 +30,8 @@ type footprint struct {
 	takesNow bool
 	// needs are the plans for the other tables of a filtered query, or for its statement.
 	needs []rlsplan.Need
+	// accesses are the reads of a filtered query to which the grants of the role apply.
+	accesses []sqlinfo.Access
 	// updates are the plans for the entities that it names with WRITABLE.
 	updates []rlsplan.Need
 }
@@ -43,6 +45,7 @@ func (d *declarations) footprintOf(tp *template, table *row.Table, catalog query
 	hooks := plans.Of(&catalog)
 	hooks.Uses = f.noteEntity
 	hooks.Updates = secure.NoteUpdates(f.declared, &f.updates)
+	hooks.Access = secure.NoteAccesses(catalog.Entities, f.declared, &f.accesses)
 	hooks.Limit = func(read plans.Read) plans.Limit {
 		f.reads = append(f.reads, read)
 		return plans.Limit{}
@@ -68,6 +71,14 @@ func (d *declarations) footprintOf(tp *template, table *row.Table, catalog query
 	f.filtered = !exempt && slices.ContainsFunc(f.reads, f.touchesRowSecurity)
 	for _, read := range f.reads {
 		if need := rlsplan.TableNeed(read.Table); f.limits(read) && !slices.Contains(f.needs, need) {
+			f.needs = append(f.needs, need)
+		}
+	}
+	if !f.filtered {
+		f.accesses = nil
+	}
+	for _, need := range rlsplan.AccessNeeds(f.accesses) {
+		if !slices.Contains(f.needs, need) {
 			f.needs = append(f.needs, need)
 		}
 	}

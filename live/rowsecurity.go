@@ -107,6 +107,8 @@ type secured struct {
 	reads    *footprint
 	// bypassed is why the template's statement must not run, or nil.
 	bypassed error
+	// ungranted is why the role is denied the whole query, or nil.
+	ungranted *rlsplan.Ungranted
 	// depends has the tables that the policies read, if the query runs as the role.
 	depends []watchedTable
 	// searchable are the columns of the query's table by which tied rows can be found.
@@ -148,6 +150,7 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 	}
 	s := &secured{view: secure.View{Set: set.As(tp.standing.role), Roles: rlsplan.RoleOf(tp.standing.anonymous)}, entities: entities, reads: reads}
 	s.view.AsRole = tp.standing.evaluated || slices.ContainsFunc(entities, s.view.Evaluates)
+	s.ungranted = s.view.Set.Ungranted(s.view.Roles, reads.accesses)
 	declared := r.Catalog
 	r.def, r.Catalog = s.apply(tp, declared)
 	if !s.view.AsRole {
@@ -240,7 +243,7 @@ func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, erro
 }
 
 // finish completes a query that was compiled with the policies. It returns nil unless the query
-// runs as the role.
+// runs as the role, or is denied to it.
 func (s *secured) finish(q *query.Query) (*delegation, error) {
 	if s.bypassed != nil {
 		return nil, s.bypassed
@@ -250,6 +253,10 @@ func (s *secured) finish(q *query.Query) (*delegation, error) {
 		if unpoliced := rlsplan.IsNeed(entity) && s.view.Set.Plan(entity).Kind == rlsplan.Copied; !unpoliced {
 			q.RowSecurity = append(q.RowSecurity, s.describe(entity))
 		}
+	}
+	if s.ungranted != nil {
+		q.Class, q.Reason = query.Rerun, "denied: "+s.ungranted.Error()
+		return &delegation{denial: s.ungranted}, nil
 	}
 	if !slices.ContainsFunc(s.entities, s.view.Evaluates) {
 		return nil, nil

@@ -106,10 +106,13 @@ type declarationCheck struct {
 	entities  []Entity
 	templates []*template
 	found     []RowSecurityWarning
+	// fromDatabase describes a table and adds it to the feed.
+	fromDatabase func(row.Name) (*row.Table, error)
 }
 
 func (d *declarations) newDeclarationCheck(ctx context.Context, db *survey.Database) *declarationCheck {
 	c := &declarationCheck{declared: d, db: db, set: d.policies.Last(), catalog: d.catalog(ctx)}
+	c.fromDatabase = c.catalog.Table
 	c.catalog.Table = db.Describe
 	c.catalog.ForeignKeys = func(name row.Name) (keys []sqlinfo.ForeignKey, _ error) {
 		t := db.Find(name)
@@ -214,22 +217,24 @@ func (c *declarationCheck) checkQuery(tp *template) {
 		}
 		return
 	}
-	table, err := c.db.Describe(tp.table)
+	table, err := c.describeForQuery(tp.table)
 	if tp.def.Derived() {
 		table, err = &row.Table{Name: tp.table, Engine: row.PostgreSQL}, nil
 	}
 	if err != nil || tp.def.Unfiltered {
 		return
 	}
-	f := c.declared.footprintOf(tp, table, c.catalog)
+	catalog := c.catalog
+	catalog.Table = c.describeForQuery
+	f := c.declared.footprintOf(tp, table, catalog)
 	for _, need := range f.needs {
 		c.reportPlan(name, need)
 	}
+	c.checkGrants(name, f.accesses)
 	for _, read := range f.reads {
 		switch {
 		case read.Entity != "": // an entity has a warning of its own
-		case f.limits(read):
-			c.checkGrants(name, read.Table)
+		case f.limits(read): // Its policies and grants apply.
 		case read.DenyList:
 			c.reportBypass("query", name, read.Table, "a negation in its visible reads",
 				"select FROM VISIBLE an entity with row_security over that table, or set unfiltered: true on the query if hidden rows must count")
@@ -243,22 +248,23 @@ func (c *declarationCheck) checkQuery(tp *template) {
 	}
 }
 
-// checkGrants reports a table without row-level security that PostgreSQL would refuse to a query.
-func (c *declarationCheck) checkGrants(name string, table row.Name) {
-	t := c.db.Find(table)
-	if t == nil || t.RowSecurity {
+// describeForQuery also describes the tables of extensions, which the survey leaves out. One that
+// has a plan is in the feed already, because a query over it has been compiled.
+func (c *declarationCheck) describeForQuery(name row.Name) (*row.Table, error) {
+	if c.db.Find(name) == nil && c.set.Has(rlsplan.TableNeed(name).Name) {
+		return c.fromDatabase(name)
+	}
+	return c.db.Describe(name)
+}
+
+// checkGrants reports the roles that are denied a query because they lack a grant.
+func (c *declarationCheck) checkGrants(name string, accesses []sqlinfo.Access) {
+	if c.set == nil {
 		return
 	}
-	for _, column := range t.Columns {
-		if column.Select != 0 {
-			return
-		}
+	for _, f := range c.set.GrantFindings(accesses) {
+		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{f.Code, f.Message, f.Fix}})
 	}
-	c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{
-		Code:    rlsplan.CodeBypassed,
-		Message: fmt.Sprintf("it reads %s, which no client role may read", t.Name),
-		Fix:     "grant the table, read it through an entity with row_security, or set unfiltered: true on the query if every subscriber may read that",
-	}})
 }
 
 // reportPlan gives a query the findings of a plan that it needs.

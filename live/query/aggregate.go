@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/tally"
@@ -31,6 +32,7 @@ func (c *compiler) aggregate(result *row.Table) (_ *derived, err error) {
 	}
 	c.part = "from"
 	src := c.q.addSource(c.table(def.From, false, 0))
+	c.reportOwnTable(src)
 	var parts, access, rest []*node
 	for _, p := range [][2]string{{"where", def.Where}, {"visible", def.Visible}, {"entity", def.EntityVisible}} {
 		if c.part, c.scope = p[0], scopeOf(src); strings.TrimSpace(p[1]) != "" {
@@ -124,6 +126,7 @@ func (c *compiler) shownColumn(src *source, name string) (col row.Column, sql st
 		return col, "", fmt.Errorf("column %q is not shown", col.Name)
 	}
 	src.reads = src.reads.With(i)
+	c.reportAccess(src, sqlinfo.Access{Column: col.Name})
 	return col, src.alias() + "." + sqltext.Quote(col.Name), nil
 }
 

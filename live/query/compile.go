@@ -171,6 +171,8 @@ type compiler struct {
 	negations int // the NOT EXISTS, NOT IN, scalar subqueries and sets around the current text
 	// entityRules counts the rules of entities around the current text.
 	entityRules int
+	// inWatch means that the current text is a watch, which adds nothing to the result.
+	inWatch bool
 	// denies means that an odd number of NOT EXISTS and NOT IN are around the current text.
 	denies bool
 	// instants counts the comparisons that read stored values as instants.

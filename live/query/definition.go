@@ -262,7 +262,8 @@ func (c *compiler) compile() error {
 	if def.Derived() {
 		return c.compileDerived()
 	}
-	q.addSource(t)
+	own := q.addSource(t)
+	c.reportOwnTable(own)
 	if err := c.declare(); err != nil {
 		return err
 	}
@@ -302,6 +303,9 @@ func (c *compiler) compile() error {
 	plans.Of(q).GrantingTables = func() []plans.GrantingTable { return q.grantingTablesOf(access) }
 	q.where = conjunction(parts)
 	q.sparse = q.sparse || c.security().Sparse
+	if c.isOverTable() && plans.Of(q).AsRole() && !c.security().WholeRows {
+		q.sparse = true // The role may lack the other columns.
+	}
 	plans.Of(q).Uses = q.uses
 	plans.Of(q).Excludes = q.excludes
 	if err := c.includes(def.Include); err != nil {
@@ -325,6 +329,7 @@ func (c *compiler) compile() error {
 	if err := c.paginate(); err != nil {
 		return err
 	}
+	c.reportResult()
 	q.planFields()
 	q.dnf = disjunctiveForm(q.where)
 	for _, k := range t.Key {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -34,6 +35,7 @@ type source struct {
 	inRule             bool // an access rule reads it, or applies to it
 	inRuleSet          bool // the statement of a named set reads it for an access rule
 	unread             bool // see [plans.Unread]
+	reported           bool // see [compiler.reportTable]
 
 	derived  *derived // nil for a stored table
 	compared []int    // the columns by which a statement seems to look its rows up
@@ -178,6 +180,7 @@ func (c *compiler) use(o syntax.Operand) int {
 			s.ruled = s.ruled.With(o.Term - s.base)
 		} else {
 			s.named = s.named.With(o.Term - s.base)
+			c.reportAccess(s, sqlinfo.Access{Column: c.q.terms[o.Term].Name, Compared: true})
 		}
 		if s.index == 0 {
 			c.q.Reads, c.q.Filter = c.q.Reads.With(o.Term), c.q.Filter.With(o.Term)

@@ -172,6 +172,8 @@ func (s *statement) chooseShadow(r *tableRead) error {
 	var entity Visibility
 	if name != "" {
 		entity, _ = s.entity(name)
+	} else {
+		s.reportMentions(r.table.Identity())
 	}
 	if entity.Policy {
 		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)
@@ -306,6 +308,8 @@ func (s *statement) watchTable(src *source, watch string, conditions ...*node) {
 	if strings.TrimSpace(watch) != "" {
 		in := scopeOf(src)
 		in.args = s.scope.args
+		defer func(outer bool) { s.inWatch = outer }(s.inWatch)
+		s.inWatch = true
 		conditions = append(conditions, s.expand(fmt.Sprintf("%s: watch of %s", s.spec.Name, src.table.Table), watch, in, false, 0))
 	}
 	src.compared = s.text.compared(src.table)

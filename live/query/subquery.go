@@ -102,6 +102,7 @@ func (c *compiler) from(item syntax.FromItem) *node {
 	if item.Visible {
 		return c.entityRule("entity "+item.Name.Text, entity.Visible, s, pos)
 	}
+	c.reportTable(s)
 	return c.entityRule(policiesLabel(s.table), c.limitOf(s.table.Identity(), "").Condition, s, pos)
 }
 

@@ -1,9 +1,14 @@
 package write
 
 import (
+	"context"
+	"encoding/json"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
@@ -24,7 +29,7 @@ func (q question) ownRead() plans.Read {
 	return plans.Read{Table: q.table.Identity(), Entity: q.def.Entity}
 }
 
-// noteLimits finds the reads of an admission that get the policies of their tables.
+// noteLimits finds the reads of an admission that get the policies or grants of their tables.
 func (dq *declaredQuestion) noteLimits(catalog query.Catalog, entities []rlsplan.Entity) {
 	if dq.admits == nil || len(entities) == 0 || dq.admits.Query.Definition.Unfiltered {
 		return
@@ -34,12 +39,22 @@ func (dq *declaredQuestion) noteLimits(catalog query.Catalog, entities []rlsplan
 		reads = append(reads, read)
 		return plans.Limit{}
 	}
-	_, _ = query.CompileWith(dq.def, dq.table, catalog) // The admission fails in the same way.
+	var accesses []sqlinfo.Access
+	plans.Of(&catalog).Access = secure.NoteAccesses(catalog.Entities, entities, &accesses)
+	def := dq.def
+	if def.Entity == "" { // The columns of a query over a table take grants too.
+		def.Columns = dq.admits.Query.Definition.Exposed()
+		def.Order = dq.admits.Query.Definition.Order
+	}
+	_, _ = query.CompileWith(def, dq.table, catalog) // The admission fails in the same way.
 	filtered := slices.ContainsFunc(reads, func(read plans.Read) bool {
 		return slices.ContainsFunc(entities, func(e rlsplan.Entity) bool {
 			return e.Imported == "" && (read.Entity == e.Name || read.Entity == "" && read.Table == e.Table)
 		})
 	})
+	if filtered {
+		dq.accesses = accesses
+	}
 	for _, read := range reads {
 		entity, _ := dq.admits.Query.Entity(read.Entity)
 		if filtered && !read.DenyList && !entity.RowSecurity && entity.ImportedPolicies == "" && !entity.Unfiltered {
@@ -49,7 +64,48 @@ func (dq *declaredQuestion) noteLimits(catalog query.Catalog, entities []rlsplan
 	}
 }
 
-// limit applies those policies to a catalog and a definition.
+// checkGrants returns a [*rlsplan.Ungranted] if the actor's role is denied the query of a view. The
+// cause may be an include that the admission leaves out.
+func (a *audience) checkGrants(ctx context.Context, v *exposure.View) error {
+	def := &v.Query.Definition
+	onlyEntities := def.Entity != "" && def.Where == "" && !mayNameTables(def.Include)
+	if onlyEntities || a.w.catalog == nil {
+		return nil
+	}
+	if source, ofEngine := secure.Of(a.w.catalog(ctx)); !ofEngine || len(source.Entities()) == 0 {
+		return nil
+	}
+	dq, _, err := a.w.deciderOf(v).declared(ctx)
+	if err != nil || len(dq.accesses) == 0 {
+		return err
+	}
+	return dq.checkGrants(ctx, a.attributes())
+}
+
+func mayNameTables(includes map[string]query.Include) bool {
+	for _, inc := range includes {
+		if inc.Through != "" || inc.Where != "" || mayNameTables(inc.Include) {
+			return true
+		}
+	}
+	return false
+}
+
+func (dq *declaredQuestion) checkGrants(ctx context.Context, actor json.RawMessage) error {
+	set, err := dq.plans(ctx)
+	if err != nil {
+		return err
+	}
+	if set, err = set.For(actor); err != nil {
+		return err
+	}
+	if ungranted := set.Ungranted(rlsplan.RoleOf(sqlrole.Anonymous(actor)), dq.accesses); ungranted != nil {
+		return ungranted
+	}
+	return nil
+}
+
+// limit applies the policies of the limited reads to a catalog and a definition.
 func (dq *declaredQuestion) limit(view secure.View, catalog *query.Catalog, def query.Definition) query.Definition {
 	plans.Of(catalog).Limit = func(read plans.Read) plans.Limit {
 		if !slices.Contains(dq.limited, read) {

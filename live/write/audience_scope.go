@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -130,6 +131,10 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 		s.open = append(s.open, declared)
 		return
 	}
+	if err := a.checkGrants(ctx, declared); err != nil {
+		reportUnlessDenied(q, err)
+		return
+	}
 	// A declared write has applied the rules of its entity, but statements of SQL have not.
 	e, _ := q.Entity(declared.Entity)
 	entityHolds := a.w.def.SQL == nil || e.Visible == "" && e.Policy == nil && !e.RowSecurity && e.ImportedPolicies == ""
@@ -137,9 +142,7 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	if !entityHolds || !isPlain(declared) {
 		var err error
 		if v.decision, err = a.w.deciderOf(declared).decisionFor(ctx, a.attributes()); err != nil {
-			if _, refused := errors.AsType[*sqlrole.RefusedRole](err); !refused {
-				q.Report(err)
-			}
+			reportUnlessDenied(q, err)
 			return
 		}
 		v.Admission = plans.Of(v.q).Admission
@@ -155,6 +158,15 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 		s.open = append(s.open, declared)
 	default:
 		s.undecided = append(s.undecided, declared)
+	}
+}
+
+// reportUnlessDenied reports why a query adds no columns, unless that is a verdict on the actor.
+func reportUnlessDenied(q *exposure.Query, err error) {
+	_, refused := errors.AsType[*sqlrole.RefusedRole](err)
+	_, ungranted := errors.AsType[*rlsplan.Ungranted](err)
+	if !refused && !ungranted {
+		q.Report(err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -64,8 +65,9 @@ type declaredQuestion struct {
 	source   secure.Source // its Watcher is nil if the catalog is no engine's
 	compiled *query.Query
 	needs    []rlsplan.Need
-	secured  []string     // the names of all plans that it uses
-	limited  []plans.Read // see [declaredQuestion.noteLimits]
+	secured  []string         // the names of all plans that it uses
+	limited  []plans.Read     // see [declaredQuestion.noteLimits]
+	accesses []sqlinfo.Access // those of an admitted query to which the grants of the role apply
 
 	tables    sync.Map // row.Name to *row.Table
 	decisions sync.Map // secure.View to *decision
@@ -191,14 +193,23 @@ func (d *decider) decisionFor(ctx context.Context, actor json.RawMessage) (*deci
 	return made, nil
 }
 
+// plans returns the present plans, including those that the question needs.
+func (dq *declaredQuestion) plans(ctx context.Context) (*rlsplan.Set, error) {
+	set, err := dq.source.PlansWith(ctx, dq.needs)
+	if err != nil {
+		return nil, catalogError(ctx, err)
+	}
+	if set == nil {
+		return nil, mutation.Unavailable(errors.New("a reload has replaced the entities"))
+	}
+	return set, nil
+}
+
 // viewOf returns the plans and the role that apply to an actor.
 func (dq *declaredQuestion) viewOf(ctx context.Context, actor json.RawMessage) (view secure.View, err error) {
-	view.Set, err = dq.source.PlansWith(ctx, dq.needs)
+	view.Set, err = dq.plans(ctx)
 	if err != nil {
-		return view, catalogError(ctx, err)
-	}
-	if view.Set == nil {
-		return view, mutation.Unavailable(errors.New("a reload has replaced the entities"))
+		return view, err
 	}
 	view.Roles = rlsplan.RoleOf(sqlrole.Anonymous(actor))
 	if !view.Set.Governs(dq.secured) {

@@ -28,7 +28,7 @@ type Need struct {
 }
 
 // TableNeed asks for the policies of a table. Its plan is [Copied] if the table has no row-level
-// security.
+// security, or is a view, and then changes only with the grants.
 func TableNeed(table row.Name) Need {
 	return Need{Name: Prefix + "table " + table.String(), Table: table}
 }
@@ -99,7 +99,8 @@ func (pl *planner) planNeed(need Need) (*Plan, error) {
 		return pl.planCommand(need)
 	}
 	if t := pl.db.Find(need.Table); t == nil || !t.RowSecurity {
-		return &Plan{Reads: Reads{Kind: Copied}, Writes: AsTidewire}, nil
+		grants, _ := pl.db.ReadGrantsOf(need.Table)
+		return &Plan{Reads: Reads{Kind: Copied, grants: grants}, Writes: AsTidewire}, nil
 	}
 	return pl.plan(Entity{Name: need.Name, Table: need.Table})
 }

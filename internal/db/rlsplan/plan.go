@@ -84,6 +84,8 @@ type Reads struct {
 	// Readers are the roles that may read the table, and Columns the columns that each was granted.
 	Readers survey.Roles
 	Columns map[survey.Roles][]string
+	// grants is set for a [TableNeed] without policies, so that [Set.Changed] sees a REVOKE.
+	grants survey.ReadGrants
 	// Condition is the translation. It may use [Set.Rules] and [Set.Inner], and definitions has the
 	// text of those that it does. In an evaluated plan it has the restrictive policies that memory
 	// can decide, or is empty.
@@ -182,7 +184,8 @@ func (s *Set) Changed(before *Set) (entities []string) {
 	samePoliced, sameConfig := slices.Equal(s.Policed, before.Policed), reflect.DeepEqual(s.Config, before.Config)
 	for name, p := range s.Plans {
 		was := before.Plan(name)
-		if was == unplanned || p.Kind == Copied && was.Kind == Copied && sameConfig && p.Writes == was.Writes {
+		sameCopy := p.Kind == Copied && was.Kind == Copied && p.Writes == was.Writes && reflect.DeepEqual(p.grants, was.grants)
+		if was == unplanned || sameCopy && sameConfig {
 			continue
 		}
 		if !reflect.DeepEqual(p.Reads, was.Reads) || p.Kind == Evaluated && !samePoliced || !sameConfig {

@@ -36,6 +36,8 @@ type Catalog struct {
 	// Limit, if not nil, is asked about each table that a query reads outside the rules of
 	// entities.
 	Limit func(Read) Limit
+	// Access, if not nil, is told what a query reads without an entity, outside access rules.
+	Access func(sqlinfo.Access)
 	// Updates, if not nil, is asked about each entity that is named with WRITABLE.
 	Updates func(entity string) (Permit, error)
 	// Statement, if not nil, is told of a statement that has to run under the role.

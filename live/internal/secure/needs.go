@@ -28,7 +28,9 @@ func (w *Watcher) PlansWith(ctx context.Context, needs []rlsplan.Need) (*rlsplan
 	}
 	defer unlock()
 	before, missing := w.missing(needs)
-	if before == nil { // without entities, nothing has read the catalog yet
+	// Without entities, nothing has read the catalog yet. A table that is newer than the last check
+	// would be denied to everyone until the next.
+	if before == nil || !before.Outdated && slices.ContainsFunc(missing, before.Predates) {
 		w.mu.Lock()
 		w.addNeedsLocked(missing)
 		w.edits++

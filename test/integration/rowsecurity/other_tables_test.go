@@ -143,17 +143,6 @@ func TestTableThatGetsPoliciesLaterIsFiltered(t *testing.T) {
 	wantWarnings(t, s)
 }
 
-func TestTableWithoutGrantsIsReported(t *testing.T) {
-	t.Parallel()
-	const join = "SELECT t.id FROM docs d JOIN tags t ON t.id = d.id ORDER BY t.id"
-	d := newDatabase(t, secrets+policy("docs", "true"))
-	s := d.serve(docs(sql("join", join), unfiltered(sql("meant", join))))
-	wantWarnings(t, s)
-	d.exec("REVOKE ALL ON tags FROM authenticated, anon")
-	wantWarnings(t, s, "query join ROW_SECURITY_BYPASSED: it reads public.tags, which no client role may read")
-	s.user(1).follow("join", nil).wantIDs("1 2")
-}
-
 const views = secrets + `
 CREATE VIEW all_bodies AS SELECT id, body FROM secrets;
 CREATE VIEW staff_only AS SELECT id FROM secrets;

@@ -1,0 +1,140 @@
+package rlsplan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// A translated query runs as Tidewire's role, so PostgreSQL does not check the grants of the
+// client's role. This file makes that check from the survey, by PostgreSQL's rules:
+//
+//   - A relation that the query names takes USAGE on its schema, and SELECT on the columns that are
+//     read. If none is read, as by count(*), any column will do.
+//   - A relation that a view with security_invoker names takes SELECT but no USAGE, even if that
+//     view is within one that has its owner's rights.
+//   - A relation that any other view names takes nothing.
+
+// Ungranted is an access for which a role lacks a grant.
+type Ungranted struct {
+	role     string
+	relation row.Name
+	column   string // empty if the role may read none
+	schema   bool   // the role lacks USAGE
+}
+
+func (u *Ungranted) Error() string {
+	switch {
+	case u.schema:
+		return fmt.Sprintf("the role %s may not use the schema of %s", u.role, u.relation)
+	case u.column != "":
+		return fmt.Sprintf("the role %s may not read %s.%s", u.role, u.relation, u.column)
+	}
+	return fmt.Sprintf("the role %s may not read %s", u.role, u.relation)
+}
+
+func (u *Ungranted) finding(code string) finding.Finding {
+	table := survey.Table{Name: u.relation}
+	privilege := "SELECT ON " + table.SQL()
+	if u.schema {
+		privilege = "USAGE ON SCHEMA " + survey.Quote(u.relation.Schema)
+	} else if u.column != "" {
+		privilege = "SELECT (" + survey.Quote(u.column) + ") ON " + table.SQL()
+	}
+	return finding.Finding{
+		Code: code, Message: u.Error() + ", so it is denied the query",
+		Fix: fmt.Sprintf("GRANT %s TO %s, or set unfiltered: true on the query if every subscriber may read that", privilege, survey.Quote(u.role)),
+	}
+}
+
+// AccessNeeds returns the needs whose plans change when the verdict on some accesses may.
+func AccessNeeds(accesses []sqlinfo.Access) (needs []Need) {
+	for _, a := range accesses {
+		for _, name := range []row.Name{a.Relation, a.Within, a.Table} {
+			if need := TableNeed(name); name != (row.Name{}) && !slices.Contains(needs, need) {
+				needs = append(needs, need)
+			}
+		}
+	}
+	return needs
+}
+
+// Predates reports whether a need is for a relation that the set's survey does not have.
+func (s *Set) Predates(need Need) bool {
+	_, found := s.Survey().ReadGrantsOf(need.Table)
+	return need.Table != (row.Name{}) && !found
+}
+
+// Ungranted returns the first of some accesses that a role may not make, or nil.
+func (s *Set) Ungranted(role survey.Roles, accesses []sqlinfo.Access) *Ungranted {
+	db := &survey.Database{} // A role that is no longer allowed has no survey, and so no grants.
+	if s != nil && s.planner != nil {
+		db = s.Survey()
+	}
+	for _, a := range accesses {
+		if !takesGrant(db, role, a) {
+			continue
+		}
+		if u := checkAccess(db, role, a); u != nil {
+			if s != nil {
+				u.role = s.RoleName(role)
+			}
+			return u
+		}
+	}
+	return nil
+}
+
+// GrantFindings reports the roles of signed-in actors that may not make some accesses. It leaves
+// out the anonymous role, which many applications keep out by granting it nothing.
+func (s *Set) GrantFindings(accesses []sqlinfo.Access) (found []finding.Finding) {
+	if u := s.Ungranted(survey.SignedIn, accesses); u != nil {
+		found = append(found, u.finding(CodeClosed))
+	}
+	for _, role := range slices.Sorted(maps.Keys(s.Allowed)) {
+		if u := s.Allowed[role].Ungranted(survey.SignedIn, accesses); u != nil {
+			found = append(found, u.finding(CodeAllowedRole))
+		}
+	}
+	return found
+}
+
+func takesGrant(db *survey.Database, role survey.Roles, a sqlinfo.Access) bool {
+	if view, found := db.ReadGrantsOf(a.Within); found && !view.Invoker {
+		return false
+	}
+	t := db.Find(a.Table)
+	if t == nil || !t.RowSecurity {
+		return true
+	}
+	// The plan of a table with policies decides who gets rows, and which columns they have. It does
+	// not keep a condition from testing the other columns.
+	return a.Compared && t.Def != nil && keyReaders(t)&role != 0
+}
+
+func checkAccess(db *survey.Database, role survey.Roles, a sqlinfo.Access) *Ungranted {
+	grants, found := db.ReadGrantsOf(a.Relation)
+	switch {
+	case found && a.Within == (row.Name{}) && grants.Usage&role == 0:
+		return &Ungranted{relation: a.Relation, schema: true}
+	case grants.All&role != 0:
+		return nil
+	case grants.Any&role == 0:
+		return &Ungranted{relation: a.Relation}
+	}
+	columns := []string{a.Column}
+	if a.Whole {
+		columns = slices.Sorted(maps.Keys(grants.Columns))
+	}
+	for _, column := range columns {
+		if column != "" && grants.Columns[column]&role == 0 {
+			return &Ungranted{relation: a.Relation, column: column}
+		}
+	}
+	return nil
+}
