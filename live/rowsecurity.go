@@ -150,7 +150,7 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 	}
 	s := &secured{view: secure.View{Set: set.As(tp.standing.role), Roles: rlsplan.RoleOf(tp.standing.anonymous)}, entities: entities, reads: reads}
 	s.view.AsRole = tp.standing.evaluated || slices.ContainsFunc(entities, s.view.Evaluates)
-	s.ungranted = s.view.Set.Ungranted(s.view.Roles, reads.accesses)
+	s.ungranted = s.view.Set.Ungranted(s.view.Roles, tp.def.Entity, reads.accesses)
 	declared := r.Catalog
 	r.def, r.Catalog = s.apply(tp, declared)
 	if !s.view.AsRole {

@@ -230,7 +230,7 @@ func (c *declarationCheck) checkQuery(tp *template) {
 	for _, need := range f.needs {
 		c.reportPlan(name, need)
 	}
-	c.checkGrants(name, f.accesses)
+	c.checkGrants(name, tp.def.Entity, f.accesses)
 	for _, read := range f.reads {
 		switch {
 		case read.Entity != "": // an entity has a warning of its own
@@ -258,11 +258,11 @@ func (c *declarationCheck) describeForQuery(name row.Name) (*row.Table, error) {
 }
 
 // checkGrants reports the roles that are denied a query because they lack a grant.
-func (c *declarationCheck) checkGrants(name string, accesses []sqlinfo.Access) {
+func (c *declarationCheck) checkGrants(name, entity string, accesses []sqlinfo.Access) {
 	if c.set == nil {
 		return
 	}
-	for _, f := range c.set.GrantFindings(accesses) {
+	for _, f := range c.set.GrantFindings(entity, accesses) {
 		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{f.Code, f.Message, f.Fix}})
 	}
 }

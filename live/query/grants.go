@@ -7,7 +7,7 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// The compiler tells the engine what a query itself reads without an entity, so that the engine can
+// The compiler tells the engine what a query reads beside its own entity, so that the engine can
 // check the grants of the actor's role. It leaves out what access rules read, since they may
 // consult private tables, and the keys that are only read to follow changes.
 
@@ -19,6 +19,12 @@ func (c *compiler) reportsAccess() bool {
 func (c *compiler) reportTable(s *source) {
 	s.reported = c.reportsAccess()
 	c.reportAccess(s, sqlinfo.Access{})
+}
+
+// reportEntity has the columns reported that a subquery tests of an entity.
+func (c *compiler) reportEntity(s *source, entity string) {
+	s.reported = c.reportsAccess()
+	s.entity = entity
 }
 
 // reportOwnTable is reportTable for the table that a definition is over.
@@ -35,6 +41,7 @@ func (c *compiler) reportAccess(s *source, a sqlinfo.Access) {
 	if s.reported {
 		a.Relation = s.table.Identity()
 		a.Table = a.Relation
+		a.Entity = s.entity
 		c.security().Access(a)
 	}
 }

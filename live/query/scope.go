@@ -31,11 +31,12 @@ type source struct {
 	ruled  row.Mask // those that it uses inside them
 	lookup *lookup
 
-	evaluated, negated bool // see [plans.Source]
-	inRule             bool // an access rule reads it, or applies to it
-	inRuleSet          bool // the statement of a named set reads it for an access rule
-	unread             bool // see [plans.Unread]
-	reported           bool // see [compiler.reportTable]
+	evaluated, negated bool   // see [plans.Source]
+	inRule             bool   // an access rule reads it, or applies to it
+	inRuleSet          bool   // the statement of a named set reads it for an access rule
+	unread             bool   // see [plans.Unread]
+	reported           bool   // see [compiler.reportTable]
+	entity             string // by which a subquery names it
 
 	derived  *derived // nil for a stored table
 	compared []int    // the columns by which a statement seems to look its rows up

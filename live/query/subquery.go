@@ -96,6 +96,9 @@ func (c *compiler) from(item syntax.FromItem) *node {
 	s.negated = c.negations > 0
 	s.inRule = c.inAccessRule() || item.Visible && c.part == "where"
 	c.scope.aliases, c.scope.sources = append(c.scope.aliases, item.Alias.Text), append(c.scope.sources, s)
+	if item.Visible {
+		c.reportEntity(s, item.Name.Text)
+	}
 	if item.Inherited {
 		return nil
 	}

@@ -99,7 +99,7 @@ func (dq *declaredQuestion) checkGrants(ctx context.Context, actor json.RawMessa
 	if set, err = set.For(actor); err != nil {
 		return err
 	}
-	if ungranted := set.Ungranted(rlsplan.RoleOf(sqlrole.Anonymous(actor)), dq.accesses); ungranted != nil {
+	if ungranted := set.Ungranted(rlsplan.RoleOf(sqlrole.Anonymous(actor)), "", dq.accesses); ungranted != nil {
 		return ungranted
 	}
 	return nil

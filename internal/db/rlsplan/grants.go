@@ -55,6 +55,9 @@ func (u *Ungranted) finding(code string) finding.Finding {
 // AccessNeeds returns the needs whose plans change when the verdict on some accesses may.
 func AccessNeeds(accesses []sqlinfo.Access) (needs []Need) {
 	for _, a := range accesses {
+		if a.Entity != "" { // Its own plan has the columns.
+			continue
+		}
 		for _, name := range []row.Name{a.Relation, a.Within, a.Table} {
 			if need := TableNeed(name); name != (row.Name{}) && !slices.Contains(needs, need) {
 				needs = append(needs, need)
@@ -70,8 +73,12 @@ func (s *Set) Predates(need Need) bool {
 	return need.Table != (row.Name{}) && !found
 }
 
-// Ungranted returns the first of some accesses that a role may not make, or nil.
-func (s *Set) Ungranted(role survey.Roles, accesses []sqlinfo.Access) *Ungranted {
+// Ungranted returns the first of some accesses that a role may not make, or nil. own is the
+// entity that the query is over, if any. A role that gets none of its rows learns nothing else.
+func (s *Set) Ungranted(role survey.Roles, own string, accesses []sqlinfo.Access) *Ungranted {
+	if p := s.Plan(own); s.Has(own) && p.Kind != Copied && p.Readers&role == 0 {
+		return nil
+	}
 	db := &survey.Database{} // A role that is no longer allowed has no survey, and so no grants.
 	if s != nil && s.planner != nil {
 		db = s.Survey()
@@ -92,12 +99,12 @@ func (s *Set) Ungranted(role survey.Roles, accesses []sqlinfo.Access) *Ungranted
 
 // GrantFindings reports the roles of signed-in actors that may not make some accesses. It leaves
 // out the anonymous role, which many applications keep out by granting it nothing.
-func (s *Set) GrantFindings(accesses []sqlinfo.Access) (found []finding.Finding) {
-	if u := s.Ungranted(survey.SignedIn, accesses); u != nil {
+func (s *Set) GrantFindings(own string, accesses []sqlinfo.Access) (found []finding.Finding) {
+	if u := s.Ungranted(survey.SignedIn, own, accesses); u != nil {
 		found = append(found, u.finding(CodeClosed))
 	}
 	for _, role := range slices.Sorted(maps.Keys(s.Allowed)) {
-		if u := s.Allowed[role].Ungranted(survey.SignedIn, accesses); u != nil {
+		if u := s.Allowed[role].Ungranted(survey.SignedIn, own, accesses); u != nil {
 			found = append(found, u.finding(CodeAllowedRole))
 		}
 	}
@@ -109,7 +116,7 @@ func takesGrant(db *survey.Database, role survey.Roles, a sqlinfo.Access) bool {
 		return false
 	}
 	t := db.Find(a.Table)
-	if t == nil || !t.RowSecurity {
+	if t == nil || !t.RowSecurity && a.Entity == "" {
 		return true
 	}
 	// The plan of a table with policies decides who gets rows, and which columns they have. It does

@@ -84,6 +84,8 @@ type Access struct {
 	Whole  bool
 	// Compared means that a query without sql filters, sorts or joins by Column.
 	Compared bool
+	// Entity is set if a subquery names the table by VISIBLE or WRITABLE.
+	Entity string
 }
 
 // Param marks the parameter with an index, counted from 0.

@@ -36,7 +36,7 @@ func TestMicrosecondsAreNoWholeSecond(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2024, 5, 6, 7, 8, 9, 1000, time.UTC)
 	table := &row.Table{Columns: []row.Column{{Name: "created_at"}}}
-	if created := creationOf(table, row.Row{row.TimestampTZValue(now.UnixMicro())}); created.Millis == 0 || created.isYoungIn(period{now, now}) {
+	if created := creationOf(table, row.Row{row.TimeValue(now)}); created.Millis == 0 || created.isYoungIn(period{now, now}) {
 		t.Errorf("%+v is missing or young", created)
 	}
 }

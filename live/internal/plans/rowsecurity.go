@@ -36,7 +36,7 @@ type Catalog struct {
 	// Limit, if not nil, is asked about each table that a query reads outside the rules of
 	// entities.
 	Limit func(Read) Limit
-	// Access, if not nil, is told what a query reads without an entity, outside access rules.
+	// Access, if not nil, is told what a query reads beside its entity, outside access rules.
 	Access func(sqlinfo.Access)
 	// Updates, if not nil, is asked about each entity that is named with WRITABLE.
 	Updates func(entity string) (Permit, error)

@@ -13,14 +13,18 @@ import (
 // the actor's role apply. It skips the tables of entities without row_security, whose rules replace
 // those grants.
 func NoteAccesses(declared map[string]query.Visibility, secured []rlsplan.Entity, accesses *[]sqlinfo.Access) func(sqlinfo.Access) {
+	isSecured := func(name string) bool {
+		return slices.ContainsFunc(secured, func(e rlsplan.Entity) bool { return e.Name == name && e.Imported == "" })
+	}
 	handWritten := map[row.Name]bool{}
 	for name, entity := range declared {
-		if !slices.ContainsFunc(secured, func(e rlsplan.Entity) bool { return e.Name == name && e.Imported == "" }) {
+		if !isSecured(name) {
 			handWritten[row.ParseName(row.PostgreSQL, entity.From)] = true
 		}
 	}
 	return func(a sqlinfo.Access) {
-		if !handWritten[a.Table] && !slices.Contains(*accesses, a) {
+		takesGrants := isSecured(a.Entity) || !handWritten[a.Table]
+		if takesGrants && !slices.Contains(*accesses, a) {
 			*accesses = append(*accesses, a)
 		}
 	}

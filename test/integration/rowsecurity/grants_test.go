@@ -322,3 +322,37 @@ func TestGrantsLimitTheResponsesOfMutations(t *testing.T) {
 		}
 	}
 }
+
+func TestGrantsOfColumnsApplyToAnEntityInASubquery(t *testing.T) {
+	t.Parallel()
+	const hasTitle = "id IN (SELECT id FROM %s docs d WHERE title IS NOT NULL)"
+	for name, evaluate := range map[string]bool{"translated": false, "evaluated": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := whereCase("q", fmt.Sprintf(hasTitle, "VISIBLE"))
+			c.oracle = whereCase("q", fmt.Sprintf(hasTitle, "")).oracle
+			compareGrants(newDatabase(t, ungranted+policy("docs", "team > 0")), evaluate, []grantCase{c, whereCase("key", "id IN (SELECT id FROM docs)")},
+				"REVOKE ALL ON docs FROM authenticated; GRANT SELECT (id) ON docs TO authenticated",
+				"GRANT SELECT (title) ON docs TO authenticated",
+			)
+		})
+	}
+}
+
+// A page that is signed out gets an empty list, which reveals nothing of the other tables.
+func TestGrantsAreNotNeededByARoleThatGetsNoRows(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, ungranted+policy("docs", "true")+"GRANT SELECT ON back.notes TO authenticated; REVOKE ALL ON docs FROM anon, viewer")
+	decl := docs(whereCase("q", hasNote).query)
+	decl.options.AllowedRoles = []string{"viewer"}
+	s, _ := d.serveLogged(decl)
+	r := s.user(0).follow("q", nil)
+	r.awaitOutcome("the list", "")
+	check(s.RefreshRowSecurity(t.Context()))
+	for _, w := range s.RowSecurityWarnings() {
+		t.Errorf("got the warning %+v", w)
+	}
+	d.exec("GRANT SELECT ON docs TO anon")
+	check(s.RefreshRowSecurity(t.Context()))
+	r.awaitOutcome("the list", denied)
+}
