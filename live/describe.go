@@ -160,9 +160,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 				continue
 			}
 			next, fits := p.reopen(en.strategy())
-			// A denied plan has no role, but its entries belong to one actor each, too.
-			sameReaders := p.q.Role == en.plan.q.Role && (p.delegation == nil) == (en.plan.delegation == nil)
-			if !fits || !sameReaders {
+			if !fits || p.q.Role != en.plan.q.Role {
 				lost = append(lost, casualty{en, ErrRedeclared})
 				continue
 			}

@@ -48,6 +48,9 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 	en.mu.Lock()
 	p, q, bound := en.plan, en.plan.q, en.bound
 	en.mu.Unlock()
+	if d := p.delegation; d != nil && d.denial != nil {
+		return Explanation{Reason: Predicate, Index: -1, Version: en.Version(), Steps: []query.Step{{Text: d.denial.Error()}}}, nil
+	}
 	if q.Definition.Derived() {
 		x, err := en.explainDerived(key)
 		x.Costs = costsOf(en)

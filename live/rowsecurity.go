@@ -144,7 +144,7 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 	d.mu.Lock()
 	tp.use.entities = slices.Compact(slices.Sorted(slices.Values(slices.Concat(tp.use.entities, entities))))
 	d.mu.Unlock()
-	set, err := d.policies.PlansWith(ctx, slices.Concat(reads.needs, reads.updates))
+	set, err := d.plansFor(ctx, reads)
 	if err != nil {
 		return err
 	}
@@ -167,6 +167,20 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 	}
 	r.secured = s
 	return nil
+}
+
+// plansFor checks the catalog ahead of time if a migration has added a column. Its grant would
+// otherwise be unknown, and the query denied.
+func (d *declarations) plansFor(ctx context.Context, reads *footprint) (*rlsplan.Set, error) {
+	needs := slices.Concat(reads.needs, reads.updates)
+	set, err := d.policies.PlansWith(ctx, needs)
+	if err != nil || !slices.ContainsFunc(reads.accesses, set.LacksColumn) {
+		return set, err
+	}
+	if err := d.policies.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	return d.policies.PlansWith(ctx, needs)
 }
 
 func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition, query.Catalog) {
@@ -255,6 +269,7 @@ func (s *secured) finish(q *query.Query) (*delegation, error) {
 		}
 	}
 	if s.ungranted != nil {
+		q.Role = s.view.Set.RoleName(s.view.Roles)
 		q.Class, q.Reason = query.Rerun, "denied: "+s.ungranted.Error()
 		return &delegation{denial: s.ungranted}, nil
 	}

@@ -102,6 +102,7 @@ func (s *statement) tableReads() (reads []*tableRead, err error) {
 	}
 	for _, rel := range s.info.Relations {
 		if rel.View != "" {
+			s.reportView(rel.Name)
 			continue
 		}
 		if rel.Schema == "pg_catalog" || rel.Schema == "information_schema" {
@@ -173,7 +174,7 @@ func (s *statement) chooseShadow(r *tableRead) error {
 	if name != "" {
 		entity, _ = s.entity(name)
 	} else {
-		s.reportMentions(r.table.Identity())
+		s.reportMentions(r.table.Identity(), r.table.Columns)
 	}
 	if entity.Policy {
 		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)

@@ -73,6 +73,17 @@ func (s *Set) Predates(need Need) bool {
 	return need.Table != (row.Name{}) && !found
 }
 
+// LacksColumn reports whether an access depends on the grant of a column that the set's survey does
+// not have.
+func (s *Set) LacksColumn(a sqlinfo.Access) bool {
+	if s == nil || s.Outdated || a.Column == "" {
+		return false
+	}
+	grants, _ := s.Survey().ReadGrantsOf(a.Relation)
+	_, found := grants.Columns[a.Column]
+	return grants.Columns != nil && !found
+}
+
 // Ungranted returns the first of some accesses that a role may not make, or nil. own is the
 // entity that the query is over, if any. A role that gets none of its rows learns nothing else.
 func (s *Set) Ungranted(role survey.Roles, own string, accesses []sqlinfo.Access) *Ungranted {

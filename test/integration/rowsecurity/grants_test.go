@@ -2,7 +2,9 @@ package rowsecurity_test
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -199,6 +201,9 @@ func TestGrantsOfUnusualTablesApply(t *testing.T) {
 		"new column": {"GRANT SELECT (id, doc, other, body)" + everyone, fromCase(query.Definition{Name: "q"}, "*"), []string{
 			"ALTER TABLE back.notes ADD secret int; UPDATE back.notes SET secret = 1", "GRANT SELECT (secret)" + everyone,
 		}},
+		"view without a table": {"CREATE VIEW back.rates AS SELECT 1 AS doc", viewCase("back.rates"), []string{
+			"GRANT SELECT ON back.rates TO anon",
+		}},
 		"column of a table with policies": {
 			"ALTER TABLE back.notes ENABLE ROW LEVEL SECURITY; GRANT SELECT (id)" + everyone + policy("back.notes", "true"),
 			whereCase("q", hasNote),
@@ -355,4 +360,33 @@ func TestGrantsAreNotNeededByARoleThatGetsNoRows(t *testing.T) {
 	d.exec("GRANT SELECT ON docs TO anon")
 	check(s.RefreshRowSecurity(t.Context()))
 	r.awaitOutcome("the list", denied)
+}
+
+// The feed announces a new column before the next check of the catalog does.
+func TestGrantsOfANewColumnCauseNoFalseDenial(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, ungranted+policy("docs", "true")+"GRANT SELECT (id, doc, other, body) ON back.notes TO PUBLIC")
+	s, _ := d.serveLogged(docs(fromCase(query.Definition{Name: "from"}, "*").query, sql("whole", "SELECT d.id, to_jsonb(n) AS note FROM docs d, back.notes n ORDER BY 1")))
+	u := s.user(1)
+	from, whole := u.follow("from", nil), u.follow("whole", nil)
+	from.wantIDs("1")
+	whole.wantIDs("1 2")
+	d.exec("ALTER TABLE back.notes ADD shown text; GRANT SELECT (shown) ON back.notes TO PUBLIC; UPDATE back.notes SET shown = 'granted'")
+	testenv.Eventually(t, "the granted column", func() bool {
+		if from.outcome() == denied {
+			t.Fatal("the query is denied")
+		}
+		return strings.Contains(from.text(), "granted") && strings.Contains(whole.text(), "granted")
+	})
+	d.exec("ALTER TABLE back.notes ADD hidden text; UPDATE back.notes SET hidden = 'secret'")
+	whole.awaitOutcome("the whole rows", denied)
+}
+
+func TestGrantsThatAreMissingAreExplained(t *testing.T) {
+	t.Parallel()
+	s := newDatabase(t, ungranted+policy("docs", "true")).serve(docs(whereCase("q", hasNote).query))
+	response := s.request(http.MethodGet, "/v1/queries/q/explain?row=1", "", http.Header{"Authorization": {"Bearer " + backendKey}})
+	if got := string(must(io.ReadAll(response.Body))); !strings.Contains(got, "the role anon may not read back.notes") {
+		t.Errorf("got %s, want the missing grant", got)
+	}
 }
