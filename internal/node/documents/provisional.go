@@ -112,7 +112,7 @@ func (p copyParts) tagsInForce(own tagRange) (tags []tag) {
 
 // hasProof reports whether a tag was made for a row, or for one with the same audience.
 func (p copyParts) hasProof(t tag, identity rowguard.Identity) bool {
-	return slices.ContainsFunc(identity.Proofs(t.client), func(proof uint32) bool { return p[uint64(proof)] == proofLength })
+	return slices.ContainsFunc(identity.AcceptedProofs(t.client), func(proof uint32) bool { return p[uint64(proof)] == proofLength })
 }
 
 // valuesOf returns the numbers that are attached to a tag. Tabs that open a document at the same

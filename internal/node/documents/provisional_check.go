@@ -3,14 +3,10 @@ package documents
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
-
-// identityPatience is how long the opening of a document waits for the proofs of a provisional tag.
-const identityPatience = 2 * time.Second
 
 // checkProvisional reports false if the member has been refused, or has to try again.
 func (m *member) checkProvisional(parts copyParts, writes bool) bool {
@@ -64,7 +60,7 @@ func (m *member) areOfThisRow(tags []tag, parts copyParts) (bool, error) {
 		return false, err
 	}
 	for _, t := range tags {
-		if !t.madeAt.Before(since) || identity.IsOlderThan(t.madeAt) || parts.hasProof(t, identity) {
+		if !t.madeAt.Before(since) || parts.hasProof(t, identity) {
 			continue
 		}
 		// Each of these shows that the row has lasted, and so covers the later tags too.

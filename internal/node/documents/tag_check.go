@@ -34,7 +34,7 @@ func (m *member) beginTagCheck(ctx context.Context) {
 		return
 	}
 	if isTagged := d.wantTag(); !isTagged {
-		limited, cancel := context.WithTimeout(ctx, identityPatience)
+		limited, cancel := context.WithTimeout(ctx, k.service.cfg.Timeout)
 		defer cancel()
 		m.tags.supply.identity, _ = m.loadIdentity(limited) // Without it, a tag only proves less.
 	}

@@ -18,23 +18,35 @@ type Identity struct {
 	// Moment is that of the read.
 	Moment rowscan.Moment
 
-	created creation
-	// traits stand for the row's time of creation and for its audience. A row that has either of
-	// them may have the same data.
-	traits []string
+	// The traits stand for the row's time of creation and for its audience, and either may be
+	// empty. A row that has one of them may have the same data.
+	creationTrait, audienceTrait string
+	// isYoung means that a later row may still get the same time of creation.
+	isYoung bool
 }
 
-// Proofs returns a hash of each trait. Those for different nonces cannot be compared, so a device
+// Proofs returns hashes for a device to keep. Those for different nonces cannot be compared, so it
 // learns neither the hidden values of a row nor that they have changed.
-func (i Identity) Proofs(nonce uint64) (proofs []uint32) {
-	for _, trait := range i.traits {
-		proofs = append(proofs, crc32.ChecksumIEEE([]byte(marker{secret: trait}.hash(nonce))))
+func (i Identity) Proofs(nonce uint64) []uint32 {
+	if i.isYoung {
+		return proofsOf(nonce, i.audienceTrait)
+	}
+	return i.AcceptedProofs(nonce)
+}
+
+// AcceptedProofs returns the earlier results of [Identity.Proofs] that fit this row.
+func (i Identity) AcceptedProofs(nonce uint64) []uint32 {
+	return proofsOf(nonce, i.creationTrait, i.audienceTrait)
+}
+
+func proofsOf(nonce uint64, traits ...string) (proofs []uint32) {
+	for _, trait := range traits {
+		if trait != "" {
+			proofs = append(proofs, crc32.ChecksumIEEE([]byte(marker{secret: trait}.hash(nonce))))
+		}
 	}
 	return proofs
 }
-
-// IsOlderThan reports whether the row's time of creation shows that it existed at a time.
-func (i Identity) IsOlderThan(t time.Time) bool { return i.created.precedes(t.Add(-clockSlack)) }
 
 // newRevision returns one that is only used for reads.
 func (h *Hold) newRevision(ctx context.Context) (*revision, error) {
@@ -64,13 +76,15 @@ func (h *Hold) ReadIdentity(ctx context.Context) (Identity, error) {
 }
 
 func (r *revision) readIdentity(ctx context.Context) (Identity, error) {
-	opts := r.guards.opts
+	opts, began := r.guards.opts, time.Now()
 	table, found, err := opts.Engine.ReadRow(ctx, r.rule.Entity, r.key())
 	if found == nil {
 		return Identity{}, cmp.Or(err, errUnconfirmedRow)
 	}
-	read := r.comparable(eventOf(feed.Update, table, found))
-	if err := r.readSurroundings(ctx, &read, r.basis.needsHistory()); err != nil {
+	read := eventOf(feed.Update, table, found)
+	read.created.isShared = r.basis.timing.isShared(read.created)
+	withMembers := r.basis.needsHistory() || read.created.isWholeSecond()
+	if err := r.readSurroundings(ctx, &read, withMembers); err != nil {
 		return Identity{}, err
 	}
 	// No client knows this number, and it outlasts the store without a table.
@@ -79,22 +93,22 @@ func (r *revision) readIdentity(ctx context.Context) (Identity, error) {
 		secret, err = rowscan.SystemID(ctx, s)
 		return err
 	})
-	identity := Identity{Moment: read.moment, created: read.created}
-	if secret != "" {
-		identity.traits = r.basis.traitsOf(read, marker{secret, rowID{key: r.id.key}})
+	identity := Identity{Moment: read.moment, isYoung: read.created.isYoungIn(period{began, began})}
+	if secret == "" {
+		return identity, err
+	}
+	k := marker{secret, rowID{key: r.id.key}}
+	if read.created.identifies(read.created) {
+		identity.creationTrait = k.hash(read.created.Millis)
+	}
+	if withMembers || len(r.basis.Memberships) == 0 {
+		identity.audienceTrait = k.hash([]any{r.basis.comparedColumns(read), read.members.Hashes})
 	}
 	return identity, err
 }
 
-// traitsOf follows [basis.compare].
-func (b *basis) traitsOf(read rowEvent, k marker) (traits []string) {
-	if read.created.identifies(read.created) {
-		traits = append(traits, k.hash(read.created.Millis))
-	}
-	// With a time of creation, a read has neither the memberships nor the other columns.
-	if !b.needsHistory() && (b.IsIncomplete || len(b.Memberships) > 0) {
-		return traits
-	}
+// comparedColumns returns those by which [basis.compare] finds another audience.
+func (b *basis) comparedColumns(read rowEvent) digests {
 	columns := b.Columns
 	if b.IsIncomplete {
 		columns = slices.Concat(columns, b.content)
@@ -103,7 +117,7 @@ func (b *basis) traitsOf(read rowEvent, k marker) (traits []string) {
 	for _, name := range columns {
 		values[name] = read.columns[name]
 	}
-	return append(traits, k.hash([]any{values, read.members.Hashes}))
+	return values
 }
 
 // HasLastedSince reports whether the row of a hold has provably existed ever since a moment.

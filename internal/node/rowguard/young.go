@@ -10,7 +10,7 @@ import "time"
 // youngUntil returns a time after which no new row gets c, if one may have got it within a period.
 // Otherwise it returns zero. A time in the future counts, since its clock may be ahead.
 func (c creation) youngUntil(p period) time.Time {
-	if !c.identifies(c) || c.Millis%1000 != 0 || c.IsFiner {
+	if !c.identifies(c) || !c.isWholeSecond() {
 		return time.Time{}
 	}
 	end := time.UnixMilli(c.Millis).Add(clockSlack).UTC()
@@ -24,6 +24,8 @@ func (c creation) youngUntil(p period) time.Time {
 	}
 	return time.Time{}
 }
+
+func (c creation) isWholeSecond() bool { return c.Millis%1000 == 0 && !c.IsFiner }
 
 func (c creation) isYoungIn(p period) bool { return !c.youngUntil(p).IsZero() }
 

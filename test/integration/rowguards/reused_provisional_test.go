@@ -81,6 +81,7 @@ func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 	t.Parallel()
 	const (
 		dated   = "ALTER TABLE projects ADD created_at timestamp DEFAULT now()"
+		young   = dated + "; UPDATE projects SET created_at = " + openSecond + " WHERE id = 7"
 		reuse   = deleteSeven + ";" + sharedSeven
 		ownEdit = `INSERT INTO edits (page, data) VALUES (7, '\x0101020004010174016100')`
 		seed    = `INSERT INTO edits (page, data) VALUES (7, '\x0101030004010174016100')`
@@ -89,11 +90,14 @@ func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 		setUp, meanwhile string
 		isTaken          bool
 	}{
-		"the same members":          {meanwhile: rewriteSeven, isTaken: true},
-		"other members":             {meanwhile: reuse + ";" + seed},
-		"an edit of the page":       {meanwhile: moveSevenWithoutProof + ";" + ownEdit, isTaken: true},
-		"the same time of creation": {setUp: dated, meanwhile: moveSevenWithoutProof, isTaken: true},
-		"another time of creation":  {setUp: dated, meanwhile: reuse},
+		"the same members":            {meanwhile: rewriteSeven, isTaken: true},
+		"other members":               {meanwhile: reuse + ";" + seed},
+		"an edit of the page":         {meanwhile: moveSevenWithoutProof + ";" + ownEdit, isTaken: true},
+		"the same time of creation":   {setUp: dated, meanwhile: moveSevenWithoutProof, isTaken: true},
+		"an older row":                {setUp: dated, meanwhile: reuse + "; UPDATE projects SET created_at = '2020-01-02 03:04:05.6' WHERE id = 7"},
+		"the same second and members": {setUp: young, meanwhile: rewriteSeven, isTaken: true},
+		"the same second only":        {setUp: young, meanwhile: deleteSeven + ";" + twinSeven + ";" + addAnn + ";" + addEve},
+		"another time of creation":    {setUp: dated, meanwhile: reuse},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
