@@ -34,7 +34,9 @@ type stream struct {
 	bytes int
 	// invalid is the tables written by a transaction that is too large to deliver, or nil.
 	invalid map[*row.Table]bool
-	partial uint64 // the number of old rows with their key alone
+	// hasRekeyed means that the transaction has updated a key.
+	hasRekeyed bool
+	partial    uint64 // the number of old rows with their key alone
 }
 
 // source is a relation of the stream, with its table in the feed.
@@ -138,6 +140,7 @@ func (s *stream) begin(b begin) {
 	s.open, s.lost, s.bytes, s.partial = true, "", 0, 0
 	s.skip = uint64(b.final) < s.d.delivered.Load()
 	s.tx, s.invalid = &feed.Tx{ID: id}, nil
+	s.hasRekeyed = false
 }
 
 func (s *stream) commit(c commit) {
@@ -515,6 +518,7 @@ func (s *stream) rows(op byte, r rows, src *source, oldCells, newCells []cell) e
 	case op == 'D':
 		s.tx.Changes = append(s.tx.Changes, feed.Change{Op: feed.Delete, Table: t, Old: before})
 	case r.old && t.KeyOf(before) != t.KeyOf(after):
+		s.noteRekeyed(t, before, after)
 		s.tx.Changes = append(s.tx.Changes, feed.Change{Op: feed.Delete, Table: t, Old: before}, feed.Change{Op: feed.Insert, Table: t, New: after})
 	default:
 		s.tx.Changes = append(s.tx.Changes, feed.Change{Op: feed.Update, Table: t, Old: before, New: after})

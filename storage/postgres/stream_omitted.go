@@ -3,6 +3,7 @@ package postgres
 import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // isObserved reports whether a change of a transaction that is too large must be decoded all the
@@ -26,4 +27,12 @@ func (s *stream) omit(changes []feed.Change) {
 	for _, c := range changes {
 		(*observer).Omitted(c)
 	}
+}
+
+// noteRekeyed tells the observer that a deletion and an insert are the update of a key.
+func (s *stream) noteRekeyed(table *row.Table, before, after row.Row) {
+	if observer := sqlinfo.AttachedOf(s.d).Omissions.Load(); observer != nil {
+		(*observer).Rekeyed(table, before, after, !s.hasRekeyed)
+	}
+	s.hasRekeyed = true
 }

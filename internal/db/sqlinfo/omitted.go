@@ -13,4 +13,7 @@ type OmissionObserver interface {
 	// Omitted gets the changes in their order, but may miss updates. It must not block. The
 	// transaction may begin again after a lost connection.
 	Omitted(change feed.Change)
+	// Rekeyed gets each update of a key, in a transaction of any size, ahead of the deletion and
+	// the insert that stand for it. isFirst means that it is the first since the transaction began.
+	Rekeyed(table *row.Table, before, after row.Row, isFirst bool)
 }

@@ -43,6 +43,7 @@ type pagedReplacement struct {
 	Granted       hashList  `json:"granted,omitempty"`
 	Revoked       hashList  `json:"revoked,omitempty"`
 	UpdatesMember bool      `json:"updatesMember,omitempty"`
+	IsOtherRow    bool      `json:"isOtherRow,omitempty"`
 }
 
 // pagedOverflow is the stored form of an [overflow].
@@ -72,6 +73,7 @@ func (e rowEvent) paged(key string) pagedEvent {
 	if r := e.replaced; r != nil {
 		p.Replaced = &pagedReplacement{
 			ReceivedAt: e.receivedAt, TxID: r.txID, Members: r.members, Granted: r.granted, Revoked: r.revoked, UpdatesMember: r.updatesMember,
+			IsOtherRow: r.isOtherRow,
 		}
 	}
 	return p
@@ -85,7 +87,7 @@ func (p pagedEvent) event() rowEvent {
 	}
 	if r := p.Replaced; r != nil {
 		e.receivedAt = r.ReceivedAt
-		e.replaced = &replacement{txID: r.TxID, members: r.Members, granted: r.Granted, revoked: r.Revoked, updatesMember: r.UpdatesMember}
+		e.replaced = &replacement{txID: r.TxID, members: r.Members, granted: r.Granted, revoked: r.Revoked, updatesMember: r.UpdatesMember, isOtherRow: r.IsOtherRow}
 	}
 	return e
 }

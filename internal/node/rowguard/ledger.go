@@ -91,8 +91,9 @@ type ledger struct {
 	lastGap    time.Time // when the feed last left changes out
 	backlogs   map[rowID]*backlog
 	queued     int
-	progressAt time.Time              // when the background last applied a backlog
-	failing    map[string]bool        // the scopes for which the last flush has failed
+	progressAt time.Time       // when the background last applied a backlog
+	failing    map[string]bool // the scopes for which the last flush has failed
+	rekeying   rekeying
 	omissions  map[string]omission    // by scope
 	overflows  map[string][]*overflow // by scope, oldest first
 	verified   map[rowID]time.Time    // when a record was found current, and withheld nothing

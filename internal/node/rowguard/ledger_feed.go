@@ -29,6 +29,7 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 	}
 	l.noteGapLocked()
 	clear(l.omissions)
+	l.rekeying = rekeying{}
 	l.signal()
 	notify(l.backfillDue)
 }
@@ -65,6 +66,7 @@ func (l *ledger) Commit(tx *feed.Tx) {
 	}
 	l.position = tx.Position
 	clear(l.omissions)
+	l.rekeying = rekeying{}
 	if !complete {
 		l.noteGapLocked()
 	}
@@ -125,7 +127,7 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		}
 		key := l.keyOfRow(change.Table, r)
 		if !l.onSQLite() && e.op == feed.Insert && slices.ContainsFunc(events[key], isDeletion) {
-			e.replaced = &replacement{txID: tx.ID}
+			e.replaced = &replacement{txID: tx.ID, isOtherRow: l.rekeying.hasOtherRow(rowID{rule.scope, key})}
 			replaced[key] = e.replaced
 		}
 		events[key] = addEvent(events[key], e, change.Table.Engine)

@@ -67,6 +67,9 @@ func (l *ledger) omitLocked(scope string, change feed.Change) {
 		id := rowID{scope, l.keyOfRow(change.Table, change.New)}
 		record := id.logName()
 		l.noteDroppedInsertLocked(id)
+		if l.rekeying.hasOtherRow(id) {
+			break // An earlier deletion of the key stays one.
+		}
 		if slices.ContainsFunc(o.filters, func(f *overflow) bool { return f.has(record) }) {
 			l.suspectLocked(id) // It is a replacement.
 		}

@@ -25,6 +25,8 @@ type replacement struct {
 	// since the feed seldom has more of a deleted row.
 	granted, revoked hashList
 	updatesMember    bool
+	// isOtherRow means that a row has taken the key by an update: see [rekeying].
+	isOtherRow bool
 }
 
 // hashList stops growing when it is longer than maxMembers, and then proves nothing.
@@ -145,9 +147,14 @@ func (r *revision) judgeReplacement(o *owner, e rowEvent) {
 	if e.replaced == nil || isDeletion(e) || r.basis == nil || seen.Columns == nil || o.isDeleted() {
 		return
 	}
+	hasSameColumns := !r.basis.IsIncomplete && seen.Columns.agreeOn(r.basis.Columns, e.columns)
+	if e.replaced.isOtherRow && (!hasSameColumns || len(r.basis.Memberships) > 0) {
+		o.presumeReplaced(e.receivedAt)
+		return
+	}
 	hasOnlyOwner := len(r.audience.Columns) > 0 && len(e.replaced.granted)+len(e.replaced.revoked)+len(o.Members.Hashes) == 0
 	keepsMembers := hasOnlyOwner || e.replaced.keepsMembers(o.Members) || slices.Contains(r.survived, e.replaced)
-	if keepsMembers && !r.basis.IsIncomplete && seen.Columns.agreeOn(r.basis.Columns, e.columns) {
+	if keepsMembers && hasSameColumns {
 		return
 	}
 	switch r.basis.compare(o, e) {
