@@ -20,8 +20,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// A client that is closed may still sleep for a second before it looks at the cluster again.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*call).DelayDo.func1"))
+	goleak.VerifyTestMain(testenv.RedisM{M: m, HasLeaks: func() bool { return goleak.Find() != nil }})
 }
 
 func open(t testing.TB, o redis.Options) *redis.Store {

@@ -22,7 +22,9 @@ import (
 	"github.com/tidewire/tidewire/ws/redisbridge"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(testenv.RedisM{M: m, HasLeaks: func() bool { return goleak.Find() != nil }})
+}
 
 var quiet = slog.New(slog.DiscardHandler)
 
