@@ -68,12 +68,17 @@ func (t tag) withParts(identity rowguard.Identity) *yupdate.Update {
 	return update
 }
 
+// partsPerCopy is enough for some thousands of provisional tags.
+const partsPerCopy = 1 << 14
+
 // copyParts has the length of each part that a vector or an update shows of a copy, by client. It
-// has at most authorsPerCopy, and is nil if there are none.
+// has at most partsPerCopy, and is nil if there are none.
 type copyParts map[uint64]uint64
 
+func (p copyParts) mayBeIncomplete() bool { return len(p) == partsPerCopy }
+
 func (p *copyParts) add(client, length uint64) {
-	if !isPart(length) || len(*p) == authorsPerCopy {
+	if !isPart(length) || p.mayBeIncomplete() {
 		return
 	}
 	if *p == nil {

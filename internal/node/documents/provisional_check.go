@@ -45,6 +45,9 @@ func (d *document) hasAnyOf(clients []uint64) bool {
 // areOfThisRow reports whether the row's record or the parts of a copy account for some tags, of
 // which the oldest comes first.
 func (m *member) areOfThisRow(tags []tag, parts copyParts) (bool, error) {
+	if parts.mayBeIncomplete() { // The tag of another row may be among the rest.
+		return m.isAdopted()
+	}
 	if len(tags) == 0 {
 		return true, nil
 	}
@@ -74,6 +77,11 @@ func (m *member) areOfThisRow(tags []tag, parts copyParts) (bool, error) {
 		return m.hasRowLastedSince(ctx, then)
 	}
 	return true, nil
+}
+
+func (m *member) isAdopted() (bool, error) {
+	since, err := m.loadRecordedSince()
+	return err == nil && since.IsZero(), err
 }
 
 // searchesPerMember bounds the work that a member's tags can cause in the database.
