@@ -112,12 +112,17 @@ func (h postgresHistory) RulesOutUnseenDeletion(ctx context.Context, key []row.V
 	return false, nil
 }
 
+// Sees reports whether a snapshot of PostgreSQL includes a committed transaction.
+func Sees(ctx context.Context, s feed.Snapshot, txID uint64) (bool, error) {
+	const sql = "SELECT '' WHERE txid_visible_in_snapshot($1::text::bigint, txid_current_snapshot())"
+	found, err := texts(ctx, s, row.PostgreSQL, 1, sql, strconv.FormatUint(txID, 10))
+	return len(found) > 0, err
+}
+
 // Outlasts reports whether a PostgreSQL table still has a row with a key that is older than a
 // committed transaction. It returns [ErrUnknown] if the snapshot does not see that transaction yet.
 func Outlasts(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, txID uint64) (bool, error) {
-	id := strconv.FormatUint(txID, 10)
-	const isSeen = "SELECT '' WHERE txid_visible_in_snapshot($1::text::bigint, txid_current_snapshot())"
-	if found, err := texts(ctx, s, row.PostgreSQL, 1, isSeen, id); len(found) == 0 {
+	if isSeen, err := Sees(ctx, s, txID); !isSeen {
 		return false, cmp.Or(err, ErrUnknown)
 	}
 	if isReadable, err := (postgresHistory{snapshot: s}).canReadVersions(ctx, in.Table); !isReadable {
@@ -127,6 +132,6 @@ func Outlasts(ctx context.Context, s feed.Snapshot, in Keyed, key []row.Value, t
 	placeholders, args := bind(row.PostgreSQL, key)
 	sql := fmt.Sprintf("SELECT '' FROM %s WHERE (%s) = (%s) AND ($%d::text::bigint - xmin::text::bigint) & %d BETWEEN 1 AND %d LIMIT 1",
 		sqltext.QuoteTable(in.Table.Identity()), columns, placeholders, len(args)+1, uint32(math.MaxUint32), math.MaxInt32)
-	found, err := texts(ctx, s, row.PostgreSQL, 1, sql, append(args, id)...)
+	found, err := texts(ctx, s, row.PostgreSQL, 1, sql, append(args, strconv.FormatUint(txID, 10))...)
 	return len(found) > 0, err
 }

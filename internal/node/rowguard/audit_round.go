@@ -37,11 +37,6 @@ func (r *auditRound) run(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil || r.basis == nil {
 		return err
 	}
-	if !r.basis.needsHistory() && (r.last.Signature == "" || r.last.Signature == r.next.Signature) {
-		r.takeWork()
-		r.closeOutage()
-		return nil
-	}
 	if err := r.passMoment(ctx); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
@@ -14,19 +15,20 @@ import (
 // basisLifetime is how long an edited policy can go unnoticed in records.
 const basisLifetime = 30 * time.Second
 
-// basis says by what a row is compared with its record. It is immutable.
+// basis says by what a row is compared with its record. Only its atomic fields change.
 type basis struct {
 	rowcheck.Basis
-	// creationColumn is set if every new row gets a time of creation. That identifies the row, so
-	// no checkpoints are kept, and memberships only until [owner.YoungUntil].
-	creationColumn string
-	timing         timing
+	timing timing
 	// content has the columns that stand in where those of the rule are not enough. Times are left
 	// out, since triggers and migrations rewrite them.
 	content []string
 	// membersSource is a hash of the tables and columns of the memberships.
 	membersSource string
 	loadedAt      time.Time
+	// searchable is nil until [basis.isSearchable] has an answer.
+	searchable atomic.Pointer[bool]
+	// commonTime is the digest of a time with more than maxTwins, as a migration gives all rows.
+	commonTime atomic.Pointer[string]
 }
 
 func isTimeColumn(c row.Column) bool {
@@ -35,7 +37,7 @@ func isTimeColumn(c row.Column) bool {
 }
 
 func newBasis(described rowcheck.Basis, t timing, loadedAt time.Time) *basis {
-	b := &basis{Basis: described, creationColumn: t.identifyingColumn(), timing: t, loadedAt: loadedAt}
+	b := &basis{Basis: described, timing: t, loadedAt: loadedAt}
 	for _, c := range b.Table.Columns {
 		if !isTimeColumn(c) && !c.Computed && !c.Unreadable {
 			b.content = append(b.content, c.Name)
@@ -60,13 +62,9 @@ func newBasis(described rowcheck.Basis, t timing, loadedAt time.Time) *basis {
 	return b
 }
 
-// needsHistory reports whether only comparisons and the database's history can tell a row from an
-// earlier one. b may be nil.
-func (b *basis) needsHistory() bool { return b != nil && b.creationColumn == "" }
-
 // signature changes when records need other contents.
 func (b *basis) signature() string {
-	return digest(fmt.Appendf(nil, "%q %q %q", b.creationColumn, b.Columns, b.membersSource))
+	return digest(fmt.Appendf(nil, "%q %q %q", b.timing.identifyingColumn(), b.Columns, b.membersSource))
 }
 
 // isNeverReusedLocked also answers for a former pattern, which follows the declared ones.

@@ -84,7 +84,7 @@ func (l *ledger) extendCheckpoint(ctx context.Context, rule *Rule) {
 	l.mu.Lock()
 	a, position := l.auditLocked(rule.scope), l.position
 	isComplete := a.outage.state == outageAudited && !a.lacksUpdates && len(l.overflows[rule.scope]) == 0
-	isCompared := l.isComparedLocked(rule) && l.bases[rule.Entity].needsHistory()
+	isCompared := l.isComparedLocked(rule)
 	l.mu.Unlock()
 	if !isComplete || !isCompared || keeper.Database != nil && l.onSQLite() || l.hasEventsUpTo(rule.scope, position) {
 		return
@@ -101,7 +101,7 @@ func (l *ledger) extendCheckpoint(ctx context.Context, rule *Rule) {
 func (r *revision) isCoveredByPeer(ctx context.Context) (isCovered bool, _ error) {
 	last, err := r.loadCheckpoint(ctx, r.rule)
 	isLater := r.outage.to != "" && feed.Position(last.Position) > r.outage.to && last.SavedAt.After(r.outage.endedAt)
-	if err != nil || !isLater || !r.basis.needsHistory() {
+	if err != nil || !isLater {
 		return false, err
 	}
 	// That node may not have noticed yet that the table was replaced.

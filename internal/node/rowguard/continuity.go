@@ -44,11 +44,10 @@ func (c creation) identifies(other creation) bool {
 }
 
 func (b *basis) compare(o *owner, e rowEvent) likeness {
-	seen := o.lastSighting()
-	hasSameTime := seen.Created.identifies(e.created) || seen.Columns.agreeOn([]string{b.creationColumn}, e.columns)
-	if hasSameTime && !o.isYoung() {
+	if o.isIdentifiedBy(e) {
 		return sameRow
 	}
+	seen := o.lastSighting()
 	hasMembers := o.Members.Source == b.membersSource
 	lacksMembers := len(b.Memberships) > 0 && !hasMembers
 	lacksColumn := slices.ContainsFunc(b.Columns, func(name string) bool { return seen.Columns[name] == "" })
@@ -77,8 +76,7 @@ func (r *revision) compareAcrossOutage(o *owner, e rowEvent) {
 		return
 	}
 	// The undo test decides about an insert.
-	isUpsert := !isRead && !r.basis.needsHistory() && e.rewritesCreation(o.lastSighting().Created, gap.endedAt)
-	if o.lastSighting().Columns != nil && !o.isDeleted() && e.op != feed.Insert && !isUpsert {
+	if o.lastSighting().Columns != nil && !o.isDeleted() && e.op != feed.Insert {
 		found := r.basis.compare(o, e)
 		r.likeness = max(r.likeness, found)
 		if found == sameRow && r.keeper.Database != nil {
@@ -88,15 +86,6 @@ func (r *revision) compareAcrossOutage(o *owner, e rowEvent) {
 	if isRead || e.position > gap.to {
 		o.ComparedAt = gap.endedAt
 	}
-}
-
-// rewritesCreation reports whether an update has itself replaced the recorded time of creation, as
-// an upsert does. A row from an outage would have a time from before its end.
-func (e rowEvent) rewritesCreation(recorded creation, outageEnd time.Time) bool {
-	const feedDelay = time.Minute
-	at := time.UnixMilli(e.created.Millis)
-	isNow := at.After(outageEnd) && e.receivedAt.Sub(at).Abs() < feedDelay
-	return !recorded.identifies(e.created) && (isNow || e.created.isAfter(outageEnd) || recorded.identifies(e.createdBefore))
 }
 
 // judge finishes a revised record. before is the record as it was loaded.
@@ -140,6 +129,9 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 		return nil
 	}
 	if isSame, err := r.isProvablySame(ctx, before.Moment, since); isSame || err != nil {
+		return err
+	}
+	if isSame, err := r.isToldFromTwins(ctx, before); isSame || err != nil {
 		return err
 	}
 	if isCovered, err := r.isCoveredByPeer(ctx); isCovered || err != nil {
@@ -186,9 +178,7 @@ func (r *revision) judgeMembers(o *owner) {
 	if r.began.After(o.YoungUntil) {
 		o.YoungUntil = time.Time{}
 	}
-	if !r.recordsMembers(o) {
-		o.Members = members{}
-	}
+	o.noteTwins(*r.read)
 }
 
 // isProvablySame asks the database whether the row has lasted since a moment at which its record
@@ -214,14 +204,13 @@ func (r *revision) isProvablySame(ctx context.Context, moments ...rowscan.Moment
 	return isSame, err
 }
 
-// outageLocked returns the outage in which the row may have been replaced, or nil. A table with
-// times of creation is not audited, so each of its rows is compared when it is next seen.
+// outageLocked returns the outage in which the row may have been replaced, or nil.
 func (r *revision) outageLocked() *outage {
 	if r.basis == nil {
 		return nil
 	}
 	last := r.auditLocked(r.id.scope).outage
-	if r.basis.needsHistory() && !last.suspectsLocked(r.id) {
+	if !last.suspectsLocked(r.id) {
 		return nil
 	}
 	return last
@@ -245,7 +234,7 @@ func (r *revision) compareUnconfirmed(ctx context.Context, o owner) error {
 		return errUnconfirmedRow
 	}
 	found := r.basis.compare(&o, *r.unconfirmed)
-	if !o.UnreadAt.IsZero() && !r.unconfirmed.created.precedes(o.UnreadAt) {
+	if !o.UnreadAt.IsZero() {
 		found = otherAudience
 	}
 	if found < sameIfMembersAre || found == sameIfMembersAre && isSubset(r.unconfirmed.members.Hashes, o.Members.Hashes) {
@@ -256,6 +245,9 @@ func (r *revision) compareUnconfirmed(ctx context.Context, o owner) error {
 	}
 	last, _ := r.loadCheckpoint(ctx, r.rule) // Without it, there is only less proof.
 	if isSame, err := r.isProvablySame(ctx, o.Moment, last.Moment); isSame || err != nil {
+		return err
+	}
+	if isSame, err := r.isToldFromTwins(ctx, o); isSame || err != nil {
 		return err
 	}
 	return errUnconfirmedRow

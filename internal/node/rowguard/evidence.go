@@ -95,11 +95,6 @@ func (c creation) isAfter(t time.Time) bool {
 	return time.UnixMilli(c.Millis).After(t.Add(c.zoneSlack()))
 }
 
-// precedes reports whether the row provably existed at a time.
-func (c creation) precedes(t time.Time) bool {
-	return c.identifies(c) && time.UnixMilli(c.Millis).Before(t.Add(-c.zoneSlack()))
-}
-
 // differsFrom ignores what a migration to whole seconds or milliseconds changes.
 func (c creation) differsFrom(later creation) bool {
 	distance := time.UnixMilli(c.Millis).Sub(time.UnixMilli(later.Millis)).Abs()

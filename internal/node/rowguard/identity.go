@@ -21,14 +21,14 @@ type Identity struct {
 	// The traits stand for the row's time of creation and for its audience, and either may be
 	// empty. A row that has one of them may have the same data.
 	creationTrait, audienceTrait string
-	// isYoung means that a later row may still get the same time of creation.
-	isYoung bool
+	// hasOwnTime means that no other row has the same time of creation, or can still get it.
+	hasOwnTime bool
 }
 
 // Proofs returns hashes for a device to keep. Those for different nonces cannot be compared, so it
 // learns neither the hidden values of a row nor that they have changed.
 func (i Identity) Proofs(nonce uint64) []uint32 {
-	if i.isYoung {
+	if !i.hasOwnTime {
 		return proofsOf(nonce, i.audienceTrait)
 	}
 	return i.AcceptedProofs(nonce)
@@ -55,16 +55,25 @@ func (h *Hold) newRevision(ctx context.Context) (*revision, error) {
 	if err != nil {
 		return nil, g.told(rule, err)
 	}
-	b, err := g.ledger.basisOf(ctx, rule)
-	if b == nil {
-		return nil, g.told(rule, cmp.Or(err, errUnconfirmedRow))
+	return &revision{ledger: g.ledger, id: idOf(rule, audience, &h.key), rule: rule, keeper: g.opts.Keepers[rule.kind], audience: audience}, nil
+}
+
+// newComparison returns such a revision with its basis.
+func (h *Hold) newComparison(ctx context.Context) (*revision, error) {
+	r, err := h.newRevision(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return &revision{ledger: g.ledger, id: idOf(rule, audience, &h.key), rule: rule, keeper: g.opts.Keepers[rule.kind], audience: audience, basis: b}, nil
+	r.basis, err = r.basisOf(ctx, r.rule)
+	if r.basis == nil {
+		return nil, h.guards.told(r.rule, cmp.Or(err, errUnconfirmedRow))
+	}
+	return r, nil
 }
 
 // ReadIdentity reads the row of a hold whose keys may be reused.
 func (h *Hold) ReadIdentity(ctx context.Context) (Identity, error) {
-	r, err := h.newRevision(ctx)
+	r, err := h.newComparison(ctx)
 	if err != nil {
 		return Identity{}, err
 	}
@@ -82,9 +91,8 @@ func (r *revision) readIdentity(ctx context.Context) (Identity, error) {
 		return Identity{}, cmp.Or(err, errUnconfirmedRow)
 	}
 	read := eventOf(feed.Update, table, found)
-	read.created.isShared = r.basis.timing.isShared(read.created)
-	withMembers := r.basis.needsHistory() || read.created.isWholeSecond()
-	if err := r.readSurroundings(ctx, &read, withMembers); err != nil {
+	read.time = r.basis.storedTimeOf(table, found, began)
+	if err := r.readSurroundings(ctx, &read); err != nil {
 		return Identity{}, err
 	}
 	// No client knows this number, and it outlasts the store without a table.
@@ -93,17 +101,15 @@ func (r *revision) readIdentity(ctx context.Context) (Identity, error) {
 		secret, err = rowscan.SystemID(ctx, s)
 		return err
 	})
-	identity := Identity{Moment: read.moment, isYoung: read.created.isYoungIn(period{began, began})}
+	identity := Identity{Moment: read.moment, hasOwnTime: read.twins.Keys == noTwins && !read.created.mayBeFromSlowClock(began)}
 	if secret == "" {
 		return identity, err
 	}
 	k := marker{secret, rowID{key: r.id.key}}
-	if read.created.identifies(read.created) {
-		identity.creationTrait = k.hash(read.created.Millis)
+	if read.time.digest != "" {
+		identity.creationTrait = k.hash(read.time.digest)
 	}
-	if withMembers || len(r.basis.Memberships) == 0 {
-		identity.audienceTrait = k.hash([]any{r.basis.comparedColumns(read), read.members.Hashes})
-	}
+	identity.audienceTrait = k.hash([]any{r.basis.comparedColumns(read), read.members.Hashes})
 	return identity, err
 }
 
@@ -122,7 +128,7 @@ func (b *basis) comparedColumns(read rowEvent) digests {
 
 // HasLastedSince reports whether the row of a hold has provably existed ever since a moment.
 func (h *Hold) HasLastedSince(ctx context.Context, then rowscan.Moment) (bool, error) {
-	r, err := h.newRevision(ctx)
+	r, err := h.newComparison(ctx)
 	if err != nil {
 		return false, err
 	}

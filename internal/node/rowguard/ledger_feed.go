@@ -114,10 +114,6 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 		e.position = tx.Position
 		e.receivedAt = time.Now()
 		switch change.Op {
-		case feed.Update:
-			if change.Old != nil {
-				e.createdBefore = creationOf(change.Table, change.Old)
-			}
 		case feed.Insert:
 			e.grants = granted()
 		case feed.Delete:
@@ -158,7 +154,6 @@ func (e rowEvent) followedBy(next rowEvent) rowEvent {
 	maps.Copy(e.columns, next.columns)
 	next.columns = e.columns
 	next.created = cmp.Or(next.created, e.created)
-	next.createdBefore = e.createdBefore
 	next.replaced = cmp.Or(next.replaced, e.replaced)
 	switch e.op {
 	case feed.Insert:
@@ -202,11 +197,9 @@ func (l *ledger) queueLocked(id rowID, e rowEvent) bool {
 		if isDeletion(e) {
 			l.overflowLocked(id, e)
 		}
-		if e.replaced != nil {
+		// An insert would have shown a deletion that the node has missed.
+		if e.replaced != nil || e.op == feed.Insert {
 			l.suspectLocked(id)
-		}
-		if e.op == feed.Insert {
-			l.noteDroppedInsertLocked(id)
 		}
 		l.auditLocked(id.scope).lacksUpdates = true
 		l.lastGap = time.Now()

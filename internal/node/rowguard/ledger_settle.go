@@ -70,6 +70,8 @@ type revision struct {
 	isRowMissing  bool // a read has found none
 	// survived has the replacements that a membership of the row has outlasted.
 	survived []*replacement
+	// isSaved means that the row was told from its twins after its replacements.
+	isSaved bool
 	// followsMigration means that an unread write counts as made after one.
 	followsMigration bool
 	// ruleColumns are read by the rules of all entities of the table, which may share a record.
@@ -230,26 +232,18 @@ func (r *revision) readRow(ctx context.Context) error {
 		return ctx.Err()
 	}
 	read := r.comparable(eventOf(feed.Update, table, found))
-	isYoung := r.basis != nil && read.created.isYoungIn(period{r.began, r.began})
-	if r.needsMoment() || isYoung {
-		if err := r.readSurroundings(ctx, &read, r.basis.needsHistory() || isYoung); err != nil {
+	if r.basis != nil {
+		read.time = r.basis.storedTimeOf(table, found, r.began)
+		if err := r.readSurroundings(ctx, &read); err != nil {
 			return err
 		}
+		read.twins = cmp.Or(read.twins, r.takeCounted(r.id))
 	}
 	r.read = &read
 	if r.mode == firstWriting {
 		return nil
 	}
 	return g.Wait(ctx, g.Ticket())
-}
-
-// needsMoment reports whether the database's history may have to vouch for a read. With times of
-// creation, that is so if one is rewritten, or if a truncation is still in the feed.
-func (r *revision) needsMoment() bool {
-	if r.basis == nil {
-		return false
-	}
-	return r.basis.needsHistory() || len(r.basis.Memberships) > 0 || r.mode == firstWriting && !r.onSQLite()
 }
 
 // comparable returns an event with only the evidence that counts for the revision's rule.
@@ -316,6 +310,7 @@ func (r *revision) finish(o owner) {
 		r.noteUnreadLocked(r.id, o)
 	}
 	r.noteYoungLocked(o)
+	r.noteUncountedLocked(o)
 	if r.needsMembers(o) {
 		b.notes++
 		r.signal()

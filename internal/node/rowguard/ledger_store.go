@@ -53,9 +53,6 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 			return o, err
 		}
 	}
-	if err := r.readFormerMembers(ctx, o); err != nil {
-		return o, err
-	}
 	written := cmp.Or(o.WrittenAt, stored.Time)
 	applied := r.validPosition(feed.Position(o.Position), written)
 	events = after(events, applied)
@@ -66,6 +63,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 		return o, err
 	}
 	if err := r.findSurvivors(ctx, o, events); err != nil {
+		return o, err
+	}
+	if err := r.findSave(ctx, o, events); err != nil {
 		return o, err
 	}
 	before := o
@@ -149,12 +149,14 @@ func (r *revision) precedesRead(e rowEvent) bool {
 func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, unwatched period) {
 	r.likeness = sameRow
 	isFirst := o.Columns == nil && len(o.Position) == 0
+	isNew := o.lastSighting().Columns == nil
 	apply := func(e rowEvent) {
+		r.renewContent(o, e)
 		r.judgeUnread(o, e)
 		r.judgeReplacement(o, e)
 		r.compareAcrossOutage(o, e)
 		if o.isDeleted() || e.op == feed.Insert && o.Columns != nil {
-			r.assumeNoMembers(o)
+			r.assumeNoMembers(o, e)
 		}
 		if isFirst && e.hasNewMembers && e.isYoung && o.isDeleted() { // Only the log has the old members.
 			o.presumeReplaced(o.DeletedAt)
@@ -190,7 +192,7 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 		apply(e)
 	}
 	if r.unconfirmed != nil {
-		r.keepUnconfirmed(o)
+		r.keepUnconfirmed(o, isNew)
 	}
 	if r.mode == adopting && !o.isDeleted() {
 		o.release()

@@ -1,7 +1,6 @@
 package rowguard
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -62,8 +61,8 @@ func memberColumns(m rowcheck.Membership) []int {
 	return slices.Compact(identifying)
 }
 
-// readSurroundings adds the present moment to a read, and perhaps the memberships of its row.
-func (r *revision) readSurroundings(ctx context.Context, read *rowEvent, withMembers bool) error {
+// readSurroundings adds the present moment to a read, and the twins and memberships of its row.
+func (r *revision) readSurroundings(ctx context.Context, read *rowEvent) error {
 	opts := r.guards.opts
 	key, err := opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
 	if err != nil {
@@ -71,7 +70,11 @@ func (r *revision) readSurroundings(ctx context.Context, read *rowEvent, withMem
 	}
 	return opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {
 		read.moment, err = r.momentOf(ctx, s, r.basis.Table)
-		if err != nil || !withMembers || len(r.basis.Memberships) == 0 {
+		if err != nil {
+			return err
+		}
+		read.twins, err = r.readTwins(ctx, s, read.time)
+		if err != nil || len(r.basis.Memberships) == 0 {
 			return err
 		}
 		read.members, err = r.readMembers(ctx, s, key)
@@ -112,22 +115,11 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 // memberHash takes the index of a membership in its basis, and the text of its columns.
 func memberHash(index int, text string) string { return digest(fmt.Appendf(nil, "%d %s", index, text)) }
 
-// readFormerMembers completes a read for a record from before its table had a time of creation,
-// or from when its row was young.
-func (r *revision) readFormerMembers(ctx context.Context, o owner) error {
-	read := cmp.Or(r.read, r.unconfirmed)
-	if r.basis == nil || read == nil || read.members.Source != "" || len(r.basis.Memberships) == 0 {
-		return nil
-	}
-	if o.Members.Source != r.basis.membersSource && !o.isYoung() {
-		return nil
-	}
-	return r.readSurroundings(ctx, read, true)
-}
-
 // assumeNoMembers makes every member count as new, if a row was deleted before its own were read.
-func (r *revision) assumeNoMembers(o *owner) {
-	if r.recordsMembers(o) && len(r.basis.Memberships) > 0 && o.Members.Source != r.basis.membersSource {
+// For data from before the upgrade, a copied time of creation has to do as the sign of an undo.
+func (r *revision) assumeNoMembers(o *owner, e rowEvent) {
+	isUndo := o.IsInherited && o.Created.identifies(e.created)
+	if !isUndo && r.basis != nil && len(r.basis.Memberships) > 0 && o.Members.Source != r.basis.membersSource {
 		o.Members = members{Source: r.basis.membersSource}
 	}
 }
@@ -137,7 +129,7 @@ func (r *revision) needsMembers(o owner) bool {
 	if r.basis == nil || len(r.basis.Memberships) == 0 || o.Columns == nil || o.isDeleted() {
 		return false
 	}
-	lacksThem := r.recordsMembers(&o) && o.Members.Source != r.basis.membersSource || !o.UnprovenAt.IsZero()
+	lacksThem := o.Members.Source != r.basis.membersSource || !o.UnprovenAt.IsZero()
 	return r.regrants > 0 || lacksThem && r.read == nil && slices.ContainsFunc(r.events, isDelivered)
 }
 
@@ -146,7 +138,7 @@ func isDelivered(e rowEvent) bool { return !e.replayed }
 // noteMembershipsLocked has the rows read again whose memberships a transaction has changed.
 func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 	b := l.bases[rule.Entity]
-	if !b.needsHistory() || !l.isComparedLocked(rule) {
+	if b == nil || !l.isComparedLocked(rule) {
 		return
 	}
 	for _, m := range b.Memberships {

@@ -66,12 +66,9 @@ func (l *ledger) omitLocked(scope string, change feed.Change) {
 	case change.Op == feed.Insert && !o.isTruncated:
 		id := rowID{scope, l.keyOfRow(change.Table, change.New)}
 		record := id.logName()
-		l.noteDroppedInsertLocked(id)
+		l.suspectLocked(id)
 		if l.rekeying.hasOtherRow(id) {
 			break // An earlier deletion of the key stays one.
-		}
-		if slices.ContainsFunc(o.filters, func(f *overflow) bool { return f.has(record) }) {
-			l.suspectLocked(id) // It is a replacement.
 		}
 		for _, f := range o.filters {
 			f.spare(record)

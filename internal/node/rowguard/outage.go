@@ -71,14 +71,6 @@ func (l *ledger) noteOutageLocked(scope string) *outage {
 	return next
 }
 
-// noteDroppedInsertLocked makes a row a suspect, since its insert would have shown a deletion that
-// the node has missed.
-func (l *ledger) noteDroppedInsertLocked(id rowID) {
-	if rule := l.rules[id.scope]; rule != nil && l.bases[rule.Entity].needsHistory() {
-		l.suspectLocked(id)
-	}
-}
-
 // suspectLocked has a row compared with its record when the transaction in progress has committed.
 func (l *ledger) suspectLocked(id rowID) {
 	if rule := l.rules[id.scope]; rule == nil || !l.isComparedLocked(rule) {

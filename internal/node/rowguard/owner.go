@@ -15,14 +15,12 @@ import (
 
 // rowEvent is the effect of one transaction on a row. What a read finds counts as an update.
 type rowEvent struct {
-	op       feed.Op
-	columns  digests // after an insert or an update, or before a deletion; nil from an overflow
-	created  creation
-	position feed.Position
-	replaced *replacement // nil unless an update stands for a deletion and an insert
-	// createdBefore is the time of creation before an update, if the feed has the old row.
-	createdBefore creation
-	receivedAt    time.Time
+	op         feed.Op
+	columns    digests // after an insert or an update, or before a deletion; nil from an overflow
+	created    creation
+	position   feed.Position
+	replaced   *replacement // nil unless an update stands for a deletion and an insert
+	receivedAt time.Time
 	// deletedBy is when the node has learned of a deletion. For an insert, it is the last time at
 	// which the node may have missed one.
 	deletedBy time.Time
@@ -43,7 +41,9 @@ type rowEvent struct {
 	// isJournaled means that the [journal] has the event, and isRecovered that it is from there.
 	isJournaled bool
 	isRecovered bool
-	// members and moment may be set for a read.
+	// The rest may be set for a read.
+	time    storedTime
+	twins   twins
 	members members
 	moment  rowscan.Moment
 }
@@ -74,6 +74,8 @@ type owner struct {
 	// YoungUntil is set while a later row may have the same time of creation. A read after that
 	// time clears it.
 	YoungUntil time.Time `json:"youngUntil,omitzero"`
+	// Twins counts only while the row has the time that it is about.
+	Twins twins `json:"twins,omitzero"`
 	// BeganAt is when the record was made. It is zero once all older data is adopted.
 	BeganAt time.Time `json:"beganAt,omitzero"`
 	// FirstSeen is what a read has found for an awaited row before the feed could confirm it.
@@ -247,7 +249,7 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.IsOwnLeftover = false
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}
-	case o.Members.Source != "" && !hasSameGrants && (o.isYoung() || !o.Created.identifies(e.created)):
+	case o.Members.Source != "" && !hasSameGrants && !o.isIdentifiedBy(e):
 		o.awaitMembers(o.DeletedAt, audience)
 	}
 }

@@ -5,13 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -107,44 +104,6 @@ func (r *revision) belongsInDatabase(old storedRecord, o owner) bool {
 		return true
 	}
 	return !r.isNeverReused && (old.inDatabase || r.used)
-}
-
-// worthAWrite returns the columns that PostgreSQL's record of a document has. Its feed does not
-// repeat them with a deletion, so each change of one costs the application's database a write.
-func (r *revision) worthAWrite(all digests) digests {
-	kept := maps.Clone(all)
-	maps.DeleteFunc(kept, func(name, _ string) bool {
-		isInRule := slices.Contains(r.ruleColumns, name) || slices.Contains(r.basis.Columns, name)
-		isContent := r.basis.needsHistory() && slices.Contains(r.basis.content, name)
-		return !isInRule && !isContent && !isCreationColumn(name) && !slices.Contains(r.audience.Key, name)
-	})
-	return kept
-}
-
-func (l *ledger) ruleColumnsLocked(table row.Name) (columns []string) {
-	for entity, audience := range l.audiences {
-		if audience.Table != table {
-			continue
-		}
-		columns = append(columns, audience.Columns...)
-		if b := l.bases[entity]; b != nil {
-			columns = append(columns, b.Columns...)
-		}
-	}
-	return columns
-}
-
-// essential returns a record without the changes that are not worth a write to the application's
-// database. Those are in columns that the rule does not read, which SQLite also reports with the
-// row's deletion. A row without a time of creation may be compared by its content, though.
-func (r *revision) essential(o, before owner, stored storedRecord) *owner {
-	if r.basis.needsHistory() && o.Columns.differIn(slices.Concat(r.basis.content, r.basis.Columns), before.Columns) {
-		return &o
-	}
-	if stored.inDatabase && r.onSQLite() && before.Columns != nil && o.Columns.agreeOn(r.audience.Columns, before.Columns) {
-		o.Columns = before.Columns
-	}
-	return &o
 }
 
 // saveInDatabase falls back on the store for a record that withholds nothing. It is moved when a

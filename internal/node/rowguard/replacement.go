@@ -112,6 +112,29 @@ func (r *revision) findSurvivors(ctx context.Context, o owner, events []rowEvent
 	return nil
 }
 
+// findSave sets [revision.isSaved].
+func (r *revision) findSave(ctx context.Context, o owner, events []rowEvent) error {
+	r.isSaved = false
+	for _, e := range slices.Backward(events) {
+		if e.replaced == nil || r.basis == nil || !o.Twins.areListed() || r.basis.compare(&o, e) < sameIfMembersAre {
+			continue
+		}
+		var isVisible bool
+		err := r.readInTime(ctx, func(ctx context.Context, s feed.Snapshot) (err error) {
+			isVisible, err = rowscan.Sees(ctx, s, e.replaced.txID)
+			return err
+		})
+		switch {
+		case isVisible:
+			r.isSaved, err = r.isToldFromTwins(ctx, o)
+		case err == nil && !r.mayBeLost(e):
+			return errUnjudged
+		}
+		return err
+	}
+	return nil
+}
+
 // maxInvisible bounds the wait for snapshots to see a delivered transaction. It is long, because a
 // commit stays invisible while it waits for a synchronous standby.
 const maxInvisible = 10 * time.Minute
@@ -154,7 +177,7 @@ func (r *revision) judgeReplacement(o *owner, e rowEvent) {
 	}
 	hasOnlyOwner := len(r.audience.Columns) > 0 && len(e.replaced.granted)+len(e.replaced.revoked)+len(o.Members.Hashes) == 0
 	keepsMembers := hasOnlyOwner || e.replaced.keepsMembers(o.Members) || slices.Contains(r.survived, e.replaced)
-	if keepsMembers && hasSameColumns {
+	if keepsMembers && hasSameColumns || r.isSaved {
 		return
 	}
 	switch r.basis.compare(o, e) {

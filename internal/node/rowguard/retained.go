@@ -99,12 +99,10 @@ func (h *Hold) checkRecord(ctx context.Context, id rowID, name string) (Generati
 
 // RecordedSince returns a time since which the key of a document has had no other audience.
 func (h *Hold) RecordedSince(ctx context.Context) (time.Time, error) {
-	g, rule := h.guards, h.key.rule
-	audience, err := g.ledger.audienceOf(ctx, rule.Entity)
+	r, err := h.newRevision(ctx)
 	if err != nil {
-		return time.Time{}, g.told(rule, err)
+		return time.Time{}, err
 	}
-	r := &revision{ledger: g.ledger, id: idOf(rule, audience, &h.key), rule: rule, keeper: g.opts.Keepers[rule.kind], audience: audience}
 	stored, o, err := r.loadOwner(ctx)
 	if err != nil {
 		return time.Time{}, errRecord(err)

@@ -99,7 +99,7 @@ func (r *revision) searchLogForDeletion(ctx context.Context) error {
 }
 
 // keepUnconfirmed puts a read in a record that has nothing better.
-func (r *revision) keepUnconfirmed(o *owner) {
+func (r *revision) keepUnconfirmed(o *owner, isNew bool) {
 	read := r.unconfirmed
 	isUnseen := o.lastSighting().Columns == nil
 	if isUnseen {
@@ -111,5 +111,9 @@ func (r *revision) keepUnconfirmed(o *owner) {
 	if (isUnseen || lacksMembers) && o.UnreadAt.IsZero() {
 		o.Members = o.Members.followedBy(read.members)
 		o.Moment = read.moment
+	}
+	// An older record may be of a row whose twin has since taken the key.
+	if isNew && o.UnreadAt.IsZero() {
+		o.noteTwins(*read)
 	}
 }

@@ -102,7 +102,6 @@ func (r *revision) judgeUnread(o *owner, e rowEvent) {
 	switch {
 	case r.basis == nil, unreadAt.After(last.endedAt), precedesOutage, isDeletion(e):
 	case r.followsMigration && !e.created.isAfter(unreadAt.Add(clockSlack)):
-	case e.op != feed.Insert && e.created.precedes(unreadAt):
 	case o.isDeleted():
 		o.noteDeletion(rowEvent{deletedBy: last.endedAt, withRelated: o.WithRelated})
 	case e.op == feed.Insert:

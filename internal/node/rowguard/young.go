@@ -1,11 +1,14 @@
 package rowguard
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A time of creation in whole seconds is the same for a row that takes the key within that second.
-// So a row that is recorded so early is young: its record has its members, and it is compared as
-// one without such a time. The node reads it again when the second is over. If it still has the
-// key then, any later row gets a later time.
+// So a row that is recorded so early is young, and is compared as one without such a time. The node
+// reads it again when the second is over. If it still has the key then, any later row gets a later
+// time.
 
 // youngUntil returns a time after which no new row gets c, if one may have got it within a period.
 // Otherwise it returns zero. A time in the future counts, since its clock may be ahead.
@@ -31,9 +34,21 @@ func (c creation) isYoungIn(p period) bool { return !c.youngUntil(p).IsZero() }
 
 func (o *owner) isYoung() bool { return !o.YoungUntil.IsZero() }
 
-// recordsMembers reports whether the record of a row has to list its members.
-func (r *revision) recordsMembers(o *owner) bool {
-	return r.basis.needsHistory() || r.basis != nil && o.isYoung()
+// isRecentAt allows for a day, for any time zone, and for a clock that is hours behind.
+func (c creation) isRecentAt(now time.Time) bool {
+	return now.Sub(time.UnixMilli(c.Millis)) < 48*time.Hour
+}
+
+// mayRecurAfter reports whether a later row may get the same time. A whole minute may be rounded, or
+// stand for a date.
+func (c creation) mayRecurAfter(now time.Time) bool {
+	isWholeMinute := c.isWholeSecond() && c.Millis%time.Minute.Milliseconds() == 0
+	return c.isYoungIn(period{now, now}) || isWholeMinute && c.isRecentAt(now)
+}
+
+// mayBeFromSlowClock reports whether the second of c may not be over on another machine.
+func (c creation) mayBeFromSlowClock(now time.Time) bool {
+	return c.identifies(c) && c.isWholeSecond() && c.isRecentAt(now)
 }
 
 // noteCreation is called when a record has taken a new time of creation.
@@ -42,6 +57,9 @@ func (r *revision) noteCreation(o *owner, created creation, seenAt time.Time) {
 		return
 	}
 	o.YoungUntil = created.youngUntil(period{seenAt, seenAt})
+	if !r.onSQLite() && created.mayBeFromSlowClock(seenAt) {
+		o.YoungUntil = slices.MaxFunc([]time.Time{o.YoungUntil, seenAt.Add(clockSlack)}, time.Time.Compare)
+	}
 	// A move of the row must not count as made in an outage that ended before it was seen.
 	if o.isYoung() && seenAt.After(o.ComparedAt) {
 		o.ComparedAt = seenAt

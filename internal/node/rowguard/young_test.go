@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -40,3 +41,19 @@ func TestMicrosecondsAreNoWholeSecond(t *testing.T) {
 		t.Errorf("%+v is missing or young", created)
 	}
 }
+
+func TestSecondOfASlowClockIsAwaited(t *testing.T) {
+	now := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
+	r := &revision{ledger: &ledger{guards: &Guards{opts: Options{Database: remoteDatabase{}}}}, basis: &basis{}}
+	for age, want := range map[time.Duration]bool{time.Minute: true, time.Minute + time.Millisecond: false, 72 * time.Hour: false} {
+		var o owner
+		r.noteCreation(&o, creation{Column: "created_at timestamptz", Millis: now.Add(-age).UnixMilli()}, now)
+		if got := o.YoungUntil.After(now.Add(time.Second)); got != want {
+			t.Errorf("a row from %v ago is young: got %v, want %v", age, got, want)
+		}
+	}
+}
+
+type remoteDatabase struct{ feed.Database }
+
+func (remoteDatabase) Engine() row.Engine { return row.PostgreSQL }

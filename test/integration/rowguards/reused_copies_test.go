@@ -136,7 +136,7 @@ func TestEditOfARowWritesNoRecordAndSpoilsNoUndo(t *testing.T) {
 	t.Parallel()
 	db := openPostgres(t)
 	records := addCascadingEdits(db)
-	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT now()")
+	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT now()" + datedSeven)
 	n := startDocuments(t, db, tidewire.Options{})
 	n.wantGeneration("none")
 	awaitRecord(t, db, records, "columns")

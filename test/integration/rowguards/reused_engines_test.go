@@ -102,12 +102,15 @@ func BenchmarkRecords(b *testing.B) {
 // Run with -benchtime=1x.
 func BenchmarkFirstWrites(b *testing.B) {
 	const rows = 1000
-	for _, neverReused := range []bool{true, false} {
-		b.Run(fmt.Sprint("never_reused=", neverReused), func(b *testing.B) {
+	for _, c := range []struct {
+		neverReused bool
+		created     string
+	}{{true, "now()"}, {false, "now()"}, {false, "clock_timestamp()"}} {
+		b.Run(fmt.Sprint("never_reused=", c.neverReused, ",", c.created), func(b *testing.B) {
 			db := openPostgres(b)
-			db.Exec(insertProjects(rows) + "; ALTER TABLE projects ADD created_at timestamptz DEFAULT now()")
+			db.Exec(insertProjects(rows) + "; ALTER TABLE projects ADD created_at timestamptz DEFAULT " + c.created)
 			n := startWith(b, db.Open(app.OpenOptions{}), tidewire.Options{Streams: openFile(b, sqlite.StreamOptions{})}, func(n *tidewire.Node) {
-				guard := &tidewire.RowGuard{Entity: "project", NeverReused: neverReused}
+				guard := &tidewire.RowGuard{Entity: "project", NeverReused: c.neverReused}
 				check(b,
 					n.Entity(tidewire.Entity{Name: "project", From: "projects", Visible: isMember}),
 					n.Object("project.{id}", tidewire.ObjectOptions{Guard: tidewire.Authenticated, Row: guard}))

@@ -80,7 +80,8 @@ func (n *node) offerCopy(held *yupdate.Update) (isTaken bool) {
 func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 	t.Parallel()
 	const (
-		dated   = "ALTER TABLE projects ADD created_at timestamp DEFAULT now()"
+		twins   = "ALTER TABLE projects ADD created_at timestamp DEFAULT now()"
+		dated   = twins + "; UPDATE projects SET created_at = " + importTime + " WHERE id = 7"
 		young   = dated + "; UPDATE projects SET created_at = " + openSecond + " WHERE id = 7"
 		reuse   = deleteSeven + ";" + sharedSeven
 		ownEdit = `INSERT INTO edits (page, data) VALUES (7, '\x0101020004010174016100')`
@@ -94,6 +95,7 @@ func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 		"other members":               {meanwhile: reuse + ";" + seed},
 		"an edit of the page":         {meanwhile: moveSevenWithoutProof + ";" + ownEdit, isTaken: true},
 		"the same time of creation":   {setUp: dated, meanwhile: moveSevenWithoutProof, isTaken: true},
+		"a row of the same time":      {setUp: twins, meanwhile: deleteSeven + "; UPDATE projects SET id = 7;" + addAnn + ";" + addEve},
 		"an older row":                {setUp: dated, meanwhile: reuse + "; UPDATE projects SET created_at = '2020-01-02 03:04:05.6' WHERE id = 7"},
 		"the same second and members": {setUp: young, meanwhile: rewriteSeven, isTaken: true},
 		"the same second only":        {setUp: young, meanwhile: deleteSeven + ";" + twinSeven + ";" + addAnn + ";" + addEve},
@@ -167,5 +169,33 @@ func TestProvisionalTagInTheTableRefusesNoCopy(t *testing.T) {
 	db.Exec(fmt.Sprintf(`UPDATE edits SET data = '\x%x';`, held.Encode()) + moveSevenWithoutProof)
 	if !startDocuments(t, db, tidewire.Options{}).offerCopy(held) {
 		t.Error("the copy is refused")
+	}
+}
+
+func TestManyPartsHideNoProvisionalTag(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	addCascadingEdits(db)
+	db.Exec("DELETE FROM edits")
+	db.Exec(refuseSchema)
+	n := startDocuments(t, db, tidewire.Options{})
+	ann := n.openPage("ann")
+	held := ann.readCopy()
+	ann.edit(2, "a")
+	ann.readUntil(stepUpdate, held)
+	awaitRowIn(t, db, "edits OFFSET 1")
+	n.stop()
+
+	var partLength uint64
+	for author := range held.Authors() {
+		partLength = max(partLength, author.Collected)
+	}
+	for i := range uint64(17_000) { // The real parts are in the middle, whatever the order.
+		held.Add(yupdate.Collected(100+i, uint32(partLength)))
+		held.Add(yupdate.Collected(1<<33+i, uint32(partLength)))
+	}
+	db.Exec(deleteSeven + ";" + sharedSeven)
+	if startDocuments(t, db, tidewire.Options{}).offerCopy(held) {
+		t.Error("the copy of a deleted document is taken")
 	}
 }

@@ -77,6 +77,7 @@ func TestEarlierTimeOfCreationHidesNoReplacementInALargeTransaction(t *testing.T
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT now();" + insertProjects(500))
+	db.Exec("UPDATE projects SET created_at = created_at - id * interval '1 day'")
 	db.Exec("CREATE TABLE saved AS TABLE projects; UPDATE saved SET org = 'other'; UPDATE saved SET created_at = '2020-01-01 10:11:12' WHERE id = 101")
 	n := startWithSmallTransactions(t, db, storeWithOldObjects(t, 2))
 	n.wantRead("ann/acme", logOf(101), "entries")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
@@ -152,13 +153,6 @@ func isSupabase(ctx context.Context, db feed.Database) bool {
 	return found && err == nil
 }
 
-// leadingIndexSQL finds an index of all rows that begins with a column.
-var leadingIndexSQL = map[row.Engine]string{
-	row.PostgreSQL: `SELECT '' FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
-		WHERE indrelid = $1::regclass AND attname = $2 AND indisvalid AND indpred IS NULL`,
-	row.SQLite: `SELECT '' FROM pragma_index_list(?1) i, pragma_index_info(i.name) c WHERE c.seqno = 0 AND c.name = ?2 AND NOT i.partial`,
-}
-
 func (x *examination) updatesTable(ctx context.Context, db feed.Database, subject declaration, doc config.Document, t documents.Tables) error {
 	name := t.Updates.Name
 	x.passed("%s: table %s", subject, name)
@@ -168,7 +162,7 @@ func (x *examination) updatesTable(ctx context.Context, db feed.Database, subjec
 	}
 	indexed := false
 	for _, column := range t.Reference {
-		leads, err := holds(ctx, db, leadingIndexSQL[db.Engine()], table, column)
+		leads, err := holds(ctx, db, rowscan.LeadingIndexSQL[db.Engine()], table, column)
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,151 @@
+package rowguards_test
+
+import (
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+)
+
+const (
+	importTime = "'2021-02-03 04:05:06.789'"
+	// takeSeven and swapSeven give the key 7 to the row that [addTwin] has added.
+	takeSeven = "DELETE FROM projects WHERE id = 7; UPDATE projects SET id = 7 WHERE id = 9;" + takeMembers
+	swapSeven = `UPDATE projects SET id = 0 WHERE id = 7; UPDATE projects SET id = 7 WHERE id = 9;
+		UPDATE projects SET id = 9 WHERE id = 0; UPDATE members SET project_id = 16 - project_id`
+	takeMembers = "DELETE FROM members WHERE project_id = 7; UPDATE members SET project_id = 7"
+	// growLarge makes the table too large for a search without an index.
+	growLarge = `INSERT INTO projects WITH RECURSIVE n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 10200)
+		SELECT i, 'other', 'third', '2019-01-01 10:11:12' FROM n`
+)
+
+// addTwin returns the statements that give eve a project from the same import as project 7.
+func addTwin(name string) string {
+	return "INSERT INTO projects VALUES (9, '" + name + "', 'other', " + importTime + "); INSERT INTO members VALUES (9, 'eve', 'editor');"
+}
+
+func TestRowsWithOneTimeOfCreationAreToldApartAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	const (
+		withheld = "deleted row"
+		index    = growLarge + "; CREATE INDEX by_time ON projects (created_at)"
+		imitate  = "; UPDATE projects SET name = 'seven' WHERE id = 7"
+	)
+	twin, equalTwin := addTwin("nine"), addTwin("seven")
+	for name, c := range map[string]struct{ visible, setUp, stopped, want string }{
+		"another owner":             {inOrg, twin, takeSeven, withheld},
+		"other members":             {isMember, twin, takeSeven, withheld},
+		"under the old name":        {inOrg, twin, takeSeven + imitate, withheld},
+		"a swap":                    {inOrg, twin, swapSeven, withheld},
+		"a swap of equal rows":      {inOrg, equalTwin, swapSeven, withheld},
+		"in a large table":          {inOrg, twin + growLarge, takeSeven, withheld},
+		"one of very many":          {inOrg, twin + index + "; UPDATE projects SET created_at = " + importTime + " WHERE id > 9", takeSeven, withheld},
+		"a move":                    {inOrg, twin, moveSeven, "secret"},
+		"a move of all":             {inOrg, twin + "UPDATE projects SET org = 'acme'", "UPDATE projects SET org = 'other'", "secret"},
+		"a share":                   {isMember, twin, "UPDATE projects SET name = name;" + addEve, "secret"},
+		"a move in a large table":   {inOrg, twin + index, moveSeven, "secret"},
+		"a move and an edit, alone": {inOrg, index, moveSeven + ";" + editSeven, "secret"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *app.Database) {
+				addCreationTime(db, importTime)
+				db.Exec(c.setUp)
+				opts := leaveSecrets(t, db, c.visible)
+				db.Exec(c.stopped + ";" + migrate)
+				startRetaining(t, db, c.visible, opts).wantBoth("eve/other", c.want)
+			})
+		})
+	}
+}
+
+func TestTimeThatAMigrationGaveAllRowsIdentifiesNone(t *testing.T) {
+	t.Parallel()
+	for name, column := range map[string]string{
+		"the present": "ADD created_at timestamptz DEFAULT now()",
+		"NULL":        "ADD created_at timestamptz, ALTER created_at SET DEFAULT now()",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openPostgres(t)
+			db.Exec("ALTER TABLE projects " + column + "; UPDATE projects SET org = 'other' WHERE id = 8")
+			opts := leaveSecrets(t, db, inOrg)
+			db.Exec(deleteSeven)
+			db.Exec("UPDATE projects SET id = 7 WHERE id = 8")
+			startRetaining(t, db, inOrg, opts).wantBoth("eve/other", "deleted row")
+		})
+	}
+}
+
+func TestRowsWithOneTimeOfCreationAreToldApartInTheFeed(t *testing.T) {
+	t.Parallel()
+	const (
+		remove = "DELETE FROM projects WHERE id = 7;"
+		rename = "INSERT INTO projects SELECT 7, name, org, created_at FROM projects WHERE id = 9; DELETE FROM projects WHERE id = 9"
+		save   = remove + "INSERT INTO projects VALUES (7, 'seven', 'other', " + importTime + ")"
+	)
+	for name, c := range map[string]struct {
+		visible, setUp string
+		transactions   []string
+		want           string
+	}{
+		"an equal row":       {isMember, addTwin("seven") + "UPDATE projects SET org = 'acme'", []string{remove, takeSeven}, "deleted row"},
+		"a rename by a copy": {inOrg, addTwin("seven"), []string{remove + rename}, "deleted row"},
+		"a save that moves":  {inOrg, addTwin("nine"), []string{save}, "secret"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openPostgres(t)
+			addCreationTime(db, importTime)
+			db.Exec(c.setUp)
+			n := startRetaining(t, db, c.visible, tidewire.Options{})
+			n.keepSecrets()
+			n.wantBoth("ann/acme", "secret")
+			n.commitEach(db, c.transactions)
+			n.wantBoth("eve/other", c.want)
+		})
+	}
+}
+
+func TestTimesOfALargeTableAreCountedInTheBackground(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ setUp, stopped, want string }{
+		"a move": {growLarge, "DELETE FROM members;" + addEve + "; UPDATE edits SET page = page;" + editSeven, "none"},
+		"a swap": {addTwin("nine") + growLarge, "DELETE FROM edits;" + swapSeven, "presumed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *app.Database) {
+				addCreationTime(db, importTime)
+				db.Exec(c.setUp)
+				records := addCascadingEdits(db)
+				n := startDocuments(t, db, tidewire.Options{})
+				n.wantGeneration("none")
+				awaitRecord(t, db, records, "twins")
+				n.stop()
+				db.Exec(c.stopped + ";" + addAnn + ";" + migrate)
+				startDocuments(t, db, tidewire.Options{}).wantGeneration(c.want)
+			})
+		})
+	}
+}
+
+func TestOlderRowGetsNothingOfAnUnreadWrite(t *testing.T) {
+	t.Parallel()
+	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
+	addCreationTime(db, "'2022-02-03 04:05:06'")
+	db.Exec(addTwin("nine"))
+	n := startRetaining(t, db, inOrg, opts)
+	defer n.feed.stallReads()()
+	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+	n.stop()
+	db.Exec(takeSeven)
+	startRetaining(t, db, inOrg, opts).wantRead("eve/other", objectPath, "deleted row")
+}
+
+func TestRoundedTimeIdentifiesNoRowOfToday(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		addCreationTime(db, "CURRENT_DATE")
+		opts := leaveSecrets(t, db, inOrg)
+		db.Exec(deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', CURRENT_DATE);" + migrate)
+		startRetaining(t, db, inOrg, opts).wantBoth("eve/other", "deleted row")
+	})
+}
