@@ -67,6 +67,15 @@ func (h postgresHistory) isOld(alias string) string {
 	return fmt.Sprintf("txid_visible_in_snapshot(%s, %s)", id, sqltext.Literal(h.then.At))
 }
 
+// mayBeNew returns a cheap condition that spares most rows of a scan the test of isOld.
+func (h postgresHistory) mayBeNew(alias string) string {
+	horizon, ok := h.then.Horizon()
+	if !ok || uint32(h.nextID)-horizon > math.MaxInt32/2 { // An age has only 31 bits.
+		return "TRUE"
+	}
+	return fmt.Sprintf("age(%s.xmin) <= (SELECT age('%d'::xid))", alias, horizon)
+}
+
 // canReadVersions is false if the role has only been granted columns.
 func (h postgresHistory) canReadVersions(ctx context.Context, t *row.Table) (bool, error) {
 	const sql = "SELECT '' WHERE has_table_privilege($1::regclass::oid, 'SELECT')"
@@ -76,7 +85,7 @@ func (h postgresHistory) canReadVersions(ctx context.Context, t *row.Table) (boo
 
 func (h postgresHistory) Written(ctx context.Context, in Keyed, limit int) ([]row.Row, error) {
 	result, names := Project(in.Table, in.Key)
-	sql := fmt.Sprintf("SELECT DISTINCT %s FROM %s r WHERE NOT %s LIMIT %d", names, sqltext.QuoteTable(in.Table.Identity()), h.isOld("r"), limit)
+	sql := fmt.Sprintf("SELECT DISTINCT %s FROM %s r WHERE %s AND NOT %s LIMIT %d", names, sqltext.QuoteTable(in.Table.Identity()), h.mayBeNew("r"), h.isOld("r"), limit)
 	return h.snapshot.Select(ctx, feed.Select{Table: result, SQL: sql})
 }
 

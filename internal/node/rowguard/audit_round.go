@@ -132,6 +132,11 @@ func (r *auditRound) reviseWritten(ctx context.Context) error {
 	r.nameSuspects(written)
 	changed := r.withChangedMemberships(ctx, written)
 	r.scanTime = time.Since(began)
+	if changed != nil {
+		for _, key := range r.last.Uncounted {
+			changed[key] = true
+		}
+	}
 	search := r.searchAll
 	if changed != nil && r.last.Signature == r.next.Signature {
 		search = func(ctx context.Context, visit func(rowID)) error {

@@ -14,15 +14,18 @@ import (
 const (
 	// censusBatch bounds the rows that share one scan.
 	censusBatch = 4096
-	// censusRest is how many times as long as a scan took the next waits.
-	censusRest = 200
+	// maxWaitingBytes bounds the keys in a checkpoint.
+	maxWaitingBytes = 32 << 10
+	// censusRest is how many times as long as a scan took the next waits, up to maxCensusRest.
+	censusRest    = 200
+	maxCensusRest = 10 * time.Minute
 )
 
 // census finds out in the background whether rows have [twins], where that takes a scan of their
 // table. Until then they are compared like rows without a time of creation.
 //
-// The ledger's mutex guards its maps. Together they have at most maxRowEvents rows, and any other
-// is added when it is next read.
+// The ledger's mutex guards its maps. No row joins the queue while they have maxRowEvents. It is
+// then added when it is next read.
 type census struct {
 	waiting map[rowID]storedTime
 	// counted has the results that the next read of each row takes to its record.
@@ -34,18 +37,30 @@ func newCensus() census {
 	return census{waiting: map[rowID]storedTime{}, counted: map[rowID]twins{}, due: make(chan struct{}, 1)}
 }
 
-// takeCounted returns the zero value unless a scan has covered a row since its last read.
-func (l *ledger) takeCounted(id rowID) twins {
+func (l *ledger) noteCountedLocked(id rowID, found twins) {
+	delete(l.census.waiting, id)
+	l.census.counted[id] = found
+	l.backlogLocked(id).notes++
+	l.signal()
+}
+
+// waitingKeys returns a batch for a [checkpoint], from which the next start resumes the census.
+func (l *ledger) waitingKeys(rule *Rule) (keys []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	counted := l.census.counted[id]
-	delete(l.census.counted, id)
-	return counted
+	size := 0
+	for id := range l.census.waiting {
+		if id.scope == rule.scope && size < maxWaitingBytes && len(keys) < censusBatch {
+			keys = append(keys, id.key)
+			size += len(id.key)
+		}
+	}
+	return keys
 }
 
 // noteUncountedLocked queues a row whose read has left its twins unknown.
 func (r *revision) noteUncountedLocked(o owner) {
-	if r.read == nil || r.read.time.digest == "" || r.read.twins != (twins{}) || o.isYoung() {
+	if r.read.time.digest == "" || r.read.twins != (twins{}) || o.isYoung() {
 		return
 	}
 	c := &r.census
@@ -64,21 +79,33 @@ func (l *ledger) runCensus(ctx context.Context) {
 			continue
 		}
 		began := time.Now()
-		if err := l.countTwins(ctx, rule, batch); err != nil && ctx.Err() == nil {
+		err := l.countTwins(ctx, rule, batch)
+		took := time.Since(began)
+		// A table that cannot be scanned in time is not tried for the same rows again.
+		if ctx.Err() == nil && (err == nil || took > ledgerRetry) {
+			l.dropFromCensus(batch)
+		}
+		if err != nil && ctx.Err() == nil {
+			took = max(took, ledgerPause)
 			l.guards.log.Warn("a table that guards retained data could not be searched, and may need an index on its time of creation", rule.subject+": "+err.Error())
 		}
-		backoff.Sleep(ctx, censusRest*time.Since(began))
+		backoff.Sleep(ctx, min(censusRest*took, maxCensusRest))
 		notify(l.census.due)
 	}
 }
 
-// nextCensus removes waiting rows of one entity, and returns them with one of its rules.
+func (l *ledger) dropFromCensus(batch map[rowID]storedTime) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.census.waiting, func(id rowID, t storedTime) bool { return batch[id].digest == t.digest })
+}
+
+// nextCensus returns waiting rows of one entity, and one of its rules.
 func (l *ledger) nextCensus() (rule *Rule, batch map[rowID]storedTime) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := &l.census
 	maps.DeleteFunc(c.waiting, func(id rowID, _ storedTime) bool { return l.rules[id.scope] == nil })
-	maps.DeleteFunc(c.counted, func(id rowID, _ twins) bool { return l.backlogs[id] == nil })
 	batch = map[rowID]storedTime{}
 	for id, t := range c.waiting {
 		if rule == nil {
@@ -86,7 +113,6 @@ func (l *ledger) nextCensus() (rule *Rule, batch map[rowID]storedTime) {
 		}
 		if l.rules[id.scope].Entity == rule.Entity && len(batch) < censusBatch {
 			batch[id] = t
-			delete(c.waiting, id)
 		}
 	}
 	return rule, batch
@@ -98,6 +124,7 @@ func (l *ledger) countTwins(ctx context.Context, rule *Rule, batch map[rowID]sto
 	if b == nil {
 		return err
 	}
+	batch = maps.Clone(batch)
 	maps.DeleteFunc(batch, func(_ rowID, t storedTime) bool { return t.column != b.timing.column.Name })
 	if len(batch) == 0 {
 		return nil
@@ -113,11 +140,10 @@ func (l *ledger) countTwins(ctx context.Context, rule *Rule, batch map[rowID]sto
 		if isUnique[t.digest] {
 			keys = noTwins
 		}
-		l.census.counted[id] = t.with(keys)
-		delete(l.census.waiting, id)
-		l.backlogLocked(id).notes++
+		if l.census.waiting[id].digest == t.digest { // Otherwise the feed has brought later news.
+			l.noteCountedLocked(id, t.with(keys))
+		}
 	}
-	l.signal()
 	return nil
 }
 

@@ -21,6 +21,8 @@ type checkpoint struct {
 	// Position is one up to which they reflect the feed. It may be later than the moment.
 	Position []byte    `json:"position,omitempty"`
 	SavedAt  time.Time `json:"savedAt"`
+	// Uncounted has the keys of rows that wait for a [census].
+	Uncounted []string `json:"uncounted,omitempty"`
 
 	isInStore bool
 }
@@ -64,6 +66,7 @@ func (l *ledger) saveCheckpoint(ctx context.Context, rule *Rule, c checkpoint) e
 	ctx, cancel := context.WithTimeout(ctx, lockPatience)
 	defer cancel()
 	c.SavedAt = time.Now()
+	c.Uncounted = l.waitingKeys(rule)
 	data, _ := json.Marshal(c) // All of its fields have an encoding.
 	keeper := l.guards.opts.Keepers[rule.kind]
 	if keeper.Database != nil && !l.isRefused(ofCheckpoints) {

@@ -36,9 +36,34 @@ type timing struct {
 	fixedDefault creation
 }
 
-// CreationColumn returns the column that tells a row from an earlier one with its key, if any.
-func CreationColumn(ctx context.Context, db feed.Database, table *row.Table) string {
-	return timingOf(ctx, db, table, timing{}).identifyingColumn()
+// TimeAdvice says what a table lacks for its rows to be told from earlier ones with their keys. It is
+// empty if nothing is missing, or if that cannot be found out.
+func TimeAdvice(ctx context.Context, db feed.Database, table *row.Table) (advice string) {
+	name := timingOf(ctx, db, table, timing{}).identifyingColumn()
+	if name == "" {
+		return "give the table an indexed created_at column that defaults to the present time, differs from row to row, and that Tidewire may read"
+	}
+	column := table.Column(name)
+	_ = db.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
+		isSearchable, err := rowscan.IsSearchable(ctx, s, table, column)
+		if err != nil {
+			return err
+		}
+		if !isSearchable {
+			advice = "index its column " + name
+			return nil
+		}
+		ends, err := rowscan.AtBothEnds(ctx, s, table, column, 1)
+		if len(ends) == 0 {
+			return err
+		}
+		sharing, err := rowscan.WithKey(ctx, s, rowscan.Keyed{Table: table, Key: []int{column}}, ends[0], table.Key, maxTwins+1)
+		if len(sharing) > maxTwins {
+			advice = "give different times to the rows that share one " + name
+		}
+		return err
+	})
+	return advice
 }
 
 func (t timing) identifyingColumn() string {

@@ -20,11 +20,15 @@ func digest(text []byte) string {
 // digests has a hash of each known column of a row, by name.
 type digests map[string]string
 
+func digestOf(c row.Column, value row.Value) string {
+	return digest(row.AppendJSON(nil, c.Type, value))
+}
+
 func digestsOf(table *row.Table, r row.Row) digests {
 	all := digests{}
 	for i, value := range r {
 		if value.Kind() != row.Absent {
-			all[table.Columns[i].Name] = digest(row.AppendJSON(nil, table.Columns[i].Type, value))
+			all[table.Columns[i].Name] = digestOf(table.Columns[i], value)
 		}
 	}
 	return all
@@ -54,8 +58,8 @@ type creation struct {
 	// Column has the name and the type, since a migration of either may change the value.
 	Column string `json:"column"`
 	Millis int64  `json:"millis"`
-	// IsFiner means that Millis is a whole second only because it leaves out microseconds.
-	IsFiner bool `json:"isFiner,omitempty"`
+	// Micros is the exact time, if the column has one of PostgreSQL's types for that.
+	Micros int64 `json:"micros,omitempty"`
 	// isShared is set in an event if a later row may get the same time.
 	isShared bool
 }
@@ -68,7 +72,7 @@ func creationOf(table *row.Table, r row.Row) creation {
 		source := column.Name + " " + column.Type.Name
 		if kind := r[i].Kind(); kind == row.Timestamp || kind == row.TimestampTZ {
 			at := r[i].Time()
-			return creation{Column: source, Millis: at.UnixMilli(), IsFiner: at.UnixMilli()%1000 == 0 && at.Nanosecond() > 0}
+			return creation{Column: source, Millis: at.UnixMilli(), Micros: at.UnixMicro()}
 		}
 		if reader := timeformat.ReaderOf(column); reader != nil {
 			if millis, ok := reader.Instant(r[i]); ok {

@@ -107,6 +107,7 @@ type ledger struct {
 	crowds         map[rowID]*crowd
 	young          map[rowID]time.Time // when each is to be read again
 	census         census
+	watchedTimes   map[timeID]watchedTime
 
 	recorded       map[rowID]time.Time      // when a write last found a record
 	timedOutAt     map[string]time.Time     // by entity, when a write last waited for a read in vain
@@ -132,7 +133,7 @@ func newLedger(g *Guards) *ledger {
 		tableBackfills: map[string]tableBackfill{}, firstWrites: semaphore.NewWeighted(ledgerWorkers),
 		followedAt: map[string]time.Time{}, refusedAt: map[ownTable]time.Time{}, unread: map[rowID]bool{},
 		moments: map[row.Name]recentMoment{}, changedTables: map[string]*Rule{}, momentDue: make(chan struct{}, 1),
-		young: map[rowID]time.Time{}, census: newCensus(),
+		young: map[rowID]time.Time{}, census: newCensus(), watchedTimes: map[timeID]watchedTime{},
 	}
 }
 

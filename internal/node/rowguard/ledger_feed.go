@@ -122,6 +122,7 @@ func (l *ledger) eventsLocked(tx *feed.Tx, rule *Rule) map[string][]rowEvent {
 			e.grants = revoked()
 		}
 		key := l.keyOfRow(change.Table, r)
+		l.noteChangedTimeLocked(rule, change)
 		if !l.onSQLite() && e.op == feed.Insert && slices.ContainsFunc(events[key], isDeletion) {
 			e.replaced = &replacement{txID: tx.ID, isOtherRow: l.rekeying.hasOtherRow(rowID{rule.scope, key})}
 			replaced[key] = e.replaced

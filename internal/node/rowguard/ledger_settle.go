@@ -70,6 +70,10 @@ type revision struct {
 	isRowMissing  bool // a read has found none
 	// survived has the replacements that a membership of the row has outlasted.
 	survived []*replacement
+	// counted is what the census or the feed had found when the row was read.
+	counted twins
+	// hasMoved means that the record has taken other values in the columns of the rule.
+	hasMoved bool
 	// isSaved means that the row was told from its twins after its replacements.
 	isSaved bool
 	// followsMigration means that an unread write counts as made after one.
@@ -234,10 +238,11 @@ func (r *revision) readRow(ctx context.Context) error {
 	read := r.comparable(eventOf(feed.Update, table, found))
 	if r.basis != nil {
 		read.time = r.basis.storedTimeOf(table, found, r.began)
+		r.watchTime(read.time)
 		if err := r.readSurroundings(ctx, &read); err != nil {
 			return err
 		}
-		read.twins = cmp.Or(read.twins, r.takeCounted(r.id))
+		read.twins = r.withCounted(read.twins)
 	}
 	r.read = &read
 	if r.mode == firstWriting {
@@ -310,8 +315,8 @@ func (r *revision) finish(o owner) {
 		r.noteUnreadLocked(r.id, o)
 	}
 	r.noteYoungLocked(o)
-	r.noteUncountedLocked(o)
-	if r.needsMembers(o) {
+	needsTwins := r.finishTwinsLocked(o)
+	if needsTwins || r.needsMembers(o) {
 		b.notes++
 		r.signal()
 	}

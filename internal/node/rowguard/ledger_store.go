@@ -78,6 +78,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.judge(ctx, &o, before); err != nil {
 		return o, err
 	}
+	r.hasMoved = r.basis != nil && before.Columns.differIn(r.basis.Columns, o.Columns)
 	r.isUnexplained = r.read != nil && len(events) == 0 && !before.isDeleted() && before.mayBeReplacedBy(*r.read, r.audience)
 	o.Lifetime = max(o.Lifetime, r.rule.lifetime)
 	if err := r.keeper.addStoreTimes(ctx, &o); err != nil {

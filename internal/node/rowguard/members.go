@@ -73,7 +73,7 @@ func (r *revision) readSurroundings(ctx context.Context, read *rowEvent) error {
 		if err != nil {
 			return err
 		}
-		read.twins, err = r.readTwins(ctx, s, read.time)
+		read.twins, err = r.readTwins(ctx, s, read.time, read.columns)
 		if err != nil || len(r.basis.Memberships) == 0 {
 			return err
 		}

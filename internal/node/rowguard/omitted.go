@@ -47,6 +47,7 @@ func (l *ledger) Omitted(change feed.Change) {
 	for scope, rule := range l.rules {
 		if l.audiences[rule.Entity].Table == change.Table.Identity() {
 			l.omitLocked(scope, change)
+			l.noteChangedTimeLocked(rule, change)
 		}
 	}
 }

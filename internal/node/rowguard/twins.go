@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowscan"
@@ -27,9 +28,12 @@ const (
 // twins describes the rows that have one time of creation. It is zero until they were searched for.
 type twins struct {
 	Column string `json:"column"`
-	Time   string `json:"time"` // as in [digests]
+	Time   string `json:"time"`             // as in [digests]
+	Micros int64  `json:"micros,omitempty"` // as in [creation]
 	// Keys is a hash of their keys, noTwins or unlistedTwins.
 	Keys string `json:"keys"`
+	// Alike counts the other rows among them that equal the recorded one in the columns of the rule.
+	Alike int `json:"alike,omitempty"`
 }
 
 func (t twins) areOf(columns digests) bool { return t.Time != "" && columns[t.Column] == t.Time }
@@ -43,7 +47,10 @@ func (o *owner) hasOwnTime() bool {
 
 // isIdentifiedBy reports whether the time of creation shows an event to be about the recorded row.
 func (o *owner) isIdentifiedBy(e rowEvent) bool {
-	return o.hasOwnTime() && o.Twins.areOf(e.columns) && !e.created.isShared
+	// A migration may have changed the name or the type of the column.
+	name, _, _ := strings.Cut(e.created.Column, " ")
+	isMigrated := e.columns[name] == o.Twins.Time || e.created.Micros != 0 && e.created.Micros == o.Twins.Micros
+	return o.hasOwnTime() && (o.Twins.areOf(e.columns) || isMigrated) && !e.created.isShared
 }
 
 // storedTime is a time of creation as the database has it. It is zero if it can identify no row.
@@ -51,9 +58,12 @@ type storedTime struct {
 	column string
 	value  row.Value
 	digest string
+	micros int64
 }
 
-func (t storedTime) with(keys string) twins { return twins{t.column, t.digest, keys} }
+func (t storedTime) with(keys string) twins {
+	return twins{Column: t.column, Time: t.digest, Micros: t.micros, Keys: keys}
+}
 
 // storedTimeOf returns the time of a row, unless new rows could still get it when the read began.
 func (b *basis) storedTimeOf(table *row.Table, r row.Row, began time.Time) storedTime {
@@ -64,14 +74,18 @@ func (b *basis) storedTimeOf(table *row.Table, r row.Row, began time.Time) store
 	}
 	projected, _ := rowscan.Project(table, []int{i})
 	created := creationOf(projected, r[i:i+1])
-	if !created.identifies(created) || b.timing.isShared(created) || created.mayRecurAfter(began) {
+	if !b.mayIdentify(created, began) {
 		return storedTime{}
 	}
-	return storedTime{name, r[i], digestsOf(projected, r[i:i+1])[name]}
+	return storedTime{name, r[i], digestOf(table.Columns[i], r[i]), created.Micros}
+}
+
+func (b *basis) mayIdentify(c creation, now time.Time) bool {
+	return c.identifies(c) && !b.timing.isShared(c) && !c.mayRecurAfter(now)
 }
 
 // readTwins returns the zero value for a table that takes a [census].
-func (r *revision) readTwins(ctx context.Context, s feed.Snapshot, t storedTime) (twins, error) {
+func (r *revision) readTwins(ctx context.Context, s feed.Snapshot, t storedTime, own digests) (twins, error) {
 	if t.digest == "" {
 		return twins{}, nil
 	}
@@ -83,26 +97,44 @@ func (r *revision) readTwins(ctx context.Context, s feed.Snapshot, t storedTime)
 	if isSearchable, err := r.basis.isSearchable(ctx, s, column); !isSearchable {
 		return twins{}, err
 	}
-	found, err := rowscan.WithKey(ctx, s, rowscan.Keyed{Table: table, Key: []int{column}}, []row.Value{t.value}, table.Key, maxTwins+1)
+	selected := slices.Clone(table.Key)
+	for _, name := range r.basis.Columns {
+		selected = append(selected, table.Column(name))
+	}
+	found, err := rowscan.WithKey(ctx, s, rowscan.Keyed{Table: table, Key: []int{column}}, []row.Value{t.value}, selected, maxTwins+1)
 	if err != nil {
 		return twins{}, err
 	}
-	projected, _ := rowscan.Project(table, table.Key)
-	var keys []string
-	for _, key := range found {
-		keys = append(keys, r.keyOfRow(projected, key))
-	}
-	slices.Sort(keys)
-	switch {
-	case len(keys) > maxTwins:
+	if len(found) > maxTwins {
 		r.basis.commonTime.Store(&t.digest)
 		return t.with(unlistedTwins), nil
-	case !slices.Contains(keys, r.id.key):
-		return t.with(unlistedTwins), nil
-	case len(keys) == 1:
-		return t.with(noTwins), nil
 	}
-	return t.with(digest(fmt.Appendf(nil, "%q", keys))), nil
+	projected, _ := rowscan.Project(table, selected)
+	projected.Key = projected.Key[:len(table.Key)]
+	return r.listTwins(t, projected, found, own), nil
+}
+
+// listTwins takes all rows with a time, which have their key and the columns of the rule.
+func (r *revision) listTwins(t storedTime, table *row.Table, rows []row.Row, own digests) twins {
+	var keys []string
+	alike := 0
+	for _, twin := range rows {
+		key := r.keyOfRow(table, twin)
+		keys = append(keys, key)
+		if key != r.id.key && own.agreeOn(r.basis.Columns, digestsOf(table, twin)) {
+			alike++
+		}
+	}
+	switch {
+	case !slices.Contains(keys, r.id.key): // The row has changed since it was read.
+		return t.with(unlistedTwins)
+	case len(keys) == 1:
+		return t.with(noTwins)
+	}
+	slices.Sort(keys)
+	listed := t.with(digest(fmt.Appendf(nil, "%q", keys)))
+	listed.Alike = alike
+	return listed
 }
 
 // isSearchable asks the database once in the life of a basis.
@@ -126,7 +158,7 @@ func (o *owner) noteTwins(read rowEvent) {
 
 // isToldFromTwins reports whether the row that has the key now is the recorded one, and none of its
 // twins. One that had taken the key would have left its own, unless the two were swapped. A swap
-// would show in the columns outside the rule, unless those are equal as well.
+// brings other values in the columns outside the rule, and takes the old users to another key.
 func (r *revision) isToldFromTwins(ctx context.Context, o owner) (isTold bool, _ error) {
 	recorded, engine := o.lastSighting().Columns, r.guards.opts.Engine
 	if !o.Twins.areListed() || !o.Twins.areOf(recorded) {
@@ -145,10 +177,15 @@ func (r *revision) isToldFromTwins(ctx context.Context, o owner) (isTold bool, _
 		return false, err
 	}
 	err = r.readInTime(ctx, func(ctx context.Context, s feed.Snapshot) error {
-		present, err := r.readTwins(ctx, s, r.basis.storedTimeOf(table, found, r.began))
-		if present == o.Twins {
-			isTold, err = rowscan.IsUniqueIn(ctx, s, r.basis.Table, key, r.basis.Table.Column(present.Column), positions)
+		present, err := r.readTwins(ctx, s, r.basis.storedTimeOf(table, found, r.began), recorded)
+		if present.Time != o.Twins.Time || present.Keys != o.Twins.Keys || present.Alike > o.Twins.Alike {
+			return err
 		}
+		read, err := r.readMembers(ctx, s, key)
+		if err != nil || read.isCached || !o.Members.AreGone && !isSubset(o.Members.Hashes, read.Hashes) {
+			return err
+		}
+		isTold, err = rowscan.IsUniqueIn(ctx, s, r.basis.Table, key, r.basis.Table.Column(present.Column), positions)
 		return err
 	})
 	return isTold, err

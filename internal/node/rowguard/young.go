@@ -28,7 +28,7 @@ func (c creation) youngUntil(p period) time.Time {
 	return time.Time{}
 }
 
-func (c creation) isWholeSecond() bool { return c.Millis%1000 == 0 && !c.IsFiner }
+func (c creation) isWholeSecond() bool { return c.Millis%1000 == 0 && c.Micros%1000 == 0 }
 
 func (c creation) isYoungIn(p period) bool { return !c.youngUntil(p).IsZero() }
 

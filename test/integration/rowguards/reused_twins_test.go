@@ -1,10 +1,20 @@
 package rowguards_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/stream"
 )
 
 const (
@@ -27,9 +37,10 @@ func addTwin(name string) string {
 func TestRowsWithOneTimeOfCreationAreToldApartAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	const (
-		withheld = "deleted row"
-		index    = growLarge + "; CREATE INDEX by_time ON projects (created_at)"
-		imitate  = "; UPDATE projects SET name = 'seven' WHERE id = 7"
+		withheld  = "deleted row"
+		index     = growLarge + "; CREATE INDEX by_time ON projects (created_at)"
+		imitate   = "; UPDATE projects SET name = 'seven' WHERE id = 7"
+		swapNames = imitate + "; UPDATE projects SET name = 'nine' WHERE id = 9"
 	)
 	twin, equalTwin := addTwin("nine"), addTwin("seven")
 	for name, c := range map[string]struct{ visible, setUp, stopped, want string }{
@@ -38,6 +49,10 @@ func TestRowsWithOneTimeOfCreationAreToldApartAfterAnOutage(t *testing.T) {
 		"under the old name":        {inOrg, twin, takeSeven + imitate, withheld},
 		"a swap":                    {inOrg, twin, swapSeven, withheld},
 		"a swap of equal rows":      {inOrg, equalTwin, swapSeven, withheld},
+		"a swap with names":         {inOrg, twin, swapSeven + swapNames, withheld},
+		"the same with members":     {isMember, twin + "UPDATE projects SET org = 'acme'", swapSeven + swapNames, withheld},
+		"a move of one of two":      {inOrg, twin + "UPDATE projects SET org = 'acme'", moveSeven, "secret"},
+		"a move and a rename":       {inOrg, index, moveSeven + "; ALTER TABLE projects RENAME created_at TO inserted_at", "secret"},
 		"in a large table":          {inOrg, twin + growLarge, takeSeven, withheld},
 		"one of very many":          {inOrg, twin + index + "; UPDATE projects SET created_at = " + importTime + " WHERE id > 9", takeSeven, withheld},
 		"a move":                    {inOrg, twin, moveSeven, "secret"},
@@ -128,6 +143,99 @@ func TestTimesOfALargeTableAreCountedInTheBackground(t *testing.T) {
 	}
 }
 
+func TestRestartKeepsTheRowsThatWaitForAScan(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	addCreationTime(db, importTime)
+	db.Exec(growLarge)
+	store := &twinsStore{auditedStore: &auditedStore{remoteStore: newRemoteStore()}}
+	start := func(database feed.Database) (n *node) {
+		store.auditAfter(t, func() {
+			n = startWith(t, database, tidewire.Options{Streams: store}, func(n *tidewire.Node) { declareProjects(t, n, inOrg) })
+		})
+		return n
+	}
+	n := start(scanless{&stallable{Database: db.Open(app.OpenOptions{})}})
+	n.mustRequest("POST", objectPath, `{"text":"secret"}`)
+	n.wantRead("ann/acme", objectPath, "secret")
+	n.stop()
+	if store.hasTwins.Load() {
+		t.Fatal("the row has not waited for a scan")
+	}
+	n = start(db.Open(app.OpenOptions{}))
+	testenv.Eventually(t, "a scan", store.hasTwins.Load)
+	n.stop()
+	db.Exec(moveSeven)
+	start(db.Open(app.OpenOptions{})).wantRead("eve/other", objectPath, "secret")
+}
+
+// twinsStore notes when a record says whether its row has twins.
+type twinsStore struct {
+	*auditedStore
+	hasTwins atomic.Bool
+}
+
+func (s *twinsStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
+	appended, err := s.auditedStore.Append(ctx, name, data, opts)
+	if err == nil && strings.Contains(string(data), `"twins"`) {
+		s.hasTwins.Store(true)
+	}
+	return appended, err
+}
+
+// scanless is a database in which each scan for twins fails.
+type scanless struct{ *stallable }
+
+type scanlessSnapshot struct{ feed.Snapshot }
+
+func (d scanless) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	return d.stallable.Read(ctx, func(s feed.Snapshot) error { return f(scanlessSnapshot{s}) })
+}
+
+func (s scanlessSnapshot) Select(ctx context.Context, q feed.Select) ([]row.Row, error) {
+	if strings.Contains(q.SQL, "HAVING count(*) = 1") {
+		return nil, errors.New("the connection was lost")
+	}
+	return s.Snapshot.Select(ctx, q)
+}
+
+func TestFeedKeepsTheTwinsOfARowUpToDate(t *testing.T) {
+	t.Parallel()
+	const share = "DELETE FROM members; UPDATE edits SET page = page;" + editSeven + ";" + addEve
+	for name, c := range map[string]struct{ setUp, running, stopped, want string }{
+		"a later twin":     {editSeven, addTwin("nine"), takeSeven, "presumed"},
+		"in a large table": {growLarge, addTwin("nine"), takeSeven, "presumed"},
+		"a rewritten time": {editSeven, "UPDATE projects SET created_at = '2018-01-01 10:11:12' WHERE id = 7", share, "none"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openPostgres(t)
+			addCreationTime(db, importTime)
+			db.Exec(c.setUp)
+			records := addCascadingEdits(db)
+			n := startDocuments(t, db, tidewire.Options{})
+			n.wantGeneration("none")
+			awaitRecord(t, db, records, "twins")
+			recorded := func() string { return fmt.Sprint(db.Rows("SELECT record::json ->> 'twins' FROM " + records)) }
+			before := recorded()
+			db.Exec(c.running)
+			testenv.Eventually(t, "another search", func() bool { return recorded() != before })
+			n.stop()
+			db.Exec(c.stopped + ";" + addAnn)
+			startDocuments(t, db, tidewire.Options{}).wantGeneration(c.want)
+		})
+	}
+}
+
+func TestTimeOfCreationOutlastsAChangeOfItsType(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	addCreationTime(db, importTime)
+	opts := leaveSecrets(t, db, inOrg)
+	db.Exec(moveSeven + "; ALTER TABLE projects ALTER created_at TYPE timestamptz USING created_at AT TIME ZONE 'UTC'")
+	startRetaining(t, db, inOrg, opts).wantBoth("eve/other", "secret")
+}
+
 func TestOlderRowGetsNothingOfAnUnreadWrite(t *testing.T) {
 	t.Parallel()
 	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
@@ -147,5 +255,24 @@ func TestRoundedTimeIdentifiesNoRowOfToday(t *testing.T) {
 		opts := leaveSecrets(t, db, inOrg)
 		db.Exec(deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', CURRENT_DATE);" + migrate)
 		startRetaining(t, db, inOrg, opts).wantBoth("eve/other", "deleted row")
+	})
+}
+
+func TestAdviceNamesWhatATimeOfCreationLacks(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		addCreationTime(db, importTime)
+		opened := db.Open(app.OpenOptions{})
+		table := must(opened.Table(t.Context(), row.ParseName(opened.Engine(), "projects")))
+		for _, step := range []struct{ statement, want string }{
+			{editSeven, ""},
+			{growLarge, "index its column created_at"},
+			{"CREATE INDEX by_time ON projects (created_at)", ""},
+			{"UPDATE projects SET created_at = " + importTime + " WHERE id > 8", "give different times to the rows that share one created_at"},
+		} {
+			db.Exec(step.statement)
+			if got := rowguard.TimeAdvice(t.Context(), opened, table); got != step.want {
+				t.Errorf("after %s: got %q, want %q", step.statement, got, step.want)
+			}
+		}
 	})
 }

@@ -56,13 +56,17 @@ func (x *examination) rowGuardIdentities(ctx context.Context) {
 			continue
 		}
 		table, err := x.db.Table(ctx, row.ParseName(x.db.Engine(), e.From))
-		if err != nil || rowguard.CreationColumn(ctx, x.db, table) != "" { // After an error, the entity has its own finding.
+		if err != nil { // The entity has its own finding.
+			continue
+		}
+		advice := rowguard.TimeAdvice(ctx, x.db, table)
+		if advice == "" {
 			continue
 		}
 		const problem = "%s[%d] %q: a row of %s that gets other users during an outage or a migration can look like a new row with a reused key, and its data is then withheld"
 		x.warn("ROW_WITHOUT_CREATION_TIME", g.Pattern,
 			fmt.Sprintf(problem, g.List, g.Index, g.Pattern, table.Name.Table),
-			"add never_reused: true to row if keys never repeat, or give the table a created_at column that defaults to the present time and that Tidewire may read")
+			"add never_reused: true to row if keys never repeat, or "+advice)
 	}
 }
 
