@@ -257,16 +257,29 @@ func (qs *Queries) allow(ctx context.Context, actor access.Actor, name string, i
 // snapshot in the native protocol. The application says who asks: actor is
 // {"id": ..., "claims": {...}}, or an object that has the claims beside the id.
 func (qs *Queries) Result(ctx context.Context, name string, input, actor json.RawMessage) ([]byte, error) {
+	for {
+		snapshot, err := qs.resultOnce(ctx, name, input, actor)
+		if err == nil {
+			return snapshot, nil
+		}
+		// A migration may replace the entry while the read waits for it.
+		if !errors.Is(err, live.ErrRedeclared) || ctx.Err() != nil {
+			return nil, qs.explain(name, err)
+		}
+	}
+}
+
+func (qs *Queries) resultOnce(ctx context.Context, name string, input, actor json.RawMessage) ([]byte, error) {
 	e, err := qs.acquireAs(ctx, name, input, actor)
 	if err != nil {
-		return nil, qs.explain(name, err)
+		return nil, err
 	}
 	defer e.Release()
 	if err = qs.engine.CatchUp(ctx); err == nil {
 		_, _, err = e.Mark().Wait(ctx)
 	}
 	if err != nil {
-		return nil, qs.explain(name, err)
+		return nil, err
 	}
 	snapshot := e.Snapshot()
 	if snapshot.Version == deniedAt(e) {
