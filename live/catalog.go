@@ -78,6 +78,9 @@ func (r *resolved) equal(o *resolved) bool {
 	if r.secured != nil && o.secured != nil && !reflect.DeepEqual(r.secured.ungranted, o.secured.ungranted) {
 		return false
 	}
+	if !slices.Equal(r.def.Columns, o.def.Columns) {
+		return false
+	}
 	return maps.Equal(r.tables, o.tables) && reflect.DeepEqual(r.analyses, o.analyses) && reflect.DeepEqual(r.foreignKeys, o.foreignKeys)
 }
 

@@ -161,6 +161,9 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 			r.def, r.Catalog = s.apply(tp, declared)
 		}
 	}
+	if reads.filtered {
+		r.def = s.view.PinColumns(r.def, table)
+	}
 	s.describeDependencies(r.Table, r.intervals)
 	if tp.def.From != "" {
 		s.searchable = searchableColumns(ctx, d.db, table, s.depends)
@@ -200,6 +203,9 @@ func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition,
 		}
 		return s.view.Limit(rlsplan.TableNeed(read.Table).Name)
 	}
+	if s.reads.filtered {
+		plans.Of(&catalog).GrantedByColumn = s.view.GrantedByColumn
+	}
 	plans.Of(&catalog).WholeRows = tp.policy != nil
 	hasClock := func(entity string) bool { return s.view.Set.Plan(entity).Clock }
 	// A translated policy with now() has always stood in for the query's own every. A query that
@@ -222,6 +228,7 @@ func (s *secured) applyToStatement(tp *template, declared query.Catalog) query.C
 		s.bypassed = checkCalled(s.view.Set.Plan(plan).Called, declared.Entities)
 	}
 	plans.Of(&declared).Role = s.view.Set.RoleName(s.view.Roles)
+	plans.Of(&declared).MayName = s.view.MayName
 	plans.Of(&declared).Updates = s.view.Updates(s.reads.declared)
 	plans.Of(&declared).StatementClosed = !s.view.Evaluates(plan)
 	return declared

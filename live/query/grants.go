@@ -58,8 +58,8 @@ func (c *compiler) reportResult() {
 }
 
 // reportMentions reports the mentions of a table in a statement, and those of the views that lead
-// to it. The table may have columns that the last check of the catalog has not seen.
-func (s *statement) reportMentions(table row.Name, columns []row.Column) {
+// to it. Each may have columns that the last check of the catalog has not seen.
+func (s *statement) reportMentions(table row.Name) {
 	if !s.reportsAccess() {
 		return
 	}
@@ -74,9 +74,9 @@ func (s *statement) reportMentions(table row.Name, columns []row.Column) {
 			for _, column := range m.Columns {
 				report(sqlinfo.Access{Relation: m.Name, Within: m.Within, Table: table, Column: column})
 			}
-			if m.Whole && m.Name == table {
-				for _, column := range columns {
-					report(sqlinfo.Access{Relation: m.Name, Within: m.Within, Table: table, Column: column.Name})
+			if m.Whole {
+				for _, column := range m.Present {
+					report(sqlinfo.Access{Relation: m.Name, Within: m.Within, Table: table, Column: column})
 				}
 			}
 			if !slices.Contains(leading, m.Within) {
@@ -89,6 +89,6 @@ func (s *statement) reportMentions(table row.Name, columns []row.Column) {
 // reportView treats a view that reads no relation as a table, since it holds its own data.
 func (s *statement) reportView(view row.Name) {
 	if s.shadowed && !s.asRole && !slices.ContainsFunc(s.info.Mentions, func(m sqlinfo.Mention) bool { return m.Within == view && m.Name != view }) {
-		s.reportMentions(view, nil)
+		s.reportMentions(view)
 	}
 }

@@ -27,6 +27,7 @@ type tableRead struct {
 	rule   Visibility
 	entity string // of the label, if the entity itself hides something
 	direct bool   // it is read without a shadow, or besides it
+	listed bool   // its entity lists the columns that it shows
 	// evaluated means that it needs no shadow, because the statement runs under the role.
 	evaluated bool
 }
@@ -52,6 +53,7 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	if filters != nil { // outside the shadows' scope, which would capture the tables of their sets
 		s.out.sql = withCTEs(filters, slices.Concat([]any{"SELECT * FROM ("}, s.out.sql, []any{") AS _q"}))
 	}
+	s.pinRowTypes(reads)
 	rest := s.info
 	if len(stubs)+len(views) > 0 {
 		if rest, err = s.analyze(withCTEs(append(stubs, views...), s.body())); err != nil {
@@ -174,13 +176,14 @@ func (s *statement) chooseShadow(r *tableRead) error {
 	if name != "" {
 		entity, _ = s.entity(name)
 	} else {
-		s.reportMentions(r.table.Identity(), r.table.Columns)
+		s.reportMentions(r.table.Identity())
 	}
 	if entity.Policy {
 		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)
 	}
 	limit := s.limitOf(r.table.Identity(), name)
 	r.rule = entity.limitedBy(limit)
+	r.listed = entity.Columns != nil
 	switch {
 	case s.hides(entity, r):
 		r.label, r.entity = "entity "+name, name
@@ -196,8 +199,8 @@ func (s *statement) chooseShadow(r *tableRead) error {
 func (s *statement) hides(rule Visibility, r *tableRead) bool {
 	allShown := len(r.shown(rule)) == len(r.columns)
 	// A statement that reads all columns may have a *, which would also take those added later.
-	// Under the role that is accepted, or no view could read them all. The query is then compiled
-	// again.
+	// Under the role a shadow would keep views from reading them all, so the row type is pinned
+	// instead.
 	fixed := len(r.columns) < len(r.table.Columns) || s.asRole
 	safe := rule.Columns == nil && len(rule.Hide) == 0 || fixed && allShown
 	return !safe || strings.TrimSpace(rule.Visible) != ""

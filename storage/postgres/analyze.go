@@ -129,6 +129,7 @@ func (a *analysis) checkVersion(ctx context.Context) error {
 const viewSQL = `SELECT ev_action, (SELECT coalesce(json_agg(json_build_object(
 		'oid', c.oid::int8, 'schema', nspname, 'table', relname, 'qualified', NOT pg_table_is_visible(c.oid),
 		'view', CASE relkind WHEN 'v' THEN 'AS ' || pg_get_viewdef(c.oid) END,
+		'present', (SELECT json_agg(attname ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
 		'columns', (SELECT json_agg(attname ORDER BY attnum) FROM pg_depend JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
 			WHERE classid = r.tableoid AND objid = r.oid AND refclassid = c.tableoid AND refobjid = c.oid)) ORDER BY nspname, relname), '[]')
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid <> ev_class AND relkind <> 'c' AND c.oid IN (
@@ -145,7 +146,8 @@ func (a *analysis) view(ctx context.Context, oid string, name row.Name) error {
 	}
 	var relations []struct {
 		sqlinfo.Relation
-		OID uint32
+		OID     uint32
+		Present []string
 	}
 	if err := json.Unmarshal([]byte(rows[0][1]), &relations); err != nil {
 		return err
@@ -161,7 +163,7 @@ func (a *analysis) view(ctx context.Context, oid string, name row.Name) error {
 		}
 		// Bit 7 of the selected columns stands for the whole row.
 		r.Whole = regexp.MustCompile(`:relid ` + oidText(r.OID) + ` [^{}]*:selectedCols \(b[ \d]* 7\b`).MatchString(tree)
-		a.Mentions = append(a.Mentions, sqlinfo.Mention{Relation: r.Relation, Within: name})
+		a.Mentions = append(a.Mentions, sqlinfo.Mention{Relation: r.Relation, Within: name, Present: r.Present})
 		if i := slices.IndexFunc(a.Relations, func(o sqlinfo.Relation) bool { return o.Name == r.Name }); i >= 0 {
 			known := &a.Relations[i]
 			known.Columns, known.Whole = append(known.Columns, r.Columns...), known.Whole || r.Whole

@@ -244,7 +244,7 @@ func readError(t *row.Table, err error) error {
 // misfit marks the errors of statements that do not fit their table any more.
 func misfit(err error) error {
 	switch sqlState(err) {
-	case "42703", "42P01", "42804", "42883": // no such column, no such table, other types
+	case "42703", "42P01", "42804", "42846", "42883": // no such column, no such table, other types
 		if raised, ok := errors.AsType[*pgconn.PgError](err); ok && raised.Where != "" {
 			return &functionError{err: err, where: raised.Where}
 		}

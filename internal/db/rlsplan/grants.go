@@ -84,16 +84,27 @@ func (s *Set) LacksColumn(a sqlinfo.Access) bool {
 	return grants.Columns != nil && !found
 }
 
+// ReadGrants returns the grants of a table or a view. The set may be nil.
+func (s *Set) ReadGrants(relation row.Name) survey.ReadGrants {
+	grants, _ := s.surveyOrNone().ReadGrantsOf(relation)
+	return grants
+}
+
+// surveyOrNone returns an empty survey, and so no grants, for a role that is no longer allowed.
+func (s *Set) surveyOrNone() *survey.Database {
+	if s == nil || s.planner == nil {
+		return &survey.Database{}
+	}
+	return s.Survey()
+}
+
 // Ungranted returns the first of some accesses that a role may not make, or nil. own is the
 // entity that the query is over, if any. A role that gets none of its rows learns nothing else.
 func (s *Set) Ungranted(role survey.Roles, own string, accesses []sqlinfo.Access) *Ungranted {
 	if p := s.Plan(own); s.Has(own) && p.Kind != Copied && p.Readers&role == 0 {
 		return nil
 	}
-	db := &survey.Database{} // A role that is no longer allowed has no survey, and so no grants.
-	if s != nil && s.planner != nil {
-		db = s.Survey()
-	}
+	db := s.surveyOrNone()
 	for _, a := range accesses {
 		if !takesGrant(db, role, a) {
 			continue

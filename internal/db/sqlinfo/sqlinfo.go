@@ -70,6 +70,8 @@ type Mention struct {
 	Relation
 	// Within is that view. It is zero for the statement.
 	Within row.Name
+	// Present are all columns that the relation had during the analysis, in their order.
+	Present []string
 }
 
 // Access is a read of a table or a view for which PostgreSQL may require a grant.

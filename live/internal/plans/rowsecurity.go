@@ -38,6 +38,11 @@ type Catalog struct {
 	Limit func(Read) Limit
 	// Access, if not nil, is told what a query reads beside its entity, outside access rules.
 	Access func(sqlinfo.Access)
+	// GrantedByColumn, if not nil, reports whether the actor's role has only column grants on a
+	// relation, which do not extend to new columns.
+	GrantedByColumn func(row.Name) bool
+	// MayName, if not nil, reports whether Role may use the schema of a relation.
+	MayName func(row.Name) bool
 	// Updates, if not nil, is asked about each entity that is named with WRITABLE.
 	Updates func(entity string) (Permit, error)
 	// Statement, if not nil, is told of a statement that has to run under the role.

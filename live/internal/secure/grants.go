@@ -29,3 +29,26 @@ func NoteAccesses(declared map[string]query.Visibility, secured []rlsplan.Entity
 		}
 	}
 }
+
+// GrantedByColumn reports whether the role has only column grants on a relation.
+func (v View) GrantedByColumn(relation row.Name) bool {
+	grants := v.Set.ReadGrants(relation)
+	return grants.Any&v.Roles != 0 && grants.All&v.Roles == 0
+}
+
+// MayName reports whether the role may use the schema of a relation.
+func (v View) MayName(relation row.Name) bool { return v.Set.ReadGrants(relation).Usage&v.Roles != 0 }
+
+// PinColumns lists the present columns in a query that shows all of a table, if the role has only
+// column grants. The query may be compiled for a later version of the table before the grants of
+// that version have been checked.
+func (v View) PinColumns(def query.Definition, table *row.Table) query.Definition {
+	if def.Entity != "" || def.Columns != nil || def.Derived() || !v.GrantedByColumn(table.Identity()) {
+		return def
+	}
+	def.SkipDropped = true
+	for _, column := range table.Columns {
+		def.Columns = append(def.Columns, column.Name)
+	}
+	return def
+}

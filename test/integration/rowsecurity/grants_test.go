@@ -368,6 +368,8 @@ func TestGrantsOfANewColumnCauseNoFalseDenial(t *testing.T) {
 	d := newDatabase(t, ungranted+policy("docs", "true")+"GRANT SELECT (id, doc, other, body) ON back.notes TO PUBLIC")
 	s, _ := d.serveLogged(docs(fromCase(query.Definition{Name: "from"}, "*").query, sql("whole", "SELECT d.id, to_jsonb(n) AS note FROM docs d, back.notes n ORDER BY 1")))
 	u := s.user(1)
+	u.neverShow("from", "secret")
+	u.neverShow("whole", "secret")
 	from, whole := u.follow("from", nil), u.follow("whole", nil)
 	from.wantIDs("1")
 	whole.wantIDs("1 2")
@@ -380,6 +382,7 @@ func TestGrantsOfANewColumnCauseNoFalseDenial(t *testing.T) {
 	})
 	d.exec("ALTER TABLE back.notes ADD hidden text; UPDATE back.notes SET hidden = 'secret'")
 	whole.awaitOutcome("the whole rows", denied)
+	from.awaitOutcome("all columns", denied)
 }
 
 func TestGrantsThatAreMissingAreExplained(t *testing.T) {
