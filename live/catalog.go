@@ -75,7 +75,7 @@ type resolved struct {
 
 func (r *resolved) equal(o *resolved) bool {
 	// The query's own table is not among the tables, and may have a new column that the role lacks.
-	if r.secured != nil && o.secured != nil && !reflect.DeepEqual(r.secured.ungranted, o.secured.ungranted) {
+	if r.secured != nil && o.secured != nil && !r.secured.lacksSameGrants(o.secured) {
 		return false
 	}
 	if !slices.Equal(r.def.Columns, o.def.Columns) {

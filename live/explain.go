@@ -53,6 +53,7 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 	}
 	if q.Definition.Derived() {
 		x, err := en.explainDerived(key)
+		x.Steps = append(p.grantSteps(), x.Steps...)
 		x.Costs = costsOf(en)
 		return x, err
 	}
@@ -66,6 +67,7 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 	if err != nil {
 		return Explanation{}, err
 	}
+	x.Steps = append(p.grantSteps(), x.Steps...)
 	if r == nil {
 		x.Version = en.Version()
 		return x, nil
@@ -223,4 +225,12 @@ func (en *Entry) explainDerived(key json.RawMessage) (Explanation, error) {
 	}
 	hint := query.Step{Text: "the database computes this result: explain a row behind it with a query of that row's entity"}
 	return Explanation{Reason: NoRow, Index: -1, Version: en.version, Steps: []query.Step{hint}}, nil
+}
+
+// grantSteps names the missing grant for which a plan reads a table as empty, if there is one.
+func (p *plan) grantSteps() []query.Step {
+	if p.catalog == nil || p.catalog.secured == nil || p.catalog.secured.withheld == nil {
+		return nil
+	}
+	return []query.Step{{Text: p.catalog.secured.ungranted.Error()}}
 }

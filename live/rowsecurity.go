@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -107,8 +108,10 @@ type secured struct {
 	reads    *footprint
 	// bypassed is why the template's statement must not run, or nil.
 	bypassed error
-	// ungranted is why the role is denied the whole query, or nil.
+	// ungranted is the first grant that the role lacks, or nil. The role is then denied the whole
+	// query, unless withheld has the relations that are emptied instead.
 	ungranted *rlsplan.Ungranted
+	withheld  []row.Name
 	// depends has the tables that the policies read, if the query runs as the role.
 	depends []watchedTable
 	// searchable are the columns of the query's table by which tied rows can be found.
@@ -121,6 +124,10 @@ type secured struct {
 }
 
 func (s *secured) periodic() bool { return s.every > 0 }
+
+func (s *secured) lacksSameGrants(o *secured) bool {
+	return reflect.DeepEqual(s.ungranted, o.ungranted) && slices.Equal(s.withheld, o.withheld)
+}
 
 func (s *secured) rereadEvery(every time.Duration, entity, dependency string) {
 	s.every = shortest(s.every, every)
@@ -151,6 +158,12 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 	s := &secured{view: secure.View{Set: set.As(tp.standing.role), Roles: rlsplan.RoleOf(tp.standing.anonymous)}, entities: entities, reads: reads}
 	s.view.AsRole = tp.standing.evaluated || slices.ContainsFunc(entities, s.view.Evaluates)
 	s.ungranted = s.view.Set.Ungranted(s.view.Roles, tp.def.Entity, reads.accesses)
+	// The default role lacks a grant by mistake. The others are often kept out that way, and their
+	// pages expect an empty result.
+	isDefaultRole := !tp.standing.anonymous && tp.standing.role == ""
+	if s.ungranted != nil && !isDefaultRole && set != nil {
+		s.withheld = s.view.Set.Withheld(s.view.Roles, reads.accesses)
+	}
 	declared := r.Catalog
 	r.def, r.Catalog = s.apply(tp, declared)
 	if !s.view.AsRole {
@@ -205,6 +218,9 @@ func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition,
 	}
 	if s.reads.filtered {
 		plans.Of(&catalog).GrantedByColumn = s.view.GrantedByColumn
+	}
+	if s.withheld != nil {
+		s.view.Withhold(&def, &catalog, s.withheld, s.reads.declared)
 	}
 	plans.Of(&catalog).WholeRows = tp.policy != nil
 	hasClock := func(entity string) bool { return s.view.Set.Plan(entity).Clock }
@@ -275,7 +291,7 @@ func (s *secured) finish(q *query.Query) (*delegation, error) {
 			q.RowSecurity = append(q.RowSecurity, s.describe(entity))
 		}
 	}
-	if s.ungranted != nil {
+	if s.ungranted != nil && s.withheld == nil {
 		q.Role = s.view.Set.RoleName(s.view.Roles)
 		q.Class, q.Reason = query.Rerun, "denied: "+s.ungranted.Error()
 		return &delegation{denial: s.ungranted}, nil

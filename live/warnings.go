@@ -257,7 +257,7 @@ func (c *declarationCheck) describeForQuery(name row.Name) (*row.Table, error) {
 	return c.db.Describe(name)
 }
 
-// checkGrants reports the roles that are denied a query because they lack a grant.
+// checkGrants reports the roles that lack a grant for a query.
 func (c *declarationCheck) checkGrants(name, entity string, accesses []sqlinfo.Access) {
 	if c.set == nil {
 		return

@@ -169,6 +169,8 @@ type compiler struct {
 	depth     int      // of subqueries
 	tests     int
 	negations int // the NOT EXISTS, NOT IN, scalar subqueries and sets around the current text
+	// negatedWithheld counts the reads of withheld relations that have been met within negations.
+	negatedWithheld int
 	// entityRules counts the rules of entities around the current text.
 	entityRules int
 	// inWatch means that the current text is a watch, which adds nothing to the result.
@@ -228,7 +230,13 @@ func (c *compiler) column(o syntax.Operand, part string) (int, error) {
 func (c *compiler) node(e syntax.Expr, not bool) *node {
 	l, ok := e.(syntax.Logical)
 	if !ok {
-		return c.markExpressions(c.test(e.(syntax.Test), not))
+		before := c.negatedWithheld
+		n := c.markExpressions(c.test(e.(syntax.Test), not))
+		if c.negations == 0 && c.negatedWithheld > before {
+			c.negatedWithheld = before // The tests around this one are not negated, so they stay.
+			return c.falsified(n)
+		}
+		return n
 	}
 	if l.Op == "not" {
 		return c.node(l.Args[0], !not)

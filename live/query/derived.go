@@ -124,6 +124,10 @@ func (c *compiler) selectResult(result *row.Table) (from *derived, err error) {
 
 // table writes the table of a source, without an alias.
 func (w *writer) table(s *source) {
+	if s.withheld {
+		w.text("(", selectNone(s.table.Columns), ")")
+		return
+	}
 	if s.unread {
 		w.noRowsOf(s.table)
 		return

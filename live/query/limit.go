@@ -25,6 +25,10 @@ func (c *compiler) limitOf(table row.Name, entity string) plans.Limit {
 	if limit.Unplanned {
 		c.fail(0, "the policies of %s have not been read", table)
 	}
+	if c.withholds(table) {
+		c.noteWithheldRead()
+		return plans.Limit{Condition: c.security().NoRows(), Columns: limit.Columns}
+	}
 	return limit
 }
 

@@ -52,7 +52,9 @@ func (c *compiler) unreadByRole(o syntax.Operand) *node {
 	if len(c.scope.sources) != 1 {
 		c.fail(o.Pos, "%s belongs in the condition of an entity", o.Text)
 	}
-	c.scope.sources[0].unread = true
+	s := c.scope.sources[0]
+	s.unread = true
+	s.withheld = slices.Contains(c.security().Withheld, s.table.Identity())
 	n := c.leaf(opConst)
 	n.arg.value = row.BoolValue(false)
 	return n

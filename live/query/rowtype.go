@@ -52,6 +52,9 @@ func (s *statement) needsPin(m sqlinfo.Mention, reads []*tableRead) bool {
 	if m.Within != (row.Name{}) && !m.Whole { // A view's * was expanded when it was created.
 		return false
 	}
+	if s.withholds(m.Name) {
+		return false
+	}
 	if s.asRole && security.MayName != nil && !security.MayName(m.Name) {
 		return false
 	}

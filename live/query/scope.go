@@ -40,6 +40,8 @@ type source struct {
 
 	derived  *derived // nil for a stored table
 	compared []int    // the columns by which a statement seems to look its rows up
+	// withheld means that it is unread, and that the role may not even be able to name its type.
+	withheld bool
 }
 
 // term is a column of a source, or an expression. The col of a node is an index into Query.terms,

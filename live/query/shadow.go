@@ -38,9 +38,12 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.readsWithheld() {
+		s.noteWithheldRead()
+	}
 	views, err := s.inlineViews(reads)
 	if err != nil {
-		return nil, err
+		return s.unshadowable(err)
 	}
 	var filters, shadows, stubs [][]any
 	for _, r := range reads {
@@ -57,13 +60,16 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	rest := s.info
 	if len(stubs)+len(views) > 0 {
 		if rest, err = s.analyze(withCTEs(append(stubs, views...), s.body())); err != nil {
-			return nil, fmt.Errorf("%w (an entity's table has only the columns that it shows, and no primary key for GROUP BY)", err)
+			return s.unshadowable(fmt.Errorf("%w (an entity's table has only the columns that it shows, and no primary key for GROUP BY)", err))
 		}
+	}
+	if s.namesWithheld(rest) {
+		return s.withoutRows(), nil
 	}
 	for _, r := range reads {
 		bypassed := slices.ContainsFunc(rest.Relations, func(o sqlinfo.Relation) bool { return o.Name == r.table.Name })
 		if bypassed && r.label != "" && !s.spec.Unfiltered {
-			return nil, s.bypassError(r)
+			return s.unshadowable(s.bypassError(r))
 		}
 		if r.direct || bypassed {
 			src := s.sourceOf(r.table, r.columns)
@@ -182,6 +188,10 @@ func (s *statement) chooseShadow(r *tableRead) error {
 		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)
 	}
 	limit := s.limitOf(r.table.Identity(), name)
+	if s.readsWithheld() && slices.Contains(s.security().Secured, r.table.Identity()) {
+		limit.Condition = s.security().NoRows()
+		limit.ByDatabase = false
+	}
 	r.rule = entity.limitedBy(limit)
 	r.listed = entity.Columns != nil
 	switch {
@@ -233,7 +243,8 @@ func (r *tableRead) shown(e Visibility) []int {
 }
 
 // inlineViews returns the views as CTEs. A view or a shadowed table that can only be named with
-// its schema loses it, unless that would be ambiguous.
+// its schema loses it, unless that would be ambiguous. Beside a withheld relation all of them do,
+// since the statement was not written for those shadows.
 func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 	replaced := slices.DeleteFunc(slices.Clone(s.info.Relations), func(rel sqlinfo.Relation) bool {
 		if rel.View != "" {
@@ -243,7 +254,7 @@ func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 	})
 	unqualify := func(text sqlText) sqlText {
 		for _, rel := range replaced {
-			if rel.Qualified {
+			if rel.Qualified || s.readsWithheld() {
 				text = text.unqualify(rel.Name)
 			}
 		}
@@ -255,6 +266,14 @@ func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 			return nil, fmt.Errorf("%s cannot be told from a relation of the same name in another schema", rel.Name)
 		}
 		if rel.View == "" {
+			continue
+		}
+		if s.shadowed && s.withholds(rel.Name) {
+			cte, err := s.emptyView(rel.Name)
+			if err != nil {
+				return nil, err
+			}
+			ctes = append(ctes, cte)
 			continue
 		}
 		text, err := lexStatement(rel.View, s.q.Table.Engine)

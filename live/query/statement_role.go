@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -60,11 +59,7 @@ func (s *statement) reportToEngine() {
 func (s *statement) requireRole(columns []row.Column) {
 	security := s.security()
 	if security.Role == "" || security.StatementClosed {
-		var list []string
-		for _, c := range columns {
-			list = append(list, "NULL::"+cellCast(c.Type)+" AS "+sqltext.Quote(c.Name))
-		}
-		s.out.sql = []any{"SELECT " + strings.Join(list, ", ") + " WHERE FALSE"}
+		s.out.sql = []any{selectNone(columns)}
 		return
 	}
 	test := conjunction(nil)

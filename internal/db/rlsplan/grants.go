@@ -38,7 +38,7 @@ func (u *Ungranted) Error() string {
 	return fmt.Sprintf("the role %s may not read %s", u.role, u.relation)
 }
 
-func (u *Ungranted) finding(code string) finding.Finding {
+func (u *Ungranted) finding(code, consequence string) finding.Finding {
 	table := survey.Table{Name: u.relation}
 	privilege := "SELECT ON " + table.SQL()
 	if u.schema {
@@ -47,7 +47,7 @@ func (u *Ungranted) finding(code string) finding.Finding {
 		privilege = "SELECT (" + survey.Quote(u.column) + ") ON " + table.SQL()
 	}
 	return finding.Finding{
-		Code: code, Message: u.Error() + ", so it is denied the query",
+		Code: code, Message: u.Error() + ", so " + consequence,
 		Fix: fmt.Sprintf("GRANT %s TO %s, or set unfiltered: true on the query if every subscriber may read that", privilege, survey.Quote(u.role)),
 	}
 }
@@ -119,15 +119,26 @@ func (s *Set) Ungranted(role survey.Roles, own string, accesses []sqlinfo.Access
 	return nil
 }
 
+// Withheld returns the relations of those accesses that a role may not make.
+func (s *Set) Withheld(role survey.Roles, accesses []sqlinfo.Access) (relations []row.Name) {
+	db := s.surveyOrNone()
+	for _, a := range accesses {
+		if !slices.Contains(relations, a.Relation) && takesGrant(db, role, a) && checkAccess(db, role, a) != nil {
+			relations = append(relations, a.Relation)
+		}
+	}
+	return relations
+}
+
 // GrantFindings reports the roles of signed-in actors that may not make some accesses. It leaves
 // out the anonymous role, which many applications keep out by granting it nothing.
 func (s *Set) GrantFindings(own string, accesses []sqlinfo.Access) (found []finding.Finding) {
 	if u := s.Ungranted(survey.SignedIn, own, accesses); u != nil {
-		found = append(found, u.finding(CodeClosed))
+		found = append(found, u.finding(CodeClosed, "it is denied the query"))
 	}
 	for _, role := range slices.Sorted(maps.Keys(s.Allowed)) {
 		if u := s.Allowed[role].Ungranted(survey.SignedIn, own, accesses); u != nil {
-			found = append(found, u.finding(CodeAllowedRole))
+			found = append(found, u.finding(CodeAllowedRole, "the query finds no rows there"))
 		}
 	}
 	return found

@@ -43,6 +43,9 @@ type Catalog struct {
 	GrantedByColumn func(row.Name) bool
 	// MayName, if not nil, reports whether Role may use the schema of a relation.
 	MayName func(row.Name) bool
+	// Withheld are the relations that have no rows outside access rules, for lack of a grant. In a
+	// statement that reads one, the tables of Secured have none either.
+	Withheld, Secured []row.Name
 	// Updates, if not nil, is asked about each entity that is named with WRITABLE.
 	Updates func(entity string) (Permit, error)
 	// Statement, if not nil, is told of a statement that has to run under the role.
@@ -57,6 +60,14 @@ type Catalog struct {
 	ProofRows int
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
+}
+
+// NoRows returns the condition that empties a table which the actor's role may not read.
+func (c *Catalog) NoRows() string {
+	if c.Role != "" {
+		return Unread + "()"
+	}
+	return "FALSE"
 }
 
 // ClockObserver serves [timeformat.ObserverOf].

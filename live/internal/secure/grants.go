@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -51,4 +52,21 @@ func (v View) PinColumns(def query.Definition, table *row.Table) query.Definitio
 		def.Columns = append(def.Columns, column.Name)
 	}
 	return def
+}
+
+// Withhold empties some relations for a query whose catalog already has the policies.
+func (v View) Withhold(def *query.Definition, c *query.Catalog, relations []row.Name, entities []rlsplan.Entity) {
+	security := plans.Of(c)
+	security.Withheld = relations
+	security.Secured = slices.Clone(v.Set.Policed)
+	for _, e := range entities {
+		security.Secured = append(security.Secured, e.Table)
+	}
+	if def.Entity != "" || def.From == "" {
+		return
+	}
+	// Grants go by the table's identity, which may differ from the name in the definition.
+	if own, err := c.Table(row.ParseName(row.PostgreSQL, def.From)); err != nil || slices.Contains(relations, own.Identity()) {
+		def.EntityVisible = plans.Both(def.EntityVisible, security.NoRows())
+	}
 }

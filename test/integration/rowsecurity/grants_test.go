@@ -124,6 +124,19 @@ func grantCases() []grantCase {
 	}
 }
 
+// idsWithoutGrant returns what a role gets in place of a denial, unless it is the default one.
+func (d *database) idsWithoutGrant(role string, c grantCase) string {
+	switch c.query.Name {
+	case "count", "total", "from with a count":
+		return "0"
+	case "from with a sum":
+		return "null"
+	case "through", "include":
+		return d.idsAs(role, "SELECT id FROM docs")
+	}
+	return ""
+}
+
 // compareGrants keeps the queries open for three roles, and compares them with PostgreSQL at the
 // start and after each change.
 func compareGrants(d *database, evaluate bool, cases []grantCase, changes ...string) {
@@ -146,7 +159,15 @@ func compareGrants(d *database, evaluate bool, cases []grantCase, changes ...str
 		check(s.RefreshRowSecurity(d.t.Context()))
 		for role, open := range results {
 			for i, c := range cases {
-				open[i].awaitOutcome(fmt.Sprintf("%q for %s after %q", c.query.Name, role, change), d.idsAs(role, c.oracle))
+				want := d.idsAs(role, c.oracle)
+				lacksGrant := want == denied
+				if lacksGrant && role != "authenticated" {
+					want = d.idsWithoutGrant(role, c)
+				}
+				open[i].awaitOutcome(fmt.Sprintf("%q for %s after %q", c.query.Name, role, change), want)
+				if text := open[i].text(); lacksGrant && (strings.Contains(text, `"related":[{`) || strings.Contains(text, `"related":1`)) {
+					d.t.Errorf("%q for %s after %q = %s, want no related rows", c.query.Name, role, change, text)
+				}
 			}
 		}
 	}
@@ -359,7 +380,11 @@ func TestGrantsAreNotNeededByARoleThatGetsNoRows(t *testing.T) {
 	}
 	d.exec("GRANT SELECT ON docs TO anon")
 	check(s.RefreshRowSecurity(t.Context()))
-	r.awaitOutcome("the list", denied)
+	if status, body := s.readAs("q", ""); status != http.StatusOK || !strings.Contains(body, `"rows":[]`) {
+		t.Errorf("got %d %s, want no rows", status, body)
+	}
+	d.exec("GRANT SELECT ON back.notes TO anon")
+	r.awaitOutcome("the list", "1")
 }
 
 // The feed announces a new column before the next check of the catalog does.

@@ -1,0 +1,133 @@
+package rowsecurity_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+// withheld gives signed-in users all grants. Of these tables, the other roles may read only topics.
+const withheld = ungranted + `
+CREATE TABLE topics (id int PRIMARY KEY);
+CREATE TABLE cards (id int PRIMARY KEY, body text);
+CREATE VIEW back.rates AS SELECT 'private' AS rate;
+CREATE FUNCTION pack(c cards) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT c::text';
+INSERT INTO topics VALUES (1);
+INSERT INTO cards VALUES (1, 'private');
+GRANT SELECT ON topics TO PUBLIC;
+GRANT SELECT ON back.notes, back.rates TO authenticated;
+REVOKE ALL ON cards FROM anon;
+`
+
+type withheldCase struct {
+	query tidewire.Query
+	want  string
+}
+
+// wantWithheld checks the rows of an anonymous user, an allowed role and a backend without an
+// actor, also after the private tables have changed.
+func wantWithheld(d *database, decl declarations, cases []withheldCase) {
+	decl.options.AllowedRoles = []string{"viewer"}
+	decl.sets = []query.Set{{Name: "noted", SQL: "SELECT doc FROM back.notes"}}
+	decl.entities = append(decl.entities, tidewire.Entity{Name: "topics", From: "topics"})
+	for _, c := range cases {
+		decl.queries = append(decl.queries, c.query)
+	}
+	s, _ := d.serveLogged(decl)
+	open := map[*result]withheldCase{}
+	for _, u := range []*user{s.user(0), s.user(2, "role", "viewer")} {
+		for _, c := range cases {
+			open[u.follow(c.query.Name, nil)] = c
+		}
+	}
+	for _, change := range []string{"SELECT", "INSERT INTO back.notes VALUES (2, 2, 1, 'private'); UPDATE cards SET id = 2"} {
+		d.exec(change)
+		for r, c := range open {
+			r.u.reach()
+			if got := r.text(); got != c.want || !r.Live() || r.refused() {
+				d.t.Errorf("%s for %v = %s (refused: %t), want %s", c.query.Name, r.u.claims, got, r.refused(), c.want)
+			}
+		}
+		for _, c := range cases {
+			status, body := s.readAs(c.query.Name, "")
+			var snapshot struct{ Rows []any }
+			check(json.Unmarshal([]byte(body), &snapshot))
+			if status != http.StatusOK || canonical(snapshot.Rows) != c.want {
+				d.t.Errorf("%s for a backend = %d %s, want %s", c.query.Name, status, body, c.want)
+			}
+		}
+	}
+}
+
+func TestGrantsAreNotNeededForResultsThatRevealNothing(t *testing.T) {
+	t.Parallel()
+	const none, zero, one = `[]`, `[{"id":0}]`, `[{"id":1}]`
+	counted := query.Include{Count: "docs", On: map[string]string{"id": "id"}, Where: hasNote}
+	cases := []withheldCase{
+		{sql("join", "SELECT id, body FROM docs JOIN back.notes USING (id)"), none},
+		{sql("count", "SELECT count(*) AS id FROM docs, back.notes"), zero},
+		{sql("schema", "SELECT count(public.cards.id) AS id FROM docs, public.cards"), zero},
+		{sql("view", "SELECT count(*) AS id FROM docs, public.as_invoker"), zero},
+		{sql("row type", "SELECT count(pack(c)) AS id FROM docs, cards c"), zero},
+		{sql("group by key", "SELECT c.id, c.body FROM docs, cards c GROUP BY c.id"), none},
+		{sql("system column", "SELECT c.xmin::text FROM docs, cards c"), none},
+		{sql("granted rows", "SELECT id FROM topics UNION SELECT id FROM docs JOIN cards USING (id)"), one},
+		{whereCase("where", hasNote).query, none},
+		{whereCase("set", "id IN SET noted").query, none},
+		{fromCase(query.Definition{Name: "from"}, "").query, none},
+		{fromCase(query.Definition{Name: "total", Values: map[string]string{"id": "count(*)"}}, "").query, zero},
+		{over("topics", query.Definition{Name: "include", Include: map[string]query.Include{"n": counted}}), `[{"id":1,"n":0}]`},
+
+		// These would reveal something if the private tables were read.
+		{sql("left join", "SELECT body FROM cards LEFT JOIN docs USING (id)"), none},
+		{sql("grouped left join", "SELECT body FROM cards c LEFT JOIN docs d ON false GROUP BY c.id"), none},
+		{sql("union", "SELECT id FROM docs UNION SELECT id FROM public.cards"), none},
+		{sql("scalar", "SELECT (SELECT count(*) FROM cards) + count(*) AS id FROM docs"), zero},
+		{sql("not exists", "SELECT id FROM cards WHERE NOT EXISTS (SELECT FROM docs)"), none},
+		{sql("error", "SELECT id FROM docs UNION SELECT body::int FROM cards"), none},
+		{sql("constant view", "SELECT id FROM docs UNION SELECT rate::int FROM back.rates"), none},
+		{tidewire.Query{Definition: query.Definition{Name: "negated from", From: "cards", Where: "id NOT IN (SELECT id FROM VISIBLE docs)"}}, none},
+	}
+	for name, c := range map[string]struct{ schema, anonymous string }{
+		"no grant":   {schema: policy("docs", "true") + "REVOKE ALL ON docs FROM anon, viewer"},
+		"no role":    {schema: policy("docs", "translatable(team)"), anonymous: "nobody"},
+		"translated": {schema: policy("docs", "translatable(team)")},
+		"evaluated":  {schema: policy("docs", "opaque(team)")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			decl := docs()
+			decl.options.AnonymousRole = c.anonymous
+			wantWithheld(newDatabase(t, withheld+c.schema), decl, cases)
+		})
+	}
+}
+
+func TestGrantsThatAreMissingKeepPublicRowsAndDenyLists(t *testing.T) {
+	t.Parallel()
+	keys := func(name, where string, includes map[string]query.Include) tidewire.Query {
+		return over("docs", query.Definition{Name: name, Where: where, Columns: []string{"id"}, Include: includes})
+	}
+	const second = `[{"id":2}]`
+	cases := []withheldCase{
+		{keys("public or shared", "id = 2 OR "+hasNote, nil), second},
+		{keys("set", "id = 2 OR id IN SET noted", nil), second},
+		{keys("negated set", "id = 2 OR id NOT IN SET noted", nil), second},
+		{keys("deny list", "id = 2 OR NOT "+hasNote, nil), second},
+		{keys("scalar", "id = 2 OR (SELECT count(*) FROM back.notes) = 0", nil), second},
+		{keys("through", "id = 1", map[string]query.Include{"n": {Many: "docs", Through: "back.notes (doc, other)"}}), `[{"id":1,"n":[]}]`},
+		{keys("count", "id = 1", map[string]query.Include{"n": {Count: "docs", On: map[string]string{"id": "id"}, Where: hasNote}}), `[{"id":1,"n":0}]`},
+		{sql("deny list in sql", "SELECT id FROM docs WHERE NOT "+hasNote), `[]`},
+	}
+	for name, evaluate := range map[string]bool{"translated": false, "evaluated": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			decl := docs()
+			decl.entities[0].EvaluatePolicies = evaluate
+			wantWithheld(newDatabase(t, withheld+policy("docs", "true")), decl, cases)
+		})
+	}
+}
