@@ -146,8 +146,8 @@ func (q *LiveQuery) closed() bool {
 	return q.rows.phase == closed
 }
 
-// changedLocked returns the call of OnChange. The first one has all rows. While a policy denies the
-// query, a call of OnRefused follows.
+// changedLocked returns the call of OnChange. The first one has all rows. While the database denies
+// the query, a call of OnRefused follows.
 func (q *LiveQuery) changedLocked(ops []Op) func() {
 	if q.owed {
 		ops, q.owed = nil, false
@@ -162,7 +162,7 @@ func (q *LiveQuery) changedLocked(ops []Op) func() {
 			q.opts.OnChange(r)
 		}
 		if denied && !q.closed() {
-			q.opts.OnRefused(wire.Errorf(wire.CodeTopicForbidden, "a policy of the database denies this query"))
+			q.opts.OnRefused(wire.Errorf(wire.CodeTopicForbidden, "the database's policies or grants deny this query"))
 		}
 	}
 }

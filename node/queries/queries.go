@@ -283,7 +283,7 @@ func (qs *Queries) resultOnce(ctx context.Context, name string, input, actor jso
 	}
 	snapshot := e.Snapshot()
 	if snapshot.Version == deniedAt(e) {
-		return nil, wire.Errorf(wire.CodeTopicForbidden, "a policy of the database denies this query")
+		return nil, wire.Errorf(wire.CodeTopicForbidden, "the database's policies or grants deny this query")
 	}
 	return withWindow(snapshot.Payload, e), nil
 }

@@ -417,4 +417,8 @@ func TestGrantsThatAreMissingAreExplained(t *testing.T) {
 	if got := string(must(io.ReadAll(response.Body))); !strings.Contains(got, "the role anon may not read back.notes") {
 		t.Errorf("got %s, want the missing grant", got)
 	}
+	const cause = "the database's policies or grants deny this query"
+	if status, body := s.readAs("q", `{"id":"1"}`); status != http.StatusForbidden || !strings.Contains(body, cause) || strings.Contains(body, "notes") {
+		t.Errorf("got %d %s, want a denial that names no table", status, body)
+	}
 }
