@@ -78,7 +78,7 @@ func (r *resolved) equal(o *resolved) bool {
 	if r.secured != nil && o.secured != nil && !r.secured.lacksSameGrants(o.secured) {
 		return false
 	}
-	if !slices.Equal(r.def.Columns, o.def.Columns) {
+	if !slices.Equal(r.def.Columns, o.def.Columns) || !reflect.DeepEqual(plans.Of(&r.Catalog).Called, plans.Of(&o.Catalog).Called) {
 		return false
 	}
 	return maps.Equal(r.tables, o.tables) && reflect.DeepEqual(r.analyses, o.analyses) && reflect.DeepEqual(r.foreignKeys, o.foreignKeys)

@@ -100,6 +100,8 @@ func (rd *reading) failsOnData() bool {
 	var cause interface{ Temporary() bool }
 	handwritten := len(rd.plan.catalog.analyses) > 0
 	switch {
+	case handwritten && errors.Is(rd.err, sqlinfo.ErrColumnsChanged):
+		return false
 	case rd.plan.delegation != nil:
 		return failsUnderRole(rd.err) || errors.Is(rd.err, ErrRefused)
 	case rd.err == nil || !handwritten && !rd.plan.q.Computes() || errors.Is(rd.err, feed.ErrAltered):

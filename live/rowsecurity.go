@@ -242,6 +242,7 @@ func (s *secured) applyToStatement(tp *template, declared query.Catalog) query.C
 	plan := s.reads.needs[0].Name
 	if !tp.def.Unfiltered {
 		s.bypassed = checkCalled(s.view.Set.Plan(plan).Called, declared.Entities)
+		plans.Of(&declared).Called = s.view.CalledWithColumns(plan, declared.Entities)
 	}
 	plans.Of(&declared).Role = s.view.Set.RoleName(s.view.Roles)
 	plans.Of(&declared).MayName = s.view.MayName

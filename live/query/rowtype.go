@@ -26,12 +26,17 @@ func (s *statement) pinRowTypes(reads []*tableRead) {
 	if !s.shadowed {
 		return
 	}
-	var pins [][]any
-	var pinned []row.Name
+	var needed []sqlinfo.Mention
+	if s.asRole {
+		needed = slices.Clone(s.security().Called)
+	}
 	for _, m := range s.info.Mentions {
-		if slices.Contains(pinned, m.Name) || !s.needsPin(m, reads) {
-			continue
+		if s.needsPin(m, reads) {
+			needed = append(needed, m)
 		}
+	}
+	var pins [][]any
+	for _, m := range needed {
 		var fields []string
 		for _, column := range m.Present {
 			fields = append(fields, "t."+sqltext.Quote(column))
@@ -39,7 +44,6 @@ func (s *statement) pinRowTypes(reads []*tableRead) {
 		name := sqltext.QuoteTable(m.Name)
 		pin := fmt.Sprintf("_pin%d AS (SELECT ROW(%s)::%s FROM %s AS t) ", len(pins), strings.Join(fields, ", "), name, name)
 		pins = append(pins, []any{pin})
-		pinned = append(pinned, m.Name)
 	}
 	if pins != nil {
 		s.out.sql = withCTEs(pins, slices.Concat([]any{"SELECT * FROM ("}, s.out.sql, []any{") AS _q"}))

@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -235,6 +236,11 @@ func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, f func(v
 }
 
 func readError(t *row.Table, err error) error {
+	const undefinedColumn, cannotCoerce = "42703", "42846"
+	e, raised := errors.AsType[*pgconn.PgError](err)
+	if raised && e.Where == "" && (e.Code == undefinedColumn || e.Code == cannotCoerce) {
+		return fmt.Errorf("postgres: read %s: %w: %w: %w", t.Name, feed.ErrAltered, sqlinfo.ErrColumnsChanged, err)
+	}
 	if err = misfit(err); err != nil {
 		return fmt.Errorf("postgres: read %s: %w", t.Name, err)
 	}
@@ -244,7 +250,7 @@ func readError(t *row.Table, err error) error {
 // misfit marks the errors of statements that do not fit their table any more.
 func misfit(err error) error {
 	switch sqlState(err) {
-	case "42703", "42P01", "42804", "42846", "42883": // no such column, no such table, other types
+	case "42703", "42P01", "42804", "42883": // no such column, no such table, other types
 		if raised, ok := errors.AsType[*pgconn.PgError](err); ok && raised.Where != "" {
 			return &functionError{err: err, where: raised.Where}
 		}

@@ -13,6 +13,10 @@ import (
 // ErrRejected means that a statement is invalid, as opposed to the database being unavailable.
 var ErrRejected = errors.New("the database rejects the statement")
 
+// ErrColumnsChanged means that a statement itself, and not a function that it calls, no longer fits
+// the columns of a relation. Compiling it again either mends or rejects it.
+var ErrColumnsChanged = errors.New("its columns have changed")
+
 // Analyzer is a database that can describe a SELECT. It neither runs it nor changes the database.
 type Analyzer interface {
 	// AnalyzeSelect takes a statement whose parameters are written with [Param].

@@ -52,6 +52,8 @@ type Catalog struct {
 	Statement func(sqlinfo.RoleStatement)
 	// StatementClosed means that the role may not run that statement.
 	StatementClosed bool
+	// Called are the tables that its functions read, and whose new columns an entity would hide.
+	Called []sqlinfo.Mention
 	// ComparesClock, if not nil, is told of each comparison of a stored column with $now.
 	ComparesClock func(timeformat.Comparison)
 	// Admission, if not nil, changes what is compiled.

@@ -70,3 +70,25 @@ func (v View) Withhold(def *query.Definition, c *query.Catalog, relations []row.
 		def.EntityVisible = plans.Both(def.EntityVisible, security.NoRows())
 	}
 }
+
+// CalledWithColumns returns the tables that the functions of a statement read and whose entities
+// list their columns. Each has the columns for which the statement's plan was made.
+func (v View) CalledWithColumns(plan string, entities map[string]query.Visibility) (tables []sqlinfo.Mention) {
+	listed := map[row.Name]bool{}
+	for _, e := range entities {
+		if e.Columns != nil {
+			listed[row.ParseName(row.PostgreSQL, e.From)] = true
+		}
+	}
+	for _, called := range v.Set.Plan(plan).Called {
+		if !listed[called.Table] || !v.MayName(called.Table) {
+			continue
+		}
+		m := sqlinfo.Mention{Relation: sqlinfo.Relation{Name: called.Table}}
+		for _, column := range v.Set.Survey().Find(called.Table).Def.Columns {
+			m.Present = append(m.Present, column.Name)
+		}
+		tables = append(tables, m)
+	}
+	return tables
+}

@@ -21,6 +21,8 @@ INSERT INTO cards VALUES (1, 'plain');
 CREATE VIEW faces AS SELECT 1 AS id;
 CREATE VIEW packed WITH (security_invoker) AS SELECT to_jsonb(c) AS card FROM cards c;
 CREATE FUNCTION pack(c cards) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT c::text';
+CREATE FUNCTION deck() RETURNS text STABLE LANGUAGE sql AS 'SELECT json_agg(s)::text FROM (SELECT * FROM cards) s';
+CREATE FUNCTION pile() RETURNS text STABLE LANGUAGE sql AS 'SELECT json_agg(c)::text FROM cards c';
 REVOKE ALL ON cards, faces FROM anon, authenticated;
 GRANT SELECT (id, body) ON cards TO PUBLIC;
 GRANT SELECT (id) ON faces TO PUBLIC;
@@ -82,7 +84,7 @@ func TestGrantsHoldForAStatementThatPredatesAColumn(t *testing.T) {
 		"policies":         {schema: policed, more: []string{captured, qualified}},
 		"row_security":     {schema: policed, entities: []tidewire.Entity{secured("cards")}, more: []string{captured}},
 		"columns":          {entities: listed},
-		"columns as role":  {schema: "GRANT SELECT ON cards TO PUBLIC", entities: listed, asRole: true, more: []string{qualified, system}},
+		"columns as role":  {schema: "GRANT SELECT ON cards TO PUBLIC", entities: listed, asRole: true, more: []string{qualified, system, "SELECT deck()", "SELECT pile()"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -162,5 +164,31 @@ func TestGrantsHoldForReadsRightAfterANewColumn(t *testing.T) {
 				t.Errorf("got %s, want the granted column", open.text())
 			}
 		})
+	}
+}
+
+func TestGrantsLetStatementsOutliveAColumnThatTheyDoNotRead(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, byColumn+`
+		CREATE TABLE tags (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED);
+		CREATE FUNCTION most() RETURNS int STABLE LANGUAGE sql AS 'SELECT max(twice) FROM tags';
+		INSERT INTO tags VALUES (1)`)
+	calling := sql("calling", "SELECT most() AS id")
+	calling.RowSecurity = true
+	decl := docs(calling, sql("joining", "SELECT id FROM docs JOIN cards USING (id) ORDER BY 1"))
+	decl.entities = append(decl.entities, tidewire.Entity{Name: "tags", From: "tags", Columns: []string{"id", "twice"}})
+	s, _ := d.serveLogged(decl)
+	u := s.user(1)
+	called, joined := u.follow("calling", nil), u.follow("joining", nil)
+	called.wantIDs("2")
+	joined.wantIDs("1")
+	d.exec(addSecret + "; ALTER TABLE tags ADD hidden text; INSERT INTO tags VALUES (2); INSERT INTO cards VALUES (2)")
+	called.awaitOutcome("the call", "4")
+	joined.awaitOutcome("the join", "1 2")
+	d.exec("ALTER TABLE tags DROP hidden; ALTER TABLE cards DROP title; INSERT INTO tags VALUES (3); DELETE FROM cards WHERE id = 1")
+	called.awaitOutcome("the call", "6")
+	joined.awaitOutcome("the join", "2")
+	if called.refused() || joined.refused() {
+		t.Error("a subscription was refused")
 	}
 }
