@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -41,14 +42,19 @@ func wantWithheld(d *database, decl declarations, cases []withheldCase) {
 	for _, u := range []*user{s.user(0), s.user(2, "role", "viewer")} {
 		for _, c := range cases {
 			open[u.follow(c.query.Name, nil)] = c
+			u.reach() // Compiling all at once could exceed the timeout of a subscription.
 		}
 	}
 	for _, change := range []string{"SELECT", "INSERT INTO back.notes VALUES (2, 2, 1, 'private'); UPDATE cards SET id = 2"} {
 		d.exec(change)
 		for r, c := range open {
+			testenv.Eventually(d.t, c.query.Name+" to be live", func() bool { return r.Live() || r.refused() })
 			r.u.reach()
-			if got := r.text(); got != c.want || !r.Live() || r.refused() {
-				d.t.Errorf("%s for %v = %s (refused: %t), want %s", c.query.Name, r.u.claims, got, r.refused(), c.want)
+			r.mu.Lock()
+			refusal := r.refusal
+			r.mu.Unlock()
+			if got := r.text(); got != c.want || refusal != nil {
+				d.t.Errorf("%s for %v = %s (refusal: %v), want %s", c.query.Name, r.u.claims, got, refusal, c.want)
 			}
 		}
 		for _, c := range cases {
