@@ -151,7 +151,9 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	r.likeness = sameRow
 	isFirst := o.Columns == nil && len(o.Position) == 0
 	isNew := o.lastSighting().Columns == nil
+	rewritten := r.rewrittenTimes(events, unwatched.to)
 	apply := func(e rowEvent) {
+		e.hasRewrittenTime = slices.Contains(rewritten, e.created)
 		r.renewContent(o, e)
 		r.judgeUnread(o, e)
 		r.judgeReplacement(o, e)
@@ -198,6 +200,17 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 	if r.mode == adopting && !o.isDeleted() {
 		o.release()
 	}
+}
+
+// rewrittenTimes returns the times of creation that updates may have set since a gap, as an upsert
+// does. If one is from the gap after all, by a fast clock, the comparison across that finds its row.
+func (r *revision) rewrittenTimes(events []rowEvent, gapEnd time.Time) (times []creation) {
+	for _, e := range events {
+		if r.basis != nil && !insertsOrDeletes(e) && isDelivered(e) && time.UnixMilli(e.created.Millis).After(gapEnd) {
+			times = append(times, e.created)
+		}
+	}
+	return times
 }
 
 // reviseLeftover looks for data in the database that has outlived a new deletion. Data that was

@@ -38,6 +38,8 @@ type rowEvent struct {
 	hasNewMembers bool
 	// isYoung is set beside it if the insert may be from the second of its time of creation.
 	isYoung bool
+	// hasRewrittenTime means that created is one of [revision.rewrittenTimes].
+	hasRewrittenTime bool
 	// isJournaled means that the [journal] has the event, and isRecovered that it is from there.
 	isJournaled bool
 	isRecovered bool
@@ -200,7 +202,7 @@ func (o *owner) missedDeletion(e rowEvent, unwatched period) time.Time {
 		return time.Now() // The row was seen since the last known gap, as when a partition is dropped.
 	case e.op == feed.Insert:
 		return e.deletedBy
-	case e.created.succeeds(o.Created, unwatched):
+	case !e.hasRewrittenTime && e.created.succeeds(o.Created, unwatched):
 		return slices.MinFunc([]time.Time{time.UnixMilli(e.created.Millis).Add(clockSlack), unwatched.to}, time.Time.Compare)
 	}
 	return time.Time{}

@@ -75,3 +75,12 @@ func TestUpsertAfterARestartKeepsTheData(t *testing.T) {
 		n.wantBoth("ann/acme", "secret")
 	})
 }
+
+func TestUpsertJustAfterAStartMayMoveTheRow(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	addCreationTime(db, "'2021-02-03 04:05:06'")
+	n := storeWithSecret(t, db, inOrg).start(t, db, inOrg)
+	db.Exec("UPDATE projects SET org = 'other', created_at = now() AT TIME ZONE 'UTC' + interval '2 ms' WHERE id = 7")
+	n.wantRead("eve/other", objectPath, "secret")
+}
