@@ -220,7 +220,7 @@ func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition,
 		plans.Of(&catalog).GrantedByColumn = s.view.GrantedByColumn
 	}
 	if s.withheld != nil {
-		s.view.Withhold(&def, &catalog, s.withheld, s.reads.declared)
+		s.view.Withhold(&def, &catalog, s.withheld)
 	}
 	plans.Of(&catalog).WholeRows = tp.policy != nil
 	hasClock := func(entity string) bool { return s.view.Set.Plan(entity).Clock }

@@ -188,7 +188,7 @@ func (s *statement) chooseShadow(r *tableRead) error {
 		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)
 	}
 	limit := s.limitOf(r.table.Identity(), name)
-	if s.readsWithheld() && slices.Contains(s.security().Secured, r.table.Identity()) {
+	if s.readsWithheld() {
 		limit.Condition = s.security().NoRows()
 		limit.ByDatabase = false
 	}

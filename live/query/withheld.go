@@ -14,7 +14,7 @@ import (
 //
 // That alone would lift a deny list, such as id NOT IN (SELECT doc FROM embargoes). So a test that
 // reads such a relation in a negation, a scalar subquery or a set is false. The compiler does not
-// know the negations of handwritten SQL, where the tables with row security are emptied as well.
+// know the negations of handwritten SQL, where all other tables are emptied as well.
 
 func (c *compiler) withholds(relation row.Name) bool {
 	return !c.inAccessRule() && !c.inWatch && slices.Contains(c.security().Withheld, relation)

@@ -257,13 +257,14 @@ func (qs *Queries) allow(ctx context.Context, actor access.Actor, name string, i
 // snapshot in the native protocol. The application says who asks: actor is
 // {"id": ..., "claims": {...}}, or an object that has the claims beside the id.
 func (qs *Queries) Result(ctx context.Context, name string, input, actor json.RawMessage) ([]byte, error) {
-	for {
+	const maxAttempts = 5
+	for attempt := 1; ; attempt++ {
 		snapshot, err := qs.resultOnce(ctx, name, input, actor)
 		if err == nil {
 			return snapshot, nil
 		}
 		// A migration may replace the entry while the read waits for it.
-		if !errors.Is(err, live.ErrRedeclared) || ctx.Err() != nil {
+		if !errors.Is(err, live.ErrRedeclared) || ctx.Err() != nil || attempt == maxAttempts {
 			return nil, qs.explain(name, err)
 		}
 	}

@@ -44,8 +44,8 @@ type Catalog struct {
 	// MayName, if not nil, reports whether Role may use the schema of a relation.
 	MayName func(row.Name) bool
 	// Withheld are the relations that have no rows outside access rules, for lack of a grant. In a
-	// statement that reads one, the tables of Secured have none either.
-	Withheld, Secured []row.Name
+	// statement that reads one, the other tables have none either.
+	Withheld []row.Name
 	// Updates, if not nil, is asked about each entity that is named with WRITABLE.
 	Updates func(entity string) (Permit, error)
 	// Statement, if not nil, is told of a statement that has to run under the role.

@@ -55,13 +55,9 @@ func (v View) PinColumns(def query.Definition, table *row.Table) query.Definitio
 }
 
 // Withhold empties some relations for a query whose catalog already has the policies.
-func (v View) Withhold(def *query.Definition, c *query.Catalog, relations []row.Name, entities []rlsplan.Entity) {
+func (v View) Withhold(def *query.Definition, c *query.Catalog, relations []row.Name) {
 	security := plans.Of(c)
 	security.Withheld = relations
-	security.Secured = slices.Clone(v.Set.Policed)
-	for _, e := range entities {
-		security.Secured = append(security.Secured, e.Table)
-	}
 	if def.Entity != "" || def.From == "" {
 		return
 	}

@@ -70,7 +70,7 @@ func wantWithheld(d *database, decl declarations, cases []withheldCase) {
 
 func TestGrantsAreNotNeededForResultsThatRevealNothing(t *testing.T) {
 	t.Parallel()
-	const none, zero, one = `[]`, `[{"id":0}]`, `[{"id":1}]`
+	const none, zero = `[]`, `[{"id":0}]`
 	counted := query.Include{Count: "docs", On: map[string]string{"id": "id"}, Where: hasNote}
 	cases := []withheldCase{
 		{sql("join", "SELECT id, body FROM docs JOIN back.notes USING (id)"), none},
@@ -80,7 +80,6 @@ func TestGrantsAreNotNeededForResultsThatRevealNothing(t *testing.T) {
 		{sql("row type", "SELECT count(pack(c)) AS id FROM docs, cards c"), zero},
 		{sql("group by key", "SELECT c.id, c.body FROM docs, cards c GROUP BY c.id"), none},
 		{sql("system column", "SELECT c.xmin::text FROM docs, cards c"), none},
-		{sql("granted rows", "SELECT id FROM topics UNION SELECT id FROM docs JOIN cards USING (id)"), one},
 		{whereCase("where", hasNote).query, none},
 		{whereCase("set", "id IN SET noted").query, none},
 		{fromCase(query.Definition{Name: "from"}, "").query, none},
@@ -93,6 +92,7 @@ func TestGrantsAreNotNeededForResultsThatRevealNothing(t *testing.T) {
 		{sql("union", "SELECT id FROM docs UNION SELECT id FROM public.cards"), none},
 		{sql("scalar", "SELECT (SELECT count(*) FROM cards) + count(*) AS id FROM docs"), zero},
 		{sql("not exists", "SELECT id FROM cards WHERE NOT EXISTS (SELECT FROM docs)"), none},
+		{sql("deny list", "SELECT id FROM topics UNION SELECT id FROM docs EXCEPT SELECT doc FROM back.notes"), none},
 		{sql("error", "SELECT id FROM docs UNION SELECT body::int FROM cards"), none},
 		{sql("constant view", "SELECT id FROM docs UNION SELECT rate::int FROM back.rates"), none},
 		{tidewire.Query{Definition: query.Definition{Name: "negated from", From: "cards", Where: "id NOT IN (SELECT id FROM VISIBLE docs)"}}, none},
