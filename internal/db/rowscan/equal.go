@@ -54,8 +54,8 @@ func IsUniqueIn(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.Va
 	return len(found) == 1, err
 }
 
-// UniqueValues returns those of some values that exactly one row has in a column. It reads the table
-// once. The values must not be empty.
+// UniqueValues returns those of some values that exactly one row has in a column. It reads the
+// table once. The values must not be empty.
 func UniqueValues(ctx context.Context, s feed.Snapshot, t *row.Table, column int, values []row.Value) ([]row.Row, error) {
 	result, name := Project(t, []int{column})
 	// Connections keep their statements, so the list has one of a few lengths.
@@ -64,7 +64,8 @@ func UniqueValues(ctx context.Context, s feed.Snapshot, t *row.Table, column int
 		length *= 16
 	}
 	placeholders, args := bind(t.Engine, slices.Concat(values, slices.Repeat(values[:1], length-len(values))))
-	// Unlike a plain list, VALUES is hashed under every plan. Its first row gives the others a type.
+	// Unlike a plain list, VALUES is hashed under every plan. Its first row gives the others a
+	// type.
 	sql := fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (VALUES ((SELECT %[1]s FROM %[2]s LIMIT 0)), (%[3]s)) GROUP BY 1 HAVING count(*) = 1",
 		name, sqltext.QuoteTable(t.Identity()), strings.ReplaceAll(placeholders, ", ", "), ("))
 	return s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})

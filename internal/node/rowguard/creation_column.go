@@ -36,8 +36,8 @@ type timing struct {
 	fixedDefault creation
 }
 
-// TimeAdvice says what a table lacks for its rows to be told from earlier ones with their keys. It is
-// empty if nothing is missing, or if that cannot be found out.
+// TimeAdvice says what a table lacks for its rows to be told from earlier ones with their keys. It
+// is empty if nothing is missing, or if that cannot be found out.
 func TimeAdvice(ctx context.Context, db feed.Database, table *row.Table) (advice string) {
 	name := timingOf(ctx, db, table, timing{}).identifyingColumn()
 	if name == "" {

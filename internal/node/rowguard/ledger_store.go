@@ -203,7 +203,8 @@ func (r *revision) revise(o *owner, events []rowEvent, applied feed.Position, un
 }
 
 // rewrittenTimes returns the times of creation that updates may have set since a gap, as an upsert
-// does. If one is from the gap after all, by a fast clock, the comparison across that finds its row.
+// does. If one is from the gap after all, by a fast clock, the comparison across that finds its
+// row.
 func (r *revision) rewrittenTimes(events []rowEvent, gapEnd time.Time) (times []creation) {
 	for _, e := range events {
 		if r.basis != nil && !insertsOrDeletes(e) && isDelivered(e) && time.UnixMilli(e.created.Millis).After(gapEnd) {

@@ -32,7 +32,8 @@ type twins struct {
 	Micros int64  `json:"micros,omitempty"` // as in [creation]
 	// Keys is a hash of their keys, noTwins or unlistedTwins.
 	Keys string `json:"keys"`
-	// Alike counts the other rows among them that equal the recorded one in the columns of the rule.
+	// Alike counts the other rows among them that equal the recorded one in the columns of the
+	// rule.
 	Alike int `json:"alike,omitempty"`
 }
 

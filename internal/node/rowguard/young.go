@@ -39,8 +39,8 @@ func (c creation) isRecentAt(now time.Time) bool {
 	return now.Sub(time.UnixMilli(c.Millis)) < 48*time.Hour
 }
 
-// mayRecurAfter reports whether a later row may get the same time. A whole minute may be rounded, or
-// stand for a date.
+// mayRecurAfter reports whether a later row may get the same time. A whole minute may be rounded,
+// or stand for a date.
 func (c creation) mayRecurAfter(now time.Time) bool {
 	isWholeMinute := c.isWholeSecond() && c.Millis%time.Minute.Milliseconds() == 0
 	return c.isYoungIn(period{now, now}) || isWholeMinute && c.isRecentAt(now)

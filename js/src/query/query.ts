@@ -174,7 +174,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       }
       repair._cancel()
       list = next
-      denial = frame.denied ? new TidewireError('TOPIC_FORBIDDEN', { cause: 'a policy denies this query' }) : undefined
+      denial = frame.denied ? new TidewireError('TOPIC_FORBIDDEN', { cause: 'the database denies this query' }) : undefined
       waiting = afresh = false
       followed = true
       distrusted = digest(list) !== sum
