@@ -70,11 +70,7 @@ func (r *revision) finishTwinsLocked(o owner) (needsRead bool) {
 		return false
 	}
 	if r.read == nil {
-		_, isWaiting := r.census.waiting[r.id]
-		isUnknown := o.Columns != nil && !o.Twins.areOf(o.Columns) && !isWaiting && !o.isYoung()
-		// A move changes which of the twins are alike.
-		isOutdated := o.Twins.areListed() && r.hasMoved
-		return (isUnknown || isOutdated) && r.basis.mayIdentify(o.Created, r.began) && slices.ContainsFunc(r.events, isDelivered)
+		return r.outdatesTwinsLocked(o)
 	}
 	if r.census.counted[r.id] != r.counted {
 		return true
@@ -84,5 +80,17 @@ func (r *revision) finishTwinsLocked(o owner) (needsRead bool) {
 		delete(r.watchedTimes, timeID{r.id.scope, o.Twins.Time})
 	}
 	r.noteUncountedLocked(o)
-	return false
+	return r.outdatesTwinsLocked(o) // Events can be later than the read.
+}
+
+// outdatesTwinsLocked reports whether a record needs another search after the revision's events.
+func (r *revision) outdatesTwinsLocked(o owner) bool {
+	if !slices.ContainsFunc(r.events, isDelivered) || o.isYoung() || !r.basis.mayIdentify(o.Created, r.began) {
+		return false
+	}
+	if o.Twins.areOf(o.Columns) {
+		return o.Twins.areListed() && r.hasMoved // That changes which of the twins are alike.
+	}
+	waiting, isWaiting := r.census.waiting[r.id]
+	return !isWaiting || waiting.digest != o.Columns[waiting.column]
 }
