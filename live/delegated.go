@@ -216,6 +216,19 @@ func (rr *roleReader) enter(ctx context.Context, q *query.Query, id *sqlrole.Ide
 	if !plans.Of(q).AsRole() {
 		id = nil
 	}
+	// The pins run for each actor, because leaving an actor may release their locks.
+	if pins := plans.Of(q).Pins; pins != "" {
+		if err := rr.assume(ctx, nil); err != nil {
+			return err
+		}
+		if _, err := rr.snapshot.Select(ctx, feed.Select{Table: q.Table, SQL: pins}); err != nil {
+			return err
+		}
+	}
+	return rr.assume(ctx, id)
+}
+
+func (rr *roleReader) assume(ctx context.Context, id *sqlrole.Identity) error {
 	if rr.current == id {
 		return nil
 	}

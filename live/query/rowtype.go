@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -20,6 +21,9 @@ import (
 // again. Nothing refers to the CTE, so it never runs and needs no SELECT privilege. Unlike a
 // shadow, it leaves the table its row type, key and system columns. A test of pg_attribute would
 // not do: it reads the snapshot, which may be older than the catalog that the parser sees.
+//
+// A view or a function may read a table in a schema that the actor's role cannot use. Such a pin
+// goes into a statement of its own: see [plans.Query.Pins].
 
 // pinRowTypes makes the statement fail rather than read a column that has not been checked.
 func (s *statement) pinRowTypes(reads []*tableRead) {
@@ -36,14 +40,23 @@ func (s *statement) pinRowTypes(reads []*tableRead) {
 		}
 	}
 	var pins [][]any
-	for _, m := range needed {
+	var separate []string
+	mayName := s.security().MayName
+	for i, m := range needed {
 		var fields []string
 		for _, column := range m.Present {
 			fields = append(fields, "t."+sqltext.Quote(column))
 		}
 		name := sqltext.QuoteTable(m.Name)
-		pin := fmt.Sprintf("_pin%d AS (SELECT ROW(%s)::%s FROM %s AS t) ", len(pins), strings.Join(fields, ", "), name, name)
-		pins = append(pins, []any{pin})
+		pin := fmt.Sprintf("_pin%d AS (SELECT ROW(%s)::%s FROM %s AS t) ", i, strings.Join(fields, ", "), name, name)
+		if s.asRole && mayName != nil && !mayName(m.Name) {
+			separate = append(separate, pin)
+		} else {
+			pins = append(pins, []any{pin})
+		}
+	}
+	if separate != nil {
+		plans.Of(s.q).Pins = "WITH " + strings.Join(separate, ", ") + "SELECT WHERE FALSE"
 	}
 	if pins != nil {
 		s.out.sql = withCTEs(pins, slices.Concat([]any{"SELECT * FROM ("}, s.out.sql, []any{") AS _q"}))
@@ -57,9 +70,6 @@ func (s *statement) needsPin(m sqlinfo.Mention, reads []*tableRead) bool {
 		return false
 	}
 	if s.withholds(m.Name) {
-		return false
-	}
-	if s.asRole && security.MayName != nil && !security.MayName(m.Name) {
 		return false
 	}
 	if i := slices.IndexFunc(reads, func(r *tableRead) bool { return r.table.Name == m.Name }); i >= 0 {

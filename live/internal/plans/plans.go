@@ -91,6 +91,9 @@ type Query[Q any] struct {
 	Capacities map[string]int
 	// WholeAsRole means that the statement runs under the role, whatever its sources are.
 	WholeAsRole bool
+	// Pins, if not empty, is a SELECT without rows that runs under Tidewire's own role before each
+	// read. It fails if certain tables have other columns by now, and otherwise locks them.
+	Pins string
 	// Implies is set for the query of a watch whose condition memory decides exactly. Given the
 	// *query.Bound of two such queries over one table, it reports whether all rows of the first are
 	// known to be among those of the second.

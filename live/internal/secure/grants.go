@@ -77,7 +77,7 @@ func (v View) CalledWithColumns(plan string, entities map[string]query.Visibilit
 		}
 	}
 	for _, called := range v.Set.Plan(plan).Called {
-		if !listed[called.Table] || !v.MayName(called.Table) {
+		if !listed[called.Table] {
 			continue
 		}
 		m := sqlinfo.Mention{Relation: sqlinfo.Relation{Name: called.Table}}

@@ -192,3 +192,31 @@ func TestGrantsLetStatementsOutliveAColumnThatTheyDoNotRead(t *testing.T) {
 		t.Error("a subscription was refused")
 	}
 }
+
+func TestGrantsHoldForANewColumnInASchemaThatTheRoleCannotUse(t *testing.T) {
+	t.Parallel()
+	for name, text := range map[string]string{"view": "SELECT 1 AS id, card FROM boxed", "function": "SELECT 1 AS id, unbox()"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := newDatabase(t, byColumn+`
+				CREATE SCHEMA vault;
+				CREATE TABLE vault.cards (id int PRIMARY KEY, body text);
+				INSERT INTO vault.cards VALUES (1, 'plain');
+				CREATE VIEW boxed AS SELECT to_jsonb(c) AS card FROM vault.cards c;
+				CREATE FUNCTION unbox() RETURNS text STABLE SECURITY DEFINER LANGUAGE sql
+					AS 'SELECT json_agg(c)::text FROM vault.cards c'`)
+			q := sql("q", text)
+			q.RowSecurity = true
+			decl := docs(q)
+			decl.entities = append(decl.entities, tidewire.Entity{Name: "cards", From: "vault.cards", Columns: []string{"id", "body"}})
+			s, _ := d.serveLogged(decl)
+			if status, body := s.readAs("q", `{"id":"1"}`); !strings.Contains(body, "plain") {
+				t.Fatalf("before the migration: got %d %s", status, body)
+			}
+			d.exec("ALTER TABLE vault.cards ADD title text DEFAULT 'secret'")
+			if status, body := s.readAs("q", `{"id":"2"}`); strings.Contains(body, "secret") {
+				t.Errorf("got %d %s", status, body)
+			}
+		})
+	}
+}
