@@ -63,7 +63,7 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 			return s.unshadowable(fmt.Errorf("%w (an entity's table has only the columns that it shows, and no primary key for GROUP BY)", err))
 		}
 	}
-	if s.namesWithheld(rest) {
+	if s.namesWithheld(rest) || s.readsWithheld() && s.info.MakesRows {
 		return s.withoutRows(), nil
 	}
 	for _, r := range reads {

@@ -14,7 +14,8 @@ import (
 //
 // That alone would lift a deny list, such as id NOT IN (SELECT doc FROM embargoes). So a test that
 // reads such a relation in a negation, a scalar subquery or a set is false. The compiler does not
-// know the negations of handwritten SQL, where all other tables are emptied as well.
+// know the negations of handwritten SQL, where all other tables are emptied as well. Rows that
+// come from no table cannot be emptied, so a statement that has any selects nothing.
 
 func (c *compiler) withholds(relation row.Name) bool {
 	return !c.inAccessRule() && !c.inWatch && slices.Contains(c.security().Withheld, relation)

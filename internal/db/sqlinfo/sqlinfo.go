@@ -43,6 +43,9 @@ type Select struct {
 	Unrepeatable string
 	// Functions are those of the application that it calls, unless they are immutable.
 	Functions []row.Name
+	// MakesRows means that it has rows which come from no table, as those of VALUES or
+	// generate_series do. An unconditional row of totals does not count. SQLite never sets it.
+	MakesRows bool
 }
 
 // RoleStatement describes a SELECT that runs under the role of the actor.

@@ -137,3 +137,25 @@ func TestGrantsThatAreMissingKeepPublicRowsAndDenyLists(t *testing.T) {
 		})
 	}
 }
+
+func TestGrantsThatAreMissingKeepDenyListsOverConstants(t *testing.T) {
+	t.Parallel()
+	const (
+		codes    = "CREATE VIEW codes AS SELECT 1 AS id, 'private' AS code;"
+		listed   = " FROM back.notes JOIN docs USING (id)"
+		unlisted = " WHERE id NOT IN (SELECT id" + listed + ")"
+	)
+	wantWithheld(newDatabase(t, withheld+codes+policy("docs", "true")), docs(), []withheldCase{
+		{sql("view", "SELECT * FROM codes"+unlisted), `[]`},
+		{sql("values", "SELECT id FROM (VALUES (1)) v (id)"+unlisted), `[]`},
+		{sql("series", "SELECT id FROM generate_series(1, 1) id"+unlisted), `[]`},
+		{sql("except", "SELECT 1 AS id EXCEPT SELECT id"+listed), `[]`},
+		{sql("no from", "SELECT 1 AS id WHERE NOT EXISTS (SELECT"+listed+")"), `[]`},
+		{sql("having", "SELECT 1 AS id"+listed+" HAVING count(*) = 0"), `[]`},
+		{sql("unnest", "SELECT id FROM (SELECT unnest(ARRAY[1, count(*)::int + 1]) AS id FROM docs) u"+unlisted), `[]`},
+		{sql("tested total", "SELECT 1 AS id FROM (SELECT count(*)"+listed+") s WHERE count = 0"), `[]`},
+		{sql("tested flag", "WITH s AS (SELECT EXISTS (SELECT"+listed+") AS banned) SELECT 1 AS id FROM s WHERE NOT banned"), `[]`},
+		{sql("totals", "SELECT (SELECT count(*)"+listed+") AS id"), `[{"id":0}]`},
+		{sql("total of a union", "SELECT count(*) AS id FROM (SELECT id FROM docs UNION SELECT id"+listed+`) "u}"`), `[{"id":0}]`},
+	})
+}
