@@ -63,8 +63,11 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 			return s.unshadowable(fmt.Errorf("%w (an entity's table has only the columns that it shows, and no primary key for GROUP BY)", err))
 		}
 	}
-	if s.namesWithheld(rest) || s.readsWithheld() && s.info.MakesRows {
+	if s.namesWithheld(rest) {
 		return s.withoutRows(), nil
+	}
+	if s.readsWithheld() {
+		s.keepBlankRows(rest)
 	}
 	for _, r := range reads {
 		bypassed := slices.ContainsFunc(rest.Relations, func(o sqlinfo.Relation) bool { return o.Name == r.table.Name })

@@ -15,7 +15,7 @@ import (
 // That alone would lift a deny list, such as id NOT IN (SELECT doc FROM embargoes). So a test that
 // reads such a relation in a negation, a scalar subquery or a set is false. The compiler does not
 // know the negations of handwritten SQL, where all other tables are emptied as well. Rows that
-// come from no table cannot be emptied, so a statement that has any selects nothing.
+// come from no table cannot be emptied, so only those stay that say nothing, such as a count of 0.
 
 func (c *compiler) withholds(relation row.Name) bool {
 	return !c.inAccessRule() && !c.inWatch && slices.Contains(c.security().Withheld, relation)
@@ -54,6 +54,19 @@ func (s *statement) unshadowable(cause error) ([]row.Column, error) {
 func (s *statement) withoutRows() []row.Column {
 	s.out.sql = []any{selectNone(s.info.Columns)}
 	return s.info.Columns
+}
+
+// keepBlankRows removes each row that has a value other than NULL, zero, false or an empty one. The
+// labels of a total are exempt, since no table decides whether they are shown.
+func (s *statement) keepBlankRows(shadowed *sqlinfo.Select) {
+	conditions := []string{"TRUE"}
+	for i, c := range shadowed.Columns {
+		isLabel := len(shadowed.Columns) == len(s.info.Columns) && slices.Contains(s.info.Labels, i)
+		if !isLabel {
+			conditions = append(conditions, "btrim(coalesce(_q."+sqltext.Quote(c.Name)+"::text, ''), '0.:') IN ('', 'false', '[]', '{}')")
+		}
+	}
+	s.out.sql = slices.Concat([]any{"SELECT * FROM ("}, s.out.sql, []any{") AS _q WHERE " + strings.Join(conditions, " AND ")})
 }
 
 // emptyView returns a CTE in the place of a withheld view, whose definition may hold data too.

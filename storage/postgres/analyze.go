@@ -99,7 +99,7 @@ func (a *analysis) inspect(ctx context.Context, d *Database, sql string) (*pgcon
 	if err := a.view(ctx, "'pg_temp._tidewire_select'::regclass", row.Name{}); err != nil {
 		return nil, err
 	}
-	a.MakesRows = makesRows(a.trees)
+	a.Labels = labelsOf(a.trees)
 	return statement, a.functions(ctx)
 }
 

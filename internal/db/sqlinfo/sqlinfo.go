@@ -43,9 +43,9 @@ type Select struct {
 	Unrepeatable string
 	// Functions are those of the application that it calls, unless they are immutable.
 	Functions []row.Name
-	// MakesRows means that it has rows which come from no table, as those of VALUES or
-	// generate_series do. An unconditional row of totals does not count. SQLite never sets it.
-	MakesRows bool
+	// Labels is set by PostgreSQL for a SELECT * over a subquery that always has exactly one row.
+	// It has the positions of that row's constants, such as the name of a total.
+	Labels []int
 }
 
 // RoleStatement describes a SELECT that runs under the role of the actor.

@@ -155,6 +155,12 @@ func TestGrantsThatAreMissingKeepDenyListsOverConstants(t *testing.T) {
 		{sql("unnest", "SELECT id FROM (SELECT unnest(ARRAY[1, count(*)::int + 1]) AS id FROM docs) u"+unlisted), `[]`},
 		{sql("tested total", "SELECT 1 AS id FROM (SELECT count(*)"+listed+") s WHERE count = 0"), `[]`},
 		{sql("tested flag", "WITH s AS (SELECT EXISTS (SELECT"+listed+") AS banned) SELECT 1 AS id FROM s WHERE NOT banned"), `[]`},
+		{sql("flag", "SELECT NOT EXISTS (SELECT"+listed+") AS id"), `[]`},
+		{sql("case", "SELECT CASE count(*) WHEN 0 THEN 'private' END AS id"+listed), `[]`},
+		{sql("joined total", "SELECT 1 AS id FROM (SELECT count(*)"+listed+") s JOIN (SELECT max(id) FROM docs) m ON count = 0"), `[]`},
+		{sql("limit", "SELECT 1 AS id, count(*) FROM docs OFFSET (SELECT count(*)"+listed+")"), `[]`},
+		{sql("labelled total", "SELECT 'all' AS id, count(*) AS n, max(id) AS top"+listed+" WHERE id > 0"), `[{"id":"all","n":0,"top":null}]`},
+		{sql("labelled subquery", "WITH s AS (SELECT id"+listed+") SELECT 1::int8 AS id, (SELECT count(*) FROM s) AS n"), `[{"id":1,"n":0}]`},
 		{sql("totals", "SELECT (SELECT count(*)"+listed+") AS id"), `[{"id":0}]`},
 		{sql("total of a union", "SELECT count(*) AS id FROM (SELECT id FROM docs UNION SELECT id"+listed+`) "u}"`), `[{"id":0}]`},
 	})
