@@ -8,7 +8,7 @@ import (
 )
 
 // A row can get a twin after it was searched for them, as when an import commits in several parts.
-// So the node remembers the times of the last maxVerified rows that it has read, and looks for
+// So the node remembers the times of up to maxVerified rows that it has read, and looks for
 // them in the feed.
 
 // timeID names a time of creation among the rows of one rule.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
@@ -274,5 +275,26 @@ func TestAdviceNamesWhatATimeOfCreationLacks(t *testing.T) {
 				t.Errorf("after %s: got %q, want %q", step.statement, got, step.want)
 			}
 		}
+	})
+}
+
+func TestOneScanCountsAWholeBatchOfTimes(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		addCreationTime(db, importTime)
+		db.Exec(growLarge + ";" + addTwin("nine"))
+		opened := db.Open(app.OpenOptions{})
+		table := must(opened.Table(t.Context(), row.ParseName(opened.Engine(), "projects")))
+		column := table.Column("created_at")
+		check(t, opened.Read(t.Context(), func(s feed.Snapshot) error {
+			var times []row.Value
+			for _, r := range must(rowscan.AtBothEnds(t.Context(), s, table, column, 2000)) {
+				times = append(times, r[0])
+			}
+			unique, err := rowscan.UniqueValues(t.Context(), s, table, column, times)
+			if len(unique) != 1 || !strings.HasPrefix(string(row.AppendText(nil, unique[0][0])), "2020") {
+				t.Errorf("got %v, want only the time of project 8", unique)
+			}
+			return err
+		}))
 	})
 }

@@ -71,6 +71,9 @@ func newDatabaseOf(t testing.TB, owner, schema string) *database {
 	testenv.Slow(t)
 	u := must(url.Parse(testenv.Postgres(t)))
 	d := &database{t: t, super: connect(t, u.String())}
+	if strings.HasPrefix(d.super.ParameterStatus("server_version"), "14.") && strings.Contains(schema, "security_invoker") {
+		t.Skip("security_invoker needs PostgreSQL 15")
+	}
 	createRoles.Do(func() { must(d.super.Exec(context.Background(), roles).ReadAll()) })
 	must(d.super.Exec(context.Background(), "ALTER DATABASE "+u.Path[1:]+" OWNER TO "+owner).ReadAll())
 	u.User = url.User(owner)
