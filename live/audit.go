@@ -3,6 +3,7 @@ package live
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -31,7 +32,7 @@ func (e *Engine) runAudits(ctx context.Context) {
 	comparisons.Go(func() { sweep{e}.run(ctx) })
 	tick := time.NewTicker(e.opts.Audit)
 	defer tick.Stop()
-	for {
+	for round := 1; ; round++ {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -41,6 +42,9 @@ func (e *Engine) runAudits(ctx context.Context) {
 			e.audit(entries)
 		}
 		e.checkForeignKeys()
+		if round%auditRounds == 0 {
+			e.checkStatements()
+		}
 	}
 }
 
@@ -77,6 +81,22 @@ func (e *Engine) checkForeignKeys() {
 		p := tp.plan.Load()
 		if p != nil && slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return plans.Of(n).Owned }) {
 			e.checkTable(p.table)
+		}
+	}
+}
+
+// checkStatements has all handwritten SQL analyzed again. A plan has a copy of each view that it
+// reads, and the feed does not report that a view or a function was replaced.
+func (e *Engine) checkStatements() {
+	e.mu.Lock()
+	tables := slices.Collect(maps.Values(e.tables))
+	e.mu.Unlock()
+	for _, t := range tables {
+		t.mu.Lock()
+		isDue := slices.ContainsFunc(slices.Collect(maps.Values(t.plans)), (*plan).hasStatements)
+		t.mu.Unlock()
+		if isDue {
+			e.checkTable(t)
 		}
 	}
 }

@@ -134,12 +134,15 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 	return nil
 }
 
-// dependentTemplates returns the table's templates that read other tables.
+// hasStatements reports whether a plan has handwritten SQL, of its own or in a set.
+func (p *plan) hasStatements() bool { return p.catalog != nil && len(p.catalog.analyses) > 0 }
+
+// dependentTemplates returns the table's templates that read other tables or views.
 func (t *table) dependentTemplates() (out []*template) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for tp, p := range t.plans {
-		if len(p.q.InnerTables()) > 0 || p.delegation != nil {
+		if len(p.q.InnerTables()) > 0 || p.delegation != nil || p.hasStatements() {
 			out = append(out, tp)
 		}
 	}

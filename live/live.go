@@ -140,8 +140,8 @@ type Options struct {
 	// Audit is how often a sixtieth of the results that rely on a declared watch are reread, to
 	// find changes that it misses. As often, includes that were presumed empty are compared with
 	// the database, and some of the includes and totals that have not been read for sixty such
-	// periods. Zero means a minute. Negative means never, and also turns off the daily read of each
-	// result.
+	// periods. Every sixty periods, SQL is checked for replaced views. Zero means a minute.
+	// Negative means never, and also turns off the daily read of each result.
 	Audit time.Duration
 
 	// Buffer bounds the transactions that an entry keeps during a read. With more, it drops them

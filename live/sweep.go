@@ -7,7 +7,7 @@ import (
 )
 
 // sweep reads each result from the database once a day. That bounds the effect of what no feed
-// reports, such as a replaced view or a write that has bypassed the triggers.
+// reports, such as a write that has bypassed the triggers.
 //
 // The first half of each day has no reads, so that a node which has just read all its results does
 // not repeat them. In the second half, each minute has its share.

@@ -24,6 +24,8 @@ var (
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
 	// OldRows bounds how long an open write reads the old versions of its rows.
 	OldRows = &Deadline{usual: time.Second}
+	// Analysis bounds how long the rules of a write keep their copies of views.
+	Analysis = &Deadline{usual: time.Hour}
 )
 
 // Deadline is a duration that holds for the whole process. It is safe for concurrent use.

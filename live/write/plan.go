@@ -17,6 +17,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -65,6 +66,14 @@ type plan struct {
 	// secured are the entities with row-level security that it writes or that its rules read.
 	secured []string
 	allowed map[string]rolePlan // by the roles that a claim may choose
+	// analyzedAt is when the SQL of the sets in its rules was analyzed. It is zero without sets.
+	analyzedAt time.Time
+}
+
+// mayHaveOldViews reports whether the rules are due to be compiled again. They have a copy of each
+// view that their sets read, and nothing reports that a view was replaced.
+func (p *plan) mayHaveOldViews() bool {
+	return !p.analyzedAt.IsZero() && time.Since(p.analyzedAt) >= timing.Analysis.Duration()
 }
 
 // set is a column that the write sets.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -100,6 +101,16 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 			}
 		}
 		return tables[name], err
+	}
+	if analyze := catalog.Analyze; analyze != nil {
+		catalog.Analyze = func(sql string) (*sqlinfo.Select, error) {
+			p.analyzedAt = time.Now()
+			info, err := analyze(sql)
+			if err != nil && !errors.Is(err, sqlinfo.ErrRejected) {
+				err = catalogError(ctx, err)
+			}
+			return info, err
+		}
 	}
 	compile := func(where, rule, visible string) (q *query.Query) {
 		if err == nil {
