@@ -223,6 +223,18 @@ func TestQueryGuardReadsTheInput(t *testing.T) {
 	}
 }
 
+func TestQueryGuardComparesAnInputByItsType(t *testing.T) {
+	t.Parallel()
+	s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}"+tenantRows(t)+"queries: [{name: q, from: things, where: n = $id, guard: input.id != 1}]", nil)
+	for id, want := range map[string]string{`1`: "refused", `"1"`: "refused", `"01"`: "refused", `2`: "subscribed", `"2"`: "subscribed"} {
+		c := greeted(t, s.url, token(t, "u", nil))
+		c.say(`{"type":"subscribe","sid":"1","query":"q","input":{"id":` + id + `}}`)
+		if got := c.answer(); got["type"] != want {
+			t.Errorf("%s: got %v, want %s", id, got, want)
+		}
+	}
+}
+
 func TestRefreshReloadsOnlyForClaimsThatAQueryReads(t *testing.T) {
 	t.Parallel()
 	for _, rule := range []string{"visible: org = $actor.org", `policy: 'row.org == actor.claims["org"]'`} {

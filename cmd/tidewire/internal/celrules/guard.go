@@ -72,23 +72,33 @@ func NewGuard(env *cel.Env, pattern, text string, actions []tidewire.Action) (ti
 		}
 		return explained(tidewire.ReadOnly, text, []string{"action"}), nil
 	}
+	env, compiled, err := compileGuard(env, pattern, text, actions)
+	if err != nil {
+		return nil, err
+	}
+	return guardOf(env, compiled, text)
+}
+
+// compileGuard checks an expression. It also returns the environment that evaluates it.
+func compileGuard(env *cel.Env, pattern, text string, actions []tidewire.Action) (*cel.Env, *cel.Ast, error) {
 	if slices.Contains(actions, tidewire.ActionQuery) {
 		var err error
 		if env, err = env.Extend(cel.Variable("input", cel.MapType(cel.StringType, cel.DynType))); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	compiled, issues := env.Compile(text)
 	if err := issues.Err(); err != nil {
-		return nil, errors.New(issueText(issues))
+		return nil, nil, errors.New(issueText(issues))
 	}
 	if out := compiled.OutputType(); !out.IsExactType(cel.BoolType) {
-		return nil, fmt.Errorf("the expression gives %s, want bool", out)
+		return nil, nil, fmt.Errorf("the expression gives %s, want bool", out)
 	}
-	if err := checkWords(compiled, pattern, actions); err != nil {
-		return nil, err
-	}
-	program, err := env.Program(compiled, cel.CostLimit(guardCost), cel.InterruptCheckFrequency(100))
+	return env, compiled, checkWords(compiled, pattern, actions)
+}
+
+func guardOf(env *cel.Env, compiled *cel.Ast, text string, options ...cel.ProgramOption) (tidewire.Guard, error) {
+	program, err := env.Program(compiled, append(options, cel.CostLimit(guardCost), cel.InterruptCheckFrequency(100))...)
 	if err != nil {
 		return nil, err
 	}

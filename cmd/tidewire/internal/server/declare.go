@@ -306,6 +306,9 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 	if err == nil {
 		err = tryQuery(ctx, db, compiled)
 	}
+	if err == nil && db != nil && len(guardInputs(q.Guard)) > 0 { // Only now are the types of the inputs known.
+		guard, err = celrules.NewQueryGuard(env.env, q.Name, q.Guard, compiled.InputParams())
+	}
 	if err == nil && db != nil {
 		def := q.Definition()
 		*exposure.GuardInputsOf(&def) = guardInputs(q.Guard)
