@@ -187,6 +187,19 @@ func (d *declarations) ownTableLocked(def query.Definition) error {
 	return nil
 }
 
+// writableBeside returns the writable columns of all entities that have the table of one entity.
+func (d *declarations) writableBeside(entity string) (columns []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	table := d.tableName(d.entities.byName[entity].From)
+	for _, other := range d.entities.byName {
+		if d.tableName(other.From) == table {
+			columns = append(columns, other.Writable...)
+		}
+	}
+	return columns
+}
+
 // tableName returns one text for all ways to name a table.
 func (d *declarations) tableName(from string) string {
 	schema := "public."

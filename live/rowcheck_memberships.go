@@ -15,7 +15,7 @@ func (c *rowChecks) Basis(ctx context.Context, entity string) (rowcheck.Basis, e
 		return rowcheck.Basis{}, err
 	}
 	table := p.q.Table
-	b := rowcheck.Basis{Table: table}
+	b := rowcheck.Basis{Table: table, Writable: c.declared.writableBeside(entity)}
 	for _, column := range plans.Of(p.q).RuleColumns() {
 		b.Columns = append(b.Columns, table.Columns[column].Name)
 	}

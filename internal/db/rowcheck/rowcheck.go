@@ -62,6 +62,8 @@ type Basis struct {
 	Memberships []Membership
 	// IsIncomplete means that the rule may tell rows apart by something else.
 	IsIncomplete bool
+	// Writable are the columns that clients may set through some entity over the table.
+	Writable []string
 }
 
 // Membership is a table whose rows give access to the row that they name.

@@ -38,6 +38,7 @@ func isTimeColumn(c row.Column) bool {
 
 func newBasis(described rowcheck.Basis, t timing, loadedAt time.Time) *basis {
 	b := &basis{Basis: described, timing: t, loadedAt: loadedAt}
+	b.timing.isWritable = slices.Contains(described.Writable, t.column.Name)
 	for _, c := range b.Table.Columns {
 		if !isTimeColumn(c) && !c.Computed && !c.Unreadable {
 			b.content = append(b.content, c.Name)

@@ -14,7 +14,8 @@ import (
 )
 
 // A time of creation identifies a row only if a later row gets another one. A column can have the
-// right name and still be a constant, by its default or because the application never sets it.
+// right name and still be a constant, by its default or because the application never sets it. If
+// clients may set it, they can give a new row the time of a deleted one.
 
 // sampledRows are read at each end of a table.
 const sampledRows = 50
@@ -34,14 +35,20 @@ type timing struct {
 	variation variation
 	// fixedDefault is set if the default is a constant. The other times still identify their rows.
 	fixedDefault creation
+	// isWritable means that clients may set the column.
+	isWritable bool
 }
 
 // TimeAdvice says what a table lacks for its rows to be told from earlier ones with their keys. It
-// is empty if nothing is missing, or if that cannot be found out.
-func TimeAdvice(ctx context.Context, db feed.Database, table *row.Table) (advice string) {
+// is empty if nothing is missing, or if that cannot be found out. Clients may set the writable
+// columns.
+func TimeAdvice(ctx context.Context, db feed.Database, table *row.Table, writable []string) (advice string) {
 	name := timingOf(ctx, db, table, timing{}).identifyingColumn()
 	if name == "" {
 		return "give the table an indexed created_at column that defaults to the present time, differs from row to row, and that Tidewire may read"
+	}
+	if slices.Contains(writable, name) {
+		return "remove " + name + " from writable, and let the server or the database set it"
 	}
 	column := table.Column(name)
 	_ = db.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
@@ -68,7 +75,7 @@ func TimeAdvice(ctx context.Context, db feed.Database, table *row.Table) (advice
 
 func (t timing) identifyingColumn() string {
 	c := t.column
-	if t.variation == isConstant || t.fixedDefault != (creation{}) || !isAlwaysSet(c) || strings.EqualFold(c.Type.Name, "date") {
+	if t.isWritable || t.variation == isConstant || t.fixedDefault != (creation{}) || !isAlwaysSet(c) || strings.EqualFold(c.Type.Name, "date") {
 		return ""
 	}
 	return c.Name
@@ -76,7 +83,7 @@ func (t timing) identifyingColumn() string {
 
 // isShared reports whether a later row may get the same time.
 func (t timing) isShared(c creation) bool {
-	return c != creation{} && (t.variation == isConstant || c == t.fixedDefault)
+	return c != creation{} && (t.isWritable || t.variation == isConstant || c == t.fixedDefault)
 }
 
 func isAlwaysSet(c row.Column) bool { return c.NotNull || c.Default != "" }

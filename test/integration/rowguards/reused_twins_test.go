@@ -271,9 +271,13 @@ func TestAdviceNamesWhatATimeOfCreationLacks(t *testing.T) {
 			{"UPDATE projects SET created_at = " + importTime + " WHERE id > 8", "give different times to the rows that share one created_at"},
 		} {
 			db.Exec(step.statement)
-			if got := rowguard.TimeAdvice(t.Context(), opened, table); got != step.want {
+			if got := rowguard.TimeAdvice(t.Context(), opened, table, []string{"name"}); got != step.want {
 				t.Errorf("after %s: got %q, want %q", step.statement, got, step.want)
 			}
+		}
+		const want = "remove created_at from writable"
+		if got := rowguard.TimeAdvice(t.Context(), opened, table, []string{"created_at"}); !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }

@@ -59,7 +59,7 @@ func (x *examination) rowGuardIdentities(ctx context.Context) {
 		if err != nil { // The entity has its own finding.
 			continue
 		}
-		advice := rowguard.TimeAdvice(ctx, x.db, table)
+		advice := rowguard.TimeAdvice(ctx, x.db, table, x.writableColumns(e.From))
 		if advice == "" {
 			continue
 		}
@@ -91,4 +91,14 @@ func reusesKeys(ctx context.Context, db feed.Database, table *row.Table) (bool, 
 		return false, err
 	}
 	return !slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("autoincrement") || t.Is("without") }), nil
+}
+
+// writableColumns returns the columns of a table that clients may set through any of its entities.
+func (x *examination) writableColumns(from string) (columns []string) {
+	for _, e := range x.cfg.Entities {
+		if row.ParseName(x.db.Engine(), e.From) == row.ParseName(x.db.Engine(), from) {
+			columns = append(columns, e.Writable...)
+		}
+	}
+	return columns
 }
