@@ -43,3 +43,26 @@ func TestBlockerIsKnownBeforeAnOperationIsStuck(t *testing.T) {
 		}
 	})
 }
+
+func TestFinishedOperationNamesWhatBlockedItLongest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const longest = 7
+		holders := []uint32{6, longest, longest, 8}
+		tracker := activity.New(slog.New(slog.DiscardHandler), func(error) string { return "ok" })
+		go tracker.Watch(t.Context(), func(context.Context) ([]activity.LockWait, error) {
+			holder := holders[0]
+			holders = holders[1:]
+			return []activity.LockWait{{Process: 1, Blockers: []activity.Blocker{{Process: holder}}}}, nil
+		})
+		_, op := tracker.Begin(t.Context(), activity.Subject{Kind: activity.Mutation, Name: "pay"}, activity.Lock)
+		op.UseProcess(1)
+		time.Sleep(4500 * time.Millisecond)
+		if running := tracker.Running(0)[0]; running.Blockers[0].Process != 8 {
+			t.Errorf("while it runs, got %v, want the present holder", running.Blockers)
+		}
+		op.End(nil)
+		if finished := tracker.Finished()[0]; finished.Blockers[0].Process != longest {
+			t.Errorf("at its end, got %v, want process %d", finished.Blockers, longest)
+		}
+	})
+}

@@ -69,6 +69,30 @@ func Describe(blockers []Blocker) string {
 	return strings.Join(texts, " and ")
 }
 
+// streak counts the successive looks that have found an operation behind one holder.
+type streak struct {
+	blockers []Blocker
+	looks    int
+}
+
+// streaks finds the holder that explains a finished operation. The last one may only have been
+// ahead in the queue that drained when the real cause had ended.
+type streaks struct{ present, longest streak }
+
+func (s *streaks) note(blockers []Blocker) {
+	if len(blockers) == 0 {
+		return
+	}
+	if s.present.looks > 0 && s.present.blockers[0].Process != blockers[0].Process {
+		s.present.looks = 0
+	}
+	s.present.blockers = blockers
+	s.present.looks++
+	if s.present.looks > s.longest.looks {
+		s.longest = s.present
+	}
+}
+
 // LockWait is a session of the database that waits for a lock.
 type LockWait struct {
 	Process uint32
@@ -133,6 +157,7 @@ func (op *Operation) findAmong(waits []LockWait) bool {
 	if i >= 0 {
 		op.blockers = waits[i].Blockers
 		op.blockedAt = time.Now()
+		op.streaks.note(op.blockers)
 	}
 	return i >= 0
 }

@@ -87,6 +87,7 @@ type Operation struct {
 	metLock   bool
 	blockers  []Blocker // the last that were seen
 	blockedAt time.Time // when that was
+	streaks   streaks
 }
 
 type operationKey struct{}
@@ -167,6 +168,7 @@ func (op *Operation) Continue(earlier Record) {
 	op.times[Connection] += max(0, op.since.Sub(earlier.Began)-earlier.Times.Total())
 	op.blockers = earlier.Blockers
 	op.blockedAt = earlier.blockedAt
+	op.streaks = earlier.streaks
 }
 
 // Record is an operation at one moment, or at its end.
@@ -181,6 +183,7 @@ type Record struct {
 	Outcome string
 
 	blockedAt time.Time
+	streaks   streaks
 }
 
 // State returns the record without its actors.
@@ -192,6 +195,7 @@ func (op *Operation) State() Record {
 	defer op.mu.Unlock()
 	now := time.Now()
 	r := Record{Kind: op.Kind, Name: op.Name, Began: op.began, Phase: op.phase, Times: op.times, Blockers: op.blockers, blockedAt: op.blockedAt}
+	r.streaks = op.streaks
 	r.Times[op.phase] += now.Sub(op.since)
 	return r
 }
@@ -219,5 +223,7 @@ func (op *Operation) End(err error) {
 		return
 	}
 	op.Suspend()
-	op.tracker.keep(op.Subject, op.State(), err)
+	r := op.State()
+	r.Blockers = r.streaks.longest.blockers
+	op.tracker.keep(op.Subject, r, err)
 }

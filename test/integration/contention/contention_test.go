@@ -47,6 +47,7 @@ func TestEachFaultIsNamedWithItsCause(t *testing.T) {
 		end := w.beginFaults()
 		shown := w.await("/v1/findings", causes...) + w.await("/v1/operations?actor=ann", `"name":"report0"`, `"name":"order0"`)
 		w.await("/v1/queries", `"runningMs":\d{4}`)
+		w.await("/v1/operations?actor=invoices0", "billing")
 		end()
 		shown += w.await("/v1/operations?actor=invoices0", `"outcome":"ok"`, "billing")
 		w.await("/v1/trace?actor=invoices0", `"durationMs":\d{4}`)
