@@ -38,6 +38,14 @@ func (n *Node) expose(q Query) {
 
 // isBuiltInGuard reports whether a guard is known to read no input and to wait for nothing.
 func isBuiltInGuard(guard Guard) bool {
-	builtIn := []Guard{nil, Public, Authenticated, ReadOnly, access.Public, access.Authenticated, access.ReadOnly}
-	return slices.ContainsFunc(builtIn, func(g Guard) bool { return reflect.ValueOf(g).Pointer() == reflect.ValueOf(guard).Pointer() })
+	return isOneOf(guard, nil, Public, Authenticated, ReadOnly, access.Public, access.Authenticated, access.ReadOnly)
+}
+
+// noteGuard tells the engine whether the guard of a query admits anonymous users for certain.
+func noteGuard(q *Query) {
+	*exposure.GuardIsPublicOf(&q.Definition) = isOneOf(q.Guard, Public, access.Public)
+}
+
+func isOneOf(guard Guard, known ...Guard) bool {
+	return slices.ContainsFunc(known, func(g Guard) bool { return reflect.ValueOf(g).Pointer() == reflect.ValueOf(guard).Pointer() })
 }

@@ -220,7 +220,8 @@ func TestImportsPointOneWay(t *testing.T) {
 var accessors = []string{
 	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.SessionsOf",
 	"clients.WritesOf", "committed.ServiceOf",
-	"exposure.GuardInputsOf", "exposure.NarrowedOf", "exposure.ResponderOf", "inputs.RulesOf", "livehooks.Of",
+	"exposure.GuardInputsOf", "exposure.GuardIsPublicOf", "exposure.NarrowedOf", "exposure.ResponderOf",
+	"inputs.RulesOf", "livehooks.Of",
 	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "plans.Of",
 	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
 	"timeformat.ObserverOf",

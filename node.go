@@ -435,6 +435,7 @@ func (n *Node) Query(q Query) error {
 	if n.queries == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "query %q: there is no database", q.Name)
 	}
+	noteGuard(&q)
 	if err := n.queries.Declare(q); err != nil {
 		return err
 	}

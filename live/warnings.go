@@ -231,6 +231,7 @@ func (c *declarationCheck) checkQuery(tp *template) {
 		c.reportPlan(name, need)
 	}
 	c.checkGrants(name, tp.def.Entity, f.accesses)
+	c.checkAnonymousGrants(tp.def, table, catalog, f)
 	for _, read := range f.reads {
 		switch {
 		case read.Entity != "": // an entity has a warning of its own
@@ -264,6 +265,33 @@ func (c *declarationCheck) checkGrants(name, entity string, accesses []sqlinfo.A
 	}
 	for _, f := range c.set.GrantFindings(entity, accesses) {
 		c.found = append(c.found, RowSecurityWarning{"query", name, RowSecurityFinding{f.Code, f.Message, f.Fix}})
+	}
+}
+
+// checkAnonymousGrants reports a public query whose result lacks rows for anonymous users. Many
+// applications keep them out by granting them nothing, so they must be readers of some entity.
+func (c *declarationCheck) checkAnonymousGrants(def query.Definition, table *row.Table, catalog query.Catalog, f *footprint) {
+	if c.set == nil || !plans.Of(&def).Public {
+		return
+	}
+	isReadable := func(entity string) bool { return c.set.Plan(entity).Readers&survey.Anonymous != 0 }
+	withheld := c.set.Withheld(survey.Anonymous, f.accesses)
+	if withheld == nil || !slices.ContainsFunc(f.entities, isReadable) {
+		return
+	}
+	plans.Of(&catalog).Limit = func(plans.Read) plans.Limit { return plans.Limit{} }
+	secure.View{Set: c.set, Roles: survey.Anonymous}.Withhold(&def, &catalog, withheld)
+	q, err := query.CompileWith(def, table, catalog)
+	if err != nil { // It is reported where the query is compiled for clients.
+		return
+	}
+	own, _ := ownRead(def)
+	missed := slices.DeleteFunc(slices.Clone(f.accesses), func(a sqlinfo.Access) bool {
+		return a.Relation != own.Table && !slices.Contains(plans.Of(q).Missed, a.Relation)
+	})
+	if ungranted := c.set.Ungranted(survey.Anonymous, def.Entity, missed); ungranted != nil {
+		found := ungranted.AnonymousFinding()
+		c.found = append(c.found, RowSecurityWarning{"query", def.Name, RowSecurityFinding{found.Code, found.Message, found.Fix}})
 	}
 }
 

@@ -96,11 +96,11 @@ type Definition struct {
 	window  Window
 	excerpt *excerpt
 
-	//lint:ignore U1000 exposure.GuardInputsOf reaches it through a promoted method.
-	guardInputs
+	//lint:ignore U1000 Other packages reach it through a promoted method.
+	guardFacts
 }
 
-type guardInputs = plans.Attachment[[]string]
+type guardFacts = plans.Attachment[plans.Guard]
 
 // Param declares a parameter.
 type Param struct {

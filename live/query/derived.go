@@ -71,6 +71,7 @@ func (c *compiler) compileDerived() (err error) {
 	plans.Of(q).Clock = plans.Of(inner.q).Clock
 	plans.Of(q).WholeAsRole = plans.Of(inner.q).WholeAsRole
 	plans.Of(q).Pins = plans.Of(inner.q).Pins
+	plans.Of(q).Missed = plans.Of(inner.q).Missed
 	q.where, def.Columns = conjunction(nil), nil
 	if err := c.project(); err != nil {
 		return err

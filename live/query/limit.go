@@ -26,7 +26,7 @@ func (c *compiler) limitOf(table row.Name, entity string) plans.Limit {
 		c.fail(0, "the policies of %s have not been read", table)
 	}
 	if c.withholds(table) {
-		c.noteWithheldRead()
+		c.noteWithheldRead(table)
 		return plans.Limit{Condition: c.security().NoRows(), Columns: limit.Columns}
 	}
 	return limit

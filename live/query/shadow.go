@@ -38,9 +38,6 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.readsWithheld() {
-		s.noteWithheldRead()
-	}
 	views, err := s.inlineViews(reads)
 	if err != nil {
 		return s.unshadowable(err)
@@ -66,7 +63,7 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	if s.namesWithheld(rest) {
 		return s.withoutRows(), nil
 	}
-	if s.readsWithheld() {
+	if s.missesRows() {
 		s.keepBlankRows(rest)
 	}
 	for _, r := range reads {
@@ -191,7 +188,7 @@ func (s *statement) chooseShadow(r *tableRead) error {
 		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)
 	}
 	limit := s.limitOf(r.table.Identity(), name)
-	if s.readsWithheld() {
+	if s.missesRows() {
 		limit.Condition = s.security().NoRows()
 		limit.ByDatabase = false
 	}

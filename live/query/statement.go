@@ -22,6 +22,8 @@ type statement struct {
 	params   []*sqlParam
 	info     *sqlinfo.Select // of the text as written
 	out      *derived
+	// lacking are the withheld relations whose rows could change the result.
+	lacking []row.Name
 }
 
 // sqlParam is a parameter of a statement. All its mentions share one placeholder, which GROUP BY
@@ -50,9 +52,16 @@ func (c *compiler) statement(spec Set, shadowed bool) (_ *derived, _ []row.Colum
 	if err := s.checkFunctions(); err != nil {
 		return nil, nil, err
 	}
+	s.lacking = s.scannedAmong(s.withheldRelations())
+	earlier := c.withheldReads()
 	columns, err := s.applyEntities()
 	if err != nil {
 		return nil, nil, err
+	}
+	// The shadows have noted each withheld table, but only some of these reads may matter.
+	c.forgetWithheldReads(earlier)
+	for _, relation := range s.lacking {
+		c.noteWithheldRead(relation)
 	}
 	s.bindParams()
 	if s.asRole {

@@ -32,6 +32,7 @@ func (c *compiler) subquery(s *syntax.Selection, wanted bool) (*subquery, syntax
 		c.fail(s.Pos, "more than %d levels of subqueries", maxSubqueries)
 	}
 	c.scope = &scope{outer: c.scope, args: c.scope.args}
+	earlier := c.withheldReads()
 	var parts, access []*node
 	for _, item := range s.From {
 		if visible := c.from(item); visible != nil {
@@ -59,6 +60,9 @@ func (c *compiler) subquery(s *syntax.Selection, wanted bool) (*subquery, syntax
 	if wanted {
 		result = c.selected(s)
 		sub.result = c.use(result)
+	}
+	if c.security().Anonymous && sub.where.needsActorID() {
+		c.forgetWithheldReads(earlier)
 	}
 	c.scope = c.scope.outer
 	c.depth--

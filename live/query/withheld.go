@@ -1,11 +1,13 @@
 package query
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -21,12 +23,17 @@ func (c *compiler) withholds(relation row.Name) bool {
 	return !c.inAccessRule() && !c.inWatch && slices.Contains(c.security().Withheld, relation)
 }
 
-// noteWithheldRead counts a read of a withheld relation, if its lack of rows may make a test true.
-func (c *compiler) noteWithheldRead() {
+// noteWithheldRead notes a read of a withheld relation. It is counted if its lack of rows may make
+// a test true.
+func (c *compiler) noteWithheldRead(relation row.Name) {
+	missed := c.missed()
+	*missed = append(*missed, relation)
 	if c.negations > 0 {
 		c.negatedWithheld++
 	}
 }
+
+func (c *compiler) missed() *[]row.Name { return &plans.Of(cmp.Or(c.root, c.q)).Missed }
 
 // falsified makes a test false. The test stays, since its parameters and sources are registered.
 func (c *compiler) falsified(test *node) *node {
@@ -36,6 +43,19 @@ func (c *compiler) falsified(test *node) *node {
 }
 
 func (s *statement) readsWithheld() bool { return s.namesWithheld(s.info) }
+
+// missesRows reports whether the result could differ if the withheld relations had their rows.
+func (s *statement) missesRows() bool { return len(s.lacking) > 0 }
+
+// withheldRelations returns those that the statement reads, also through views.
+func (s *statement) withheldRelations() (names []row.Name) {
+	for _, rel := range s.info.Relations {
+		if s.shadowed && s.withholds(rel.Name) {
+			names = append(names, rel.Name)
+		}
+	}
+	return names
+}
 
 func (s *statement) namesWithheld(info *sqlinfo.Select) bool {
 	return s.shadowed && slices.ContainsFunc(info.Relations, func(rel sqlinfo.Relation) bool { return s.withholds(rel.Name) })
@@ -52,6 +72,7 @@ func (s *statement) unshadowable(cause error) ([]row.Column, error) {
 
 // withoutRows replaces the statement by one that reads nothing, and returns its columns.
 func (s *statement) withoutRows() []row.Column {
+	s.lacking = s.withheldRelations()
 	s.out.sql = []any{selectNone(s.info.Columns)}
 	return s.info.Columns
 }

@@ -100,6 +100,11 @@ func (a *analysis) inspect(ctx context.Context, d *Database, sql string) (*pgcon
 		return nil, err
 	}
 	a.Labels = labelsOf(a.trees)
+	if strings.HasPrefix(sql, sqlinfo.WithPlan) {
+		if a.Plan, err = explainScans(ctx, a.conn, sql); err != nil {
+			return nil, err
+		}
+	}
 	return statement, a.functions(ctx)
 }
 

@@ -130,8 +130,12 @@ func (s *Set) Withheld(role survey.Roles, accesses []sqlinfo.Access) (relations 
 	return relations
 }
 
-// GrantFindings reports the roles of signed-in actors that may not make some accesses. It leaves
-// out the anonymous role, which many applications keep out by granting it nothing.
+// AnonymousFinding describes a grant that the anonymous role lacks.
+func (u *Ungranted) AnonymousFinding() finding.Finding {
+	return u.finding(CodeAnonymousRole, "the query finds no rows there for anonymous users")
+}
+
+// GrantFindings reports the roles of signed-in actors that may not make some accesses.
 func (s *Set) GrantFindings(own string, accesses []sqlinfo.Access) (found []finding.Finding) {
 	if u := s.Ungranted(survey.SignedIn, own, accesses); u != nil {
 		found = append(found, u.finding(CodeClosed, "it is denied the query"))

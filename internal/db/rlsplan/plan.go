@@ -133,6 +133,7 @@ const (
 	CodeBypassed = "ROW_SECURITY_BYPASSED"
 
 	CodeAllowedRole    = "ROW_SECURITY_ALLOWED_ROLE"
+	CodeAnonymousRole  = "ROW_SECURITY_ANONYMOUS_ROLE"
 	CodeSearchPath     = "ROW_SECURITY_SEARCH_PATH"
 	CodeSelfComparison = "ROW_SECURITY_SELF_COMPARISON"
 )

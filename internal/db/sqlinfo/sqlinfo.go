@@ -46,6 +46,20 @@ type Select struct {
 	// Labels is set by PostgreSQL for a SELECT * over a subquery that always has exactly one row.
 	// It has the positions of that row's constants, such as the name of a total.
 	Labels []int
+	// Plan is set by PostgreSQL for a statement that begins with [WithPlan].
+	Plan *Plan
+}
+
+// WithPlan is the comment by which a statement without parameters asks for [Select.Plan]. It is
+// part of the text, since answers are cached by that.
+const WithPlan = "/* with plan */ "
+
+// Plan says what a statement still reads after the planner has removed the parts that cannot run.
+type Plan struct {
+	// CTEs are the names of the materialized CTEs that it scans.
+	CTEs []string
+	// ScansTables means that it also scans a stored table.
+	ScansTables bool
 }
 
 // RoleStatement describes a SELECT that runs under the role of the actor.

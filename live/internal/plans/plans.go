@@ -18,6 +18,14 @@ type Attachment[T any] = attach.Point[T]
 // Of returns the attachment that a compiled query or include embeds.
 func Of[T any](holder attach.Holder[T]) *T { return attach.Of(holder) }
 
+// Guard is the attachment of a definition. It has what is known of the query's guard.
+type Guard struct {
+	// Inputs are those that the guard reads. Nil means that they are unknown.
+	Inputs []string
+	// Public means that the guard admits everyone.
+	Public bool
+}
+
 // CountedRows describes what the count(*) of a query with values counts.
 type CountedRows[Q any] struct {
 	// Rows selects those rows. It is never run.
@@ -91,6 +99,8 @@ type Query[Q any] struct {
 	Capacities map[string]int
 	// WholeAsRole means that the statement runs under the role, whatever its sources are.
 	WholeAsRole bool
+	// Missed are the withheld relations whose rows could change the result, also in an include.
+	Missed []row.Name
 	// Pins, if not empty, is a SELECT without rows that runs under Tidewire's own role before each
 	// read. It fails if certain tables have other columns by now, and otherwise locks them.
 	Pins string

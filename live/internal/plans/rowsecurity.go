@@ -46,6 +46,8 @@ type Catalog struct {
 	// Withheld are the relations that have no rows outside access rules, for lack of a grant. In a
 	// statement that reads one, the other tables have none either.
 	Withheld []row.Name
+	// Anonymous means that $actor.id is NULL. It is set only together with Withheld.
+	Anonymous bool
 	// Updates, if not nil, is asked about each entity that is named with WRITABLE.
 	Updates func(entity string) (Permit, error)
 	// Statement, if not nil, is told of a statement that has to run under the role.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -58,6 +59,7 @@ func (v View) PinColumns(def query.Definition, table *row.Table) query.Definitio
 func (v View) Withhold(def *query.Definition, c *query.Catalog, relations []row.Name) {
 	security := plans.Of(c)
 	security.Withheld = relations
+	security.Anonymous = v.Roles == survey.Anonymous
 	if def.Entity != "" || def.From == "" {
 		return
 	}

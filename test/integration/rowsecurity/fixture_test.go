@@ -184,7 +184,9 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 		check(n.Entity(e))
 	}
 	for _, q := range decl.queries {
-		q.Guard = tidewire.Public
+		if q.Guard == nil {
+			q.Guard = tidewire.Public
+		}
 		check(n.Query(q))
 	}
 	for pattern, guard := range decl.channels {

@@ -253,7 +253,7 @@ func TestGrantsAreNotNeededByRulesAndExemptReads(t *testing.T) {
 		whereCase("table of an entity", "id IN (SELECT id FROM back.tags)").query,
 		whereCase("rule of an entity", "id IN (SELECT id FROM VISIBLE tags)").query,
 		whereCase("write rule of an entity", "id IN WRITABLE tags").query,
-		whereCase("granted to one role", "id IN (SELECT id FROM open)").query,
+		signedIn(whereCase("granted to one role", "id IN (SELECT id FROM open)").query),
 		sql("entity in sql", "SELECT id FROM docs JOIN back.tags USING (id)"),
 		sql("view of an entity", "SELECT id FROM back.first_doc"),
 		sql("no row security", "SELECT id FROM back.notes"),
@@ -276,7 +276,7 @@ func TestGrantsAreNotNeededByRulesAndExemptReads(t *testing.T) {
 func TestGrantsThatAreMissingAreReported(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, ungranted+policy("docs", "true")+"GRANT SELECT ON back.notes TO viewer")
-	decl := docs(whereCase("q", hasNote).query)
+	decl := docs(signedIn(whereCase("q", hasNote).query))
 	decl.options.AllowedRoles = []string{"viewer"}
 	s := d.serve(decl)
 	const closed = "query q ROW_SECURITY_CLOSED: the role authenticated may not "
@@ -303,7 +303,7 @@ func TestGrantsThatAnExtensionLacksAreReported(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, ungranted+policy("docs", "true"))
 	must(d.super.Exec(t.Context(), "ALTER EXTENSION plpgsql ADD TABLE back.notes").ReadAll())
-	s := d.serve(docs(whereCase("q", hasNote).query))
+	s := d.serve(docs(signedIn(whereCase("q", hasNote).query)))
 	s.user(1).follow("q", nil).wantEmptied(wire.CodeTopicForbidden)
 	wantWarnings(t, s, "query q ROW_SECURITY_CLOSED: the role authenticated may not read back.notes,")
 }
