@@ -38,10 +38,17 @@ func (c *compiler) forgetWithheldReads(earlier withheldReads) {
 
 // needsActorID reports whether a condition fails for every row if $actor.id is NULL.
 func (n *node) needsActorID() bool {
-	if n.op == opAnd {
+	switch n.op {
+	case opAnd:
 		return slices.ContainsFunc(n.kids, (*node).needsActorID)
+	case opOr:
+		return !slices.ContainsFunc(n.kids, func(kid *node) bool { return !kid.needsActorID() })
+	case opExists:
+		return n.sub.where.needsActorID()
+	case opEq:
+		return n.arg.param == actorID
 	}
-	return n.op == opEq && n.arg.param == actorID
+	return false
 }
 
 // scannedAmong returns some relations without those that cannot affect the result of an anonymous

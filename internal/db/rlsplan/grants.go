@@ -132,7 +132,10 @@ func (s *Set) Withheld(role survey.Roles, accesses []sqlinfo.Access) (relations 
 
 // AnonymousFinding describes a grant that the anonymous role lacks.
 func (u *Ungranted) AnonymousFinding() finding.Finding {
-	return u.finding(CodeAnonymousRole, "the query finds no rows there for anonymous users")
+	found := u.finding(CodeAnonymousRole, "anonymous users get fewer rows of the query, or none")
+	found.Fix = "if the query needs only the user's own rows there, compare a column of that table with $actor.id; " +
+		"if anonymous users may read the table, " + found.Fix
+	return found
 }
 
 // GrantFindings reports the roles of signed-in actors that may not make some accesses.

@@ -89,6 +89,8 @@ func TestGrantsAreNotNeededForRowsOfAnActorWithoutID(t *testing.T) {
 		{sql("deny list", "SELECT id FROM docs WHERE id NOT IN ("+likedByActor+") ORDER BY 1"), both},
 		{docKeys("where", "id NOT IN ("+likedByActor+")"), both},
 		{docKeys("not exists", "NOT EXISTS (SELECT 1 FROM likes WHERE doc = docs.id AND ($actor.id = who AND doc > 0))"), both},
+		{docKeys("either side", "id NOT IN (SELECT doc FROM likes WHERE who = $actor.id AND doc = 1 OR doc = 2 AND who = $actor.id)"), both},
+		{docKeys("nested", "id NOT IN (SELECT doc FROM likes WHERE id IN (SELECT id FROM flags WHERE who = $actor.id))"), both},
 		{docKeys("scalar", "(SELECT count(*) FROM likes WHERE who = $actor.id) = 0"), both},
 		{docKeys("set", "id NOT IN SET mine"), both},
 		{
@@ -119,6 +121,8 @@ func TestGrantsAreNeededForRowsThatAnActorWithoutIDCouldMatch(t *testing.T) {
 		sql("n two tables", kept+"SELECT id FROM flags WHERE who = $actor.id UNION SELECT doc FROM likes)"),
 		docKeys("o two tables", "id NOT IN (SELECT id FROM flags WHERE who = $actor.id) AND id IN (SELECT doc FROM likes)"),
 		{Definition: query.Definition{Name: "p own table", From: "likes", Where: "doc IN (SELECT id FROM VISIBLE docs)"}},
+		docKeys("q nested negation", "id NOT IN (SELECT doc FROM likes WHERE id NOT IN (SELECT id FROM flags WHERE who = $actor.id))"),
+		docKeys("r nested total", "id NOT IN (SELECT doc FROM likes WHERE (SELECT count(*) FROM flags WHERE who = $actor.id) = 0)"),
 	}
 	var cases []withheldCase
 	var warnings []string
@@ -137,8 +141,10 @@ func TestGrantsOfTheAnonymousRoleAreReportedOnlyWhereItGetsRows(t *testing.T) {
 	s := d.serve(decl)
 	wantWarnings(t, s, "query popular"+anonymousRole)
 	for _, w := range s.RowSecurityWarnings() {
-		if want := "GRANT SELECT ON public.likes TO anon"; !strings.HasPrefix(w.Fix, want) {
-			t.Errorf("fix = %q, want it to begin with %q", w.Fix, want)
+		for _, want := range []string{"$actor.id", "GRANT SELECT ON public.likes TO anon"} {
+			if !strings.Contains(w.Fix, want) {
+				t.Errorf("fix = %q, want it to have %q", w.Fix, want)
+			}
 		}
 	}
 	d.exec("REVOKE ALL ON docs FROM anon")
