@@ -26,6 +26,8 @@ var (
 	OldRows = &Deadline{usual: time.Second}
 	// Analysis bounds how long the rules of a write keep their copies of views.
 	Analysis = &Deadline{usual: time.Hour}
+	// Transfer bounds how long a frame is sent in parts although some of its rows may be revoked.
+	Transfer = &Deadline{usual: 10 * time.Minute}
 )
 
 // Deadline is a duration that holds for the whole process. It is safe for concurrent use.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/hub"
@@ -25,6 +26,9 @@ type transfer struct {
 	frame live.Frame
 	sums  []uint32 // of the rows of a snapshot, or nil
 	lease lease
+	began time.Time
+	// restarts counts the frames that were abandoned before this one, at the same offset.
+	restarts int
 }
 
 // sent returns how many bytes of the frame were queued before a position.

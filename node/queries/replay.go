@@ -2,6 +2,7 @@ package queries
 
 import (
 	"errors"
+	"time"
 
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/live"
@@ -34,6 +35,7 @@ func (s *subscription) Read(after hub.Position, limit int) (next []hub.Replayed,
 		return s.nextPart(e, t, after), false, nil
 	case t != nil:
 		s.lists.mu.Lock()
+		s.abandoned = abandoned{offset: t.after, frames: t.restarts + 1}
 		s.endTransferLocked()
 		s.lists.mu.Unlock()
 	case after.Offset != fresh:
@@ -151,16 +153,6 @@ func (s *subscription) checkSize(size int) error {
 	return err
 }
 
-// superseded reports whether the result has shrunk so much that a new snapshot is shorter than the
-// rest of a transfer. So a subscriber that has lost access to the result gets no further part.
-func (s *subscription) superseded(e *live.Entry, t *transfer, at hub.Position) bool {
-	if e.Version() == t.frame.Version {
-		return false
-	}
-	rest := len(t.frame.Payload) - t.sent(at)
-	return e.SnapshotSize() < max(rest/2, s.queries.partBytes())
-}
-
 // nextPart returns the part behind a position. A frame that fits into one message is sent as it is.
 func (s *subscription) nextPart(e *live.Entry, t *transfer, at hub.Position) []hub.Replayed {
 	if len(t.frame.Payload) <= s.queries.MaxMessage {
@@ -195,6 +187,10 @@ func (s *subscription) releaseLocked(l lease) {
 func (s *subscription) beginTransferLocked(e *live.Entry, t *transfer) {
 	s.transferCount++
 	t.id = s.transferCount
+	t.began = time.Now()
+	if s.abandoned.offset == t.after {
+		t.restarts = s.abandoned.frames
+	}
 	if s.entry != e {
 		s.releaseLocked(t.lease)
 		return

@@ -56,6 +56,7 @@ type subscription struct {
 	baseline      baseline
 	transfer      *transfer // the frame that is being sent in parts, or nil
 	transferCount uint64
+	abandoned     abandoned
 
 	formerIDs []string // of the entries that it has left, oldest first; guarded by lists.mu
 }
@@ -419,6 +420,7 @@ func (s *subscription) leave() {
 	}
 	s.entry, s.delta, s.told = nil, nil, false
 	s.baseline = baseline{}
+	s.abandoned = abandoned{}
 	s.endTransferLocked()
 	if e != nil && !s.edits {
 		s.queries.plainReaders.add(e, -1)

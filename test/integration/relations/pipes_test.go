@@ -117,7 +117,7 @@ type rawClient struct {
 type rawFrame struct {
 	Type, Code, Cause, Text string
 	OrderSum                string
-	Last                    bool
+	First, Last             bool
 	Rows, Items             []json.RawMessage
 	Ops                     []map[string]json.RawMessage
 
