@@ -25,7 +25,10 @@ const mistakenDeclarations = `entities:
     hide: [salary]
     visible: ends > $now.ms AND team_id IN (SELECT team_id FROM members WHERE user_id = $actor.id)
   - {name: page, from: pages}
+sets:
+  - {name: employed, sql: SELECT id FROM staff}
 queries:
+  - {name: vacant, entity: page, visible: id NOT IN SET employed, every: 1m, guard: public}
   - {name: richer, entity: person, where: salary > $least, guard: public}
   - {name: paid, entity: person, where: salary = $amount, guard: public}
   - {name: recent, entity: page, where: id > $now, guard: public}
@@ -50,6 +53,7 @@ var mistakes = []mistake{
 	{code: "ACCESS_ESCALATION", subject: "join", inFile: true},
 	{code: "MUTATION_WITHOUT_RULE", subject: "fire", inFile: true},
 	{code: "RETURNING_UNRESTRICTED", subject: "fire", inFile: true},
+	{code: "DENY_LIST_FILTERED", subject: "employed", inFile: true},
 	{code: "HIDDEN_DATA_LEAK", subject: "richer", inFile: true},
 	{code: "HIDDEN_DATA_PROBE", subject: "paid", inFile: true},
 	{code: "ROW_GUARD_WITHOUT_RULE", subject: "page.{id}", inFile: true},

@@ -94,7 +94,7 @@ func newLinter(cfg config.Config) *linter {
 		}
 	}
 	for _, e := range cfg.Entities {
-		for _, sql := range []string{e.Visible, e.Write, e.Insert, e.Update, e.UpdateCheck, e.Delete} {
+		for _, sql := range rulesOf(e) {
 			l.noteReads("entity", e.Name, readsOf(cfg, sql))
 		}
 	}

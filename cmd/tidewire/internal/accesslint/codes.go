@@ -14,6 +14,7 @@ const (
 	CodeLeak         = "HIDDEN_DATA_LEAK"
 	CodeSecondEntity = "HIDDEN_DATA_RETURNED"
 	CodeWider        = "WRITE_WIDER_THAN_QUERIES"
+	CodeDenyList     = "DENY_LIST_FILTERED"
 )
 
 // These codes mean that a write does not do what it is meant to.

@@ -33,6 +33,8 @@ type readFinder struct {
 	cfg      config.Config
 	followed map[string]bool // the rules that it has entered, which may call each other
 	found    []read
+	// onTest, if not nil, gets each test, and whether the rows that it finds deny access.
+	onTest func(t syntax.Test, denies bool)
 }
 
 func (f *readFinder) rule(sql string, negated bool) {
@@ -54,6 +56,9 @@ func (f *readFinder) condition(e syntax.Expr, negated bool) {
 func (f *readFinder) test(t syntax.Test, negated bool) {
 	holdsWithoutRows := t.Not != (t.Op == "null")
 	denies := negated != holdsWithoutRows
+	if f.onTest != nil {
+		f.onTest(t, denies)
+	}
 	if denies {
 		f.followNegated(t)
 	}

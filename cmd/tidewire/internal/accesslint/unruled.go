@@ -8,32 +8,40 @@ import (
 	"github.com/tidewire/tidewire/internal/finding"
 )
 
-// Unruled names each sql mutation that writes a table with rules while nothing checks its rows: it
-// has neither require nor row_security, and does not say unfiltered. A require counts only if it
-// reads an input of the statements, or none at all.
+// Unruled names each sql mutation that gets past the rules of a table that it writes, has no
+// require, and does not say unfiltered. A require counts only if it reads an input of the
+// statements, or none at all.
 func Unruled(cfg config.Config) (warnings []finding.Finding) {
 	for _, m := range cfg.Mutations {
-		if m.RowSecurity || m.Unfiltered {
-			continue
-		}
-		if m.Require != "" {
+		bypassed := bypassedEntities(cfg, m)
+		switch {
+		case m.Unfiltered, m.RowSecurity && len(bypassed) == 0:
+		case m.Require != "":
 			warnings = append(warnings, unrelatedRequire(m)...)
-			continue
-		}
-		var written []config.Entity
-		for _, sql := range m.SQL {
-			statement := statementOf(sql)
-			for i := range statement {
-				if statement.namesWrittenTable(i) {
-					written = append(written, writtenTable(cfg, statement[i+1:]).entities...)
-				}
-			}
-		}
-		if i := slices.IndexFunc(written, hasRules); i >= 0 {
-			warnings = append(warnings, unruledWarning(m, written[i]))
+		case len(bypassed) > 0:
+			warnings = append(warnings, unruledWarning(m, bypassed[0]))
 		}
 	}
 	return warnings
+}
+
+// bypassedEntities returns the entities whose tables a mutation's sql writes without their rules.
+func bypassedEntities(cfg config.Config, m config.Mutation) []config.Entity {
+	var written []config.Entity
+	for _, sql := range m.SQL {
+		statement := statementOf(sql)
+		for i := range statement {
+			if statement.namesWrittenTable(i) {
+				written = append(written, writtenTable(cfg, statement[i+1:]).entities...)
+			}
+		}
+	}
+	return slices.DeleteFunc(written, func(e config.Entity) bool {
+		if m.RowSecurity { // PostgreSQL applies its policies, of which imported rules are copies.
+			return !hasOwnRules(e) || e.ImportedPolicies != ""
+		}
+		return !hasRules(e)
+	})
 }
 
 // unrelatedRequire warns if a client can meet the condition with one input, and write with another.
@@ -58,7 +66,7 @@ func inputsOf(c condition) []string {
 
 func unruledWarning(m config.Mutation, e config.Entity) finding.Finding {
 	fix := fmt.Sprintf("add a condition such as require: $id IN WRITABLE %s, or declare the write without sql", e.Name)
-	if e.RowSecurity {
+	if !hasOwnRules(e) {
 		fix = "set row_security: true on the mutation, or " + fix
 	}
 	return mutationNamed(m.Name).warn(CodeUnruled,
@@ -67,10 +75,18 @@ func unruledWarning(m config.Mutation, e config.Entity) finding.Finding {
 }
 
 // hasRules reports whether an entity limits which rows an actor sees or writes.
-func hasRules(e config.Entity) bool {
-	limits := func(sql string) bool {
-		rule := conditionOf(sql)
-		return len(rule) > 0 && !slices.Equal(rule, condition{"true"})
-	}
-	return e.RowSecurity || e.Policy != "" || slices.ContainsFunc([]string{e.Visible, e.Write, e.Insert, e.Update, e.UpdateCheck, e.Delete}, limits)
+func hasRules(e config.Entity) bool { return e.RowSecurity || hasOwnRules(e) }
+
+// hasOwnRules leaves out the policies of PostgreSQL.
+func hasOwnRules(e config.Entity) bool {
+	return e.Policy != "" || slices.ContainsFunc(rulesOf(e), restricts)
+}
+
+func rulesOf(e config.Entity) []string {
+	return []string{e.Visible, e.Write, e.Insert, e.Update, e.UpdateCheck, e.Delete}
+}
+
+func restricts(sql string) bool {
+	rule := conditionOf(sql)
+	return len(rule) > 0 && !slices.Equal(rule, condition{"true"})
 }

@@ -23,13 +23,34 @@ func TestSQLThatWritesATableWithRulesNeedsACheck(t *testing.T) {
 		{config.Mutation{SQL: []string{"DELETE FROM tags", `INSERT OR IGNORE INTO app."tickets" (id) VALUES (1)`}}, true},
 		{config.Mutation{SQL: []string{"WITH gone AS (DELETE FROM ONLY tickets RETURNING id) SELECT 1"}}, true},
 		{config.Mutation{SQL: vote, Require: "$id IN VISIBLE ticket"}, false},
-		{config.Mutation{SQL: vote, RowSecurity: true}, false},
+		{config.Mutation{SQL: vote, RowSecurity: true}, true},
 		{config.Mutation{SQL: vote, Unfiltered: true}, false},
 		{config.Mutation{SQL: []string{"INSERT INTO comments SELECT id FROM tickets FOR UPDATE -- UPDATE tickets"}}, false},
 		{config.Mutation{SQL: []string{"DELETE FROM tags"}}, false},
 	} {
 		if got := accesslint.Unruled(config.Config{Entities: deskEntities, Mutations: []config.Mutation{c.Mutation}}); len(got) > 0 != c.warns {
 			t.Errorf("%+v: the warnings are %v, want any: %t", c.Mutation, got, c.warns)
+		}
+	}
+}
+
+func TestRowSecurityOfSQLStandsInOnlyForPolicies(t *testing.T) {
+	for _, c := range []struct {
+		entity  config.Entity
+		require string
+		warns   bool
+	}{
+		{entity: config.Entity{RowSecurity: true}},
+		{entity: config.Entity{RowSecurity: true}, require: "$other = 1"},
+		{entity: config.Entity{ImportedPolicies: "abc", Visible: "owner = $actor.id"}},
+		{entity: config.Entity{RowSecurity: true, Write: "NOT locked"}, warns: true},
+		{entity: config.Entity{RowSecurity: true, Write: "NOT locked"}, require: "$id IN WRITABLE ticket"},
+		{entity: config.Entity{RowSecurity: true, Write: "NOT locked"}, require: "$other = 1", warns: true},
+	} {
+		c.entity.From = "tickets"
+		m := config.Mutation{SQL: []string{"DELETE FROM tickets WHERE id = $id"}, RowSecurity: true, Require: c.require}
+		if got := accesslint.Unruled(config.Config{Entities: []config.Entity{c.entity}, Mutations: []config.Mutation{m}}); len(got) > 0 != c.warns {
+			t.Errorf("%+v: the warnings are %v", c, got)
 		}
 	}
 }

@@ -13,6 +13,7 @@ func (x *examination) access(context.Context) {
 	x.found(accesslint.Check(x.cfg)...)
 	x.found(accesslint.Unruled(x.cfg)...)
 	x.found(accesslint.Wider(x.cfg)...)
+	x.found(accesslint.FilteredDenyLists(x.cfg)...)
 	x.found(accesslint.Mistaken(x.cfg)...)
 	x.found(accesslint.Racing(x.cfg)...)
 	x.found(accesslint.Misspelled(x.cfg)...)
@@ -23,7 +24,7 @@ func (x *examination) access(context.Context) {
 func OpensAccess(f finding.Finding) bool {
 	switch f.Code {
 	case accesslint.CodeEscalation, accesslint.CodeReference, accesslint.CodeUnruled, accesslint.CodeForbidden, accesslint.CodeUnbounded,
-		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, server.CodeKeyUnknown:
+		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, accesslint.CodeDenyList, server.CodeKeyUnknown:
 		return true
 	}
 	return false
