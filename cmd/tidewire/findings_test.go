@@ -26,7 +26,7 @@ const mistakenDeclarations = `entities:
     visible: ends > $now.ms AND team_id IN (SELECT team_id FROM members WHERE user_id = $actor.id)
   - {name: page, from: pages}
 sets:
-  - {name: employed, sql: SELECT id FROM staff}
+  - {name: employed, sql: SELECT team_id FROM staff}
 queries:
   - {name: vacant, entity: page, visible: id NOT IN SET employed, every: 1m, guard: public}
   - {name: richer, entity: person, where: salary > $least, guard: public}
