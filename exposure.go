@@ -2,7 +2,7 @@ package tidewire
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"reflect"
 	"slices"
 
@@ -14,7 +14,7 @@ import (
 
 // expose notes what a query shows and to whom, for the responses of mutations.
 func (n *Node) expose(q Query) {
-	guard, log := &access.Declared{Guard: q.Guard}, ratelog.New(n.writes.Logger)
+	log := ratelog.New(n.writes.Logger)
 	exposed := &exposure.Query{Definition: q.Definition, Policy: q.Policy, Entity: n.queries.EntityOf}
 	exposed.Definition.Entity = q.Entity
 	if isBuiltInGuard(q.Guard) {
@@ -23,8 +23,10 @@ func (n *Node) expose(q Query) {
 	exposed.Report = func(err error) {
 		log.Warn("the response of a mutation omits the columns of a query that could not be evaluated", q.Name+": "+err.Error())
 	}
-	exposed.Ask = func(ctx context.Context, actor mutation.Actor, input json.RawMessage) exposure.Verdict {
-		asked := access.Access{Actor: access.Actor(actor), Channel: q.Name, Input: input}
+	guard := &access.Declared{Guard: withAnySpelling(q.Guard, exposed)}
+	exposed.Ask = func(ctx context.Context, actor mutation.Actor, input exposure.RowInput) exposure.Verdict {
+		ctx = context.WithValue(ctx, rowInputKey{}, input)
+		asked := access.Access{Actor: access.Actor(actor), Channel: q.Name, Input: input.JSON}
 		switch err := n.writes.Gate.Ask(ctx, guard, "query", asked, access.Query); {
 		case err == nil:
 			return exposure.Allowed
@@ -34,6 +36,44 @@ func (n *Node) expose(q Query) {
 		return exposure.Undecided
 	}
 	exposure.Declare(&n.writes.Exposure, exposed)
+}
+
+type rowInputKey struct{}
+
+// withAnySpelling makes a guard allow the input in its context if it allows any spelling of that.
+// The gate sees one question, so it reports no failure for a spelling that was only tried.
+func withAnySpelling(guard Guard, q *exposure.Query) Guard {
+	if guard == nil {
+		return nil
+	}
+	return func(ctx context.Context, a Access) error {
+		outcome := guard(ctx, a)
+		if outcome == nil || ctx.Err() != nil {
+			return outcome
+		}
+		input, _ := ctx.Value(rowInputKey{}).(exposure.RowInput)
+		for _, spelling := range q.OtherSpellings(input, mutation.Actor(a.Actor)) {
+			a.Input = spelling
+			switch err := trySpelling(ctx, guard, a); {
+			case err == nil:
+				return nil
+			case errors.Is(err, ErrDenied) && !q.GuardMayWait():
+				// Such a guard has no outages, so an earlier failure was due to the spelling.
+				outcome = err
+			}
+		}
+		return outcome
+	}
+}
+
+// trySpelling asks a guard about a spelling that it may not be written for.
+func trySpelling(ctx context.Context, guard Guard, a Access) (err error) {
+	defer func() {
+		if recover() != nil {
+			err = ErrDenied
+		}
+	}()
+	return guard(ctx, a)
 }
 
 // isBuiltInGuard reports whether a guard is known to read no input and to wait for nothing.

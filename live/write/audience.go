@@ -40,6 +40,8 @@ type audience struct {
 	returning *returningSchema // nil unless the write has statements of SQL
 	verdicts  map[guardQuestion]exposure.Verdict
 	earlier   map[subjectName]*subject // nil until [audience.examineBetween]
+	// inputTypes has an entry for each question whose input comes from a row.
+	inputTypes map[guardQuestion]map[string]row.Type
 
 	// Each transaction begins these anew.
 	at       time.Time
@@ -83,6 +85,7 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 	if len(a.scopes) == 0 && (a.returning == nil || a.returning.statements == nil) {
 		return attempt(ctx)
 	}
+	a.inputTypes = map[guardQuestion]map[string]row.Type{}
 	within := context.WithValue(ctx, audienceKey{}, a)
 	answer, err := attempt(within)
 	for round := 0; errors.Is(err, errGuardsPending) || errors.Is(err, errFormerPending); round++ {
@@ -155,7 +158,7 @@ func (a *audience) ask(ctx context.Context, q guardQuestion) (verdict exposure.V
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
 		defer cancel()
 	}
-	return q.query.Ask(ctx, a.call.Actor, json.RawMessage(q.input))
+	return q.query.Ask(ctx, a.call.Actor, exposure.RowInput{JSON: json.RawMessage(q.input), Types: a.inputTypes[q]})
 }
 
 // askOrPostpone is ask within a transaction.

@@ -178,8 +178,10 @@ func (a *audience) addWitnesses(ctx context.Context, s *subject, w witness, rows
 			continue
 		}
 		input := map[string]json.RawMessage{}
+		types := map[string]row.Type{}
 		for name, column := range w.GuardInput {
-			input[name] = row.AppendJSON(nil, w.table.Columns[column].Type, r[column])
+			types[name] = w.table.Columns[column].Type
+			input[name] = row.AppendJSON(nil, types[name], r[column])
 		}
 		text, _ := json.Marshal(input) // Its values are valid JSON.
 		w.input = string(text)
@@ -187,7 +189,9 @@ func (a *audience) addWitnesses(ctx context.Context, s *subject, w witness, rows
 			s.witnesses = append(s.witnesses, w)
 		}
 		if !w.GuardLacksInput {
-			a.askOrPostpone(ctx, guardQuestion{w.Query, w.input})
+			question := guardQuestion{w.Query, w.input}
+			a.inputTypes[question] = types
+			a.askOrPostpone(ctx, question)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package exposure
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync/atomic"
 
@@ -30,8 +29,8 @@ type Query struct {
 	Definition query.Definition
 	// Policy is the query's own, or nil.
 	Policy live.Policy
-	// Ask asks the guard.
-	Ask func(ctx context.Context, actor mutation.Actor, input json.RawMessage) Verdict
+	// Ask asks the guard, if need be also about [Query.OtherSpellings].
+	Ask func(ctx context.Context, actor mutation.Actor, input RowInput) Verdict
 	// Entity finds a declared entity.
 	Entity func(name string) (live.Entity, bool)
 	// Report tells operators why a response could not take the query into account.

@@ -239,6 +239,26 @@ func TestGuessesInBeforeRevealNothing(t *testing.T) {
 	})
 }
 
+func TestResponsesAskAGoGuardInTheSpellingOfTheActor(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		const body = `{"input": {"id": 1, "salary": 7001}, "before": {"salary": 7001}}`
+		payroll := payrollWhere("team = $team")
+		payroll.Guard = onlyIf(func(a tidewire.Access) bool { return string(a.Input) == fmt.Sprintf(`{"team":%q}`, a.Actor.ID) })
+		w.serveStaff(payroll)
+		w.wantSalary("the member's response", w.post("1", "update", "", body), true)
+		w.wantSalary("the stranger's conflict", w.post("2", "update", "", body), false)
+
+		payroll.Guard = onlyIf(func(a tidewire.Access) bool {
+			var input struct{ Team int }
+			check(json.Unmarshal(a.Input, &input)) // It panics for a string.
+			return input.Team != 1
+		})
+		w.serveStaff(payroll)
+		w.wantSalary("the conflict under a guard that takes only numbers", w.post("1", "update", "", body), false)
+	})
+}
+
 func TestAnswersThatWereStoredWholeAreNarrowed(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()

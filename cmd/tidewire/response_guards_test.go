@@ -1,0 +1,54 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+func TestResponsesFollowAGuardThatComparesIDsAsText(t *testing.T) {
+	const schema = `CREATE TABLE cards (id integer PRIMARY KEY, team bigint, owner integer, title text, pay integer);
+		INSERT INTO cards VALUES (1, 3, 7, 'a', 7001)`
+	guards := []string{
+		`input.owner == actor.id`,
+		`input.team in actor.claims.teams`,
+		`input.team in actor.claims.numbers && input.owner == actor.id`,
+		`"team:" + input.team in actor.claims.scopes`,
+		`!(input.team in actor.claims.banned)`,
+		`input.team <= actor.claims.level`,
+	}
+	var entities, queries, mutations string
+	for i, guard := range guards {
+		entities += fmt.Sprintf("\n- {name: e%d, from: cards, writable: [title]}", i)
+		queries += fmt.Sprintf("\n- {name: q%[1]d, entity: e%[1]d, where: team = $team AND owner = $owner, guard: '%s'}", i, guard)
+		mutations += fmt.Sprintf("\n- {name: m%[1]d, entity: e%[1]d, update: {title: $title}, conflict: server-wins, guard: public}", i)
+	}
+	member := token(t, "7", map[string]any{"teams": []any{"3"}, "numbers": []any{3}, "scopes": []any{"team:3"}, "banned": []any{4}, "level": 3})
+	stranger := token(t, "3", map[string]any{"teams": []any{"7"}, "numbers": []any{3}, "scopes": []any{"team:4"}, "banned": []any{3}, "level": 2})
+	onEachEngine(t, func(t *testing.T, engine string) {
+		var database string
+		if engine == "sqlite" {
+			path, _ := sqliteFile(t, schema)
+			database = "sqlite:" + path
+		} else {
+			database = newAppDB(t, testenv.Postgres(t), schema).url
+		}
+		s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}\nstreams: {objects: memory}\ndatabase: "+database+
+			"\nentities:"+entities+"\nqueries:"+queries+"\nmutations:"+mutations, nil)
+		for i, guard := range guards {
+			for bearer, want := range map[string]int{member: http.StatusOK, stranger: http.StatusConflict} {
+				key := fmt.Sprint("write-number-", i, "-", want)
+				status, body := callAPI(t, "POST", fmt.Sprint(s.url, "/v1/mutations/m", i), bearer, key, `{"input": {"id": 1, "title": "a"}, "before": {"title": "a"}}`)
+				if status != want || strings.Contains(body, `"pay"`) != (bearer == member) {
+					t.Errorf("%s: got %d %s, want %d, and the pay only for the member", guard, status, body, want)
+				}
+			}
+		}
+		if log := s.stderr.String(); strings.Contains(log, "guard failed") {
+			t.Errorf("a spelling that no client has sent was logged as a failure:\n%s", log)
+		}
+	})
+}

@@ -1,0 +1,99 @@
+package exposure
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// A guard sees an input as a client has spelled it. Over an integer column, the guard
+// input.owner == actor.id admits "7" and denies 7, although the query finds the same rows for both.
+// A user can query a row if any spelling is admitted, so a response tries the likely ones.
+
+// maxSpellings bounds the forms of one input, including the first.
+const maxSpellings = 8
+
+// RowInput is the input of a query as a row gives it.
+type RowInput struct {
+	JSON  json.RawMessage
+	Types map[string]row.Type // of its members
+}
+
+// OtherSpellings returns inputs that mean the same to the query. Their values are spelled as in the
+// actor's id and claims. If the guard is cheap to ask, numbers are also tried with and without
+// quotes.
+func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor) (others []json.RawMessage) {
+	var first map[string]json.RawMessage
+	if len(in.Types) == 0 || json.Unmarshal(in.JSON, &first) != nil {
+		return nil
+	}
+	ofActor := scalarsOf(query.Attributes(actor.ID, actor.Claims))
+	all := []map[string]json.RawMessage{first}
+	for _, name := range slices.Sorted(maps.Keys(first)) {
+		value := string(first[name])
+		candidates := ofActor
+		if !q.GuardMayWait() {
+			candidates = append([]string{toggleQuotes(value)}, ofActor...)
+		}
+		earlier := all
+		for _, spelling := range synonyms(in.Types[name], value, candidates) {
+			for _, input := range earlier[:min(len(earlier), maxSpellings-len(all))] {
+				respelled := maps.Clone(input)
+				respelled[name] = json.RawMessage(spelling)
+				all = append(all, respelled)
+			}
+		}
+	}
+	for _, input := range all[1:] {
+		text, _ := json.Marshal(input) // Its values have been parsed.
+		others = append(others, text)
+	}
+	return others
+}
+
+// synonyms returns the other JSON texts among some candidates that stand for the same value.
+func synonyms(t row.Type, text string, candidates []string) (found []string) {
+	value, err := row.ParseJSON(t, []byte(text))
+	if err != nil || t.Equatable() != nil {
+		return nil
+	}
+	value = row.Canonical(value, t.Collation)
+	for _, candidate := range candidates {
+		other, err := row.ParseJSON(t, []byte(candidate))
+		isSame := err == nil && row.Canonical(other, t.Collation) == value
+		if isSame && candidate != text && !slices.Contains(found, candidate) {
+			found = append(found, candidate)
+		}
+	}
+	return found
+}
+
+func toggleQuotes(text string) string {
+	if unquoted, err := strconv.Unquote(text); err == nil {
+		return unquoted
+	}
+	return strconv.Quote(text)
+}
+
+// scalarsOf returns the strings, keys and numbers of a JSON document, each as JSON.
+func scalarsOf(document json.RawMessage) (scalars []string) {
+	decoder := json.NewDecoder(bytes.NewReader(document))
+	decoder.UseNumber()
+	for {
+		token, err := decoder.Token()
+		if err != nil {
+			return scalars
+		}
+		switch token.(type) {
+		case json.Number, string:
+			text, _ := json.Marshal(token) // It has just been decoded.
+			scalars = append(scalars, string(text))
+		}
+	}
+}
