@@ -66,7 +66,7 @@ func TimeAdvice(ctx context.Context, db feed.Database, table *row.Table, writabl
 		}
 		sharing, err := rowscan.WithKey(ctx, s, rowscan.Keyed{Table: table, Key: []int{column}}, ends[0], table.Key, maxTwins+1)
 		if len(sharing) > maxTwins {
-			advice = "give different times to the rows that share one " + name
+			advice = "give different past times to the rows that share one " + name
 		}
 		return err
 	})

@@ -268,7 +268,7 @@ func TestAdviceNamesWhatATimeOfCreationLacks(t *testing.T) {
 			{editSeven, ""},
 			{growLarge, "index its column created_at"},
 			{"CREATE INDEX by_time ON projects (created_at)", ""},
-			{"UPDATE projects SET created_at = " + importTime + " WHERE id > 8", "give different times to the rows that share one created_at"},
+			{"UPDATE projects SET created_at = " + importTime + " WHERE id > 8", "give different past times to the rows that share one created_at"},
 		} {
 			db.Exec(step.statement)
 			if got := rowguard.TimeAdvice(t.Context(), opened, table, []string{"name"}); got != step.want {
