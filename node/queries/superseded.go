@@ -35,17 +35,12 @@ func (s *subscription) superseded(e *live.Entry, t *transfer, at hub.Position) b
 		return true
 	}
 	epoch, harmlessFrom, _ := s.queries.results.Harmless(e)
-	hasRules := epoch != ""
-	mayBeRevoked := harmlessFrom > t.frame.Version
 	if time.Since(t.began) >= timing.Transfer.Duration() {
-		return mayBeRevoked || hasRules && pushesRowsOut(e)
+		// Any change counts now, since a result does not hear of a row that is revoked after it has
+		// left.
+		hasRules := epoch != ""
+		return hasRules
 	}
+	mayBeRevoked := harmlessFrom > t.frame.Version
 	return mayBeRevoked && t.restarts < maxRestarts
-}
-
-// pushesRowsOut reports whether a limit can remove rows from a result, which then does not hear of
-// their revocation.
-func pushesRowsOut(e *live.Entry) bool {
-	def := &e.Query().Definition
-	return def.Limit > 0 || len(def.Include) > 0
 }

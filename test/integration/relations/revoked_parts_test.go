@@ -103,12 +103,16 @@ func TestConstantRevocationsStarveNoTransfer(t *testing.T) {
 }
 
 // This test is not parallel, because it changes a deadline of the whole process.
-func TestEveryRevocationRestartsAnOverdueTransfer(t *testing.T) {
+func TestEveryChangeRestartsAnOverdueTransfer(t *testing.T) {
 	defer timing.Transfer.Extend(-timing.Transfer.Duration())()
 	in := openSlowInbox(t, "inbox")
 	for range 3 {
 		in.revokeOne()
 		in.wantRestart()
 	}
-	in.wantRows(inboxSize - 3)
+	// The result would not hear of a revocation of a row that has left it.
+	in.db.exec("DELETE FROM messages WHERE id = 1")
+	awaitRows(t, in.fast, inboxSize-4)
+	in.wantRestart()
+	in.wantRows(inboxSize - 4)
 }
