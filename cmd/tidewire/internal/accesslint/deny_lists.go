@@ -24,11 +24,26 @@ func FilteredDenyLists(cfg config.Config) (found []finding.Finding) {
 			if entity := implicitFilter(cfg, set, r.name); deniesAccess && entity != "" {
 				found = append(found, declaration{"set", set.Name}.warn(CodeDenyList,
 					fmt.Sprintf("its rows of %s deny access, but not those that entity %q hides from the user", r.name, entity),
-					fmt.Sprintf("set unfiltered: true on the set so that all rows count, or add %s to its entities if only visible rows should", entity)))
+					denyListFix(entityNamed(cfg, entity))))
 			}
 		}
 	}
 	return slices.Compact(found)
+}
+
+func denyListFix(filter config.Entity) string {
+	fix := "set unfiltered: true on the set so that all rows count"
+	if !showsNoRow(filter) {
+		fix += fmt.Sprintf(", or add %s to its entities if only visible rows should", filter.Name)
+	}
+	if filter.RowSecurity {
+		fix += "; then run doctor, because a query whose policies PostgreSQL evaluates cannot read hidden rows"
+	}
+	return fix
+}
+
+func showsNoRow(e config.Entity) bool {
+	return slices.Equal(conditionOf(e.Visible), condition{"false"})
 }
 
 // setUse is a test of a set in an access rule. If it is negated, the set's values deny access.
@@ -82,7 +97,7 @@ func implicitFilter(cfg config.Config, set config.Set, table string) (entity str
 			return ""
 		}
 		// As in the compiler, an entity that shows no row applies only if there is no other.
-		if entity == "" || !slices.Equal(conditionOf(e.Visible), condition{"false"}) {
+		if entity == "" || !showsNoRow(e) {
 			entity = e.Name
 		}
 	}

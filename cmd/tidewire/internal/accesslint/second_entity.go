@@ -15,8 +15,7 @@ func returnedBySecondEntities(cfg config.Config) (found []finding.Finding) {
 	writes := cfg.PlainWrites()
 	for _, e := range cfg.Entities {
 		returnsRows := slices.ContainsFunc(writes, func(m config.Mutation) bool { return m.Entity == e.Name && !m.Delete })
-		showsNoRow := slices.Equal(conditionOf(e.Visible), condition{"false"})
-		if !returnsRows || showsNoRow || len(e.Columns) > 0 || isQueried(cfg, e.Name) {
+		if !returnsRows || showsNoRow(e) || len(e.Columns) > 0 || isQueried(cfg, e.Name) {
 			continue
 		}
 		for _, other := range entitiesOver(cfg, tableOf(e)) {
