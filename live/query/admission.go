@@ -22,7 +22,8 @@ import (
 type admission struct {
 	*plans.AdmissionRequest
 	plans.Admission
-	pins map[string]int // the column of each pinned input
+	pins  map[string]int // the column of each pinned input
+	lists map[string]int // the column that is looked up in each list
 }
 
 // junctionParent qualifies a column of the parent within the subquery of a junction.
@@ -35,7 +36,7 @@ func (c *compiler) beginAdmission() (err error) {
 		return nil
 	}
 	defer catch(&err)
-	c.admission = &admission{AdmissionRequest: request, pins: map[string]int{}}
+	c.admission = &admission{AdmissionRequest: request, pins: map[string]int{}, lists: map[string]int{}}
 	def := &c.q.Definition
 	where, _ := parseWhere("where", def.Where) // Compiling it reports the error.
 	c.findPins(where)
@@ -54,6 +55,7 @@ func (c *compiler) findPins(e syntax.Expr) {
 		}
 	}
 	t, _ := e.(syntax.Test)
+	c.noteList(t)
 	if t.Op != "=" || t.Not || t.List || len(t.Args) != 1 {
 		return
 	}
@@ -152,7 +154,8 @@ func (c *compiler) finishAdmission(parts []*node) {
 		p := &q.params[i]
 		_, given := a.GuardInput[p.name]
 		if isClientInput(p.name) && a.GuardReads(p.name) && !given && !p.spec.Optional && p.spec.Default == nil {
-			a.GuardLacksInput = true
+			given = c.giveList(p.name, parts)
+			a.GuardLacksInput = a.GuardLacksInput || !given
 		}
 		p.used = true
 		p.spec.Optional = true
@@ -162,6 +165,7 @@ func (c *compiler) finishAdmission(parts []*node) {
 	own := conjunction(parts[:1+bit(strings.TrimSpace(q.Definition.Visible) != "")])
 	a.Always = holdsForAnyRecord(own)
 	a.Personal = a.Personal || !own.everyLeaf(func(n *node) bool { return n.sub == nil }) || q.operandsOf(own).actor
+	a.Personal = a.Personal || c.isNarrowedByAbsence(parts[0])
 	q.sparse = !c.security().WholeRows
 	plans.Of(q).Admission = &a.Admission
 }

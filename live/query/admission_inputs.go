@@ -36,12 +36,32 @@ func (c *compiler) relax(n *node, wanted bool, tied []string) {
 	case isTied || read.actor && len(read.columns) > 0 || slices.ContainsFunc(read.columns, c.isSecret):
 		a.Personal = true
 		settle(!wanted)
+	case slices.Contains(a.GuardLists, read.inputs[0]): // No list selects a NULL.
+		column := n.col
+		*n = *c.leaf(opNotNull)
+		n.col = column
 	case !a.GuardLacksInput && slices.ContainsFunc(read.inputs, a.GuardReads):
 	case n.sub != nil && wanted == (n.op == opExists): // The input can be any value that the subquery has.
 		n.sub.link = nil
 	default:
 		settle(wanted)
 	}
+}
+
+// isNarrowedByAbsence reports whether a relaxed condition may lack rows because an input stays
+// absent. It is then the guard that decides about those rows. The usual optional filter,
+// $team IS NULL OR team > $team, lacks none.
+func (c *compiler) isNarrowedByAbsence(n *node) bool {
+	holdsIfAbsent := func(test *node) bool {
+		return test.op == opParamNull && isClientInput(test.arg.param) && c.q.Definition.Input[test.arg.param].Default == nil
+	}
+	switch {
+	case n.leaf():
+		return len(c.q.operandsOf(n).inputs) > 0
+	case n.op == opOr && slices.ContainsFunc(n.kids, holdsIfAbsent):
+		return false
+	}
+	return slices.ContainsFunc(n.kids, c.isNarrowedByAbsence)
 }
 
 // tiedInputs returns the inputs that one test relates to the actor, and that another test reads.

@@ -76,7 +76,7 @@ func (s *scope) couldShow(q *exposure.Query, column string) bool {
 }
 
 // conflict returns the rejection that shows the record as it is.
-func (o *oldRecord) conflict(ctx context.Context, column string) error {
+func (o *oldRecord) conflict(ctx context.Context, cause string) error {
 	answer := o.answer()
 	if o.subject != nil {
 		if err := o.examine(ctx); err != nil {
@@ -84,5 +84,5 @@ func (o *oldRecord) conflict(ctx context.Context, column string) error {
 		}
 		answer = o.audience.narrowed(answer)
 	}
-	return &mutation.Refusal{Code: wire.CodeConflict, Message: "another write has changed " + column, Record: &answer.Records[0]}
+	return &mutation.Refusal{Code: wire.CodeConflict, Message: cause, Record: &answer.Records[0]}
 }

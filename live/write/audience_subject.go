@@ -182,6 +182,9 @@ func (a *audience) addWitnesses(ctx context.Context, s *subject, w witness, rows
 		for name, column := range w.GuardInput {
 			types[name] = w.table.Columns[column].Type
 			input[name] = row.AppendJSON(nil, types[name], r[column])
+			if slices.Contains(w.GuardLists, name) {
+				input[name] = slices.Concat([]byte("["), input[name], []byte("]"))
+			}
 		}
 		text, _ := json.Marshal(input) // Its values are valid JSON.
 		w.input = string(text)

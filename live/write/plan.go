@@ -536,7 +536,7 @@ func (r *run) unchanged(ctx context.Context, columns []int, old row.Row) error {
 			return err
 		}
 		if denied {
-			return present.conflict(ctx, r.table.Columns[c].Name)
+			return present.conflict(ctx, "before cannot be compared, because no query is known to show this user the row's "+r.table.Columns[c].Name)
 		}
 		// 1.5 and 1.50 are the same, and so is a time with and without milliseconds.
 		t := r.table.Columns[c].Type.InBytes()
@@ -549,7 +549,7 @@ func (r *run) unchanged(ctx context.Context, columns []int, old row.Row) error {
 		}
 		is, err := row.CanonicalJSON(row.AppendJSON(nil, t, old[c]))
 		if err != nil || !bytes.Equal(saw, is) {
-			return present.conflict(ctx, r.table.Columns[c].Name)
+			return present.conflict(ctx, "another write has changed "+r.table.Columns[c].Name)
 		}
 	}
 	return nil

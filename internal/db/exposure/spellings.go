@@ -22,7 +22,7 @@ const maxSpellings = 8
 // RowInput is the input of a query as a row gives it.
 type RowInput struct {
 	JSON  json.RawMessage
-	Types map[string]row.Type // of its members
+	Types map[string]row.Type // of its members, or of the one item of a list
 }
 
 // OtherSpellings returns inputs that mean the same to the query. Their values are spelled as in the
@@ -36,13 +36,8 @@ func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor) (others []json
 	ofActor := scalarsOf(query.Attributes(actor.ID, actor.Claims))
 	all := []map[string]json.RawMessage{first}
 	for _, name := range slices.Sorted(maps.Keys(first)) {
-		value := string(first[name])
-		candidates := ofActor
-		if !q.GuardMayWait() {
-			candidates = append([]string{toggleQuotes(value)}, ofActor...)
-		}
 		earlier := all
-		for _, spelling := range synonyms(in.Types[name], value, candidates) {
+		for _, spelling := range q.spellingsOf(in.Types[name], first[name], ofActor) {
 			for _, input := range earlier[:min(len(earlier), maxSpellings-len(all))] {
 				respelled := maps.Clone(input)
 				respelled[name] = json.RawMessage(spelling)
@@ -55,6 +50,21 @@ func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor) (others []json
 		others = append(others, text)
 	}
 	return others
+}
+
+// spellingsOf returns the other spellings of one member of an input.
+func (q *Query) spellingsOf(t row.Type, value json.RawMessage, candidates []string) (spellings []string) {
+	var items []json.RawMessage
+	if t.Kind != row.JSON && json.Unmarshal(value, &items) == nil && len(items) == 1 {
+		for _, item := range q.spellingsOf(t, items[0], candidates) {
+			spellings = append(spellings, "["+item+"]")
+		}
+		return spellings
+	}
+	if !q.GuardMayWait() {
+		candidates = append([]string{toggleQuotes(string(value))}, candidates...)
+	}
+	return synonyms(t, string(value), candidates)
 }
 
 // synonyms returns the other JSON texts among some candidates that stand for the same value.

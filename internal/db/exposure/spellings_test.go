@@ -24,6 +24,7 @@ func TestOtherSpellingsMeanTheSameValue(t *testing.T) {
 		{integer, false, `{"a":7}`, `[{"a":"7"}]`},
 		{integer, false, `{"a":9}`, `[]`},
 		{integer, true, `{"a":9}`, `[{"a":"9"}]`},
+		{integer, true, `{"a":[9]}`, `[{"a":["9"]}]`},
 		{integer, true, `{"a":null}`, `[]`},
 		{integer, false, `{"a":7,"b":8}`, `[{"a":"7","b":8} {"a":7,"b":"08"} {"a":"7","b":"08"}]`},
 		{row.Type{Kind: row.Numeric}, true, `{"a":"1.5"}`, `[{"a":1.5}]`},

@@ -16,10 +16,13 @@ type AdmissionRequest struct {
 type Admission struct {
 	// Always means that the query shows every row that its entity does.
 	Always bool
-	// Personal means that the query's own conditions depend on the actor, or on knowing a secret.
+	// Personal means that the query's own conditions depend on the actor, on knowing a secret, or
+	// on an input that the guard is not asked about.
 	Personal bool
 	// GuardInput has the column of a selected row for each input that the guard is asked with.
 	GuardInput map[string]int
+	// GuardLists are those of GuardInput that are lists. Each gets the value as its only item.
+	GuardLists []string
 	// GuardLacksInput means that the guard may read a required input which no column gives.
 	GuardLacksInput bool
 }
