@@ -162,7 +162,7 @@ var ways = []way{
 		exception: "A view without `security_invoker`", past: everyRule,
 	},
 	// Its statements are the rule.
-	{name: "sql mutation", see: returnedBy("as Tidewire"), exception: "An `sql` mutation without `row_security`", past: everyRule},
+	{name: "sql mutation", see: returnedBy("as Tidewire"), exception: "An `sql` mutation", past: everyRule},
 	// The key stands for the application, and not for an actor.
 	{name: "backend key", see: each((*visitor).backendReadsStream), exception: "A request with a backend key", past: everyRule},
 }
