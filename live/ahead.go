@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
@@ -12,13 +13,15 @@ import (
 // client would have the row in two lists or in none until the other list hears of the move. So the
 // result waits for the feed. Its entry stays blocked meanwhile, and is thereby late for that move.
 //
-// A read of inner rows always waits for the feed. The others do so here, but only for a client with
-// another result of the same table, and never with a possible revocation.
+// A read of inner rows always waits for the feed. Other whole reads do so here, but only for a
+// client with another result of the same table, and never with a possible revocation. A [lookup]
+// waits for any client, since only the feed can tell whether its result is a state of the database.
 
 // lead is the state of a result whose snapshot may be ahead of the feed. The entry's mu guards it.
 type lead struct {
 	phase    leadPhase
 	snapshot feed.Fence // nil if the read is known to have found nothing that the feed lacks
+	lookup   *lookup    // nil unless only some rows were read
 	probing  bool
 }
 
@@ -34,7 +37,11 @@ const (
 func (l *lead) beginLocked(en *Entry) {
 	followsFeed := !en.read.lost && !en.plan.periodic()
 	isBlocked := en.read.blocked() && !en.plan.kind.hasInnerRows()
-	if l.snapshot != nil && followsFeed && isBlocked && en.late.mayBeginLocked(en) && !en.e.feedHasPassed(l.snapshot) {
+	if l.snapshot == nil || en.e.outage.active.Load() {
+		return
+	}
+	mayWait := l.lookup != nil || followsFeed && isBlocked && en.late.mayBeginLocked(en)
+	if mayWait && !en.e.feedHasPassed(l.snapshot) {
 		l.phase = leadUnreviewed
 	}
 }
@@ -60,9 +67,17 @@ func reviewLead(en *Entry, res *result) {
 	if en.late.missed != nil {
 		pending = en.late.missed.risk
 	}
+	needsWholeRead := en.read.intake == dropping
 	en.mu.Unlock()
 
-	waits := !res.denied && !expiresWhileHeld(en) && mayAwaitFeed(en, pending)
+	var waits bool
+	switch {
+	case res.denied, expiresWhileHeld(en):
+	case res.lead.lookup != nil:
+		waits = !needsWholeRead
+	default:
+		waits = mayAwaitFeed(en, pending)
+	}
 
 	en.mu.Lock()
 	defer en.mu.Unlock()
@@ -95,12 +110,20 @@ func mayAwaitFeed(en *Entry, pending risk) (serves bool) {
 	return serves
 }
 
-// endLeadAfterFeed takes at most half of the time that clients wait, so that a slow feed does not
-// split the move for which the entry was read.
+// patience bounds the wait for the feed. For a whole read it is half of the time that clients wait,
+// so that a slow feed does not split the move for which the entry was read. A lookup may have found
+// revoked rows, which wait for the rest of their transaction no longer than in other results.
+func (l *lead) patience() time.Duration {
+	if l.lookup != nil {
+		return timing.RevokeAfter.Duration()
+	}
+	return timing.MaxLate.Duration() / 2
+}
+
 func endLeadAfterFeed(en *Entry, res *result) {
-	ctx, cancel := context.WithTimeout(context.Background(), timing.MaxLate.Duration()/2)
+	ctx, cancel := context.WithTimeout(context.Background(), res.lead.patience())
 	defer cancel()
-	_ = en.e.CatchUp(ctx) // The result is right without the feed too.
+	_ = en.e.CatchUp(ctx) // Without the feed, the result still has only rows that its actor could see.
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	res.lead.phase = leadOver

@@ -160,6 +160,16 @@ func (delegated) beginLocked(rd *reading) intake {
 	return holding
 }
 
+func (delegated) install(en *Entry, res *result) {
+	if l := res.lead.lookup; l == nil || !l.isOvertaken() {
+		en.renew(res)
+		return
+	}
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	en.abortReadLocked(res)
+}
+
 func (delegated) awaitCurrent(ctx context.Context, en *Entry) error { return en.awaitReceived(ctx) }
 
 func (delegated) reversible() bool { return false }

@@ -20,9 +20,8 @@ import (
 // under the role, and derives the next window from the present one and these rows.
 //
 // Its snapshot may be later than the queued transactions. So that the window stays one state of the
-// table, a row that has changed again meanwhile causes a read of the whole result instead. The
-// includes of the rows are those of the snapshot, and so may be ahead of the other rows' until the
-// feed has delivered the difference.
+// database, the whole result is read instead if a row, its includes or the access to it have changed
+// again meanwhile: see [lookup.isOvertaken].
 type lookup struct {
 	rd *reading
 	// changed has the last version that the feed has of each row, and nil for those that are gone.
@@ -207,6 +206,9 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 		if !ok {
 			return errNoRole
 		}
+		for _, l := range lookups {
+			l.noteSnapshot(s.Fence())
+		}
 		if err := r.findTied(ctx, s, lookups); err != nil {
 			return err
 		}
@@ -228,9 +230,6 @@ func (r *reads) readKeys(ctx context.Context, lookups []*lookup) error {
 			}
 			for i, l := range trip {
 				l.take(found[i], &copies)
-				if len(found[i]) < len(l.asked) { // A missing row is hidden, or has moved on.
-					l.rd.res.lead.snapshot = s.Fence()
-				}
 			}
 		}
 		reader := &roleReader{snapshot: snapshot, current: &sqlrole.Identity{}} // that of the last lookup

@@ -13,6 +13,7 @@ import (
 // startEvaluated returns a page with task 1 in the first lane, and a query for the second lane.
 func startEvaluated(t *testing.T, second string) (projects, *rawPage) {
 	testenv.Extend(t, timing.MaxLate)
+	testenv.Extend(t, timing.RevokeAfter)
 	task := tidewire.Entity{RowSecurity: true, EvaluatePolicies: true}
 	l := startProjects(t, app.NewDatabase(t, app.Postgres), "project = $project", task)
 	return l, l.openWith(second, 1, 2)

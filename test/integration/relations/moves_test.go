@@ -62,11 +62,14 @@ func onProjects(t *testing.T, test func(*testing.T, projects)) {
 	})
 }
 
-func startProjects(t *testing.T, db *app.Database, where string, task tidewire.Entity) projects {
+func startProjects(t *testing.T, db *app.Database, where string, task tidewire.Entity, setup ...string) projects {
 	db.Exec(projectsDDL)
 	if task.RowSecurity {
 		db.Exec(createClientRole)
 		db.Exec(projectsPolicy)
+	}
+	for _, sql := range setup {
+		db.Exec(sql)
 	}
 	l := &lanes{Database: db, t: t, reads: &stoppable{Database: db.Open(app.OpenOptions{})}}
 	byHeader := func(r *http.Request) (*tidewire.Grant, error) {

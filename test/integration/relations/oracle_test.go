@@ -379,9 +379,7 @@ func (tr *trial) checkRound() {
 	for _, v := range tr.present() {
 		// A result that has lingered may have been waiting for a read since an earlier round.
 		lingered := tr.lingers && v.joined != nil
-		// Under evaluated policies, the includes of a row that is read by its key may be ahead.
-		q := v.entry.Query()
-		tr.checkFrames(v, lingered || q.Role != "" && q.Nested != nil)
+		tr.checkFrames(v, lingered)
 		tr.checkResume(v)
 	}
 	tr.compare(tr.IntN(3) == 0)

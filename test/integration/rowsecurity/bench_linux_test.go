@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/live"
@@ -178,4 +181,45 @@ func BenchmarkNewRow(b *testing.B) {
 			}
 		})
 	}
+}
+
+// BenchmarkBusyLookups inserts rows for ten subscribers, and times their delivery, while other
+// teams insert and update rows. Lookups are then often ahead of the feed. Run it with -benchtime 1x.
+func BenchmarkBusyLookups(b *testing.B) {
+	a := newAudience(b, "opaque", nil)
+	a.open()
+	ctx, stop := context.WithCancel(b.Context())
+	conn := must(pgx.Connect(ctx, a.url))
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		defer func() { _ = conn.Close(b.Context()) }()
+		pace := time.Tick(10 * time.Millisecond)
+		for id := 200_000; ctx.Err() == nil; id++ {
+			<-pace
+			must(conn.Exec(b.Context(), "INSERT INTO docs VALUES ($1, $2, 'new')", id, 5+id%90))
+			must(conn.Exec(b.Context(), "UPDATE docs SET title = 'changed' WHERE id = $1", id-45))
+		}
+	})
+	defer writing.Wait()
+	defer stop()
+	const rows = 100
+	var delays []time.Duration
+	before := a.engine.Stats()
+	a.measure(b, "row", rows, func() {
+		for range rows {
+			time.Sleep(110 * time.Millisecond) // longer than the debounce
+			version := a.entries[1].Snapshot().Version
+			a.insert(2)
+			committed := time.Now()
+			for a.entries[1].Snapshot().Version == version {
+				time.Sleep(200 * time.Microsecond)
+			}
+			delays = append(delays, time.Since(committed))
+		}
+	})
+	slices.Sort(delays)
+	b.ReportMetric(delays[rows/2].Seconds()*1000, "p50-ms")
+	b.ReportMetric(delays[rows*95/100].Seconds()*1000, "p95-ms")
+	b.ReportMetric(float64(a.engine.Stats().Reads-before.Reads), "whole-reads")
+	b.ReportMetric(float64(a.engine.Stats().Probes-before.Probes), "probes")
 }
