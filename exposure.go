@@ -2,6 +2,7 @@ package tidewire
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -47,27 +48,41 @@ func withAnySpelling(guard Guard, q *exposure.Query) Guard {
 		return nil
 	}
 	return func(ctx context.Context, a Access) error {
-		outcome := guard(ctx, a)
+		input, _ := ctx.Value(rowInputKey{}).(exposure.RowInput)
+		var outcome error
+		if input.Candidate {
+			outcome = tryInput(ctx, guard, a, input.JSON)
+		} else {
+			outcome = guard(ctx, a)
+		}
 		if outcome == nil || ctx.Err() != nil {
 			return outcome
 		}
-		input, _ := ctx.Value(rowInputKey{}).(exposure.RowInput)
+		// A guard that has denied the value must not allow it merely for failing to recognize it.
+		hasDenied := errors.Is(outcome, ErrDenied)
+		overlooks := func(spelling json.RawMessage) bool {
+			control := exposure.Control(input, spelling)
+			return hasDenied && control != nil && tryInput(ctx, guard, a, control) == nil
+		}
 		for _, spelling := range q.OtherSpellings(input, mutation.Actor(a.Actor)) {
-			a.Input = spelling
-			switch err := trySpelling(ctx, guard, a); {
-			case err == nil:
+			switch err := tryInput(ctx, guard, a, spelling); {
+			case err == nil && !overlooks(spelling):
 				return nil
 			case errors.Is(err, ErrDenied) && !q.GuardMayWait():
 				// Such a guard has no outages, so an earlier failure was due to the spelling.
 				outcome = err
 			}
 		}
+		if input.Candidate && !q.GuardMayWait() { // Likewise, its failure was due to the candidate.
+			return ErrDenied
+		}
 		return outcome
 	}
 }
 
-// trySpelling asks a guard about a spelling that it may not be written for.
-func trySpelling(ctx context.Context, guard Guard, a Access) (err error) {
+// tryInput asks a guard about an input that it may not be written for.
+func tryInput(ctx context.Context, guard Guard, a Access, input json.RawMessage) (err error) {
+	a.Input = input
 	defer func() {
 		if recover() != nil {
 			err = ErrDenied

@@ -23,6 +23,8 @@ const maxSpellings = 8
 type RowInput struct {
 	JSON  json.RawMessage
 	Types map[string]row.Type // of its members, or of the one item of a list
+	// Candidate means that it is one of several that are tried, and that no client may ever send.
+	Candidate bool
 }
 
 // OtherSpellings returns inputs that mean the same to the query. Their values are spelled as in the
@@ -33,7 +35,7 @@ func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor) (others []json
 	if len(in.Types) == 0 || json.Unmarshal(in.JSON, &first) != nil {
 		return nil
 	}
-	ofActor := scalarsOf(query.Attributes(actor.ID, actor.Claims))
+	ofActor := ScalarsOf(actor)
 	all := []map[string]json.RawMessage{first}
 	for _, name := range slices.Sorted(maps.Keys(first)) {
 		earlier := all
@@ -106,4 +108,51 @@ func scalarsOf(document json.RawMessage) (scalars []string) {
 			scalars = append(scalars, string(text))
 		}
 	}
+}
+
+// ScalarsOf returns the actor's id, and then the values in its claims and the keys of their
+// objects, each as JSON.
+func ScalarsOf(actor mutation.Actor) []string {
+	id, _ := json.Marshal(actor.ID) // A string always has an encoding.
+	scalars := []string{string(id)}
+	claims := map[string]json.RawMessage{}
+	_ = json.Unmarshal(query.Attributes(actor.ID, actor.Claims), &claims) // Attributes are an object.
+	for _, name := range slices.Sorted(maps.Keys(claims)) {
+		scalars = append(scalars, scalarsOf(claims[name])...)
+	}
+	return scalars
+}
+
+// Control returns a spelling in which each respelled member has a value that names nothing. A guard
+// that allows it lets that form of a value pass unchecked, as a list of denied values does, so its
+// consent to the spelling itself is an oversight. Control returns nil if there is no such value.
+func Control(in RowInput, spelling json.RawMessage) json.RawMessage {
+	var first, members map[string]json.RawMessage
+	if json.Unmarshal(in.JSON, &first) != nil || json.Unmarshal(spelling, &members) != nil {
+		return nil
+	}
+	for name, value := range members {
+		if bytes.Equal(value, first[name]) {
+			continue
+		}
+		unused := unusedValues[in.Types[name].Kind]
+		if unused == "" {
+			return nil
+		}
+		item := bytes.Trim(value, "[]")
+		if bytes.HasPrefix(item, []byte(`"`)) {
+			unused = strconv.Quote(unused)
+		}
+		members[name] = bytes.Replace(value, item, []byte(unused), 1)
+	}
+	control, _ := json.Marshal(members) // Its values are valid JSON.
+	return control
+}
+
+// unusedNumber fits the 32 bits of a backend's own integer column.
+const unusedNumber = "2147483629"
+
+var unusedValues = map[row.Kind]string{
+	row.Int: unusedNumber, row.Numeric: unusedNumber, row.Text: unusedNumber, row.Dynamic: unusedNumber,
+	row.UUID: "FFFFFFFF-FFFF-4FFF-BFFF-FFFFFFFFFFFF",
 }
