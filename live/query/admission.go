@@ -2,6 +2,7 @@ package query
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,6 +25,8 @@ type admission struct {
 	plans.Admission
 	pins  map[string]int // the column of each pinned input
 	lists map[string]int // the column that is looked up in each list
+	// alternatives are the inputs within an OR, for which other values than the row's may select it.
+	alternatives []string
 }
 
 // junctionParent qualifies a column of the parent within the subquery of a junction.
@@ -41,6 +44,9 @@ func (c *compiler) beginAdmission() (err error) {
 	where, _ := parseWhere("where", def.Where) // Compiling it reports the error.
 	c.findPins(where)
 	c.unpinPatterns(where)
+	if request.Searches {
+		maps.DeleteFunc(c.admission.pins, func(name string, _ int) bool { return request.GuardReads(name) })
+	}
 	record, err := c.pathCondition(c.q.Table, def.Include, request.Path)
 	def.Where = plans.Both(def.Where+"\n", record) // It may end in a comment.
 	def.Include = nil
@@ -53,6 +59,7 @@ func (c *compiler) findPins(e syntax.Expr) {
 		for _, operand := range l.Args {
 			c.findPins(operand)
 		}
+		c.noteAlternatives(l)
 	}
 	t, _ := e.(syntax.Test)
 	c.noteList(t)
@@ -71,6 +78,14 @@ func (c *compiler) findPins(e syntax.Expr) {
 		i = -1
 	}
 	c.admission.pins[input.Text] = i
+}
+
+func (c *compiler) noteAlternatives(l syntax.Logical) {
+	for _, o := range syntax.All[syntax.Operand](l) {
+		if l.Op == "or" && o.Kind == syntax.IsParam {
+			c.admission.alternatives = append(c.admission.alternatives, o.Text)
+		}
+	}
 }
 
 // unpinPatterns keeps the inputs that are also patterns, for which no column can stand.
@@ -144,19 +159,13 @@ func (c *compiler) finishAdmission(parts []*node) {
 	if a == nil {
 		return
 	}
-	a.GuardInput = map[string]int{}
-	for name, column := range a.pins {
-		if column >= 0 && a.GuardReads(name) {
-			a.GuardInput[name] = column
-		}
+	if a.Searches {
+		a.Search = c.planSearch(parts[0])
+	} else {
+		c.planGuardInput(parts)
 	}
 	for i := range q.params {
 		p := &q.params[i]
-		_, given := a.GuardInput[p.name]
-		if isClientInput(p.name) && a.GuardReads(p.name) && !given && !p.spec.Optional && p.spec.Default == nil {
-			given = c.giveList(p.name, parts)
-			a.GuardLacksInput = a.GuardLacksInput || !given
-		}
 		p.used = true
 		p.spec.Optional = true
 		p.stored = p.stored || strings.HasPrefix(p.name, plans.KeyParam)
@@ -168,6 +177,30 @@ func (c *compiler) finishAdmission(parts []*node) {
 	a.Personal = a.Personal || c.isNarrowedByAbsence(parts[0])
 	q.sparse = !c.security().WholeRows
 	plans.Of(q).Admission = &a.Admission
+}
+
+// planGuardInput notes which of the inputs that the guard reads are given by the row.
+func (c *compiler) planGuardInput(parts []*node) {
+	a := c.admission
+	a.GuardInput = map[string]int{}
+	for name, column := range a.pins {
+		if column >= 0 && a.GuardReads(name) {
+			a.GuardInput[name] = column
+		}
+	}
+	a.NeedsSearch = slices.ContainsFunc(a.alternatives, func(name string) bool {
+		_, isPinned := a.GuardInput[name]
+		return isPinned
+	})
+	for _, p := range c.q.params {
+		if _, isPinned := a.GuardInput[p.name]; isPinned || !isClientInput(p.name) || !a.GuardReads(p.name) {
+			continue
+		}
+		isRequired := !p.spec.Optional && p.spec.Default == nil
+		isGiven := isRequired && c.giveList(p.name, parts)
+		a.GuardLacksInput = a.GuardLacksInput || isRequired && !isGiven
+		a.NeedsSearch = a.NeedsSearch || !isGiven || slices.Contains(a.alternatives, p.name)
+	}
 }
 
 func holdsForAnyRecord(n *node) bool {

@@ -11,6 +11,7 @@ import (
 // relax replaces each test of an input by the outcome that the client wants, since it chooses the
 // input. There are two exceptions. The client cannot satisfy a test of a secret column, or of a
 // tied input. And an optional input that the guard reads stays absent, as the guard will see it.
+// A search gives values to the guard's inputs, so their tests stay.
 func (c *compiler) relax(n *node, wanted bool, tied []string) {
 	for _, kid := range n.kids {
 		c.relax(kid, wanted, tied)
@@ -33,6 +34,7 @@ func (c *compiler) relax(n *node, wanted bool, tied []string) {
 	case n.op == opEq && n.col == n.col2 && len(a.GuardInput) == 0: // the test that has pinned an input
 		settle(true)
 	case len(read.inputs) == 0:
+	case a.Searches && !slices.ContainsFunc(read.inputs, func(name string) bool { return !a.GuardReads(name) }):
 	case isTied || read.actor && len(read.columns) > 0 || slices.ContainsFunc(read.columns, c.isSecret):
 		a.Personal = true
 		settle(!wanted)

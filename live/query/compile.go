@@ -169,6 +169,10 @@ type compiler struct {
 	depth     int      // of subqueries
 	tests     int
 	negations int // the NOT EXISTS, NOT IN, scalar subqueries and sets around the current text
+	// negationsAroundRule counts those of them that are around the innermost rule of an entity.
+	negationsAroundRule int
+	// repeatedSources counts the tables that are there twice for a [denyList].
+	repeatedSources int
 	// negatedWithheld counts the reads of withheld relations that have been met within negations.
 	negatedWithheld int
 	// entityRules counts the rules of entities around the current text.
@@ -207,6 +211,9 @@ func (c *compiler) condition(text string, not bool) (n *node, err error) {
 	defer catch(&err)
 	if isJoin := c.nested != nil && c.part == "by" && len(c.expanding) == 0; isJoin {
 		c.nested.markJunction(e)
+	}
+	if a := c.admission; a != nil && a.IgnoresFilters && c.part == "where" && len(c.expanding) == 0 {
+		e = c.withoutFixedFilters(e, len(a.Path))
 	}
 	if own := c.nested == nil && len(c.expanding) == 0; own && c.excerpt() != nil {
 		return c.excerptOf(e), nil

@@ -249,6 +249,17 @@ func (p *param) canonical(raw json.RawMessage) (json.RawMessage, error) {
 	return append(out, ']'), nil
 }
 
+// inputType returns the type of a parameter once all conditions are compiled.
+func (p *param) inputType() row.Type {
+	switch {
+	case p.known:
+		return p.typ
+	case strings.HasPrefix(p.name, actorPrefix): // It is only tested for NULL, so it may be anything.
+		return row.Type{Kind: row.JSON}
+	}
+	return row.Type{Kind: cmp.Or(p.hint, row.Text)}
+}
+
 func (p *param) max(zero int) int {
 	if p.spec.Max > 0 {
 		return p.spec.Max
@@ -438,12 +449,7 @@ func (c *compiler) finishParams() error {
 	slices.SortFunc(c.q.params, func(a, b param) int { return strings.Compare(a.name, b.name) })
 	for i := range c.q.params {
 		p := &c.q.params[i]
-		if !p.known {
-			p.typ = row.Type{Kind: cmp.Or(p.hint, row.Text)}
-			if strings.HasPrefix(p.name, actorPrefix) { // only tested for NULL, so it may be anything
-				p.typ.Kind = row.JSON
-			}
-		}
+		p.typ = p.inputType()
 		if !p.used {
 			return fmt.Errorf("parameter %s is declared and not used", p.name)
 		}

@@ -40,32 +40,14 @@ type audience struct {
 	returning *returningSchema // nil unless the write has statements of SQL
 	verdicts  map[guardQuestion]exposure.Verdict
 	earlier   map[subjectName]*subject // nil until [audience.examineBetween]
-	// inputTypes has an entry for each question whose input comes from a row.
-	inputTypes map[guardQuestion]map[string]row.Type
 
 	// Each transaction begins these anew.
 	at       time.Time
 	subjects map[subjectName]*subject
-	returned [][]sqltx.Column // for each RETURNING row
-	pending  []guardQuestion  // at most maxPendingGuards
-	whole    mutation.Answer  // before it was narrowed
+	returned [][]sqltx.Column  // for each RETURNING row
+	pending  []pendingQuestion // at most one for each witness
+	whole    mutation.Answer   // before it was narrowed
 }
-
-// guardQuestion is the guard of a query with an input.
-type guardQuestion struct {
-	query *exposure.Query
-	input string
-}
-
-const (
-	// maxPendingGuards bounds the questions to guards after a transaction. Others add no columns.
-	maxPendingGuards = 16
-	// maxGuardRounds bounds how often a write begins again because it needs the answer of a guard.
-	maxGuardRounds = 3
-)
-
-// errGuardsPending ends a transaction that has changed nothing, so that guards can be asked.
-var errGuardsPending = errors.New("the guards of queries have to be asked first")
 
 type audienceKey struct{}
 
@@ -85,7 +67,6 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 	if len(a.scopes) == 0 && (a.returning == nil || a.returning.statements == nil) {
 		return attempt(ctx)
 	}
-	a.inputTypes = map[guardQuestion]map[string]row.Type{}
 	within := context.WithValue(ctx, audienceKey{}, a)
 	answer, err := attempt(within)
 	for round := 0; errors.Is(err, errGuardsPending) || errors.Is(err, errFormerPending); round++ {
@@ -139,42 +120,6 @@ func (a *audience) readsClock() bool {
 		}
 	}
 	return false
-}
-
-// ask asks a guard, once for each input. One that panics has not decided.
-func (a *audience) ask(ctx context.Context, q guardQuestion) (verdict exposure.Verdict) {
-	if known, asked := a.verdicts[q]; asked {
-		return known
-	}
-	defer func() {
-		if p := recover(); p != nil {
-			q.query.Report(fmt.Errorf("its guard panicked: %v", p))
-			verdict = exposure.Undecided
-		}
-		a.verdicts[q] = verdict
-	}()
-	if deadline, bounded := ctx.Deadline(); bounded && q.query.GuardMayWait() { // Most of the time is left to the write.
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
-		defer cancel()
-	}
-	return q.query.Ask(ctx, a.call.Actor, exposure.RowInput{JSON: json.RawMessage(q.input), Types: a.inputTypes[q]})
-}
-
-// askOrPostpone is ask within a transaction.
-func (a *audience) askOrPostpone(ctx context.Context, q guardQuestion) {
-	switch _, asked := a.verdicts[q]; {
-	case !q.query.GuardMayWait():
-		a.ask(ctx, q)
-	case !asked && len(a.pending) < maxPendingGuards && !slices.Contains(a.pending, q):
-		a.pending = append(a.pending, q)
-	}
-}
-
-func (a *audience) askPending(ctx context.Context) {
-	for _, q := range a.pending {
-		a.ask(ctx, q)
-	}
 }
 
 // narrow limits the outcome of a write, at the end of its transaction.

@@ -15,8 +15,23 @@ type oldRecord struct {
 	*run
 	old     row.Row
 	subject *subject // nil if the actor can query all columns
-	// examined means that the subject has its witnesses.
-	examined bool
+	// compared is the same row in the scope of comparisons, once a column has needed it.
+	compared *subject
+}
+
+// prepareComparison adds the scope of the values that the write may compare with before. That one
+// also has the rows which only a fixed filter keeps from the actor.
+func (a *audience) prepareComparison(ctx context.Context) {
+	name := scopeName{entity: a.w.entity.Name}
+	shown := a.scopes[name]
+	if shown == nil || !a.w.def.Conflict || len(a.call.Before) == 0 {
+		return
+	}
+	name.compares = true
+	if compared := a.scopeOf(ctx, name); compared != nil {
+		compared.table = shown.table
+		a.scopes[name] = compared
+	}
 }
 
 // forget keeps the witnesses of the old row from counting for the new one.
@@ -30,14 +45,10 @@ func (o *oldRecord) answer() mutation.Answer {
 	return mutation.Answer{Records: []mutation.Record{o.recordOf(o.old, true)}}
 }
 
-func (o *oldRecord) examine(ctx context.Context) error {
-	if o.examined {
-		return nil
-	}
-	o.examined = true
+func (o *oldRecord) examine(ctx context.Context, subjects ...*subject) error {
 	a := o.audience
-	err := a.examineWithin(ctx, o.tx, a.subjectsOf(o.answer()))
-	if err == nil && len(a.pending) > 0 {
+	err := a.examineWithin(ctx, o.tx, subjects)
+	if err == nil && slices.ContainsFunc(a.pending, a.needsAnswer) {
 		return errGuardsPending
 	}
 	return err
@@ -50,13 +61,23 @@ func (o *oldRecord) isDenied(ctx context.Context, column string) (bool, error) {
 	onlyFilters := func(v *view) bool {
 		return v.shows(column) && !v.Personal && v.Query.Policy == nil && v.guard == exposure.Allowed
 	}
-	s := o.subject
-	if s == nil || anyShows(s.open, column) || slices.ContainsFunc(s.conditional, onlyFilters) {
+	if o.subject == nil {
 		return false, nil
 	}
-	if err := o.examine(ctx); err != nil {
-		return true, err
+	in := o.audience.scopes[scopeName{entity: o.w.entity.Name, compares: true}]
+	if in == nil || anyShows(in.open, column) || slices.ContainsFunc(in.conditional, onlyFilters) {
+		return false, nil
 	}
+	if o.compared == nil {
+		o.compared = &subject{subjectName: subjectName{in, o.subject.key}}
+		for _, set := range o.sets {
+			o.compared.cells = append(o.compared.cells, cell{column: o.table.Columns[set.column].Name})
+		}
+		if err := o.examine(ctx, o.compared); err != nil {
+			return true, err
+		}
+	}
+	s := o.compared
 	if o.audience.verdictOn(s, cell{column: column}) == exposure.Allowed {
 		return false, nil
 	}
@@ -79,7 +100,7 @@ func (s *scope) couldShow(q *exposure.Query, column string) bool {
 func (o *oldRecord) conflict(ctx context.Context, cause string) error {
 	answer := o.answer()
 	if o.subject != nil {
-		if err := o.examine(ctx); err != nil {
+		if err := o.examine(ctx, o.audience.subjectsOf(answer)...); err != nil {
 			return err
 		}
 		answer = o.audience.narrowed(answer)

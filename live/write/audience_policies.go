@@ -20,7 +20,7 @@ import (
 // requestAdmission makes a catalog compile the admission of the question's view, if it has one.
 func (q question) requestAdmission(catalog *query.Catalog) {
 	if v := q.admits; v != nil {
-		plans.Of(catalog).Admission = &plans.AdmissionRequest{Path: v.Path, GuardReads: v.Query.GuardReads}
+		plans.Of(catalog).Admission = &plans.AdmissionRequest{AdmissionForm: q.form, Path: v.Path, GuardReads: v.Query.GuardReads}
 		plans.Of(catalog).WholeRows = q.policy != nil || v.Query.Policy != nil
 	}
 }
@@ -75,7 +75,7 @@ func (a *audience) checkGrants(ctx context.Context, v *exposure.View) error {
 	if source, ofEngine := secure.Of(a.w.catalog(ctx)); !ofEngine || len(source.Entities()) == 0 {
 		return nil
 	}
-	dq, _, err := a.w.deciderOf(v).declared(ctx)
+	dq, _, err := a.w.deciderOf(v, plans.AdmissionForm{}).declared(ctx)
 	if err != nil || len(dq.accesses) == 0 {
 		return err
 	}

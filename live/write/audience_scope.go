@@ -22,11 +22,14 @@ import (
 type scopeName struct {
 	entity string
 	table  row.Name
+	// compares marks the scope that decides which values are compared with before.
+	compares bool
 }
 
 // scope has the views of an entity or a table, sorted by what they mean for one actor.
 type scope struct {
 	table *row.Table
+	form  plans.AdmissionForm
 	// open show every row that the write can return.
 	open []*exposure.View
 	// conditional show some rows.
@@ -47,6 +50,10 @@ type view struct {
 // shows reports whether the view has a column that the actor's role may read.
 func (v *view) shows(column string) bool {
 	return v.Shows(column) && (v.granted == nil || slices.Contains(v.granted, column))
+}
+
+func (v *view) statement(s feed.Select) sqltx.Statement {
+	return sqltx.Statement{Select: s, Unprepared: v.decision.view.AsRole}
 }
 
 func anyShows(views []*exposure.View, column string) bool {
@@ -85,6 +92,7 @@ func (a *audience) prepare(ctx context.Context) error {
 			return catalogError(ctx, err)
 		}
 	}
+	a.prepareComparison(ctx)
 	return nil
 }
 
@@ -92,7 +100,7 @@ func (a *audience) prepare(ctx context.Context) error {
 func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	views := exposure.Views(a.shown, name.entity, name.table)
 	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
-	s := &scope{}
+	s := &scope{form: plans.AdmissionForm{IgnoresFilters: name.compares}}
 	for _, v := range views {
 		if !s.covers(v) {
 			a.addView(ctx, s, v)
@@ -101,6 +109,9 @@ func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	if !slices.ContainsFunc(views, func(v *exposure.View) bool { return !s.covers(v) }) {
 		return nil
 	}
+	// A search costs most, and is needless once another view has shown the columns.
+	searches := slices.DeleteFunc(slices.Clone(s.conditional), func(v *view) bool { return v.Search == nil })
+	s.conditional = append(slices.DeleteFunc(s.conditional, func(v *view) bool { return v.Search != nil }), searches...)
 	return s
 }
 
@@ -141,17 +152,17 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	v := &view{View: declared, Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
 	if !entityHolds || !isPlain(declared) {
 		var err error
-		if v.decision, err = a.w.deciderOf(declared).decisionFor(ctx, a.attributes()); err != nil {
+		if v.decision, err = a.w.deciderOf(declared, s.form).decisionFor(ctx, a.attributes()); err != nil {
 			reportUnlessDenied(q, err)
 			return
 		}
 		v.Admission = plans.Of(v.q).Admission
 	}
 	if len(v.GuardInput) == 0 && !v.GuardLacksInput {
-		v.guard = a.ask(ctx, guardQuestion{q, noInput})
+		v.guard = a.ask(ctx, q, exposure.RowInput{JSON: []byte(noInput)})
 	}
 	switch {
-	case v.guard == exposure.Denied:
+	case v.guard == exposure.Denied, v.GuardLacksInput:
 	case !v.Always || !entityHolds || q.Policy != nil || len(v.GuardInput) > 0:
 		s.conditional = append(s.conditional, v)
 	case v.guard == exposure.Allowed:
@@ -159,6 +170,21 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	default:
 		s.undecided = append(s.undecided, declared)
 	}
+	if v.NeedsSearch && !s.covers(declared) {
+		a.addSearch(ctx, s, declared)
+	}
+}
+
+// addSearch adds the view once more, for the rows that it has only with other inputs.
+func (a *audience) addSearch(ctx context.Context, s *scope, declared *exposure.View) {
+	form := s.form
+	form.Searches = true
+	d, err := a.w.deciderOf(declared, form).decisionFor(ctx, a.attributes())
+	if err != nil {
+		reportUnlessDenied(declared.Query, err)
+		return
+	}
+	s.conditional = append(s.conditional, &view{View: declared, decision: d, Admission: plans.Of(d.q).Admission, guard: exposure.Undecided})
 }
 
 // reportUnlessDenied reports why a query adds no columns, unless that is a verdict on the actor.
@@ -171,16 +197,15 @@ func reportUnlessDenied(q *exposure.Query, err error) {
 }
 
 // deciderOf returns what compiles the admission of a view.
-func (w *Write) deciderOf(v *exposure.View) *decider {
-	if d, ok := v.Compiled.Load().(*decider); ok {
-		return d
+func (w *Write) deciderOf(v *exposure.View, form plans.AdmissionForm) *decider {
+	d, isKnown := v.Compiled.Load(form)
+	if !isKnown {
+		d, _ = v.Compiled.LoadOrStore(form, w.newDecider(v, form))
 	}
-	d := w.newDecider(v)
-	v.Compiled.Store(d)
-	return d
+	return d.(*decider)
 }
 
-func (w *Write) newDecider(v *exposure.View) *decider {
+func (w *Write) newDecider(v *exposure.View, form plans.AdmissionForm) *decider {
 	return &decider{db: w.db, catalog: w.catalog, define: func(ctx context.Context) (question, error) {
 		own := v.Query.Definition
 		entity, _ := v.Query.Entity(own.Entity)
@@ -190,7 +215,7 @@ func (w *Write) newDecider(v *exposure.View) *decider {
 			Input: own.Input, Include: own.Include, Columns: []string{},
 			Every: time.Hour, // Any interval makes $now the clock.
 		}
-		return question{def: def, table: table, policy: entity.Policy, admits: v}, err
+		return question{def: def, table: table, policy: entity.Policy, admits: v, form: form}, err
 	}}
 }
 

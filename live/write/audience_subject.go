@@ -102,8 +102,6 @@ func (a *audience) verdictOn(s *subject, c cell) (verdict exposure.Verdict) {
 	for _, w := range s.witnesses {
 		switch {
 		case !w.shows(c.column), w.before && !s.former[c] && !s.predictable[c.column]:
-		case w.GuardLacksInput:
-			verdict = max(verdict, exposure.Undecided)
 		default:
 			verdict = max(verdict, a.verdicts[guardQuestion{w.Query, w.input}])
 		}
@@ -132,7 +130,11 @@ func (a *audience) examine(ctx context.Context, subjects []*subject, before bool
 			if before && !a.w.mayRemoveFrom(v) {
 				continue
 			}
-			asked, statements := a.admissions(v, subjects)
+			trials, err := a.trialsOf(ctx, v, subjects, run)
+			if err != nil {
+				return err
+			}
+			asked, statements := a.admissions(v, trials)
 			if len(asked) == 0 {
 				continue
 			}
@@ -148,54 +150,37 @@ func (a *audience) examine(ctx context.Context, subjects []*subject, before bool
 	return nil
 }
 
-// admissions returns the subjects to which a view could add columns, and a statement for each.
-func (a *audience) admissions(v *view, subjects []*subject) (asked []*subject, statements []sqltx.Statement) {
+// admissions returns the trials whose parameters the view accepts, and a statement for each.
+func (a *audience) admissions(v *view, trials []trial) (asked []trial, statements []sqltx.Statement) {
 	read := query.Read{Limit: 1}
 	if v.policy != nil || v.Query.Policy != nil || len(v.GuardInput) > 0 {
 		read.Limit = maxParents
 	}
-	for _, s := range subjects {
-		if !a.couldAdd(v, s) {
-			continue
-		}
-		b, err := v.bind(json.RawMessage(s.key), a.attributes())
-		if err != nil { // The query rejects the actor's claims too.
+	for _, t := range trials {
+		b, err := v.bind(t.parameters(), a.attributes())
+		if err != nil { // The query rejects that input or the actor's claims too.
 			continue
 		}
 		sql := atTime(b, a.at).SQL(read)
-		asked = append(asked, s)
-		statements = append(statements, sqltx.Statement{
-			Select: feed.Select{Table: v.table, SQL: sql.SQL, Args: sql.Args}, Unprepared: v.decision.view.AsRole,
-		})
+		asked = append(asked, t)
+		statements = append(statements, v.statement(feed.Select{Table: v.table, SQL: sql.SQL, Args: sql.Args}))
 	}
 	return asked, statements
 }
 
 // addWitnesses takes the rows of a query that are the subject or include it.
-func (a *audience) addWitnesses(ctx context.Context, s *subject, w witness, rows []row.Row) {
+func (a *audience) addWitnesses(ctx context.Context, t trial, w witness, rows []row.Row) {
+	s := t.subject
 	for _, r := range rows {
 		if !a.passes(w.policy, w.table, r) || !a.passes(w.Query.Policy, w.table, r) {
 			continue
 		}
-		input := map[string]json.RawMessage{}
-		types := map[string]row.Type{}
-		for name, column := range w.GuardInput {
-			types[name] = w.table.Columns[column].Type
-			input[name] = row.AppendJSON(nil, types[name], r[column])
-			if slices.Contains(w.GuardLists, name) {
-				input[name] = slices.Concat([]byte("["), input[name], []byte("]"))
-			}
-		}
-		text, _ := json.Marshal(input) // Its values are valid JSON.
-		w.input = string(text)
+		input := w.guardInput(t, r)
+		w.input = string(input.JSON)
 		if !slices.Contains(s.witnesses, w) {
 			s.witnesses = append(s.witnesses, w)
 		}
-		if !w.GuardLacksInput {
-			question := guardQuestion{w.Query, w.input}
-			a.inputTypes[question] = types
-			a.askOrPostpone(ctx, question)
-		}
+		a.askOrPostpone(ctx, pendingQuestion{s, w.view, input})
 	}
 }
 

@@ -44,6 +44,7 @@ type question struct {
 	sparse bool
 	// admits is the view whose admission def is compiled to, or nil.
 	admits *exposure.View
+	form   plans.AdmissionForm
 }
 
 // decider compiles a question under the present declarations and row-level security. Unlike the

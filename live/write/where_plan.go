@@ -125,7 +125,7 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 		if v.Query == nil || isPlain(v) {
 			return true
 		}
-		d := w.newDecider(v) // The node's own writes may have another catalog.
+		d := w.newDecider(v, plans.AdmissionForm{}) // The node's own writes may have another catalog.
 		declared, _, err := d.declared(ctx)
 		if err != nil {
 			unknown = err

@@ -3,7 +3,7 @@ package exposure
 import (
 	"context"
 	"slices"
-	"sync/atomic"
+	"sync"
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/inputs"
@@ -67,7 +67,7 @@ type View struct {
 	// Columns are those that it shows. Nil means all.
 	Columns []string
 	// Compiled belongs to package write, whose writes share it.
-	Compiled atomic.Value
+	Compiled sync.Map
 }
 
 // Shows reports whether the view has a column.

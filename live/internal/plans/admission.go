@@ -1,15 +1,31 @@
 package plans
 
+import (
+	"encoding/json"
+
+	"github.com/tidewire/tidewire/live/internal/candidates"
+	"github.com/tidewire/tidewire/live/row"
+)
+
 // KeyParam, followed by a position in the primary key, names a parameter of an admission.
 const KeyParam = "_key"
 
 // AdmissionRequest makes the compiler turn a declared query into an admission: the query for those
 // of its rows that, with some input, show the actor one record.
 type AdmissionRequest struct {
+	AdmissionForm
 	// Path names the includes that lead to the record. Without any, it is a row of the query.
 	Path []string
 	// GuardReads reports whether the query's guard may depend on an input.
 	GuardReads func(input string) bool
+}
+
+// AdmissionForm tells the admissions of one view apart.
+type AdmissionForm struct {
+	// Searches keeps the inputs that the guard reads as parameters: see [InputSearch].
+	Searches bool
+	// IgnoresFilters leaves out the conditions of where that read nothing but the record.
+	IgnoresFilters bool
 }
 
 // Admission describes a compiled admission.
@@ -25,4 +41,22 @@ type Admission struct {
 	GuardLists []string
 	// GuardLacksInput means that the guard may read a required input which no column gives.
 	GuardLacksInput bool
+	// NeedsSearch means that the guard may allow the record with another input than GuardInput.
+	NeedsSearch bool
+	// Search is nil unless the form has one.
+	Search *InputSearch
+}
+
+// InputSearch says where candidates for the inputs of an admission come from.
+type InputSearch struct {
+	Inputs []candidates.Input
+	// Samples returns the reads of their sources, for the key of a record.
+	Samples func(key, actor json.RawMessage) ([]Sample, error)
+}
+
+// Sample is a statement that selects one column.
+type Sample struct {
+	SQL  string
+	Args []any
+	Type row.Type
 }

@@ -26,7 +26,7 @@ func TestResponsesGiveAGuardTheListThatSelectsTheRow(t *testing.T) {
 		for where, isShown := range map[string]bool{
 			"team IN $teams":                      true,
 			"team IN $teams AND owner = 'ann'":    true,
-			"team IN $teams AND owner = 'bob'":    false,
+			"team IN $teams AND name = $actor.id": false,
 			"team NOT IN $teams":                  false,
 			"NOT (team IN $teams)":                false,
 			"team IN $teams AND salary IN $teams": false,

@@ -284,7 +284,7 @@ func TestGuessesUnderAnUndecidedGuardRevealNothing(t *testing.T) {
 		w.createStaff()
 		for where, want := range map[string]string{
 			"": "GUARD_FAILED", "team = 1": "GUARD_FAILED", "team = 2": "GUARD_FAILED", "team = $team": "GUARD_FAILED",
-			"team > $least": "CONFLICT", // No row gives this input, so the guard can never be asked.
+			"team > $least": "GUARD_FAILED",
 		} {
 			payroll := payrollWhere(where)
 			payroll.Guard = func(context.Context, tidewire.Access) error { return errors.New("the backend is down") }

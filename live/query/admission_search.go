@@ -1,0 +1,221 @@
+package query
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/internal/candidates"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// No column can stand for the end of a range, or for an input of a subquery. If the guard may read
+// such an input, a second admission keeps the guard's inputs as parameters, and is run with
+// candidates for them. This file finds the terms from which those come, and writes the statements
+// that read their values for one record.
+
+// maxSamples bounds those statements. Inputs get no values from further terms.
+const maxSamples = 16
+
+// sample is a term whose values are read.
+type sample struct {
+	term   int
+	typ    row.Type
+	items  bool        // it is an array, of which the items are read
+	within []*subquery // from the outermost
+}
+
+// sampler plans the search of an admission.
+type sampler struct {
+	*compiler
+	inputs  []candidates.Input
+	samples []sample
+}
+
+// planSearch is called while the parameters still say whether they are optional.
+func (c *compiler) planSearch(where *node) *plans.InputSearch {
+	s := &sampler{compiler: c}
+	for _, p := range c.q.params {
+		if !isClientInput(p.name) || !c.admission.GuardReads(p.name) {
+			continue
+		}
+		in := candidates.Input{Name: p.name, Type: p.inputType(), List: p.list, Optional: p.spec.Optional || p.spec.Default != nil}
+		s.inputs = append(s.inputs, in)
+	}
+	s.visit(where, nil, true)
+	q, samples := c.q, s.samples
+	return &plans.InputSearch{
+		Inputs:  s.inputs,
+		Samples: func(key, actor json.RawMessage) ([]plans.Sample, error) { return q.readSamples(samples, key, actor) },
+	}
+}
+
+// visit notes the sources in a condition. necessary means that it must hold if its inputs are
+// given.
+func (s *sampler) visit(n *node, within []*subquery, necessary bool) {
+	switch {
+	case !n.leaf():
+		alternatives := slices.DeleteFunc(slices.Clone(n.kids), func(kid *node) bool { return kid.op == opParamNull })
+		for _, kid := range alternatives {
+			s.visit(kid, within, necessary && (n.op == opAnd || len(alternatives) == 1))
+		}
+	case n.op == opExists:
+		within = append(slices.Clip(within), n.sub)
+		s.visit(n.sub.where, within, necessary)
+		if n.sub.link != nil {
+			s.visit(n.sub.link, within, necessary)
+		}
+	case n.sub == nil:
+		s.visitTest(n, within, necessary)
+	}
+}
+
+func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
+	read := s.q.operandsOf(n)
+	for i := range s.inputs {
+		in := &s.inputs[i]
+		if !slices.Contains(read.inputs, in.Name) {
+			continue
+		}
+		for _, side := range []int{n.col, n.col2} {
+			relation, isUseful := relationOf(n, side)
+			if !isUseful {
+				continue
+			}
+			for _, term := range s.knowableTerms(side, within) {
+				from := sample{term: term, typ: s.typ(term), within: within}
+				if n.op == opContains {
+					from.items = true
+					from.typ = n.arg.typ
+				}
+				if at, ok := s.place(from); ok {
+					in.Sources = append(in.Sources, candidates.Source{Type: from.typ, Relation: relation, Sample: at})
+					in.Determined = in.Determined || necessary && n.col2 < 0 && within == nil
+				}
+			}
+		}
+	}
+}
+
+// place returns the position of a sample, unless there are too many.
+func (s *sampler) place(from sample) (at int, ok bool) {
+	at = slices.IndexFunc(s.samples, func(other sample) bool {
+		return other.term == from.term && other.items == from.items && slices.Equal(other.within, from.within)
+	})
+	if at < 0 && len(s.samples) < maxSamples {
+		at = len(s.samples)
+		s.samples = append(s.samples, from)
+	}
+	return at, at >= 0
+}
+
+// relationOf says how an input satisfies a test, given the value of one of its sides.
+func relationOf(n *node, side int) (_ candidates.Relation, isUseful bool) {
+	switch n.op {
+	case opEq, opNotDistinct, opIn, opContains:
+		return candidates.Equal, true
+	case opLe, opGe:
+		return candidates.Bound, true
+	case opLt, opGt:
+		if (n.op == opLt) == (side == n.col) {
+			return candidates.Greater, true
+		}
+		return candidates.Less, true
+	case opLike:
+		if n.arg.substring || n.col2 >= 0 { // An expression adds the wildcards itself.
+			return candidates.Part, true
+		}
+		return candidates.Pattern, true
+	case opTrue: // a search
+		return candidates.Part, true
+	}
+	return 0, false
+}
+
+// knowableTerms returns the side of a test or, if that has an input itself, its columns. It leaves
+// out secrets, whose values the client could not send.
+func (s *sampler) knowableTerms(side int, within []*subquery) []int {
+	read := &operands{q: s.q}
+	read.add(side)
+	if len(read.inputs) == 0 && len(read.columns) > 0 && !slices.ContainsFunc(read.columns, s.isSecret) {
+		return []int{side}
+	}
+	return slices.DeleteFunc(read.columns, func(term int) bool {
+		from := s.q.terms[term].source
+		inScope := from.index == 0 || slices.ContainsFunc(within, func(sub *subquery) bool { return slices.Contains(sub.sources, from) })
+		return !inScope || s.isSecret(term)
+	})
+}
+
+// readSamples implements [plans.InputSearch.Samples].
+func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads []plans.Sample, err error) {
+	in, err := q.Input(key, actor)
+	if err != nil {
+		return nil, err
+	}
+	b, err := q.Bind(in)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range samples {
+		w := newWriter(b.Guarded())
+		w.sample(s)
+		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Type: s.typ})
+	}
+	return reads, nil
+}
+
+// sample joins the query's table with the subqueries around a term, and selects that.
+func (w *writer) sample(s sample) {
+	w.nested++
+	w.text("SELECT ")
+	if s.items {
+		w.text("unnest")
+	}
+	w.text("(")
+	w.column(s.term)
+	w.text(") FROM ")
+	w.table(w.q.sources[0])
+	w.text(" AS ", sqltext.Quote(w.q.Table.Identity().Table))
+	conditions := []*node{w.q.where}
+	for _, sub := range s.within {
+		for _, inner := range sub.sources {
+			w.text(", ")
+			w.table(inner)
+			w.text(" AS ", inner.alias())
+		}
+		conditions = append(conditions, sub.where)
+		if sub.link != nil {
+			conditions = append(conditions, sub.link)
+		}
+	}
+	w.text(" WHERE ")
+	w.node(w.q.withoutInputs(conjunction(conditions)))
+	w.text(" LIMIT ", strconv.Itoa(candidates.Max))
+}
+
+// withoutInputs returns a copy of a condition in which each test of an input holds.
+func (q *Query) withoutInputs(n *node) *node {
+	if len(q.operandsOf(n).inputs) == 0 {
+		return n
+	}
+	copied := *n
+	switch {
+	case !n.leaf():
+		copied.kids = nil
+		for _, kid := range n.kids {
+			copied.kids = append(copied.kids, q.withoutInputs(kid))
+		}
+	case n.op == opExists:
+		copied.sub = new(*n.sub)
+		copied.sub.where = q.withoutInputs(n.sub.where)
+		if len(q.operandsOf(n.sub.link).inputs) > 0 {
+			copied.sub.link = nil
+		}
+	default:
+		return conjunction(nil)
+	}
+	return &copied
+}
