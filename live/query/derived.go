@@ -99,7 +99,7 @@ func (c *compiler) selectResult(result *row.Table) (from *derived, err error) {
 	if def.From+def.Where+def.Visible+def.EntityVisible+def.Order != "" || def.Limit+len(def.Orders)+len(def.Columns)+len(def.Group)+len(def.Values) > 0 {
 		return nil, errors.New("sql replaces entity, from, where, visible, order, orders, limit, columns, group and values")
 	}
-	from, result.Columns, err = c.statement(Set{Name: def.Name, SQL: def.SQL, Watch: def.Watch, Entities: def.Entities, Unfiltered: def.Unfiltered}, true)
+	from, result.Columns, err = c.statement(Set{Name: def.Name, SQL: def.SQL, Watch: def.Watch, Entities: def.Entities, Unfiltered: def.Unfiltered}, true, nil)
 	if at, ok := err.(*SyntaxError); ok {
 		at.Part = "sql"
 	}

@@ -57,6 +57,8 @@ func (c *compiler) entityRule(label, condition string, s *source, pos int) *node
 	in.args = map[string]syntax.Operand{}
 	c.entityRules++
 	defer func() { c.entityRules-- }()
+	defer func(outer int) { c.negationsAroundRule = outer }(c.negationsAroundRule)
+	c.negationsAroundRule = c.negations
 	return c.expand(label, condition, in, false, pos)
 }
 

@@ -31,12 +31,13 @@ func (s Set) Check() error {
 	return Rule{Name: s.Name, Where: "TRUE"}.Check()
 }
 
-// inNamedSet compiles IN SET as a subquery over a derived table. The values are thus loaded like
-// other inner rows, and decide in memory about changes of the query's own table.
-func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
+// testSet compiles IN SET as a subquery over a derived table. The values are thus loaded like
+// other inner rows, and decide in memory about changes of the query's own table. list is nil
+// unless the set is a deny list.
+func (c *compiler) testSet(t syntax.Test, not bool, list *denyList) *node {
 	defer c.negate()() // its statement may have any form
 	before := len(c.q.sources)
-	from, typ, err := c.namedSet(t.Set)
+	from, typ, err := c.namedSet(t.Set, list)
 	for _, s := range c.q.sources[before:] {
 		s.inRuleSet = s.inRuleSet || c.inAccessRule()
 	}
@@ -65,7 +66,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	return n
 }
 
-func (c *compiler) namedSet(name string) (_ *derived, typ row.Type, err error) {
+func (c *compiler) namedSet(name string, list *denyList) (_ *derived, typ row.Type, err error) {
 	set, known := c.catalog.Sets[name]
 	switch {
 	case !known:
@@ -75,7 +76,7 @@ func (c *compiler) namedSet(name string) (_ *derived, typ row.Type, err error) {
 	}
 	outer, expanding, sources := c.scope, c.expanding, len(c.q.sources)
 	c.scope, c.expanding = &scope{args: map[string]syntax.Operand{}}, append(c.expanding, "set "+name)
-	from, columns, err := c.statement(set, !set.Unfiltered)
+	from, columns, err := c.statement(set, !set.Unfiltered, list)
 	c.scope, c.expanding = outer, expanding
 	if err != nil {
 		return nil, typ, err
@@ -110,6 +111,6 @@ func comparedAs(column, value row.Type) (sql string, typ row.Type) {
 func (catalog Catalog) CheckSet(name string, engine row.Engine) error {
 	c := &compiler{q: &Query{Definition: Definition{Every: time.Hour}, Table: &row.Table{Engine: engine}}, catalog: catalog, part: "sql"}
 	c.q.addSource(c.q.Table)
-	_, _, err := c.namedSet(name)
+	_, _, err := c.namedSet(name, nil)
 	return err
 }

@@ -30,6 +30,8 @@ type tableRead struct {
 	listed bool   // its entity lists the columns that it shows
 	// evaluated means that it needs no shadow, because the statement runs under the role.
 	evaluated bool
+	// handWritten means that no policy of PostgreSQL is part of the rule.
+	handWritten bool
 }
 
 // applyEntities writes the statement with its shadows, watches its tables, and returns its columns.
@@ -193,6 +195,7 @@ func (s *statement) chooseShadow(r *tableRead) error {
 		limit.ByDatabase = false
 	}
 	r.rule = entity.limitedBy(limit)
+	r.handWritten = r.rule.Visible == entity.Visible && !slices.Contains(s.security().Policed, name)
 	r.listed = entity.Columns != nil
 	switch {
 	case s.hides(entity, r):
@@ -294,7 +297,7 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 	if slices.Contains(s.expanding, r.label) {
 		s.fail(0, "%s depends on itself: give the set unfiltered: true, so that it reads the whole table", r.label)
 	} else if rule := s.entityRule(r.label, r.rule.Visible, src, 0); rule != nil {
-		visible = rule
+		visible = s.ruleInDenyList(r, src, rule)
 		if len(s.expanding) == 0 { // not inside a set, whose rows the result does not show
 			s.q.accessRules = append(s.q.accessRules, accessRule{src, visible})
 		}
@@ -315,7 +318,7 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 }
 
 func (c *compiler) sourceOf(t *row.Table, columns []int) *source {
-	if len(c.q.sources) > maxSources {
+	if c.countedSources() > maxSources {
 		c.fail(0, "more than %d tables, counting those in entities and sets", maxSources)
 	}
 	src := c.q.addSource(t)

@@ -16,8 +16,9 @@ import (
 type statement struct {
 	*compiler
 	spec     Set
-	shadowed bool // entities replace their tables
-	asRole   bool // see [Definition.RowSecurity]
+	shadowed bool      // entities replace their tables
+	asRole   bool      // see [Definition.RowSecurity]
+	denyList *denyList // nil unless it is one
 	text     sqlText
 	params   []*sqlParam
 	info     *sqlinfo.Select // of the text as written
@@ -36,9 +37,9 @@ type sqlParam struct {
 }
 
 // statement compiles a SELECT, and returns it with the columns of its result.
-func (c *compiler) statement(spec Set, shadowed bool) (_ *derived, _ []row.Column, err error) {
+func (c *compiler) statement(spec Set, shadowed bool, list *denyList) (_ *derived, _ []row.Column, err error) {
 	defer catch(&err)
-	s := &statement{compiler: c, spec: spec, shadowed: shadowed, out: &derived{owner: c.q}}
+	s := &statement{compiler: c, spec: spec, shadowed: shadowed, denyList: list, out: &derived{owner: c.q}}
 	s.asRole = c.q.Definition.RowSecurity && len(c.expanding) == 0 // a set in a rule is not the query's SQL
 	if s.text, err = lexStatement(spec.SQL, c.q.Table.Engine); err != nil {
 		return nil, nil, err

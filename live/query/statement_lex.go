@@ -106,19 +106,9 @@ func (s sqlText) producer(column string) string {
 // compared returns the columns of a table that the text equates with a parameter or, if there are
 // none, with another table's column. It goes by names, so it serves advice only.
 func (s sqlText) compared(t *row.Table) []int {
-	aliases := []string{t.Table}
-	for i := range s {
-		if s[i].Names(t.Table) {
-			aliases = append(aliases, s.at(i+1+bit(s.at(i+1).Is("as"))).Text)
-		}
-	}
 	var byParam, byJoin []int
-	for i := range s {
-		col, qualified := findColumn(t, syntax.Operand{Text: s[i].Text, Bare: true}), s.at(i-1).Is(".")
-		if col < 0 || !s[i].IsName() || qualified && !slices.ContainsFunc(aliases, s.at(i-2).Names) {
-			continue
-		}
-		before, after := i-1-2*bit(qualified), i+1
+	for _, m := range s.mentions(t) {
+		col, before, after := m.column, m.before, m.after
 		switch left, right := s.at(before).Is("="), s.at(after).Is("=") || s.at(after).Is("in"); {
 		case left && s.at(before-1).Kind == syntax.TokenParam, right && s.at(after+1).Kind == syntax.TokenParam:
 			byParam = append(byParam, col)
@@ -130,4 +120,26 @@ func (s sqlText) compared(t *row.Table) []int {
 		return byParam
 	}
 	return byJoin
+}
+
+// mention is a name in a text that may be a column of a table.
+type mention struct {
+	column        int
+	before, after int // the tokens around the name and its qualifier
+}
+
+func (s sqlText) mentions(t *row.Table) (all []mention) {
+	aliases := []string{t.Table}
+	for i := range s {
+		if s[i].Names(t.Table) {
+			aliases = append(aliases, s.at(i+1+bit(s.at(i+1).Is("as"))).Text)
+		}
+	}
+	for i := range s {
+		column, qualified := findColumn(t, syntax.Operand{Text: s[i].Text, Bare: true}), s.at(i-1).Is(".")
+		if column >= 0 && s[i].IsName() && (!qualified || slices.ContainsFunc(aliases, s.at(i-2).Names)) {
+			all = append(all, mention{column: column, before: i - 1 - 2*bit(qualified), after: i + 1})
+		}
+	}
+	return all
 }

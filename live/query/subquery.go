@@ -72,7 +72,7 @@ func (c *compiler) subquery(s *syntax.Selection, wanted bool) (*subquery, syntax
 // from adds a table to the scope, and returns the rule of its entity or its limit, or nil.
 func (c *compiler) from(item syntax.FromItem) *node {
 	name, pos := item.Name.Text, item.Name.Pos
-	if len(c.q.sources) > maxSources {
+	if c.countedSources() > maxSources {
 		c.fail(pos, "more than %d tables in subqueries", maxSources)
 	}
 	if slices.ContainsFunc(c.scope.aliases, func(a string) bool { return strings.EqualFold(a, item.Alias.Text) }) {

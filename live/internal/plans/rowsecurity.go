@@ -29,6 +29,8 @@ type Catalog struct {
 	WholeRows bool
 	// Sparse makes any statement select only the columns that the query reads.
 	Sparse bool
+	// Policed are the entities whose rules include PostgreSQL's policies.
+	Policed []string
 	// Granted has, by entity, the columns that a query may filter, sort and join by.
 	Granted map[string][]string
 	// Uses, if not nil, is called with each entity that a subquery, an include or sql reads.

@@ -70,6 +70,7 @@ func (v View) Catalog(c query.Catalog, entities []rlsplan.Entity) query.Catalog 
 	c.Entities = maps.Clone(c.Entities)
 	security := plans.Of(&c)
 	security.Granted = map[string][]string{}
+	security.Policed = nil
 	security.Updates = v.Updates(entities)
 	for _, secured := range entities {
 		name := secured.Name
@@ -80,6 +81,7 @@ func (v View) Catalog(c query.Catalog, entities []rlsplan.Entity) query.Catalog 
 		granted := v.granted(name)
 		e.Visible, e.Columns = plans.Both(e.Visible, v.condition(name)), plans.Narrow(e.Columns, granted)
 		c.Entities[name] = e
+		security.Policed = append(security.Policed, name)
 		if granted != nil {
 			security.Granted[name] = granted
 		}

@@ -1,0 +1,123 @@
+package query
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// A set under NOT IN in an access rule is a deny list. Entities apply inside it, and a list may
+// rely on that to choose its rows: SELECT author FROM mutes means the user's own. But where an
+// entity only says who may read the bans, it must not lift them for everybody else. That is so in
+// two cases:
+//
+//   - Its rule reads nothing of the row, as with false or $actor.role = 'admin'.
+//   - The set itself chooses the rows, by user_id = $actor.id, and the rule does not read that
+//     column. Its tests of the reader, such as moderates(board), are then waived for those rows.
+//     Its other tests stay, such as lifted_at IS NULL or org = $actor.org.
+//
+// A statement can have fewer values when it reads more rows. So the set is tested twice, with and
+// without the hidden rows, and either test denies.
+
+// denyList is the state of the compiler for the statement of such a set.
+type denyList struct {
+	countsHidden bool // this is the second test
+	hasHidden    bool // the second test is needed
+}
+
+// inNamedSet compiles IN SET.
+func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
+	isRequire := c.q.Table.Name == plans.NoTable
+	if !not || c.negations != c.negationsAroundRule || !c.inAccessRule() && !isRequire {
+		return c.testSet(t, not, nil)
+	}
+	tests, sources := c.tests, c.countedSources()
+	first := &denyList{}
+	visible := c.testSet(t, not, first)
+	if !first.hasHidden {
+		return visible
+	}
+	// The bounds of a condition are on what was declared, so only one of the tests counts.
+	c.tests = tests
+	c.repeatedSources += c.countedSources() - sources
+	return conjunction([]*node{visible, c.testSet(t, not, &denyList{countsHidden: true})})
+}
+
+func (c *compiler) countedSources() int { return len(c.q.sources) - c.repeatedSources }
+
+// ruleInDenyList returns the condition by which the rows of an entity count in the statement.
+func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node {
+	if s.denyList == nil || !r.handWritten || slices.Contains(s.spec.Entities, r.entity) {
+		return rule
+	}
+	var ofReader, ofRow []*node
+	for _, n := range conjuncts(rule) {
+		if n.everyLeaf(s.testsReader) {
+			ofReader = append(ofReader, n)
+		} else {
+			ofRow = append(ofRow, n)
+		}
+	}
+	waiver := s.waiverOf(src, rule)
+	if ofReader == nil || waiver == "" {
+		return rule
+	}
+	s.denyList.hasHidden = true
+	if !s.denyList.countsHidden {
+		return rule
+	}
+	either := &node{op: opOr, kids: []*node{s.entityRule(r.label, waiver, src, 0), conjunction(ofReader)}}
+	return conjunction(append(ofRow, either))
+}
+
+// testsReader reports whether a leaf is about who reads, and not about the state or the tenant of
+// the row.
+func (s *statement) testsReader(n *node) bool {
+	switch {
+	case n.op == opConst:
+		return n.arg.value != row.BoolValue(true)
+	case n.col >= 0 && strings.HasPrefix(n.arg.param, actorPrefix):
+		return isActorID(n.arg.param)
+	}
+	return s.q.operandsOf(n).actor
+}
+
+func isActorID(param string) bool { return param == actorPrefix+"id" || param == actorPrefix+"sub" }
+
+// waiverOf returns the condition under which a row counts whoever may read it, or "" for none.
+func (s *statement) waiverOf(src *source, rule *node) string {
+	read := slices.DeleteFunc(s.q.operandsOf(rule).columns, func(term int) bool { return s.q.terms[term].source != src })
+	if len(read) == 0 {
+		return "TRUE"
+	}
+	var tests []string
+	for i, p := range s.params {
+		if !isActorID(p.param) {
+			continue
+		}
+		for _, at := range s.text.equalTo(p.param, src.table) {
+			column := src.table.Columns[at]
+			// A name without a table may be that of another table's column.
+			fits := src.reads.Has(at) && (s.sqlite() || s.info.Params[i].Kind == column.Type.Kind)
+			if fits && !slices.Contains(read, src.base+at) {
+				tests = append(tests, sqltext.Quote(column.Name)+" = $"+p.param)
+			}
+		}
+	}
+	return strings.Join(tests, " OR ")
+}
+
+// equalTo returns the columns of a table that the text compares with a parameter by =.
+func (s sqlText) equalTo(param string, t *row.Table) (columns []int) {
+	isParam := func(i int) bool { return s.at(i).Kind == syntax.TokenParam && s.at(i).Text == param }
+	for _, m := range s.mentions(t) {
+		if s.at(m.before).Is("=") && isParam(m.before-1) || s.at(m.after).Is("=") && isParam(m.after+1) {
+			columns = append(columns, m.column)
+		}
+	}
+	return columns
+}

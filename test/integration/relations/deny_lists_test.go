@@ -1,0 +1,89 @@
+package relations_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+// User 1 is banned from the boards 1 and 2, of which the second ban is lifted. User 2 has banned
+// them, and user 1 has banned user 3 from board 3.
+const bansDDL = `CREATE TABLE boards (id integer PRIMARY KEY); INSERT INTO boards VALUES (1), (2), (3), (4);
+	CREATE TABLE moderators (id integer PRIMARY KEY, board integer, who integer);
+	CREATE TABLE bans (id integer PRIMARY KEY, board integer, who integer, author integer, lifted integer);
+	INSERT INTO bans VALUES (1, 1, 1, 2, 0), (2, 2, 1, 2, 1), (3, 3, 3, 1, 0);`
+
+const (
+	ownBans   = "SELECT board FROM bans WHERE who = $actor.id"
+	allBans   = "SELECT board FROM bans"
+	moderates = "board IN (SELECT board FROM moderators WHERE who = $actor.id)"
+	notBanned = "id NOT IN SET banned"
+)
+
+func startBoards(db *database, banVisible string, set query.Set) *engine {
+	e := start(db)
+	set.Name = "banned"
+	check(e.t, e.DeclareSet(set), e.DeclareEntity(live.Entity{Name: "ban", From: "bans", Visible: banVisible}))
+	check(e.t, e.DeclareEntity(live.Entity{Name: "board", From: "boards", Visible: notBanned}))
+	check(e.t, e.DeclareEntity(live.Entity{Name: "any", From: "boards"}))
+	return e
+}
+
+func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		visible string
+		set     query.Set
+		want    string
+	}{
+		"an entity for writes":     {"false", query.Set{SQL: ownBans}, "3 4"},
+		"an entity for admins":     {"$actor.role = 'admin'", query.Set{SQL: allBans}, "4"},
+		"an entity for moderators": {moderates, query.Set{SQL: ownBans}, "3 4"},
+		"a lifted ban":             {"lifted = 0 AND (" + moderates + " OR $actor.role = 'admin')", query.Set{SQL: ownBans}, "2 3 4"},
+		"blocks in both directions": {
+			"author = $actor.id", query.Set{SQL: "SELECT b.board FROM bans AS b WHERE $actor.id = b.who OR b.author = $actor.id"}, "4",
+		},
+		"a recursive list": {
+			moderates, query.Set{SQL: "WITH RECURSIVE r(n) AS (" + ownBans + " UNION SELECT n + 1 FROM r WHERE n < 3) SELECT n FROM r"}, "4",
+		},
+		// In the rest, the entity chooses the rows of the list.
+		"own mutes":                {"author = $actor.id", query.Set{SQL: allBans}, "1 2 4"},
+		"a rule about the user":    {"who = $actor.id AND lifted = 0 OR " + moderates, query.Set{SQL: ownBans}, "2 3 4"},
+		"a rule about the tenant":  {"author = $actor.org", query.Set{SQL: ownBans}, "1 2 3 4"},
+		"an entity named by a set": {moderates, query.Set{SQL: ownBans, Entities: []string{"ban"}}, "1 2 3 4"},
+		"rows that would grant":    {moderates, query.Set{SQL: "SELECT 1 UNION SELECT 2 EXCEPT " + ownBans}, "3 4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *database) {
+				db.exec(bansDDL)
+				e := startBoards(db, c.visible, c.set)
+				for i, def := range []query.Definition{
+					{Entity: "board"},
+					{Entity: "any", Visible: notBanned},
+					{Entity: "any", Where: "id NOT IN (SELECT id FROM boards WHERE id NOT IN VISIBLE board)"},
+					{SQL: "SELECT id FROM boards ORDER BY id", Entities: []string{"board"}},
+				} {
+					if got := idsOf(must(e.try(def, ""))); got != c.want {
+						t.Errorf("query %d shows %q, want %q", i, got, c.want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAHiddenBanIsFollowedByRulesAndNotByFilters(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		db.exec(bansDDL)
+		e := startBoards(db, moderates, query.Set{SQL: ownBans})
+		boards := must(e.try(query.Definition{Entity: "board"}, ""))
+		filtered := must(e.try(query.Definition{Entity: "any", Where: notBanned}, ""))
+		// This one is near the bound of 32 tables, if each set counts once.
+		large := must(e.try(query.Definition{Entity: "any", Visible: strings.Repeat(notBanned+" AND ", 10) + "true"}, ""))
+		db.exec("INSERT INTO bans VALUES (4, 4, 1, 2, 0); DELETE FROM bans WHERE id = 1")
+		e.await(boards, "1 3")
+		e.await(large, "1 3")
+		e.await(filtered, "1 2 3 4")
+	})
+}
