@@ -167,7 +167,12 @@ func (delegated) install(en *Entry, res *result) {
 	}
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	en.abortReadLocked(res)
+	en.read.lost = en.read.lost || res.newEpoch
+	en.read.end()
+	en.discardLocked()
+	// The lookup has waited for the debounce. A costly read still rests, as before any revocation.
+	en.read.duty.urgent = true
+	en.e.reads.requestLocked(en, en.read.duty.restedAt(true))
 }
 
 func (delegated) awaitCurrent(ctx context.Context, en *Entry) error { return en.awaitReceived(ctx) }

@@ -20,8 +20,8 @@ import (
 // under the role, and derives the next window from the present one and these rows.
 //
 // Its snapshot may be later than the queued transactions. So that the window stays one state of the
-// database, the whole result is read instead if a row, its includes or the access to it have changed
-// again meanwhile: see [lookup.isOvertaken].
+// database, the whole result is read instead if a row, its includes or the access to it have
+// changed again meanwhile: see [lookup.isOvertaken].
 type lookup struct {
 	rd *reading
 	// changed has the last version that the feed has of each row, and nil for those that are gone.

@@ -6,8 +6,8 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 )
 
-// A [lookup] combines rows of its snapshot with a window that follows the feed. That is one state of
-// the database only if the snapshot has no further transaction that affects the rows which were
+// A [lookup] combines rows of its snapshot with a window that follows the feed. That is one state
+// of the database only if the snapshot has no further transaction that affects the rows which were
 // read. For example, a task is inserted, and then the actor joins its project. A lookup that sees
 // both finds the new task, but not the project's other tasks.
 //
