@@ -1,6 +1,7 @@
 package query
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -31,7 +32,7 @@ func (c *compiler) relax(n *node, wanted bool, tied []string) {
 	a, read := c.admission, c.q.operandsOf(test)
 	isTied := slices.ContainsFunc(read.inputs, func(name string) bool { return slices.Contains(tied, name) })
 	switch {
-	case n.op == opEq && n.col == n.col2 && len(a.GuardInput) == 0: // the test that has pinned an input
+	case n.op == opEq && n.col == n.col2 && !slices.Contains(slices.Collect(maps.Values(a.GuardInput)), n.col): // the test that has pinned an input
 		settle(true)
 	case len(read.inputs) == 0:
 	case a.Searches && !slices.ContainsFunc(read.inputs, func(name string) bool { return !a.GuardReads(name) }):
@@ -109,6 +110,7 @@ type operands struct {
 	columns []int    // the terms of stored columns
 	joins   []*node  // the equalities of two terms
 	actor   bool
+	claims  []string // the parameters of the actor, also those in the text of a set
 }
 
 func (q *Query) operandsOf(n *node) *operands {
@@ -135,6 +137,7 @@ func (o *operands) add(parts ...any) {
 		case *subquery:
 			o.add(part.where, part.link, part.result)
 			o.actor = o.actor || part.sources[0].derived != nil // A set may read the actor.
+			o.addClaimsOf(part.sources[0].derived)
 		case arg:
 			o.addParam(part.param)
 		case listArg:
@@ -145,6 +148,17 @@ func (o *operands) add(parts ...any) {
 			} else if part >= 0 {
 				o.add(o.q.terms[part].sql...)
 			}
+		}
+	}
+}
+
+func (o *operands) addClaimsOf(set *derived) {
+	if set == nil {
+		return
+	}
+	for _, part := range set.sql {
+		if p, isParam := part.(*sqlParam); isParam {
+			o.claims = append(o.claims, p.param)
 		}
 	}
 }
@@ -182,6 +196,7 @@ func (o *operands) addParam(name string) {
 		}
 	case strings.HasPrefix(name, actorPrefix):
 		o.actor = true
+		o.claims = append(o.claims, name)
 	case name != "" && isClientInput(name):
 		o.inputs = append(o.inputs, name)
 	}

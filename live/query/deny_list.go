@@ -15,13 +15,18 @@ import (
 // entity only says who may read the bans, it must not lift them for everybody else. That is so in
 // two cases:
 //
-//   - Its rule reads nothing of the row, as with false or $actor.role = 'admin'.
+//   - Its rule is false, as for an entity that only serves writes.
 //   - The set itself chooses the rows, by user_id = $actor.id, and the rule does not read that
 //     column. Its tests of the reader, such as moderates(board), are then waived for those rows.
 //     Its other tests stay, such as lifted_at IS NULL or org = $actor.org.
 //
 // A statement can have fewer values when it reads more rows. So the set is tested twice, with and
-// without the hidden rows, and either test denies.
+// without the hidden rows, and either test denies. In the second, a NULL on either side denies
+// nothing, since no ban names it.
+
+// maxRepeatedSources bounds the second tests. They double with each deny list in the rule of
+// another one's entity.
+const maxRepeatedSources = 8 * maxSources
 
 // denyList is the state of the compiler for the statement of such a set.
 type denyList struct {
@@ -44,7 +49,14 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	// The bounds of a condition are on what was declared, so only one of the tests counts.
 	c.tests = tests
 	c.repeatedSources += c.countedSources() - sources
-	return conjunction([]*node{visible, c.testSet(t, not, &denyList{countsHidden: true})})
+	if c.repeatedSources > maxRepeatedSources {
+		c.fail(t.Pos, "set %s: deny lists are nested too deeply: give it unfiltered: true, or name its entities", t.Set)
+	}
+	hidden := c.testSet(t, not, &denyList{countsHidden: true})
+	if t.Left.Kind == syntax.IsColumn || t.Left.Kind == syntax.IsParam {
+		hidden = &node{op: opOr, kids: []*node{c.null(t, false), hidden}}
+	}
+	return conjunction([]*node{visible, hidden})
 }
 
 func (c *compiler) countedSources() int { return len(c.q.sources) - c.repeatedSources }
@@ -56,7 +68,7 @@ func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node 
 	}
 	var ofReader, ofRow []*node
 	for _, n := range conjuncts(rule) {
-		if n.everyLeaf(s.testsReader) {
+		if n.everyLeaf(func(leaf *node) bool { return s.testsReader(leaf, src) }) {
 			ofReader = append(ofReader, n)
 		} else {
 			ofRow = append(ofRow, n)
@@ -75,25 +87,40 @@ func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node 
 }
 
 // testsReader reports whether a leaf is about who reads, and not about the state or the tenant of
-// the row.
-func (s *statement) testsReader(n *node) bool {
+// the row. A negated test is none, since it exempts some users from the list, as an appeal does.
+func (s *statement) testsReader(n *node, src *source) bool {
+	claims := s.q.operandsOf(n).claims
 	switch {
 	case n.op == opConst:
 		return n.arg.value != row.BoolValue(true)
-	case n.col >= 0 && strings.HasPrefix(n.arg.param, actorPrefix):
-		return isActorID(n.arg.param)
+	case !s.isAffirmative(n):
+		return false
+	case n.byList, len(s.termsRead(n, src)) == 0:
+		return len(claims) > 0
 	}
-	return s.q.operandsOf(n).actor
+	return slices.ContainsFunc(claims, isActorID)
+}
+
+func (s *statement) isAffirmative(n *node) bool {
+	if i := slices.IndexFunc(s.q.tests, func(t valueTest) bool { return t.name == n.arg.param }); i >= 0 {
+		return n.op == opParam && (s.q.tests[i].op == opEq || s.q.tests[i].op == opIn)
+	}
+	return slices.Contains([]op{opEq, opIn, opContains, opExists, opParam}, n.op)
+}
+
+// termsRead returns the columns of a source that a condition reads.
+func (s *statement) termsRead(n *node, src *source) []int {
+	return slices.DeleteFunc(s.q.operandsOf(n).columns, func(term int) bool { return s.q.terms[term].source != src })
 }
 
 func isActorID(param string) bool { return param == actorPrefix+"id" || param == actorPrefix+"sub" }
 
 // waiverOf returns the condition under which a row counts whoever may read it, or "" for none.
 func (s *statement) waiverOf(src *source, rule *node) string {
-	read := slices.DeleteFunc(s.q.operandsOf(rule).columns, func(term int) bool { return s.q.terms[term].source != src })
-	if len(read) == 0 {
+	if rule.op == opConst {
 		return "TRUE"
 	}
+	read := s.termsRead(rule, src)
 	var tests []string
 	for i, p := range s.params {
 		if !isActorID(p.param) {
@@ -111,13 +138,27 @@ func (s *statement) waiverOf(src *source, rule *node) string {
 	return strings.Join(tests, " OR ")
 }
 
-// equalTo returns the columns of a table that the text compares with a parameter by =.
+// equalTo returns the columns of a table that the text compares with a parameter by =. It returns
+// none unless such a comparison follows each read of the table, because a read without one, as in
+// one branch of a UNION, relies on the entity.
 func (s sqlText) equalTo(param string, t *row.Table) (columns []int) {
 	isParam := func(i int) bool { return s.at(i).Kind == syntax.TokenParam && s.at(i).Text == param }
-	for _, m := range s.mentions(t) {
-		if s.at(m.before).Is("=") && isParam(m.before-1) || s.at(m.after).Is("=") && isParam(m.after+1) {
-			columns = append(columns, m.column)
+	comparisons := slices.DeleteFunc(s.mentions(t), func(m mention) bool {
+		isCompared := s.at(m.before).Is("=") && isParam(m.before-1) || s.at(m.after).Is("=") && isParam(m.after+1)
+		return !isCompared
+	})
+	nextRead := len(s)
+	for i := range slices.Backward(s) {
+		if !s[i].Names(t.Table) || s.at(i+1).Is(".") {
+			continue
 		}
+		if !slices.ContainsFunc(comparisons, func(m mention) bool { return i < m.after && m.after <= nextRead }) {
+			return nil
+		}
+		nextRead = i
+	}
+	for _, m := range comparisons {
+		columns = append(columns, m.column)
 	}
 	return columns
 }

@@ -56,6 +56,9 @@ func (c *compiler) testSet(t syntax.Test, not bool, list *denyList) *node {
 		value, typ = comparedAs(typ, typ)
 	}
 	from.sql = slices.Concat([]any{"WITH _set(v) AS ("}, from.sql, []any{") SELECT DISTINCT " + value + ` AS "value" FROM _set`})
+	if list != nil && list.countsHidden {
+		from.sql = append(from.sql, " WHERE v IS NOT NULL")
+	}
 	src := c.sourceOf(&row.Table{Name: row.Name{Table: "set " + t.Set}, Engine: c.q.Table.Engine, Columns: []row.Column{{Name: "value", Type: typ}}, Key: []int{0}}, nil)
 	src.derived = from
 	src.inRule = c.inAccessRule()

@@ -24,6 +24,8 @@ const (
 
 func startBoards(db *database, banVisible string, set query.Set) *engine {
 	e := start(db)
+	check(e.t, e.DeclareSet(query.Set{Name: "lifted", SQL: "SELECT id FROM bans WHERE lifted = 1", Unfiltered: true}))
+	check(e.t, e.DeclareSet(query.Set{Name: "moderated", SQL: "SELECT board FROM moderators WHERE who = $actor.id"}))
 	set.Name = "banned"
 	check(e.t, e.DeclareSet(set), e.DeclareEntity(live.Entity{Name: "ban", From: "bans", Visible: banVisible}))
 	check(e.t, e.DeclareEntity(live.Entity{Name: "board", From: "boards", Visible: notBanned}))
@@ -38,7 +40,7 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		want    string
 	}{
 		"an entity for writes":     {"false", query.Set{SQL: ownBans}, "3 4"},
-		"an entity for admins":     {"$actor.role = 'admin'", query.Set{SQL: allBans}, "4"},
+		"an entity for admins":     {"$actor.role = 'admin'", query.Set{SQL: ownBans}, "3 4"},
 		"an entity for moderators": {moderates, query.Set{SQL: ownBans}, "3 4"},
 		"a lifted ban":             {"lifted = 0 AND (" + moderates + " OR $actor.role = 'admin')", query.Set{SQL: ownBans}, "2 3 4"},
 		"blocks in both directions": {
@@ -47,12 +49,20 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"a recursive list": {
 			moderates, query.Set{SQL: "WITH RECURSIVE r(n) AS (" + ownBans + " UNION SELECT n + 1 FROM r WHERE n < 3) SELECT n FROM r"}, "4",
 		},
+		"a list of moderated boards": {"board IN $actor.moderated", query.Set{SQL: ownBans}, "3 4"},
+		"a hidden NULL":              {"false", query.Set{SQL: "SELECT nullif(board, 2) FROM bans"}, "2 4"},
+		"a set of moderated boards":  {"board IN SET moderated AND id NOT IN SET lifted", query.Set{SQL: ownBans}, "2 3 4"},
 		// In the rest, the entity chooses the rows of the list.
-		"own mutes":                {"author = $actor.id", query.Set{SQL: allBans}, "1 2 4"},
-		"a rule about the user":    {"who = $actor.id AND lifted = 0 OR " + moderates, query.Set{SQL: ownBans}, "2 3 4"},
-		"a rule about the tenant":  {"author = $actor.org", query.Set{SQL: ownBans}, "1 2 3 4"},
-		"an entity named by a set": {moderates, query.Set{SQL: ownBans, Entities: []string{"ban"}}, "1 2 3 4"},
-		"rows that would grant":    {moderates, query.Set{SQL: "SELECT 1 UNION SELECT 2 EXCEPT " + ownBans}, "3 4"},
+		"own mutes":                 {"author = $actor.id", query.Set{SQL: allBans}, "1 2 4"},
+		"a rule about the user":     {"who = $actor.id AND lifted = 0 OR " + moderates, query.Set{SQL: ownBans}, "2 3 4"},
+		"a rule about the tenant":   {"author = $actor.org", query.Set{SQL: ownBans}, "1 2 3 4"},
+		"a computed tenant":         {"lower(author::text) = lower($actor.org)", query.Set{SQL: ownBans}, "1 2 3 4"},
+		"a list for one role":       {"$actor.role = 'child'", query.Set{SQL: allBans}, "1 2 3 4"},
+		"an exempt user":            {"$actor.id <> 1", query.Set{SQL: ownBans}, "1 2 3 4"},
+		"an appeal":                 {"id NOT IN (SELECT id FROM bans WHERE lifted = 1 AND who = $actor.id)", query.Set{SQL: ownBans}, "2 3 4"},
+		"a branch without the user": {"author = $actor.id", query.Set{SQL: "SELECT who FROM bans UNION " + ownBans + " AND lifted = 9"}, "1 2 4"},
+		"an entity named by a set":  {moderates, query.Set{SQL: ownBans, Entities: []string{"ban"}}, "1 2 3 4"},
+		"rows that would grant":     {moderates, query.Set{SQL: "SELECT 1 UNION SELECT 2 EXCEPT " + ownBans}, "3 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *database) {
@@ -77,12 +87,16 @@ func TestAHiddenBanIsFollowedByRulesAndNotByFilters(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		db.exec(bansDDL)
 		e := startBoards(db, moderates, query.Set{SQL: ownBans})
+		db.exec("CREATE TABLE posts (id integer PRIMARY KEY, board integer); INSERT INTO posts VALUES (1, NULL), (4, 4)")
+		check(t, e.DeclareEntity(live.Entity{Name: "nullable", From: "posts", Visible: "board NOT IN SET banned"}))
 		boards := must(e.try(query.Definition{Entity: "board"}, ""))
 		filtered := must(e.try(query.Definition{Entity: "any", Where: notBanned}, ""))
 		// This one is near the bound of 32 tables, if each set counts once.
 		large := must(e.try(query.Definition{Entity: "any", Visible: strings.Repeat(notBanned+" AND ", 10) + "true"}, ""))
+		nullable := must(e.try(query.Definition{Entity: "nullable"}, ""))
 		db.exec("INSERT INTO bans VALUES (4, 4, 1, 2, 0); DELETE FROM bans WHERE id = 1")
 		e.await(boards, "1 3")
+		e.await(nullable, "1")
 		e.await(large, "1 3")
 		e.await(filtered, "1 2 3 4")
 	})

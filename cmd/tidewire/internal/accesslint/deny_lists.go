@@ -23,7 +23,7 @@ func FilteredDenyLists(cfg config.Config) (found []finding.Finding) {
 			deniesAccess := uses[setUse{name: strings.ToLower(set.Name), negated: !r.negated}]
 			if entity := implicitFilter(cfg, set, r.name); deniesAccess && entity != "" {
 				found = append(found, declaration{"set", set.Name}.warn(CodeDenyList,
-					fmt.Sprintf("its rows of %s deny access, but those that entity %q hides from the user may not count", r.name, entity),
+					fmt.Sprintf("its rows of %s deny access, but it does not say whether those that entity %q hides from the user count", r.name, entity),
 					denyListFix(entityNamed(cfg, entity))))
 			}
 		}
