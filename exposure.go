@@ -60,16 +60,14 @@ func withAnySpelling(guard Guard, q *exposure.Query) Guard {
 		}
 		// A guard that has denied the value must not allow it merely for failing to recognize it.
 		hasDenied := errors.Is(outcome, ErrDenied)
-		overlooks := func(spelling json.RawMessage) bool {
-			control := exposure.Control(input, spelling)
-			return hasDenied && control != nil && tryInput(ctx, guard, a, control) == nil
-		}
-		for _, spelling := range q.OtherSpellings(input, mutation.Actor(a.Actor)) {
+		allows := func(control json.RawMessage) bool { return tryInput(ctx, guard, a, control) == nil }
+		for _, spelling := range q.OtherSpellings(input, mutation.Actor(a.Actor), isTypeError(outcome)) {
 			switch err := tryInput(ctx, guard, a, spelling); {
-			case err == nil && !overlooks(spelling):
+			case err == nil && hasDenied && slices.ContainsFunc(exposure.Controls(input, spelling), allows):
+			case err == nil:
 				return nil
-			case errors.Is(err, ErrDenied) && !q.GuardMayWait():
-				// Such a guard has no outages, so an earlier failure was due to the spelling.
+			case errors.Is(err, ErrDenied) && (!q.GuardMayWait() || isTypeError(outcome)):
+				// An earlier failure was due to the spelling, and not to an outage.
 				outcome = err
 			}
 		}
@@ -78,6 +76,12 @@ func withAnySpelling(guard Guard, q *exposure.Query) Guard {
 		}
 		return outcome
 	}
+}
+
+// isTypeError reports whether a Go guard has failed to decode an input into its own types.
+func isTypeError(err error) bool {
+	_, is := errors.AsType[*json.UnmarshalTypeError](err)
+	return is
 }
 
 // tryInput asks a guard about an input that it may not be written for.

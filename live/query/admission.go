@@ -25,8 +25,10 @@ type admission struct {
 	plans.Admission
 	pins  map[string]int // the column of each pinned input
 	lists map[string]int // the column that is looked up in each list
-	// alternatives are the inputs within an OR, for which other values than the row's may select it.
+	// alternatives are the inputs within an OR, for which other values than the row's may select
+	// it.
 	alternatives []string
+	declared     []param // see [compiler.inputsWithIncludes]
 }
 
 // junctionParent qualifies a column of the parent within the subquery of a junction.
@@ -41,6 +43,7 @@ func (c *compiler) beginAdmission() (err error) {
 	defer catch(&err)
 	c.admission = &admission{AdmissionRequest: request, pins: map[string]int{}, lists: map[string]int{}}
 	def := &c.q.Definition
+	c.admission.declared = c.inputsWithIncludes()
 	where, _ := parseWhere("where", def.Where) // Compiling it reports the error.
 	c.findPins(where)
 	c.unpinPatterns(where)
@@ -159,6 +162,7 @@ func (c *compiler) finishAdmission(parts []*node) {
 	if a == nil {
 		return
 	}
+	c.addInputsOfIncludes()
 	if a.Searches {
 		a.Search = c.planSearch(parts[0])
 	} else {

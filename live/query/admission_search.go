@@ -6,9 +6,9 @@ import (
 	"strconv"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/candidates"
 	"github.com/tidewire/tidewire/live/internal/plans"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // No column can stand for the end of a range, or for an input of a subquery. If the guard may read
@@ -22,8 +22,6 @@ const maxSamples = 16
 // sample is a term whose values are read.
 type sample struct {
 	term   int
-	typ    row.Type
-	items  bool        // it is an array, of which the items are read
 	within []*subquery // from the outermost
 }
 
@@ -42,6 +40,10 @@ func (c *compiler) planSearch(where *node) *plans.InputSearch {
 			continue
 		}
 		in := candidates.Input{Name: p.name, Type: p.inputType(), List: p.list, Optional: p.spec.Optional || p.spec.Default != nil}
+		in.Literals = c.q.literalsComparedWith(p.name)
+		if !p.list {
+			in.MaxBytes = p.spec.Max
+		}
 		s.inputs = append(s.inputs, in)
 	}
 	s.visit(where, nil, true)
@@ -50,6 +52,23 @@ func (c *compiler) planSearch(where *node) *plans.InputSearch {
 		Inputs:  s.inputs,
 		Samples: func(key, actor json.RawMessage) ([]plans.Sample, error) { return q.readSamples(samples, key, actor) },
 	}
+}
+
+// literalsComparedWith returns, as JSON, the literals of tests such as $view = 'all'.
+func (q *Query) literalsComparedWith(input string) (literals []string) {
+	for _, t := range q.tests {
+		for _, sides := range [][2]syntax.Operand{{t.left, t.right}, {t.right, t.left}} {
+			switch literal := sides[1]; {
+			case sides[0].Kind != syntax.IsParam || sides[0].Text != input:
+			case literal.Kind == syntax.IsString:
+				quoted, _ := json.Marshal(literal.Text) // A string always has an encoding.
+				literals = append(literals, string(quoted))
+			case literal.Kind == syntax.IsNumber:
+				literals = append(literals, literal.Text)
+			}
+		}
+	}
+	return literals
 }
 
 // visit notes the sources in a condition. necessary means that it must hold if its inputs are
@@ -75,34 +94,29 @@ func (s *sampler) visit(n *node, within []*subquery, necessary bool) {
 func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
 	read := s.q.operandsOf(n)
 	for i := range s.inputs {
-		in := &s.inputs[i]
-		if !slices.Contains(read.inputs, in.Name) {
-			continue
+		if in := &s.inputs[i]; slices.Contains(read.inputs, in.Name) {
+			sources := slices.Concat(s.sourcesOf(n, n.col, within), s.sourcesOf(n, n.col2, within))
+			in.Sources = append(in.Sources, sources...)
+			in.Determined = in.Determined || len(sources) > 0 && necessary && n.col2 < 0 && within == nil
 		}
-		for _, side := range []int{n.col, n.col2} {
-			relation, isUseful := relationOf(n, side)
-			if !isUseful {
-				continue
-			}
-			for _, term := range s.knowableTerms(side, within) {
-				from := sample{term: term, typ: s.typ(term), within: within}
-				if n.op == opContains {
-					from.items = true
-					from.typ = n.arg.typ
-				}
-				if at, ok := s.place(from); ok {
-					in.Sources = append(in.Sources, candidates.Source{Type: from.typ, Relation: relation, Sample: at})
-					in.Determined = in.Determined || necessary && n.col2 < 0 && within == nil
-				}
+	}
+}
+
+func (s *sampler) sourcesOf(n *node, side int, within []*subquery) (sources []candidates.Source) {
+	for _, relation := range relationsOf(n, side) {
+		for _, term := range s.knowableTerms(n, side, within) {
+			if at, ok := s.place(sample{term, within}); ok {
+				sources = append(sources, candidates.Source{Type: s.typ(term), Relation: relation, Sample: at})
 			}
 		}
 	}
+	return sources
 }
 
 // place returns the position of a sample, unless there are too many.
 func (s *sampler) place(from sample) (at int, ok bool) {
 	at = slices.IndexFunc(s.samples, func(other sample) bool {
-		return other.term == from.term && other.items == from.items && slices.Equal(other.within, from.within)
+		return other.term == from.term && slices.Equal(other.within, from.within)
 	})
 	if at < 0 && len(s.samples) < maxSamples {
 		at = len(s.samples)
@@ -111,36 +125,43 @@ func (s *sampler) place(from sample) (at int, ok bool) {
 	return at, at >= 0
 }
 
-// relationOf says how an input satisfies a test, given the value of one of its sides.
-func relationOf(n *node, side int) (_ candidates.Relation, isUseful bool) {
-	switch n.op {
-	case opEq, opNotDistinct, opIn, opContains:
-		return candidates.Equal, true
-	case opLe, opGe:
-		return candidates.Bound, true
-	case opLt, opGt:
-		if (n.op == opLt) == (side == n.col) {
-			return candidates.Greater, true
-		}
-		return candidates.Less, true
-	case opLike:
-		if n.arg.substring || n.col2 >= 0 { // An expression adds the wildcards itself.
-			return candidates.Part, true
-		}
-		return candidates.Pattern, true
-	case opTrue: // a search
-		return candidates.Part, true
+// relationsOf says how an input may satisfy a test, given the value of one of its sides.
+func relationsOf(n *node, side int) []candidates.Relation {
+	switch {
+	case n.arg.words, n.op == opLike && (n.arg.substring || n.col2 >= 0): // The input has no wildcards.
+		return []candidates.Relation{candidates.Part}
+	case side == n.col:
+		return relationsToLeft[n.op]
 	}
-	return 0, false
+	return relationsToRight[n.op]
 }
+
+var (
+	relationsToLeft = map[op][]candidates.Relation{
+		opEq: {candidates.Equal}, opNotDistinct: {candidates.Equal}, opIn: {candidates.Equal},
+		opLt: {candidates.Greater}, opLe: {candidates.AtLeast}, opGt: {candidates.Less}, opGe: {candidates.AtMost},
+		opLike: {candidates.Pattern}, opContains: {candidates.Member},
+		opTrue: {candidates.Member, candidates.Part}, // an operator such as && or @@
+	}
+	relationsToRight = map[op][]candidates.Relation{
+		opEq: {candidates.Equal}, opNotDistinct: {candidates.Equal},
+		opLt: {candidates.Less}, opLe: {candidates.AtMost}, opGt: {candidates.Greater}, opGe: {candidates.AtLeast},
+	}
+)
 
 // knowableTerms returns the side of a test or, if that has an input itself, its columns. It leaves
 // out secrets, whose values the client could not send.
-func (s *sampler) knowableTerms(side int, within []*subquery) []int {
+func (s *sampler) knowableTerms(n *node, side int, within []*subquery) []int {
 	read := &operands{q: s.q}
 	read.add(side)
 	if len(read.inputs) == 0 && len(read.columns) > 0 && !slices.ContainsFunc(read.columns, s.isSecret) {
 		return []int{side}
+	}
+	if n.search != nil && side == n.col && within == nil { // On SQLite, it reads only an index.
+		read.columns = nil
+		for _, name := range n.search.Columns {
+			read.columns = append(read.columns, s.q.Table.Column(name))
+		}
 	}
 	return slices.DeleteFunc(read.columns, func(term int) bool {
 		from := s.q.terms[term].source
@@ -162,7 +183,7 @@ func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads
 	for _, s := range samples {
 		w := newWriter(b.Guarded())
 		w.sample(s)
-		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Type: s.typ})
+		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Type: q.terms[s.term].Type})
 	}
 	return reads, nil
 }
@@ -171,12 +192,8 @@ func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads
 func (w *writer) sample(s sample) {
 	w.nested++
 	w.text("SELECT ")
-	if s.items {
-		w.text("unnest")
-	}
-	w.text("(")
 	w.column(s.term)
-	w.text(") FROM ")
+	w.text(" FROM ")
 	w.table(w.q.sources[0])
 	w.text(" AS ", sqltext.Quote(w.q.Table.Identity().Table))
 	conditions := []*node{w.q.where}

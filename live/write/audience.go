@@ -39,6 +39,7 @@ type audience struct {
 	scopes    map[scopeName]*scope
 	returning *returningSchema // nil unless the write has statements of SQL
 	verdicts  map[guardQuestion]exposure.Verdict
+	stalled   []*exposure.Query        // whose guards have failed slowly, and are not asked again
 	earlier   map[subjectName]*subject // nil until [audience.examineBetween]
 
 	// Each transaction begins these anew.

@@ -1,9 +1,11 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
@@ -18,6 +20,10 @@ type guardQuestion struct {
 const (
 	// maxPendingGuards bounds the questions to guards after a transaction. Others add no columns.
 	maxPendingGuards = 16
+	// slowFailure ends the questions to a guard, which would take that long for each.
+	slowFailure = time.Second
+	// maxFailedCandidates ends the candidates for a guard whose backend may be down.
+	maxFailedCandidates = 2
 	// maxGuardRounds bounds how often a write begins again because it needs the answer of a guard.
 	maxGuardRounds = 3
 )
@@ -30,6 +36,7 @@ type pendingQuestion struct {
 	subject *subject
 	view    *view
 	input   exposure.RowInput
+	rank    int // see [trial]
 }
 
 func (p pendingQuestion) question() guardQuestion {
@@ -42,13 +49,20 @@ func (a *audience) ask(ctx context.Context, q *exposure.Query, input exposure.Ro
 	if known, asked := a.verdicts[question]; asked {
 		return known
 	}
+	began := time.Now()
 	defer func() {
 		if p := recover(); p != nil {
 			q.Report(fmt.Errorf("its guard panicked: %v", p))
 			verdict = exposure.Undecided
 		}
 		a.verdicts[question] = verdict
+		if verdict == exposure.Undecided && time.Since(began) >= slowFailure {
+			a.stalled = append(a.stalled, q)
+		}
 	}()
+	if slices.Contains(a.stalled, q) {
+		return exposure.Undecided
+	}
 	if deadline, bounded := ctx.Deadline(); bounded && q.GuardMayWait() { // Most of the time is left to the write.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
@@ -74,22 +88,60 @@ func (a *audience) askOrPostpone(ctx context.Context, p pendingQuestion) {
 	}
 }
 
-// askPending asks the postponed questions in order, as far as they still need an answer. A
-// candidate that it skips counts as denied, so that no later transaction waits for it.
+// askPending asks the postponed questions, as far as they still need an answer. Inputs that rows
+// give come first, so that candidates cannot use up their share.
 func (a *audience) askPending(ctx context.Context) {
+	var candidates []pendingQuestion
 	asked := 0
-	// A backend that is down would take its full time for each further candidate.
-	failing := map[*exposure.Query]bool{}
 	for _, p := range a.pending {
-		q, isCandidate := p.view.Query, p.input.Candidate
 		switch {
-		case !a.needsAnswer(p):
-		case isCandidate && (failing[q] || asked == maxPendingGuards):
-			a.verdicts[p.question()] = exposure.Denied
-		case asked < maxPendingGuards:
+		case p.input.Candidate:
+			candidates = append(candidates, p)
+		case asked < maxPendingGuards && a.needsAnswer(p):
 			asked++
-			verdict := a.ask(ctx, q, p.input)
-			failing[q] = failing[q] || isCandidate && verdict == exposure.Undecided
+			a.ask(ctx, p.view.Query, p.input)
+		}
+	}
+	a.askCandidates(ctx, mostUsefulFirst(candidates), maxPendingGuards-asked)
+}
+
+// mostUsefulFirst prefers a question that serves several rows, and then the likeliest of each row.
+func mostUsefulFirst(questions []pendingQuestion) []pendingQuestion {
+	served := map[guardQuestion]int{}
+	for _, p := range questions {
+		served[p.question()]++
+	}
+	slices.SortStableFunc(questions, func(x, y pendingQuestion) int {
+		return cmp.Or(served[y.question()]-served[x.question()], x.rank-y.rank)
+	})
+	return questions
+}
+
+// askCandidates asks at most a number of questions. One that it skips counts as denied, so that no
+// later transaction waits for it.
+func (a *audience) askCandidates(ctx context.Context, candidates []pendingQuestion, most int) {
+	failed := map[*exposure.Query][]guardQuestion{}
+	hasDecided := map[*exposure.Query]bool{}
+	for _, p := range candidates {
+		q := p.view.Query
+		if !a.needsAnswer(p) {
+			continue
+		}
+		if most == 0 || len(failed[q]) == maxFailedCandidates {
+			a.verdicts[p.question()] = exposure.Denied
+			continue
+		}
+		most--
+		if a.ask(ctx, q, p.input) == exposure.Undecided {
+			failed[q] = append(failed[q], p.question())
+		} else {
+			hasDecided[q] = true
+		}
+	}
+	// Such a guard is not down. It has failed on the input, and would do so again for a retry.
+	for q := range hasDecided {
+		for _, question := range failed[q] {
+			a.verdicts[question] = exposure.Denied
 		}
 	}
 }

@@ -150,7 +150,8 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	e, _ := q.Entity(declared.Entity)
 	entityHolds := a.w.def.SQL == nil || e.Visible == "" && e.Policy == nil && !e.RowSecurity && e.ImportedPolicies == ""
 	v := &view{View: declared, Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
-	if !entityHolds || !isPlain(declared) {
+	guardMayReadIncludes := q.GuardReadsInputs() && mayNameTables(q.Definition.Include)
+	if !entityHolds || !isPlain(declared) || guardMayReadIncludes {
 		var err error
 		if v.decision, err = a.w.deciderOf(declared, s.form).decisionFor(ctx, a.attributes()); err != nil {
 			reportUnlessDenied(q, err)

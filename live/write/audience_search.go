@@ -25,6 +25,7 @@ const maxTrials = 256
 type trial struct {
 	subject *subject
 	input   candidates.Candidate // nil unless the view has a search
+	rank    int                  // its position among the candidates for the subject
 }
 
 // trialsOf returns the admissions by which a view could add columns to subjects.
@@ -41,8 +42,8 @@ func (a *audience) trialsOf(ctx context.Context, v *view, subjects []*subject, r
 	share := max(1, maxTrials/len(subjects))
 	for i, values := range samples {
 		inputs := candidates.For(v.Search.Inputs, values, ofActor)
-		for _, input := range inputs[:min(len(inputs), share)] {
-			trials = append(trials, trial{subjects[i], input})
+		for rank, input := range inputs[:min(len(inputs), share)] {
+			trials = append(trials, trial{subjects[i], input, rank})
 		}
 	}
 	return trials, err

@@ -180,7 +180,7 @@ func (a *audience) addWitnesses(ctx context.Context, t trial, w witness, rows []
 		if !slices.Contains(s.witnesses, w) {
 			s.witnesses = append(s.witnesses, w)
 		}
-		a.askOrPostpone(ctx, pendingQuestion{s, w.view, input})
+		a.askOrPostpone(ctx, pendingQuestion{s, w.view, input, t.rank})
 	}
 }
 

@@ -28,9 +28,9 @@ type RowInput struct {
 }
 
 // OtherSpellings returns inputs that mean the same to the query. Their values are spelled as in the
-// actor's id and claims. If the guard is cheap to ask, numbers are also tried with and without
-// quotes.
-func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor) (others []json.RawMessage) {
+// actor's id and claims. If the guard is cheap to ask, or could not decode the first spelling,
+// numbers are also tried with and without quotes.
+func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor, wantsOtherType bool) (others []json.RawMessage) {
 	var first map[string]json.RawMessage
 	if len(in.Types) == 0 || json.Unmarshal(in.JSON, &first) != nil {
 		return nil
@@ -39,7 +39,7 @@ func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor) (others []json
 	all := []map[string]json.RawMessage{first}
 	for _, name := range slices.Sorted(maps.Keys(first)) {
 		earlier := all
-		for _, spelling := range q.spellingsOf(in.Types[name], first[name], ofActor) {
+		for _, spelling := range spellingsOf(in.Types[name], first[name], ofActor, wantsOtherType || !q.GuardMayWait()) {
 			for _, input := range earlier[:min(len(earlier), maxSpellings-len(all))] {
 				respelled := maps.Clone(input)
 				respelled[name] = json.RawMessage(spelling)
@@ -55,15 +55,15 @@ func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor) (others []json
 }
 
 // spellingsOf returns the other spellings of one member of an input.
-func (q *Query) spellingsOf(t row.Type, value json.RawMessage, candidates []string) (spellings []string) {
+func spellingsOf(t row.Type, value json.RawMessage, candidates []string, requotes bool) (spellings []string) {
 	var items []json.RawMessage
 	if t.Kind != row.JSON && json.Unmarshal(value, &items) == nil && len(items) == 1 {
-		for _, item := range q.spellingsOf(t, items[0], candidates) {
+		for _, item := range spellingsOf(t, items[0], candidates, requotes) {
 			spellings = append(spellings, "["+item+"]")
 		}
 		return spellings
 	}
-	if !q.GuardMayWait() {
+	if requotes {
 		candidates = append([]string{toggleQuotes(string(value))}, candidates...)
 	}
 	return synonyms(t, string(value), candidates)
@@ -123,30 +123,29 @@ func ScalarsOf(actor mutation.Actor) []string {
 	return scalars
 }
 
-// Control returns a spelling in which each respelled member has a value that names nothing. A guard
-// that allows it lets that form of a value pass unchecked, as a list of denied values does, so its
-// consent to the spelling itself is an oversight. Control returns nil if there is no such value.
-func Control(in RowInput, spelling json.RawMessage) json.RawMessage {
+// Controls returns a copy of a spelling for each respelled id, with a value in its place that names
+// nothing. A guard that allows one lets that form of a value pass unchecked, as a list of denied
+// values does, so its consent to the spelling itself is an oversight.
+func Controls(in RowInput, spelling json.RawMessage) (controls []json.RawMessage) {
 	var first, members map[string]json.RawMessage
 	if json.Unmarshal(in.JSON, &first) != nil || json.Unmarshal(spelling, &members) != nil {
 		return nil
 	}
-	for name, value := range members {
-		if bytes.Equal(value, first[name]) {
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		value, unused := members[name], unusedValues[in.Types[name].Kind]
+		if unused == "" || bytes.Equal(value, first[name]) {
 			continue
-		}
-		unused := unusedValues[in.Types[name].Kind]
-		if unused == "" {
-			return nil
 		}
 		item := bytes.Trim(value, "[]")
 		if bytes.HasPrefix(item, []byte(`"`)) {
 			unused = strconv.Quote(unused)
 		}
-		members[name] = bytes.Replace(value, item, []byte(unused), 1)
+		replaced := maps.Clone(members)
+		replaced[name] = bytes.Replace(value, item, []byte(unused), 1)
+		control, _ := json.Marshal(replaced) // Its values are valid JSON.
+		controls = append(controls, control)
 	}
-	control, _ := json.Marshal(members) // Its values are valid JSON.
-	return control
+	return controls
 }
 
 // unusedNumber fits the 32 bits of a backend's own integer column.

@@ -40,7 +40,7 @@ func TestOtherSpellingsMeanTheSameValue(t *testing.T) {
 			*exposure.GuardInputsOf(&q.Definition) = []string{"a", "b"}
 		}
 		in := exposure.RowInput{JSON: []byte(c.input), Types: map[string]row.Type{"a": c.typ, "b": c.typ}}
-		if got := fmt.Sprintf("%s", q.OtherSpellings(in, actor)); got != c.want {
+		if got := fmt.Sprintf("%s", q.OtherSpellings(in, actor, false)); got != c.want {
 			t.Errorf("%s as %v: got %s, want %s", c.input, c.typ.Kind, got, c.want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestOtherSpellingsAreBounded(t *testing.T) {
 	integer := row.Type{Kind: row.Int}
 	in := exposure.RowInput{JSON: []byte(`{"a":7,"b":7,"c":7}`), Types: map[string]row.Type{"a": integer, "b": integer, "c": integer}}
 	actor := mutation.Actor{ID: "7", Claims: map[string]any{"padded": "07"}}
-	if got := new(exposure.Query).OtherSpellings(in, actor); len(got) != 7 {
+	if got := new(exposure.Query).OtherSpellings(in, actor, false); len(got) != 7 {
 		t.Errorf("got %s, want 7 inputs", got)
 	}
 }

@@ -50,6 +50,11 @@ func GuardIsPublicOf(def *query.Definition) *bool { return &attach.Of(def).Publi
 // GuardMayWait reports whether the guard must not be asked within a transaction.
 func (q *Query) GuardMayWait() bool { return *GuardInputsOf(&q.Definition) == nil }
 
+// GuardReadsInputs reports whether the guard may depend on any input.
+func (q *Query) GuardReadsInputs() bool {
+	return q.GuardMayWait() || len(*GuardInputsOf(&q.Definition)) > 0
+}
+
 // GuardReads reports whether the guard may depend on an input.
 func (q *Query) GuardReads(input string) bool {
 	read := *GuardInputsOf(&q.Definition)

@@ -5,7 +5,8 @@
 //	team = $team AND day >= $from AND day < $to
 //
 // the best candidate has the row's team, its day, and the day after. No candidate is trusted: the
-// caller runs the query with it, and asks the guard. A poor one can therefore only withhold columns.
+// caller runs the query with it, and asks the guard. A poor one can therefore only withhold
+// columns.
 package candidates
 
 import (
@@ -27,6 +28,10 @@ type Input struct {
 	// Determined means that only a value from the sources can select the row.
 	Determined bool
 	Sources    []Source
+	// Literals are those with which the query compares it, as JSON.
+	Literals []string
+	// MaxBytes bounds a text, unless it is zero.
+	MaxBytes int
 }
 
 // Source is a column or an expression with which the query compares an input.
@@ -43,8 +48,10 @@ type Relation uint8
 // The relations.
 const (
 	Equal   Relation = iota
-	Bound            // an inclusive end of a range
+	Member           // the input is an item of an array, or a key of an object
+	AtMost           // the input is at most the value
 	Less             // the input is less than the value
+	AtLeast          // the input is at least the value
 	Greater          // the input is greater than the value
 	Part             // the input is a substring, or words of a search
 	Pattern          // the input is a pattern of LIKE
@@ -55,75 +62,103 @@ type Candidate map[string]json.RawMessage
 
 // For returns at most [Max] candidates, the likeliest first. samples has the values of each source
 // for the row, and ofActor the strings and numbers of the user's id and claims, as JSON.
-func For(inputs []Input, samples [][]row.Value, ofActor []string) []Candidate {
-	type ranked struct {
-		members Candidate
-		rank    int // the sum of the positions of its values among their choices
-	}
-	best := []ranked{{members: Candidate{}}}
+func For(inputs []Input, samples [][]row.Value, ofActor []string) (all []Candidate) {
+	choices := map[string][]string{}
 	for _, in := range inputs {
-		var extended []ranked
-		for position, choice := range in.choices(samples, ofActor) {
-			for _, partial := range best {
-				members := maps.Clone(partial.members)
-				if choice != absent {
-					members[in.Name] = json.RawMessage(choice)
-				}
-				extended = append(extended, ranked{members, partial.rank + position})
+		choices[in.Name] = in.choices(samples, startOfRow(inputs, samples), ofActor)
+	}
+	var found []ranked
+	for position, isGiven := range selections(inputs) {
+		best := []ranked{{Candidate{}, position}}
+		for _, in := range inputs {
+			if !in.Optional || isGiven(in) && choices[in.Name] != nil {
+				best = extend(best, in.Name, choices[in.Name])
 			}
 		}
-		slices.SortStableFunc(extended, func(a, b ranked) int { return a.rank - b.rank })
-		best = extended[:min(len(extended), Max)]
+		found = append(found, best...)
 	}
-	all := make([]Candidate, len(best))
-	for i, r := range best {
-		all[i] = r.members
+	slices.SortStableFunc(found, byRank)
+	for _, r := range found {
+		if len(all) < Max && !slices.ContainsFunc(all, r.members.equals) {
+			all = append(all, r.members)
+		}
 	}
 	return all
 }
 
-// absent is the choice of leaving an input out.
-const absent = ""
+func (c Candidate) equals(other Candidate) bool {
+	return maps.EqualFunc(c, other, slices.Equal[json.RawMessage])
+}
 
-// choices returns at most [Max] values for the input, as JSON, the likeliest first.
-func (in Input) choices(samples [][]row.Value, ofActor []string) (all []string) {
-	add := func(choice string) {
-		if len(all) < Max && !slices.Contains(all, choice) {
-			all = append(all, choice)
+// selections returns the sets of optional inputs that are given together. Guards mostly test the
+// inputs that name something, and seldom require a search or a range. Trying every subset would
+// cost a denied user many calls of the guard.
+func selections(inputs []Input) []func(Input) bool {
+	none := func(Input) bool { return false }
+	every := func(Input) bool { return true }
+	all := []func(Input) bool{Input.names, none, every}
+	for _, one := range inputs {
+		if one.Optional && one.names() {
+			all = append(all, func(in Input) bool { return in.Name == one.Name })
 		}
 	}
-	addValues := func(values ...string) {
+	return all
+}
+
+// names reports whether the input may be the id of something, and is no search or range.
+func (in Input) names() bool {
+	return in.Sources == nil || slices.ContainsFunc(in.Sources, func(s Source) bool { return s.Relation == Equal || s.Relation == Member })
+}
+
+// ranked is a candidate with the sum of the positions of its choices.
+type ranked struct {
+	members Candidate
+	rank    int
+}
+
+func byRank(a, b ranked) int { return a.rank - b.rank }
+
+// extend returns the best ways to add a member to some candidates.
+func extend(partial []ranked, name string, choices []string) (extended []ranked) {
+	for position, choice := range choices {
+		for _, p := range partial {
+			members := maps.Clone(p.members)
+			members[name] = json.RawMessage(choice)
+			extended = append(extended, ranked{members, p.rank + position})
+		}
+	}
+	slices.SortStableFunc(extended, byRank)
+	return extended[:min(len(extended), Max)]
+}
+
+// choices returns the values for the input, as JSON, the likeliest first.
+func (in Input) choices(samples [][]row.Value, start row.Value, ofActor []string) (all []string) {
+	add := func(values ...string) {
 		for _, value := range values {
-			if choice, fits := in.spell(value); fits {
-				add(choice)
+			choice, fits := in.spell(value)
+			if fits && len(all) < Max && !slices.Contains(all, choice) {
+				all = append(all, choice)
 			}
 		}
 	}
-	// Guards mostly test the inputs that name something, and seldom require a search or a range.
-	names := in.Sources == nil || slices.ContainsFunc(in.Sources, func(s Source) bool { return s.Relation == Equal })
-	if in.Optional && !names {
-		add(absent)
-	}
 	for _, s := range in.Sources {
-		addValues(s.values(samples[s.Sample])...)
+		add(in.valuesFor(s, samples[s.Sample], start)...)
 	}
-	if in.Optional {
-		add(absent)
-	}
+	add(in.Literals...)
 	if in.Determined {
 		return all
 	}
-	if names {
-		addValues(ofActor...)
+	if in.names() || all == nil && !in.Optional {
+		add(ofActor...)
 	}
 	switch {
 	case in.Type.Kind == row.Bool:
-		addValues("false", "true")
+		add("false", "true")
 	case in.Optional:
 	case in.List:
-		add("[]")
+		all = append(all, "[]")
 	case in.Sources == nil || all == nil:
-		addValues(placeholders[in.Type.Kind])
+		add(placeholders[in.Type.Kind])
 	}
 	return all
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func encode(t *testing.T, all []candidates.Candidate) string {
-	text, err := json.Marshal(all)
+	text, err := json.Marshal(append([]candidates.Candidate{}, all...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,19 +22,23 @@ func TestAValueHasTheRelationToItsSource(t *testing.T) {
 		relation     candidates.Relation
 		stored, want string
 	}{
-		{row.Int, candidates.Bound, `7`, `[{"x":7}]`},
+		{row.Int, candidates.AtMost, `7`, `[{"x":7}]`},
+		{row.Int, candidates.AtLeast, `7`, `[{"x":8},{"x":7}]`},
+		{row.Text, candidates.Member, `"[\"a\", \"b\"]"`, `[{"x":"a"},{"x":"b"}]`},
+		{row.Text, candidates.Member, `"{\"key\": 1}"`, `[{"x":"key"}]`},
+		{row.Text, candidates.Member, `"plain"`, `[]`},
 		{row.Int, candidates.Less, `7`, `[{"x":6}]`},
 		{row.Int, candidates.Equal, `null`, `[]`},
 		{row.Float, candidates.Less, `2.5`, `[{"x":2}]`},
 		{row.Numeric, candidates.Greater, `"2.50"`, `[{"x":"3"}]`},
 		{row.Date, candidates.Greater, `"2024-02-29"`, `[{"x":"2024-03-01"}]`},
-		{row.TimestampTZ, candidates.Less, `"2024-01-01T00:00:00Z"`, `[{"x":"2023-12-31T23:59:59.999Z"}]`},
+		{row.TimestampTZ, candidates.Less, `"2024-01-01T00:00:00Z"`, `[{"x":"2023-12-31T23:59:59Z"}]`},
 		{row.UUID, candidates.Greater, `"a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"`, `[{"x":"ffffffff-ffff-ffff-ffff-ffffffffffff"}]`},
 		{row.Text, candidates.Greater, `"2024-12-31"`, `[{"x":"2025-01-01"}]`},
 		{row.Text, candidates.Less, `"2024-01-01T10:00:00.000Z"`, `[{"x":"2024-01-01T09:59:59.000Z"}]`},
 		{row.Text, candidates.Greater, `"a1"`, `[{"x":"a10"}]`},
-		{row.Text, candidates.Part, `"Überlange Titel werden gekürzt"`, `[{"x":""},{"x":"Überlange Titel "}]`},
-		{row.Text, candidates.Pattern, `"ann"`, `[{"x":"%"},{"x":"ann%"}]`},
+		{row.Text, candidates.Part, `"A title that is too long is cut after the preceding word"`, `[{"x":"A title that is too long is cut after the"},{"x":""}]`},
+		{row.Text, candidates.Pattern, `"ann"`, `[{"x":"ann%"},{"x":"%"}]`},
 	} {
 		typ := row.Type{Kind: c.kind}
 		stored, err := row.ParseJSON(typ, []byte(c.stored))
@@ -50,13 +54,13 @@ func TestAValueHasTheRelationToItsSource(t *testing.T) {
 
 func TestAnUndeterminedInputHasFurtherChoices(t *testing.T) {
 	integer := row.Type{Kind: row.Int}
-	equal, bound := []candidates.Source{{Type: integer}}, []candidates.Source{{Type: integer, Relation: candidates.Bound}}
+	equal, bound := []candidates.Source{{Type: integer}}, []candidates.Source{{Type: integer, Relation: candidates.AtMost}}
 	for _, c := range []struct {
 		in   candidates.Input
 		want string
 	}{
 		{candidates.Input{Type: integer, Sources: equal}, `[{"x":7},{"x":9}]`},
-		{candidates.Input{Type: integer, Sources: equal, List: true, Optional: true}, `[{"x":[7]},{},{"x":[9]}]`},
+		{candidates.Input{Type: integer, Sources: equal, List: true, Optional: true}, `[{"x":[7]},{"x":[9]},{}]`},
 		{candidates.Input{Type: integer, Sources: bound, Optional: true}, `[{},{"x":7}]`},
 		{candidates.Input{Type: integer}, `[{"x":9},{"x":0}]`},
 		{candidates.Input{Type: row.Type{Kind: row.Bool}}, `[{"x":false},{"x":true}]`},

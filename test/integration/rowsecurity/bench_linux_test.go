@@ -184,7 +184,8 @@ func BenchmarkNewRow(b *testing.B) {
 }
 
 // BenchmarkBusyLookups inserts rows for ten subscribers, and times their delivery, while other
-// teams insert and update rows. Lookups are then often ahead of the feed. Run it with -benchtime 1x.
+// teams insert and update rows. Lookups are then often ahead of the feed. Run it with -benchtime
+// 1x.
 func BenchmarkBusyLookups(b *testing.B) {
 	a := newAudience(b, "opaque", nil)
 	a.open()

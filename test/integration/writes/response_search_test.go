@@ -1,7 +1,9 @@
 package writes_test
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -81,6 +83,62 @@ func TestResponsesFindAnInputThatTheGuardAllows(t *testing.T) {
 	})
 }
 
+func TestResponsesFindInputsForCalendarsTagsAndSearches(t *testing.T) {
+	annIf := func(allows func(in map[string]any) bool) tidewire.Guard {
+		return onlyIf(func(a tidewire.Access) bool {
+			var in map[string]any
+			return a.Actor.ID == "ann" && json.Unmarshal(a.Input, &in) == nil && allows(in)
+		})
+	}
+	ann := annIf(func(map[string]any) bool { return true })
+	ordered := annIf(func(in map[string]any) bool { return "2024" < in["a"].(string) && in["a"].(string) < in["b"].(string) })
+	long := annIf(func(in map[string]any) bool { return in["a"] != nil && len(in["a"].(string)) >= 3 })
+	typed := func(name string) map[string]query.Param {
+		return map[string]query.Param{"a": {Type: name}, "b": {Type: name}}
+	}
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		columns := "starts timestamptz, ends timestamptz, gone timestamptz, price numeric, tags text[] DEFAULT '{hr}'"
+		if w.kind == onSQLite {
+			columns = `starts text, ends text, gone text, price real, tags text DEFAULT '["hr"]'`
+		}
+		w.exec("CREATE TABLE events (id integer PRIMARY KEY, name text, salary integer, " + columns + `);
+			INSERT INTO events (id, name, salary, starts, ends, price)
+			VALUES (1, 'The quarterly compensation review', 7001, '2024-03-05T10:30:00.000Z', '2024-03-05T11:30:00.000Z', 2.5)`)
+		type guarded struct {
+			query.Definition
+			guard tidewire.Guard
+		}
+		cases := []guarded{
+			{query.Definition{Where: "starts < $b AND ends > $a"}, ordered},
+			{query.Definition{Where: "starts BETWEEN $a AND $b"}, ordered},
+			{query.Definition{Where: "starts < $b AND (gone IS NULL OR gone > $a)"}, ordered},
+			{query.Definition{Where: "starts >= $a AND starts < $b", Input: typed("timestamptz")}, ordered},
+			{query.Definition{Where: "price BETWEEN $a AND $b", Input: typed("int")}, ann},
+			{query.Definition{Where: "tags && $a"}, ann},
+			{query.Definition{Where: "$a = ANY(tags)"}, ann},
+			{query.Definition{Where: "$a = 'all' OR id = 9"}, ann},
+			{query.Definition{Where: "contains(name, $a)", Input: map[string]query.Param{"a": {Max: 10}}}, long},
+			{query.Definition{Include: map[string]query.Include{"led": {Count: "team", By: "id", Where: "boss = $a"}}}, long},
+		}
+		if w.kind == onSQLite {
+			cases = append(cases, guarded{query.Definition{Where: "starts >= $a AND starts < $b", Input: typed("date")}, ordered})
+		} else {
+			cases = append(cases, guarded{query.Definition{Where: "to_tsvector('english', name) @@ websearch_to_tsquery('english', $a)"}, long})
+		}
+		for _, c := range cases {
+			w.serveStaff(tidewire.Query{})
+			c.Name = "agenda"
+			edit := &tidewire.Write{Entity: "event", Update: object{"salary": "$salary"}, Conflict: true}
+			check(w.node.Entity(tidewire.Entity{Name: "event", From: "events", Writable: []string{"salary"}}))
+			check(w.node.Query(tidewire.Query{Entity: "event", Definition: c.Definition, Guard: c.guard}))
+			check(w.node.Mutation(tidewire.Mutation{Name: "edit", Guard: tidewire.Public, Write: edit}))
+			w.wantSalary(fmt.Sprint(c.Where, c.Input), w.post("ann", "edit", "", rightGuess), true)
+			w.wantConflict(c.Where, w.post("bob", "edit", "", rightGuess), true)
+		}
+	})
+}
+
 func TestResponsesTakeNoInputFromASecret(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
@@ -112,6 +170,50 @@ func TestResponsesStopAskingOnceAGuardHasAllowed(t *testing.T) {
 			if got := calls.Swap(0); got != 1 {
 				t.Errorf("%s: the guard was called %d times, want once", body, got)
 			}
+		}
+	})
+}
+
+func TestResponsesAskFewQuestionsAboutOptionalFilters(t *testing.T) {
+	const where = `owner = $who AND ($from IS NULL OR salary >= $from) AND ($to IS NULL OR salary < $to)
+		AND ($after IS NULL OR id > $after) AND ($text IS NULL OR contains(owner, $text))`
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		var calls atomic.Int64
+		counting := func(ctx context.Context, a tidewire.Access) error {
+			calls.Add(1)
+			return ownName(ctx, a)
+		}
+		w.serveStaff(guardedPayroll(where, counting, "from", "to", "after", "text"))
+		w.wantSalary("giving the row away", w.post("ann", "update", "", `{"input": {"id": 1, "owner": "bob"}}`), true)
+		calls.Store(0)
+		w.wantSalary("a later write", w.post("ann", "update", "", `{"input": {"id": 1}}`), false)
+		if got := calls.Load(); got > 3 {
+			t.Errorf("a denial took %d calls of the guard, want at most 3", got)
+		}
+	})
+}
+
+func TestResponsesOutlastAGuardThatFailsOnSomeInputs(t *testing.T) {
+	needsText := func(ctx context.Context, a tidewire.Access) error {
+		if string(a.Input) == `{"team":1,"text":""}` {
+			return errors.New("the text is empty")
+		}
+		return ownTeam(ctx, a)
+	}
+	needsString := func(_ context.Context, a tidewire.Access) error {
+		var in struct{ Team string }
+		if err := json.Unmarshal(a.Input, &in); err != nil || in.Team == fmt.Sprint(teamOf[a.Actor.ID]) {
+			return err
+		}
+		return tidewire.ErrDenied
+	}
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		for where, guard := range map[string]tidewire.Guard{"team = $team AND contains(owner, $text)": needsText, "team = $team": needsString} {
+			w.serveStaff(guardedPayroll(where, guard))
+			w.wantSalary(where, w.post("ann", "update", "", rightGuess), true)
+			w.wantConflict(where, w.post("bob", "update", "", rightGuess), true)
 		}
 	})
 }
@@ -164,5 +266,10 @@ func TestResponsesPassNoDenyListByASpelling(t *testing.T) {
 			w.wantSalary(user, response, false)
 			w.wantConflict(user, response, true)
 		}
+		w.serveStaff(guardedPayroll("id = $me AND team = $team", onlyIf(func(a tidewire.Access) bool {
+			var in struct{ Me, Team any }
+			return json.Unmarshal(a.Input, &in) == nil && in.Me == a.Actor.ID && in.Team != 1.0
+		})))
+		w.wantSalary("beside a checked input", w.post("1", "update", "", rightGuess), false)
 	})
 }
