@@ -52,3 +52,34 @@ func TestResponsesFollowAGuardThatComparesIDsAsText(t *testing.T) {
 		}
 	})
 }
+
+func TestResponsesFollowAGuardOverOtherInputs(t *testing.T) {
+	path, _ := sqliteFile(t, `CREATE TABLE cards (id integer PRIMARY KEY, team integer, day text, note text, title text, pay integer);
+		CREATE TABLE teams (id integer PRIMARY KEY, org integer);
+		INSERT INTO cards VALUES (1, 3, '2024-03-05', NULL, 'a', 7001); INSERT INTO teams VALUES (3, 5)`)
+	cases := [][2]string{
+		{"day >= $from AND day < $to", "input.from >= actor.claims.since"},
+		{"team IN (SELECT id FROM teams WHERE org = $org)", "input.org == actor.claims.org"},
+		{"team = $team AND ($note = '' OR note = $note)", "input.team == actor.claims.team"},
+		{"team = $team AND (note IS NULL OR note > $from)", "input.team == actor.claims.team && input.from >= actor.claims.since"},
+	}
+	var entities, queries, mutations string
+	for i, c := range cases {
+		entities += fmt.Sprintf("\n- {name: e%d, from: cards, writable: [title]}", i)
+		queries += fmt.Sprintf("\n- {name: q%[1]d, entity: e%[1]d, where: %q, guard: %q}", i, c[0], c[1])
+		mutations += fmt.Sprintf("\n- {name: m%[1]d, entity: e%[1]d, update: {title: $title}, conflict: server-wins, guard: public}", i)
+	}
+	s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}\nstreams: {objects: memory}\ndatabase: sqlite:"+path+
+		"\nentities:"+entities+"\nqueries:"+queries+"\nmutations:"+mutations, nil)
+	member := token(t, "1", map[string]any{"since": "2024-01-01", "org": 5, "team": 3})
+	stranger := token(t, "5", map[string]any{"since": "2025-01-01", "org": 3, "team": 5})
+	for i, c := range cases {
+		for bearer, want := range map[string]int{member: http.StatusOK, stranger: http.StatusConflict} {
+			key := fmt.Sprint("write-number-", i, "-", want)
+			status, body := callAPI(t, "POST", fmt.Sprint(s.url, "/v1/mutations/m", i), bearer, key, `{"input": {"id": 1, "title": "a"}, "before": {"title": "a"}}`)
+			if status != want || strings.Contains(body, `"pay"`) != (bearer == member) {
+				t.Errorf("%s: got %d %s, want %d, and the pay only for the member", c, status, body, want)
+			}
+		}
+	}
+}

@@ -273,3 +273,21 @@ func TestResponsesPassNoDenyListByASpelling(t *testing.T) {
 		w.wantSalary("beside a checked input", w.post("1", "update", "", rightGuess), false)
 	})
 }
+
+// BenchmarkResponses times an update on PostgreSQL, by what it takes to decide about its columns.
+func BenchmarkResponses(b *testing.B) {
+	for name, payroll := range map[string]tidewire.Query{
+		"open":     {},
+		"equality": guardedPayroll("team = $team", ownTeam),
+		"range":    guardedPayroll("team = $team AND salary >= $from AND salary < $to", ownTeam),
+	} {
+		b.Run(name, func(b *testing.B) {
+			w := newWorld(b, onPostgres, nil)
+			w.createStaff()
+			w.serveStaff(payroll)
+			for b.Loop() {
+				w.wantSalary(name, w.post("ann", "update", "", `{"input": {"id": 1, "name": "x"}}`), true)
+			}
+		})
+	}
+}
