@@ -158,16 +158,18 @@ func (in Input) choices(samples [][]row.Value, start row.Value, ofActor []string
 	case in.List:
 		all = append(all, "[]")
 	case in.Sources == nil || all == nil:
-		add(placeholders[in.Type.Kind])
+		add(placeholders[in.Type.Kind]...)
 	}
 	return all
 }
 
 // placeholders are for a required input that the row says nothing about.
-var placeholders = map[row.Kind]string{
-	row.Int: "0", row.Float: "0", row.Numeric: "0", row.Text: `""`, row.Dynamic: `""`,
-	row.UUID: `"00000000-0000-0000-0000-000000000000"`, row.Date: `"1970-01-01"`,
-	row.Timestamp: `"1970-01-01T00:00:00"`, row.TimestampTZ: `"1970-01-01T00:00:00Z"`,
+var placeholders = map[row.Kind][]string{
+	row.Int: {"0"}, row.Float: {"0"}, row.Numeric: {"0"}, row.Text: {`""`}, row.Dynamic: {`""`},
+	row.UUID:        {`"00000000-0000-0000-0000-000000000000"`},
+	row.Date:        {`"1970-01-01"`, `"2100-01-01"`},
+	row.Timestamp:   {`"1970-01-01T00:00:00"`, `"2100-01-01T00:00:00"`},
+	row.TimestampTZ: {`"1970-01-01T00:00:00Z"`, `"2100-01-01T00:00:00Z"`},
 }
 
 // spell returns a value as queries would return it, unless it does not fit the input's type.

@@ -63,6 +63,7 @@ func TestAnUndeterminedInputHasFurtherChoices(t *testing.T) {
 		{candidates.Input{Type: integer, Sources: equal, List: true, Optional: true}, `[{"x":[7]},{"x":[9]},{}]`},
 		{candidates.Input{Type: integer, Sources: bound, Optional: true}, `[{},{"x":7}]`},
 		{candidates.Input{Type: integer}, `[{"x":9},{"x":0}]`},
+		{candidates.Input{Type: row.Type{Kind: row.Date}}, `[{"x":"1970-01-01"},{"x":"2100-01-01"}]`},
 		{candidates.Input{Type: row.Type{Kind: row.Bool}}, `[{"x":false},{"x":true}]`},
 		{candidates.Input{Type: row.Type{Kind: row.Bytes}, List: true, Determined: true}, `[]`},
 	} {

@@ -2,6 +2,7 @@ package writes_test
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -278,15 +279,15 @@ func TestResponsesPassNoDenyListByASpelling(t *testing.T) {
 func BenchmarkResponses(b *testing.B) {
 	for name, payroll := range map[string]tidewire.Query{
 		"open":     {},
-		"equality": guardedPayroll("team = $team", ownTeam),
-		"range":    guardedPayroll("team = $team AND salary >= $from AND salary < $to", ownTeam),
+		"equality": guardedPayroll("team = $team", anyInput),
+		"range":    guardedPayroll("team = $team AND salary >= $from AND salary < $to", anyInput),
 	} {
 		b.Run(name, func(b *testing.B) {
 			w := newWorld(b, onPostgres, nil)
 			w.createStaff()
 			w.serveStaff(payroll)
-			for b.Loop() {
-				w.wantSalary(name, w.post("ann", "update", "", `{"input": {"id": 1, "name": "x"}}`), true)
+			for b.Loop() { // One user would exceed the rate limit.
+				w.wantSalary(name, w.post(rand.Text(), "update", "", `{"input": {"id": 1, "name": "x"}}`), true)
 			}
 		})
 	}
