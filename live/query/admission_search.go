@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/candidates"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // No column can stand for the end of a range, or for an input of a subquery. If the guard may read
@@ -23,6 +24,7 @@ const maxSamples = 16
 type sample struct {
 	term   int
 	within []*subquery // from the outermost
+	result *row.Table
 }
 
 // sampler plans the search of an admission.
@@ -105,7 +107,7 @@ func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
 func (s *sampler) sourcesOf(n *node, side int, within []*subquery) (sources []candidates.Source) {
 	for _, relation := range relationsOf(n, side) {
 		for _, term := range s.knowableTerms(n, side, within) {
-			if at, ok := s.place(sample{term, within}); ok {
+			if at, ok := s.place(sample{term: term, within: within}); ok {
 				sources = append(sources, candidates.Source{Type: s.typ(term), Relation: relation, Sample: at})
 			}
 		}
@@ -120,6 +122,7 @@ func (s *sampler) place(from sample) (at int, ok bool) {
 	})
 	if at < 0 && len(s.samples) < maxSamples {
 		at = len(s.samples)
+		from.result = &row.Table{Name: plans.NoTable, Engine: s.q.Table.Engine, Columns: []row.Column{{Type: s.typ(from.term)}}}
 		s.samples = append(s.samples, from)
 	}
 	return at, at >= 0
@@ -183,7 +186,7 @@ func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads
 	for _, s := range samples {
 		w := newWriter(b.Guarded())
 		w.sample(s)
-		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Type: q.terms[s.term].Type})
+		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Result: s.result})
 	}
 	return reads, nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/candidates"
-	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -60,8 +59,7 @@ func (a *audience) readSamples(ctx context.Context, v *view, subjects []*subject
 			return nil, nil
 		}
 		for _, read := range reads {
-			result := &row.Table{Name: plans.NoTable, Engine: v.table.Engine, Columns: []row.Column{{Type: read.Type}}}
-			statements = append(statements, v.statement(feed.Select{Table: result, SQL: read.SQL, Args: read.Args}))
+			statements = append(statements, v.statement(feed.Select{Table: read.Result, SQL: read.SQL, Args: read.Args}))
 			owners = append(owners, i)
 		}
 	}

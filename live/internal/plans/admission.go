@@ -58,5 +58,7 @@ type InputSearch struct {
 type Sample struct {
 	SQL  string
 	Args []any
-	Type row.Type
+	// Result describes that column. It is the same for each call, since it is part of the key of a
+	// prepared statement.
+	Result *row.Table
 }
