@@ -103,12 +103,18 @@ func (s *Service) AcceptYjs(w http.ResponseWriter, r *http.Request, name string,
 	}
 	// The inbox waits until the document is open.
 	k.reading = true
-	k.start()
-	opening := k.identify(grant, arrival) && k.conn.Must(laneInbox, func() {
-		k.open("", name, grant, arrival)
+	// The task is queued before the socket is read. A client can send its last edits and close at
+	// once, and a closing connection takes no more tasks.
+	identified := make(chan bool, 1)
+	opening := k.conn.Must(laneInbox, func() {
+		if <-identified {
+			k.open("", name, grant, arrival)
+		}
 		arrival.End()
 		k.readInbox()
 	})
+	k.start()
+	identified <- k.identify(grant, arrival)
 	if !opening {
 		arrival.End()
 	}
