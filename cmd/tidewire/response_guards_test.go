@@ -60,9 +60,14 @@ func TestResponsesFollowAGuardOverOtherInputs(t *testing.T) {
 	cases := [][2]string{
 		{"day >= $from AND day < $to", "input.from >= actor.claims.since"},
 		{"team IN (SELECT id FROM teams WHERE org = $org)", "input.org == actor.claims.org"},
-		{"team = $team AND ($note = '' OR note = $note)", "input.team == actor.claims.team"},
 		{"team = $team AND (note IS NULL OR note > $from)", "input.team == actor.claims.team && input.from >= actor.claims.since"},
 	}
+	// No input equals a NULL, so nobody can query the row in the remaining cases.
+	queryable := len(cases)
+	cases = append(cases,
+		[2]string{"team = $team AND note = $note", "input.team == actor.claims.team"},
+		[2]string{"day >= $from AND note = $note", "input.from >= actor.claims.since"},
+	)
 	var entities, queries, mutations string
 	for i, c := range cases {
 		entities += fmt.Sprintf("\n- {name: e%d, from: cards, writable: [title]}", i)
@@ -76,9 +81,12 @@ func TestResponsesFollowAGuardOverOtherInputs(t *testing.T) {
 	for i, c := range cases {
 		for bearer, want := range map[string]int{member: http.StatusOK, stranger: http.StatusConflict} {
 			key := fmt.Sprint("write-number-", i, "-", want)
+			if i >= queryable {
+				want = http.StatusConflict
+			}
 			status, body := callAPI(t, "POST", fmt.Sprint(s.url, "/v1/mutations/m", i), bearer, key, `{"input": {"id": 1, "title": "a"}, "before": {"title": "a"}}`)
-			if status != want || strings.Contains(body, `"pay"`) != (bearer == member) {
-				t.Errorf("%s: got %d %s, want %d, and the pay only for the member", c, status, body, want)
+			if status != want || strings.Contains(body, `"pay"`) != (want == http.StatusOK) {
+				t.Errorf("%s: got %d %s, want %d, and the pay only with a success", c, status, body, want)
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -32,7 +31,7 @@ func (c *compiler) relax(n *node, wanted bool, tied []string) {
 	a, read := c.admission, c.q.operandsOf(test)
 	isTied := slices.ContainsFunc(read.inputs, func(name string) bool { return slices.Contains(tied, name) })
 	switch {
-	case n.op == opEq && n.col == n.col2 && !slices.Contains(slices.Collect(maps.Values(a.GuardInput)), n.col): // the test that has pinned an input
+	case n.op == opEq && n.col == n.col2 && len(a.GuardInput) == 0 && !a.Searches: // the test that has pinned an input
 		settle(true)
 	case len(read.inputs) == 0:
 	case a.Searches && !slices.ContainsFunc(read.inputs, func(name string) bool { return !a.GuardReads(name) }):

@@ -46,7 +46,7 @@ type audience struct {
 	at       time.Time
 	subjects map[subjectName]*subject
 	returned [][]sqltx.Column  // for each RETURNING row
-	pending  []pendingQuestion // at most one for each witness
+	pending  []pendingQuestion // at most one for each row of an admission
 	whole    mutation.Answer   // before it was narrowed
 }
 

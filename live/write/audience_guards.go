@@ -120,28 +120,19 @@ func mostUsefulFirst(questions []pendingQuestion) []pendingQuestion {
 // askCandidates asks at most a number of questions. One that it skips counts as denied, so that no
 // later transaction waits for it.
 func (a *audience) askCandidates(ctx context.Context, candidates []pendingQuestion, most int) {
-	failed := map[*exposure.Query][]guardQuestion{}
-	hasDecided := map[*exposure.Query]bool{}
+	failures := map[*exposure.Query]int{}
 	for _, p := range candidates {
 		q := p.view.Query
 		if !a.needsAnswer(p) {
 			continue
 		}
-		if most == 0 || len(failed[q]) == maxFailedCandidates {
+		if most == 0 || failures[q] == maxFailedCandidates {
 			a.verdicts[p.question()] = exposure.Denied
 			continue
 		}
 		most--
 		if a.ask(ctx, q, p.input) == exposure.Undecided {
-			failed[q] = append(failed[q], p.question())
-		} else {
-			hasDecided[q] = true
-		}
-	}
-	// Such a guard is not down. It has failed on the input, and would do so again for a retry.
-	for q := range hasDecided {
-		for _, question := range failed[q] {
-			a.verdicts[question] = exposure.Denied
+			failures[q]++
 		}
 	}
 }

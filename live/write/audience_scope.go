@@ -150,8 +150,7 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	e, _ := q.Entity(declared.Entity)
 	entityHolds := a.w.def.SQL == nil || e.Visible == "" && e.Policy == nil && !e.RowSecurity && e.ImportedPolicies == ""
 	v := &view{View: declared, Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
-	guardMayReadIncludes := q.GuardReadsInputs() && mayNameTables(q.Definition.Include)
-	if !entityHolds || !isPlain(declared) || guardMayReadIncludes {
+	if !entityHolds || !isPlain(declared) || a.mayNeedInputOfInclude(ctx, q) {
 		var err error
 		if v.decision, err = a.w.deciderOf(declared, s.form).decisionFor(ctx, a.attributes()); err != nil {
 			reportUnlessDenied(q, err)
@@ -174,6 +173,15 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	if v.NeedsSearch && !s.covers(declared) {
 		a.addSearch(ctx, s, declared)
 	}
+}
+
+// mayNeedInputOfInclude reports whether the guard of a query without conditions does not allow the
+// empty input, but might allow one that the query's includes use.
+func (a *audience) mayNeedInputOfInclude(ctx context.Context, q *exposure.Query) bool {
+	if !q.GuardReadsInputs() || !mayNameTables(q.Definition.Include) {
+		return false
+	}
+	return a.ask(ctx, q, exposure.RowInput{JSON: []byte(noInput)}) != exposure.Allowed
 }
 
 // addSearch adds the view once more, for the rows that it has only with other inputs.

@@ -23,7 +23,7 @@ const maxSpellings = 8
 type RowInput struct {
 	JSON  json.RawMessage
 	Types map[string]row.Type // of its members, or of the one item of a list
-	// Candidate means that it is one of several that are tried, and that no client may ever send.
+	// Candidate means that the server has made it up, so the guard may not be written for it.
 	Candidate bool
 }
 

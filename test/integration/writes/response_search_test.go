@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -214,7 +215,40 @@ func TestResponsesOutlastAGuardThatFailsOnSomeInputs(t *testing.T) {
 		for where, guard := range map[string]tidewire.Guard{"team = $team AND contains(owner, $text)": needsText, "team = $team": needsString} {
 			w.serveStaff(guardedPayroll(where, guard))
 			w.wantSalary(where, w.post("ann", "update", "", rightGuess), true)
-			w.wantConflict(where, w.post("bob", "update", "", rightGuess), true)
+			if response := w.post("bob", "update", "", rightGuess); strings.Contains(response, salary) {
+				t.Errorf("%s: a stranger's guess gives %s", where, response)
+			}
+		}
+	})
+}
+
+func TestGuessesAreRetriedIfAGuardFailsBetweenTwoQuestions(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.exec("UPDATE people SET name = 'bob'")
+		var calls atomic.Int64
+		w.serveStaff(guardedPayroll("name = $who OR owner = $who", func(ctx context.Context, a tidewire.Access) error {
+			if calls.Add(1) == 2 {
+				return errors.New("the backend is down")
+			}
+			return ownName(ctx, a)
+		}))
+		if response := w.post("ann", "update", "", rightGuess); !strings.Contains(response, "GUARD_FAILED") {
+			t.Errorf("got %s, want GUARD_FAILED", response)
+		}
+		w.wantSalary("the retry", w.post("ann", "update", "", rightGuess), true)
+	})
+}
+
+func TestResponsesNeedNoInputOfAnIncludeThatTheGuardIgnores(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		payroll := guardedPayroll("", anyInput)
+		payroll.Input["who"] = query.Param{Type: "text"}
+		payroll.Include = map[string]query.Include{"led": {Count: "team", By: "id", Where: "boss = $who"}}
+		w.serveStaff(payroll)
+		for _, what := range []string{"the first answer", "its repetition"} {
+			w.wantSalary(what, w.post("ann", "insert", "one-key", `{"input": {"id": 2, "name": "x"}}`), true)
 		}
 	})
 }
