@@ -155,9 +155,10 @@ var (
 // knowableTerms returns the side of a test or, if that has an input itself, its columns. It leaves
 // out secrets, whose values the client could not send.
 func (s *sampler) knowableTerms(n *node, side int, within []*subquery) []int {
+	isUnknown := func(term int) bool { return s.isSecret(term) || s.mayBeOfHiddenRow(term, within) }
 	read := &operands{q: s.q}
 	read.add(side)
-	if len(read.inputs) == 0 && len(read.columns) > 0 && !slices.ContainsFunc(read.columns, s.isSecret) {
+	if len(read.inputs) == 0 && len(read.columns) > 0 && !slices.ContainsFunc(read.columns, isUnknown) {
 		return []int{side}
 	}
 	if n.search != nil && side == n.col && within == nil { // On SQLite, it reads only an index.
@@ -169,8 +170,25 @@ func (s *sampler) knowableTerms(n *node, side int, within []*subquery) []int {
 	return slices.DeleteFunc(read.columns, func(term int) bool {
 		from := s.q.terms[term].source
 		inScope := from.index == 0 || slices.ContainsFunc(within, func(sub *subquery) bool { return slices.Contains(sub.sources, from) })
-		return !inScope || s.isSecret(term)
+		return !inScope || isUnknown(term)
 	})
+}
+
+// mayBeOfHiddenRow reports whether a subquery reads a column without the rule of its entity, as for
+// the code of somebody else's share link. The key of a junction only names other rows.
+func (s *sampler) mayBeOfHiddenRow(term int, within []*subquery) bool {
+	from := s.q.terms[term].source
+	isJunctionKey := len(from.table.Key) > 1 && slices.Contains(from.table.Key, term-from.base)
+	appliesRule := func(sub *subquery) bool { return sub.visible != nil && slices.Equal(sub.sources, []*source{from}) }
+	if from.index == 0 || isJunctionKey || slices.ContainsFunc(within, appliesRule) {
+		return false
+	}
+	for _, e := range s.catalog.Entities {
+		if e.isOver(from.table) && (e.Visible != "" || e.Policy) {
+			return true
+		}
+	}
+	return false
 }
 
 // readSamples implements [plans.InputSearch.Samples].

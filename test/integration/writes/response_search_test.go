@@ -152,6 +152,7 @@ func TestResponsesTakeNoInputFromASecret(t *testing.T) {
 			"token = $text", "lower(token) = $text", "token IN $list", "token = $text AND team >= $from", "owner || token = $text",
 			"id IN (SELECT person FROM links WHERE code = $text)", "$text IN (SELECT code FROM links WHERE person = people.id)",
 			"(SELECT min(code) FROM links WHERE person = people.id) = $text",
+			"EXISTS (SELECT 1 FROM teams WHERE id = 2 AND boss = $text)", // The entity hides that team from Ann.
 		} {
 			w.serveStaff(guardedPayroll(where, anyInput))
 			response := w.post("ann", "update", "", rightGuess)
