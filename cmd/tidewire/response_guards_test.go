@@ -61,8 +61,11 @@ func TestResponsesFollowAGuardOverOtherInputs(t *testing.T) {
 		{"day >= $from AND day < $to", "input.from >= actor.claims.since"},
 		{"team IN (SELECT id FROM teams WHERE org = $org)", "input.org == actor.claims.org"},
 		{"team = $team AND (note IS NULL OR note > $from)", "input.team == actor.claims.team && input.from >= actor.claims.since"},
+		{"team = $team AND ($note = '' OR note = $note)", "input.team == actor.claims.team"},
+		{"team = $team AND title LIKE '%' || $text || '%'", "input.team == actor.claims.team"},
 	}
-	// No input equals a NULL, so nobody can query the row in the remaining cases.
+	// No input equals a NULL, so nobody can query the row in the remaining cases. That is a fixed
+	// filter, so the member's before is still compared.
 	queryable := len(cases)
 	cases = append(cases,
 		[2]string{"team = $team AND note = $note", "input.team == actor.claims.team"},
@@ -81,12 +84,9 @@ func TestResponsesFollowAGuardOverOtherInputs(t *testing.T) {
 	for i, c := range cases {
 		for bearer, want := range map[string]int{member: http.StatusOK, stranger: http.StatusConflict} {
 			key := fmt.Sprint("write-number-", i, "-", want)
-			if i >= queryable {
-				want = http.StatusConflict
-			}
 			status, body := callAPI(t, "POST", fmt.Sprint(s.url, "/v1/mutations/m", i), bearer, key, `{"input": {"id": 1, "title": "a"}, "before": {"title": "a"}}`)
-			if status != want || strings.Contains(body, `"pay"`) != (want == http.StatusOK) {
-				t.Errorf("%s: got %d %s, want %d, and the pay only with a success", c, status, body, want)
+			if status != want || strings.Contains(body, `"pay"`) != (bearer == member && i < queryable) {
+				t.Errorf("%s: got %d %s, want %d, and the pay only if the user can query it", c, status, body, want)
 			}
 		}
 	}

@@ -28,7 +28,11 @@ type admission struct {
 	// alternatives are the inputs within an OR, for which other values than the row's may select
 	// it.
 	alternatives []string
-	declared     []param // see [compiler.inputsWithIncludes]
+	declared     []param             // see [compiler.inputsWithIncludes]
+	constrained  []string            // see [compiler.constrainedInputs]
+	known        map[int]*node       // see [compiler.whereKnown]
+	affixes      map[string][]string // the literals that || joins to each input
+	record       recordType
 }
 
 // junctionParent qualifies a column of the parent within the subquery of a junction.
@@ -41,11 +45,15 @@ func (c *compiler) beginAdmission() (err error) {
 		return nil
 	}
 	defer catch(&err)
-	c.admission = &admission{AdmissionRequest: request, pins: map[string]int{}, lists: map[string]int{}}
+	c.admission = &admission{
+		AdmissionRequest: request, pins: map[string]int{}, lists: map[string]int{},
+		known: map[int]*node{}, affixes: map[string][]string{},
+		record: recordType{c.q.Table, c.q.Definition.Entity},
+	}
 	def := &c.q.Definition
 	c.admission.declared = c.inputsWithIncludes()
 	where, _ := parseWhere("where", def.Where) // Compiling it reports the error.
-	c.findPins(where)
+	c.findPins(where, true)
 	c.unpinPatterns(where)
 	if request.Searches {
 		maps.DeleteFunc(c.admission.pins, func(name string, _ int) bool { return request.GuardReads(name) })
@@ -56,11 +64,12 @@ func (c *compiler) beginAdmission() (err error) {
 	return err
 }
 
-// findPins notes the inputs that equal a column. Those that equal several get -1.
-func (c *compiler) findPins(e syntax.Expr) {
+// findPins notes the inputs that equal a column. Those that equal several get -1. Within an
+// OR, where the equality is not necessary, it pins only the guard's inputs, to spare them a search.
+func (c *compiler) findPins(e syntax.Expr, necessary bool) {
 	if l, ok := e.(syntax.Logical); ok && l.Op != "not" {
 		for _, operand := range l.Args {
-			c.findPins(operand)
+			c.findPins(operand, necessary && l.Op == "and")
 		}
 		c.noteAlternatives(l)
 	}
@@ -74,6 +83,9 @@ func (c *compiler) findPins(e syntax.Expr) {
 		column, input = input, column
 	}
 	if !isPlainColumn(column) || input.Kind != syntax.IsParam || !isClientInput(input.Text) || input.IsNow() {
+		return
+	}
+	if !necessary && !c.admission.GuardReads(input.Text) {
 		return
 	}
 	i := findColumn(c.q.Table, column)
@@ -126,6 +138,7 @@ func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path
 	if err := c.relate(n, inc, child); err != nil {
 		return "", err
 	}
+	c.admission.record = recordType{child, n.Entity}
 	for _, l := range n.Links {
 		parts = append(parts, name(child, l.Child)+" = outer."+name(t, l.Parent))
 	}
@@ -143,6 +156,7 @@ func (c *compiler) admitted(o syntax.Operand) syntax.Operand {
 	if c.admission == nil || o.Resolved || c.scope.args != nil {
 		return o
 	}
+	c.noteAffixes(o)
 	switch column, pinned := c.admission.pins[o.Text]; {
 	case o.Kind == syntax.IsParam && pinned && column >= 0:
 		return syntax.Operand{Kind: syntax.IsColumn, Text: o.Text, Pos: o.Pos, Resolved: true, Term: column}
@@ -157,30 +171,51 @@ func (c *compiler) admitted(o syntax.Operand) syntax.Operand {
 }
 
 // finishAdmission takes the inputs out of the compiled conditions, of which where is the first.
-func (c *compiler) finishAdmission(parts []*node) {
+func (c *compiler) finishAdmission(parts []*node) (err error) {
 	a, q := c.admission, c.q
 	if a == nil {
-		return
+		return nil
 	}
+	defer catch(&err)
 	c.addInputsOfIncludes()
+	a.constrained = c.constrainedInputs(parts[0])
 	if a.Searches {
 		a.Search = c.planSearch(parts[0])
 	} else {
 		c.planGuardInput(parts)
 	}
+	c.relax(parts[0])
 	for i := range q.params {
 		p := &q.params[i]
 		p.used = true
 		p.spec.Optional = true
 		p.stored = p.stored || strings.HasPrefix(p.name, plans.KeyParam)
 	}
-	c.relax(parts[0], true, c.tiedInputs(parts[0]))
-	own := conjunction(parts[:1+bit(strings.TrimSpace(q.Definition.Visible) != "")])
-	a.Always = holdsForAnyRecord(own)
-	a.Personal = a.Personal || !own.everyLeaf(func(n *node) bool { return n.sub == nil }) || q.operandsOf(own).actor
-	a.Personal = a.Personal || c.isNarrowedByAbsence(parts[0])
+	c.describeAdmission(conjunction(parts[:1+bit(strings.TrimSpace(q.Definition.Visible) != "")]))
 	q.sparse = !c.security().WholeRows
 	plans.Of(q).Admission = &a.Admission
+	return nil
+}
+
+// describeAdmission notes what the query's own conditions tell without a statement.
+func (c *compiler) describeAdmission(own *node) {
+	a, q := c.admission, c.q
+	a.HoldsGiven = func(hasValue func(column string) bool) bool {
+		return holdsIf(own, func(test *node) bool {
+			if test.op != opNotNull || q.hasExpression(test) {
+				return q.holdsIfAbsent(test)
+			}
+			column := q.terms[test.col]
+			return column.NotNull || slices.Contains(q.Table.Key, test.col) || hasValue(column.Name)
+		})
+	}
+	a.Always = a.HoldsGiven(func(string) bool { return false })
+	isNarrowed := !a.GuardLacksInput && c.isNarrowedByAbsence(own)
+	a.OnlyInputs = a.Always || !isNarrowed && holdsIf(own, func(test *node) bool {
+		return test.ofInput || q.operandsOf(test).inputs != nil && c.readsOnlyShownColumns(test)
+	})
+	hasSubquery := !own.everyLeaf(func(n *node) bool { return n.sub == nil })
+	a.Personal = a.Personal || hasSubquery || q.operandsOf(own).actor || isNarrowed
 }
 
 // planGuardInput notes which of the inputs that the guard reads are given by the row.
@@ -192,7 +227,7 @@ func (c *compiler) planGuardInput(parts []*node) {
 			a.GuardInput[name] = column
 		}
 	}
-	a.NeedsSearch = slices.ContainsFunc(a.alternatives, func(name string) bool {
+	a.NeedsSearch = a.constrained != nil || slices.ContainsFunc(a.alternatives, func(name string) bool {
 		_, isPinned := a.GuardInput[name]
 		return isPinned
 	})
@@ -207,14 +242,15 @@ func (c *compiler) planGuardInput(parts []*node) {
 	}
 }
 
-func holdsForAnyRecord(n *node) bool {
+// holdsIf reports whether a condition holds for any key, provided that some of its tests do.
+func holdsIf(n *node, isGiven func(test *node) bool) bool {
 	switch n.op {
 	case opAnd:
-		return !slices.ContainsFunc(n.kids, func(kid *node) bool { return !holdsForAnyRecord(kid) })
+		return !slices.ContainsFunc(n.kids, func(kid *node) bool { return !holdsIf(kid, isGiven) })
 	case opOr:
-		return slices.ContainsFunc(n.kids, holdsForAnyRecord)
+		return slices.ContainsFunc(n.kids, func(kid *node) bool { return holdsIf(kid, isGiven) })
 	case opConst:
 		return n.arg.value == row.BoolValue(true)
 	}
-	return strings.HasPrefix(n.arg.param, plans.KeyParam)
+	return strings.HasPrefix(n.arg.param, plans.KeyParam) || isGiven(n)
 }

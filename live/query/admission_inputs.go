@@ -2,201 +2,152 @@ package query
 
 import (
 	"slices"
-	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// relax replaces each test of an input by the outcome that the client wants, since it chooses the
-// input. There are two exceptions. The client cannot satisfy a test of a secret column, or of a
-// tied input. And an optional input that the guard reads stays absent, as the guard will see it.
-// A search gives values to the guard's inputs, so their tests stay.
-func (c *compiler) relax(n *node, wanted bool, tied []string) {
-	for _, kid := range n.kids {
-		c.relax(kid, wanted, tied)
-	}
-	test := n
-	if n.sub != nil {
-		c.relax(n.sub.where, wanted == (n.op == opExists), tied)
-		test = n.sub.link
-	}
-	if test == nil || !test.leaf() {
-		return
-	}
-	settle := func(outcome bool) {
-		*n = *c.leaf(opConst)
-		n.arg.value = row.BoolValue(outcome)
-	}
-	a, read := c.admission, c.q.operandsOf(test)
-	isTied := slices.ContainsFunc(read.inputs, func(name string) bool { return slices.Contains(tied, name) })
+// The client chooses the inputs, so an admission has to hold if any values select the record. For a
+// free input that follows from each test alone: some $since satisfies hired > $since exactly if
+// hired is not NULL. Such a test is replaced by its outcome.
+//
+// An input is constrained if one value has to satisfy several tests, as in
+//
+//	level <= $max AND $max < 3
+//
+// or if its test has no such outcome, as in path LIKE 'public/' || $name. Those tests stay, as do
+// the tests of inputs that the guard reads. The database decides them first with the input absent,
+// and then with the candidates of a search.
+
+// constrainedInputs returns those of a condition, perhaps more than once.
+func (c *compiler) constrainedInputs(n *node) (constrained []string) {
 	switch {
-	case n.op == opEq && n.col == n.col2 && len(a.GuardInput) == 0 && !a.Searches: // the test that has pinned an input
-		settle(true)
-	case len(read.inputs) == 0:
-	case a.Searches && !slices.ContainsFunc(read.inputs, func(name string) bool { return !a.GuardReads(name) }):
-	case isTied || read.actor && len(read.columns) > 0 || slices.ContainsFunc(read.columns, c.isSecret):
-		a.Personal = true
-		settle(!wanted)
-	case slices.Contains(a.GuardLists, read.inputs[0]): // No list selects a NULL.
-		column := n.col
-		*n = *c.leaf(opNotNull)
-		n.col = column
-	case !a.GuardLacksInput && slices.ContainsFunc(read.inputs, a.GuardReads):
-	case n.sub != nil && wanted == (n.op == opExists): // The input can be any value that the subquery has.
-		n.sub.link = nil
-	default:
-		settle(wanted)
+	case n.op == opExists:
+		return c.constrainedInputs(n.sub.withLink())
+	case n.leaf() && c.hasOutcome(n):
+		return nil
+	case n.leaf():
+		return c.q.operandsOf(n).inputs
+	}
+	var earlier []string
+	for _, kid := range n.kids {
+		constrained = append(constrained, c.constrainedInputs(kid)...)
+		inputs := c.q.operandsOf(kid).inputs
+		for _, name := range inputs {
+			if n.op == opAnd && slices.Contains(earlier, name) {
+				constrained = append(constrained, name)
+			}
+		}
+		earlier = append(earlier, inputs...)
+	}
+	return constrained
+}
+
+// withLink returns all that a row of the subquery has to satisfy.
+func (sub *subquery) withLink() *node {
+	if sub.link == nil {
+		return sub.where
+	}
+	return conjunction([]*node{sub.where, sub.link})
+}
+
+// hasOutcome reports whether [compiler.outcomeOf] can decide a leaf.
+func (c *compiler) hasOutcome(n *node) bool {
+	read := c.q.operandsOf(n)
+	if n.search != nil {
+		return true
+	}
+	if len(read.inputs) != 1 || n.arg.param == "" || c.q.operandsOfTerm(n.col).inputs != nil {
+		return false
+	}
+	switch n.op {
+	case opParam, opNotParam, opParamNull, opParamGiven:
+		return !read.actor
+	case opNe, opLt, opLe, opGt, opGe, opDistinct, opNotIn, opLike:
+		return true
+	case opEq, opIn: // The rows of a scalar subquery are out of reach for the rule of their entity.
+		return c.q.scalarsOf(n.col) == nil
+	case opNotDistinct:
+		return c.whereKnown(read.columns) == nil
+	}
+	return false
+}
+
+// outcomeOf returns the condition under which the client can satisfy the test of a free input.
+func (c *compiler) outcomeOf(n *node) *node {
+	switch n.op {
+	case opEq, opIn:
+		known := c.whereKnown(c.q.operandsOf(n).columns)
+		c.admission.Personal = c.admission.Personal || known != nil
+		return conjunction(append(known, c.hasValue(n)))
+	case opNe, opLt, opLe, opGt, opGe, opLike:
+		return c.hasValue(n)
+	}
+	// An empty search finds every row, and NOT IN an empty list holds even for NULL.
+	return c.constant(true)
+}
+
+func (c *compiler) constant(outcome bool) *node {
+	n := c.leaf(opConst)
+	n.arg.value = row.BoolValue(outcome)
+	return n
+}
+
+// hasValue returns the test that the left side of a comparison is not NULL.
+func (c *compiler) hasValue(comparison *node) *node {
+	n := c.leaf(opNotNull)
+	n.col = comparison.col
+	n.exact = !c.q.hasExpression(n)
+	n.guard = comparison.guard
+	n.ofInput = true
+	return n
+}
+
+// relax replaces the tests of pinned and free inputs by their outcomes.
+func (c *compiler) relax(n *node) {
+	switch {
+	case !n.leaf():
+		for _, kid := range n.kids {
+			c.relax(kid)
+		}
+	case n.op == opExists:
+		c.relax(n.sub.where)
+		if c.testsFreeInput(n.sub.link) {
+			n.sub.where = conjunction([]*node{n.sub.where, c.outcomeOf(n.sub.link)})
+			n.sub.link = nil
+		}
+	case n.op == opEq && n.col == n.col2: // This test has pinned an input.
+		*n = *c.hasValue(n)
+	case c.testsFreeInput(n):
+		*n = *c.outcomeOf(n)
+	case c.q.operandsOf(n).inputs != nil:
+		c.admission.Personal = c.admission.Personal || !c.readsOnlyShownColumns(n)
 	}
 }
 
-// isNarrowedByAbsence reports whether a relaxed condition may lack rows because an input stays
-// absent. It is then the guard that decides about those rows. The usual optional filter,
-// $team IS NULL OR team > $team, lacks none.
+func (c *compiler) testsFreeInput(test *node) bool {
+	inputs := c.q.operandsOf(test).inputs
+	return inputs != nil && !slices.ContainsFunc(inputs, c.admission.keeps)
+}
+
+// keeps reports whether an input stays a parameter.
+func (a *admission) keeps(input string) bool {
+	isForGuard := a.GuardReads(input) && !slices.Contains(a.GuardLists, input)
+	return isForGuard || slices.Contains(a.constrained, input)
+}
+
+// isNarrowedByAbsence reports whether a relaxed condition may lack rows because an input of the
+// guard stays absent. It is then the guard that decides about those rows. The usual optional
+// filter, $team IS NULL OR team > $team, lacks none.
 func (c *compiler) isNarrowedByAbsence(n *node) bool {
-	holdsIfAbsent := func(test *node) bool {
-		return test.op == opParamNull && isClientInput(test.arg.param) && c.q.Definition.Input[test.arg.param].Default == nil
-	}
 	switch {
 	case n.leaf():
-		return len(c.q.operandsOf(n).inputs) > 0
-	case n.op == opOr && slices.ContainsFunc(n.kids, holdsIfAbsent):
+		return slices.ContainsFunc(c.q.operandsOf(n).inputs, c.admission.GuardReads)
+	case n.op == opOr && slices.ContainsFunc(n.kids, c.q.holdsIfAbsent):
 		return false
 	}
 	return slices.ContainsFunc(n.kids, c.isNarrowedByAbsence)
 }
 
-// tiedInputs returns the inputs that one test relates to the actor, and that another test reads.
-// Each test may be satisfied by some value, but not both by the same.
-func (c *compiler) tiedInputs(where *node) (tied []string) {
-	tests := map[string]int{}
-	where.everyLeaf(func(n *node) bool {
-		if n.op == opParamNull || n.op == opParamGiven {
-			return true
-		}
-		read := c.q.operandsOf(n)
-		for _, name := range read.inputs {
-			tests[name]++
-		}
-		if read.actor {
-			tied = append(tied, read.inputs...)
-		}
-		return true
-	})
-	return slices.DeleteFunc(tied, func(name string) bool { return tests[name] < 2 })
-}
-
-// isSecret reports whether a stored column is hidden from clients, as a token is. So are those of
-// an inner table without an entity, except for the key of a junction.
-func (c *compiler) isSecret(column int) bool {
-	t := c.q.terms[column]
-	table := t.source.table
-	if t.source.index == 0 {
-		return !slices.Contains(c.catalog.Entities[c.q.Definition.Entity].Shown(table), t.Name)
-	}
-	for _, e := range c.catalog.Entities {
-		if e.isOver(table) && slices.Contains(e.Shown(table), t.Name) {
-			return false
-		}
-	}
-	return len(table.Key) < 2 || !slices.Contains(table.Key, column-t.source.base)
-}
-
-// operands are what a condition reads, also in its expressions and subqueries.
-type operands struct {
-	q       *Query
-	inputs  []string // once for each use
-	columns []int    // the terms of stored columns
-	joins   []*node  // the equalities of two terms
-	actor   bool
-	claims  []string // the parameters of the actor, also those in the text of a set
-}
-
-func (q *Query) operandsOf(n *node) *operands {
-	o := &operands{q: q}
-	o.add(n)
-	return o
-}
-
-// ownColumnsOf returns the columns of the query's table that some conditions read.
-func (q *Query) ownColumnsOf(conditions []*node) []int {
-	o := &operands{q: q}
-	for _, n := range conditions {
-		o.add(n)
-	}
-	return slices.DeleteFunc(o.columns, func(term int) bool { return q.terms[term].source.index != 0 })
-}
-
-// add takes nodes, and the parts of expressions that [writer.fragments] takes.
-func (o *operands) add(parts ...any) {
-	for _, part := range parts {
-		switch part := part.(type) {
-		case *node:
-			o.addNode(part)
-		case *subquery:
-			o.add(part.where, part.link, part.result)
-			o.actor = o.actor || part.sources[0].derived != nil // A set may read the actor.
-			o.addClaimsOf(part.sources[0].derived)
-		case arg:
-			o.addParam(part.param)
-		case listArg:
-			o.addParam(part.param)
-		case int:
-			if part >= 0 && o.q.terms[part].source != nil {
-				o.columns = append(o.columns, part)
-			} else if part >= 0 {
-				o.add(o.q.terms[part].sql...)
-			}
-		}
-	}
-}
-
-func (o *operands) addClaimsOf(set *derived) {
-	if set == nil {
-		return
-	}
-	for _, part := range set.sql {
-		if p, isParam := part.(*sqlParam); isParam {
-			o.claims = append(o.claims, p.param)
-		}
-	}
-}
-
-func (o *operands) addNode(n *node) {
-	if n == nil {
-		return
-	}
-	for _, kid := range n.kids {
-		o.addNode(kid)
-	}
-	if !n.leaf() {
-		return
-	}
-	o.actor = o.actor || n.role != ""
-	if n.op == opEq && n.col >= 0 && n.col2 >= 0 {
-		o.joins = append(o.joins, n)
-	}
-	o.add(n.col, n.col2, n.arg)
-	for _, item := range n.list {
-		o.add(item)
-	}
-	if n.sub != nil {
-		o.add(n.sub)
-	}
-}
-
-func (o *operands) addParam(name string) {
-	switch i := slices.IndexFunc(o.q.tests, func(t valueTest) bool { return t.name == name }); {
-	case i >= 0:
-		for _, side := range []syntax.Operand{o.q.tests[i].left, o.q.tests[i].right} {
-			if side.Kind == syntax.IsParam {
-				o.addParam(side.Text)
-			}
-		}
-	case strings.HasPrefix(name, actorPrefix):
-		o.actor = true
-		o.claims = append(o.claims, name)
-	case name != "" && isClientInput(name):
-		o.inputs = append(o.inputs, name)
-	}
+func (q *Query) holdsIfAbsent(test *node) bool {
+	return test.op == opParamNull && isClientInput(test.arg.param) && q.Definition.Input[test.arg.param].Default == nil
 }

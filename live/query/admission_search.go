@@ -3,27 +3,25 @@ package query
 import (
 	"encoding/json"
 	"slices"
-	"strconv"
 
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/candidates"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// No column can stand for the end of a range, or for an input of a subquery. If the guard may read
-// such an input, a second admission keeps the guard's inputs as parameters, and is run with
-// candidates for them. This file finds the terms from which those come, and writes the statements
-// that read their values for one record.
+// No column can stand for the end of a range, or for an input of a subquery. If such an input is
+// constrained, or the guard may read it, a second admission keeps it as a parameter, and is run
+// with candidates for it. This file finds the terms from which those come.
 
-// maxSamples bounds those statements. Inputs get no values from further terms.
+// maxSamples bounds the terms that are read. Inputs get no values from further ones.
 const maxSamples = 16
 
 // sample is a term whose values are read.
 type sample struct {
 	term   int
 	within []*subquery // from the outermost
+	known  []*node     // see [compiler.whereKnown]
 	result *row.Table
 }
 
@@ -38,11 +36,13 @@ type sampler struct {
 func (c *compiler) planSearch(where *node) *plans.InputSearch {
 	s := &sampler{compiler: c}
 	for _, p := range c.q.params {
-		if !isClientInput(p.name) || !c.admission.GuardReads(p.name) {
+		if !isClientInput(p.name) || !c.admission.keeps(p.name) {
 			continue
 		}
 		in := candidates.Input{Name: p.name, Type: p.inputType(), List: p.list, Optional: p.spec.Optional || p.spec.Default != nil}
 		in.Literals = c.q.literalsComparedWith(p.name)
+		in.Affixes = c.admission.affixes[p.name]
+		in.Unguarded = !c.admission.GuardReads(p.name)
 		if !p.list {
 			in.MaxBytes = p.spec.Max
 		}
@@ -73,24 +73,62 @@ func (q *Query) literalsComparedWith(input string) (literals []string) {
 	return literals
 }
 
+// noteAffixes notes the literals of an expression such as 'room:' || $id.
+func (c *compiler) noteAffixes(o syntax.Operand) {
+	if !o.Calls("||") {
+		return
+	}
+	joined := syntax.Test{Left: o}
+	for _, input := range inputsIn(joined) {
+		for _, part := range syntax.All[syntax.Operand](joined) {
+			if part.Kind == syntax.IsString && !slices.Contains(c.admission.affixes[input], part.Text) {
+				c.admission.affixes[input] = append(c.admission.affixes[input], part.Text)
+			}
+		}
+	}
+}
+
 // visit notes the sources in a condition. necessary means that it must hold if its inputs are
 // given.
 func (s *sampler) visit(n *node, within []*subquery, necessary bool) {
 	switch {
 	case !n.leaf():
 		alternatives := slices.DeleteFunc(slices.Clone(n.kids), func(kid *node) bool { return kid.op == opParamNull })
-		for _, kid := range alternatives {
+		for _, kid := range n.kids {
 			s.visit(kid, within, necessary && (n.op == opAnd || len(alternatives) == 1))
 		}
 	case n.op == opExists:
-		within = append(slices.Clip(within), n.sub)
-		s.visit(n.sub.where, within, necessary)
-		if n.sub.link != nil {
-			s.visit(n.sub.link, within, necessary)
-		}
+		s.visitSubquery(n.sub, within)
 	case n.sub == nil:
 		s.visitTest(n, within, necessary)
+		for _, scalar := range slices.Concat(s.q.scalarsOf(n.col), s.q.scalarsOf(n.col2)) {
+			s.visitSubquery(s.q.asMembership(scalar, n), within)
+		}
 	}
+}
+
+func (s *sampler) visitSubquery(sub *subquery, within []*subquery) {
+	s.visit(sub.withLink(), append(slices.Clip(within), sub), false)
+}
+
+// asMembership takes team = (SELECT id …) for team IN (SELECT id …), so that the values come from
+// the rows that relate to the record.
+func (q *Query) asMembership(scalar *subquery, test *node) *subquery {
+	isScalar := func(side int) bool { return side >= 0 && len(q.terms[side].sql) == 1 && q.terms[side].sql[0] == scalar }
+	link := *test
+	switch {
+	case scalar.aggregate == "count":
+		return scalar
+	case isScalar(test.col):
+		link.col = scalar.result
+	case isScalar(test.col2):
+		link.col2 = scalar.result
+	default:
+		return scalar
+	}
+	linked := *scalar
+	linked.link = &link
+	return &linked
 }
 
 func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
@@ -99,7 +137,8 @@ func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
 		if in := &s.inputs[i]; slices.Contains(read.inputs, in.Name) {
 			sources := slices.Concat(s.sourcesOf(n, n.col, within), s.sourcesOf(n, n.col2, within))
 			in.Sources = append(in.Sources, sources...)
-			in.Determined = in.Determined || len(sources) > 0 && necessary && n.col2 < 0 && within == nil
+			in.Determined = in.Determined || len(sources) > 0 && necessary && n.col2 < 0 && n.op != opNe
+			in.Nullable = in.Nullable || n.op == opParamNull || n.op == opNotDistinct
 		}
 	}
 }
@@ -122,6 +161,7 @@ func (s *sampler) place(from sample) (at int, ok bool) {
 	})
 	if at < 0 && len(s.samples) < maxSamples {
 		at = len(s.samples)
+		from.known = s.whereKnown(s.q.operandsOfTerm(from.term).columns)
 		from.result = &row.Table{Name: plans.NoTable, Engine: s.q.Table.Engine, Columns: []row.Column{{Type: s.typ(from.term)}}}
 		s.samples = append(s.samples, from)
 	}
@@ -131,8 +171,10 @@ func (s *sampler) place(from sample) (at int, ok bool) {
 // relationsOf says how an input may satisfy a test, given the value of one of its sides.
 func relationsOf(n *node, side int) []candidates.Relation {
 	switch {
-	case n.arg.words, n.op == opLike && (n.arg.substring || n.col2 >= 0): // The input has no wildcards.
+	case n.arg.words, n.op == opLike && n.arg.substring: // The input has no wildcards.
 		return []candidates.Relation{candidates.Part}
+	case n.op == opLike && n.col2 >= 0: // The rest of the pattern may have some.
+		return []candidates.Relation{candidates.Part, candidates.Pattern}
 	case side == n.col:
 		return relationsToLeft[n.op]
 	}
@@ -143,7 +185,7 @@ var (
 	relationsToLeft = map[op][]candidates.Relation{
 		opEq: {candidates.Equal}, opNotDistinct: {candidates.Equal}, opIn: {candidates.Equal},
 		opLt: {candidates.Greater}, opLe: {candidates.AtLeast}, opGt: {candidates.Less}, opGe: {candidates.AtMost},
-		opLike: {candidates.Pattern}, opContains: {candidates.Member},
+		opLike: {candidates.Pattern}, opContains: {candidates.Member}, opNe: {candidates.Greater},
 		opTrue: {candidates.Member, candidates.Part}, // an operator such as && or @@
 	}
 	relationsToRight = map[op][]candidates.Relation{
@@ -155,9 +197,12 @@ var (
 // knowableTerms returns the side of a test or, if that has an input itself, its columns. It leaves
 // out secrets, whose values the client could not send.
 func (s *sampler) knowableTerms(n *node, side int, within []*subquery) []int {
-	isUnknown := func(term int) bool { return s.isSecret(term) || s.mayBeOfHiddenRow(term, within) }
-	read := &operands{q: s.q}
-	read.add(side)
+	isInScope := func(term int) bool {
+		from := s.q.terms[term].source
+		return from.index == 0 || slices.ContainsFunc(within, func(sub *subquery) bool { return slices.Contains(sub.sources, from) })
+	}
+	isUnknown := func(term int) bool { return s.isSecret(term) || !isInScope(term) && s.whereKnown([]int{term}) != nil }
+	read := s.q.operandsOfTerm(side)
 	if len(read.inputs) == 0 && len(read.columns) > 0 && !slices.ContainsFunc(read.columns, isUnknown) {
 		return []int{side}
 	}
@@ -167,93 +212,18 @@ func (s *sampler) knowableTerms(n *node, side int, within []*subquery) []int {
 			read.columns = append(read.columns, s.q.Table.Column(name))
 		}
 	}
-	return slices.DeleteFunc(read.columns, func(term int) bool {
-		from := s.q.terms[term].source
-		inScope := from.index == 0 || slices.ContainsFunc(within, func(sub *subquery) bool { return slices.Contains(sub.sources, from) })
-		return !inScope || isUnknown(term)
-	})
+	if i := slices.IndexFunc(read.columns, func(term int) bool { return s.typ(term).Name == "tsvector" }); i >= 0 {
+		read.columns = append(read.columns, textColumnsOf(s.q.terms[read.columns[i]].source)...)
+	}
+	return slices.DeleteFunc(read.columns, func(term int) bool { return !isInScope(term) || s.isSecret(term) })
 }
 
-// mayBeOfHiddenRow reports whether a subquery reads a column without the rule of its entity, as for
-// the code of somebody else's share link. The key of a junction only names other rows.
-func (s *sampler) mayBeOfHiddenRow(term int, within []*subquery) bool {
-	from := s.q.terms[term].source
-	isJunctionKey := len(from.table.Key) > 1 && slices.Contains(from.table.Key, term-from.base)
-	appliesRule := func(sub *subquery) bool { return sub.visible != nil && slices.Equal(sub.sources, []*source{from}) }
-	if from.index == 0 || isJunctionKey || slices.ContainsFunc(within, appliesRule) {
-		return false
-	}
-	for _, e := range s.catalog.Entities {
-		if e.isOver(from.table) && (e.Visible != "" || e.Policy) {
-			return true
+// textColumnsOf returns the terms from which a tsvector of a source may have been made.
+func textColumnsOf(from *source) (terms []int) {
+	for i, column := range from.table.Columns {
+		if column.Type.Kind == row.Text && !column.Unreadable && !slices.Contains(from.table.Key, i) {
+			terms = append(terms, from.base+i)
 		}
 	}
-	return false
-}
-
-// readSamples implements [plans.InputSearch.Samples].
-func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads []plans.Sample, err error) {
-	in, err := q.Input(key, actor)
-	if err != nil {
-		return nil, err
-	}
-	b, err := q.Bind(in)
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range samples {
-		w := newWriter(b.Guarded())
-		w.sample(s)
-		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Result: s.result})
-	}
-	return reads, nil
-}
-
-// sample joins the query's table with the subqueries around a term, and selects that.
-func (w *writer) sample(s sample) {
-	w.nested++
-	w.text("SELECT ")
-	w.column(s.term)
-	w.text(" FROM ")
-	w.table(w.q.sources[0])
-	w.text(" AS ", sqltext.Quote(w.q.Table.Identity().Table))
-	conditions := []*node{w.q.where}
-	for _, sub := range s.within {
-		for _, inner := range sub.sources {
-			w.text(", ")
-			w.table(inner)
-			w.text(" AS ", inner.alias())
-		}
-		conditions = append(conditions, sub.where)
-		if sub.link != nil {
-			conditions = append(conditions, sub.link)
-		}
-	}
-	w.text(" WHERE ")
-	w.node(w.q.withoutInputs(conjunction(conditions)))
-	w.text(" LIMIT ", strconv.Itoa(candidates.Max))
-}
-
-// withoutInputs returns a copy of a condition in which each test of an input holds.
-func (q *Query) withoutInputs(n *node) *node {
-	if len(q.operandsOf(n).inputs) == 0 {
-		return n
-	}
-	copied := *n
-	switch {
-	case !n.leaf():
-		copied.kids = nil
-		for _, kid := range n.kids {
-			copied.kids = append(copied.kids, q.withoutInputs(kid))
-		}
-	case n.op == opExists:
-		copied.sub = new(*n.sub)
-		copied.sub.where = q.withoutInputs(n.sub.where)
-		if len(q.operandsOf(n.sub.link).inputs) > 0 {
-			copied.sub.link = nil
-		}
-	default:
-		return conjunction(nil)
-	}
-	return &copied
+	return terms
 }

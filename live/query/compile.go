@@ -117,6 +117,7 @@ type node struct {
 	guard    *node  // in a guarded statement, the node is evaluated only where this holds
 	optional bool   // the list has the values of a watch, and allows every row if they are unknown
 	bytes    bool   // text is compared by its bytes, as in [row.OrderKey]
+	ofInput  bool   // in an admission, this IS NOT NULL stands for the comparison with an input
 	role     string // of a constant: in a statement it holds only under this role
 	// clock is set if col2 is the clock and [Sets] can decide the leaf. Such a leaf is exact only
 	// in a watch, so that elsewhere a row is routed to a result whatever the time is.
@@ -213,7 +214,7 @@ func (c *compiler) condition(text string, not bool) (n *node, err error) {
 		c.nested.markJunction(e)
 	}
 	if a := c.admission; a != nil && a.IgnoresFilters && c.part == "where" && len(c.expanding) == 0 {
-		e = c.withoutFixedFilters(e, len(a.Path))
+		e = c.withoutFixedFilters(e)
 	}
 	if own := c.nested == nil && len(c.expanding) == 0; own && c.excerpt() != nil {
 		return c.excerptOf(e), nil

@@ -297,7 +297,9 @@ func (c *compiler) compile() error {
 			q.accessRules = append(q.accessRules, accessRule{q.sources[0], n})
 		}
 	}
-	c.finishAdmission(parts)
+	if err := c.finishAdmission(parts); err != nil {
+		return err
+	}
 	q.guard(access, rest)
 	plans.Of(q).RuleColumns = func() []int { return q.ownColumnsOf(access) }
 	plans.Of(q).GrantingTables = func() []plans.GrantingTable { return q.grantingTablesOf(access) }

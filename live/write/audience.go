@@ -187,6 +187,12 @@ func (a *audience) noteWritten(r *run, stored row.Row) {
 	if s == nil {
 		return
 	}
+	s.filled = nil
+	for i, v := range stored {
+		if !v.IsNull() && v.Kind() != row.Absent {
+			s.filled = append(s.filled, r.table.Columns[i].Name)
+		}
+	}
 	note := func(column int, from source) {
 		c := r.table.Columns[column]
 		if !from.isKnownToClient() {

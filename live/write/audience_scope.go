@@ -45,6 +45,8 @@ type view struct {
 	*plans.Admission
 	// guard is the guard's verdict. It is Undecided if that depends on the row.
 	guard exposure.Verdict
+	// whereDecides means that no policy, rule of the entity or input of the guard needs the row.
+	whereDecides bool
 }
 
 // shows reports whether the view has a column that the actor's role may read.
@@ -161,9 +163,12 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	if len(v.GuardInput) == 0 && !v.GuardLacksInput {
 		v.guard = a.ask(ctx, q, exposure.RowInput{JSON: []byte(noInput)})
 	}
+	v.whereDecides = entityHolds && q.Policy == nil && len(v.GuardInput) == 0
 	switch {
+	case v.guard == exposure.Denied && !q.GuardReadsInputs():
+		return
 	case v.guard == exposure.Denied, v.GuardLacksInput:
-	case !v.Always || !entityHolds || q.Policy != nil || len(v.GuardInput) > 0:
+	case !v.Always || !v.whereDecides:
 		s.conditional = append(s.conditional, v)
 	case v.guard == exposure.Allowed:
 		s.open = append(s.open, declared)

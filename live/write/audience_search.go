@@ -13,7 +13,7 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Where the row does not give all inputs that a guard may read, a view searches for them. One batch
+// Where the row does not give all inputs that need a value, a view searches for them. One batch
 // reads the values from which [candidates] come, and another runs the admission with each. The
 // guard is then asked about those that have selected the row, until it allows one.
 
@@ -104,9 +104,11 @@ func (v *view) guardInput(t trial, found row.Row) exposure.RowInput {
 		}
 	}
 	if v.Search != nil {
-		input = t.input
 		for _, in := range v.Search.Inputs {
-			types[in.Name] = in.Type
+			if value, isGiven := t.input[in.Name]; isGiven && !in.Unguarded {
+				input[in.Name] = value
+				types[in.Name] = in.Type
+			}
 		}
 	}
 	text, _ := json.Marshal(input) // Its values are valid JSON.

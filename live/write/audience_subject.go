@@ -33,6 +33,9 @@ type subject struct {
 	supplied, former map[cell]bool
 	// predictable are the columns whose new values follow from the declaration and the old ones.
 	predictable map[string]bool
+	// filled are the columns that are not NULL after the write. It is nil unless that is a declared
+	// one.
+	filled []string
 }
 
 // cell is a column with a value as JSON, or with the hash of a long one.
@@ -125,6 +128,9 @@ const maxParents = 100
 
 // examine finds witnesses for subjects, with one batch for each view that could add columns.
 func (a *audience) examine(ctx context.Context, subjects []*subject, before bool, run admitter) error {
+	for _, s := range subjects {
+		s.admitByValues()
+	}
 	for _, in := range a.scopes {
 		for _, v := range in.conditional {
 			if before && !a.w.mayRemoveFrom(v) {
@@ -148,6 +154,26 @@ func (a *audience) examine(ctx context.Context, subjects []*subject, before bool
 		}
 	}
 	return nil
+}
+
+// admitByValues finds the witnesses that need no statement. The usual one has board = $board over a
+// column that may be NULL.
+func (s *subject) admitByValues() {
+	for _, v := range s.conditional {
+		w := witness{view: v, input: noInput}
+		if v.whereDecides && !slices.Contains(s.witnesses, w) && v.HoldsGiven(s.hasValue) {
+			s.witnesses = append(s.witnesses, w)
+		}
+	}
+}
+
+// hasValue reports whether a column is known not to be NULL, in each version that the response has.
+func (s *subject) hasValue(column string) bool {
+	if slices.Contains(s.cells, cell{column, "null"}) {
+		return false
+	}
+	isTold := slices.ContainsFunc(s.cells, func(c cell) bool { return c.column == column && c.value != "" })
+	return isTold || slices.Contains(s.filled, column)
 }
 
 // admissions returns the trials whose parameters the view accepts, and a statement for each.

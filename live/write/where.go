@@ -196,7 +196,9 @@ func (a *audience) prepareWhere(ctx context.Context) context.Context {
 	isOpen := func(v *exposure.View) bool {
 		s := &scope{}
 		a.addView(ctx, s, v)
-		return len(s.open) > 0
+		return len(s.open) > 0 || slices.ContainsFunc(s.conditional, func(v *view) bool {
+			return v.OnlyInputs && v.whereDecides && v.guard == exposure.Allowed
+		})
 	}
 	for _, m := range a.w.matchers() {
 		var p preparedWhere

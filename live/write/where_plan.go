@@ -132,7 +132,7 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 			return false
 		}
 		admission := plans.Of(declared.compiled).Admission
-		return admission.Always && v.Query.Policy == nil && len(admission.GuardInput) == 0
+		return admission.OnlyInputs && v.Query.Policy == nil && len(admission.GuardInput) == 0
 	}
 	for _, m := range w.matchers() {
 		if err := m.checkExposure(ctx, shown, isOpen); err != nil {

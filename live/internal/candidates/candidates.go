@@ -20,7 +20,7 @@ import (
 // Max bounds the candidates for one row, and the values that are read from one [Source].
 const Max = 16
 
-// Input describes an input of a query that its guard may read.
+// Input describes an input of a query.
 type Input struct {
 	Name           string
 	Type           row.Type // of its value, or of the items of a list
@@ -30,6 +30,12 @@ type Input struct {
 	Sources    []Source
 	// Literals are those with which the query compares it, as JSON.
 	Literals []string
+	// Affixes are the texts that the query joins to it before a comparison.
+	Affixes []string
+	// Nullable means that the query gives null a meaning.
+	Nullable bool
+	// Unguarded means that the guard does not read it, so any value that selects the row will do.
+	Unguarded bool
 	// MaxBytes bounds a text, unless it is zero.
 	MaxBytes int
 }
@@ -71,7 +77,7 @@ func For(inputs []Input, samples [][]row.Value, ofActor []string) (all []Candida
 	for position, isGiven := range selections(inputs) {
 		best := []ranked{{Candidate{}, position}}
 		for _, in := range inputs {
-			if !in.Optional || isGiven(in) && choices[in.Name] != nil {
+			if !in.Optional || in.Unguarded || isGiven(in) && choices[in.Name] != nil {
 				best = extend(best, in.Name, choices[in.Name])
 			}
 		}
@@ -143,8 +149,20 @@ func (in Input) choices(samples [][]row.Value, start row.Value, ofActor []string
 	}
 	for _, s := range in.Sources {
 		add(in.valuesFor(s, samples[s.Sample], start)...)
+		all = append(all, in.wholeLists(s, samples[s.Sample])...)
 	}
 	add(in.Literals...)
+	if in.Unguarded {
+		all = append(all, in.neutralChoices()...)
+		add(ofActor...)
+		return all
+	}
+	if in.Nullable && !in.Optional {
+		all = append(all, "null")
+	}
+	if in.Determined && in.List && all == nil { // Even an empty array contains an empty list.
+		return []string{"[]"}
+	}
 	if in.Determined {
 		return all
 	}
@@ -161,6 +179,17 @@ func (in Input) choices(samples [][]row.Value, start row.Value, ofActor []string
 		add(placeholders[in.Type.Kind]...)
 	}
 	return all
+}
+
+// neutralChoices returns the values that say least about a row.
+func (in Input) neutralChoices() []string {
+	switch {
+	case in.List:
+		return []string{"[]", "null"}
+	case in.Type.Kind == row.Bool:
+		return []string{"false", "true", "null"}
+	}
+	return append([]string{"null"}, placeholders[in.Type.Kind]...)
 }
 
 // placeholders are for a required input that the row says nothing about.

@@ -65,7 +65,9 @@ func TestAnUndeterminedInputHasFurtherChoices(t *testing.T) {
 		{candidates.Input{Type: integer}, `[{"x":9},{"x":0}]`},
 		{candidates.Input{Type: row.Type{Kind: row.Date}}, `[{"x":"1970-01-01"},{"x":"2100-01-01"}]`},
 		{candidates.Input{Type: row.Type{Kind: row.Bool}}, `[{"x":false},{"x":true}]`},
-		{candidates.Input{Type: row.Type{Kind: row.Bytes}, List: true, Determined: true}, `[]`},
+		{candidates.Input{Type: row.Type{Kind: row.Bytes}, List: true, Determined: true}, `[{"x":[]}]`},
+		{candidates.Input{Type: integer, Sources: equal, Determined: true, Nullable: true}, `[{"x":7},{"x":null}]`},
+		{candidates.Input{Type: integer, Sources: bound, Unguarded: true}, `[{"x":7},{"x":null},{"x":0},{"x":9}]`},
 	} {
 		c.in.Name = "x"
 		got := encode(t, candidates.For([]candidates.Input{c.in}, [][]row.Value{{row.IntValue(7)}}, []string{`"ann"`, `"09"`}))

@@ -24,11 +24,11 @@ func (in Input) valuesFor(s Source, stored []row.Value, start row.Value) (all []
 		}
 		switch s.Relation {
 		case Equal:
-			all = append(all, s.encode(v))
+			all = append(all, in.equals(s, v))
 		case Member:
 			all = append(all, s.members(v)...)
 		case Part:
-			all = append(all, quote(in.beginning(v.String())))
+			all = append(all, quote(in.beginning(in.withoutAffixes(v.String()))))
 		case Pattern:
 			all = append(all, quote(in.beginning(v.String())+"%"))
 		default:
@@ -42,6 +42,38 @@ func (in Input) valuesFor(s Source, stored []row.Value, start row.Value) (all []
 		all = append(all, `"%"`)
 	}
 	return all
+}
+
+// equals returns the input that equals a value, once the query has added the affixes.
+func (in Input) equals(s Source, v row.Value) string {
+	if v.Kind() == row.Text && in.Affixes != nil {
+		return quote(in.withoutAffixes(v.Text()))
+	}
+	return s.encode(v)
+}
+
+func (in Input) withoutAffixes(text string) string {
+	for _, affix := range in.Affixes {
+		rest, isPrefix := strings.CutPrefix(text, affix)
+		if !isPrefix {
+			rest = strings.TrimSuffix(text, affix)
+		}
+		text = rest
+	}
+	return text
+}
+
+// wholeLists returns a list of all items for each stored array, as tags <@ $allowed needs.
+func (in Input) wholeLists(s Source, stored []row.Value) (lists []string) {
+	if !in.List || s.Relation != Member {
+		return nil
+	}
+	for _, v := range stored {
+		if items := s.members(v); len(items) > 1 {
+			lists = append(lists, "["+strings.Join(items, ",")+"]")
+		}
+	}
+	return lists
 }
 
 func (s Source) encode(v row.Value) string { return string(row.AppendJSON(nil, s.Type, v)) }

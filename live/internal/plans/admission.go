@@ -22,7 +22,7 @@ type AdmissionRequest struct {
 
 // AdmissionForm tells the admissions of one view apart.
 type AdmissionForm struct {
-	// Searches keeps the inputs that the guard reads as parameters: see [InputSearch].
+	// Searches tries values for the inputs that no column stands for: see [InputSearch].
 	Searches bool
 	// IgnoresFilters leaves out the conditions of where that read nothing but the record.
 	IgnoresFilters bool
@@ -32,6 +32,10 @@ type AdmissionForm struct {
 type Admission struct {
 	// Always means that the query shows every row that its entity does.
 	Always bool
+	// HoldsGiven reports whether it is certain to show one in which some columns are not NULL.
+	HoldsGiven func(hasValue func(column string) bool) bool
+	// OnlyInputs means that its conditions do no more than compare inputs with the row.
+	OnlyInputs bool
 	// Personal means that the query's own conditions depend on the actor, on knowing a secret, or
 	// on an input that the guard is not asked about.
 	Personal bool
@@ -41,7 +45,7 @@ type Admission struct {
 	GuardLists []string
 	// GuardLacksInput means that the guard may read a required input which no column gives.
 	GuardLacksInput bool
-	// NeedsSearch means that the guard may allow the record with another input than GuardInput.
+	// NeedsSearch means that the actor may get the record with another input than GuardInput.
 	NeedsSearch bool
 	// Search is nil unless the form has one.
 	Search *InputSearch
