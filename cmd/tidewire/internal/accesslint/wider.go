@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/internal/finding"
 )
 
@@ -67,60 +66,6 @@ func (v view) restriction(e config.Entity, m config.Mutation) string {
 		return "guard"
 	}
 	return ""
-}
-
-// AlwaysReturned reports whether a mutation's responses have a column of an entity for all users
-// and rows, provided that they have it for some.
-func AlwaysReturned(cfg config.Config, m config.Mutation, entity, column string) bool {
-	views := viewsOf(cfg, entity)
-	return len(views) == 0 || slices.ContainsFunc(views, func(v view) bool {
-		where, _ := syntax.ParseCondition(v.where)
-		unfiltered := v.where == "" || someInputSatisfies(where, entityNamed(cfg, entity))
-		return v.shows(column) && !v.included && v.query.Visible+v.query.Policy == "" && v.admitsAllOf(m) && unfiltered
-	})
-}
-
-// AlwaysReturnedBySQL is [AlwaysReturned] for a RETURNING column of a table, to which the rules of
-// entities apply as well.
-func AlwaysReturnedBySQL(cfg config.Config, m config.Mutation, table, column string) bool {
-	cfg.Queries = slices.Clone(cfg.Queries)
-	entities := entitiesOver(cfg, strings.ToLower(table))
-	for i, q := range cfg.Queries { // A query that names the table is like the only one of an entity.
-		if e := (config.Entity{Name: "query " + q.Name, From: q.From}); strings.EqualFold(tableOf(e), table) {
-			cfg.Queries[i].Entity = e.Name
-			entities = append(entities, e)
-		}
-	}
-	return len(entities) == 0 || slices.ContainsFunc(entities, func(e config.Entity) bool {
-		hidesRows := e.Visible+e.Policy != "" || e.RowSecurity && !m.RowSecurity
-		return entityShows(e, column) && AlwaysReturned(cfg, m, e.Name, column) && (!hidesRows || len(viewsOf(cfg, e.Name)) == 0)
-	})
-}
-
-func entityShows(e config.Entity, column string) bool {
-	return !hasName(e.Hide, column) && (len(e.Columns) == 0 || hasName(e.Columns, column))
-}
-
-// someInputSatisfies reports whether a condition only compares inputs with columns that are shown.
-func someInputSatisfies(where syntax.Expr, e config.Entity) bool {
-	if l, ok := where.(syntax.Logical); ok {
-		if l.Op == "or" {
-			return slices.ContainsFunc(l.Args, func(x syntax.Expr) bool { return someInputSatisfies(x, e) })
-		}
-		return l.Op == "and" && !slices.ContainsFunc(l.Args, func(x syntax.Expr) bool { return !someInputSatisfies(x, e) })
-	}
-	hasInput := false
-	for _, o := range syntax.All[syntax.Operand](where) {
-		switch {
-		case o.Calls("search"), o.Calls("contains"), o.Calls("lower"):
-		case o.Call != nil, o.IsNow(), o.Kind == syntax.IsParam && isActor("$"+o.Text), o.Kind == syntax.IsColumn && !entityShows(e, o.Text):
-			return false
-		case o.Kind == syntax.IsParam:
-			hasInput = true
-		}
-	}
-	t, _ := where.(syntax.Test)
-	return hasInput && t.Selects == nil && t.Set == ""
 }
 
 // Wider names each mutation that reaches more than the queries of its entity show. A restriction on

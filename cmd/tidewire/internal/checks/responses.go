@@ -43,7 +43,7 @@ func (x *examination) responses(ctx context.Context) {
 
 func (x *examination) keylessReturning(ctx context.Context, m config.Mutation, columns []sqltx.Column) {
 	for _, c := range columns {
-		if c.Origin == "" || c.Key || accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin) {
+		if c.Origin == "" || c.Key || accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, nil) {
 			continue
 		}
 		t, err := x.db.Table(ctx, c.Table)
@@ -70,7 +70,7 @@ func (x *examination) uniqueInputs(ctx context.Context, q *query.Query) {
 		}
 	}
 	addsColumns := slices.ContainsFunc(q.Columns, func(c int) bool {
-		return !slices.Contains(q.Table.Key, c) && !accesslint.AlwaysReturned(others, config.Mutation{}, def.Entity, q.Table.Columns[c].Name)
+		return !slices.Contains(q.Table.Key, c) && !accesslint.AlwaysReturned(others, config.Mutation{}, def.Entity, q.Table.Columns[c].Name, nil)
 	})
 	if !addsColumns {
 		return

@@ -311,7 +311,7 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 		value := w.Values[c.Name]
 		isRequiredInput := slices.ContainsFunc(w.Params, func(p write.Param) bool { return !p.Optional && isText(value, "$"+p.Name) })
 		supplied := (isRequiredInput || isText(value, "$actor.id")) && !slices.Contains(w.InsertOnly, c.Name) && w.Increments[c.Name] == nil
-		if t.edition < wholeResponses && !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name) {
+		if t.edition < wholeResponses && !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name, e.table) {
 			members[n] = "readonly " + field(c.Name, TypeOf(c.Type), true, !c.NotNull)
 			restricted = true
 		}
@@ -325,8 +325,18 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 // mayOmit reports whether some responses of a mutation lack a RETURNING column.
 func (t *typeModel) mayOmit(m config.Mutation, name string) bool {
 	return t.edition < wholeResponses && slices.ContainsFunc(slices.Concat(t.returning[m.Name]...), func(c sqltx.Column) bool {
-		return c.Name == name && c.Origin != "" && !c.Key && !accesslint.AlwaysReturnedBySQL(t.cfg, m, c.Table.Table, c.Origin)
+		return c.Name == name && c.Origin != "" && !c.Key && !accesslint.AlwaysReturnedBySQL(t.cfg, m, c.Table.Table, c.Origin, t.tableNamed(c.Table))
 	})
+}
+
+// tableNamed returns the table of an entity, or else one of whose columns nothing is known.
+func (t *typeModel) tableNamed(name row.Name) *row.Table {
+	for _, e := range t.entities {
+		if e.table.Identity() == name {
+			return e.table
+		}
+	}
+	return &row.Table{Name: name}
 }
 
 // offlineShape returns the shape with which a client answers a query from the rows that it has.

@@ -1,0 +1,35 @@
+package accesslint_test
+
+import (
+	"testing"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+func TestAColumnIsCertainOnlyIfSomeInputSelectsEachRow(t *testing.T) {
+	table := &row.Table{Key: []int{0}, Columns: []row.Column{
+		{Name: "id"}, {Name: "board", NotNull: true}, {Name: "lane"}, {Name: "tags", NotNull: true}, {Name: "token", NotNull: true},
+	}}
+	for where, want := range map[string]bool{
+		"id = $id": true,
+		"board IN $boards AND id BETWEEN $a AND $b": true,
+		"board = $b AND ($l IS NULL OR lane = $l)":  true,
+		"search('english', lane, token, $text)":     true,
+		"lane = $lane":                              false,
+		"token = $token":                            false,
+		"$tag = ANY (tags)":                         false,
+		"board <= $most AND $most < 3":              false,
+		"board BETWEEN $least AND 3":                false,
+		"$a BETWEEN id AND board":                   false,
+	} {
+		cfg := config.Config{
+			Entities: []config.Entity{{Name: "card", From: "cards", Hide: []string{"token"}}},
+			Queries:  []config.Query{{Name: "cards", Entity: "card", Guard: "public", Where: where}},
+		}
+		if got := accesslint.AlwaysReturned(cfg, config.Mutation{}, "card", "tags", table); got != want {
+			t.Errorf("%s: got %v, want %v", where, got, want)
+		}
+	}
+}
