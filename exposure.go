@@ -18,9 +18,6 @@ func (n *Node) expose(q Query) {
 	log := ratelog.New(n.writes.Logger)
 	exposed := &exposure.Query{Definition: q.Definition, Policy: q.Policy, Entity: n.queries.EntityOf}
 	exposed.Definition.Entity = q.Entity
-	if isBuiltInGuard(q.Guard) {
-		*exposure.GuardInputsOf(&exposed.Definition) = []string{}
-	}
 	exposed.Report = func(err error) {
 		log.Warn("the response of a mutation omits the columns of a query that could not be evaluated", q.Name+": "+err.Error())
 	}
@@ -58,24 +55,36 @@ func withAnySpelling(guard Guard, q *exposure.Query) Guard {
 		if outcome == nil || ctx.Err() != nil {
 			return outcome
 		}
-		// A guard that has denied the value must not allow it merely for failing to recognize it.
-		hasDenied := errors.Is(outcome, ErrDenied)
-		allows := func(control json.RawMessage) bool { return tryInput(ctx, guard, a, control) == nil }
-		for _, spelling := range q.OtherSpellings(input, mutation.Actor(a.Actor), isTypeError(outcome)) {
-			switch err := tryInput(ctx, guard, a, spelling); {
-			case err == nil && hasDenied && slices.ContainsFunc(exposure.Controls(input, spelling), allows):
-			case err == nil:
-				return nil
-			case errors.Is(err, ErrDenied) && (!q.GuardMayWait() || isTypeError(outcome)):
-				// An earlier failure was due to the spelling, and not to an outage.
-				outcome = err
-			}
-		}
-		if input.Candidate && !q.GuardMayWait() { // Likewise, its failure was due to the candidate.
+		outcome = askOtherSpellings(q, input, mutation.Actor(a.Actor), outcome, func(spelling json.RawMessage) error {
+			return tryInput(ctx, guard, a, spelling)
+		})
+		// A guard that waits for nothing has no outages, so its failure was due to the candidate.
+		if outcome != nil && input.Candidate && !q.GuardMayWait() {
 			return ErrDenied
 		}
 		return outcome
 	}
+}
+
+// askOtherSpellings returns the outcome for an input whose first spelling was not allowed.
+func askOtherSpellings(q *exposure.Query, input exposure.RowInput, actor mutation.Actor, first error, ask func(json.RawMessage) error) error {
+	// A guard that has denied the value must not allow it merely for failing to recognize it.
+	overlooks := func(spelling json.RawMessage) bool {
+		allows := func(control json.RawMessage) bool { return ask(control) == nil }
+		return errors.Is(first, ErrDenied) && slices.ContainsFunc(exposure.Controls(input, spelling), allows)
+	}
+	mayBeOutage := q.GuardMayWait() && !isTypeError(first)
+	outcome := first
+	for _, spelling := range q.OtherSpellings(input, actor, isTypeError(first)) {
+		err := ask(spelling)
+		if err == nil && !overlooks(spelling) {
+			return nil
+		}
+		if errors.Is(err, ErrDenied) && !mayBeOutage {
+			outcome = err
+		}
+	}
+	return outcome
 }
 
 // isTypeError reports whether a Go guard has failed to decode an input into its own types.
@@ -100,9 +109,12 @@ func isBuiltInGuard(guard Guard) bool {
 	return isOneOf(guard, nil, Public, Authenticated, ReadOnly, access.Public, access.Authenticated, access.ReadOnly)
 }
 
-// noteGuard tells the engine whether the guard of a query admits anonymous users for certain.
+// noteGuard marks a query whose guard is certain to admit anonymous users, or to read no input.
 func noteGuard(q *Query) {
 	*exposure.GuardIsPublicOf(&q.Definition) = isOneOf(q.Guard, Public, access.Public)
+	if isBuiltInGuard(q.Guard) {
+		*exposure.GuardInputsOf(&q.Definition) = []string{}
+	}
 }
 
 func isOneOf(guard Guard, known ...Guard) bool {

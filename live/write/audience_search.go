@@ -103,14 +103,19 @@ func (v *view) guardInput(t trial, found row.Row) exposure.RowInput {
 			input[name] = slices.Concat([]byte("["), input[name], []byte("]"))
 		}
 	}
+	var filters []string
 	if v.Search != nil {
 		for _, in := range v.Search.Inputs {
-			if value, isGiven := t.input[in.Name]; isGiven && !in.Unguarded {
-				input[in.Name] = value
-				types[in.Name] = in.Type
+			if t.input[in.Name] == nil || in.Unguarded {
+				continue
+			}
+			input[in.Name] = t.input[in.Name]
+			types[in.Name] = in.Type
+			if !in.Names() {
+				filters = append(filters, in.Name)
 			}
 		}
 	}
 	text, _ := json.Marshal(input) // Its values are valid JSON.
-	return exposure.RowInput{JSON: text, Types: types, Candidate: v.Search != nil}
+	return exposure.RowInput{JSON: text, Types: types, Filters: filters, Candidate: v.Search != nil}
 }

@@ -243,16 +243,6 @@ func invalid(err error) error {
 	return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
 }
 
-// allow asks the guard of a live query.
-func (qs *Queries) allow(ctx context.Context, actor access.Actor, name string, input json.RawMessage) error {
-	r := qs.rulesOf(name)
-	if r == nil {
-		return wire.Errorf(wire.CodeQueryUnknown, "no live query of this name")
-	}
-	qs.warnMissing(name, r, actor)
-	return qs.Gate.Ask(ctx, &r.guard, "query", access.Access{Actor: actor, Channel: name, Input: input}, access.Query)
-}
-
 // Result returns a result as it is now, with everything that was committed before the call, as a
 // snapshot in the native protocol. The application says who asks: actor is
 // {"id": ..., "claims": {...}}, or an object that has the claims beside the id.

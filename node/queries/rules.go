@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/access"
 )
@@ -17,11 +18,14 @@ type rules struct {
 	policyClaims []string      // nil means any
 	paths        [][]string    // in SQL
 	warned       []atomic.Bool // for each of paths
+
+	guardReadsInputs bool
 }
 
 func (qs *Queries) newRules(q Query) *rules {
 	entity, _ := qs.engine.Entity(q.Entity)
 	r := &rules{guard: access.Declared{Guard: q.Guard}, policyClaims: q.PolicyClaims}
+	r.guardReadsInputs = (&exposure.Query{Definition: q.Definition}).GuardReadsInputs()
 	if q.Policy == nil && entity.Policy == nil {
 		r.policyClaims = []string{}
 	}

@@ -23,13 +23,16 @@ const maxSpellings = 8
 type RowInput struct {
 	JSON  json.RawMessage
 	Types map[string]row.Type // of its members, or of the one item of a list
+	// Filters are the members that are no ids, such as the ends of a range.
+	Filters []string
 	// Candidate means that the server has made it up, so the guard may not be written for it.
 	Candidate bool
 }
 
 // OtherSpellings returns inputs that mean the same to the query. Their values are spelled as in the
 // actor's id and claims. If the guard is cheap to ask, or could not decode the first spelling,
-// numbers are also tried with and without quotes.
+// numbers are also tried with and without quotes. Any other guard is asked once with all ids
+// in quotes, as a page sends those that it takes from its URL.
 func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor, wantsOtherType bool) (others []json.RawMessage) {
 	var first map[string]json.RawMessage
 	if len(in.Types) == 0 || json.Unmarshal(in.JSON, &first) != nil {
@@ -47,11 +50,29 @@ func (q *Query) OtherSpellings(in RowInput, actor mutation.Actor, wantsOtherType
 			}
 		}
 	}
+	quoted := in.withQuotedIDs(first)
+	isQuoted := func(input map[string]json.RawMessage) bool {
+		return maps.EqualFunc(input, quoted, slices.Equal[json.RawMessage])
+	}
+	if len(all) < maxSpellings && !slices.ContainsFunc(all, isQuoted) {
+		all = append(all, quoted)
+	}
 	for _, input := range all[1:] {
 		text, _ := json.Marshal(input) // Its values have been parsed.
 		others = append(others, text)
 	}
 	return others
+}
+
+func (in RowInput) withQuotedIDs(input map[string]json.RawMessage) map[string]json.RawMessage {
+	quoted := maps.Clone(input)
+	for name, value := range input {
+		isID := in.Types[name].Kind == row.Int && !slices.Contains(in.Filters, name)
+		if spellings := spellingsOf(in.Types[name], value, nil, true); isID && spellings != nil {
+			quoted[name] = json.RawMessage(spellings[0])
+		}
+	}
+	return quoted
 }
 
 // spellingsOf returns the other spellings of one member of an input.

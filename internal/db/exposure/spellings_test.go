@@ -22,18 +22,18 @@ func TestOtherSpellingsMeanTheSameValue(t *testing.T) {
 		want    string
 	}{
 		{integer, false, `{"a":7}`, `[{"a":"7"}]`},
-		{integer, false, `{"a":9}`, `[]`},
+		{integer, false, `{"a":9,"b":5}`, `[{"a":"9","b":"5"}]`},
 		{integer, true, `{"a":9}`, `[{"a":"9"}]`},
 		{integer, true, `{"a":[9]}`, `[{"a":["9"]}]`},
 		{integer, true, `{"a":null}`, `[]`},
-		{integer, false, `{"a":7,"b":8}`, `[{"a":"7","b":8} {"a":7,"b":"08"} {"a":"7","b":"08"}]`},
+		{integer, false, `{"a":7,"b":8}`, `[{"a":"7","b":8} {"a":7,"b":"08"} {"a":"7","b":"08"} {"a":"7","b":"8"}]`},
 		{row.Type{Kind: row.Numeric}, true, `{"a":"1.5"}`, `[{"a":1.5}]`},
 		{row.Type{Kind: row.UUID}, false, `{"a":"a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"}`, `[{"a":"` + upper + `"}]`},
 		{text, true, `{"a":"8","b":"ann"}`, `[]`},
 		{text, true, `{"a":"a\u003cb"}`, `[]`},
 		{row.SQLiteType("TEXT", "", false), true, `{"a":"8","b":"ann"}`, `[]`},
 		{row.SQLiteType("TEXT", "NOCASE", false), false, `{"a":"ann"}`, `[{"a":"Ann"}]`},
-		{row.SQLiteType("INTEGER", "", false), false, `{"a":1}`, `[]`},
+		{row.SQLiteType("INTEGER", "", false), false, `{"a":1}`, `[{"a":"1"}]`},
 	} {
 		var q exposure.Query
 		if c.isCheap {

@@ -102,17 +102,17 @@ func (c Candidate) equals(other Candidate) bool {
 func selections(inputs []Input) []func(Input) bool {
 	none := func(Input) bool { return false }
 	every := func(Input) bool { return true }
-	all := []func(Input) bool{Input.names, none, every}
+	all := []func(Input) bool{Input.Names, none, every}
 	for _, one := range inputs {
-		if one.Optional && one.names() {
+		if one.Optional && one.Names() {
 			all = append(all, func(in Input) bool { return in.Name == one.Name })
 		}
 	}
 	return all
 }
 
-// names reports whether the input may be the id of something, and is no search or range.
-func (in Input) names() bool {
+// Names reports whether the input may be the id of something, and is no search or range.
+func (in Input) Names() bool {
 	return in.Sources == nil || slices.ContainsFunc(in.Sources, func(s Source) bool { return s.Relation == Equal || s.Relation == Member })
 }
 
@@ -166,7 +166,7 @@ func (in Input) choices(samples [][]row.Value, start row.Value, ofActor []string
 	if in.Determined {
 		return all
 	}
-	if in.names() || all == nil && !in.Optional {
+	if in.Names() || all == nil && !in.Optional {
 		add(ofActor...)
 	}
 	switch {

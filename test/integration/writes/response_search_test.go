@@ -50,6 +50,9 @@ func guardedPayroll(where string, guard tidewire.Guard, optional ...string) tide
 func TestResponsesFindAnInputThatTheGuardAllows(t *testing.T) {
 	fromOwnTeam := guardOver(func(user string, in payrollInput) bool { return in.From >= teamOf[user] })
 	longText := guardOver(func(user string, in payrollInput) bool { return in.Team == teamOf[user] && len(in.Text) >= 3 })
+	ownTeamAsString := onlyIf(func(a tidewire.Access) bool {
+		return string(a.Input) == fmt.Sprintf(`{"team":"%d"}`, teamOf[a.Actor.ID])
+	})
 	included := payrollOfTeams(query.Include{By: "team", Where: "salary >= $from"})
 	included.Guard = ownTeam
 	onEach(t, func(t *testing.T, w *world) {
@@ -58,6 +61,7 @@ func TestResponsesFindAnInputThatTheGuardAllows(t *testing.T) {
 		// Ann can query the row with some input, and Bob with none.
 		for _, payroll := range []tidewire.Query{
 			guardedPayroll("team >= $from", fromOwnTeam),
+			guardedPayroll("team = $team", ownTeamAsString),
 			guardedPayroll("team BETWEEN $from AND $to", fromOwnTeam),
 			guardedPayroll("team = $team AND salary > $from AND $to > salary", ownTeam),
 			guardedPayroll("team = $team AND contains(owner, $text)", longText),
@@ -320,9 +324,11 @@ func TestResponsesPassNoDenyListByASpelling(t *testing.T) {
 // BenchmarkResponses times an update on PostgreSQL, by what it takes to decide about its columns.
 func BenchmarkResponses(b *testing.B) {
 	for name, payroll := range map[string]tidewire.Query{
-		"open":     {},
-		"equality": guardedPayroll("team = $team", anyInput),
-		"range":    guardedPayroll("team = $team AND salary >= $from AND salary < $to", anyInput),
+		"open":       {},
+		"nullable":   payrollWhere("team = $team"),
+		"expression": payrollWhere("lower(owner) = lower($who)"),
+		"equality":   guardedPayroll("team = $team", anyInput),
+		"range":      guardedPayroll("team = $team AND salary >= $from AND salary < $to", anyInput),
 	} {
 		b.Run(name, func(b *testing.B) {
 			w := newWorld(b, onPostgres, nil)

@@ -1,0 +1,97 @@
+// Package spelling keeps an unusual spelling of an input from passing the guard of a query.
+//
+// A guard gets an input as the client has sent it, but the query takes "03" for 3. A guard that
+// denies the text "3" would let that through. So when it allows an unusual spelling, it is also
+// asked about the usual one of the same JSON type. If it denies that, there are two explanations:
+//
+//   - It has overlooked the spelling. It then allows a third one too, such as "003".
+//   - The application's ids are padded, and it allows exactly those. It then denies the third one.
+//
+// Only the second keeps its consent. An input that is spelled as usual costs no further question.
+package spelling
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/node/access"
+)
+
+// MayBeUnusual reports whether an input has a value that is unusual for some type.
+func MayBeUnusual(input json.RawMessage) bool {
+	members, _ := query.Object(input) // The query rejects an input that is no object.
+	for _, value := range members {
+		items, _ := itemsOf(value)
+		if slices.ContainsFunc(items, func(item json.RawMessage) bool { return respellingsOf(item) != nil }) {
+			return true
+		}
+	}
+	return false
+}
+
+// Confirm returns the guard's error if it has allowed an input only by overlooking a spelling. It
+// calls ask, whose errors are those of [access.Gate.Ask], at most twice for each parameter.
+func Confirm(input json.RawMessage, params []query.InputParam, ask func(json.RawMessage) error) error {
+	members, _ := query.Object(input)
+	for _, p := range params {
+		other, isUnusual := respell(p.Type, members[p.Name])
+		if !isUnusual || p.Type.Kind == row.Float { // Many languages write a float as 3.0.
+			continue
+		}
+		err := ask(with(members, p.Name, other.usual))
+		if err == nil { // A guard may deny only a combination, so later questions build on this one.
+			members[p.Name] = other.usual
+			continue
+		}
+		if third := ask(with(members, p.Name, other.third)); !access.Denied(third) {
+			return err
+		}
+	}
+	return nil
+}
+
+func with(members map[string]json.RawMessage, name string, value json.RawMessage) json.RawMessage {
+	replaced := maps.Clone(members)
+	replaced[name] = value
+	return encode(replaced)
+}
+
+// respell returns the other spellings of a value or a list.
+func respell(t row.Type, value json.RawMessage) (_ respelling, isUnusual bool) {
+	items, isList := itemsOf(value)
+	usual, third := slices.Clone(items), slices.Clone(items)
+	for i, item := range items {
+		for _, other := range respellingsOf(item) {
+			if isSameValue(t, item, other.usual) {
+				usual[i] = other.usual
+				third[i] = other.third
+				isUnusual = true
+			}
+		}
+	}
+	if isList {
+		return respelling{encode(usual), encode(third)}, isUnusual
+	}
+	return respelling{usual[0], third[0]}, isUnusual
+}
+
+func itemsOf(value json.RawMessage) (items []json.RawMessage, isList bool) {
+	if json.Unmarshal(value, &items) == nil && items != nil {
+		return items, true
+	}
+	return []json.RawMessage{value}, false
+}
+
+func isSameValue(t row.Type, a, b json.RawMessage) bool {
+	first, errFirst := row.ParseJSON(t, a)
+	second, errSecond := row.ParseJSON(t, b)
+	return errFirst == nil && errSecond == nil && row.Canonical(first, row.C) == row.Canonical(second, row.C)
+}
+
+func encode(value any) json.RawMessage {
+	text, _ := json.Marshal(value) // It consists of strings and valid JSON.
+	return text
+}
