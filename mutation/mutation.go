@@ -43,6 +43,7 @@ import (
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/exact"
+	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -85,11 +86,11 @@ type Call struct {
 	narrowedMark
 }
 
-type narrowedMark = attach.Point[bool]
+type narrowedMark = attach.Point[narrowing.State]
 
-// narrowedOf returns whether the call's answer has only the columns that its actor can query. A
-// declared write sets the mark, which is stored with the answer and restored for a repetition.
-func narrowedOf(c *Call) *bool { return attach.Of(c) }
+// narrowedOf returns how the call's answer has been limited. A declared write sets that state,
+// which is stored with the answer and restored for a repetition.
+func narrowedOf(c *Call) *narrowing.State { return attach.Of(c) }
 
 // After runs f once the transaction is committed, and before the client gets its answer.
 func (c *Call) After(f func()) { c.after = append(c.after, f) }
@@ -213,6 +214,8 @@ type kept struct {
 	Refusal *Refusal        `json:"refusal,omitempty"`
 	// Narrowed is the mark of [narrowedOf]. An answer without rows needs none.
 	Narrowed bool `json:"narrowed,omitempty"`
+	// Unconfirmed is unknown to earlier releases, which therefore repeat only Result and Row.
+	Unconfirmed *narrowing.Unconfirmed `json:"unconfirmed,omitempty"`
 	// Name is the mutation that can narrow Result for a lookup, which has no input to check against
 	// the hash. It is missing if Result is narrowed already, or if Records name the rows.
 	Name string `json:"name,omitempty"`
@@ -300,7 +303,8 @@ func (m Mutation) once(ctx context.Context, c *Call, hash []byte, keep time.Dura
 				a.Row, k.Row = r.Row, r.Row
 			}
 		}
-		k.Narrowed = *narrowedOf(c) && (result != nil || k.Row != nil)
+		k.Narrowed = narrowedOf(c).Narrowed && (result != nil || k.Row != nil)
+		k.Unconfirmed = narrowedOf(c).Unconfirmed
 		if result != nil && !k.Narrowed && len(records) == 0 {
 			k.Name = c.Name
 		}

@@ -26,7 +26,7 @@ import (
 //     columns are still missing, it asks the same of a snapshot, which has the rows as they were.
 //  3. The answer is stored with the columns that are certain by then.
 //  4. A guard that needs an input from the row, and that may wait, is asked after the transaction.
-//     It can add columns to the first response only.
+//     It adds columns to the first response, and is asked again for a repeated one.
 
 type responder = attach.Point[exposure.Responder]
 
@@ -82,9 +82,11 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 	switch {
 	case err != nil:
 		return answer, err
-	case answer.Repeated && !*exposure.NarrowedOf(c):
+	case answer.Repeated && !exposure.NarrowedOf(c).Narrowed:
 		return a.narrowStored(ctx, answer)
-	case answer.Repeated || len(a.pending) == 0:
+	case answer.Repeated:
+		return a.widenStored(ctx, answer), nil
+	case len(a.pending) == 0:
 		return answer, nil
 	}
 	a.askPending(ctx)
@@ -138,8 +140,9 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 			return nil, nil, err
 		}
 	}
-	*exposure.NarrowedOf(a.call) = len(a.scopes) > 0
+	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0
 	narrowed := a.narrowed(a.whole)
+	exposure.NarrowedOf(a.call).Unconfirmed = a.unconfirmed(narrowed)
 	if result != nil {
 		result = narrowed.Result
 	}
@@ -153,32 +156,6 @@ func (a *audience) widened(stored mutation.Answer) mutation.Answer {
 		answer.Row = answer.Records[0].Row
 	}
 	return answer
-}
-
-// narrowStored limits an answer that was stored whole, by the rows as they are now.
-func (a *audience) narrowStored(ctx context.Context, answer mutation.Answer) (mutation.Answer, error) {
-	a.begin(time.Now())
-	subjects := a.subjectsOf(answer)
-	if answer.Row != nil && len(subjects) == 1 {
-		a.noteInputs(subjects[0])
-	}
-	if err := a.examine(ctx, subjects, false, a.inSnapshot); err != nil {
-		return mutation.Answer{}, err
-	}
-	a.askPending(ctx)
-	return a.narrowed(answer), nil
-}
-
-// noteInputs notes the values that the client has supplied for the row of a single insert.
-func (a *audience) noteInputs(s *subject) {
-	given, _ := members(a.call.Input) // The write has accepted it.
-	for _, values := range []map[string]any{a.w.def.Insert, a.w.def.Upsert} {
-		for column, v := range values {
-			if from, err := sourceOf(v, false); err == nil && from.fromClient() && given[from.param] != nil {
-				s.supplied[cellOf(column, given[from.param])] = true
-			}
-		}
-	}
 }
 
 // noteWritten notes what the client knows of a row from its own write. The audience may be nil.

@@ -14,7 +14,7 @@ import (
 // function, which decides that by itself.
 func (ms *Mutations) respond(ctx context.Context, w *write.Write, c *mutation.Call, attempt exposure.Attempt) (mutation.Answer, error) {
 	if w == nil {
-		*exposure.NarrowedOf(c) = true
+		exposure.NarrowedOf(c).Narrowed = true
 		return attempt(ctx)
 	}
 	ms.mu.RLock()
@@ -30,7 +30,7 @@ func (ms *Mutations) respondWithStored(ctx context.Context, m *declared, c *muta
 	if m != nil {
 		return ms.respond(ctx, m.write, c, stored)
 	}
-	if *exposure.NarrowedOf(c) {
+	if exposure.NarrowedOf(c).Narrowed {
 		return a, nil
 	}
 	if mayHaveRows(a.Result) { // Only the declaration could tell which columns they have.

@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/mutation"
@@ -104,5 +105,5 @@ type Responder struct {
 // ResponderOf returns the slot of a declared write.
 func ResponderOf(write attach.Holder[Responder]) *Responder { return attach.Of(write) }
 
-// NarrowedOf returns the mark of an answer that has been limited. It is stored with the answer.
-func NarrowedOf(c *mutation.Call) *bool { return attach.Of(c) }
+// NarrowedOf returns how the answer of a call has been limited. That is stored with the answer.
+func NarrowedOf(c *mutation.Call) *narrowing.State { return attach.Of(c) }

@@ -171,7 +171,9 @@ func TestResponsesShowOnlyWhatTheUserCanQuery(t *testing.T) {
 					reads := strings.Contains(c.readers, user)
 					w.wantSalary(what, w.post(user, r.mutation, key, r.body), reads)
 					if r.stored {
-						w.wantSalary(what+" again", w.post(user, r.mutation, key, r.body), reads && c.name != "late guard")
+						// A late guard is asked about the row as it is now.
+						isGone := r.mutation == "remove" && c.name == "late guard"
+						w.wantSalary(what+" again", w.post(user, r.mutation, key, r.body), reads && !isGone)
 					}
 				}
 			}

@@ -1,0 +1,101 @@
+package write
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/narrowing"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// narrowStored limits an answer that was stored whole, by the rows as they are now.
+func (a *audience) narrowStored(ctx context.Context, answer mutation.Answer) (mutation.Answer, error) {
+	a.begin(time.Now())
+	subjects := a.subjectsOf(answer)
+	if answer.Row != nil && len(subjects) == 1 {
+		a.noteInputs(subjects[0])
+	}
+	if err := a.examine(ctx, subjects, false, a.inSnapshot); err != nil {
+		return mutation.Answer{}, err
+	}
+	a.askPending(ctx)
+	return a.narrowed(answer), nil
+}
+
+// noteInputs notes the values that the client has supplied for the row of a single insert.
+func (a *audience) noteInputs(s *subject) {
+	given, _ := members(a.call.Input) // The write has accepted it.
+	for _, values := range []map[string]any{a.w.def.Insert, a.w.def.Upsert} {
+		for column, v := range values {
+			if from, err := sourceOf(v, false); err == nil && from.fromClient() && given[from.param] != nil {
+				s.supplied[cellOf(column, given[from.param])] = true
+			}
+		}
+	}
+}
+
+// unconfirmed returns what a repetition could have if the pending guards allow. It is nil if that
+// is no more than the narrowed answer, or too large to store.
+func (a *audience) unconfirmed(narrowed mutation.Answer) *narrowing.Unconfirmed {
+	if len(a.pending) == 0 {
+		return nil
+	}
+	wider := storedPartOf(a.filter(a.whole, func(s *subject, c cell) bool {
+		return a.verdictOn(s, c) == exposure.Allowed || slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.shows(c.column) })
+	}))
+	size := func(u narrowing.Unconfirmed) int { return len(u.Result) + len(u.Row) }
+	if size(wider) == size(storedPartOf(narrowed)) || size(wider) > mutation.MaxResult {
+		return nil
+	}
+	return &wider
+}
+
+func storedPartOf(answer mutation.Answer) narrowing.Unconfirmed {
+	part := narrowing.Unconfirmed{Result: answer.Result}
+	for _, record := range answer.Records {
+		if record.Created {
+			part.Row = record.Row
+		}
+	}
+	return part
+}
+
+// widenStored adds the unconfirmed values to a repeated answer, as far as the rows still have them
+// and the actor can query them now. A failure only leaves them out.
+func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) mutation.Answer {
+	unconfirmed := exposure.NarrowedOf(a.call).Unconfirmed
+	if unconfirmed == nil {
+		return stored
+	}
+	wider := stored
+	wider.Result = unconfirmed.Result
+	wider.Row = unconfirmed.Row
+	a.begin(time.Now())
+	if !a.judgesAllOf(wider, stored) {
+		return stored
+	}
+	a.filter(stored, func(s *subject, c cell) bool {
+		s.supplied[c] = true
+		return true
+	})
+	subjects := slices.DeleteFunc(a.subjectsOf(wider), func(s *subject) bool { return s.key == "" })
+	// The values are read first, as in [audience.examineBetween].
+	if a.readFormer(ctx, subjects) != nil || a.examine(ctx, subjects, false, a.inSnapshot) != nil {
+		return stored
+	}
+	a.askPending(ctx)
+	return a.filter(wider, func(s *subject, c cell) bool {
+		return s.supplied[c] || s.former[c] && a.verdictOn(s, c) == exposure.Allowed
+	})
+}
+
+// judgesAllOf reports whether two answers differ only in cells of the audience's scopes. Since they
+// were stored, a new declaration may have renamed a step or removed a query.
+func (a *audience) judgesAllOf(wider, stored mutation.Answer) bool {
+	none := func(*subject, cell) bool { return false }
+	wider = a.filter(wider, none)
+	stored = a.filter(stored, none)
+	return slices.Equal(wider.Result, stored.Result) && slices.Equal(wider.Row, stored.Row)
+}
