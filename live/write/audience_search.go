@@ -17,8 +17,13 @@ import (
 // reads the values from which [candidates] come, and another runs the admission with each. The
 // guard is then asked about those that have selected the row, until it allows one.
 
-// maxTrials bounds the candidates of a search for all of its rows, but each row gets at least one.
-const maxTrials = 256
+const (
+	// maxTrials bounds the candidates of a batch for all of its rows, but each row gets at least
+	// one.
+	maxTrials = 256
+	// maxTrialBatches bounds the batches of a search. Only a long list needs more than one.
+	maxTrialBatches = 4
+)
 
 // trial is an admission for one subject.
 type trial struct {
@@ -27,25 +32,45 @@ type trial struct {
 	rank    int                  // its position among the candidates for the subject
 }
 
+// trialQueues has the trials that have not run yet, for each subject that has some.
+type trialQueues [][]trial
+
+// takeBatch removes the next trials, with an equal share for each subject.
+func (queues *trialQueues) takeBatch() (batch []trial) {
+	for i, queue := range *queues {
+		share := min(len(queue), max(1, maxTrials/len(*queues)))
+		batch = append(batch, queue[:share]...)
+		(*queues)[i] = queue[share:]
+	}
+	*queues = slices.DeleteFunc(*queues, func(queue []trial) bool { return len(queue) == 0 })
+	return batch
+}
+
+// dropSelected ends the search for the subjects that have a witness, with any input.
+func (queues *trialQueues) dropSelected(sought witness) {
+	isSought := func(w witness) bool { return w.view == sought.view && w.before == sought.before }
+	*queues = slices.DeleteFunc(*queues, func(queue []trial) bool { return slices.ContainsFunc(queue[0].subject.witnesses, isSought) })
+}
+
 // trialsOf returns the admissions by which a view could add columns to subjects.
-func (a *audience) trialsOf(ctx context.Context, v *view, subjects []*subject, run admitter) (trials []trial, err error) {
+func (a *audience) trialsOf(ctx context.Context, v *view, subjects []*subject, run admitter) (queues trialQueues, err error) {
 	subjects = slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool { return !a.couldAdd(v, s) })
 	if v.Search == nil || len(subjects) == 0 {
 		for _, s := range subjects {
-			trials = append(trials, trial{subject: s})
+			queues = append(queues, []trial{{subject: s}})
 		}
-		return trials, nil
+		return queues, nil
 	}
 	samples, err := a.readSamples(ctx, v, subjects, run)
 	ofActor := exposure.ScalarsOf(a.call.Actor)
-	share := max(1, maxTrials/len(subjects))
 	for i, values := range samples {
-		inputs := candidates.For(v.Search.Inputs, values, ofActor)
-		for rank, input := range inputs[:min(len(inputs), share)] {
-			trials = append(trials, trial{subjects[i], input, rank})
+		var queue []trial
+		for rank, input := range candidates.For(v.Search.Inputs, values, ofActor) {
+			queue = append(queue, trial{subjects[i], input, rank})
 		}
+		queues = append(queues, queue)
 	}
-	return trials, err
+	return queues, err
 }
 
 // readSamples returns the values of each source for each subject, or nothing if the query rejects

@@ -126,7 +126,7 @@ type admitter func(ctx context.Context, v *view, statements []sqltx.Statement) (
 // that they include.
 const maxParents = 100
 
-// examine finds witnesses for subjects, with one batch for each view that could add columns.
+// examine finds witnesses for subjects, mostly with one batch for each view that could add columns.
 func (a *audience) examine(ctx context.Context, subjects []*subject, before bool, run admitter) error {
 	for _, s := range subjects {
 		s.admitByValues()
@@ -136,22 +136,33 @@ func (a *audience) examine(ctx context.Context, subjects []*subject, before bool
 			if before && !a.w.mayRemoveFrom(v) {
 				continue
 			}
-			trials, err := a.trialsOf(ctx, v, subjects, run)
-			if err != nil {
+			if err := a.examineIn(ctx, witness{view: v, before: before}, subjects, run); err != nil {
 				return err
-			}
-			asked, statements := a.admissions(v, trials)
-			if len(asked) == 0 {
-				continue
-			}
-			results, err := run(ctx, v, statements)
-			if err != nil {
-				return err
-			}
-			for i, result := range results {
-				a.addWitnesses(ctx, asked[i], witness{view: v, before: before}, result.Rows)
 			}
 		}
+	}
+	return nil
+}
+
+// examineIn is [audience.examine] for the view of a witness that has no input yet.
+func (a *audience) examineIn(ctx context.Context, w witness, subjects []*subject, run admitter) error {
+	trials, err := a.trialsOf(ctx, w.view, subjects, run)
+	if err != nil {
+		return err
+	}
+	for range maxTrialBatches {
+		asked, statements := a.admissions(w.view, trials.takeBatch())
+		if len(asked) == 0 {
+			continue
+		}
+		results, err := run(ctx, w.view, statements)
+		if err != nil {
+			return err
+		}
+		for i, result := range results {
+			a.addWitnesses(ctx, asked[i], w, result.Rows)
+		}
+		trials.dropSelected(w)
 	}
 	return nil
 }

@@ -114,3 +114,20 @@ func TestResponsesLeakNoRowUnderRandomConditions(t *testing.T) {
 		}
 	})
 }
+
+func TestResponsesOfALongListTrySeveralInputs(t *testing.T) {
+	const items = 300
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		var ids []string
+		for i := range items {
+			ids = append(ids, fmt.Sprint(i+2))
+		}
+		w.exec("INSERT INTO people (id) VALUES (" + strings.Join(ids, "), (") + ")")
+		w.serveStaff(payrollWhere("team <= $most AND $most < 2")) // The first candidate is 2.
+		response := w.post("ann", "steps", "", `{"input": {"name": "x", "ids": [`+strings.Join(ids, ",")+`]}}`)
+		if got := strings.Count(response, salary); got != 2*items {
+			t.Errorf("the result and the records have %d salaries, want %d", got, 2*items)
+		}
+	})
+}
