@@ -33,6 +33,7 @@ type admission struct {
 	known        map[int]*node       // see [compiler.whereKnown]
 	affixes      map[string][]string // the literals that || joins to each input
 	record       recordType
+	tenant       tenant
 }
 
 // junctionParent qualifies a column of the parent within the subquery of a junction.
@@ -58,10 +59,15 @@ func (c *compiler) beginAdmission() (err error) {
 	if request.Searches {
 		maps.DeleteFunc(c.admission.pins, func(name string, _ int) bool { return request.GuardReads(name) })
 	}
+	c.admission.TakesKeys = request.ForList && !request.Searches && len(request.Path) == 0 && hasPlainKey(c.q.Table)
 	record, err := c.pathCondition(c.q.Table, def.Include, request.Path)
 	def.Where = plans.Both(def.Where+"\n", record) // It may end in a comment.
 	def.Include = nil
 	return err
+}
+
+func hasPlainKey(t *row.Table) bool {
+	return len(t.Key) == 1 && slices.Contains([]row.Kind{row.Int, row.Text, row.UUID}, t.Columns[t.Key[0]].Type.Kind)
 }
 
 // findPins notes the inputs that equal a column. Those that equal several get -1. Within an
@@ -89,7 +95,7 @@ func (c *compiler) findPins(e syntax.Expr, necessary bool) {
 		return
 	}
 	i := findColumn(c.q.Table, column)
-	if earlier, pinned := c.admission.pins[input.Text]; i < 0 || pinned && earlier != i || c.isSecret(i) {
+	if earlier, pinned := c.admission.pins[input.Text]; i < 0 || pinned && earlier != i || c.isHidden(i) {
 		i = -1
 	}
 	c.admission.pins[input.Text] = i
@@ -125,6 +131,9 @@ func isClientInput(name string) bool {
 func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path []string) (string, error) {
 	name := func(of *row.Table, column int) string { return sqltext.Quote(of.Columns[column].Name) }
 	var parts []string
+	if len(path) == 0 && c.admission.TakesKeys {
+		return fmt.Sprintf("%s IN $%s", name(t, t.Key[0]), plans.KeysParam), nil
+	}
 	if len(path) == 0 {
 		for i, column := range t.Key {
 			parts = append(parts, fmt.Sprintf("%s = $%s%d", name(t, column), plans.KeyParam, i))
@@ -178,7 +187,8 @@ func (c *compiler) finishAdmission(parts []*node) (err error) {
 	}
 	defer catch(&err)
 	c.addInputsOfIncludes()
-	a.constrained = c.constrainedInputs(parts[0])
+	a.tenant = q.tenantOf(parts[0], conjunction(parts[1:]))
+	a.constrained = c.constrainedInputs(parts[0], c.hasOutcome)
 	if a.Searches {
 		a.Search = c.planSearch(parts[0])
 	} else {

@@ -19,18 +19,18 @@ import (
 // and then with the candidates of a search.
 
 // constrainedInputs returns those of a condition, perhaps more than once.
-func (c *compiler) constrainedInputs(n *node) (constrained []string) {
+func (c *compiler) constrainedInputs(n *node, hasOutcome func(leaf *node) bool) (constrained []string) {
 	switch {
 	case n.op == opExists:
-		return c.constrainedInputs(n.sub.withLink())
-	case n.leaf() && c.hasOutcome(n):
+		return c.constrainedInputs(n.sub.withLink(), hasOutcome)
+	case n.leaf() && hasOutcome(n):
 		return nil
 	case n.leaf():
 		return c.q.operandsOf(n).inputs
 	}
 	var earlier []string
 	for _, kid := range n.kids {
-		constrained = append(constrained, c.constrainedInputs(kid)...)
+		constrained = append(constrained, c.constrainedInputs(kid, hasOutcome)...)
 		inputs := c.q.operandsOf(kid).inputs
 		for _, name := range inputs {
 			if n.op == opAnd && slices.Contains(earlier, name) {
@@ -62,7 +62,9 @@ func (c *compiler) hasOutcome(n *node) bool {
 	switch n.op {
 	case opParam, opNotParam, opParamNull, opParamGiven:
 		return !read.actor
-	case opNe, opLt, opLe, opGt, opGe, opDistinct, opNotIn, opLike:
+	case opLt, opGt: // No value is beyond the last label.
+		return c.typ(n.col).Kind != row.Enum && c.typ(n.col).Kind != row.Bool
+	case opNe, opLe, opGe, opDistinct, opNotIn, opLike:
 		return true
 	case opEq, opIn: // The rows of a scalar subquery are out of reach for the rule of their entity.
 		return c.q.scalarsOf(n.col) == nil
@@ -72,15 +74,23 @@ func (c *compiler) hasOutcome(n *node) bool {
 	return false
 }
 
+// needsNoSecret reports whether a leaf has an outcome that is the same for all users.
+func (c *compiler) needsNoSecret(n *node) bool {
+	return c.hasOutcome(n) && (n.op != opEq && n.op != opIn || c.whereKnown(c.q.operandsOf(n).columns) == nil)
+}
+
 // outcomeOf returns the condition under which the client can satisfy the test of a free input.
 func (c *compiler) outcomeOf(n *node) *node {
 	switch n.op {
 	case opEq, opIn:
 		known := c.whereKnown(c.q.operandsOf(n).columns)
-		c.admission.Personal = c.admission.Personal || known != nil
-		return conjunction(append(known, c.hasValue(n)))
+		if known != nil {
+			c.admission.Personal = true
+			c.admission.NeedsSearch = true // The actor may have the value in a claim.
+		}
+		return conjunction(append(known, c.notNull(n)))
 	case opNe, opLt, opLe, opGt, opGe, opLike:
-		return c.hasValue(n)
+		return c.notNull(n)
 	}
 	// An empty search finds every row, and NOT IN an empty list holds even for NULL.
 	return c.constant(true)
@@ -92,8 +102,8 @@ func (c *compiler) constant(outcome bool) *node {
 	return n
 }
 
-// hasValue returns the test that the left side of a comparison is not NULL.
-func (c *compiler) hasValue(comparison *node) *node {
+// notNull returns the test that the left side of a comparison is not NULL.
+func (c *compiler) notNull(comparison *node) *node {
 	n := c.leaf(opNotNull)
 	n.col = comparison.col
 	n.exact = !c.q.hasExpression(n)
@@ -116,7 +126,7 @@ func (c *compiler) relax(n *node) {
 			n.sub.link = nil
 		}
 	case n.op == opEq && n.col == n.col2: // This test has pinned an input.
-		*n = *c.hasValue(n)
+		*n = *c.notNull(n)
 	case c.testsFreeInput(n):
 		*n = *c.outcomeOf(n)
 	case c.q.operandsOf(n).inputs != nil:

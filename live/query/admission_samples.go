@@ -3,13 +3,42 @@ package query
 import (
 	"encoding/json"
 	"strconv"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/candidates"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // This file writes the statements that read the samples of a search for one record.
+
+// sample is a term whose values are read.
+type sample struct {
+	term     int
+	within   []*subquery // from the outermost
+	known    []*node     // see [compiler.whereKnown]
+	policyOf string      // see [plans.Sample]
+	result   *row.Table
+	position int // of the term in the result
+}
+
+// completed returns a sample with its conditions and its result.
+func (c *compiler) completed(s sample) sample {
+	if s.policyOf == "" {
+		s.known = c.whereKnown(c.q.operandsOfTerm(s.term).columns)
+		s.result = &row.Table{Name: plans.NoTable, Engine: c.q.Table.Engine, Columns: []row.Column{{Type: c.typ(s.term)}}}
+		return s
+	}
+	from := c.q.terms[s.term].source
+	entity, _ := c.entity(s.policyOf)
+	if rule := c.ruleFor(from, entity.Visible); rule != nil {
+		s.known = []*node{rule}
+	}
+	s.result = from.table
+	s.position = s.term - from.base
+	return s
+}
 
 // readSamples implements [plans.InputSearch.Samples].
 func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads []plans.Sample, err error) {
@@ -24,7 +53,7 @@ func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads
 	for _, s := range samples {
 		w := newWriter(b.Guarded())
 		w.sample(s)
-		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Result: s.result})
+		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Result: s.result, Column: s.position, PolicyOf: s.policyOf})
 	}
 	return reads, nil
 }
@@ -33,7 +62,14 @@ func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads
 func (w *writer) sample(s sample) {
 	w.nested++
 	w.text("SELECT ")
-	w.column(s.term)
+	for i, column := range s.result.Columns {
+		w.text(strings.Repeat(", ", bit(i > 0)))
+		if column.Unreadable {
+			w.text("NULL")
+		} else {
+			w.column(s.term - s.position + i)
+		}
+	}
 	w.text(" FROM ")
 	w.table(w.q.sources[0])
 	w.text(" AS ", sqltext.Quote(w.q.Table.Identity().Table))

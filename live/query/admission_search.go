@@ -3,6 +3,7 @@ package query
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
 
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/candidates"
@@ -17,26 +18,22 @@ import (
 // maxSamples bounds the terms that are read. Inputs get no values from further ones.
 const maxSamples = 16
 
-// sample is a term whose values are read.
-type sample struct {
-	term   int
-	within []*subquery // from the outermost
-	known  []*node     // see [compiler.whereKnown]
-	result *row.Table
-}
-
 // sampler plans the search of an admission.
 type sampler struct {
 	*compiler
 	inputs  []candidates.Input
 	samples []sample
+	// onlySecrets means that the first admission has tried all values that SQL can find.
+	onlySecrets bool
 }
 
 // planSearch is called while the parameters still say whether they are optional.
 func (c *compiler) planSearch(where *node) *plans.InputSearch {
-	s := &sampler{compiler: c}
+	isKept := func(p param) bool { return isClientInput(p.name) && c.admission.keeps(p.name) }
+	s := &sampler{compiler: c, onlySecrets: !slices.ContainsFunc(c.q.params, isKept)}
+	c.admission.constrained = c.constrainedInputs(where, c.needsNoSecret)
 	for _, p := range c.q.params {
-		if !isClientInput(p.name) || !c.admission.keeps(p.name) {
+		if !isKept(p) {
 			continue
 		}
 		in := candidates.Input{Name: p.name, Type: p.inputType(), List: p.list, Optional: p.spec.Optional || p.spec.Default != nil}
@@ -66,11 +63,20 @@ func (q *Query) literalsComparedWith(input string) (literals []string) {
 				quoted, _ := json.Marshal(literal.Text) // A string always has an encoding.
 				literals = append(literals, string(quoted))
 			case literal.Kind == syntax.IsNumber:
-				literals = append(literals, literal.Text)
+				literals = append(literals, withNeighbors(literal.Text, t.op)...)
 			}
 		}
 	}
 	return literals
+}
+
+// withNeighbors returns a number, and the integers next to it if a comparison excludes it.
+func withNeighbors(number string, o op) []string {
+	n, err := strconv.Atoi(number)
+	if err != nil || o != opLt && o != opGt {
+		return []string{number}
+	}
+	return []string{strconv.Itoa(n - 1), strconv.Itoa(n + 1), number}
 }
 
 // noteAffixes notes the literals of an expression such as 'room:' || $id.
@@ -145,25 +151,45 @@ func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
 
 func (s *sampler) sourcesOf(n *node, side int, within []*subquery) (sources []candidates.Source) {
 	for _, relation := range relationsOf(n, side) {
-		for _, term := range s.knowableTerms(n, side, within) {
-			if at, ok := s.place(sample{term: term, within: within}); ok {
-				sources = append(sources, candidates.Source{Type: s.typ(term), Relation: relation, Sample: at})
+		for _, from := range s.samplesOf(n, side, within) {
+			if at, ok := s.place(from); ok {
+				sources = append(sources, candidates.Source{Type: s.typ(from.term), Relation: relation, Sample: at})
 			}
 		}
 	}
 	return sources
 }
 
+// samplesOf returns the reads that give the values of one side of a test which the actor knows.
+func (s *sampler) samplesOf(n *node, side int, within []*subquery) (samples []sample) {
+	if !s.onlySecrets {
+		for _, term := range s.knowableTerms(n, side, within) {
+			samples = append(samples, sample{term: term, within: within})
+		}
+	}
+	for _, column := range s.q.operandsOfTerm(side).columns {
+		for _, name := range s.entitiesShowing(column) {
+			if s.catalog.Entities[name].Policy && s.q.isInScope(column, within) {
+				samples = append(samples, sample{term: column, within: within, policyOf: name})
+			}
+		}
+	}
+	return samples
+}
+
+func (q *Query) isInScope(column int, within []*subquery) bool {
+	from := q.terms[column].source
+	return from.index == 0 || slices.ContainsFunc(within, func(sub *subquery) bool { return slices.Contains(sub.sources, from) })
+}
+
 // place returns the position of a sample, unless there are too many.
 func (s *sampler) place(from sample) (at int, ok bool) {
 	at = slices.IndexFunc(s.samples, func(other sample) bool {
-		return other.term == from.term && slices.Equal(other.within, from.within)
+		return other.term == from.term && other.policyOf == from.policyOf && slices.Equal(other.within, from.within)
 	})
 	if at < 0 && len(s.samples) < maxSamples {
 		at = len(s.samples)
-		from.known = s.whereKnown(s.q.operandsOfTerm(from.term).columns)
-		from.result = &row.Table{Name: plans.NoTable, Engine: s.q.Table.Engine, Columns: []row.Column{{Type: s.typ(from.term)}}}
-		s.samples = append(s.samples, from)
+		s.samples = append(s.samples, s.completed(from))
 	}
 	return at, at >= 0
 }
@@ -171,6 +197,8 @@ func (s *sampler) place(from sample) (at int, ok bool) {
 // relationsOf says how an input may satisfy a test, given the value of one of its sides.
 func relationsOf(n *node, side int) []candidates.Relation {
 	switch {
+	case n.op == opNotLike, n.op == opFalse:
+		return []candidates.Relation{candidates.Unlike}
 	case n.arg.words, n.op == opLike && n.arg.substring: // The input has no wildcards.
 		return []candidates.Relation{candidates.Part}
 	case n.op == opLike && n.col2 >= 0: // The rest of the pattern may have some.
@@ -197,10 +225,7 @@ var (
 // knowableTerms returns the side of a test or, if that has an input itself, its columns. It leaves
 // out secrets, whose values the client could not send.
 func (s *sampler) knowableTerms(n *node, side int, within []*subquery) []int {
-	isInScope := func(term int) bool {
-		from := s.q.terms[term].source
-		return from.index == 0 || slices.ContainsFunc(within, func(sub *subquery) bool { return slices.Contains(sub.sources, from) })
-	}
+	isInScope := func(term int) bool { return s.q.isInScope(term, within) }
 	isUnknown := func(term int) bool { return s.isSecret(term) || !isInScope(term) && s.whereKnown([]int{term}) != nil }
 	read := s.q.operandsOfTerm(side)
 	if len(read.inputs) == 0 && len(read.columns) > 0 && !slices.ContainsFunc(read.columns, isUnknown) {

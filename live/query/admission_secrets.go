@@ -4,28 +4,37 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // A client can only send a value that it may know. It knows the columns that an entity shows, of
 // the rows that the entity shows to it. So a hidden token is a secret from everybody, and the code
 // of a share link is one from those who may not see that link.
+// The names of other things are no secrets, even where they are not shown: see [compiler.isName].
 
-// isSecret reports whether a stored column is hidden from all clients. So are those of an inner
-// table without an entity, except for the key of a junction.
-func (c *compiler) isSecret(column int) bool {
-	t := c.q.terms[column]
-	table := t.source.table
-	if t.source.index == 0 {
-		return !slices.Contains(c.catalog.Entities[c.q.Definition.Entity].Shown(table), t.Name)
-	}
-	isJunctionKey := len(table.Key) > 1 && slices.Contains(table.Key, column-t.source.base)
-	return !isJunctionKey && c.entitiesShowing(column) == nil
+// isHidden reports whether the entity hides a column of the query's own table.
+func (c *compiler) isHidden(column int) bool {
+	return !slices.Contains(c.catalog.Entities[c.q.Definition.Entity].Shown(c.q.Table), c.q.terms[column].Name)
 }
 
+// isSecret reports whether no client knows a stored column, as far as SQL can tell.
+func (c *compiler) isSecret(column int) bool {
+	known := c.whereKnown([]int{column})
+	return known != nil && known[0].op == opConst
+}
+
+func (c *compiler) entitiesOver(t *row.Table) []string {
+	names := slices.Sorted(maps.Keys(c.catalog.Entities))
+	return slices.DeleteFunc(names, func(name string) bool { return !c.catalog.Entities[name].isOver(t) })
+}
+
+// entitiesShowing returns those that show a column of an inner table.
 func (c *compiler) entitiesShowing(column int) (names []string) {
 	t := c.q.terms[column]
-	for _, name := range slices.Sorted(maps.Keys(c.catalog.Entities)) {
-		if e := c.catalog.Entities[name]; e.isOver(t.source.table) && slices.Contains(e.Shown(t.source.table), t.Name) {
+	for _, name := range c.entitiesOver(t.source.table) {
+		if t.source.index > 0 && slices.Contains(c.catalog.Entities[name].Shown(t.source.table), t.Name) {
 			names = append(names, name)
 		}
 	}
@@ -35,7 +44,7 @@ func (c *compiler) entitiesShowing(column int) (names []string) {
 // readsOnlyShownColumns reports whether a test reads no other table, no secret and no claim.
 func (c *compiler) readsOnlyShownColumns(test *node) bool {
 	read := c.q.operandsOf(test)
-	isOther := func(column int) bool { return c.q.terms[column].source.index != 0 || c.isSecret(column) }
+	isOther := func(column int) bool { return c.q.terms[column].source.index != 0 || c.isHidden(column) }
 	return test.sub == nil && !read.actor && !slices.ContainsFunc(read.columns, isOther)
 }
 
@@ -56,27 +65,39 @@ func (c *compiler) whereKnown(columns []int) (conditions []*node) {
 }
 
 func (c *compiler) compileKnown(column int) *node {
-	if c.isSecret(column) {
-		return c.constant(false)
-	}
 	from, entities := c.q.terms[column].source, c.entitiesShowing(column)
-	if from.index == 0 || entities == nil || slices.Contains(entities, from.entity) {
+	if from.index == 0 && !c.isHidden(column) || slices.Contains(entities, from.entity) || c.isName(column) {
 		return nil
 	}
-	rules := map[string]string{}
+	var rules []string
 	for _, name := range entities {
-		if e, _ := c.entity(name); !e.Policy { // SQL cannot tell which rows a policy shows.
-			rules[name] = strings.TrimSpace(e.Visible)
+		if e, _ := c.entity(name); !e.Policy { // Only a search can ask a policy.
+			rules = append(rules, strings.TrimSpace(e.Visible))
 		}
 	}
-	if slices.Contains(slices.Collect(maps.Values(rules)), "") {
+	if slices.Contains(rules, "") {
 		return nil
 	}
-	c.depth++ // The rules stand within the subquery of the column.
-	defer func() { c.depth-- }()
-	anyRule := &node{op: opOr, kids: []*node{c.constant(false)}}
-	for _, name := range slices.Sorted(maps.Keys(rules)) {
-		anyRule.kids = append(anyRule.kids, c.entityRule("entity "+name, rules[name], from, 0))
+	if parent := c.referencedBy(column); parent != nil { // Whoever sees a row knows its key.
+		for _, name := range c.entitiesOver(parent) {
+			if !c.catalog.Entities[name].Policy {
+				rules = append(rules, sqltext.Quote(c.q.terms[column].Name)+" IN VISIBLE "+sqltext.Quote(name))
+			}
+		}
+	}
+	if rules == nil {
+		return c.constant(false)
+	}
+	anyRule := &node{op: opOr}
+	for _, rule := range rules {
+		anyRule.kids = append(anyRule.kids, c.ruleFor(from, rule))
 	}
 	return anyRule
+}
+
+// ruleFor compiles the condition of an entity for a source whose subquery has been compiled.
+func (c *compiler) ruleFor(from *source, rule string) *node {
+	c.depth++
+	defer func() { c.depth-- }()
+	return c.entityRule("the rule of "+from.table.Table, rule, from, 0)
 }

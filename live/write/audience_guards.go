@@ -89,11 +89,11 @@ func (a *audience) askOrPostpone(ctx context.Context, p pendingQuestion) {
 }
 
 // askPending asks the postponed questions, as far as they still need an answer. Inputs that rows
-// give come first, so that candidates cannot use up their share.
+// give come first, and candidates have a bound of their own, so neither crowds out the other.
 func (a *audience) askPending(ctx context.Context) {
 	var candidates []pendingQuestion
 	asked := 0
-	for _, p := range a.pending {
+	for _, p := range mostUsefulFirst(a.pending) {
 		switch {
 		case p.input.Candidate:
 			candidates = append(candidates, p)
@@ -102,7 +102,7 @@ func (a *audience) askPending(ctx context.Context) {
 			a.ask(ctx, p.view.Query, p.input)
 		}
 	}
-	a.askCandidates(ctx, mostUsefulFirst(candidates), maxPendingGuards-asked)
+	a.askCandidates(ctx, candidates, maxPendingGuards)
 }
 
 // mostUsefulFirst prefers a question that serves several rows, and then the likeliest of each row.

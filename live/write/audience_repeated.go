@@ -76,10 +76,11 @@ func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) muta
 	if !a.judgesAllOf(wider, stored) {
 		return stored
 	}
-	a.filter(stored, func(s *subject, c cell) bool {
-		s.supplied[c] = true
-		return true
-	})
+	confirmed := map[*subject][]cell{}
+	for _, s := range a.subjectsOf(stored) {
+		confirmed[s] = s.cells
+		s.cells = nil
+	}
 	subjects := slices.DeleteFunc(a.subjectsOf(wider), func(s *subject) bool { return s.key == "" })
 	// The values are read first, as in [audience.examineBetween].
 	if a.readFormer(ctx, subjects) != nil || a.examine(ctx, subjects, false, a.inSnapshot) != nil {
@@ -87,7 +88,8 @@ func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) muta
 	}
 	a.askPending(ctx)
 	return a.filter(wider, func(s *subject, c cell) bool {
-		return s.supplied[c] || s.former[c] && a.verdictOn(s, c) == exposure.Allowed
+		isCommitted := s.former[c]
+		return slices.Contains(confirmed[s], c) || isCommitted && a.verdictOn(s, c) == exposure.Allowed
 	})
 }
 

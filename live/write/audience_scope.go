@@ -102,7 +102,7 @@ func (a *audience) prepare(ctx context.Context) error {
 func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	views := exposure.Views(a.shown, name.entity, name.table)
 	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
-	s := &scope{form: plans.AdmissionForm{IgnoresFilters: name.compares}}
+	s := &scope{form: plans.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}}
 	for _, v := range views {
 		if !s.covers(v) {
 			a.addView(ctx, s, v)
@@ -193,6 +193,7 @@ func (a *audience) mayNeedInputOfInclude(ctx context.Context, q *exposure.Query)
 func (a *audience) addSearch(ctx context.Context, s *scope, declared *exposure.View) {
 	form := s.form
 	form.Searches = true
+	form.ForList = false
 	d, err := a.w.deciderOf(declared, form).decisionFor(ctx, a.attributes())
 	if err != nil {
 		reportUnlessDenied(declared.Query, err)
@@ -229,7 +230,8 @@ func (w *Write) newDecider(v *exposure.View, form plans.AdmissionForm) *decider 
 			Input: own.Input, Include: own.Include, Columns: []string{},
 			Every: time.Hour, // Any interval makes $now the clock.
 		}
-		return question{def: def, table: table, policy: entity.Policy, admits: v, form: form}, err
+		capacities := map[string]int{plans.KeysParam: plans.MaxKeys}
+		return question{def: def, table: table, capacities: capacities, policy: entity.Policy, admits: v, form: form}, err
 	}}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/candidates"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -18,8 +19,7 @@ import (
 // guard is then asked about those that have selected the row, until it allows one.
 
 const (
-	// maxTrials bounds the candidates of a batch for all of its rows, but each row gets at least
-	// one.
+	// maxTrials bounds the candidates of a batch for all of its rows, but each row gets one or two.
 	maxTrials = 256
 	// maxTrialBatches bounds the batches of a search. Only a long list needs more than one.
 	maxTrialBatches = 4
@@ -29,6 +29,7 @@ const (
 type trial struct {
 	subject *subject
 	input   candidates.Candidate // nil unless the view has a search
+	text    string               // of the input
 	rank    int                  // its position among the candidates for the subject
 }
 
@@ -36,9 +37,13 @@ type trial struct {
 type trialQueues [][]trial
 
 // takeBatch removes the next trials, with an equal share for each subject.
-func (queues *trialQueues) takeBatch() (batch []trial) {
+func (queues *trialQueues) takeBatch(v *view) (batch []trial) {
+	least := 1
+	if v.Query.GuardMayWait() { // The second is the one that most subjects share.
+		least = 2
+	}
 	for i, queue := range *queues {
-		share := min(len(queue), max(1, maxTrials/len(*queues)))
+		share := min(len(queue), max(least, maxTrials/len(*queues)))
 		batch = append(batch, queue[:share]...)
 		(*queues)[i] = queue[share:]
 	}
@@ -66,11 +71,27 @@ func (a *audience) trialsOf(ctx context.Context, v *view, subjects []*subject, r
 	for i, values := range samples {
 		var queue []trial
 		for rank, input := range candidates.For(v.Search.Inputs, values, ofActor) {
-			queue = append(queue, trial{subjects[i], input, rank})
+			text, _ := json.Marshal(input) // Its values are valid JSON.
+			queue = append(queue, trial{subjects[i], input, string(text), rank})
 		}
 		queues = append(queues, queue)
 	}
+	if v.Query.GuardMayWait() && len(queues) > maxPendingGuards {
+		queues.putSharedFirst()
+	}
 	return queues, err
+}
+
+// putSharedFirst prefers the candidates of many subjects, for which one question will do.
+func (queues *trialQueues) putSharedFirst() {
+	shared := map[string]int{}
+	for _, t := range slices.Concat(*queues...) {
+		shared[t.text]++
+	}
+	for _, queue := range *queues {
+		// The likeliest keeps its place. A claim is shared by all, but may select none.
+		slices.SortStableFunc(queue[min(1, len(queue)):], func(x, y trial) int { return shared[y.text] - shared[x.text] })
+	}
 }
 
 // readSamples returns the values of each source for each subject, or nothing if the query rejects
@@ -78,11 +99,13 @@ func (a *audience) trialsOf(ctx context.Context, v *view, subjects []*subject, r
 func (a *audience) readSamples(ctx context.Context, v *view, subjects []*subject, run admitter) ([][][]row.Value, error) {
 	var statements []sqltx.Statement
 	var owners []int
+	var all []plans.Sample
 	for i, s := range subjects {
 		reads, err := v.Search.Samples(json.RawMessage(s.key), a.attributes())
 		if err != nil {
 			return nil, nil
 		}
+		all = append(all, reads...)
 		for _, read := range reads {
 			statements = append(statements, v.statement(feed.Select{Table: read.Result, SQL: read.SQL, Args: read.Args}))
 			owners = append(owners, i)
@@ -97,13 +120,20 @@ func (a *audience) readSamples(ctx context.Context, v *view, subjects []*subject
 		return nil, err
 	}
 	for i, result := range results {
-		var values []row.Value
-		for _, r := range result.Rows {
-			values = append(values, r[0])
-		}
-		samples[owners[i]] = append(samples[owners[i]], values)
+		samples[owners[i]] = append(samples[owners[i]], a.valuesOf(v, all[i], result.Rows))
 	}
 	return samples, nil
+}
+
+// valuesOf returns those of a sample's rows that its policy allows.
+func (a *audience) valuesOf(v *view, sample plans.Sample, rows []row.Row) (values []row.Value) {
+	entity, isDeclared := v.Query.Entity(sample.PolicyOf)
+	for _, r := range rows {
+		if sample.PolicyOf == "" || isDeclared && a.passes(entity.Policy, sample.Result, r) {
+			values = append(values, r[sample.Column])
+		}
+	}
+	return values
 }
 
 // parameters returns the input of the trial's admission.

@@ -128,8 +128,10 @@ const maxParents = 100
 
 // examine finds witnesses for subjects, mostly with one batch for each view that could add columns.
 func (a *audience) examine(ctx context.Context, subjects []*subject, before bool, run admitter) error {
-	for _, s := range subjects {
-		s.admitByValues()
+	if len(a.w.def.SQL) <= 1 { // Otherwise a later statement may have changed the returned values.
+		for _, s := range subjects {
+			s.admitByValues()
+		}
 	}
 	for _, in := range a.scopes {
 		for _, v := range in.conditional {
@@ -146,12 +148,15 @@ func (a *audience) examine(ctx context.Context, subjects []*subject, before bool
 
 // examineIn is [audience.examine] for the view of a witness that has no input yet.
 func (a *audience) examineIn(ctx context.Context, w witness, subjects []*subject, run admitter) error {
+	if w.TakesKeys {
+		return a.examineTogether(ctx, w, subjects, run)
+	}
 	trials, err := a.trialsOf(ctx, w.view, subjects, run)
 	if err != nil {
 		return err
 	}
 	for range maxTrialBatches {
-		asked, statements := a.admissions(w.view, trials.takeBatch())
+		asked, statements := a.admissions(w.view, trials.takeBatch(w.view))
 		if len(asked) == 0 {
 			continue
 		}
@@ -195,7 +200,7 @@ func (a *audience) admissions(v *view, trials []trial) (asked []trial, statement
 	}
 	for _, t := range trials {
 		b, err := v.bind(t.parameters(), a.attributes())
-		if err != nil { // The query rejects that input or the actor's claims too.
+		if err != nil { // That input, or a claim of the actor, does not fit its type.
 			continue
 		}
 		sql := atTime(b, a.at).SQL(read)

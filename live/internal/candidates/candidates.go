@@ -61,6 +61,7 @@ const (
 	Greater          // the input is greater than the value
 	Part             // the input is a substring, or words of a search
 	Pattern          // the input is a pattern of LIKE
+	Unlike           // the input is a text that the value does not match
 )
 
 // Candidate is an input of the query, by the names of its members.
@@ -148,8 +149,8 @@ func (in Input) choices(samples [][]row.Value, start row.Value, ofActor []string
 		}
 	}
 	for _, s := range in.Sources {
-		add(in.valuesFor(s, samples[s.Sample], start)...)
 		all = append(all, in.wholeLists(s, samples[s.Sample])...)
+		add(in.valuesFor(s, samples[s.Sample], start)...)
 	}
 	add(in.Literals...)
 	if in.Unguarded {

@@ -52,6 +52,9 @@ func (in Input) bounds(s Source, v row.Value) []string {
 	if s.Relation.isLower() {
 		direction = -1
 	}
+	if extremes := extremesOf(s.Type); extremes != nil {
+		return []string{s.encode(v), extremes[max(direction, 0)]}
+	}
 	// A time that is converted to another type may move by hours, so the range has whole days.
 	day, isTime := dayOf(v)
 	if layout := dayLayouts[in.Type.Kind]; isTime && layout != "" && in.Type.Kind != v.Kind() {
@@ -66,6 +69,17 @@ func (in Input) bounds(s Source, v row.Value) []string {
 		return []string{beyond, s.encode(v)}
 	}
 	return []string{s.encode(v)}
+}
+
+// extremesOf returns the least and the greatest value of a type that has only a few.
+func extremesOf(t row.Type) []string {
+	switch {
+	case t.Kind == row.Bool:
+		return []string{"false", "true"}
+	case len(t.Labels) > 0:
+		return []string{quote(t.Labels[0]), quote(t.Labels[len(t.Labels)-1])}
+	}
+	return nil
 }
 
 // neighbor returns a nearby value that is less for the direction -1, and greater for 1. Where a

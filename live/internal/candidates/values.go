@@ -15,6 +15,12 @@ const searchBytes = 48
 // valuesFor returns values of the input, as JSON, that have a source's relation to its stored
 // values. start is that of [startOfRow].
 func (in Input) valuesFor(s Source, stored []row.Value, start row.Value) (all []string) {
+	switch {
+	case s.Relation == Unlike:
+		return []string{`"qzxj"`} // Hardly any text has these letters.
+	case s.Relation == Part && in.List:
+		return nil
+	}
 	for _, v := range stored {
 		if s.Relation.isLower() && precedes(start, v) {
 			all = append(all, in.bounds(s, start)...)

@@ -10,6 +10,12 @@ import (
 // KeyParam, followed by a position in the primary key, names a parameter of an admission.
 const KeyParam = "_key"
 
+// KeysParam names the list of an admission that takes several keys, and MaxKeys bounds it.
+const (
+	KeysParam = KeyParam + "s"
+	MaxKeys   = 1000
+)
+
 // AdmissionRequest makes the compiler turn a declared query into an admission: the query for those
 // of its rows that, with some input, show the actor one record.
 type AdmissionRequest struct {
@@ -26,10 +32,14 @@ type AdmissionForm struct {
 	Searches bool
 	// IgnoresFilters leaves out the conditions of where that read nothing but the record.
 	IgnoresFilters bool
+	// ForList asks about many records at once, where that is possible.
+	ForList bool
 }
 
 // Admission describes a compiled admission.
 type Admission struct {
+	// TakesKeys means that it selects the records among [KeysParam], and not just one.
+	TakesKeys bool
 	// Always means that the query shows every row that its entity does.
 	Always bool
 	// HoldsGiven reports whether it is certain to show one in which some columns are not NULL.
@@ -58,11 +68,15 @@ type InputSearch struct {
 	Samples func(key, actor json.RawMessage) ([]Sample, error)
 }
 
-// Sample is a statement that selects one column.
+// Sample is a statement that selects the values of a source.
 type Sample struct {
 	SQL  string
 	Args []any
-	// Result describes that column. It is the same for each call, since it is part of the key of a
+	// Result describes its rows. It is the same for each call, since it is part of the key of a
 	// prepared statement.
 	Result *row.Table
+	// Column is the position of the value in them.
+	Column int
+	// PolicyOf names the entity whose policy has to allow a row, or is empty.
+	PolicyOf string
 }

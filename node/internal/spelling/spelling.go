@@ -12,12 +12,14 @@ package spelling
 
 import (
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // MayBeUnusual reports whether an input has a value that is unusual for some type.
@@ -33,7 +35,7 @@ func MayBeUnusual(input json.RawMessage) bool {
 }
 
 // Confirm returns the guard's error if it has allowed an input only by overlooking a spelling. It
-// calls ask, whose errors are those of [access.Gate.Ask], at most twice for each parameter.
+// calls ask, whose errors are those of [access.Gate.Ask], at most three times for each parameter.
 func Confirm(input json.RawMessage, params []query.InputParam, ask func(json.RawMessage) error) error {
 	members, _ := query.Object(input)
 	for _, p := range params {
@@ -46,11 +48,21 @@ func Confirm(input json.RawMessage, params []query.InputParam, ask func(json.Raw
 			members[p.Name] = other.usual
 			continue
 		}
-		if third := ask(with(members, p.Name, other.third)); !access.Denied(third) {
+		third := ask(with(members, p.Name, other.third))
+		if access.Denied(third) {
+			continue
+		}
+		// A Go guard may fail on an id that it does not know. It is not down if it still allows the
+		// client's.
+		if !isOwnFailure(third) || ask(input) != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func isOwnFailure(err error) bool {
+	return errors.Is(err, &wire.Error{Code: wire.CodeGuardFailed}) && !errors.Is(err, &wire.Error{Code: wire.CodeAppUnavailable})
 }
 
 func with(members map[string]json.RawMessage, name string, value json.RawMessage) json.RawMessage {

@@ -85,3 +85,15 @@ func TestAnOutageConfirmsNothing(t *testing.T) {
 		t.Errorf("got %v, want the outage", err)
 	}
 }
+
+func TestAGuardMayFailOnIDsThatItDoesNotKnow(t *testing.T) {
+	err := spelling.Confirm([]byte(upperUUID), params, func(asked json.RawMessage) error {
+		if string(asked) != upperUUID {
+			return &wire.Error{Code: wire.CodeGuardFailed}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}

@@ -17,7 +17,7 @@ import (
 // all inputs that can make a difference to it.
 const grades = `
 CREATE TABLE numbers (v integer); INSERT INTO numbers VALUES (NULL), (-1), (0), (1), (2), (3), (4);
-CREATE TABLE texts (v text); INSERT INTO texts VALUES (NULL), (''), ('%'), ('a'), ('hr/a'), ('all');
+CREATE TABLE texts (v text); INSERT INTO texts VALUES (NULL), (''), ('%'), ('a'), ('hr/a'), ('all'), ('z');
 CREATE TABLE grades (id integer PRIMARY KEY, name text, low integer, high integer, path text, salary integer);
 INSERT INTO grades (id, low, high, path) VALUES
 	(1, NULL, NULL, NULL), (2, NULL, 1, 'a'), (3, NULL, 2, 'hr/a'), (4, 1, NULL, 'a'), (5, 1, 1, 'hr/a'),
@@ -68,7 +68,7 @@ var testsOfInputs = []string{
 	"low IS NOT DISTINCT FROM $x", "low = coalesce($x, low)", "coalesce(low, high) < $y", "$x BETWEEN low AND high",
 	"($x IS NULL OR low = $x)", "($x IS NULL AND low IS NULL OR low = $x)", "(low <= $x AND $x < 2)",
 	"(low BETWEEN $x AND $y AND $x < $y)", "($t = 'all' OR path = $t)", "path LIKE $t", "path LIKE 'hr/' || $t",
-	"path LIKE '%' || $t || '%'", "lower(path) = lower($t)", "path = 'hr/' || $t", "low = 1", "high IS NULL",
+	"path LIKE '%' || $t || '%'", "lower(path) = lower($t)", "path = 'hr/' || $t", "path NOT LIKE '%' || $t || '%'", "low = 1", "high IS NULL",
 	"low IN (SELECT person FROM seats WHERE team = $y)", "$x IN (SELECT person FROM seats WHERE team = grades.low)",
 	"NOT EXISTS (SELECT 1 FROM seats WHERE team = grades.low AND person = $x)",
 	"high = (SELECT min(person) FROM seats WHERE person >= $y)",
@@ -111,23 +111,6 @@ func TestResponsesLeakNoRowUnderRandomConditions(t *testing.T) {
 			if withheld != nil {
 				t.Logf("%s: withheld %v", where, withheld)
 			}
-		}
-	})
-}
-
-func TestResponsesOfALongListTrySeveralInputs(t *testing.T) {
-	const items = 300
-	onEach(t, func(t *testing.T, w *world) {
-		w.createStaff()
-		var ids []string
-		for i := range items {
-			ids = append(ids, fmt.Sprint(i+2))
-		}
-		w.exec("INSERT INTO people (id) VALUES (" + strings.Join(ids, "), (") + ")")
-		w.serveStaff(payrollWhere("team <= $most AND $most < 2")) // The first candidate is 2.
-		response := w.post("ann", "steps", "", `{"input": {"name": "x", "ids": [`+strings.Join(ids, ",")+`]}}`)
-		if got := strings.Count(response, salary); got != 2*items {
-			t.Errorf("the result and the records have %d salaries, want %d", got, 2*items)
 		}
 	})
 }

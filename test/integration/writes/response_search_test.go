@@ -122,6 +122,8 @@ func TestResponsesFindInputsForCalendarsTagsAndSearches(t *testing.T) {
 			{query.Definition{Where: "starts >= $a AND starts < $b", Input: typed("timestamptz")}, ordered},
 			{query.Definition{Where: "price BETWEEN $a AND $b", Input: typed("int")}, ann},
 			{query.Definition{Where: "tags && $a"}, ann},
+			{query.Definition{Where: "tags <@ $a"}, ann},
+			{query.Definition{Where: "NOT contains(name, $a)"}, ann},
 			{query.Definition{Where: "$a = ANY(tags)"}, ann},
 			{query.Definition{Where: "$a = 'all' OR id = 9"}, ann},
 			{query.Definition{Where: "contains(name, $a)", Input: map[string]query.Param{"a": {Max: 10}}}, long},

@@ -1,10 +1,14 @@
 package writes_test
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/live"
 )
 
 func TestResponsesNeedTheCodeOfAHiddenLink(t *testing.T) {
@@ -60,6 +64,81 @@ func TestResponsesNeedNoSecretWhereAnyValueCanBeMatched(t *testing.T) {
 			response := w.post("b", "update", "", rightGuess)
 			w.wantSalary(payroll.Where, response, true)
 			w.wantConflict(payroll.Where, response, false)
+		}
+	})
+}
+
+// Only Ann is a member of the one workspace.
+const workspaces = `
+CREATE TABLE spaces (id text PRIMARY KEY, slug text, founder text);
+CREATE TABLE joins (space text NOT NULL, who text NOT NULL, PRIMARY KEY (space, who));
+CREATE TABLE sheets (id integer PRIMARY KEY, name text, salary integer, space text REFERENCES spaces (id), tenant text, pin text);
+CREATE TABLE shares (sheet integer NOT NULL, code text NOT NULL, space text REFERENCES spaces (id), PRIMARY KEY (sheet, code));
+CREATE TABLE locks (sheet integer PRIMARY KEY, code text);
+INSERT INTO spaces VALUES ('s1', 'acme', 'ann'); INSERT INTO joins VALUES ('s1', 'ann');
+INSERT INTO sheets VALUES (1, 'x', 7001, 's1', 's1', 'k3y'); INSERT INTO shares VALUES (1, 'k3y', 's1'); INSERT INTO locks VALUES (1, 'k3y');`
+
+func TestResponsesTellNamesFromSecrets(t *testing.T) {
+	const (
+		member    = "space IN (SELECT space FROM joins WHERE who = $actor.id)"
+		colleague = "tenant IN (SELECT space FROM joins WHERE who = $actor.id)"
+		bySlug    = "space IN (SELECT id FROM spaces WHERE slug = $text)"
+	)
+	isFounder := func(actor json.RawMessage, r live.PolicyRow) (bool, error) {
+		founder, _ := r.Value("founder")
+		return bytes.Contains(actor, []byte(`"`+founder.Text()+`"`)), nil
+	}
+	ownSpace := tidewire.Entity{From: "spaces", Visible: "founder = $actor.id"}
+	onEach(t, func(t *testing.T, w *world) {
+		if w.kind == onPolicies {
+			t.Skip("these entities have hand-written rules")
+		}
+		w.createStaff()
+		w.exec(workspaces)
+		for _, c := range []struct {
+			where, visible string
+			inner          tidewire.Entity
+			readers        string
+		}{
+			{where: "tenant = $text", visible: colleague, readers: "ann"},
+			{where: bySlug, visible: colleague},
+			{where: bySlug, visible: member + " OR name IS NOT NULL"},
+			{where: "id IN (SELECT sheet FROM shares WHERE code = $text)", visible: member},
+			{where: "space = $text", visible: member, readers: "ann"},
+			{where: "space = $text", inner: ownSpace, readers: "ann"},
+			{where: "space = $text"},
+			{where: "pin = $text", visible: member},
+			{where: bySlug, visible: member, readers: "ann"},
+			{where: "space = (SELECT id FROM spaces WHERE slug = $text)", visible: member, readers: "ann"},
+			{where: bySlug, visible: member, inner: tidewire.Entity{From: "spaces", Columns: []string{"id"}}},
+			{where: bySlug, visible: "name IS NOT NULL"},
+			{where: bySlug, inner: tidewire.Entity{From: "spaces", Policy: isFounder}, readers: "ann"},
+			{where: "space IN (SELECT id FROM spaces WHERE founder = $text)", readers: "ann"},
+			{where: "id IN (SELECT sheet FROM shares WHERE code = $text)"},
+			{where: "id IN (SELECT sheet FROM locks WHERE code = $text)", visible: member},
+			{where: "id IN (SELECT sheet FROM shares WHERE space = $text)", inner: ownSpace, readers: "ann"},
+			{where: "id IN (SELECT person FROM seats WHERE team = $team)", inner: tidewire.Entity{From: "seats", Visible: "false"}, readers: "ann bob"},
+		} {
+			for _, guard := range []tidewire.Guard{tidewire.Authenticated, anyInput} {
+				w.serveStaff(tidewire.Query{})
+				if c.inner.From != "" {
+					c.inner.Name = "inner"
+					check(w.node.Entity(c.inner))
+				}
+				columns := []string{"id", "name", "salary"}
+				check(w.node.Entity(tidewire.Entity{Name: "sheet", From: "sheets", Columns: columns, Writable: columns, Visible: c.visible}))
+				sheets := guardedPayroll(c.where, guard)
+				sheets.Name, sheets.Entity = "sheets", "sheet"
+				check(w.node.Query(sheets))
+				edit := &tidewire.Write{Entity: "sheet", Update: object{"name": "$name"}, Conflict: true}
+				check(w.node.Mutation(tidewire.Mutation{Name: "edit", Guard: tidewire.Public, Write: edit}))
+				for _, user := range []string{"ann", "bob"} {
+					got := w.post(user, "edit", "", `{"input": {"id": 1, "name": "x"}, "before": {"name": "x"}}`)
+					if want := strings.Contains(c.readers, user); strings.Contains(got, salary) != want || strings.Contains(got, `"records"`) != want {
+						t.Errorf("%s, under %q: %s gets %s, want a success with the salary: %v", c.where, c.visible, user, got, want)
+					}
+				}
+			}
 		}
 	})
 }
