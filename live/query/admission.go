@@ -33,7 +33,8 @@ type admission struct {
 	known        map[int]*node       // see [compiler.whereKnown]
 	affixes      map[string][]string // the literals that || joins to each input
 	record       recordType
-	tenant       tenant
+	rules        *node    // the access rules of the query and its entity
+	joins        [][2]int // see [Query.joinedTerms]
 }
 
 // junctionParent qualifies a column of the parent within the subquery of a junction.
@@ -187,7 +188,8 @@ func (c *compiler) finishAdmission(parts []*node) (err error) {
 	}
 	defer catch(&err)
 	c.addInputsOfIncludes()
-	a.tenant = q.tenantOf(parts[0], conjunction(parts[1:]))
+	a.rules = conjunction(parts[1:])
+	a.joins = q.joinedTerms(parts[0])
 	a.constrained = c.constrainedInputs(parts[0], c.hasOutcome)
 	if a.Searches {
 		a.Search = c.planSearch(parts[0])
@@ -220,6 +222,7 @@ func (c *compiler) describeAdmission(own *node) {
 		})
 	}
 	a.Always = a.HoldsGiven(func(string) bool { return false })
+	a.Never = !mayHold(own)
 	isNarrowed := !a.GuardLacksInput && c.isNarrowedByAbsence(own)
 	a.OnlyInputs = a.Always || !isNarrowed && holdsIf(own, func(test *node) bool {
 		return test.ofInput || q.operandsOf(test).inputs != nil && c.readsOnlyShownColumns(test)
@@ -250,6 +253,10 @@ func (c *compiler) planGuardInput(parts []*node) {
 		a.GuardLacksInput = a.GuardLacksInput || isRequired && !isGiven
 		a.NeedsSearch = a.NeedsSearch || !isGiven || slices.Contains(a.alternatives, p.name)
 	}
+}
+
+func mayHold(n *node) bool {
+	return holdsIf(n, func(test *node) bool { return test.op != opExists || mayHold(test.sub.where) })
 }
 
 // holdsIf reports whether a condition holds for any key, provided that some of its tests do.

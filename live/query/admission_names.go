@@ -1,8 +1,12 @@
 package query
 
 import (
+	"fmt"
+	"math"
 	"slices"
+	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -10,21 +14,22 @@ import (
 // or the slug of the user's own workspace. If those counted as secrets, responses would lack rows
 // that their users have on the screen.
 
-// isName reports whether a stored column has such values. Anybody can try out a flag or a numbered
-// reference.
-func (c *compiler) isName(column int) bool {
+// rulesOfReference returns the conditions under which a column names a row that the actor knows of.
+func (c *compiler) rulesOfReference(column int) (rules []string) {
 	t := c.q.terms[column]
-	table := t.source.table
-	isJunctionKey := len(table.Key) > 1 && slices.Contains(table.Key, column-t.source.base)
-	switch {
-	case t.Type.Kind == row.Bool, t.Type.Kind == row.Enum:
-		return true
-	case t.Type.Kind == row.Int && (isJunctionKey || c.referencedBy(column) != nil):
-		return true
-	case t.source.index == 0:
-		return slices.Contains(c.admission.tenant.columns, column)
+	if parent := c.referencedBy(column); parent != nil {
+		for _, name := range c.entitiesOver(parent) {
+			if !c.catalog.Entities[name].Policy {
+				rules = append(rules, sqltext.Quote(t.Name)+" IN VISIBLE "+sqltext.Quote(name))
+			}
+		}
 	}
-	return len(c.entitiesOver(table)) == 0 && slices.Contains(c.admission.tenant.sources, t.source)
+	key := t.source.table.Key
+	if t.Type.Kind == row.Int && len(key) > 1 && slices.Contains(key, column-t.source.base) {
+		// Anybody can count through the numbers in a junction. A larger one may be random.
+		rules = append(rules, fmt.Sprintf("%s BETWEEN 0 AND %d", sqltext.Quote(t.Name), math.MaxInt32))
+	}
+	return rules
 }
 
 // referencedBy returns the table whose primary key a column refers to, or nil.
@@ -46,33 +51,49 @@ func (c *compiler) referencedBy(column int) *row.Table {
 	return nil
 }
 
-// tenant is what an actor has to belong to in order to see a row.
-type tenant struct {
-	// columns are those of the row by which the access rules admit the actor, other than its key.
-	columns []int
-	// sources are the tables that where looks up by such a column, as
-	// space IN (SELECT id FROM spaces …) does.
-	sources []*source
-}
+// tenantNames are the columns of a tenant that its members know. Any other may hold a key.
+var tenantNames = []string{"slug", "name", "handle", "subdomain"}
 
-func (q *Query) tenantOf(where, rules *node) (t tenant) {
-	personal := slices.DeleteFunc(conjuncts(rules), func(rule *node) bool { return !q.selectsActors(rule) })
-	var tests []*node
-	conjunction(personal).everyLeaf(func(leaf *node) bool {
-		if q.selectsActors(leaf) {
-			tests = append(tests, leaf)
-		}
-		return true
-	})
-	t.columns = slices.DeleteFunc(q.ownColumnsOf(tests), func(column int) bool { return q.keyedBy(column) != nil })
-	for _, join := range q.operandsOf(where).joins {
-		for _, sides := range [][2]int{{join.col, join.col2}, {join.col2, join.col}} {
-			if found := q.keyedBy(sides[1]); found != nil && slices.Contains(t.columns, sides[0]) {
-				t.sources = append(t.sources, found)
-			}
+// membershipsFor returns the tests of the access rules by which a column names the actor's own
+// tenant. That is the row's space, or the slug in space IN (SELECT id FROM spaces WHERE slug = …).
+func (c *compiler) membershipsFor(column int) (tests []*node) {
+	a, t := c.admission, c.q.terms[column]
+	if t.source.index == 0 {
+		return c.q.testsThatTie(column, a.rules)
+	}
+	if len(c.entitiesOver(t.source.table)) > 0 || !slices.Contains(tenantNames, strings.ToLower(t.Name)) {
+		return nil
+	}
+	for _, sides := range a.joins {
+		if c.q.keyedBy(sides[0]) == t.source && c.q.keyedBy(sides[1]) == nil {
+			tests = append(tests, c.q.testsThatTie(sides[1], a.rules)...)
 		}
 	}
-	return t
+	return tests
+}
+
+// joinedTerms returns the terms that a condition equates, in both orders.
+func (q *Query) joinedTerms(n *node) (pairs [][2]int) {
+	for _, join := range q.operandsOf(n).joins {
+		pairs = append(pairs, [2]int{join.col, join.col2}, [2]int{join.col2, join.col})
+	}
+	return pairs
+}
+
+// testsThatTie returns the tests of a rule that equate a column with a claim, or with a column of
+// the actor's memberships.
+func (q *Query) testsThatTie(column int, rule *node) (tests []*node) {
+	for _, kid := range rule.kids {
+		tests = append(tests, q.testsThatTie(column, kid)...)
+	}
+	if !rule.leaf() || !q.selectsActors(rule) {
+		return tests
+	}
+	isJoin := func(n *node) bool { return n.op == opEq && n.col2 >= 0 && (n.col == column || n.col2 == column) }
+	if rule.col == column && rule.op != opContains || rule.op == opExists && slices.ContainsFunc(conjuncts(rule.sub.withLink()), isJoin) {
+		return []*node{rule}
+	}
+	return nil
 }
 
 // selectsActors reports whether each way to satisfy a rule takes a match with the actor. A ban does

@@ -5,14 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // A client can only send a value that it may know. It knows the columns that an entity shows, of
 // the rows that the entity shows to it. So a hidden token is a secret from everybody, and the code
 // of a share link is one from those who may not see that link.
-// The names of other things are no secrets, even where they are not shown: see [compiler.isName].
 
 // isHidden reports whether the entity hides a column of the query's own table.
 func (c *compiler) isHidden(column int) bool {
@@ -66,7 +64,9 @@ func (c *compiler) whereKnown(columns []int) (conditions []*node) {
 
 func (c *compiler) compileKnown(column int) *node {
 	from, entities := c.q.terms[column].source, c.entitiesShowing(column)
-	if from.index == 0 && !c.isHidden(column) || slices.Contains(entities, from.entity) || c.isName(column) {
+	isShown := from.index == 0 && !c.isHidden(column) || slices.Contains(entities, from.entity)
+	hasFewValues := c.typ(column).Kind == row.Bool || c.typ(column).Kind == row.Enum
+	if isShown || hasFewValues {
 		return nil
 	}
 	var rules []string
@@ -78,19 +78,16 @@ func (c *compiler) compileKnown(column int) *node {
 	if slices.Contains(rules, "") {
 		return nil
 	}
-	if parent := c.referencedBy(column); parent != nil { // Whoever sees a row knows its key.
-		for _, name := range c.entitiesOver(parent) {
-			if !c.catalog.Entities[name].Policy {
-				rules = append(rules, sqltext.Quote(c.q.terms[column].Name)+" IN VISIBLE "+sqltext.Quote(name))
-			}
+	anyRule := &node{op: opOr, kids: c.membershipsFor(column)}
+	for _, rule := range append(rules, c.rulesOfReference(column)...) {
+		if c.admission.UsesOtherRules {
+			anyRule.kids = append(anyRule.kids, c.ruleFor(from, rule))
+		} else {
+			c.admission.NeedsOtherRules = true
 		}
 	}
-	if rules == nil {
+	if anyRule.kids == nil {
 		return c.constant(false)
-	}
-	anyRule := &node{op: opOr}
-	for _, rule := range rules {
-		anyRule.kids = append(anyRule.kids, c.ruleFor(from, rule))
 	}
 	return anyRule
 }

@@ -48,7 +48,10 @@ func (a *audience) admissionsOfKeys(v *view, keys []json.RawMessage) (statements
 	for some := range slices.Chunk(keys, plans.MaxKeys) {
 		input, _ := json.Marshal(map[string]any{plans.KeysParam: some}) // The keys are valid JSON.
 		b, err := v.bind(input, a.attributes())
-		if err != nil { // A claim of the actor does not fit its type.
+		if half := len(some) / 2; err != nil && half > 0 { // One key may be too long for an input.
+			statements = slices.Concat(statements, a.admissionsOfKeys(v, some[:half]), a.admissionsOfKeys(v, some[half:]))
+		}
+		if err != nil {
 			continue
 		}
 		sql := atTime(b, a.at).SQL(query.Read{Limit: plans.MaxKeys})

@@ -170,13 +170,16 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	case v.guard == exposure.Denied, v.GuardLacksInput:
 	case !v.Always || !v.whereDecides:
 		s.conditional = append(s.conditional, v)
+		if v.NeedsOtherRules {
+			a.addForm(ctx, s, declared, plans.AdmissionForm{UsesOtherRules: true, ForList: s.form.ForList})
+		}
 	case v.guard == exposure.Allowed:
 		s.open = append(s.open, declared)
 	default:
 		s.undecided = append(s.undecided, declared)
 	}
 	if v.NeedsSearch && !s.covers(declared) {
-		a.addSearch(ctx, s, declared)
+		a.addForm(ctx, s, declared, plans.AdmissionForm{UsesOtherRules: true, Searches: true})
 	}
 }
 
@@ -189,11 +192,9 @@ func (a *audience) mayNeedInputOfInclude(ctx context.Context, q *exposure.Query)
 	return a.ask(ctx, q, exposure.RowInput{JSON: []byte(noInput)}) != exposure.Allowed
 }
 
-// addSearch adds the view once more, for the rows that it has only with other inputs.
-func (a *audience) addSearch(ctx context.Context, s *scope, declared *exposure.View) {
-	form := s.form
-	form.Searches = true
-	form.ForList = false
+// addForm adds the view once more, for the rows that it has only with other inputs.
+func (a *audience) addForm(ctx context.Context, s *scope, declared *exposure.View, form plans.AdmissionForm) {
+	form.IgnoresFilters = s.form.IgnoresFilters
 	d, err := a.w.deciderOf(declared, form).decisionFor(ctx, a.attributes())
 	if err != nil {
 		reportUnlessDenied(declared.Query, err)

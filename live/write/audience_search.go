@@ -51,10 +51,11 @@ func (queues *trialQueues) takeBatch(v *view) (batch []trial) {
 	return batch
 }
 
-// dropSelected ends the search for the subjects that have a witness, with any input.
-func (queues *trialQueues) dropSelected(sought witness) {
+// isFound reports whether the search for a witness of a subject can end. A guard that may wait has
+// not answered yet, so for that one any input will do that has selected the subject.
+func (a *audience) isFound(s *subject, sought witness) bool {
 	isSought := func(w witness) bool { return w.view == sought.view && w.before == sought.before }
-	*queues = slices.DeleteFunc(*queues, func(queue []trial) bool { return slices.ContainsFunc(queue[0].subject.witnesses, isSought) })
+	return !a.couldAdd(sought.view, s) || sought.Query.GuardMayWait() && slices.ContainsFunc(s.witnesses, isSought)
 }
 
 // trialsOf returns the admissions by which a view could add columns to subjects.

@@ -114,7 +114,7 @@ func (a *audience) verdictOn(s *subject, c cell) (verdict exposure.Verdict) {
 
 // couldAdd reports whether a view shows a cell of a subject that is not allowed yet.
 func (a *audience) couldAdd(v *view, s *subject) bool {
-	return s.key != "" && slices.Contains(s.conditional, v) &&
+	return s.key != "" && !v.Never && slices.Contains(s.conditional, v) &&
 		slices.ContainsFunc(s.cells, func(c cell) bool { return v.shows(c.column) && a.verdictOn(s, c) != exposure.Allowed })
 }
 
@@ -167,7 +167,7 @@ func (a *audience) examineIn(ctx context.Context, w witness, subjects []*subject
 		for i, result := range results {
 			a.addWitnesses(ctx, asked[i], w, result.Rows)
 		}
-		trials.dropSelected(w)
+		trials = slices.DeleteFunc(trials, func(queue []trial) bool { return a.isFound(queue[0].subject, w) })
 	}
 	return nil
 }

@@ -32,6 +32,9 @@ type AdmissionForm struct {
 	Searches bool
 	// IgnoresFilters leaves out the conditions of where that read nothing but the record.
 	IgnoresFilters bool
+	// UsesOtherRules asks the rules of other entities whether the actor knows the value of an
+	// input. They can fail where the query would not, so the first form does without them.
+	UsesOtherRules bool
 	// ForList asks about many records at once, where that is possible.
 	ForList bool
 }
@@ -42,6 +45,8 @@ type Admission struct {
 	TakesKeys bool
 	// Always means that the query shows every row that its entity does.
 	Always bool
+	// Never means that it shows none in this form.
+	Never bool
 	// HoldsGiven reports whether it is certain to show one in which some columns are not NULL.
 	HoldsGiven func(hasValue func(column string) bool) bool
 	// OnlyInputs means that its conditions do no more than compare inputs with the row.
@@ -55,6 +60,8 @@ type Admission struct {
 	GuardLists []string
 	// GuardLacksInput means that the guard may read a required input which no column gives.
 	GuardLacksInput bool
+	// NeedsOtherRules means that a form which uses them may show more.
+	NeedsOtherRules bool
 	// NeedsSearch means that the actor may get the record with another input than GuardInput.
 	NeedsSearch bool
 	// Search is nil unless the form has one.

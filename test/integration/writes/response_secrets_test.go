@@ -70,12 +70,13 @@ func TestResponsesNeedNoSecretWhereAnyValueCanBeMatched(t *testing.T) {
 
 // Only Ann is a member of the one workspace.
 const workspaces = `
-CREATE TABLE spaces (id text PRIMARY KEY, slug text, founder text);
+CREATE TABLE spaces (id text PRIMARY KEY, slug text, founder text, key text);
 CREATE TABLE joins (space text NOT NULL, who text NOT NULL, PRIMARY KEY (space, who));
 CREATE TABLE sheets (id integer PRIMARY KEY, name text, salary integer, space text REFERENCES spaces (id), tenant text, pin text);
 CREATE TABLE shares (sheet integer NOT NULL, code text NOT NULL, space text REFERENCES spaces (id), PRIMARY KEY (sheet, code));
+CREATE TABLE pins (sheet integer NOT NULL, code bigint NOT NULL, PRIMARY KEY (sheet, code)); INSERT INTO pins VALUES (1, 8374619283746123);
 CREATE TABLE locks (sheet integer PRIMARY KEY, code text);
-INSERT INTO spaces VALUES ('s1', 'acme', 'ann'); INSERT INTO joins VALUES ('s1', 'ann');
+INSERT INTO spaces VALUES ('s1', 'acme', 'ann', 'k3y'); INSERT INTO joins VALUES ('s1', 'ann');
 INSERT INTO sheets VALUES (1, 'x', 7001, 's1', 's1', 'k3y'); INSERT INTO shares VALUES (1, 'k3y', 's1'); INSERT INTO locks VALUES (1, 'k3y');`
 
 func TestResponsesTellNamesFromSecrets(t *testing.T) {
@@ -102,7 +103,11 @@ func TestResponsesTellNamesFromSecrets(t *testing.T) {
 		}{
 			{where: "tenant = $text", visible: colleague, readers: "ann"},
 			{where: bySlug, visible: colleague},
-			{where: bySlug, visible: member + " OR name IS NOT NULL"},
+			{where: bySlug, visible: member + " OR name IS NOT NULL", readers: "ann"},
+			{where: "pin = $text", visible: member + " OR pin = $actor.share"},
+			{where: "pin = $text", visible: "EXISTS (SELECT 1 FROM joins WHERE who = $actor.id AND sheets.pin IS NOT NULL)"},
+			{where: "space IN (SELECT id FROM spaces WHERE key = $text)", visible: member},
+			{where: "id IN (SELECT sheet FROM pins WHERE code = $from)"},
 			{where: "id IN (SELECT sheet FROM shares WHERE code = $text)", visible: member},
 			{where: "space = $text", visible: member, readers: "ann"},
 			{where: "space = $text", inner: ownSpace, readers: "ann"},
@@ -140,5 +145,14 @@ func TestResponsesTellNamesFromSecrets(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestResponsesOutlastTheRuleOfAnEntityThatTheQueryDoesNotRead(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(payrollWhere("team = 1 OR team IN (SELECT id FROM teams WHERE boss = $who)"))
+		check(w.node.Entity(tidewire.Entity{Name: "numbered", From: "teams", Visible: "id = $actor.id"}))
+		w.wantSalary("with an id that is no number", w.post("bob", "update", "", rightGuess), true)
 	})
 }
