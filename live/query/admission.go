@@ -223,12 +223,12 @@ func (c *compiler) describeAdmission(own *node) {
 	}
 	a.Always = a.HoldsGiven(func(string) bool { return false })
 	a.Never = !mayHold(own)
-	isNarrowed := !a.GuardLacksInput && c.isNarrowedByAbsence(own)
-	a.OnlyInputs = a.Always || !isNarrowed && holdsIf(own, func(test *node) bool {
-		return test.ofInput || q.operandsOf(test).inputs != nil && c.readsOnlyShownColumns(test)
+	a.OnlyInputs = a.Always || holdsIf(own, func(test *node) bool {
+		isLeftToGuard := a.GuardLacksInput && q.operandsOf(test).inputs != nil && c.readsOnlyShownColumns(test)
+		return test.ofInput || isLeftToGuard
 	})
 	hasSubquery := !own.everyLeaf(func(n *node) bool { return n.sub == nil })
-	a.Personal = a.Personal || hasSubquery || q.operandsOf(own).actor || isNarrowed
+	a.Personal = a.Personal || hasSubquery || q.operandsOf(own).actor || c.isNarrowedByAbsence(own)
 }
 
 // planGuardInput notes which of the inputs that the guard reads are given by the row.

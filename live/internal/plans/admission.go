@@ -49,7 +49,7 @@ type Admission struct {
 	Never bool
 	// HoldsGiven reports whether it is certain to show one in which some columns are not NULL.
 	HoldsGiven func(hasValue func(column string) bool) bool
-	// OnlyInputs means that its conditions do no more than compare inputs with the row.
+	// OnlyInputs means that it lacks no rows but those in which an input is compared with NULL.
 	OnlyInputs bool
 	// Personal means that the query's own conditions depend on the actor, on knowing a secret, or
 	// on an input that the guard is not asked about.

@@ -50,3 +50,17 @@ func TestResponsesOfSeveralStatementsJudgeTheLastVersionOfARow(t *testing.T) {
 		w.wantSalary("a value that no query has had", w.post("ann", "move", "", `{"input": {"id": 1}}`), false)
 	})
 }
+
+func TestWhereProbesNoColumnOfAQueryThatLimitsItsInput(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		for where, counts := range map[string]bool{"team = $team": true, "team <= $most AND $most < 1": false} {
+			w.serveStaff(payrollWhere(where))
+			probe := &tidewire.Write{Entity: "person", Where: "salary > $least", Update: object{"name": "x"}}
+			check(w.node.Mutation(tidewire.Mutation{Name: "probe", Guard: tidewire.Public, Write: probe}))
+			if got := w.post("ann", "probe", "", `{"input": {"least": 7000}}`); strings.Contains(got, `"count":1`) != counts {
+				t.Errorf("%s: got %s, want a count: %v", where, got, counts)
+			}
+		}
+	})
+}
