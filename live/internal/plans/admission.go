@@ -8,7 +8,7 @@ import (
 )
 
 // KeyParam, followed by a position in the primary key, names a parameter of an admission.
-const KeyParam = "_key"
+const KeyParam = "_tidewire_key"
 
 // KeysParam names the list of an admission that takes several keys, and MaxKeys bounds it.
 const (
