@@ -37,7 +37,9 @@ func (w *world) createGrades() {
 // for which a response shows more or less than that.
 func (w *world) compareWithAllInputs(where string, guard tidewire.Guard) (leaked, withheld []int) {
 	w.t.Helper()
-	selects := "SELECT 1 FROM numbers x, numbers y, texts t WHERE " + inputName.ReplaceAllString(where, "$1.v")
+	// IS TRUE keeps PostgreSQL 15 from copying a part of an OR to the scan of one table. With a
+	// correlated IN in that part, such a plan gives wrong rows.
+	selects := "SELECT 1 FROM numbers x, numbers y, texts t WHERE (" + inputName.ReplaceAllString(where, "$1.v") + ") IS TRUE"
 	w.exec("UPDATE grades SET salary = 7001, name = CASE WHEN EXISTS (" + selects + ") THEN 'selected' END")
 
 	w.serveStaff(tidewire.Query{})
