@@ -185,7 +185,7 @@ func (s *subscription) held() *live.Entry {
 	return s.entry
 }
 
-// Begin implements [source.Subscription]. It does not wait for the database.
+// Begin implements [source.Subscription]. It does not wait for the rows.
 func (s *subscription) Begin(wire.Command) error {
 	s.rules = s.queries.rulesOf(s.name)
 	err := s.queries.allow(context.Background(), s.client.Actor(), s.name, s.input)

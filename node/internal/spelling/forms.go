@@ -8,11 +8,14 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// respelling has two more spellings of a value that a client has spelled unusually.
+// respelling has other spellings of a value that a client has spelled unusually.
 type respelling struct {
 	usual json.RawMessage
 	// third is as unusual as the client's.
 	third json.RawMessage
+	// likeUsual and likeClient spell one made-up number. They sort and look like those two forms.
+	// Where a form has none, both are the client's value.
+	likeUsual, likeClient json.RawMessage
 }
 
 // respellingsOf returns one for each kind of value of which an item may be an unusual spelling.
@@ -32,16 +35,19 @@ func asWholeNumber(item json.RawMessage) respelling {
 	if err != nil || v.Kind() != row.Int {
 		return respelling{}
 	}
+	const unused = "48362"
 	usual := v.String()
 	if item[0] != '"' {
-		return respelling{[]byte(usual), otherThan(item, []byte(usual+".0"), []byte(usual+".00"))}
+		third := otherThan(item, []byte(usual+".0"), []byte(usual+".00"))
+		return respelling{[]byte(usual), third, []byte(unused), []byte(unused + ".0")}
 	}
 	digits := strings.TrimPrefix(usual, "-")
 	sign := strings.TrimSuffix(usual, digits)
-	return respelling{encode(usual), otherThan(item, encode(sign+"0"+digits), encode(sign+"00"+digits))}
+	third := otherThan(item, encode(sign+"0"+digits), encode(sign+"00"+digits))
+	return respelling{encode(usual), third, encode(usual + unused), encode(sign + "00" + digits + unused)}
 }
 
-// asUUID takes capitals and other hyphens for the form that PostgreSQL writes.
+// asUUID takes capitals for the form that PostgreSQL writes.
 func asUUID(item json.RawMessage) respelling {
 	v, err := row.ParseJSON(row.Type{Kind: row.UUID}, item)
 	if err != nil || v.IsNull() {
@@ -55,7 +61,7 @@ func asUUID(item json.RawMessage) respelling {
 	if afterLetter == 0 {
 		third = item
 	}
-	return respelling{encode(usual), third}
+	return respelling{encode(usual), third, item, item}
 }
 
 // asTagged takes SQLite's {"$int": "3"} for 3. No application needs a tag where a plain value will
@@ -68,7 +74,7 @@ func asTagged(item json.RawMessage) respelling {
 	if err != nil {
 		return respelling{}
 	}
-	return respelling{row.AppendJSON(nil, row.Type{Kind: v.Kind(), Engine: row.SQLite}, v), item}
+	return respelling{row.AppendJSON(nil, row.Type{Kind: v.Kind(), Engine: row.SQLite}, v), item, item, item}
 }
 
 func otherThan(item, first, second json.RawMessage) json.RawMessage {

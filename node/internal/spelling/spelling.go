@@ -2,12 +2,15 @@
 //
 // A guard gets an input as the client has sent it, but the query takes "03" for 3. A guard that
 // denies the text "3" would let that through. So when it allows an unusual spelling, it is also
-// asked about the usual one of the same JSON type. If it denies that, there are two explanations:
+// asked about the usual one of the same JSON type. If it denies that, there are three explanations:
 //
-//   - It has overlooked the spelling. It then allows a third one too, such as "003".
-//   - The application's ids are padded, and it allows exactly those. It then denies the third one.
+//   - The application's ids are padded, and it allows exactly those. It then denies a third
+//     spelling, such as "003".
+//   - It requires the client's form, as month <= "06" does. It then treats a made-up number in the
+//     same way: it denies "348362", and allows "00348362".
+//   - It has overlooked the spelling.
 //
-// Only the second keeps its consent. An input that is spelled as usual costs no further question.
+// Only the last loses its consent. An input that is spelled as usual costs no further question.
 package spelling
 
 import (
@@ -24,6 +27,9 @@ import (
 
 // MayBeUnusual reports whether an input has a value that is unusual for some type.
 func MayBeUnusual(input json.RawMessage) bool {
+	if len(input) > query.MaxInput { // The query rejects it.
+		return false
+	}
 	members, _ := query.Object(input) // The query rejects an input that is no object.
 	for _, value := range members {
 		items, _ := itemsOf(value)
@@ -35,7 +41,7 @@ func MayBeUnusual(input json.RawMessage) bool {
 }
 
 // Confirm returns the guard's error if it has allowed an input only by overlooking a spelling. It
-// calls ask, whose errors are those of [access.Gate.Ask], at most three times for each parameter.
+// calls ask, whose errors are those of [access.Gate.Ask], at most six times for each parameter.
 func Confirm(input json.RawMessage, params []query.InputParam, ask func(json.RawMessage) error) error {
 	members, _ := query.Object(input)
 	for _, p := range params {
@@ -48,13 +54,17 @@ func Confirm(input json.RawMessage, params []query.InputParam, ask func(json.Raw
 			members[p.Name] = other.usual
 			continue
 		}
-		third := ask(with(members, p.Name, other.third))
-		if access.Denied(third) {
+		denies := func(value json.RawMessage) bool {
+			// A Go guard may fail on an id that it does not know. It is not down if it still allows
+			// the client's.
+			err := ask(with(members, p.Name, value))
+			return access.Denied(err) || isOwnFailure(err) && ask(input) == nil
+		}
+		if denies(other.third) {
 			continue
 		}
-		// A Go guard may fail on an id that it does not know. It is not down if it still allows the
-		// client's.
-		if !isOwnFailure(third) || ask(input) != nil {
+		requiresForm := denies(other.likeUsual) && ask(with(members, p.Name, other.likeClient)) == nil
+		if !requiresForm {
 			return err
 		}
 	}
@@ -74,20 +84,24 @@ func with(members map[string]json.RawMessage, name string, value json.RawMessage
 // respell returns the other spellings of a value or a list.
 func respell(t row.Type, value json.RawMessage) (_ respelling, isUnusual bool) {
 	items, isList := itemsOf(value)
-	usual, third := slices.Clone(items), slices.Clone(items)
-	for i, item := range items {
+	var usual, third, likeUsual, likeClient []json.RawMessage
+	for _, item := range items {
+		chosen := respelling{item, item, item, item}
 		for _, other := range respellingsOf(item) {
 			if isSameValue(t, item, other.usual) {
-				usual[i] = other.usual
-				third[i] = other.third
+				chosen = other
 				isUnusual = true
 			}
 		}
+		if !isList {
+			return chosen, isUnusual
+		}
+		usual = append(usual, chosen.usual)
+		third = append(third, chosen.third)
+		likeUsual = append(likeUsual, chosen.likeUsual)
+		likeClient = append(likeClient, chosen.likeClient)
 	}
-	if isList {
-		return respelling{encode(usual), encode(third)}, isUnusual
-	}
-	return respelling{usual[0], third[0]}, isUnusual
+	return respelling{encode(usual), encode(third), encode(likeUsual), encode(likeClient)}, isUnusual
 }
 
 func itemsOf(value json.RawMessage) (items []json.RawMessage, isList bool) {

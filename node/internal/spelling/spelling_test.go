@@ -3,7 +3,10 @@ package spelling_test
 import (
 	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire/live/query"
@@ -58,10 +61,44 @@ func TestAnUnusualSpellingPassesNoDenyList(t *testing.T) {
 	}
 }
 
+func TestAnUnusualSpellingPassesNoDenyListBesideAnotherTest(t *testing.T) {
+	for name, allows := range map[string]func(string) bool{
+		"a slug":   regexp.MustCompile(`^\w+$`).MatchString,
+		"a number": regexp.MustCompile(`^\d+$`).MatchString,
+		"a membership": func(text string) bool {
+			team, err := strconv.Atoi(text)
+			return err == nil && team <= 3
+		},
+	} {
+		err := confirm(`{"a":"03"}`, func(asked string) bool {
+			text := strings.Split(asked, `"`)[3]
+			return !allows(text) || text == "3"
+		})
+		if !access.Denied(err) {
+			t.Errorf("%s: got %v, want a denial", name, err)
+		}
+	}
+}
+
 func TestAGuardMayRequireAnUnusualSpelling(t *testing.T) {
 	allowed := []string{`{"a":"007"}`, `{"a":"07","b":"08"}`, `{"n":"3.00"}`, upperUUID}
 	for _, input := range allowed {
 		if err := confirm(input, func(asked string) bool { return !slices.Contains(allowed, asked) }); err != nil {
+			t.Errorf("%s: %v", input, err)
+		}
+	}
+}
+
+func TestAGuardMayRequireTheFormOfAnInput(t *testing.T) {
+	lacksFraction := func(asked string) bool { return !strings.Contains(asked, ".") }
+	for input, denies := range map[string]func(string) bool{
+		`{"a":"03"}`:   func(asked string) bool { return asked > `{"a":"06"}` },
+		`{"a":"04"}`:   func(asked string) bool { return asked > `{"a":"31"}` },
+		`{"a":["09"]}`: func(asked string) bool { return asked > `{"a":["12"]}` },
+		`{"n":7.0}`:    lacksFraction,
+		`{"n":[7.0]}`:  lacksFraction,
+	} {
+		if err := confirm(input, denies); err != nil {
 			t.Errorf("%s: %v", input, err)
 		}
 	}
