@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -63,7 +64,14 @@ func (c *compiler) countedSources() int { return len(c.q.sources) - c.repeatedSo
 
 // ruleInDenyList returns the condition by which the rows of an entity count in the statement.
 func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node {
-	if s.denyList == nil || !r.handWritten || slices.Contains(s.spec.Entities, r.entity) {
+	if s.denyList == nil || slices.Contains(s.spec.Entities, r.entity) {
+		return rule
+	}
+	if r.entity != "" && rule.op != opConst {
+		whole := plans.Of(cmp.Or(s.root, s.q))
+		whole.FilteredDenyLists = append(whole.FilteredDenyLists, plans.FilteredDenyList{Set: s.spec.Name, Entity: r.entity})
+	}
+	if !r.handWritten {
 		return rule
 	}
 	var ofReader, ofRow []*node

@@ -68,6 +68,7 @@ func (c *compiler) compileDerived() (err error) {
 	q.sources = append(q.sources, inner.q.sources[1:]...)
 	q.params, q.tests, q.watches, q.audited = inner.q.params, inner.q.tests, inner.q.watches, inner.q.audited
 	plans.Of(q).ClockLiteral = plans.Of(inner.q).ClockLiteral
+	plans.Of(q).FilteredDenyLists = plans.Of(inner.q).FilteredDenyLists
 	plans.Of(q).Clock = plans.Of(inner.q).Clock
 	plans.Of(q).WholeAsRole = plans.Of(inner.q).WholeAsRole
 	plans.Of(q).Pins = plans.Of(inner.q).Pins

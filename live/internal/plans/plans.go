@@ -56,6 +56,8 @@ type Query[Q any] struct {
 	// ClockLiteral is a literal such as 'today' in a query that declares no interval, or empty. The
 	// compiled definition then has an assumed one.
 	ClockLiteral string
+	// FilteredDenyLists are those in its access rules, perhaps more than once.
+	FilteredDenyLists []FilteredDenyList
 	// Clock is nil unless an access rule of the query or of an include reads $now.
 	Clock *Clock
 	// ReadsClock means that any of its own conditions does.
@@ -109,6 +111,10 @@ type Query[Q any] struct {
 	// known to be among those of the second.
 	Implies func(narrow, wide any) bool
 }
+
+// FilteredDenyList is a set whose rows deny access, with an entity that hides some of them although
+// the set does not name it.
+type FilteredDenyList struct{ Set, Entity string }
 
 // RuleInput is a table of which access rules read some columns.
 type RuleInput struct {

@@ -1,6 +1,7 @@
 package relations_test
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -99,5 +100,24 @@ func TestAHiddenBanIsFollowedByRulesAndNotByFilters(t *testing.T) {
 		e.await(nullable, "1")
 		e.await(large, "1 3")
 		e.await(filtered, "1 2 3 4")
+	})
+}
+
+func TestAFilteredDenyListIsLoggedOnce(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		db.exec(bansDDL)
+		for i, set := range []query.Set{{}, {Unfiltered: true}, {Entities: []string{"ban"}}} {
+			var log strings.Builder
+			e := live.New(live.Options{Database: db.Database, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			set.Name, set.SQL = "banned", allBans
+			check(t, e.DeclareSet(set), e.DeclareEntity(live.Entity{Name: "ban", From: "bans", Visible: moderates}))
+			for _, name := range []string{"first", "second"} {
+				check(t, e.Declare(query.Definition{Name: name, From: "boards", Visible: notBanned}))
+				must(e.Compiled(t.Context(), name))
+			}
+			if got, want := strings.Count(log.String(), "DENY_LIST_FILTERED"), []int{1, 0, 0}[i]; got != want {
+				t.Errorf("%+v: %d warnings, want %d", set, got, want)
+			}
+		}
 	})
 }
