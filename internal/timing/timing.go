@@ -24,6 +24,10 @@ var (
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
 	// OldRows bounds how long an open write reads the old versions of its rows.
 	OldRows = &Deadline{usual: time.Second}
+	// NewRows bounds how long an open write asks which queries show its rows.
+	NewRows = &Deadline{usual: time.Second}
+	// UnlockedRows bounds each batch of such questions outside the transaction.
+	UnlockedRows = &Deadline{usual: 3 * time.Second}
 	// Analysis bounds how long the rules of a write keep their copies of views.
 	Analysis = &Deadline{usual: time.Hour}
 	// Transfer bounds how long a frame is sent in parts although some of its rows may be revoked.

@@ -3,6 +3,7 @@ package query
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,10 +29,11 @@ type admission struct {
 	// alternatives are the inputs within an OR, for which other values than the row's may select
 	// it.
 	alternatives []string
-	declared     []param             // see [compiler.inputsWithIncludes]
-	constrained  []string            // see [compiler.constrainedInputs]
-	known        map[int]*node       // see [compiler.whereKnown]
-	affixes      map[string][]string // the literals that || joins to each input
+	declared     []param                   // see [compiler.inputsWithIncludes]
+	constrained  []string                  // see [compiler.constrainedInputs]
+	known        map[int]*node             // see [compiler.whereKnown]
+	affixes      map[string][]string       // the literals that || joins to each input
+	extractors   map[string]*regexp.Regexp // see [candidates.Input]
 	record       recordType
 	rules        *node    // the access rules of the query and its entity
 	joins        [][2]int // see [Query.joinedTerms]
@@ -49,7 +51,7 @@ func (c *compiler) beginAdmission() (err error) {
 	defer catch(&err)
 	c.admission = &admission{
 		AdmissionRequest: request, pins: map[string]int{}, lists: map[string]int{},
-		known: map[int]*node{}, affixes: map[string][]string{},
+		known: map[int]*node{}, affixes: map[string][]string{}, extractors: map[string]*regexp.Regexp{},
 		record: recordType{c.q.Table, c.q.Definition.Entity},
 	}
 	def := &c.q.Definition
@@ -96,10 +98,15 @@ func (c *compiler) findPins(e syntax.Expr, necessary bool) {
 		return
 	}
 	i := findColumn(c.q.Table, column)
-	if earlier, pinned := c.admission.pins[input.Text]; i < 0 || pinned && earlier != i || c.isHidden(i) {
+	if earlier, pinned := c.admission.pins[input.Text]; i < 0 || pinned && earlier != i || !c.canStandFor(i, input.Text) {
 		i = -1
 	}
 	c.admission.pins[input.Text] = i
+}
+
+// canStandFor reports whether a client can send each value of a column as an input.
+func (c *compiler) canStandFor(column int, input string) bool {
+	return !c.isHidden(column) && c.takesEveryValue(input, c.typ(column))
 }
 
 func (c *compiler) noteAlternatives(l syntax.Logical) {
@@ -173,6 +180,7 @@ func (c *compiler) admitted(o syntax.Operand) syntax.Operand {
 	case o.Table == "parent" && len(c.admission.Path) > 0:
 		o.Table = "outer"
 	case o.Table == junctionParent:
+		c.scope.sources[0].onPath = true
 		parent := c.scope.outer.outer.sources[0]
 		o.Term = parent.base + findColumn(parent.table, o)
 		o.Resolved = true
@@ -196,6 +204,7 @@ func (c *compiler) finishAdmission(parts []*node) (err error) {
 	} else {
 		c.planGuardInput(parts)
 	}
+	c.directSubqueries(parts[0])
 	c.relax(parts[0])
 	for i := range q.params {
 		p := &q.params[i]
@@ -204,6 +213,7 @@ func (c *compiler) finishAdmission(parts []*node) (err error) {
 		p.stored = p.stored || strings.HasPrefix(p.name, plans.KeyParam)
 	}
 	c.describeAdmission(conjunction(parts[:1+bit(strings.TrimSpace(q.Definition.Visible) != "")]))
+	a.Lookups = c.lookupsFromRecord(parts[0])
 	q.sparse = !c.security().WholeRows
 	plans.Of(q).Admission = &a.Admission
 	return nil
@@ -214,21 +224,35 @@ func (c *compiler) describeAdmission(own *node) {
 	a, q := c.admission, c.q
 	a.HoldsGiven = func(hasValue func(column string) bool) bool {
 		return holdsIf(own, func(test *node) bool {
-			if test.op != opNotNull || q.hasExpression(test) {
-				return q.holdsIfAbsent(test)
-			}
-			column := q.terms[test.col]
-			return column.NotNull || slices.Contains(q.Table.Key, test.col) || hasValue(column.Name)
+			return test.op == opNotNull && !q.hasExpression(test) && q.isFilled(test.col, hasValue) || q.holdsIfAbsent(test)
 		})
 	}
 	a.Always = a.HoldsGiven(func(string) bool { return false })
 	a.Never = !mayHold(own)
-	a.OnlyInputs = a.Always || holdsIf(own, func(test *node) bool {
-		isLeftToGuard := a.GuardLacksInput && q.operandsOf(test).inputs != nil && c.readsOnlyShownColumns(test)
-		return test.ofInput || isLeftToGuard
-	})
+	a.OnlyInputs = func(harmless plans.Harmless) bool {
+		return holdsIf(own, func(test *node) bool {
+			if test.ofInput {
+				return q.isFilled(test.col, harmless.Null)
+			}
+			if c.isOnlyLimited(test, own) && harmless.Limit(q.terms[test.col].Name) {
+				return true
+			}
+			isLeftToGuard := a.GuardLacksInput && q.operandsOf(test).inputs != nil && c.readsOnlyShownColumns(test)
+			return a.Always || isLeftToGuard
+		})
+	}
 	hasSubquery := !own.everyLeaf(func(n *node) bool { return n.sub == nil })
 	a.Personal = a.Personal || hasSubquery || q.operandsOf(own).actor || c.isNarrowedByAbsence(own)
+}
+
+// isFilled reports whether a term over the query's own row is certain not to be NULL.
+func (q *Query) isFilled(term int, hasValue func(column string) bool) bool {
+	t := q.terms[term]
+	if t.source == nil && (t.Name == "lower()" || t.Name == "upper()") {
+		operand, isTerm := t.sql[len(t.sql)-2].(int) // The last part closes the call.
+		return isTerm && q.isFilled(operand, hasValue)
+	}
+	return t.NotNull || slices.Contains(q.Table.Key, term) || hasValue(t.Name)
 }
 
 // planGuardInput notes which of the inputs that the guard reads are given by the row.
@@ -269,5 +293,5 @@ func holdsIf(n *node, isGiven func(test *node) bool) bool {
 	case opConst:
 		return n.arg.value == row.BoolValue(true)
 	}
-	return strings.HasPrefix(n.arg.param, plans.KeyParam) || isGiven(n)
+	return testsKey(n) || isGiven(n)
 }

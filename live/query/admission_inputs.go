@@ -56,7 +56,7 @@ func (c *compiler) hasOutcome(n *node) bool {
 	if n.search != nil {
 		return true
 	}
-	if len(read.inputs) != 1 || n.arg.param == "" || c.q.operandsOfTerm(n.col).inputs != nil {
+	if len(read.inputs) != 1 || n.arg.param == "" || c.q.operandsOfTerm(n.col).inputs != nil || c.isLimited(n) {
 		return false
 	}
 	switch n.op {
@@ -87,6 +87,7 @@ func (c *compiler) outcomeOf(n *node) *node {
 		if known != nil {
 			c.admission.Personal = true
 			c.admission.NeedsSearch = true // The actor may have the value in a claim.
+			c.noteAssumedSecrets(n)
 		}
 		return conjunction(append(known, c.notNull(n)))
 	case opNe, opLt, opLe, opGt, opGe, opLike:

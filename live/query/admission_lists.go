@@ -15,7 +15,7 @@ func (c *compiler) noteList(t syntax.Test) {
 	if t.Op != "in" || t.Not || !t.List || !isPlainColumn(t.Left) {
 		return
 	}
-	if i := findColumn(c.q.Table, t.Left); i >= 0 && !c.isHidden(i) {
+	if i := findColumn(c.q.Table, t.Left); i >= 0 && c.canStandFor(i, t.Args[0].Text) {
 		c.admission.lists[t.Args[0].Text] = i
 	}
 }

@@ -24,12 +24,38 @@ func (c *compiler) rulesOfReference(column int) (rules []string) {
 			}
 		}
 	}
-	key := t.source.table.Key
-	if t.Type.Kind == row.Int && len(key) > 1 && slices.Contains(key, column-t.source.base) {
-		// Anybody can count through the numbers in a junction. A larger one may be random.
+	if t.Type.Kind == row.Int && c.q.isInJunctionKey(column) && c.isID(column) {
+		// Anybody can count through such ids. A larger one may be random.
 		rules = append(rules, fmt.Sprintf("%s BETWEEN 0 AND %d", sqltext.Quote(t.Name), math.MaxInt32))
 	}
 	return rules
+}
+
+func (q *Query) isInJunctionKey(column int) bool {
+	from := q.terms[column].source
+	return len(from.table.Key) > 1 && slices.Contains(from.table.Key, column-from.base)
+}
+
+func endsInID(name string) bool { return strings.HasSuffix(strings.ToLower(name), "id") }
+
+// isID reports whether a column is named like an id or an entity, or refers to an id. Any other
+// number may be a PIN.
+func (c *compiler) isID(column int) bool {
+	t := c.q.terms[column]
+	if parent := c.referencedBy(column); parent != nil && endsInID(soleKey(parent)) {
+		return true
+	}
+	named, isEntity := c.catalog.Entities[t.Name]
+	return endsInID(t.Name) || isEntity && !named.isOver(t.source.table)
+}
+
+// tagNames are the columns by which a junction classifies rows.
+var tagNames = []string{"tag", "tag_name", "label", "category", "year", "month", "version"}
+
+// isTag reports whether a column is such a one, and no entity says who may see it.
+func (c *compiler) isTag(column int) bool {
+	t := c.q.terms[column]
+	return c.q.isInJunctionKey(column) && len(c.entitiesOver(t.source.table)) == 0 && slices.Contains(tagNames, strings.ToLower(t.Name))
 }
 
 // referencedBy returns the table whose primary key a column refers to, or nil.

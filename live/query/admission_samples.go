@@ -2,6 +2,7 @@ package query
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -73,7 +74,7 @@ func (w *writer) sample(s sample) {
 	w.text(" FROM ")
 	w.table(w.q.sources[0])
 	w.text(" AS ", sqltext.Quote(w.q.Table.Identity().Table))
-	conditions := append([]*node{w.q.where}, s.known...)
+	conditions := slices.Clone(s.known)
 	for _, sub := range s.within {
 		for _, inner := range sub.sources {
 			w.text(", ")
@@ -83,6 +84,12 @@ func (w *writer) sample(s sample) {
 		conditions = append(conditions, sub.withLink())
 	}
 	w.text(" WHERE ")
+	if w.q.isAboutIncluded() {
+		w.parentsOfRecord(w.q.withoutInputs(w.q.where), plans.MaxParents)
+		w.text(" AND ")
+	} else {
+		conditions = slices.Insert(conditions, 0, w.q.where)
+	}
 	w.node(w.q.withoutInputs(conjunction(conditions)))
 	w.text(" LIMIT ", strconv.Itoa(candidates.Max))
 }

@@ -39,6 +39,7 @@ func (c *compiler) planSearch(where *node) *plans.InputSearch {
 		in := candidates.Input{Name: p.name, Type: p.inputType(), List: p.list, Optional: p.spec.Optional || p.spec.Default != nil}
 		in.Literals = c.q.literalsComparedWith(p.name)
 		in.Affixes = c.admission.affixes[p.name]
+		in.Extractor = c.admission.extractors[p.name]
 		in.Unguarded = !c.admission.GuardReads(p.name)
 		if !p.list {
 			in.MaxBytes = p.spec.Max
@@ -77,21 +78,6 @@ func withNeighbors(number string, o op) []string {
 		return []string{number}
 	}
 	return []string{strconv.Itoa(n - 1), strconv.Itoa(n + 1), number}
-}
-
-// noteAffixes notes the literals of an expression such as 'room:' || $id.
-func (c *compiler) noteAffixes(o syntax.Operand) {
-	if !o.Calls("||") {
-		return
-	}
-	joined := syntax.Test{Left: o}
-	for _, input := range inputsIn(joined) {
-		for _, part := range syntax.All[syntax.Operand](joined) {
-			if part.Kind == syntax.IsString && !slices.Contains(c.admission.affixes[input], part.Text) {
-				c.admission.affixes[input] = append(c.admission.affixes[input], part.Text)
-			}
-		}
-	}
 }
 
 // visit notes the sources in a condition. necessary means that it must hold if its inputs are
@@ -141,7 +127,7 @@ func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
 	read := s.q.operandsOf(n)
 	for i := range s.inputs {
 		if in := &s.inputs[i]; slices.Contains(read.inputs, in.Name) {
-			sources := slices.Concat(s.sourcesOf(n, n.col, within), s.sourcesOf(n, n.col2, within))
+			sources := slices.Concat(s.sourcesOf(in.Name, n, n.col, within), s.sourcesOf(in.Name, n, n.col2, within))
 			in.Sources = append(in.Sources, sources...)
 			in.Determined = in.Determined || len(sources) > 0 && necessary && n.col2 < 0 && n.op != opNe
 			in.Nullable = in.Nullable || n.op == opParamNull || n.op == opNotDistinct
@@ -149,15 +135,29 @@ func (s *sampler) visitTest(n *node, within []*subquery, necessary bool) {
 	}
 }
 
-func (s *sampler) sourcesOf(n *node, side int, within []*subquery) (sources []candidates.Source) {
-	for _, relation := range relationsOf(n, side) {
+func (s *sampler) sourcesOf(input string, n *node, side int, within []*subquery) (sources []candidates.Source) {
+	for _, relation := range s.q.relationsFor(input, n, side) {
 		for _, from := range s.samplesOf(n, side, within) {
 			if at, ok := s.place(from); ok {
-				sources = append(sources, candidates.Source{Type: s.typ(from.term), Relation: relation, Sample: at})
+				isOperand := from.policyOf != "" && from.term != side
+				sources = append(sources, candidates.Source{Type: s.typ(from.term), Relation: relation, Sample: at, AnyCase: isOperand})
 			}
 		}
 	}
 	return sources
+}
+
+// relationsFor is [relationsOf], except for a side such as meta ->> $key. The sample of that is the
+// whole object.
+func (q *Query) relationsFor(input string, n *node, side int) []candidates.Relation {
+	keys := q.operandsOfTerm(side).inputs
+	switch {
+	case keys == nil, q.terms[side].Name != jsonFieldTerm, n.op == opTrue, n.op == opFalse:
+		return relationsOf(n, side)
+	case slices.Contains(keys, input):
+		return []candidates.Relation{candidates.FieldName}
+	}
+	return append([]candidates.Relation{candidates.FieldValue}, relationsOf(n, side)...)
 }
 
 // samplesOf returns the reads that give the values of one side of a test which the actor knows.

@@ -66,7 +66,7 @@ func (c *compiler) compileKnown(column int) *node {
 	from, entities := c.q.terms[column].source, c.entitiesShowing(column)
 	isShown := from.index == 0 && !c.isHidden(column) || slices.Contains(entities, from.entity)
 	hasFewValues := c.typ(column).Kind == row.Bool || c.typ(column).Kind == row.Enum
-	if isShown || hasFewValues {
+	if isShown || hasFewValues || c.isTag(column) {
 		return nil
 	}
 	var rules []string
@@ -97,4 +97,15 @@ func (c *compiler) ruleFor(from *source, rule string) *node {
 	c.depth++
 	defer func() { c.depth-- }()
 	return c.entityRule("the rule of "+from.table.Table, rule, from, 0)
+}
+
+// noteAssumedSecrets notes the columns of a test that are secrets only for lack of an entity.
+func (c *compiler) noteAssumedSecrets(test *node) {
+	for _, column := range c.q.operandsOf(test).columns {
+		t := c.q.terms[column]
+		// An id is mostly the actor's own, or in a claim.
+		if c.isSecret(column) && len(c.entitiesOver(t.source.table)) == 0 && !c.isID(column) {
+			c.admission.AssumedSecrets = append(c.admission.AssumedSecrets, t.source.table.Table+"."+t.Name)
+		}
+	}
 }

@@ -160,6 +160,9 @@ func (c *compiler) castTerm(o syntax.Operand, name string) int {
 	return c.addTerm("a cast", typ, "CAST(", c.fragment(o, typ), " AS "+sql+")")
 }
 
+// jsonFieldTerm is the name of the term for ->, ->> and ?.
+const jsonFieldTerm = "JSON fields"
+
 func (c *compiler) jsonField(operator string, object, key syntax.Operand) int {
 	if object.Kind != syntax.IsColumn || !c.sqlite() && c.typ(object.Term).Kind != row.JSON {
 		c.fail(object.Pos, "%s needs a JSON column on its left; a nested claim is written $actor.a.b", operator)
@@ -174,7 +177,7 @@ func (c *compiler) jsonField(operator string, object, key syntax.Operand) int {
 			c.fail(key.Pos, "SQLite has no operator ?: write column -> 'key' IS NOT NULL, or value = ANY (column)")
 		}
 	}
-	return c.addTerm("JSON fields", c.kind(kind), "(", c.use(object), " "+operator+" ", field, ")")
+	return c.addTerm(jsonFieldTerm, c.kind(kind), "(", c.use(object), " "+operator+" ", field, ")")
 }
 
 // containment compiles @>, <@ and &&, for PostgreSQL's arrays and jsonb and SQLite's JSON arrays.

@@ -36,6 +36,7 @@ type source struct {
 	inRuleSet          bool   // the statement of a named set reads it for an access rule
 	unread             bool   // see [plans.Unread]
 	reported           bool   // see [compiler.reportTable]
+	onPath             bool   // it is a junction of a [recordPath]
 	entity             string // by which a subquery names it
 
 	derived  *derived // nil for a stored table

@@ -114,7 +114,11 @@ func (w *writer) read(r Read) {
 		w.text(" AS ", sqltext.Quote(q.Table.Identity().Table))
 	}
 	w.text(" WHERE ")
-	w.node(q.where)
+	if r.Limit > 0 && q.isAboutIncluded() {
+		w.parentsOfRecord(q.where, r.Limit)
+	} else {
+		w.node(q.where)
+	}
 	if r.After != nil {
 		w.text(" AND ")
 		w.after(r.After)

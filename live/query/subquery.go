@@ -21,6 +21,8 @@ type subquery struct {
 	first     []row.OrderKey // if not nil, it gives only the first row of its first source in this order
 	presumed  bool           // part of an access rule, which optimistic updates presume to hold
 	described []InnerRows    // what clients are told of it, or nil
+	// fromOutside means that an admission reads it for one outer row at a time.
+	fromOutside bool
 
 	// These are set for a scalar subquery: see [writer.timedLeaf].
 	readsInstants, denies bool
@@ -198,6 +200,7 @@ func (w *writer) quantified(n *node) {
 	case w.looksUp(n):
 		sub, single := *n.sub, w.single
 		sub.where, w.single = conjunction([]*node{link, sub.where}), true
+		sub.fromOutside = false
 		w.text("EXISTS ")
 		w.subquery(&sub)
 		w.single = single
@@ -220,6 +223,9 @@ func (w *writer) looksUp(n *node) bool {
 	q, link, s := w.q, n.sub.link, n.sub.sources[0]
 	if n.op == opExists && link != nil && link.col2 < 0 && q.Table.Name == plans.NoTable {
 		return true // a condition without a row asks about one value
+	}
+	if n.sub.fromOutside && link != nil && w.listedKeys() == nil {
+		return true
 	}
 	if n.op != opExists || link == nil || s.derived != nil || !slices.Equal(s.table.Key, []int{link.col2 - s.base}) {
 		return false
@@ -247,6 +253,9 @@ func (w *writer) subquery(sub *subquery) {
 	}
 	w.text(" WHERE ")
 	w.node(sub.where)
+	if sub.fromOutside && sub.link != nil {
+		w.amongRecords(sub.link)
+	}
 	if sub.first != nil {
 		w.text(" ORDER BY ")
 		w.orderKeys(sub.first, sub.sources[0].base)

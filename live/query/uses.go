@@ -37,7 +37,7 @@ func (q *Query) excludes(column int, v row.Value, exact bool) bool {
 			return false
 		}
 		if read := q.operandsOf(n); read.actor || len(read.inputs) > 0 {
-			return n.op == opEq && v.IsNull()
+			return v.IsNull() && slices.Contains([]op{opEq, opIn, opNe, opLt, opLe, opGt, opGe}, n.op)
 		}
 		var none values
 		b, err := none.bind(n)

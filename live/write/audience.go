@@ -32,15 +32,19 @@ type responder = attach.Point[exposure.Responder]
 
 // audience is the actor of one call, with what is known of the columns that the actor can query.
 type audience struct {
-	w         *Write
-	shown     *exposure.Columns
-	call      *mutation.Call
-	actor     json.RawMessage
-	scopes    map[scopeName]*scope
-	returning *returningSchema // nil unless the write has statements of SQL
-	verdicts  map[guardQuestion]exposure.Verdict
-	stalled   []*exposure.Query        // whose guards have failed slowly, and are not asked again
-	earlier   map[subjectName]*subject // nil until [audience.examineBetween]
+	w          *Write
+	shown      *exposure.Columns
+	call       *mutation.Call
+	actor      json.RawMessage
+	scopes     map[scopeName]*scope
+	returning  *returningSchema // nil unless the write has statements of SQL
+	verdicts   map[guardQuestion]exposure.Verdict
+	stalled    []*exposure.Query        // whose guards have failed slowly, and are not asked again
+	earlier    map[subjectName]*subject // nil until [audience.examineBetween]
+	examines   examinationTime
+	slow       []*exposure.View // whose admissions have timed out, and are not run again
+	uncompared *slowComparison  // is set until [audience.compareBetween] moves it to compared
+	compared   []slowComparison
 
 	// Each transaction begins these anew.
 	at       time.Time
@@ -68,17 +72,7 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 	if len(a.scopes) == 0 && (a.returning == nil || a.returning.statements == nil) {
 		return attempt(ctx)
 	}
-	within := context.WithValue(ctx, audienceKey{}, a)
-	answer, err := attempt(within)
-	for round := 0; errors.Is(err, errGuardsPending) || errors.Is(err, errFormerPending); round++ {
-		if errors.Is(err, errFormerPending) { // This happens once at most.
-			a.examineBetween(ctx)
-		} else if round >= maxGuardRounds {
-			return answer, mutation.Unavailable(err)
-		}
-		a.askPending(ctx)
-		answer, err = attempt(within)
-	}
+	answer, err := a.commit(ctx, attempt)
 	switch {
 	case err != nil:
 		return answer, err
@@ -86,11 +80,38 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 		return a.narrowStored(ctx, answer)
 	case answer.Repeated:
 		return a.widenStored(ctx, answer), nil
-	case len(a.pending) == 0:
+	case len(a.pending) == 0 && a.examines == beforeCommit:
 		return answer, nil
 	}
-	a.askPending(ctx)
-	return a.widened(answer), nil
+	return a.widened(ctx, answer), nil
+}
+
+// commit repeats an attempt for as long as the audience itself has rolled it back.
+func (a *audience) commit(ctx context.Context, attempt exposure.Attempt) (mutation.Answer, error) {
+	within := context.WithValue(ctx, audienceKey{}, a)
+	guardRounds := 0
+	for {
+		answer, err := attempt(within)
+		switch {
+		case err == nil:
+			return answer, nil
+		case a.uncompared != nil:
+			if err := a.compareBetween(ctx); err != nil {
+				return answer, err
+			}
+		case a.examines == interrupted:
+			a.postpone(ctx)
+		case errors.Is(err, errFormerPending): // This happens once at most.
+			a.examineBetween(ctx)
+		case !errors.Is(err, errGuardsPending):
+			return answer, err
+		case guardRounds == maxGuardRounds:
+			return answer, mutation.Unavailable(err)
+		default:
+			guardRounds++
+		}
+		a.askPending(ctx)
+	}
 }
 
 // attributes returns those of the actor, which most writes do not need here.
@@ -132,7 +153,7 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 		return nil, nil, err
 	}
 	subjects := a.subjectsOf(a.whole)
-	if err := a.examineWithin(ctx, tx, subjects); err != nil {
+	if err := a.examineBriefly(ctx, tx, subjects); err != nil {
 		return nil, nil, err
 	}
 	if a.w.def.Insert == nil {
@@ -149,9 +170,13 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 	return result, narrowed.Records, nil
 }
 
-// widened narrows a fresh answer again, now that more guards have answered.
-func (a *audience) widened(stored mutation.Answer) mutation.Answer {
+// widened narrows a fresh answer again, with what could only be asked after its commit.
+func (a *audience) widened(ctx context.Context, stored mutation.Answer) mutation.Answer {
+	a.askPending(ctx)
 	answer := a.narrowed(a.whole)
+	if a.examines == afterCommit {
+		answer = a.confirm(ctx, a.whole, answer)
+	}
 	if stored.Row != nil && len(answer.Records[0].Row) <= mutation.MaxResult {
 		answer.Row = answer.Records[0].Row
 	}

@@ -80,13 +80,6 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 		return r
 	}
 	origins := a.originsOf(n, all)
-	stored := map[*scope]fields{}
-	for i, f := range all {
-		for _, c := range origins[i] {
-			in := a.scopes[scopeName{table: c.Table}]
-			stored[in] = append(stored[in], field{c.Origin, f.value})
-		}
-	}
 	var kept fields
 	for i, f := range all {
 		forbids := func(c sqltx.Column) bool {
@@ -94,13 +87,32 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 			if in == nil { // A migration may have brought in a table that was not prepared.
 				return c.Origin != "" && !c.Key && a.returning.tables[c.Table] == nil && exposure.Views(a.shown, "", c.Table) != nil
 			}
-			return !keep(a.subjectOf(in, stored[in].value), cellOf(c.Origin, f.value))
+			valueOf := func(column string) json.RawMessage { return valueBeside(c, column, all, origins) }
+			return !keep(a.subjectOf(in, valueOf), cellOf(c.Origin, f.value))
 		}
 		if !slices.ContainsFunc(origins[i], forbids) {
 			kept = append(kept, f)
 		}
 	}
 	return kept.encode()
+}
+
+// valueBeside returns another column of the stored row from which a returned one comes, or nil. If
+// its own side of a self-join lacks that column, the other side stands in. The usual such join
+// reads the old version of the same row.
+func valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Column) (standIn json.RawMessage) {
+	for i, f := range all {
+		for _, other := range origins[i] {
+			switch {
+			case other.Table != c.Table, other.Origin != column:
+			case !c.IsOfOtherRow(other):
+				return f.value
+			case standIn == nil:
+				standIn = f.value
+			}
+		}
+	}
+	return standIn
 }
 
 // originsOf returns the columns that each field of a RETURNING row may be. A stored answer does not

@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
@@ -45,13 +46,51 @@ func (o *oldRecord) answer() mutation.Answer {
 	return mutation.Answer{Records: []mutation.Record{o.recordOf(o.old, true)}}
 }
 
-func (o *oldRecord) examine(ctx context.Context, subjects ...*subject) error {
+// slowComparison is an old record that took too long to examine under its lock. It is examined
+// between two transactions, and the outcome holds if the next one finds the row unchanged.
+type slowComparison struct {
+	subject *subject
+	old     row.Row
+}
+
+func (o *oldRecord) examine(ctx context.Context, s *subject) error {
 	a := o.audience
-	err := a.examineWithin(ctx, o.tx, subjects)
+	for _, earlier := range a.compared {
+		if earlier.subject.subjectName == s.subjectName && slices.Equal(earlier.old, o.old) {
+			s.witnesses = earlier.subject.witnesses
+			return nil
+		}
+	}
+	err := a.examineLocked(ctx, o.tx, []*subject{s})
+	if errors.Is(err, errSlowView) {
+		a.uncompared = &slowComparison{s, slices.Clone(o.old)}
+	}
 	if err == nil && slices.ContainsFunc(a.pending, a.needsAnswer) {
 		return errGuardsPending
 	}
 	return err
+}
+
+// maxSlowComparisons bounds the repetitions of a write whose row keeps changing. A conflict can
+// take two: one for the comparison, and one for the record that it shows.
+const maxSlowComparisons = 4
+
+// compareBetween examines the record for which a transaction has just ended. It has no time limit
+// of its own, because a missing witness would reject the write.
+func (a *audience) compareBetween(ctx context.Context) error {
+	next := *a.uncompared
+	a.uncompared = nil
+	if len(a.compared) == maxSlowComparisons {
+		return mutation.Unavailable(errSlowView)
+	}
+	a.compared = append(a.compared, next)
+	// The first read may wait for a lock, and its snapshot then lacks what the holder commits.
+	if err := a.examine(ctx, []*subject{next.subject}, false, a.inSnapshot); err != nil {
+		return err
+	}
+	next.subject.witnesses = nil
+	a.pending = nil
+	return a.examine(ctx, []*subject{next.subject}, false, a.inSnapshot)
 }
 
 // isDenied reports whether guards or conditions on the actor may keep a column from the user.
@@ -100,8 +139,10 @@ func (s *scope) couldShow(q *exposure.Query, column string) bool {
 func (o *oldRecord) conflict(ctx context.Context, cause string) error {
 	answer := o.answer()
 	if o.subject != nil {
-		if err := o.examine(ctx, o.audience.subjectsOf(answer)...); err != nil {
-			return err
+		for _, s := range o.audience.subjectsOf(answer) {
+			if err := o.examine(ctx, s); err != nil {
+				return err
+			}
 		}
 		answer = o.audience.narrowed(answer)
 	}

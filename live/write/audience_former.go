@@ -70,7 +70,7 @@ func (a *audience) examineBetween(ctx context.Context) {
 	}
 	// A failure only leaves columns out.
 	_ = a.readFormer(ctx, subjects)
-	_ = a.examine(ctx, subjects, true, a.inSnapshot)
+	_ = a.examine(ctx, subjects, true, a.unlessSlow)
 }
 
 func (a *audience) needsFormer(s *subject) bool {

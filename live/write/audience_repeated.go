@@ -36,14 +36,15 @@ func (a *audience) noteInputs(s *subject) {
 	}
 }
 
-// unconfirmed returns what a repetition could have if the pending guards allow. It is nil if that
-// is no more than the narrowed answer, or too large to store.
+// unconfirmed returns what a repetition could have if the pending guards and admissions allow.
+// It is nil if that is no more than the narrowed answer, or too large to store.
 func (a *audience) unconfirmed(narrowed mutation.Answer) *narrowing.Unconfirmed {
-	if len(a.pending) == 0 {
+	if len(a.pending) == 0 && a.examines != afterCommit {
 		return nil
 	}
 	wider := storedPartOf(a.filter(a.whole, func(s *subject, c cell) bool {
-		return a.verdictOn(s, c) == exposure.Allowed || slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.shows(c.column) })
+		awaitsGuard := slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.shows(c.column) })
+		return a.verdictOn(s, c) == exposure.Allowed || awaitsGuard || a.examines == afterCommit
 	}))
 	size := func(u narrowing.Unconfirmed) int { return len(u.Result) + len(u.Row) }
 	if size(wider) == size(storedPartOf(narrowed)) || size(wider) > mutation.MaxResult {
@@ -62,8 +63,7 @@ func storedPartOf(answer mutation.Answer) narrowing.Unconfirmed {
 	return part
 }
 
-// widenStored adds the unconfirmed values to a repeated answer, as far as the rows still have them
-// and the actor can query them now. A failure only leaves them out.
+// widenStored is [audience.confirm] for a repeated answer.
 func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) mutation.Answer {
 	unconfirmed := exposure.NarrowedOf(a.call).Unconfirmed
 	if unconfirmed == nil {
@@ -72,7 +72,16 @@ func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) muta
 	wider := stored
 	wider.Result = unconfirmed.Result
 	wider.Row = unconfirmed.Row
+	a.returned = nil // These may be those of a transaction that was rolled back.
+	return a.confirm(ctx, wider, stored)
+}
+
+// confirm adds the values of a wider answer to a committed one, as far as the rows still have them
+// and the actor can query them now. A failure only leaves them out.
+func (a *audience) confirm(ctx context.Context, wider, stored mutation.Answer) mutation.Answer {
+	returned := a.returned
 	a.begin(time.Now())
+	a.returned = returned
 	if !a.judgesAllOf(wider, stored) {
 		return stored
 	}
@@ -83,7 +92,7 @@ func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) muta
 	}
 	subjects := slices.DeleteFunc(a.subjectsOf(wider), func(s *subject) bool { return s.key == "" })
 	// The values are read first, as in [audience.examineBetween].
-	if a.readFormer(ctx, subjects) != nil || a.examine(ctx, subjects, false, a.inSnapshot) != nil {
+	if a.readFormer(ctx, subjects) != nil || a.examine(ctx, subjects, false, a.unlessSlow) != nil {
 		return stored
 	}
 	a.askPending(ctx)

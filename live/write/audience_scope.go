@@ -77,7 +77,7 @@ func (a *audience) prepare(ctx context.Context) error {
 	}
 	for _, part := range append(a.w.parts(), a.w) {
 		name := scopeName{entity: part.entity.Name}
-		if part.steps != nil || part.def.Delete || part.def.Where != "" || a.scopes[name] != nil {
+		if !part.returnsRows() || a.scopes[name] != nil {
 			continue
 		}
 		s := a.scopeOf(ctx, name)
@@ -102,6 +102,7 @@ func (a *audience) prepare(ctx context.Context) error {
 func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	views := exposure.Views(a.shown, name.entity, name.table)
 	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
+	ctx = withPrefetch(ctx, views)
 	s := &scope{form: plans.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}}
 	for _, v := range views {
 		if !s.covers(v) {
@@ -281,6 +282,9 @@ func (a *audience) describeReturning(ctx context.Context) (*returningSchema, err
 			return nil, err
 		}
 	}
+	for i, columns := range statements {
+		described.statements[i] = inResponseOrder(columns)
+	}
 	return described, nil
 }
 
@@ -297,7 +301,7 @@ func (w *Write) returningColumns(ctx context.Context) (statements [][]sqltx.Colu
 				return nil, err
 			}
 		}
-		statements = append(statements, signature.Columns)
+		statements = append(statements, s.withAliases(signature.Columns))
 	}
 	return statements, nil
 }

@@ -122,17 +122,9 @@ func (a *audience) couldAdd(v *view, s *subject) bool {
 // error, which admits nothing.
 type admitter func(ctx context.Context, v *view, statements []sqltx.Statement) ([]sqltx.Result, error)
 
-// maxParents bounds the rows of a query about which its policy or guard is asked, for one record
-// that they include.
-const maxParents = 100
-
 // examine finds witnesses for subjects, mostly with one batch for each view that could add columns.
 func (a *audience) examine(ctx context.Context, subjects []*subject, before bool, run admitter) error {
-	if len(a.w.def.SQL) <= 1 { // Otherwise a later statement may have changed the returned values.
-		for _, s := range subjects {
-			s.admitByValues()
-		}
-	}
+	a.admitByValues(subjects)
 	for _, in := range a.scopes {
 		for _, v := range in.conditional {
 			if before && !a.w.mayRemoveFrom(v) {
@@ -174,11 +166,19 @@ func (a *audience) examineIn(ctx context.Context, w witness, subjects []*subject
 
 // admitByValues finds the witnesses that need no statement. The usual one has board = $board over a
 // column that may be NULL.
-func (s *subject) admitByValues() {
-	for _, v := range s.conditional {
-		w := witness{view: v, input: noInput}
-		if v.whereDecides && !slices.Contains(s.witnesses, w) && v.HoldsGiven(s.hasValue) {
-			s.witnesses = append(s.witnesses, w)
+func (a *audience) admitByValues(subjects []*subject) {
+	if len(a.w.sql) > 1 { // A later statement may have changed the returned values.
+		return
+	}
+	if a.returning != nil && slices.ContainsFunc(a.returning.statements, hasSelfJoin) { // A value may be another row's.
+		return
+	}
+	for _, s := range subjects {
+		for _, v := range s.conditional {
+			w := witness{view: v, input: noInput}
+			if v.whereDecides && !slices.Contains(s.witnesses, w) && v.HoldsGiven(s.hasValue) {
+				s.witnesses = append(s.witnesses, w)
+			}
 		}
 	}
 }
@@ -196,7 +196,7 @@ func (s *subject) hasValue(column string) bool {
 func (a *audience) admissions(v *view, trials []trial) (asked []trial, statements []sqltx.Statement) {
 	read := query.Read{Limit: 1}
 	if v.policy != nil || v.Query.Policy != nil || len(v.GuardInput) > 0 {
-		read.Limit = maxParents
+		read.Limit = plans.MaxParents
 	}
 	for _, t := range trials {
 		b, err := v.bind(t.parameters(), a.attributes())
@@ -236,10 +236,10 @@ func (a *audience) passes(policy live.Policy, t *row.Table, r row.Row) bool {
 	return ok && err == nil
 }
 
-// examineWithin examines the rows as the transaction has left them. On PostgreSQL, a savepoint ends
-// the role afterwards, and keeps the error of a query's condition from failing the write.
-func (a *audience) examineWithin(ctx context.Context, tx Tx, subjects []*subject) error {
-	return a.examine(ctx, subjects, false, func(ctx context.Context, v *view, statements []sqltx.Statement) ([]sqltx.Result, error) {
+// inTransaction returns the [admitter] for the rows as a transaction has left them. On PostgreSQL,
+// a savepoint ends the role afterwards, and keeps the error of a condition from failing the write.
+func (a *audience) inTransaction(tx Tx) admitter {
+	return inParts(func(ctx context.Context, v *view, statements []sqltx.Statement) ([]sqltx.Result, error) {
 		var opening, closing []sqltx.Statement
 		if v.table.Engine == row.PostgreSQL {
 			opening = []sqltx.Statement{command("SAVEPOINT audience"), command(sqlrole.ResetRole)}
@@ -259,15 +259,19 @@ func (a *audience) examineWithin(ctx context.Context, tx Tx, subjects []*subject
 		}
 		v.Query.Report(err)
 		_, err = batch(ctx, tx, closing)
-		return nil, err
+		earlier := results[min(len(opening), len(results)):]
+		return earlier[:min(len(earlier), len(statements))], err
 	})
 }
 
 // inSnapshot is the [admitter] for committed rows.
 func (a *audience) inSnapshot(ctx context.Context, v *view, statements []sqltx.Statement) (results []sqltx.Result, err error) {
 	_, err = v.askAlone(ctx, a.w.db, a.attributes(), func(snapshot rowReader) (bool, error) {
+		read := inParts(func(ctx context.Context, _ *view, part []sqltx.Statement) ([]sqltx.Result, error) {
+			return selectEach(ctx, snapshot, part)
+		})
 		var err error
-		results, err = selectEach(ctx, snapshot, statements)
+		results, err = read(ctx, v, statements)
 		return orRejected(true, err)
 	})
 	return results, err

@@ -90,20 +90,15 @@ type decision struct {
 // declared returns the question for the present declarations. The error wraps
 // [query.ErrDefinition] if it does not fit them.
 func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalog, error) {
-	var catalog query.Catalog
-	if d.catalog != nil {
-		catalog = d.catalog(ctx)
-	}
-	source, ofEngine := secure.Of(catalog)
-	if ofEngine {
-		catalog = source.Declared(catalog)
-	}
+	catalog, source := d.declarations(prefetchedEarlier(ctx))
 	d.mu.Lock()
 	last := d.last
 	d.mu.Unlock()
 	if last != nil && time.Since(last.at) < describedFor && last.source.Same(source) {
 		return last, last.describing(ctx, d.db, catalog), nil
 	}
+	ctx = prefetched(ctx, d.db)
+	catalog, source = d.declarations(ctx)
 	asked, err := d.define(ctx)
 	if err != nil {
 		return nil, catalog, err
@@ -117,6 +112,31 @@ func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalo
 	defer d.mu.Unlock()
 	d.last = next
 	return next, catalog, nil
+}
+
+// declarations returns the catalog without row-level security. It reads with the given context.
+func (d *decider) declarations(ctx context.Context) (catalog query.Catalog, _ secure.Source) {
+	if d.catalog != nil {
+		catalog = d.catalog(ctx)
+	}
+	source, ofEngine := secure.Of(catalog)
+	if ofEngine {
+		catalog = source.Declared(catalog)
+	}
+	return catalog, source
+}
+
+// lastTables returns the inner tables of the question as it was last compiled.
+func (d *decider) lastTables() (names []row.Name) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.last == nil {
+		return nil
+	}
+	for name := range d.last.tables.Range {
+		names = append(names, name.(row.Name))
+	}
+	return names
 }
 
 // describing returns a catalog that describes each table once.

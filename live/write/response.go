@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
@@ -98,6 +99,7 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, co
 		out.rows = []json.RawMessage{}
 	}
 	projection := row.NewProjection(q.Table, shown)
+	origins = inResponseOrder(origins)
 	var waste rowstream.Waste
 	sink := rowstream.Sink{Take: func(_ int, r row.Row) error {
 		if out.size >= mutation.MaxResult {
@@ -120,6 +122,24 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, co
 		return mutation.Refuse("RESULT_TOO_LARGE", fmt.Sprintf("the rows that %s returns exceed %d bytes", w.name, mutation.MaxResult))
 	}
 	return err
+}
+
+// inResponseOrder orders columns as a projection writes them. Only the position tells apart two
+// members of a row that have the same name.
+func inResponseOrder(columns []sqltx.Column) (ordered []sqltx.Column) {
+	numbered := &row.Table{}
+	var positions []int
+	var values row.Row
+	for i, c := range columns {
+		numbered.Columns = append(numbered.Columns, row.Column{Name: c.Name, Type: row.Type{Kind: row.Int}})
+		positions = append(positions, i)
+		values = append(values, row.IntValue(int64(i)))
+	}
+	for _, f := range fieldsOf(row.NewProjection(numbered, positions).AppendJSON(nil, values)) {
+		position, _ := strconv.Atoi(string(f.value)) // It has just been written.
+		ordered = append(ordered, columns[position])
+	}
+	return ordered
 }
 
 // withoutLabels reads enums as text, since a label may be newer than the cached type.

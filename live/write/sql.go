@@ -22,6 +22,7 @@ type statement struct {
 	sql       string
 	params    []string // by number, beginning with 1
 	returning bool     // it has the keyword RETURNING, and clients get its rows
+	items     []returnedItem
 }
 
 // parse numbers the parameters of a statement, and leaves the rest as it is written.
@@ -56,6 +57,7 @@ func parse(text string, engine row.Engine) (statement, error) {
 			s.returning = true
 		}
 	}
+	s.items = returnedItems(significant(text, sqltext.DialectOf(engine)))
 	s.sql = out.String() + text[copied:]
 	return s, nil
 }
@@ -98,7 +100,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			return nil, invalid(w.name, err)
 		}
 		if s.returning && len(signature.Columns) > 0 {
-			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, signature.Columns, &out)
+			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, s.withAliases(signature.Columns), &out)
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)
 		}

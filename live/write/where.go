@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
@@ -193,11 +194,11 @@ type preparedWhere struct {
 // prepareWhere prepares the conditions of a call before its transaction, because that may need
 // connections and guards. An error waits there, so that a repetition still gets its stored answer.
 func (a *audience) prepareWhere(ctx context.Context) context.Context {
-	isOpen := func(v *exposure.View) bool {
+	isOpen := func(v *exposure.View, harmless plans.Harmless) bool {
 		s := &scope{}
 		a.addView(ctx, s, v)
 		return len(s.open) > 0 || slices.ContainsFunc(s.conditional, func(v *view) bool {
-			return v.OnlyInputs && v.whereDecides && v.guard == exposure.Allowed
+			return v.whereDecides && v.guard == exposure.Allowed && v.OnlyInputs(harmless)
 		})
 	}
 	for _, m := range a.w.matchers() {

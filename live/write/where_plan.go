@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // matcher is the where of a step. It is safe for concurrent use.
@@ -121,7 +122,7 @@ var errExposes = fmt.Errorf("%w: where", query.ErrDefinition)
 // are asked for each call.
 func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 	var unknown error
-	isOpen := func(v *exposure.View) bool {
+	isOpen := func(v *exposure.View, harmless plans.Harmless) bool {
 		if v.Query == nil || isPlain(v) {
 			return true
 		}
@@ -132,7 +133,7 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 			return false
 		}
 		admission := plans.Of(declared.compiled).Admission
-		return admission.OnlyInputs && v.Query.Policy == nil && len(admission.GuardInput) == 0
+		return admission.OnlyInputs(harmless) && v.Query.Policy == nil && len(admission.GuardInput) == 0
 	}
 	for _, m := range w.matchers() {
 		if err := m.checkExposure(ctx, shown, isOpen); err != nil {
@@ -142,34 +143,50 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 	return nil
 }
 
-// checkExposure fails if the count could reveal a row or a column that no query shows. isOpen
-// reports whether a view has all rows of its entity.
-func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, isOpen func(*exposure.View) bool) error {
+// openness reports whether a view has all rows of its entity that matter.
+type openness func(v *exposure.View, harmless plans.Harmless) bool
+
+// checkExposure fails if the count could reveal a row or a column that no query shows.
+func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, isOpen openness) error {
 	c, err := m.prepare(ctx)
 	if err != nil {
 		return err
 	}
 	w, uses := m.write, plans.Of(c.Query).Uses()
 	hasRule := strings.TrimSpace(w.entity.Visible) != "" || w.secured()
-	if !hasRule && !uses.Actor && !slices.ContainsFunc(exposure.Views(shown, w.entity.Name, w.table), isOpen) {
+	always := func(string) bool { return true }
+	isForAllUsers := func(v *exposure.View) bool { return isOpen(v, plans.Harmless{Null: always, Limit: always}) }
+	if !hasRule && !uses.Actor && !slices.ContainsFunc(exposure.Views(shown, w.entity.Name, w.table), isForAllUsers) {
 		return fmt.Errorf("%w would match the rows of all users, because only queries restrict %s: give it a visible rule, or compare with $actor",
 			errExposes, w.entity.Name)
 	}
 	for _, probed := range uses.Probed {
 		name := probed.Table.Columns[probed.Column].Name
+		harmless := plans.Harmless{
+			Null:  func(column string) bool { return column == name || probed.Own && c.excludesNull(column) },
+			Limit: func(column string) bool { return column == name },
+		}
 		hides := func(entity string) bool {
 			views := exposure.Views(shown, entity, probed.Table.Name)
 			return !slices.Contains(probed.Table.Key, probed.Column) &&
 				slices.ContainsFunc(views, func(v *exposure.View) bool { return !v.Shows(name) }) &&
-				!slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Shows(name) && isOpen(v) })
+				!slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Shows(name) && isOpen(v, harmless) })
 		}
 		entities := c.entitiesOf(probed)
 		if len(entities) == 0 || slices.ContainsFunc(entities, hides) {
 			return fmt.Errorf("%w compares an input with %s.%s, which its count would reveal: "+
-				"use a key, or a column that all queries of the entity, or an unrestricted one, show", errExposes, probed.Table.Table, name)
+				"use a key, or a column that all queries of the entity, or an unrestricted one, show; "+
+				"if that query filters by a nullable column, add IS NOT NULL for it here, and if by an input with a max or another type, remove that",
+				errExposes, probed.Table.Table, name)
 		}
 	}
 	return nil
+}
+
+// excludesNull reports whether the condition matches no row in which a column is NULL.
+func (c *compiledWhere) excludesNull(column string) bool {
+	i := c.Table.Column(column)
+	return i >= 0 && plans.Of(c.Query).Excludes(i, row.Value{}, true)
 }
 
 // entitiesOf returns those through which the condition may read a column. A set has none.

@@ -170,7 +170,9 @@ func newWrite(name string, def Definition, entity live.Entity, db feed.Database)
 		def.Update = map[string]any{} // An increment is an update in all other respects.
 	}
 	w := &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
-	*exposure.ResponderOf(w) = exposure.Responder{Respond: w.respond, Returning: w.returningColumns, CheckWhere: w.checkWhere, HiddenByPolicy: w.hiddenByPolicy}
+	*exposure.ResponderOf(w) = exposure.Responder{
+		Respond: w.respond, Returning: w.returningColumns, Needs: w.needs, CheckWhere: w.checkWhere, HiddenByPolicy: w.hiddenByPolicy,
+	}
 	w.whole = w
 	return w
 }

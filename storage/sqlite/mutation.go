@@ -195,7 +195,10 @@ func (tx *writeTx) Keep(_ context.Context, answer []byte) error {
 }
 
 // Select runs a statement that returns rows of a table, as [feed.Snapshot] does.
-func (tx *writeTx) Select(_ context.Context, q feed.Select) ([]row.Row, error) {
+func (tx *writeTx) Select(ctx context.Context, q feed.Select) ([]row.Row, error) {
+	// A declared write gives some statements less time than its transaction.
+	outer := tx.c.SetInterrupt(ctx)
+	defer tx.c.SetInterrupt(outer)
 	rows, err := tx.Query(q.SQL, q.Args...)
 	return rows, tx.withColumns(misfit(err))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/db/inputs"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/live"
@@ -84,6 +85,15 @@ func (v *View) Shows(column string) bool {
 // Attempt runs a mutation, or finds its stored answer.
 type Attempt func(context.Context) (mutation.Answer, error)
 
+// Need describes how a response finds a row in a view.
+type Need struct {
+	View *View
+	// Lookups lead from the row to the other tables of the query.
+	Lookups []sqlinfo.Lookup
+	// AssumedSecrets are the columns, with their tables, that are secrets for lack of an entity.
+	AssumedSecrets []string
+}
+
 // Responder is what a declared write offers to Tidewire's other packages.
 type Responder struct {
 	// Respond makes an attempt at the write, and limits its answer or conflict to what the actor
@@ -93,6 +103,8 @@ type Responder struct {
 	Returning func(ctx context.Context) ([][]sqltx.Column, error)
 	// CheckWhere fails if the count of a where would tell more than the queries do.
 	CheckWhere func(ctx context.Context, shown *Columns) error
+	// Needs says what it takes to find the write's rows in each view that the caller wants.
+	Needs func(ctx context.Context, shown *Columns, wants func(*View) bool) []Need
 	// HiddenByPolicy names the columns whose declared values make the new row of an update fail
 	// PostgreSQL's policies for SELECT, as far as those are translated.
 	HiddenByPolicy func(ctx context.Context) []string

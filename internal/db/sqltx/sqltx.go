@@ -88,6 +88,13 @@ type Column struct {
 	Table  row.Name
 	Origin string
 	Key    bool
+	// Alias is the name by which a RETURNING list qualifies the column, or empty.
+	Alias string
+}
+
+// IsOfOtherRow reports whether two columns come from different sides of a self-join.
+func (c Column) IsOfOtherRow(other Column) bool {
+	return c.Origin != "" && c.Table == other.Table && c.Alias != "" && other.Alias != "" && c.Alias != other.Alias
 }
 
 // Signature holds a statement's parameter types, if the database has them, and result columns.

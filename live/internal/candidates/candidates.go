@@ -12,6 +12,7 @@ package candidates
 import (
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/tidewire/tidewire/live/row"
@@ -32,6 +33,8 @@ type Input struct {
 	Literals []string
 	// Affixes are the texts that the query joins to it before a comparison.
 	Affixes []string
+	// Extractor matches the joined text, with the input as its first group. It may be nil.
+	Extractor *regexp.Regexp
 	// Nullable means that the query gives null a meaning.
 	Nullable bool
 	// Unguarded means that the guard does not read it, so any value that selects the row will do.
@@ -46,6 +49,8 @@ type Source struct {
 	Relation Relation
 	// Sample is the position of its values among the samples of a row.
 	Sample int
+	// AnyCase means that the query may change the case of those values before it compares them.
+	AnyCase bool
 }
 
 // Relation says how an input has to relate to the value of a source.
@@ -53,15 +58,17 @@ type Relation uint8
 
 // The relations.
 const (
-	Equal   Relation = iota
-	Member           // the input is an item of an array, or a key of an object
-	AtMost           // the input is at most the value
-	Less             // the input is less than the value
-	AtLeast          // the input is at least the value
-	Greater          // the input is greater than the value
-	Part             // the input is a substring, or words of a search
-	Pattern          // the input is a pattern of LIKE
-	Unlike           // the input is a text that the value does not match
+	Equal      Relation = iota
+	Member              // the input is an item of an array, or a key of an object
+	AtMost              // the input is at most the value
+	Less                // the input is less than the value
+	AtLeast             // the input is at least the value
+	Greater             // the input is greater than the value
+	Part                // the input is a substring, or words of a search
+	Pattern             // the input is a pattern of LIKE
+	Unlike              // the input is a text that the value does not match
+	FieldName           // the input names a member of an object
+	FieldValue          // the input is the value of such a member
 )
 
 // Candidate is an input of the query, by the names of its members.
@@ -189,6 +196,8 @@ func (in Input) neutralChoices() []string {
 		return []string{"[]", "null"}
 	case in.Type.Kind == row.Bool:
 		return []string{"false", "true", "null"}
+	case slices.ContainsFunc(in.Sources, func(s Source) bool { return s.Relation == FieldName }):
+		return []string{"null"} // SQLite raises an error for an empty name.
 	}
 	return append([]string{"null"}, placeholders[in.Type.Kind]...)
 }
@@ -200,6 +209,21 @@ var placeholders = map[row.Kind][]string{
 	row.Date:        {`"1970-01-01"`, `"2100-01-01"`},
 	row.Timestamp:   {`"1970-01-01T00:00:00"`, `"2100-01-01T00:00:00"`},
 	row.TimestampTZ: {`"1970-01-01T00:00:00Z"`, `"2100-01-01T00:00:00Z"`},
+}
+
+// Converts reports whether an input of a kind may be read as a value of another type.
+func Converts(from row.Kind, to row.Type) bool {
+	isNumber := func(k row.Kind) bool { return k == row.Int || k == row.Float || k == row.Numeric || k == row.Bool }
+	if to.Engine == row.SQLite && isNumber(from) {
+		return to.Affinity != row.AffinityText
+	}
+	if to.Engine == row.SQLite { // It sorts every text after every number.
+		return !isNumber(to.Kind) && !to.Numbers()
+	}
+	return from == to.Kind || slices.ContainsFunc(placeholders[from], func(value string) bool {
+		_, err := row.ParseJSON(to, []byte(value))
+		return err == nil
+	})
 }
 
 // spell returns a value as queries would return it, unless it does not fit the input's type.

@@ -30,7 +30,9 @@ func (in Input) valuesFor(s Source, stored []row.Value, start row.Value) (all []
 		}
 		switch s.Relation {
 		case Equal:
-			all = append(all, in.equals(s, v))
+			all = append(all, in.equals(s, v)...)
+		case FieldName, FieldValue:
+			all = append(all, in.fields(s, v)...)
 		case Member:
 			all = append(all, s.members(v)...)
 		case Part:
@@ -50,12 +52,46 @@ func (in Input) valuesFor(s Source, stored []row.Value, start row.Value) (all []
 	return all
 }
 
-// equals returns the input that equals a value, once the query has added the affixes.
-func (in Input) equals(s Source, v row.Value) string {
-	if v.Kind() == row.Text && in.Affixes != nil {
-		return quote(in.withoutAffixes(v.Text()))
+// equals returns the inputs that may equal a value, once the query has joined them to other texts.
+func (in Input) equals(s Source, v row.Value) []string {
+	if v.Kind() != row.Text && in.Type.Kind == row.Text {
+		return []string{s.encode(v), quote(v.String())}
 	}
-	return s.encode(v)
+	if v.Kind() == row.Numeric && in.Type.Kind == row.Int { // 2.00 is 2.
+		return []string{row.Canonical(v, row.C).String()}
+	}
+	if v.Kind() != row.Text || in.Extractor == nil && !s.AnyCase {
+		return []string{s.encode(v)}
+	}
+	text := v.Text()
+	if in.Extractor != nil {
+		if groups := in.Extractor.FindStringSubmatch(text); len(groups) > 1 {
+			text = groups[1]
+		}
+	}
+	if s.AnyCase {
+		return []string{quote(text), quote(strings.ToLower(text)), quote(strings.ToUpper(text))}
+	}
+	return []string{quote(text)}
+}
+
+// fields returns the names or the values of the members of an object that are not null. Both come
+// in the same order, so the best candidate has a name with its own value.
+func (in Input) fields(s Source, v row.Value) (all []string) {
+	var object map[string]json.RawMessage
+	_ = json.Unmarshal([]byte(s.document(v)), &object) // Any other value has no members.
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		switch value := string(object[name]); {
+		case value == "null":
+		case s.Relation == FieldName:
+			all = append(all, quote(name))
+		case in.Type.Kind == row.Text && !strings.HasPrefix(value, `"`):
+			all = append(all, quote(value))
+		default:
+			all = append(all, value)
+		}
+	}
+	return all
 }
 
 func (in Input) withoutAffixes(text string) string {
@@ -84,13 +120,17 @@ func (in Input) wholeLists(s Source, stored []row.Value) (lists []string) {
 
 func (s Source) encode(v row.Value) string { return string(row.AppendJSON(nil, s.Type, v)) }
 
+func (s Source) document(v row.Value) string {
+	if v.Kind() == row.Text { // SQLite keeps JSON in text.
+		return v.Text()
+	}
+	return s.encode(v)
+}
+
 // members returns the items of an array, or the keys of an object. A JSON value also contains
 // itself.
 func (s Source) members(v row.Value) (all []string) {
-	document := s.encode(v)
-	if v.Kind() == row.Text { // SQLite keeps arrays as JSON in text.
-		document = v.Text()
-	}
+	document := s.document(v)
 	if v.Kind() == row.JSON {
 		all = append(all, document)
 	}

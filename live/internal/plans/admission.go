@@ -3,6 +3,7 @@ package plans
 import (
 	"encoding/json"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/internal/candidates"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -15,6 +16,10 @@ const (
 	KeysParam = KeyParam + "s"
 	MaxKeys   = 1000
 )
+
+// MaxParents bounds the rows of a query about which its policy or guard is asked, for one record
+// that they include.
+const MaxParents = 100
 
 // AdmissionRequest makes the compiler turn a declared query into an admission: the query for those
 // of its rows that, with some input, show the actor one record.
@@ -49,8 +54,8 @@ type Admission struct {
 	Never bool
 	// HoldsGiven reports whether it is certain to show one in which some columns are not NULL.
 	HoldsGiven func(hasValue func(column string) bool) bool
-	// OnlyInputs means that it lacks no rows but those in which an input is compared with NULL.
-	OnlyInputs bool
+	// OnlyInputs reports whether it lacks only rows that no input selects, for harmless reasons.
+	OnlyInputs func(Harmless) bool
 	// Personal means that the query's own conditions depend on the actor, on knowing a secret, or
 	// on an input that the guard is not asked about.
 	Personal bool
@@ -66,6 +71,16 @@ type Admission struct {
 	NeedsSearch bool
 	// Search is nil unless the form has one.
 	Search *InputSearch
+	// Lookups say how its statement gets from the record to the other tables.
+	Lookups []sqlinfo.Lookup
+	// AssumedSecrets are the columns of tables without an entity that a free input has to equal.
+	AssumedSecrets []string
+}
+
+// Harmless says, by their column, which values do not matter although no input selects them.
+type Harmless struct {
+	// Null is about NULL, and Limit about all that the declaration of an input excludes.
+	Null, Limit func(column string) bool
 }
 
 // InputSearch says where candidates for the inputs of an admission come from.

@@ -71,3 +71,66 @@ func TestGuessesRevealNothingIfAGuardAllowsOnlyAnAbsentInput(t *testing.T) {
 		}
 	})
 }
+
+func TestResponsesNeedAValueThatTheDeclaredInputTakes(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		for _, c := range []struct {
+			where   string
+			input   query.Param
+			isShown bool
+		}{
+			{"owner = $v", query.Param{Max: 3}, true},
+			{"owner = $v", query.Param{Max: 2}, false},
+			{"lower(owner) = $v OR team = 9", query.Param{Max: 2}, false},
+			{"owner IN $v", query.Param{Max: 2, List: true}, true},
+			{"owner IN $v", query.Param{Type: "uuid", List: true}, false},
+			{"contains(owner, $v)", query.Param{Max: 2}, true},
+			{"owner = $v", query.Param{Type: "int"}, false},
+			{"team = $v", query.Param{Type: "number"}, true},
+			{"team = $v", query.Param{Type: "text", Max: 8}, true},
+			{"team > $v", query.Param{Type: "uuid"}, false},
+		} {
+			for _, guard := range []tidewire.Guard{tidewire.Public, onlyIf(func(tidewire.Access) bool { return true })} {
+				payroll := guardedPayroll(c.where, guard)
+				payroll.Input = map[string]query.Param{"v": c.input}
+				w.serveStaff(payroll)
+				w.wantSalary(fmt.Sprintf("%+v", c), w.post("ann", "update", "", `{"input": {"id": 1}}`), c.isShown)
+			}
+		}
+	})
+}
+
+func TestResponsesFindSeveralInputsInOneValue(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		if w.kind != onSQLite {
+			w.exec("ALTER TABLE people ALTER name TYPE jsonb USING NULL")
+		}
+		w.exec(`UPDATE people SET owner = 'acme/site#7', name = '{"a": null, "size": 3, "tone": "red"}'`)
+		for where, isShown := range map[string]bool{
+			"name ->> $k = $v":                          true,
+			"name ->> $k = 'red'":                       true,
+			"name ->> $k = 'blue'":                      false,
+			"owner = $org || '/' || $repo":              true,
+			"owner = $org || '/' || $repo || '#' || $n": true,
+			"owner = $org || ':' || $repo":              false,
+		} {
+			w.serveStaff(payrollWhere(where))
+			w.wantSalary(where, w.post("ann", "update", "", `{"input": {"id": 1}}`), isShown)
+		}
+	})
+}
+
+func TestWhereProbesOnlyTheColumnOfAnInputWithAMax(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		payroll := payrollWhere("owner = $who")
+		payroll.Input = map[string]query.Param{"who": {Max: 20}}
+		w.serveStaff(payroll)
+		byOwner := w.declare(tidewire.Write{Entity: "person", Where: "owner = $who", Update: object{"name": "x"}})
+		w.wantVerdict("ann", byOwner, object{"who": "ann"}, "ok")
+		bySalary := w.declare(tidewire.Write{Entity: "person", Where: "owner IS NOT NULL AND salary > $n", Update: object{"name": "x"}})
+		w.wantVerdict("ann", bySalary, object{"n": 1}, "WRITE_FORBIDDEN")
+	})
+}

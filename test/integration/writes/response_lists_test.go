@@ -19,6 +19,7 @@ func TestResponsesOfALongListHaveEachRowThatTheUserCanQuery(t *testing.T) {
 		w.exec("INSERT INTO people (id) VALUES (" + strings.Join(ids, "), (") + "); UPDATE people SET team = 1 + id % 2, owner = 'user' || id")
 		for _, payroll := range []tidewire.Query{
 			payrollWhere("team IN VISIBLE team"),
+			payrollWhere("team IN (SELECT team FROM seats WHERE person = $person)"),
 			payrollWhere("team <= $most AND $most < 2"), // The first candidate is 2.
 			guardedPayroll("team = $team", ownTeam),
 			guardedPayroll("team = $team AND contains(owner, $text)", ownTeam),
@@ -54,13 +55,47 @@ func TestResponsesOfSeveralStatementsJudgeTheLastVersionOfARow(t *testing.T) {
 func TestWhereProbesNoColumnOfAQueryThatLimitsItsInput(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
-		for where, counts := range map[string]bool{"team = $team": true, "team <= $most AND $most < 1": false} {
-			w.serveStaff(payrollWhere(where))
-			probe := &tidewire.Write{Entity: "person", Where: "salary > $least", Update: object{"name": "x"}}
+		for _, c := range []struct {
+			query, where string
+			counts       bool
+		}{
+			{"id = $id", "salary > $least", true},
+			{"salary > $n", "salary > $least", true},
+			{"team = $team", "salary > $least", false}, // No input selects a row without a team.
+			{"team = $team", "salary > $least AND (team = 1 OR id = 1)", false},
+			{"team = $team", "salary > $least AND team IS NOT NULL", true},
+			{"team = $team", "salary > $least AND team < $least", true},
+			{"lower(owner) = $who", "salary > $least AND owner = $actor.id", true},
+			{"team <= $most AND $most < 1", "salary > $least AND team IS NOT NULL", false},
+		} {
+			w.serveStaff(payrollWhere(c.query))
+			probe := &tidewire.Write{Entity: "person", Where: c.where, Update: object{"name": "x"}}
 			check(w.node.Mutation(tidewire.Mutation{Name: "probe", Guard: tidewire.Public, Write: probe}))
-			if got := w.post("ann", "probe", "", `{"input": {"least": 7000}}`); strings.Contains(got, `"count":1`) != counts {
-				t.Errorf("%s: got %s, want a count: %v", where, got, counts)
+			if got := w.post("ann", "probe", "", `{"input": {"least": 7000}}`); strings.Contains(got, `"count":1`) != c.counts {
+				t.Errorf("%+v: got %s", c, got)
 			}
 		}
 	})
+}
+
+func TestResponsesJudgeEachSideOfASelfJoinByItsOwnKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPostgres, nil)
+	w.createStaff()
+	w.exec("INSERT INTO people (id, owner, team, salary) VALUES (2, 'bob', NULL, 9002)")
+	for _, payroll := range []tidewire.Query{ownPayroll, payrollWhere("team = $team")} {
+		w.serveStaff(payroll)
+		for _, list := range []string{
+			"p.id, p.team, p.salary, boss.id AS boss, boss.salary AS pay",
+			`BOSS.id AS boss, coalesce(1, 2), ("boss".salary) AS pay, p.*`,
+			"p.*, boss.id AS boss, boss.salary AS pay",
+			"boss.*, p.*",
+			"*",
+		} {
+			name := w.declare(tidewire.Write{SQL: []string{"UPDATE people p SET name = 'x' FROM people boss WHERE p.id = 1 AND boss.id = 2 RETURNING " + list}})
+			if got := w.post("ann", name, "", `{}`); !strings.Contains(got, salary) || strings.Contains(got, ":9002") {
+				t.Errorf("%s: got %s, want only her own salary", list, got)
+			}
+		}
+	}
 }

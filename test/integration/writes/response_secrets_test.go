@@ -75,6 +75,8 @@ CREATE TABLE joins (space text NOT NULL, who text NOT NULL, PRIMARY KEY (space, 
 CREATE TABLE sheets (id integer PRIMARY KEY, name text, salary integer, space text REFERENCES spaces (id), tenant text, pin text);
 CREATE TABLE shares (sheet integer NOT NULL, code text NOT NULL, space text REFERENCES spaces (id), PRIMARY KEY (sheet, code));
 CREATE TABLE pins (sheet integer NOT NULL, code bigint NOT NULL, PRIMARY KEY (sheet, code)); INSERT INTO pins VALUES (1, 8374619283746123);
+CREATE TABLE marks (sheet integer NOT NULL, pin integer NOT NULL, group_id integer NOT NULL, head integer NOT NULL REFERENCES people (id),
+	tag text NOT NULL, PRIMARY KEY (sheet, pin, group_id, head, tag)); INSERT INTO marks VALUES (1, 482913, 5, 1, 'red');
 CREATE TABLE locks (sheet integer PRIMARY KEY, code text);
 INSERT INTO spaces VALUES ('s1', 'acme', 'ann', 'k3y'); INSERT INTO joins VALUES ('s1', 'ann');
 INSERT INTO sheets VALUES (1, 'x', 7001, 's1', 's1', 'k3y'); INSERT INTO shares VALUES (1, 'k3y', 's1'); INSERT INTO locks VALUES (1, 'k3y');`
@@ -112,6 +114,12 @@ func TestResponsesTellNamesFromSecrets(t *testing.T) {
 			{where: "space = $text", visible: member, readers: "ann"},
 			{where: "space = $text", inner: ownSpace, readers: "ann"},
 			{where: "space = $text"},
+			{where: "id IN (SELECT sheet FROM marks WHERE pin = $from)"},
+			{where: "id IN (SELECT sheet FROM marks WHERE group_id = $from)", readers: "ann bob"},
+			{where: "id IN (SELECT sheet FROM marks WHERE head = $from)", readers: "ann bob"},
+			{where: "id IN (SELECT sheet FROM marks WHERE tag = $text)", readers: "ann bob"},
+			{where: "id IN (SELECT sheet FROM marks WHERE tag = $text)", inner: tidewire.Entity{From: "marks", Columns: []string{"sheet"}, Visible: "false"}},
+			{where: "space IN (SELECT id FROM spaces WHERE upper(slug) = $text)", inner: tidewire.Entity{From: "spaces", Policy: isFounder}, readers: "ann"},
 			{where: "pin = $text", visible: member},
 			{where: bySlug, visible: member, readers: "ann"},
 			{where: "space = (SELECT id FROM spaces WHERE slug = $text)", visible: member, readers: "ann"},

@@ -37,7 +37,9 @@ INSERT INTO people (id) VALUES (1);`
 const salary = `"salary":7001`
 
 func (w *world) createStaff() {
-	w.t.Cleanup(timing.OldRows.Extend(testenv.Patience)) // No parallel test waits for this deadline.
+	w.t.Cleanup(timing.OldRows.Extend(testenv.Patience)) // No parallel test waits for these deadlines.
+	w.t.Cleanup(timing.NewRows.Extend(testenv.Patience))
+	w.t.Cleanup(timing.UnlockedRows.Extend(testenv.Patience))
 	w.exec(staff)
 	if w.kind == onPolicies {
 		w.exec("GRANT ALL ON teams, people, seats TO app_user; ALTER TABLE people ENABLE ROW LEVEL SECURITY; CREATE POLICY anybody ON people USING (true)")

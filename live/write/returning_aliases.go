@@ -1,0 +1,92 @@
+package write
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+)
+
+// The database says from which table a returned column comes, but not from which mention of it. In
+//
+//	UPDATE people p SET … FROM people boss WHERE … RETURNING p.id, boss.id AS boss, boss.salary
+//
+// only the text tells that the salary belongs to the second key.
+
+// returnedItem is an item of a RETURNING list.
+type returnedItem struct {
+	alias  string // of its table, or empty
+	isStar bool
+}
+
+// returnedItems parses the outermost RETURNING list among tokens without comments.
+func returnedItems(tokens []sqltext.Token) (items []returnedItem) {
+	depth := 0
+	for i, t := range tokens {
+		switch {
+		case t.Is("("), t.Is("["):
+			depth++
+		case t.Is(")"), t.Is("]"):
+			depth--
+		case depth == 0 && (t.Is("returning") || t.Is(",") && items != nil):
+			items = append(items, firstItemOf(tokens[i+1:]))
+		}
+	}
+	return items
+}
+
+func firstItemOf(tokens []sqltext.Token) (item returnedItem) {
+	for len(tokens) > 0 && tokens[0].Is("(") {
+		tokens = tokens[1:]
+	}
+	for len(tokens) > 2 && tokens[1].Is(".") {
+		item.alias = strings.ToLower(tokens[0].Text)
+		tokens = tokens[2:]
+	}
+	item.isStar = len(tokens) > 0 && tokens[0].Is("*")
+	return item
+}
+
+// withAliases returns a copy of the statement's result columns with the aliases of their tables.
+func (s *statement) withAliases(columns []sqltx.Column) []sqltx.Column {
+	columns = slices.Clone(columns)
+	rest := columns
+	take := func(width int, alias string) {
+		for c := range width {
+			rest[c].Alias = alias
+		}
+		rest = rest[width:]
+	}
+	for i, item := range s.items {
+		later := min(len(rest), len(s.items)-i-1)
+		switch {
+		case !item.isStar:
+			take(min(1, len(rest)), item.alias)
+		case item.alias != "":
+			take(widthOfStar(rest[:len(rest)-later]), item.alias)
+		default: // A bare star has each table in turn, so their positions serve as aliases.
+			for len(rest) > later {
+				take(widthOfStar(rest[:len(rest)-later]), strconv.Itoa(len(rest)))
+			}
+		}
+	}
+	return columns
+}
+
+// widthOfStar counts the first columns that are different ones of a single table.
+func widthOfStar(columns []sqltx.Column) int {
+	for i, c := range columns {
+		isRepeated := slices.ContainsFunc(columns[:i], func(earlier sqltx.Column) bool { return earlier.Origin == c.Origin && c.Origin != "" })
+		if isRepeated || c.Table != columns[0].Table {
+			return i
+		}
+	}
+	return len(columns)
+}
+
+// hasSelfJoin reports whether a result has columns of one table under several aliases.
+func hasSelfJoin(columns []sqltx.Column) bool {
+	return slices.ContainsFunc(columns, func(c sqltx.Column) bool { return slices.ContainsFunc(columns, c.IsOfOtherRow) })
+}
