@@ -68,3 +68,25 @@ mutations: [{name: hire, entity: person, insert: {team: $team}, guard: public}]`
 		}
 	}
 }
+
+func TestDoctorNamesWhatResponsesNeed(t *testing.T) {
+	t.Parallel()
+	path, _ := sqliteFile(t, `CREATE TABLE docs (id INTEGER PRIMARY KEY, name TEXT);
+		CREATE TABLE links (id INTEGER PRIMARY KEY, doc INTEGER, code TEXT UNIQUE);
+		CREATE TABLE folders (id INTEGER PRIMARY KEY, cover INTEGER)`)
+	yaml := openConfig + "database: sqlite:" + path + `
+entities: [{name: doc, from: docs, writable: [name]}, {name: folder, from: folders, visible: id > 0}]
+mutations: [{name: rename, entity: doc, update: {name: $name}, guard: public}]
+queries:
+  - {name: shared, entity: doc, where: id IN (SELECT doc FROM links WHERE code = $code), guard: public}
+  - {name: folder, entity: folder, include: {same: {one: folder, by: {id: id}, include: {front: {one: doc, by: {id: cover}}}}}, guard: public}`
+	out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
+	for _, want := range []string{`links has no index on ("doc")`, `folders has no index on ("cover")`, "links.code counts as a secret"} {
+		wantInText(t, out, want)
+	}
+
+	out, _, _ = tw(t, nil, "doctor", "-c", writeConfig(t, yaml+"\n  - {name: doc, entity: doc, where: id = $id, guard: public}"))
+	if strings.Contains(out, "responses of mutations") {
+		t.Errorf("advice although another query has all rows and columns:\n%s", out)
+	}
+}

@@ -34,12 +34,15 @@ const (
 type Advisor struct {
 	db       sqlinfo.Profiler
 	profiles map[row.Name]*sqlinfo.Profile
+	advised  indexes // all that it has proposed
 }
+
+type indexes map[row.Name][][]row.OrderKey
 
 // New returns an advisor. It finds nothing in a database that has no indexes to describe.
 func New(db feed.Database) *Advisor {
 	profiler, _ := feed.As[sqlinfo.Profiler](db)
-	return &Advisor{profiler, map[row.Name]*sqlinfo.Profile{}}
+	return &Advisor{profiler, map[row.Name]*sqlinfo.Profile{}, indexes{}}
 }
 
 // Plan returns a line for each way in which a query reads a table, the leading one first.
@@ -72,14 +75,30 @@ func names(t *row.Table, columns []int) string {
 }
 
 // Check returns the findings for a query. The subject of each is a table, and its fix is SQL.
-func (a *Advisor) Check(ctx context.Context, q *query.Query) (found []finding.Finding, err error) {
+func (a *Advisor) Check(ctx context.Context, q *query.Query) ([]finding.Finding, error) {
 	if a.db == nil {
 		return nil, nil
 	}
-	lookups := append(q.Lookups(), rulecost.Of(q).Lookups...)
+	proposed := indexes{}
+	found, err := a.check(ctx, append(q.Lookups(), rulecost.Of(q).Lookups...), proposed)
+	for table, some := range proposed {
+		a.advised[table] = append(a.advised[table], some...)
+	}
+	return found, err
+}
+
+// CheckFurther is [Advisor.Check] for other reads. It takes all earlier advice to be followed.
+func (a *Advisor) CheckFurther(ctx context.Context, lookups []sqlinfo.Lookup) ([]finding.Finding, error) {
+	if a.db == nil {
+		return nil, nil
+	}
+	return a.check(ctx, slices.Clone(lookups), a.advised)
+}
+
+// check adds to the proposed indexes.
+func (a *Advisor) check(ctx context.Context, lookups []sqlinfo.Lookup, proposed indexes) (found []finding.Finding, err error) {
 	// An index that also has an order serves more lookups, so it is proposed first.
 	slices.SortStableFunc(lookups, func(a, b sqlinfo.Lookup) int { return min(len(b.Order), 1) - min(len(a.Order), 1) })
-	proposed := map[row.Name][][]row.OrderKey{}
 	for _, l := range lookups {
 		t := l.Table
 		p, severity, err := a.profile(ctx, t)

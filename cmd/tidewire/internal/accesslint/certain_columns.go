@@ -16,7 +16,7 @@ func AlwaysReturned(cfg config.Config, m config.Mutation, entity, column string,
 	views := viewsOf(cfg, entity)
 	return len(views) == 0 || slices.ContainsFunc(views, func(v view) bool {
 		where, _ := syntax.ParseCondition(v.where)
-		unfiltered := v.where == "" || inputFilter{entityNamed(cfg, entity), t}.selectsAnyRow(where)
+		unfiltered := v.where == "" || inputFilter{entityNamed(cfg, entity), v.query, t}.selectsAnyRow(where)
 		return v.shows(column) && !v.included && v.query.Visible+v.query.Policy == "" && v.admitsAllOf(m) && unfiltered
 	})
 }
@@ -45,6 +45,7 @@ func entityShows(e config.Entity, column string) bool {
 // inputFilter judges the conditions of queries over an entity.
 type inputFilter struct {
 	entity config.Entity
+	query  config.Query
 	table  *row.Table // nil if rows with NULL do not count
 }
 
@@ -98,13 +99,50 @@ func (f inputFilter) satisfies(t syntax.Test) bool {
 		}
 	}
 	isPlain := columns == 0 || columns == 1 && literals == 0 && t.Op != "any"
-	return inputs > 0 && isPlain && t.Selects == nil && t.Set == ""
+	return inputs > 0 && isPlain && t.Selects == nil && t.Set == "" && !f.missesValues(t)
+}
+
+// missesValues reports whether a test of one column fails for some of its values with any input.
+func (f inputFilter) missesValues(t syntax.Test) bool {
+	operands := syntax.All[syntax.Operand](t)
+	at := slices.IndexFunc(operands, func(o syntax.Operand) bool { return o.Kind == syntax.IsColumn && f.position(o.Text) >= 0 })
+	if at < 0 {
+		return false
+	}
+	stored := f.table.Columns[f.position(operands[at].Text)].Type.Kind
+	if t.Op == "<" || t.Op == ">" {
+		return stored == row.Enum || stored == row.Bool
+	}
+	if t.Op != "=" && t.Op != "in" {
+		return false
+	}
+	for _, in := range f.query.Input {
+		isRead := slices.ContainsFunc(operands, func(o syntax.Operand) bool { return o.Kind == syntax.IsParam && o.Text == in.Name })
+		if isRead && !syntax.TakesEveryValue(in.Type, in.Max > 0 && !in.List, stored) {
+			return true
+		}
+	}
+	// No input satisfies email = lower($email) for an address with capitals.
+	lowers := func(kind syntax.OperandKind) bool {
+		return slices.ContainsFunc(operands, func(o syntax.Operand) bool {
+			return o.Calls("lower") && len(o.Call.Args) == 1 && o.Call.Args[0].Kind == kind
+		})
+	}
+	return lowers(syntax.IsParam) && !lowers(syntax.IsColumn)
+}
+
+// position returns that of a column, or -1 if it or the table is unknown.
+func (f inputFilter) position(column string) int {
+	if f.table == nil {
+		return -1
+	}
+	return slices.IndexFunc(f.table.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, column) })
 }
 
 func (f inputFilter) mayBeNull(column string) bool {
 	if f.table == nil {
 		return false
 	}
-	i := slices.IndexFunc(f.table.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, column) })
+	i := f.position(column)
 	return i < 0 || !f.table.Columns[i].NotNull && !slices.Contains(f.table.Key, i)
 }

@@ -17,6 +17,8 @@ func TestAColumnIsCertainOnlyIfSomeInputSelectsEachRow(t *testing.T) {
 		"board IN $boards AND id BETWEEN $a AND $b": true,
 		"board = $b AND ($l IS NULL OR lane = $l)":  true,
 		"search('english', lane, token, $text)":     true,
+		"lower(board) = lower($b)":                  true,
+		"board = lower($b)":                         false,
 		"lane = $lane":                              false,
 		"token = $token":                            false,
 		"$tag = ANY (tags)":                         false,

@@ -25,12 +25,13 @@ const (
 
 // These codes are risks that may be intended.
 const (
-	CodeSuspect     = "CONDITION_SUSPECT"
-	CodeProbe       = "HIDDEN_DATA_PROBE"
-	CodeReturning   = "RETURNING_UNRESTRICTED"
-	CodeInclude     = "INCLUDE_AMBIGUOUS"
-	CodeRace        = "RULE_WITHOUT_STRICT"
-	CodeUniqueInput = "UNIQUE_INPUT_NOT_HIDDEN"
+	CodeSuspect       = "CONDITION_SUSPECT"
+	CodeProbe         = "HIDDEN_DATA_PROBE"
+	CodeReturning     = "RETURNING_UNRESTRICTED"
+	CodeInclude       = "INCLUDE_AMBIGUOUS"
+	CodeRace          = "RULE_WITHOUT_STRICT"
+	CodeUniqueInput   = "UNIQUE_INPUT_NOT_HIDDEN"
+	CodeAssumedSecret = "INPUT_ASSUMED_SECRET"
 )
 
 // declaration is the query, mutation or entity that a finding is about.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/advise"
 	"github.com/tidewire/tidewire/internal/db/rls"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -18,6 +19,7 @@ func (x *examination) queries(ctx context.Context) {
 		x.assumedInterval(x.cfg, q)
 		x.plan(ctx, advisor, q)
 	}
+	x.responseNeeds(ctx, advisor)
 }
 
 // plan says how a query is kept up to date, what it reads, and what would make that cheaper.
@@ -55,6 +57,11 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 	for _, f := range advisor.Growth(q) {
 		x.found(f)
 	}
+	x.advise(name, found)
+}
+
+// advise reports the findings of a query whose fixes no earlier query has needed.
+func (x *examination) advise(name string, found []finding.Finding) {
 	for _, f := range found {
 		if slices.Contains(x.advised, f.Fix) {
 			continue

@@ -48,11 +48,13 @@ func (x *examination) keylessReturning(ctx context.Context, m config.Mutation, c
 		}
 		t, err := x.db.Table(ctx, c.Table)
 		lacks := func(key int) bool {
-			return !slices.ContainsFunc(columns, func(o sqltx.Column) bool { return o.Table == c.Table && o.Origin == t.Columns[key].Name })
+			return !slices.ContainsFunc(columns, func(o sqltx.Column) bool {
+				return o.Table == c.Table && o.Origin == t.Columns[key].Name && !c.IsOfOtherRow(o)
+			})
 		}
 		if err == nil && slices.ContainsFunc(t.Key, lacks) {
 			x.warn(accesslint.CodeReturning, m.Name,
-				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so only the guards of queries decide who gets it", m.Name, t.Table, c.Origin),
+				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so the server cannot check that its user can query that row", m.Name, t.Table, c.Origin),
 				"add the primary key to RETURNING")
 			return
 		}

@@ -32,6 +32,8 @@ type Declared struct {
 	Mutations []DeclaredMutation
 	// Plans are the Queries together with their entities' conditions.
 	Plans []*query.Query
+	// Exposure says which queries show the rows of the Mutations.
+	Exposure *exposure.Columns
 }
 
 // DeclaredMutation is a mutation with the write that it was compiled to, if it is one.
@@ -171,6 +173,7 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 			d.Mutations = append(d.Mutations, DeclaredMutation{m, w})
 		}
 	}
+	d.Exposure = rowguard.LinkOf(node).Exposure
 	refused = append(refused, verifyDocuments(ctx, db, cfg, d.entities)...)
 	return d, append(refused, verifyRowGuards(ctx, node, cfg, d.entities)...)
 }
