@@ -25,6 +25,15 @@ func (e *env) insert(id int) *feed.Tx {
 	return tx
 }
 
+// catchUp waits until the stream has all of the log that reads have seen. Without that, the feed is
+// reset when it reconnects, because a crash could have lost what they read.
+func (e *env) catchUp() {
+	e.Helper()
+	if err := e.db.Probe(e.Context()); err != nil {
+		e.Fatal(err)
+	}
+}
+
 func (e *env) slots() string {
 	return e.value(`SELECT coalesce(string_agg(slot_name || ' ' || temporary, ', ' ORDER BY slot_name), 'none') FROM pg_replication_slots WHERE database = current_database()`)
 }
@@ -421,6 +430,7 @@ func TestTheFeedOutlivesAKilledServer(t *testing.T) {
 			e.run()
 			e.insert(1)
 			for i := range 3 {
+				e.catchUp()
 				if i == 1 {
 					s.Stop()
 				} else {
@@ -690,7 +700,14 @@ func TestTransactionIDsWrapAround(t *testing.T) {
 		}
 		if last = tx.ID; last >= 6*epoch {
 			over++
+			e.catchUp()
+			reconnects := e.db.Stats().Reconnects
 			e.exec(`SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots`)
+			e.exec(`CHECKPOINT`) // The server may write to its log at any time.
+			testenv.Eventually(t, "the feed has reconnected", func() bool {
+				stats := e.db.Stats()
+				return stats.Reconnects > reconnects && stats.Connected
+			})
 		}
 	}
 }
