@@ -44,7 +44,13 @@ func asWholeNumber(item json.RawMessage) respelling {
 	digits := strings.TrimPrefix(usual, "-")
 	sign := strings.TrimSuffix(usual, digits)
 	third := otherThan(item, encode(sign+"0"+digits), encode(sign+"00"+digits))
-	return respelling{encode(usual), third, encode(usual + unused), encode(sign + "00" + digits + unused)}
+	// As a text, the made-up number sorts after a bound such as "12". It has another first digit,
+	// so that a guard which denies a prefix does not seem to require a form.
+	madeUp := "999" + unused
+	if digits[0] == '9' {
+		madeUp = "899" + unused
+	}
+	return respelling{encode(usual), third, encode(sign + madeUp), encode(sign + "00" + madeUp)}
 }
 
 // asUUID takes capitals for the form that PostgreSQL writes.

@@ -7,7 +7,7 @@
 //   - The application's ids are padded, and it allows exactly those. It then denies a third
 //     spelling, such as "003".
 //   - It requires the client's form, as month <= "06" does. It then treats a made-up number in the
-//     same way: it denies "348362", and allows "00348362".
+//     same way: it denies "99948362", and allows "0099948362".
 //   - It has overlooked the spelling.
 //
 // Only the last loses its consent. An input that is spelled as usual costs no further question.

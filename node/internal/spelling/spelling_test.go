@@ -65,6 +65,7 @@ func TestAnUnusualSpellingPassesNoDenyListBesideAnotherTest(t *testing.T) {
 	for name, allows := range map[string]func(string) bool{
 		"a slug":   regexp.MustCompile(`^\w+$`).MatchString,
 		"a number": regexp.MustCompile(`^\d+$`).MatchString,
+		"a prefix": func(text string) bool { return !strings.HasPrefix(text, "3") },
 		"a membership": func(text string) bool {
 			team, err := strconv.Atoi(text)
 			return err == nil && team <= 3
