@@ -14,12 +14,13 @@ import (
 // A set under NOT IN in an access rule is a deny list. Entities apply inside it, and a list may
 // rely on that to choose its rows: SELECT author FROM mutes means the user's own. But where an
 // entity only says who may read the bans, it must not lift them for everybody else. That is so in
-// two cases:
+// three cases:
 //
 //   - Its rule is false, as for an entity that only serves writes.
 //   - The set itself chooses the rows, by user_id = $actor.id, and the rule does not read that
 //     column. Its tests of the reader, such as moderates(board), are then waived for those rows.
 //     Its other tests stay, such as lifted_at IS NULL or org = $actor.org.
+//   - A test of its rule asks only whether the reader is an admin. That test is waived.
 //
 // A statement can have fewer values when it reads more rows. So the set is tested twice, with and
 // without the hidden rows, and either test denies. In the second, a NULL on either side denies
@@ -74,24 +75,38 @@ func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node 
 	if !r.handWritten {
 		return rule
 	}
-	var ofReader, ofRow []*node
+	var forAdmins, ofReader, ofRow []*node
+	waiver := s.waiverOf(src, rule)
 	for _, n := range conjuncts(rule) {
-		if n.everyLeaf(func(leaf *node) bool { return s.testsReader(leaf, src) }) {
+		switch {
+		case s.onlyAsksForAdmin(n, src):
+			forAdmins = append(forAdmins, n)
+		case waiver != "" && n.everyLeaf(func(leaf *node) bool { return s.testsReader(leaf, src) }):
 			ofReader = append(ofReader, n)
-		} else {
+		default:
 			ofRow = append(ofRow, n)
 		}
 	}
-	waiver := s.waiverOf(src, rule)
-	if ofReader == nil || waiver == "" {
+	if ofReader == nil && forAdmins == nil {
 		return rule
 	}
 	s.denyList.hasHidden = true
 	if !s.denyList.countsHidden {
 		return rule
 	}
-	either := &node{op: opOr, kids: []*node{s.entityRule(r.label, waiver, src, 0), conjunction(ofReader)}}
-	return conjunction(append(ofRow, either))
+	if ofReader != nil {
+		ofRow = append(ofRow, s.unlessWaived(ofReader, waiver, r, src))
+	}
+	if forAdmins != nil {
+		ofRow = append(ofRow, s.unlessWaived(forAdmins, "TRUE", r, src))
+	}
+	return conjunction(ofRow)
+}
+
+// unlessWaived keeps the tests even if the waiver always holds, since their tables are sources of
+// the query by now.
+func (s *statement) unlessWaived(tests []*node, waiver string, r *tableRead, src *source) *node {
+	return &node{op: opOr, kids: []*node{s.entityRule(r.label, waiver, src, 0), conjunction(tests)}}
 }
 
 // testsReader reports whether a leaf is about who reads, and not about the state or the tenant of

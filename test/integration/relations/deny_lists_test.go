@@ -12,6 +12,7 @@ import (
 // User 1 is banned from the boards 1 and 2, of which the second ban is lifted. User 2 has banned
 // them, and user 1 has banned user 3 from board 3.
 const bansDDL = `CREATE TABLE boards (id integer PRIMARY KEY); INSERT INTO boards VALUES (1), (2), (3), (4);
+	CREATE TABLE users (id integer PRIMARY KEY, is_admin boolean, role text);
 	CREATE TABLE moderators (id integer PRIMARY KEY, board integer, who integer);
 	CREATE TABLE bans (id integer PRIMARY KEY, board integer, who integer, author integer, lifted integer);
 	INSERT INTO bans VALUES (1, 1, 1, 2, 0), (2, 2, 1, 2, 1), (3, 3, 3, 1, 0);`
@@ -50,15 +51,29 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"a recursive list": {
 			moderates, query.Set{SQL: "WITH RECURSIVE r(n) AS (" + ownBans + " UNION SELECT n + 1 FROM r WHERE n < 3) SELECT n FROM r"}, "4",
 		},
-		"a list of moderated boards": {"board IN $actor.moderated", query.Set{SQL: ownBans}, "3 4"},
-		"a hidden NULL":              {"false", query.Set{SQL: "SELECT nullif(board, 2) FROM bans"}, "2 4"},
-		"a set of moderated boards":  {"board IN SET moderated AND id NOT IN SET lifted", query.Set{SQL: ownBans}, "2 3 4"},
+		"a list of moderated boards":  {"board IN $actor.moderated", query.Set{SQL: ownBans}, "3 4"},
+		"a hidden NULL":               {"false", query.Set{SQL: "SELECT nullif(board, 2) FROM bans"}, "2 4"},
+		"a set of moderated boards":   {"board IN SET moderated AND id NOT IN SET lifted", query.Set{SQL: ownBans}, "2 3 4"},
+		"a list for all users":        {"$actor.role = 'admin'", query.Set{SQL: allBans}, "4"},
+		"a list for all, with states": {"lifted = 0 AND $actor.role IN ('ADMIN', 'support')", query.Set{SQL: allBans}, "2 4"},
+		"a table of admins":           {"EXISTS (SELECT 1 FROM moderators WHERE who = $actor.id)", query.Set{SQL: allBans}, "4"},
+		"an admin among ids":          {"$actor.id IN (SELECT who FROM moderators)", query.Set{SQL: allBans}, "4"},
+		"a claim that is present":     {"$actor.staff IS NOT NULL", query.Set{SQL: allBans}, "4"},
+		"a boolean claim":             {"$actor.staff", query.Set{SQL: allBans}, "4"},
+		"a list of roles":             {"'admin' IN $actor.groups", query.Set{SQL: allBans}, "4"},
+		"a flag in a table":           {"$actor.id IN (SELECT id FROM users WHERE is_admin)", query.Set{SQL: allBans}, "4"},
+		"a role in a table":           {"EXISTS (SELECT 1 FROM users WHERE id = $actor.id AND role IN ('admin', 'x'))", query.Set{SQL: allBans}, "4"},
 		// In the rest, the entity chooses the rows of the list.
 		"own mutes":                 {"author = $actor.id", query.Set{SQL: allBans}, "1 2 4"},
 		"a rule about the user":     {"who = $actor.id AND lifted = 0 OR " + moderates, query.Set{SQL: ownBans}, "2 3 4"},
 		"a rule about the tenant":   {"author = $actor.org", query.Set{SQL: ownBans}, "1 2 3 4"},
 		"a computed tenant":         {"lower(author::text) = lower($actor.org)", query.Set{SQL: ownBans}, "1 2 3 4"},
 		"a list for one role":       {"$actor.role = 'child'", query.Set{SQL: allBans}, "1 2 3 4"},
+		"a list for all but admins": {"$actor.is_admin = false OR $actor.role = 'non_admin'", query.Set{SQL: allBans}, "1 2 3 4"},
+		"a named entity for admins": {"$actor.role = 'admin'", query.Set{SQL: allBans, Entities: []string{"ban"}}, "1 2 3 4"},
+		"admins of another tenant":  {"author = $actor.org AND $actor.role = 'admin'", query.Set{SQL: allBans}, "1 2 3 4"},
+		"mutes that admins see too": {"author = $actor.id OR $actor.role = 'admin'", query.Set{SQL: allBans}, "1 2 4"},
+		"mutes of paying users":     {"author = $actor.id AND $actor.role = 'paying'", query.Set{SQL: allBans}, "1 2 3 4"},
 		"an exempt user":            {"$actor.id <> 1", query.Set{SQL: ownBans}, "1 2 3 4"},
 		"an appeal":                 {"id NOT IN (SELECT id FROM bans WHERE lifted = 1 AND who = $actor.id)", query.Set{SQL: ownBans}, "2 3 4"},
 		"a branch without the user": {"author = $actor.id", query.Set{SQL: "SELECT who FROM bans UNION " + ownBans + " AND lifted = 9"}, "1 2 4"},
