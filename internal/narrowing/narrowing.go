@@ -16,4 +16,9 @@ type State struct {
 type Unconfirmed struct {
 	Result json.RawMessage `json:"result,omitempty"`
 	Row    json.RawMessage `json:"row,omitempty"`
+	// Keys has an entry for each row of Result, or none.
+	Keys []Keys `json:"keys,omitempty"`
 }
+
+// Keys are the values of primary keys that the server has added to a RETURNING row.
+type Keys map[string]json.RawMessage

@@ -21,6 +21,9 @@ func (c *compiler) takesEveryValue(input string, stored row.Type) bool {
 // takesSomeValue reports whether the declared type of an input can be compared with another.
 func (c *compiler) takesSomeValue(input string, stored row.Type) bool {
 	declared := c.q.Definition.Input[input].Type
+	if declared == "bool" { // SQLite compares it with any number, but it has only two values.
+		return stored.Kind == row.Bool
+	}
 	return declared == "" || declared == "text" || candidates.Converts(paramTypes[declared], stored)
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/exposure"
-	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
@@ -49,7 +48,7 @@ type audience struct {
 	// Each transaction begins these anew.
 	at       time.Time
 	subjects map[subjectName]*subject
-	returned [][]sqltx.Column  // for each RETURNING row
+	returned []returnedRow
 	pending  []pendingQuestion // at most one for each row of an admission
 	whole    mutation.Answer   // before it was narrowed
 }

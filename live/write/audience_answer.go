@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -73,6 +74,19 @@ func (a *audience) filterRecord(entity string, r json.RawMessage, keep keeper) j
 	return kept.encode()
 }
 
+// returnedRow is what the server knows of a RETURNING row besides its JSON.
+type returnedRow struct {
+	origins []sqltx.Column // nil in a stored answer
+	keys    narrowing.Keys
+}
+
+func (a *audience) returnedAt(n int) returnedRow {
+	if n >= len(a.returned) {
+		return returnedRow{}
+	}
+	return a.returned[n]
+}
+
 // filterReturned filters the n-th RETURNING row, which may have columns of several tables.
 func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.RawMessage {
 	all := fieldsOf(r)
@@ -87,7 +101,12 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 			if in == nil { // A migration may have brought in a table that was not prepared.
 				return c.Origin != "" && !c.Key && a.returning.tables[c.Table] == nil && exposure.Views(a.shown, "", c.Table) != nil
 			}
-			valueOf := func(column string) json.RawMessage { return valueBeside(c, column, all, origins) }
+			valueOf := func(column string) json.RawMessage {
+				if added := a.returnedAt(n).keys[keyName(c, column)]; added != nil {
+					return added
+				}
+				return valueBeside(c, column, all, origins)
+			}
 			return !keep(a.subjectOf(in, valueOf), cellOf(c.Origin, f.value))
 		}
 		if !slices.ContainsFunc(origins[i], forbids) {
@@ -98,8 +117,8 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 }
 
 // valueBeside returns another column of the stored row from which a returned one comes, or nil. If
-// its own side of a self-join lacks that column, the other side stands in. The usual such join
-// reads the old version of the same row.
+// its own side of a self-join is a subquery that lacks the key, the other side stands in. The usual
+// such join reads the old version of the same row.
 func valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Column) (standIn json.RawMessage) {
 	for i, f := range all {
 		for _, other := range origins[i] {
@@ -119,8 +138,8 @@ func valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Co
 // say which statement has returned the row, so there all columns of the field's name count.
 func (a *audience) originsOf(n int, all fields) [][]sqltx.Column {
 	statements := a.returning.statements
-	if n < len(a.returned) {
-		statements = a.returned[n : n+1]
+	if known := a.returnedAt(n).origins; known != nil {
+		statements = [][]sqltx.Column{known}
 	}
 	origins := make([][]sqltx.Column, len(all))
 	for i, f := range all {

@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -47,10 +48,23 @@ func (a *audience) unconfirmed(narrowed mutation.Answer) *narrowing.Unconfirmed 
 		return a.verdictOn(s, c) == exposure.Allowed || awaitsGuard || a.examines == afterCommit
 	}))
 	size := func(u narrowing.Unconfirmed) int { return len(u.Result) + len(u.Row) }
-	if size(wider) == size(storedPartOf(narrowed)) || size(wider) > mutation.MaxResult {
+	wider.Keys = a.addedKeys()
+	keys, _ := json.Marshal(wider.Keys) // Its values are valid JSON.
+	if size(wider) == size(storedPartOf(narrowed)) || max(size(wider), len(keys)) > mutation.MaxResult {
 		return nil
 	}
 	return &wider
+}
+
+// addedKeys returns those of each RETURNING row, or nil if none has any.
+func (a *audience) addedKeys() (all []narrowing.Keys) {
+	if !slices.ContainsFunc(a.returned, func(r returnedRow) bool { return r.keys != nil }) {
+		return nil
+	}
+	for _, r := range a.returned {
+		all = append(all, r.keys)
+	}
+	return all
 }
 
 func storedPartOf(answer mutation.Answer) narrowing.Unconfirmed {
@@ -73,6 +87,9 @@ func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) muta
 	wider.Result = unconfirmed.Result
 	wider.Row = unconfirmed.Row
 	a.returned = nil // These may be those of a transaction that was rolled back.
+	for _, keys := range unconfirmed.Keys {
+		a.returned = append(a.returned, returnedRow{keys: keys})
+	}
 	return a.confirm(ctx, wider, stored)
 }
 

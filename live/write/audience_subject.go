@@ -97,7 +97,7 @@ func (a *audience) verdictOn(s *subject, c cell) (verdict exposure.Verdict) {
 	if anyShows(s.undecided, c.column) {
 		verdict = exposure.Undecided
 	}
-	for _, v := range s.conditional { // RETURNING without the key is judged by guards alone.
+	for _, v := range s.conditional { // Guards alone judge a RETURNING row whose key is unknown.
 		if s.key == "" && a.w.def.SQL != nil && v.shows(c.column) {
 			verdict = max(verdict, v.guard)
 		}

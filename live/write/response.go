@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode/utf16"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
@@ -84,13 +84,14 @@ type returned struct {
 // response, in which JSON has lost its white space.
 const maxReturnedRow = 64 * mutation.MaxResult
 
-func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, columns []sqltx.Column, out *returned) error {
+func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s *statement, columns []sqltx.Column, out *returned) error {
+	columns = s.withAliases(columns)
 	q.Table = &row.Table{Engine: w.db.Engine()}
 	var shown []int
 	var origins []sqltx.Column
 	for i, c := range columns {
 		q.Table.Columns = append(q.Table.Columns, row.Column{Name: c.Name, Type: withoutLabels(c.Type)})
-		if w.shows(c) {
+		if i >= len(s.added) && w.shows(c) {
 			shown = append(shown, i)
 			origins = append(origins, c)
 		}
@@ -109,11 +110,11 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, co
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		if a := audienceOf(ctx); a != nil {
-			a.returned = append(a.returned, origins)
+			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r)})
 		}
 		return err
 	}}
-	if len(shown) == len(columns) { // A hidden column may have any size.
+	if len(s.added)+len(shown) == len(columns) { // A hidden column may have any size.
 		sink.RowLimit = func() int { return maxReturnedRow }
 	}
 	err := tx.Each(ctx, q, sink)
@@ -126,20 +127,11 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, co
 
 // inResponseOrder orders columns as a projection writes them. Only the position tells apart two
 // members of a row that have the same name.
-func inResponseOrder(columns []sqltx.Column) (ordered []sqltx.Column) {
-	numbered := &row.Table{}
-	var positions []int
-	var values row.Row
-	for i, c := range columns {
-		numbered.Columns = append(numbered.Columns, row.Column{Name: c.Name, Type: row.Type{Kind: row.Int}})
-		positions = append(positions, i)
-		values = append(values, row.IntValue(int64(i)))
-	}
-	for _, f := range fieldsOf(row.NewProjection(numbered, positions).AppendJSON(nil, values)) {
-		position, _ := strconv.Atoi(string(f.value)) // It has just been written.
-		ordered = append(ordered, columns[position])
-	}
-	return ordered
+func inResponseOrder(columns []sqltx.Column) []sqltx.Column {
+	// The sort is not stable, so it has to be the same one as in [row.NewProjection].
+	return slices.SortedFunc(slices.Values(columns), func(a, b sqltx.Column) int {
+		return slices.Compare(utf16.Encode([]rune(a.Name)), utf16.Encode([]rune(b.Name)))
+	})
 }
 
 // withoutLabels reads enums as text, since a label may be newer than the cached type.

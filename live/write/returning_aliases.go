@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // The database says from which table a returned column comes, but not from which mention of it. In
@@ -19,6 +20,7 @@ import (
 type returnedItem struct {
 	alias  string // of its table, or empty
 	isStar bool
+	name   string // its first token after the alias
 }
 
 // returnedItems parses the outermost RETURNING list among tokens without comments.
@@ -45,7 +47,10 @@ func firstItemOf(tokens []sqltext.Token) (item returnedItem) {
 		item.alias = strings.ToLower(tokens[0].Text)
 		tokens = tokens[2:]
 	}
-	item.isStar = len(tokens) > 0 && tokens[0].Is("*")
+	if len(tokens) > 0 {
+		item.isStar = tokens[0].Is("*")
+		item.name = tokens[0].Text
+	}
 	return item
 }
 
@@ -89,4 +94,67 @@ func widthOfStar(columns []sqltx.Column) int {
 // hasSelfJoin reports whether a result has columns of one table under several aliases.
 func hasSelfJoin(columns []sqltx.Column) bool {
 	return slices.ContainsFunc(columns, func(c sqltx.Column) bool { return slices.ContainsFunc(columns, c.IsOfOtherRow) })
+}
+
+// beforeReturnedItems returns the tokens up to and including the outermost RETURNING, without what
+// is inside parentheses. It returns nil if there is no such keyword.
+func beforeReturnedItems(tokens []sqltext.Token) (head []sqltext.Token) {
+	depth := 0
+	for _, t := range tokens {
+		if depth == 0 {
+			head = append(head, t)
+		}
+		switch {
+		case t.Is("("):
+			depth++
+		case t.Is(")"):
+			depth--
+		case depth == 0 && t.Is("returning"):
+			return head
+		}
+	}
+	return nil
+}
+
+// prefixOf returns what qualifies the other columns of a returned column's row. They are not
+// reachable if the column comes through a subquery or a common table expression.
+func (s *statement) prefixOf(c sqltx.Column, head []sqltext.Token, engine row.Engine) (prefix string, isReachable bool) {
+	isWritten := slices.ContainsFunc(s.items, func(item returnedItem) bool {
+		return item.alias == c.Alias && strings.EqualFold(item.name, c.Origin)
+	})
+	if !isWritten {
+		return "", false
+	}
+	if engine == row.SQLite { // It returns only columns of the written table.
+		return "", true
+	}
+	for _, name := range namesOfTable(c.Table.Table, head) {
+		if c.Alias == "" || isNameOf(name, c.Alias) {
+			return name.Raw + ".", true
+		}
+	}
+	return "", false
+}
+
+var (
+	beforeTable = strings.Fields("update into from join using only , .")
+	afterTable  = strings.Fields(`set where returning using on join inner left right full cross natural tablesample
+		values select table default overriding with`)
+)
+
+// namesOfTable returns the alias, or else the name, of each mention of a table.
+func namesOfTable(table string, head []sqltext.Token) (names []sqltext.Token) {
+	for i := 1; i+1 < len(head); i++ {
+		next := head[i+1]
+		switch {
+		case !isNameOf(head[i], table), !slices.ContainsFunc(beforeTable, head[i-1].Is), next.Is("."), next.Is("="):
+		case next.Is("as"):
+			names = append(names, head[i+2]) // The last token is RETURNING.
+		case next.Kind == sqltext.Symbol, slices.ContainsFunc(afterTable, next.Is):
+			names = append(names, head[i])
+		default:
+			names = append(names, next)
+		}
+	}
+	return names
 }

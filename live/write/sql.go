@@ -19,15 +19,18 @@ import (
 
 // statement is a statement of SQL whose parameters have numbers.
 type statement struct {
+	text      string // as it was declared
 	sql       string
 	params    []string // by number, beginning with 1
 	returning bool     // it has the keyword RETURNING, and clients get its rows
 	items     []returnedItem
+	// added are the columns at the start of its RETURNING list that only the server reads.
+	added []sqltx.Column
 }
 
 // parse numbers the parameters of a statement, and leaves the rest as it is written.
 func parse(text string, engine row.Engine) (statement, error) {
-	var s statement
+	s := statement{text: text}
 	if strings.TrimSpace(text) == "" {
 		return s, errors.New("a statement is empty")
 	}
@@ -90,9 +93,14 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 	}
 	in.ids = map[string]json.RawMessage{}
 	var out returned
-	for n, s := range w.sql {
-		signature, err := w.signature(ctx, tx, n)
+	for n := range w.sql {
+		s, err := w.statementFor(ctx, tx, n)
 		if err != nil {
+			return nil, err
+		}
+		signature, err := w.signature(ctx, tx, n, s)
+		if err != nil {
+			w.returning.Store(nil) // A migration may have renamed an added key.
 			return nil, outdated(err)
 		}
 		args, err := in.args(s.params, signature.Params, w.db.Engine())
@@ -100,7 +108,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			return nil, invalid(w.name, err)
 		}
 		if s.returning && len(signature.Columns) > 0 {
-			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, s.withAliases(signature.Columns), &out)
+			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, s, signature.Columns, &out)
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)
 		}
@@ -136,10 +144,10 @@ func (in *input) args(names []string, types []row.Type, engine row.Engine) ([]an
 }
 
 // signature describes statement n, as far as the database can and running it requires.
-func (w *Write) signature(ctx context.Context, tx Tx, n int) (s sqltx.Signature, err error) {
-	if tx, ok := tx.(sqltx.Querier); ok && (w.sql[n].returning || w.db.Engine() != row.SQLite) {
+func (w *Write) signature(ctx context.Context, tx Tx, n int, run *statement) (s sqltx.Signature, err error) {
+	if tx, ok := tx.(sqltx.Querier); ok && (run.returning || w.db.Engine() != row.SQLite) {
 		w.typed.Store(true)
-		return tx.Signature(ctx, w.sql[n].sql)
+		return tx.Signature(ctx, run.sql)
 	}
 	if kinds := w.kinds.Load(); kinds != nil {
 		for _, kind := range (*kinds)[n] {

@@ -101,6 +101,8 @@ type Responder struct {
 	Respond func(ctx context.Context, shown *Columns, c *mutation.Call, attempt Attempt) (mutation.Answer, error)
 	// Returning describes the columns of each statement whose rows clients get.
 	Returning func(ctx context.Context) ([][]sqltx.Column, error)
+	// Keyless returns those of them whose rows the server cannot identify.
+	Keyless func(ctx context.Context, shown *Columns) ([]sqltx.Column, error)
 	// CheckWhere fails if the count of a where would tell more than the queries do.
 	CheckWhere func(ctx context.Context, shown *Columns) error
 	// Needs says what it takes to find the write's rows in each view that the caller wants.

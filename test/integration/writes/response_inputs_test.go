@@ -90,6 +90,9 @@ func TestResponsesNeedAValueThatTheDeclaredInputTakes(t *testing.T) {
 			{"team = $v", query.Param{Type: "number"}, true},
 			{"team = $v", query.Param{Type: "text", Max: 8}, true},
 			{"team > $v", query.Param{Type: "uuid"}, false},
+			{"owner <= $v", query.Param{Type: "int"}, false},
+			{"salary <= $v", query.Param{Type: "bool"}, false},
+			{"salary <= $v", query.Param{Type: "number"}, true},
 		} {
 			for _, guard := range []tidewire.Guard{tidewire.Public, onlyIf(func(tidewire.Access) bool { return true })} {
 				payroll := guardedPayroll(c.where, guard)

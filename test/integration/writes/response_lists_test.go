@@ -89,6 +89,9 @@ func TestResponsesJudgeEachSideOfASelfJoinByItsOwnKey(t *testing.T) {
 			"p.id, p.team, p.salary, boss.id AS boss, boss.salary AS pay",
 			`BOSS.id AS boss, coalesce(1, 2), ("boss".salary) AS pay, p.*`,
 			"p.*, boss.id AS boss, boss.salary AS pay",
+			"p.id, p.salary, boss.salary AS pay",
+			"boss.id, p.salary, boss.salary AS pay",
+			`P.salary, "boss".salary AS pay`,
 			"boss.*, p.*",
 			"*",
 		} {

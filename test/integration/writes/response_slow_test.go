@@ -92,6 +92,7 @@ func TestResponsesOmitAQueryThatNeverAnswers(t *testing.T) {
 			w.serveStaff(payrollWhere("id IN SET endless"))
 			const endless = "WITH RECURSIVE n(i) AS (SELECT id FROM teams UNION ALL SELECT i FROM n) SELECT i FROM n WHERE i < 0"
 			check(w.node.Set(query.Set{Name: "endless", SQL: endless, Unfiltered: true}))
+			must(w.node.CompiledQuery(t.Context(), "payroll"))
 			setDeadline(t, timing.NewRows, 50*time.Millisecond)
 			setDeadline(t, timing.UnlockedRows, 50*time.Millisecond)
 			raise := w.declare(tidewire.Write{Entity: "person", Increment: object{"salary": 1}})

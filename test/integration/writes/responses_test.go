@@ -67,12 +67,13 @@ func (w *world) serveStaff(payroll tidewire.Query) {
 	check(w.node.Query(payroll))
 	named, row := object{"name": "$name"}, object{"id": "$id", "name": "$name"}
 	for name, def := range map[string]tidewire.Write{
-		"update": {Entity: "person", Update: object{"name": "$name", "salary": "$salary", "owner": "$owner"}, Conflict: true},
-		"insert": {Entity: "person", Insert: row},
-		"upsert": {Entity: "person", Upsert: row},
-		"steps":  {Steps: []write.Step{{Name: "all", Entity: "person", Each: "$ids", Key: object{"id": "$item"}, Update: named}}},
-		"sql":    {SQL: []string{"UPDATE people SET name = $name WHERE id = $id RETURNING id, name, salary"}, RowSecurity: secured},
-		"remove": {SQL: []string{"DELETE FROM people WHERE id = $id RETURNING id, name, salary"}},
+		"update":  {Entity: "person", Update: object{"name": "$name", "salary": "$salary", "owner": "$owner"}, Conflict: true},
+		"insert":  {Entity: "person", Insert: row},
+		"upsert":  {Entity: "person", Upsert: row},
+		"steps":   {Steps: []write.Step{{Name: "all", Entity: "person", Each: "$ids", Key: object{"id": "$item"}, Update: named}}},
+		"sql":     {SQL: []string{"UPDATE people SET name = $name WHERE id = $id RETURNING id, name, salary"}, RowSecurity: secured},
+		"keyless": {SQL: []string{"UPDATE people SET name = $name WHERE id = $id RETURNING name, salary"}, RowSecurity: secured},
+		"remove":  {SQL: []string{"DELETE FROM people WHERE id = $id RETURNING id, name, salary"}},
 	} {
 		check(w.node.Mutation(tidewire.Mutation{Name: name, Guard: tidewire.Public, Write: &def}))
 	}
@@ -98,6 +99,7 @@ var staffRequests = []struct {
 	{"upsert", `{"input": {"id": 1, "name": "x"}}`, false},
 	{"steps", `{"input": {"ids": [1, 1, 1], "name": "<x>"}}`, true},
 	{"sql", `{"input": {"id": 1, "name": "x"}}`, true},
+	{"keyless", `{"input": {"id": 1, "name": "x"}}`, true},
 	{"insert", `{"input": {"id": 2, "name": "x"}}`, true},
 	{"remove", `{"input": {"id": 2}}`, true},
 }
@@ -274,7 +276,7 @@ func TestAnswersThatWereStoredWholeAreNarrowed(t *testing.T) {
 					w.exec(`UPDATE tidewire_meta.tidewire_mutations SET answer = answer::jsonb - 'narrowed'`)
 				}
 				for _, r := range staffRequests {
-					if r.stored && r.mutation != "remove" {
+					if r.stored && r.mutation != "remove" && r.mutation != "keyless" { // These name no existing row.
 						w.wantSalary(user+": "+r.mutation, w.post(user, r.mutation, r.mutation, r.body), i == 0 || user == "ann")
 					}
 				}

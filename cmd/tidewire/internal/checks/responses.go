@@ -24,10 +24,8 @@ func (x *examination) responses(ctx context.Context) {
 		if m.Write == nil {
 			continue
 		}
-		statements, _ := exposure.ResponderOf(m.Write).Returning(ctx) // Other checks report a wrong statement.
-		for _, columns := range statements {
-			x.keylessReturning(ctx, m.Mutation, columns)
-		}
+		keyless, _ := exposure.ResponderOf(m.Write).Keyless(ctx, x.declared.Exposure) // Other checks report a wrong statement.
+		x.keylessReturning(m.Mutation, keyless)
 		for _, w := range m.PlainWrites() {
 			if w.Update != nil {
 				updated = append(updated, w.Entity)
@@ -41,20 +39,12 @@ func (x *examination) responses(ctx context.Context) {
 	}
 }
 
-func (x *examination) keylessReturning(ctx context.Context, m config.Mutation, columns []sqltx.Column) {
-	for _, c := range columns {
-		if c.Origin == "" || c.Key || accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, nil) {
-			continue
-		}
-		t, err := x.db.Table(ctx, c.Table)
-		lacks := func(key int) bool {
-			return !slices.ContainsFunc(columns, func(o sqltx.Column) bool {
-				return o.Table == c.Table && o.Origin == t.Columns[key].Name && !c.IsOfOtherRow(o)
-			})
-		}
-		if err == nil && slices.ContainsFunc(t.Key, lacks) {
+func (x *examination) keylessReturning(m config.Mutation, keyless []sqltx.Column) {
+	for _, c := range keyless {
+		if !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, nil) {
 			x.warn(accesslint.CodeReturning, m.Name,
-				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so the server cannot check that its user can query that row", m.Name, t.Table, c.Origin),
+				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so the server cannot check that its user can query that row",
+					m.Name, c.Table.Table, c.Origin),
 				"add the primary key to RETURNING")
 			return
 		}

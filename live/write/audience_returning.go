@@ -1,0 +1,97 @@
+package write
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// signer is a database that describes statements outside a transaction.
+type signer interface {
+	Signature(ctx context.Context, sql string) (sqltx.Signature, error)
+}
+
+// returningSchema describes what the statements of a write return.
+type returningSchema struct {
+	at         time.Time
+	statements [][]sqltx.Column
+	tables     map[row.Name]*row.Table // those that have views
+	// keyed has the statements to which keys can be added, by their position in the write.
+	keyed map[int]*statement
+	// keyless are the columns whose keys are neither returned nor added.
+	keyless []sqltx.Column
+}
+
+func (a *audience) prepareReturning(ctx context.Context) (err error) {
+	described := a.w.returning.Load()
+	if described == nil || time.Since(described.at) >= describedFor {
+		if described, err = a.w.describeReturning(ctx, a.shown); err != nil {
+			return outdated(catalogError(ctx, err))
+		}
+		a.w.returning.Store(described)
+	}
+	a.returning = described
+	for table, t := range described.tables {
+		name := scopeName{table: table}
+		if s := a.scopeOf(ctx, name); s != nil {
+			s.table = t
+			a.scopes[name] = s
+		}
+	}
+	return nil
+}
+
+func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) (*returningSchema, error) {
+	statements, err := w.returningColumns(ctx)
+	if err != nil {
+		return nil, err
+	}
+	described := &returningSchema{at: time.Now(), statements: statements, tables: map[row.Name]*row.Table{}}
+	for _, c := range slices.Concat(statements...) {
+		if c.Origin == "" || described.tables[c.Table] != nil || exposure.Views(shown, "", c.Table) == nil {
+			continue
+		}
+		if described.tables[c.Table], err = w.db.Table(ctx, c.Table); err != nil {
+			return nil, err
+		}
+	}
+	if err := w.planKeys(ctx, described); err != nil {
+		return nil, err
+	}
+	for i, columns := range statements {
+		described.statements[i] = inResponseOrder(columns)
+	}
+	return described, nil
+}
+
+// returningColumns implements [exposure.Responder.Returning].
+func (w *Write) returningColumns(ctx context.Context) (statements [][]sqltx.Column, err error) {
+	db, describes := feed.As[signer](w.db)
+	for _, s := range w.sql {
+		if !s.returning {
+			continue
+		}
+		var signature sqltx.Signature
+		if describes {
+			if signature, err = db.Signature(ctx, s.sql); err != nil {
+				return nil, err
+			}
+		}
+		statements = append(statements, s.withAliases(signature.Columns))
+	}
+	return statements, nil
+}
+
+// keylessColumns implements [exposure.Responder.Keyless].
+func (w *Write) keylessColumns(ctx context.Context, shown *exposure.Columns) ([]sqltx.Column, error) {
+	described, err := w.describeReturning(ctx, shown)
+	if err != nil {
+		return nil, err
+	}
+	return described.keyless, nil
+}
