@@ -38,6 +38,10 @@ func batchesOf(all []*reading) (batches []*readBatch) {
 	}
 	questions, byText := map[key]*question{}, map[key]*readBatch{}
 	for _, rd := range all {
+		if rd.screened { // Its statements depend on the policy's verdicts for one actor.
+			batches = append(batches, &readBatch{questions: []*question{{readings: []*reading{rd}}}})
+			continue
+		}
 		k := key{plan: rd.plan, text: rd.bound.Input.Text, guarded: rd.guarded, gates: rd.gate != nil}
 		k.proved = rd.proved != nil || rd.gate != nil && !rd.gate.Wide
 		if rd.plan.delegation != nil {
@@ -129,10 +133,9 @@ func (r *reads) page(ctx context.Context, s feed.Snapshot, q *question, paged fu
 		q.fail(errEnded)
 		return nil
 	}
-	rd := q.readings[0]
 	r.e.stats.selects.Add(1)
 	began := time.Now()
-	err := rowstream.Select(ctx, s, selectOf(rd.bound, rd.page, rd.after), sinkOf([]*question{q}, (*question).add))
+	err := q.selectPage(ctx, s)
 	q.charge(time.Since(began))
 	if err != nil {
 		q.fail(err)
@@ -140,6 +143,14 @@ func (r *reads) page(ctx context.Context, s feed.Snapshot, q *question, paged fu
 	}
 	r.endPage(q, s.Fence(), paged)
 	return nil
+}
+
+func (q *question) selectPage(ctx context.Context, s feed.Snapshot) error {
+	rd := q.readings[0]
+	if rd.screened {
+		return q.selectScreened(ctx, s)
+	}
+	return rowstream.Select(ctx, s, selectOf(rd.bound, rd.page, rd.after), sinkOf([]*question{q}, (*question).add))
 }
 
 // askTogether reads the first page of all questions with one statement.

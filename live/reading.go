@@ -56,8 +56,9 @@ type reading struct {
 	most int // after errTogether: how many entries may share the next statement
 	done bool
 
-	guarded bool // bound is
-	paged   bool // the last page was read
+	guarded  bool // bound is
+	screened bool // see [question.selectScreened]
+	paged    bool // the last page was read
 }
 
 // newReading plans the read of an entry. The caller holds the entry's mu.
@@ -70,6 +71,7 @@ func newReading(en *Entry) *reading {
 		rd.guarded = true
 		rd.bound = en.bound.Guarded()
 	}
+	rd.screened = en.screened && rd.mayScreen()
 	rd.want = en.e.opts.MaxRows + 1
 	if limit := en.plan.q.Definition.Limit; limit > 0 {
 		rd.want = limit + slackOf(limit)

@@ -194,6 +194,9 @@ func (r *reads) finish(rd *reading, err error) {
 	if !rd.guarded && rd.failsOnData() { // perhaps on a row that the actor may not see
 		en.guarded = true
 		err = errOthers
+	} else if rd.mayScreen() && rd.failsOnData() {
+		en.screened = true
+		err = errOthers
 	}
 	if errors.Is(err, errOthers) || errors.Is(err, errTogether) {
 		r.resumeLocked(en)

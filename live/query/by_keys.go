@@ -3,31 +3,36 @@ package query
 import (
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // byKeys implements [plans.Query.ByKeys].
 func (q *Query) byKeys(rows []row.Row, columns row.Mask) (sql string, args []any) {
 	t := q.Table
-	var key []string
 	for _, k := range t.Key {
 		columns = columns.With(k)
-		key = append(key, sqltext.Quote(t.Columns[k].Name))
 	}
 	w := &writer{q: &Query{Table: t, Reads: columns, sparse: true, terms: q.terms}}
 	w.text("SELECT ")
 	w.selectList()
 	w.text(" FROM ")
 	w.table(q.sources[0])
-	w.text(" WHERE (", strings.Join(key, ", "), ") IN (SELECT * FROM ")
-	if t.Engine == row.SQLite {
+	w.text(" WHERE ")
+	w.hasKeyOf(rows)
+	return w.String(), w.args
+}
+
+// hasKeyOf writes the test that a row has the key of one of some others.
+func (w *writer) hasKeyOf(rows []row.Row) {
+	w.text("(")
+	w.ownKey()
+	w.text(") IN (SELECT * FROM ")
+	if w.q.Table.Engine == row.SQLite {
 		w.keysAsValues(rows)
 	} else {
 		w.keysAsArrays(rows)
 	}
 	w.text(")")
-	return w.String(), w.args
 }
 
 func (w *writer) keysAsValues(rows []row.Row) {

@@ -301,6 +301,7 @@ func (c *compiler) compile() error {
 		return err
 	}
 	q.guard(access, rest)
+	q.planScreening(access, rest)
 	plans.Of(q).RuleColumns = func() []int { return q.ownColumnsOf(access) }
 	plans.Of(q).GrantingTables = func() []plans.GrantingTable { return q.grantingTablesOf(access) }
 	q.where = conjunction(parts)

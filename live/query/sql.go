@@ -103,6 +103,17 @@ func (b *Bound) Many(limit int) (m Many, ok bool) {
 }
 
 func (w *writer) read(r Read) {
+	w.readWhere(r, func() {
+		if r.Limit > 0 && w.q.isAboutIncluded() {
+			w.parentsOfRecord(w.q.where, r.Limit)
+		} else {
+			w.node(w.q.where)
+		}
+	})
+}
+
+// readWhere writes a read whose condition the function writes.
+func (w *writer) readWhere(r Read, condition func()) {
 	q := w.q
 	w.text("SELECT ")
 	w.selectList()
@@ -114,11 +125,7 @@ func (w *writer) read(r Read) {
 		w.text(" AS ", sqltext.Quote(q.Table.Identity().Table))
 	}
 	w.text(" WHERE ")
-	if r.Limit > 0 && q.isAboutIncluded() {
-		w.parentsOfRecord(q.where, r.Limit)
-	} else {
-		w.node(q.where)
-	}
+	condition()
 	if r.After != nil {
 		w.text(" AND ")
 		w.after(r.After)

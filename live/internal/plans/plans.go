@@ -82,6 +82,8 @@ type Query[Q any] struct {
 	// ByKeys returns a statement for the present versions of some rows of the query's table,
 	// whatever its predicate says. It selects NULL for all columns but the given ones and the key.
 	ByKeys func(rows []row.Row, columns row.Mask) (sql string, args []any)
+	// Screening is nil unless a stored value can make the query's where fail.
+	Screening *Screening
 	// Negated means that the query is a watch or a proof in which a new row may take access away.
 	Negated bool
 	// Sources returns the stored tables that the query's own statement reads.
@@ -110,6 +112,15 @@ type Query[Q any] struct {
 	// *query.Bound of two such queries over one table, it reports whether all rows of the first are
 	// known to be among those of the second.
 	Implies func(narrow, wide any) bool
+}
+
+// Screening divides a read, so that a policy can be asked before the expressions of where run.
+// Each function takes the *query.Bound of the query, and selects in its order.
+type Screening struct {
+	// Candidates is the read without those expressions. after is as in a query.Read.
+	Candidates func(bound any, limit int, after row.Row) (sql string, args []any)
+	// Among is the whole read for the rows with some keys. It evaluates nothing for other rows.
+	Among func(bound any, keys []row.Row) (sql string, args []any)
 }
 
 // FilteredDenyList is a set whose rows deny access, with an entity that hides some of them although

@@ -1,6 +1,7 @@
 package relations_test
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
@@ -79,6 +80,64 @@ func TestValueOfAHiddenRowEndsNoResult(t *testing.T) {
 				t.Fatalf("case %d: %v", i, err)
 			}
 			e.wantRows(fresh, c.three)
+		}
+	})
+}
+
+func TestValueOfARowThatAPolicyHidesEndsNoResult(t *testing.T) {
+	isOwn := func(actor json.RawMessage, r live.PolicyRow) (bool, error) {
+		var user struct{ ID json.Number }
+		err := json.Unmarshal(actor, &user)
+		org, _ := r.Value("org")
+		return org.String() == user.ID.String(), err
+	}
+	onBoth(t, func(t *testing.T, db *database) {
+		typ, bad := "jsonb", `{"w":12.5}`
+		if db.Engine() == row.SQLite {
+			typ, bad = "text", "no JSON"
+		}
+		// Neither the user's other rows nor the hidden ones fit on one page.
+		db.exec(`CREATE TABLE orgs (id integer PRIMARY KEY); INSERT INTO orgs VALUES (1), (2);
+			CREATE TABLE docs (id integer PRIMARY KEY, org integer, title text, meta ` + typ + ` DEFAULT '{"w":0}');
+			WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500)
+			INSERT INTO docs (id, org, title) SELECT i, 1 + i % 2, 't' || i FROM n;
+			UPDATE docs SET meta = '{"w":5}' WHERE id IN (2, 3, 700, 1500)`)
+		e := start(db)
+		check(t, e.DeclareEntity(live.Entity{Name: "doc", From: "docs", Policy: isOwn}), e.DeclareEntity(live.Entity{Name: "org", From: "orgs"}))
+		const wide = "(meta->>'w')::int > 1"
+		cases := []struct {
+			def           query.Definition
+			before, after string
+		}{
+			{query.Definition{Where: wide}, "2 700 1500", "700 1400 1500"},
+			{query.Definition{Where: wide, Limit: 2}, "2 700", "700 1400"},
+			{query.Definition{Where: "(meta->>'w')::int < 1", Limit: 2}, "4 6", "4 6"},
+			{query.Definition{Where: "id > 2 AND (" + wide + " OR id = 8)", Order: "title DESC", Limit: 4}, "8 700 1500", "8 700 1500 1400"},
+			{query.Definition{Where: wide, Visible: "org IN VISIBLE org", Limit: 2}, "2 700", "700 1400"},
+			{query.Definition{Where: wide, Include: map[string]query.Include{"of": {One: "org", By: "org"}}, Limit: 2}, "2 700", "700 1400"},
+		}
+		var open []*live.Entry
+		openAll := func() {
+			for _, c := range cases {
+				c.def.Entity = "doc"
+				en, err := e.try(c.def, "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				e.want(en, c.before)
+				open = append(open, en)
+			}
+		}
+		openAll()
+		db.exec("UPDATE docs SET meta = '" + bad + "' WHERE id IN (1, 5, 1401)")
+		openAll()
+		db.exec(`DELETE FROM docs WHERE id = 2; UPDATE docs SET meta = '{"w":5}' WHERE id = 1400`)
+		for i, en := range open {
+			e.await(en, cases[i%len(cases)].after)
+		}
+		db.exec("UPDATE docs SET org = 1 WHERE id = 5")
+		for _, en := range open {
+			testenv.Eventually(t, "the user's own value ends the result", func() bool { return en.Err() != nil })
 		}
 	})
 }

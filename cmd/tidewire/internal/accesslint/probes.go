@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/finding"
 )
 
@@ -101,11 +100,6 @@ func (p *prober) query(q config.Query) {
 	p.condition(p.inline(conditionOf(q.Where)), [][]source{{sourceOf(own)}}, false)
 	p.condition(p.inline(conditionOf(q.Visible)), [][]source{{sourceOf(own)}}, false)
 	p.includes(q.Include)
-	where := tokenize(q.Where, sqltext.Condition) // The normal spelling has no casts.
-	if own.Policy+q.Policy != "" && (slices.Contains(where, "::") || slices.Contains(where, "cast")) {
-		p.report("a row that the policy hides can make the cast in where fail, because the database runs first",
-			"move the policy's condition to visible", false)
-	}
 	statement := statementOf(q.SQL)
 	if !q.Unfiltered || !slices.ContainsFunc(statement, isInput) {
 		return
