@@ -16,6 +16,8 @@ type respelling struct {
 	// likeUsual and likeClient spell one made-up number. They sort and look like those two forms.
 	// Where a form has none, both are the client's value.
 	likeUsual, likeClient json.RawMessage
+	// otherUsual is as likeUsual, with a prefix of its own in case the guard denies that one.
+	otherUsual json.RawMessage
 }
 
 // respellingsOf returns one for each kind of value of which an item may be an unusual spelling.
@@ -39,18 +41,16 @@ func asWholeNumber(item json.RawMessage) respelling {
 	usual := v.String()
 	if item[0] != '"' {
 		third := otherThan(item, []byte(usual+".0"), []byte(usual+".00"))
-		return respelling{[]byte(usual), third, []byte(unused), []byte(unused + ".0")}
+		return respelling{[]byte(usual), third, []byte(unused), []byte(unused + ".0"), []byte(unused)}
 	}
 	digits := strings.TrimPrefix(usual, "-")
 	sign := strings.TrimSuffix(usual, digits)
 	third := otherThan(item, encode(sign+"0"+digits), encode(sign+"00"+digits))
-	// As a text, the made-up number sorts after a bound such as "12". It has another first digit,
-	// so that a guard which denies a prefix does not seem to require a form.
-	madeUp := "999" + unused
-	if digits[0] == '9' {
-		madeUp = "899" + unused
+	latePrefix := "999" // As a text, this exceeds any bound that the usual spelling does.
+	if digits == "9" {
+		latePrefix = "899"
 	}
-	return respelling{encode(usual), third, encode(sign + madeUp), encode(sign + "00" + madeUp)}
+	return respelling{encode(usual), third, encode(usual + unused), encode(sign + "00" + digits + unused), encode(sign + latePrefix + unused)}
 }
 
 // asUUID takes capitals for the form that PostgreSQL writes.
@@ -67,7 +67,7 @@ func asUUID(item json.RawMessage) respelling {
 	if afterLetter == 0 {
 		third = item
 	}
-	return respelling{encode(usual), third, item, item}
+	return respelling{encode(usual), third, item, item, item}
 }
 
 // asTagged takes SQLite's {"$int": "3"} for 3. No application needs a tag where a plain value will
@@ -80,7 +80,7 @@ func asTagged(item json.RawMessage) respelling {
 	if err != nil {
 		return respelling{}
 	}
-	return respelling{row.AppendJSON(nil, row.Type{Kind: v.Kind(), Engine: row.SQLite}, v), item, item, item}
+	return respelling{row.AppendJSON(nil, row.Type{Kind: v.Kind(), Engine: row.SQLite}, v), item, item, item, item}
 }
 
 func otherThan(item, first, second json.RawMessage) json.RawMessage {

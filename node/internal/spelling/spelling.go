@@ -6,8 +6,8 @@
 //
 //   - The application's ids are padded, and it allows exactly those. It then denies a third
 //     spelling, such as "003".
-//   - It requires the client's form, as month <= "06" does. It then treats a made-up number in the
-//     same way: it denies "99948362", and allows "0099948362".
+//   - It requires the client's form, as month <= "06" does. It then treats made-up numbers in the
+//     same way: it denies "348362" and "99948362", and allows "00348362".
 //   - It has overlooked the spelling.
 //
 // Only the last loses its consent. An input that is spelled as usual costs no further question.
@@ -41,7 +41,7 @@ func MayBeUnusual(input json.RawMessage) bool {
 }
 
 // Confirm returns the guard's error if it has allowed an input only by overlooking a spelling. It
-// calls ask, whose errors are those of [access.Gate.Ask], at most six times for each parameter.
+// calls ask, whose errors are those of [access.Gate.Ask], at most eight times for each parameter.
 func Confirm(input json.RawMessage, params []query.InputParam, ask func(json.RawMessage) error) error {
 	members, _ := query.Object(input)
 	for _, p := range params {
@@ -63,7 +63,7 @@ func Confirm(input json.RawMessage, params []query.InputParam, ask func(json.Raw
 		if denies(other.third) {
 			continue
 		}
-		requiresForm := denies(other.likeUsual) && ask(with(members, p.Name, other.likeClient)) == nil
+		requiresForm := denies(other.likeUsual) && denies(other.otherUsual) && ask(with(members, p.Name, other.likeClient)) == nil
 		if !requiresForm {
 			return err
 		}
@@ -84,9 +84,9 @@ func with(members map[string]json.RawMessage, name string, value json.RawMessage
 // respell returns the other spellings of a value or a list.
 func respell(t row.Type, value json.RawMessage) (_ respelling, isUnusual bool) {
 	items, isList := itemsOf(value)
-	var usual, third, likeUsual, likeClient []json.RawMessage
+	var usual, third, likeUsual, likeClient, otherUsual []json.RawMessage
 	for _, item := range items {
-		chosen := respelling{item, item, item, item}
+		chosen := respelling{item, item, item, item, item}
 		for _, other := range respellingsOf(item) {
 			if isSameValue(t, item, other.usual) {
 				chosen = other
@@ -100,8 +100,9 @@ func respell(t row.Type, value json.RawMessage) (_ respelling, isUnusual bool) {
 		third = append(third, chosen.third)
 		likeUsual = append(likeUsual, chosen.likeUsual)
 		likeClient = append(likeClient, chosen.likeClient)
+		otherUsual = append(otherUsual, chosen.otherUsual)
 	}
-	return respelling{encode(usual), encode(third), encode(likeUsual), encode(likeClient)}, isUnusual
+	return respelling{encode(usual), encode(third), encode(likeUsual), encode(likeClient), encode(otherUsual)}, isUnusual
 }
 
 func itemsOf(value json.RawMessage) (items []json.RawMessage, isList bool) {

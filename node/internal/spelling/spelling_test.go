@@ -66,6 +66,7 @@ func TestAnUnusualSpellingPassesNoDenyListBesideAnotherTest(t *testing.T) {
 		"a slug":   regexp.MustCompile(`^\w+$`).MatchString,
 		"a number": regexp.MustCompile(`^\d+$`).MatchString,
 		"a prefix": func(text string) bool { return !strings.HasPrefix(text, "3") },
+		"a range":  func(text string) bool { return text <= "5" },
 		"a membership": func(text string) bool {
 			team, err := strconv.Atoi(text)
 			return err == nil && team <= 3
