@@ -28,6 +28,7 @@ func startBoards(db *database, banVisible string, set query.Set) *engine {
 	e := start(db)
 	check(e.t, e.DeclareSet(query.Set{Name: "lifted", SQL: "SELECT id FROM bans WHERE lifted = 1", Unfiltered: true}))
 	check(e.t, e.DeclareSet(query.Set{Name: "moderated", SQL: "SELECT board FROM moderators WHERE who = $actor.id"}))
+	check(e.t, e.DeclareSet(query.Set{Name: "admins", SQL: "SELECT id FROM users WHERE is_admin"}))
 	set.Name = "banned"
 	check(e.t, e.DeclareSet(set), e.DeclareEntity(live.Entity{Name: "ban", From: "bans", Visible: banVisible}))
 	check(e.t, e.DeclareEntity(live.Entity{Name: "board", From: "boards", Visible: notBanned}))
@@ -55,14 +56,16 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"a hidden NULL":               {"false", query.Set{SQL: "SELECT nullif(board, 2) FROM bans"}, "2 4"},
 		"a set of moderated boards":   {"board IN SET moderated AND id NOT IN SET lifted", query.Set{SQL: ownBans}, "2 3 4"},
 		"a list for all users":        {"$actor.role = 'admin'", query.Set{SQL: allBans}, "4"},
-		"a list for all, with states": {"lifted = 0 AND $actor.role IN ('ADMIN', 'support')", query.Set{SQL: allBans}, "2 4"},
+		"a list for all, with states": {"lifted = 0 AND $actor.role IN ('ROLE_ADMIN', 'owner')", query.Set{SQL: allBans}, "2 4"},
 		"a table of admins":           {"EXISTS (SELECT 1 FROM moderators WHERE who = $actor.id)", query.Set{SQL: allBans}, "4"},
 		"an admin among ids":          {"$actor.id IN (SELECT who FROM moderators)", query.Set{SQL: allBans}, "4"},
-		"a claim that is present":     {"$actor.staff IS NOT NULL", query.Set{SQL: allBans}, "4"},
-		"a boolean claim":             {"$actor.staff", query.Set{SQL: allBans}, "4"},
+		"a claim that is present":     {"$actor.is_staff IS NOT NULL", query.Set{SQL: allBans}, "4"},
+		"a boolean claim":             {"$actor.is_staff", query.Set{SQL: allBans}, "4"},
 		"a list of roles":             {"'admin' IN $actor.groups", query.Set{SQL: allBans}, "4"},
 		"a flag in a table":           {"$actor.id IN (SELECT id FROM users WHERE is_admin)", query.Set{SQL: allBans}, "4"},
-		"a role in a table":           {"EXISTS (SELECT 1 FROM users WHERE id = $actor.id AND role IN ('admin', 'x'))", query.Set{SQL: allBans}, "4"},
+		"a role in a table":           {"EXISTS (SELECT 1 FROM users WHERE id = $actor.id AND role IN ('admin', 'owner'))", query.Set{SQL: allBans}, "4"},
+		"a selected role":             {"'admin' IN (SELECT role FROM users WHERE id = $actor.id)", query.Set{SQL: allBans}, "4"},
+		"a set of admins":             {"$actor.id IN SET admins", query.Set{SQL: allBans}, "4"},
 		// In the rest, the entity chooses the rows of the list.
 		"own mutes":                 {"author = $actor.id", query.Set{SQL: allBans}, "1 2 4"},
 		"a rule about the user":     {"who = $actor.id AND lifted = 0 OR " + moderates, query.Set{SQL: ownBans}, "2 3 4"},
@@ -74,6 +77,8 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"admins of another tenant":  {"author = $actor.org AND $actor.role = 'admin'", query.Set{SQL: allBans}, "1 2 3 4"},
 		"mutes that admins see too": {"author = $actor.id OR $actor.role = 'admin'", query.Set{SQL: allBans}, "1 2 4"},
 		"mutes of paying users":     {"author = $actor.id AND $actor.role = 'paying'", query.Set{SQL: allBans}, "1 2 3 4"},
+		"a role beside admins":      {"$actor.role IN ('child', 'admin')", query.Set{SQL: allBans}, "1 2 3 4"},
+		"a list for staff":          {"$actor.role = 'staff'", query.Set{SQL: allBans}, "1 2 3 4"},
 		"an exempt user":            {"$actor.id <> 1", query.Set{SQL: ownBans}, "1 2 3 4"},
 		"an appeal":                 {"id NOT IN (SELECT id FROM bans WHERE lifted = 1 AND who = $actor.id)", query.Set{SQL: ownBans}, "2 3 4"},
 		"a branch without the user": {"author = $actor.id", query.Set{SQL: "SELECT who FROM bans UNION " + ownBans + " AND lifted = 9"}, "1 2 4"},
