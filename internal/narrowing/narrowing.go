@@ -17,8 +17,13 @@ type Unconfirmed struct {
 	Result json.RawMessage `json:"result,omitempty"`
 	Row    json.RawMessage `json:"row,omitempty"`
 	// Keys has an entry for each row of Result, or none.
-	Keys []Keys `json:"keys,omitempty"`
+	Keys [][]Key `json:"keys,omitempty"`
 }
 
-// Keys are the values of primary keys that the server has added to a RETURNING row.
-type Keys map[string]json.RawMessage
+// Key is a column of a primary key that the server has added to a RETURNING row.
+type Key struct {
+	Table  string          `json:"table"`
+	Alias  string          `json:"alias,omitempty"`
+	Column string          `json:"column"`
+	Value  json.RawMessage `json:"value"`
+}

@@ -77,7 +77,7 @@ func (a *audience) filterRecord(entity string, r json.RawMessage, keep keeper) j
 // returnedRow is what the server knows of a RETURNING row besides its JSON.
 type returnedRow struct {
 	origins []sqltx.Column // nil in a stored answer
-	keys    narrowing.Keys
+	keys    []narrowing.Key
 }
 
 func (a *audience) returnedAt(n int) returnedRow {
@@ -101,12 +101,7 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 			if in == nil { // A migration may have brought in a table that was not prepared.
 				return c.Origin != "" && !c.Key && a.returning.tables[c.Table] == nil && exposure.Views(a.shown, "", c.Table) != nil
 			}
-			valueOf := func(column string) json.RawMessage {
-				if added := a.returnedAt(n).keys[keyName(c, column)]; added != nil {
-					return added
-				}
-				return valueBeside(c, column, all, origins)
-			}
+			valueOf := func(column string) json.RawMessage { return a.returnedAt(n).valueBeside(c, column, all, origins) }
 			return !keep(a.subjectOf(in, valueOf), cellOf(c.Origin, f.value))
 		}
 		if !slices.ContainsFunc(origins[i], forbids) {
@@ -119,7 +114,7 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 // valueBeside returns another column of the stored row from which a returned one comes, or nil. If
 // its own side of a self-join is a subquery that lacks the key, the other side stands in. The usual
 // such join reads the old version of the same row.
-func valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Column) (standIn json.RawMessage) {
+func (r returnedRow) valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Column) (standIn json.RawMessage) {
 	for i, f := range all {
 		for _, other := range origins[i] {
 			switch {
@@ -129,6 +124,15 @@ func valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Co
 			case standIn == nil:
 				standIn = f.value
 			}
+		}
+	}
+	for _, key := range r.keys {
+		switch {
+		case key.Table != c.Table.String(), key.Column != column:
+		case key.Alias == c.Alias:
+			return key.Value
+		case standIn == nil:
+			standIn = key.Value
 		}
 	}
 	return standIn

@@ -57,7 +57,7 @@ func (a *audience) unconfirmed(narrowed mutation.Answer) *narrowing.Unconfirmed 
 }
 
 // addedKeys returns those of each RETURNING row, or nil if none has any.
-func (a *audience) addedKeys() (all []narrowing.Keys) {
+func (a *audience) addedKeys() (all [][]narrowing.Key) {
 	if !slices.ContainsFunc(a.returned, func(r returnedRow) bool { return r.keys != nil }) {
 		return nil
 	}

@@ -51,7 +51,7 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 	if err != nil {
 		return nil, err
 	}
-	described := &returningSchema{at: time.Now(), statements: statements, tables: map[row.Name]*row.Table{}}
+	described := &returningSchema{at: time.Now(), tables: map[row.Name]*row.Table{}}
 	for _, c := range slices.Concat(statements...) {
 		if c.Origin == "" || described.tables[c.Table] != nil || exposure.Views(shown, "", c.Table) == nil {
 			continue
@@ -60,11 +60,11 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 			return nil, err
 		}
 	}
-	if err := w.planKeys(ctx, described); err != nil {
+	if err := w.planKeys(ctx, statements, described); err != nil {
 		return nil, err
 	}
-	for i, columns := range statements {
-		described.statements[i] = inResponseOrder(columns)
+	for _, columns := range statements {
+		described.statements = append(described.statements, inResponseOrder(columns))
 	}
 	return described, nil
 }

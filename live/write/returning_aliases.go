@@ -40,7 +40,7 @@ func returnedItems(tokens []sqltext.Token) (items []returnedItem) {
 }
 
 func firstItemOf(tokens []sqltext.Token) (item returnedItem) {
-	for len(tokens) > 0 && tokens[0].Is("(") {
+	for len(tokens) > 0 && (tokens[0].Is("(") || tokens[0].Is("cast")) {
 		tokens = tokens[1:]
 	}
 	for len(tokens) > 2 && tokens[1].Is(".") {
@@ -67,8 +67,10 @@ func (s *statement) withAliases(columns []sqltx.Column) []sqltx.Column {
 	for i, item := range s.items {
 		later := min(len(rest), len(s.items)-i-1)
 		switch {
+		case len(rest) == 0:
 		case !item.isStar:
-			take(min(1, len(rest)), item.alias)
+			rest[0].Indirect = !strings.EqualFold(item.name, rest[0].Origin)
+			take(1, item.alias)
 		case item.alias != "":
 			take(widthOfStar(rest[:len(rest)-later]), item.alias)
 		default: // A bare star has each table in turn, so their positions serve as aliases.
@@ -116,24 +118,28 @@ func beforeReturnedItems(tokens []sqltext.Token) (head []sqltext.Token) {
 	return nil
 }
 
-// prefixOf returns what qualifies the other columns of a returned column's row. They are not
-// reachable if the column comes through a subquery or a common table expression.
-func (s *statement) prefixOf(c sqltx.Column, head []sqltext.Token, engine row.Engine) (prefix string, isReachable bool) {
-	isWritten := slices.ContainsFunc(s.items, func(item returnedItem) bool {
-		return item.alias == c.Alias && strings.EqualFold(item.name, c.Origin)
-	})
-	if !isWritten {
-		return "", false
+// tableMention is a place in a statement from which its RETURNING list can take any column.
+type tableMention struct {
+	alias  string // as in [sqltx.Column]
+	prefix string // qualifies a column in SQL
+}
+
+// mentionFor returns the one from which a returned column comes. For a subquery in FROM, the first
+// mention of its table stands in, as in [returnedRow.valueBeside].
+func mentionFor(c sqltx.Column, head []sqltext.Token, engine row.Engine) (_ tableMention, found bool) {
+	if engine == row.SQLite { // Its list can name only the written table, and needs no prefix.
+		return tableMention{alias: c.Alias}, head != nil && !c.Indirect
 	}
-	if engine == row.SQLite { // It returns only columns of the written table.
-		return "", true
-	}
-	for _, name := range namesOfTable(c.Table.Table, head) {
-		if c.Alias == "" || isNameOf(name, c.Alias) {
-			return name.Raw + ".", true
+	names := namesOfTable(c.Table.Table, head)
+	for _, name := range names {
+		if !c.Indirect && (c.Alias == "" || isNameOf(name, c.Alias)) {
+			return tableMention{c.Alias, name.Raw + "."}, true
 		}
 	}
-	return "", false
+	if names == nil {
+		return tableMention{}, false
+	}
+	return tableMention{strings.ToLower(names[0].Text), names[0].Raw + "."}, true
 }
 
 var (

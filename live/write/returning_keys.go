@@ -17,16 +17,15 @@ import (
 // key out, as in RETURNING salary, the server runs it as RETURNING people.id, salary and keeps the
 // key to itself.
 
-// planKeys is called while the schema has its columns in the order of the statements.
-func (w *Write) planKeys(ctx context.Context, schema *returningSchema) error {
+// planKeys completes a schema that has its tables. results are from [Write.returningColumns].
+func (w *Write) planKeys(ctx context.Context, results [][]sqltx.Column, schema *returningSchema) error {
 	schema.keyed = map[int]*statement{}
-	remaining := schema.statements
 	for n, s := range w.sql {
 		if !s.returning {
 			continue
 		}
-		columns := remaining[0]
-		remaining = remaining[1:]
+		columns := results[0]
+		results = results[1:]
 		keyed, err := w.withKeys(ctx, &s, columns, schema)
 		if err != nil {
 			return err
@@ -69,12 +68,17 @@ func (w *Write) withKeys(ctx context.Context, s *statement, columns []sqltx.Colu
 	var added []sqltx.Column
 	var list strings.Builder
 	for _, c := range columns {
-		prefix, isReachable := s.prefixOf(c, head, w.db.Engine())
+		from, found := mentionFor(c, head, w.db.Engine())
+		if !found || schema.missingKeys(c, columns) == nil {
+			continue
+		}
+		c.Alias = from.alias
+		c.Indirect = false
 		for _, key := range schema.missingKeys(c, columns) {
 			isAdded := slices.ContainsFunc(added, func(other sqltx.Column) bool { return hasSameOrigin(key, other) && key.Alias == other.Alias })
-			if isReachable && !isAdded && !key.Unreadable {
+			if !isAdded && !key.Unreadable && key.Type.Kind != row.Array { // An admission takes no array.
 				added = append(added, key)
-				list.WriteString(" " + prefix + sqltext.Quote(key.Origin) + ",")
+				list.WriteString(" " + from.prefix + sqltext.Quote(key.Origin) + ",")
 			}
 		}
 	}
@@ -94,11 +98,12 @@ func (w *Write) withKeys(ctx context.Context, s *statement, columns []sqltx.Colu
 func (w *Write) ifKeysAreRight(ctx context.Context, keyed *statement) (*statement, error) {
 	db, _ := feed.As[signer](w.db) // It has described the declared statement.
 	signature, err := db.Signature(ctx, keyed.sql)
-	if err != nil && !errors.Is(err, feed.ErrStatement) {
+	switch {
+	case errors.Is(err, feed.ErrStatement), errors.Is(err, feed.ErrAltered):
+		return nil, nil
+	case err != nil:
 		return nil, err
-	}
-	first := signature.Columns[:min(len(signature.Columns), len(keyed.added))]
-	if !slices.EqualFunc(first, keyed.added, hasSameOrigin) {
+	case !slices.EqualFunc(signature.Columns[:len(keyed.added)], keyed.added, hasSameOrigin):
 		return nil, nil
 	}
 	return keyed, nil
@@ -143,20 +148,12 @@ func maySelect(ctx context.Context, tx Tx, columns []sqltx.Column) (bool, error)
 }
 
 // addedKeysOf returns those of a returned row. An outer join that has found no row gives none.
-func (s *statement) addedKeysOf(result *row.Table, r row.Row) narrowing.Keys {
-	if s.added == nil {
-		return nil
-	}
-	keys := narrowing.Keys{}
+func (s *statement) addedKeysOf(result *row.Table, r row.Row) (keys []narrowing.Key) {
 	for i, c := range s.added {
+		value := row.AppendJSON(nil, result.Columns[i].Type, r[i])
 		if !r[i].IsNull() {
-			keys[keyName(c, c.Origin)] = row.AppendJSON(nil, result.Columns[i].Type, r[i])
+			keys = append(keys, narrowing.Key{Table: c.Table.String(), Alias: c.Alias, Column: c.Origin, Value: value})
 		}
 	}
 	return keys
-}
-
-// keyName names a part of the key of the row from which a returned column comes.
-func keyName(beside sqltx.Column, column string) string {
-	return beside.Table.String() + " " + beside.Alias + "." + column
 }

@@ -90,11 +90,19 @@ type Column struct {
 	Key    bool
 	// Alias is the name by which a RETURNING list qualifies the column, or empty.
 	Alias string
+	// Indirect means that the list does not name the stored column, but gets it from a subquery.
+	Indirect bool
 }
 
 // IsOfOtherRow reports whether two columns come from different sides of a self-join.
 func (c Column) IsOfOtherRow(other Column) bool {
-	return c.Origin != "" && c.Table == other.Table && c.Alias != "" && other.Alias != "" && c.Alias != other.Alias
+	switch {
+	case c.Origin == "" || c.Table != other.Table:
+		return false
+	case c.Alias != "" && other.Alias != "":
+		return c.Alias != other.Alias
+	}
+	return c.Indirect != other.Indirect
 }
 
 // Signature holds a statement's parameter types, if the database has them, and result columns.
