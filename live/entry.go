@@ -62,7 +62,7 @@ type Entry struct {
 	weight    int    // of jobs and captured
 	scheduled bool   // the entry is in the queue of the workers, or a worker has it
 	guarded   bool   // a read has failed on its rows, so the next ones use [query.Bound.Guarded]
-	screened  bool   // a guarded read has failed too: see [question.selectScreened]
+	screens   uint8  // how many of the next reads are screened: see [screenedReads]
 	through   uint64 // of the last result
 	read      readState
 	result    *result

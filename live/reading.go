@@ -71,7 +71,10 @@ func newReading(en *Entry) *reading {
 		rd.guarded = true
 		rd.bound = en.bound.Guarded()
 	}
-	rd.screened = en.screened && rd.mayScreen()
+	if en.screens > 0 && rd.canScreen() {
+		rd.screened = true
+		en.screens--
+	}
 	rd.want = en.e.opts.MaxRows + 1
 	if limit := en.plan.q.Definition.Limit; limit > 0 {
 		rd.want = limit + slackOf(limit)

@@ -194,8 +194,8 @@ func (r *reads) finish(rd *reading, err error) {
 	if !rd.guarded && rd.failsOnData() { // perhaps on a row that the actor may not see
 		en.guarded = true
 		err = errOthers
-	} else if rd.mayScreen() && rd.failsOnData() {
-		en.screened = true
+	} else if !rd.screened && rd.canScreen() && rd.failsOnData() {
+		en.screens = screenedReads
 		err = errOthers
 	}
 	if errors.Is(err, errOthers) || errors.Is(err, errTogether) {

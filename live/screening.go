@@ -16,12 +16,15 @@ import (
 // read fails too, the entry's reads are screened: each page is first read without the expressions,
 // and these are evaluated only for the rows that the policy does not deny.
 
-// screenedKeys bounds the keys of one statement, since SQLite takes a parameter for each value.
-const screenedKeys = 250
+// screenedReads is how many reads are screened after a failure. The next one tries the cheaper way
+// again, since the value may have been repaired.
+const screenedReads = 4
 
-// mayScreen reports whether a screened read could succeed where this one has failed on a value.
-func (rd *reading) mayScreen() bool {
-	return !rd.screened && rd.en.ident.t.policy != nil && plans.Of(rd.bound.Query).Screening != nil
+// screenedKeys bounds the keys of one statement. SQLite takes a parameter for each value.
+var screenedKeys = map[row.Engine]int{row.SQLite: 250, row.PostgreSQL: 2500}
+
+func (rd *reading) canScreen() bool {
+	return rd.en.ident.t.policy != nil && plans.Of(rd.bound.Query).Screening != nil
 }
 
 // candidatePage is a page of rows that meet all conditions but the expressions.
@@ -39,11 +42,12 @@ func (q *question) selectScreened(ctx context.Context, s feed.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	for keys := range slices.Chunk(page.keys, screenedKeys) {
+	for keys := range slices.Chunk(page.keys, screenedKeys[rd.bound.Query.Table.Engine]) {
 		if rd.err != nil || rd.full() {
 			rd.beyond = true
 			break
 		}
+		rd.en.e.stats.selects.Add(1)
 		among := feed.Select{Table: rd.bound.Query.Table}
 		among.SQL, among.Args = plans.Of(rd.bound.Query).Screening.Among(rd.bound, rowsWithKeys(among.Table, keys))
 		if err := rowstream.Select(ctx, s, among, sinkOf([]*question{q}, (*question).add)); err != nil {

@@ -9,7 +9,9 @@ import (
 
 // planScreening sets [plans.Query.Screening]. Its arguments are those of [Query.guard].
 func (q *Query) planScreening(access, rest []*node) {
-	if !slices.ContainsFunc(rest, q.awaitsPolicy) || len(q.Table.Key) == 0 {
+	isArray := func(column int) bool { return q.Table.Columns[column].Type.Kind == row.Array }
+	canListKeys := len(q.Table.Key) > 0 && !slices.ContainsFunc(q.Table.Key, isArray)
+	if !canListKeys || !slices.ContainsFunc(rest, q.awaitsPolicy) {
 		return
 	}
 	safe := slices.DeleteFunc(conjuncts(conjunction(rest)), q.awaitsPolicy)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/finding"
 )
 
@@ -100,6 +101,12 @@ func (p *prober) query(q config.Query) {
 	p.condition(p.inline(conditionOf(q.Where)), [][]source{{sourceOf(own)}}, false)
 	p.condition(p.inline(conditionOf(q.Visible)), [][]source{{sourceOf(own)}}, false)
 	p.includes(q.Include)
+	where := tokenize(q.Where, sqltext.Condition) // The normal spelling has no casts.
+	if own.Policy+q.Policy != "" && (slices.Contains(where, "::") || slices.Contains(where, "cast")) {
+		p.report("a row that the policy hides can make the cast in where fail, because the database runs first; "+
+			"the query then scans all other rows, up to the limit of a policy",
+			"move the policy's condition to visible", false)
+	}
 	statement := statementOf(q.SQL)
 	if !q.Unfiltered || !slices.ContainsFunc(statement, isInput) {
 		return
