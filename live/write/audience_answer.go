@@ -78,6 +78,7 @@ func (a *audience) filterRecord(entity string, r json.RawMessage, keep keeper) j
 type returnedRow struct {
 	origins []sqltx.Column // nil in a stored answer
 	keys    []narrowing.Key
+	known   knownColumns // nil in a stored answer
 }
 
 func (a *audience) returnedAt(n int) returnedRow {
@@ -102,7 +103,13 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 				return c.Origin != "" && !c.Key && a.returning.tables[c.Table] == nil && exposure.Views(a.shown, "", c.Table) != nil
 			}
 			valueOf := func(column string) json.RawMessage { return a.returnedAt(n).valueBeside(c, column, all, origins) }
-			return !keep(a.subjectOf(in, valueOf), cellOf(c.Origin, f.value))
+			s := a.subjectOf(in, valueOf)
+			told := cellOf(c.Origin, f.value)
+			known := a.returnedAt(n).known[returnedNameOf(c)]
+			if known.isPredictable && s.key != "" && !slices.Contains(s.predicted, told) {
+				s.predicted = append(s.predicted, told)
+			}
+			return told != known.supplied && !keep(s, told)
 		}
 		if !slices.ContainsFunc(origins[i], forbids) {
 			kept = append(kept, f)
@@ -127,12 +134,9 @@ func (r returnedRow) valueBeside(c sqltx.Column, column string, all fields, orig
 		}
 	}
 	for _, key := range r.keys {
-		switch {
-		case key.Table != c.Table.String(), key.Column != column:
-		case key.Alias == c.Alias:
+		isBeside := key.Alias == c.Alias && (c.Alias != "" || !c.Indirect)
+		if isBeside && key.Table == c.Table.String() && key.Column == column {
 			return key.Value
-		case standIn == nil:
-			standIn = key.Value
 		}
 	}
 	return standIn

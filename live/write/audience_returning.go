@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
@@ -94,4 +95,59 @@ func (w *Write) keylessColumns(ctx context.Context, shown *exposure.Columns) ([]
 		return nil, err
 	}
 	return described.keyless, nil
+}
+
+// knownColumns says what the client knows of a statement's result without a query.
+type knownColumns map[returnedName]knownColumn
+
+type returnedName struct {
+	table         row.Name
+	alias, origin string
+	indirect      bool
+}
+
+func returnedNameOf(c sqltx.Column) returnedName {
+	return returnedName{c.Table, c.Alias, c.Origin, c.Indirect}
+}
+
+type knownColumn struct {
+	// supplied is the value that the client has sent. A trigger may store another one.
+	supplied cell
+	// isPredictable means that the value follows from the one before the write.
+	isPredictable bool
+}
+
+// knownOf takes the columns of statement n. The audience may be nil.
+func (a *audience) knownOf(n int, columns []sqltx.Column, in *input) knownColumns {
+	if a == nil || len(a.scopes) == 0 {
+		return nil
+	}
+	assigns := a.w.sql[n].assigns
+	mayWriteTable := func(s statement) bool {
+		return strings.Contains(strings.ToLower(s.text), strings.ToLower(assigns.table.Text))
+	}
+	hasOldValues := !slices.ContainsFunc(a.w.sql[:n], mayWriteTable)
+	all := knownColumns{}
+	for _, c := range columns {
+		if t := a.returning.tables[c.Table]; t != nil {
+			all[returnedNameOf(c)] = knownColumn{in.cellFor(assigns.storedParam(c, t), c), hasOldValues && assigns.isPredictable(c)}
+		}
+	}
+	return all
+}
+
+// cellFor returns a parameter as a column would hold it, or zero unless the client knows it.
+func (in *input) cellFor(param string, c sqltx.Column) cell {
+	if param == "" || !isClientParam(param) {
+		return cell{}
+	}
+	raw, err := in.value(param)
+	if err != nil {
+		return cell{}
+	}
+	v, err := valueOf(c.Type, raw)
+	if err != nil {
+		return cell{}
+	}
+	return cellOf(c.Origin, row.AppendJSON(nil, c.Type, v))
 }

@@ -33,6 +33,8 @@ type subject struct {
 	supplied, former map[cell]bool
 	// predictable are the columns whose new values follow from the declaration and the old ones.
 	predictable map[string]bool
+	// predicted are such values for statements of SQL, of which each may assign a column anew.
+	predicted []cell
 	// filled are the columns that are not NULL after the write. It is nil unless that is a declared
 	// one.
 	filled []string
@@ -102,9 +104,10 @@ func (a *audience) verdictOn(s *subject, c cell) (verdict exposure.Verdict) {
 			verdict = max(verdict, v.guard)
 		}
 	}
+	followsFromOld := s.former[c] || s.predictable[c.column] || slices.Contains(s.predicted, c)
 	for _, w := range s.witnesses {
 		switch {
-		case !w.shows(c.column), w.before && !s.former[c] && !s.predictable[c.column]:
+		case !w.shows(c.column), w.before && !followsFromOld:
 		default:
 			verdict = max(verdict, a.verdicts[guardQuestion{w.Query, w.input}])
 		}

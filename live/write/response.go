@@ -84,12 +84,18 @@ type returned struct {
 // response, in which JSON has lost its white space.
 const maxReturnedRow = 64 * mutation.MaxResult
 
-func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s *statement, columns []sqltx.Column, out *returned) error {
-	columns = s.withAliases(columns)
+// statementResult describes the rows that a statement is about to return.
+type statementResult struct {
+	*statement
+	columns []sqltx.Column
+	known   knownColumns
+}
+
+func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s *statementResult, out *returned) error {
 	q.Table = &row.Table{Engine: w.db.Engine()}
 	var shown []int
 	var origins []sqltx.Column
-	for i, c := range columns {
+	for i, c := range s.columns {
 		q.Table.Columns = append(q.Table.Columns, row.Column{Name: c.Name, Type: withoutLabels(c.Type)})
 		if i >= len(s.added) && w.shows(c) {
 			shown = append(shown, i)
@@ -110,11 +116,11 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		if a := audienceOf(ctx); a != nil {
-			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r)})
+			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r), s.known})
 		}
 		return err
 	}}
-	if len(s.added)+len(shown) == len(columns) { // A hidden column may have any size.
+	if len(s.added)+len(shown) == len(s.columns) { // A hidden column may have any size.
 		sink.RowLimit = func() int { return maxReturnedRow }
 	}
 	err := tx.Each(ctx, q, sink)

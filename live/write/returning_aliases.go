@@ -118,28 +118,22 @@ func beforeReturnedItems(tokens []sqltext.Token) (head []sqltext.Token) {
 	return nil
 }
 
-// tableMention is a place in a statement from which its RETURNING list can take any column.
-type tableMention struct {
-	alias  string // as in [sqltx.Column]
-	prefix string // qualifies a column in SQL
-}
-
-// mentionFor returns the one from which a returned column comes. For a subquery in FROM, the first
-// mention of its table stands in, as in [returnedRow.valueBeside].
-func mentionFor(c sqltx.Column, head []sqltext.Token, engine row.Engine) (_ tableMention, found bool) {
+// prefixFor returns what qualifies a key in the RETURNING list, for the row of a returned column.
+func prefixFor(key string, c sqltx.Column, head []sqltext.Token, engine row.Engine) (prefix string, found bool) {
 	if engine == row.SQLite { // Its list can name only the written table, and needs no prefix.
-		return tableMention{alias: c.Alias}, head != nil && !c.Indirect
+		return "", head != nil && !c.Indirect
 	}
-	names := namesOfTable(c.Table.Table, head)
-	for _, name := range names {
+	for _, name := range namesOfTable(c.Table.Table, head) {
 		if !c.Indirect && (c.Alias == "" || isNameOf(name, c.Alias)) {
-			return tableMention{c.Alias, name.Raw + "."}, true
+			return name.Raw + ".", true
 		}
 	}
-	if names == nil {
-		return tableMention{}, false
+	for i := range len(head) - 2 { // A subquery has the key if the statement joins by it.
+		if isNameOf(head[i], c.Alias) && head[i+1].Is(".") && isNameOf(head[i+2], key) {
+			return head[i].Raw + ".", true
+		}
 	}
-	return tableMention{strings.ToLower(names[0].Text), names[0].Raw + "."}, true
+	return "", false
 }
 
 var (

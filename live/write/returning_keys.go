@@ -68,17 +68,12 @@ func (w *Write) withKeys(ctx context.Context, s *statement, columns []sqltx.Colu
 	var added []sqltx.Column
 	var list strings.Builder
 	for _, c := range columns {
-		from, found := mentionFor(c, head, w.db.Engine())
-		if !found || schema.missingKeys(c, columns) == nil {
-			continue
-		}
-		c.Alias = from.alias
-		c.Indirect = false
 		for _, key := range schema.missingKeys(c, columns) {
+			prefix, found := prefixFor(key.Origin, c, head, w.db.Engine())
 			isAdded := slices.ContainsFunc(added, func(other sqltx.Column) bool { return hasSameOrigin(key, other) && key.Alias == other.Alias })
-			if !isAdded && !key.Unreadable && key.Type.Kind != row.Array { // An admission takes no array.
+			if found && !isAdded && !key.Unreadable && key.Type.Kind != row.Array { // An admission takes no array.
 				added = append(added, key)
-				list.WriteString(" " + from.prefix + sqltext.Quote(key.Origin) + ",")
+				list.WriteString(" " + prefix + sqltext.Quote(key.Origin) + ",")
 			}
 		}
 	}

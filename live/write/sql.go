@@ -24,6 +24,7 @@ type statement struct {
 	params    []string // by number, beginning with 1
 	returning bool     // it has the keyword RETURNING, and clients get its rows
 	items     []returnedItem
+	assigns   assignments
 	// added are the columns at the start of its RETURNING list that only the server reads.
 	added []sqltx.Column
 }
@@ -60,7 +61,9 @@ func parse(text string, engine row.Engine) (statement, error) {
 			s.returning = true
 		}
 	}
-	s.items = returnedItems(significant(text, sqltext.DialectOf(engine)))
+	tokens = significant(text, sqltext.DialectOf(engine))
+	s.items = returnedItems(tokens)
+	s.assigns = assignmentsOf(tokens)
 	s.sql = out.String() + text[copied:]
 	return s, nil
 }
@@ -108,7 +111,9 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			return nil, invalid(w.name, err)
 		}
 		if s.returning && len(signature.Columns) > 0 {
-			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, s, signature.Columns, &out)
+			columns := s.withAliases(signature.Columns)
+			result := &statementResult{s, columns, audienceOf(ctx).knownOf(n, columns, &in)}
+			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, result, &out)
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)
 		}

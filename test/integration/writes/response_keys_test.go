@@ -67,3 +67,41 @@ func TestResponsesTakeNoKeyFromASubquery(t *testing.T) {
 		}
 	})
 }
+
+func TestResponsesKeepWhatFollowsFromAStatement(t *testing.T) {
+	const fresh = "DELETE FROM people; INSERT INTO people (id, name) VALUES (1, 'x'); INSERT INTO people (id, owner, salary) VALUES (2, 'bob', 9002)"
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(payrollWhere("owner = $actor.id AND salary = 7001"))
+		cases := map[string]string{
+			// Her row leaves the query.
+			"UPDATE people SET salary = salary + $n WHERE id = 1 RETURNING salary":                                            `[{"salary":16003}]`,
+			"UPDATE people SET salary = coalesce(-salary, $n), team = 2 WHERE id = 1 RETURNING id, salary, team":              `[{"id":1,"salary":-7001,"team":2}]`,
+			"UPDATE people SET salary = length(token) + $n WHERE id = 1 RETURNING salary":                                     `[{}]`,
+			"UPDATE people SET salary = (SELECT max(salary) FROM people) + $n WHERE id = 1 RETURNING salary":                  `[{}]`,
+			"UPDATE people SET salary = b.salary + $n FROM people b WHERE people.id = 1 AND b.id = 2 RETURNING people.salary": `[{}]`,
+			// The row was never hers, and her input is a right guess.
+			"UPDATE people SET salary = salary + $n WHERE id = 2 RETURNING salary":                                                    `[{}]`,
+			"UPDATE people SET salary = $n WHERE id = 2 RETURNING salary, owner":                                                      `[{"salary":9002}]`,
+			"UPDATE people SET team = $n WHERE id = 2 RETURNING salary":                                                               `[{}]`,
+			"INSERT INTO people (id, salary) VALUES (abs(3), $n) RETURNING salary, team":                                              `[{"salary":9002}]`,
+			"INSERT INTO people VALUES (3, 'x', 1, $actor.id, $n, '') RETURNING salary, owner":                                        `[{"owner":"ann","salary":9002}]`,
+			"INSERT INTO people (id, salary) VALUES (2, $n) ON CONFLICT (id) DO UPDATE SET salary = excluded.salary RETURNING salary": `[{"salary":9002}]`,
+			"INSERT INTO people (id, salary) VALUES (2, $n) ON CONFLICT (id) DO UPDATE SET name = 'x' RETURNING salary":               `[{}]`,
+		}
+		if w.kind != onSQLite {
+			cases["UPDATE people p SET salary = $n FROM people was WHERE p.id = 2 AND was.id = 2 RETURNING was.salary"] = `[{}]`
+			cases[`WITH own AS (UPDATE people SET name = 'y' WHERE id = 1 RETURNING salary)
+				UPDATE people SET team = $n FROM own WHERE id = 2 RETURNING own.salary, team`] = `[{"salary":7001,"team":9002}]`
+		}
+		for sql, want := range cases {
+			w.exec(fresh)
+			name := w.declare(tidewire.Write{SQL: []string{sql}})
+			for range 2 { // The second answer is the stored one.
+				if got := w.post("ann", name, name, `{"input": {"n": 9002}}`); !strings.Contains(got, want) {
+					t.Errorf("%s: got %s, want %s", sql, got, want)
+				}
+			}
+		}
+	})
+}
