@@ -72,7 +72,7 @@ func TestInputsThatProbeHiddenData(t *testing.T) {
 		"include":    {config.Query{Entity: "team", Include: include, Guard: "public"}, "with $n!"},
 		"guarded":    {config.Query{Entity: "person", Where: "salary > $n", Guard: "actor.claims.hr"}, "with $n"},
 		"unfiltered": {config.Query{SQL: "SELECT 1 FROM public.staff WHERE name = $p", Unfiltered: true}, "around its entity"},
-		"policy":     {config.Query{Entity: "tag", Where: "(meta->>'n')::int > 1", Policy: "row.a"}, "the database runs first"},
+		"policy":     {config.Query{Entity: "tag", Where: "(meta->>'n')::int > 1", Policy: "row.a"}, "up to the limit of a policy"},
 		"filtered":   {config.Query{SQL: "SELECT 1 FROM staff WHERE name = $p"}, ""},
 	} {
 		wantSuffix(t, name, advise(c.query, config.Mutation{}), c.want)
