@@ -20,7 +20,8 @@ import (
 //   - The set itself chooses the rows, by user_id = $actor.id, and the rule does not read that
 //     column. Its tests of the reader, such as moderates(board), are then waived for those rows.
 //     Its other tests stay, such as lifted_at IS NULL or org = $actor.org.
-//   - A test of its rule asks only whether the reader is an admin. That test is waived.
+//   - A test of its rule asks only whether the reader is an admin. That test is waived. For
+//     the admins of tenants, see [statement.rankTests].
 //
 // A statement can have fewer values when it reads more rows. So the set is tested twice, with and
 // without the hidden rows, and either test denies. In the second, a NULL on either side denies
@@ -32,8 +33,9 @@ const maxRepeatedSources = 8 * maxSources
 
 // denyList is the state of the compiler for the statement of such a set.
 type denyList struct {
-	countsHidden bool // this is the second test
-	hasHidden    bool // the second test is needed
+	tested       syntax.Operand // the left side of NOT IN SET
+	countsHidden bool           // this is the second test
+	hasHidden    bool           // the second test is needed
 }
 
 // inNamedSet compiles IN SET.
@@ -43,7 +45,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 		return c.testSet(t, not, nil)
 	}
 	tests, sources := c.tests, c.countedSources()
-	first := &denyList{}
+	first := &denyList{tested: t.Left}
 	visible := c.testSet(t, not, first)
 	if !first.hasHidden {
 		return visible
@@ -54,7 +56,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	if c.repeatedSources > maxRepeatedSources {
 		c.fail(t.Pos, "set %s: deny lists are nested too deeply: give it unfiltered: true, or name its entities", t.Set)
 	}
-	hidden := c.testSet(t, not, &denyList{countsHidden: true})
+	hidden := c.testSet(t, not, &denyList{tested: t.Left, countsHidden: true})
 	if t.Left.Kind == syntax.IsColumn || t.Left.Kind == syntax.IsParam {
 		hidden = &node{op: opOr, kids: []*node{c.null(t, false), hidden}}
 	}
@@ -75,9 +77,10 @@ func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node 
 	if !r.handWritten {
 		return rule
 	}
-	var forAdmins, ofReader, ofRow []*node
+	var forAdmins, ofReader, ofRow, ofRank []*node
 	waiver := s.waiverOf(src, rule)
 	for _, n := range conjuncts(rule) {
+		ofRank = append(ofRank, s.rankTests(n, src)...)
 		switch {
 		case s.onlyAsksForAdmin(n, src):
 			forAdmins = append(forAdmins, n)
@@ -87,12 +90,15 @@ func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node 
 			ofRow = append(ofRow, n)
 		}
 	}
-	if ofReader == nil && forAdmins == nil {
+	if ofReader == nil && forAdmins == nil && ofRank == nil {
 		return rule
 	}
 	s.denyList.hasHidden = true
 	if !s.denyList.countsHidden {
 		return rule
+	}
+	for _, test := range ofRank { // Each test of the set compiles its own copy of the rule.
+		*test = *s.unlessWaived([]*node{new(*test)}, "TRUE", r, src)
 	}
 	if ofReader != nil {
 		ofRow = append(ofRow, s.unlessWaived(ofReader, waiver, r, src))

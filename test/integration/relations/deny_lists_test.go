@@ -14,14 +14,17 @@ import (
 const bansDDL = `CREATE TABLE boards (id integer PRIMARY KEY); INSERT INTO boards VALUES (1), (2), (3), (4);
 	CREATE TABLE users (id integer PRIMARY KEY, is_admin boolean, role text);
 	CREATE TABLE moderators (id integer PRIMARY KEY, board integer, who integer);
+	CREATE TABLE members (board integer, who integer, role text, PRIMARY KEY (board, who));
+	INSERT INTO members VALUES (1, 1, 'member'), (2, 2, 'admin'), (1, 2, 'member');
 	CREATE TABLE bans (id integer PRIMARY KEY, board integer, who integer, author integer, lifted integer);
 	INSERT INTO bans VALUES (1, 1, 1, 2, 0), (2, 2, 1, 2, 1), (3, 3, 3, 1, 0);`
 
 const (
-	ownBans   = "SELECT board FROM bans WHERE who = $actor.id"
-	allBans   = "SELECT board FROM bans"
-	moderates = "board IN (SELECT board FROM moderators WHERE who = $actor.id)"
-	notBanned = "id NOT IN SET banned"
+	ownBans     = "SELECT board FROM bans WHERE who = $actor.id"
+	allBans     = "SELECT board FROM bans"
+	moderates   = "board IN (SELECT board FROM moderators WHERE who = $actor.id)"
+	administers = "board IN (SELECT board FROM members WHERE who = $actor.id AND role IN ('admin', 'owner'))"
+	notBanned   = "id NOT IN SET banned"
 )
 
 func startBoards(db *database, banVisible string, set query.Set) *engine {
@@ -66,6 +69,10 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"a role in a table":           {"EXISTS (SELECT 1 FROM users WHERE id = $actor.id AND role IN ('admin', 'owner'))", query.Set{SQL: allBans}, "4"},
 		"a selected role":             {"'admin' IN (SELECT role FROM users WHERE id = $actor.id)", query.Set{SQL: allBans}, "4"},
 		"a set of admins":             {"$actor.id IN SET admins", query.Set{SQL: allBans}, "4"},
+		"admins of a tenant":          {administers, query.Set{SQL: allBans}, "2 3 4"},
+		"admins at two levels":        {administers + " OR $actor.is_superuser", query.Set{SQL: allBans}, "2 3 4"},
+		"a tenant in a branch":        {"author = $actor.id AND $actor.is_admin OR $actor.is_superuser", query.Set{SQL: allBans}, "1 2 4"},
+		"moderators of each board":    {moderates + " OR $actor.is_admin", query.Set{SQL: allBans}, "4"},
 		// In the rest, the entity chooses the rows of the list.
 		"own mutes":                 {"author = $actor.id", query.Set{SQL: allBans}, "1 2 4"},
 		"a rule about the user":     {"who = $actor.id AND lifted = 0 OR " + moderates, query.Set{SQL: ownBans}, "2 3 4"},
@@ -79,6 +86,11 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"mutes of paying users":     {"author = $actor.id AND $actor.role = 'paying'", query.Set{SQL: allBans}, "1 2 3 4"},
 		"a role beside admins":      {"$actor.role IN ('child', 'admin')", query.Set{SQL: allBans}, "1 2 3 4"},
 		"a list for staff":          {"$actor.role = 'staff'", query.Set{SQL: allBans}, "1 2 3 4"},
+		"bans that admins have made": {
+			"EXISTS (SELECT 1 FROM members m JOIN members a ON a.board = m.board WHERE m.who = $actor.id AND a.who = bans.author AND a.role = 'admin')",
+			query.Set{SQL: allBans}, "1 2 3 4",
+		},
+		"rows that tenants share":   {"author IN (SELECT board FROM moderators WHERE who = $actor.id)", query.Set{SQL: allBans}, "1 2 3 4"},
 		"an exempt user":            {"$actor.id <> 1", query.Set{SQL: ownBans}, "1 2 3 4"},
 		"an appeal":                 {"id NOT IN (SELECT id FROM bans WHERE lifted = 1 AND who = $actor.id)", query.Set{SQL: ownBans}, "2 3 4"},
 		"a branch without the user": {"author = $actor.id", query.Set{SQL: "SELECT who FROM bans UNION " + ownBans + " AND lifted = 9"}, "1 2 4"},
@@ -120,6 +132,20 @@ func TestAHiddenBanIsFollowedByRulesAndNotByFilters(t *testing.T) {
 		e.await(nullable, "1")
 		e.await(large, "1 3")
 		e.await(filtered, "1 2 3 4")
+	})
+}
+
+func TestABanOfATenantFollowsItsMembers(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		db.exec(bansDDL)
+		e := startBoards(db, administers, query.Set{SQL: allBans})
+		boards := must(e.try(query.Definition{Entity: "board"}, ""))
+		db.exec("INSERT INTO members VALUES (3, 1, 'member'), (4, 1, NULL)")
+		e.await(boards, "2 4")
+		db.exec("INSERT INTO bans VALUES (4, 4, 1, 2, 0)")
+		e.await(boards, "2")
+		db.exec("DELETE FROM members WHERE board = 1")
+		e.await(boards, "1 2")
 	})
 }
 
