@@ -132,6 +132,9 @@ func (rd *reading) endPage() (last bool) {
 		rd.err = fmt.Errorf("%w: %s: more than %d rows", ErrRows, q.Definition.Name, rd.want-1)
 		return true
 	case res.complete || rd.full():
+	case rd.screened:
+		rd.nextScreenedPage()
+		return false
 	case rd.total < mostRead*rd.en.e.opts.MaxRows:
 		if q.Order == nil { // only the database knows the order, so the read starts over
 			res.images, rd.bytes = nil, 0

@@ -62,14 +62,28 @@ func (q *question) selectScreened(ctx context.Context, s feed.Snapshot) error {
 	return nil
 }
 
+// nextScreenedPage is bounded only by the timeout of the read. An ordinary read does not count the
+// rows that the expressions reject, so a limit on candidates would let a hidden value end a result.
+func (rd *reading) nextScreenedPage() {
+	largest := rd.en.e.opts.MaxRows
+	if rd.plan.q.Order == nil { // The database sorts the candidates for each page.
+		largest *= mostRead
+	}
+	rd.page = min(2*rd.page, max(rd.page, largest))
+	rd.rows = 0
+	rd.beyond = false
+}
+
 func (rd *reading) selectCandidates(ctx context.Context, s feed.Snapshot) (page candidatePage, err error) {
 	q := rd.bound.Query
 	after := rd.after
-	if q.Order == nil { // See [selectOf].
+	offset := 0
+	if q.Order == nil { // Only the database knows the order. All pages are from one snapshot.
 		after = nil
+		offset = rd.total
 	}
 	candidates := feed.Select{Table: q.Table}
-	candidates.SQL, candidates.Args = plans.Of(q).Screening.Candidates(rd.bound, rd.page, after)
+	candidates.SQL, candidates.Args = plans.Of(q).Screening.Candidates(rd.bound, rd.page, offset, after)
 	take := func(_ int, r row.Row) error {
 		rd.en.e.stats.rowsRead.Add(1)
 		page.rows++

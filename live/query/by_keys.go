@@ -1,6 +1,7 @@
 package query
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/live/row"
@@ -27,9 +28,14 @@ func (w *writer) hasKeyOf(rows []row.Row) {
 	w.text("(")
 	w.ownKey()
 	w.text(") IN (SELECT * FROM ")
-	if w.q.Table.Engine == row.SQLite {
+	isArray := func(column int) bool { return w.q.Table.Columns[column].Type.Kind == row.Array }
+	switch {
+	case w.q.Table.Engine == row.SQLite:
 		w.keysAsValues(rows)
-	} else {
+	case slices.ContainsFunc(w.q.Table.Key, isArray): // PostgreSQL has no arrays of arrays.
+		w.keysAsValues(rows)
+		w.text(" AS _keys")
+	default:
 		w.keysAsArrays(rows)
 	}
 	w.text(")")

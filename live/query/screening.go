@@ -2,6 +2,7 @@ package query
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
@@ -9,17 +10,16 @@ import (
 
 // planScreening sets [plans.Query.Screening]. Its arguments are those of [Query.guard].
 func (q *Query) planScreening(access, rest []*node) {
-	isArray := func(column int) bool { return q.Table.Columns[column].Type.Kind == row.Array }
-	canListKeys := len(q.Table.Key) > 0 && !slices.ContainsFunc(q.Table.Key, isArray)
-	if !canListKeys || !slices.ContainsFunc(rest, q.awaitsPolicy) {
+	if len(q.Table.Key) == 0 || !slices.ContainsFunc(rest, q.awaitsPolicy) {
 		return
 	}
 	safe := slices.DeleteFunc(conjuncts(conjunction(rest)), q.awaitsPolicy)
 	candidates := conjunction(append(safe, access...))
 	plans.Of(q).Screening = &plans.Screening{
-		Candidates: func(bound any, limit int, after row.Row) (string, []any) {
+		Candidates: func(bound any, limit, offset int, after row.Row) (string, []any) {
 			w := newWriter(bound.(*Bound))
 			w.readWhere(Read{Limit: limit, After: after}, func() { w.node(candidates) })
+			w.text(" OFFSET ", strconv.Itoa(offset))
 			return w.String(), w.args
 		},
 		Among: func(bound any, keys []row.Row) (string, []any) {

@@ -118,7 +118,7 @@ type Query[Q any] struct {
 // Each function takes the *query.Bound of the query, and selects in its order.
 type Screening struct {
 	// Candidates is the read without those expressions. after is as in a query.Read.
-	Candidates func(bound any, limit int, after row.Row) (sql string, args []any)
+	Candidates func(bound any, limit, offset int, after row.Row) (sql string, args []any)
 	// Among is the whole read for the rows with some keys. It evaluates nothing for other rows.
 	Among func(bound any, keys []row.Row) (sql string, args []any)
 }

@@ -84,13 +84,14 @@ func TestValueOfAHiddenRowEndsNoResult(t *testing.T) {
 	})
 }
 
+func isOwnOrg(actor json.RawMessage, r live.PolicyRow) (bool, error) {
+	var user struct{ ID json.Number }
+	err := json.Unmarshal(actor, &user)
+	org, _ := r.Value("org")
+	return org.String() == user.ID.String(), err
+}
+
 func TestValueOfARowThatAPolicyHidesEndsNoResult(t *testing.T) {
-	isOwn := func(actor json.RawMessage, r live.PolicyRow) (bool, error) {
-		var user struct{ ID json.Number }
-		err := json.Unmarshal(actor, &user)
-		org, _ := r.Value("org")
-		return org.String() == user.ID.String(), err
-	}
 	onBoth(t, func(t *testing.T, db *database) {
 		typ, bad := "jsonb", `{"w":12.5}`
 		if db.Engine() == row.SQLite {
@@ -103,7 +104,7 @@ func TestValueOfARowThatAPolicyHidesEndsNoResult(t *testing.T) {
 			INSERT INTO docs (id, org, title) SELECT i, 1 + i % 2, 't' || i FROM n;
 			UPDATE docs SET meta = '{"w":5}' WHERE id IN (2, 3, 700, 1500)`)
 		e := start(db)
-		check(t, e.DeclareEntity(live.Entity{Name: "doc", From: "docs", Policy: isOwn}), e.DeclareEntity(live.Entity{Name: "org", From: "orgs"}))
+		check(t, e.DeclareEntity(live.Entity{Name: "doc", From: "docs", Policy: isOwnOrg}), e.DeclareEntity(live.Entity{Name: "org", From: "orgs"}))
 		const wide = "(meta->>'w')::int > 1"
 		cases := []struct {
 			def           query.Definition
@@ -138,6 +139,34 @@ func TestValueOfARowThatAPolicyHidesEndsNoResult(t *testing.T) {
 		db.exec("UPDATE docs SET org = 1 WHERE id = 5")
 		for _, en := range open {
 			testenv.Eventually(t, "the user's own value ends the result", func() bool { return en.Err() != nil })
+		}
+	})
+}
+
+func TestValueThatAPolicyHidesExceedsNoScanLimit(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		typ, bad := "jsonb", `{"w":12.5}`
+		tables := []string{"docs", "paths"}
+		if db.Engine() == row.SQLite {
+			typ, bad = "text", "no JSON"
+			tables = tables[:1]
+		}
+		db.exec(`CREATE TABLE docs (id integer PRIMARY KEY, org integer, meta ` + typ + ` DEFAULT '{"w":0}');
+			WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 700) INSERT INTO docs (id, org) SELECT i, 1 + i % 2 FROM n;
+			UPDATE docs SET meta = '{"w":5}' WHERE id IN (2, 3, 350, 700); UPDATE docs SET meta = '` + bad + `' WHERE id = 1`)
+		if db.Engine() == row.PostgreSQL {
+			db.exec("CREATE TABLE paths (LIKE docs, path integer[], PRIMARY KEY (org, path)); INSERT INTO paths SELECT *, ARRAY[1, id] FROM docs")
+		}
+		e := &engine{t: t, Engine: run(t, live.Options{Database: db.Database, MaxRows: 10})}
+		for _, table := range tables {
+			check(t, e.DeclareEntity(live.Entity{Name: table, From: table, Policy: isOwnOrg}))
+			for _, order := range []string{"id", "meta, id"} { // Only the database can sort jsonb.
+				en, err := e.try(query.Definition{Entity: table, Where: "(meta->>'w')::int > 1", Order: order}, "")
+				if err != nil {
+					t.Fatalf("%s by %s: %v", table, order, err)
+				}
+				e.want(en, "2 350 700")
+			}
 		}
 	})
 }
