@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -44,6 +43,10 @@ type audience struct {
 	slow       []*exposure.View // whose admissions have timed out, and are not run again
 	uncompared *slowComparison  // is set until [audience.compareBetween] moves it to compared
 	compared   []slowComparison
+	keys       keysState
+	// isStoredWhole means that the answer is an earlier release's, which has added no keys. Guards
+	// alone judge its RETURNING rows that have none.
+	isStoredWhole bool
 
 	// Each transaction begins these anew.
 	at       time.Time
@@ -94,6 +97,10 @@ func (a *audience) commit(ctx context.Context, attempt exposure.Attempt) (mutati
 		switch {
 		case err == nil:
 			return answer, nil
+		case a.keys == keysOutdated:
+			if err := a.describeAgain(ctx); err != nil {
+				return answer, err
+			}
 		case a.uncompared != nil:
 			if err := a.compareBetween(ctx); err != nil {
 				return answer, err
@@ -181,50 +188,3 @@ func (a *audience) widened(ctx context.Context, stored mutation.Answer) mutation
 	}
 	return answer
 }
-
-// noteWritten notes what the client knows of a row from its own write. The audience may be nil.
-func (a *audience) noteWritten(r *run, stored row.Row) {
-	s := a.subjectOfRow(r, stored)
-	if s == nil {
-		return
-	}
-	s.filled = nil
-	for i, v := range stored {
-		if !v.IsNull() && v.Kind() != row.Absent {
-			s.filled = append(s.filled, r.table.Columns[i].Name)
-		}
-	}
-	note := func(column int, from source) {
-		c := r.table.Columns[column]
-		if !from.isKnownToClient() {
-			return
-		}
-		raw, err := from.json(&r.in)
-		if raw == nil || err != nil {
-			return
-		}
-		v, err := r.w.valueFor(c, raw)
-		if err != nil {
-			return
-		}
-		if t := c.Type.InBytes(); t.Ordered() == nil && row.Compare(v, stored[column], t.Collation) == 0 {
-			v = stored[column] // 1.5 may be stored as 1.50.
-		}
-		s.supplied[cellOf(c.Name, row.AppendJSON(nil, c.Type, v))] = true
-	}
-	for _, set := range r.sets {
-		if set.param == "" || set.adds && set.isKnownToClient() {
-			s.predictable[r.table.Columns[set.column].Name] = true
-		}
-		if !set.adds {
-			note(set.column, set.source)
-		}
-	}
-	for i, from := range r.finder().keySources {
-		note(r.finder().key[i], from)
-	}
-}
-
-// isKnownToClient reports whether a value is an input or the actor's id. Other claims may come from
-// a session that the client cannot read.
-func (s source) isKnownToClient() bool { return s.fromClient() || s.param == actorPrefix+"id" }

@@ -78,7 +78,9 @@ func (a *audience) filterRecord(entity string, r json.RawMessage, keep keeper) j
 type returnedRow struct {
 	origins []sqltx.Column // nil in a stored answer
 	keys    []narrowing.Key
-	known   knownColumns // nil in a stored answer
+	// These are nil in a stored answer.
+	known    knownColumns
+	supplied []returnedName
 }
 
 func (a *audience) returnedAt(n int) returnedRow {
@@ -94,6 +96,7 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 	if all == nil {
 		return r
 	}
+	returned := a.returnedAt(n)
 	origins := a.originsOf(n, all)
 	var kept fields
 	for i, f := range all {
@@ -102,14 +105,18 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 			if in == nil { // A migration may have brought in a table that was not prepared.
 				return c.Origin != "" && !c.Key && a.returning.tables[c.Table] == nil && exposure.Views(a.shown, "", c.Table) != nil
 			}
-			valueOf := func(column string) json.RawMessage { return a.returnedAt(n).valueBeside(c, column, all, origins) }
+			valueOf := func(column string) json.RawMessage { return returned.valueBeside(c, column, all, origins) }
+			isNull := func(key int) bool { return string(valueOf(in.table.Columns[key].Name)) == "null" }
+			hasNoRow := string(f.value) == "null" && slices.ContainsFunc(in.table.Key, isNull) // as in an outer join
+			if hasNoRow {
+				return false
+			}
 			s := a.subjectOf(in, valueOf)
 			told := cellOf(c.Origin, f.value)
-			known := a.returnedAt(n).known[returnedNameOf(c)]
-			if known.isPredictable && s.key != "" && !slices.Contains(s.predicted, told) {
-				s.predicted = append(s.predicted, told)
+			if returned.known[returnedNameOf(c)].isPredictable {
+				s.predicted[told] = true
 			}
-			return told != known.supplied && !keep(s, told)
+			return !slices.Contains(returned.supplied, returnedNameOf(c)) && !keep(s, told)
 		}
 		if !slices.ContainsFunc(origins[i], forbids) {
 			kept = append(kept, f)
@@ -118,28 +125,20 @@ func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.Ra
 	return kept.encode()
 }
 
-// valueBeside returns another column of the stored row from which a returned one comes, or nil. If
-// its own side of a self-join is a subquery that lacks the key, the other side stands in. The usual
-// such join reads the old version of the same row.
-func (r returnedRow) valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Column) (standIn json.RawMessage) {
+// valueBeside returns another column of the stored row from which a returned one comes, or nil.
+func (r returnedRow) valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Column) json.RawMessage {
+	isWanted := func(other sqltx.Column) bool { return c.IsOfSameRow(other) && other.Origin == column }
 	for i, f := range all {
-		for _, other := range origins[i] {
-			switch {
-			case other.Table != c.Table, other.Origin != column:
-			case !c.IsOfOtherRow(other):
-				return f.value
-			case standIn == nil:
-				standIn = f.value
-			}
+		if slices.ContainsFunc(origins[i], isWanted) {
+			return f.value
 		}
 	}
 	for _, key := range r.keys {
-		isBeside := key.Alias == c.Alias && (c.Alias != "" || !c.Indirect)
-		if isBeside && key.Table == c.Table.String() && key.Column == column {
+		if key.Alias == c.Alias && key.Table == c.Table.String() && key.Column == column {
 			return key.Value
 		}
 	}
-	return standIn
+	return nil
 }
 
 // originsOf returns the columns that each field of a RETURNING row may be. A stored answer does not

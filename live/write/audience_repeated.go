@@ -14,6 +14,7 @@ import (
 // narrowStored limits an answer that was stored whole, by the rows as they are now.
 func (a *audience) narrowStored(ctx context.Context, answer mutation.Answer) (mutation.Answer, error) {
 	a.begin(time.Now())
+	a.isStoredWhole = true
 	subjects := a.subjectsOf(answer)
 	if answer.Row != nil && len(subjects) == 1 {
 		a.noteInputs(subjects[0])

@@ -3,7 +3,6 @@ package write
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
@@ -24,6 +23,7 @@ type returningSchema struct {
 	tables     map[row.Name]*row.Table // those that have views
 	// keyed has the statements to which keys can be added, by their position in the write.
 	keyed map[int]*statement
+	known map[int]knownColumns // also by position
 	// keyless are the columns whose keys are neither returned nor added.
 	keyless []sqltx.Column
 }
@@ -61,11 +61,18 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 			return nil, err
 		}
 	}
-	if err := w.planKeys(ctx, statements, described); err != nil {
-		return nil, err
-	}
-	for _, columns := range statements {
+	described.keyed = map[int]*statement{}
+	described.known = map[int]knownColumns{}
+	for n, s := range w.sql {
+		if !s.returning {
+			continue
+		}
+		columns := statements[len(described.statements)]
 		described.statements = append(described.statements, inResponseOrder(columns))
+		described.known[n] = w.knownOf(ctx, n, columns, described.tables)
+		if err := w.planKeys(ctx, n, columns, described); err != nil {
+			return nil, err
+		}
 	}
 	return described, nil
 }
@@ -97,57 +104,43 @@ func (w *Write) keylessColumns(ctx context.Context, shown *exposure.Columns) ([]
 	return described.keyless, nil
 }
 
-// knownColumns says what the client knows of a statement's result without a query.
-type knownColumns map[returnedName]knownColumn
-
-type returnedName struct {
-	table         row.Name
-	alias, origin string
-	indirect      bool
-}
-
-func returnedNameOf(c sqltx.Column) returnedName {
-	return returnedName{c.Table, c.Alias, c.Origin, c.Indirect}
-}
-
-type knownColumn struct {
-	// supplied is the value that the client has sent. A trigger may store another one.
-	supplied cell
-	// isPredictable means that the value follows from the one before the write.
-	isPredictable bool
-}
-
-// knownOf takes the columns of statement n. The audience may be nil.
-func (a *audience) knownOf(n int, columns []sqltx.Column, in *input) knownColumns {
-	if a == nil || len(a.scopes) == 0 {
-		return nil
-	}
-	assigns := a.w.sql[n].assigns
-	mayWriteTable := func(s statement) bool {
-		return strings.Contains(strings.ToLower(s.text), strings.ToLower(assigns.table.Text))
-	}
-	hasOldValues := !slices.ContainsFunc(a.w.sql[:n], mayWriteTable)
-	all := knownColumns{}
-	for _, c := range columns {
-		if t := a.returning.tables[c.Table]; t != nil {
-			all[returnedNameOf(c)] = knownColumn{in.cellFor(assigns.storedParam(c, t), c), hasOldValues && assigns.isPredictable(c)}
+// computedColumns implements [exposure.Responder.Computed].
+func (w *Write) computedColumns(ctx context.Context, tables []*row.Table) (read []sqltx.Column) {
+	results, _ := w.returningColumns(ctx) // Other checks report a wrong statement.
+	statements := slices.DeleteFunc(slices.Clone(w.sql), func(s statement) bool { return !s.returning })
+	for n, result := range results {
+		parsed := statements[n].lineage
+		for _, t := range tables {
+			for i, c := range t.Columns {
+				if !slices.Contains(t.Key, i) && parsed.ComputesWith(result, c.Name) && parsed.Names(t.Table) {
+					read = append(read, sqltx.Column{Table: t.Name, Origin: c.Name})
+				}
+			}
 		}
 	}
-	return all
+	return read
 }
 
-// cellFor returns a parameter as a column would hold it, or zero unless the client knows it.
-func (in *input) cellFor(param string, c sqltx.Column) cell {
-	if param == "" || !isClientParam(param) {
-		return cell{}
+// withAliases returns a copy of the statement's result columns that says from which rows they come.
+func (s *statement) withAliases(columns []sqltx.Column) []sqltx.Column {
+	columns = slices.Clone(columns)
+	rows := s.lineage.Rows(slices.DeleteFunc(slices.Clone(columns), s.hasAdded))
+	for i, c := range columns {
+		if !s.hasAdded(c) {
+			columns[i].Alias = rows[0].ID()
+			rows = rows[1:]
+		}
 	}
-	raw, err := in.value(param)
-	if err != nil {
-		return cell{}
+	return columns
+}
+
+// hasSelfJoin reports whether a result may have columns from several rows of one table.
+func hasSelfJoin(columns []sqltx.Column) bool {
+	for i, c := range columns {
+		isOfOtherRow := func(other sqltx.Column) bool { return c.Table == other.Table && !c.IsOfSameRow(other) }
+		if c.Origin != "" && slices.ContainsFunc(columns[:i], isOfOtherRow) {
+			return true
+		}
 	}
-	v, err := valueOf(c.Type, raw)
-	if err != nil {
-		return cell{}
-	}
-	return cellOf(c.Origin, row.AppendJSON(nil, c.Type, v))
+	return false
 }

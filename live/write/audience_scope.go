@@ -47,6 +47,8 @@ type view struct {
 	guard exposure.Verdict
 	// whereDecides means that no policy, rule of the entity or input of the guard needs the row.
 	whereDecides bool
+	// roleDecides means that the view has every row that SQL can return under the actor's role.
+	roleDecides bool
 }
 
 // shows reports whether the view has a column that the actor's role may read.
@@ -165,6 +167,7 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 		v.guard = a.ask(ctx, q, exposure.RowInput{JSON: []byte(noInput)})
 	}
 	v.whereDecides = entityHolds && q.Policy == nil && len(v.GuardInput) == 0
+	v.roleDecides = a.w.def.RowSecurity && e.Visible == "" && e.Policy == nil && q.Policy == nil && v.Always
 	switch {
 	case v.guard == exposure.Denied && !q.GuardReadsInputs():
 		return

@@ -31,10 +31,9 @@ type subject struct {
 	witnesses []witness
 	// supplied has the values that the client has written, and former those before the write.
 	supplied, former map[cell]bool
-	// predictable are the columns whose new values follow from the declaration and the old ones.
-	predictable map[string]bool
-	// predicted are such values for statements of SQL, of which each may assign a column anew.
-	predicted []cell
+	// predicted are the new values that follow from the declaration and the old ones.
+	predicted map[cell]bool
+	sums      []sum
 	// filled are the columns that are not NULL after the write. It is nil unless that is a declared
 	// one.
 	filled []string
@@ -72,7 +71,7 @@ func (a *audience) subjectOf(in *scope, valueOf func(column string) json.RawMess
 		name.key = string(text)
 	}
 	if a.subjects[name] == nil {
-		a.subjects[name] = &subject{subjectName: name, supplied: map[cell]bool{}, former: map[cell]bool{}, predictable: map[string]bool{}}
+		a.subjects[name] = &subject{subjectName: name, supplied: map[cell]bool{}, former: map[cell]bool{}, predicted: map[cell]bool{}}
 	}
 	return a.subjects[name]
 }
@@ -99,15 +98,15 @@ func (a *audience) verdictOn(s *subject, c cell) (verdict exposure.Verdict) {
 	if anyShows(s.undecided, c.column) {
 		verdict = exposure.Undecided
 	}
-	for _, v := range s.conditional { // Guards alone judge a RETURNING row whose key is unknown.
-		if s.key == "" && a.w.def.SQL != nil && v.shows(c.column) {
+	for _, v := range s.conditional {
+		needsNoKey := v.roleDecides || a.isStoredWhole
+		if s.key == "" && a.w.def.SQL != nil && needsNoKey && v.shows(c.column) {
 			verdict = max(verdict, v.guard)
 		}
 	}
-	followsFromOld := s.former[c] || s.predictable[c.column] || slices.Contains(s.predicted, c)
 	for _, w := range s.witnesses {
 		switch {
-		case !w.shows(c.column), w.before && !followsFromOld:
+		case !w.shows(c.column), w.before && !s.followsFromOld(c):
 		default:
 			verdict = max(verdict, a.verdicts[guardQuestion{w.Query, w.input}])
 		}

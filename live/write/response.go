@@ -87,8 +87,9 @@ const maxReturnedRow = 64 * mutation.MaxResult
 // statementResult describes the rows that a statement is about to return.
 type statementResult struct {
 	*statement
-	columns []sqltx.Column
-	known   knownColumns
+	position int // in the write
+	columns  []sqltx.Column
+	in       *input
 }
 
 func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s *statementResult, out *returned) error {
@@ -97,7 +98,7 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 	var origins []sqltx.Column
 	for i, c := range s.columns {
 		q.Table.Columns = append(q.Table.Columns, row.Column{Name: c.Name, Type: withoutLabels(c.Type)})
-		if i >= len(s.added) && w.shows(c) {
+		if !s.hasAdded(c) && w.shows(c) {
 			shown = append(shown, i)
 			origins = append(origins, c)
 		}
@@ -116,11 +117,12 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		if a := audienceOf(ctx); a != nil {
-			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r), s.known})
+			known := a.returning.known[s.position]
+			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r), known, known.suppliedIn(s.columns, r, s.in)})
 		}
 		return err
 	}}
-	if len(s.added)+len(shown) == len(s.columns) { // A hidden column may have any size.
+	if !slices.ContainsFunc(s.columns, func(c sqltx.Column) bool { return !w.shows(c) }) { // A hidden column may have any size.
 		sink.RowLimit = func() int { return maxReturnedRow }
 	}
 	err := tx.Each(ctx, q, sink)

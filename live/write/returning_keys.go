@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/narrowing"
@@ -14,30 +15,33 @@ import (
 )
 
 // Whether a user can query a returned column depends on its row. So where a statement leaves the
-// key out, as in RETURNING salary, the server runs it as RETURNING people.id, salary and keeps the
-// key to itself.
+// key out, as in RETURNING salary, the server runs it as RETURNING salary, people.id and keeps the
+// key to itself. Without a key, only the queries that show every row count.
 
-// planKeys completes a schema that has its tables. results are from [Write.returningColumns].
-func (w *Write) planKeys(ctx context.Context, results [][]sqltx.Column, schema *returningSchema) error {
-	schema.keyed = map[int]*statement{}
-	for n, s := range w.sql {
-		if !s.returning {
+// planKeys adds statement n to a schema that has its tables.
+func (w *Write) planKeys(ctx context.Context, n int, columns []sqltx.Column, schema *returningSchema) error {
+	declared := &w.sql[n]
+	var keys []lineage.Key
+	var added []sqltx.Column
+	for i, from := range declared.lineage.Rows(columns) {
+		missing := schema.missingKeys(columns[i], slices.Concat(columns, added))
+		if missing == nil {
 			continue
 		}
-		columns := results[0]
-		results = results[1:]
-		keyed, err := w.withKeys(ctx, &s, columns, schema)
-		if err != nil {
+		more := slices.Clone(keys)
+		for _, key := range missing {
+			more = append(more, lineage.Key{Row: from, Column: key.Origin})
+		}
+		keyed, err := w.withKeys(ctx, declared, more, slices.Concat(added, missing))
+		switch {
+		case err != nil:
 			return err
-		}
-		if keyed != nil {
+		case keyed == nil:
+			schema.keyless = append(schema.keyless, columns[i])
+		default:
 			schema.keyed[n] = keyed
-			columns = slices.Concat(keyed.added, columns)
-		}
-		for _, c := range columns {
-			if schema.missingKeys(c, columns) != nil {
-				schema.keyless = append(schema.keyless, c)
-			}
+			keys = more
+			added = keyed.added
 		}
 	}
 	return nil
@@ -51,7 +55,7 @@ func (schema *returningSchema) missingKeys(c sqltx.Column, result []sqltx.Column
 	}
 	for _, i := range t.Key {
 		key := sqltx.Column{Column: t.Columns[i], Table: c.Table, Origin: t.Columns[i].Name, Key: true, Alias: c.Alias}
-		if !slices.ContainsFunc(result, func(other sqltx.Column) bool { return hasSameOrigin(key, other) && !c.IsOfOtherRow(other) }) {
+		if !slices.ContainsFunc(result, func(other sqltx.Column) bool { return hasSameOrigin(key, other) && c.IsOfSameRow(other) }) {
 			missing = append(missing, key)
 		}
 	}
@@ -60,31 +64,18 @@ func (schema *returningSchema) missingKeys(c sqltx.Column, result []sqltx.Column
 
 func hasSameOrigin(a, b sqltx.Column) bool { return a.Table == b.Table && a.Origin == b.Origin }
 
-// withKeys returns a statement that also returns the missing keys, or nil if it can add none.
-func (w *Write) withKeys(ctx context.Context, s *statement, columns []sqltx.Column, schema *returningSchema) (*statement, error) {
-	dialect := sqltext.DialectOf(w.db.Engine())
-	text := sqltext.SeparateParams(s.text, dialect)
-	head := beforeReturnedItems(significant(text, dialect))
-	var added []sqltx.Column
-	var list strings.Builder
-	for _, c := range columns {
-		for _, key := range schema.missingKeys(c, columns) {
-			prefix, found := prefixFor(key.Origin, c, head, w.db.Engine())
-			isAdded := slices.ContainsFunc(added, func(other sqltx.Column) bool { return hasSameOrigin(key, other) && key.Alias == other.Alias })
-			if found && !isAdded && !key.Unreadable && key.Type.Kind != row.Array { // An admission takes no array.
-				added = append(added, key)
-				list.WriteString(" " + prefix + sqltext.Quote(key.Origin) + ",")
-			}
-		}
-	}
-	if added == nil {
+// withKeys returns a statement that also returns some keys, or nil if it cannot.
+func (w *Write) withKeys(ctx context.Context, s *statement, keys []lineage.Key, added []sqltx.Column) (*statement, error) {
+	isUnusable := func(key sqltx.Column) bool { return key.Unreadable || key.Type.Kind == row.Array } // An admission takes no array.
+	text, ok := s.lineage.WithKeys(keys)
+	if !ok || slices.ContainsFunc(added, isUnusable) {
 		return nil, nil
 	}
-	at := head[len(head)-1].End()
-	keyed, err := parse(text[:at]+list.String()+text[at:], w.db.Engine())
+	keyed, err := parse(text, w.db.Engine())
 	if err != nil {
 		return nil, err
 	}
+	keyed.lineage = s.lineage
 	keyed.added = added
 	return w.ifKeysAreRight(ctx, &keyed)
 }
@@ -98,10 +89,46 @@ func (w *Write) ifKeysAreRight(ctx context.Context, keyed *statement) (*statemen
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case !slices.EqualFunc(signature.Columns[:len(keyed.added)], keyed.added, hasSameOrigin):
+	case !keyed.returnsItsKeys(signature.Columns):
 		return nil, nil
 	}
 	return keyed, nil
+}
+
+// returnsItsKeys reports whether a result ends with the added keys.
+func (s *statement) returnsItsKeys(result []sqltx.Column) bool {
+	return slices.EqualFunc(result[max(len(result)-len(s.added), 0):], s.added, hasSameOrigin)
+}
+
+// hasAdded reports whether a column of the result is only for the server.
+func (s *statement) hasAdded(c sqltx.Column) bool { return s.added != nil && lineage.IsAdded(c.Name) }
+
+// keysState lets a write start over once if a migration has renamed an added key.
+type keysState uint8
+
+const (
+	keysCached keysState = iota
+	keysOutdated
+	keysFresh
+)
+
+// doubtKeys takes a statement that the database has rejected. The audience may be nil.
+func (a *audience) doubtKeys(s *statement) {
+	if a != nil && s.added != nil && a.keys == keysCached {
+		a.keys = keysOutdated
+	}
+}
+
+func (a *audience) describeAgain(ctx context.Context) error {
+	a.keys = keysFresh
+	a.w.returning.Store(nil)
+	for name := range a.scopes {
+		for _, v := range exposure.Views(a.shown, "", name.table) {
+			v.Compiled.Clear()
+		}
+	}
+	clear(a.scopes)
+	return a.prepareReturning(ctx)
 }
 
 // statementFor returns statement n, with its keys if the audience needs them.
@@ -142,13 +169,12 @@ func maySelect(ctx context.Context, tx Tx, columns []sqltx.Column) (bool, error)
 	return true, nil
 }
 
-// addedKeysOf returns those of a returned row. An outer join that has found no row gives none.
+// addedKeysOf returns those of a returned row.
 func (s *statement) addedKeysOf(result *row.Table, r row.Row) (keys []narrowing.Key) {
+	first := len(result.Columns) - len(s.added)
 	for i, c := range s.added {
-		value := row.AppendJSON(nil, result.Columns[i].Type, r[i])
-		if !r[i].IsNull() {
-			keys = append(keys, narrowing.Key{Table: c.Table.String(), Alias: c.Alias, Column: c.Origin, Value: value})
-		}
+		value := row.AppendJSON(nil, result.Columns[first+i].Type, r[first+i])
+		keys = append(keys, narrowing.Key{Table: c.Table.String(), Alias: c.Alias, Column: c.Origin, Value: value})
 	}
 	return keys
 }

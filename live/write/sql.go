@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -19,19 +20,17 @@ import (
 
 // statement is a statement of SQL whose parameters have numbers.
 type statement struct {
-	text      string // as it was declared
 	sql       string
-	params    []string // by number, beginning with 1
-	returning bool     // it has the keyword RETURNING, and clients get its rows
-	items     []returnedItem
-	assigns   assignments
-	// added are the columns at the start of its RETURNING list that only the server reads.
+	params    []string           // by number, beginning with 1
+	returning bool               // it has the keyword RETURNING, and clients get its rows
+	lineage   *lineage.Statement // of the declared text
+	// added are the columns at the end of its result that only the server reads.
 	added []sqltx.Column
 }
 
 // parse numbers the parameters of a statement, and leaves the rest as it is written.
 func parse(text string, engine row.Engine) (statement, error) {
-	s := statement{text: text}
+	var s statement
 	if strings.TrimSpace(text) == "" {
 		return s, errors.New("a statement is empty")
 	}
@@ -61,9 +60,7 @@ func parse(text string, engine row.Engine) (statement, error) {
 			s.returning = true
 		}
 	}
-	tokens = significant(text, sqltext.DialectOf(engine))
-	s.items = returnedItems(tokens)
-	s.assigns = assignmentsOf(tokens)
+	s.lineage = lineage.Parse(text, sqltext.DialectOf(engine))
 	s.sql = out.String() + text[copied:]
 	return s, nil
 }
@@ -102,8 +99,10 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			return nil, err
 		}
 		signature, err := w.signature(ctx, tx, n, s)
+		if errors.Is(outdated(err), query.ErrDefinition) {
+			audienceOf(ctx).doubtKeys(s)
+		}
 		if err != nil {
-			w.returning.Store(nil) // A migration may have renamed an added key.
 			return nil, outdated(err)
 		}
 		args, err := in.args(s.params, signature.Params, w.db.Engine())
@@ -111,8 +110,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			return nil, invalid(w.name, err)
 		}
 		if s.returning && len(signature.Columns) > 0 {
-			columns := s.withAliases(signature.Columns)
-			result := &statementResult{s, columns, audienceOf(ctx).knownOf(n, columns, &in)}
+			result := &statementResult{s, n, s.withAliases(signature.Columns), &in}
 			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, result, &out)
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)

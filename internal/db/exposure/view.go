@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -103,6 +104,8 @@ type Responder struct {
 	Returning func(ctx context.Context) ([][]sqltx.Column, error)
 	// Keyless returns those of them whose rows the server cannot identify.
 	Keyless func(ctx context.Context, shown *Columns) ([]sqltx.Column, error)
+	// Computed returns the columns of some tables that expressions in those rows seem to read.
+	Computed func(ctx context.Context, tables []*row.Table) []sqltx.Column
 	// CheckWhere fails if the count of a where would tell more than the queries do.
 	CheckWhere func(ctx context.Context, shown *Columns) error
 	// Needs says what it takes to find the write's rows in each view that the caller wants.

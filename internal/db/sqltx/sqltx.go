@@ -88,21 +88,13 @@ type Column struct {
 	Table  row.Name
 	Origin string
 	Key    bool
-	// Alias is the name by which a RETURNING list qualifies the column, or empty.
+	// Alias tells the mentions of a table in a statement apart. It is empty if that is unknown.
 	Alias string
-	// Indirect means that the list does not name the stored column, but gets it from a subquery.
-	Indirect bool
 }
 
-// IsOfOtherRow reports whether two columns come from different sides of a self-join.
-func (c Column) IsOfOtherRow(other Column) bool {
-	switch {
-	case c.Origin == "" || c.Table != other.Table:
-		return false
-	case c.Alias != "" && other.Alias != "":
-		return c.Alias != other.Alias
-	}
-	return c.Indirect != other.Indirect
+// IsOfSameRow reports whether two columns are known to come from one stored row.
+func (c Column) IsOfSameRow(other Column) bool {
+	return c.Alias != "" && c.Alias == other.Alias && c.Table == other.Table
 }
 
 // Signature holds a statement's parameter types, if the database has them, and result columns.

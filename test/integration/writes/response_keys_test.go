@@ -69,7 +69,6 @@ func TestResponsesTakeNoKeyFromASubquery(t *testing.T) {
 }
 
 func TestResponsesKeepWhatFollowsFromAStatement(t *testing.T) {
-	const fresh = "DELETE FROM people; INSERT INTO people (id, name) VALUES (1, 'x'); INSERT INTO people (id, owner, salary) VALUES (2, 'bob', 9002)"
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(payrollWhere("owner = $actor.id AND salary = 7001"))
@@ -95,7 +94,7 @@ func TestResponsesKeepWhatFollowsFromAStatement(t *testing.T) {
 				UPDATE people SET team = $n FROM own WHERE id = 2 RETURNING own.salary, team`] = `[{"salary":7001,"team":9002}]`
 		}
 		for sql, want := range cases {
-			w.exec(fresh)
+			w.exec(annAndBob)
 			name := w.declare(tidewire.Write{SQL: []string{sql}})
 			for range 2 { // The second answer is the stored one.
 				if got := w.post("ann", name, name, `{"input": {"n": 9002}}`); !strings.Contains(got, want) {

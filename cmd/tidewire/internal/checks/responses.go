@@ -19,13 +19,18 @@ import (
 
 // responses warns where the server cannot tell what the user of a mutation can query.
 func (x *examination) responses(ctx context.Context) {
+	var tables []*row.Table
+	for _, q := range x.declared.Queries {
+		tables = append(tables, q.Table)
+	}
 	var updated []string
 	for _, m := range x.declared.Mutations {
 		if m.Write == nil {
 			continue
 		}
 		keyless, _ := exposure.ResponderOf(m.Write).Keyless(ctx, x.declared.Exposure) // Other checks report a wrong statement.
-		x.keylessReturning(m.Mutation, keyless)
+		x.keylessReturning(ctx, m.Mutation, keyless)
+		x.computedReturning(m.Mutation, exposure.ResponderOf(m.Write).Computed(ctx, tables))
 		for _, w := range m.PlainWrites() {
 			if w.Update != nil {
 				updated = append(updated, w.Entity)
@@ -39,13 +44,27 @@ func (x *examination) responses(ctx context.Context) {
 	}
 }
 
-func (x *examination) keylessReturning(m config.Mutation, keyless []sqltx.Column) {
+func (x *examination) keylessReturning(ctx context.Context, m config.Mutation, keyless []sqltx.Column) {
 	for _, c := range keyless {
-		if !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, nil) {
+		table, _ := x.db.Table(ctx, c.Table) // Without it, rows with NULL do not count.
+		if !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, table) {
 			x.warn(accesslint.CodeReturning, m.Name,
-				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so the server cannot check that its user can query that row",
+				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so only users who can query all rows get that column",
 					m.Name, c.Table.Table, c.Origin),
-				"add the primary key to RETURNING")
+				"return the primary key of that row too")
+			return
+		}
+	}
+}
+
+// computedReturning leaves the columns that no query shows to [accesslint.Returned].
+func (x *examination) computedReturning(m config.Mutation, read []sqltx.Column) {
+	for _, c := range read {
+		if x.declared.Exposure.Shown("", c.Table, c.Origin) && !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, nil) {
+			x.warn(accesslint.CodeReturning, m.Name,
+				fmt.Sprintf("mutation %q: every caller gets its expression over %s.%s, although the queries restrict that column",
+					m.Name, c.Table.Table, c.Origin),
+				"unless that is intended, return the plain column, which the server filters")
 			return
 		}
 	}

@@ -1,0 +1,171 @@
+package writes_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+const annAndBob = "DELETE FROM people; INSERT INTO people (id, name) VALUES (1, 'x'); INSERT INTO people (id, owner, salary) VALUES (2, 'bob', 9002)"
+
+// wantResult runs a statement on fresh rows, and then gets its stored answer.
+func (w *world) wantResult(sql, input string, byUser map[string]string) {
+	w.t.Helper()
+	name := w.declare(tidewire.Write{SQL: []string{sql}, RowSecurity: w.kind == onPolicies})
+	for user, want := range byUser {
+		w.exec(annAndBob)
+		for range 2 {
+			if got := w.post(user, name, name+user, `{"input": `+input+`}`); !strings.Contains(got, want) {
+				w.t.Errorf("%s: %s got %s, want %s", sql, user, got, want)
+			}
+		}
+	}
+}
+
+func TestResponsesFollowAColumnThroughSubqueries(t *testing.T) {
+	const ofAnn = "UPDATE people SET name = 'y' WHERE id = 1 RETURNING "
+	const ofBob = "UPDATE people SET name = 'y' WHERE id = 2 RETURNING "
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		statements := []string{
+			"WITH u AS (" + ofAnn + "salary) SELECT * FROM u",
+			"WITH u AS (" + ofAnn + "*) SELECT salary FROM u ORDER BY 1;",
+			"WITH u (pay) AS (" + ofAnn + "salary), v AS MATERIALIZED (SELECT x.* FROM u x) SELECT pay salary FROM v",
+			"WITH u AS (" + ofAnn + "salary, 2 AS id) SELECT DISTINCT ON (id) salary FROM u WHERE EXISTS (SELECT 1 FROM u)",
+			"WITH u AS (" + ofAnn + "salary, id AS who) SELECT salary FROM u WHERE to_json(u) IS NOT NULL",
+			"WITH u AS (" + ofBob + "id) SELECT p.salary FROM u JOIN people p ON p.id IS DISTINCT FROM u.id",
+			"WITH u AS (" + ofBob + "id) SELECT salary FROM u, LATERAL (SELECT salary FROM people WHERE id < u.id LIMIT 1) l",
+			"WITH people AS (" + ofAnn + "salary) SELECT salary FROM people",
+			"UPDATE people p SET name = 'y' FROM (SELECT salary FROM people WHERE id = 1 FOR UPDATE) o WHERE p.id = 2 RETURNING o.salary",
+			"DELETE FROM people p USING (SELECT b.id, a.salary FROM people a, people b WHERE a.id < b.id) o WHERE o.id = p.id RETURNING o.salary",
+		}
+		if w.kind == onSQLite {
+			statements = []string{
+				ofBob + "(SELECT salary FROM people WHERE id = 1) AS salary",
+				ofBob + "(SELECT p.salary AS pay FROM people p WHERE p.id < people.id ORDER BY pay LIMIT 1) salary",
+				ofBob + "(SELECT pay FROM (SELECT salary AS pay FROM people ORDER BY 1)) AS salary",
+				"WITH o AS MATERIALIZED (SELECT salary FROM people WHERE id = 1) " + ofBob + "(SELECT salary FROM o) AS salary",
+			}
+		}
+		for _, sql := range statements {
+			w.wantResult(sql, "{}", map[string]string{"ann": "[{" + salary + "}]", "bob": "[{}]"})
+		}
+	})
+}
+
+func TestResponsesOmitAColumnOfAnUnknownRowAndKeepThatOfNone(t *testing.T) {
+	const renamed = "UPDATE people SET name = 'y' WHERE id = 1 RETURNING "
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		cases := map[string]string{
+			"WITH u AS (" + renamed + "name, salary) SELECT DISTINCT * FROM u":                    `[{"name":"y"}]`,
+			"WITH u AS (" + renamed + "salary) SELECT salary, count(*) FROM u GROUP BY 1":         `[{"count":1}]`,
+			"WITH u AS (" + renamed + "salary) SELECT salary, to_jsonb(u) - 'salary' AS j FROM u": `[{"j":{}}]`,
+			"WITH u AS (" + renamed + "name) SELECT salary FROM u LEFT JOIN people ON id = 9":     `[{"salary":null}]`,
+			"WITH u AS (" + renamed + "name) SELECT id, salary FROM u LEFT JOIN people ON id = 9": `[{"id":null,"salary":null}]`,
+		}
+		if w.kind == onSQLite {
+			cases = map[string]string{
+				renamed + "name, (SELECT salary FROM people ORDER BY id, random()) AS salary": `[{"name":"y"}]`,
+				renamed + "(SELECT salary FROM people WHERE id = 9) AS salary":                `[{"salary":null}]`,
+			}
+		}
+		for sql, want := range cases {
+			w.wantResult(sql, "{}", map[string]string{"bob": want})
+		}
+	})
+}
+
+func TestResponsesAddNoKeyThatAStatementWouldStore(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPolicies, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	w.exec("CREATE TABLE log (amount integer, note integer DEFAULT 0); GRANT ALL ON log TO app_user")
+	for _, rows := range []string{"SELECT * FROM u", "(SELECT x.* FROM (SELECT * FROM u) x)", "TABLE u", "SELECT (u).* FROM u"} {
+		sql := "WITH u AS (DELETE FROM people WHERE id = 1 RETURNING salary), l AS (INSERT INTO log " + rows + ") SELECT salary FROM u"
+		w.wantResult(sql, "{}", map[string]string{"bob": "[{}]"})
+	}
+	w.want("SELECT count(*) FROM log WHERE note = 0", "4")
+}
+
+func TestResponsesJudgeTheRowsOfAPartition(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPolicies, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	w.exec(`CREATE TABLE slips (id integer PRIMARY KEY, owner text, amount integer) PARTITION BY RANGE (id);
+		CREATE TABLE slips_1 PARTITION OF slips DEFAULT; INSERT INTO slips VALUES (1, 'ann', 5); GRANT ALL ON slips, slips_1 TO app_user`)
+	check(w.node.Query(tidewire.Query{Guard: tidewire.Public, Definition: query.Definition{Name: "slips", From: "slips", Visible: "owner = $actor.id"}}))
+	w.wantResult("UPDATE slips_1 SET id = id RETURNING amount", "{}", map[string]string{"ann": `[{"amount":5}]`, "bob": "[{}]"})
+}
+
+func TestResponsesKeepSuppliedValuesInEachForm(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		cases := map[string]string{
+			"INSERT INTO people (id, team) VALUES (3, $n), (4, CAST($n AS integer)) RETURNING team":      `[{"team":5},{"team":5}]`,
+			"INSERT INTO people (id, team) SELECT 3, $n FROM people WHERE id = 1 RETURNING team":         `[{"team":5}]`,
+			"UPDATE people SET (name, team) = ('y', $n) WHERE id = 2 RETURNING team":                     `[{"team":5}]`,
+			"UPDATE people SET owner = CAST('cy' AS text), team = $n WHERE id = 1 RETURNING owner":       `[{"owner":"cy"}]`,
+			"INSERT INTO people (id, team) VALUES (3, $n), (4, (SELECT length('fiver'))) RETURNING team": `[{},{}]`,
+		}
+		if w.kind != onSQLite {
+			w.exec("ALTER TABLE people ALTER salary TYPE numeric(8, 2)")
+			cases["UPDATE people SET salary = $n WHERE id = 2 RETURNING salary"] = `[{"salary":"5.00"}]`
+			cases["UPDATE people SET owner = 'cy'::character varying(9), team = $n WHERE id = 1 RETURNING owner"] = `[{"owner":"cy"}]`
+			cases["WITH u AS (UPDATE people SET team = $n WHERE id = 2 RETURNING team) SELECT * FROM u"] = `[{"team":5}]`
+		}
+		w.serveStaff(payrollWhere("owner = $actor.id AND team = 1"))
+		for sql, want := range cases {
+			w.wantResult(sql, `{"n": 5}`, map[string]string{"ann": want})
+		}
+	})
+}
+
+func TestResponsesOmitWhatATriggerStoresInALostRow(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		if w.kind == onSQLite {
+			w.exec("CREATE TRIGGER pay AFTER UPDATE OF team ON people BEGIN UPDATE people SET salary = 4242 WHERE id = NEW.id; END")
+		} else {
+			w.exec(`CREATE FUNCTION pay() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN IF NEW.team = 2 THEN NEW.salary := 4242; END IF; RETURN NEW; END';
+				CREATE TRIGGER pay BEFORE UPDATE ON people FOR EACH ROW EXECUTE FUNCTION pay()`)
+		}
+		w.serveStaff(payrollWhere("owner = $actor.id AND team = 1"))
+		for _, def := range []tidewire.Write{
+			{Entity: "person", Update: object{"team": 2, "salary": 0}},
+			{Entity: "person", Update: object{"team": 2, "salary": "$now.s"}},
+			{Entity: "person", Increment: object{"team": 1, "salary": 1}},
+			{SQL: []string{"UPDATE people SET team = team + 1, salary = salary + 1 WHERE id = $id RETURNING team, salary"}},
+		} {
+			w.exec(annAndBob)
+			got := w.post("ann", w.declare(def), "", `{"input": {"id": 1}}`)
+			if strings.Contains(got, `"salary":4242`) || !strings.Contains(got, `"team":2`) {
+				t.Errorf("%v %v %v: got %s, want the team without the trigger's salary", def.Update, def.Increment, def.SQL, got)
+			}
+		}
+	})
+}
+
+func TestResponsesSurviveTheRenamingOfAnAddedKey(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.exec("CREATE TABLE slips (id integer PRIMARY KEY, owner text, amount integer); INSERT INTO slips VALUES (1, 'ann', 5)")
+		if w.kind == onPolicies {
+			w.exec("GRANT ALL ON slips TO app_user")
+		}
+		check(w.node.Query(tidewire.Query{Guard: tidewire.Public, Definition: query.Definition{Name: "slips", From: "slips", Visible: "owner = $actor.id"}}))
+		name := w.declare(tidewire.Write{SQL: []string{"UPDATE slips SET amount = amount + 1 RETURNING amount"}})
+		w.post("ann", name, "", `{}`)
+		w.exec("ALTER TABLE slips RENAME COLUMN id TO number")
+		if got := w.post("ann", name, "", `{}`); !strings.Contains(got, `[{"amount":7}]`) {
+			t.Errorf("got %s, want the amount 7", got)
+		}
+	})
+}
