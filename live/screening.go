@@ -65,11 +65,11 @@ func (q *question) selectScreened(ctx context.Context, s feed.Snapshot) error {
 // nextScreenedPage is bounded only by the timeout of the read. An ordinary read does not count the
 // rows that the expressions reject, so a limit on candidates would let a hidden value end a result.
 func (rd *reading) nextScreenedPage() {
-	largest := rd.en.e.opts.MaxRows
-	if rd.plan.q.Order == nil { // The database sorts the candidates for each page.
-		largest *= mostRead
+	if most := rd.en.e.opts.MaxRows; rd.plan.q.Order == nil { // The database sorts anew for each page.
+		rd.page = min(mostRead*rd.page, mostRead*most)
+	} else {
+		rd.page = min(2*rd.page, max(rd.page, most))
 	}
-	rd.page = min(2*rd.page, max(rd.page, largest))
 	rd.rows = 0
 	rd.beyond = false
 }

@@ -34,7 +34,7 @@ mutations:
 	yaml = strings.NewReplacer("writable:", "write: name = $actor.id, writable:", "from: people}", "from: people, columns: [id]}").Replace(yaml)
 	out, _, _ = tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
 	wantInText(t, out, "people.code without the row's key")
-	wantInText(t, out, `"yearly": every caller gets its expression over people.salary`)
+	wantInText(t, out, `"yearly": every caller gets its expression or view over people.salary`)
 	if strings.Contains(out, "salary without") || strings.Contains(out, "cannot query") || strings.Contains(out, "only to some users") {
 		t.Errorf("a warning after the fix:\n%s", out)
 	}

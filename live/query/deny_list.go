@@ -14,14 +14,14 @@ import (
 // A set under NOT IN in an access rule is a deny list. Entities apply inside it, and a list may
 // rely on that to choose its rows: SELECT author FROM mutes means the user's own. But where an
 // entity only says who may read the bans, it must not lift them for everybody else. That is so in
-// three cases:
+// four cases:
 //
 //   - Its rule is false, as for an entity that only serves writes.
 //   - The set itself chooses the rows, by user_id = $actor.id, and the rule does not read that
 //     column. Its tests of the reader, such as moderates(board), are then waived for those rows.
 //     Its other tests stay, such as lifted_at IS NULL or org = $actor.org.
-//   - A test of its rule asks only whether the reader is an admin. That test is waived. For
-//     the admins of tenants, see [statement.rankTests].
+//   - A test of its rule asks only whether the reader is an admin. That test is waived.
+//   - A test admits only the admins of the row's tenant. See [statement.rankTests].
 //
 // A statement can have fewer values when it reads more rows. So the set is tested twice, with and
 // without the hidden rows, and either test denies. In the second, a NULL on either side denies
@@ -33,9 +33,8 @@ const maxRepeatedSources = 8 * maxSources
 
 // denyList is the state of the compiler for the statement of such a set.
 type denyList struct {
-	tested       syntax.Operand // the left side of NOT IN SET
-	countsHidden bool           // this is the second test
-	hasHidden    bool           // the second test is needed
+	countsHidden bool // this is the second test
+	hasHidden    bool // the second test is needed
 }
 
 // inNamedSet compiles IN SET.
@@ -45,7 +44,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 		return c.testSet(t, not, nil)
 	}
 	tests, sources := c.tests, c.countedSources()
-	first := &denyList{tested: t.Left}
+	first := &denyList{}
 	visible := c.testSet(t, not, first)
 	if !first.hasHidden {
 		return visible
@@ -56,7 +55,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	if c.repeatedSources > maxRepeatedSources {
 		c.fail(t.Pos, "set %s: deny lists are nested too deeply: give it unfiltered: true, or name its entities", t.Set)
 	}
-	hidden := c.testSet(t, not, &denyList{tested: t.Left, countsHidden: true})
+	hidden := c.testSet(t, not, &denyList{countsHidden: true})
 	if t.Left.Kind == syntax.IsColumn || t.Left.Kind == syntax.IsParam {
 		hidden = &node{op: opOr, kids: []*node{c.null(t, false), hidden}}
 	}

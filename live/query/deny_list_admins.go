@@ -30,6 +30,7 @@ func (s *statement) requiresAdmin(n *node) bool {
 	case opAnd:
 		return slices.ContainsFunc(n.kids, s.requiresAdmin)
 	case opExists:
+		listsAdmins := func(from *source) bool { return adminName.MatchString(strings.TrimPrefix(from.table.Table, "set ")) }
 		return slices.ContainsFunc(n.sub.sources, listsAdmins) || s.requiresAdmin(n.sub.withLink())
 	case opParam, opParamGiven:
 		return adminName.MatchString(n.arg.param)
@@ -43,10 +44,6 @@ func (s *statement) requiresAdmin(n *node) bool {
 		return !isOther(n.arg)
 	}
 	return false
-}
-
-func listsAdmins(from *source) bool {
-	return adminName.MatchString(strings.TrimPrefix(from.table.Table, "set "))
 }
 
 // equatesAdmin recognizes role = 'admin' and is_admin = true.

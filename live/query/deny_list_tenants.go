@@ -1,24 +1,18 @@
 package query
 
-import (
-	"slices"
-	"strings"
-
-	"github.com/tidewire/tidewire/internal/db/syntax"
-)
+import "slices"
 
 // A deny list that each tenant's admins keep must bind the tenant's other users too, and must not
 // reach those of other tenants. So only the part of its rule is waived that asks for the rank:
 //
 //	org IN (SELECT org FROM members WHERE who = $actor.id AND role = 'admin')
 //
-// then holds for all members. A table such as moderators has no such part. It is waived as a whole,
-// but only where the denied rows belong to single tenants.
+// then holds for all members. A table such as moderators has no such part. Waiving it whole would
+// let one tenant hide the rows of another.
 
 // rankTests returns those parts of an operand of the rule.
 func (s *statement) rankTests(n *node, list *source) (tests []*node) {
-	tenant := s.termsRead(n, list)
-	if len(tenant) == 0 || !s.q.operandsOf(n).actor || !s.requiresAdmin(n) {
+	if len(s.termsRead(n, list)) == 0 || !s.q.operandsOf(n).actor || !s.requiresAdmin(n) {
 		return nil
 	}
 	for _, kid := range n.kids {
@@ -36,10 +30,6 @@ func (s *statement) rankTests(n *node, list *source) (tests []*node) {
 			tests = append(tests, test)
 		}
 	}
-	readsOnlyAdmins := len(n.sub.sources) == 1 && listsAdmins(n.sub.sources[0])
-	if readsOnlyAdmins && s.deniesRowsOf(s.q.terms[tenant[0]].Name) {
-		return []*node{n}
-	}
 	return tests
 }
 
@@ -54,21 +44,4 @@ func (s *statement) testsOwnRank(test *node, conditions []*node) bool {
 			return other.op == opEq && isActorID(other.arg.param) && s.q.terms[other.col].source == s.q.terms[read[0]].source
 		})
 	})
-}
-
-// deniesRowsOf reports whether NOT IN SET tests a tenant, or the key of a row that has one. An
-// author or a row that all tenants share must not be denied everywhere by one tenant's list.
-func (s *statement) deniesRowsOf(tenantColumn string) bool {
-	if s.denyList.tested.Kind != syntax.IsColumn {
-		return false
-	}
-	tested := s.q.terms[s.denyList.tested.Term]
-	if tested.source == nil {
-		return false
-	}
-	t := tested.source.table
-	tenant := strings.TrimSuffix(strings.TrimSuffix(tenantColumn, "_id"), "Id")
-	isTenant := strings.EqualFold(t.Table, tenant) || strings.EqualFold(t.Table, tenant+"s")
-	isKey := slices.Equal(t.Key, []int{t.Column(tested.Name)})
-	return tested.Name == tenantColumn || isKey && (isTenant || t.Column(tenantColumn) >= 0)
 }

@@ -43,7 +43,7 @@ type audience struct {
 	slow       []*exposure.View // whose admissions have timed out, and are not run again
 	uncompared *slowComparison  // is set until [audience.compareBetween] moves it to compared
 	compared   []slowComparison
-	keys       keysState
+	schema     schemaState
 	// isStoredWhole means that the answer is an earlier release's, which has added no keys. Guards
 	// alone judge its RETURNING rows that have none.
 	isStoredWhole bool
@@ -97,7 +97,7 @@ func (a *audience) commit(ctx context.Context, attempt exposure.Attempt) (mutati
 		switch {
 		case err == nil:
 			return answer, nil
-		case a.keys == keysOutdated:
+		case a.schema == schemaOutdated:
 			if err := a.describeAgain(ctx); err != nil {
 				return answer, err
 			}
@@ -167,7 +167,7 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 			return nil, nil, err
 		}
 	}
-	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0
+	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0 || a.returning != nil && a.returning.tracesHiddenColumn(a.w)
 	narrowed := a.narrowed(a.whole)
 	exposure.NarrowedOf(a.call).Unconfirmed = a.unconfirmed(narrowed)
 	if result != nil {

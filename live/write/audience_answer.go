@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
-	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -72,91 +70,6 @@ func (a *audience) filterRecord(entity string, r json.RawMessage, keep keeper) j
 		return r
 	}
 	return kept.encode()
-}
-
-// returnedRow is what the server knows of a RETURNING row besides its JSON.
-type returnedRow struct {
-	origins []sqltx.Column // nil in a stored answer
-	keys    []narrowing.Key
-	// These are nil in a stored answer.
-	known    knownColumns
-	supplied []returnedName
-}
-
-func (a *audience) returnedAt(n int) returnedRow {
-	if n >= len(a.returned) {
-		return returnedRow{}
-	}
-	return a.returned[n]
-}
-
-// filterReturned filters the n-th RETURNING row, which may have columns of several tables.
-func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.RawMessage {
-	all := fieldsOf(r)
-	if all == nil {
-		return r
-	}
-	returned := a.returnedAt(n)
-	origins := a.originsOf(n, all)
-	var kept fields
-	for i, f := range all {
-		forbids := func(c sqltx.Column) bool {
-			in := a.scopes[scopeName{table: c.Table}]
-			if in == nil { // A migration may have brought in a table that was not prepared.
-				return c.Origin != "" && !c.Key && a.returning.tables[c.Table] == nil && exposure.Views(a.shown, "", c.Table) != nil
-			}
-			valueOf := func(column string) json.RawMessage { return returned.valueBeside(c, column, all, origins) }
-			isNull := func(key int) bool { return string(valueOf(in.table.Columns[key].Name)) == "null" }
-			hasNoRow := string(f.value) == "null" && slices.ContainsFunc(in.table.Key, isNull) // as in an outer join
-			if hasNoRow {
-				return false
-			}
-			s := a.subjectOf(in, valueOf)
-			told := cellOf(c.Origin, f.value)
-			if returned.known[returnedNameOf(c)].isPredictable {
-				s.predicted[told] = true
-			}
-			return !slices.Contains(returned.supplied, returnedNameOf(c)) && !keep(s, told)
-		}
-		if !slices.ContainsFunc(origins[i], forbids) {
-			kept = append(kept, f)
-		}
-	}
-	return kept.encode()
-}
-
-// valueBeside returns another column of the stored row from which a returned one comes, or nil.
-func (r returnedRow) valueBeside(c sqltx.Column, column string, all fields, origins [][]sqltx.Column) json.RawMessage {
-	isWanted := func(other sqltx.Column) bool { return c.IsOfSameRow(other) && other.Origin == column }
-	for i, f := range all {
-		if slices.ContainsFunc(origins[i], isWanted) {
-			return f.value
-		}
-	}
-	for _, key := range r.keys {
-		if key.Alias == c.Alias && key.Table == c.Table.String() && key.Column == column {
-			return key.Value
-		}
-	}
-	return nil
-}
-
-// originsOf returns the columns that each field of a RETURNING row may be. A stored answer does not
-// say which statement has returned the row, so there all columns of the field's name count.
-func (a *audience) originsOf(n int, all fields) [][]sqltx.Column {
-	statements := a.returning.statements
-	if known := a.returnedAt(n).origins; known != nil {
-		statements = [][]sqltx.Column{known}
-	}
-	origins := make([][]sqltx.Column, len(all))
-	for i, f := range all {
-		if len(statements) == 1 && len(statements[0]) == len(all) && statements[0][i].Name == f.name {
-			origins[i] = statements[0][i : i+1]
-			continue
-		}
-		origins[i] = slices.DeleteFunc(slices.Concat(statements...), func(c sqltx.Column) bool { return c.Name != f.name })
-	}
-	return origins
 }
 
 // mapRows replaces each item of a JSON array, or a value that is none.

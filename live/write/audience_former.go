@@ -49,7 +49,7 @@ func (a *audience) examineBefore(ctx context.Context, subjects []*subject) error
 		return errFormerPending
 	}
 	witnessed := slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool {
-		return !slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.before })
+		return !slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.before }) && !s.hasReplacedCell()
 	})
 	if err := a.readFormer(limited, witnessed); err != nil {
 		return errFormerPending
@@ -82,6 +82,7 @@ func (s *subject) takeFormer(earlier *subject) {
 	if earlier != nil {
 		s.witnesses = append(s.witnesses, earlier.witnesses...)
 		s.former = earlier.former
+		s.isNew = earlier.isNew
 	}
 }
 
@@ -98,10 +99,14 @@ func (a *audience) readFormer(ctx context.Context, subjects []*subject) error {
 		}
 		statements = append(statements, statement)
 	}
-	return a.w.db.Read(ctx, func(snapshot feed.Snapshot) error {
+	err := a.w.db.Read(ctx, func(snapshot feed.Snapshot) error {
 		_, err := selectEach(ctx, snapshot, statements)
 		return err
 	})
+	for _, s := range subjects {
+		s.isNew = err == nil && len(s.former) == 0
+	}
+	return err
 }
 
 // pipelinedSnapshot runs several statements in one round trip.

@@ -30,6 +30,9 @@ func (a *audience) noteWritten(r *run, stored row.Row) {
 	if s == nil {
 		return
 	}
+	if len(a.w.steps) > 1 {
+		s.noteStep(r, stored)
+	}
 	s.filled = nil
 	for i, v := range stored {
 		if !v.IsNull() && v.Kind() != row.Absent {
@@ -47,6 +50,31 @@ func (a *audience) noteWritten(r *run, stored row.Row) {
 	}
 }
 
+// noteStep marks the values of earlier steps that a step has replaced.
+func (s *subject) noteStep(r *run, stored row.Row) {
+	if len(s.replaced) == 0 {
+		s.isNew = r.w.def.Insert != nil
+	}
+	for c := range s.replaced {
+		s.replaced[c] = true
+	}
+	for _, i := range r.seen.Columns {
+		c := r.table.Columns[i]
+		s.replaced[cellOf(c.Name, row.AppendJSON(nil, c.Type, stored[i]))] = false
+	}
+}
+
+// noteVersion notes a returned value. If the response also has it as a final one, that counts.
+func (s *subject) noteVersion(c cell, isReplaced bool) {
+	if _, isNoted := s.replaced[c]; !isNoted || !isReplaced {
+		s.replaced[c] = isReplaced
+	}
+}
+
+func (s *subject) hasReplacedCell() bool {
+	return slices.ContainsFunc(s.cells, func(c cell) bool { return s.replaced[c] })
+}
+
 func (s *subject) noteSet(r *run, to set, stored row.Value) {
 	c := r.table.Columns[to.column]
 	raw, err := to.json(&r.in)
@@ -54,7 +82,11 @@ func (s *subject) noteSet(r *run, to set, stored row.Value) {
 		return
 	}
 	told := cellOf(c.Name, row.AppendJSON(nil, c.Type, stored))
+	origins := r.origins.Load()
+	isOnlyWriter := origins != nil && !origins.hasTriggers && len(r.audience.w.steps) <= 1
 	switch {
+	case isOnlyWriter && (to.adds || to.param == ""): // The database may round it, but adds nothing.
+		s.predicted[told] = true
 	case to.subtracts:
 		s.noteSum(told, -numberOf(string(raw)))
 	case to.adds:
@@ -147,7 +179,8 @@ func isPresentTime(c row.Column, format string, at time.Time, stored row.Value) 
 		offset := stored.Time().Sub(at).Round(15 * time.Minute)
 		return offset.Abs() <= zones && stored.Time().Sub(at.Add(offset)).Abs() <= clocks
 	case row.Date:
-		return stored.Time().Sub(at).Abs() <= zones+day
+		midnight, err := time.Parse(time.DateOnly, stored.String())
+		return err == nil && midnight.Sub(at).Abs() <= zones+day
 	}
 	if reader := timeformat.ReaderOf(c); reader != nil {
 		millis, isTime := reader.Instant(stored)

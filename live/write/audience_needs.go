@@ -10,7 +10,7 @@ import (
 
 // needs implements [exposure.Responder.Needs]. Other checks report what fails to compile.
 func (w *Write) needs(ctx context.Context, shown *exposure.Columns, wants func(*exposure.View) bool) (all []exposure.Need) {
-	for _, name := range w.returnedScopes(ctx) {
+	for _, name := range w.returnedScopes(ctx, shown) {
 		for _, v := range exposure.Views(shown, name.entity, name.table) {
 			if v.Query == nil || isPlain(v) || !wants(v) {
 				continue
@@ -31,14 +31,14 @@ func (w *Write) returnsRows() bool {
 	return w.steps == nil && w.def.SQL == nil && !w.def.Delete && w.def.Where == ""
 }
 
-func (w *Write) returnedScopes(ctx context.Context) (names []scopeName) {
+func (w *Write) returnedScopes(ctx context.Context, shown *exposure.Columns) (names []scopeName) {
 	for _, part := range append(w.parts(), w) {
 		if part.returnsRows() {
 			names = append(names, scopeName{entity: part.entity.Name})
 		}
 	}
-	statements, _ := w.returningColumns(ctx) // See [Write.needs].
-	for _, c := range slices.Concat(statements...) {
+	columns, _ := w.returningColumns(ctx, shown) // See [Write.needs].
+	for _, c := range columns {
 		if c.Origin != "" && !c.Key {
 			names = append(names, scopeName{table: c.Table})
 		}

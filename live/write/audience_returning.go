@@ -6,26 +6,33 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/lineage"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// signer is a database that describes statements outside a transaction.
-type signer interface {
-	Signature(ctx context.Context, sql string) (sqltx.Signature, error)
-}
-
 // returningSchema describes what the statements of a write return.
 type returningSchema struct {
-	at         time.Time
-	statements [][]sqltx.Column
+	at time.Time
+	// statements has an entry for each of the write, or is nil if none returns rows.
+	statements []tracedStatement
 	tables     map[row.Name]*row.Table // those that have views
-	// keyed has the statements to which keys can be added, by their position in the write.
-	keyed map[int]*statement
-	known map[int]knownColumns // also by position
-	// keyless are the columns whose keys are neither returned nor added.
-	keyless []sqltx.Column
+	untraced   exposure.Untraced
+}
+
+// tracedStatement has no columns if clients get no rows of it.
+type tracedStatement struct {
+	columns []tracedColumn
+	// keyed is the statement with added keys, or nil.
+	keyed *statement
+}
+
+// tracedColumn is a column of a result, with the stored values that decide who gets it.
+type tracedColumn struct {
+	sqltx.Column
+	reads []tracedRead
 }
 
 func (a *audience) prepareReturning(ctx context.Context) (err error) {
@@ -48,99 +55,159 @@ func (a *audience) prepareReturning(ctx context.Context) (err error) {
 }
 
 func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) (*returningSchema, error) {
-	statements, err := w.returningColumns(ctx)
-	if err != nil {
-		return nil, err
+	schema := &returningSchema{at: time.Now(), tables: map[row.Name]*row.Table{}}
+	if !slices.ContainsFunc(w.sql, func(s statement) bool { return s.returning }) {
+		return schema, nil
 	}
-	described := &returningSchema{at: time.Now(), tables: map[row.Name]*row.Table{}}
-	for _, c := range slices.Concat(statements...) {
-		if c.Origin == "" || described.tables[c.Table] != nil || exposure.Views(shown, "", c.Table) == nil {
-			continue
-		}
-		if described.tables[c.Table], err = w.db.Table(ctx, c.Table); err != nil {
-			return nil, err
-		}
+	schema.statements = make([]tracedStatement, len(w.sql))
+	db, describes := feed.As[signer](w.db)
+	if !describes {
+		return schema, nil
 	}
-	described.keyed = map[int]*statement{}
-	described.known = map[int]knownColumns{}
+	t := &tracer{w: w, db: db, shown: shown, schema: schema, relations: map[string]lineage.Relation{}, triggers: map[row.Name][]row.Row{}}
+	for _, s := range w.sql {
+		var catalog lineage.Catalog
+		if s.returning {
+			catalog = func(name string) lineage.Relation { return t.relation(ctx, name) }
+		}
+		t.parsed = append(t.parsed, lineage.Parse(s.text, sqltext.DialectOf(w.db.Engine()), catalog))
+	}
 	for n, s := range w.sql {
-		if !s.returning {
-			continue
-		}
-		columns := statements[len(described.statements)]
-		described.statements = append(described.statements, inResponseOrder(columns))
-		described.known[n] = w.knownOf(ctx, n, columns, described.tables)
-		if err := w.planKeys(ctx, n, columns, described); err != nil {
-			return nil, err
+		if s.returning && t.err == nil {
+			t.fail(t.trace(ctx, n))
 		}
 	}
-	return described, nil
+	return schema, t.err
 }
+
+// trace completes the description of statement n.
+func (t *tracer) trace(ctx context.Context, n int) error {
+	signature, err := t.db.Signature(ctx, t.w.sql[n].sql)
+	if err != nil {
+		return err
+	}
+	traced := &t.schema.statements[n]
+	for i, reads := range t.parsed[n].Reads(signature.Columns) {
+		column := tracedColumn{Column: signature.Columns[i]}
+		for _, r := range reads {
+			switch {
+			case r.Origin == "" || exposure.Views(t.shown, "", r.Table) == nil:
+			case r.Form == lineage.Computed, isAskedFor(r) && !t.w.shows(r.Column):
+				t.schema.untraced.Sent = append(t.schema.untraced.Sent, r.Column)
+			default:
+				if err := t.describeTable(ctx, r.Table); err != nil {
+					return err
+				}
+				column.reads = append(column.reads, t.withKnowledge(ctx, n, column.Column, r))
+			}
+		}
+		traced.columns = append(traced.columns, column)
+	}
+	return t.planKeys(ctx, n)
+}
+
+// isAskedFor reports whether an expression names a column. That is how a statement returns a value
+// that no query shows, such as a new token.
+func isAskedFor(r lineage.Read) bool { return r.IsNamed && r.Form != lineage.Plain }
 
 // returningColumns implements [exposure.Responder.Returning].
-func (w *Write) returningColumns(ctx context.Context) (statements [][]sqltx.Column, err error) {
-	db, describes := feed.As[signer](w.db)
-	for _, s := range w.sql {
-		if !s.returning {
-			continue
-		}
-		var signature sqltx.Signature
-		if describes {
-			if signature, err = db.Signature(ctx, s.sql); err != nil {
-				return nil, err
-			}
-		}
-		statements = append(statements, s.withAliases(signature.Columns))
-	}
-	return statements, nil
-}
-
-// keylessColumns implements [exposure.Responder.Keyless].
-func (w *Write) keylessColumns(ctx context.Context, shown *exposure.Columns) ([]sqltx.Column, error) {
-	described, err := w.describeReturning(ctx, shown)
-	if err != nil {
-		return nil, err
-	}
-	return described.keyless, nil
-}
-
-// computedColumns implements [exposure.Responder.Computed].
-func (w *Write) computedColumns(ctx context.Context, tables []*row.Table) (read []sqltx.Column) {
-	results, _ := w.returningColumns(ctx) // Other checks report a wrong statement.
-	statements := slices.DeleteFunc(slices.Clone(w.sql), func(s statement) bool { return !s.returning })
-	for n, result := range results {
-		parsed := statements[n].lineage
-		for _, t := range tables {
-			for i, c := range t.Columns {
-				if !slices.Contains(t.Key, i) && parsed.ComputesWith(result, c.Name) && parsed.Names(t.Table) {
-					read = append(read, sqltx.Column{Table: t.Name, Origin: c.Name})
+func (w *Write) returningColumns(ctx context.Context, shown *exposure.Columns) (all []sqltx.Column, err error) {
+	schema, err := w.describeReturning(ctx, shown)
+	for _, s := range schema.statements {
+		for _, c := range s.columns {
+			for _, r := range c.reads {
+				r.Name = ""
+				if r.Path == nil {
+					r.Name = c.Name
 				}
+				all = append(all, r.Column)
 			}
 		}
 	}
-	return read
+	return all, err
 }
 
-// withAliases returns a copy of the statement's result columns that says from which rows they come.
-func (s *statement) withAliases(columns []sqltx.Column) []sqltx.Column {
-	columns = slices.Clone(columns)
-	rows := s.lineage.Rows(slices.DeleteFunc(slices.Clone(columns), s.hasAdded))
-	for i, c := range columns {
-		if !s.hasAdded(c) {
-			columns[i].Alias = rows[0].ID()
-			rows = rows[1:]
-		}
-	}
-	return columns
+// untracedColumns implements [exposure.Responder.Untraced].
+func (w *Write) untracedColumns(ctx context.Context, shown *exposure.Columns) (exposure.Untraced, error) {
+	schema, err := w.describeReturning(ctx, shown)
+	return schema.untraced, err
 }
 
-// hasSelfJoin reports whether a result may have columns from several rows of one table.
-func hasSelfJoin(columns []sqltx.Column) bool {
-	for i, c := range columns {
-		isOfOtherRow := func(other sqltx.Column) bool { return c.Table == other.Table && !c.IsOfSameRow(other) }
-		if c.Origin != "" && slices.ContainsFunc(columns[:i], isOfOtherRow) {
-			return true
+// tracesHiddenColumn reports whether only the audience removes a value that no query shows.
+func (schema *returningSchema) tracesHiddenColumn(w *Write) bool {
+	for _, s := range schema.statements {
+		for _, c := range s.columns {
+			if w.shows(c.Column) && slices.ContainsFunc(c.reads, func(r tracedRead) bool { return !w.shows(r.Column) }) {
+				return true
+			}
 		}
 	}
 	return false
 }
+
+// hasPlainRows reports whether the values of each table are those of one version of one row.
+func (s tracedStatement) hasPlainRows() bool {
+	rows := map[row.Name]string{}
+	for _, c := range s.columns {
+		for _, r := range c.reads {
+			earlier, isSecond := rows[r.Table]
+			if r.Form != lineage.Plain || r.Row.IsInBranch() || isSecond && (earlier != r.RowID || earlier == "") {
+				return false
+			}
+			rows[r.Table] = r.RowID
+		}
+	}
+	return true
+}
+
+// schemaState lets a write start over once if a migration has changed the result of a statement.
+type schemaState uint8
+
+const (
+	schemaCached schemaState = iota
+	schemaOutdated
+	schemaFresh
+)
+
+// doubtSchema reports whether the write will start over if it fails now. The audience may be nil.
+func (a *audience) doubtSchema() bool {
+	if a == nil || a.schema == schemaFresh {
+		return false
+	}
+	a.schema = schemaOutdated
+	return true
+}
+
+func (a *audience) describeAgain(ctx context.Context) error {
+	a.schema = schemaFresh
+	a.w.returning.Store(nil)
+	for name := range a.scopes {
+		for _, v := range exposure.Views(a.shown, "", name.table) {
+			v.Compiled.Clear()
+		}
+	}
+	clear(a.scopes)
+	return a.prepareReturning(ctx)
+}
+
+// tracedFor takes the present result of statement n, without added keys. The audience may be nil.
+func (a *audience) tracedFor(n int, result []sqltx.Column) (columns []tracedColumn, err error) {
+	if a != nil && a.returning.statements[n].describes(result) {
+		return a.returning.statements[n].columns, nil
+	}
+	if a != nil && a.returning.statements[n].columns != nil && a.doubtSchema() {
+		return nil, outdated(feed.ErrAltered)
+	}
+	for _, c := range result { // An earlier statement may have changed the search path.
+		columns = append(columns, tracedColumn{c, []tracedRead{{Read: lineage.Read{Column: c}}}})
+	}
+	return columns, nil
+}
+
+func (s tracedStatement) describes(result []sqltx.Column) bool {
+	return slices.EqualFunc(s.columns, result, func(traced tracedColumn, c sqltx.Column) bool {
+		return traced.Name == c.Name && hasSameOrigin(traced.Column, c)
+	})
+}
+
+func hasSameOrigin(a, b sqltx.Column) bool { return a.Table == b.Table && a.Origin == b.Origin }

@@ -34,6 +34,10 @@ type subject struct {
 	// predicted are the new values that follow from the declaration and the old ones.
 	predicted map[cell]bool
 	sums      []sum
+	// replaced is true for the values that the row may no longer have at the end of the mutation.
+	replaced map[cell]bool
+	// isNew means that the row is known not to have existed before the mutation.
+	isNew bool
 	// filled are the columns that are not NULL after the write. It is nil unless that is a declared
 	// one.
 	filled []string
@@ -54,8 +58,9 @@ func cellOf(column string, value json.RawMessage) cell {
 // witness is a view that has a subject among its rows, if its guard allows an input.
 type witness struct {
 	*view
-	input  string
-	before bool // it had the row before the write
+	input      string
+	before     bool // it had the row before the write
+	asReturned bool // it has the version of the row that a statement has returned
 }
 
 // subjectOf returns the subject whose key columns have some values. A missing one is nil.
@@ -71,7 +76,9 @@ func (a *audience) subjectOf(in *scope, valueOf func(column string) json.RawMess
 		name.key = string(text)
 	}
 	if a.subjects[name] == nil {
-		a.subjects[name] = &subject{subjectName: name, supplied: map[cell]bool{}, former: map[cell]bool{}, predicted: map[cell]bool{}}
+		a.subjects[name] = &subject{
+			subjectName: name, supplied: map[cell]bool{}, former: map[cell]bool{}, predicted: map[cell]bool{}, replaced: map[cell]bool{},
+		}
 	}
 	return a.subjects[name]
 }
@@ -107,7 +114,20 @@ func (a *audience) verdictOn(s *subject, c cell) (verdict exposure.Verdict) {
 	for _, w := range s.witnesses {
 		switch {
 		case !w.shows(c.column), w.before && !s.followsFromOld(c):
+		case !w.before && !w.asReturned && s.replaced[c] && !s.isNew && a.w.mayRemoveFrom(w.view):
+			// A user who has only now got the row must not learn what the mutation has erased.
+			verdict = max(verdict, min(a.verdicts[guardQuestion{w.Query, w.input}], a.verdictBefore(s, c.column)))
 		default:
+			verdict = max(verdict, a.verdicts[guardQuestion{w.Query, w.input}])
+		}
+	}
+	return verdict
+}
+
+// verdictBefore says whether the actor could query a column of a subject before the write.
+func (a *audience) verdictBefore(s *subject, column string) (verdict exposure.Verdict) {
+	for _, w := range s.witnesses {
+		if w.before && w.shows(column) {
 			verdict = max(verdict, a.verdicts[guardQuestion{w.Query, w.input}])
 		}
 	}
@@ -172,12 +192,12 @@ func (a *audience) admitByValues(subjects []*subject) {
 	if len(a.w.sql) > 1 { // A later statement may have changed the returned values.
 		return
 	}
-	if a.returning != nil && slices.ContainsFunc(a.returning.statements, hasSelfJoin) { // A value may be another row's.
+	if a.returning != nil && a.returning.statements != nil && !a.returning.statements[0].hasPlainRows() {
 		return
 	}
 	for _, s := range subjects {
 		for _, v := range s.conditional {
-			w := witness{view: v, input: noInput}
+			w := witness{view: v, input: noInput, asReturned: a.w.def.SQL != nil}
 			if v.whereDecides && !slices.Contains(s.witnesses, w) && v.HoldsGiven(s.hasValue) {
 				s.witnesses = append(s.witnesses, w)
 			}

@@ -16,6 +16,8 @@ type origins struct {
 	columns []origin // in the order of the table
 	// triggers names the triggers and rewrite rules that may change the row before it is checked.
 	triggers []string
+	// hasTriggers also counts those that change it only afterwards.
+	hasTriggers bool
 	// perStatement means that an UPDATE fires a trigger or a rewrite rule even if it finds no row.
 	perStatement bool
 }
@@ -121,6 +123,7 @@ func (w *Write) postgresOrigins(ctx context.Context, db selector, p *plan) (*ori
 		o.perStatement = len(perStatement) > 0
 	}
 	triggers, err := p.textRows(ctx, db, 2, fmt.Sprintf(postgresTriggers, triggerEvent, ruleEvent))
+	o.hasTriggers = len(triggers) > 0
 	for _, t := range triggers {
 		if t[1].IsNull() || w.checksAfterTriggers(p) && mayUpdate(t[1].Text(), p.table.Identity().Table) {
 			o.triggers = append(o.triggers, t[0].Text())
@@ -170,8 +173,11 @@ func (w *Write) sqliteOrigins(ctx context.Context, db selector, p *plan) (*origi
 		switch {
 		case object[0].Text() == "table":
 			ddl = object[2].Text()
-		case w.checksAfterTriggers(p) && changesRowsOn(object[2].Text(), event):
-			o.triggers = append(o.triggers, object[1].Text())
+		case changesRowsOn(object[2].Text(), event):
+			o.hasTriggers = true
+			if w.checksAfterTriggers(p) {
+				o.triggers = append(o.triggers, object[1].Text())
+			}
 		}
 	}
 	for _, c := range p.table.Columns {

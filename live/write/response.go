@@ -93,14 +93,18 @@ type statementResult struct {
 }
 
 func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s *statementResult, out *returned) error {
+	traced, err := audienceOf(ctx).tracedFor(s.position, s.columns[:len(s.columns)-len(s.added)])
+	if err != nil {
+		return err
+	}
 	q.Table = &row.Table{Engine: w.db.Engine()}
 	var shown []int
-	var origins []sqltx.Column
+	var origins []tracedColumn
 	for i, c := range s.columns {
 		q.Table.Columns = append(q.Table.Columns, row.Column{Name: c.Name, Type: withoutLabels(c.Type)})
-		if !s.hasAdded(c) && w.shows(c) {
+		if i < len(traced) && w.shows(c) {
 			shown = append(shown, i)
-			origins = append(origins, c)
+			origins = append(origins, traced[i])
 		}
 	}
 	if out.rows == nil {
@@ -117,15 +121,14 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		if a := audienceOf(ctx); a != nil {
-			known := a.returning.known[s.position]
-			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r), known, known.suppliedIn(s.columns, r, s.in)})
+			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r), s.in})
 		}
 		return err
 	}}
-	if !slices.ContainsFunc(s.columns, func(c sqltx.Column) bool { return !w.shows(c) }) { // A hidden column may have any size.
+	if len(shown) == len(traced) { // A hidden column may have any size.
 		sink.RowLimit = func() int { return maxReturnedRow }
 	}
-	err := tx.Each(ctx, q, sink)
+	err = tx.Each(ctx, q, sink)
 	exceeded := err == nil && out.size >= mutation.MaxResult
 	if exceeded || errors.Is(err, rowstream.ErrAbandoned) || errors.Is(err, rowstream.ErrRowTooLarge) {
 		return mutation.Refuse("RESULT_TOO_LARGE", fmt.Sprintf("the rows that %s returns exceed %d bytes", w.name, mutation.MaxResult))
@@ -135,9 +138,9 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 
 // inResponseOrder orders columns as a projection writes them. Only the position tells apart two
 // members of a row that have the same name.
-func inResponseOrder(columns []sqltx.Column) []sqltx.Column {
+func inResponseOrder(columns []tracedColumn) []tracedColumn {
 	// The sort is not stable, so it has to be the same one as in [row.NewProjection].
-	return slices.SortedFunc(slices.Values(columns), func(a, b sqltx.Column) int {
+	return slices.SortedFunc(slices.Values(columns), func(a, b tracedColumn) int {
 		return slices.Compare(utf16.Encode([]rune(a.Name)), utf16.Encode([]rune(b.Name)))
 	})
 }

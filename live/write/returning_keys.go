@@ -2,15 +2,12 @@ package write
 
 import (
 	"context"
-	"errors"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/narrowing"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -18,128 +15,104 @@ import (
 // key out, as in RETURNING salary, the server runs it as RETURNING salary, people.id and keeps the
 // key to itself. Without a key, only the queries that show every row count.
 
-// planKeys adds statement n to a schema that has its tables.
-func (w *Write) planKeys(ctx context.Context, n int, columns []sqltx.Column, schema *returningSchema) error {
-	declared := &w.sql[n]
-	var keys []lineage.Key
-	var added []sqltx.Column
-	for i, from := range declared.lineage.Rows(columns) {
-		missing := schema.missingKeys(columns[i], slices.Concat(columns, added))
-		if missing == nil {
-			continue
-		}
-		more := slices.Clone(keys)
-		for _, key := range missing {
-			more = append(more, lineage.Key{Row: from, Column: key.Origin})
-		}
-		keyed, err := w.withKeys(ctx, declared, more, slices.Concat(added, missing))
-		switch {
-		case err != nil:
-			return err
-		case keyed == nil:
-			schema.keyless = append(schema.keyless, columns[i])
-		default:
-			schema.keyed[n] = keyed
-			keys = more
-			added = keyed.added
-		}
-	}
-	return nil
+// keyPlan collects the keys that are added to one statement.
+type keyPlan struct {
+	*tracer
+	*tracedStatement
+	declared *lineage.Statement
+	keys     []lineage.Key
+	isAdded  map[string]bool // by the ids of the rows that have been tried
 }
 
-// missingKeys returns the parts of the key of a column's row that a result lacks.
-func (schema *returningSchema) missingKeys(c sqltx.Column, result []sqltx.Column) (missing []sqltx.Column) {
-	t := schema.tables[c.Table]
-	if t == nil || c.Key {
-		return nil
-	}
-	for _, i := range t.Key {
-		key := sqltx.Column{Column: t.Columns[i], Table: c.Table, Origin: t.Columns[i].Name, Key: true, Alias: c.Alias}
-		if !slices.ContainsFunc(result, func(other sqltx.Column) bool { return hasSameOrigin(key, other) && c.IsOfSameRow(other) }) {
-			missing = append(missing, key)
+// planKeys completes statement n, which has its columns.
+func (t *tracer) planKeys(ctx context.Context, n int) error {
+	p := &keyPlan{tracer: t, tracedStatement: &t.schema.statements[n], declared: t.parsed[n], isAdded: map[string]bool{}}
+	untraced := &t.schema.untraced
+	for i, c := range p.columns {
+		var judged []tracedRead
+		for _, r := range c.reads {
+			// A view without the key is no longer about rows of its table.
+			isOwnTable := r.IsInView && !hasSameOrigin(c.Column, r.Column)
+			switch {
+			case r.Key, !t.w.shows(r.Column) && !r.Row.IsInBranch(), p.findKey(ctx, c, r), !t.w.shows(r.Column):
+			case isAskedFor(r.Read), isOwnTable:
+				untraced.Sent = append(untraced.Sent, r.Column)
+				continue
+			default:
+				untraced.Omitted = append(untraced.Omitted, r.Column)
+			}
+			judged = append(judged, r)
 		}
+		p.columns[i].reads = judged
 	}
-	return missing
+	return t.err
 }
 
-func hasSameOrigin(a, b sqltx.Column) bool { return a.Table == b.Table && a.Origin == b.Origin }
-
-// withKeys returns a statement that also returns some keys, or nil if it cannot.
-func (w *Write) withKeys(ctx context.Context, s *statement, keys []lineage.Key, added []sqltx.Column) (*statement, error) {
-	isUnusable := func(key sqltx.Column) bool { return key.Unreadable || key.Type.Kind == row.Array } // An admission takes no array.
-	text, ok := s.lineage.WithKeys(keys)
-	if !ok || slices.ContainsFunc(added, isUnusable) {
-		return nil, nil
+// findKey reports whether the result has the key for a value of a column, or can be given it. In a
+// UNION or an object, a returned key may be that of another row, so an added one is better.
+func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) bool {
+	beside := []tracedColumn{c}
+	if r.Path == nil {
+		beside = p.columns
 	}
-	keyed, err := parse(text, w.db.Engine())
+	table := p.schema.tables[r.Table]
+	isReturned := true
+	for _, i := range table.Key {
+		isKey := func(other tracedRead) bool { return other.isKeyFor(r, table.Columns[i].Name) }
+		isReturned = isReturned && slices.ContainsFunc(beside, func(c tracedColumn) bool { return slices.ContainsFunc(c.reads, isKey) })
+	}
+	if r.IsAggregated || r.Row == nil || isReturned && r.Path == nil && !r.Row.IsInBranch() {
+		return isReturned
+	}
+	if _, isTried := p.isAdded[r.RowID]; !isTried {
+		p.isAdded[r.RowID] = p.addKey(ctx, r, table)
+	}
+	return p.isAdded[r.RowID] || isReturned
+}
+
+// addKey reports whether the database accepts the statement with the key of one more row.
+func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bool {
+	keys := slices.Clone(p.keys)
+	for _, i := range table.Key {
+		c := table.Columns[i]
+		if c.Unreadable || c.Type.Kind == row.Array { // An admission takes no array.
+			return false
+		}
+		keys = append(keys, lineage.Key{Row: r.Row, Column: sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID}})
+	}
+	text, ok := p.declared.WithKeys(keys)
+	if !ok {
+		return false
+	}
+	keyed, err := parse(text, table.Engine)
 	if err != nil {
-		return nil, err
+		return false
 	}
-	keyed.lineage = s.lineage
-	keyed.added = added
-	return w.ifKeysAreRight(ctx, &keyed)
-}
-
-// ifKeysAreRight returns nil unless the database confirms where the added columns come from.
-func (w *Write) ifKeysAreRight(ctx context.Context, keyed *statement) (*statement, error) {
-	db, _ := feed.As[signer](w.db) // It has described the declared statement.
-	signature, err := db.Signature(ctx, keyed.sql)
-	switch {
-	case errors.Is(err, feed.ErrStatement), errors.Is(err, feed.ErrAltered):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	case !keyed.returnsItsKeys(signature.Columns):
-		return nil, nil
+	for _, key := range keys {
+		keyed.added = append(keyed.added, key.Column)
 	}
-	return keyed, nil
-}
-
-// returnsItsKeys reports whether a result ends with the added keys.
-func (s *statement) returnsItsKeys(result []sqltx.Column) bool {
-	return slices.EqualFunc(result[max(len(result)-len(s.added), 0):], s.added, hasSameOrigin)
-}
-
-// hasAdded reports whether a column of the result is only for the server.
-func (s *statement) hasAdded(c sqltx.Column) bool { return s.added != nil && lineage.IsAdded(c.Name) }
-
-// keysState lets a write start over once if a migration has renamed an added key.
-type keysState uint8
-
-const (
-	keysCached keysState = iota
-	keysOutdated
-	keysFresh
-)
-
-// doubtKeys takes a statement that the database has rejected. The audience may be nil.
-func (a *audience) doubtKeys(s *statement) {
-	if a != nil && s.added != nil && a.keys == keysCached {
-		a.keys = keysOutdated
+	result := p.columnsOf(ctx, keyed.sql)
+	own := min(len(p.columns), len(result))
+	mayBe := func(c, key sqltx.Column) bool {
+		return c.Origin == "" || c.Table != key.Table || c.Origin == key.Origin
 	}
-}
-
-func (a *audience) describeAgain(ctx context.Context) error {
-	a.keys = keysFresh
-	a.w.returning.Store(nil)
-	for name := range a.scopes {
-		for _, v := range exposure.Views(a.shown, "", name.table) {
-			v.Compiled.Clear()
-		}
+	if !p.describes(result[:own]) || !slices.EqualFunc(result[own:], keyed.added, mayBe) {
+		return false
 	}
-	clear(a.scopes)
-	return a.prepareReturning(ctx)
+	p.keys = keys
+	p.keyed = &keyed
+	return true
 }
 
 // statementFor returns statement n, with its keys if the audience needs them.
 func (w *Write) statementFor(ctx context.Context, tx Tx, n int) (*statement, error) {
 	declared := &w.sql[n]
 	a := audienceOf(ctx)
-	if a == nil || a.returning.keyed[n] == nil {
+	if a == nil || !declared.returning || a.returning.statements[n].keyed == nil {
 		return declared, nil
 	}
-	keyed := a.returning.keyed[n]
-	if !slices.ContainsFunc(keyed.added, a.dependsOnRow) {
+	keyed := a.returning.statements[n].keyed
+	if !slices.ContainsFunc(keyed.added, a.dependsOnRow) && !a.returning.statements[n].hasBranches() {
 		return declared, nil
 	}
 	if w.def.RowSecurity {
@@ -148,6 +121,13 @@ func (w *Write) statementFor(ctx context.Context, tx Tx, n int) (*statement, err
 		}
 	}
 	return keyed, nil
+}
+
+// hasBranches reports whether only the added keys tell from which table a row of the result comes.
+func (s tracedStatement) hasBranches() bool {
+	return slices.ContainsFunc(s.columns, func(c tracedColumn) bool {
+		return slices.ContainsFunc(c.reads, func(r tracedRead) bool { return r.Row.IsInBranch() })
+	})
 }
 
 func (a *audience) dependsOnRow(c sqltx.Column) bool {
@@ -173,8 +153,8 @@ func maySelect(ctx context.Context, tx Tx, columns []sqltx.Column) (bool, error)
 func (s *statement) addedKeysOf(result *row.Table, r row.Row) (keys []narrowing.Key) {
 	first := len(result.Columns) - len(s.added)
 	for i, c := range s.added {
-		value := row.AppendJSON(nil, result.Columns[first+i].Type, r[first+i])
-		keys = append(keys, narrowing.Key{Table: c.Table.String(), Alias: c.Alias, Column: c.Origin, Value: value})
+		value := row.AppendJSON(nil, withoutLabels(c.Type), r[first+i])
+		keys = append(keys, narrowing.Key{Table: c.Table.String(), Alias: c.RowID, Column: c.Origin, Value: value})
 	}
 	return keys
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -20,10 +19,10 @@ import (
 
 // statement is a statement of SQL whose parameters have numbers.
 type statement struct {
+	text      string // with the names of its parameters
 	sql       string
-	params    []string           // by number, beginning with 1
-	returning bool               // it has the keyword RETURNING, and clients get its rows
-	lineage   *lineage.Statement // of the declared text
+	params    []string // by number, beginning with 1
+	returning bool     // it has the keyword RETURNING, and clients get its rows
 	// added are the columns at the end of its result that only the server reads.
 	added []sqltx.Column
 }
@@ -60,7 +59,7 @@ func parse(text string, engine row.Engine) (statement, error) {
 			s.returning = true
 		}
 	}
-	s.lineage = lineage.Parse(text, sqltext.DialectOf(engine))
+	s.text = text
 	s.sql = out.String() + text[copied:]
 	return s, nil
 }
@@ -99,8 +98,8 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			return nil, err
 		}
 		signature, err := w.signature(ctx, tx, n, s)
-		if errors.Is(outdated(err), query.ErrDefinition) {
-			audienceOf(ctx).doubtKeys(s)
+		if errors.Is(outdated(err), query.ErrDefinition) && s.added != nil {
+			audienceOf(ctx).doubtSchema()
 		}
 		if err != nil {
 			return nil, outdated(err)
@@ -110,7 +109,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			return nil, invalid(w.name, err)
 		}
 		if s.returning && len(signature.Columns) > 0 {
-			result := &statementResult{s, n, s.withAliases(signature.Columns), &in}
+			result := &statementResult{s, n, signature.Columns, &in}
 			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, result, &out)
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)

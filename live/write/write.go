@@ -171,7 +171,7 @@ func newWrite(name string, def Definition, entity live.Entity, db feed.Database)
 	}
 	w := &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
 	*exposure.ResponderOf(w) = exposure.Responder{
-		Respond: w.respond, Returning: w.returningColumns, Keyless: w.keylessColumns, Computed: w.computedColumns,
+		Respond: w.respond, Returning: w.returningColumns, Untraced: w.untracedColumns,
 		Needs: w.needs, CheckWhere: w.checkWhere, HiddenByPolicy: w.hiddenByPolicy,
 	}
 	w.whole = w

@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -95,17 +94,21 @@ type Need struct {
 	AssumedSecrets []string
 }
 
+// Untraced has the stored columns in RETURNING rows that cannot be judged by their own rows.
+type Untraced struct {
+	// Omitted go only to the users who can query all rows, and Sent go to all.
+	Omitted, Sent []sqltx.Column
+}
+
 // Responder is what a declared write offers to Tidewire's other packages.
 type Responder struct {
 	// Respond makes an attempt at the write, and limits its answer or conflict to what the actor
 	// can query.
 	Respond func(ctx context.Context, shown *Columns, c *mutation.Call, attempt Attempt) (mutation.Answer, error)
-	// Returning describes the columns of each statement whose rows clients get.
-	Returning func(ctx context.Context) ([][]sqltx.Column, error)
-	// Keyless returns those of them whose rows the server cannot identify.
-	Keyless func(ctx context.Context, shown *Columns) ([]sqltx.Column, error)
-	// Computed returns the columns of some tables that expressions in those rows seem to read.
-	Computed func(ctx context.Context, tables []*row.Table) []sqltx.Column
+	// Returning has the stored columns by which RETURNING rows are filtered. Each has the name of
+	// its column in the result, or none if it is inside JSON.
+	Returning func(ctx context.Context, shown *Columns) ([]sqltx.Column, error)
+	Untraced  func(ctx context.Context, shown *Columns) (Untraced, error)
 	// CheckWhere fails if the count of a where would tell more than the queries do.
 	CheckWhere func(ctx context.Context, shown *Columns) error
 	// Needs says what it takes to find the write's rows in each view that the caller wants.

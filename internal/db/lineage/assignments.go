@@ -5,15 +5,16 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/row"
 )
 
-// assignments are what an UPDATE or an INSERT stores.
+// assignments are what a block writes.
 type assignments struct {
-	alias    string
-	isInsert bool
-	columns  []string   // nil if the INSERT lists none
-	rows     [][]tokens // of VALUES, or the list of a SELECT
+	table, alias string
+	replacesRows bool
+	conflict     []string // the columns of ON CONFLICT
+	isInsert     bool
+	columns      []string   // nil if the INSERT lists none
+	rows         [][]tokens // of VALUES, or the list of a SELECT
 	// set has the expression of each column. It is nil for an INSERT that never updates.
 	set map[string]tokens
 }
@@ -38,8 +39,8 @@ func (s *Statement) parseSet(ts tokens) map[string]tokens {
 }
 
 // parseInsert takes what follows the table and its alias.
-func (s *Statement) parseInsert(b *block, ts tokens) *assignments {
-	as := &assignments{isInsert: true}
+func (s *Statement) parseInsert(b *block, as *assignments, ts tokens) {
+	as.isInsert = true
 	if columns, rest := ts.cutParentheses(); !columns.beginWith("select", "with", "values", "table", "(") {
 		for _, name := range columns.split(",") {
 			s.understood[name.at(0).Pos] = true
@@ -47,10 +48,18 @@ func (s *Statement) parseInsert(b *block, ts tokens) *assignments {
 		}
 		ts = rest
 	}
+	conflict, _ := ts.after("conflict").cutParentheses()
+	for _, item := range conflict.split(",") {
+		if len(item) == 1 {
+			as.conflict = append(as.conflict, s.nameOf(item[0]))
+		}
+	}
 	if update := ts.after("do").after("set"); len(update) > 0 {
 		as.set = s.parseSet(update)
 		if len(update.after("set")) > 0 { // SQLite allows several ON CONFLICT.
 			clear(as.set)
+			as.conflict = nil
+			as.replacesRows = true
 		}
 	}
 	switch {
@@ -61,25 +70,61 @@ func (s *Statement) parseInsert(b *block, ts tokens) *assignments {
 			as.rows = append(as.rows, values.split(","))
 		}
 	case ts.beginWith("select", "with"):
-		selection := s.parseBlock(ts.before("do"), b)
-		leading, _ := outsideStars(selection.outputs)
-		items := selection.list.before("on").split(",")
-		as.rows = [][]tokens{items[:min(leading, len(items))]}
+		if end := ts.index("conflict"); end < len(ts) && ts[end-1].Is("on") {
+			ts = ts[:end-1]
+		}
+		items := s.parseBlock(ts, b).list.split(",")
+		if firstStar := slices.IndexFunc(items, func(item tokens) bool { return item.last().Is("*") }); firstStar >= 0 {
+			items = items[:firstStar]
+		}
+		as.rows = [][]tokens{items}
 	}
-	return as
 }
 
-// StoredParams returns parameters of which the statement always stores one in a column of a row, or
-// nil. Comparing the column with any other parameter would confirm a guess.
-func (s *Statement) StoredParams(r Row, t *row.Table, column string) (params []string) {
-	if r == nil || r.table().assigns == nil {
-		return nil
+// Written says what a statement stores in a column.
+type Written struct {
+	// IsNew means that the statement only inserts.
+	IsNew bool
+	// Params are parameters of which it always stores one. Comparing the column with any other
+	// parameter would confirm a guess.
+	Params []string
+	// FollowsFromOld means that it leaves the column alone, or computes it only from its old value,
+	// constants, the time and the parameters in Operands.
+	FollowsFromOld bool
+	Operands       []string
+	IsAssigned     bool
+}
+
+func (s *Statement) markWritten(target *source, as *assignments) {
+	columns := as.columns
+	if columns == nil && !slices.ContainsFunc(as.rows, func(values []tokens) bool { return len(values) != len(target.outputs) }) {
+		for _, o := range target.outputs {
+			columns = append(columns, o.name)
+		}
 	}
-	as := r.table().assigns
-	position := slices.Index(as.columns, s.fold(column))
-	if as.columns == nil && !slices.ContainsFunc(as.rows, func(values []tokens) bool { return len(values) != len(t.Columns) }) {
-		position = t.Column(column)
+	for i, o := range target.outputs {
+		w := &Written{IsNew: as.isInsert && as.set == nil, Params: s.storedParams(as, o.name, slices.Index(columns, o.name))}
+		_, w.IsAssigned = as.set[o.name]
+		w.Operands, w.FollowsFromOld = s.operandsBesideOld(as, o.name)
+		target.outputs[i].reads = changed(o.reads, func(r *Read) { r.Written = w })
 	}
+}
+
+// Updates reports whether the statement updates rows of a table of some name.
+func (s *Statement) Updates(table string) bool {
+	return slices.ContainsFunc(s.writes, func(as *assignments) bool { return as.table == s.fold(table) && as.set != nil })
+}
+
+// MayReplace reports whether the statement itself may overwrite or delete values of a column.
+func (s *Statement) MayReplace(table, column string) bool {
+	return slices.ContainsFunc(s.writes, func(as *assignments) bool {
+		_, isAssigned := as.set[s.fold(column)]
+		return as.table == s.fold(table) && (isAssigned || as.replacesRows)
+	})
+}
+
+// storedParams takes a column with its position in the rows of an INSERT.
+func (s *Statement) storedParams(as *assignments, column string, position int) (params []string) {
 	if as.isInsert && (as.rows == nil || position < 0) {
 		return nil
 	}
@@ -89,9 +134,10 @@ func (s *Statement) StoredParams(r Row, t *row.Table, column string) (params []s
 		}
 		params = append(params, soleParam(values[position]))
 	}
-	updated := as.set[s.fold(column)]
-	takesInserted := len(updated) == 3 && updated[0].Is("excluded") && s.nameOf(updated[2]) == s.fold(column)
-	if as.set != nil && !takesInserted {
+	updated, isAssigned := as.set[column]
+	takesInserted := len(updated) == 3 && updated[0].Is("excluded") && s.nameOf(updated[2]) == column
+	equalsInserted := takesInserted || !isAssigned && slices.Contains(as.conflict, column)
+	if as.set != nil && !equalsInserted {
 		params = append(params, soleParam(updated))
 	}
 	if slices.Contains(params, "") {
@@ -128,19 +174,18 @@ var (
 	plainFunctions = strings.Fields("coalesce nullif greatest least min max abs round lower upper trim now datetime unixepoch")
 )
 
-// IsPredictable reports whether an UPDATE computes a column of a row only from its old value,
-// constants, the time and known parameters.
-func (s *Statement) IsPredictable(r Row, column string, isKnownParam func(name string) bool) bool {
-	if r == nil || r.table().assigns == nil || r.table().assigns.isInsert {
-		return false
+// operandsBesideOld finds [Written.FollowsFromOld] and its parameters.
+func (s *Statement) operandsBesideOld(as *assignments, column string) (params []string, follows bool) {
+	if as.set == nil || as.replacesRows {
+		return nil, false
 	}
-	as := r.table().assigns
-	expression := withoutCasts(as.set[s.fold(column)])
+	expression := withoutCasts(as.set[column])
 	for i, t := range expression {
 		var isKnown bool
 		switch next := expression.at(i + 1); {
 		case t.Kind == sqltext.Param:
-			isKnown = isKnownParam(t.Text)
+			isKnown = true
+			params = append(params, t.Text)
 		case !isName(t), isAny(t, plainKeywords...):
 			isKnown = true
 		case next.Is("("):
@@ -148,11 +193,12 @@ func (s *Statement) IsPredictable(r Row, column string, isKnownParam func(name s
 		case next.Is("."):
 			isKnown = s.nameOf(t) == as.alias
 		default:
-			isKnown = s.nameOf(t) == s.fold(column)
+			isKnown = s.nameOf(t) == column
 		}
 		if !isKnown {
-			return false
+			return nil, false
 		}
 	}
-	return len(expression) > 0
+	_, isAssigned := as.set[column]
+	return params, !isAssigned || len(expression) > 0
 }

@@ -2,103 +2,125 @@ package lineage
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
-// block is one SELECT, INSERT, UPDATE, DELETE or MERGE of a statement.
+// block is one SELECT, INSERT, UPDATE, DELETE, MERGE or set operation of a statement.
 type block struct {
-	tokens tokens
-	parent *block
+	// tokens include its WITH, and body does not.
+	tokens, body tokens
+	parent       *block
 	// name is the one that WITH gives it, and with has the blocks of its own WITH.
 	name string
 	with []*block
-	// isTable means that it stands in FROM or WITH, and not in an expression or an INSERT.
-	isTable bool
-	// comparesRows means that it has DISTINCT, a set operation or a natural join.
-	comparesRows bool
 
 	sources []*source
 	// versions are the old and new of PostgreSQL 18, which only a qualified name finds.
 	versions []*source
-	list     tokens // of SELECT or RETURNING
-	outputs  []output
-}
+	// joined are the columns of all sources, in the order of a star.
+	joined []output
+	// mergesColumns means that it has USING or a natural join.
+	mergesColumns bool
 
-// source is a table or a subquery that a block reads.
-type source struct {
-	position int
-	alias    sqltext.Token // or else its name
-	outputs  []output
-	// Either table or block is set, unless the source is a function or has an unknown form.
-	table string
-	block *block
-	// assigns is nil unless the block writes this table.
-	assigns *assignments
-	// isScalar marks a subquery that is an item of a list.
-	isScalar bool
-	// isExpanded means that a star takes all of its columns.
-	isExpanded bool
+	list    tokens // of SELECT or RETURNING
+	stars   []star
+	outputs []output
 }
 
 var (
+	verbs         = strings.Fields("select with values table insert replace update delete merge")
 	setOperations = strings.Fields("union intersect except")
-	afterFrom     = slices.Concat(setOperations, strings.Fields("where group having window order limit offset fetch for returning"))
-	afterTable    = strings.Fields(`set where returning using on inner left right full cross natural tablesample
-		values select table default overriding with indexed not`)
+	afterBranches = strings.Fields("order limit offset fetch for")
+	afterFrom     = slices.Concat(afterBranches, strings.Fields("where group having window returning"))
 )
 
 func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 	b := &block{tokens: ts, parent: parent}
-	if len(ts) == 0 {
-		b.outputs = unknownOutputs()
-		return b
-	}
-	s.blocks[ts[0].Pos] = b
-	body := s.parseWith(b, ts)
-	switch {
-	case body.beginWith("select"):
-		s.parseSelect(b, body[1:])
+	b.body = s.parseWith(b, ts)
+	switch body := b.body; {
 	case body.beginWith("insert", "replace", "update", "delete", "merge"):
 		s.parseWrite(b, body)
-	}
-	s.parseList(b)
-	if len(body.after(setOperations...)) > 0 && body.beginWith("select") {
-		b.comparesRows = true
-		b.outputs = unknownOutputs()
-	}
-	for i, t := range body { // The subqueries of expressions may read the blocks of WITH too.
-		if isAny(t, "select", "with") && body.at(i-1).Is("(") && s.blocks[t.Pos] == nil {
-			s.parseBlock(body[i:].before(")"), b)
+	case body.beginWith("("), len(body.before(afterBranches...).after(setOperations...)) > 0:
+		s.parseBranches(b, body.before(afterBranches...))
+	case body.beginWith("select"):
+		s.parseSelect(b, body[1:])
+	case body.beginWith("table"):
+		s.parseFrom(b, body[1:].before(afterBranches...))
+		delete(s.understood, body.at(1).Pos) // It has no star that could be rewritten.
+		b.outputs = b.joined
+	case body.beginWith("values"):
+		first, _ := body[1:].cutParentheses()
+		for i := range first.split(",") {
+			b.outputs = append(b.outputs, output{name: "column" + strconv.Itoa(i+1)})
 		}
 	}
+	s.parseList(b)
+	if len(ts) > 0 && s.blocks[ts[0].Pos] == nil { // A first branch begins at the same token.
+		s.blocks[ts[0].Pos] = b
+	}
+	s.parseConditions(b)
 	return b
+}
+
+// parseConditions notes which blocks of WITH the remaining subqueries read. Their values reach no
+// list, so their tables are not described.
+func (s *Statement) parseConditions(b *block) {
+	defer func(catalog Catalog) { s.catalog = catalog }(s.catalog)
+	s.catalog = nil
+	for i, t := range b.body {
+		if isAny(t, "select", "with") && b.body.at(i-1).Is("(") && s.blocks[t.Pos] == nil {
+			s.parseBlock(b.body[i:].before(")"), b)
+		}
+	}
 }
 
 // parseWith returns what follows the WITH clause.
 func (s *Statement) parseWith(b *block, ts tokens) tokens {
+	isRecursive := ts.at(1).Is("recursive")
 	for ts.beginWith("with", ",") {
 		ts = ts[1:].skipAny("recursive")
 		name := ts.at(0)
 		columns, rest := ts.skip(1).cutParentheses()
 		body, rest := rest.skipAny("as", "not", "materialized").cutParentheses()
+		earlier := b.with
+		if isRecursive {
+			b.with = append(b.with, &block{name: s.nameOf(name), outputs: unknownOutputs()})
+		}
 		named := s.parseBlock(body, b)
 		named.name = s.nameOf(name)
-		named.isTable = true
 		named.outputs = s.renamed(named.outputs, columns)
-		b.with = append(b.with, named)
+		b.with = slices.Concat(earlier, []*block{named})
 		s.understood[name.Pos] = true
-		ts = rest.skip(rest.index(",", "select", "insert", "replace", "update", "delete", "merge"))
+		ts = rest.skip(min(rest.index(verbs...), rest.index(",", "(")))
 	}
 	return ts
+}
+
+// parseBranches takes the operands of set operations, or a single one in parentheses.
+func (s *Statement) parseBranches(b *block, ts tokens) {
+	var returned [][]output
+	for isReturned := true; len(ts) > 0; ts = ts.after(setOperations...) {
+		branch := ts.before(setOperations...).skipAny("all", "distinct")
+		if branch.beginWith("(") {
+			branch, _ = branch.cutParentheses()
+		}
+		from := s.subquerySource(branchSource, s.parseBlock(branch, b))
+		b.sources = append(b.sources, from)
+		if isReturned {
+			returned = append(returned, from.outputs)
+		}
+		isReturned = ts.at(ts.index(setOperations...)).Is("union")
+	}
+	b.outputs = united(returned)
 }
 
 func (s *Statement) parseSelect(b *block, ts tokens) {
 	if ts.beginWith("distinct") && ts.at(1).Is("on") {
 		_, ts = ts[2:].cutParentheses()
 	}
-	b.comparesRows = ts.beginWith("distinct")
 	ts = ts.skipAny("distinct", "all").before(afterFrom...)
 	b.list = ts.before("from")
 	s.parseFrom(b, ts.after("from"))
@@ -107,94 +129,54 @@ func (s *Statement) parseSelect(b *block, ts tokens) {
 func (s *Statement) parseWrite(b *block, ts tokens) {
 	b.list = ts.after("returning").before("order", "limit")
 	verb := ts[0]
+	as := &assignments{replacesRows: isAny(verb, "delete", "merge", "replace")}
 	ts = ts.before("returning").skip(1)
 	if ts.beginWith("or") { // SQLite has UPDATE OR IGNORE.
+		as.replacesRows = ts.at(1).Is("replace")
 		ts = ts.skip(2)
 	}
-	_, name, rest := ts.skipAny("into", "from", "only").cutName()
-	alias, rest := cutAlias(name, rest)
-	target := s.tableSource(name, alias)
+	ts = ts.skipAny("into", "from", "only")
+	_, name, rest := ts.cutName()
+	table := ts[:len(ts)-len(rest)]
+	target := s.tableSource(table)
+	target.alias, rest = cutAlias(name, rest)
 	s.understood[name.Pos] = true
-	b.sources = []*source{target}
+	as.table = s.nameOf(name)
+	as.alias = s.nameOf(target.alias)
+	var others tokens
 	switch {
 	case verb.Is("update"):
-		target.assigns = &assignments{alias: s.nameOf(alias), set: s.parseSet(rest.after("set"))}
-		s.parseFrom(b, rest.after("from").before(afterFrom...))
-	case verb.Is("delete"):
-		s.parseFrom(b, rest.after("using").before(afterFrom...))
-	case verb.Is("merge"):
-		s.parseFrom(b, rest.after("using").before("when"))
-		b.sources = append(b.sources[1:], target) // Its star has the target last.
+		as.set = s.parseSet(rest.after("set"))
+		others = rest.after("from")
+	case isAny(verb, "delete", "merge"):
+		others = rest.after("using").before("when")
 	default:
-		target.assigns = s.parseInsert(b, rest)
+		s.parseInsert(b, as, rest)
 	}
-	if s.dialect == sqltext.SQLite { // Its RETURNING sees only the target, and not by an alias.
+	s.writes = append(s.writes, as)
+	if !verb.Is("delete") {
+		s.markWritten(target, as)
+	}
+	s.parseFrom(b, others.before(afterFrom...))
+	switch {
+	case s.dialect == sqltext.SQLite: // Its RETURNING sees only the target, and not by an alias.
 		target.alias = name
 		b.sources = []*source{target}
+		b.joined = target.outputs
 		return
+	case verb.Is("merge"):
+		b.sources = append(b.sources, target)
+		b.joined = slices.Concat(b.joined, target.outputs)
+	default:
+		b.sources = slices.Insert(b.sources, 0, target)
+		b.joined = slices.Concat(target.outputs, b.joined)
 	}
 	for _, version := range []string{"old", "new"} {
-		b.versions = append(b.versions, s.tableSource(name, sqltext.Token{Kind: sqltext.Word, Raw: version, Text: version}))
+		from := s.tableSource(table)
+		from.alias = sqltext.Token{Kind: sqltext.Word, Raw: version, Text: version}
+		b.versions = append(b.versions, from)
 	}
-	b.versions[1].assigns = target.assigns
-}
-
-func (s *Statement) parseFrom(b *block, ts tokens) {
-	b.comparesRows = b.comparesRows || ts.contain("natural")
-	for _, item := range ts.split(",", "join") {
-		item = item.skipAny("lateral", "only")
-		if inside, _ := item.cutParentheses(); len(inside) > 0 && !inside.beginWith("select", "with", "values", "table") {
-			s.parseFrom(b, inside)
-			continue
-		}
-		b.sources = append(b.sources, s.parseSource(b, item))
-	}
-}
-
-func (s *Statement) parseSource(b *block, item tokens) *source {
-	from := &source{position: item.at(0).Pos, outputs: unknownOutputs()}
-	schema, name, rest := item.cutName()
-	switch named := b.findNamed(s.nameOf(name)); {
-	case item.beginWith("("):
-		var inside tokens
-		inside, rest = item.cutParentheses()
-		from.block = s.parseBlock(inside, b)
-		from.block.isTable = true
-	case rest.beginWith("("): // It is a function.
-		_, rest = rest.cutParentheses()
-	case named != nil && !isName(schema):
-		from.block = named
-		s.understood[name.Pos] = true
-	default:
-		from = s.tableSource(name, name)
-	}
-	from.alias, rest = cutAlias(name, rest)
-	if from.alias != name {
-		s.understood[from.alias.Pos] = true
-	}
-	if from.block != nil {
-		from.outputs = through(from, from.block.outputs)
-	}
-	columns, _ := rest.cutParentheses()
-	from.outputs = s.renamed(from.outputs, columns)
-	return from
-}
-
-func (s *Statement) tableSource(name, alias sqltext.Token) *source {
-	from := &source{position: name.Pos, alias: alias, table: s.nameOf(name)}
-	from.outputs = []output{{isStar: true, routes: []route{{row: Row{from}}}}}
-	return from
-}
-
-// cutAlias returns the name itself if no alias follows it.
-func cutAlias(name sqltext.Token, ts tokens) (alias sqltext.Token, rest tokens) {
-	switch ts = ts.skipAny("*"); {
-	case ts.beginWith("as"):
-		return ts.at(1), ts.skip(2)
-	case isName(ts.at(0)) && !ts.beginWith(afterTable...):
-		return ts[0], ts[1:]
-	}
-	return name, ts
+	s.markWritten(b.versions[1], as)
 }
 
 // findNamed returns the block that an enclosing WITH has defined so far, or nil.

@@ -2,161 +2,173 @@ package lineage
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 )
 
 // Key is a column of a row's primary key.
 type Key struct {
-	Row    Row
-	Column string
+	sqltx.Column
+	Row Row
 }
 
-const addedPrefix = "_tidewire_"
+func (k Key) inner() Key { return Key{k.Column, k.Row[1:]} }
 
-// IsAdded reports whether [Statement.WithKeys] has put a column into the result. Besides the keys,
-// a star returns the columns that carry them through subqueries.
-func IsAdded(name string) bool { return strings.HasPrefix(name, addedPrefix) }
-
-// WithKeys returns a text that ends its result with some keys. It fails if that could change what
-// the statement writes or otherwise returns. The database may still reject the text, as it does for
-// a column that is not in GROUP BY.
+// WithKeys returns a text whose result ends with one more column for each key. That is NULL where
+// the key's row is not behind a row of the result. It fails if a key could reach anything else that
+// the statement writes or returns. The database may still reject the text.
 func (s *Statement) WithKeys(keys []Key) (text string, ok bool) {
-	r := &rewrite{Statement: s, insertions: map[int]string{}}
+	r := &rewrite{Statement: s, edits: map[int]edit{}}
 	for n, key := range keys {
-		if key.Row == nil || !r.addTo(s.outer, key, addedPrefix+"key_"+strconv.Itoa(n)) {
+		if key.Row == nil || !r.addTo(s.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
 			return "", false
 		}
 	}
-	return r.render(0, len(s.text)), true
+	return r.render(s.tokens), true
 }
 
-// rewrite adds columns at the ends of lists, where they do not disturb ORDER BY 1.
+// rewrite adds columns only at the ends of lists, so that all others keep their positions.
 type rewrite struct {
 	*Statement
-	insertions map[int]string // by their positions in the text
+	edits map[int]edit // by the positions of tokens
 }
 
+// edit has what is written for a token, in this order.
+type edit struct {
+	opening     string
+	replacement string // empty to keep the token
+	columns     string
+	closing     string
+}
+
+func (r *rewrite) change(t sqltext.Token, f func(*edit)) {
+	e := r.edits[t.Pos]
+	f(&e)
+	r.edits[t.Pos] = e
+}
+
+func (r *rewrite) render(ts tokens) string {
+	var text strings.Builder
+	for i, t := range ts {
+		e := r.edits[t.Pos]
+		if i > 0 {
+			text.WriteString(r.text[ts[i-1].End():t.Pos])
+		}
+		if e.replacement == "" {
+			e.replacement = t.Raw
+		}
+		text.WriteString(e.opening + e.replacement + e.columns + e.closing)
+	}
+	return text.String()
+}
+
+// addTo makes a block return a key under a name, or a NULL of its type if the key has no row.
 func (r *rewrite) addTo(b *block, key Key, name string) bool {
-	value, ok := r.expressionFor(key, name+"_")
-	if !ok || !r.canWiden(b, map[*block]bool{}) {
+	if !r.shieldReaders(b) || !r.keepDistinct(b) {
 		return false
 	}
-	r.insertions[b.list.last().End()] += ", " + value + " AS " + name + " "
-	return true
+	if len(b.list) == 0 {
+		return r.addToBranches(b, key, name)
+	}
+	value, ok := r.expressionFor(key, name+"_")
+	isGrouped := b.body.beginWith("select") && len(b.body.after("group")) > 0
+	if isGrouped && r.dialect == sqltext.PostgreSQL { // Each row of a group has the grouped values.
+		value = "(pg_catalog.array_agg(" + value + "))[1]"
+	}
+	r.change(b.list.last(), func(e *edit) { e.columns += ", " + value + " AS " + name + " " })
+	return ok
+}
+
+func (r *rewrite) addToBranches(b *block, key Key, name string) bool {
+	isInBlock := key.Row == nil
+	for _, from := range b.sources {
+		own := Key{Column: key.Column}
+		if key.Row != nil && key.Row[0] == from {
+			own = key.inner()
+			isInBlock = true
+		}
+		if from.kind != branchSource || !r.addTo(from.block, own, name) {
+			return false
+		}
+	}
+	return isInBlock && b.sources != nil
 }
 
 // expressionFor reads a key from the first source of its row. A subquery that lacks the key returns
 // it as a new column named carrier.
 func (r *rewrite) expressionFor(key Key, carrier string) (expression string, ok bool) {
+	switch {
+	case key.Row == nil && r.dialect == sqltext.SQLite:
+		return "NULL", true
+	case key.Row == nil:
+		return "(NULL::" + sqltext.QuoteTable(key.Table) + ")." + sqltext.Quote(key.Origin), true
+	case key.Row[0].kind == scalarSource:
+		return r.keyOfScalar(key.Row[0].block, key.inner(), carrier)
+	}
 	from := key.Row[0]
-	inner := Key{key.Row[1:], key.Column}
-	if from.isScalar {
-		return r.keyOfScalar(from.block, inner, carrier)
-	}
-	qualifier := ""
-	if isName(from.alias) {
-		qualifier = from.alias.Raw + "."
-	}
-	if name := r.outputFor(key); name != "" {
-		return qualifier + sqltext.Quote(name), true
-	}
-	return qualifier + carrier, from.block != nil && r.addTo(from.block, inner, carrier)
-}
-
-// outputFor returns the name under which the first source of a row already has a key, or "".
-func (r *rewrite) outputFor(key Key) string {
-	outputs := key.Row[0].outputs
-	isKey := func(to route) bool { return slices.Equal(to.row, key.Row) && to.column == r.fold(key.Column) }
-	for _, o := range outputs {
-		name := o.name
-		if o.isStar {
-			name = r.fold(key.Column)
-		}
-		if routes := routesByName(outputs, name); slices.ContainsFunc(routes, isKey) && len(routes) == len(o.routes) {
-			return name
+	for _, o := range from.outputs {
+		isPlain := len(o.reads) == 1 && o.reads[0].Form == Plain && len(outputsNamed(from.outputs, o.name)) == 1
+		if isPlain && slices.Equal(o.reads[0].Row, key.Row) && o.reads[0].Origin == key.Origin {
+			return from.qualifier() + sqltext.Quote(o.name), true
 		}
 	}
-	return ""
+	return from.qualifier() + carrier, from.block != nil && r.addTo(from.block, key.inner(), carrier)
 }
 
-// keyOfScalar repeats a scalar subquery, which only SQLite describes as a stored column. Another
-// plan may find another row first, so the copy takes only a row that has the returned value.
+func (from *source) qualifier() string {
+	if !isName(from.alias) {
+		return ""
+	}
+	return from.alias.Raw + "."
+}
+
+// keyOfScalar repeats a scalar subquery with the key in place of its value.
 func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression string, ok bool) {
-	inner, ok := r.expressionFor(key, carrier+"_")
-	qualifier, name, _ := b.list.skipAny("(").cutName()
-	if !ok || r.isRandom(b, key.Row) {
+	if !r.isRepeatable(b, key.Row) {
 		return "", false
 	}
-	value := strings.TrimPrefix(qualifier.Raw+"."+name.Raw, ".")
-	head := r.render(b.tokens[0].Pos, b.list.last().End())
-	tail := r.render(b.list.last().End(), b.tokens.last().End())
-	// The original stays as it is, since SQLite names a column after its text.
-	maps.DeleteFunc(r.insertions, func(position int, _ string) bool {
-		return b.tokens[0].Pos < position && position <= b.tokens.last().End()
-	})
-	original := r.text[b.tokens[0].Pos:b.tokens.last().End()]
-	widened := fmt.Sprintf("%s, %s AS %s, %s AS %svalue %s", head, inner, carrier, value, carrier, tail)
-	return fmt.Sprintf("(SELECT %s FROM (%s) WHERE %svalue IS (%s) COLLATE BINARY)", carrier, widened, carrier, original), true
-}
-
-// isRandom reports whether a block of SQLite may find another row each time.
-func (r *rewrite) isRandom(b *block, inner Row) bool {
-	if b == nil {
-		return false
-	}
-	return b.tokens.contain("random", "randomblob") || r.isRandom(inner[0].block, inner[1:])
-}
-
-// render returns a part of the text, with the insertions after its start.
-func (r *rewrite) render(start, end int) string {
-	var text strings.Builder
-	for _, position := range slices.Sorted(maps.Keys(r.insertions)) {
-		if start < position && position <= end {
-			text.WriteString(r.text[start:position] + r.insertions[position])
-			start = position
+	defer func() { // The original must keep its single column.
+		for _, t := range b.tokens {
+			r.edits[t.Pos] = edit{replacement: r.edits[t.Pos].replacement}
 		}
+	}()
+	if r.dialect == sqltext.PostgreSQL {
+		ok = r.addTo(b, key, carrier)
+		return fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar LIMIT 1)", carrier, r.render(b.tokens)), ok
 	}
-	return text.String() + r.text[start:end]
+	if len(b.list) == 0 {
+		return "", false
+	}
+	// SQLite takes any of several rows, so the key counts only if its row has the returned value. A
+	// subquery in FROM would not do, because that is evaluated once for all written rows.
+	inner, ok := r.expressionFor(key, carrier+"_")
+	item, _ := cutLabel(b.list)
+	value := r.render(item)
+	first := slices.Index(b.tokens, b.list[0])
+	selecting := func(list string) string {
+		return "(" + r.render(b.tokens[:first]) + " " + list + " " + r.render(b.tokens[first+len(b.list):]) + ")"
+	}
+	found := selecting(fmt.Sprintf("CASE WHEN %s IS %s THEN %s END", value, value, inner)) // It reads the same columns.
+	return fmt.Sprintf("CASE WHEN %s IS (%s, %s) THEN %s END", selecting(value+", "+inner), selecting(value), found, found), ok
 }
 
-// canWiden reports whether a new column of a block can reach nothing but the statement's result.
-// INSERT INTO log SELECT * FROM moved would store it, and to_json(moved) would include it.
-func (s *Statement) canWiden(b *block, seen map[*block]bool) bool {
-	if seen[b] {
-		return true
+var repeatableCalls = slices.Concat(plainKeywords, plainFunctions, strings.Fields(`select from where join on using in exists any all as by
+	lateral cast array filter over count sum uid current_setting to_json to_jsonb row_to_json json_build_object jsonb_build_object`))
+
+// isRepeatable reports whether a subquery has no effects, and finds the same row each time.
+func (r *rewrite) isRepeatable(b *block, inner Row) bool {
+	if r.dialect == sqltext.SQLite { // It may evaluate a block of WITH anew for each mention.
+		isRandom := func(b *block) bool { return b != nil && b.tokens.contain("random", "randomblob") }
+		return !isRandom(b) && !slices.ContainsFunc(inner, func(from *source) bool { return isRandom(from.block) })
 	}
-	seen[b] = true
-	if b.comparesRows || b != s.outer && !b.isTable || s.isUsedWhole(b.name) {
-		return false
-	}
-	for _, reader := range s.blocks {
-		for _, from := range reader.sources {
-			if from.block != b {
-				continue
-			}
-			if s.isUsedWhole(s.nameOf(from.alias)) || reader.tokens.contain("natural") || from.isExpanded && !s.canWiden(reader, seen) {
-				return false
-			}
+	for i, t := range b.tokens {
+		if t.Is("for") || isName(t) && b.tokens.at(i+1).Is("(") && !isAny(t, repeatableCalls...) {
+			return false
 		}
 	}
 	return true
-}
-
-// isUsedWhole reports whether a name may stand for all columns of a source in an unknown place.
-func (s *Statement) isUsedWhole(name string) bool {
-	for i, t := range s.tokens {
-		if name == "" || s.nameOf(t) != name || s.understood[t.Pos] {
-			continue
-		}
-		qualifiesColumn := s.tokens.at(i+1).Is(".") && isName(s.tokens.at(i+2))
-		if !qualifiesColumn && !isAny(s.tokens.at(i-1), ".", "as") {
-			return true
-		}
-	}
-	return false
 }

@@ -1,12 +1,12 @@
-// Package lineage finds the stored row from which each column of a write's result comes.
+// Package lineage finds the stored values behind each column of a write's result.
 //
-// The database names the table of a returned column, but not the mention of that table. In
+// The database names the table of a plain column, but not the mention of that table. In
 //
 //	UPDATE people p SET … FROM people boss WHERE … RETURNING p.id, boss.salary
 //
-// only the text tells that the salary does not belong to the returned key. This package follows
-// such a column through joins, subqueries and WITH, and can make the statement return the right key
-// too. It does not validate SQL. A column in a form that it does not know has no row.
+// only the text tells that the salary does not belong to the returned key. Of a UNION, a view or
+// to_json(p), the database says nothing at all. This package follows values through these forms,
+// and can make the statement return the keys of their rows too. It does not validate SQL.
 package lineage
 
 import (
@@ -16,117 +16,124 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live/row"
 )
 
-// Statement is a parsed statement. It is safe for concurrent use.
+// Relation is a table or a view. The zero value is an unknown one.
+type Relation struct {
+	Columns []sqltx.Column
+	// Definition is the SELECT of a view whose tables should be found.
+	Definition string
+}
+
+// Catalog describes a relation by its name as it is written. Nil knows none.
+type Catalog func(name string) Relation
+
+// Statement is a parsed statement.
 type Statement struct {
 	text    string
 	dialect sqltext.Dialect
 	tokens  tokens
+	catalog Catalog
 	outer   *block
 	// blocks has all of them, by the position of their first tokens.
 	blocks map[int]*block
-	// understood has the positions of the names that define a source or qualify a star in a list.
+	// understood has the positions of the names that are known not to stand for a whole row.
 	understood map[int]bool
+	writes     []*assignments
+	sources    int // how many have been numbered
+	views      int // how many are around this text
 }
 
 // Parse takes a statement whose parameters are separate tokens.
-func Parse(text string, dialect sqltext.Dialect) *Statement {
-	s := &Statement{text: text, dialect: dialect, blocks: map[int]*block{}, understood: map[int]bool{}}
-	s.tokens = lex(text, dialect).skipAny(";").before(";")
-	s.outer = s.parseBlock(s.tokens, nil)
+func Parse(text string, dialect sqltext.Dialect, catalog Catalog) *Statement {
+	s := &Statement{text: text, dialect: dialect, catalog: catalog}
+	s.parse()
 	return s
+}
+
+func (s *Statement) parse() {
+	s.blocks = map[int]*block{}
+	s.understood = map[int]bool{}
+	s.tokens = lex(s.text, s.dialect).skipAny(";").before(";")
+	s.outer = s.parseBlock(s.tokens, nil)
 }
 
 // Row leads from a list through subqueries to one mention of a table. Nil means an unknown row.
 type Row []*source
 
-// ID is the same for all columns of one row of a statement.
-func (r Row) ID() string {
-	var positions []string
+func (r Row) id() string {
+	var numbers []string
 	for _, from := range r {
-		positions = append(positions, from.alias.Text+"@"+strconv.Itoa(from.position))
+		numbers = append(numbers, strconv.Itoa(from.number))
 	}
-	return strings.Join(positions, ".")
+	return strings.Join(numbers, ".")
 }
 
-func (r Row) table() *source { return r[len(r)-1] }
+// IsInBranch reports whether the row is behind only some rows of the result, as in a UNION.
+func (r Row) IsInBranch() bool {
+	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == branchSource })
+}
 
-// Rows returns the row of each column that the database has described.
-func (s *Statement) Rows(columns []sqltx.Column) []Row {
-	outputs := s.outer.outputs
-	leading, trailing := outsideStars(outputs)
-	rows := make([]Row, len(columns))
-	if leading+trailing > len(columns) || leading == len(outputs) && leading != len(columns) {
-		return rows
-	}
-	middle := outputs[leading : len(outputs)-trailing]
-	earlier := map[[2]string]int{}
+// Form says how much a statement does to a stored value. A greater one does more.
+type Form uint8
+
+const (
+	// Plain values pass through no expression.
+	Plain Form = iota
+	// Copied ones pass unchanged through a scalar subquery, or into JSON.
+	Copied
+	// Converted ones pass through a cast or coalesce, or are a part of a list or a text.
+	Converted
+	// Computed ones are operands of any other expression.
+	Computed
+)
+
+// Read is a stored value behind a column of the result.
+type Read struct {
+	// Column has the RowID of Row.
+	sqltx.Column
+	Row  Row
+	Form Form
+	// Path names the members of JSON objects that lead to the value. Arrays take no step.
+	Path []string
+	// IsNamed means that the statement asks for the column, and not just for all of its row.
+	IsNamed  bool
+	IsInView bool
+	// IsAggregated means that one row of the result has the values of many stored rows.
+	IsAggregated bool
+	// Written is nil unless this is a row as the statement has inserted or updated it.
+	Written *Written
+}
+
+// Reads returns what is behind each column that the database has described.
+func (s *Statement) Reads(columns []sqltx.Column) (all [][]Read) {
 	for i, c := range columns {
-		switch fromEnd := len(columns) - i; {
-		case i < leading:
-			rows[i] = s.nthRowOf(c, 0, outputs[i].routes)
-		case fromEnd <= trailing:
-			rows[i] = s.nthRowOf(c, 0, outputs[len(outputs)-fromEnd].routes)
-		default: // The width of a star is unknown, but columns of the same name keep their order.
-			name := [2]string{c.Name, c.Table.Table + "." + c.Origin}
-			rows[i] = s.nthRowOf(c, earlier[name], routesByName(middle, s.fold(c.Name)))
-			earlier[name]++
+		reads := slices.Clone(outputAt(s.outer.outputs, i, len(columns), s.fold(c.Name)).reads)
+		if !holdsJSON(c.Type) {
+			reads = flattened(reads)
 		}
+		isTraced := c.Origin == ""
+		for n, r := range reads {
+			reads[n].RowID = r.Row.id()
+			if r.IsAggregated && r.Row != nil {
+				reads[n].RowID += "[]"
+			}
+			if r.Table == c.Table && r.Origin == c.Origin && r.Form != Computed {
+				reads[n].Form = Plain // It may be in a cast that changes nothing.
+				isTraced = true
+			}
+		}
+		if !isTraced {
+			reads = append(reads, Read{Column: c})
+		}
+		all = append(all, reads)
 	}
-	return rows
+	return all
 }
 
-// outsideStars counts the outputs before the first star and after the last one.
-func outsideStars(outputs []output) (leading, trailing int) {
-	for leading < len(outputs) && !outputs[leading].isExpanded {
-		leading++
-	}
-	for leading+trailing < len(outputs) && !outputs[len(outputs)-1-trailing].isExpanded {
-		trailing++
-	}
-	return leading, trailing
-}
-
-// nthRowOf chooses among the routes that agree with the database's description of a column.
-func (s *Statement) nthRowOf(c sqltx.Column, n int, routes []route) Row {
-	var withColumn, withTable []Row
-	for _, r := range routes {
-		if c.Origin == "" || r.column != s.fold(c.Origin) {
-			continue
-		}
-		withColumn = append(withColumn, r.row)
-		if r.row.table().table == s.fold(c.Table.Table) {
-			withTable = append(withTable, r.row)
-		}
-	}
-	switch {
-	case n < len(withTable):
-		return withTable[n]
-	case n == 0 && len(withColumn) == 1 && s.dialect == sqltext.PostgreSQL: // A partition is described as its parent.
-		return withColumn[0]
-	}
-	return nil
-}
-
-// ComputesWith reports whether an expression among the described columns seems to read a column of
-// some name. It is only a hint for warnings.
-func (s *Statement) ComputesWith(columns []sqltx.Column, name string) bool {
-	for i, o := range s.outer.outputs {
-		isComputed := slices.ContainsFunc(columns, func(c sqltx.Column) bool { return c.Origin == "" && s.fold(c.Name) == o.name })
-		if len(columns) == len(s.outer.outputs) {
-			isComputed = columns[i].Origin == ""
-		}
-		if isComputed && slices.Contains(o.operands, s.fold(name)) {
-			return true
-		}
-	}
-	return false
-}
-
-// Names reports whether the statement has a name anywhere.
-func (s *Statement) Names(name string) bool {
-	return slices.ContainsFunc(s.tokens, func(t sqltext.Token) bool { return s.nameOf(t) == s.fold(name) })
+func holdsJSON(t row.Type) bool {
+	return t.Kind == row.JSON || t.Elem != nil && t.Elem.Kind == row.JSON
 }
 
 // nameOf returns a name in the form in which the database compares it, or "" for another token.
@@ -156,3 +163,5 @@ func lowerASCII(name string) string {
 		return r
 	}, name)
 }
+
+func (s *Statement) textOf(ts tokens) string { return s.text[ts.at(0).Pos:ts.last().End()] }

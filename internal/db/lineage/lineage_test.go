@@ -1,7 +1,8 @@
 package lineage_test
 
 import (
-	"regexp"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,28 +13,46 @@ import (
 )
 
 var (
-	table   = &row.Table{Name: row.Name{Table: "t"}, Columns: []row.Column{{Name: "a"}}}
-	columnA = sqltx.Column{Column: table.Columns[0], Table: table.Name, Origin: "a"}
+	columnA = sqltx.Column{Column: row.Column{Name: "a"}, Table: row.Name{Table: "t"}, Origin: "a"}
+	twoJSON = slices.Repeat([]sqltx.Column{{Column: row.Column{Type: row.Type{Kind: row.JSON}}}}, 2)
 )
 
-// Each statement returns the column t.a twice. The values name the sources of both.
-var rowsOfStatements = map[string]string{
-	`UPDATE t x SET a = 1 FROM t "X" RETURNING "X".a, X.a`:                              "X x",
-	"UPDATE t x SET a = x.a IS DISTINCT FROM y.a FROM t y RETURNING *":                  "x y",
-	"DELETE FROM ONLY s.t USING (u JOIN t AS y ON true) RETURNING y.*, s.t.a AS from":   "y t",
-	"INSERT INTO t VALUES ($a) ON CONFLICT DO UPDATE SET a = 1 RETURNING old.a, new.a":  "old new",
-	"MERGE INTO t x USING t y ON true WHEN MATCHED THEN DELETE RETURNING *":             "y x",
-	"WITH u AS (DELETE FROM t RETURNING a) SELECT * FROM u x, u y":                      "x.t y.t",
-	"WITH t AS (DELETE FROM t x RETURNING a) SELECT t.a, y.a FROM t, s.t y":             "t.x y",
-	"WITH u AS (DELETE FROM t RETURNING a) SELECT a, b FROM u, (TABLE t) x (b)":         "u.t ",
-	"UPDATE t SET a = 1 RETURNING (SELECT a FROM t y), (SELECT a FROM t UNION TABLE t)": ".y ",
+// catalog has the table t and its view v, each with the column a.
+func catalog(name string) lineage.Relation {
+	return map[string]lineage.Relation{
+		"t":   {Columns: []sqltx.Column{columnA}},
+		"s.t": {Columns: []sqltx.Column{columnA}},
+		"v":   {Columns: []sqltx.Column{{Column: columnA.Column}}, Definition: "SELECT t.a FROM t;"},
+	}[name]
 }
 
-func TestRowsTellTheMentionsOfATableApart(t *testing.T) {
-	for sql, want := range rowsOfStatements {
-		rows := lineage.Parse(sql, sqltext.PostgreSQL).Rows([]sqltx.Column{columnA, columnA})
-		if got := regexp.MustCompile(`@\d+`).ReplaceAllString(rows[0].ID()+" "+rows[1].ID(), ""); got != want {
-			t.Errorf("%s: got %q, want %q", sql, got, want)
+// Each statement returns two columns. The values say which version of t.a is behind them, and how.
+var readsOfStatements = map[string]string{
+	`UPDATE t x SET a = 1 FROM t "X" RETURNING "X".a, X.a`:                                     "[[old] [new]]",
+	"UPDATE t x SET a = x.a IS DISTINCT FROM y.a FROM t y RETURNING *":                         "[[new] [old]]",
+	"UPDATE ONLY s.t SET a = 1 FROM (u JOIN t AS y ON true) RETURNING y.*, s.t.a AS from":      "[[old] [new]]",
+	"INSERT INTO t VALUES ($a) ON CONFLICT DO UPDATE SET a = 1 RETURNING old.a, new.a":         "[[old] [new]]",
+	"MERGE INTO t x USING t y ON true WHEN MATCHED THEN DELETE RETURNING *":                    "[[old] [new]]",
+	"WITH t AS (UPDATE v SET a = 1 RETURNING a) SELECT t.a, b FROM t, (TABLE s.t) y (b)":       "[[new] [old]]",
+	"WITH u AS (UPDATE t SET a = 1 RETURNING a) SELECT a, 1 FROM u UNION (SELECT *, a FROM t)": "[[new old] [old]]",
+	"UPDATE t SET a = 1 RETURNING (SELECT a FROM t y), coalesce(a, 0)::text":                   "[[old:copied] [new:converted]]",
+	"UPDATE t SET a = 1 RETURNING json_build_object('r', to_json(t)), a + 1 n":                 "[[new.r.a:copied] [new:computed]]",
+}
+
+func TestReadsTellTheMentionsOfATableApart(t *testing.T) {
+	for sql, want := range readsOfStatements {
+		got := make([][]string, len(twoJSON))
+		for i, reads := range lineage.Parse(sql, sqltext.PostgreSQL, catalog).Reads(twoJSON) {
+			for _, r := range reads {
+				path := append([]string{"old"}, r.Path...)
+				if r.Written != nil {
+					path[0] = "new"
+				}
+				got[i] = append(got[i], strings.Join(path, ".")+[]string{"", ":copied", ":converted", ":computed"}[r.Form])
+			}
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s: got %v, want %s", sql, got, want)
 		}
 	}
 }
@@ -45,6 +64,8 @@ func TestTriggerMaySet(t *testing.T) {
 		"SELECT x INTO NEW.b FROM u WHERE y = NEW.a;":         false,
 		`IF true THEN NEW."a" = 1; END IF;`:                   true,
 		"SELECT 1, 2 INTO NEW.b, NEW.a;":                      true,
+		"NEW.b := CASE WHEN x THEN NEW.a END;":                false,
+		"RETURN coalesce(NEW, OLD);":                          false,
 		"NEW := changed(NEW);":                                true,
 		"CALL change(NEW);":                                   true,
 		"RETURN NEW #= hstore('a', '1');":                     true,
@@ -56,34 +77,22 @@ func TestTriggerMaySet(t *testing.T) {
 }
 
 func FuzzWithKeys(f *testing.F) {
-	for sql := range rowsOfStatements {
+	for sql := range readsOfStatements {
 		f.Add(sql)
 	}
 	f.Fuzz(func(t *testing.T, sql string) {
 		lineage.TriggerMaySet(sql, "a")
 		for _, dialect := range []sqltext.Dialect{sqltext.PostgreSQL, sqltext.SQLite} {
-			s := lineage.Parse(sql, dialect)
-			for _, from := range s.Rows([]sqltx.Column{columnA, columnA}) {
-				isKnown := s.StoredParams(from, table, "a") != nil || s.IsPredictable(from, "a", func(string) bool { return true })
-				keyed, hasKey := s.WithKeys([]lineage.Key{{Row: from, Column: "id"}})
-				if from == nil && (isKnown || hasKey) {
-					t.Fatal("an unknown row has a key or a known value")
+			s := lineage.Parse(sql, dialect, catalog)
+			for _, reads := range s.Reads([]sqltx.Column{columnA, columnA}) {
+				if len(reads) == 0 {
+					t.Fatal("a plain column would not be filtered")
 				}
-				if hasKey && !onlyInserts(sql, keyed) {
-					t.Fatalf("%q has lost a part of the statement", keyed)
+				if _, hasKey := s.WithKeys([]lineage.Key{{Row: reads[0].Row, Column: columnA}}); hasKey && reads[0].Row == nil {
+					t.Fatal("an unknown row has a key")
 				}
+				s.WithKeys([]lineage.Key{{Row: reads[0].Row}}) // No list has this key, so subqueries are rewritten.
 			}
 		}
 	})
-}
-
-func onlyInserts(original, changed string) bool {
-	for i := range len(original) {
-		at := strings.IndexByte(changed, original[i])
-		if at < 0 {
-			return false
-		}
-		changed = changed[at+1:]
-	}
-	return true
 }

@@ -6,158 +6,195 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
-// output is a column of a block or a source, or all columns of a table.
+// output is a column of a block or a source.
 type output struct {
-	name   string
-	isStar bool
-	// isExpanded means that a star of the list has produced it, so its position is unknown.
-	isExpanded bool
-	// routes has an entry for each table that may have the column. An expression has none.
-	routes []route
-	// operands are the names in its item, or in the list of its scalar subquery.
-	operands []string
+	name  string
+	reads []Read
+	// isUnknown makes it stand for any number of columns, such as those of a function.
+	isUnknown bool
+	// followsTable means that it comes from a table's star, to which a migration may add columns.
+	followsTable bool
 }
 
-// route leads to a stored column. That of a star has no column.
-type route struct {
-	row    Row
-	column string
+// star is * or alias.* as an item of a list.
+type star struct {
+	item    tokens
+	sources []*source
 }
 
-// These bound the analysis, since each level of subqueries can multiply the outputs and routes of
+// These bound the analysis, since each level of subqueries can multiply the outputs and reads of
 // the one below. Neither database returns more columns than maxOutputs.
 const (
 	maxOutputs = 2000
-	maxRoutes  = 64
+	maxReads   = 4000
 )
 
-func unknownOutputs() []output { return []output{{isStar: true, isExpanded: true}} }
+func unknownOutputs() []output { return []output{{isUnknown: true}} }
+
+func isUnknown(o output) bool { return o.isUnknown }
 
 func (s *Statement) parseList(b *block) {
 	for _, item := range b.list.split(",") {
-		if qualifier, name, rest := item.cutName(); name.Is("*") && len(rest) == 0 {
-			s.expandStar(b, qualifier)
-		} else {
-			b.outputs = append(b.outputs, s.parseItem(b, item))
+		if item.last().Is("*") {
+			b.outputs = append(b.outputs, s.expandStar(b, item)...)
+			continue
 		}
+		value, name := cutLabel(item)
+		b.outputs = append(b.outputs, output{name: s.nameOf(name), reads: bounded(s.readsIn(b, value))})
 	}
 	if len(b.outputs) == 0 || len(b.outputs) > maxOutputs {
 		b.outputs = unknownOutputs()
 	}
 }
 
-func (s *Statement) expandStar(b *block, qualifier sqltext.Token) {
-	sources := s.sourcesNamed(b, qualifier)
-	if sources == nil {
-		b.outputs = append(b.outputs, unknownOutputs()...)
-	}
-	for _, from := range sources {
-		s.understood[qualifier.Pos] = true
-		from.isExpanded = true
-		for _, o := range from.outputs {
-			o.isExpanded = true
-			b.outputs = append(b.outputs, o)
-		}
-	}
-}
-
-// parseItem looks through parentheses and casts, as PostgreSQL does if a cast changes nothing.
-func (s *Statement) parseItem(b *block, item tokens) (o output) {
-	value := item.skipAny("(", "cast")
-	qualifier, name, rest := value.cutName()
+// cutLabel returns the expression of an item, and the token after which the database names it.
+func cutLabel(item tokens) (value tokens, name sqltext.Token) {
+	last, previous := item.last(), item.at(len(item)-2)
+	endsValue := isAny(previous, ")", "]") || previous.Kind != sqltext.Symbol && !previous.Is("collate")
 	switch {
-	case value.beginWith("select", "with"):
-		scalar := &source{position: value[0].Pos, isScalar: true, block: s.parseBlock(value.before(")"), b)}
-		o.routes = through(scalar, scalar.block.outputs)[0].routes
-		o.operands = s.namesIn(scalar.block.list)
-	case item.last().Is("*"), name.Is("*"): // It expands a composite value.
-		return unknownOutputs()[0]
-	case isName(name) && !rest.beginWith("(") && !slices.ContainsFunc(rest, isOperator):
-		o.name = s.nameOf(name)
-		o.routes = s.resolve(b, qualifier, o.name)
+	case previous.Is("as"):
+		return item[:len(item)-2], last
+	case len(item) > 1 && isName(last) && endsValue && !isAny(last, "end", "null", "true", "false", "precision", "varying", "zone"):
+		return item[:len(item)-1], last
+	case previous.Is("."):
+		return item, last
 	}
-	if o.operands == nil {
-		o.operands = s.namesIn(item.before("as"))
-	}
-	if label := item.last(); isName(label) && !isAny(item.at(len(item)-2), "::", "collate", ".") {
-		o.name = s.nameOf(label)
-	}
-	return o
+	_, name, _ = item.skipAny("(", "cast", "select").cutName()
+	return item, name
 }
 
-func (s *Statement) namesIn(ts tokens) (names []string) {
-	for _, t := range ts {
-		if isName(t) {
-			names = append(names, s.nameOf(t))
+func (s *Statement) expandStar(b *block, item tokens) []output {
+	if len(item) == 1 {
+		b.stars = append(b.stars, star{item, b.sources})
+		return b.joined
+	}
+	qualifier, _, _ := item.cutName()
+	if inside, _ := item.cutParentheses(); len(inside) == 1 {
+		qualifier = inside[0]
+	}
+	from := s.sourceNamed(b, qualifier)
+	isComposite := item.beginWith("(") && s.columnNamed(b, qualifier) != nil
+	if from == nil || isComposite {
+		return unknownOutputs()
+	}
+	if slices.Contains(b.sources, from) && !item.beginWith("(") {
+		s.understood[qualifier.Pos] = true
+		b.stars = append(b.stars, star{item, []*source{from}})
+	}
+	return from.outputs
+}
+
+// sourceNamed searches the innermost block first.
+func (s *Statement) sourceNamed(b *block, name sqltext.Token) *source {
+	for ; b != nil && isName(name); b = b.parent {
+		for _, from := range slices.Concat(b.sources, b.versions) {
+			if s.nameOf(from.alias) == s.nameOf(name) {
+				return from
+			}
 		}
 	}
-	return names
+	return nil
 }
 
-func isOperator(t sqltext.Token) bool {
-	return t.Kind == sqltext.Symbol && !isAny(t, "(", ")", "[", "]", ",", ".", "::")
-}
-
-// resolve finds a column in the innermost block that has a source for it.
-func (s *Statement) resolve(b *block, qualifier sqltext.Token, name string) []route {
+// columnNamed searches no further than the first block that may have the column.
+func (s *Statement) columnNamed(b *block, name sqltext.Token) []output {
 	for ; b != nil; b = b.parent {
-		var outputs []output
-		for _, from := range s.sourcesNamed(b, qualifier) {
-			outputs = append(outputs, from.outputs...)
-		}
-		if outputs != nil {
-			return routesByName(outputs, name)
+		if found := outputsNamed(b.joined, s.nameOf(name)); found != nil || slices.ContainsFunc(b.joined, isUnknown) {
+			return found
 		}
 	}
 	return nil
 }
 
-// sourcesNamed returns all sources of a block if the qualifier is missing.
-func (s *Statement) sourcesNamed(b *block, qualifier sqltext.Token) []*source {
-	if !isName(qualifier) {
-		return b.sources
-	}
-	for _, from := range slices.Concat(b.sources, b.versions) {
-		if s.nameOf(from.alias) == s.nameOf(qualifier) {
-			return []*source{from}
-		}
-	}
-	return nil
-}
-
-func routesByName(outputs []output, name string) (routes []route) {
+func outputsNamed(outputs []output, name string) (found []output) {
 	for _, o := range outputs {
-		switch {
-		case o.isStar && o.routes != nil:
-			routes = append(routes, route{o.routes[0].row, name})
-		case o.name == name:
-			routes = append(routes, o.routes...)
+		if o.name == name && name != "" {
+			found = append(found, o)
 		}
 	}
-	if len(routes) > maxRoutes {
-		return nil
-	}
-	return routes
+	return found
 }
 
-// through returns the outputs of a subquery as the block around it sees them.
-func through(from *source, inner []output) (outer []output) {
-	for _, o := range inner {
-		seen := output{name: o.name, isStar: o.isStar, isExpanded: o.isExpanded, operands: o.operands}
-		for _, r := range o.routes {
-			seen.routes = append(seen.routes, route{slices.Concat(Row{from}, r.row), r.column})
+func readsOf(outputs []output) (reads []Read) {
+	for _, o := range outputs {
+		reads = append(reads, o.reads...)
+	}
+	return bounded(reads)
+}
+
+// bounded replaces too many reads by one of an unknown row for each column.
+func bounded(reads []Read) (fewer []Read) {
+	if len(reads) <= maxReads {
+		return reads
+	}
+	for _, r := range reads {
+		if !slices.ContainsFunc(fewer, func(other Read) bool { return other.Table == r.Table && other.Origin == r.Origin }) {
+			fewer = append(fewer, Read{Column: r.Column})
 		}
-		outer = append(outer, seen)
+	}
+	return fewer
+}
+
+// outputAt returns column i of a result that has some width. Between unknown outputs, only the name
+// hints at it, so its rows are unknown.
+func outputAt(outputs []output, i, width int, name string) output {
+	fits := len(outputs) == width || slices.ContainsFunc(outputs, isUnknown)
+	fromEnd := len(outputs) - (width - i)
+	switch {
+	case fits && i < len(outputs) && !slices.ContainsFunc(outputs[:i+1], isUnknown):
+		return outputs[i]
+	case fits && fromEnd >= 0 && !slices.ContainsFunc(outputs[fromEnd:], isUnknown):
+		return outputs[fromEnd]
+	}
+	return output{name: name, reads: changed(readsOf(outputsNamed(outputs, name)), func(r *Read) { r.Row = nil })}
+}
+
+// united returns the outputs of a set operation, which have the names of its first branch.
+func united(branches [][]output) []output {
+	known := slices.IndexFunc(branches, func(outputs []output) bool { return !slices.ContainsFunc(outputs, isUnknown) })
+	if known < 0 {
+		return slices.Concat(unknownOutputs(), slices.Concat(branches...), unknownOutputs())
+	}
+	all := slices.Clone(branches[known])
+	for i, o := range all {
+		var same []output
+		for _, branch := range branches {
+			same = append(same, outputAt(branch, i, len(all), o.name))
+		}
+		all[i].name = same[0].name
+		all[i].reads = readsOf(same)
+	}
+	return all
+}
+
+// through returns the outputs of a subquery or a table as the block around it sees them.
+func through(from *source, inner []output) []output {
+	outer := slices.Clone(inner)
+	for i, o := range outer {
+		outer[i].reads = changed(o.reads, func(r *Read) {
+			if r.Row != nil {
+				r.Row = slices.Concat(Row{from}, r.Row)
+			}
+		})
 	}
 	return outer
+}
+
+// changed returns a changed copy.
+func changed(reads []Read, change func(*Read)) []Read {
+	reads = slices.Clone(reads)
+	for i := range reads {
+		change(&reads[i])
+	}
+	return reads
 }
 
 // renamed applies a list of column names, as in WITH paid (who, amount).
 func (s *Statement) renamed(outputs []output, list tokens) []output {
 	outputs = slices.Clone(outputs)
 	for i, name := range list.split(",") {
-		if i >= len(outputs) || outputs[i].isStar || outputs[i].isExpanded {
-			return unknownOutputs()
+		if i == len(outputs) || outputs[i].isUnknown {
+			outputs = slices.Insert(outputs, i, output{reads: changed(readsOf(outputs[i:]), func(r *Read) { r.Row = nil })})
 		}
 		outputs[i].name = s.nameOf(name.at(0))
 	}

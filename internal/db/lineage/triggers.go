@@ -13,7 +13,7 @@ func TriggerMaySet(source, column string) bool {
 	var target bool // The names that follow may be assigned.
 	for i, t := range ts {
 		switch {
-		case t.Is("return") && !(isAny(ts.at(i+1), "new", "old", "null") && ts.at(i+2).Is(";")), t.Is("alias") && ts.at(i+1).Is("for"):
+		case t.Is("return") && !ts[i+1:].skipAny("new", "old", "null", "coalesce", "(", ",", ")").beginWith(";"), t.Is("alias") && ts.at(i+1).Is("for"):
 			return true
 		case isAny(t, "call", "diagnostics", "for", "foreach"), t.Is("into") && !ts.at(i-1).Is("insert"):
 			target = true
@@ -22,7 +22,9 @@ func TriggerMaySet(source, column string) bool {
 		case isName(t) && (strings.EqualFold(t.Text, "new") || strings.EqualFold(t.Text, "old")):
 			isOtherColumn := ts.at(i+1).Is(".") && !strings.EqualFold(ts.at(i+2).Text, column)
 			beginsStatement := isAny(ts.at(i-1), ";", "begin", "then", "else", "loop", ".")
-			if !isOtherColumn && (target || beginsStatement) {
+			_, _, rest := ts[i:].cutName()
+			isAssigned := beginsStatement && rest.at(0).Kind == sqltext.Symbol && !rest.beginWith("::", "||", "+", "-", "*", "/")
+			if !isOtherColumn && (target || isAssigned) {
 				return true
 			}
 		}

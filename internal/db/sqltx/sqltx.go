@@ -88,13 +88,13 @@ type Column struct {
 	Table  row.Name
 	Origin string
 	Key    bool
-	// Alias tells the mentions of a table in a statement apart. It is empty if that is unknown.
-	Alias string
+	// RowID tells the mentions of a table in a statement apart. It is empty if that is unknown.
+	RowID string
 }
 
 // IsOfSameRow reports whether two columns are known to come from one stored row.
 func (c Column) IsOfSameRow(other Column) bool {
-	return c.Alias != "" && c.Alias == other.Alias && c.Table == other.Table
+	return c.RowID != "" && c.RowID == other.RowID && c.Table == other.Table
 }
 
 // Signature holds a statement's parameter types, if the database has them, and result columns.

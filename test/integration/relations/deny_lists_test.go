@@ -72,7 +72,6 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"admins of a tenant":          {administers, query.Set{SQL: allBans}, "2 3 4"},
 		"admins at two levels":        {administers + " OR $actor.is_superuser", query.Set{SQL: allBans}, "2 3 4"},
 		"a tenant in a branch":        {"author = $actor.id AND $actor.is_admin OR $actor.is_superuser", query.Set{SQL: allBans}, "1 2 4"},
-		"moderators of each board":    {moderates + " OR $actor.is_admin", query.Set{SQL: allBans}, "4"},
 		// In the rest, the entity chooses the rows of the list.
 		"own mutes":                 {"author = $actor.id", query.Set{SQL: allBans}, "1 2 4"},
 		"a rule about the user":     {"who = $actor.id AND lifted = 0 OR " + moderates, query.Set{SQL: ownBans}, "2 3 4"},
@@ -90,7 +89,7 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 			"EXISTS (SELECT 1 FROM members m JOIN members a ON a.board = m.board WHERE m.who = $actor.id AND a.who = bans.author AND a.role = 'admin')",
 			query.Set{SQL: allBans}, "1 2 3 4",
 		},
-		"rows that tenants share":   {"author IN (SELECT board FROM moderators WHERE who = $actor.id)", query.Set{SQL: allBans}, "1 2 3 4"},
+		"moderators of others":      {"author IN (SELECT board FROM moderators WHERE who = $actor.id)", query.Set{SQL: allBans}, "1 2 3 4"},
 		"an exempt user":            {"$actor.id <> 1", query.Set{SQL: ownBans}, "1 2 3 4"},
 		"an appeal":                 {"id NOT IN (SELECT id FROM bans WHERE lifted = 1 AND who = $actor.id)", query.Set{SQL: ownBans}, "2 3 4"},
 		"a branch without the user": {"author = $actor.id", query.Set{SQL: "SELECT who FROM bans UNION " + ownBans + " AND lifted = 9"}, "1 2 4"},

@@ -1,6 +1,7 @@
 package writes_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -29,8 +30,21 @@ func TestResponsesFollowAColumnThroughSubqueries(t *testing.T) {
 	const ofBob = "UPDATE people SET name = 'y' WHERE id = 2 RETURNING "
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
+		w.exec("CREATE VIEW staff AS SELECT * FROM people")
+		if w.kind == onPolicies {
+			w.exec("GRANT ALL ON staff TO app_user")
+		}
 		w.serveStaff(ownPayroll)
 		statements := []string{
+			"WITH u AS (" + ofAnn + "salary) SELECT DISTINCT u.* FROM u, people",
+			"WITH u AS (" + ofAnn + "salary) SELECT u.salary FROM u, people GROUP BY 1",
+			"WITH u AS (" + ofAnn + "salary) SELECT * FROM u UNION SELECT salary FROM people WHERE id = 1 ORDER BY 1",
+			"WITH u AS (INSERT INTO people (id) VALUES (1) ON CONFLICT DO NOTHING RETURNING salary, token) " +
+				"SELECT * FROM u UNION ALL SELECT id, '' FROM teams WHERE false UNION ALL SELECT salary, token FROM people WHERE id = 1",
+			"WITH id AS (" + ofAnn + "salary) (SELECT * FROM id)",
+			"UPDATE staff SET name = 'y' WHERE id = 1 RETURNING salary, token",
+			"DELETE FROM people WHERE id = 1 RETURNING coalesce(salary, 0)::float AS salary",
+			ofBob + "(SELECT salary FROM people WHERE id = 1)",
 			"WITH u AS (" + ofAnn + "salary) SELECT * FROM u",
 			"WITH u AS (" + ofAnn + "*) SELECT salary FROM u ORDER BY 1;",
 			"WITH u (pay) AS (" + ofAnn + "salary), v AS MATERIALIZED (SELECT x.* FROM u x) SELECT pay salary FROM v",
@@ -45,7 +59,9 @@ func TestResponsesFollowAColumnThroughSubqueries(t *testing.T) {
 		if w.kind == onSQLite {
 			statements = []string{
 				ofBob + "(SELECT salary FROM people WHERE id = 1) AS salary",
-				ofBob + "(SELECT p.salary AS pay FROM people p WHERE p.id < people.id ORDER BY pay LIMIT 1) salary",
+				ofBob + "(SELECT (SELECT salary FROM staff WHERE id = 1)) AS salary",
+				"DELETE FROM people WHERE id = 1 RETURNING CAST(salary AS integer) AS salary",
+				ofBob + "(SELECT p.salary AS pay FROM people p WHERE p.id < people.id ORDER BY p.salary LIMIT 1) salary",
 				ofBob + "(SELECT pay FROM (SELECT salary AS pay FROM people ORDER BY 1)) AS salary",
 				"WITH o AS MATERIALIZED (SELECT salary FROM people WHERE id = 1) " + ofBob + "(SELECT salary FROM o) AS salary",
 			}
@@ -62,8 +78,7 @@ func TestResponsesOmitAColumnOfAnUnknownRowAndKeepThatOfNone(t *testing.T) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
 		cases := map[string]string{
-			"WITH u AS (" + renamed + "name, salary) SELECT DISTINCT * FROM u":                    `[{"name":"y"}]`,
-			"WITH u AS (" + renamed + "salary) SELECT salary, count(*) FROM u GROUP BY 1":         `[{"count":1}]`,
+			"WITH u AS (" + renamed + "name, salary) TABLE u":                                     `[{"name":"y"}]`,
 			"WITH u AS (" + renamed + "salary) SELECT salary, to_jsonb(u) - 'salary' AS j FROM u": `[{"j":{}}]`,
 			"WITH u AS (" + renamed + "name) SELECT salary FROM u LEFT JOIN people ON id = 9":     `[{"salary":null}]`,
 			"WITH u AS (" + renamed + "name) SELECT id, salary FROM u LEFT JOIN people ON id = 9": `[{"id":null,"salary":null}]`,
@@ -80,17 +95,74 @@ func TestResponsesOmitAColumnOfAnUnknownRowAndKeepThatOfNone(t *testing.T) {
 	})
 }
 
-func TestResponsesAddNoKeyThatAStatementWouldStore(t *testing.T) {
+// The database is the oracle: each statement runs directly, and then as a mutation.
+func TestResponsesChangeNothingThatAStatementStores(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, onPolicies, nil)
 	w.createStaff()
 	w.serveStaff(ownPayroll)
-	w.exec("CREATE TABLE log (amount integer, note integer DEFAULT 0); GRANT ALL ON log TO app_user")
-	for _, rows := range []string{"SELECT * FROM u", "(SELECT x.* FROM (SELECT * FROM u) x)", "TABLE u", "SELECT (u).* FROM u"} {
+	w.exec("CREATE TABLE log (a text, b text, c text); GRANT ALL ON log TO app_user")
+	for rows, forAnn := range map[string]string{
+		"SELECT * FROM u":                                                 salary,
+		"(SELECT x.* FROM ((SELECT * FROM u)) x)":                         salary,
+		"SELECT b FROM (SELECT u.*, 500 FROM u) v (a, b)":                 salary,
+		"SELECT *, -n FROM u, generate_series(1, 2) n ORDER BY 3 LIMIT 1": salary,
+		"TABLE u":                 "",
+		"SELECT (u).* FROM u":     "",
+		"SELECT u.to_json FROM u": "",
+		"SELECT to_json(j) FROM (u JOIN teams ON id = 1) j": "",
+	} {
 		sql := "WITH u AS (DELETE FROM people WHERE id = 1 RETURNING salary), l AS (INSERT INTO log " + rows + ") SELECT salary FROM u"
-		w.wantResult(sql, "{}", map[string]string{"bob": "[{}]"})
+		w.exec(annAndBob + "; DELETE FROM log; " + sql)
+		w.wantResult(sql, "{}", map[string]string{"ann": "[{" + forAnn + "}]", "bob": "[{}]"})
+		w.want("SELECT count(*) FROM log GROUP BY a, b, c", "3")
 	}
-	w.want("SELECT count(*) FROM log WHERE note = 0", "4")
+}
+
+func TestResponsesFilterRowsInJSON(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPolicies, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	const own, other = `{"id":1,"name":"x","team":1,"owner":"ann","salary":7001}`, `{"id":1,"name":"x"}`
+	for expression, around := range map[string]string{
+		"row_to_json(p)": "%s",
+		"CASE WHEN id > 0 THEN json_build_object('r', p.*) END":                       `{"r":%s}`,
+		"(SELECT to_json(o) FROM (SELECT * FROM people WHERE id = p.id) o)":           "%s",
+		"(SELECT coalesce(json_agg(q ORDER BY id), '[]') FROM people q WHERE id = 1)": "[%s]",
+	} {
+		around = `[{"j":` + around + "}]"
+		w.wantResult("DELETE FROM people p WHERE id = 1 RETURNING "+expression+" AS j", "{}",
+			map[string]string{"ann": fmt.Sprintf(around, own), "bob": fmt.Sprintf(around, other)})
+	}
+	// A text has no members to remove. An expression that names its columns is the author's choice.
+	w.wantResult("DELETE FROM people p WHERE id = 1 RETURNING p, p::text AS t, salary > 0 AS paid", "{}", map[string]string{"bob": `[{"paid":true}]`})
+}
+
+func TestResponsesOmitWhatTheTakingOfARowErases(t *testing.T) {
+	const take = "UPDATE people SET owner = $actor.id, salary = 0 WHERE id = $id"
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		writes := []tidewire.Write{
+			{SQL: []string{"UPDATE people SET name = 'x' WHERE id = $id RETURNING name, salary", take}},
+			{SQL: []string{"DELETE FROM people WHERE id = $id RETURNING *", "INSERT INTO people (id, owner, salary) VALUES ($id, $actor.id, 0)"}},
+			{Steps: []tidewire.Step{
+				{Name: "was", Entity: "person", Key: object{"id": "$id"}, Update: object{"name": "x"}},
+				{Entity: "person", Key: object{"id": "$id"}, Update: object{"owner": "$actor.id", "salary": 0}},
+			}},
+		}
+		if w.kind != onSQLite {
+			writes = append(writes, tidewire.Write{SQL: []string{"WITH u AS (" + take + " RETURNING id) SELECT name, salary FROM people JOIN u USING (id)"}})
+		}
+		for i, def := range writes {
+			name := w.declare(def)
+			for _, user := range []string{"ann", "bob"} {
+				w.exec(annAndBob)
+				w.wantSalary(fmt.Sprint(user, i), w.post(user, name, "", `{"input": {"id": 1}}`), user == "ann")
+			}
+		}
+	})
 }
 
 func TestResponsesJudgeTheRowsOfAPartition(t *testing.T) {

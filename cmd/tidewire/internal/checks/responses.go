@@ -19,18 +19,13 @@ import (
 
 // responses warns where the server cannot tell what the user of a mutation can query.
 func (x *examination) responses(ctx context.Context) {
-	var tables []*row.Table
-	for _, q := range x.declared.Queries {
-		tables = append(tables, q.Table)
-	}
 	var updated []string
 	for _, m := range x.declared.Mutations {
 		if m.Write == nil {
 			continue
 		}
-		keyless, _ := exposure.ResponderOf(m.Write).Keyless(ctx, x.declared.Exposure) // Other checks report a wrong statement.
-		x.keylessReturning(ctx, m.Mutation, keyless)
-		x.computedReturning(m.Mutation, exposure.ResponderOf(m.Write).Computed(ctx, tables))
+		untraced, _ := exposure.ResponderOf(m.Write).Untraced(ctx, x.declared.Exposure) // Other checks report a wrong statement.
+		x.untracedReturning(ctx, m.Mutation, untraced)
 		for _, w := range m.PlainWrites() {
 			if w.Update != nil {
 				updated = append(updated, w.Entity)
@@ -44,30 +39,30 @@ func (x *examination) responses(ctx context.Context) {
 	}
 }
 
-func (x *examination) keylessReturning(ctx context.Context, m config.Mutation, keyless []sqltx.Column) {
-	for _, c := range keyless {
-		table, _ := x.db.Table(ctx, c.Table) // Without it, rows with NULL do not count.
-		if !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, table) {
-			x.warn(accesslint.CodeReturning, m.Name,
-				fmt.Sprintf("mutation %q: it returns %s.%s without the row's key, so only users who can query all rows get that column",
-					m.Name, c.Table.Table, c.Origin),
-				"return the primary key of that row too")
-			return
-		}
+func (x *examination) untracedReturning(ctx context.Context, m config.Mutation, untraced exposure.Untraced) {
+	if names := x.restricted(ctx, m, untraced.Omitted); names != "" {
+		x.warn(accesslint.CodeReturning, m.Name,
+			fmt.Sprintf("mutation %q: it returns %s without the row's key, so only users who can query all rows get that", m.Name, names),
+			"select the primary key beside it in each subquery")
+	}
+	if names := x.restricted(ctx, m, untraced.Sent); names != "" {
+		x.warn(accesslint.CodeReturning, m.Name,
+			fmt.Sprintf("mutation %q: every caller gets its expression or view over %s, whatever the queries show them", m.Name, names),
+			"unless that is intended, return plain columns of the table, which the server filters")
 	}
 }
 
-// computedReturning leaves the columns that no query shows to [accesslint.Returned].
-func (x *examination) computedReturning(m config.Mutation, read []sqltx.Column) {
-	for _, c := range read {
-		if x.declared.Exposure.Shown("", c.Table, c.Origin) && !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, nil) {
-			x.warn(accesslint.CodeReturning, m.Name,
-				fmt.Sprintf("mutation %q: every caller gets its expression over %s.%s, although the queries restrict that column",
-					m.Name, c.Table.Table, c.Origin),
-				"unless that is intended, return the plain column, which the server filters")
-			return
+// restricted lists the columns that some callers of a mutation cannot query of some rows.
+func (x *examination) restricted(ctx context.Context, m config.Mutation, columns []sqltx.Column) string {
+	var names []string
+	for _, c := range columns {
+		table, _ := x.db.Table(ctx, c.Table) // Without it, rows with NULL do not count.
+		if !c.Key && !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, table) {
+			names = append(names, c.Table.Table+"."+c.Origin)
 		}
 	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
 }
 
 // uniqueInputs warns of a query that finds rows by a value which may be meant as a secret.

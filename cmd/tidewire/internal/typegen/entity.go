@@ -28,7 +28,7 @@ type typeModel struct {
 	local     bool
 	entities  map[string]*entityType
 	writes    map[string]write.Description
-	returning map[string][][]sqltx.Column // by mutation and statement
+	returning map[string][]sqltx.Column // by mutation and statement
 	edition   edition
 	// namespace is the name under which the module imports the package's types, if it uses any.
 	namespace string
@@ -55,7 +55,7 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 	if err != nil {
 		return nil, err
 	}
-	t.returning = map[string][][]sqltx.Column{}
+	t.returning = map[string][]sqltx.Column{}
 	generated := map[string]bool{} // tables with keys from the server
 	for _, m := range d.Mutations {
 		if m.Write == nil {
@@ -65,7 +65,7 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 		if t.writes[m.Name], err = m.Write.Inspect(ctx); err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
-		if t.returning[m.Name], err = exposure.ResponderOf(m.Write).Returning(ctx); err != nil {
+		if t.returning[m.Name], err = exposure.ResponderOf(m.Write).Returning(ctx, shown); err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
 		steps := stepsOf(m, t.writes[m.Name])
@@ -324,7 +324,7 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 
 // mayOmit reports whether some responses of a mutation lack a RETURNING column.
 func (t *typeModel) mayOmit(m config.Mutation, name string) bool {
-	return t.edition < wholeResponses && slices.ContainsFunc(slices.Concat(t.returning[m.Name]...), func(c sqltx.Column) bool {
+	return t.edition < wholeResponses && slices.ContainsFunc(t.returning[m.Name], func(c sqltx.Column) bool {
 		return c.Name == name && c.Origin != "" && !c.Key && !accesslint.AlwaysReturnedBySQL(t.cfg, m, c.Table.Table, c.Origin, t.tableNamed(c.Table))
 	})
 }

@@ -1,0 +1,184 @@
+package lineage
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// keepObjects are the operators and keywords that pass on the members of JSON objects.
+var keepObjects = strings.Fields("|| - case when then else end")
+
+// readsIn returns the stored values behind an expression.
+func (s *Statement) readsIn(b *block, ts tokens) []Read {
+	inside, rest := ts.cutParentheses()
+	qualifier, name, afterName := ts.cutName()
+	arguments, afterCall := afterName.cutParentheses()
+	switch cast := ts.index("::", "collate"); {
+	case len(ts) == 0:
+		return nil
+	case ts.index(keepObjects...) < len(ts):
+		return s.readsInOperands(b, ts)
+	case cast < len(ts) && (ts[cast].Is("collate") && cast == len(ts)-2 || len(withoutCasts(ts[cast:])) == 0):
+		return converted(s.readsIn(b, ts[:cast]))
+	case inside.beginWith("select", "with") && len(rest) == 0:
+		return s.readsInScalar(b, inside)
+	case inside != nil && len(rest) == 0 && len(inside.split(",")) == 1:
+		return s.readsIn(b, inside)
+	case len(inside) == 1 && len(rest) == 2 && rest[0].Is("."):
+		return s.readsOfName(b, inside[0], rest[1])
+	case len(afterName) == 0:
+		return s.readsOfName(b, qualifier, name)
+	case afterName.beginWith("(") && (len(afterCall) == 0 || afterCall.beginWith("filter", "over")):
+		return s.readsInCall(b, s.nameOf(name), arguments)
+	}
+	return s.computedFrom(b, ts)
+}
+
+// readsOfName takes a column, or a whole row, whose columns become the members of an object.
+func (s *Statement) readsOfName(b *block, qualifier, name sqltext.Token) (reads []Read) {
+	var found []output
+	whole := s.sourceNamed(b, qualifier)
+	switch {
+	case !isName(qualifier):
+		found = s.columnNamed(b, name)
+		whole = s.sourceNamed(b, name)
+	case whole != nil:
+		found = outputsNamed(whole.outputs, s.nameOf(name))
+	}
+	if found != nil || whole == nil || isName(qualifier) && !name.Is("*") {
+		s.understood[name.Pos] = found != nil
+		return changed(readsOf(found), func(r *Read) { r.IsNamed = r.IsNamed || r.Form == Plain })
+	}
+	for _, o := range whole.outputs {
+		reads = append(reads, asMember(o.name, o.reads)...)
+	}
+	return reads
+}
+
+func (s *Statement) readsInScalar(b *block, ts tokens) []Read {
+	from := s.subquerySource(scalarSource, s.parseBlock(ts, b))
+	return atLeast(Copied, from.outputs[0].reads)
+}
+
+func (s *Statement) readsInOperands(b *block, ts tokens) (reads []Read) {
+	for _, operand := range ts.split(keepObjects...) {
+		reads = append(reads, onlyObjects(s.readsIn(b, operand))...)
+	}
+	return reads
+}
+
+func (s *Statement) readsInCall(b *block, function string, ts tokens) (reads []Read) {
+	arguments := ts.skipAny("distinct").before("order", "as").split(",")
+	each := func(form func([]Read) []Read) []Read {
+		for _, argument := range arguments {
+			reads = append(reads, form(s.readsIn(b, argument))...)
+		}
+		return reads
+	}
+	switch strings.Replace(function, "jsonb", "json", 1) {
+	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json_pretty", "json":
+		return each(func(inner []Read) []Read { return atLeast(Copied, inner) })
+	case "cast", "json_build_array", "json_array":
+		return each(converted)
+	case "row", "json_set", "json_insert", "hstore":
+		return flattened(each(converted))
+	case "json_agg", "array_agg", "json_group_array":
+		return each(aggregated)
+	case "json_object_agg":
+		return flattened(each(aggregated))
+	case "array":
+		return aggregated(s.readsInScalar(b, ts))
+	case "coalesce", "ifnull":
+		return s.readsInCoalesce(b, arguments)
+	case "json_build_object", "json_object":
+		return s.readsInObject(b, arguments)
+	}
+	return s.computedFrom(b, ts)
+}
+
+// readsInCoalesce takes a choice between stored values for a computation.
+func (s *Statement) readsInCoalesce(b *block, arguments []tokens) (reads []Read) {
+	isChoice := false
+	for i, argument := range arguments {
+		more := s.readsIn(b, argument)
+		isChoice = isChoice || i > 0 && len(more) > 0
+		reads = append(reads, more...)
+	}
+	if isChoice {
+		return onlyObjects(reads)
+	}
+	return converted(reads)
+}
+
+func (s *Statement) readsInObject(b *block, arguments []tokens) (reads []Read) {
+	for pair := range slices.Chunk(arguments, 2) {
+		value := s.readsIn(b, pair[len(pair)-1])
+		if name := pair[0]; len(name) == 1 && name[0].Raw == sqltext.Literal(name[0].Text) {
+			reads = append(reads, asMember(name[0].Text, value)...)
+		} else {
+			reads = append(reads, flattened(converted(value))...)
+		}
+	}
+	return reads
+}
+
+// computedFrom finds the operands of an expression of any form.
+func (s *Statement) computedFrom(b *block, ts tokens) (reads []Read) {
+	for len(ts) > 0 {
+		qualifier, name, rest := ts.cutName()
+		switch {
+		case ts.beginWith("(") && isAny(ts.at(1), "select", "with"):
+			var subquery tokens
+			subquery, rest = ts.cutParentheses()
+			reads = append(reads, s.readsInScalar(b, subquery)...)
+		case ts.beginWith("exists"):
+			_, rest = rest.cutParentheses()
+		case !rest.beginWith("("):
+			reads = append(reads, s.readsOfName(b, qualifier, name)...)
+		}
+		ts = rest
+	}
+	return atLeast(Computed, flattened(reads))
+}
+
+func atLeast(form Form, reads []Read) []Read {
+	return changed(reads, func(r *Read) { r.Form = max(r.Form, form) })
+}
+
+func asMember(name string, reads []Read) []Read {
+	return changed(atLeast(Copied, reads), func(r *Read) { r.Path = slices.Concat([]string{name}, r.Path) })
+}
+
+// converted leaves the members of objects as they are.
+func converted(reads []Read) []Read {
+	return changed(reads, func(r *Read) {
+		if r.Path == nil {
+			r.Form = max(r.Form, Converted)
+		}
+	})
+}
+
+// onlyObjects takes operands that pass on their members, but are otherwise computed with.
+func onlyObjects(reads []Read) []Read {
+	return changed(reads, func(r *Read) {
+		if r.Path == nil && r.IsNamed {
+			r.Form = Computed
+		}
+	})
+}
+
+func aggregated(reads []Read) []Read {
+	return changed(converted(reads), func(r *Read) { r.IsAggregated = true })
+}
+
+// flattened takes objects whose members can no longer be told apart.
+func flattened(reads []Read) []Read {
+	return changed(reads, func(r *Read) {
+		if r.Path != nil {
+			r.Path = nil
+			r.Form = max(r.Form, Converted)
+		}
+	})
+}

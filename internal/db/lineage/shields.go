@@ -1,0 +1,123 @@
+package lineage
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// A column that is added to a block must change nothing else. INSERT INTO log SELECT * FROM moved
+// would store it, to_json(moved) would include it, and DISTINCT would compare it. So stars and
+// DISTINCT are given the original columns, and any other use of whole rows prevents the addition.
+
+// shieldReaders reports whether it could hide new columns of a block from those that read it.
+func (r *rewrite) shieldReaders(b *block) bool {
+	scope := r.tokens
+	if b.name != "" && r.dialect == sqltext.PostgreSQL && !scope.contain("recursive") {
+		scope = scope[slices.Index(scope, b.tokens.last())+1:]
+	}
+	if r.isUsedWhole(b.name, b.outputs, scope) {
+		return false
+	}
+	for _, reader := range r.blocks {
+		for _, from := range reader.sources {
+			if from.block == b && from.kind == fromSource && !r.shield(reader, from) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (r *rewrite) shield(reader *block, from *source) bool {
+	scope := slices.DeleteFunc(slices.Clone(reader.body), func(t sqltext.Token) bool {
+		return from.block.tokens.at(0).Pos <= t.Pos && t.Pos <= from.block.tokens.last().Pos
+	})
+	if r.isUsedWhole(r.nameOf(from.alias), from.outputs, scope) || scope.contain("natural") {
+		return false
+	}
+	for _, st := range reader.stars {
+		if slices.Contains(st.sources, from) && !r.spellOut(reader, st) {
+			return false
+		}
+	}
+	return true
+}
+
+// isUsedWhole reports whether a name may stand for all columns of a source in an unknown place.
+// PostgreSQL reads moved.to_json as to_json(moved), unless that is a column.
+func (s *Statement) isUsedWhole(name string, columns []output, scope tokens) bool {
+	for i, t := range scope {
+		if name == "" || s.nameOf(t) != name || s.understood[t.Pos] {
+			continue
+		}
+		qualifiesColumn := scope.at(i+1).Is(".") && outputsNamed(columns, s.nameOf(scope.at(i+2))) != nil
+		isColumnOrLabel := isAny(scope.at(i-1), ".", "as") || scope.at(i-2).Is(".") && isName(scope.at(i-1))
+		if !qualifiesColumn && !isColumnOrLabel {
+			return true
+		}
+	}
+	return false
+}
+
+// spellOut replaces a star by the columns of its subqueries and the stars of its tables.
+func (r *rewrite) spellOut(reader *block, st star) bool {
+	isBare := len(st.item) == 1
+	if isBare && reader.mergesColumns {
+		return false
+	}
+	var items []string
+	for _, from := range st.sources {
+		if from.block == nil {
+			items = append(items, from.qualifier()+"*")
+			continue
+		}
+		for _, o := range from.outputs {
+			mayLoseColumn := o.followsTable && reader != r.outer // A write must store a new one at once.
+			if len(outputsNamed(from.outputs, o.name)) != 1 || mayLoseColumn {
+				return false
+			}
+			items = append(items, from.qualifier()+sqltext.Quote(o.name))
+		}
+	}
+	for _, t := range st.item {
+		r.change(t, func(e *edit) { e.replacement = " " })
+	}
+	r.change(st.item[0], func(e *edit) { e.replacement = " " + strings.Join(items, ", ") + " " })
+	return true
+}
+
+// keepDistinct reports whether a block removes the same duplicates after it has got a column.
+func (r *rewrite) keepDistinct(b *block) bool {
+	hasBranches := len(b.list) == 0
+	branches := b.body.before(afterBranches...)
+	isDistinct := !hasBranches && b.body.at(1).Is("distinct") && !b.body.at(2).Is("on")
+	if hasBranches {
+		later := branches.after("union").split("union")
+		distinct := len(slices.DeleteFunc(slices.Clone(later), func(branch tokens) bool { return branch.beginWith("all") }))
+		isDistinct = distinct > 0
+		if len(branches.after("intersect", "except")) > 0 || isDistinct && distinct < len(later) {
+			return false
+		}
+	}
+	if !isDistinct {
+		return true
+	}
+	var positions []string
+	for i, o := range b.outputs {
+		if o.isUnknown || o.followsTable && b != r.outer {
+			return false
+		}
+		positions = append(positions, strconv.Itoa(i+1))
+	}
+	on := "DISTINCT ON (" + strings.Join(positions, ", ") + ")"
+	if hasBranches {
+		r.change(branches[0], func(e *edit) { e.opening = " SELECT " + on + " * FROM (" })
+		r.change(branches.last(), func(e *edit) { e.closing = ") AS _united " })
+	} else {
+		r.change(b.body[1], func(e *edit) { e.replacement = on })
+	}
+	return r.dialect == sqltext.PostgreSQL
+}

@@ -1,0 +1,187 @@
+package lineage
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// source is a table or a subquery that a block reads.
+type source struct {
+	kind    sourceKind
+	number  int
+	alias   sqltext.Token // or else its name
+	outputs []output
+	// block is nil unless the source is a subquery that may be rewritten.
+	block *block
+}
+
+type sourceKind uint8
+
+const (
+	fromSource sourceKind = iota
+	scalarSource
+	branchSource
+)
+
+// maxViews bounds how deeply views are followed into other views.
+const maxViews = 8
+
+var afterTable = strings.Fields(`set where returning using on inner left right full cross natural tablesample
+	values select table default overriding with indexed not`)
+
+func (s *Statement) newSource(kind sourceKind) *source {
+	s.sources++
+	return &source{kind: kind, number: s.sources, outputs: unknownOutputs()}
+}
+
+func (s *Statement) subquerySource(kind sourceKind, inner *block) *source {
+	from := s.newSource(kind)
+	from.block = inner
+	from.outputs = through(from, inner.outputs)
+	return from
+}
+
+func (s *Statement) tableSource(name tokens) *source {
+	from := s.newSource(fromSource)
+	if s.catalog == nil || len(name) == 0 {
+		return from
+	}
+	relation := s.catalog(s.textOf(name))
+	view := &Statement{text: relation.Definition, dialect: s.dialect, views: s.views + 1}
+	if view.views <= maxViews {
+		view.catalog = s.catalog
+	}
+	view.parse()
+	var outputs []output
+	for i, c := range relation.Columns {
+		o := output{name: s.fold(c.Name), reads: []Read{{Column: c, Row: Row{}}}, followsTable: true}
+		if relation.Definition != "" {
+			o.reads = changed(outputAt(view.outer.outputs, i, len(relation.Columns), o.name).reads, func(r *Read) {
+				r.IsInView = true
+				r.IsNamed = r.IsNamed && r.Form != Plain // PostgreSQL stores a star as a list.
+			})
+		}
+		outputs = append(outputs, o)
+	}
+	if outputs != nil {
+		from.outputs = through(from, outputs)
+	}
+	return from
+}
+
+// parseFrom adds sources to a block one by one, so that LATERAL finds the earlier ones.
+func (s *Statement) parseFrom(b *block, ts tokens) {
+	for _, joins := range ts.split(",") {
+		left := len(b.joined)
+		var kind tokens // the words before JOIN
+		for _, item := range joins.split("join") {
+			right := len(b.joined)
+			s.parseJoined(b, item.skipAny("lateral", "only"))
+			using, _ := item.after("using").cutParentheses()
+			if kind.contain("natural") || len(using) > 0 {
+				b.mergesColumns = true
+				b.joined = slices.Concat(b.joined[:left], s.merged(b.joined[left:right], b.joined[right:], using, kind))
+			}
+			kind = item[item.index("natural", "right", "full"):]
+		}
+	}
+}
+
+func (s *Statement) parseJoined(b *block, item tokens) {
+	inside, rest := item.cutParentheses()
+	alias, _ := cutAlias(sqltext.Token{}, rest)
+	if isJoin(inside) && !isName(alias) {
+		s.parseFrom(b, inside)
+		return
+	}
+	from := s.parseSource(b, item)
+	b.sources = append(b.sources, from)
+	b.joined = slices.Concat(b.joined, from.outputs)
+}
+
+func isJoin(ts tokens) bool {
+	for ts.beginWith("(") && ts.index("join") == len(ts) {
+		ts, _ = ts.cutParentheses()
+	}
+	return len(ts) > 0 && !ts.beginWith(verbs...)
+}
+
+func (s *Statement) parseSource(b *block, item tokens) (from *source) {
+	schema, name, rest := item.cutName()
+	inside, afterParentheses := item.cutParentheses()
+	switch named := b.findNamed(s.nameOf(name)); {
+	case isJoin(inside):
+		from = s.aliasedJoin(b, inside)
+		rest = afterParentheses
+	case item.beginWith("("):
+		from = s.subquerySource(fromSource, s.parseBlock(inside, b))
+		rest = afterParentheses
+	case rest.beginWith("("), name.Is("rows") && rest.beginWith("from"): // It is a function.
+		from = s.newSource(fromSource)
+		_, rest = rest.skipAny("from").cutParentheses()
+		rest = rest.skipAny("with", "ordinality")
+	case named != nil && !isName(schema):
+		from = s.subquerySource(fromSource, named)
+		s.understood[name.Pos] = named.tokens != nil // A recursive mention has none yet.
+	default:
+		from = s.tableSource(item[:len(item)-len(rest)])
+	}
+	from.alias, rest = cutAlias(name, rest)
+	if from.alias != name {
+		s.understood[from.alias.Pos] = true
+	}
+	columns, _ := rest.cutParentheses()
+	from.outputs = s.renamed(from.outputs, columns)
+	return from
+}
+
+// aliasedJoin takes the inside of (a JOIN b) AS j, which passes on whole rows of its sources.
+func (s *Statement) aliasedJoin(b *block, inside tokens) *source {
+	join := &block{parent: b}
+	s.parseFrom(join, inside)
+	for _, t := range inside {
+		delete(s.understood, t.Pos)
+	}
+	from := s.newSource(fromSource)
+	from.outputs = through(from, join.joined)
+	return from
+}
+
+// merged returns the columns of a join by USING, or of a natural one if that list is empty.
+func (s *Statement) merged(left, right []output, using, kind tokens) []output {
+	var names []string
+	for _, t := range using.split(",") {
+		names = append(names, s.nameOf(t.at(0)))
+	}
+	for _, o := range left {
+		if len(using) == 0 && outputsNamed(right, o.name) != nil {
+			names = append(names, o.name)
+		}
+	}
+	isShared := func(o output) bool { return slices.Contains(names, o.name) }
+	if s.dialect == sqltext.SQLite {
+		return slices.Concat(left, slices.DeleteFunc(slices.Clone(right), isShared))
+	}
+	var shared []output
+	origins := left
+	if kind.contain("right", "full") {
+		origins = slices.Concat(left, right)
+	}
+	for _, name := range names {
+		shared = append(shared, output{name: name, reads: readsOf(outputsNamed(origins, name))})
+	}
+	return slices.Concat(shared, slices.DeleteFunc(slices.Concat(left, right), isShared))
+}
+
+// cutAlias returns the name itself if no alias follows it.
+func cutAlias(name sqltext.Token, ts tokens) (alias sqltext.Token, rest tokens) {
+	switch ts = ts.skipAny("*"); {
+	case ts.beginWith("as"):
+		return ts.at(1), ts.skip(2)
+	case isName(ts.at(0)) && !ts.beginWith(afterTable...):
+		return ts[0], ts[1:]
+	}
+	return name, ts
+}

@@ -1,0 +1,148 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/lineage"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// signer is a database that describes statements outside a transaction.
+type signer interface {
+	Signature(ctx context.Context, sql string) (sqltx.Signature, error)
+}
+
+// tracer builds a [returningSchema], and reads each part of the catalog once for that.
+type tracer struct {
+	w         *Write
+	db        signer
+	shown     *exposure.Columns
+	schema    *returningSchema
+	parsed    []*lineage.Statement // for each statement of the write
+	relations map[string]lineage.Relation
+	triggers  map[row.Name][]row.Row
+	err       error // the first failure, which makes the schema invalid
+}
+
+func (t *tracer) fail(err error) { t.err = cmp.Or(t.err, err) }
+
+// columnsOf describes a statement that the server has made. It returns nil if that is invalid.
+func (t *tracer) columnsOf(ctx context.Context, sql string) []sqltx.Column {
+	signature, err := t.db.Signature(ctx, sql)
+	var raised interface{ SQLState() string }
+	isUnsupported := errors.As(err, &raised) && raised.SQLState() == "0A000"
+	switch {
+	case err == nil:
+		return signature.Columns
+	case errors.Is(err, feed.ErrStatement), errors.Is(err, feed.ErrAltered), isUnsupported:
+	case t.w.db.Engine() == row.SQLite && strings.Contains(err.Error(), "SQL logic error"):
+	default:
+		t.fail(err)
+	}
+	return nil
+}
+
+func (t *tracer) describeTable(ctx context.Context, name row.Name) (err error) {
+	if t.schema.tables[name] == nil {
+		t.schema.tables[name], err = t.w.db.Table(ctx, name)
+	}
+	return err
+}
+
+// relation is the [lineage.Catalog].
+func (t *tracer) relation(ctx context.Context, name string) lineage.Relation {
+	found, isKnown := t.relations[name]
+	if isKnown || t.err != nil {
+		return found
+	}
+	found.Columns = t.columnsOf(ctx, "SELECT * FROM "+name)
+	switch {
+	case found.Columns == nil:
+	case t.w.db.Engine() == row.SQLite:
+		found.Definition = t.sqliteView(ctx, name, found.Columns[0].Table)
+	default:
+		found.Definition = t.postgresView(ctx, found.Columns)
+	}
+	t.relations[name] = found
+	return found
+}
+
+func (t *tracer) postgresView(ctx context.Context, columns []sqltx.Column) (definition string) {
+	const sql = `SELECT pg_catalog.pg_get_viewdef(oid) FROM pg_catalog.pg_class WHERE oid = $1::regclass AND relkind = 'v'`
+	name := columns[0].Table
+	hasKey := slices.ContainsFunc(columns, func(c sqltx.Column) bool { return c.Key })
+	if hasKey || exposure.Views(t.shown, "", name) != nil {
+		return ""
+	}
+	if rows := t.texts(ctx, 1, sql, sqltext.QuoteTable(name)); len(rows) > 0 {
+		return rows[0][0].Text()
+	}
+	return ""
+}
+
+func (t *tracer) sqliteView(ctx context.Context, written string, origin row.Name) (definition string) {
+	const sql = `SELECT sql FROM main.sqlite_schema WHERE type = 'view' AND name = ?1 COLLATE NOCASE`
+	parts := significant(written, sqltext.SQLite)
+	name := parts[len(parts)-1].Text
+	if strings.EqualFold(name, origin.Table) {
+		return ""
+	}
+	for _, r := range t.texts(ctx, 1, sql, name) {
+		for _, token := range significant(r[0].Text(), sqltext.SQLite) {
+			if token.Is("as") {
+				return r[0].Text()[token.End():]
+			}
+		}
+	}
+	return ""
+}
+
+// texts runs a query of the catalog whose columns are text.
+func (t *tracer) texts(ctx context.Context, width int, sql, arg string) (rows []row.Row) {
+	engine := t.w.db.Engine()
+	result := &row.Table{Engine: engine, Columns: slices.Repeat([]row.Column{{Type: row.Type{Kind: row.Text, Engine: engine}}}, width)}
+	t.fail(t.w.db.Read(ctx, func(s feed.Snapshot) (err error) {
+		rows, err = s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{arg}})
+		return err
+	}))
+	return rows
+}
+
+// beforeUpdateTriggers selects the language, the source and the arguments of each trigger that can
+// replace an updated row. A rewrite rule counts as one in an unknown language.
+const beforeUpdateTriggers = `SELECT lanname::text, prosrc, pg_catalog.encode(tgargs, 'escape')
+	FROM pg_catalog.pg_trigger JOIN pg_catalog.pg_proc f ON f.oid = tgfoid JOIN pg_catalog.pg_language l ON l.oid = prolang
+	WHERE tgrelid = ANY (` + tableFamily + `) AND tgenabled <> 'D' AND tgtype & 3 = 3
+		AND (tgtype & 16 <> 0 OR tgrelid <> $1::regclass AND tgtype & 4 <> 0)
+	UNION ALL SELECT '', '', '' FROM pg_catalog.pg_rewrite WHERE ev_class = $1::regclass AND ev_type = '2' AND is_instead`
+
+// databaseMaySet reports whether an UPDATE may return another value than it gives a column.
+func (t *tracer) databaseMaySet(ctx context.Context, c sqltx.Column) bool {
+	table := t.schema.tables[c.Table]
+	if i := table.Column(c.Origin); i < 0 || table.Columns[i].Computed {
+		return true
+	}
+	if table.Engine == row.SQLite { // Its triggers cannot replace the row.
+		return false
+	}
+	if _, isKnown := t.triggers[c.Table]; !isKnown {
+		t.triggers[c.Table] = t.texts(ctx, 3, beforeUpdateTriggers, sqltext.QuoteTable(c.Table))
+	}
+	return slices.ContainsFunc(t.triggers[c.Table], func(trigger row.Row) bool {
+		switch language, source, args := trigger[0].Text(), trigger[1].Text(), trigger[2].Text(); language {
+		case "plpgsql":
+			return lineage.TriggerMaySet(source, c.Origin)
+		case "c", "internal": // moddatetime and tsvector_update_trigger are told their columns.
+			return slices.Contains(strings.Split(args, `\000`), c.Origin)
+		}
+		return true
+	})
+}
