@@ -101,6 +101,8 @@ func (a *audience) commit(ctx context.Context, attempt exposure.Attempt) (mutati
 			if err := a.describeAgain(ctx); err != nil {
 				return answer, err
 			}
+		case a.schema == schemaHasBadKeys:
+			a.schema = schemaWithoutKeys
 		case a.uncompared != nil:
 			if err := a.compareBetween(ctx); err != nil {
 				return answer, err

@@ -160,22 +160,32 @@ func (s tracedStatement) hasPlainRows() bool {
 	return true
 }
 
-// schemaState lets a write start over once if a migration has changed the result of a statement.
+// schemaState lets a write start over if a migration has changed the result of a statement.
 type schemaState uint8
 
 const (
 	schemaCached schemaState = iota
 	schemaOutdated
 	schemaFresh
+	// In the last two, the transaction rejects even fresh keys, as it may with its own search path.
+	schemaHasBadKeys
+	schemaWithoutKeys
 )
 
-// doubtSchema reports whether the write will start over if it fails now. The audience may be nil.
+// doubtSchema reports whether the write will start over if it fails now.
 func (a *audience) doubtSchema() bool {
-	if a == nil || a.schema == schemaFresh {
+	if a.schema != schemaCached {
 		return false
 	}
 	a.schema = schemaOutdated
 	return true
+}
+
+// doubtKeys makes the write start over after the database has rejected its added keys.
+func (a *audience) doubtKeys() {
+	if !a.doubtSchema() {
+		a.schema = schemaHasBadKeys
+	}
 }
 
 func (a *audience) describeAgain(ctx context.Context) error {
@@ -199,7 +209,11 @@ func (a *audience) tracedFor(n int, result []sqltx.Column) (columns []tracedColu
 		return nil, outdated(feed.ErrAltered)
 	}
 	for _, c := range result { // An earlier statement may have changed the search path.
-		columns = append(columns, tracedColumn{c, []tracedRead{{Read: lineage.Read{Column: c}}}})
+		reads := []tracedRead{{Read: lineage.Read{Column: c}}}
+		if a != nil && c.Origin == "" {
+			reads = a.returning.readsNamed(c.Name)
+		}
+		columns = append(columns, tracedColumn{c, reads})
 	}
 	return columns, nil
 }

@@ -66,6 +66,7 @@ func (t *tracer) relation(ctx context.Context, name string) lineage.Relation {
 	found.Columns = t.columnsOf(ctx, "SELECT * FROM "+name)
 	switch {
 	case found.Columns == nil:
+	case t.w.def.RowSecurity: // The grants of the role decide about a view, as in queries.
 	case t.w.db.Engine() == row.SQLite:
 		found.Definition = t.sqliteView(ctx, name, found.Columns[0].Table)
 	default:

@@ -68,9 +68,10 @@ func (f rowFilter) filterObject(o tracedObject) json.RawMessage {
 	var kept fields
 	for i, member := range o.fields {
 		var inner []tracedRead
+		hasMembers := !isText(member.value) || jsonInText(member.value) != nil
 		isAllowed := true
 		for _, r := range o.reads[i] { // All are asked, since the keeper may be collecting cells.
-			if len(r.Path) > o.depth && !isText(member.value) {
+			if len(r.Path) > o.depth && hasMembers {
 				inner = append(inner, r)
 			} else if !f.allows(r, member.value, o) {
 				isAllowed = false
@@ -94,8 +95,24 @@ func isText(value json.RawMessage) bool {
 	return bytes.HasPrefix(value, []byte(`"`))
 }
 
+// jsonInText returns the object or array that a string holds, or nil. SQLite's JSON has that form.
+func jsonInText(value json.RawMessage) json.RawMessage {
+	var text string
+	mayBeJSON := bytes.HasPrefix(value, []byte(`"{`)) || bytes.HasPrefix(value, []byte(`"[`))
+	if !mayBeJSON || json.Unmarshal(value, &text) != nil || !json.Valid([]byte(text)) {
+		return nil
+	}
+	return json.RawMessage(text)
+}
+
 // filterInside filters the objects in the value of a field.
 func (f rowFilter) filterInside(value json.RawMessage, reads []tracedRead, depth int) json.RawMessage {
+	if inner := jsonInText(value); inner != nil {
+		if filtered := f.filterInside(inner, reads, depth); !isSameJSON(filtered, inner) {
+			value, _ = json.Marshal(string(filtered)) // A string always has an encoding.
+		}
+		return value
+	}
 	if bytes.HasPrefix(value, []byte("[")) {
 		return mapRows(value, func(_ int, item json.RawMessage) json.RawMessage { return f.filterInside(item, reads, depth) })
 	}
@@ -122,39 +139,73 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 	if table == nil { // The statement has found another table than its description.
 		return exposure.Views(a.shown, "", r.Table) == nil
 	}
-	valueOf := func(column string) json.RawMessage { return f.keyOf(r, column, o) }
-	isNull := func(key int) bool { return string(valueOf(table.Columns[key].Name)) == "null" }
-	// An outer join or another branch of a UNION has no row. SQLite also allows NULL as a key.
-	if slices.ContainsFunc(table.Key, isNull) && (table.Engine == row.PostgreSQL || string(value) == "null" || isAskedFor(r.Read)) {
-		return true
+	keys := f.keysOf(r, table, o)
+	if len(keys) >= lineage.MaxAggregated {
+		keys = []fields{nil}
+	}
+	if r.nullKeyMeansNoRow(table.Engine, value) {
+		keys = slices.DeleteFunc(keys, hasNull)
 	}
 	in := a.scopes[scopeName{table: r.Table}]
 	switch {
-	case f.in != nil && r.isSupplied(value, f.in):
+	case len(keys) == 0, f.in != nil && r.isSupplied(value, f.in):
 		return true
 	case in == nil, !a.w.shows(r.Column):
 		return a.w.shows(r.Column)
 	}
-	s := a.subjectOf(in, valueOf)
 	told := cellOf(r.Origin, r.storedForm(value))
-	if f.columns != nil {
-		s.predicted[told] = s.predicted[told] || r.isPredictable
-		s.noteVersion(told, r.isReplaced)
+	keepsAll := true
+	for _, key := range keys {
+		s := a.subjectOf(in, key.value)
+		if f.columns != nil {
+			s.predicted[told] = s.predicted[told] || r.isPredictable
+			s.noteVersion(told, r.isReplaced)
+		}
+		keepsAll = f.keep(s, told) && keepsAll
 	}
-	return f.keep(s, told)
+	return keepsAll
 }
 
-// keyOf returns a part of the key of the stored row from which a value comes, or nil.
-func (f rowFilter) keyOf(r tracedRead, column string, o tracedObject) json.RawMessage {
+func hasNull(key fields) bool {
+	return slices.ContainsFunc(key, func(part field) bool { return string(part.value) == "null" })
+}
+
+// nullKeyMeansNoRow is usually true, as in an outer join or another branch of a UNION. But SQLite
+// can store such a key, and a scalar subquery has one if it has not found its row again.
+func (r tracedRead) nullKeyMeansNoRow(engine row.Engine, value json.RawMessage) bool {
+	mayBeDefault := r.Form == lineage.Converted || r.IsAggregated || r.Row.IsInBranch()
+	return string(value) == "null" || mayBeDefault || engine == row.PostgreSQL && !r.Row.IsInScalar()
+}
+
+// keysOf returns the keys of the stored rows from which a value comes. An unknown one lacks fields.
+func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) []fields {
+	keys := []fields{nil}
+	for _, i := range table.Key {
+		column := table.Columns[i].Name
+		for n, value := range f.partsOfKeys(r, column, o) {
+			if n == len(keys) {
+				keys = append(keys, nil)
+			}
+			keys[n] = append(keys[n], field{column, value})
+		}
+	}
+	return keys
+}
+
+func (f rowFilter) partsOfKeys(r tracedRead, column string, o tracedObject) (parts []json.RawMessage) {
 	for _, key := range f.keys {
-		if key.Alias == r.RowID && key.Table == r.Table.String() && key.Column == column {
-			return key.Value
+		switch {
+		case key.Alias != r.RowID, key.Table != r.Table.String(), key.Column != column:
+		case !r.IsAggregated, string(key.Value) == "null":
+			return []json.RawMessage{key.Value}
+		case r.Path == nil && json.Unmarshal(key.Value, &parts) == nil:
+			return parts
 		}
 	}
 	for i, reads := range o.reads {
 		for _, other := range reads {
 			if len(other.Path) == o.depth && other.isKeyFor(r, column) {
-				return other.storedForm(o.fields[i].value)
+				return []json.RawMessage{other.storedForm(o.fields[i].value)}
 			}
 		}
 	}
@@ -165,5 +216,6 @@ func (f rowFilter) keyOf(r tracedRead, column string, o tracedObject) json.RawMe
 func (r tracedRead) isKeyFor(other tracedRead, column string) bool {
 	parent := func(path []string) []string { return path[:max(len(path)-1, 0)] }
 	isBeside := len(r.Path) == len(other.Path) && slices.Equal(parent(r.Path), parent(other.Path))
-	return r.Origin == column && r.IsOfSameRow(other.Column) && r.Form <= lineage.Copied && isBeside
+	isReadable := r.Form == lineage.Plain || r.Form == lineage.Copied && r.Type.Kind != row.Bytes
+	return r.Origin == column && r.IsOfSameRow(other.Column) && isReadable && isBeside
 }

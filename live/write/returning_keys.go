@@ -27,47 +27,77 @@ type keyPlan struct {
 // planKeys completes statement n, which has its columns.
 func (t *tracer) planKeys(ctx context.Context, n int) error {
 	p := &keyPlan{tracer: t, tracedStatement: &t.schema.statements[n], declared: t.parsed[n], isAdded: map[string]bool{}}
-	untraced := &t.schema.untraced
-	for i, c := range p.columns {
-		var judged []tracedRead
-		for _, r := range c.reads {
-			// A view without the key is no longer about rows of its table.
-			isOwnTable := r.IsInView && !hasSameOrigin(c.Column, r.Column)
-			switch {
-			case r.Key, !t.w.shows(r.Column) && !r.Row.IsInBranch(), p.findKey(ctx, c, r), !t.w.shows(r.Column):
-			case isAskedFor(r.Read), isOwnTable:
-				untraced.Sent = append(untraced.Sent, r.Column)
-				continue
-			default:
-				untraced.Omitted = append(untraced.Omitted, r.Column)
-			}
-			judged = append(judged, r)
-		}
-		p.columns[i].reads = judged
+	var judged [][]tracedRead
+	for _, c := range p.columns {
+		judged = append(judged, p.judgedReads(ctx, c))
+	}
+	for i, reads := range judged {
+		p.columns[i].reads = reads
 	}
 	return t.err
 }
 
-// findKey reports whether the result has the key for a value of a column, or can be given it. In a
-// UNION or an object, a returned key may be that of another row, so an added one is better.
-func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) bool {
-	beside := []tracedColumn{c}
+// judgedReads finds keys for the reads of a column, and returns those that decide about it.
+func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tracedRead) {
+	untraced := &p.schema.untraced
+	for _, r := range c.reads {
+		isHidden := !p.w.shows(r.Column)
+		if r.Key || isHidden && !r.Row.IsInBranch() {
+			judged = append(judged, r)
+			continue
+		}
+		isReturned := p.returnsKey(c, r)
+		// In a UNION or a merged object, the returned key may be that of another row.
+		isReliable := isReturned && (r.IsAggregated || r.Path == nil && !r.Row.IsInBranch())
+		isAdded := !isReliable && p.addKeyOnce(ctx, r)
+		switch {
+		case isAdded && r.IsAggregated: // Nothing tells which of the rows is behind which part.
+			r.Path = nil
+		case isAdded, isReturned, isHidden:
+		case isAskedFor(r.Read), r.IsInView && !hasSameOrigin(c.Column, r.Column):
+			untraced.Sent = append(untraced.Sent, r.Column)
+			continue
+		default:
+			untraced.Omitted = append(untraced.Omitted, r.Column)
+		}
+		judged = append(judged, r)
+	}
+	return judged
+}
+
+// returnsKey reports whether the declared statement has the key of a value's row beside it.
+func (p *keyPlan) returnsKey(c tracedColumn, r tracedRead) bool {
+	beside := c.reads
 	if r.Path == nil {
-		beside = p.columns
+		beside = nil
+		for _, other := range p.columns {
+			beside = append(beside, other.reads...)
+		}
 	}
 	table := p.schema.tables[r.Table]
-	isReturned := true
 	for _, i := range table.Key {
-		isKey := func(other tracedRead) bool { return other.isKeyFor(r, table.Columns[i].Name) }
-		isReturned = isReturned && slices.ContainsFunc(beside, func(c tracedColumn) bool { return slices.ContainsFunc(c.reads, isKey) })
+		at := slices.IndexFunc(beside, func(other tracedRead) bool { return other.isKeyFor(r, table.Columns[i].Name) })
+		if at < 0 {
+			return false
+		}
+		isNamesake := func(other tracedRead) bool {
+			return slices.Equal(other.Path, beside[at].Path) && other.RowID != r.RowID
+		}
+		if r.Path != nil && !r.Row.IsInBranch() && slices.ContainsFunc(beside, isNamesake) {
+			return false
+		}
 	}
-	if r.IsAggregated || r.Row == nil || isReturned && r.Path == nil && !r.Row.IsInBranch() {
-		return isReturned
+	return true
+}
+
+// maxKeyedRows bounds the mentions of tables for which a statement is rewritten and described.
+const maxKeyedRows = 16
+
+func (p *keyPlan) addKeyOnce(ctx context.Context, r tracedRead) bool {
+	if _, isTried := p.isAdded[r.RowID]; !isTried && len(p.isAdded) < maxKeyedRows && p.err == nil {
+		p.isAdded[r.RowID] = p.addKey(ctx, r, p.schema.tables[r.Table])
 	}
-	if _, isTried := p.isAdded[r.RowID]; !isTried {
-		p.isAdded[r.RowID] = p.addKey(ctx, r, table)
-	}
-	return p.isAdded[r.RowID] || isReturned
+	return p.isAdded[r.RowID]
 }
 
 // addKey reports whether the database accepts the statement with the key of one more row.
@@ -78,7 +108,7 @@ func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bo
 		if c.Unreadable || c.Type.Kind == row.Array { // An admission takes no array.
 			return false
 		}
-		keys = append(keys, lineage.Key{Row: r.Row, Column: sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID}})
+		keys = append(keys, r.KeyColumn(c))
 	}
 	text, ok := p.declared.WithKeys(keys)
 	if !ok {
@@ -108,7 +138,7 @@ func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bo
 func (w *Write) statementFor(ctx context.Context, tx Tx, n int) (*statement, error) {
 	declared := &w.sql[n]
 	a := audienceOf(ctx)
-	if a == nil || !declared.returning || a.returning.statements[n].keyed == nil {
+	if a == nil || a.schema == schemaWithoutKeys || !declared.returning || a.returning.statements[n].keyed == nil {
 		return declared, nil
 	}
 	keyed := a.returning.statements[n].keyed
@@ -153,7 +183,11 @@ func maySelect(ctx context.Context, tx Tx, columns []sqltx.Column) (bool, error)
 func (s *statement) addedKeysOf(result *row.Table, r row.Row) (keys []narrowing.Key) {
 	first := len(result.Columns) - len(s.added)
 	for i, c := range s.added {
-		value := row.AppendJSON(nil, withoutLabels(c.Type), r[first+i])
+		typ := result.Columns[first+i].Type
+		if result.Engine == row.SQLite { // It knows no type of an expression.
+			typ = c.Type
+		}
+		value := row.AppendJSON(nil, typ, r[first+i])
 		keys = append(keys, narrowing.Key{Table: c.Table.String(), Alias: c.RowID, Column: c.Origin, Value: value})
 	}
 	return keys

@@ -35,10 +35,8 @@ func (t *tracer) withKnowledge(ctx context.Context, n int, result sqltx.Column, 
 	traced.isReplaced = slices.ContainsFunc(t.parsed[n+1:], replaces) || written == nil && replaces(own)
 	// An unchanged value in its stored form needs no prediction, since it is compared with the old.
 	isComparable := hasSameOrigin(result, r.Column) && (written == nil || !written.IsAssigned)
-	updatesTable := func(s *lineage.Statement) bool { return s.Updates(r.Table.Table) }
 	switch {
 	case isComparable, slices.ContainsFunc(t.parsed[:n], replaces):
-	case written != nil && written.IsAssigned && slices.ContainsFunc(t.parsed[:n], updatesTable):
 	case written != nil:
 		hasSecret := slices.ContainsFunc(written.Operands, func(param string) bool { return isUnknownToClient(param) && param != now })
 		traced.isPredictable = written.FollowsFromOld && !hasSecret && !t.databaseMaySet(ctx, r.Column)

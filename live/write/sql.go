@@ -99,7 +99,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 		}
 		signature, err := w.signature(ctx, tx, n, s)
 		if errors.Is(outdated(err), query.ErrDefinition) && s.added != nil {
-			audienceOf(ctx).doubtSchema()
+			audienceOf(ctx).doubtKeys()
 		}
 		if err != nil {
 			return nil, outdated(err)

@@ -52,10 +52,7 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 		delete(s.understood, body.at(1).Pos) // It has no star that could be rewritten.
 		b.outputs = b.joined
 	case body.beginWith("values"):
-		first, _ := body[1:].cutParentheses()
-		for i := range first.split(",") {
-			b.outputs = append(b.outputs, output{name: "column" + strconv.Itoa(i+1)})
-		}
+		s.parseValues(b, body[1:].before(afterBranches...))
 	}
 	s.parseList(b)
 	if len(ts) > 0 && s.blocks[ts[0].Pos] == nil { // A first branch begins at the same token.
@@ -87,7 +84,7 @@ func (s *Statement) parseWith(b *block, ts tokens) tokens {
 		body, rest := rest.skipAny("as", "not", "materialized").cutParentheses()
 		earlier := b.with
 		if isRecursive {
-			b.with = append(b.with, &block{name: s.nameOf(name), outputs: unknownOutputs()})
+			b.with = append(b.with, &block{name: s.nameOf(name), list: columns, outputs: unknownOutputs()})
 		}
 		named := s.parseBlock(body, b)
 		named.name = s.nameOf(name)
@@ -108,6 +105,9 @@ func (s *Statement) parseBranches(b *block, ts tokens) {
 			branch, _ = branch.cutParentheses()
 		}
 		from := s.subquerySource(branchSource, s.parseBlock(branch, b))
+		if b.sources == nil {
+			s.beginRecursion(b, from.outputs)
+		}
 		b.sources = append(b.sources, from)
 		if isReturned {
 			returned = append(returned, from.outputs)
@@ -115,6 +115,32 @@ func (s *Statement) parseBranches(b *block, ts tokens) {
 		isReturned = ts.at(ts.index(setOperations...)).Is("union")
 	}
 	b.outputs = united(returned)
+}
+
+// beginRecursion takes the first branch of a block. What later steps pass on from earlier ones is
+// of unknown rows.
+func (s *Statement) beginRecursion(b *block, first []output) {
+	if b.parent == nil || len(b.parent.with) == 0 {
+		return
+	}
+	if itself := b.parent.with[len(b.parent.with)-1]; itself.tokens == nil {
+		itself.outputs = s.renamed(first, itself.list)
+		for i, o := range itself.outputs {
+			itself.outputs[i].reads = withoutRows(o.reads)
+		}
+	}
+}
+
+func (s *Statement) parseValues(b *block, ts tokens) {
+	for _, list := range ts.split(",") {
+		values, _ := list.cutParentheses()
+		for i, value := range values.split(",") {
+			if i == len(b.outputs) {
+				b.outputs = append(b.outputs, output{name: "column" + strconv.Itoa(i+1)})
+			}
+			b.outputs[i].reads = bounded(append(b.outputs[i].reads, s.computedFrom(b, value)...))
+		}
+	}
 }
 
 func (s *Statement) parseSelect(b *block, ts tokens) {

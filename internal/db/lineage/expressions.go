@@ -8,7 +8,7 @@ import (
 )
 
 // keepObjects are the operators and keywords that pass on the members of JSON objects.
-var keepObjects = strings.Fields("|| - case when then else end")
+var keepObjects = strings.Fields("|| - #- case when then else end")
 
 // readsIn returns the stored values behind an expression.
 func (s *Statement) readsIn(b *block, ts tokens) []Read {
@@ -20,6 +20,12 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 		return nil
 	case ts.index(keepObjects...) < len(ts):
 		return s.readsInOperands(b, ts)
+	case ts.at(len(ts)-2).Is("->") && ts.last().Kind == sqltext.Number:
+		return onlyObjects(s.readsIn(b, ts[:len(ts)-2]))
+	case ts.at(len(ts)-3).Is("[") && ts.at(len(ts)-2).Kind == sqltext.Number:
+		return onlyObjects(s.readsIn(b, ts[:len(ts)-3]))
+	case cast == len(ts)-2 && ts.last().Is("text"):
+		return atLeast(Copied, s.readsIn(b, ts[:cast]))
 	case cast < len(ts) && (ts[cast].Is("collate") && cast == len(ts)-2 || len(withoutCasts(ts[cast:])) == 0):
 		return converted(s.readsIn(b, ts[:cast]))
 	case inside.beginWith("select", "with") && len(rest) == 0:
@@ -31,9 +37,19 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 	case len(afterName) == 0:
 		return s.readsOfName(b, qualifier, name)
 	case afterName.beginWith("(") && (len(afterCall) == 0 || afterCall.beginWith("filter", "over")):
-		return s.readsInCall(b, s.nameOf(name), arguments)
+		return changed(s.readsInCall(b, s.nameOf(name), arguments), func(r *Read) {
+			if len(afterCall) > 0 && !onlySkipsNulls(afterCall) {
+				r.belowAggregate = 0
+			}
+		})
 	}
 	return s.computedFrom(b, ts)
+}
+
+// onlySkipsNulls recognizes FILTER (WHERE c.id IS NOT NULL), which goes with an outer join.
+func onlySkipsNulls(clause tokens) bool {
+	_, _, rest := clause.skipAny("filter", "(", "where").cutName()
+	return slices.EqualFunc(rest, []string{"is", "not", "null", ")"}, sqltext.Token.Is)
 }
 
 // readsOfName takes a column, or a whole row, whose columns become the members of an object.
@@ -47,9 +63,16 @@ func (s *Statement) readsOfName(b *block, qualifier, name sqltext.Token) (reads 
 	case whole != nil:
 		found = outputsNamed(whole.outputs, s.nameOf(name))
 	}
-	if found != nil || whole == nil || isName(qualifier) && !name.Is("*") {
-		s.understood[name.Pos] = found != nil
+	switch {
+	case found != nil:
+		s.understood[name.Pos] = true
 		return changed(readsOf(found), func(r *Read) { r.IsNamed = r.IsNamed || r.Form == Plain })
+	case whole == nil && isName(name):
+		return unknownReads(b.joined)
+	case whole == nil:
+		return nil
+	case isName(qualifier) && !name.Is("*") && !isAny(name, "to_json", "to_jsonb", "row_to_json"):
+		return unknownReads(whole.outputs)
 	}
 	for _, o := range whole.outputs {
 		reads = append(reads, asMember(o.name, o.reads)...)
@@ -63,8 +86,13 @@ func (s *Statement) readsInScalar(b *block, ts tokens) []Read {
 }
 
 func (s *Statement) readsInOperands(b *block, ts tokens) (reads []Read) {
-	for _, operand := range ts.split(keepObjects...) {
-		reads = append(reads, onlyObjects(s.readsIn(b, operand))...)
+	for ; len(ts) > 0; ts = ts.skip(1) {
+		operand := ts.before(keepObjects...)
+		kept := onlyObjects(s.readsIn(b, operand))
+		for ts = ts[len(operand):]; ts.beginWith("-") && ts.at(1).Kind == sqltext.String; ts = ts[2:] {
+			kept = slices.DeleteFunc(kept, func(r Read) bool { return r.Path != nil && r.Path[0] == ts[1].Text && !r.IsAggregated })
+		}
+		reads = append(reads, kept...)
 	}
 	return reads
 }
@@ -84,13 +112,13 @@ func (s *Statement) readsInCall(b *block, function string, ts tokens) (reads []R
 		return each(converted)
 	case "row", "json_set", "json_insert", "hstore":
 		return flattened(each(converted))
-	case "json_agg", "array_agg", "json_group_array":
+	case "json_agg", "array_agg", "string_agg", "json_group_array":
 		return each(aggregated)
 	case "json_object_agg":
 		return flattened(each(aggregated))
 	case "array":
-		return aggregated(s.readsInScalar(b, ts))
-	case "coalesce", "ifnull":
+		return changed(aggregated(s.readsInScalar(b, ts)), func(r *Read) { r.belowAggregate = 0 })
+	case "coalesce", "ifnull", "nullif":
 		return s.readsInCoalesce(b, arguments)
 	case "json_build_object", "json_object":
 		return s.readsInObject(b, arguments)
@@ -170,7 +198,13 @@ func onlyObjects(reads []Read) []Read {
 }
 
 func aggregated(reads []Read) []Read {
-	return changed(converted(reads), func(r *Read) { r.IsAggregated = true })
+	return changed(converted(reads), func(r *Read) {
+		r.belowAggregate = len(r.Row)
+		if r.IsAggregated {
+			r.belowAggregate = 0
+		}
+		r.IsAggregated = true
+	})
 }
 
 // flattened takes objects whose members can no longer be told apart.

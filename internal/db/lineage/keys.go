@@ -8,15 +8,35 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // Key is a column of a row's primary key.
 type Key struct {
 	sqltx.Column
-	Row Row
+	Row            Row
+	belowAggregate int // as in [Read]
 }
 
-func (k Key) inner() Key { return Key{k.Column, k.Row[1:]} }
+// KeyColumn returns a part of the key of the read's row. Behind an aggregate, it becomes an array.
+func (r Read) KeyColumn(c row.Column) Key {
+	key := Key{sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID}, r.Row, r.belowAggregate}
+	if r.IsAggregated && r.belowAggregate == 0 {
+		key.Row = nil
+	}
+	return key
+}
+
+// MaxAggregated bounds an array of keys. One of this length may be incomplete.
+const MaxAggregated = 10_000
+
+// maxScalar bounds the bytes that are repeated, since they multiply with each nested subquery.
+const maxScalar = 8 << 10
+
+func (k Key) inner() Key { return Key{k.Column, k.Row[1:], k.belowAggregate} }
+
+// isArray reports whether the aggregate is within the first source of the row.
+func (k Key) isArray() bool { return 0 < k.belowAggregate && k.belowAggregate < len(k.Row) }
 
 // WithKeys returns a text whose result ends with one more column for each key. That is NULL where
 // the key's row is not behind a row of the result. It fails if a key could reach anything else that
@@ -24,7 +44,8 @@ func (k Key) inner() Key { return Key{k.Column, k.Row[1:]} }
 func (s *Statement) WithKeys(keys []Key) (text string, ok bool) {
 	r := &rewrite{Statement: s, edits: map[int]edit{}}
 	for n, key := range keys {
-		if key.Row == nil || !r.addTo(s.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
+		needsArrays := key.belowAggregate > 0 && s.dialect == sqltext.SQLite
+		if key.Row == nil || needsArrays || !r.addTo(s.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
 			return "", false
 		}
 	}
@@ -76,7 +97,12 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 	}
 	value, ok := r.expressionFor(key, name+"_")
 	isGrouped := b.body.beginWith("select") && len(b.body.after("group")) > 0
-	if isGrouped && r.dialect == sqltext.PostgreSQL { // Each row of a group has the grouped values.
+	switch {
+	case key.belowAggregate > 0 && key.belowAggregate == len(key.Row):
+		value = fmt.Sprintf("(pg_catalog.array_agg(%s))[1:%d]", value, MaxAggregated)
+	case isGrouped && key.isArray():
+		return false
+	case isGrouped && r.dialect == sqltext.PostgreSQL: // Each row of a group has the grouped values.
 		value = "(pg_catalog.array_agg(" + value + "))[1]"
 	}
 	r.change(b.list.last(), func(e *edit) { e.columns += ", " + value + " AS " + name + " " })
@@ -110,9 +136,14 @@ func (r *rewrite) expressionFor(key Key, carrier string) (expression string, ok 
 		return r.keyOfScalar(key.Row[0].block, key.inner(), carrier)
 	}
 	from := key.Row[0]
+	isOther := func(read Read) bool {
+		return read.Form != Plain || read.Table != key.Table || read.Origin != key.Origin
+	}
+	isOfRow := func(read Read) bool { return slices.Equal(read.Row, key.Row) }
+	isFixed := from.block == nil || r.tokens.contain("recursive") // Its branches have to share a key.
 	for _, o := range from.outputs {
-		isPlain := len(o.reads) == 1 && o.reads[0].Form == Plain && len(outputsNamed(from.outputs, o.name)) == 1
-		if isPlain && slices.Equal(o.reads[0].Row, key.Row) && o.reads[0].Origin == key.Origin {
+		isKey := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther) && (len(o.reads) == 1 || isFixed)
+		if isKey && !key.isArray() && len(outputsNamed(from.outputs, o.name)) == 1 {
 			return from.qualifier() + sqltext.Quote(o.name), true
 		}
 	}
@@ -137,10 +168,27 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 		}
 	}()
 	if r.dialect == sqltext.PostgreSQL {
-		ok = r.addTo(b, key, carrier)
-		return fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar LIMIT 1)", carrier, r.render(b.tokens)), ok
+		expression, ok = r.repeatForPostgres(b, key, carrier)
+	} else {
+		expression, ok = r.repeatForSQLite(b, key, carrier)
 	}
-	if len(b.list) == 0 {
+	if len(expression) > maxScalar {
+		return "", false
+	}
+	return expression, ok
+}
+
+func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expression string, ok bool) {
+	condition := "true"
+	if b.tokens.contain("limit", "fetch", "offset", "distinct") { // Another plan may choose another row.
+		condition = "_value::text IS NOT DISTINCT FROM (" + r.render(b.tokens) + ")::text"
+	}
+	ok = r.addTo(b, key, carrier)
+	return fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value) WHERE %s LIMIT 1)", carrier, r.render(b.tokens), condition), ok
+}
+
+func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression string, ok bool) {
+	if len(b.list) == 0 || key.Row.IsInBranch() {
 		return "", false
 	}
 	// SQLite takes any of several rows, so the key counts only if its row has the returned value. A
@@ -157,7 +205,8 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 }
 
 var repeatableCalls = slices.Concat(plainKeywords, plainFunctions, strings.Fields(`select from where join on using in exists any all as by
-	lateral cast array filter over count sum uid current_setting to_json to_jsonb row_to_json json_build_object jsonb_build_object`))
+	lateral cast array filter over count sum uid current_setting to_json to_jsonb row_to_json json_build_object jsonb_build_object
+	json_build_array jsonb_build_array json_agg jsonb_agg json_object_agg jsonb_object_agg array_agg string_agg`))
 
 // isRepeatable reports whether a subquery has no effects, and finds the same row each time.
 func (r *rewrite) isRepeatable(b *block, inner Row) bool {
@@ -166,6 +215,11 @@ func (r *rewrite) isRepeatable(b *block, inner Row) bool {
 		return !isRandom(b) && !slices.ContainsFunc(inner, func(from *source) bool { return isRandom(from.block) })
 	}
 	for i, t := range b.tokens {
+		named := b.parent.findNamed(r.nameOf(t))
+		// A view may call anything, and a second mention makes PostgreSQL compute all of a WITH.
+		if slices.Contains(r.viewNames, r.nameOf(t)) || named != nil && !named.body.beginWith("insert", "update", "delete") {
+			return false
+		}
 		if t.Is("for") || isName(t) && b.tokens.at(i+1).Is("(") && !isAny(t, repeatableCalls...) {
 			return false
 		}

@@ -41,6 +41,7 @@ type Statement struct {
 	// understood has the positions of the names that are known not to stand for a whole row.
 	understood map[int]bool
 	writes     []*assignments
+	viewNames  []string
 	sources    int // how many have been numbered
 	views      int // how many are around this text
 }
@@ -75,13 +76,19 @@ func (r Row) IsInBranch() bool {
 	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == branchSource })
 }
 
+// IsInScalar reports whether the row is behind a scalar subquery. Its added key is then also NULL if
+// a second evaluation finds another value.
+func (r Row) IsInScalar() bool {
+	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == scalarSource })
+}
+
 // Form says how much a statement does to a stored value. A greater one does more.
 type Form uint8
 
 const (
 	// Plain values pass through no expression.
 	Plain Form = iota
-	// Copied ones pass unchanged through a scalar subquery, or into JSON.
+	// Copied ones pass unchanged through a scalar subquery, or into JSON or a text.
 	Copied
 	// Converted ones pass through a cast or coalesce, or are a part of a list or a text.
 	Converted
@@ -102,6 +109,9 @@ type Read struct {
 	IsInView bool
 	// IsAggregated means that one row of the result has the values of many stored rows.
 	IsAggregated bool
+	// belowAggregate is the length of the part of Row within its aggregate. It is zero unless that
+	// is a single one over all rows of its block.
+	belowAggregate int
 	// Written is nil unless this is a row as the statement has inserted or updated it.
 	Written *Written
 }
@@ -110,14 +120,14 @@ type Read struct {
 func (s *Statement) Reads(columns []sqltx.Column) (all [][]Read) {
 	for i, c := range columns {
 		reads := slices.Clone(outputAt(s.outer.outputs, i, len(columns), s.fold(c.Name)).reads)
-		if !holdsJSON(c.Type) {
+		if s.dialect == sqltext.PostgreSQL && !holdsJSON(c.Type) { // SQLite's JSON is text.
 			reads = flattened(reads)
 		}
 		isTraced := c.Origin == ""
 		for n, r := range reads {
 			reads[n].RowID = r.Row.id()
 			if r.IsAggregated && r.Row != nil {
-				reads[n].RowID += "[]"
+				reads[n].RowID += "/" + strconv.Itoa(r.belowAggregate)
 			}
 			if r.Table == c.Table && r.Origin == c.Origin && r.Form != Computed {
 				reads[n].Form = Plain // It may be in a cast that changes nothing.

@@ -88,7 +88,7 @@ func FuzzWithKeys(f *testing.F) {
 				if len(reads) == 0 {
 					t.Fatal("a plain column would not be filtered")
 				}
-				if _, hasKey := s.WithKeys([]lineage.Key{{Row: reads[0].Row, Column: columnA}}); hasKey && reads[0].Row == nil {
+				if _, hasKey := s.WithKeys([]lineage.Key{reads[0].KeyColumn(columnA.Column)}); hasKey && reads[0].Row == nil {
 					t.Fatal("an unknown row has a key")
 				}
 				s.WithKeys([]lineage.Key{{Row: reads[0].Row}}) // No list has this key, so subqueries are rewritten.

@@ -33,6 +33,11 @@ func unknownOutputs() []output { return []output{{isUnknown: true}} }
 
 func isUnknown(o output) bool { return o.isUnknown }
 
+// unknownReads returns the operands of the functions among some outputs.
+func unknownReads(outputs []output) []Read {
+	return readsOf(slices.DeleteFunc(slices.Clone(outputs), func(o output) bool { return !o.isUnknown }))
+}
+
 func (s *Statement) parseList(b *block) {
 	for _, item := range b.list.split(",") {
 		if item.last().Is("*") {
@@ -75,7 +80,7 @@ func (s *Statement) expandStar(b *block, item tokens) []output {
 	from := s.sourceNamed(b, qualifier)
 	isComposite := item.beginWith("(") && s.columnNamed(b, qualifier) != nil
 	if from == nil || isComposite {
-		return unknownOutputs()
+		return []output{{isUnknown: true, reads: s.computedFrom(b, item)}}
 	}
 	if slices.Contains(b.sources, from) && !item.beginWith("(") {
 		s.understood[qualifier.Pos] = true
@@ -146,8 +151,10 @@ func outputAt(outputs []output, i, width int, name string) output {
 	case fits && fromEnd >= 0 && !slices.ContainsFunc(outputs[fromEnd:], isUnknown):
 		return outputs[fromEnd]
 	}
-	return output{name: name, reads: changed(readsOf(outputsNamed(outputs, name)), func(r *Read) { r.Row = nil })}
+	return output{name: name, reads: withoutRows(slices.Concat(readsOf(outputsNamed(outputs, name)), unknownReads(outputs)))}
 }
+
+func withoutRows(reads []Read) []Read { return changed(reads, func(r *Read) { r.Row = nil }) }
 
 // united returns the outputs of a set operation, which have the names of its first branch.
 func united(branches [][]output) []output {
@@ -194,7 +201,7 @@ func (s *Statement) renamed(outputs []output, list tokens) []output {
 	outputs = slices.Clone(outputs)
 	for i, name := range list.split(",") {
 		if i == len(outputs) || outputs[i].isUnknown {
-			outputs = slices.Insert(outputs, i, output{reads: changed(readsOf(outputs[i:]), func(r *Read) { r.Row = nil })})
+			outputs = slices.Insert(outputs, i, output{reads: withoutRows(readsOf(outputs[i:]))})
 		}
 		outputs[i].name = s.nameOf(name.at(0))
 	}

@@ -12,7 +12,7 @@ import (
 // would store it, to_json(moved) would include it, and DISTINCT would compare it. So stars and
 // DISTINCT are given the original columns, and any other use of whole rows prevents the addition.
 
-// shieldReaders reports whether it could hide new columns of a block from those that read it.
+// shieldReaders edits the readers of a block so that they miss its new columns, if it can.
 func (r *rewrite) shieldReaders(b *block) bool {
 	scope := r.tokens
 	if b.name != "" && r.dialect == sqltext.PostgreSQL && !scope.contain("recursive") {
@@ -89,7 +89,7 @@ func (r *rewrite) spellOut(reader *block, st star) bool {
 	return true
 }
 
-// keepDistinct reports whether a block removes the same duplicates after it has got a column.
+// keepDistinct edits a block so that a new column keeps no duplicates, if it can.
 func (r *rewrite) keepDistinct(b *block) bool {
 	hasBranches := len(b.list) == 0
 	branches := b.body.before(afterBranches...)

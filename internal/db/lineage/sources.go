@@ -54,6 +54,9 @@ func (s *Statement) tableSource(name tokens) *source {
 		view.catalog = s.catalog
 	}
 	view.parse()
+	if relation.Definition != "" {
+		s.viewNames = append(s.viewNames, s.nameOf(name.last()))
+	}
 	var outputs []output
 	for i, c := range relation.Columns {
 		o := output{name: s.fold(c.Name), reads: []Read{{Column: c, Row: Row{}}}, followsTable: true}
@@ -120,7 +123,8 @@ func (s *Statement) parseSource(b *block, item tokens) (from *source) {
 		rest = afterParentheses
 	case rest.beginWith("("), name.Is("rows") && rest.beginWith("from"): // It is a function.
 		from = s.newSource(fromSource)
-		_, rest = rest.skipAny("from").cutParentheses()
+		inside, rest = rest.skipAny("from").cutParentheses()
+		from.outputs[0].reads = bounded(s.computedFrom(b, inside))
 		rest = rest.skipAny("with", "ordinality")
 	case named != nil && !isName(schema):
 		from = s.subquerySource(fromSource, named)

@@ -87,7 +87,8 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"a list for staff":          {"$actor.role = 'staff'", query.Set{SQL: allBans}, "1 2 3 4"},
 		"bans that admins have made": {
 			"EXISTS (SELECT 1 FROM members m JOIN members a ON a.board = m.board WHERE m.who = $actor.id AND a.who = bans.author AND a.role = 'admin')",
-			query.Set{SQL: allBans}, "1 2 3 4",
+			query.Set{SQL: allBans},
+			"1 2 3 4",
 		},
 		"moderators of others":      {"author IN (SELECT board FROM moderators WHERE who = $actor.id)", query.Set{SQL: allBans}, "1 2 3 4"},
 		"an exempt user":            {"$actor.id <> 1", query.Set{SQL: ownBans}, "1 2 3 4"},

@@ -45,7 +45,7 @@ func TestResponsesOfSeveralStatementsJudgeTheLastVersionOfARow(t *testing.T) {
 		w.serveStaff(payrollWhere("team = $team"))
 		move := &tidewire.Write{SQL: []string{
 			"UPDATE people SET name = 'x' WHERE id = $id RETURNING id, team",
-			"UPDATE people SET team = NULL, salary = salary + 1 WHERE id = $id RETURNING id, name, salary",
+			"UPDATE people SET team = NULL, salary = (SELECT 7001) WHERE id = $id RETURNING id, name, salary",
 		}}
 		check(w.node.Mutation(tidewire.Mutation{Name: "move", Guard: tidewire.Public, Write: move}))
 		w.wantSalary("a value that no query has had", w.post("ann", "move", "", `{"input": {"id": 1}}`), false)

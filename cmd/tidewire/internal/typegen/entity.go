@@ -28,7 +28,7 @@ type typeModel struct {
 	local     bool
 	entities  map[string]*entityType
 	writes    map[string]write.Description
-	returning map[string][]sqltx.Column // by mutation and statement
+	returning map[string][]sqltx.Column // by mutation
 	edition   edition
 	// namespace is the name under which the module imports the package's types, if it uses any.
 	namespace string
