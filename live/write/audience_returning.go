@@ -174,7 +174,7 @@ const (
 
 // doubtSchema reports whether the write will start over if it fails now.
 func (a *audience) doubtSchema() bool {
-	if a.schema != schemaCached {
+	if a.schema >= schemaFresh {
 		return false
 	}
 	a.schema = schemaOutdated

@@ -174,7 +174,7 @@ func hasNull(key fields) bool {
 // can store such a key, and a scalar subquery has one if it has not found its row again.
 func (r tracedRead) nullKeyMeansNoRow(engine row.Engine, value json.RawMessage) bool {
 	mayBeDefault := r.Form == lineage.Converted || r.IsAggregated || r.Row.IsInBranch()
-	return string(value) == "null" || mayBeDefault || engine == row.PostgreSQL && !r.Row.IsInScalar()
+	return string(value) == "null" || mayBeDefault || engine == row.PostgreSQL && !r.Row.IsChosen()
 }
 
 // keysOf returns the keys of the stored rows from which a value comes. An unknown one lacks fields.

@@ -25,9 +25,10 @@ type block struct {
 	// mergesColumns means that it has USING or a natural join.
 	mergesColumns bool
 
-	list    tokens // of SELECT or RETURNING
-	stars   []star
-	outputs []output
+	list       tokens // of SELECT or RETURNING
+	stars      []star
+	rowsInJSON tokens // the names in its list that stand for the row of its only source
+	outputs    []output
 }
 
 var (
@@ -214,3 +215,6 @@ func (b *block) findNamed(name string) *block {
 	}
 	return nil
 }
+
+// choosesRows reports whether another plan may give other rows.
+func (b *block) choosesRows() bool { return b.tokens.contain("limit", "fetch", "offset", "distinct") }

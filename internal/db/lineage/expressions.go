@@ -8,7 +8,7 @@ import (
 )
 
 // keepObjects are the operators and keywords that pass on the members of JSON objects.
-var keepObjects = strings.Fields("|| - #- case when then else end")
+var keepObjects = strings.Fields("|| - # #- case when then else end")
 
 // readsIn returns the stored values behind an expression.
 func (s *Statement) readsIn(b *block, ts tokens) []Read {
@@ -32,7 +32,7 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 		return s.readsInScalar(b, inside)
 	case inside != nil && len(rest) == 0 && len(inside.split(",")) == 1:
 		return s.readsIn(b, inside)
-	case len(inside) == 1 && len(rest) == 2 && rest[0].Is("."):
+	case len(inside) == 1 && len(rest) == 2 && rest[0].Is(".") && s.columnNamed(b, inside[0]) == nil:
 		return s.readsOfName(b, inside[0], rest[1])
 	case len(afterName) == 0:
 		return s.readsOfName(b, qualifier, name)
@@ -105,7 +105,11 @@ func (s *Statement) readsInCall(b *block, function string, ts tokens) (reads []R
 		}
 		return reads
 	}
-	switch strings.Replace(function, "jsonb", "json", 1) {
+	function = strings.Replace(function, "jsonb", "json", 1)
+	if len(arguments) > 0 && slices.Contains([]string{"to_json", "row_to_json", "json_agg"}, function) {
+		s.noteRowInJSON(b, arguments[0])
+	}
+	switch function {
 	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json_pretty", "json":
 		return each(func(inner []Read) []Read { return atLeast(Copied, inner) })
 	case "cast", "json_build_array", "json_array":
@@ -124,6 +128,18 @@ func (s *Statement) readsInCall(b *block, function string, ts tokens) (reads []R
 		return s.readsInObject(b, arguments)
 	}
 	return s.computedFrom(b, ts)
+}
+
+// noteRowInJSON takes the argument of a conversion to JSON. The row of a block's only source is
+// never NULL, so a row that is built from its columns can stand in for it.
+func (s *Statement) noteRowInJSON(b *block, argument tokens) {
+	if len(argument) != 1 || len(b.sources) != 1 || s.catalog == nil || s.columnNamed(b, argument[0]) != nil {
+		return
+	}
+	if s.sourceNamed(b, argument[0]) == b.sources[0] {
+		s.understood[argument[0].Pos] = true
+		b.rowsInJSON = append(b.rowsInJSON, argument[0])
+	}
 }
 
 // readsInCoalesce takes a choice between stored values for a computation.

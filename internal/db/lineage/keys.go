@@ -180,7 +180,7 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 
 func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expression string, ok bool) {
 	condition := "true"
-	if b.tokens.contain("limit", "fetch", "offset", "distinct") { // Another plan may choose another row.
+	if b.choosesRows() {
 		condition = "_value::text IS NOT DISTINCT FROM (" + r.render(b.tokens) + ")::text"
 	}
 	ok = r.addTo(b, key, carrier)
@@ -205,7 +205,7 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 }
 
 var repeatableCalls = slices.Concat(plainKeywords, plainFunctions, strings.Fields(`select from where join on using in exists any all as by
-	lateral cast array filter over count sum uid current_setting to_json to_jsonb row_to_json json_build_object jsonb_build_object
+	lateral cast array filter over count sum length uid current_setting to_json to_jsonb row_to_json json_build_object jsonb_build_object
 	json_build_array jsonb_build_array json_agg jsonb_agg json_object_agg jsonb_object_agg array_agg string_agg`))
 
 // isRepeatable reports whether a subquery has no effects, and finds the same row each time.

@@ -76,10 +76,10 @@ func (r Row) IsInBranch() bool {
 	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == branchSource })
 }
 
-// IsInScalar reports whether the row is behind a scalar subquery. Its added key is then also NULL if
-// a second evaluation finds another value.
-func (r Row) IsInScalar() bool {
-	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == scalarSource })
+// IsChosen reports whether a scalar subquery chooses the row among several. Its added key is then
+// also NULL if a second evaluation finds another value.
+func (r Row) IsChosen() bool {
+	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == scalarSource && from.block.choosesRows() })
 }
 
 // Form says how much a statement does to a stored value. A greater one does more.

@@ -45,7 +45,11 @@ func (s *Statement) parseList(b *block) {
 			continue
 		}
 		value, name := cutLabel(item)
-		b.outputs = append(b.outputs, output{name: s.nameOf(name), reads: bounded(s.readsIn(b, value))})
+		o := output{name: s.nameOf(name), reads: bounded(s.readsIn(b, value))}
+		if inner := s.blocks[value.at(1).Pos]; inner != nil && value.beginWith("(") && len(value) == len(item) {
+			o.name = inner.outputs[0].name
+		}
+		b.outputs = append(b.outputs, o)
 	}
 	if len(b.outputs) == 0 || len(b.outputs) > maxOutputs {
 		b.outputs = unknownOutputs()
@@ -64,7 +68,7 @@ func cutLabel(item tokens) (value tokens, name sqltext.Token) {
 	case previous.Is("."):
 		return item, last
 	}
-	_, name, _ = item.skipAny("(", "cast", "select").cutName()
+	_, name, _ = item.skipAny("(", "cast").cutName()
 	return item, name
 }
 

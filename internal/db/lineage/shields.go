@@ -9,8 +9,8 @@ import (
 )
 
 // A column that is added to a block must change nothing else. INSERT INTO log SELECT * FROM moved
-// would store it, to_json(moved) would include it, and DISTINCT would compare it. So stars and
-// DISTINCT are given the original columns, and any other use of whole rows prevents the addition.
+// would store it, to_json(moved) would include it, and DISTINCT would compare it. So these
+// three are given the original columns, and any other use of whole rows prevents the addition.
 
 // shieldReaders edits the readers of a block so that they miss its new columns, if it can.
 func (r *rewrite) shieldReaders(b *block) bool {
@@ -43,6 +43,13 @@ func (r *rewrite) shield(reader *block, from *source) bool {
 			return false
 		}
 	}
+	for _, name := range reader.rowsInJSON {
+		columns, ok := r.columnsOf(reader, from)
+		if !ok {
+			return false
+		}
+		r.change(name, func(e *edit) { e.replacement = "(SELECT _row FROM (SELECT " + columns + ") AS _row)" })
+	}
 	return true
 }
 
@@ -70,23 +77,33 @@ func (r *rewrite) spellOut(reader *block, st star) bool {
 	}
 	var items []string
 	for _, from := range st.sources {
-		if from.block == nil {
-			items = append(items, from.qualifier()+"*")
-			continue
+		columns, ok := r.columnsOf(reader, from)
+		if !ok {
+			return false
 		}
-		for _, o := range from.outputs {
-			mayLoseColumn := o.followsTable && reader != r.outer // A write must store a new one at once.
-			if len(outputsNamed(from.outputs, o.name)) != 1 || mayLoseColumn {
-				return false
-			}
-			items = append(items, from.qualifier()+sqltext.Quote(o.name))
-		}
+		items = append(items, columns)
 	}
 	for _, t := range st.item {
 		r.change(t, func(e *edit) { e.replacement = " " })
 	}
 	r.change(st.item[0], func(e *edit) { e.replacement = " " + strings.Join(items, ", ") + " " })
 	return true
+}
+
+// columnsOf returns a list of the original columns of a source.
+func (r *rewrite) columnsOf(reader *block, from *source) (list string, ok bool) {
+	if from.block == nil {
+		return from.qualifier() + "*", true
+	}
+	var items []string
+	for _, o := range from.outputs {
+		mayLoseColumn := o.followsTable && reader != r.outer // A write must store a new one at once.
+		if len(outputsNamed(from.outputs, o.name)) != 1 || mayLoseColumn {
+			return "", false
+		}
+		items = append(items, from.qualifier()+sqltext.Quote(o.name))
+	}
+	return strings.Join(items, ", "), true
 }
 
 // keepDistinct edits a block so that a new column keeps no duplicates, if it can.

@@ -79,15 +79,17 @@ func TestResponsesOmitAColumnOfAnUnknownRowAndKeepThatOfNone(t *testing.T) {
 		cases := map[string]string{
 			"WITH RECURSIVE u AS (" + renamed + "*), r AS (SELECT id, salary FROM u UNION SELECT p.id, r.salary FROM people p, r) " +
 				"SELECT * FROM r WHERE id = 2": `[{"id":2}]`,
-			"WITH u AS (" + renamed + "name, salary) TABLE u":                                     `[{"name":"y"}]`,
-			"WITH u AS (" + renamed + "salary) SELECT salary, to_jsonb(u) - 'salary' AS j FROM u": `[{"j":{}}]`,
-			"WITH u AS (" + renamed + "name) SELECT salary FROM u LEFT JOIN people ON id = 9":     `[{"salary":null}]`,
-			"WITH u AS (" + renamed + "name) SELECT id, salary FROM u LEFT JOIN people ON id = 9": `[{"id":null,"salary":null}]`,
+			"WITH u AS (" + renamed + "name, salary) TABLE u":                                       `[{"name":"y"}]`,
+			"WITH u AS (" + renamed + "salary) SELECT salary, to_jsonb(u) - 'salary' AS j FROM u":   `[{"j":{}}]`,
+			renamed + "(SELECT to_json(o) FROM (SELECT name, salary FROM people WHERE id = 1) o) j": `[{"j":{"name":"x"}}]`,
+			"WITH u AS (" + renamed + "name) SELECT salary FROM u LEFT JOIN people ON id = 9":       `[{"salary":null}]`,
+			"WITH u AS (" + renamed + "name) SELECT id, salary FROM u LEFT JOIN people ON id = 9":   `[{"id":null,"salary":null}]`,
 		}
 		if w.kind == onSQLite {
 			cases = map[string]string{
-				renamed + "name, (SELECT salary FROM people ORDER BY id, random()) AS salary": `[{"name":"y"}]`,
-				renamed + "(SELECT salary FROM people WHERE id = 9) AS salary":                `[{"salary":null}]`,
+				renamed + "name, (SELECT salary FROM people ORDER BY id, random()) AS salary":                        `[{"name":"y"}]`,
+				"UPDATE people SET team = 9 RETURNING (SELECT salary FROM people WHERE team = 9 ORDER BY id DESC) s": `[{},{"s":9002}]`,
+				renamed + "(SELECT salary FROM people WHERE id = 9) AS salary":                                       `[{"salary":null}]`,
 			}
 		}
 		for sql, want := range cases {
@@ -108,6 +110,8 @@ func TestResponsesChangeNothingThatAStatementStores(t *testing.T) {
 		"(SELECT x.* FROM ((SELECT * FROM u)) x)":                         salary,
 		"SELECT b FROM (SELECT u.*, 500 FROM u) v (a, b)":                 salary,
 		"SELECT *, -n FROM u, generate_series(1, 2) n ORDER BY 3 LIMIT 1": salary,
+		"SELECT to_json(u) FROM u":                                        salary,
+		"SELECT json_agg(x) FROM (SELECT * FROM u) x":                     salary,
 		"TABLE u":                 "",
 		"SELECT (u).* FROM u":     "",
 		"SELECT u.to_json FROM u": "",
