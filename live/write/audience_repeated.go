@@ -95,7 +95,8 @@ func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) muta
 }
 
 // confirm adds the values of a wider answer to a committed one, as far as the rows still have them
-// and the actor can query them now. A failure only leaves them out.
+// and the actor can query them now. A failure only leaves them out. A derived value cannot be
+// compared with its row, so it is added only directly after its own commit.
 func (a *audience) confirm(ctx context.Context, wider, stored mutation.Answer) mutation.Answer {
 	returned := a.returned
 	a.begin(time.Now())
@@ -115,7 +116,7 @@ func (a *audience) confirm(ctx context.Context, wider, stored mutation.Answer) m
 	}
 	a.askPending(ctx)
 	return a.filter(wider, func(s *subject, c cell) bool {
-		isCommitted := s.former[c]
+		isCommitted := s.former[c] || slices.Contains(s.derived, c)
 		return slices.Contains(confirmed[s], c) || isCommitted && a.verdictOn(s, c) == exposure.Allowed
 	})
 }

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
@@ -20,6 +21,21 @@ type returningSchema struct {
 	statements []tracedStatement
 	tables     map[row.Name]*row.Table // those that have views
 	untraced   exposure.Untraced
+	// isClaimed means that a write has begun to renew the schema before it expires.
+	isClaimed atomic.Bool
+}
+
+// renewalLead is the time in which one write renews a schema while the others still use it.
+// Otherwise all concurrent writes would read the catalog when it expires.
+const renewalLead = time.Second
+
+// claimRenewal reports whether the caller has to describe the statements again.
+func (schema *returningSchema) claimRenewal(now time.Time) bool {
+	left := describedFor - now.Sub(schema.at)
+	if left <= 0 {
+		return true
+	}
+	return left <= renewalLead && schema.isClaimed.CompareAndSwap(false, true)
 }
 
 // tracedStatement has no columns if clients get no rows of it.
@@ -37,7 +53,7 @@ type tracedColumn struct {
 
 func (a *audience) prepareReturning(ctx context.Context) (err error) {
 	described := a.w.returning.Load()
-	if described == nil || time.Since(described.at) >= describedFor {
+	if described == nil || described.claimRenewal(time.Now()) {
 		if described, err = a.w.describeReturning(ctx, a.shown); err != nil {
 			return outdated(catalogError(ctx, err))
 		}

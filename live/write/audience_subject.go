@@ -36,6 +36,8 @@ type subject struct {
 	sums      []sum
 	// replaced is true for the values that the row may no longer have at the end of the mutation.
 	replaced map[cell]bool
+	// derived are the values of a fresh answer, such as lists, that no stored value need equal.
+	derived []cell
 	// isNew means that the row is known not to have existed before the mutation.
 	isNew bool
 	// filled are the columns that are not NULL after the write. It is nil unless that is a declared

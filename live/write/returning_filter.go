@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/lineage"
@@ -160,6 +161,9 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 		if f.columns != nil {
 			s.predicted[told] = s.predicted[told] || r.isPredictable
 			s.noteVersion(told, r.isReplaced)
+			if r.Form != lineage.Plain && !slices.Contains(s.derived, told) {
+				s.derived = append(s.derived, told)
+			}
 		}
 		keepsAll = f.keep(s, told) && keepsAll
 	}
@@ -173,8 +177,15 @@ func hasNull(key fields) bool {
 // nullKeyMeansNoRow is usually true, as in an outer join or another branch of a UNION. But SQLite
 // can store such a key, and a scalar subquery has one if it has not found its row again.
 func (r tracedRead) nullKeyMeansNoRow(engine row.Engine, value json.RawMessage) bool {
-	mayBeDefault := r.Form == lineage.Converted || r.IsAggregated || r.Row.IsInBranch()
+	mayBeDefault := r.Form == lineage.Converted || r.IsAggregated || r.Row.IsInBranch() || r.isInDefault(value)
 	return string(value) == "null" || mayBeDefault || engine == row.PostgreSQL && !r.Row.IsChosen()
+}
+
+// isInDefault reports whether the statement itself spells a value out, in a default object.
+func (r tracedRead) isInDefault(value json.RawMessage) bool {
+	text := string(value)
+	_ = json.Unmarshal(value, &text) // Only a string loses its quotes.
+	return r.Default != "" && strings.Contains(r.Default, text)
 }
 
 // keysOf returns the keys of the stored rows from which a value comes. An unknown one lacks fields.
@@ -217,5 +228,5 @@ func (r tracedRead) isKeyFor(other tracedRead, column string) bool {
 	parent := func(path []string) []string { return path[:max(len(path)-1, 0)] }
 	isBeside := len(r.Path) == len(other.Path) && slices.Equal(parent(r.Path), parent(other.Path))
 	isReadable := r.Form == lineage.Plain || r.Form == lineage.Copied && r.Type.Kind != row.Bytes
-	return r.Origin == column && r.IsOfSameRow(other.Column) && isReadable && isBeside
+	return r.Origin == column && r.IsOfSameRow(other.Column) && isReadable && isBeside && !r.MayBeReplaced
 }

@@ -48,12 +48,15 @@ func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tra
 		}
 		isReturned := p.returnsKey(c, r)
 		// In a UNION or a merged object, the returned key may be that of another row.
-		isReliable := isReturned && (r.IsAggregated || r.Path == nil && !r.Row.IsInBranch())
+		isInUniformList := r.IsAggregated && (isHidden || !c.mixesKeyOf(r))
+		isReliable := isReturned && (isInUniformList || r.Path == nil && !r.Row.IsInBranch())
 		isAdded := !isReliable && p.addKeyOnce(ctx, r)
 		switch {
 		case isAdded && r.IsAggregated: // Nothing tells which of the rows is behind which part.
 			r.Path = nil
 		case isAdded, isReturned, isHidden:
+		case c.mayReplaceKeyOf(r):
+			untraced.Omitted = append(untraced.Omitted, r.Column)
 		case isAskedFor(r.Read), r.IsInView && !hasSameOrigin(c.Column, r.Column):
 			untraced.Sent = append(untraced.Sent, r.Column)
 			continue
@@ -63,6 +66,17 @@ func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tra
 		judged = append(judged, r)
 	}
 	return judged
+}
+
+// mayReplaceKeyOf recognizes an object that has a key, so that its author expects it to be filtered.
+func (c tracedColumn) mayReplaceKeyOf(r tracedRead) bool {
+	return slices.ContainsFunc(c.reads, func(other tracedRead) bool {
+		return other.Key && other.MayBeReplaced && other.IsOfSameRow(r.Column)
+	})
+}
+
+func (c tracedColumn) mixesKeyOf(r tracedRead) bool {
+	return slices.ContainsFunc(c.reads, func(other tracedRead) bool { return other.IsMixedKey && other.IsOfSameRow(r.Column) })
 }
 
 // returnsKey reports whether the declared statement has the key of a value's row beside it.
@@ -110,7 +124,7 @@ func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bo
 		}
 		keys = append(keys, r.KeyColumn(c))
 	}
-	text, ok := p.declared.WithKeys(keys)
+	text, ok := p.declared.WithKeys(keys, func(function string) bool { return p.isVolatile(ctx, function) })
 	if !ok {
 		return false
 	}

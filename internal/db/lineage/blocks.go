@@ -25,10 +25,9 @@ type block struct {
 	// mergesColumns means that it has USING or a natural join.
 	mergesColumns bool
 
-	list       tokens // of SELECT or RETURNING
-	stars      []star
-	rowsInJSON tokens // the names in its list that stand for the row of its only source
-	outputs    []output
+	list    tokens // of SELECT or RETURNING
+	stars   []star
+	outputs []output
 }
 
 var (
@@ -60,6 +59,7 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 		s.blocks[ts[0].Pos] = b
 	}
 	s.parseConditions(b)
+	s.findWholeRows(b)
 	return b
 }
 
@@ -155,6 +155,7 @@ func (s *Statement) parseSelect(b *block, ts tokens) {
 
 func (s *Statement) parseWrite(b *block, ts tokens) {
 	b.list = ts.after("returning").before("order", "limit")
+	s.lastWrite = max(s.lastWrite, ts.before("returning").last().Pos)
 	verb := ts[0]
 	as := &assignments{replacesRows: isAny(verb, "delete", "merge", "replace")}
 	ts = ts.before("returning").skip(1)

@@ -77,7 +77,7 @@ func (s *Statement) readsOfName(b *block, qualifier, name sqltext.Token) (reads 
 	for _, o := range whole.outputs {
 		reads = append(reads, asMember(o.name, o.reads)...)
 	}
-	return reads
+	return replacedBy(func(member string) bool { return len(outputsNamed(whole.outputs, member)) > 1 }, reads)
 }
 
 func (s *Statement) readsInScalar(b *block, ts tokens) []Read {
@@ -89,10 +89,18 @@ func (s *Statement) readsInOperands(b *block, ts tokens) (reads []Read) {
 	for ; len(ts) > 0; ts = ts.skip(1) {
 		operand := ts.before(keepObjects...)
 		kept := onlyObjects(s.readsIn(b, operand))
-		for ts = ts[len(operand):]; ts.beginWith("-") && ts.at(1).Kind == sqltext.String; ts = ts[2:] {
-			kept = slices.DeleteFunc(kept, func(r Read) bool { return r.Path != nil && r.Path[0] == ts[1].Text && !r.IsAggregated })
+		for ts = ts[len(operand):]; ts.beginWith("-"); ts = ts[1+len(operand):] {
+			operand = ts[1:].before(keepObjects...)
+			kept = append(removedBy(operand, kept), onlyObjects(s.readsIn(b, operand))...)
 		}
 		reads = append(reads, kept...)
+		switch next := ts.skip(1).skipAny("-").before(keepObjects...); {
+		case ts.beginWith("||"):
+			reads = replacedBy(func(member string) bool { return mayHaveMember(next, member) }, reads)
+		case ts.beginWith("#", "#-"):
+			path := namesInArrayLiteral(next)
+			reads = replacedBy(func(member string) bool { return path == nil || path[0] == member }, reads)
+		}
 	}
 	return reads
 }
@@ -106,14 +114,18 @@ func (s *Statement) readsInCall(b *block, function string, ts tokens) (reads []R
 		return reads
 	}
 	function = strings.Replace(function, "jsonb", "json", 1)
-	if len(arguments) > 0 && slices.Contains([]string{"to_json", "row_to_json", "json_agg"}, function) {
-		s.noteRowInJSON(b, arguments[0])
+	if function == "json_set" && len(arguments) == 3 {
+		if path := namesInArrayLiteral(arguments[1]); len(path) == 1 {
+			return s.readsInSet(b, arguments[0], path[0], arguments[2])
+		}
 	}
 	switch function {
 	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json_pretty", "json":
 		return each(func(inner []Read) []Read { return atLeast(Copied, inner) })
-	case "cast", "json_build_array", "json_array":
+	case "cast", "array_remove":
 		return each(converted)
+	case "json_build_array", "json_array":
+		return changed(each(converted), func(r *Read) { r.isInArray = true })
 	case "row", "json_set", "json_insert", "hstore":
 		return flattened(each(converted))
 	case "json_agg", "array_agg", "string_agg", "json_group_array":
@@ -130,16 +142,10 @@ func (s *Statement) readsInCall(b *block, function string, ts tokens) (reads []R
 	return s.computedFrom(b, ts)
 }
 
-// noteRowInJSON takes the argument of a conversion to JSON. The row of a block's only source is
-// never NULL, so a row that is built from its columns can stand in for it.
-func (s *Statement) noteRowInJSON(b *block, argument tokens) {
-	if len(argument) != 1 || len(b.sources) != 1 || s.catalog == nil || s.columnNamed(b, argument[0]) != nil {
-		return
-	}
-	if s.sourceNamed(b, argument[0]) == b.sources[0] {
-		s.understood[argument[0].Pos] = true
-		b.rowsInJSON = append(b.rowsInJSON, argument[0])
-	}
+// readsInSet takes the arguments of jsonb_set for one member.
+func (s *Statement) readsInSet(b *block, object tokens, member string, value tokens) []Read {
+	kept := withoutMembers([]string{member}, converted(s.readsIn(b, object)))
+	return append(kept, asMember(member, s.readsIn(b, value))...)
 }
 
 // readsInCoalesce takes a choice between stored values for a computation.
@@ -153,19 +159,24 @@ func (s *Statement) readsInCoalesce(b *block, arguments []tokens) (reads []Read)
 	if isChoice {
 		return onlyObjects(reads)
 	}
-	return converted(reads)
+	var constants []string
+	for _, t := range slices.Concat(arguments[min(1, len(arguments)):]...) {
+		constants = append(constants, t.Text)
+	}
+	text := strings.Join(constants, "")
+	return changed(converted(reads), func(r *Read) { r.Default = text })
 }
 
 func (s *Statement) readsInObject(b *block, arguments []tokens) (reads []Read) {
 	for pair := range slices.Chunk(arguments, 2) {
 		value := s.readsIn(b, pair[len(pair)-1])
-		if name := pair[0]; len(name) == 1 && name[0].Raw == sqltext.Literal(name[0].Text) {
+		if name := pair[0]; isLiteral(name) {
 			reads = append(reads, asMember(name[0].Text, value)...)
 		} else {
 			reads = append(reads, flattened(converted(value))...)
 		}
 	}
-	return reads
+	return replacedBy(func(member string) bool { return countPairsNamed(arguments, member) > 1 }, reads)
 }
 
 // computedFrom finds the operands of an expression of any form.
@@ -192,7 +203,10 @@ func atLeast(form Form, reads []Read) []Read {
 }
 
 func asMember(name string, reads []Read) []Read {
-	return changed(atLeast(Copied, reads), func(r *Read) { r.Path = slices.Concat([]string{name}, r.Path) })
+	return changed(atLeast(Copied, reads), func(r *Read) {
+		r.Path = slices.Concat([]string{name}, r.Path)
+		r.isInArray = false
+	})
 }
 
 // converted leaves the members of objects as they are.
@@ -220,6 +234,7 @@ func aggregated(reads []Read) []Read {
 			r.belowAggregate = 0
 		}
 		r.IsAggregated = true
+		r.isInArray = true
 	})
 }
 

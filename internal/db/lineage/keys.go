@@ -41,8 +41,8 @@ func (k Key) isArray() bool { return 0 < k.belowAggregate && k.belowAggregate < 
 // WithKeys returns a text whose result ends with one more column for each key. That is NULL where
 // the key's row is not behind a row of the result. It fails if a key could reach anything else that
 // the statement writes or returns. The database may still reject the text.
-func (s *Statement) WithKeys(keys []Key) (text string, ok bool) {
-	r := &rewrite{Statement: s, edits: map[int]edit{}}
+func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) (text string, ok bool) {
+	r := &rewrite{Statement: s, isVolatile: isVolatile, edits: map[int]edit{}}
 	for n, key := range keys {
 		needsArrays := key.belowAggregate > 0 && s.dialect == sqltext.SQLite
 		if key.Row == nil || needsArrays || !r.addTo(s.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
@@ -55,7 +55,8 @@ func (s *Statement) WithKeys(keys []Key) (text string, ok bool) {
 // rewrite adds columns only at the ends of lists, so that all others keep their positions.
 type rewrite struct {
 	*Statement
-	edits map[int]edit // by the positions of tokens
+	edits      map[int]edit // by the positions of tokens
+	isVolatile func(function string) bool
 }
 
 // edit has what is written for a token, in this order.
@@ -70,6 +71,13 @@ func (r *rewrite) change(t sqltext.Token, f func(*edit)) {
 	e := r.edits[t.Pos]
 	f(&e)
 	r.edits[t.Pos] = e
+}
+
+func (r *rewrite) replace(ts tokens, text string) {
+	for _, t := range ts {
+		r.change(t, func(e *edit) { e.replacement = " " })
+	}
+	r.change(ts[0], func(e *edit) { e.replacement = " " + text + " " })
 }
 
 func (r *rewrite) render(ts tokens) string {
@@ -142,7 +150,8 @@ func (r *rewrite) expressionFor(key Key, carrier string) (expression string, ok 
 	isOfRow := func(read Read) bool { return slices.Equal(read.Row, key.Row) }
 	isFixed := from.block == nil || r.tokens.contain("recursive") // Its branches have to share a key.
 	for _, o := range from.outputs {
-		isKey := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther) && (len(o.reads) == 1 || isFixed)
+		isAlone := len(o.reads) == 1 && !o.reads[0].IsMixedKey
+		isKey := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther) && (isAlone || isFixed)
 		if isKey && !key.isArray() && len(outputsNamed(from.outputs, o.name)) == 1 {
 			return from.qualifier() + sqltext.Quote(o.name), true
 		}
@@ -204,10 +213,6 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 	return fmt.Sprintf("CASE WHEN %s IS (%s, %s) THEN %s END", selecting(value+", "+inner), selecting(value), found, found), ok
 }
 
-var repeatableCalls = slices.Concat(plainKeywords, plainFunctions, strings.Fields(`select from where join on using in exists any all as by
-	lateral cast array filter over count sum length uid current_setting to_json to_jsonb row_to_json json_build_object jsonb_build_object
-	json_build_array jsonb_build_array json_agg jsonb_agg json_object_agg jsonb_object_agg array_agg string_agg`))
-
 // isRepeatable reports whether a subquery has no effects, and finds the same row each time.
 func (r *rewrite) isRepeatable(b *block, inner Row) bool {
 	if r.dialect == sqltext.SQLite { // It may evaluate a block of WITH anew for each mention.
@@ -220,9 +225,13 @@ func (r *rewrite) isRepeatable(b *block, inner Row) bool {
 		if slices.Contains(r.viewNames, r.nameOf(t)) || named != nil && !named.body.beginWith("insert", "update", "delete") {
 			return false
 		}
-		if t.Is("for") || isName(t) && b.tokens.at(i+1).Is("(") && !isAny(t, repeatableCalls...) {
+		if t.Is("for") && isAny(b.tokens.at(i+1), "update", "share", "no", "key") {
 			return false
 		}
 	}
-	return true
+	return !r.callsVolatile(b.tokens)
+}
+
+func (r *rewrite) callsVolatile(ts tokens) bool {
+	return slices.ContainsFunc(r.callsIn(ts), r.isVolatile)
 }

@@ -42,6 +42,7 @@ type Statement struct {
 	understood map[int]bool
 	writes     []*assignments
 	viewNames  []string
+	lastWrite  int // the position of the last token of any write, apart from its RETURNING
 	sources    int // how many have been numbered
 	views      int // how many are around this text
 }
@@ -104,6 +105,14 @@ type Read struct {
 	Form Form
 	// Path names the members of JSON objects that lead to the value. Arrays take no step.
 	Path []string
+	// MayBeReplaced means that another value may stand at the end of Path.
+	MayBeReplaced bool
+	// isInArray means that Path begins at the items of an array.
+	isInArray bool
+	// IsMixedKey means that another branch of a UNION has something else in place of this key.
+	IsMixedKey bool
+	// Default is the text, without SQL's quotes, of what coalesce returns if there is no value.
+	Default string
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
 	IsNamed  bool
 	IsInView bool
@@ -140,6 +149,18 @@ func (s *Statement) Reads(columns []sqltx.Column) (all [][]Read) {
 		all = append(all, reads)
 	}
 	return all
+}
+
+// Calls returns the names that precede a parenthesis, among which are those of all functions.
+func (s *Statement) Calls() []string { return s.callsIn(s.tokens) }
+
+func (s *Statement) callsIn(ts tokens) (names []string) {
+	for i, t := range ts {
+		if isName(t) && ts.at(i+1).Is("(") {
+			names = append(names, s.nameOf(t))
+		}
+	}
+	return names
 }
 
 func holdsJSON(t row.Type) bool {

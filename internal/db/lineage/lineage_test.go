@@ -76,7 +76,10 @@ func TestTriggerMaySet(t *testing.T) {
 	}
 }
 
+func isVolatile(function string) bool { return function == "random" }
+
 func FuzzWithKeys(f *testing.F) {
+	f.Add("WITH u AS (DELETE FROM t RETURNING *) SELECT jsonb_agg(to_jsonb(u.*) - ARRAY['b'] || '{}'), jsonb_set(to_jsonb(u), '{b}', a) FROM u")
 	for sql := range readsOfStatements {
 		f.Add(sql)
 	}
@@ -88,10 +91,10 @@ func FuzzWithKeys(f *testing.F) {
 				if len(reads) == 0 {
 					t.Fatal("a plain column would not be filtered")
 				}
-				if _, hasKey := s.WithKeys([]lineage.Key{reads[0].KeyColumn(columnA.Column)}); hasKey && reads[0].Row == nil {
+				if _, hasKey := s.WithKeys([]lineage.Key{reads[0].KeyColumn(columnA.Column)}, isVolatile); hasKey && reads[0].Row == nil {
 					t.Fatal("an unknown row has a key")
 				}
-				s.WithKeys([]lineage.Key{{Row: reads[0].Row}}) // No list has this key, so subqueries are rewritten.
+				s.WithKeys([]lineage.Key{{Row: reads[0].Row}}, isVolatile) // No list has this key, so subqueries are rewritten.
 			}
 		}
 	})

@@ -49,11 +49,18 @@ func (s *Statement) parseList(b *block) {
 		if inner := s.blocks[value.at(1).Pos]; inner != nil && value.beginWith("(") && len(value) == len(item) {
 			o.name = inner.outputs[0].name
 		}
+		if s.dialect == sqltext.PostgreSQL && len(value) == len(item) && isOperation(value) {
+			o.name = "?column?"
+		}
 		b.outputs = append(b.outputs, o)
 	}
 	if len(b.outputs) == 0 || len(b.outputs) > maxOutputs {
 		b.outputs = unknownOutputs()
 	}
+}
+
+func isOperation(value tokens) bool {
+	return !value.beginWith("case") && value.index("+", "-", "*", "/", "%", "||", "=", "<", ">", "<=", ">=", "<>", "->", "->>") < len(value)
 }
 
 // cutLabel returns the expression of an item, and the token after which the database names it.
@@ -173,9 +180,17 @@ func united(branches [][]output) []output {
 			same = append(same, outputAt(branch, i, len(all), o.name))
 		}
 		all[i].name = same[0].name
-		all[i].reads = readsOf(same)
+		all[i].reads = changed(readsOf(same), func(r *Read) {
+			if r.Key && slices.ContainsFunc(same, r.isMissingFrom) {
+				r.IsMixedKey = true
+			}
+		})
 	}
 	return all
+}
+
+func (r Read) isMissingFrom(o output) bool {
+	return !slices.ContainsFunc(o.reads, func(other Read) bool { return other.Table == r.Table && other.Origin == r.Origin })
 }
 
 // through returns the outputs of a subquery or a table as the block around it sees them.

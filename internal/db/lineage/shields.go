@@ -43,12 +43,10 @@ func (r *rewrite) shield(reader *block, from *source) bool {
 			return false
 		}
 	}
-	for _, name := range reader.rowsInJSON {
-		columns, ok := r.columnsOf(reader, from)
-		if !ok {
+	for _, value := range from.wholeRows {
+		if !r.rebuildRow(from, value) {
 			return false
 		}
-		r.change(name, func(e *edit) { e.replacement = "(SELECT _row FROM (SELECT " + columns + ") AS _row)" })
 	}
 	return true
 }
@@ -73,37 +71,47 @@ func (s *Statement) isUsedWhole(name string, columns []output, scope tokens) boo
 func (r *rewrite) spellOut(reader *block, st star) bool {
 	isBare := len(st.item) == 1
 	if isBare && reader.mergesColumns {
-		return false
+		columns, ok := r.columnsOf(&source{block: reader, outputs: reader.joined}, st.item)
+		r.replace(st.item, columns)
+		return ok
 	}
 	var items []string
 	for _, from := range st.sources {
-		columns, ok := r.columnsOf(reader, from)
+		columns, ok := r.columnsOf(from, st.item)
 		if !ok {
 			return false
 		}
 		items = append(items, columns)
 	}
-	for _, t := range st.item {
-		r.change(t, func(e *edit) { e.replacement = " " })
-	}
-	r.change(st.item[0], func(e *edit) { e.replacement = " " + strings.Join(items, ", ") + " " })
+	r.replace(st.item, strings.Join(items, ", "))
 	return true
 }
 
-// columnsOf returns a list of the original columns of a source.
-func (r *rewrite) columnsOf(reader *block, from *source) (list string, ok bool) {
+// columnsOf returns a list of the original columns of a source, for one mention of them all.
+func (r *rewrite) columnsOf(from *source, mention tokens) (list string, ok bool) {
 	if from.block == nil {
 		return from.qualifier() + "*", true
 	}
+	mayBeStored := r.mayBeStored(mention)
 	var items []string
 	for _, o := range from.outputs {
-		mayLoseColumn := o.followsTable && reader != r.outer // A write must store a new one at once.
-		if len(outputsNamed(from.outputs, o.name)) != 1 || mayLoseColumn {
+		if len(outputsNamed(from.outputs, o.name)) != 1 || o.followsTable && mayBeStored {
 			return "", false
 		}
 		items = append(items, from.qualifier()+sqltext.Quote(o.name))
 	}
 	return strings.Join(items, ", "), true
+}
+
+// mayBeStored reports whether the values of a part may reach more than the result. Its columns
+// cannot be listed then, because a write must store a column that a migration adds at once.
+func (r *rewrite) mayBeStored(part tokens) bool {
+	if slices.ContainsFunc(r.outer.stars, func(st star) bool { return st.item[0] == part[0] }) {
+		return false
+	}
+	afterWrites := slices.DeleteFunc(slices.Clone(r.tokens), func(t sqltext.Token) bool { return t.Pos <= r.lastWrite })
+	mayBeReadEarlier := r.tokens.contain("recursive") && part[0].Pos < r.outer.body.at(0).Pos
+	return part[0].Pos <= r.lastWrite || mayBeReadEarlier || r.callsVolatile(afterWrites)
 }
 
 // keepDistinct edits a block so that a new column keeps no duplicates, if it can.
@@ -122,9 +130,10 @@ func (r *rewrite) keepDistinct(b *block) bool {
 	if !isDistinct {
 		return true
 	}
+	mayBeStored := b != r.outer && r.mayBeStored(b.body)
 	var positions []string
 	for i, o := range b.outputs {
-		if o.isUnknown || o.followsTable && b != r.outer {
+		if o.isUnknown || o.followsTable && mayBeStored {
 			return false
 		}
 		positions = append(positions, strconv.Itoa(i+1))

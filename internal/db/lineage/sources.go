@@ -15,6 +15,8 @@ type source struct {
 	outputs []output
 	// block is nil unless the source is a subquery that may be rewritten.
 	block *block
+	// wholeRows are the mentions of its row that [rewrite.rebuildRow] can replace.
+	wholeRows []tokens
 }
 
 type sourceKind uint8

@@ -1,0 +1,93 @@
+package lineage
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// In a JSON object, a later member replaces an earlier one of the same name. So the id in
+// to_jsonb(p) || p.extra may not be that of p, and must not decide who gets the other members.
+
+// replacedBy marks the members of an object that something else may set too.
+func replacedBy(maySet func(name string) bool, reads []Read) []Read {
+	return changed(reads, func(r *Read) {
+		if len(r.Path) == 1 && maySet(r.Path[0]) {
+			r.MayBeReplaced = true
+		}
+	})
+}
+
+// mayHaveMember is false only for an object whose names are all spelled out.
+func mayHaveMember(object tokens, name string) bool {
+	if value := withoutCasts(object); isLiteral(value) {
+		var members map[string]json.RawMessage
+		err := json.Unmarshal([]byte(value[0].Text), &members)
+		return err != nil || members[name] != nil
+	}
+	_, function, call := object.cutName()
+	arguments, rest := call.cutParentheses()
+	if !isAny(function, "json_build_object", "jsonb_build_object") || len(withoutCasts(rest)) > 0 {
+		return true
+	}
+	return countPairsNamed(arguments.split(","), name) > 0
+}
+
+// countPairsNamed takes the arguments of json_build_object. A computed name may be any.
+func countPairsNamed(arguments []tokens, name string) (count int) {
+	for pair := range slices.Chunk(arguments, 2) {
+		if written := withoutCasts(pair[0]); !isLiteral(written) || written[0].Text == name {
+			count++
+		}
+	}
+	return count
+}
+
+func isLiteral(ts tokens) bool { return len(ts) == 1 && ts[0].Raw == sqltext.Literal(ts[0].Text) }
+
+// removedBy applies the right operand of - to the members of an object.
+func removedBy(operand tokens, reads []Read) []Read {
+	names, isKnown := namesIn(operand)
+	if !isKnown {
+		return replacedBy(func(string) bool { return true }, reads)
+	}
+	return withoutMembers(names, reads)
+}
+
+// withoutMembers leaves the objects in an array as they are, like the operators of jsonb.
+func withoutMembers(names []string, reads []Read) []Read {
+	return slices.DeleteFunc(reads, func(r Read) bool {
+		return r.Path != nil && slices.Contains(names, r.Path[0]) && !r.isInArray
+	})
+}
+
+var arrayOfNames = regexp.MustCompile(`^\{ *[a-zA-Z_]\w*( *, *\w+)* *\}$`)
+
+// namesIn reads 'a', '{a,b}'::text[] and ARRAY['a', 'b'].
+func namesIn(operand tokens) (names []string, isKnown bool) {
+	if operand.beginWith("array") && operand.at(1).Is("[") {
+		for _, item := range operand[2:].before("]").split(",") {
+			if !isLiteral(withoutCasts(item)) {
+				return nil, false
+			}
+			names = append(names, item[0].Text)
+		}
+		return names, len(withoutCasts(operand[2:].after("]"))) == 0
+	}
+	if operand.last().Is("]") {
+		names = namesInArrayLiteral(operand)
+		return names, names != nil
+	}
+	return []string{operand.at(0).Text}, isLiteral(withoutCasts(operand))
+}
+
+// namesInArrayLiteral returns nil unless it is given a literal such as '{a,b}'.
+func namesInArrayLiteral(ts tokens) []string {
+	if ts = withoutCasts(ts); !isLiteral(ts) || !arrayOfNames.MatchString(ts[0].Text) {
+		return nil
+	}
+	return strings.FieldsFunc(ts[0].Text, func(r rune) bool { return strings.ContainsRune("{, }", r) })
+}

@@ -1,0 +1,65 @@
+package lineage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// takeAnyRow are the functions for which a row that is built from the same columns is the same.
+var takeAnyRow = strings.Fields(`to_json to_jsonb row_to_json json_agg jsonb_agg array_agg count
+	json_build_object jsonb_build_object json_build_array jsonb_build_array json_object_agg jsonb_object_agg`)
+
+// findWholeRows notes where a block, apart from its subqueries, uses a row that can be rebuilt.
+func (s *Statement) findWholeRows(b *block) {
+	if s.dialect == sqltext.SQLite {
+		return
+	}
+	if len(b.list) == 1 { // This is the subquery of row_to_json((SELECT e FROM (…) e)).
+		s.noteWholeRow(b, b.list)
+	}
+	for ts := b.body; len(ts) > 0; {
+		if inner := s.blocks[ts[0].Pos]; inner != nil && inner != b {
+			ts = ts.skip(len(inner.tokens))
+			continue
+		}
+		if ts.beginWith(takeAnyRow...) {
+			arguments, _ := ts[1:].cutParentheses()
+			for _, argument := range arguments.skipAny("distinct").before("order").split(",") {
+				s.noteWholeRow(b, argument)
+			}
+		}
+		ts = ts[1:]
+	}
+}
+
+// noteWholeRow ignores any value but moved or moved.*, for a source of that name.
+func (s *Statement) noteWholeRow(b *block, value tokens) {
+	from := s.sourceNamed(b, value.at(0))
+	isStar := len(value) == 3 && value[1].Is(".") && value[2].Is("*")
+	if from != nil && (isStar || len(value) == 1 && !s.mayBeColumn(b, value[0])) {
+		s.understood[value[0].Pos] = true
+		from.wholeRows = append(from.wholeRows, value)
+	}
+}
+
+// mayBeColumn searches all enclosing blocks, since PostgreSQL prefers their columns to any source.
+func (s *Statement) mayBeColumn(b *block, name sqltext.Token) bool {
+	for ; b != nil; b = b.parent {
+		if outputsNamed(b.joined, s.nameOf(name)) != nil || slices.ContainsFunc(b.joined, isUnknown) {
+			return true
+		}
+	}
+	return false
+}
+
+// rebuildRow replaces a whole row by one of its original columns. That has the same name, and is
+// NULL too where an outer join has found nothing.
+func (r *rewrite) rebuildRow(from *source, value tokens) bool {
+	const rebuilt = "(SELECT _row AS %[1]s FROM (SELECT %[2]s) AS _row WHERE pg_catalog.num_nulls(%[1]s.*) = 0)"
+	columns, ok := r.columnsOf(from, value)
+	r.replace(value, fmt.Sprintf(rebuilt, from.alias.Raw, columns))
+	return ok
+}
