@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -202,6 +203,16 @@ func (a *audience) doubtKeys() {
 	if !a.doubtSchema() {
 		a.schema = schemaHasBadKeys
 	}
+}
+
+// dropKeys makes the write start over as it is declared. A repeated subquery also runs where a CASE
+// skips the original, so it may raise an error that the declared statement does not. The result
+// replaces that error, which would be stored as the answer.
+func (a *audience) dropKeys() error {
+	if a.schema != schemaOutdated {
+		a.schema = schemaHasBadKeys
+	}
+	return errors.New("the statement has failed with added keys")
 }
 
 func (a *audience) describeAgain(ctx context.Context) error {

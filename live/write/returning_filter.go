@@ -213,7 +213,11 @@ func (f rowFilter) partsOfKeys(r tracedRead, column string, o tracedObject) (par
 			return parts
 		}
 	}
+	isReplaceable := func(other tracedRead) bool { return other.MayBeReplaced && other.IsOfSameRow(r.Column) }
 	for i, reads := range o.reads {
+		if slices.ContainsFunc(reads, isReplaceable) {
+			continue
+		}
 		for _, other := range reads {
 			if len(other.Path) == o.depth && other.isKeyFor(r, column) {
 				return []json.RawMessage{other.storedForm(o.fields[i].value)}

@@ -46,7 +46,7 @@ func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tra
 			judged = append(judged, r)
 			continue
 		}
-		isReturned := p.returnsKey(c, r)
+		isReturned := p.returnsKey(c, r) && (r.Path == nil || !c.mayReplaceKeyOf(r))
 		// In a UNION or a merged object, the returned key may be that of another row.
 		isInUniformList := r.IsAggregated && (isHidden || !c.mixesKeyOf(r))
 		isReliable := isReturned && (isInUniformList || r.Path == nil && !r.Row.IsInBranch())
@@ -134,6 +134,7 @@ func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bo
 	}
 	for _, key := range keys {
 		keyed.added = append(keyed.added, key.Column)
+		keyed.repeatsSubquery = keyed.repeatsSubquery || key.Row.IsInScalar()
 	}
 	result := p.columnsOf(ctx, keyed.sql)
 	own := min(len(p.columns), len(result))

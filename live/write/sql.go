@@ -25,6 +25,8 @@ type statement struct {
 	returning bool     // it has the keyword RETURNING, and clients get its rows
 	// added are the columns at the end of its result that only the server reads.
 	added []sqltx.Column
+	// repeatsSubquery means that one of them runs a scalar subquery again.
+	repeatsSubquery bool
 }
 
 // parse numbers the parameters of a statement, and leaves the rest as it is written.
@@ -113,6 +115,9 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, result, &out)
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)
+		}
+		if err != nil && s.repeatsSubquery && !isTemporary(ctx, tx, err) {
+			return nil, audienceOf(ctx).dropKeys()
 		}
 		if w.db.Engine() == row.SQLite { // PostgreSQL has just accepted the statement itself
 			err = outdated(err)

@@ -62,17 +62,18 @@ func (s *Statement) parseInsert(b *block, as *assignments, ts tokens) {
 			as.replacesRows = true
 		}
 	}
+	if end := ts.index("conflict"); end < len(ts) && ts.at(end-1).Is("on") {
+		ts = ts[:end-1]
+	}
 	switch {
 	case len(ts.after(setOperations...)) > 0:
+		s.parseBlock(ts, b)
 	case ts.beginWith("values"):
 		for _, list := range ts[1:].before("on").split(",") {
 			values, _ := list.cutParentheses()
 			as.rows = append(as.rows, values.split(","))
 		}
 	case ts.beginWith("select", "with"):
-		if end := ts.index("conflict"); end < len(ts) && ts[end-1].Is("on") {
-			ts = ts[:end-1]
-		}
 		items := s.parseBlock(ts, b).list.split(",")
 		if firstStar := slices.IndexFunc(items, func(item tokens) bool { return item.last().Is("*") }); firstStar >= 0 {
 			items = items[:firstStar]

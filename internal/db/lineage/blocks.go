@@ -24,6 +24,8 @@ type block struct {
 	joined []output
 	// mergesColumns means that it has USING or a natural join.
 	mergesColumns bool
+	// nestsJoins means that it has a JOIN b JOIN c ON … ON …, so the order of joined may be wrong.
+	nestsJoins bool
 
 	list    tokens // of SELECT or RETURNING
 	stars   []star

@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -21,9 +22,9 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 	case ts.index(keepObjects...) < len(ts):
 		return s.readsInOperands(b, ts)
 	case ts.at(len(ts)-2).Is("->") && ts.last().Kind == sqltext.Number:
-		return onlyObjects(s.readsIn(b, ts[:len(ts)-2]))
+		return itemOf(s.readsIn(b, ts[:len(ts)-2]))
 	case ts.at(len(ts)-3).Is("[") && ts.at(len(ts)-2).Kind == sqltext.Number:
-		return onlyObjects(s.readsIn(b, ts[:len(ts)-3]))
+		return itemOf(s.readsIn(b, ts[:len(ts)-3]))
 	case cast == len(ts)-2 && ts.last().Is("text"):
 		return atLeast(Copied, s.readsIn(b, ts[:cast]))
 	case cast < len(ts) && (ts[cast].Is("collate") && cast == len(ts)-2 || len(withoutCasts(ts[cast:])) == 0):
@@ -125,7 +126,7 @@ func (s *Statement) readsInCall(b *block, function string, ts tokens) (reads []R
 	case "cast", "array_remove":
 		return each(converted)
 	case "json_build_array", "json_array":
-		return changed(each(converted), func(r *Read) { r.isInArray = true })
+		return changed(each(converted), func(r *Read) { r.arrays++ })
 	case "row", "json_set", "json_insert", "hstore":
 		return flattened(each(converted))
 	case "json_agg", "array_agg", "string_agg", "json_group_array":
@@ -161,7 +162,7 @@ func (s *Statement) readsInCoalesce(b *block, arguments []tokens) (reads []Read)
 	}
 	var constants []string
 	for _, t := range slices.Concat(arguments[min(1, len(arguments)):]...) {
-		constants = append(constants, t.Text)
+		constants = append(constants, cmp.Or(s.nameOf(t), t.Text))
 	}
 	text := strings.Join(constants, "")
 	return changed(converted(reads), func(r *Read) { r.Default = text })
@@ -205,7 +206,7 @@ func atLeast(form Form, reads []Read) []Read {
 func asMember(name string, reads []Read) []Read {
 	return changed(atLeast(Copied, reads), func(r *Read) {
 		r.Path = slices.Concat([]string{name}, r.Path)
-		r.isInArray = false
+		r.arrays = 0
 	})
 }
 
@@ -227,6 +228,10 @@ func onlyObjects(reads []Read) []Read {
 	})
 }
 
+func itemOf(array []Read) []Read {
+	return changed(onlyObjects(array), func(r *Read) { r.arrays = max(r.arrays-1, 0) })
+}
+
 func aggregated(reads []Read) []Read {
 	return changed(converted(reads), func(r *Read) {
 		r.belowAggregate = len(r.Row)
@@ -234,7 +239,7 @@ func aggregated(reads []Read) []Read {
 			r.belowAggregate = 0
 		}
 		r.IsAggregated = true
-		r.isInArray = true
+		r.arrays++
 	})
 }
 

@@ -16,11 +16,14 @@ type Key struct {
 	sqltx.Column
 	Row            Row
 	belowAggregate int // as in [Read]
+	// isNullArray means that a key without a row stands beside an array in another branch.
+	isNullArray bool
 }
 
 // KeyColumn returns a part of the key of the read's row. Behind an aggregate, it becomes an array.
 func (r Read) KeyColumn(c row.Column) Key {
-	key := Key{sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID}, r.Row, r.belowAggregate}
+	column := sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID}
+	key := Key{Column: column, Row: r.Row, belowAggregate: r.belowAggregate}
 	if r.IsAggregated && r.belowAggregate == 0 {
 		key.Row = nil
 	}
@@ -33,7 +36,9 @@ const MaxAggregated = 10_000
 // maxScalar bounds the bytes that are repeated, since they multiply with each nested subquery.
 const maxScalar = 8 << 10
 
-func (k Key) inner() Key { return Key{k.Column, k.Row[1:], k.belowAggregate} }
+func (k Key) inner() Key {
+	return Key{Column: k.Column, Row: k.Row[1:], belowAggregate: k.belowAggregate}
+}
 
 // isArray reports whether the aggregate is within the first source of the row.
 func (k Key) isArray() bool { return 0 < k.belowAggregate && k.belowAggregate < len(k.Row) }
@@ -43,13 +48,25 @@ func (k Key) isArray() bool { return 0 < k.belowAggregate && k.belowAggregate < 
 // the statement writes or returns. The database may still reject the text.
 func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) (text string, ok bool) {
 	r := &rewrite{Statement: s, isVolatile: isVolatile, edits: map[int]edit{}}
-	for n, key := range keys {
-		needsArrays := key.belowAggregate > 0 && s.dialect == sqltext.SQLite
-		if key.Row == nil || needsArrays || !r.addTo(s.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
-			return "", false
-		}
+	if !r.addAll(keys) {
+		return "", false
+	}
+	// A repeated subquery needs the shields of later keys too, so the keys are added anew with these.
+	r.keepOnlyReplacements(s.tokens)
+	if !r.addAll(keys) {
+		return "", false
 	}
 	return r.render(s.tokens), true
+}
+
+func (r *rewrite) addAll(keys []Key) bool {
+	for n, key := range keys {
+		needsArrays := key.belowAggregate > 0 && r.dialect == sqltext.SQLite
+		if key.Row == nil || needsArrays || !r.addTo(r.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
+			return false
+		}
+	}
+	return true
 }
 
 // rewrite adds columns only at the ends of lists, so that all others keep their positions.
@@ -80,6 +97,12 @@ func (r *rewrite) replace(ts tokens, text string) {
 	r.change(ts[0], func(e *edit) { e.replacement = " " + text + " " })
 }
 
+func (r *rewrite) keepOnlyReplacements(ts tokens) {
+	for _, t := range ts {
+		r.edits[t.Pos] = edit{replacement: r.edits[t.Pos].replacement}
+	}
+}
+
 func (r *rewrite) render(ts tokens) string {
 	var text strings.Builder
 	for i, t := range ts {
@@ -106,6 +129,8 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 	value, ok := r.expressionFor(key, name+"_")
 	isGrouped := b.body.beginWith("select") && len(b.body.after("group")) > 0
 	switch {
+	case key.isNullArray:
+		value = "CASE WHEN false THEN ARRAY[" + value + "] END"
 	case key.belowAggregate > 0 && key.belowAggregate == len(key.Row):
 		value = fmt.Sprintf("(pg_catalog.array_agg(%s))[1:%d]", value, MaxAggregated)
 	case isGrouped && key.isArray():
@@ -120,7 +145,7 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 func (r *rewrite) addToBranches(b *block, key Key, name string) bool {
 	isInBlock := key.Row == nil
 	for _, from := range b.sources {
-		own := Key{Column: key.Column}
+		own := Key{Column: key.Column, isNullArray: key.isNullArray || key.isArray()}
 		if key.Row != nil && key.Row[0] == from {
 			own = key.inner()
 			isInBlock = true
@@ -171,11 +196,7 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 	if !r.isRepeatable(b, key.Row) {
 		return "", false
 	}
-	defer func() { // The original must keep its single column.
-		for _, t := range b.tokens {
-			r.edits[t.Pos] = edit{replacement: r.edits[t.Pos].replacement}
-		}
-	}()
+	defer r.keepOnlyReplacements(b.tokens) // The original must keep its single column.
 	if r.dialect == sqltext.PostgreSQL {
 		expression, ok = r.repeatForPostgres(b, key, carrier)
 	} else {

@@ -77,6 +77,11 @@ func (r Row) IsInBranch() bool {
 	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == branchSource })
 }
 
+// IsInScalar reports whether the row is read by a scalar subquery, which is repeated for its key.
+func (r Row) IsInScalar() bool {
+	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == scalarSource })
+}
+
 // IsChosen reports whether a scalar subquery chooses the row among several. Its added key is then
 // also NULL if a second evaluation finds another value.
 func (r Row) IsChosen() bool {
@@ -107,8 +112,8 @@ type Read struct {
 	Path []string
 	// MayBeReplaced means that another value may stand at the end of Path.
 	MayBeReplaced bool
-	// isInArray means that Path begins at the items of an array.
-	isInArray bool
+	// arrays counts those around the object at which Path begins.
+	arrays int
 	// IsMixedKey means that another branch of a UNION has something else in place of this key.
 	IsMixedKey bool
 	// Default is the text, without SQL's quotes, of what coalesce returns if there is no value.

@@ -15,7 +15,7 @@ import (
 // replacedBy marks the members of an object that something else may set too.
 func replacedBy(maySet func(name string) bool, reads []Read) []Read {
 	return changed(reads, func(r *Read) {
-		if len(r.Path) == 1 && maySet(r.Path[0]) {
+		if len(r.Path) == 1 && r.arrays == 0 && maySet(r.Path[0]) {
 			r.MayBeReplaced = true
 		}
 	})
@@ -51,17 +51,22 @@ func isLiteral(ts tokens) bool { return len(ts) == 1 && ts[0].Raw == sqltext.Lit
 // removedBy applies the right operand of - to the members of an object.
 func removedBy(operand tokens, reads []Read) []Read {
 	names, isKnown := namesIn(operand)
-	if !isKnown {
+	mayBeTruncated := operand.contain("char", "character", "varchar", "bpchar")
+	if !isKnown || mayBeTruncated {
 		return replacedBy(func(string) bool { return true }, reads)
 	}
 	return withoutMembers(names, reads)
 }
 
-// withoutMembers leaves the objects in an array as they are, like the operators of jsonb.
+// withoutMembers leaves the objects in an array as they are, like the operators of jsonb. A key is
+// only marked, so that the same key in another branch of a CASE does not stand in for it.
 func withoutMembers(names []string, reads []Read) []Read {
-	return slices.DeleteFunc(reads, func(r Read) bool {
-		return r.Path != nil && slices.Contains(names, r.Path[0]) && !r.isInArray
+	isRemoved := func(member string) bool { return slices.Contains(names, member) }
+	kept := slices.DeleteFunc(reads, func(r Read) bool {
+		mayBeInArray := r.arrays > 0 || r.MayBeReplaced // An unknown operand of || may be an array.
+		return r.Path != nil && isRemoved(r.Path[0]) && !mayBeInArray && !r.Key
 	})
+	return replacedBy(isRemoved, kept)
 }
 
 var arrayOfNames = regexp.MustCompile(`^\{ *[a-zA-Z_]\w*( *, *\w+)* *\}$`)

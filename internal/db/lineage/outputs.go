@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
@@ -49,8 +50,8 @@ func (s *Statement) parseList(b *block) {
 		if inner := s.blocks[value.at(1).Pos]; inner != nil && value.beginWith("(") && len(value) == len(item) {
 			o.name = inner.outputs[0].name
 		}
-		if s.dialect == sqltext.PostgreSQL && len(value) == len(item) && isOperation(value) {
-			o.name = "?column?"
+		if s.dialect == sqltext.PostgreSQL && len(value) == len(item) {
+			o.name = defaultName(value, o.name)
 		}
 		b.outputs = append(b.outputs, o)
 	}
@@ -59,8 +60,33 @@ func (s *Statement) parseList(b *block) {
 	}
 }
 
+// defaultName corrects the name of an unlabeled item in PostgreSQL, which is "" if it is unknown.
+// That of a mere operand must not be used, since moved.to_json would call that function.
+func defaultName(value tokens, first string) string {
+	inside, rest := value.skipAny("cast").cutParentheses()
+	switch {
+	case value.beginWith("case"):
+		return first
+	case isOperation(value), len(value) == 1 && !isName(value[0]):
+		return "?column?"
+	case inside == nil, inside.beginWith("select", "with"), rest.beginWith("."):
+		return first
+	}
+	name := defaultName(inside, first)
+	if isCast := len(rest) > 0 || value.beginWith("cast"); isCast && name != first {
+		return ""
+	}
+	return name
+}
+
 func isOperation(value tokens) bool {
-	return !value.beginWith("case") && value.index("+", "-", "*", "/", "%", "||", "=", "<", ">", "<=", ">=", "<>", "->", "->>") < len(value)
+	operators := strings.Fields("is not and or in like ilike similar")
+	for _, t := range value {
+		if t.Kind == sqltext.Symbol && !isAny(t, ".", "::", "(", "[") && !slices.Contains(operators, t.Text) {
+			operators = append(operators, t.Text)
+		}
+	}
+	return value.index(operators...) < len(value)
 }
 
 // cutLabel returns the expression of an item, and the token after which the database names it.

@@ -71,6 +71,9 @@ func (s *Statement) isUsedWhole(name string, columns []output, scope tokens) boo
 func (r *rewrite) spellOut(reader *block, st star) bool {
 	isBare := len(st.item) == 1
 	if isBare && reader.mergesColumns {
+		if reader.nestsJoins {
+			return false
+		}
 		columns, ok := r.columnsOf(&source{block: reader, outputs: reader.joined}, st.item)
 		r.replace(st.item, columns)
 		return ok

@@ -89,6 +89,9 @@ func (s *Statement) parseFrom(b *block, ts tokens) {
 				b.mergesColumns = true
 				b.joined = slices.Concat(b.joined[:left], s.merged(b.joined[left:right], b.joined[right:], using, kind))
 			}
+			if len(item.after("on", "using").after("on", "using")) > 0 {
+				b.nestsJoins = true
+			}
 			kind = item[item.index("natural", "right", "full"):]
 		}
 	}

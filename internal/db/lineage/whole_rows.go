@@ -39,10 +39,22 @@ func (s *Statement) findWholeRows(b *block) {
 func (s *Statement) noteWholeRow(b *block, value tokens) {
 	from := s.sourceNamed(b, value.at(0))
 	isStar := len(value) == 3 && value[1].Is(".") && value[2].Is("*")
-	if from != nil && (isStar || len(value) == 1 && !s.mayBeColumn(b, value[0])) {
+	isRow := isStar || len(value) == 1 && !s.mayBeColumn(b, value[0])
+	if from != nil && isRow && !s.mayBeOuterSource(b, from, value[0]) {
 		s.understood[value[0].Pos] = true
 		from.wholeRows = append(from.wholeRows, value)
 	}
+}
+
+// mayBeOuterSource reports whether a name may mean a namesake of a source in an enclosing block. A
+// list sees all sources of its block, but a subquery in FROM may not.
+func (s *Statement) mayBeOuterSource(b *block, from *source, name sqltext.Token) bool {
+	for ; b != nil; b = b.parent {
+		if slices.Contains(b.sources, from) {
+			return !slices.Contains(b.list, name) && s.sourceNamed(b.parent, name) != nil
+		}
+	}
+	return false
 }
 
 // mayBeColumn searches all enclosing blocks, since PostgreSQL prefers their columns to any source.
@@ -58,7 +70,7 @@ func (s *Statement) mayBeColumn(b *block, name sqltext.Token) bool {
 // rebuildRow replaces a whole row by one of its original columns. That has the same name, and is
 // NULL too where an outer join has found nothing.
 func (r *rewrite) rebuildRow(from *source, value tokens) bool {
-	const rebuilt = "(SELECT _row AS %[1]s FROM (SELECT %[2]s) AS _row WHERE pg_catalog.num_nulls(%[1]s.*) = 0)"
+	const rebuilt = "(SELECT _tidewire_row AS %[1]s FROM (SELECT %[2]s) AS _tidewire_row WHERE pg_catalog.num_nulls(%[1]s.*) = 0)"
 	columns, ok := r.columnsOf(from, value)
 	r.replace(value, fmt.Sprintf(rebuilt, from.alias.Raw, columns))
 	return ok

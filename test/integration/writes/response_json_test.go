@@ -42,6 +42,9 @@ func TestResponsesDoNotTrustAReplacedKeyInJSON(t *testing.T) {
 		"to_jsonb(d) - ARRAY['x', 'id']",
 		"to_jsonb(d) - lower('ID')",
 		"to_jsonb(d) #- '{id}'",
+		"to_jsonb(d) - 'salary'::char",
+		"(to_jsonb(d) || '[]') - 'salary'",
+		"CASE WHEN id = 9 THEN to_jsonb(d) ELSE jsonb_set(to_jsonb(d), '{id}', '2') END",
 	} {
 		w.wantOnlyForAnn(deleted+"jsonb_agg("+object+`) FROM d, (SELECT '{"id": 2}'::jsonb AS extra) e`, salary)
 	}
@@ -63,8 +66,13 @@ func TestResponsesFindKeysInTheFormsThatQueryBuildersWrite(t *testing.T) {
 		{keyless + "json_agg(u ORDER BY n) j FROM (VALUES (1), (2)) v (n) LEFT JOIN u ON n = 1", `[{"j":[{"salary":7001},null]}]`},
 		{keyless + "row_to_json((SELECT e FROM (SELECT salary) e)) j FROM u", `[{"j":{"salary":7001}}]`},
 		{keyless + "salary, length(to_json(u)::text) n FROM u", `[{"n":15,"salary":7001}]`},
+		{keyless + "jsonb_agg(u) j FROM u UNION ALL SELECT '[]'::jsonb FROM teams GROUP BY 1", `[{"j":[{"salary":7001}]},{"j":[]}]`},
+		{keyless + "(SELECT salary FROM people WHERE id = 1 AND to_jsonb(u) - 'salary' = '{}') n, salary FROM u", `[{"n":7001,"salary":7001}]`},
+		{whole + "jsonb_set(jsonb_agg(u) -> 0, '{id}', '2') FROM (SELECT id, salary FROM u) u", salary},
+		{renamed + "(SELECT jsonb_agg(p) || '[]' FROM people p)", salary},
 		{keyless + "array_remove(array_agg(salary), NULL) j FROM u", `[{"j":[7001]}]`},
 		{"WITH u AS (" + renamed + "salary, id + 1) SELECT * FROM u", `[{"?column?":2,"salary":7001}]`},
+		{"WITH u AS (" + renamed + "salary, to_jsonb(id) IS NULL) SELECT to_json(u) FROM u", `{"salary":7001,"?column?":false}`},
 		{"WITH u AS (" + renamed + "salary, team) SELECT * FROM u JOIN (SELECT 1 AS team) t USING (team)", `[{"salary":7001,"team":1}]`},
 		{whole + "salary FROM (SELECT * FROM u UNION SELECT * FROM people WHERE id = 9) a", `[{"salary":7001}]`},
 		{whole + "json_agg(a) j FROM (SELECT id, salary FROM u UNION ALL SELECT 0, 5) a", `[{"id":1,"salary":7001},{"id":0,"salary":5}]`},
@@ -89,6 +97,20 @@ func TestResponsesKeepADefaultObject(t *testing.T) {
 			found := "(SELECT " + object + " FROM people WHERE id = " + id + " LIMIT 1)"
 			w.wantOnlyForAnn("UPDATE people SET name = 'y' WHERE id = 2 RETURNING coalesce("+found+`, '{"s": "unpaid"}') AS j`, want)
 		}
+	})
+}
+
+func TestResponsesFailNoWriteByASubqueryThatItWouldNotRun(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		failing := "(SELECT json_build_object('s', salary) FROM people p WHERE p.id = people.name::integer)"
+		if w.kind == onSQLite {
+			failing = "(SELECT json_object('s', salary) FROM people p WHERE p.id = json_extract(people.name, '$'))"
+		}
+		sql := "UPDATE people SET name = 'y' WHERE id = 1 RETURNING id, salary, CASE WHEN name <> 'y' THEN " + failing + " END AS j"
+		w.wantOnlyForAnn(sql, `[{"id":1,"j":null,"salary":7001}]`)
+		w.wantResult(strings.Replace(sql, "<>", "=", 1), "{}", map[string]string{"ann": `"reason":"VALUE"`})
 	})
 }
 

@@ -106,12 +106,17 @@ func TestResponsesChangeNothingThatAStatementStores(t *testing.T) {
 	w.serveStaff(ownPayroll)
 	w.exec("CREATE TABLE log (a text, b text, c text); GRANT ALL ON log TO app_user")
 	for rows, forAnn := range map[string]string{
-		"SELECT * FROM u":                                                 salary,
-		"(SELECT x.* FROM ((SELECT * FROM u)) x)":                         salary,
-		"SELECT b FROM (SELECT u.*, 500 FROM u) v (a, b)":                 salary,
-		"SELECT *, -n FROM u, generate_series(1, 2) n ORDER BY 3 LIMIT 1": salary,
-		"SELECT to_json(u) FROM u":                                        salary,
-		"SELECT json_agg(x) FROM (SELECT * FROM u) x":                     salary,
+		"SELECT * FROM u":                                                          salary,
+		"(SELECT x.* FROM ((SELECT * FROM u)) x)":                                  salary,
+		"SELECT b FROM (SELECT u.*, 500 FROM u) v (a, b)":                          salary,
+		"SELECT *, -n FROM u, generate_series(1, 2) n ORDER BY 3 LIMIT 1":          salary,
+		"SELECT to_json(u) FROM u":                                                 salary,
+		"SELECT json_agg(x) FROM (SELECT * FROM u) x":                              salary,
+		"SELECT * FROM u UNION SELECT * FROM u":                                    salary,
+		"SELECT to_json(x) FROM u x (_row)":                                        salary,
+		"SELECT * FROM (SELECT 5) a JOIN u JOIN u q USING (salary) ON true":        "",
+		"SELECT (SELECT j FROM teams u, (SELECT to_json(u.*) j) x LIMIT 1) FROM u": "",
+		"SELECT * FROM (SELECT 5 n) a, u JOIN u q USING (salary)":                  salary,
 		"TABLE u":                 "",
 		"SELECT (u).* FROM u":     "",
 		"SELECT u.to_json FROM u": "",
