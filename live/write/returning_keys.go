@@ -68,7 +68,7 @@ func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tra
 	return judged
 }
 
-// mayReplaceKeyOf recognizes an object that has a key, so that its author expects it to be filtered.
+// mayReplaceKeyOf recognizes an object that has a key, and so is expected to be filtered.
 func (c tracedColumn) mayReplaceKeyOf(r tracedRead) bool {
 	return slices.ContainsFunc(c.reads, func(other tracedRead) bool {
 		return other.Key && other.MayBeReplaced && other.IsOfSameRow(r.Column)

@@ -51,7 +51,7 @@ func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) 
 	if !r.addAll(keys) {
 		return "", false
 	}
-	// A repeated subquery needs the shields of later keys too, so the keys are added anew with these.
+	// A repeated subquery needs the shields of later keys too, so all keys are added again.
 	r.keepOnlyReplacements(s.tokens)
 	if !r.addAll(keys) {
 		return "", false
