@@ -26,7 +26,9 @@ func (l *ledger) noteRegrantLocked(id rowID) {
 		return
 	}
 	delete(l.verified, id)
-	l.backlogLocked(id).regrants++
+	b := l.backlogLocked(id)
+	b.regrants++
+	b.regrantedAt = time.Now()
 	l.signal()
 }
 

@@ -200,6 +200,6 @@ func (l *ledger) queuePage(scope, id string, p page) {
 		l.addOverflowLocked(scope, &overflow{
 			seed: f.Seed, deleted: f.Deleted, spared: f.Spared, count: f.Count, deletion: f.Deletion.event(),
 		})
-		clear(l.verified)
+		l.unverifyAllLocked()
 	}
 }

@@ -50,6 +50,8 @@ type backlog struct {
 	notes int
 	// regrants counts the changes of its memberships.
 	regrants int
+	// notedAt and regrantedAt are the times of the last write and the last such change.
+	notedAt, regrantedAt time.Time
 	// emptyAt is when a search began that has found no data of the row.
 	emptyAt    time.Time
 	prefetched *prefetched
@@ -97,6 +99,8 @@ type ledger struct {
 	omissions  map[string]omission    // by scope
 	overflows  map[string][]*overflow // by scope, oldest first
 	verified   map[rowID]time.Time    // when a record was found current, and withheld nothing
+	// unverifiedAt is when any row may last have changed in a way that only a read shows.
+	unverifiedAt time.Time
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]*turn
@@ -165,7 +169,7 @@ func (l *ledger) follow(rules []*Rule) {
 	maps.DeleteFunc(l.audits, func(scope string, _ *audit) bool { return l.rules[scope] == nil })
 	l.outdated = true
 	l.basesChangedAt = time.Now()
-	clear(l.verified)
+	l.unverifyAllLocked()
 	clear(l.listings)
 	for entity := range l.audiences {
 		if !slices.ContainsFunc(rules, func(r *Rule) bool { return r.Entity == entity }) {

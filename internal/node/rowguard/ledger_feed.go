@@ -37,9 +37,15 @@ func (l *ledger) Reset(at feed.Position, _ string) {
 // noteGapLocked makes the next user of each row read it again.
 func (l *ledger) noteGapLocked() {
 	l.lastGap = time.Now()
-	clear(l.verified)
+	l.unverifyAllLocked()
 	clear(l.recorded)
 	clear(l.crowds)
+}
+
+// unverifyAllLocked also keeps the reads that are under way from verifying their rows.
+func (l *ledger) unverifyAllLocked() {
+	l.unverifiedAt = time.Now()
+	clear(l.verified)
 }
 
 // forgetLocked drops what is cached about a key that may have another row now.

@@ -316,7 +316,11 @@ func (r *revision) finish(o owner) {
 	}
 	r.noteYoungLocked(o)
 	needsTwins := r.finishTwinsLocked(o)
-	if needsTwins || r.needsMembers(o) {
+	// The read may have found a member who has been removed since. The record must not keep that
+	// member for data that is written after the removal.
+	isReadStale := !r.unverifiedAt.Before(r.began) || !b.regrantedAt.Before(r.began)
+	missesWrite := isReadStale && b.notedAt.After(r.began)
+	if needsTwins || missesWrite || r.needsMembers(o) {
 		b.notes++
 		r.signal()
 	}
@@ -327,7 +331,7 @@ func (r *revision) finish(o owner) {
 	if isCurrent && o.UnprovenAt.IsZero() {
 		r.restLocked(r.id, r.read.members)
 	}
-	if !isCurrent || o.isDeleted() || !o.ForeignUntil.IsZero() || !o.UnprovenAt.IsZero() {
+	if !isCurrent || isReadStale || o.isDeleted() || !o.ForeignUntil.IsZero() || !o.UnprovenAt.IsZero() {
 		return
 	}
 	if len(r.verified) >= maxVerified {

@@ -152,7 +152,7 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 			}
 			key, isKnown := l.spellChanged(m.Table, m.Key, change)
 			if !isKnown {
-				clear(l.verified) // The row is then read when its data is next written or opened.
+				l.unverifyAllLocked() // The row is then read when its data is next written or opened.
 				continue
 			}
 			l.noteRegrantLocked(rowID{rule.scope, key})

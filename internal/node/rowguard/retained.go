@@ -158,7 +158,9 @@ func (l *ledger) note(rule *Rule, key rowcheck.Key) {
 	if !followed || l.isVerifiedLocked(id) || len(l.backlogs) >= maxRowEvents {
 		return
 	}
-	l.backlogLocked(id).notes++
+	b := l.backlogLocked(id)
+	b.notes++
+	b.notedAt = time.Now()
 	l.signal()
 }
 
