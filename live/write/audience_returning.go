@@ -54,8 +54,13 @@ type tracedColumn struct {
 
 func (a *audience) prepareReturning(ctx context.Context) (err error) {
 	described := a.w.returning.Load()
-	if described == nil || described.claimRenewal(time.Now()) {
-		if described, err = a.w.describeReturning(ctx, a.shown); err != nil {
+	mustDescribe := true
+	if described != nil {
+		mustDescribe = described.claimRenewal(time.Now())
+	}
+	if mustDescribe {
+		described, err = a.w.describeReturning(ctx, a.shown)
+		if err != nil {
 			return outdated(catalogError(ctx, err))
 		}
 		a.w.returning.Store(described)
@@ -107,6 +112,7 @@ func (t *tracer) trace(ctx context.Context, n int) error {
 	for i, reads := range t.parsed[n].Reads(signature.Columns) {
 		column := tracedColumn{Column: signature.Columns[i]}
 		for _, r := range reads {
+			r = t.throughFunctions(ctx, r)
 			switch {
 			case r.Origin == "" || exposure.Views(t.shown, "", r.Table) == nil:
 			case r.Form == lineage.Computed, isAskedFor(r) && !t.w.shows(r.Column):

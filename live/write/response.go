@@ -78,6 +78,8 @@ func (w *Write) mayName(c sqltx.Column) bool {
 type returned struct {
 	rows []json.RawMessage // nil if no statement has any to return
 	size int
+	// keysSize counts the bytes of the added keys.
+	keysSize int
 }
 
 // maxReturnedRow is the size above which a row is rejected unread. It is far above the limit of the
@@ -121,7 +123,8 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		if a := audienceOf(ctx); a != nil {
-			a.returned = append(a.returned, returnedRow{origins, s.addedKeysOf(q.Table, r), s.in})
+			keys := out.takeKeys(s.added, q.Table, r)
+			a.returned = append(a.returned, returnedRow{origins, keys, s.in})
 		}
 		return err
 	}}

@@ -3,7 +3,6 @@ package write
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -30,8 +29,8 @@ type tracer struct {
 	parsed    []*lineage.Statement // for each statement of the write
 	relations map[string]lineage.Relation
 	triggers  map[row.Name][]row.Row
-	volatile  map[string]bool // nil until it is needed
-	err       error           // the first failure, which makes the schema invalid
+	functions map[string]function // nil until it is needed
+	err       error               // the first failure, which makes the schema invalid
 }
 
 func (t *tracer) fail(err error) { t.err = cmp.Or(t.err, err) }
@@ -117,28 +116,6 @@ func (t *tracer) texts(ctx context.Context, width int, sql, arg string) (rows []
 		return err
 	}))
 	return rows
-}
-
-// isVolatile reports whether any function of a name in the write's statements may have effects, or
-// give another result when it is called again.
-func (t *tracer) isVolatile(ctx context.Context, function string) bool {
-	const sql = `SELECT DISTINCT proname::text FROM pg_catalog.pg_proc
-		WHERE provolatile = 'v' AND proname = ANY (ARRAY(SELECT pg_catalog.json_array_elements_text($1::text::json)::name))`
-	if t.w.db.Engine() == row.SQLite { // Its functions store nothing.
-		return false
-	}
-	if t.volatile == nil {
-		names := []string{function}
-		for _, s := range t.parsed {
-			names = append(names, s.Calls()...)
-		}
-		list, _ := json.Marshal(names) // Strings always have an encoding.
-		t.volatile = map[string]bool{}
-		for _, r := range t.texts(ctx, 1, sql, string(list)) {
-			t.volatile[r[0].Text()] = true
-		}
-	}
-	return t.volatile[function]
 }
 
 // beforeUpdateTriggers selects the language, the source and the arguments of each trigger that can

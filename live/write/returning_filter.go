@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/lineage"
@@ -141,10 +140,7 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 		return exposure.Views(a.shown, "", r.Table) == nil
 	}
 	keys := f.keysOf(r, table, o)
-	if len(keys) >= lineage.MaxAggregated {
-		keys = []fields{nil}
-	}
-	if r.nullKeyMeansNoRow(table.Engine, value) {
+	if string(value) == "null" || !mayStoreNullKey(table) {
 		keys = slices.DeleteFunc(keys, hasNull)
 	}
 	in := a.scopes[scopeName{table: r.Table}]
@@ -161,7 +157,7 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 		if f.columns != nil {
 			s.predicted[told] = s.predicted[told] || r.isPredictable
 			s.noteVersion(told, r.isReplaced)
-			if r.Form != lineage.Plain && !slices.Contains(s.derived, told) {
+			if a.examines == afterCommit && r.Form != lineage.Plain && !slices.Contains(s.derived, told) {
 				s.derived = append(s.derived, told)
 			}
 		}
@@ -174,63 +170,68 @@ func hasNull(key fields) bool {
 	return slices.ContainsFunc(key, func(part field) bool { return string(part.value) == "null" })
 }
 
-// nullKeyMeansNoRow is usually true, as in an outer join or another branch of a UNION. But SQLite
-// can store such a key, and a scalar subquery has one if it has not found its row again.
-func (r tracedRead) nullKeyMeansNoRow(engine row.Engine, value json.RawMessage) bool {
-	mayBeDefault := r.Form == lineage.Converted || r.IsAggregated || r.Row.IsInBranch() || r.isInDefault(value)
-	return string(value) == "null" || mayBeDefault || engine == row.PostgreSQL && !r.Row.IsChosen()
-}
-
-// isInDefault reports whether the statement itself spells a value out, in a default object.
-func (r tracedRead) isInDefault(value json.RawMessage) bool {
-	text := string(value)
-	_ = json.Unmarshal(value, &text) // Only a string loses its quotes.
-	return r.Default != "" && strings.Contains(r.Default, text)
-}
-
-// keysOf returns the keys of the stored rows from which a value comes. An unknown one lacks fields.
-func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) []fields {
-	keys := []fields{nil}
+// keysOf returns the keys of the stored rows from which a value comes. An unknown one lacks values.
+func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) (keys []fields) {
+	isItemOfList := r.IsAggregated() && r.Path != nil
+	if packed := f.addedKey(r, packedColumn); packed != nil && !isItemOfList {
+		var objects []json.RawMessage
+		if err := json.Unmarshal(packed, &objects); err != nil {
+			return []fields{nil}
+		}
+		for _, object := range objects {
+			keys = append(keys, fieldsOf(object))
+		}
+		// An object may have its own key where a repeated subquery has found another row.
+		if len(keys) != 1 || keys[0] != nil {
+			return keys
+		}
+	}
+	var key fields
 	for _, i := range table.Key {
 		column := table.Columns[i].Name
-		for n, value := range f.partsOfKeys(r, column, o) {
-			if n == len(keys) {
-				keys = append(keys, nil)
-			}
-			keys[n] = append(keys[n], field{column, value})
+		value := f.addedKey(r, column)
+		if value == nil {
+			value = o.returnedKey(r, column)
 		}
+		key = append(key, field{column, value})
 	}
-	return keys
+	return []fields{key}
 }
 
-func (f rowFilter) partsOfKeys(r tracedRead, column string, o tracedObject) (parts []json.RawMessage) {
+// addedKey returns nil if the server has not added a column for the row of a value.
+func (f rowFilter) addedKey(r tracedRead, column string) json.RawMessage {
 	for _, key := range f.keys {
-		switch {
-		case key.Alias != r.RowID, key.Table != r.Table.String(), key.Column != column:
-		case !r.IsAggregated, string(key.Value) == "null":
-			return []json.RawMessage{key.Value}
-		case r.Path == nil && json.Unmarshal(key.Value, &parts) == nil:
-			return parts
+		if key.Alias == r.RowID && key.Column == column && key.Table == r.Table.String() {
+			return key.Value
 		}
 	}
-	isReplaceable := func(other tracedRead) bool { return other.MayBeReplaced && other.IsOfSameRow(r.Column) }
+	return nil
+}
+
+// returnedKey returns nil unless the object has a column of the row of one of its values.
+func (o tracedObject) returnedKey(r tracedRead, column string) json.RawMessage {
 	for i, reads := range o.reads {
-		if slices.ContainsFunc(reads, isReplaceable) {
-			continue
-		}
 		for _, other := range reads {
-			if len(other.Path) == o.depth && other.isKeyFor(r, column) {
-				return []json.RawMessage{other.storedForm(o.fields[i].value)}
+			if len(other.Path) == o.depth && other.isKeyFor(r, column) && !mayReplaceKey(reads, r) {
+				return other.storedForm(o.fields[i].value)
 			}
 		}
 	}
 	return nil
 }
 
+// mayReplaceKey reports whether another value may stand in the place of a key beside a value.
+func mayReplaceKey(beside []tracedRead, r tracedRead) bool {
+	return slices.ContainsFunc(beside, func(other tracedRead) bool {
+		return other.Key && other.MayBeReplaced && other.IsOfSameRow(r.Column)
+	})
+}
+
 // isKeyFor reports whether a read is a column of another one's row, in the same object.
 func (r tracedRead) isKeyFor(other tracedRead, column string) bool {
 	parent := func(path []string) []string { return path[:max(len(path)-1, 0)] }
 	isBeside := len(r.Path) == len(other.Path) && slices.Equal(parent(r.Path), parent(other.Path))
+	isInSameObject := r.Path == nil || r.Object == other.Object
 	isReadable := r.Form == lineage.Plain || r.Form == lineage.Copied && r.Type.Kind != row.Bytes
-	return r.Origin == column && r.IsOfSameRow(other.Column) && isReadable && isBeside && !r.MayBeReplaced
+	return r.Origin == column && r.IsOfSameRow(other.Column) && isReadable && isBeside && isInSameObject && !r.MayBeReplaced
 }

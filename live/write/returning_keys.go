@@ -5,9 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/lineage"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -41,38 +39,87 @@ func (t *tracer) planKeys(ctx context.Context, n int) error {
 func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tracedRead) {
 	untraced := &p.schema.untraced
 	for _, r := range c.reads {
-		isHidden := !p.w.shows(r.Column)
-		if r.Key || isHidden && !r.Row.IsInBranch() {
-			judged = append(judged, r)
-			continue
-		}
-		isReturned := p.returnsKey(c, r) && (r.Path == nil || !c.mayReplaceKeyOf(r))
-		// In a UNION or a merged object, the returned key may be that of another row.
-		isInUniformList := r.IsAggregated && (isHidden || !c.mixesKeyOf(r))
-		isReliable := isReturned && (isInUniformList || r.Path == nil && !r.Row.IsInBranch())
-		isAdded := !isReliable && p.addKeyOnce(ctx, r)
-		switch {
-		case isAdded && r.IsAggregated: // Nothing tells which of the rows is behind which part.
-			r.Path = nil
-		case isAdded, isReturned, isHidden:
-		case c.mayReplaceKeyOf(r):
+		switch p.findKey(ctx, c, r) {
+		case keyUnneeded, keyReturned:
+		case keyAdded:
+			if r.IsAggregated() { // Nothing tells which of the rows is behind which part of a list.
+				r.Path = nil
+			}
+		case keyMissing:
 			untraced.Omitted = append(untraced.Omitted, r.Column)
-		case isAskedFor(r.Read), r.IsInView && !hasSameOrigin(c.Column, r.Column):
+		case keyOmittedByView:
 			untraced.Sent = append(untraced.Sent, r.Column)
 			continue
-		default:
-			untraced.Omitted = append(untraced.Omitted, r.Column)
 		}
 		judged = append(judged, r)
 	}
 	return judged
 }
 
-// mayReplaceKeyOf recognizes an object that has a key, and so is expected to be filtered.
-func (c tracedColumn) mayReplaceKeyOf(r tracedRead) bool {
-	return slices.ContainsFunc(c.reads, func(other tracedRead) bool {
-		return other.Key && other.MayBeReplaced && other.IsOfSameRow(r.Column)
-	})
+// keySource says how the row of a returned value is identified.
+type keySource uint8
+
+const (
+	keyUnneeded keySource = iota // All users get the value, or none.
+	keyReturned
+	keyAdded
+	keyMissing
+	// keyOmittedByView makes a view count as a table without an entity.
+	keyOmittedByView
+)
+
+// findKey adds a key unless the statement returns one that belongs to the value for certain.
+func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) keySource {
+	isHidden := !p.w.shows(r.Column)
+	if r.Key || isHidden && !r.Row.IsInBranch() {
+		return keyUnneeded
+	}
+	isReturned := p.returnsKey(c, r)
+	if isReturned && p.isReturnedKeyEnough(c, r) {
+		return keyReturned
+	}
+	isAdded := p.addKeyOnce(ctx, r)
+	isOmittedByView := func(key row.Column) bool { return r.ViewOmits(key.Name) }
+	switch {
+	case isAdded:
+		return keyAdded
+	case isReturned:
+		return keyReturned
+	case isHidden:
+		return keyUnneeded
+	case !hasSameOrigin(c.Column, r.Column) && slices.ContainsFunc(primaryKeyOf(p.schema.tables[r.Table]), isOmittedByView):
+		return keyOmittedByView
+	}
+	return keyMissing
+}
+
+// isReturnedKeyEnough is false if something else may stand in a value's place, such as a default or
+// another branch of a UNION. Only an added key shows that no stored row is behind that.
+func (p *keyPlan) isReturnedKeyEnough(c tracedColumn, r tracedRead) bool {
+	switch {
+	case !r.IsAggregated():
+		return r.Path == nil && !r.Row.IsInBranch()
+	case !p.w.shows(r.Column):
+		return true
+	case r.Form == lineage.Converted && mayStoreNullKey(p.schema.tables[r.Table]):
+		return false
+	}
+	isKeylessAlternative := func(other tracedRead) bool { return slices.Equal(other.Path, r.Path) && !p.returnsKey(c, other) }
+	return !c.mixesKeyOf(r) && !slices.ContainsFunc(c.reads, isKeylessAlternative)
+}
+
+func primaryKeyOf(table *row.Table) (columns []row.Column) {
+	for _, i := range table.Key {
+		c := table.Columns[i]
+		c.Type = withoutLabels(c.Type)
+		columns = append(columns, c)
+	}
+	return columns
+}
+
+// mayStoreNullKey is false if NULL in a key can only stand for no row, as in an outer join.
+func mayStoreNullKey(table *row.Table) bool {
+	return table.Engine == row.SQLite && slices.ContainsFunc(table.Key, func(i int) bool { return !table.Columns[i].NotNull })
 }
 
 func (c tracedColumn) mixesKeyOf(r tracedRead) bool {
@@ -82,6 +129,9 @@ func (c tracedColumn) mixesKeyOf(r tracedRead) bool {
 // returnsKey reports whether the declared statement has the key of a value's row beside it.
 func (p *keyPlan) returnsKey(c tracedColumn, r tracedRead) bool {
 	beside := c.reads
+	if r.Path != nil && mayReplaceKey(beside, r) {
+		return false
+	}
 	if r.Path == nil {
 		beside = nil
 		for _, other := range p.columns {
@@ -116,15 +166,13 @@ func (p *keyPlan) addKeyOnce(ctx context.Context, r tracedRead) bool {
 
 // addKey reports whether the database accepts the statement with the key of one more row.
 func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bool {
-	keys := slices.Clone(p.keys)
-	for _, i := range table.Key {
-		c := table.Columns[i]
-		if c.Unreadable || c.Type.Kind == row.Array { // An admission takes no array.
-			return false
-		}
-		keys = append(keys, r.KeyColumn(c))
+	primary := primaryKeyOf(table)
+	isUnusable := func(c row.Column) bool { return c.Unreadable || c.Type.Kind == row.Array } // An admission takes no array.
+	if primary == nil || slices.ContainsFunc(primary, isUnusable) {
+		return false
 	}
-	text, ok := p.declared.WithKeys(keys, func(function string) bool { return p.isVolatile(ctx, function) })
+	keys := slices.Concat(p.keys, r.Keys(primary))
+	text, ok := p.declared.WithKeys(keys, func(function string) bool { return p.function(ctx, function).isVolatile })
 	if !ok {
 		return false
 	}
@@ -132,14 +180,11 @@ func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bo
 	if err != nil {
 		return false
 	}
-	for _, key := range keys {
-		keyed.added = append(keyed.added, key.Column)
-		keyed.repeatsSubquery = keyed.repeatsSubquery || key.Row.IsInScalar()
-	}
+	keyed.added = keys
 	result := p.columnsOf(ctx, keyed.sql)
 	own := min(len(p.columns), len(result))
-	mayBe := func(c, key sqltx.Column) bool {
-		return c.Origin == "" || c.Table != key.Table || c.Origin == key.Origin
+	mayBe := func(c sqltx.Column, key lineage.Key) bool {
+		return c.Origin == "" || c.Table != key.Columns[0].Table || c.Origin == key.Columns[0].Origin
 	}
 	if !p.describes(result[:own]) || !slices.EqualFunc(result[own:], keyed.added, mayBe) {
 		return false
@@ -147,63 +192,4 @@ func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bo
 	p.keys = keys
 	p.keyed = &keyed
 	return true
-}
-
-// statementFor returns statement n, with its keys if the audience needs them.
-func (w *Write) statementFor(ctx context.Context, tx Tx, n int) (*statement, error) {
-	declared := &w.sql[n]
-	a := audienceOf(ctx)
-	if a == nil || a.schema == schemaWithoutKeys || !declared.returning || a.returning.statements[n].keyed == nil {
-		return declared, nil
-	}
-	keyed := a.returning.statements[n].keyed
-	if !slices.ContainsFunc(keyed.added, a.dependsOnRow) && !a.returning.statements[n].hasBranches() {
-		return declared, nil
-	}
-	if w.def.RowSecurity {
-		if isGranted, err := maySelect(ctx, tx, keyed.added); !isGranted {
-			return declared, err
-		}
-	}
-	return keyed, nil
-}
-
-// hasBranches reports whether only the added keys tell from which table a row of the result comes.
-func (s tracedStatement) hasBranches() bool {
-	return slices.ContainsFunc(s.columns, func(c tracedColumn) bool {
-		return slices.ContainsFunc(c.reads, func(r tracedRead) bool { return r.Row.IsInBranch() })
-	})
-}
-
-func (a *audience) dependsOnRow(c sqltx.Column) bool {
-	in := a.scopes[scopeName{table: c.Table}]
-	return in != nil && len(in.conditional) > 0
-}
-
-// maySelect reports whether the role of a transaction may read some columns. Otherwise they would
-// make a statement fail that works without them.
-func maySelect(ctx context.Context, tx Tx, columns []sqltx.Column) (bool, error) {
-	const sql = `SELECT FROM pg_catalog.pg_attribute WHERE attrelid = pg_catalog.to_regclass($1) AND attname = $2
-		AND pg_catalog.has_column_privilege(attrelid, attnum, 'SELECT')`
-	for _, c := range columns {
-		found, err := tx.Run(ctx, sql, []any{sqltext.QuoteTable(c.Table), c.Origin})
-		if found == 0 || err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-// addedKeysOf returns those of a returned row.
-func (s *statement) addedKeysOf(result *row.Table, r row.Row) (keys []narrowing.Key) {
-	first := len(result.Columns) - len(s.added)
-	for i, c := range s.added {
-		typ := result.Columns[first+i].Type
-		if result.Engine == row.SQLite { // It knows no type of an expression.
-			typ = c.Type
-		}
-		value := row.AppendJSON(nil, typ, r[first+i])
-		keys = append(keys, narrowing.Key{Table: c.Table.String(), Alias: c.RowID, Column: c.Origin, Value: value})
-	}
-	return keys
 }

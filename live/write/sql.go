@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -24,9 +25,7 @@ type statement struct {
 	params    []string // by number, beginning with 1
 	returning bool     // it has the keyword RETURNING, and clients get its rows
 	// added are the columns at the end of its result that only the server reads.
-	added []sqltx.Column
-	// repeatsSubquery means that one of them runs a scalar subquery again.
-	repeatsSubquery bool
+	added []lineage.Key
 }
 
 // parse numbers the parameters of a statement, and leaves the rest as it is written.
@@ -116,7 +115,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)
 		}
-		if err != nil && s.repeatsSubquery && !isTemporary(ctx, tx, err) {
+		if err != nil && s.keysMayCause(err) && !isTemporary(ctx, tx, err) {
 			return nil, audienceOf(ctx).dropKeys()
 		}
 		if w.db.Engine() == row.SQLite { // PostgreSQL has just accepted the statement itself

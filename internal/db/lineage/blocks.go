@@ -16,6 +16,8 @@ type block struct {
 	// name is the one that WITH gives it, and with has the blocks of its own WITH.
 	name string
 	with []*block
+	// mentions counts the sources that read it by its name.
+	mentions int
 
 	sources []*source
 	// versions are the old and new of PostgreSQL 18, which only a qualified name finds.
@@ -49,10 +51,6 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 		s.parseBranches(b, body.before(afterBranches...))
 	case body.beginWith("select"):
 		s.parseSelect(b, body[1:])
-	case body.beginWith("table"):
-		s.parseFrom(b, body[1:].before(afterBranches...))
-		delete(s.understood, body.at(1).Pos) // It has no star that could be rewritten.
-		b.outputs = b.joined
 	case body.beginWith("values"):
 		s.parseValues(b, body[1:].before(afterBranches...))
 	}
@@ -141,7 +139,7 @@ func (s *Statement) parseValues(b *block, ts tokens) {
 			if i == len(b.outputs) {
 				b.outputs = append(b.outputs, output{name: "column" + strconv.Itoa(i+1)})
 			}
-			b.outputs[i].reads = bounded(append(b.outputs[i].reads, s.computedFrom(b, value)...))
+			b.outputs[i].reads = bounded(append(b.outputs[i].reads, rearranged(s.readsIn(b, value))...))
 		}
 	}
 }
@@ -219,5 +217,4 @@ func (b *block) findNamed(name string) *block {
 	return nil
 }
 
-// choosesRows reports whether another plan may give other rows.
-func (b *block) choosesRows() bool { return b.tokens.contain("limit", "fetch", "offset", "distinct") }
+func (b *block) isGrouped() bool { return b.body.beginWith("select") && len(b.body.after("group")) > 0 }

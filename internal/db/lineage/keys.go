@@ -1,7 +1,6 @@
 package lineage
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,37 +10,35 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Key is a column of a row's primary key.
+// Key is a column that is added to a result, with a part of a row's primary key or all of it.
 type Key struct {
-	sqltx.Column
-	Row            Row
-	belowAggregate int // as in [Read]
-	// isNullArray means that a key without a row stands beside an array in another branch.
-	isNullArray bool
+	// Columns has one element unless the key is packed.
+	Columns []sqltx.Column
+	Row     Row
+	// IsPacked means that the column has any number of whole keys: see [Key.Unpack].
+	IsPacked   bool
+	aggregates []aggregate
 }
 
-// KeyColumn returns a part of the key of the read's row. Behind an aggregate, it becomes an array.
-func (r Read) KeyColumn(c row.Column) Key {
-	column := sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID}
-	key := Key{Column: column, Row: r.Row, belowAggregate: r.belowAggregate}
-	if r.IsAggregated && r.belowAggregate == 0 {
-		key.Row = nil
+// Keys takes the primary key of the read's table, and returns the columns to add for it.
+func (r Read) Keys(primary []row.Column) (keys []Key) {
+	var columns []sqltx.Column
+	for _, c := range primary {
+		columns = append(columns, sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID})
 	}
-	return key
+	if r.IsAggregated() || r.Row.isInScalar() {
+		return []Key{{Columns: columns, Row: r.Row, IsPacked: true, aggregates: r.aggregates}}
+	}
+	for single := range slices.Chunk(columns, 1) {
+		keys = append(keys, Key{Columns: single, Row: r.Row})
+	}
+	return keys
 }
-
-// MaxAggregated bounds an array of keys. One of this length may be incomplete.
-const MaxAggregated = 10_000
-
-// maxScalar bounds the bytes that are repeated, since they multiply with each nested subquery.
-const maxScalar = 8 << 10
 
 func (k Key) inner() Key {
-	return Key{Column: k.Column, Row: k.Row[1:], belowAggregate: k.belowAggregate}
+	k.Row = k.Row[1:]
+	return k
 }
-
-// isArray reports whether the aggregate is within the first source of the row.
-func (k Key) isArray() bool { return 0 < k.belowAggregate && k.belowAggregate < len(k.Row) }
 
 // WithKeys returns a text whose result ends with one more column for each key. That is NULL where
 // the key's row is not behind a row of the result. It fails if a key could reach anything else that
@@ -61,8 +58,7 @@ func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) 
 
 func (r *rewrite) addAll(keys []Key) bool {
 	for n, key := range keys {
-		needsArrays := key.belowAggregate > 0 && r.dialect == sqltext.SQLite
-		if key.Row == nil || needsArrays || !r.addTo(r.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
+		if key.Row == nil || !r.addTo(r.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
 			return false
 		}
 	}
@@ -126,18 +122,11 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 	if len(b.list) == 0 {
 		return r.addToBranches(b, key, name)
 	}
-	value, ok := r.expressionFor(key, name+"_")
-	isGrouped := b.body.beginWith("select") && len(b.body.after("group")) > 0
-	switch {
-	case key.isNullArray:
-		value = "CASE WHEN false THEN ARRAY[" + value + "] END"
-	case key.belowAggregate > 0 && key.belowAggregate == len(key.Row):
-		value = fmt.Sprintf("(pg_catalog.array_agg(%s))[1:%d]", value, MaxAggregated)
-	case isGrouped && key.isArray():
+	value, ok := r.expressionFor(b, key, name+"_")
+	if !ok {
 		return false
-	case isGrouped && r.dialect == sqltext.PostgreSQL: // Each row of a group has the grouped values.
-		value = "(pg_catalog.array_agg(" + value + "))[1]"
 	}
+	value, ok = r.collected(b, key, value)
 	r.change(b.list.last(), func(e *edit) { e.columns += ", " + value + " AS " + name + " " })
 	return ok
 }
@@ -145,7 +134,7 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 func (r *rewrite) addToBranches(b *block, key Key, name string) bool {
 	isInBlock := key.Row == nil
 	for _, from := range b.sources {
-		own := Key{Column: key.Column, isNullArray: key.isNullArray || key.isArray()}
+		own := Key{Columns: key.Columns, IsPacked: key.IsPacked}
 		if key.Row != nil && key.Row[0] == from {
 			own = key.inner()
 			isInBlock = true
@@ -159,29 +148,65 @@ func (r *rewrite) addToBranches(b *block, key Key, name string) bool {
 
 // expressionFor reads a key from the first source of its row. A subquery that lacks the key returns
 // it as a new column named carrier.
-func (r *rewrite) expressionFor(key Key, carrier string) (expression string, ok bool) {
+func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression string, ok bool) {
 	switch {
 	case key.Row == nil && r.dialect == sqltext.SQLite:
 		return "NULL", true
+	case key.Row == nil && key.IsPacked:
+		return "NULL::pg_catalog.jsonb", true
 	case key.Row == nil:
-		return "(NULL::" + sqltext.QuoteTable(key.Table) + ")." + sqltext.Quote(key.Origin), true
+		c := key.Columns[0]
+		return "(NULL::" + sqltext.QuoteTable(c.Table) + ")." + sqltext.Quote(c.Origin), true
 	case key.Row[0].kind == scalarSource:
 		return r.keyOfScalar(key.Row[0].block, key.inner(), carrier)
 	}
 	from := key.Row[0]
-	isOther := func(read Read) bool {
-		return read.Form != Plain || read.Table != key.Table || read.Origin != key.Origin
+	switch parts := r.existingParts(key); {
+	case isName(from.alias) && r.sourceNamed(b, from.alias) != from: // An inner source has its name.
+		return "", false
+	case parts != nil && key.IsPacked:
+		return r.packed(key, parts), true
+	case parts != nil:
+		return parts[0], true
+	case from.block == nil:
+		return "", false
 	}
-	isOfRow := func(read Read) bool { return slices.Equal(read.Row, key.Row) }
+	ok = r.addTo(from.block, key.inner(), carrier)
+	return from.qualifier() + carrier, ok
+}
+
+// existingParts returns an expression for each column of a key, if its first source has them all.
+func (r *rewrite) existingParts(key Key) (parts []string) {
+	from := key.Row[0]
 	isFixed := from.block == nil || r.tokens.contain("recursive") // Its branches have to share a key.
-	for _, o := range from.outputs {
+	isAggregatedWithin := len(key.aggregates) > 0 && key.aggregates[0].depth < len(key.Row)
+	needsTable := r.mayBeNull(key) && !isFixed && r.tokens.contain("left", "right", "full") // See [rewrite.packed].
+	if isAggregatedWithin || needsTable {
+		return nil
+	}
+	for _, c := range key.Columns {
+		name := key.Row.outputFor(c.Table, c.Origin, isFixed)
+		if name == "" {
+			return nil
+		}
+		parts = append(parts, from.qualifier()+sqltext.Quote(name))
+	}
+	return parts
+}
+
+// outputFor returns the name under which the first source of a row has one of its columns, or "".
+// mayShare accepts an output that has the same column of other rows too.
+func (r Row) outputFor(table row.Name, column string, mayShare bool) string {
+	isOther := func(read Read) bool { return read.Form != Plain || read.Table != table || read.Origin != column }
+	isOfRow := func(read Read) bool { return slices.Equal(read.Row, r) }
+	for _, o := range r[0].outputs {
 		isAlone := len(o.reads) == 1 && !o.reads[0].IsMixedKey
-		isKey := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther) && (isAlone || isFixed)
-		if isKey && !key.isArray() && len(outputsNamed(from.outputs, o.name)) == 1 {
-			return from.qualifier() + sqltext.Quote(o.name), true
+		hasColumn := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther)
+		if hasColumn && (isAlone || mayShare) && len(outputsNamed(r[0].outputs, o.name)) == 1 {
+			return o.name
 		}
 	}
-	return from.qualifier() + carrier, from.block != nil && r.addTo(from.block, key.inner(), carrier)
+	return ""
 }
 
 func (from *source) qualifier() string {
@@ -189,70 +214,4 @@ func (from *source) qualifier() string {
 		return ""
 	}
 	return from.alias.Raw + "."
-}
-
-// keyOfScalar repeats a scalar subquery with the key in place of its value.
-func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression string, ok bool) {
-	if !r.isRepeatable(b, key.Row) {
-		return "", false
-	}
-	defer r.keepOnlyReplacements(b.tokens) // The original must keep its single column.
-	if r.dialect == sqltext.PostgreSQL {
-		expression, ok = r.repeatForPostgres(b, key, carrier)
-	} else {
-		expression, ok = r.repeatForSQLite(b, key, carrier)
-	}
-	if len(expression) > maxScalar {
-		return "", false
-	}
-	return expression, ok
-}
-
-func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expression string, ok bool) {
-	condition := "true"
-	if b.choosesRows() {
-		condition = "_value::text IS NOT DISTINCT FROM (" + r.render(b.tokens) + ")::text"
-	}
-	ok = r.addTo(b, key, carrier)
-	return fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value) WHERE %s LIMIT 1)", carrier, r.render(b.tokens), condition), ok
-}
-
-func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression string, ok bool) {
-	if len(b.list) == 0 || key.Row.IsInBranch() {
-		return "", false
-	}
-	// SQLite takes any of several rows, so the key counts only if its row has the returned value. A
-	// subquery in FROM would not do, because that is evaluated once for all written rows.
-	inner, ok := r.expressionFor(key, carrier+"_")
-	item, _ := cutLabel(b.list)
-	value := r.render(item)
-	first := slices.Index(b.tokens, b.list[0])
-	selecting := func(list string) string {
-		return "(" + r.render(b.tokens[:first]) + " " + list + " " + r.render(b.tokens[first+len(b.list):]) + ")"
-	}
-	found := selecting(fmt.Sprintf("CASE WHEN %s IS %s THEN %s END", value, value, inner)) // It reads the same columns.
-	return fmt.Sprintf("CASE WHEN %s IS (%s, %s) THEN %s END", selecting(value+", "+inner), selecting(value), found, found), ok
-}
-
-// isRepeatable reports whether a subquery has no effects, and finds the same row each time.
-func (r *rewrite) isRepeatable(b *block, inner Row) bool {
-	if r.dialect == sqltext.SQLite { // It may evaluate a block of WITH anew for each mention.
-		isRandom := func(b *block) bool { return b != nil && b.tokens.contain("random", "randomblob") }
-		return !isRandom(b) && !slices.ContainsFunc(inner, func(from *source) bool { return isRandom(from.block) })
-	}
-	for i, t := range b.tokens {
-		named := b.parent.findNamed(r.nameOf(t))
-		// A view may call anything, and a second mention makes PostgreSQL compute all of a WITH.
-		if slices.Contains(r.viewNames, r.nameOf(t)) || named != nil && !named.body.beginWith("insert", "update", "delete") {
-			return false
-		}
-		if t.Is("for") && isAny(b.tokens.at(i+1), "update", "share", "no", "key") {
-			return false
-		}
-	}
-	return !r.callsVolatile(b.tokens)
-}
-
-func (r *rewrite) callsVolatile(ts tokens) bool {
-	return slices.ContainsFunc(r.callsIn(ts), r.isVolatile)
 }

@@ -41,20 +41,34 @@ type Statement struct {
 	// understood has the positions of the names that are known not to stand for a whole row.
 	understood map[int]bool
 	writes     []*assignments
-	viewNames  []string
-	lastWrite  int // the position of the last token of any write, apart from its RETURNING
-	sources    int // how many have been numbered
-	views      int // how many are around this text
+	// definitions has the tokens of each view that is read, with those of the views within it.
+	definitions map[string]tokens
+	lastWrite   int // the position of the last token of any write, apart from its RETURNING
+	sources     int // how many have been numbered
+	views       int // how many are around this text
 }
 
 // Parse takes a statement whose parameters are separate tokens.
 func Parse(text string, dialect sqltext.Dialect, catalog Catalog) *Statement {
-	s := &Statement{text: text, dialect: dialect, catalog: catalog}
+	s := &Statement{text: withoutTableCommands(text, dialect), dialect: dialect, catalog: catalog}
 	s.parse()
 	return s
 }
 
+// withoutTableCommands writes PostgreSQL's TABLE t as a SELECT, to which a key can be added.
+func withoutTableCommands(text string, dialect sqltext.Dialect) string {
+	ts := lex(text, dialect)
+	for i, t := range slices.Backward(ts) {
+		isLabel := ts.onlyLooksLikeClause(i) || !isName(ts.at(i+1)) || ts.at(i+1).Is("from")
+		if t.Is("table") && !isLabel {
+			text = text[:t.Pos] + "SELECT * FROM" + text[t.End():]
+		}
+	}
+	return text
+}
+
 func (s *Statement) parse() {
+	s.definitions = map[string]tokens{}
 	s.blocks = map[int]*block{}
 	s.understood = map[int]bool{}
 	s.tokens = lex(s.text, s.dialect).skipAny(";").before(";")
@@ -77,15 +91,8 @@ func (r Row) IsInBranch() bool {
 	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == branchSource })
 }
 
-// IsInScalar reports whether the row is read by a scalar subquery, which is repeated for its key.
-func (r Row) IsInScalar() bool {
+func (r Row) isInScalar() bool {
 	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == scalarSource })
-}
-
-// IsChosen reports whether a scalar subquery chooses the row among several. Its added key is then
-// also NULL if a second evaluation finds another value.
-func (r Row) IsChosen() bool {
-	return slices.ContainsFunc(r, func(from *source) bool { return from.kind == scalarSource && from.block.choosesRows() })
 }
 
 // Form says how much a statement does to a stored value. A greater one does more.
@@ -98,7 +105,10 @@ const (
 	Copied
 	// Converted ones pass through a cast or coalesce, or are a part of a list or a text.
 	Converted
-	// Computed ones are operands of any other expression.
+	// Rearranged ones belong to a row or an object that passes through any other expression. Its
+	// result may have all of them, in unknown places.
+	Rearranged
+	// Computed ones are tested, or are named as the operands of any other expression.
 	Computed
 )
 
@@ -116,18 +126,33 @@ type Read struct {
 	arrays int
 	// IsMixedKey means that another branch of a UNION has something else in place of this key.
 	IsMixedKey bool
-	// Default is the text, without SQL's quotes, of what coalesce returns if there is no value.
-	Default string
+	// Object tells apart the objects that may stand at the end of Path, as in the branches of a CASE.
+	Object Object
+	// Functions are those that have rearranged the value.
+	Functions []string
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
 	IsNamed  bool
-	IsInView bool
-	// IsAggregated means that one row of the result has the values of many stored rows.
-	IsAggregated bool
-	// belowAggregate is the length of the part of Row within its aggregate. It is zero unless that
-	// is a single one over all rows of its block.
-	belowAggregate int
+	isInView bool
+	// aggregates are those around the value, from the innermost.
+	aggregates []aggregate
 	// Written is nil unless this is a row as the statement has inserted or updated it.
 	Written *Written
+}
+
+// Object identifies the expression that has built a JSON object.
+type Object struct {
+	in  *Statement
+	pos int
+}
+
+// ViewOmits reports whether the value comes from a view that lacks another column of its row.
+func (r Read) ViewOmits(column string) bool {
+	at := slices.IndexFunc(r.Row, func(from *source) bool { return from.isView })
+	if at < 0 {
+		return r.isInView
+	}
+	isAggregatedByView := r.IsAggregated() && r.aggregates[0].depth < len(r.Row[at:])
+	return isAggregatedByView || r.Row[at:].outputFor(r.Table, column, true) == ""
 }
 
 // Reads returns what is behind each column that the database has described.
@@ -139,11 +164,8 @@ func (s *Statement) Reads(columns []sqltx.Column) (all [][]Read) {
 		}
 		isTraced := c.Origin == ""
 		for n, r := range reads {
-			reads[n].RowID = r.Row.id()
-			if r.IsAggregated && r.Row != nil {
-				reads[n].RowID += "/" + strconv.Itoa(r.belowAggregate)
-			}
-			if r.Table == c.Table && r.Origin == c.Origin && r.Form != Computed {
+			reads[n].RowID = r.rowID()
+			if r.Table == c.Table && r.Origin == c.Origin && r.Form < Rearranged {
 				reads[n].Form = Plain // It may be in a cast that changes nothing.
 				isTraced = true
 			}
@@ -157,7 +179,7 @@ func (s *Statement) Reads(columns []sqltx.Column) (all [][]Read) {
 }
 
 // Calls returns the names that precede a parenthesis, among which are those of all functions.
-func (s *Statement) Calls() []string { return s.callsIn(s.tokens) }
+func (s *Statement) Calls() []string { return s.callsIn(s.withDefinitions(s.tokens)) }
 
 func (s *Statement) callsIn(ts tokens) (names []string) {
 	for i, t := range ts {

@@ -1,6 +1,7 @@
 package lineage_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,7 +49,7 @@ func TestReadsTellTheMentionsOfATableApart(t *testing.T) {
 				if r.Written != nil {
 					path[0] = "new"
 				}
-				got[i] = append(got[i], strings.Join(path, ".")+[]string{"", ":copied", ":converted", ":computed"}[r.Form])
+				got[i] = append(got[i], strings.Join(path, ".")+[]string{"", ":copied", ":converted", ":rearranged", ":computed"}[r.Form])
 			}
 		}
 		if fmt.Sprint(got) != want {
@@ -91,11 +92,35 @@ func FuzzWithKeys(f *testing.F) {
 				if len(reads) == 0 {
 					t.Fatal("a plain column would not be filtered")
 				}
-				if _, hasKey := s.WithKeys([]lineage.Key{reads[0].KeyColumn(columnA.Column)}, isVolatile); hasKey && reads[0].Row == nil {
-					t.Fatal("an unknown row has a key")
-				}
-				s.WithKeys([]lineage.Key{{Row: reads[0].Row}}, isVolatile) // No list has this key, so subqueries are rewritten.
+				checkAddedKey(t, s, reads[0])
 			}
+		}
+	})
+}
+
+func checkAddedKey(t *testing.T, s *lineage.Statement, r lineage.Read) {
+	t.Helper()
+	keys := r.Keys([]row.Column{columnA.Column})
+	text, hasKey := s.WithKeys(keys, isVolatile)
+	if hasKey && r.Row == nil {
+		t.Fatal("an unknown row has a key")
+	}
+	if again, _ := s.WithKeys(keys, isVolatile); again != text {
+		t.Fatalf("adding a key has changed the parsed statement: got %s, and then %s", text, again)
+	}
+}
+
+func FuzzUnpack(f *testing.F) {
+	f.Add("it's")
+	f.Add(`[[{"0":"X'00'"},null],{}]`)
+	key := lineage.Key{Columns: []sqltx.Column{{Column: row.Column{Type: row.Type{Engine: row.SQLite}}}}}
+	f.Fuzz(func(t *testing.T, text string) {
+		_, _ = key.Unpack(row.TextValue(text))
+		text = strings.ToValidUTF8(text, "")
+		packed, _ := json.Marshal([]any{nil, []any{map[string]string{"0": "'" + strings.ReplaceAll(text, "'", "''") + "'"}}})
+		keys, err := key.Unpack(row.TextValue(string(packed)))
+		if err != nil || len(keys) != 1 || keys[0][0].Text() != text {
+			t.Fatalf("got %v and the error %v for %s", keys, err, packed)
 		}
 	})
 }

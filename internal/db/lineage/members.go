@@ -39,7 +39,7 @@ func mayHaveMember(object tokens, name string) bool {
 // countPairsNamed takes the arguments of json_build_object. A computed name may be any.
 func countPairsNamed(arguments []tokens, name string) (count int) {
 	for pair := range slices.Chunk(arguments, 2) {
-		if written := withoutCasts(pair[0]); !isLiteral(written) || written[0].Text == name {
+		if written := withoutCasts(pair[0]); !isLiteral(written) || mayTruncate(pair[0]) || written[0].Text == name {
 			count++
 		}
 	}
@@ -48,11 +48,30 @@ func countPairsNamed(arguments []tokens, name string) (count int) {
 
 func isLiteral(ts tokens) bool { return len(ts) == 1 && ts[0].Raw == sqltext.Literal(ts[0].Text) }
 
+// mayTruncate recognizes a cast after which a name may differ from its literal.
+func mayTruncate(name tokens) bool { return name.contain("char", "character", "varchar", "bpchar") }
+
+// memberOf returns the reads of one member of an object or a composite value.
+func memberOf(name string, object []Read) []Read {
+	kept := slices.DeleteFunc(onlyObjects(object), func(r Read) bool {
+		return r.Path != nil && r.Path[0] != name && r.Path[0] != ""
+	})
+	return changed(kept, func(r *Read) {
+		if len(r.Path) == 1 {
+			r.Path = nil
+			r.IsNamed = r.IsNamed || r.Form == Copied
+			r.Form = max(r.Form, Converted)
+		} else if r.Path != nil {
+			r.Path = r.Path[1:]
+			r.MayBeReplaced = true // It is not known whether the member is an object or a list.
+		}
+	})
+}
+
 // removedBy applies the right operand of - to the members of an object.
 func removedBy(operand tokens, reads []Read) []Read {
 	names, isKnown := namesIn(operand)
-	mayBeTruncated := operand.contain("char", "character", "varchar", "bpchar")
-	if !isKnown || mayBeTruncated {
+	if !isKnown || mayTruncate(operand) {
 		return replacedBy(func(string) bool { return true }, reads)
 	}
 	return withoutMembers(names, reads)
@@ -91,7 +110,8 @@ func namesIn(operand tokens) (names []string, isKnown bool) {
 
 // namesInArrayLiteral returns nil unless it is given a literal such as '{a,b}'.
 func namesInArrayLiteral(ts tokens) []string {
-	if ts = withoutCasts(ts); !isLiteral(ts) || !arrayOfNames.MatchString(ts[0].Text) {
+	ts = withoutCasts(ts)
+	if !isLiteral(ts) || !arrayOfNames.MatchString(ts[0].Text) {
 		return nil
 	}
 	return strings.FieldsFunc(ts[0].Text, func(r rune) bool { return strings.ContainsRune("{, }", r) })

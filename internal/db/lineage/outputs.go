@@ -117,7 +117,7 @@ func (s *Statement) expandStar(b *block, item tokens) []output {
 	from := s.sourceNamed(b, qualifier)
 	isComposite := item.beginWith("(") && s.columnNamed(b, qualifier) != nil
 	if from == nil || isComposite {
-		return []output{{isUnknown: true, reads: s.computedFrom(b, item)}}
+		return []output{{isUnknown: true, reads: computed(s.readsIn(b, item[:max(len(item)-2, 0)]))}}
 	}
 	if slices.Contains(b.sources, from) && !item.beginWith("(") {
 		s.understood[qualifier.Pos] = true
@@ -188,7 +188,7 @@ func outputAt(outputs []output, i, width int, name string) output {
 	case fits && fromEnd >= 0 && !slices.ContainsFunc(outputs[fromEnd:], isUnknown):
 		return outputs[fromEnd]
 	}
-	return output{name: name, reads: withoutRows(slices.Concat(readsOf(outputsNamed(outputs, name)), unknownReads(outputs)))}
+	return output{name: name, reads: slices.Concat(withoutRows(readsOf(outputsNamed(outputs, name))), unknownReads(outputs))}
 }
 
 func withoutRows(reads []Read) []Read { return changed(reads, func(r *Read) { r.Row = nil }) }
@@ -246,7 +246,9 @@ func (s *Statement) renamed(outputs []output, list tokens) []output {
 	outputs = slices.Clone(outputs)
 	for i, name := range list.split(",") {
 		if i == len(outputs) || outputs[i].isUnknown {
-			outputs = slices.Insert(outputs, i, output{reads: withoutRows(readsOf(outputs[i:]))})
+			known := slices.DeleteFunc(slices.Clone(outputs[i:]), isUnknown)
+			reads := slices.Concat(withoutRows(readsOf(known)), unknownReads(outputs[i:]))
+			outputs = slices.Insert(outputs, i, output{reads: reads})
 		}
 		outputs[i].name = s.nameOf(name.at(0))
 	}

@@ -60,7 +60,10 @@ func (s *Statement) isUsedWhole(name string, columns []output, scope tokens) boo
 		}
 		qualifiesColumn := scope.at(i+1).Is(".") && outputsNamed(columns, s.nameOf(scope.at(i+2))) != nil
 		isColumnOrLabel := isAny(scope.at(i-1), ".", "as") || scope.at(i-2).Is(".") && isName(scope.at(i-1))
-		if !qualifiesColumn && !isColumnOrLabel {
+		// In an expression, a column takes precedence over a source of the same name.
+		isOperand := isAny(scope.at(i-1), "by", "where", "and", "or", "=") && !scope.at(i+1).Is(".")
+		isOwnColumn := isOperand && outputsNamed(columns, name) != nil
+		if !qualifiesColumn && !isColumnOrLabel && !isOwnColumn {
 			return true
 		}
 	}

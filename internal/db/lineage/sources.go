@@ -13,6 +13,7 @@ type source struct {
 	number  int
 	alias   sqltext.Token // or else its name
 	outputs []output
+	isView  bool
 	// block is nil unless the source is a subquery that may be rewritten.
 	block *block
 	// wholeRows are the mentions of its row that [rewrite.rebuildRow] can replace.
@@ -57,14 +58,16 @@ func (s *Statement) tableSource(name tokens) *source {
 	}
 	view.parse()
 	if relation.Definition != "" {
-		s.viewNames = append(s.viewNames, s.nameOf(name.last()))
+		from.isView = true
+		namesake := s.definitions[s.nameOf(name.last())] // It may be in another schema.
+		s.definitions[s.nameOf(name.last())] = slices.Concat(namesake, view.withDefinitions(view.tokens))
 	}
 	var outputs []output
 	for i, c := range relation.Columns {
 		o := output{name: s.fold(c.Name), reads: []Read{{Column: c, Row: Row{}}}, followsTable: true}
 		if relation.Definition != "" {
 			o.reads = changed(outputAt(view.outer.outputs, i, len(relation.Columns), o.name).reads, func(r *Read) {
-				r.IsInView = true
+				r.isInView = true
 				r.IsNamed = r.IsNamed && r.Form != Plain // PostgreSQL stores a star as a list.
 			})
 		}
@@ -76,6 +79,17 @@ func (s *Statement) tableSource(name tokens) *source {
 	return from
 }
 
+// withDefinitions returns some tokens, followed by those of the views that they may read.
+func (s *Statement) withDefinitions(ts tokens) tokens {
+	all := slices.Clone(ts)
+	for name, definition := range s.definitions {
+		if slices.ContainsFunc(ts, func(t sqltext.Token) bool { return s.nameOf(t) == name }) {
+			all = append(all, definition...)
+		}
+	}
+	return all
+}
+
 // parseFrom adds sources to a block one by one, so that LATERAL finds the earlier ones.
 func (s *Statement) parseFrom(b *block, ts tokens) {
 	for _, joins := range ts.split(",") {
@@ -83,7 +97,7 @@ func (s *Statement) parseFrom(b *block, ts tokens) {
 		var kind tokens // the words before JOIN
 		for _, item := range joins.split("join") {
 			right := len(b.joined)
-			s.parseJoined(b, item.skipAny("lateral", "only"))
+			s.parseJoined(b, item.skipAny("only"))
 			using, _ := item.after("using").cutParentheses()
 			if kind.contain("natural") || len(using) > 0 {
 				b.mergesColumns = true
@@ -117,22 +131,32 @@ func isJoin(ts tokens) bool {
 }
 
 func (s *Statement) parseSource(b *block, item tokens) (from *source) {
+	isLateral := item.beginWith("lateral")
+	item = item.skipAny("lateral")
 	schema, name, rest := item.cutName()
 	inside, afterParentheses := item.cutParentheses()
 	switch named := b.findNamed(s.nameOf(name)); {
 	case isJoin(inside):
 		from = s.aliasedJoin(b, inside)
 		rest = afterParentheses
+	case item.beginWith("(") && !isLateral:
+		from = s.subquerySource(fromSource, s.parseWithoutSiblings(inside, b))
+		rest = afterParentheses
 	case item.beginWith("("):
 		from = s.subquerySource(fromSource, s.parseBlock(inside, b))
+		s.shortenOuterRows(b, from)
 		rest = afterParentheses
 	case rest.beginWith("("), name.Is("rows") && rest.beginWith("from"): // It is a function.
 		from = s.newSource(fromSource)
 		inside, rest = rest.skipAny("from").cutParentheses()
-		from.outputs[0].reads = bounded(s.computedFrom(b, inside))
-		rest = rest.skipAny("with", "ordinality")
+		from.outputs = s.outputsOfFunction(b, s.nameOf(name), inside)
+		if rest.beginWith("with") {
+			from.outputs = append(from.outputs, output{name: "ordinality"})
+			rest = rest.skip(2)
+		}
 	case named != nil && !isName(schema):
 		from = s.subquerySource(fromSource, named)
+		named.mentions++
 		s.understood[name.Pos] = named.tokens != nil // A recursive mention has none yet.
 	default:
 		from = s.tableSource(item[:len(item)-len(rest)])
@@ -144,6 +168,21 @@ func (s *Statement) parseSource(b *block, item tokens) (from *source) {
 	columns, _ := rest.cutParentheses()
 	from.outputs = s.renamed(from.outputs, columns)
 	return from
+}
+
+// parseWithoutSiblings parses a subquery that does not see the other sources of its block.
+func (s *Statement) parseWithoutSiblings(ts tokens, b *block) *block {
+	return s.parseBlock(ts, &block{parent: b.parent, with: b.with})
+}
+
+// outputsOfFunction knows the columns of json_each, whose keys reveal no values.
+func (s *Statement) outputsOfFunction(b *block, function string, arguments tokens) []output {
+	reads := bounded(s.computedBy(b, function, arguments))
+	listsMembers := strings.TrimSuffix(withoutBinary(function), "_text") == "json_each"
+	if listsMembers && s.dialect == sqltext.PostgreSQL {
+		return []output{{name: "key", reads: atLeast(Computed, reads)}, {name: "value", reads: reads}}
+	}
+	return []output{{isUnknown: true, reads: reads}}
 }
 
 // aliasedJoin takes the inside of (a JOIN b) AS j, which passes on whole rows of its sources.
@@ -186,7 +225,8 @@ func (s *Statement) merged(left, right []output, using, kind tokens) []output {
 
 // cutAlias returns the name itself if no alias follows it.
 func cutAlias(name sqltext.Token, ts tokens) (alias sqltext.Token, rest tokens) {
-	switch ts = ts.skipAny("*"); {
+	ts = ts.skipAny("*")
+	switch {
 	case ts.beginWith("as"):
 		return ts.at(1), ts.skip(2)
 	case isName(ts.at(0)) && !ts.beginWith(afterTable...):

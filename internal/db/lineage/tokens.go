@@ -9,9 +9,23 @@ import (
 // tokens are a part of a statement, without comments.
 type tokens []sqltext.Token
 
-func lex(text string, dialect sqltext.Dialect) tokens {
+// longOperators are those that [sqltext.Lex] splits, and whose parts would mean something else.
+var longOperators = []string{"#-", ":="}
+
+func lex(text string, dialect sqltext.Dialect) (ts tokens) {
 	all, _ := sqltext.Lex(text, dialect) // The database rejects a text that has no tokens.
-	return slices.DeleteFunc(all, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment })
+	for _, t := range all {
+		joined := text[ts.last().Pos:t.End()]
+		switch {
+		case t.Kind == sqltext.Comment:
+		case len(ts) > 0 && slices.Contains(longOperators, joined):
+			ts[len(ts)-1].Raw = joined
+			ts[len(ts)-1].Text = joined
+		default:
+			ts = append(ts, t)
+		}
+	}
+	return ts
 }
 
 // at returns the zero token for an index out of range.
@@ -54,6 +68,28 @@ func (ts tokens) index(words ...string) int {
 		}
 	}
 	return len(ts)
+}
+
+// operators returns the positions of some keywords or symbols outside all brackets and CASEs.
+func (ts tokens) operators(words ...string) (positions []int) {
+	depth := 0
+	for i, t := range ts {
+		switch {
+		case ts.at(i - 1).Is("."):
+		case depth == 0 && isAny(t, words...):
+			positions = append(positions, i)
+		case isAny(t, "(", "[", "case"):
+			depth++
+		case isAny(t, ")", "]", "end"):
+			depth--
+		}
+	}
+	return positions
+}
+
+// firstOperator returns the length if there is none.
+func (ts tokens) firstOperator(words ...string) int {
+	return append(ts.operators(words...), len(ts))[0]
 }
 
 // onlyLooksLikeClause recognizes t.from, AS from, IS DISTINCT FROM and WITHIN GROUP.

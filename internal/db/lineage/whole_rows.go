@@ -27,8 +27,8 @@ func (s *Statement) findWholeRows(b *block) {
 		}
 		if ts.beginWith(takeAnyRow...) {
 			arguments, _ := ts[1:].cutParentheses()
-			for _, argument := range arguments.skipAny("distinct").before("order").split(",") {
-				s.noteWholeRow(b, argument)
+			for _, argument := range arguments.skipAny("distinct").split(",", "order") {
+				s.noteWholeRow(b, argument.skipAny("by"))
 			}
 		}
 		ts = ts[1:]

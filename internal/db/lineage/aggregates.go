@@ -1,0 +1,88 @@
+package lineage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// aggregate is a function that collects the values of many rows, or ARRAY(SELECT …).
+type aggregate struct {
+	// depth is the length of a [Row] in the block that has the aggregate.
+	depth      int
+	clauses    tokens // FILTER and OVER
+	isSubquery bool
+}
+
+func aggregated(by aggregate, reads []Read) []Read {
+	return changed(converted(reads), func(r *Read) {
+		by.depth = len(r.Row)
+		r.aggregates = slices.Concat(r.aggregates, []aggregate{by})
+		r.arrays++
+	})
+}
+
+// IsAggregated reports whether one row of the result has the values of many stored rows.
+func (r Read) IsAggregated() bool { return len(r.aggregates) > 0 }
+
+// rowID is the same for the reads that come from the same stored rows.
+func (r Read) rowID() string {
+	if r.Row == nil {
+		return ""
+	}
+	id := []byte(r.Row.id())
+	for _, by := range r.aggregates {
+		id = fmt.Appendf(id, "/%d:%d", by.depth, by.clauses.at(0).Pos)
+	}
+	return string(id)
+}
+
+// shortenOuterRows takes a subquery of a block. Where it aggregates or rearranges the values of one
+// of the block's own rows, the block can read that key itself. The subquery could not collect it,
+// since an aggregate over outer columns alone belongs to the outer block.
+func (s *Statement) shortenOuterRows(b *block, subquery *source) {
+	mayOwnAggregate := b.isGrouped() || s.dialect == sqltext.SQLite && b.body.beginWith("select")
+	if mayOwnAggregate {
+		return
+	}
+	shorten := func(r *Read) {
+		at := slices.IndexFunc(r.Row, func(from *source) bool { return slices.Contains(b.sources, from) })
+		if at < 0 || r.Key || r.Row[:at].IsInBranch() {
+			return
+		}
+		inner := slices.DeleteFunc(slices.Clone(r.aggregates), func(by aggregate) bool { return by.depth >= len(r.Row[at:]) })
+		if len(inner) < len(r.aggregates) || r.Form == Rearranged {
+			r.Row = r.Row[at:]
+			r.aggregates = inner
+		}
+	}
+	for i, o := range subquery.outputs {
+		subquery.outputs[i].reads = changed(o.reads, shorten)
+	}
+}
+
+// collected applies the aggregates of a block to the expression of a key.
+func (r *rewrite) collected(b *block, key Key, value string) (expression string, ok bool) {
+	// Any row of a group has the grouped values. SQLite takes one by itself.
+	needsOneOfGroup := b.isGrouped() && r.dialect == sqltext.PostgreSQL
+	own := key.aggregatesInBlock()
+	if needsOneOfGroup && (len(own) == 0 || own[0].isWindow()) {
+		value = "(pg_catalog.array_agg(" + value + "))[1]"
+	}
+	for _, by := range own {
+		mayDiffer := by.clauses.contain("select") && choosesRows(r.withDefinitions(by.clauses))
+		if mayDiffer || !r.isRepeatable(by.clauses) {
+			return "", false
+		}
+		value = r.listOf(value, r.render(by.clauses))
+	}
+	return value, true
+}
+
+func (by aggregate) isWindow() bool { return len(by.clauses.after("over")) > 0 }
+
+// aggregatesInBlock returns the calls in the block that reads the first source of the key's row.
+func (k Key) aggregatesInBlock() []aggregate {
+	return slices.DeleteFunc(slices.Clone(k.aggregates), func(by aggregate) bool { return by.depth != len(k.Row) || by.isSubquery })
+}

@@ -1,0 +1,148 @@
+package lineage
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// reducingOperators give a truth value or a number, which cannot hold a row.
+var reducingOperators = strings.Fields("or and not is isnull notnull in like ilike = <> != < > <= >= @> <@ && @@ @? ? ?| ?& ~ ~* !~ ~~ + * / %")
+
+// objectOperators pass on the members of JSON objects. Those that bind least come first.
+var objectOperators = [][]string{{"||", "->", "->>", "#>", "#>>", "#-"}, {"-"}}
+
+// readsInOperation takes one of the [objectOperators].
+func (s *Statement) readsInOperation(b *block, left tokens, operator string, right tokens) []Read {
+	object := onlyObjects(s.readsIn(b, left))
+	operand := onlyObjects(s.readsIn(b, right))
+	switch {
+	case s.dialect == sqltext.SQLite, operator == "||" && (isPlainText(left) || isPlainText(right)):
+		return computed(slices.Concat(object, operand))
+	case operator == "||":
+		object = replacedBy(func(member string) bool { return mayHaveMember(right, member) }, object)
+		return slices.Concat(object, operand)
+	case operator == "-":
+		object = removedBy(right, object)
+	case operator == "#-":
+		path := namesInArrayLiteral(right)
+		object = replacedBy(func(member string) bool { return path == nil || path[0] == member }, object)
+	case operator == "#>", operator == "#>>":
+		object = atPath(namesInArrayLiteral(right), object)
+	default:
+		object = selectedBy(right, object)
+	}
+	return slices.Concat(object, atLeast(Computed, flattened(operand)))
+}
+
+// isPlainText recognizes an operand with which || joins texts instead of objects.
+func isPlainText(operand tokens) bool {
+	value := withoutCasts(operand)
+	return operand.last().Is("text") || isLiteral(value) && !json.Valid([]byte(value[0].Text))
+}
+
+// selectedBy applies the right operand of -> or ->>.
+func selectedBy(operand tokens, object []Read) []Read {
+	value := withoutCasts(operand).skipAny("-")
+	switch {
+	case len(value) == 1 && value[0].Kind == sqltext.Number:
+		return itemOf(object)
+	case isLiteral(value) && !mayTruncate(operand) && strings.Trim(value[0].Text, "-0123456789") != "":
+		return memberOf(value[0].Text, object)
+	}
+	return computed(object)
+}
+
+// atPath applies the right operand of #> or #>>. The path is nil if it is unknown.
+func atPath(path []string, object []Read) []Read {
+	if path == nil {
+		return computed(object)
+	}
+	for _, step := range path {
+		if strings.Trim(step, "0123456789") == "" { // It may be an index or a name.
+			return computed(object)
+		}
+		object = memberOf(step, object)
+	}
+	return object
+}
+
+// readsInCase takes what follows the keyword CASE.
+func (s *Statement) readsInCase(b *block, ts tokens) (reads []Read) {
+	start := 0
+	for _, end := range ts.operators("when", "then", "else", "end") {
+		part := onlyObjects(s.readsIn(b, ts[start:end]))
+		if !isAny(ts.at(start-1), "then", "else") {
+			part = atLeast(Computed, flattened(part))
+		}
+		reads = append(reads, part...)
+		start = end + 1
+	}
+	return reads
+}
+
+// afterOperand returns what follows the first name, constant, call, CASE or pair of parentheses.
+func afterOperand(ts tokens) (rest tokens) {
+	switch {
+	case ts.beginWith("case"):
+		return ts[1:].skip(ts[1:].firstOperator("end") + 1)
+	case ts.beginWith("("):
+		_, rest = ts.cutParentheses()
+		if rest.beginWith(".") {
+			return rest.skip(2)
+		}
+		return rest
+	case !isName(ts.at(0)):
+		return ts.skip(1)
+	}
+	_, _, rest = ts.cutName()
+	if !rest.beginWith("(") {
+		return rest
+	}
+	_, rest = rest.cutParentheses()
+	if rest.beginWith("filter") {
+		_, rest = rest[1:].cutParentheses()
+	}
+	if rest.beginWith("over") {
+		return afterOperand(rest[1:])
+	}
+	return rest
+}
+
+// computedFrom finds the operands of an expression of any form.
+func (s *Statement) computedFrom(b *block, ts tokens) (reads []Read) {
+	for len(ts) > 0 {
+		rest := afterOperand(ts)
+		switch {
+		case ts.beginWith("::"): // A type may have the name of a table.
+			rest = afterOperand(rest)
+		case ts.beginWith(reducingOperators...):
+			rest = ts[1:]
+		case ts.beginWith("["):
+			reads = append(reads, s.readsInAll(b, rest.before("]").split(","))...)
+			rest = rest.after("]")
+		case len(rest) == 0 && ts.operators(reducingOperators...) != nil: // Its brackets do not match.
+		default:
+			reads = append(reads, s.readsIn(b, ts[:len(ts)-len(rest)])...)
+		}
+		ts = rest
+	}
+	return computed(reads)
+}
+
+// computedBy takes a call of a function whose effect is unknown.
+func (s *Statement) computedBy(b *block, function string, arguments tokens) []Read {
+	if isSubquery(arguments) {
+		return computed(s.readsInScalar(b, arguments))
+	}
+	return changed(computed(s.readsInAll(b, argumentsIn(arguments))), func(r *Read) {
+		r.Functions = slices.Concat(r.Functions, []string{function})
+	})
+}
+
+// computed takes the operands of an expression whose effect is unknown.
+func computed(reads []Read) []Read { return rearranged(onlyObjects(reads)) }
+
+func rearranged(reads []Read) []Read { return atLeast(Rearranged, flattened(reads)) }

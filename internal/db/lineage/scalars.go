@@ -1,0 +1,125 @@
+package lineage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// A scalar subquery has room for only one column, so it runs a second time to return its key. If
+// that run may find other rows, their keys count only if they give the same value.
+
+// maxScalar bounds the bytes that are repeated, since they multiply with each nested subquery.
+const maxScalar = 16 << 10
+
+// keyOfScalar also takes the subquery of ARRAY(SELECT …).
+func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression string, ok bool) {
+	defer r.keepOnlyReplacements(b.tokens) // The original must keep its single column.
+	if r.dialect == sqltext.PostgreSQL {
+		expression, ok = r.repeatForPostgres(b, key, carrier)
+	} else {
+		expression, ok = r.repeatForSQLite(b, key, carrier)
+	}
+	return expression, ok && len(expression) <= maxScalar
+}
+
+func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expression string, ok bool) {
+	mayDiffer := choosesRows(r.reachOf(b))
+	repeated := b.tokens
+	if !mayDiffer { // Without its locks, it finds at least the same rows.
+		repeated = repeated.before("for")
+	}
+	if !r.isRepeatable(repeated) {
+		return "", false
+	}
+	r.keepInlined(b)
+	keys := r.listOf(carrier, "")
+	if mayDiffer {
+		const values = "pg_catalog.array_agg(_value::text)"
+		original := fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value))", values, r.render(repeated))
+		keys = fmt.Sprintf("CASE WHEN %s IS NOT DISTINCT FROM %s THEN %s ELSE %s END", values, original, keys, unknownKey)
+	}
+	ok = r.addTo(b, key, carrier)
+	return fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value))", keys, r.render(repeated)), ok
+}
+
+// repeatForSQLite replaces the list, because SQLite may evaluate a subquery in FROM only once for
+// all written rows.
+func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression string, ok bool) {
+	isRandom := func(from *source) bool { return from.block != nil && !r.isRepeatable(from.block.tokens) }
+	if len(b.list) == 0 || !r.isRepeatable(b.tokens) || slices.ContainsFunc(key.Row, isRandom) {
+		return "", false
+	}
+	original := r.render(b.tokens)
+	keys, ok := r.expressionFor(b, key, carrier+"_")
+	if !ok {
+		return "", false
+	}
+	keys, ok = r.collected(b, key, keys)
+	item, _ := cutLabel(b.list)
+	first := slices.Index(b.tokens, b.list[0])
+	selecting := func(list string) string {
+		return "(" + r.render(b.tokens[:first]) + " " + list + " " + r.render(b.tokens[first+len(b.list):]) + ")"
+	}
+	hasOneRow := len(key.aggregatesInBlock()) > 0 && !b.tokens.contain("group", "over")
+	if hasOneRow && !choosesRows(r.reachOf(b)) {
+		return selecting(keys), ok
+	}
+	// SQLite takes any of several rows. So the keys are returned under a name that spells the value
+	// of their row, and are looked up by the value of the original.
+	nameFor := func(value string) string { return "('v' || hex(quote((" + value + "))))" }
+	found := selecting(fmt.Sprintf("json_object(%s, json(%s))", nameFor(r.render(item)), keys))
+	found = fmt.Sprintf("coalesce(%s, json_object(%s, NULL))", found, nameFor("NULL"))
+	return fmt.Sprintf("coalesce(%s -> %s, %s)", found, nameFor(original), unknownKey), ok
+}
+
+// choosesRows reports whether another plan may give other rows.
+func choosesRows(ts tokens) bool { return ts.contain("limit", "fetch", "offset", "distinct", "over") }
+
+// namedSelects returns the SELECTs of enclosing WITHs that a subquery may read.
+func (r *rewrite) namedSelects(b *block) (found []*block) {
+	for _, t := range b.tokens {
+		named := b.parent.findNamed(r.nameOf(t))
+		if named != nil && !named.body.beginWith("insert", "update", "delete", "merge") {
+			found = append(found, named)
+		}
+	}
+	return found
+}
+
+// reachOf returns all the tokens that may be evaluated again with a subquery.
+func (r *rewrite) reachOf(b *block) tokens {
+	if r.namedSelects(b) != nil {
+		return r.withDefinitions(r.tokens)
+	}
+	return r.withDefinitions(b.tokens)
+}
+
+// keepInlined keeps a second mention from making PostgreSQL compute all rows of a block of WITH.
+func (r *rewrite) keepInlined(b *block) {
+	for _, named := range r.namedSelects(b) {
+		keyword := r.tokens.at(slices.Index(r.tokens, named.tokens.at(0)) - 2)
+		if named.mentions == 1 && keyword.Is("as") {
+			r.replace(tokens{keyword}, "AS NOT MATERIALIZED")
+		}
+	}
+}
+
+// isRepeatable reports whether a part has no effects, and does not depend on chance.
+func (r *rewrite) isRepeatable(part tokens) bool {
+	ts := r.withDefinitions(part)
+	if r.dialect == sqltext.SQLite {
+		return !ts.contain("random", "randomblob")
+	}
+	for i, t := range ts {
+		if t.Is("for") && isAny(ts.at(i+1), "update", "share", "no", "key") {
+			return false
+		}
+	}
+	return !r.callsVolatile(ts)
+}
+
+func (r *rewrite) callsVolatile(ts tokens) bool {
+	return slices.ContainsFunc(r.callsIn(ts), r.isVolatile)
+}
