@@ -50,6 +50,9 @@ func (a *audience) unconfirmed(narrowed mutation.Answer) *narrowing.Unconfirmed 
 	}))
 	size := func(u narrowing.Unconfirmed) int { return len(u.Result) + len(u.Row) }
 	wider.Keys = a.addedKeys()
+	if sizeOfKeys(wider.Keys) > mutation.MaxResult { // Their JSON would repeat the lists that rows share.
+		return nil
+	}
 	keys, _ := json.Marshal(wider.Keys) // Its values are valid JSON.
 	if size(wider) == size(storedPartOf(narrowed)) || max(size(wider), len(keys)) > mutation.MaxResult {
 		return nil
@@ -66,6 +69,13 @@ func (a *audience) addedKeys() (all [][]narrowing.Key) {
 		all = append(all, r.keys)
 	}
 	return all
+}
+
+func sizeOfKeys(byRow [][]narrowing.Key) (size int) {
+	for _, key := range slices.Concat(byRow...) {
+		size += len(key.Value)
+	}
+	return size
 }
 
 func storedPartOf(answer mutation.Answer) narrowing.Unconfirmed {

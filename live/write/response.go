@@ -78,8 +78,7 @@ func (w *Write) mayName(c sqltx.Column) bool {
 type returned struct {
 	rows []json.RawMessage // nil if no statement has any to return
 	size int
-	// keysSize counts the bytes of the added keys.
-	keysSize int
+	keys keyCache
 }
 
 // maxReturnedRow is the size above which a row is rejected unread. It is far above the limit of the
@@ -123,7 +122,7 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		if a := audienceOf(ctx); a != nil {
-			keys := out.takeKeys(s.added, q.Table, r)
+			keys := out.keys.take(s.added, q.Table, r)
 			a.returned = append(a.returned, returnedRow{origins, keys, s.in})
 		}
 		return err

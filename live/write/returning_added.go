@@ -81,28 +81,51 @@ const maxAddedKeys = 16 * mutation.MaxResult
 // packedColumn is the [narrowing.Key.Column] of a list that has an object for each whole key.
 const packedColumn = ""
 
-// takeKeys returns the added keys of a returned row.
-func (out *returned) takeKeys(added []lineage.Key, result *row.Table, r row.Row) (keys []narrowing.Key) {
+// keyCache reads the added keys of a write, and keeps equal lists of them only once.
+type keyCache struct {
+	lists map[packedText]json.RawMessage
+	size  int
+}
+
+type packedText struct {
+	table row.Name
+	text  string
+}
+
+// take returns the added keys of a returned row.
+func (cache *keyCache) take(added []lineage.Key, result *row.Table, r row.Row) (keys []narrowing.Key) {
 	first := len(result.Columns) - len(added)
 	for i, key := range added {
-		if out.keysSize > maxAddedKeys {
+		if cache.size > maxAddedKeys {
 			return nil
 		}
 		c := key.Columns[0]
 		found := narrowing.Key{Table: c.Table.String(), Alias: c.RowID, Column: c.Origin}
-		switch {
-		case key.IsPacked:
-			found.Column = packedColumn
-			found.Value = unpacked(key, r[first+i])
-		case result.Engine == row.SQLite: // It knows no type of an expression.
-			found.Value = row.AppendJSON(nil, c.Type, r[first+i])
-		default:
-			found.Value = row.AppendJSON(nil, result.Columns[first+i].Type, r[first+i])
+		if result.Engine == row.PostgreSQL { // SQLite knows no type of an expression.
+			c.Type = result.Columns[first+i].Type
 		}
-		out.keysSize += len(found.Value)
+		if key.IsPacked {
+			found.Column = packedColumn
+			found.Value = cache.listIn(key, r[first+i])
+		} else {
+			found.Value = row.AppendJSON(nil, c.Type, r[first+i])
+			cache.size += len(found.Value)
+		}
 		keys = append(keys, found)
 	}
 	return keys
+}
+
+func (cache *keyCache) listIn(key lineage.Key, column row.Value) json.RawMessage {
+	packed := packedText{key.Columns[0].Table, column.Text()}
+	if cache.lists == nil {
+		cache.lists = map[packedText]json.RawMessage{}
+	}
+	if cache.lists[packed] == nil {
+		cache.lists[packed] = unpacked(key, column)
+		cache.size += len(packed.text)
+	}
+	return cache.lists[packed]
 }
 
 // unpacked returns a list of distinct objects. An empty object stands for unknown rows.

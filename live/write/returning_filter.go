@@ -23,6 +23,14 @@ type rowFilter struct {
 	returnedRow
 	audience *audience
 	keep     keeper
+	// lists has the verdicts so far in the answer, whose rows may all have the same list.
+	lists map[listCell]bool
+}
+
+// listCell is a returned list with the keys of its rows, for one of the columns behind it.
+type listCell struct {
+	read        *tracedRead
+	keys, value string
 }
 
 // tracedObject is the row or an object in one of its JSON values.
@@ -33,8 +41,8 @@ type tracedObject struct {
 }
 
 // filterReturned filters the n-th RETURNING row.
-func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper) json.RawMessage {
-	f := rowFilter{audience: a, keep: keep}
+func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper, lists map[listCell]bool) json.RawMessage {
+	f := rowFilter{audience: a, keep: keep, lists: lists}
 	if n < len(a.returned) {
 		f.returnedRow = a.returned[n]
 	}
@@ -70,12 +78,13 @@ func (f rowFilter) filterObject(o tracedObject) json.RawMessage {
 		var inner []tracedRead
 		hasMembers := !isText(member.value) || jsonInText(member.value) != nil
 		isAllowed := true
-		for _, r := range o.reads[i] { // All are asked, since the keeper may be collecting cells.
+		for n, r := range o.reads[i] { // All are asked, since the keeper may be collecting cells.
 			if len(r.Path) > o.depth && hasMembers {
 				inner = append(inner, r)
-			} else if !f.allows(r, member.value, o) {
-				isAllowed = false
+				continue
 			}
+			isReadAllowed := f.allowsOnce(&o.reads[i][n], member.value, o)
+			isAllowed = isAllowed && isReadAllowed
 		}
 		if inner != nil {
 			member.value = f.filterInside(member.value, inner, o.depth)
@@ -130,6 +139,20 @@ func (f rowFilter) filterInside(value json.RawMessage, reads []tracedRead, depth
 	return f.filterObject(o)
 }
 
+// allowsOnce judges equal lists only once.
+func (f rowFilter) allowsOnce(r *tracedRead, value json.RawMessage, o tracedObject) bool {
+	if !r.IsAggregated() || r.Path != nil {
+		return f.allows(*r, value, o)
+	}
+	list := listCell{r, string(f.addedKey(*r, packedColumn)), string(value)}
+	isAllowed, isJudged := f.lists[list]
+	if !isJudged {
+		isAllowed = f.allows(*r, value, o)
+		f.lists[list] = isAllowed
+	}
+	return isAllowed
+}
+
 func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) bool {
 	a := f.audience
 	table := a.returning.tables[r.Table]
@@ -182,7 +205,8 @@ func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) (keys 
 			keys = append(keys, fieldsOf(object))
 		}
 		// An object may have its own key where a repeated subquery has found another row.
-		if len(keys) != 1 || keys[0] != nil {
+		isUnknown := len(keys) == 1 && keys[0] == nil
+		if !isUnknown {
 			return keys
 		}
 	}

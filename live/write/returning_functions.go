@@ -14,14 +14,15 @@ import (
 type function struct {
 	// isVolatile means that any may have effects, or give another result when it is called again.
 	isVolatile bool
-	// computes means that each returns a number or a truth value, or is the application's own.
+	// computes means that each returns a number, a boolean or nothing, or is the application's own.
 	computes bool
 	// readsOtherRows means that any is an aggregate or a window function.
 	readsOtherRows bool
 }
 
 const describeFunctions = `SELECT proname::text, pg_catalog.bool_or(provolatile = 'v')::text,
-		pg_catalog.bool_and(typcategory IN ('B', 'N') OR pronamespace <> 'pg_catalog'::regnamespace AND lanname <> 'c')::text,
+		pg_catalog.bool_and(typcategory IN ('B', 'N') OR typname = 'void'
+			OR pronamespace <> 'pg_catalog'::regnamespace AND lanname <> 'c')::text,
 		pg_catalog.bool_or(prokind IN ('a', 'w'))::text
 	FROM pg_catalog.pg_proc JOIN pg_catalog.pg_type t ON t.oid = prorettype JOIN pg_catalog.pg_language l ON l.oid = prolang
 	WHERE proname = ANY (ARRAY(SELECT pg_catalog.json_array_elements_text($1::text::json)::name)) GROUP BY 1`

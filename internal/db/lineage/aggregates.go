@@ -12,6 +12,7 @@ type aggregate struct {
 	// depth is the length of a [Row] in the block that has the aggregate.
 	depth      int
 	clauses    tokens // FILTER and OVER
+	isDistinct bool
 	isSubquery bool
 }
 
@@ -71,11 +72,10 @@ func (r *rewrite) collected(b *block, key Key, value string) (expression string,
 		value = "(pg_catalog.array_agg(" + value + "))[1]"
 	}
 	for _, by := range own {
-		mayDiffer := by.clauses.contain("select") && choosesRows(r.withDefinitions(by.clauses))
-		if mayDiffer || !r.isRepeatable(by.clauses) {
+		if !r.isDeterministic(by.clauses) {
 			return "", false
 		}
-		value = r.listOf(value, r.render(by.clauses))
+		value = r.listOf(value, by)
 	}
 	return value, true
 }

@@ -9,10 +9,10 @@ import (
 
 // readsIn returns the stored values behind an expression.
 func (s *Statement) readsIn(b *block, ts tokens) []Read {
-	if ts.operators(reducingOperators...) != nil {
+	if ts.operators(testOperators...) != nil {
 		return atLeast(Computed, s.computedFrom(b, ts))
 	}
-	for _, level := range objectOperators {
+	for _, level := range valueOperators {
 		if found := ts.operators(level...); found != nil {
 			last := found[len(found)-1]
 			return s.readsInOperation(b, ts[:last], ts[last].Text, ts[last+1:])
@@ -25,9 +25,9 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 	case ts.at(len(ts)-3).Is("[") && ts.at(len(ts)-2).Kind == sqltext.Number:
 		return itemOf(s.readsIn(b, ts[:len(ts)-3]))
 	case cast == len(ts)-2 && ts.last().Is("text"):
-		return atLeast(Copied, s.readsIn(b, ts[:cast]))
+		return atLeast(Copied, flattened(s.readsIn(b, ts[:cast])))
 	case cast < len(ts) && (ts[cast].Is("collate") && cast == len(ts)-2 || len(withoutCasts(ts[cast:])) == 0):
-		return converted(s.readsIn(b, ts[:cast]))
+		return s.castTo(ts[cast:], s.readsIn(b, ts[:cast]))
 	case len(afterOperand(ts)) > 0:
 		return s.computedFrom(b, ts)
 	case len(inside) == 1 && len(rest) == 2 && s.columnNamed(b, inside[0]) == nil:
@@ -84,7 +84,11 @@ func (s *Statement) readsOfName(b *block, qualifier, name sqltext.Token) (reads 
 		return unknownReads(whole.outputs)
 	}
 	for _, o := range whole.outputs {
-		reads = append(reads, asMember(Object{s, name.Pos}, o.name, o.reads)...)
+		if o.name == "" {
+			reads = append(reads, rearranged(o.reads)...)
+		} else {
+			reads = append(reads, asMember(Object{s, name.Pos}, o.name, o.reads)...)
+		}
 	}
 	return replacedBy(func(member string) bool { return len(outputsNamed(whole.outputs, member)) > 1 }, reads)
 }
@@ -100,28 +104,35 @@ func withoutBinary(function string) string { return strings.Replace(function, "j
 
 // readsInCall takes what is inside the parentheses, and the FILTER and OVER behind them.
 func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) []Read {
+	if clauses.beginWith("within") {
+		order, _ := clauses.skip(2).cutParentheses()
+		return s.computedBy(b, function, order.after("by"))
+	}
 	arguments := argumentsIn(ts)
+	by := aggregate{clauses: clauses, isDistinct: ts.beginWith("distinct")}
 	switch withoutBinary(function) {
 	case "exists":
 		return nil
-	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json_pretty", "json":
+	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json":
 		return atLeast(Copied, s.readsInAll(b, arguments))
-	case "cast", "array_remove":
+	case "cast":
+		return s.castTo(ts.after("as"), s.readsInAll(b, arguments))
+	case "array_remove":
 		return converted(s.readsInAll(b, arguments))
 	case "json_build_array", "json_array":
 		return changed(converted(s.readsInAll(b, arguments)), func(r *Read) { r.arrays++ })
-	case "row", "json_insert", "json_patch", "json_replace", "hstore":
+	case "row", "json_insert", "json_patch", "json_replace", "json_pretty", "hstore":
 		return flattened(converted(s.readsInAll(b, arguments)))
 	case "json_set":
 		return s.readsInSet(b, arguments)
-	case "json_agg", "array_agg", "string_agg", "json_group_array":
-		return aggregated(aggregate{clauses: clauses}, s.readsInAll(b, arguments))
-	case "json_object_agg", "json_group_object", "group_concat":
-		return flattened(aggregated(aggregate{clauses: clauses}, s.readsInAll(b, arguments)))
+	case "json_agg", "array_agg", "json_group_array":
+		return aggregated(by, s.readsInAll(b, arguments))
+	case "json_object_agg", "json_group_object", "string_agg", "group_concat":
+		return flattened(aggregated(by, s.readsInAll(b, arguments)))
 	case "array":
 		return aggregated(aggregate{isSubquery: true}, s.readsInScalar(b, ts))
 	case "coalesce", "ifnull", "nullif":
-		return s.readsInCoalesce(b, arguments)
+		return s.readsInCoalesce(b, function, arguments)
 	case "json_build_object", "json_object":
 		return s.readsInObject(b, arguments)
 	case "json_extract_path", "json_extract_path_text":
@@ -132,7 +143,9 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 	return s.computedBy(b, function, ts)
 }
 
-func argumentsIn(ts tokens) []tokens { return ts.skipAny("distinct").before("order", "as").split(",") }
+func argumentsIn(ts tokens) []tokens {
+	return ts.skipAny("distinct", "all").before("order", "as").split(",")
+}
 
 func (s *Statement) readsInAll(b *block, expressions []tokens) (reads []Read) {
 	for _, ts := range expressions {
@@ -155,10 +168,13 @@ func (s *Statement) readsInSet(b *block, arguments []tokens) []Read {
 }
 
 // readsInCoalesce takes a choice between stored values for a computation.
-func (s *Statement) readsInCoalesce(b *block, arguments []tokens) (reads []Read) {
+func (s *Statement) readsInCoalesce(b *block, function string, arguments []tokens) (reads []Read) {
 	isChoice := false
 	for i, argument := range arguments {
 		more := s.readsIn(b, argument)
+		if i > 0 && function != "nullif" {
+			noteGuard(b, guard{parts: arguments[:i], isCoalesce: true}, argument, more)
+		}
 		isChoice = isChoice || i > 0 && len(more) > 0
 		reads = append(reads, more...)
 	}
@@ -192,6 +208,14 @@ func asMember(object Object, name string, reads []Read) []Read {
 		r.Path = slices.Concat([]string{name}, r.Path)
 		r.arrays = 0
 	})
+}
+
+// castTo takes the types of a chain of casts. On SQLite, JSON is a text already.
+func (s *Statement) castTo(types tokens, reads []Read) []Read {
+	if s.dialect == sqltext.SQLite || types.contain("json", "jsonb") {
+		return converted(reads)
+	}
+	return converted(flattened(reads))
 }
 
 // converted leaves the members of objects as they are.

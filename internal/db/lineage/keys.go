@@ -70,6 +70,8 @@ type rewrite struct {
 	*Statement
 	edits      map[int]edit // by the positions of tokens
 	isVolatile func(function string) bool
+	// copied has the scalar subquery of which SQLite is getting a copy.
+	copied tokens
 }
 
 // edit has what is written for a token, in this order.
@@ -158,7 +160,8 @@ func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression s
 		c := key.Columns[0]
 		return "(NULL::" + sqltext.QuoteTable(c.Table) + ")." + sqltext.Quote(c.Origin), true
 	case key.Row[0].kind == scalarSource:
-		return r.keyOfScalar(key.Row[0].block, key.inner(), carrier)
+		expression, ok = r.keyOfScalar(key.Row[0].block, key.inner(), carrier)
+		return r.guarded(key.Row[0].guards, expression), ok
 	}
 	from := key.Row[0]
 	switch parts := r.existingParts(key); {

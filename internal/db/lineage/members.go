@@ -54,7 +54,7 @@ func mayTruncate(name tokens) bool { return name.contain("char", "character", "v
 // memberOf returns the reads of one member of an object or a composite value.
 func memberOf(name string, object []Read) []Read {
 	kept := slices.DeleteFunc(onlyObjects(object), func(r Read) bool {
-		return r.Path != nil && r.Path[0] != name && r.Path[0] != ""
+		return r.Path != nil && r.Path[0] != name
 	})
 	return changed(kept, func(r *Read) {
 		if len(r.Path) == 1 {

@@ -8,13 +8,13 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
-// reducingOperators give a truth value or a number, which cannot hold a row.
-var reducingOperators = strings.Fields("or and not is isnull notnull in like ilike = <> != < > <= >= @> <@ && @@ @? ? ?| ?& ~ ~* !~ ~~ + * / %")
+// testOperators bind least, and give a truth value.
+var testOperators = strings.Fields("or and not is isnull notnull in like ilike = <> != < > <= >=")
 
-// objectOperators pass on the members of JSON objects. Those that bind least come first.
-var objectOperators = [][]string{{"||", "->", "->>", "#>", "#>>", "#-"}, {"-"}}
+// valueOperators has the other levels of PostgreSQL's precedence, from the lowest.
+var valueOperators = [][]string{strings.Fields("|| -> ->> #> #>> #- @> <@ && @@ @? ? ?| ?& ~ ~* !~ ~~"), {"+", "-"}, {"*", "/", "%"}}
 
-// readsInOperation takes one of the [objectOperators].
+// readsInOperation takes one of the [valueOperators].
 func (s *Statement) readsInOperation(b *block, left tokens, operator string, right tokens) []Read {
 	object := onlyObjects(s.readsIn(b, left))
 	operand := onlyObjects(s.readsIn(b, right))
@@ -31,8 +31,13 @@ func (s *Statement) readsInOperation(b *block, left tokens, operator string, rig
 		object = replacedBy(func(member string) bool { return path == nil || path[0] == member }, object)
 	case operator == "#>", operator == "#>>":
 		object = atPath(namesInArrayLiteral(right), object)
-	default:
+	case operator == "->", operator == "->>":
 		object = selectedBy(right, object)
+	default: // It gives a number or a truth value.
+		object = atLeast(Computed, flattened(object))
+	}
+	if strings.HasSuffix(operator, ">>") {
+		object = flattened(object)
 	}
 	return slices.Concat(object, atLeast(Computed, flattened(operand)))
 }
@@ -71,10 +76,15 @@ func atPath(path []string, object []Read) []Read {
 
 // readsInCase takes what follows the keyword CASE.
 func (s *Statement) readsInCase(b *block, ts tokens) (reads []Read) {
-	start := 0
+	var conditions []tokens // what is between the results so far
+	start, afterResult := 0, 0
 	for _, end := range ts.operators("when", "then", "else", "end") {
 		part := onlyObjects(s.readsIn(b, ts[start:end]))
-		if !isAny(ts.at(start-1), "then", "else") {
+		if isAny(ts.at(start-1), "then", "else") {
+			conditions = append(conditions, ts[afterResult:start])
+			afterResult = end
+			noteGuard(b, guard{parts: conditions}, ts[start:end], part)
+		} else {
 			part = atLeast(Computed, flattened(part))
 		}
 		reads = append(reads, part...)
@@ -102,6 +112,9 @@ func afterOperand(ts tokens) (rest tokens) {
 		return rest
 	}
 	_, rest = rest.cutParentheses()
+	if rest.beginWith("within") {
+		_, rest = rest.skip(2).cutParentheses()
+	}
 	if rest.beginWith("filter") {
 		_, rest = rest[1:].cutParentheses()
 	}
@@ -118,12 +131,12 @@ func (s *Statement) computedFrom(b *block, ts tokens) (reads []Read) {
 		switch {
 		case ts.beginWith("::"): // A type may have the name of a table.
 			rest = afterOperand(rest)
-		case ts.beginWith(reducingOperators...):
+		case ts.beginWith(testOperators...):
 			rest = ts[1:]
 		case ts.beginWith("["):
 			reads = append(reads, s.readsInAll(b, rest.before("]").split(","))...)
 			rest = rest.after("]")
-		case len(rest) == 0 && ts.operators(reducingOperators...) != nil: // Its brackets do not match.
+		case len(rest) == 0 && ts.operators(testOperators...) != nil: // Its brackets do not match.
 		default:
 			reads = append(reads, s.readsIn(b, ts[:len(ts)-len(rest)])...)
 		}
@@ -142,7 +155,8 @@ func (s *Statement) computedBy(b *block, function string, arguments tokens) []Re
 	})
 }
 
-// computed takes the operands of an expression whose effect is unknown.
+// computed takes the operands of an expression whose effect is unknown. Single values become
+// [Computed], and rows and objects [Rearranged].
 func computed(reads []Read) []Read { return rearranged(onlyObjects(reads)) }
 
 func rearranged(reads []Read) []Read { return atLeast(Rearranged, flattened(reads)) }

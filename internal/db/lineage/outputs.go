@@ -46,6 +46,10 @@ func (s *Statement) parseList(b *block) {
 			continue
 		}
 		value, name := cutLabel(item)
+		// Without AS, the last name may also be the operand of a keyword, unless a call precedes it.
+		if len(value) < len(item) && value.last().Is(")") {
+			s.understood[name.Pos] = true
+		}
 		o := output{name: s.nameOf(name), reads: bounded(s.readsIn(b, value))}
 		if inner := s.blocks[value.at(1).Pos]; inner != nil && value.beginWith("(") && len(value) == len(item) {
 			o.name = inner.outputs[0].name

@@ -54,11 +54,16 @@ func (r *rewrite) packed(key Key, parts []string) string {
 }
 
 // listOf aggregates packed keys.
-func (r *rewrite) listOf(keys, clauses string) string {
-	if r.dialect == sqltext.SQLite {
-		return fmt.Sprintf("json_group_array(json(%s)) %s", keys, clauses)
+func (r *rewrite) listOf(keys string, like aggregate) string {
+	quantifier := ""
+	if like.isDistinct {
+		quantifier = "DISTINCT "
 	}
-	return fmt.Sprintf("pg_catalog.to_jsonb((pg_catalog.array_agg(%s) %s)[1:%d])", keys, clauses, maxPacked)
+	clauses := r.render(like.clauses)
+	if r.dialect == sqltext.SQLite {
+		return fmt.Sprintf("json_group_array(%sjson(%s)) %s", quantifier, keys, clauses)
+	}
+	return fmt.Sprintf("pg_catalog.to_jsonb((pg_catalog.array_agg(%s%s) %s)[1:%d])", quantifier, keys, clauses, maxPacked)
 }
 
 var errUnknownRow = errors.New("not all rows behind the value are known")

@@ -34,7 +34,7 @@ func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expressi
 		return "", false
 	}
 	r.keepInlined(b)
-	keys := r.listOf(carrier, "")
+	keys := r.listOf(carrier, aggregate{})
 	if mayDiffer {
 		const values = "pg_catalog.array_agg(_value::text)"
 		original := fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value))", values, r.render(repeated))
@@ -51,6 +51,8 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 	if len(b.list) == 0 || !r.isRepeatable(b.tokens) || slices.ContainsFunc(key.Row, isRandom) {
 		return "", false
 	}
+	defer func(outer tokens) { r.copied = outer }(r.copied)
+	r.copied = b.tokens
 	original := r.render(b.tokens)
 	keys, ok := r.expressionFor(b, key, carrier+"_")
 	if !ok {
@@ -62,7 +64,7 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 	selecting := func(list string) string {
 		return "(" + r.render(b.tokens[:first]) + " " + list + " " + r.render(b.tokens[first+len(b.list):]) + ")"
 	}
-	hasOneRow := len(key.aggregatesInBlock()) > 0 && !b.tokens.contain("group", "over")
+	hasOneRow := len(key.aggregatesInBlock()) > 0 && !b.tokens.contain("group", "having", "over")
 	if hasOneRow && !choosesRows(r.reachOf(b)) {
 		return selecting(keys), ok
 	}
@@ -75,7 +77,14 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 }
 
 // choosesRows reports whether another plan may give other rows.
-func choosesRows(ts tokens) bool { return ts.contain("limit", "fetch", "offset", "distinct", "over") }
+func choosesRows(ts tokens) bool {
+	for i, t := range ts {
+		if t.Is("distinct") && ts.at(i+1).Is("on") {
+			return true
+		}
+	}
+	return ts.contain("limit", "fetch", "offset", "over")
+}
 
 // namedSelects returns the SELECTs of enclosing WITHs that a subquery may read.
 func (r *rewrite) namedSelects(b *block) (found []*block) {

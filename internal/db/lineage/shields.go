@@ -136,6 +136,9 @@ func (r *rewrite) keepDistinct(b *block) bool {
 	if !isDistinct {
 		return true
 	}
+	if r.dialect == sqltext.SQLite { // It lacks DISTINCT ON, but a copy may have the keys of all duplicates.
+		return b.mentions <= 1 && slices.Contains(r.copied, b.body.at(0))
+	}
 	mayBeStored := b != r.outer && r.mayBeStored(b.body)
 	var positions []string
 	for i, o := range b.outputs {
@@ -151,5 +154,5 @@ func (r *rewrite) keepDistinct(b *block) bool {
 	} else {
 		r.change(b.body[1], func(e *edit) { e.replacement = on })
 	}
-	return r.dialect == sqltext.PostgreSQL
+	return true
 }

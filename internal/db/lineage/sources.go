@@ -18,6 +18,8 @@ type source struct {
 	block *block
 	// wholeRows are the mentions of its row that [rewrite.rebuildRow] can replace.
 	wholeRows []tokens
+	// guards are those around a scalar subquery, from the innermost.
+	guards []guard
 }
 
 type sourceKind uint8
@@ -180,7 +182,7 @@ func (s *Statement) outputsOfFunction(b *block, function string, arguments token
 	reads := bounded(s.computedBy(b, function, arguments))
 	listsMembers := strings.TrimSuffix(withoutBinary(function), "_text") == "json_each"
 	if listsMembers && s.dialect == sqltext.PostgreSQL {
-		return []output{{name: "key", reads: atLeast(Computed, reads)}, {name: "value", reads: reads}}
+		return []output{{name: "key"}, {name: "value", reads: reads}}
 	}
 	return []output{{isUnknown: true, reads: reads}}
 }

@@ -31,6 +31,9 @@ func (s *Statement) findWholeRows(b *block) {
 				s.noteWholeRow(b, argument.skipAny("by"))
 			}
 		}
+		if ts.beginWith("where", "when", "and", "or") && ts.at(2).Is("is") && ts.skip(3).skipAny("not").beginWith("null") {
+			s.noteWholeRow(b, ts[1:2])
+		}
 		ts = ts[1:]
 	}
 }

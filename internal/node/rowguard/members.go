@@ -148,6 +148,7 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 			}
 			if omitsRows(change) || len(l.backlogs) >= maxRowEvents {
 				l.auditLocked(rule.scope).lacksUpdates = true
+				l.unverifyAllLocked()
 				return
 			}
 			key, isKnown := l.spellChanged(m.Table, m.Key, change)
