@@ -70,7 +70,9 @@ func (c *compiler) beginAdmission() (err error) {
 }
 
 func hasPlainKey(t *row.Table) bool {
-	return len(t.Key) == 1 && slices.Contains([]row.Kind{row.Int, row.Text, row.UUID}, t.Columns[t.Key[0]].Type.Kind)
+	return !slices.ContainsFunc(t.Key, func(column int) bool {
+		return !slices.Contains([]row.Kind{row.Int, row.Text, row.UUID}, t.Columns[column].Type.Kind)
+	})
 }
 
 // findPins notes the inputs that equal a column. Those that equal several get -1. Within an
@@ -140,7 +142,10 @@ func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path
 	name := func(of *row.Table, column int) string { return sqltext.Quote(of.Columns[column].Name) }
 	var parts []string
 	if len(path) == 0 && c.admission.TakesKeys {
-		return fmt.Sprintf("%s IN $%s", name(t, t.Key[0]), plans.KeysParam), nil
+		for i, column := range t.Key {
+			parts = append(parts, fmt.Sprintf("%s IN $%s%d", name(t, column), plans.KeysParam, i))
+		}
+		return strings.Join(parts, " AND "), nil
 	}
 	if len(path) == 0 {
 		for i, column := range t.Key {

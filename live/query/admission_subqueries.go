@@ -2,6 +2,7 @@ package query
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -32,15 +33,19 @@ func (c *compiler) directSubqueries(n *node) {
 // listedKeys returns the test of the keys if a statement on SQLite has several, or nil. Without an
 // index, SQLite would scan the table of an EXISTS once for each.
 func (w *writer) listedKeys() *node {
+	var tests []*node
+	hasSeveral := false
 	for _, n := range conjuncts(w.q.where) {
-		if n.arg.param != plans.KeysParam || !n.sqlite {
-			continue
-		}
-		if keys, _, _ := w.in.list(n.arg); len(keys) > 1 { // Bind has checked it.
-			return n
+		if strings.HasPrefix(n.arg.param, plans.KeysParam) && n.sqlite {
+			values, _, _ := w.in.list(n.arg) // Bind has checked it.
+			hasSeveral = hasSeveral || len(values) > 1
+			tests = append(tests, n)
 		}
 	}
-	return nil
+	if !hasSeveral {
+		return nil
+	}
+	return conjunction(tests)
 }
 
 // amongRecords limits the subquery of an IN to the values that the listed records have. That takes

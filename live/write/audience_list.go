@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strconv"
 
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -15,18 +16,19 @@ import (
 // examineTogether is [audience.examineIn] with one statement for many subjects. Without its input,
 // a subquery may have to scan its table, which must not happen once for each row of a list.
 func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*subject, run admitter) error {
-	key := w.table.Key[0]
-	keyColumn := w.table.Columns[key]
-	var keys []json.RawMessage
-	byKey := map[cell]*subject{}
+	var keys []keyParts
+	byKey := map[string]*subject{}
 	for _, s := range subjects {
 		if a.couldAdd(w.view, s) {
-			value := fieldsOf(json.RawMessage(s.key)).value(plans.KeyParam + "0")
-			keys = append(keys, value)
-			byKey[cellOf(keyColumn.Name, value)] = s
+			key := s.keyParts()
+			keys = append(keys, key)
+			byKey[key.text()] = s
 		}
 	}
-	statements := a.admissionsOfKeys(w.view, keys)
+	var statements []sqltx.Statement
+	for _, group := range fewestGroups(keys, len(w.table.Key)) {
+		statements = append(statements, a.admissionsOfKeys(w.view, group)...)
+	}
 	if len(statements) == 0 {
 		return nil
 	}
@@ -36,7 +38,7 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 	}
 	for _, result := range results {
 		for _, r := range result.Rows {
-			if s := byKey[cellOf(keyColumn.Name, row.AppendJSON(nil, keyColumn.Type, r[key]))]; s != nil {
+			if s := byKey[keyPartsOf(w.table, r).text()]; s != nil {
 				a.addWitnesses(ctx, trial{subject: s}, w, []row.Row{r})
 			}
 		}
@@ -44,10 +46,9 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 	return nil
 }
 
-func (a *audience) admissionsOfKeys(v *view, keys []json.RawMessage) (statements []sqltx.Statement) {
+func (a *audience) admissionsOfKeys(v *view, keys []keyParts) (statements []sqltx.Statement) {
 	for some := range slices.Chunk(keys, plans.MaxKeys) {
-		input, _ := json.Marshal(map[string]any{plans.KeysParam: some}) // The keys are valid JSON.
-		b, err := v.bind(input, a.attributes())
+		b, err := v.bind(listsOf(some), a.attributes())
 		if half := len(some) / 2; err != nil && half > 0 { // One key may be too long for an input.
 			statements = slices.Concat(statements, a.admissionsOfKeys(v, some[:half]), a.admissionsOfKeys(v, some[half:]))
 		}
@@ -58,4 +59,72 @@ func (a *audience) admissionsOfKeys(v *view, keys []json.RawMessage) (statements
 		statements = append(statements, v.statement(feed.Select{Table: v.table, SQL: sql.SQL, Args: sql.Args}))
 	}
 	return statements
+}
+
+// keyParts has the value of each column of a primary key.
+type keyParts []json.RawMessage
+
+func (s *subject) keyParts() (key keyParts) {
+	params := fieldsOf(json.RawMessage(s.key))
+	for i := range params {
+		key = append(key, params.value(plans.KeyParam+strconv.Itoa(i)))
+	}
+	return key
+}
+
+func keyPartsOf(t *row.Table, r row.Row) (key keyParts) {
+	for _, i := range t.Key {
+		key = append(key, row.AppendJSON(nil, t.Columns[i].Type, r[i]))
+	}
+	return key
+}
+
+func (key keyParts) text() string {
+	text, _ := json.Marshal(key) // The parts are valid JSON.
+	return string(text)
+}
+
+// fewestGroups returns groups of keys that differ in only one column, such as the lines of each
+// order. A list for each column then selects exactly the rows of a group.
+func fewestGroups(keys []keyParts, columns int) (fewest [][]keyParts) {
+	for differing := range columns {
+		var groups [][]keyParts
+		positions := map[string]int{}
+		for _, key := range keys {
+			shared := key.without(differing).text()
+			if _, isKnown := positions[shared]; !isKnown {
+				positions[shared] = len(groups)
+				groups = append(groups, nil)
+			}
+			groups[positions[shared]] = append(groups[positions[shared]], key)
+		}
+		if fewest == nil || len(groups) < len(fewest) {
+			fewest = groups
+		}
+	}
+	return fewest
+}
+
+func (key keyParts) without(column int) (rest keyParts) {
+	for i, part := range key {
+		if i != column {
+			rest = append(rest, part)
+		}
+	}
+	return rest
+}
+
+// listsOf returns the input of an admission for a group of keys.
+func listsOf(group []keyParts) json.RawMessage {
+	lists := map[string][]json.RawMessage{}
+	for n, key := range group {
+		for i, part := range key {
+			name := plans.KeysParam + strconv.Itoa(i)
+			if n == 0 || !slices.Equal(part, group[0][i]) {
+				lists[name] = append(lists[name], part)
+			}
+		}
+	}
+	input, _ := json.Marshal(lists) // The parts are valid JSON.
+	return input
 }

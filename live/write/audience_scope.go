@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -230,12 +231,18 @@ func (w *Write) newDecider(v *exposure.View, form plans.AdmissionForm) *decider 
 		own := v.Query.Definition
 		entity, _ := v.Query.Entity(own.Entity)
 		table, err := w.db.Table(ctx, row.ParseName(w.db.Engine(), cmp.Or(entity.From, own.From)))
+		if err != nil {
+			return question{}, err
+		}
 		def := query.Definition{
 			Name: own.Name, Entity: own.Entity, Where: own.Where, Visible: own.Visible, EntityVisible: cmp.Or(entity.Visible, own.EntityVisible),
 			Input: own.Input, Include: own.Include, Columns: []string{},
 			Every: time.Hour, // Any interval makes $now the clock.
 		}
-		capacities := map[string]int{plans.KeysParam: plans.MaxKeys}
-		return question{def: def, table: table, capacities: capacities, policy: entity.Policy, admits: v, form: form}, err
+		capacities := map[string]int{}
+		for i := range table.Key {
+			capacities[plans.KeysParam+strconv.Itoa(i)] = plans.MaxKeys
+		}
+		return question{def: def, table: table, capacities: capacities, policy: entity.Policy, admits: v, form: form}, nil
 	}}
 }

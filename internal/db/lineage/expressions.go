@@ -22,6 +22,8 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 	switch cast := ts.firstOperator("::", "collate"); {
 	case len(ts) == 0:
 		return nil
+	case ts.beginWith("array") && ts.at(1).Is("[") && len(ts[2:].after("]")) == 0:
+		return inArray(s.readsInAll(b, ts[2:].before("]").split(",")))
 	case ts.at(len(ts)-3).Is("[") && ts.at(len(ts)-2).Kind == sqltext.Number:
 		return itemOf(s.readsIn(b, ts[:len(ts)-3]))
 	case cast == len(ts)-2 && ts.last().Is("text"):
@@ -120,8 +122,8 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 	case "array_remove":
 		return converted(s.readsInAll(b, arguments))
 	case "json_build_array", "json_array":
-		return changed(converted(s.readsInAll(b, arguments)), func(r *Read) { r.arrays++ })
-	case "row", "json_insert", "json_patch", "json_replace", "json_pretty", "hstore":
+		return inArray(s.readsInAll(b, arguments))
+	case "row", "json_insert", "json_patch", "json_replace", "json_pretty", "array_to_string", "hstore":
 		return flattened(converted(s.readsInAll(b, arguments)))
 	case "json_set":
 		return s.readsInSet(b, arguments)
@@ -190,7 +192,8 @@ func (s *Statement) readsInObject(b *block, arguments []tokens) (reads []Read) {
 		if name := withoutCasts(pair[0]); isLiteral(name) && !mayTruncate(pair[0]) {
 			reads = append(reads, asMember(Object{s, arguments[0].at(0).Pos}, name[0].Text, value)...)
 		} else {
-			reads = append(reads, flattened(converted(value))...)
+			both := slices.Concat(s.readsInAll(b, pair[:len(pair)-1]), value)
+			reads = append(reads, flattened(converted(both))...)
 		}
 	}
 	return replacedBy(func(member string) bool { return countPairsNamed(arguments, member) > 1 }, reads)
@@ -235,6 +238,8 @@ func onlyObjects(reads []Read) []Read {
 		}
 	})
 }
+
+func inArray(items []Read) []Read { return changed(converted(items), func(r *Read) { r.arrays++ }) }
 
 func itemOf(array []Read) []Read {
 	return changed(onlyObjects(array), func(r *Read) { r.arrays = max(r.arrays-1, 0) })

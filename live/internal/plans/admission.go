@@ -11,7 +11,8 @@ import (
 // KeyParam, followed by a position in the primary key, names a parameter of an admission.
 const KeyParam = "_tidewire_key"
 
-// KeysParam names the list of an admission that takes several keys, and MaxKeys bounds it.
+// KeysParam, followed by such a position, names a list of an admission that takes several keys.
+// MaxKeys bounds those keys.
 const (
 	KeysParam = KeyParam + "s"
 	MaxKeys   = 1000

@@ -1,7 +1,11 @@
 package writes_test
 
 import (
+	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/live/query"
 )
 
 const renameAnn = "UPDATE people SET name = 'y' WHERE id = 1 RETURNING "
@@ -20,7 +24,11 @@ func TestResponsesFindTheRowsOfListsWithoutKeys(t *testing.T) {
 			"(SELECT json_agg((SELECT json_agg(salary)" + ofAnn + ") FROM seats)",
 			"(SELECT json_agg(json_build_array(person, people.salary)) FROM seats)",
 			"(SELECT salary FROM staff WHERE id = 1)",
-			"(SELECT json_agg(salary) FROM earlier)",
+			"(SELECT json_agg(ALL salary) FROM earlier)",
+			"(SELECT json_agg(items) FILTER (WHERE items IS NOT NULL) items FROM earlier items)",
+			"(SELECT array_agg(DISTINCT salary) FROM earlier, generate_series(1, 10001))",
+			"CASE id WHEN 9 THEN (SELECT to_jsonb(p) FROM people p WHERE 1 / (p.id - 1) = 1) ELSE (SELECT to_jsonb(p)" + ofAnn + " END",
+			"coalesce(to_jsonb(people) - 'id', (SELECT to_jsonb(p) FROM people p WHERE 1 / (p.id - 1) = 1))",
 		}
 		if w.kind == onSQLite {
 			values = []string{
@@ -30,6 +38,7 @@ func TestResponsesFindTheRowsOfListsWithoutKeys(t *testing.T) {
 				"(SELECT json_group_array((SELECT json_group_array(salary)" + ofAnn + ") FROM seats)",
 				"(SELECT json_group_object(id, salary)" + ofAnn,
 				"(SELECT group_concat(salary) FROM earlier)",
+				"(SELECT json_group_array(salary) FROM (SELECT DISTINCT salary FROM earlier, seats))",
 				"json_patch(json_object('s', salary), '{}')",
 			}
 		}
@@ -60,6 +69,10 @@ func TestResponsesJudgeARowThatAFunctionRearranges(t *testing.T) {
 	for _, value := range []string{
 		"jsonb_path_query_first(" + shown + ", '$')",
 		"format('%s', " + shown + ")",
+		"(SELECT jsonb_agg(x) FROM jsonb_array_elements(jsonb_build_array(" + shown + ")) x)",
+		shown + "::text || ' v' || id + 1",
+		"(SELECT jsonb_build_array(1, p::text) FROM (SELECT id, salary) p)",
+		"jsonb_build_object(salary, 0)",
 		"ARRAY[" + shown + "]",
 		"(VALUES (" + shown + "))",
 		"(SELECT jsonb_object_agg(key, value) FROM jsonb_each(" + shown + "))",
@@ -89,4 +102,20 @@ func TestResponsesKeepWhatIsComputedFromAWholeRow(t *testing.T) {
 	} {
 		w.wantResult(renameAnn+value+" AS j", "{}", map[string]string{"bob": `[{"j":` + want + "}]"})
 	}
+}
+
+func TestResponsesTellCompositeKeysApartInAList(t *testing.T) {
+	const inTeam = "x IN (SELECT id FROM teams)"
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.exec(`CREATE TABLE cells (x integer NOT NULL, y text NOT NULL, n integer, PRIMARY KEY (x, y));
+			INSERT INTO cells VALUES (1, 'a', 1), (1, '<', -2), (2, 'a', -3), (2, '<', 4), (3, '<', 5)`)
+		w.serveStaff(ownPayroll)
+		check(w.node.Entity(tidewire.Entity{Name: "cell", From: "cells", Visible: "n > 0"}))
+		check(w.node.Query(tidewire.Query{Entity: "cell", Guard: tidewire.Public, Definition: query.Definition{Name: "cells", Where: inTeam}}))
+		got := w.post("ann", w.declare(tidewire.Write{SQL: []string{"UPDATE cells SET n = n RETURNING n"}}), "", "{}")
+		if want := `[{"n":1},{},{},{"n":4},{}]`; !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
 }
