@@ -70,7 +70,7 @@ func (c *compiler) beginAdmission() (err error) {
 }
 
 func hasPlainKey(t *row.Table) bool {
-	return !slices.ContainsFunc(t.Key, func(column int) bool {
+	return len(t.Key) > 0 && !slices.ContainsFunc(t.Key, func(column int) bool {
 		return !slices.Contains([]row.Kind{row.Int, row.Text, row.UUID}, t.Columns[column].Type.Kind)
 	})
 }

@@ -66,7 +66,7 @@ type keyParts []json.RawMessage
 
 func (s *subject) keyParts() (key keyParts) {
 	params := fieldsOf(json.RawMessage(s.key))
-	for i := range params {
+	for i := range s.table.Key {
 		key = append(key, params.value(plans.KeyParam+strconv.Itoa(i)))
 	}
 	return key
@@ -114,7 +114,7 @@ func (key keyParts) without(column int) (rest keyParts) {
 	return rest
 }
 
-// listsOf returns the input of an admission for a group of keys.
+// listsOf returns the input of an admission for keys that differ in only one column.
 func listsOf(group []keyParts) json.RawMessage {
 	lists := map[string][]json.RawMessage{}
 	for n, key := range group {

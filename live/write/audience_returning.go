@@ -211,8 +211,8 @@ func (a *audience) doubtKeys() {
 	}
 }
 
-// dropKeys makes the write start over as it is declared. A repeated subquery also runs where a CASE
-// skips the original, so it may raise an error that the declared statement does not. The result
+// dropKeys makes the write start over as it is declared. A repeated subquery may run for rows that
+// the original skips, and so raise an error that the declared statement does not. The result
 // replaces that error, which would be stored as the answer.
 func (a *audience) dropKeys() error {
 	if a.schema != schemaOutdated {

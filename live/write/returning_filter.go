@@ -29,7 +29,7 @@ type rowFilter struct {
 
 // listCell is a returned list with the keys of its rows, for one of the columns behind it.
 type listCell struct {
-	read        *tracedRead
+	read        *tracedRead // All rows of a statement share its reads.
 	keys, value string
 }
 

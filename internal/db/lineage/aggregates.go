@@ -72,9 +72,10 @@ func (r *rewrite) collected(b *block, key Key, value string) (expression string,
 		value = "(pg_catalog.array_agg(" + value + "))[1]"
 	}
 	for _, by := range own {
-		if !r.isDeterministic(by.clauses) {
+		if !r.isDeterministic(b, by.clauses) {
 			return "", false
 		}
+		r.keepInlined(b, by.clauses)
 		value = r.listOf(value, by)
 	}
 	return value, true

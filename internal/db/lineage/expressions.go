@@ -210,12 +210,13 @@ func asMember(object Object, name string, reads []Read) []Read {
 		}
 		r.Path = slices.Concat([]string{name}, r.Path)
 		r.arrays = 0
+		r.mayBeAppended = false
 	})
 }
 
 // castTo takes the types of a chain of casts. On SQLite, JSON is a text already.
 func (s *Statement) castTo(types tokens, reads []Read) []Read {
-	if s.dialect == sqltext.SQLite || types.contain("json", "jsonb") {
+	if s.dialect == sqltext.SQLite || types.contain("json", "jsonb") && !isAny(types.last(), "text", "varchar") {
 		return converted(reads)
 	}
 	return converted(flattened(reads))

@@ -34,17 +34,20 @@ func noteGuard(b *block, g guard, skipped tokens, reads []Read) {
 }
 
 // guarded leaves out a guard that may decide otherwise the second time.
-func (r *rewrite) guarded(guards []guard, keys string) string {
+func (r *rewrite) guarded(b *block, guards []guard, keys string) string {
 	for _, g := range guards {
+		conditions := slices.Concat(g.parts...)
+		if !r.isDeterministic(b, conditions) {
+			continue
+		}
+		r.keepInlined(b, conditions)
 		var texts []string
 		for _, part := range g.parts {
 			texts = append(texts, r.render(part))
 		}
-		switch {
-		case !r.isDeterministic(slices.Concat(g.parts...)):
-		case g.isCoalesce: // The cast keeps IS NULL from testing the fields of a row.
+		if g.isCoalesce { // The cast keeps IS NULL from testing the fields of a row.
 			keys = "CASE WHEN CAST(coalesce(" + strings.Join(texts, ", ") + ", NULL) AS text) IS NULL THEN " + keys + " END"
-		default:
+		} else { // The parts "WHEN a THEN" and "ELSE" give CASE WHEN a THEN NULL ELSE keys END.
 			keys = "CASE " + strings.Join(texts, " NULL ") + " " + keys + " END"
 		}
 	}
@@ -52,7 +55,7 @@ func (r *rewrite) guarded(guards []guard, keys string) string {
 }
 
 // isDeterministic reports whether a copy of a condition has the same outcome in the same statement.
-func (r *rewrite) isDeterministic(condition tokens) bool {
-	mayDiffer := condition.contain("select") && choosesRows(r.withDefinitions(condition))
+func (r *rewrite) isDeterministic(b *block, condition tokens) bool {
+	mayDiffer := condition.contain("select") && choosesRows(r.reachOf(b, condition))
 	return !mayDiffer && r.isRepeatable(condition)
 }

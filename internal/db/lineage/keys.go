@@ -45,12 +45,14 @@ func (k Key) inner() Key {
 // the statement writes or returns. The database may still reject the text.
 func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) (text string, ok bool) {
 	r := &rewrite{Statement: s, isVolatile: isVolatile, edits: map[int]edit{}}
-	if !r.addAll(keys) {
+	ok = r.addAll(keys)
+	if !ok {
 		return "", false
 	}
 	// A repeated subquery needs the shields of later keys too, so all keys are added again.
 	r.keepOnlyReplacements(s.tokens)
-	if !r.addAll(keys) {
+	ok = r.addAll(keys)
+	if !ok {
 		return "", false
 	}
 	return r.render(s.tokens), true
@@ -58,7 +60,11 @@ func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) 
 
 func (r *rewrite) addAll(keys []Key) bool {
 	for n, key := range keys {
-		if key.Row == nil || !r.addTo(r.outer, key, "_tidewire_key_"+strconv.Itoa(n)) {
+		if key.Row == nil {
+			return false
+		}
+		isAdded := r.addTo(r.outer, key, "_tidewire_key_"+strconv.Itoa(n))
+		if !isAdded {
 			return false
 		}
 	}
@@ -118,7 +124,9 @@ func (r *rewrite) render(ts tokens) string {
 
 // addTo makes a block return a key under a name, or a NULL of its type if the key has no row.
 func (r *rewrite) addTo(b *block, key Key, name string) bool {
-	if !r.shieldReaders(b) || !r.keepDistinct(b) {
+	isShielded := r.shieldReaders(b)
+	keepsRows := r.keepDistinct(b)
+	if !isShielded || !keepsRows {
 		return false
 	}
 	if len(b.list) == 0 {
@@ -141,7 +149,11 @@ func (r *rewrite) addToBranches(b *block, key Key, name string) bool {
 			own = key.inner()
 			isInBlock = true
 		}
-		if from.kind != branchSource || !r.addTo(from.block, own, name) {
+		if from.kind != branchSource {
+			return false
+		}
+		isAdded := r.addTo(from.block, own, name)
+		if !isAdded {
 			return false
 		}
 	}
@@ -161,7 +173,7 @@ func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression s
 		return "(NULL::" + sqltext.QuoteTable(c.Table) + ")." + sqltext.Quote(c.Origin), true
 	case key.Row[0].kind == scalarSource:
 		expression, ok = r.keyOfScalar(key.Row[0].block, key.inner(), carrier)
-		return r.guarded(key.Row[0].guards, expression), ok
+		return r.guarded(b, key.Row[0].guards, expression), ok
 	}
 	from := key.Row[0]
 	switch parts := r.existingParts(key); {

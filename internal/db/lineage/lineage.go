@@ -124,9 +124,11 @@ type Read struct {
 	MayBeReplaced bool
 	// arrays counts those around the object at which Path begins.
 	arrays int
+	// mayBeAppended means that || may have added that object to an array.
+	mayBeAppended bool
 	// IsMixedKey means that another branch of a UNION has something else in place of this key.
 	IsMixedKey bool
-	// Object tells apart the objects that may stand at the end of Path, as in the branches of a CASE.
+	// Object tells apart the objects that may have the member, as in the branches of a CASE.
 	Object Object
 	// Functions are those that have rearranged the value.
 	Functions []string

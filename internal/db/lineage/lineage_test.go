@@ -81,6 +81,8 @@ func isVolatile(function string) bool { return function == "random" }
 
 func FuzzWithKeys(f *testing.F) {
 	f.Add("WITH u AS (DELETE FROM t RETURNING *) SELECT jsonb_agg(to_jsonb(u.*) - ARRAY['b'] || '{}'), jsonb_set(to_jsonb(u), '{b}', a) FROM u")
+	f.Add("DELETE FROM t RETURNING CASE a WHEN 1 THEN (SELECT json_agg(x) FILTER (WHERE x IS NULL) FROM (SELECT DISTINCT a FROM v) x) END, a")
+	f.Add("DELETE FROM t RETURNING ARRAY(SELECT value #> '{a}' FROM json_each(to_json(t))), mode() WITHIN GROUP (ORDER BY (t).a)")
 	for sql := range readsOfStatements {
 		f.Add(sql)
 	}

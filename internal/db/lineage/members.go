@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"encoding/json"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,19 +22,39 @@ func replacedBy(maySet func(name string) bool, reads []Read) []Read {
 	})
 }
 
-// mayHaveMember is false only for an object whose names are all spelled out.
-func mayHaveMember(object tokens, name string) bool {
+// concatenated takes the operands of || and their reads.
+func concatenated(left, right tokens, earlier, later []Read) []Read {
+	_, isObject := spelledMembers(left)
+	if !isObject {
+		later = changed(later, func(r *Read) { r.mayBeAppended = true })
+	}
+	names, isObject := spelledMembers(right)
+	if !isObject {
+		return slices.Concat(replacedBy(func(string) bool { return true }, earlier), later)
+	}
+	return slices.Concat(withoutMembers(names, earlier), later)
+}
+
+// spelledMembers recognizes an object whose names are all spelled out.
+func spelledMembers(object tokens) (names []string, ok bool) {
 	if value := withoutCasts(object); isLiteral(value) {
 		var members map[string]json.RawMessage
 		err := json.Unmarshal([]byte(value[0].Text), &members)
-		return err != nil || members[name] != nil
+		return slices.Collect(maps.Keys(members)), err == nil && members != nil
 	}
 	_, function, call := object.cutName()
 	arguments, rest := call.cutParentheses()
 	if !isAny(function, "json_build_object", "jsonb_build_object") || len(withoutCasts(rest)) > 0 {
-		return true
+		return nil, false
 	}
-	return countPairsNamed(arguments.split(","), name) > 0
+	for pair := range slices.Chunk(arguments.split(","), 2) {
+		name := withoutCasts(pair[0])
+		if !isLiteral(name) || mayTruncate(pair[0]) {
+			return nil, false
+		}
+		names = append(names, name[0].Text)
+	}
+	return names, true
 }
 
 // countPairsNamed takes the arguments of json_build_object. A computed name may be any.
@@ -77,12 +98,21 @@ func removedBy(operand tokens, reads []Read) []Read {
 	return withoutMembers(names, reads)
 }
 
+// removedAt applies the right operand of #-. The path is nil if it is unknown.
+func removedAt(path []string, reads []Read) []Read {
+	if len(path) == 1 {
+		return withoutMembers(path, reads)
+	}
+	return replacedBy(func(member string) bool { return path == nil || path[0] == member }, reads)
+}
+
 // withoutMembers leaves the objects in an array as they are, like the operators of jsonb. A key is
 // only marked, so that the same key in another branch of a CASE does not stand in for it.
 func withoutMembers(names []string, reads []Read) []Read {
 	isRemoved := func(member string) bool { return slices.Contains(names, member) }
 	kept := slices.DeleteFunc(reads, func(r Read) bool {
-		mayBeInArray := r.arrays > 0 || r.MayBeReplaced // An unknown operand of || may be an array.
+		// An unknown operand on either side of || may be an array.
+		mayBeInArray := r.arrays > 0 || r.mayBeAppended || r.MayBeReplaced
 		return r.Path != nil && isRemoved(r.Path[0]) && !mayBeInArray && !r.Key
 	})
 	return replacedBy(isRemoved, kept)

@@ -12,7 +12,7 @@ import (
 var testOperators = strings.Fields("or and not is isnull notnull in like ilike = <> != < > <= >=")
 
 // valueOperators has the other levels of PostgreSQL's precedence, from the lowest.
-var valueOperators = [][]string{strings.Fields("|| -> ->> #> #>> #- @> <@ && @@ @? ? ?| ?& ~ ~* !~ ~~"), {"+", "-"}, {"*", "/", "%"}}
+var valueOperators = [][]string{strings.Fields("|| -> ->> #> #>> #- @> <@ && @@ @? ? ?| ?& ~ ~* !~ !~* ~~ ~~*"), {"+", "-"}, {"*", "/", "%"}}
 
 // readsInOperation takes one of the [valueOperators].
 func (s *Statement) readsInOperation(b *block, left tokens, operator string, right tokens) []Read {
@@ -22,13 +22,11 @@ func (s *Statement) readsInOperation(b *block, left tokens, operator string, rig
 	case s.dialect == sqltext.SQLite, operator == "||" && (isPlainText(left) || isPlainText(right)):
 		return computed(slices.Concat(object, operand))
 	case operator == "||":
-		object = replacedBy(func(member string) bool { return mayHaveMember(right, member) }, object)
-		return slices.Concat(object, operand)
+		return concatenated(left, right, object, operand)
 	case operator == "-":
 		object = removedBy(right, object)
 	case operator == "#-":
-		path := namesInArrayLiteral(right)
-		object = replacedBy(func(member string) bool { return path == nil || path[0] == member }, object)
+		object = removedAt(namesInArrayLiteral(right), object)
 	case operator == "#>", operator == "#>>":
 		object = atPath(namesInArrayLiteral(right), object)
 	case operator == "->", operator == "->>":

@@ -46,8 +46,8 @@ func (s *Statement) parseList(b *block) {
 			continue
 		}
 		value, name := cutLabel(item)
-		// Without AS, the last name may also be the operand of a keyword, unless a call precedes it.
-		if len(value) < len(item) && value.last().Is(")") {
+		// Without AS, the last name may also be an operand, unless a call precedes it.
+		if len(value) < len(item) && value.last().Is(")") && !value.contain("operator") {
 			s.understood[name.Pos] = true
 		}
 		o := output{name: s.nameOf(name), reads: bounded(s.readsIn(b, value))}

@@ -42,7 +42,7 @@ func (r *rewrite) packed(key Key, parts []string) string {
 		members = append(members, fmt.Sprintf("'%d', %s(%s)", i, spelling, part))
 	}
 	object := function + "(" + strings.Join(members, ", ") + ")"
-	// An outer join may have found no row. If the key itself may be NULL, only the table tells that.
+	// An outer join may have found no row. If the key may be NULL, only the rowid tells that.
 	presence := parts[0]
 	switch {
 	case r.mayBeNull(key) && len(key.Row) > 1:
@@ -53,13 +53,13 @@ func (r *rewrite) packed(key Key, parts []string) string {
 	return "CASE WHEN " + presence + " IS NULL THEN NULL ELSE " + object + " END"
 }
 
-// listOf aggregates packed keys.
-func (r *rewrite) listOf(keys string, like aggregate) string {
+// listOf aggregates the packed keys of the rows that another aggregate collects.
+func (r *rewrite) listOf(keys string, original aggregate) string {
 	quantifier := ""
-	if like.isDistinct {
+	if original.isDistinct {
 		quantifier = "DISTINCT "
 	}
-	clauses := r.render(like.clauses)
+	clauses := r.render(original.clauses)
 	if r.dialect == sqltext.SQLite {
 		return fmt.Sprintf("json_group_array(%sjson(%s)) %s", quantifier, keys, clauses)
 	}

@@ -25,7 +25,7 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 }
 
 func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expression string, ok bool) {
-	mayDiffer := choosesRows(r.reachOf(b))
+	mayDiffer := choosesRows(r.reachOf(b.parent, b.tokens))
 	repeated := b.tokens
 	if !mayDiffer { // Without its locks, it finds at least the same rows.
 		repeated = repeated.before("for")
@@ -33,7 +33,7 @@ func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expressi
 	if !r.isRepeatable(repeated) {
 		return "", false
 	}
-	r.keepInlined(b)
+	r.keepInlined(b.parent, b.tokens)
 	keys := r.listOf(carrier, aggregate{})
 	if mayDiffer {
 		const values = "pg_catalog.array_agg(_value::text)"
@@ -65,7 +65,7 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 		return "(" + r.render(b.tokens[:first]) + " " + list + " " + r.render(b.tokens[first+len(b.list):]) + ")"
 	}
 	hasOneRow := len(key.aggregatesInBlock()) > 0 && !b.tokens.contain("group", "having", "over")
-	if hasOneRow && !choosesRows(r.reachOf(b)) {
+	if hasOneRow && !choosesRows(r.reachOf(b.parent, b.tokens)) {
 		return selecting(keys), ok
 	}
 	// SQLite takes any of several rows. So the keys are returned under a name that spells the value
@@ -86,10 +86,10 @@ func choosesRows(ts tokens) bool {
 	return ts.contain("limit", "fetch", "offset", "over")
 }
 
-// namedSelects returns the SELECTs of enclosing WITHs that a subquery may read.
-func (r *rewrite) namedSelects(b *block) (found []*block) {
-	for _, t := range b.tokens {
-		named := b.parent.findNamed(r.nameOf(t))
+// namedSelects returns the SELECTs of enclosing WITHs that a part of a block may read.
+func (r *rewrite) namedSelects(b *block, part tokens) (found []*block) {
+	for _, t := range part {
+		named := b.findNamed(r.nameOf(t))
 		if named != nil && !named.body.beginWith("insert", "update", "delete", "merge") {
 			found = append(found, named)
 		}
@@ -97,19 +97,19 @@ func (r *rewrite) namedSelects(b *block) (found []*block) {
 	return found
 }
 
-// reachOf returns all the tokens that may be evaluated again with a subquery.
-func (r *rewrite) reachOf(b *block) tokens {
-	if r.namedSelects(b) != nil {
+// reachOf returns all the tokens that may be evaluated again with a part of a block.
+func (r *rewrite) reachOf(b *block, part tokens) tokens {
+	if r.namedSelects(b, part) != nil {
 		return r.withDefinitions(r.tokens)
 	}
-	return r.withDefinitions(b.tokens)
+	return r.withDefinitions(part)
 }
 
 // keepInlined keeps a second mention from making PostgreSQL compute all rows of a block of WITH.
-func (r *rewrite) keepInlined(b *block) {
-	for _, named := range r.namedSelects(b) {
+func (r *rewrite) keepInlined(b *block, part tokens) {
+	for _, named := range r.namedSelects(b, part) {
 		keyword := r.tokens.at(slices.Index(r.tokens, named.tokens.at(0)) - 2)
-		if named.mentions == 1 && keyword.Is("as") {
+		if r.dialect == sqltext.PostgreSQL && named.mentions == 1 && keyword.Is("as") {
 			r.replace(tokens{keyword}, "AS NOT MATERIALIZED")
 		}
 	}

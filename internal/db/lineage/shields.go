@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +24,11 @@ func (r *rewrite) shieldReaders(b *block) bool {
 	}
 	for _, reader := range r.blocks {
 		for _, from := range reader.sources {
-			if from.block == b && from.kind == fromSource && !r.shield(reader, from) {
+			if from.block != b || from.kind != fromSource {
+				continue
+			}
+			isShielded := r.shield(reader, from)
+			if !isShielded {
 				return false
 			}
 		}
@@ -39,12 +44,17 @@ func (r *rewrite) shield(reader *block, from *source) bool {
 		return false
 	}
 	for _, st := range reader.stars {
-		if slices.Contains(st.sources, from) && !r.spellOut(reader, st) {
+		if !slices.Contains(st.sources, from) {
+			continue
+		}
+		isSpelledOut := r.spellOut(reader, st)
+		if !isSpelledOut {
 			return false
 		}
 	}
 	for _, value := range from.wholeRows {
-		if !r.rebuildRow(from, value) {
+		isRebuilt := r.rebuildRow(from, value)
+		if !isRebuilt {
 			return false
 		}
 	}
@@ -136,10 +146,8 @@ func (r *rewrite) keepDistinct(b *block) bool {
 	if !isDistinct {
 		return true
 	}
-	if r.dialect == sqltext.SQLite { // It lacks DISTINCT ON, but a copy may have the keys of all duplicates.
-		return b.mentions <= 1 && slices.Contains(r.copied, b.body.at(0))
-	}
-	mayBeStored := b != r.outer && r.mayBeStored(b.body)
+	isCopy := slices.Contains(r.copied, b.body.at(0))
+	mayBeStored := b != r.outer && !isCopy && r.mayBeStored(b.body)
 	var positions []string
 	for i, o := range b.outputs {
 		if o.isUnknown || o.followsTable && mayBeStored {
@@ -147,12 +155,25 @@ func (r *rewrite) keepDistinct(b *block) bool {
 		}
 		positions = append(positions, strconv.Itoa(i+1))
 	}
-	on := "DISTINCT ON (" + strings.Join(positions, ", ") + ")"
-	if hasBranches {
-		r.change(branches[0], func(e *edit) { e.opening = " SELECT " + on + " * FROM (" })
-		r.change(branches.last(), func(e *edit) { e.closing = ") AS _united " })
-	} else {
-		r.change(b.body[1], func(e *edit) { e.replacement = on })
+	columns := strings.Join(positions, ", ")
+	var opening, closing string
+	switch {
+	case r.dialect == sqltext.PostgreSQL && !hasBranches:
+		r.replace(b.body[1:2], "DISTINCT ON ("+columns+")")
+		return true
+	case r.dialect == sqltext.PostgreSQL:
+		opening = " SELECT DISTINCT ON (" + columns + ") * FROM ("
+		closing = ") AS _united "
+	case !isCopy: // SQLite lacks DISTINCT ON, and GROUP BY would reorder the statement's own rows.
+		return false
+	case hasBranches:
+		opening = " SELECT * FROM ("
+		closing = ") GROUP BY " + columns + " "
+	default:
+		closing = " GROUP BY " + columns + " "
 	}
+	// A branch shares these tokens with its UNION, which removes the duplicates for both.
+	r.change(branches[0], func(e *edit) { e.opening = cmp.Or(opening, e.opening) })
+	r.change(branches.last(), func(e *edit) { e.closing = cmp.Or(e.closing, closing) })
 	return true
 }

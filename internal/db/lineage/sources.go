@@ -177,14 +177,15 @@ func (s *Statement) parseWithoutSiblings(ts tokens, b *block) *block {
 	return s.parseBlock(ts, &block{parent: b.parent, with: b.with})
 }
 
-// outputsOfFunction knows the columns of json_each, whose keys reveal no values.
+// outputsOfFunction knows the columns of json_each, whose keys have no values of known members.
 func (s *Statement) outputsOfFunction(b *block, function string, arguments tokens) []output {
-	reads := bounded(s.computedBy(b, function, arguments))
 	listsMembers := strings.TrimSuffix(withoutBinary(function), "_text") == "json_each"
-	if listsMembers && s.dialect == sqltext.PostgreSQL {
-		return []output{{name: "key"}, {name: "value", reads: reads}}
+	if !listsMembers || s.dialect == sqltext.SQLite {
+		return []output{{isUnknown: true, reads: bounded(s.computedBy(b, function, arguments))}}
 	}
-	return []output{{isUnknown: true, reads: reads}}
+	object := bounded(s.readsIn(b, arguments))
+	unplaced := slices.DeleteFunc(slices.Clone(object), func(r Read) bool { return r.Path != nil })
+	return []output{{name: "key", reads: computed(unplaced)}, {name: "value", reads: computed(object)}}
 }
 
 // aliasedJoin takes the inside of (a JOIN b) AS j, which passes on whole rows of its sources.

@@ -117,9 +117,10 @@ func TestResponsesChangeNothingThatAStatementStores(t *testing.T) {
 		"SELECT * FROM (SELECT 5) a JOIN u JOIN u q USING (salary) ON true":        "",
 		"SELECT (SELECT j FROM teams u, (SELECT to_json(u.*) j) x LIMIT 1) FROM u": salary,
 		"SELECT * FROM (SELECT 5 n) a, u JOIN u q USING (salary)":                  salary,
-		"TABLE u":                 salary,
-		"SELECT (u).* FROM u":     "",
-		"SELECT u.to_json FROM u": "",
+		"TABLE u": salary,
+		"SELECT 'x' OPERATOR(pg_catalog.||) u FROM u":       "",
+		"SELECT (u).* FROM u":                               "",
+		"SELECT u.to_json FROM u":                           "",
 		"SELECT to_json(j) FROM (u JOIN teams ON id = 1) j": "",
 	} {
 		sql := "WITH u AS (DELETE FROM people WHERE id = 1 RETURNING salary), l AS (INSERT INTO log " + rows + ") SELECT salary FROM u"

@@ -39,6 +39,7 @@ func TestResponsesFindTheRowsOfListsWithoutKeys(t *testing.T) {
 				"(SELECT json_group_object(id, salary)" + ofAnn,
 				"(SELECT group_concat(salary) FROM earlier)",
 				"(SELECT json_group_array(salary) FROM (SELECT DISTINCT salary FROM earlier, seats))",
+				"(SELECT json_group_array(salary) FROM (SELECT salary FROM earlier UNION SELECT 7001 WHERE 0 ORDER BY 1 LIMIT 5))",
 				"json_patch(json_object('s', salary), '{}')",
 			}
 		}
@@ -73,6 +74,10 @@ func TestResponsesJudgeARowThatAFunctionRearranges(t *testing.T) {
 		shown + "::text || ' v' || id + 1",
 		"(SELECT jsonb_build_array(1, p::text) FROM (SELECT id, salary) p)",
 		"jsonb_build_object(salary, 0)",
+		"(to_jsonb(people) #- '{token}')::text",
+		"(to_jsonb(people) || jsonb_build_object('token', '***'))::text",
+		"('[]' || to_jsonb(people)) - 'salary'",
+		"(SELECT key FROM json_each(json_build_object(" + shown + "::text, 1)))",
 		"ARRAY[" + shown + "]",
 		"(VALUES (" + shown + "))",
 		"(SELECT jsonb_object_agg(key, value) FROM jsonb_each(" + shown + "))",
@@ -118,4 +123,19 @@ func TestResponsesTellCompositeKeysApartInAList(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})
+}
+
+func TestResponsesCountDistinctRowsAsTheStatementDoes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onSQLite, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	const owners = "(SELECT owner, count(*) n FROM (SELECT DISTINCT owner FROM people))"
+	name := w.declare(tidewire.Write{SQL: []string{renameAnn + "(SELECT json_group_array(owner) FROM " + owners + " WHERE n = 1) j"}})
+	w.exec("INSERT INTO people (id) VALUES (2)")
+	for user, want := range map[string]string{"ann": `[{"j":"[\"ann\"]"}]`, "bob": "[{}]"} {
+		if got := w.post(user, name, "", "{}"); !strings.Contains(got, want) {
+			t.Errorf("%s got %s, want %s", user, got, want)
+		}
+	}
 }
