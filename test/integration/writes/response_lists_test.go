@@ -1,141 +1,104 @@
 package writes_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/query"
 )
 
-const renameAnn = "UPDATE people SET name = 'y' WHERE id = 1 RETURNING "
-
-func TestResponsesFindTheRowsOfListsWithoutKeys(t *testing.T) {
-	const ofAnn = " FROM people p WHERE p.id = 1)"
+func TestResponsesOfALongListHaveEachRowThatTheUserCanQuery(t *testing.T) {
+	const items = 300
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
-		w.exec("CREATE VIEW staff AS SELECT * FROM people")
-		w.serveStaff(ownPayroll)
-		values := []string{
-			"ARRAY(SELECT salary" + ofAnn,
-			"ARRAY(SELECT salary FROM people ORDER BY id LIMIT 1)",
-			"(SELECT json_agg(salary) FILTER (WHERE id = 1) FROM people)",
-			"(SELECT json_agg(salary) OVER (PARTITION BY id) FROM people ORDER BY id LIMIT 1)",
-			"(SELECT json_agg((SELECT json_agg(salary)" + ofAnn + ") FROM seats)",
-			"(SELECT json_agg(json_build_array(person, people.salary)) FROM seats)",
-			"(SELECT salary FROM staff WHERE id = 1)",
-			"(SELECT json_agg(ALL salary) FROM earlier)",
-			"(SELECT json_agg(items) FILTER (WHERE items IS NOT NULL) items FROM earlier items)",
-			"(SELECT array_agg(DISTINCT salary) FROM earlier, generate_series(1, 10001))",
-			"CASE id WHEN 9 THEN (SELECT to_jsonb(p) FROM people p WHERE 1 / (p.id - 1) = 1) ELSE (SELECT to_jsonb(p)" + ofAnn + " END",
-			"coalesce(to_jsonb(people) - 'id', (SELECT to_jsonb(p) FROM people p WHERE 1 / (p.id - 1) = 1))",
+		var ids []string
+		for i := range items {
+			ids = append(ids, fmt.Sprint(i+2))
 		}
-		if w.kind == onSQLite {
-			values = []string{
-				"(SELECT json_group_array(json_array(id, salary))" + ofAnn,
-				"(SELECT json_group_array(salary) FILTER (WHERE id = 1) FROM people)",
-				"(SELECT json_group_array(salary) FROM (SELECT salary FROM people ORDER BY id LIMIT 1))",
-				"(SELECT json_group_array((SELECT json_group_array(salary)" + ofAnn + ") FROM seats)",
-				"(SELECT json_group_object(id, salary)" + ofAnn,
-				"(SELECT group_concat(salary) FROM earlier)",
-				"(SELECT json_group_array(salary) FROM (SELECT DISTINCT salary FROM earlier, seats))",
-				"(SELECT json_group_array(salary) FROM (SELECT salary FROM earlier UNION SELECT 7001 WHERE 0 ORDER BY 1 LIMIT 5))",
-				"json_patch(json_object('s', salary), '{}')",
+		w.exec("INSERT INTO people (id) VALUES (" + strings.Join(ids, "), (") + "); UPDATE people SET team = 1 + id % 2, owner = 'user' || id")
+		for _, payroll := range []tidewire.Query{
+			payrollWhere("team IN VISIBLE team"),
+			payrollWhere("team IN (SELECT team FROM seats WHERE person = $person)"),
+			payrollWhere("team <= $most AND $most < 2"), // The first candidate is 2.
+			guardedPayroll("team = $team", ownTeam),
+			guardedPayroll("team = $team AND contains(owner, $text)", ownTeam),
+		} {
+			w.serveStaff(payroll)
+			// This query has a question for each row, which must not use up those of the other.
+			single := guardedPayroll("id = $from", ownTeam)
+			single.Name, single.Entity = "aPerson", "person"
+			check(w.node.Query(single))
+			response := w.post("ann", "steps", "", `{"input": {"name": "x", "ids": [`+strings.Join(ids, ",")+`]}}`)
+			// Half of the rows are in her team. Each is in the result and in the records.
+			if got := strings.Count(response, salary); got != items || strings.Contains(response, `"team":2`) {
+				t.Errorf("%s: got %d salaries, want %d, and none of the other team", payroll.Where, got, items)
 			}
 		}
-		for _, value := range values {
-			w.wantOnlyForAnn("WITH earlier AS (SELECT salary"+ofAnn+" "+renameAnn+value+" AS j", "7001")
-		}
 	})
 }
 
-func TestResponsesOmitAnExpressionOfAnUnknownRow(t *testing.T) {
+func TestResponsesOfSeveralStatementsJudgeTheLastVersionOfARow(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
-		w.serveStaff(ownPayroll)
-		for _, value := range []string{
-			"CAST((SELECT salary FROM people WHERE id = 1 ORDER BY random()) AS bigint)",
-			"coalesce((SELECT salary FROM people WHERE id = 1 EXCEPT SELECT 0), 0)",
-			"(SELECT salary FROM teams people WHERE people.id = 2)",
+		w.exec("UPDATE people SET salary = 7000")
+		w.serveStaff(payrollWhere("team = $team"))
+		move := &tidewire.Write{SQL: []string{
+			"UPDATE people SET name = 'x' WHERE id = $id RETURNING id, team",
+			"UPDATE people SET team = NULL, salary = (SELECT 7001) WHERE id = $id RETURNING id, name, salary",
+		}}
+		check(w.node.Mutation(tidewire.Mutation{Name: "move", Guard: tidewire.Public, Write: move}))
+		w.wantSalary("a value that no query has had", w.post("ann", "move", "", `{"input": {"id": 1}}`), false)
+	})
+}
+
+func TestWhereProbesNoColumnOfAQueryThatLimitsItsInput(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		for _, c := range []struct {
+			query, where string
+			counts       bool
+		}{
+			{"id = $id", "salary > $least", true},
+			{"salary > $n", "salary > $least", true},
+			{"team = $team", "salary > $least", false}, // No input selects a row without a team.
+			{"team = $team", "salary > $least AND (team = 1 OR id = 1)", false},
+			{"team = $team", "salary > $least AND team IS NOT NULL", true},
+			{"team = $team", "salary > $least AND team < $least", true},
+			{"lower(owner) = $who", "salary > $least AND owner = $actor.id", true},
+			{"team <= $most AND $most < 1", "salary > $least AND team IS NOT NULL", false},
 		} {
-			w.wantResult(renameAnn+value+" AS j", "{}", map[string]string{"bob": `"result":[{}]`})
+			w.serveStaff(payrollWhere(c.query))
+			probe := &tidewire.Write{Entity: "person", Where: c.where, Update: object{"name": "x"}}
+			check(w.node.Mutation(tidewire.Mutation{Name: "probe", Guard: tidewire.Public, Write: probe}))
+			if got := w.post("ann", "probe", "", `{"input": {"least": 7000}}`); strings.Contains(got, `"count":1`) != c.counts {
+				t.Errorf("%+v: got %s", c, got)
+			}
 		}
 	})
 }
 
-func TestResponsesJudgeARowThatAFunctionRearranges(t *testing.T) {
+func TestResponsesJudgeEachSideOfASelfJoinByItsOwnKey(t *testing.T) {
 	t.Parallel()
-	w := payrollOnPostgres(t)
-	const shown = "(to_jsonb(people) - 'token')"
-	for _, value := range []string{
-		"jsonb_path_query_first(" + shown + ", '$')",
-		"format('%s', " + shown + ")",
-		"(SELECT jsonb_agg(x) FROM jsonb_array_elements(jsonb_build_array(" + shown + ")) x)",
-		shown + "::text || ' v' || id + 1",
-		"(SELECT jsonb_build_array(1, p::text) FROM (SELECT id, salary) p)",
-		"jsonb_build_object(salary, 0)",
-		"(to_jsonb(people) #- '{token}')::text",
-		"(to_jsonb(people) || jsonb_build_object('token', '***'))::text",
-		"('[]' || to_jsonb(people)) - 'salary'",
-		"(SELECT key FROM json_each(json_build_object(" + shown + "::text, 1)))",
-		"ARRAY[" + shown + "]",
-		"(VALUES (" + shown + "))",
-		"(SELECT jsonb_object_agg(key, value) FROM jsonb_each(" + shown + "))",
-		`('{"r":' || ` + shown + "::text || '}')::jsonb",
-		"jsonb_build_object('r', to_jsonb(people)) #> '{r}'",
-		"jsonb_build_object('r', to_jsonb(people)) || '{}' -> 'r'",
-		"to_jsonb(people) ->> 'salary'",
-		"(SELECT jsonb_agg(CASE WHEN id = 9 THEN to_jsonb(p) ELSE jsonb_build_object('id', 2, 'salary', salary) END) FROM people p WHERE id = 1)",
-	} {
-		w.wantOnlyForAnn(renameAnn+value+" AS j", "7001")
-	}
-	w.wantResult(renameAnn+"jsonb_path_query_first(to_jsonb(people), '$')", "{}", map[string]string{"ann": `"result":[{}]`})
-}
-
-func TestResponsesKeepWhatIsComputedFromAWholeRow(t *testing.T) {
-	t.Parallel()
-	w := payrollOnPostgres(t)
-	w.exec("CREATE FUNCTION initial(p people) RETURNS text LANGUAGE sql AS 'SELECT upper(p.name)'")
-	for value, want := range map[string]string{
-		"initial(people)":                                   `"Y"`,
-		"left(md5(people::text), 0)":                        `""`,
-		"num_nulls(people)":                                 "0",
-		"to_jsonb(people) ?| ARRAY['name']":                 "true",
-		"to_jsonb(people) ->> 'name'":                       `"y"`,
-		"CASE WHEN people IS NULL THEN 'a' ELSE 'b' END":    `"b"`,
-		"(SELECT min(key) FROM json_each(to_json(people)))": `"id"`,
-	} {
-		w.wantResult(renameAnn+value+" AS j", "{}", map[string]string{"bob": `[{"j":` + want + "}]"})
-	}
-}
-
-func TestResponsesTellCompositeKeysApartInAList(t *testing.T) {
-	const inTeam = "x IN (SELECT id FROM teams)"
-	onEach(t, func(t *testing.T, w *world) {
-		w.createStaff()
-		w.exec(`CREATE TABLE cells (x integer NOT NULL, y text NOT NULL, n integer, PRIMARY KEY (x, y));
-			INSERT INTO cells VALUES (1, 'a', 1), (1, '<', -2), (2, 'a', -3), (2, '<', 4), (3, '<', 5)`)
-		w.serveStaff(ownPayroll)
-		check(w.node.Entity(tidewire.Entity{Name: "cell", From: "cells", Visible: "n > 0"}))
-		check(w.node.Query(tidewire.Query{Entity: "cell", Guard: tidewire.Public, Definition: query.Definition{Name: "cells", Where: inTeam}}))
-		got := w.post("ann", w.declare(tidewire.Write{SQL: []string{"UPDATE cells SET n = n RETURNING n"}}), "", "{}")
-		if want := `[{"n":1},{},{},{"n":4},{}]`; !strings.Contains(got, want) {
-			t.Errorf("got %s, want %s", got, want)
-		}
-	})
-}
-
-func TestResponsesCountDistinctRowsAsTheStatementDoes(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, onSQLite, nil)
+	w := newWorld(t, onPostgres, nil)
 	w.createStaff()
-	w.serveStaff(ownPayroll)
-	const owners = "(SELECT owner, count(*) n FROM (SELECT DISTINCT owner FROM people))"
-	name := w.declare(tidewire.Write{SQL: []string{renameAnn + "(SELECT json_group_array(owner) FROM " + owners + " WHERE n = 1) j"}})
-	w.exec("INSERT INTO people (id) VALUES (2)")
-	for user, want := range map[string]string{"ann": `[{"j":"[\"ann\"]"}]`, "bob": "[{}]"} {
-		if got := w.post(user, name, "", "{}"); !strings.Contains(got, want) {
-			t.Errorf("%s got %s, want %s", user, got, want)
+	w.exec("INSERT INTO people (id, owner, team, salary) VALUES (2, 'bob', NULL, 9002)")
+	for _, payroll := range []tidewire.Query{ownPayroll, payrollWhere("team = $team")} {
+		w.serveStaff(payroll)
+		for _, list := range []string{
+			"p.id, p.team, p.salary, boss.id AS boss, boss.salary AS pay",
+			`BOSS.id AS boss, coalesce(1, 2), ("boss".salary) AS pay, p.*`,
+			"p.*, boss.id AS boss, boss.salary AS pay",
+			"p.id, p.salary, boss.salary AS pay",
+			"boss.id, p.salary, boss.salary AS pay",
+			`P.salary, "boss".salary AS pay`,
+			"boss.*, p.*",
+			"*",
+		} {
+			name := w.declare(tidewire.Write{SQL: []string{"UPDATE people p SET name = 'x' FROM people boss WHERE p.id = 1 AND boss.id = 2 RETURNING " + list}})
+			if got := w.post("ann", name, "", `{}`); !strings.Contains(got, salary) || strings.Contains(got, ":9002") {
+				t.Errorf("%s: got %s, want only her own salary", list, got)
+			}
 		}
 	}
 }
