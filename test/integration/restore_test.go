@@ -15,11 +15,13 @@ import (
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
-func (c *client) wantGapAt(offset uint64) {
+func (c *client) wantGapAt(offset uint64) (epoch string) {
 	c.t.Helper()
-	if m := c.want("subscribed"); m.Recovered == nil || *m.Recovered || *m.Offset != offset {
+	m := c.want("subscribed")
+	if m.Recovered == nil || *m.Recovered || *m.Offset != offset {
 		c.t.Fatalf("got %+v at %d, want a gap at %d", m, *m.Offset, offset)
 	}
+	return m.Epoch
 }
 
 func TestFirstMessageAfterAPostgresCrashIsDelivered(t *testing.T) {
@@ -82,12 +84,18 @@ func TestSubscribersGetExactlyTheNewMessagesAfterARestore(t *testing.T) {
 	publish(3, 5)
 	c := s.connect()
 	c.send(`{"type":"subscribe","sid":"1","channel":"log.a","since":{"last":1}}`)
-	c.want("subscribed")
+	epoch := c.want("subscribed").Epoch
 	c.wantNumbers(5, 5)
 	for range 2 {
 		transfer((*sqlite3.Conn).Restore)
 		publish(3, 7)
-		c.wantGapAt(2)
+		// A subscriber that is still catching up can read the restored log before the next write
+		// has given it a new epoch. It is then told of both steps.
+		previous := epoch
+		epoch = c.wantGapAt(2)
+		if epoch == previous {
+			epoch = c.wantGapAt(2)
+		}
 		c.wantNumbers(3, 7)
 	}
 }
