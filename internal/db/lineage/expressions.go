@@ -129,7 +129,9 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 		return s.readsInSet(b, arguments)
 	case "json_agg", "array_agg", "json_group_array":
 		return aggregated(by, s.readsInAll(b, arguments))
-	case "json_object_agg", "json_group_object", "string_agg", "group_concat":
+	case "json_object_agg", "json_group_object":
+		return rearranged(aggregated(by, s.readsInAll(b, arguments)))
+	case "string_agg", "group_concat":
 		return flattened(aggregated(by, s.readsInAll(b, arguments)))
 	case "array":
 		return aggregated(aggregate{isSubquery: true}, s.readsInScalar(b, ts))
@@ -193,7 +195,7 @@ func (s *Statement) readsInObject(b *block, arguments []tokens) (reads []Read) {
 			reads = append(reads, asMember(Object{s, arguments[0].at(0).Pos}, name[0].Text, value)...)
 		} else {
 			both := slices.Concat(s.readsInAll(b, pair[:len(pair)-1]), value)
-			reads = append(reads, flattened(converted(both))...)
+			reads = append(reads, rearranged(both)...)
 		}
 	}
 	return replacedBy(func(member string) bool { return countPairsNamed(arguments, member) > 1 }, reads)

@@ -78,6 +78,7 @@ func TestResponsesJudgeARowThatAFunctionRearranges(t *testing.T) {
 		"(to_jsonb(people) || jsonb_build_object('token', '***'))::text",
 		"('[]' || to_jsonb(people)) - 'salary'",
 		"(SELECT key FROM json_each(json_build_object(" + shown + "::text, 1)))",
+		"(SELECT json_agg(e) FROM jsonb_each((SELECT jsonb_object_agg(id, salary) FROM people WHERE id = 1)) e)",
 		"ARRAY[" + shown + "]",
 		"(VALUES (" + shown + "))",
 		"(SELECT jsonb_object_agg(key, value) FROM jsonb_each(" + shown + "))",
