@@ -49,7 +49,7 @@ var standalone = map[string][]string{
 	"sqlite":   {"storage/sqlite"},
 
 	"ackbus":  {"wire"},
-	"client":  {"wire", "presence", "live/row", "internal/backoff", "internal/claims", "internal/fault", "internal/nested", "internal/rowedit"},
+	"client":  {"wire", "presence", "live/row", "internal/backoff", "internal/claims", "internal/fault", "internal/nested", "internal/rawjson", "internal/rowedit"},
 	"console": {},
 	"demo":    {root, "auth", "stream", "storage/sqlite", "live/query", "live/row", "internal/exact"},
 	"ws":      {"hub", "auth", "internal/backoff", "internal/budget", "internal/exact", "internal/testenv"},

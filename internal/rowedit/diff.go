@@ -3,6 +3,8 @@ package rowedit
 import (
 	"bytes"
 	"hash/maphash"
+
+	"github.com/tidewire/tidewire/internal/rawjson"
 )
 
 // Diff returns the change that leads from one valid JSON text to another. It returns nil if they
@@ -137,5 +139,5 @@ func firstMember(element []byte) []byte {
 	if element[0] != '{' {
 		return nil
 	}
-	return element[:valueEnd(element, valueEnd(element, 1)+1)]
+	return element[:rawjson.ValueEnd(element, rawjson.ValueEnd(element, 1)+1)]
 }

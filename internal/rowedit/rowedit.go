@@ -10,54 +10,13 @@
 // a wrong guess only makes a change longer. Applying a change gives the new value byte for byte.
 package rowedit
 
-import "bytes"
+import "github.com/tidewire/tidewire/internal/rawjson"
 
 // maxDepth bounds the levels that a change descends. Deeper values are replaced whole.
 const maxDepth = 12
 
 // member is a member of an object. Its name is JSON text, with the quotes.
 type member struct{ name, value []byte }
-
-// valueEnd returns the end of the value that begins at text[i]. The text must be valid JSON.
-func valueEnd(text []byte, i int) int {
-	depth := 0
-	for ; i < len(text); i++ {
-		switch text[i] {
-		case '"':
-			i = stringEnd(text, i) - 1
-		case '{', '[':
-			depth++
-		case '}', ']':
-			if depth == 0 {
-				return i
-			}
-			depth--
-		case ',', ':':
-			if depth == 0 {
-				return i
-			}
-		}
-	}
-	return len(text)
-}
-
-// stringEnd returns the index behind the string that begins at text[i].
-func stringEnd(text []byte, i int) int {
-	for {
-		n := bytes.IndexByte(text[i+1:], '"')
-		if n < 0 {
-			return len(text)
-		}
-		i += n + 1
-		escapes := 0
-		for text[i-1-escapes] == '\\' {
-			escapes++
-		}
-		if escapes%2 == 0 {
-			return i + 1
-		}
-	}
-}
 
 // split returns the values in an array, or the names and values in an object. It returns false if
 // the text does not begin with open, or has white space around a value, which a change would lose.
@@ -67,7 +26,7 @@ func split(text []byte, open byte) ([][]byte, bool) {
 	}
 	var values [][]byte
 	for i := 1; i < len(text)-1; {
-		end := valueEnd(text, i)
+		end := rawjson.ValueEnd(text, i)
 		if end == i || text[i] <= ' ' || text[end-1] <= ' ' {
 			return nil, false
 		}

@@ -95,7 +95,11 @@ func (w *writer) parentsOfRecord(where *node, limit int) {
 		w.text(" AS ", s.alias(), " CROSS JOIN ")
 	}
 	w.table(w.q.sources[0])
-	w.text(" AS ", sqltext.Quote(w.q.Table.Identity().Table), " WHERE ")
+	alias := sqltext.Quote(w.q.Table.Identity().Table) // It hides that of the outer row.
+	if w.many {
+		alias = "r"
+	}
+	w.text(" AS ", alias, " WHERE ")
 	w.node(conjunction(path.conditions))
 	w.text(" LIMIT ", strconv.Itoa(limit), ")")
 	w.nested--

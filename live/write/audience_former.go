@@ -2,20 +2,14 @@ package write
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
-	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -91,15 +85,11 @@ func (a *audience) readFormer(ctx context.Context, subjects []*subject) error {
 	if len(subjects) == 0 {
 		return nil
 	}
-	var statements []sqltx.Statement
-	for _, s := range subjects {
-		statement, err := s.selectFormer()
-		if err != nil {
-			return err
-		}
-		statements = append(statements, statement)
+	statements, err := selectCommitted(subjects)
+	if err != nil {
+		return err
 	}
-	err := a.w.db.Read(ctx, func(snapshot feed.Snapshot) error {
+	err = a.w.db.Read(ctx, func(snapshot feed.Snapshot) error {
 		_, err := selectEach(ctx, snapshot, statements)
 		return err
 	})
@@ -155,37 +145,4 @@ func (w *Write) mayRemoveFrom(v *view) bool {
 		}
 		return false
 	})
-}
-
-// selectFormer returns the statement of [audience.readFormer] for one subject. Its sink keeps no
-// row, since the old ones may be much larger than the response.
-func (s *subject) selectFormer() (sqltx.Statement, error) {
-	t := s.table
-	key, _ := members(json.RawMessage(s.key)) // subjectOf has encoded it.
-	keyed := make(row.Row, len(t.Columns))
-	for i, c := range t.Key {
-		v, err := valueOf(t.Columns[c].Type, key[plans.KeyParam+strconv.Itoa(i)])
-		if err != nil {
-			return sqltx.Statement{}, err
-		}
-		keyed[c] = v
-	}
-	list := slices.Repeat([]string{"NULL"}, len(t.Columns))
-	var read []int
-	for _, c := range s.cells {
-		if i := t.Column(c.column); i >= 0 {
-			list[i] = sqltext.Quote(c.column)
-			read = append(read, i)
-		}
-	}
-	b := &builder{t: t}
-	b.text("SELECT ", strings.Join(list, ", "), " FROM ", b.table())
-	b.where(t.Key, keyed)
-	note := func(_ int, old row.Row) error {
-		for _, i := range read {
-			s.former[cellOf(t.Columns[i].Name, row.AppendJSON(nil, t.Columns[i].Type, old[i]))] = true
-		}
-		return nil
-	}
-	return sqltx.Statement{Select: b.query(), Sink: &rowstream.Sink{Take: note}, Unprepared: true}, nil
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -25,14 +23,14 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 			byKey[key.text()] = s
 		}
 	}
-	var statements []sqltx.Statement
+	var bounds []*query.Bound
 	for _, group := range fewestGroups(keys, len(w.table.Key)) {
-		statements = append(statements, a.admissionsOfKeys(w.view, group)...)
+		bounds = append(bounds, a.admissionsOfKeys(w.view, group)...)
 	}
-	if len(statements) == 0 {
+	if len(bounds) == 0 {
 		return nil
 	}
-	results, err := run(ctx, w.view, statements)
+	results, err := w.readEach(ctx, bounds, plans.MaxKeys, run)
 	if err != nil {
 		return err
 	}
@@ -46,19 +44,18 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 	return nil
 }
 
-func (a *audience) admissionsOfKeys(v *view, keys []keyParts) (statements []sqltx.Statement) {
+func (a *audience) admissionsOfKeys(v *view, keys []keyParts) (bounds []*query.Bound) {
 	for some := range slices.Chunk(keys, plans.MaxKeys) {
 		b, err := v.bind(listsOf(some), a.attributes())
 		if half := len(some) / 2; err != nil && half > 0 { // One key may be too long for an input.
-			statements = slices.Concat(statements, a.admissionsOfKeys(v, some[:half]), a.admissionsOfKeys(v, some[half:]))
+			bounds = slices.Concat(bounds, a.admissionsOfKeys(v, some[:half]), a.admissionsOfKeys(v, some[half:]))
 		}
 		if err != nil {
 			continue
 		}
-		sql := atTime(b, a.at).SQL(query.Read{Limit: plans.MaxKeys})
-		statements = append(statements, v.statement(feed.Select{Table: v.table, SQL: sql.SQL, Args: sql.Args}))
+		bounds = append(bounds, atTime(b, a.at))
 	}
-	return statements
+	return bounds
 }
 
 // keyParts has the value of each column of a primary key.
@@ -80,7 +77,11 @@ func keyPartsOf(t *row.Table, r row.Row) (key keyParts) {
 }
 
 func (key keyParts) text() string {
-	text, _ := json.Marshal(key) // The parts are valid JSON.
+	var text []byte
+	for _, part := range key {
+		text = append(text, marshaled(part)...)
+		text = append(text, ',')
+	}
 	return string(text)
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -49,7 +48,7 @@ type subject struct {
 type cell struct{ column, value string }
 
 func cellOf(column string, value json.RawMessage) cell {
-	text, _ := json.Marshal(value) // Results are escaped in this way, and records are not.
+	text := marshaled(value) // Results are escaped in this way, and records are not.
 	if len(text) > 2*sha256.Size {
 		hash := sha256.Sum256(text)
 		text = hash[:]
@@ -67,22 +66,26 @@ type witness struct {
 
 // subjectOf returns the subject whose key columns have some values. A missing one is nil.
 func (a *audience) subjectOf(in *scope, valueOf func(column string) json.RawMessage) *subject {
-	key := map[string]json.RawMessage{}
-	for i, c := range in.table.Key {
-		if v := valueOf(in.table.Columns[c].Name); v != nil {
-			key[plans.KeyParam+strconv.Itoa(i)] = v
-		}
-	}
-	name := subjectName{scope: in}
-	if text, err := json.Marshal(key); err == nil && len(key) == len(in.table.Key) {
-		name.key = string(text)
-	}
+	name := subjectName{in, subjectKey(in.table, valueOf)}
 	if a.subjects[name] == nil {
 		a.subjects[name] = &subject{
 			subjectName: name, supplied: map[cell]bool{}, former: map[cell]bool{}, predicted: map[cell]bool{}, replaced: map[cell]bool{},
 		}
 	}
 	return a.subjects[name]
+}
+
+// subjectKey returns the key of a [subjectName].
+func subjectKey(t *row.Table, valueOf func(column string) json.RawMessage) string {
+	key := make(fields, len(t.Key))
+	for i, c := range t.Key {
+		value := valueOf(t.Columns[c].Name)
+		if len(value) == 0 {
+			return ""
+		}
+		key[i] = field{plans.KeyParam + strconv.Itoa(i), marshaled(value)}
+	}
+	return string(key.encode())
 }
 
 // subjectOfRow returns nil if the rows of a write are not restricted. The audience may be nil.
@@ -172,11 +175,11 @@ func (a *audience) examineIn(ctx context.Context, w witness, subjects []*subject
 		return err
 	}
 	for range maxTrialBatches {
-		asked, statements := a.admissions(w.view, trials.takeBatch(w.view))
+		asked, bounds := a.admissions(w.view, trials.takeBatch(w.view))
 		if len(asked) == 0 {
 			continue
 		}
-		results, err := run(ctx, w.view, statements)
+		results, err := w.readEach(ctx, bounds, w.rowsPerRecord(), run)
 		if err != nil {
 			return err
 		}
@@ -216,22 +219,25 @@ func (s *subject) hasValue(column string) bool {
 	return isTold || slices.Contains(s.filled, column)
 }
 
-// admissions returns the trials whose parameters the view accepts, and a statement for each.
-func (a *audience) admissions(v *view, trials []trial) (asked []trial, statements []sqltx.Statement) {
-	read := query.Read{Limit: 1}
+// rowsPerRecord returns how many rows of the view are read to decide about one record.
+func (v *view) rowsPerRecord() int {
 	if v.policy != nil || v.Query.Policy != nil || len(v.GuardInput) > 0 {
-		read.Limit = plans.MaxParents
+		return plans.MaxParents
 	}
+	return 1
+}
+
+// admissions returns the trials whose parameters the view accepts, and a bound query for each.
+func (a *audience) admissions(v *view, trials []trial) (asked []trial, bounds []*query.Bound) {
 	for _, t := range trials {
 		b, err := v.bind(t.parameters(), a.attributes())
 		if err != nil { // That input, or a claim of the actor, does not fit its type.
 			continue
 		}
-		sql := atTime(b, a.at).SQL(read)
 		asked = append(asked, t)
-		statements = append(statements, v.statement(feed.Select{Table: v.table, SQL: sql.SQL, Args: sql.Args}))
+		bounds = append(bounds, atTime(b, a.at))
 	}
-	return asked, statements
+	return asked, bounds
 }
 
 // addWitnesses takes the rows of a query that are the subject or include it.

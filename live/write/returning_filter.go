@@ -178,7 +178,9 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 	for _, key := range keys {
 		s := a.subjectOf(in, key.value)
 		if f.columns != nil {
-			s.predicted[told] = s.predicted[told] || r.isPredictable
+			if r.isPredictable {
+				s.predicted[told] = true
+			}
 			s.noteVersion(told, r.isReplaced)
 			if a.examines == afterCommit && r.Form != lineage.Plain && !slices.Contains(s.derived, told) {
 				s.derived = append(s.derived, told)
