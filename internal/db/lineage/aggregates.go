@@ -13,7 +13,20 @@ type aggregate struct {
 	depth      int
 	clauses    tokens // FILTER and OVER
 	isDistinct bool
-	isSubquery bool
+	// distinctValue is the argument behind DISTINCT, unless another argument may read a row too.
+	distinctValue tokens
+	isSubquery    bool
+}
+
+// aggregateOf takes what is inside the parentheses of a call, and what follows them.
+func aggregateOf(inside, clauses tokens) aggregate {
+	by := aggregate{clauses: clauses, isDistinct: inside.beginWith("distinct")}
+	arguments := argumentsIn(inside)
+	hasOneValue := len(arguments) == 1 || len(arguments) == 2 && isLiteral(arguments[1])
+	if by.isDistinct && hasOneValue {
+		by.distinctValue = arguments[0]
+	}
+	return by
 }
 
 func aggregated(by aggregate, reads []Read) []Read {

@@ -111,7 +111,7 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 		return s.computedBy(b, function, order.after("by"))
 	}
 	arguments := argumentsIn(ts)
-	by := aggregate{clauses: clauses, isDistinct: ts.beginWith("distinct")}
+	by := aggregateOf(ts, clauses)
 	switch withoutBinary(function) {
 	case "exists":
 		return nil
@@ -130,7 +130,7 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 	case "json_agg", "array_agg", "json_group_array":
 		return aggregated(by, s.readsInAll(b, arguments))
 	case "json_object_agg", "json_group_object":
-		return rearranged(aggregated(by, s.readsInAll(b, arguments)))
+		return s.readsInPairs(b, by, arguments)
 	case "string_agg", "group_concat":
 		return flattened(aggregated(by, s.readsInAll(b, arguments)))
 	case "array":

@@ -44,7 +44,7 @@ func (k Key) inner() Key {
 // the key's row is not behind a row of the result. It fails if a key could reach anything else that
 // the statement writes or returns. The database may still reject the text.
 func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) (text string, ok bool) {
-	r := &rewrite{Statement: s, isVolatile: isVolatile, edits: map[int]edit{}}
+	r := &rewrite{Statement: s, isVolatile: isVolatile, edits: map[int]edit{}, added: map[*block][]string{}}
 	ok = r.addAll(keys)
 	if !ok {
 		return "", false
@@ -76,6 +76,8 @@ type rewrite struct {
 	*Statement
 	edits      map[int]edit // by the positions of tokens
 	isVolatile func(function string) bool
+	// added has the names of the new columns of each block.
+	added map[*block][]string
 	// copied has the scalar subquery of which SQLite is getting a copy.
 	copied tokens
 }
@@ -124,6 +126,9 @@ func (r *rewrite) render(ts tokens) string {
 
 // addTo makes a block return a key under a name, or a NULL of its type if the key has no row.
 func (r *rewrite) addTo(b *block, key Key, name string) bool {
+	if !slices.Contains(r.added[b], name) {
+		r.added[b] = append(r.added[b], name)
+	}
 	isShielded := r.shieldReaders(b)
 	keepsRows := r.keepDistinct(b)
 	if !isShielded || !keepsRows {

@@ -83,6 +83,8 @@ func FuzzWithKeys(f *testing.F) {
 	f.Add("WITH u AS (DELETE FROM t RETURNING *) SELECT jsonb_agg(to_jsonb(u.*) - ARRAY['b'] || '{}'), jsonb_set(to_jsonb(u), '{b}', a) FROM u")
 	f.Add("DELETE FROM t RETURNING CASE a WHEN 1 THEN (SELECT json_agg(x) FILTER (WHERE x IS NULL) FROM (SELECT DISTINCT a FROM v) x) END, a")
 	f.Add("DELETE FROM t RETURNING ARRAY(SELECT value #> '{a}' FROM json_each(to_json(t))), mode() WITHIN GROUP (ORDER BY (t).a)")
+	f.Add("DELETE FROM t RETURNING (SELECT json_agg(DISTINCT a) FROM v), (SELECT a b FROM t WHERE b ORDER BY random() LIMIT 1)")
+	f.Add("DELETE FROM t RETURNING (SELECT json_object_agg(e.k, value) FROM json_each(to_json(t)) e (k)), a")
 	for sql := range readsOfStatements {
 		f.Add(sql)
 	}

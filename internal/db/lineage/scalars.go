@@ -16,9 +16,19 @@ const maxScalar = 16 << 10
 // keyOfScalar also takes the subquery of ARRAY(SELECT …).
 func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression string, ok bool) {
 	defer r.keepOnlyReplacements(b.tokens) // The original must keep its single column.
-	if r.dialect == sqltext.PostgreSQL {
+	if r.dialect == sqltext.SQLite {
+		defer func(outer tokens) { r.copied = outer }(r.copied)
+		r.copied = b.tokens
+	}
+	r.keepInlined(b.parent, b.tokens)
+	switch by, isDistinct := r.distinctOf(b, key); {
+	case isDistinct:
+		expression, ok = r.keysOfDistinct(b, key, carrier, by)
+	case !r.isRepeatable(b.tokens.before("for")):
+		expression, ok = r.keysOfCandidates(b, key, carrier)
+	case r.dialect == sqltext.PostgreSQL:
 		expression, ok = r.repeatForPostgres(b, key, carrier)
-	} else {
+	default:
 		expression, ok = r.repeatForSQLite(b, key, carrier)
 	}
 	return expression, ok && len(expression) <= maxScalar
@@ -33,7 +43,6 @@ func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expressi
 	if !r.isRepeatable(repeated) {
 		return "", false
 	}
-	r.keepInlined(b.parent, b.tokens)
 	keys := r.listOf(carrier, aggregate{})
 	if mayDiffer {
 		const values = "pg_catalog.array_agg(_value::text)"
@@ -51,8 +60,6 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 	if len(b.list) == 0 || !r.isRepeatable(b.tokens) || slices.ContainsFunc(key.Row, isRandom) {
 		return "", false
 	}
-	defer func(outer tokens) { r.copied = outer }(r.copied)
-	r.copied = b.tokens
 	original := r.render(b.tokens)
 	keys, ok := r.expressionFor(b, key, carrier+"_")
 	if !ok {

@@ -20,6 +20,8 @@ type source struct {
 	wholeRows []tokens
 	// guards are those around a scalar subquery, from the innermost.
 	guards []guard
+	// listed has the reads of the argument of json_each.
+	listed []Read
 }
 
 type sourceKind uint8
@@ -151,7 +153,7 @@ func (s *Statement) parseSource(b *block, item tokens) (from *source) {
 	case rest.beginWith("("), name.Is("rows") && rest.beginWith("from"): // It is a function.
 		from = s.newSource(fromSource)
 		inside, rest = rest.skipAny("from").cutParentheses()
-		from.outputs = s.outputsOfFunction(b, s.nameOf(name), inside)
+		s.describeFunction(b, from, s.nameOf(name), inside)
 		if rest.beginWith("with") {
 			from.outputs = append(from.outputs, output{name: "ordinality"})
 			rest = rest.skip(2)
@@ -175,17 +177,6 @@ func (s *Statement) parseSource(b *block, item tokens) (from *source) {
 // parseWithoutSiblings parses a subquery that does not see the other sources of its block.
 func (s *Statement) parseWithoutSiblings(ts tokens, b *block) *block {
 	return s.parseBlock(ts, &block{parent: b.parent, with: b.with})
-}
-
-// outputsOfFunction knows the columns of json_each, whose keys have no values of known members.
-func (s *Statement) outputsOfFunction(b *block, function string, arguments tokens) []output {
-	listsMembers := strings.TrimSuffix(withoutBinary(function), "_text") == "json_each"
-	if !listsMembers || s.dialect == sqltext.SQLite {
-		return []output{{isUnknown: true, reads: bounded(s.computedBy(b, function, arguments))}}
-	}
-	object := bounded(s.readsIn(b, arguments))
-	unplaced := slices.DeleteFunc(slices.Clone(object), func(r Read) bool { return r.Path != nil })
-	return []output{{name: "key", reads: computed(unplaced)}, {name: "value", reads: computed(object)}}
 }
 
 // aliasedJoin takes the inside of (a JOIN b) AS j, which passes on whole rows of its sources.

@@ -75,6 +75,12 @@ func (s *Statement) mayBeColumn(b *block, name sqltext.Token) bool {
 func (r *rewrite) rebuildRow(from *source, value tokens) bool {
 	const rebuilt = "(SELECT _tidewire_row AS %[1]s FROM (SELECT %[2]s) AS _tidewire_row WHERE pg_catalog.num_nulls(%[1]s.*) = 0)"
 	columns, ok := r.columnsOf(from, value)
+	function := r.tokens.at(slices.Index(r.tokens, value[0]) - 2)
+	if !ok && function.Is("to_jsonb") { // It needs no list, which a migration would outdate.
+		const stripped = "pg_catalog.to_jsonb(%s.*) - '{%s}'::pg_catalog.text[]"
+		r.replace(value, fmt.Sprintf(stripped, from.alias.Raw, strings.Join(r.added[from.block], ",")))
+		return true
+	}
 	r.replace(value, fmt.Sprintf(rebuilt, from.alias.Raw, columns))
 	return ok
 }

@@ -68,6 +68,32 @@ func (w *world) wantEveryThird(sql string, rows int) {
 	}
 }
 
+func TestResponsesKeepTheDistinctValuesOfManyRows(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.serveParts("parts", "id", inOwnTeam)
+		w.fillParts("parts", 10_010)
+		w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 5")
+		list := "(SELECT json_agg(DISTINCT note) "
+		if w.kind == onSQLite {
+			list = "(SELECT json_group_array(DISTINCT note) "
+		}
+		for rest, reader := range map[string]string{
+			"FROM parts p WHERE p.team = 1)":          "ann",
+			"FILTER (WHERE p.team = 1) FROM parts p)": "ann",
+			"FROM parts)": "nobody",
+		} {
+			name := w.declare(tidewire.Write{SQL: []string{renameAnn + list + rest}})
+			for _, user := range []string{"ann", "bob"} {
+				if got := w.post(user, name, "", "{}"); strings.Contains(got, "private") != (user == reader) {
+					t.Errorf("%s: %s got %s, want the list for %s", rest, user, got, reader)
+				}
+			}
+		}
+	})
+}
+
 // BenchmarkLargeResponses compares a table under a rule with an equal one that everybody can query.
 func BenchmarkLargeResponses(b *testing.B) {
 	const update = "UPDATE parts SET n = 1 RETURNING "

@@ -54,7 +54,9 @@ func TestResponsesOmitAnExpressionOfAnUnknownRow(t *testing.T) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
 		for _, value := range []string{
-			"CAST((SELECT salary FROM people WHERE id = 1 ORDER BY random()) AS bigint)",
+			"CAST((SELECT salary FROM people WHERE id = 1 AND random() IS NOT NULL) AS bigint)",
+			"(SELECT salary FROM people ORDER BY id, random() LIMIT 1)",
+			"(SELECT salary FROM people ORDER BY id DESC, random() LIMIT 1 OFFSET 1)",
 			"coalesce((SELECT salary FROM people WHERE id = 1 EXCEPT SELECT 0), 0)",
 			"(SELECT salary FROM teams people WHERE people.id = 2)",
 		} {
@@ -139,4 +141,40 @@ func TestResponsesCountDistinctRowsAsTheStatementDoes(t *testing.T) {
 			t.Errorf("%s got %s, want %s", user, got, want)
 		}
 	}
+}
+
+func TestResponsesKeepARandomChoiceAmongShownRows(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.wantOnlyForAnn(renameAnn+"(SELECT salary FROM people WHERE owner = 'ann' ORDER BY random() LIMIT 1) AS j", "7001")
+	})
+}
+
+func TestResponsesKeepTheShownMembersOfADifference(t *testing.T) {
+	t.Parallel()
+	w := payrollOnPostgres(t)
+	for _, sql := range []string{
+		renameAnn + "(SELECT jsonb_object_agg(key, value) FROM jsonb_each(to_jsonb(people)) WHERE key IN ('salary', 'token')) AS j",
+		"WITH u AS (" + renameAnn + "*) SELECT jsonb_object_agg(n.key, n.value) AS j FROM u, people p, jsonb_each(to_jsonb(u)) n " +
+			"WHERE p.id = 2 AND n.key IN ('salary', 'team') AND to_jsonb(p) -> n.key <> n.value",
+	} {
+		w.wantOnlyForAnn(sql, `[{"j":{"salary":7001}}]`)
+	}
+	// This object has Bob's id and Ann's salary.
+	const mixed = "(SELECT jsonb_object_agg(key, value) FROM people p, jsonb_each(to_jsonb(p)) WHERE (key = 'id') = (p.id = 2))"
+	w.wantResult(renameAnn+mixed+" AS j", "{}", map[string]string{"bob": `"result":[{}]`})
+	const swapped = "(SELECT jsonb_object_agg(a.key, b.value) FROM jsonb_each(to_jsonb(people)) a, jsonb_each(to_jsonb(people)) b " +
+		"WHERE a.key = 'name' AND b.key = 'token')"
+	w.wantResult(renameAnn+swapped+" AS j", "{}", map[string]string{"ann": `"result":[{}]`})
+}
+
+func TestResponsesKeepAJoinedColumnThatAnAuditStores(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPostgres, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	w.exec(`CREATE TABLE audits (entry jsonb CHECK (entry = '{"id": 2, "boss": "bob", "salary": 7001}'))`)
+	w.wantOnlyForAnn("WITH u AS (UPDATE teams t SET boss = boss FROM people p WHERE t.id = 2 AND p.id = 1 RETURNING t.*, p.salary), "+
+		"a AS (INSERT INTO audits SELECT to_jsonb(u) FROM u) SELECT salary FROM u", "7001")
 }
