@@ -1,6 +1,7 @@
 package rowguard
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -27,5 +28,20 @@ func TestReuseShowsWhileDeletionsFillTheQueue(t *testing.T) {
 	}
 	if o.ForeignUntil.Before(written) {
 		t.Errorf("data is withheld until %v, but some was written at %v", o.ForeignUntil, written)
+	}
+}
+
+func TestWriteHasItsRowReadWhileTheFeedFillsTheQueue(t *testing.T) {
+	t.Parallel()
+	l := newLedger(nil)
+	l.audiences = map[string]rowcheck.Audience{"note": {Key: []string{"id"}}}
+	for i := range roomFor(feed.Insert) {
+		l.queueLocked(rowID{key: strconv.Itoa(i)}, rowEvent{op: feed.Insert})
+	}
+	var rule Rule
+	rule.Entity = "note"
+	l.note(&rule, columnKey{"id": "written"})
+	if l.backlogs[rowID{key: "written"}] == nil {
+		t.Error("no read is due, so the record may keep a member who was removed before the write")
 	}
 }

@@ -149,13 +149,17 @@ func (g *Guards) NoteRetained(rule *Rule, name string) {
 	}
 }
 
+// maxBacklogs leaves room for written rows beside all that a bulk change can queue, which is
+// maxRowEvents for its memberships and the room of [roomFor] for its own rows.
+const maxBacklogs = 3 * maxRowEvents
+
 // note has the record of a row revised, unless it is verified.
 func (l *ledger) note(rule *Rule, key rowcheck.Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	audience, followed := l.audiences[rule.Entity]
 	id := idOf(rule, audience, key)
-	if !followed || l.isVerifiedLocked(id) || len(l.backlogs) >= maxRowEvents {
+	if !followed || l.isVerifiedLocked(id) || len(l.backlogs) >= maxBacklogs {
 		return
 	}
 	b := l.backlogLocked(id)
