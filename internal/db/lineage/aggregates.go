@@ -48,6 +48,9 @@ func (r Read) rowID() string {
 	id := []byte(r.Row.id())
 	for _, by := range r.aggregates {
 		id = fmt.Appendf(id, "/%d:%d", by.depth, by.clauses.at(0).Pos)
+		if by.distinctValue != nil { // The rows that stand for its values stand for no others.
+			id = fmt.Appendf(id, ":%d", by.distinctValue.at(0).Pos)
+		}
 	}
 	return string(id)
 }

@@ -54,25 +54,46 @@ func (r *rewrite) distinctOf(b *block, key Key) (by aggregate, ok bool) {
 func (r *rewrite) keysOfDistinct(b *block, key Key, carrier string, by aggregate) (expression string, ok bool) {
 	found, _ := r.candidates(b, key)
 	one, ok := r.expressionFor(b, key, carrier+"_")
+	value := r.render(by.distinctValue)
 	switch {
 	case r.dialect == sqltext.PostgreSQL:
+		value = "coalesce(" + value + ")" // GROUP BY would take the row (a, 1) for a list.
 		one = fmt.Sprintf(`(pg_catalog.min((%s)::text COLLATE "C") %s)::pg_catalog.jsonb`, one, r.render(by.clauses))
 	case len(by.clauses) > 0: // Otherwise SQLite takes one row of each group by itself.
 		one = fmt.Sprintf("min(%s) %s", one, r.render(by.clauses))
 	}
-	return r.listOver(one, r.render(found)+" GROUP BY "+r.render(by.distinctValue)), ok
+	return r.listOver(one, r.render(found)+" GROUP BY "+value), ok
 }
 
 // keysOfCandidates lists all rows from which a block may take its value.
 func (r *rewrite) keysOfCandidates(b *block, key Key, carrier string) (expression string, ok bool) {
+	if r.choosesInSource(b, key) {
+		return r.keysOfCandidates(key.Row[0].block, key.inner(), carrier)
+	}
 	found, rest := r.candidates(b, key)
 	// A random order reads all candidates anyway, but a plain LIMIT may stop at the first.
 	stopsEarly := choosesRows(rest) && r.isRepeatable(rest.before("limit", "offset", "fetch", "for"))
-	if found == nil || stopsEarly {
+	if found == nil || stopsEarly || key.IsExact {
 		return "", false
 	}
 	each, ok := r.expressionFor(b, key, carrier+"_")
 	return r.listOver(each, r.render(found)), ok
+}
+
+// choosesInSource reports whether a block takes a key's row from a subquery in its FROM that cannot
+// be repeated, and whose clauses would mean the same in the block's place.
+func (r *rewrite) choosesInSource(b *block, key Key) bool {
+	inner := key.Row[0].block
+	if inner == nil || !b.tokens.beginWith("select") || !slices.Contains(b.sources, key.Row[0]) {
+		return false
+	}
+	isLateral := inner.parent == b
+	// SQLite would read the written table again for each row there, and find other candidates.
+	isWritten := func(t sqltext.Token) bool {
+		return slices.ContainsFunc(r.writes, func(as *assignments) bool { return as.table == r.nameOf(t) })
+	}
+	mayChange := r.dialect == sqltext.SQLite && slices.ContainsFunc(r.reachOf(b, inner.tokens), isWritten)
+	return inner.name == "" && !isLateral && !mayChange && !r.isRepeatable(inner.tokens)
 }
 
 // listOver returns a subquery that packs the keys of the first [maxPacked] rows of some clauses.

@@ -56,7 +56,7 @@ func (s *Statement) readsInParentheses(b *block, ts tokens) []Read {
 	case len(ts.split(",")) == 1:
 		return s.readsIn(b, ts)
 	}
-	return s.computedBy(b, "row", ts)
+	return s.readsInCall(b, "row", ts, nil)
 }
 
 func isSubquery(ts tokens) bool {

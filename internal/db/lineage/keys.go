@@ -16,7 +16,9 @@ type Key struct {
 	Columns []sqltx.Column
 	Row     Row
 	// IsPacked means that the column has any number of whole keys: see [Key.Unpack].
-	IsPacked   bool
+	IsPacked bool
+	// IsExact forbids the keys of rows that a subquery only might have chosen.
+	IsExact    bool
 	aggregates []aggregate
 }
 

@@ -75,10 +75,7 @@ func TestResponsesKeepTheDistinctValuesOfManyRows(t *testing.T) {
 		w.serveParts("parts", "id", inOwnTeam)
 		w.fillParts("parts", 10_010)
 		w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 5")
-		list := "(SELECT json_agg(DISTINCT note) "
-		if w.kind == onSQLite {
-			list = "(SELECT json_group_array(DISTINCT note) "
-		}
+		list := w.spelled("(SELECT json_agg(DISTINCT note) ")
 		for rest, reader := range map[string]string{
 			"FROM parts p WHERE p.team = 1)":          "ann",
 			"FILTER (WHERE p.team = 1) FROM parts p)": "ann",
@@ -134,10 +131,7 @@ func BenchmarkLargeResponses(b *testing.B) {
 
 // timer returns a function that fills a table and times a statement over it.
 func (w *world) timer(table, sql string, rows int) func() time.Duration {
-	if w.kind == onSQLite {
-		sql = strings.ReplaceAll(sql, "json_agg", "json_group_array")
-	}
-	name := w.declare(tidewire.Write{SQL: []string{strings.ReplaceAll(sql, "parts", table)}})
+	name := w.declare(tidewire.Write{SQL: []string{strings.ReplaceAll(w.spelled(sql), "parts", table)}})
 	return func() time.Duration {
 		w.fillParts(table, rows)
 		began := time.Now()

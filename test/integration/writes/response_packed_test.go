@@ -25,6 +25,7 @@ func TestResponsesFindTheRowsOfListsWithoutKeys(t *testing.T) {
 			"(SELECT json_agg(json_build_array(person, people.salary)) FROM seats)",
 			"(SELECT salary FROM staff WHERE id = 1)",
 			"(SELECT json_agg(ALL salary) FROM earlier)",
+			"(SELECT jsonb_agg(DISTINCT (salary, 1)) FROM earlier)",
 			"(SELECT json_agg(items) FILTER (WHERE items IS NOT NULL) items FROM earlier items)",
 			"(SELECT array_agg(DISTINCT salary) FROM earlier, generate_series(1, 10001))",
 			"CASE id WHEN 9 THEN (SELECT to_jsonb(p) FROM people p WHERE 1 / (p.id - 1) = 1) ELSE (SELECT to_jsonb(p)" + ofAnn + " END",
@@ -148,6 +149,12 @@ func TestResponsesKeepARandomChoiceAmongShownRows(t *testing.T) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
 		w.wantOnlyForAnn(renameAnn+"(SELECT salary FROM people WHERE owner = 'ann' ORDER BY random() LIMIT 1) AS j", "7001")
+		for _, value := range []string{
+			"(SELECT json_agg(salary) FROM (SELECT salary FROM people WHERE owner = 'ann' ORDER BY random() LIMIT 3) p)",
+			"(SELECT json_build_object('id', id, 'salary', salary) FROM people ORDER BY id, random() LIMIT 1)",
+		} {
+			w.wantOnlyForAnn(w.spelled("UPDATE teams SET boss = boss WHERE id = 1 RETURNING "+value), "7001")
+		}
 	})
 }
 
@@ -177,4 +184,24 @@ func TestResponsesKeepAJoinedColumnThatAnAuditStores(t *testing.T) {
 	w.exec(`CREATE TABLE audits (entry jsonb CHECK (entry = '{"id": 2, "boss": "bob", "salary": 7001}'))`)
 	w.wantOnlyForAnn("WITH u AS (UPDATE teams t SET boss = boss FROM people p WHERE t.id = 2 AND p.id = 1 RETURNING t.*, p.salary), "+
 		"a AS (INSERT INTO audits SELECT to_jsonb(u) FROM u) SELECT salary FROM u", "7001")
+}
+
+func TestResponsesJudgeEachDistinctListByItsOwnRows(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.exec(annAndBob)
+		for _, salaries := range []string{"json_agg(salary)", "json_agg(DISTINCT salary)"} {
+			sql := w.spelled(renameAnn + "(SELECT json_build_object('t', json_agg(DISTINCT team), 's', " + salaries + ") FROM people) AS j")
+			w.wantResult(sql, "{}", map[string]string{"ann": `"result":[{}]`, "bob": `"result":[{}]`})
+		}
+	})
+}
+
+// spelled gives PostgreSQL's JSON functions their names in the world's database.
+func (w *world) spelled(sql string) string {
+	if w.kind != onSQLite {
+		return sql
+	}
+	return strings.NewReplacer("json_agg", "json_group_array", "json_build_object", "json_object").Replace(sql)
 }
