@@ -21,7 +21,7 @@ mutations:
   - {name: hire, entity: person, insert: {name: $name}, guard: public}
   - {name: rename, entity: person, update: {name: $name}, guard: public}
   - {name: raise, entity: tally, increment: {salary: 1}, guard: public}
-  - {name: peek, sql: ["UPDATE people SET salary = 0 RETURNING (SELECT code FROM people WHERE random() > 0) AS code"], guard: public}
+  - {name: peek, sql: ["UPDATE people SET salary = 0 RETURNING (SELECT code FROM people ORDER BY random()) AS code"], guard: public}
   - {name: yearly, sql: ["UPDATE people SET code = NULL RETURNING name, salary * 12"], guard: public}
   - {name: reset, sql: ["UPDATE people SET salary = 0 RETURNING salary"], guard: public}`
 	out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml))

@@ -78,7 +78,7 @@ func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) key
 	if isReturned && p.isReturnedKeyEnough(c, r) {
 		return keyReturned
 	}
-	isAdded := p.addKeyOnce(ctx, r, isReturned)
+	isAdded := p.addKeyOnce(ctx, r)
 	isOmittedByView := func(key row.Column) bool { return r.ViewOmits(key.Name) }
 	switch {
 	case isAdded:
@@ -157,26 +157,21 @@ func (p *keyPlan) returnsKey(c tracedColumn, r tracedRead) bool {
 // maxKeyedRows bounds the mentions of tables for which a statement is rewritten and described.
 const maxKeyedRows = 16
 
-func (p *keyPlan) addKeyOnce(ctx context.Context, r tracedRead, isReturned bool) bool {
+func (p *keyPlan) addKeyOnce(ctx context.Context, r tracedRead) bool {
 	if _, isTried := p.isAdded[r.RowID]; !isTried && len(p.isAdded) < maxKeyedRows && p.err == nil {
-		p.isAdded[r.RowID] = p.addKey(ctx, r, isReturned)
+		p.isAdded[r.RowID] = p.addKey(ctx, r, p.schema.tables[r.Table])
 	}
 	return p.isAdded[r.RowID]
 }
 
 // addKey reports whether the database accepts the statement with the key of one more row.
-func (p *keyPlan) addKey(ctx context.Context, r tracedRead, isReturned bool) bool {
-	table := p.schema.tables[r.Table]
+func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bool {
 	primary := primaryKeyOf(table)
 	isUnusable := func(c row.Column) bool { return c.Unreadable || c.Type.Kind == row.Array } // An admission takes no array.
 	if primary == nil || slices.ContainsFunc(primary, isUnusable) {
 		return false
 	}
-	more := r.Keys(primary)
-	for i := range more { // An added key overrides a returned one, so it must not be less precise.
-		more[i].IsExact = isReturned
-	}
-	keys := slices.Concat(p.keys, more)
+	keys := slices.Concat(p.keys, r.Keys(primary))
 	text, ok := p.declared.WithKeys(keys, func(function string) bool { return p.function(ctx, function).isVolatile })
 	if !ok {
 		return false

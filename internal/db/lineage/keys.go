@@ -16,9 +16,7 @@ type Key struct {
 	Columns []sqltx.Column
 	Row     Row
 	// IsPacked means that the column has any number of whole keys: see [Key.Unpack].
-	IsPacked bool
-	// IsExact forbids the keys of rows that a subquery only might have chosen.
-	IsExact    bool
+	IsPacked   bool
 	aggregates []aggregate
 }
 
@@ -178,6 +176,8 @@ func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression s
 	case key.Row == nil:
 		c := key.Columns[0]
 		return "(NULL::" + sqltext.QuoteTable(c.Table) + ")." + sqltext.Quote(c.Origin), true
+	case key.Row[0].kind == scalarSource && r.mayFindOtherNames(b, key.Row[0]):
+		return "", false
 	case key.Row[0].kind == scalarSource:
 		expression, ok = r.keyOfScalar(key.Row[0].block, key.inner(), carrier)
 		return r.guarded(b, key.Row[0].guards, expression), ok

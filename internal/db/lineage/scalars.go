@@ -21,11 +21,9 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 		r.copied = b.tokens
 	}
 	r.keepInlined(b.parent, b.tokens)
-	switch by, isDistinct := r.distinctOf(b, key); {
+	switch list, isDistinct := r.distinctListIn(b, key); {
 	case isDistinct:
-		expression, ok = r.keysOfDistinct(b, key, carrier, by)
-	case !r.isRepeatable(b.tokens.before("for")):
-		expression, ok = r.keysOfCandidates(b, key, carrier)
+		expression, ok = r.keysOfDistinct(list, key, carrier)
 	case r.dialect == sqltext.PostgreSQL:
 		expression, ok = r.repeatForPostgres(b, key, carrier)
 	default:
@@ -73,7 +71,7 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 	}
 	hasOneRow := len(key.aggregatesInBlock()) > 0 && !b.tokens.contain("group", "having", "over")
 	if hasOneRow && !choosesRows(r.reachOf(b.parent, b.tokens)) {
-		return selecting(keys), ok
+		return selecting(correlatedLike(original, keys)), ok
 	}
 	// SQLite takes any of several rows. So the keys are returned under a name that spells the value
 	// of their row, and are looked up by the value of the original.
@@ -81,6 +79,38 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 	found := selecting(fmt.Sprintf("json_object(%s, json(%s))", nameFor(r.render(item)), keys))
 	found = fmt.Sprintf("coalesce(%s, json_object(%s, NULL))", found, nameFor("NULL"))
 	return fmt.Sprintf("coalesce(%s -> %s, %s)", found, nameFor(original), unknownKey), ok
+}
+
+// correlatedLike gives the list of a copied subquery a mention of the original, which never runs.
+// Otherwise SQLite might run the original for each written row, and the copy only for the first.
+func correlatedLike(original, list string) string {
+	return "CASE WHEN 0 THEN (" + original + ") ELSE " + list + " END"
+}
+
+// mayFindOtherNames reports whether a copy of a subquery in the list of a block may mean something
+// else. As the argument of a function in FROM, it sees neither that function nor later sources.
+func (r *rewrite) mayFindOtherNames(b *block, scalar *source) bool {
+	ts := scalar.block.tokens
+	if scalar.block.parent != b {
+		return true
+	}
+	if slices.Contains(b.list, ts.at(0)) {
+		return false
+	}
+	isMentioned := func(name string) bool {
+		return name != "" && slices.ContainsFunc(ts, func(t sqltext.Token) bool { return r.nameOf(t) == name })
+	}
+	mayBeMentioned := func(o output) bool { return o.isUnknown || isMentioned(o.name) }
+	for _, from := range slices.Backward(b.sources) {
+		if isMentioned(r.nameOf(from.alias)) || slices.ContainsFunc(from.outputs, mayBeMentioned) {
+			return true
+		}
+		// In a SELECT, the last source that was numbered before the subquery is that function.
+		if from.number < scalar.number && b.body.beginWith("select") {
+			break
+		}
+	}
+	return false
 }
 
 // choosesRows reports whether another plan may give other rows.

@@ -83,7 +83,8 @@ func TestResponsesKeepTheDistinctValuesOfManyRows(t *testing.T) {
 		} {
 			name := w.declare(tidewire.Write{SQL: []string{renameAnn + list + rest}})
 			for _, user := range []string{"ann", "bob"} {
-				if got := w.post(user, name, "", "{}"); strings.Contains(got, "private") != (user == reader) {
+				got := w.post(user, name, "", "{}")
+				if strings.Contains(got, "private") != (user == reader) {
 					t.Errorf("%s: %s got %s, want the list for %s", rest, user, got, reader)
 				}
 			}

@@ -55,9 +55,7 @@ func TestResponsesOmitAnExpressionOfAnUnknownRow(t *testing.T) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
 		for _, value := range []string{
-			"CAST((SELECT salary FROM people WHERE id = 1 AND random() IS NOT NULL) AS bigint)",
-			"(SELECT salary FROM people ORDER BY id, random() LIMIT 1)",
-			"(SELECT salary FROM people ORDER BY id DESC, random() LIMIT 1 OFFSET 1)",
+			"CAST((SELECT salary FROM people WHERE id = 1 ORDER BY random()) AS bigint)",
 			"coalesce((SELECT salary FROM people WHERE id = 1 EXCEPT SELECT 0), 0)",
 			"(SELECT salary FROM teams people WHERE people.id = 2)",
 		} {
@@ -144,18 +142,43 @@ func TestResponsesCountDistinctRowsAsTheStatementDoes(t *testing.T) {
 	}
 }
 
-func TestResponsesKeepARandomChoiceAmongShownRows(t *testing.T) {
+func TestResponsesKeepARandomObjectThatHasItsKey(t *testing.T) {
+	const chosen = "(SELECT json_build_object('id', id, 'salary', salary) FROM people ORDER BY id, random() LIMIT 1)"
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
-		w.wantOnlyForAnn(renameAnn+"(SELECT salary FROM people WHERE owner = 'ann' ORDER BY random() LIMIT 1) AS j", "7001")
-		for _, value := range []string{
-			"(SELECT json_agg(salary) FROM (SELECT salary FROM people WHERE owner = 'ann' ORDER BY random() LIMIT 3) p)",
-			"(SELECT json_build_object('id', id, 'salary', salary) FROM people ORDER BY id, random() LIMIT 1)",
-		} {
-			w.wantOnlyForAnn(w.spelled("UPDATE teams SET boss = boss WHERE id = 1 RETURNING "+value), "7001")
-		}
+		w.wantOnlyForAnn(w.spelled(renameAnn+chosen), "7001")
 	})
+}
+
+// SQLite runs these subqueries for each row, only because their lists mention it.
+func TestResponsesFindTheKeysOfAListForEachWrittenRow(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onSQLite, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	for _, list := range []string{"salary", "DISTINCT salary"} {
+		w.exec(annAndBob + "; DELETE FROM seats")
+		sql := "INSERT INTO seats VALUES (1, 2), (1, 1) RETURNING (SELECT json_array(seats.person, json_group_array(" + list + ")) " +
+			"FROM people WHERE id IN (SELECT person FROM seats s)) AS j"
+		got := w.post("bob", w.declare(tidewire.Write{SQL: []string{sql}}), "", "{}")
+		if want := `[{"j":"[2,[9002]]"},{}]`; !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", list, got, want)
+		}
+	}
+}
+
+func TestResponsesOmitASubqueryWhoseCopyWouldFindOtherNames(t *testing.T) {
+	t.Parallel()
+	w := payrollOnPostgres(t)
+	const listed = "jsonb_each((SELECT jsonb_build_object('s', salary) FROM people WHERE owner = boss)) e"
+	for _, value := range []string{
+		"(SELECT e.value FROM " + listed + ", teams t WHERE t.id = 2)",
+		"(SELECT (SELECT e.value FROM teams t WHERE t.id = 2) FROM " + listed + ")",
+		"(SELECT e.value FROM " + listed + " (boss))",
+	} {
+		w.wantResult("UPDATE teams SET boss = boss WHERE id = 1 RETURNING "+value, "{}", map[string]string{"bob": `"result":[{}]`})
+	}
 }
 
 func TestResponsesKeepTheShownMembersOfADifference(t *testing.T) {

@@ -1,0 +1,54 @@
+package lineage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// distinctList is a subquery such as (SELECT json_agg(DISTINCT tag) FROM … WHERE …). It may merge
+// millions of rows, so only one row for each value gives its key.
+type distinctList struct {
+	*block
+	by      aggregate
+	clauses tokens // FROM and WHERE
+}
+
+// distinctListIn fails unless a block has that form, and finds the same rows each time.
+func (r *rewrite) distinctListIn(b *block, key Key) (list distinctList, ok bool) {
+	own := key.aggregatesInBlock()
+	isPlainSelect := b.tokens.beginWith("select") && len(b.list) > 0 && slices.Contains(b.sources, key.Row[0])
+	if !isPlainSelect || len(own) != 1 || own[0].distinctValue == nil {
+		return distinctList{}, false
+	}
+	clauses := b.tokens[slices.Index(b.tokens, b.list.last())+1:]
+	hasLaterClause := len(clauses.before(afterBranches...).before("group", "having", "window")) < len(clauses)
+	reach := r.reachOf(b.parent, b.tokens)
+	isRepeatable := r.isRepeatable(b.tokens)
+	if r.dialect == sqltext.SQLite { // It may also evaluate a block of WITH again.
+		isRepeatable = r.isRepeatable(reach)
+	}
+	return distinctList{b, own[0], clauses}, !hasLaterClause && !choosesRows(reach) && isRepeatable
+}
+
+// keysOfDistinct groups the rows by their values. A window collects the keys of the groups, because
+// SQLite may evaluate a subquery in FROM only once for all written rows.
+func (r *rewrite) keysOfDistinct(list distinctList, key Key, carrier string) (expression string, ok bool) {
+	original := r.render(list.tokens)
+	one, ok := r.expressionFor(list.block, key, carrier+"_")
+	filter := r.render(list.by.clauses)
+	value := r.render(list.by.distinctValue)
+	window := fmt.Sprintf("OVER (ROWS BETWEEN CURRENT ROW AND %d FOLLOWING)", maxPacked-1)
+	var keys string
+	if r.dialect == sqltext.PostgreSQL {
+		value = "coalesce(" + value + ")" // GROUP BY would take the row (a, 1) for a list.
+		keys = fmt.Sprintf(`pg_catalog.jsonb_agg((pg_catalog.min((%s)::text COLLATE "C") %s)::pg_catalog.jsonb) %s`, one, filter, window)
+	} else {
+		if filter != "" { // Otherwise SQLite takes one row of each group by itself.
+			one = "min(" + one + ") " + filter
+		}
+		keys = correlatedLike(original, "json_group_array(json("+one+")) "+window)
+	}
+	return fmt.Sprintf("(SELECT %s %s GROUP BY %s LIMIT 1)", keys, r.render(list.clauses), value), ok
+}
