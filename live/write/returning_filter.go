@@ -24,13 +24,7 @@ type rowFilter struct {
 	audience *audience
 	keep     keeper
 	// lists has the verdicts so far in the answer, whose rows may all have the same list.
-	lists map[listCell]bool
-}
-
-// listCell is a returned list with the keys of its rows, for one of the columns behind it.
-type listCell struct {
-	read        *tracedRead // All rows of a statement share its reads.
-	keys, value string
+	lists listVerdicts
 }
 
 // tracedObject is the row or an object in one of its JSON values.
@@ -41,7 +35,7 @@ type tracedObject struct {
 }
 
 // filterReturned filters the n-th RETURNING row.
-func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper, lists map[listCell]bool) json.RawMessage {
+func (a *audience) filterReturned(n int, r json.RawMessage, keep keeper, lists listVerdicts) json.RawMessage {
 	f := rowFilter{audience: a, keep: keep, lists: lists}
 	if n < len(a.returned) {
 		f.returnedRow = a.returned[n]
@@ -137,20 +131,6 @@ func (f rowFilter) filterInside(value json.RawMessage, reads []tracedRead, depth
 		o.reads = append(o.reads, byName[member.name])
 	}
 	return f.filterObject(o)
-}
-
-// allowsOnce judges equal lists only once.
-func (f rowFilter) allowsOnce(r *tracedRead, value json.RawMessage, o tracedObject) bool {
-	if !r.IsAggregated() || r.Path != nil {
-		return f.allows(*r, value, o)
-	}
-	list := listCell{r, string(f.addedKey(*r, packedColumn)), string(value)}
-	isAllowed, isJudged := f.lists[list]
-	if !isJudged {
-		isAllowed = f.allows(*r, value, o)
-		f.lists[list] = isAllowed
-	}
-	return isAllowed
 }
 
 func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) bool {

@@ -92,6 +92,23 @@ func TestResponsesKeepTheDistinctValuesOfManyRows(t *testing.T) {
 	})
 }
 
+func TestResponsesJudgeALongListForABoundedNumberOfValues(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPostgres, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	w.serveParts("parts", "id", inOwnTeam)
+	name := w.declare(tidewire.Write{SQL: []string{"UPDATE parts SET n = 1 WHERE id <= 20 " +
+		"RETURNING (SELECT jsonb_agg(jsonb_build_object('code', code)) FROM parts p) -> id AS next"}})
+	for rows, want := range map[int]int{30: 20, 1000: 4} {
+		w.fillParts("parts", rows)
+		got := w.post("ann", name, "", "{}")
+		if strings.Count(got, `"code"`) != want {
+			t.Errorf("got %s from %d rows, want %d codes", got, rows, want)
+		}
+	}
+}
+
 // BenchmarkLargeResponses compares a table under a rule with an equal one that everybody can query.
 func BenchmarkLargeResponses(b *testing.B) {
 	const update = "UPDATE parts SET n = 1 RETURNING "
