@@ -33,8 +33,11 @@ func (w *world) fillParts(table string, rows int) {
 const inOwnTeam = "team IN (SELECT id FROM teams WHERE boss = $actor.id)"
 
 func TestResponsesJudgeEachRowOfALongList(t *testing.T) {
-	const rows = 1100 // They take more than one statement.
 	onEach(t, func(t *testing.T, w *world) {
+		rows := 40
+		if w.kind == onPostgres { // These take two of its combined statements.
+			rows = 1010
+		}
 		w.createStaff()
 		w.serveStaff(ownPayroll)
 		w.serveParts("plain", "id", inOwnTeam)
