@@ -24,6 +24,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coder/websocket"
+
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
@@ -450,9 +452,7 @@ func TestTheFirstSignalDrainsAndTheSecondEnds(t *testing.T) {
 			}
 			url := strings.TrimSpace(strings.TrimPrefix(line, "listening on "))
 			if second {
-				if err := publish(t, connect(t, url, ""), "a"); err != nil {
-					t.Fatal(err)
-				}
+				connectAndStay(t, url)
 			}
 			_ = cmd.Process.Signal(syscall.SIGTERM)
 			ended := make(chan error, 1)
@@ -475,6 +475,23 @@ func TestTheFirstSignalDrainsAndTheSecondEnds(t *testing.T) {
 				t.Errorf("ended with %v: %s", err, logs.String())
 			}
 		})
+	}
+}
+
+// connectAndStay ignores a request to reconnect. A real client leaves at a random time of a drain,
+// or at once if it has only just arrived.
+func connectAndStay(t *testing.T, url string) {
+	t.Helper()
+	conn, _, err := websocket.Dial(t.Context(), url+"/v1/socket", &websocket.DialOptions{Subprotocols: []string{wire.Subprotocol}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.CloseNow() })
+	if err := conn.Write(t.Context(), websocket.MessageText, []byte(`{"type":"hello","protocol":1}`)); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := conn.Read(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 }
 
