@@ -205,13 +205,13 @@ func (s *Streams) writeAll(ctx context.Context, writes []pendingWrite) {
 
 // recordRows is [target.recordRow] for many streams.
 func recordRows(ctx context.Context, writes []pendingWrite) {
-	var creations []*pendingWrite
+	var guarded []*pendingWrite
 	for i := range writes {
-		if p := &writes[i]; p.next != nil && !p.end.exists() && p.declared.row != nil {
-			creations = append(creations, p)
+		if p := &writes[i]; p.next != nil && p.declared.row != nil {
+			guarded = append(guarded, p)
 		}
 	}
-	workers.Each(creations, storeCalls, func(p *pendingWrite) {
+	workers.Each(guarded, storeCalls, func(p *pendingWrite) {
 		if err := p.recordRow(ctx, p.end); err != nil {
 			p.err = err
 			p.next = nil

@@ -177,10 +177,11 @@ func (t target) change(ctx context.Context, key string, decide decision) (end ta
 
 // recordRow is called before an append, which may be the one that creates the stream.
 func (t target) recordRow(ctx context.Context, end tail) error {
+	record := t.streams.Rows.Guards.BeforeWrite
 	if end.exists() {
-		return nil
+		record = t.streams.Rows.Guards.BeforeAppend
 	}
-	if err := t.streams.Rows.Guards.BeforeWrite(ctx, t.declared.row, t.subject.Name); err != nil {
+	if err := record(ctx, t.declared.row, t.subject.Name); err != nil {
 		return t.writeFailed(err)
 	}
 	return nil

@@ -174,6 +174,9 @@ func (r *revision) judgeMembers(o *owner) {
 		return
 	}
 	o.UnprovenAt = time.Time{}
+	if read.isCached || !r.began.After(o.Members.Outdated.Last) { // The read may precede the removal.
+		read.Outdated = o.Members.Outdated
+	}
 	o.Members = o.Members.followedBy(read)
 	if r.began.After(o.YoungUntil) {
 		o.YoungUntil = time.Time{}

@@ -25,13 +25,26 @@ const (
 // BeforeWrite stores a record for the row of a name, unless it has one. It fails only if the store
 // does, and the data must not be written then. rule may be nil.
 func (g *Guards) BeforeWrite(ctx context.Context, rule *Rule, name string) error {
-	if rule == nil || rule.NeverReused || g.CheckKey(rule, name) != nil {
+	if !g.recordsWritesOf(rule) || g.CheckKey(rule, name) != nil {
 		return nil
 	}
-	l, keeper := g.ledger, g.opts.Keepers[rule.kind]
-	if keeper == nil || keeper.Database != nil && !l.onSQLite() { // On PostgreSQL, no edit outlives its row.
-		return nil
+	if err := g.ledger.recordOnce(ctx, rule, name); err != nil {
+		return err
 	}
+	return g.BeforeAppend(ctx, rule, name)
+}
+
+// recordsWritesOf is false for documents on PostgreSQL, where no edit outlives its row.
+func (g *Guards) recordsWritesOf(rule *Rule) bool {
+	if rule == nil || rule.NeverReused {
+		return false
+	}
+	keeper := g.opts.Keepers[rule.kind]
+	return keeper != nil && (keeper.Database == nil || g.ledger.onSQLite())
+}
+
+func (l *ledger) recordOnce(ctx context.Context, rule *Rule, name string) error {
+	keeper := l.guards.opts.Keepers[rule.kind]
 	audience, err := l.audienceForWrite(ctx, rule)
 	if audience.Key == nil {
 		return err

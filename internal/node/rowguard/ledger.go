@@ -101,6 +101,9 @@ type ledger struct {
 	verified   map[rowID]time.Time    // when a record was found current, and withheld nothing
 	// unverifiedAt is when any row may last have changed in a way that only a read shows.
 	unverifiedAt time.Time
+	// anyRemovalAt is when an unknown row may last have lost a member.
+	anyRemovalAt  time.Time
+	membersChecks map[rowID]*membersCheck
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]*turn
@@ -138,6 +141,7 @@ func newLedger(g *Guards) *ledger {
 		followedAt: map[string]time.Time{}, refusedAt: map[ownTable]time.Time{}, unread: map[rowID]bool{},
 		moments: map[row.Name]recentMoment{}, changedTables: map[string]*Rule{}, momentDue: make(chan struct{}, 1),
 		young: map[rowID]time.Time{}, census: newCensus(), watchedTimes: map[timeID]watchedTime{},
+		membersChecks: map[rowID]*membersCheck{},
 	}
 }
 

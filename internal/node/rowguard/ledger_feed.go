@@ -45,6 +45,7 @@ func (l *ledger) noteGapLocked() {
 // unverifyAllLocked also keeps the reads that are under way from verifying their rows.
 func (l *ledger) unverifyAllLocked() {
 	l.unverifiedAt = time.Now()
+	l.anyRemovalAt = l.unverifiedAt
 	clear(l.verified)
 }
 
@@ -53,6 +54,7 @@ func (l *ledger) forgetLocked(id rowID) {
 	delete(l.verified, id)
 	delete(l.recorded, id)
 	delete(l.crowds, id)
+	delete(l.membersChecks, id)
 }
 
 // Commit implements [feed.Sink].

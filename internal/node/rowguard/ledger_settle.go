@@ -327,6 +327,9 @@ func (r *revision) finish(o owner) {
 	if len(b.events) == 0 && b.notes == 0 && b.regrants == 0 {
 		delete(r.backlogs, r.id)
 	}
+	if !isReadStale {
+		r.countAsCheckLocked(o)
+	}
 	isCurrent := r.read != nil && r.lastGap.Before(r.began) && !slices.ContainsFunc(b.events, insertsOrDeletes)
 	if isCurrent && o.UnprovenAt.IsZero() {
 		r.restLocked(r.id, r.read.members)

@@ -26,6 +26,8 @@ type members struct {
 	// AreGone means that the row has none at present. The last ones are kept, because applications
 	// delete them just before the row.
 	AreGone bool `json:"areGone,omitempty"`
+	// Outdated is set if data was written after one of them may have been removed.
+	Outdated outdatedMark `json:"outdated,omitzero"`
 
 	// sumTime is how long a read has taken for the tables with more than maxMembers.
 	sumTime time.Duration
@@ -157,8 +159,20 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 				continue
 			}
 			l.noteRegrantLocked(rowID{rule.scope, key})
+			if change.Op != feed.Insert {
+				delete(l.membersChecks, rowID{rule.scope, key})
+			}
+			if change.Op == feed.Update && l.mayHaveLeftRow(m, change, key) {
+				l.anyRemovalAt = time.Now()
+			}
 		}
 	}
+}
+
+// mayHaveLeftRow reports whether an updated membership may have belonged to another row before.
+func (l *ledger) mayHaveLeftRow(m rowcheck.Membership, update feed.Change, key string) bool {
+	former, isKnown := l.spellChanged(m.Table, m.Key, feed.Change{Op: feed.Delete, Table: update.Table, Old: update.Old})
+	return !isKnown || former != key
 }
 
 // spellChanged returns the text of some columns of a changed row, if the feed has them all.

@@ -252,6 +252,9 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}
 	case o.Members.Source != "" && !hasSameGrants && !o.isIdentifiedBy(e):
+		if o.Members.Outdated.precedes(o.DeletedAt) { // Every member then counts as new.
+			o.Members = members{Source: o.Members.Source}
+		}
 		o.awaitMembers(o.DeletedAt, audience)
 	}
 }

@@ -1,0 +1,121 @@
+package rowguards_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+)
+
+const (
+	removeEve        = "DELETE FROM members WHERE user_id = 'eve'"
+	numberMembers    = "ALTER TABLE members DROP CONSTRAINT members_pkey, ADD id serial PRIMARY KEY"
+	addThousandsMore = `INSERT INTO members (project_id, user_id)
+		WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 3000) SELECT 7, 'a' || i FROM n`
+)
+
+// shareWithEve starts a node whose records of project 7 list Eve.
+func shareWithEve(t *testing.T, db *app.Database, opts tidewire.Options) *node {
+	db.Exec(addEve)
+	n := startRetaining(t, db, isMember, opts)
+	n.letWritesWait()
+	n.keepSecrets()
+	n.wantBoth("eve/other", "secret")
+	return n
+}
+
+func (n *node) appendNews() {
+	n.mustRequest("POST", runPath, `"news"`)
+	n.mustRequest("POST", objectPath, `{"text":"news"}`)
+}
+
+func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ others, removal, restoration string }{
+		"one of three":   {"SELECT 1", removeEve, addEve},
+		"the last ones":  {"SELECT 1", "DELETE FROM members", addEve},
+		"one of a crowd": {addThousandsMore, removeEve, addThousandsMore + ";" + addAnn + ", (7, 'bob', 'viewer');" + addEve},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *app.Database) {
+				db.Exec(c.others)
+				n := shareWithEve(t, db, tidewire.Options{})
+				n.commitEach(db, []string{c.removal})
+				n.appendNews()
+				n.commitEach(db, []string{deleteSeven, equalSeven, c.restoration})
+				n.wantBoth("eve/other", "deleted row")
+			})
+		})
+	}
+}
+
+func TestWriteNoticesARemovalWhoseRowTheFeedDoesNotName(t *testing.T) {
+	t.Parallel()
+	var checks []func()
+	for _, removal := range []string{removeEve, "UPDATE members SET project_id = 8 WHERE user_id = 'eve'"} {
+		db := openPostgres(t)
+		db.Exec(numberMembers)
+		n := shareWithEve(t, db, tidewire.Options{})
+		n.commitEach(db, []string{removal})
+		checks = append(checks, func() {
+			n.appendNews()
+			n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
+			n.wantBoth("eve/other", "deleted row")
+		})
+	}
+	time.Sleep(10 * time.Second) // This is the documented bound.
+	for _, run := range checks {
+		run()
+	}
+}
+
+func TestFirstWriteAfterARestartSpoilsAnUndoOnlyIfAMemberHasLeft(t *testing.T) {
+	t.Parallel()
+	for want, whileStopped := range map[string]string{"news": "SELECT 1", "deleted row": removeEve} {
+		t.Run(want, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *app.Database) {
+				opts := tidewire.Options{Streams: newRemoteStore()}
+				shareWithEve(t, db, opts).stop()
+				db.Exec(whileStopped)
+				n := startRetaining(t, db, isMember, opts)
+				n.letWritesWait()
+				n.appendNews()
+				n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
+				n.wantBoth("eve/other", want)
+			})
+		})
+	}
+}
+
+func TestUndoKeepsTheDataForTheRemainingMembers(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		n := shareWithEve(t, db, tidewire.Options{})
+		n.commitEach(db, []string{removeEve})
+		n.appendNews()
+		n.wantBoth("ann/acme", "news")
+		for _, step := range []string{deleteSeven, equalSeven, addAnn} {
+			n.commitEach(db, []string{step})
+			n.appendNews()
+		}
+		n.wantBoth("ann/acme", "secret")
+	})
+}
+
+func TestUndoGivesARemovedMemberNoLaterEdit(t *testing.T) {
+	t.Parallel()
+	db := openSQLite(t)
+	db.Exec(editsTable + "; INSERT INTO teams VALUES (1, 7); INSERT INTO teammates VALUES (1, 'ann'); DELETE FROM members;" + addEve)
+	n := startDocuments(t, db, tidewire.Options{})
+	ann := n.openPage("ann")
+	ann.wantEdit(difference)
+	awaitRecord(t, db, "_tidewire_leftovers", "hashes")
+	n.commitEach(db, []string{removeEve})
+	ann.edit(9, "secret")
+	awaitRowIn(t, db, "edits")
+	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))
+	n.catchUp()
+	n.commitEach(db, []string{equalSeven, addEve})
+	n.wantDocument("eve", http.StatusForbidden, "deleted row")
+}
