@@ -3,6 +3,8 @@ package query
 import (
 	"bytes"
 	"encoding/json"
+
+	"github.com/tidewire/tidewire/internal/rawjson"
 )
 
 // plainMembers splits a JSON object in the form that [Query.Input] writes: without spaces between
@@ -18,7 +20,7 @@ func plainMembers(text []byte) (members values, ok bool) {
 		if rest[0] != '"' || !found || !plainName(name) || members[string(name)] != nil {
 			return nil, false
 		}
-		end := valueEnd(after)
+		end := rawjson.ValueEnd(after, 0)
 		if value := after[:end]; len(bytes.TrimSpace(value)) < len(value) {
 			return nil, false
 		}
@@ -30,25 +32,4 @@ func plainMembers(text []byte) (members values, ok bool) {
 
 func plainName(name []byte) bool {
 	return !bytes.ContainsFunc(name, func(r rune) bool { return r == '"' || r == '\\' || r >= 0x80 })
-}
-
-// valueEnd returns the length of the valid JSON value with which a list of members continues.
-func valueEnd(text []byte) int {
-	depth, quoted := 0, false
-	for i := 0; i < len(text); i++ {
-		switch b := text[i]; {
-		case quoted && b == '\\':
-			i++
-		case b == '"':
-			quoted = !quoted
-		case quoted:
-		case b == '{' || b == '[':
-			depth++
-		case b == '}' || b == ']':
-			depth--
-		case b == ',' && depth == 0:
-			return i
-		}
-	}
-	return len(text)
 }
