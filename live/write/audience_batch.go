@@ -24,7 +24,7 @@ func (v *view) readEach(ctx context.Context, bounds []*query.Bound, limit int, r
 		return run(ctx, v, statements)
 	}
 	results, err := run(ctx, v, combined)
-	each := make([]sqltx.Result, len(bounds))
+	each := make([]sqltx.Result, min(len(bounds), len(results)*plans.MaxKeys))
 	for i, result := range results {
 		for _, r := range result.Rows {
 			input := i*plans.MaxKeys + int(r[0].Int()) - 1
@@ -80,4 +80,26 @@ func sharedStatement(bounds []*query.Bound, limit int) (_ query.Statement, ok bo
 func numbered(t *row.Table) *row.Table {
 	number := row.Column{Type: row.Type{Kind: row.Int, Engine: t.Engine}}
 	return &row.Table{Name: t.Name, Engine: t.Engine, Columns: slices.Concat([]row.Column{number}, t.Columns)}
+}
+
+// maxSplits bounds the repetitions of [isolateErrors], since a rule may raise for every row. One
+// bad row among 1,000 takes ten.
+const maxSplits = 32
+
+// isolateErrors tries both halves of the items whose read was cut short by a condition's error.
+func isolateErrors[T any](items []T, try func([]T) (isComplete bool, err error)) error {
+	splits := 0
+	for parts := [][]T{items}; len(parts) > 0; {
+		part := parts[0]
+		parts = parts[1:]
+		isComplete, err := try(part)
+		if err != nil {
+			return err
+		}
+		if half := len(part) / 2; !isComplete && half > 0 && splits < maxSplits {
+			splits++
+			parts = slices.Insert(parts, 0, part[:half], part[half:])
+		}
+	}
+	return nil
 }

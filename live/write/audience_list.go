@@ -11,9 +11,9 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// examineTogether is [audience.examineIn] with one statement for many subjects. Without its input,
-// a subquery may have to scan its table, which must not happen once for each row of a list.
-func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*subject, run admitter) error {
+// examineTogether is [audience.examineEach] with one statement for many subjects. Without its
+// input, a subquery may have to scan its table, which must not happen once for each row of a list.
+func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*subject, run admitter) (isComplete bool, _ error) {
 	var keys []keyParts
 	byKey := map[string]*subject{}
 	for _, s := range subjects {
@@ -28,11 +28,11 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 		bounds = append(bounds, a.admissionsOfKeys(w.view, group)...)
 	}
 	if len(bounds) == 0 {
-		return nil
+		return true, nil
 	}
 	results, err := w.readEach(ctx, bounds, plans.MaxKeys, run)
 	if err != nil {
-		return err
+		return false, err
 	}
 	for _, result := range results {
 		for _, r := range result.Rows {
@@ -41,7 +41,7 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 			}
 		}
 	}
-	return nil
+	return len(results) == len(bounds), nil
 }
 
 func (a *audience) admissionsOfKeys(v *view, keys []keyParts) (bounds []*query.Bound) {

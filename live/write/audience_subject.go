@@ -167,13 +167,21 @@ func (a *audience) examine(ctx context.Context, subjects []*subject, before bool
 
 // examineIn is [audience.examine] for the view of a witness that has no input yet.
 func (a *audience) examineIn(ctx context.Context, w witness, subjects []*subject, run admitter) error {
-	if w.TakesKeys {
-		return a.examineTogether(ctx, w, subjects, run)
-	}
+	return isolateErrors(subjects, func(some []*subject) (bool, error) {
+		if w.TakesKeys {
+			return a.examineTogether(ctx, w, some, run)
+		}
+		return a.examineEach(ctx, w, some, run)
+	})
+}
+
+// examineEach asks about each subject with an input of its own.
+func (a *audience) examineEach(ctx context.Context, w witness, subjects []*subject, run admitter) (isComplete bool, _ error) {
 	trials, err := a.trialsOf(ctx, w.view, subjects, run)
 	if err != nil {
-		return err
+		return false, err
 	}
+	isComplete = true
 	for range maxTrialBatches {
 		asked, bounds := a.admissions(w.view, trials.takeBatch(w.view))
 		if len(asked) == 0 {
@@ -181,14 +189,18 @@ func (a *audience) examineIn(ctx context.Context, w witness, subjects []*subject
 		}
 		results, err := w.readEach(ctx, bounds, w.rowsPerRecord(), run)
 		if err != nil {
-			return err
+			return false, err
+		}
+		// The error of a search is rather due to a candidate than to a row.
+		if len(results) < len(bounds) && w.Search == nil {
+			isComplete = false
 		}
 		for i, result := range results {
 			a.addWitnesses(ctx, asked[i], w, result.Rows)
 		}
 		trials = slices.DeleteFunc(trials, func(queue []trial) bool { return a.isFound(queue[0].subject, w) })
 	}
-	return nil
+	return isComplete, nil
 }
 
 // admitByValues finds the witnesses that need no statement. The usual one has board = $board over a
