@@ -55,6 +55,7 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 		s.parseValues(b, body[1:].before(afterBranches...))
 	}
 	s.parseList(b)
+	s.markGrouped(b)
 	if len(ts) > 0 && s.blocks[ts[0].Pos] == nil { // A first branch begins at the same token.
 		s.blocks[ts[0].Pos] = b
 	}
@@ -218,3 +219,14 @@ func (b *block) findNamed(name string) *block {
 }
 
 func (b *block) isGrouped() bool { return b.body.beginWith("select") && len(b.body.after("group")) > 0 }
+
+// isSelect is false for a set operation.
+func (b *block) isSelect() bool { return b.body.beginWith("select") && len(b.list) > 0 }
+
+func (b *block) withClause() tokens { return b.tokens[:len(b.tokens)-len(b.body)] }
+
+// fromAndWhere returns the clauses that find the rows of a SELECT.
+func (b *block) fromAndWhere() tokens {
+	clauses := b.body[slices.Index(b.body, b.list.last())+1:]
+	return clauses.before(afterBranches...).before("group", "having", "window")
+}

@@ -16,7 +16,9 @@ type Key struct {
 	Columns []sqltx.Column
 	Row     Row
 	// IsPacked means that the column has any number of whole keys: see [Key.Unpack].
-	IsPacked   bool
+	IsPacked bool
+	// isPartial means that the primary key has further columns.
+	isPartial  bool
 	aggregates []aggregate
 }
 
@@ -26,11 +28,12 @@ func (r Read) Keys(primary []row.Column) (keys []Key) {
 	for _, c := range primary {
 		columns = append(columns, sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID})
 	}
-	if r.IsAggregated() || r.Row.isInScalar() {
+	mayMixRows := r.isGrouped && len(columns) > 1 // See [oneOfGroup].
+	if r.IsAggregated() || r.Row.isInScalar() || mayMixRows {
 		return []Key{{Columns: columns, Row: r.Row, IsPacked: true, aggregates: r.aggregates}}
 	}
 	for single := range slices.Chunk(columns, 1) {
-		keys = append(keys, Key{Columns: single, Row: r.Row})
+		keys = append(keys, Key{Columns: single, Row: r.Row, isPartial: len(columns) > 1})
 	}
 	return keys
 }
@@ -137,13 +140,25 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 	if len(b.list) == 0 {
 		return r.addToBranches(b, key, name)
 	}
-	value, ok := r.expressionFor(b, key, name+"_")
-	if !ok {
-		return false
-	}
-	value, ok = r.collected(b, key, value)
+	value, ok := r.columnFor(b, key, name)
 	r.change(b.list.last(), func(e *edit) { e.columns += ", " + value + " AS " + name + " " })
 	return ok
+}
+
+// columnFor returns the expression of a key for the list of a block.
+func (r *rewrite) columnFor(b *block, key Key, name string) (expression string, ok bool) {
+	// A name of the copy might find a source of the block instead of an outer one. Only PostgreSQL
+	// rejects that, as an ungrouped column.
+	if list, isDistinct := r.distinctListIn(b, key); isDistinct && r.dialect == sqltext.PostgreSQL {
+		r.keepInlined(b, b.body)
+		expression, ok = r.keysOfDistinct(list, key, name)
+		return expression, ok && len(expression) <= maxScalar
+	}
+	value, ok := r.expressionFor(b, key, name+"_")
+	if !ok {
+		return "", false
+	}
+	return r.collected(b, key, value)
 }
 
 func (r *rewrite) addToBranches(b *block, key Key, name string) bool {
@@ -200,10 +215,9 @@ func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression s
 // existingParts returns an expression for each column of a key, if its first source has them all.
 func (r *rewrite) existingParts(key Key) (parts []string) {
 	from := key.Row[0]
-	isFixed := from.block == nil || r.tokens.contain("recursive") // Its branches have to share a key.
-	isAggregatedWithin := len(key.aggregates) > 0 && key.aggregates[0].depth < len(key.Row)
+	isFixed := from.block == nil || r.tokens.contain("recursive")                           // Its branches have to share a key.
 	needsTable := r.mayBeNull(key) && !isFixed && r.tokens.contain("left", "right", "full") // See [rewrite.packed].
-	if isAggregatedWithin || needsTable {
+	if key.isAggregatedWithin() || needsTable {
 		return nil
 	}
 	for _, c := range key.Columns {

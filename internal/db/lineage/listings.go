@@ -14,6 +14,7 @@ import (
 // have no values of known members.
 func (s *Statement) describeFunction(b *block, from *source, function string, arguments tokens) {
 	name, givesText := strings.CutSuffix(withoutBinary(function), "_text")
+	from.isElementList = name == "json_array_elements"
 	if name != "json_each" || s.dialect == sqltext.SQLite {
 		from.outputs = []output{{isUnknown: true, reads: bounded(s.computedBy(b, function, arguments))}}
 		return

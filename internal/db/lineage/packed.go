@@ -63,7 +63,10 @@ func (r *rewrite) listOf(keys string, original aggregate) string {
 	if r.dialect == sqltext.SQLite {
 		return fmt.Sprintf("json_group_array(%sjson(%s)) %s", quantifier, keys, clauses)
 	}
-	return fmt.Sprintf("pg_catalog.to_jsonb((pg_catalog.array_agg(%s%s) %s)[1:%d])", quantifier, keys, clauses, maxPacked)
+	if original.isDistinct { // Text sorts several times faster than jsonb.
+		keys = "(" + keys + `)::text COLLATE "C"`
+	}
+	return fmt.Sprintf("pg_catalog.to_jsonb((pg_catalog.array_agg(%s%s) %s)[1:%d]::pg_catalog.jsonb[])", quantifier, keys, clauses, maxPacked)
 }
 
 var errUnknownRow = errors.New("not all rows behind the value are known")

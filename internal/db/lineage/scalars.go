@@ -22,12 +22,15 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 	}
 	r.keepInlined(b.parent, b.tokens)
 	switch list, isDistinct := r.distinctListIn(b, key); {
-	case isDistinct:
+	case isDistinct && len(b.withClause()) == 0:
 		expression, ok = r.keysOfDistinct(list, key, carrier)
 	case r.dialect == sqltext.PostgreSQL:
 		expression, ok = r.repeatForPostgres(b, key, carrier)
 	default:
 		expression, ok = r.repeatForSQLite(b, key, carrier)
+		if ok {
+			expression, ok = r.boundScalar(b, key, expression)
+		}
 	}
 	return expression, ok && len(expression) <= maxScalar
 }
@@ -100,8 +103,13 @@ func (r *rewrite) mayFindOtherNames(b *block, scalar *source) bool {
 	isMentioned := func(name string) bool {
 		return name != "" && slices.ContainsFunc(ts, func(t sqltext.Token) bool { return r.nameOf(t) == name })
 	}
-	mayBeMentioned := func(o output) bool { return o.isUnknown || isMentioned(o.name) }
 	for _, from := range slices.Backward(b.sources) {
+		mayBeMentioned := func(o output) bool {
+			if o.isUnknown {
+				return !from.isElementList || isMentioned("value")
+			}
+			return isMentioned(o.name)
+		}
 		if isMentioned(r.nameOf(from.alias)) || slices.ContainsFunc(from.outputs, mayBeMentioned) {
 			return true
 		}

@@ -22,6 +22,8 @@ type source struct {
 	guards []guard
 	// listed has the reads of the argument of json_each.
 	listed []Read
+	// isElementList is set for json_array_elements, whose unknown output is only the column value.
+	isElementList bool
 }
 
 type sourceKind uint8
