@@ -135,8 +135,6 @@ type Read struct {
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
 	IsNamed  bool
 	isInView bool
-	// isGrouped means that the value passes through a GROUP BY of PostgreSQL.
-	isGrouped bool
 	// aggregates are those around the value, from the innermost.
 	aggregates []aggregate
 	// Written is nil unless this is a row as the statement has inserted or updated it.

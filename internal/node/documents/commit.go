@@ -162,11 +162,9 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 	if len(rows) == 0 {
 		return nil
 	}
+	s.recordRows(batches)
 	ctx, cancel := context.WithTimeoutCause(s.ctx, patience, errTooSlow)
 	defer cancel()
-	if err := s.recordRows(ctx, batches); err != nil {
-		return cmp.Or(context.Cause(ctx), err)
-	}
 	subject := activity.Subject{Kind: activity.DocumentSave, Name: batches[0].member.decl.Load().pattern, Actors: func() []string { return authorsOfRows(rows) }}
 	ctx, op := s.cfg.Activity.Begin(ctx, subject, activity.Database)
 	err := s.transact(ctx, func(tx write.Tx) error { return batches[0].layout.insert(ctx, tx, rows...) })
@@ -178,17 +176,19 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 	return nil
 }
 
-// recordRows updates the records of the rows whose documents are about to get edits.
-func (s *Service) recordRows(ctx context.Context, batches []*batch) error {
+// recordRows updates the records of the rows whose documents are about to get edits. Those for
+// which no time is left follow with their next edits.
+func (s *Service) recordRows(batches []*batch) {
+	ctx, cancel := context.WithTimeout(s.ctx, groupPatience)
+	defer cancel()
 	for _, b := range batches {
 		if b.data == nil {
 			continue
 		}
 		if err := s.Rows.Guards.BeforeAppend(ctx, b.member.decl.Load().rule, b.member.doc.name); err != nil {
-			return err
+			return
 		}
 	}
-	return nil
 }
 
 // authorsOfRows returns the first few actors who wait for a commit.

@@ -177,6 +177,9 @@ func (r *revision) judgeMembers(o *owner) {
 	if read.isCached || !r.began.After(o.Members.Outdated.Last) { // The read may precede the removal.
 		read.Outdated = o.Members.Outdated
 	}
+	if r.mode == pruning {
+		o.Members = members{}
+	}
 	o.Members = o.Members.followedBy(read)
 	if r.began.After(o.YoungUntil) {
 		o.YoungUntil = time.Time{}

@@ -82,7 +82,7 @@ func (l *ledger) audienceForWrite(ctx context.Context, rule *Rule) (rowcheck.Aud
 		audience, err = l.audienceOf(ctx, rule.Entity)
 		return err
 	}
-	if isFollowed || l.tryBriefly(ctx, rule, find) {
+	if isFollowed || l.tryBriefly(ctx, rule.Entity, find) {
 		return audience, nil
 	}
 	l.hasEarlyData.Store(true)
@@ -90,10 +90,11 @@ func (l *ledger) audienceForWrite(ctx context.Context, rule *Rule) (rowcheck.Aud
 	return rowcheck.Audience{Key: key}, err
 }
 
-// tryBriefly reports whether some work on the database has succeeded in time.
-func (l *ledger) tryBriefly(ctx context.Context, rule *Rule, work func(context.Context) error) bool {
+// tryBriefly reports whether some work on the database has succeeded in time. A timeout pauses the
+// work on the same subject.
+func (l *ledger) tryBriefly(ctx context.Context, subject string, work func(context.Context) error) bool {
 	l.mu.Lock()
-	isPaused := time.Since(l.timedOutAt[rule.Entity]) < firstWritePause
+	isPaused := time.Since(l.timedOutAt[subject]) < firstWritePause
 	patience := cmp.Or(l.writePatience, firstWritePatience)
 	l.mu.Unlock()
 	if isPaused {
@@ -109,7 +110,7 @@ func (l *ledger) tryBriefly(ctx context.Context, rule *Rule, work func(context.C
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.timedOutAt[rule.Entity] = time.Now()
+		l.timedOutAt[subject] = time.Now()
 	}
 	return err == nil
 }
@@ -174,7 +175,7 @@ func (r *revision) tryRecordLog(ctx context.Context) error {
 		return nil
 	}
 	isFollowed := r.audience.Table != rowcheck.Audience{}.Table
-	if isFollowed && r.tryBriefly(ctx, r.rule, func(ctx context.Context) error { return r.recordRow(ctx, o) }) {
+	if isFollowed && r.tryBriefly(ctx, r.rule.Entity, func(ctx context.Context) error { return r.recordRow(ctx, o) }) {
 		return nil
 	}
 	if stored.Data == nil {

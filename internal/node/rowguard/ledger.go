@@ -117,7 +117,7 @@ type ledger struct {
 	watchedTimes   map[timeID]watchedTime
 
 	recorded       map[rowID]time.Time      // when a write last found a record
-	timedOutAt     map[string]time.Time     // by entity, when a write last waited for a read in vain
+	timedOutAt     map[string]time.Time     // by subject, when a write last waited for a read in vain
 	tableBackfills map[string]tableBackfill // by scope
 	followedAt     map[string]time.Time     // by scope
 	refusedAt      map[ownTable]time.Time   // when PostgreSQL last refused to create each

@@ -20,6 +20,7 @@ const (
 	eventsOnly   settling = iota
 	readIfUsed            // read the row if a backend has written its data
 	draining              // read the row, because a search has found its data
+	pruning               // read the row, and keep no removed member, because its data is being written
 	backfilling           // read the row, because its data is older than its row guard
 	auditing              // read the row or fail, because it may have changed unseen
 	firstWriting          // read the row or fail, without waiting for the feed
@@ -327,9 +328,7 @@ func (r *revision) finish(o owner) {
 	if len(b.events) == 0 && b.notes == 0 && b.regrants == 0 {
 		delete(r.backlogs, r.id)
 	}
-	if !isReadStale {
-		r.countAsCheckLocked(o)
-	}
+	r.finishCheckLocked(o, isReadStale)
 	isCurrent := r.read != nil && r.lastGap.Before(r.began) && !slices.ContainsFunc(b.events, insertsOrDeletes)
 	if isCurrent && o.UnprovenAt.IsZero() {
 		r.restLocked(r.id, r.read.members)

@@ -5,20 +5,23 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/stream"
 )
 
 // A record lists a removed member until the background has read the row again, or for good if no
 // member is left. An undo must not give that member what is written meanwhile. So the first write
-// after a removal compares the members with the record, and marks the record if one is missing.
+// after a removal compares the members with the record, and has a missing one taken out. If the
+// members cannot be read in time, it marks the record instead.
 
 // membersCheckInterval spaces the checks of a row that are due to removals from unknown rows. Each
 // such removal would otherwise cost a read for every row that is being written.
 const membersCheckInterval = 10 * time.Second
 
-// outdatedMark has the times of the first and the last write that found a recorded member missing.
+// outdatedMark has the times of the first and the last write that could not check the members.
 type outdatedMark struct {
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
@@ -46,12 +49,19 @@ func (g *Guards) BeforeAppend(ctx context.Context, rule *Rule, name string) erro
 	if !isFollowed || b != nil && len(b.Memberships) == 0 {
 		return nil
 	}
-	id := idOf(rule, audience, rule.KeyOf(name))
+	err := l.awaitCheck(ctx, rule, audience, idOf(rule, audience, rule.KeyOf(name)))
+	if g.opts.Keepers[rule.kind].Database != nil { // As in [revision.recordDocument]. The next edit tries again.
+		return ctx.Err()
+	}
+	return err
+}
+
+func (l *ledger) awaitCheck(ctx context.Context, rule *Rule, audience rowcheck.Audience, id rowID) error {
 	for {
 		check, isNew := l.joinCheck(id)
 		if isNew {
 			r := &revision{
-				ledger: l, id: id, rule: rule, keeper: g.opts.Keepers[rule.kind], audience: audience,
+				ledger: l, id: id, rule: rule, keeper: l.guards.opts.Keepers[rule.kind], audience: audience,
 				mode: firstWriting, used: true, began: check.began,
 			}
 			l.endCheck(id, check, r.checkMembers(ctx))
@@ -95,36 +105,72 @@ func (l *ledger) endCheck(id rowID, check *membersCheck, err error) {
 	close(check.done)
 }
 
-// countAsCheckLocked spares the next write its own read, if that of a revision is as good. No
-// change of the row's members may have arrived since the revision began.
-func (r *revision) countAsCheckLocked(o owner) {
-	read := cmp.Or(r.read, r.unconfirmed)
-	if read != nil && read.members.Source != "" && o.Members.areAllIn(read.members) {
+// finishCheckLocked lets the read of a revision count as a check, or makes one due.
+func (r *revision) finishCheckLocked(o owner, isReadStale bool) {
+	switch read := cmp.Or(r.read, r.unconfirmed); {
+	case read == nil || read.members.Source == "" || read.members.isCached:
+	case !isSubset(o.Members.Hashes, read.members.Hashes):
+		delete(r.membersChecks, r.id)
+	case !isReadStale:
 		check := r.addCheckLocked(r.id, r.began)
 		close(check.done)
 	}
 }
 
-func (m members) areAllIn(read members) bool {
-	return !read.isCached && isSubset(m.Hashes, read.Hashes)
+// reliesOnMembers reports whether the recorded members would decide about the row's next undo.
+func (o *owner) reliesOnMembers() bool {
+	return len(o.Members.Hashes) > 0 && !o.isDeleted() && o.UnprovenAt.IsZero() && !o.hasOwnTime()
 }
 
+var errUnchecked = errors.New("the members of the row could not be checked")
+
 func (r *revision) checkMembers(ctx context.Context) error {
+	_, o, err := r.loadBesideData(ctx)
+	if err != nil || !o.reliesOnMembers() {
+		return err
+	}
+	isPruned := r.checkBriefly(ctx, func(ctx context.Context) error { return r.pruneMembers(ctx, o.Members) })
+	if isPruned {
+		return nil
+	}
 	for {
-		if err := r.tryCheckMembers(ctx); !errors.Is(err, stream.ErrMoved) {
+		if err := r.markMembers(ctx); !errors.Is(err, stream.ErrMoved) {
 			return err
 		}
 	}
 }
 
-func (r *revision) tryCheckMembers(ctx context.Context) error {
-	stored, o, err := r.loadBesideData(ctx)
-	if err != nil || len(o.Members.Hashes) == 0 || o.isDeleted() || o.hasOwnTime() {
+// checkBriefly has its own pause, so that a slow check does not keep first writes from their reads.
+func (r *revision) checkBriefly(ctx context.Context, work func(context.Context) error) bool {
+	return r.tryBriefly(ctx, "members of "+r.rule.Entity, work)
+}
+
+// pruneMembers waits for the feed only if a recorded member is missing.
+func (r *revision) pruneMembers(ctx context.Context, recorded members) error {
+	if err := r.look(ctx); err != nil || r.isRowMissing {
 		return err
 	}
-	isRead := r.tryBriefly(ctx, r.rule, r.look)
-	if isRead && (r.isRowMissing || o.Members.areAllIn(r.unconfirmed.members)) {
+	read := r.unconfirmed.members
+	if read.isCached {
+		return errUnchecked
+	}
+	isRemoved := func(hash string) bool {
+		return slices.Contains(recorded.Hashes, hash) && !slices.Contains(read.Hashes, hash)
+	}
+	if !slices.ContainsFunc(recorded.Hashes, isRemoved) {
 		return nil
+	}
+	o, err := r.settle(ctx, r.id, pruning)
+	if err == nil && slices.ContainsFunc(o.Members.Hashes, isRemoved) {
+		return errUnchecked
+	}
+	return err
+}
+
+func (r *revision) markMembers(ctx context.Context) error {
+	stored, o, err := r.loadBesideData(ctx)
+	if err != nil || !o.reliesOnMembers() {
+		return err
 	}
 	o.Members.Outdated = outdatedMark{First: cmp.Or(o.Members.Outdated.First, r.began), Last: time.Now()}
 	if err := r.save(ctx, stored, o); err != nil {
@@ -139,12 +185,19 @@ func (r *revision) tryCheckMembers(ctx context.Context) error {
 	return nil
 }
 
-// loadBesideData keeps the edits of documents from depending on the store.
+// loadBesideData keeps the edits of documents from depending on the store, or on slow reads.
 func (r *revision) loadBesideData(ctx context.Context) (stored storedRecord, o owner, err error) {
 	if r.keeper.Database == nil {
 		return r.loadOwner(ctx)
 	}
-	entry, err := r.loadFromDatabase(ctx)
+	var entry stream.Entry
+	isLoaded := r.checkBriefly(ctx, func(ctx context.Context) (err error) {
+		entry, err = r.loadFromDatabase(ctx)
+		return err
+	})
+	if !isLoaded {
+		return stored, o, errUnchecked
+	}
 	if entry.Data != nil {
 		err = json.Unmarshal(entry.Data, &o)
 	}

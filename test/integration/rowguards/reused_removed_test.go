@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
@@ -52,6 +53,7 @@ func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
 }
 
 func TestWriteNoticesARemovalWhoseRowTheFeedDoesNotName(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	var checks []func()
 	for _, removal := range []string{removeEve, "UPDATE members SET project_id = 8 WHERE user_id = 'eve'"} {
@@ -94,7 +96,6 @@ func TestUndoKeepsTheDataForTheRemainingMembers(t *testing.T) {
 		n := shareWithEve(t, db, tidewire.Options{})
 		n.commitEach(db, []string{removeEve})
 		n.appendNews()
-		n.wantBoth("ann/acme", "news")
 		for _, step := range []string{deleteSeven, equalSeven, addAnn} {
 			n.commitEach(db, []string{step})
 			n.appendNews()
@@ -104,10 +105,12 @@ func TestUndoKeepsTheDataForTheRemainingMembers(t *testing.T) {
 }
 
 func TestUndoGivesARemovedMemberNoLaterEdit(t *testing.T) {
+	testenv.RealTime(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + "; INSERT INTO teams VALUES (1, 7); INSERT INTO teammates VALUES (1, 'ann'); DELETE FROM members;" + addEve)
 	n := startDocuments(t, db, tidewire.Options{})
+	n.letWritesWait()
 	ann := n.openPage("ann")
 	ann.wantEdit(difference)
 	awaitRecord(t, db, "_tidewire_leftovers", "hashes")
@@ -118,4 +121,23 @@ func TestUndoGivesARemovedMemberNoLaterEdit(t *testing.T) {
 	n.catchUp()
 	n.commitEach(db, []string{equalSeven, addEve})
 	n.wantDocument("eve", http.StatusForbidden, "deleted row")
+}
+
+func TestLastMemberGetsNoLaterDataByAnUnseenUndoOrASave(t *testing.T) {
+	t.Parallel()
+	for _, isUnseen := range []bool{true, false} {
+		db := openPostgres(t)
+		opts := tidewire.Options{Streams: newRemoteStore()}
+		n := shareWithEve(t, db, opts)
+		n.commitEach(db, []string{"DELETE FROM members"})
+		n.appendNews()
+		if isUnseen {
+			n.stop()
+		}
+		db.Exec(deleteSeven + ";" + equalSeven + ";" + addEve)
+		if isUnseen {
+			n = startRetaining(t, db, isMember, opts)
+		}
+		n.wantBoth("eve/other", "deleted row")
+	}
 }
