@@ -85,17 +85,7 @@ func (r *rewrite) collected(b *block, key Key, value string) (expression string,
 	needsOneOfGroup := b.isGrouped() && r.dialect == sqltext.PostgreSQL
 	own := key.aggregatesInBlock()
 	if needsOneOfGroup && (len(own) == 0 || own[0].isWindow()) {
-		if key.isPartial {
-			return "", false
-		}
-		value = oneOfGroup(key, value, "")
-	}
-	if key.isMergedInBlock() && r.dialect == sqltext.PostgreSQL { // For SQLite, see [rewrite.boundScalar].
-		excess, ok := r.excessOf(b)
-		if !ok {
-			return "", false
-		}
-		value = unknownIf(excess, value)
+		value = r.oneOfGroup(key, value)
 	}
 	for _, by := range own {
 		if !r.isDeterministic(b, by.clauses) {
@@ -107,32 +97,13 @@ func (r *rewrite) collected(b *block, key Key, value string) (expression string,
 	return value, true
 }
 
-// oneOfGroup picks a key in PostgreSQL. The keys of different tables may come from different rows
-// of the group, so each order prefers a stored row to none. It takes no part of a key.
-func oneOfGroup(key Key, value, filter string) string {
-	switch {
-	case key.isAggregatedWithin(): // Lists must come from the same row, or an item may be in none.
-		return fmt.Sprintf("(pg_catalog.array_agg(%s) %s)[1]", value, filter)
-	case key.IsPacked:
-		return fmt.Sprintf(`(pg_catalog.max((%s)::text COLLATE "C") %s)::pg_catalog.jsonb`, value, filter)
+// oneOfGroup picks a key in PostgreSQL. The least one takes no memory for the others. But several
+// added columns have to come from the same row, so they take the first.
+func (r *rewrite) oneOfGroup(key Key, value string) string {
+	if key.IsPacked || len(r.keys) > 1 {
+		return "(pg_catalog.array_agg(" + value + "))[1]"
 	}
-	return fmt.Sprintf("(pg_catalog.min(ARRAY[%s]) %s)[1]", value, filter) // Types such as uuid have no min.
-}
-
-// isAggregatedWithin reports whether the first source of the key's row already returns lists.
-func (k Key) isAggregatedWithin() bool {
-	return slices.ContainsFunc(k.aggregates, func(by aggregate) bool {
-		return by.depth < len(k.Row) || by.isSubquery && by.depth == len(k.Row)
-	})
-}
-
-func (s *Statement) markGrouped(b *block) {
-	if !b.isGrouped() || s.dialect != sqltext.PostgreSQL {
-		return
-	}
-	for i, o := range b.outputs {
-		b.outputs[i].reads = changed(o.reads, func(r *Read) { r.isGrouped = true })
-	}
+	return "(pg_catalog.min(ARRAY[" + value + "]))[1]" // Types such as uuid have no min.
 }
 
 func (by aggregate) isWindow() bool { return len(by.clauses.after("over")) > 0 }

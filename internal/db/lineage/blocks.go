@@ -55,7 +55,6 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 		s.parseValues(b, body[1:].before(afterBranches...))
 	}
 	s.parseList(b)
-	s.markGrouped(b)
 	if len(ts) > 0 && s.blocks[ts[0].Pos] == nil { // A first branch begins at the same token.
 		s.blocks[ts[0].Pos] = b
 	}

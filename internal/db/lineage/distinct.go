@@ -22,7 +22,7 @@ func (r *rewrite) distinctListIn(b *block, key Key) (list distinctList, ok bool)
 	if len(own) != 1 || own[0].distinctValue == nil || !b.isSelect() || !slices.Contains(b.sources, key.Row[0]) {
 		return distinctList{}, false
 	}
-	if key.isAggregatedWithin() { // The copies for two tables might choose different rows' lists.
+	if r.countKeysIn(own[0]) > 1 { // Each might come from a row in which another one gave the value.
 		return distinctList{}, false
 	}
 	clauses := b.fromAndWhere()
@@ -33,6 +33,17 @@ func (r *rewrite) distinctListIn(b *block, key Key) (list distinctList, ok bool)
 		isRepeatable = r.isRepeatable(reach)
 	}
 	return distinctList{b, own[0], clauses}, !hasLaterClause && !choosesRows(reach) && isRepeatable
+}
+
+// countKeysIn returns how many mentions of tables need a key for the value behind a DISTINCT.
+func (r *rewrite) countKeysIn(by aggregate) (count int) {
+	isSame := func(other aggregate) bool { return slices.Equal(other.distinctValue, by.distinctValue) }
+	for _, key := range r.keys {
+		if slices.ContainsFunc(key.aggregates, isSame) {
+			count++
+		}
+	}
+	return count
 }
 
 // keysOfDistinct groups the rows by their values. A window collects the keys of the groups, because
@@ -46,9 +57,11 @@ func (r *rewrite) keysOfDistinct(list distinctList, key Key, carrier string) (ex
 	var keys string
 	if r.dialect == sqltext.PostgreSQL {
 		value = "coalesce(" + value + ")" // GROUP BY would take the row (a, 1) for a list.
-		keys = "pg_catalog.jsonb_agg(" + oneOfGroup(key, one, filter) + ") " + window
+		keys = fmt.Sprintf(`pg_catalog.jsonb_agg((pg_catalog.min((%s)::text COLLATE "C") %s)::pg_catalog.jsonb) %s`, one, filter, window)
 	} else {
-		one = "max(" + one + ") " + filter
+		if filter != "" { // Otherwise SQLite takes one row of each group by itself.
+			one = "min(" + one + ") " + filter
+		}
 		keys = correlatedLike(original, "json_group_array(json("+one+")) "+window)
 	}
 	return fmt.Sprintf("(SELECT %s %s GROUP BY %s LIMIT 1)", keys, r.renderClauses(list.clauses), value), ok
@@ -60,52 +73,4 @@ func (r *rewrite) renderClauses(clauses tokens) string {
 		return ""
 	}
 	return strings.TrimSuffix(r.render(clauses), r.edits[clauses.last().Pos].closing)
-}
-
-// maxMerged bounds the rows of a block in which any other DISTINCT collects keys. Those take memory
-// for each row, whereas the declared aggregate may keep only a few values.
-const maxMerged = 250_000
-
-func (k Key) isMergedInBlock() bool {
-	return slices.ContainsFunc(k.aggregatesInBlock(), func(by aggregate) bool { return by.isDistinct })
-}
-
-// excessOf returns a subquery that is NULL unless a block has more than maxMerged rows.
-func (r *rewrite) excessOf(b *block) (subquery string, ok bool) {
-	if !b.isSelect() {
-		return "NULL", true
-	}
-	clauses := b.fromAndWhere()
-	r.keepInlined(b, clauses)
-	subquery = fmt.Sprintf("(SELECT 1 %s LIMIT 1 OFFSET %d)", r.renderClauses(clauses), maxMerged)
-	hasNoEffects := r.dialect == sqltext.SQLite || r.isRepeatable(clauses)
-	return subquery, hasNoEffects && len(subquery) <= maxScalar
-}
-
-func unknownIf(excess, keys string) string {
-	return "CASE WHEN " + excess + " IS NULL THEN " + keys + " ELSE " + unknownKey + " END"
-}
-
-// boundScalar applies maxMerged to the blocks of a scalar subquery from the outside, because SQLite
-// would repeat a count within an aggregate for each row.
-func (r *rewrite) boundScalar(b *block, key Key, keys string) (expression string, ok bool) {
-	var opening, closing string
-	for ; b != nil && len(key.Row) > 0; key = key.inner() {
-		if with := b.withClause(); len(with) > 0 {
-			opening += "(" + r.render(with) + " SELECT "
-			closing += ")"
-		}
-		if key.isMergedInBlock() {
-			excess, ok := r.excessOf(b)
-			if !ok {
-				return "", false
-			}
-			keys = unknownIf(opening+excess+closing, keys)
-		}
-		if key.Row[0].kind == scalarSource { // It has its own bound.
-			break
-		}
-		b = key.Row[0].block
-	}
-	return keys, true
 }

@@ -16,9 +16,7 @@ type Key struct {
 	Columns []sqltx.Column
 	Row     Row
 	// IsPacked means that the column has any number of whole keys: see [Key.Unpack].
-	IsPacked bool
-	// isPartial means that the primary key has further columns.
-	isPartial  bool
+	IsPacked   bool
 	aggregates []aggregate
 }
 
@@ -28,12 +26,11 @@ func (r Read) Keys(primary []row.Column) (keys []Key) {
 	for _, c := range primary {
 		columns = append(columns, sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID})
 	}
-	mayMixRows := r.isGrouped && len(columns) > 1 // See [oneOfGroup].
-	if r.IsAggregated() || r.Row.isInScalar() || mayMixRows {
+	if r.IsAggregated() || r.Row.isInScalar() {
 		return []Key{{Columns: columns, Row: r.Row, IsPacked: true, aggregates: r.aggregates}}
 	}
 	for single := range slices.Chunk(columns, 1) {
-		keys = append(keys, Key{Columns: single, Row: r.Row, isPartial: len(columns) > 1})
+		keys = append(keys, Key{Columns: single, Row: r.Row})
 	}
 	return keys
 }
@@ -47,22 +44,22 @@ func (k Key) inner() Key {
 // the key's row is not behind a row of the result. It fails if a key could reach anything else that
 // the statement writes or returns. The database may still reject the text.
 func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) (text string, ok bool) {
-	r := &rewrite{Statement: s, isVolatile: isVolatile, edits: map[int]edit{}, added: map[*block][]string{}}
-	ok = r.addAll(keys)
+	r := &rewrite{Statement: s, keys: keys, isVolatile: isVolatile, edits: map[int]edit{}, added: map[*block][]string{}}
+	ok = r.addAll()
 	if !ok {
 		return "", false
 	}
 	// A repeated subquery needs the shields of later keys too, so all keys are added again.
 	r.keepOnlyReplacements(s.tokens)
-	ok = r.addAll(keys)
+	ok = r.addAll()
 	if !ok {
 		return "", false
 	}
 	return r.render(s.tokens), true
 }
 
-func (r *rewrite) addAll(keys []Key) bool {
-	for n, key := range keys {
+func (r *rewrite) addAll() bool {
+	for n, key := range r.keys {
 		if key.Row == nil {
 			return false
 		}
@@ -77,6 +74,7 @@ func (r *rewrite) addAll(keys []Key) bool {
 // rewrite adds columns only at the ends of lists, so that all others keep their positions.
 type rewrite struct {
 	*Statement
+	keys       []Key
 	edits      map[int]edit // by the positions of tokens
 	isVolatile func(function string) bool
 	// added has the names of the new columns of each block.
@@ -215,9 +213,10 @@ func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression s
 // existingParts returns an expression for each column of a key, if its first source has them all.
 func (r *rewrite) existingParts(key Key) (parts []string) {
 	from := key.Row[0]
-	isFixed := from.block == nil || r.tokens.contain("recursive")                           // Its branches have to share a key.
+	isFixed := from.block == nil || r.tokens.contain("recursive") // Its branches have to share a key.
+	isAggregatedWithin := len(key.aggregates) > 0 && key.aggregates[0].depth < len(key.Row)
 	needsTable := r.mayBeNull(key) && !isFixed && r.tokens.contain("left", "right", "full") // See [rewrite.packed].
-	if key.isAggregatedWithin() || needsTable {
+	if isAggregatedWithin || needsTable {
 		return nil
 	}
 	for _, c := range key.Columns {

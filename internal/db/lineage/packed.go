@@ -63,7 +63,7 @@ func (r *rewrite) listOf(keys string, original aggregate) string {
 	if r.dialect == sqltext.SQLite {
 		return fmt.Sprintf("json_group_array(%sjson(%s)) %s", quantifier, keys, clauses)
 	}
-	if original.isDistinct { // Text sorts several times faster than jsonb.
+	if original.isDistinct { // Text sorts faster than jsonb.
 		keys = "(" + keys + `)::text COLLATE "C"`
 	}
 	return fmt.Sprintf("pg_catalog.to_jsonb((pg_catalog.array_agg(%s%s) %s)[1:%d]::pg_catalog.jsonb[])", quantifier, keys, clauses, maxPacked)

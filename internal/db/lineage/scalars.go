@@ -28,20 +28,19 @@ func (r *rewrite) keyOfScalar(b *block, key Key, carrier string) (expression str
 		expression, ok = r.repeatForPostgres(b, key, carrier)
 	default:
 		expression, ok = r.repeatForSQLite(b, key, carrier)
-		if ok {
-			expression, ok = r.boundScalar(b, key, expression)
-		}
 	}
 	return expression, ok && len(expression) <= maxScalar
 }
 
 func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expression string, ok bool) {
-	mayDiffer := choosesRows(r.reachOf(b.parent, b.tokens))
+	reach := r.reachOf(b.parent, b.tokens)
+	mayDiffer := choosesRows(reach)
 	repeated := b.tokens
 	if !mayDiffer { // Without its locks, it finds at least the same rows.
 		repeated = repeated.before("for")
 	}
-	if !r.isRepeatable(repeated) {
+	// PostgreSQL computes a volatile block of WITH once, but may draw its sample for each mention.
+	if !r.isRepeatable(repeated) || reach.contain("tablesample") {
 		return "", false
 	}
 	keys := r.listOf(carrier, aggregate{})
@@ -128,7 +127,7 @@ func choosesRows(ts tokens) bool {
 			return true
 		}
 	}
-	return ts.contain("limit", "fetch", "offset", "over")
+	return ts.contain("limit", "fetch", "offset", "over", "tablesample")
 }
 
 // namedSelects returns the SELECTs of enclosing WITHs that a part of a block may read.

@@ -48,17 +48,18 @@ func TestResponsesKeepDistinctValuesOutsideAScalarSubquery(t *testing.T) {
 	}
 }
 
-func TestResponsesCollectTheKeysOfABoundedNumberOfMergedRows(t *testing.T) {
-	onEach(t, func(t *testing.T, w *world) {
-		w.createStaff()
-		w.serveStaff(ownPayroll)
-		w.serveParts("parts", "id", inOwnTeam)
-		for rows, reader := range map[int]string{20: "ann", 501: "nobody"} {
-			w.fillParts("parts", rows)
-			const lists = "SELECT json_agg(DISTINCT p.note) AS j FROM parts p, parts q GROUP BY p.lot"
-			w.wantNoteFor(reader, w.spelled(renameAnn+"(WITH l AS ("+lists+") SELECT json_agg(j) FROM l) AS j"))
+func TestResponsesDoNotJudgeOneSampleByAnother(t *testing.T) {
+	t.Parallel()
+	w := worldWithParts(t, "id", 2)
+	const sample = afterRenaming + ", s AS (SELECT * FROM parts TABLESAMPLE BERNOULLI (%d)) "
+	w.wantNoteFor("nobody", fmt.Sprintf(sample, 100)+"SELECT (SELECT array_agg(note) FROM s)")
+	w.wantNoteFor("ann", fmt.Sprintf(sample, 100)+"SELECT array_agg(DISTINCT note) FROM s")
+	name := w.declare(tidewire.Write{SQL: []string{fmt.Sprintf(sample, 30) + "SELECT array_agg(DISTINCT note) FROM s"}})
+	for range 30 {
+		if got := w.post("bob", name, "", "{}"); strings.Contains(got, "private") {
+			t.Fatalf("bob got %s", got)
 		}
-	})
+	}
 }
 
 // The least id and the least code of Ann's two parts are together the key of Bob's.
@@ -110,4 +111,17 @@ func TestResponsesJudgeAMergedValueByARowThatHasIt(t *testing.T) {
 		w.wantNoteFor("ann", afterRenaming+"SELECT v FROM (SELECT "+value+" AS v FROM teams t) s GROUP BY v")
 		w.wantNoteFor("ann", renameAnn+"(SELECT json_agg(DISTINCT "+value+") FROM teams t) AS j")
 	}
+}
+
+// In each of the two merged rows, the alternative that is not chosen is Bob's and has the least key.
+func TestResponsesDoNotJudgeAMergedValueByItsUnusedAlternatives(t *testing.T) {
+	t.Parallel()
+	w := worldWithParts(t, "id", 2)
+	w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 1")
+	const (
+		value = "CASE WHEN a.id = 2 THEN jsonb_build_object('n', a.note) ELSE jsonb_build_object('n', b.note) END"
+		pairs = " FROM parts a JOIN parts b ON a.id <> b.id"
+	)
+	w.wantNoteFor("nobody", afterRenaming+"SELECT "+value+pairs+" GROUP BY 1")
+	w.wantNoteFor("nobody", afterRenaming+"SELECT (SELECT json_agg(DISTINCT "+value+")"+pairs+")")
 }
