@@ -113,7 +113,7 @@ func TestResponsesJudgeAMergedValueByARowThatHasIt(t *testing.T) {
 	}
 }
 
-// In each of the two merged rows, the alternative that is not chosen is Bob's and has the least key.
+// In both merged rows, the alternative that is not chosen is Bob's and has the least key.
 func TestResponsesDoNotJudgeAMergedValueByItsUnusedAlternatives(t *testing.T) {
 	t.Parallel()
 	w := worldWithParts(t, "id", 2)
