@@ -177,16 +177,13 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 }
 
 // recordRows updates the records of the rows whose documents are about to get edits. Those for
-// which no time is left follow with their next edits.
+// which no time is left follow in the background.
 func (s *Service) recordRows(batches []*batch) {
 	ctx, cancel := context.WithTimeout(s.ctx, groupPatience)
 	defer cancel()
 	for _, b := range batches {
-		if b.data == nil {
-			continue
-		}
-		if err := s.Rows.Guards.BeforeAppend(ctx, b.member.decl.Load().rule, b.member.doc.name); err != nil {
-			return
+		if b.data != nil {
+			_ = s.Rows.Guards.BeforeAppend(ctx, b.member.decl.Load().rule, b.member.doc.name) // It cannot fail for a document.
 		}
 	}
 }

@@ -207,7 +207,11 @@ func (s *Streams) writeAll(ctx context.Context, writes []pendingWrite) {
 func recordRows(ctx context.Context, writes []pendingWrite) {
 	var guarded []*pendingWrite
 	for i := range writes {
-		if p := &writes[i]; p.next != nil && p.declared.row != nil {
+		p := &writes[i]
+		if p.next == nil || p.declared.row == nil {
+			continue
+		}
+		if !p.end.exists() || !p.streams.Rows.Guards.TryAppend(p.declared.row, p.subject.Name) {
 			guarded = append(guarded, p)
 		}
 	}

@@ -79,6 +79,7 @@ func (l *ledger) runAudits(ctx context.Context) {
 		}
 		var tick <-chan time.Time
 		if len(rules) > 0 {
+			l.rereadOvertaken()
 			tick = time.After(ledgerRetry)
 		}
 		select {

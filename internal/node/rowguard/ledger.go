@@ -52,6 +52,8 @@ type backlog struct {
 	regrants int
 	// notedAt and regrantedAt are the times of the last write and the last such change.
 	notedAt, regrantedAt time.Time
+	// unchecked is set if a write could neither check the members nor mark the record.
+	unchecked outdatedMark
 	// emptyAt is when a search began that has found no data of the row.
 	emptyAt    time.Time
 	prefetched *prefetched
@@ -101,9 +103,7 @@ type ledger struct {
 	verified   map[rowID]time.Time    // when a record was found current, and withheld nothing
 	// unverifiedAt is when any row may last have changed in a way that only a read shows.
 	unverifiedAt time.Time
-	// anyRemovalAt is when an unknown row may last have lost a member.
-	anyRemovalAt  time.Time
-	membersChecks map[rowID]*membersCheck
+	checks       checkCache
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]*turn
@@ -141,7 +141,7 @@ func newLedger(g *Guards) *ledger {
 		followedAt: map[string]time.Time{}, refusedAt: map[ownTable]time.Time{}, unread: map[rowID]bool{},
 		moments: map[row.Name]recentMoment{}, changedTables: map[string]*Rule{}, momentDue: make(chan struct{}, 1),
 		young: map[rowID]time.Time{}, census: newCensus(), watchedTimes: map[timeID]watchedTime{},
-		membersChecks: map[rowID]*membersCheck{},
+		checks: newCheckCache(),
 	}
 }
 

@@ -42,10 +42,14 @@ func (l *ledger) noteGapLocked() {
 	clear(l.crowds)
 }
 
-// unverifyAllLocked also keeps the reads that are under way from verifying their rows.
 func (l *ledger) unverifyAllLocked() {
+	l.checks.expireAll()
+	l.unverifyRecordsLocked()
+}
+
+// unverifyRecordsLocked also keeps the reads that are under way from verifying their rows.
+func (l *ledger) unverifyRecordsLocked() {
 	l.unverifiedAt = time.Now()
-	l.anyRemovalAt = l.unverifiedAt
 	clear(l.verified)
 }
 
@@ -54,7 +58,7 @@ func (l *ledger) forgetLocked(id rowID) {
 	delete(l.verified, id)
 	delete(l.recorded, id)
 	delete(l.crowds, id)
-	delete(l.membersChecks, id)
+	l.checks.forget(id)
 }
 
 // Commit implements [feed.Sink].

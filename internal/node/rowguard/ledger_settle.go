@@ -64,8 +64,9 @@ type revision struct {
 	isNeverReused bool
 	outage        *outage // nil unless the row is a suspect
 	lastOutage    *outage
-	likeness      likeness // the worst that a comparison across the outage has found
-	regrants      int      // of the backlog
+	likeness      likeness     // the worst that a comparison across the outage has found
+	regrants      int          // of the backlog
+	unchecked     outdatedMark // of the backlog
 	readErr       error
 	prefetched    prefetched
 	isRowMissing  bool // a read has found none
@@ -292,6 +293,7 @@ func (r *revision) takeEvents() bool {
 	r.lastOutage = r.auditLocked(r.id.scope).outage
 	r.outage = r.outageLocked()
 	r.emptyAt = b.emptyAt
+	r.unchecked = b.unchecked
 	r.used = r.used || b.notes > 0
 	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
 		r.read = nil
@@ -328,7 +330,7 @@ func (r *revision) finish(o owner) {
 	if len(b.events) == 0 && b.notes == 0 && b.regrants == 0 {
 		delete(r.backlogs, r.id)
 	}
-	r.finishCheckLocked(o, isReadStale)
+	r.finishCheckLocked(o, b)
 	isCurrent := r.read != nil && r.lastGap.Before(r.began) && !slices.ContainsFunc(b.events, insertsOrDeletes)
 	if isCurrent && o.UnprovenAt.IsZero() {
 		r.restLocked(r.id, r.read.members)

@@ -3,6 +3,7 @@ package rowguard
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,36 @@ type members struct {
 	sumTime time.Duration
 	// isCached means that they are from an earlier read of a [crowd].
 	isCached bool
+	// ids are those that a read has found in tables with [hasOwnIDs]. It has left some out if
+	// lacksIDs is set.
+	ids      []membershipID
+	lacksIDs bool
+}
+
+func (m members) asCheck() checkResult {
+	if m.lacksIDs {
+		return checkResult{state: checkWithoutIDs}
+	}
+	return checkResult{checkWithIDs, m.ids}
+}
+
+// hasOwnIDs reports whether the feed may leave out the row from which a membership is removed.
+func hasOwnIDs(m rowcheck.Membership) bool {
+	isOutsideKey := func(column int) bool { return !slices.Contains(m.Table.Key, column) }
+	return m.Table.Engine != row.SQLite && slices.ContainsFunc(m.Key, isOutsideKey)
+}
+
+// idColumns returns none if the ids are not needed, or cannot be read.
+func idColumns(m rowcheck.Membership) []int {
+	isUnreadable := func(column int) bool { return m.Table.Columns[column].Unreadable }
+	if !hasOwnIDs(m) || slices.ContainsFunc(m.Table.Key, isUnreadable) {
+		return nil
+	}
+	return m.Table.Key
+}
+
+func idOfMembership(m rowcheck.Membership, primaryKey string) membershipID {
+	return membershipID(crc32.ChecksumIEEE(fmt.Append(nil, m.Table.Identity(), primaryKey)))
 }
 
 func isSubset(part, whole []string) bool {
@@ -91,9 +122,13 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 	all := members{Source: r.basis.membersSource}
 	for i, m := range r.basis.Memberships {
 		in, columns := rowscan.Keyed{Table: m.Table, Key: m.Key}, memberColumns(m)
-		found, err := rowscan.WithKey(ctx, s, in, key, columns, maxMembers+1)
+		ids := idColumns(m)
+		found, err := rowscan.WithKey(ctx, s, in, key, slices.Concat(columns, ids), maxMembers+1)
 		if err != nil {
 			return members{}, err
+		}
+		if hasOwnIDs(m) && (len(ids) == 0 || len(found) > maxMembers) {
+			all.lacksIDs = true
 		}
 		if len(found) > maxMembers {
 			began := time.Now()
@@ -106,8 +141,12 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 			continue
 		}
 		projected, _ := rowscan.Project(m.Table, columns)
+		projectedID, _ := rowscan.Project(m.Table, ids)
 		for _, member := range found {
 			all.Hashes = append(all.Hashes, memberHash(i, r.keyOfRow(projected, member)))
+			if len(ids) > 0 {
+				all.ids = append(all.ids, idOfMembership(m, r.keyOfRow(projectedID, member[len(columns):])))
+			}
 		}
 	}
 	slices.Sort(all.Hashes)
@@ -153,26 +192,37 @@ func (l *ledger) noteMembershipsLocked(tx *feed.Tx, rule *Rule) {
 				l.unverifyAllLocked()
 				return
 			}
-			key, isKnown := l.spellChanged(m.Table, m.Key, change)
-			if !isKnown {
-				l.unverifyAllLocked() // The row is then read when its data is next written or opened.
-				continue
-			}
-			l.noteRegrantLocked(rowID{rule.scope, key})
-			if change.Op != feed.Insert {
-				delete(l.membersChecks, rowID{rule.scope, key})
-			}
-			if change.Op == feed.Update && l.mayHaveLeftRow(m, change, key) {
-				l.anyRemovalAt = time.Now()
-			}
+			l.noteMembershipLocked(rule, m, change)
 		}
 	}
 }
 
-// mayHaveLeftRow reports whether an updated membership may have belonged to another row before.
-func (l *ledger) mayHaveLeftRow(m rowcheck.Membership, update feed.Change, key string) bool {
-	former, isKnown := l.spellChanged(m.Table, m.Key, feed.Change{Op: feed.Delete, Table: update.Table, Old: update.Old})
-	return !isKnown || former != key
+func (l *ledger) noteMembershipLocked(rule *Rule, m rowcheck.Membership, change feed.Change) {
+	key, isKnown := l.spellChanged(m.Table, m.Key, change)
+	id := rowID{rule.scope, key}
+	if isKnown {
+		l.noteRegrantLocked(id)
+	} else {
+		l.unverifyRecordsLocked() // The row is then read when its data is next written or opened.
+	}
+	if hasOwnIDs(m) && change.Op != feed.Delete {
+		l.checks.noteAddition(id)
+	}
+	if change.Op != feed.Insert {
+		l.noteDepartureLocked(rule, m, feed.Change{Op: feed.Delete, Table: change.Table, Old: change.Old})
+	}
+}
+
+// noteDepartureLocked ends the check of the row that a membership had before its change.
+func (l *ledger) noteDepartureLocked(rule *Rule, m rowcheck.Membership, former feed.Change) {
+	if key, isKnown := l.spellChanged(m.Table, m.Key, former); isKnown {
+		l.noteRegrantLocked(rowID{rule.scope, key})
+		l.checks.forget(rowID{rule.scope, key})
+	} else if key, isKnown := l.spellChanged(m.Table, m.Table.Key, former); isKnown && hasOwnIDs(m) {
+		l.checks.noteRemoval(idOfMembership(m, key))
+	} else {
+		l.checks.expireAll()
+	}
 }
 
 // spellChanged returns the text of some columns of a changed row, if the feed has them all.

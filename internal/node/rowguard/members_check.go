@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -17,11 +16,8 @@ import (
 // after a removal compares the members with the record, and has a missing one taken out. If the
 // members cannot be read in time, it marks the record instead.
 
-// membersCheckInterval spaces the checks of a row that are due to removals from unknown rows. Each
-// such removal would otherwise cost a read for every row that is being written.
-const membersCheckInterval = 10 * time.Second
-
 // outdatedMark has the times of the first and the last write that could not check the members.
+// The last is in the future if the mark also covers the writes until then.
 type outdatedMark struct {
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
@@ -29,91 +25,133 @@ type outdatedMark struct {
 
 func (m outdatedMark) precedes(t time.Time) bool { return !m.First.IsZero() && m.First.Before(t) }
 
-// membersCheck is shared by the writes of one row.
-type membersCheck struct {
-	began time.Time
-	done  chan struct{} // closed when err is set
-	err   error
+func (m outdatedMark) joinedWith(other outdatedMark) outdatedMark {
+	m.First = cmp.Or(m.First, other.First)
+	if other.Last.After(m.Last) {
+		m.Last = other.Last
+	}
+	return m
 }
 
-// BeforeAppend is [Guards.BeforeWrite] for a name whose row has its record already.
+// BeforeAppend is [Guards.BeforeWrite] for a name whose row has its record already. It does not
+// fail for a document, whose edits must not depend on a slow read.
 func (g *Guards) BeforeAppend(ctx context.Context, rule *Rule, name string) error {
+	if r := g.dueCheck(rule, name); r != nil {
+		return r.awaitCheck(ctx)
+	}
+	return nil
+}
+
+// TryAppend is [Guards.BeforeAppend] without waiting. It reports false if that has to be called.
+func (g *Guards) TryAppend(rule *Rule, name string) bool { return g.dueCheck(rule, name) == nil }
+
+// dueCheck returns nil if a write may go ahead.
+func (g *Guards) dueCheck(rule *Rule, name string) *revision {
 	if !g.recordsWritesOf(rule) {
 		return nil
 	}
 	l := g.ledger
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	audience, isFollowed := l.audiences[rule.Entity]
-	b := l.bases[rule.Entity]
-	l.mu.Unlock()
-	if !isFollowed || b != nil && len(b.Memberships) == 0 {
+	if b := l.bases[rule.Entity]; !isFollowed || b != nil && len(b.Memberships) == 0 {
 		return nil
 	}
-	err := l.awaitCheck(ctx, rule, audience, idOf(rule, audience, rule.KeyOf(name)))
-	if g.opts.Keepers[rule.kind].Database != nil { // As in [revision.recordDocument]. The next edit tries again.
-		return ctx.Err()
+	id := idOf(rule, audience, rule.KeyOf(name))
+	if l.checks.admitWrite(id) {
+		return nil
 	}
+	return &revision{
+		ledger: l, id: id, rule: rule, keeper: g.opts.Keepers[rule.kind], audience: audience,
+		mode: firstWriting, used: true, began: time.Now(),
+	}
+}
+
+// awaitCheck makes a check, unless that of another write covers this one.
+func (r *revision) awaitCheck(ctx context.Context) error {
+	for {
+		r.mu.Lock()
+		last := r.checks.byRow[r.id]
+		switch {
+		case last != nil && last.state == checkRunning:
+			r.mu.Unlock()
+			if !received(ctx, last.done) {
+				return r.deferMark(ctx.Err())
+			}
+		case r.checks.admitWrite(r.id), last != nil && last.validAt.After(r.began):
+			r.mu.Unlock()
+			return nil
+		default:
+			mustRest := last.mustRest()
+			r.began = time.Now()
+			check := r.checks.begin(r.id, r.began)
+			check.writtenAt = r.began
+			r.mu.Unlock()
+			return r.runCheck(ctx, check, mustRest)
+		}
+	}
+}
+
+func (r *revision) runCheck(ctx context.Context, check *membersCheck, mustRest bool) error {
+	result, err := r.checkMembers(ctx, mustRest)
+	if err != nil {
+		result = checkResult{state: checkWithoutIDs}
+		err = r.deferMark(err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		r.checks.forget(r.id)
+	}
+	r.checks.end(check, result)
 	return err
 }
 
-func (l *ledger) awaitCheck(ctx context.Context, rule *Rule, audience rowcheck.Audience, id rowID) error {
-	for {
-		check, isNew := l.joinCheck(id)
-		if isNew {
-			r := &revision{
-				ledger: l, id: id, rule: rule, keeper: l.guards.opts.Keepers[rule.kind], audience: audience,
-				mode: firstWriting, used: true, began: check.began,
-			}
-			l.endCheck(id, check, r.checkMembers(ctx))
-			return check.err
-		}
-		if !received(ctx, check.done) {
-			return ctx.Err()
-		}
-		if check.err == nil {
-			return nil
-		}
+// deferMark leaves the mark of a document to the next revision, which applies it before any
+// deletion. For other data it returns cause.
+func (r *revision) deferMark(cause error) error {
+	if r.keeper.Database == nil {
+		return cause
 	}
-}
-
-// joinCheck returns the check that counts for a write. The caller has to end a new one.
-func (l *ledger) joinCheck(id rowID) (check *membersCheck, isNew bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	check = l.membersChecks[id]
-	if check != nil && (check.began.After(l.anyRemovalAt) || time.Since(check.began) < membersCheckInterval) {
-		return check, false
-	}
-	return l.addCheckLocked(id, time.Now()), true
-}
-
-func (l *ledger) addCheckLocked(id rowID, began time.Time) *membersCheck {
-	if len(l.membersChecks) >= maxVerified {
-		clear(l.membersChecks)
-	}
-	l.membersChecks[id] = &membersCheck{began: began, done: make(chan struct{})}
-	return l.membersChecks[id]
-}
-
-func (l *ledger) endCheck(id rowID, check *membersCheck, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err != nil {
-		delete(l.membersChecks, id)
-	}
-	check.err = err
-	close(check.done)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.verified, r.id)
+	b := r.backlogLocked(r.id)
+	b.unchecked = b.unchecked.joinedWith(outdatedMark{First: r.began, Last: time.Now()})
+	b.notes++
+	r.signal()
+	return nil
 }
 
 // finishCheckLocked lets the read of a revision count as a check, or makes one due.
-func (r *revision) finishCheckLocked(o owner, isReadStale bool) {
+func (r *revision) finishCheckLocked(o owner, b *backlog) {
+	if b.unchecked == r.unchecked {
+		b.unchecked = outdatedMark{}
+	}
 	switch read := cmp.Or(r.read, r.unconfirmed); {
+	case o.reliesOnMembers() && o.Members.Outdated.Last.After(r.began):
+		r.readAgainLocked(o.Members.Outdated.Last) // Only a later read removes the mark.
 	case read == nil || read.members.Source == "" || read.members.isCached:
-	case !isSubset(o.Members.Hashes, read.members.Hashes):
-		delete(r.membersChecks, r.id)
-	case !isReadStale:
-		check := r.addCheckLocked(r.id, r.began)
-		close(check.done)
+	case !isSubset(o.Members.Hashes, read.members.Hashes), !b.regrantedAt.Before(r.began):
+		r.checks.forget(r.id)
+	default:
+		check := r.checks.begin(r.id, r.began)
+		r.checks.end(check, read.members.asCheck())
+	}
+}
+
+// rereadOvertaken has the rows read whose writes may have been ahead of a removal.
+func (l *ledger) rereadOvertaken() {
+	if l.guards.WithoutFeed() {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.backlogs) >= maxRowEvents {
+		return
+	}
+	for _, id := range l.checks.takeOvertaken() {
+		l.noteRegrantLocked(id)
 	}
 }
 
@@ -124,20 +162,22 @@ func (o *owner) reliesOnMembers() bool {
 
 var errUnchecked = errors.New("the members of the row could not be checked")
 
-func (r *revision) checkMembers(ctx context.Context) error {
+func (r *revision) checkMembers(ctx context.Context, mustRest bool) (checkResult, error) {
 	_, o, err := r.loadBesideData(ctx)
 	if err != nil || !o.reliesOnMembers() {
-		return err
+		return checkResult{state: checkNotNeeded}, err
+	}
+	if mustRest {
+		return checkResult{state: checkNotNeeded}, r.markMembers(ctx, r.began.Add(membersCheckInterval))
 	}
 	isPruned := r.checkBriefly(ctx, func(ctx context.Context) error { return r.pruneMembers(ctx, o.Members) })
-	if isPruned {
-		return nil
+	switch {
+	case !isPruned:
+		return checkResult{state: checkWithoutIDs}, r.markMembers(ctx, time.Now())
+	case r.isRowMissing:
+		return checkResult{state: checkNotNeeded}, nil
 	}
-	for {
-		if err := r.markMembers(ctx); !errors.Is(err, stream.ErrMoved) {
-			return err
-		}
-	}
+	return r.unconfirmed.members.asCheck(), nil
 }
 
 // checkBriefly has its own pause, so that a slow check does not keep first writes from their reads.
@@ -167,12 +207,20 @@ func (r *revision) pruneMembers(ctx context.Context, recorded members) error {
 	return err
 }
 
-func (r *revision) markMembers(ctx context.Context) error {
+func (r *revision) markMembers(ctx context.Context, until time.Time) error {
+	for {
+		if err := r.tryMarkMembers(ctx, until); !errors.Is(err, stream.ErrMoved) {
+			return err
+		}
+	}
+}
+
+func (r *revision) tryMarkMembers(ctx context.Context, until time.Time) error {
 	stored, o, err := r.loadBesideData(ctx)
 	if err != nil || !o.reliesOnMembers() {
 		return err
 	}
-	o.Members.Outdated = outdatedMark{First: cmp.Or(o.Members.Outdated.First, r.began), Last: time.Now()}
+	o.Members.Outdated = o.Members.Outdated.joinedWith(outdatedMark{First: r.began, Last: until})
 	if err := r.save(ctx, stored, o); err != nil {
 		return err
 	}

@@ -71,8 +71,16 @@ func (r *revision) noteCreation(o *owner, created creation, seenAt time.Time) {
 func (r *revision) noteYoungLocked(o owner) {
 	isPending := o.YoungUntil.After(r.began) || len(r.events) > 0
 	isSoon := time.Until(o.YoungUntil) < 2*clockSlack
-	if o.isYoung() && !o.isDeleted() && isPending && isSoon && len(r.young) < maxRowEvents {
-		r.young[r.id] = o.YoungUntil
+	if o.isYoung() && !o.isDeleted() && isPending && isSoon {
+		delete(r.young, r.id)
+		r.readAgainLocked(o.YoungUntil)
+	}
+}
+
+// readAgainLocked schedules a read of the row, unless one is scheduled already.
+func (r *revision) readAgainLocked(at time.Time) {
+	if r.young[r.id].IsZero() && len(r.young) < maxRowEvents {
+		r.young[r.id] = at
 		r.signal()
 	}
 }

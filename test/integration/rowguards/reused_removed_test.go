@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
@@ -15,6 +16,9 @@ const (
 	numberMembers    = "ALTER TABLE members DROP CONSTRAINT members_pkey, ADD id serial PRIMARY KEY"
 	addThousandsMore = `INSERT INTO members (project_id, user_id)
 		WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 3000) SELECT 7, 'a' || i FROM n`
+	restoreCrowd    = addThousandsMore + ";" + addAnn + ", (7, 'bob', 'viewer');" + addEve
+	addCydElsewhere = "INSERT INTO members VALUES (8, 'cyd', 'viewer')"
+	removeCyd       = "DELETE FROM members WHERE user_id = 'cyd'"
 )
 
 // shareWithEve starts a node whose records of project 7 list Eve.
@@ -37,7 +41,7 @@ func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
 	for name, c := range map[string]struct{ others, removal, restoration string }{
 		"one of three":   {"SELECT 1", removeEve, addEve},
 		"the last ones":  {"SELECT 1", "DELETE FROM members", addEve},
-		"one of a crowd": {addThousandsMore, removeEve, addThousandsMore + ";" + addAnn + ", (7, 'bob', 'viewer');" + addEve},
+		"one of a crowd": {addThousandsMore, removeEve, restoreCrowd},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
@@ -53,23 +57,25 @@ func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
 }
 
 func TestWriteNoticesARemovalWhoseRowTheFeedDoesNotName(t *testing.T) {
-	testenv.RealTime(t)
 	t.Parallel()
-	var checks []func()
-	for _, removal := range []string{removeEve, "UPDATE members SET project_id = 8 WHERE user_id = 'eve'"} {
-		db := openPostgres(t)
-		db.Exec(numberMembers)
-		n := shareWithEve(t, db, tidewire.Options{})
-		n.commitEach(db, []string{removal})
-		checks = append(checks, func() {
+	for name, c := range map[string]struct{ others, removal, restoration, want string }{
+		"one of three":   {"SELECT 1", removeEve, addEve, "deleted row"},
+		"the last ones":  {"SELECT 1", "DELETE FROM members", addEve, "deleted row"},
+		"truncated":      {"SELECT 1", "TRUNCATE members", addEve, "deleted row"},
+		"moved":          {"SELECT 1", "UPDATE members SET project_id = 8 WHERE user_id = 'eve'", addEve, "deleted row"},
+		"one of a crowd": {addThousandsMore, removeEve, restoreCrowd, "deleted row"},
+		"of another row": {addCydElsewhere, removeCyd, addEve, "news"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openPostgres(t)
+			db.Exec(numberMembers + ";" + c.others)
+			n := shareWithEve(t, db, tidewire.Options{})
+			n.commitEach(db, []string{c.removal})
 			n.appendNews()
-			n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
-			n.wantBoth("eve/other", "deleted row")
+			n.commitEach(db, []string{deleteSeven, equalSeven, c.restoration})
+			n.wantBoth("eve/other", c.want)
 		})
-	}
-	time.Sleep(10 * time.Second) // This is the documented bound.
-	for _, run := range checks {
-		run()
 	}
 }
 
@@ -107,6 +113,15 @@ func TestUndoKeepsTheDataForTheRemainingMembers(t *testing.T) {
 func TestUndoGivesARemovedMemberNoLaterEdit(t *testing.T) {
 	testenv.RealTime(t)
 	t.Parallel()
+	for name, patience := range map[string]time.Duration{"checked": testenv.Patience, "the check times out": time.Nanosecond} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			editAfterRemoval(t, patience)
+		})
+	}
+}
+
+func editAfterRemoval(t *testing.T, patience time.Duration) {
 	db := openSQLite(t)
 	db.Exec(editsTable + "; DELETE FROM members;" + addEve)
 	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
@@ -121,6 +136,7 @@ func TestUndoGivesARemovedMemberNoLaterEdit(t *testing.T) {
 	awaitRecord(t, db, "_tidewire_leftovers", "hashes")
 	n.commitEach(db, []string{removeEve})
 	awaitRecord(t, db, "_tidewire_leftovers", "hashes%areGone")
+	rowguard.LinkOf(n.Node).Guards.SetWritePatience(patience)
 	ann.edit(9, "secret")
 	awaitRowIn(t, db, "edits")
 	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))

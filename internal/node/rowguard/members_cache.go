@@ -1,0 +1,156 @@
+package rowguard
+
+import (
+	"slices"
+	"time"
+)
+
+// This file decides whether a write can rely on the last check of its row's members.
+//
+// By default, PostgreSQL's feed has only the primary key of a removed membership. If that is an id
+// of its own, it does not name the guarded row. So a check keeps the ids that it has read, and is
+// compared with those that were removed since.
+
+const (
+	// membersCheckInterval spaces the checks of a row whose membership ids are not known.
+	membersCheckInterval = 10 * time.Second
+	// maxCheckedIDs bounds the ids of all checks to 8 MB.
+	maxCheckedIDs = 2_000_000
+	// maxRemovedIDs is the number of removals after which they are forgotten, and all checks expire.
+	maxRemovedIDs = 50_000
+	// recentWrite is how far a write may be ahead of a working feed.
+	recentWrite = time.Minute
+)
+
+// membershipID is a hash of a table and a primary key. A collision only costs a read.
+type membershipID uint32
+
+type checkState uint8
+
+const (
+	checkRunning    checkState = iota
+	checkWithIDs               // It lasts until one of its ids is removed.
+	checkWithoutIDs            // It lasts until any id is removed.
+	checkNotNeeded             // The record does not rely on its members for membersCheckInterval.
+)
+
+type checkResult struct {
+	state checkState
+	ids   []membershipID
+}
+
+// membersCheck is shared by the writes of one row.
+type membersCheck struct {
+	checkResult
+	// validAt is when the check began, or when its ids were last compared with the removed ones.
+	validAt   time.Time
+	writtenAt time.Time
+	done      chan struct{} // closed when it is no longer running
+}
+
+// checkCache is guarded by the lock of its ledger.
+type checkCache struct {
+	byRow map[rowID]*membersCheck
+	// idCount also includes the checks that were removed since byRow was last cleared.
+	idCount   int
+	removedAt map[membershipID]time.Time
+	// lastRemovalAt is the latest of removedAt, and expiredAt is when any row may have lost a member.
+	lastRemovalAt, expiredAt time.Time
+}
+
+func newCheckCache() checkCache {
+	return checkCache{byRow: map[rowID]*membersCheck{}, removedAt: map[membershipID]time.Time{}}
+}
+
+// begin replaces the check of a row.
+func (c *checkCache) begin(id rowID, at time.Time) *membersCheck {
+	check := &membersCheck{validAt: at, done: make(chan struct{})}
+	if earlier := c.byRow[id]; earlier != nil {
+		check.writtenAt = earlier.writtenAt
+	}
+	if len(c.byRow) >= maxVerified || c.idCount >= maxCheckedIDs {
+		clear(c.byRow)
+		c.idCount = 0
+	}
+	c.byRow[id] = check
+	return check
+}
+
+func (c *checkCache) end(check *membersCheck, result checkResult) {
+	check.checkResult = result
+	c.idCount += len(result.ids)
+	close(check.done)
+}
+
+func (c *checkCache) forget(id rowID) { delete(c.byRow, id) }
+
+func (c *checkCache) expireAll() {
+	c.expiredAt = time.Now()
+	clear(c.removedAt)
+}
+
+func (c *checkCache) noteRemoval(id membershipID) {
+	if len(c.removedAt) >= maxRemovedIDs {
+		c.expireAll()
+	}
+	c.lastRemovalAt = time.Now()
+	c.removedAt[id] = c.lastRemovalAt
+}
+
+// noteAddition drops a check that would miss the removal of a new membership.
+func (c *checkCache) noteAddition(id rowID) {
+	if check := c.byRow[id]; check != nil && (check.state == checkRunning || check.state == checkWithIDs) {
+		c.forget(id)
+	}
+}
+
+// validate reports whether a finished check covers all removals that the feed has delivered.
+func (c *checkCache) validate(check *membersCheck) bool {
+	isRemoved := func(id membershipID) bool { return !c.removedAt[id].Before(check.validAt) }
+	switch {
+	case check.state == checkNotNeeded && check.isRecent():
+		return true
+	case !c.expiredAt.Before(check.validAt):
+		return false
+	case c.lastRemovalAt.Before(check.validAt):
+		return true
+	case check.state != checkWithIDs || slices.ContainsFunc(check.ids, isRemoved):
+		return false
+	}
+	check.validAt = time.Now()
+	return true
+}
+
+// admitWrite reports whether a write needs no other check.
+func (c *checkCache) admitWrite(id rowID) bool {
+	check := c.byRow[id]
+	if check == nil || check.state == checkRunning || !c.validate(check) {
+		return false
+	}
+	check.writtenAt = time.Now()
+	return true
+}
+
+func (check *membersCheck) isRecent() bool { return time.Since(check.validAt) < membersCheckInterval }
+
+// mustRest reports whether it is too early to read the members again. Without their ids, every
+// removal in their table would otherwise cost a read.
+func (check *membersCheck) mustRest() bool {
+	return check != nil && check.state == checkWithoutIDs && check.isRecent()
+}
+
+// takeOvertaken drops the checks that a removal has ended soon after a write, and returns their
+// rows. The write may have followed the removal, and arrived ahead of the feed.
+func (c *checkCache) takeOvertaken() (rows []rowID) {
+	for id, check := range c.byRow {
+		switch {
+		case check.writtenAt.IsZero(), check.state == checkRunning, check.state == checkNotNeeded, check.mustRest():
+		case !c.validate(check):
+			c.forget(id)
+			rows = append(rows, id)
+		case time.Since(check.writtenAt) > recentWrite:
+			check.writtenAt = time.Time{}
+		}
+	}
+	return rows
+}
