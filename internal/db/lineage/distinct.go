@@ -22,7 +22,8 @@ func (r *rewrite) distinctListIn(b *block, key Key) (list distinctList, ok bool)
 	if len(own) != 1 || own[0].distinctValue == nil || !b.isSelect() || !slices.Contains(b.sources, key.Row[0]) {
 		return distinctList{}, false
 	}
-	if r.countKeysIn(own[0]) > 1 { // Each might come from a row in which another one gave the value.
+	// With several keys, each might come from a row in which another one gave the value.
+	if r.countKeysIn(own[0]) > 1 && !r.isObjectOfColumns(b, own[0].distinctValue) {
 		return distinctList{}, false
 	}
 	clauses := b.fromAndWhere()
@@ -44,6 +45,64 @@ func (r *rewrite) countKeysIn(by aggregate) (count int) {
 		}
 	}
 	return count
+}
+
+// isObjectOfColumns recognizes json_object('a', a.x, 'b', b.y). Rows that agree in such a value
+// agree in each column, so the keys of a and b may come from different ones.
+func (r *rewrite) isObjectOfColumns(b *block, value tokens) bool {
+	inside, rest := value.skip(1).cutParentheses()
+	if !value.beginWith("jsonb_build_object", "json_object") || len(rest) > 0 {
+		return false
+	}
+	for member := range slices.Chunk(inside.split(","), 2) {
+		if len(member) != 2 || !isLiteral(member[0]) || !r.isOneColumn(b, member[1]) {
+			return false
+		}
+	}
+	return true
+}
+
+// isOneColumn reports whether an expression is a name for a single stored column.
+func (r *rewrite) isOneColumn(b *block, ts tokens) bool {
+	qualifier, name, rest := ts.cutName()
+	var found []output
+	if !isName(qualifier) {
+		found = r.columnNamed(b, name)
+	} else if from := r.sourceNamed(b, qualifier); from != nil {
+		found = outputsNamed(from.outputs, r.nameOf(name))
+	}
+	reads := readsOf(found)
+	return len(rest) == 0 && len(reads) == 1 && reads[0].Form == Plain
+}
+
+// hidesOuterName reports whether a subquery in the FROM of a block may use an outer column whose
+// name the block has too. A copy of that FROM in the block's list would find the latter.
+func (r *rewrite) hidesOuterName(b *block) bool {
+	for _, from := range b.sources {
+		if from.block == nil {
+			continue
+		}
+		for i, t := range from.block.tokens {
+			isOwn := from.block.tokens.at(i-1).Is(".") || outputsNamed(from.block.joined, r.nameOf(t)) != nil
+			if !isOwn && outputsNamed(b.joined, r.nameOf(t)) != nil && r.isFromEarlierSource(b, t) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isFromEarlierSource reports whether an enclosing block has a column in a source before b.
+func (r *rewrite) isFromEarlierSource(b *block, name sqltext.Token) bool {
+	hasColumn := func(from *source) bool {
+		return from.number < b.sources[0].number && outputsNamed(from.outputs, r.nameOf(name)) != nil
+	}
+	for outer := b.parent; outer != nil; outer = outer.parent {
+		if slices.ContainsFunc(outer.sources, hasColumn) {
+			return true
+		}
+	}
+	return false
 }
 
 // keysOfDistinct groups the rows by their values. A window collects the keys of the groups, because

@@ -147,7 +147,7 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 func (r *rewrite) columnFor(b *block, key Key, name string) (expression string, ok bool) {
 	// A name of the copy might find a source of the block instead of an outer one. Only PostgreSQL
 	// rejects that, as an ungrouped column.
-	if list, isDistinct := r.distinctListIn(b, key); isDistinct && r.dialect == sqltext.PostgreSQL {
+	if list, isDistinct := r.distinctListIn(b, key); isDistinct && r.dialect == sqltext.PostgreSQL && !r.hidesOuterName(b) {
 		r.keepInlined(b, b.body)
 		expression, ok = r.keysOfDistinct(list, key, name)
 		return expression, ok && len(expression) <= maxScalar

@@ -125,3 +125,30 @@ func TestResponsesDoNotJudgeAMergedValueByItsUnusedAlternatives(t *testing.T) {
 	w.wantNoteFor("nobody", afterRenaming+"SELECT "+value+pairs+" GROUP BY 1")
 	w.wantNoteFor("nobody", afterRenaming+"SELECT (SELECT json_agg(DISTINCT "+value+")"+pairs+")")
 }
+
+func TestResponsesKeepDistinctObjectsFromTwoLargeTables(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{onPostgres, onSQLite} {
+		w := newWorld(t, kind, nil)
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.serveParts("parts", "id", inOwnTeam)
+		w.fillParts("parts", 10_010)
+		w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 1")
+		list := "jsonb_agg(DISTINCT jsonb_build_object"
+		if kind == onSQLite {
+			list = "json_group_array(DISTINCT json_object"
+		}
+		sql := renameAnn + "(SELECT " + list + "('a', a.note, 'b', b.note)) FROM parts a, parts b WHERE %s) AS j"
+		w.wantNoteFor("ann", fmt.Sprintf(sql, "a.id = 2 AND b.id > 1"))
+		w.wantNoteFor("nobody", fmt.Sprintf(sql, "a.id <= 2 AND b.id = 3 - a.id"))
+	}
+}
+
+// The inner boss is the one of q, although teams has such a column too.
+func TestResponsesKeepADistinctListThatUsesAnOuterName(t *testing.T) {
+	t.Parallel()
+	w := worldWithParts(t, "id", 2)
+	w.wantNoteFor("ann", afterRenaming+`SELECT x.* FROM (SELECT 1 AS boss) q,
+		LATERAL (SELECT array_agg(DISTINCT s.note) FROM (SELECT note FROM parts WHERE id = boss) s, teams) x`)
+}
