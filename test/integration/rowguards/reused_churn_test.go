@@ -1,0 +1,104 @@
+package rowguards_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/stream"
+)
+
+type recordedMembers struct {
+	Hashes   []string
+	Outdated any
+}
+
+// membersStore shows the members in the last record that it has stored.
+type membersStore struct {
+	stream.Store
+	last atomic.Pointer[recordedMembers]
+}
+
+func (s *membersStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
+	result, err := s.Store.Append(ctx, name, data, opts)
+	var record struct{ Members *recordedMembers }
+	if err == nil && json.Unmarshal(data, &record) == nil && record.Members != nil {
+		s.last.Store(record.Members)
+	}
+	return result, err
+}
+
+func shareOnlyAStream(t *testing.T, db *app.Database) (*node, *membersStore) {
+	db.Exec(numberMembers + ";" + addEve)
+	store := &membersStore{Store: newRemoteStore()}
+	n := startRetaining(t, db, isMember, tidewire.Options{Streams: store})
+	n.letWritesWait()
+	n.mustRequest("PUT", runPath, `"secret"`)
+	n.wantRead("eve/other", runPath, "secret")
+	return n, store
+}
+
+func TestAppendAheadOfTheFeedIsNotKeptForARemovedMember(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	n, store := shareOnlyAStream(t, db)
+	n.mustRequest("POST", runPath, `"more"`)
+	resume := n.feed.stall()
+	defer resume()
+	db.Exec(removeEve)
+	n.mustRequest("POST", runPath, `"news"`)
+	resume()
+	testenv.Eventually(t, "a record without Eve", func() bool { return len(store.last.Load().Hashes) == 2 })
+	n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
+	n.wantRead("eve/other", runPath, "deleted row")
+}
+
+func TestUndoOfACrowdWorksAgainAfterARemovalElsewhere(t *testing.T) {
+	testenv.RealTime(t)
+	t.Parallel()
+	db := openPostgres(t)
+	db.Exec(addThousandsMore + ";" + addCydElsewhere)
+	n, store := shareOnlyAStream(t, db)
+	n.commitEach(db, []string{removeCyd})
+	n.mustRequest("POST", runPath, `"news"`)
+	testenv.Eventually(t, "a record without a mark", func() bool { return store.last.Load().Outdated == nil })
+	n.commitEach(db, []string{deleteSeven, equalSeven, restoreCrowd})
+	n.wantRead("eve/other", runPath, "news")
+}
+
+// A backend appends to a stream, and another row loses a member before every hundredth append.
+func BenchmarkAppendsBesideRemovals(b *testing.B) {
+	db := openPostgres(b)
+	db.Exec(numberMembers + "; INSERT INTO members (project_id, user_id) SELECT 7, 'a' || i FROM generate_series(1, 250) i")
+	n := startWith(b, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
+		declareProjects(b, n, isMember)
+		check(b,
+			n.DurableStream("plain.{id}", tidewire.DurableStreamOptions{Guard: tidewire.Authenticated}),
+			n.DurableStream("guarded.{id}", tidewire.DurableStreamOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "project"}}))
+	})
+	n.catchUp()
+	const path = "/v1/durable-streams/%s.7"
+	spent := map[string]time.Duration{"plain": 0, "guarded": 0}
+	for kind := range spent {
+		n.mustRequest("PUT", fmt.Sprintf(path, kind), `"first"`)
+	}
+	for i := 0; b.Loop(); i++ {
+		if i%100 == 0 {
+			n.commitEach(db, []string{addCydElsewhere, removeCyd})
+		}
+		for kind := range spent {
+			began := time.Now()
+			n.mustRequest("POST", fmt.Sprintf(path, kind), `"news"`)
+			spent[kind] += time.Since(began)
+		}
+	}
+	for kind, total := range spent {
+		b.ReportMetric(float64(total.Microseconds())/float64(b.N), "µs/"+kind)
+	}
+}
