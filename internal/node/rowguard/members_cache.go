@@ -16,7 +16,7 @@ const (
 	membersCheckInterval = 10 * time.Second
 	// maxCheckedIDs bounds the ids of all checks to 8 MB.
 	maxCheckedIDs = 2_000_000
-	// maxRemovedIDs is the number of removals after which they are forgotten, and all checks expire.
+	// maxRemovedIDs bounds the remembered removals. All checks expire when those are forgotten.
 	maxRemovedIDs = 50_000
 	// recentWrite is how far a write may be ahead of a working feed.
 	recentWrite = time.Minute
@@ -54,8 +54,10 @@ type checkCache struct {
 	// idCount also includes the checks that were removed since byRow was last cleared.
 	idCount   int
 	removedAt map[membershipID]time.Time
-	// lastRemovalAt is the latest of removedAt, and expiredAt is when any row may have lost a member.
-	lastRemovalAt, expiredAt time.Time
+	// lastRemovalAt is the latest of removedAt.
+	lastRemovalAt time.Time
+	// expiredAt is when any row may last have lost a member.
+	expiredAt time.Time
 }
 
 func newCheckCache() checkCache {
