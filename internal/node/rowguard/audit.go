@@ -79,7 +79,6 @@ func (l *ledger) runAudits(ctx context.Context) {
 		}
 		var tick <-chan time.Time
 		if len(rules) > 0 {
-			l.rereadOvertaken()
 			tick = time.After(ledgerRetry)
 		}
 		select {

@@ -127,9 +127,6 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 		if err != nil {
 			return members{}, err
 		}
-		if hasOwnIDs(m) && (len(ids) == 0 || len(found) > maxMembers) {
-			all.lacksIDs = true
-		}
 		if len(found) > maxMembers {
 			began := time.Now()
 			sum, err := rowscan.SumWithKey(ctx, s, in, key, columns)
@@ -137,20 +134,37 @@ func (r *revision) readMembers(ctx context.Context, s feed.Snapshot, key []row.V
 				return members{}, err
 			}
 			all.Hashes = append(all.Hashes, digest(fmt.Appendf(nil, "%d sum %s", i, sum)))
+			if len(ids) > 0 {
+				found, err = rowscan.WithKey(ctx, s, in, key, ids, maxIDsOfRow+1)
+			}
+			if err != nil {
+				return members{}, err
+			}
+			r.addIDs(&all, m, found)
 			all.sumTime += time.Since(began)
 			continue
 		}
 		projected, _ := rowscan.Project(m.Table, columns)
-		projectedID, _ := rowscan.Project(m.Table, ids)
 		for _, member := range found {
 			all.Hashes = append(all.Hashes, memberHash(i, r.keyOfRow(projected, member)))
-			if len(ids) > 0 {
-				all.ids = append(all.ids, idOfMembership(m, r.keyOfRow(projectedID, member[len(columns):])))
-			}
 		}
+		r.addIDs(&all, m, found)
 	}
 	slices.Sort(all.Hashes)
 	return all, nil
+}
+
+// addIDs takes rows that end with the [idColumns] of a membership.
+func (r *revision) addIDs(all *members, m rowcheck.Membership, found []row.Row) {
+	columns := idColumns(m)
+	if len(columns) == 0 || len(found) > maxIDsOfRow {
+		all.lacksIDs = all.lacksIDs || hasOwnIDs(m)
+		return
+	}
+	projected, _ := rowscan.Project(m.Table, columns)
+	for _, member := range found {
+		all.ids = append(all.ids, idOfMembership(m, r.keyOfRow(projected, member[len(member)-len(columns):])))
+	}
 }
 
 // memberHash takes the index of a membership in its basis, and the text of its columns.

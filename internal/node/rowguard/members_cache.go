@@ -18,8 +18,8 @@ const (
 	maxCheckedIDs = 2_000_000
 	// maxRemovedIDs bounds the remembered removals. All checks expire when those are forgotten.
 	maxRemovedIDs = 50_000
-	// recentWrite is how far a write may be ahead of a working feed.
-	recentWrite = time.Minute
+	// maxIDsOfRow bounds the ids that a read takes from one table.
+	maxIDsOfRow = 10_000
 )
 
 // membershipID is a hash of a table and a primary key. A collision only costs a read.
@@ -43,16 +43,17 @@ type checkResult struct {
 type membersCheck struct {
 	checkResult
 	// validAt is when the check began, or when its ids were last compared with the removed ones.
-	validAt   time.Time
-	writtenAt time.Time
-	done      chan struct{} // closed when it is no longer running
+	validAt time.Time
+	done    chan struct{} // closed when it is no longer running
 }
 
 // checkCache is guarded by the lock of its ledger.
 type checkCache struct {
-	byRow map[rowID]*membersCheck
-	// idCount also includes the checks that were removed since byRow was last cleared.
-	idCount   int
+	byRow     map[rowID]*membersCheck
+	idCount   int // of byRow
+	clearedAt time.Time
+	// written has the rows whose last writes may have been ahead of the feed.
+	written   map[rowID]bool
 	removedAt map[membershipID]time.Time
 	// lastRemovalAt is the latest of removedAt.
 	lastRemovalAt time.Time
@@ -61,30 +62,40 @@ type checkCache struct {
 }
 
 func newCheckCache() checkCache {
-	return checkCache{byRow: map[rowID]*membersCheck{}, removedAt: map[membershipID]time.Time{}}
+	return checkCache{byRow: map[rowID]*membersCheck{}, written: map[rowID]bool{}, removedAt: map[membershipID]time.Time{}}
 }
 
 // begin replaces the check of a row.
 func (c *checkCache) begin(id rowID, at time.Time) *membersCheck {
 	check := &membersCheck{validAt: at, done: make(chan struct{})}
-	if earlier := c.byRow[id]; earlier != nil {
-		check.writtenAt = earlier.writtenAt
-	}
-	if len(c.byRow) >= maxVerified || c.idCount >= maxCheckedIDs {
+	c.forget(id)
+	isFull := c.idCount >= maxCheckedIDs && time.Since(c.clearedAt) > membersCheckInterval
+	if isFull || len(c.byRow) >= maxVerified {
 		clear(c.byRow)
 		c.idCount = 0
+		c.clearedAt = time.Now()
 	}
 	c.byRow[id] = check
 	return check
 }
 
-func (c *checkCache) end(check *membersCheck, result checkResult) {
+func (c *checkCache) end(id rowID, check *membersCheck, result checkResult) {
+	if len(result.ids) > 0 && c.idCount >= maxCheckedIDs {
+		result = checkResult{state: checkWithoutIDs}
+	}
 	check.checkResult = result
-	c.idCount += len(result.ids)
+	if c.byRow[id] == check {
+		c.idCount += len(result.ids)
+	}
 	close(check.done)
 }
 
-func (c *checkCache) forget(id rowID) { delete(c.byRow, id) }
+func (c *checkCache) forget(id rowID) {
+	if check := c.byRow[id]; check != nil {
+		c.idCount -= len(check.ids)
+		delete(c.byRow, id)
+	}
+}
 
 func (c *checkCache) expireAll() {
 	c.expiredAt = time.Now()
@@ -129,8 +140,15 @@ func (c *checkCache) admitWrite(id rowID) bool {
 	if check == nil || check.state == checkRunning || !c.validate(check) {
 		return false
 	}
-	check.writtenAt = time.Now()
+	c.noteWrite(id, check)
 	return true
+}
+
+// noteWrite skips a row that the feed would name, since a removal has it read anyway.
+func (c *checkCache) noteWrite(id rowID, check *membersCheck) {
+	if (len(check.ids) > 0 || check.state == checkWithoutIDs) && len(c.written) < maxVerified {
+		c.written[id] = true
+	}
 }
 
 func (check *membersCheck) isRecent() bool { return time.Since(check.validAt) < membersCheckInterval }
@@ -141,18 +159,19 @@ func (check *membersCheck) mustRest() bool {
 	return check != nil && check.state == checkWithoutIDs && check.isRecent()
 }
 
-// takeOvertaken drops the checks that a removal has ended soon after a write, and returns their
-// rows. The write may have followed the removal, and arrived ahead of the feed.
-func (c *checkCache) takeOvertaken() (rows []rowID) {
-	for id, check := range c.byRow {
-		switch {
-		case check.writtenAt.IsZero(), check.state == checkRunning, check.state == checkNotNeeded, check.mustRest():
-		case !c.validate(check):
-			c.forget(id)
-			rows = append(rows, id)
-		case time.Since(check.writtenAt) > recentWrite:
-			check.writtenAt = time.Time{}
-		}
+// reviewWrite is called when the feed has caught up with a write. It reports whether the row has to
+// be read, because that write may have followed a removal.
+func (c *checkCache) reviewWrite(id rowID) bool {
+	check := c.byRow[id]
+	switch {
+	case check == nil:
+		return true
+	case check.state == checkRunning, c.validate(check):
+		return false
+	case check.mustRest():
+		c.noteWrite(id, check)
+		return false
 	}
-	return rows
+	c.forget(id)
+	return true
 }

@@ -1,7 +1,7 @@
 package rowguard
 
 import (
-	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,11 +11,10 @@ func TestRemovalEndsOnlyTheChecksThatMayHaveItsID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCheckCache()
-		affected, other, crowded, idle := rowID{key: "1"}, rowID{key: "2"}, rowID{key: "3"}, rowID{key: "4"}
-		c.end(c.begin(affected, time.Now()), checkResult{checkWithIDs, []membershipID{10, 11}})
-		c.end(c.begin(other, time.Now()), checkResult{checkWithIDs, []membershipID{20}})
-		c.end(c.begin(crowded, time.Now()), checkResult{state: checkWithoutIDs})
-		c.end(c.begin(idle, time.Now()), checkResult{state: checkWithoutIDs})
+		affected, other, crowded := rowID{key: "1"}, rowID{key: "2"}, rowID{key: "3"}
+		c.end(affected, c.begin(affected, time.Now()), checkResult{checkWithIDs, []membershipID{10, 11}})
+		c.end(other, c.begin(other, time.Now()), checkResult{checkWithIDs, []membershipID{20}})
+		c.end(crowded, c.begin(crowded, time.Now()), checkResult{state: checkWithoutIDs})
 		if !c.admitWrite(affected) || !c.admitWrite(crowded) {
 			t.Fatal("a new check does not count")
 		}
@@ -25,11 +24,12 @@ func TestRemovalEndsOnlyTheChecksThatMayHaveItsID(t *testing.T) {
 				t.Errorf("row %s is admitted: %v, want %v", id.key, got, want)
 			}
 		}
-		for _, want := range [][]rowID{{affected}, {crowded}, nil} {
-			if got := c.takeOvertaken(); !slices.Equal(got, want) {
-				t.Errorf("the rows to read are %v, want %v", got, want)
-			}
-			time.Sleep(membersCheckInterval)
+		if !c.reviewWrite(affected) || c.reviewWrite(other) || c.reviewWrite(crowded) {
+			t.Error("only the affected row should be read at once")
+		}
+		time.Sleep(membersCheckInterval)
+		if !c.reviewWrite(crowded) || c.idCount != 1 {
+			t.Errorf("got %d ids, want one, and a read of the crowd after its rest", c.idCount)
 		}
 	})
 }
@@ -37,11 +37,26 @@ func TestRemovalEndsOnlyTheChecksThatMayHaveItsID(t *testing.T) {
 func TestForgottenRemovalsEndEveryCheck(t *testing.T) {
 	t.Parallel()
 	c, id := newCheckCache(), rowID{key: "7"}
-	c.end(c.begin(id, time.Now()), checkResult{checkWithIDs, []membershipID{0}})
+	c.end(id, c.begin(id, time.Now()), checkResult{checkWithIDs, []membershipID{0}})
 	for removed := range membershipID(maxRemovedIDs + 1) {
 		c.noteRemoval(removed)
 	}
 	if isAdmitted := c.admitWrite(id); isAdmitted || len(c.removedAt) != 1 {
 		t.Errorf("admitted: %v with %d removals, want false with one", isAdmitted, len(c.removedAt))
 	}
+}
+
+func TestChecksBeyondTheBoundKeepNoIDs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, ids := newCheckCache(), make([]membershipID, maxIDsOfRow)
+		var id rowID
+		for i := range 3 * maxCheckedIDs / maxIDsOfRow {
+			id = rowID{key: strconv.Itoa(i)}
+			c.end(id, c.begin(id, time.Now()), checkResult{checkWithIDs, ids})
+		}
+		if c.idCount != maxCheckedIDs || !c.byRow[id].mustRest() {
+			t.Errorf("got %d ids and the state %d, want %d and a rest", c.idCount, c.byRow[id].state, maxCheckedIDs)
+		}
+	})
 }

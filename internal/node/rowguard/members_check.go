@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -85,7 +86,6 @@ func (r *revision) awaitCheck(ctx context.Context) error {
 			mustRest := last.mustRest()
 			r.began = time.Now()
 			check := r.checks.begin(r.id, r.began)
-			check.writtenAt = r.began
 			r.mu.Unlock()
 			return r.runCheck(ctx, check, mustRest)
 		}
@@ -103,7 +103,8 @@ func (r *revision) runCheck(ctx context.Context, check *membersCheck, mustRest b
 	if err != nil {
 		r.checks.forget(r.id)
 	}
-	r.checks.end(check, result)
+	r.checks.end(r.id, check, result)
+	r.checks.noteWrite(r.id, check)
 	return err
 }
 
@@ -136,21 +137,40 @@ func (r *revision) finishCheckLocked(o owner, b *backlog) {
 		r.checks.forget(r.id)
 	default:
 		check := r.checks.begin(r.id, r.began)
-		r.checks.end(check, read.members.asCheck())
+		r.checks.end(r.id, check, read.members.asCheck())
 	}
 }
 
-// rereadOvertaken has the rows read whose writes may have been ahead of a removal.
-func (l *ledger) rereadOvertaken() {
-	if l.guards.WithoutFeed() {
-		return
+// runWriteReviews has the rows read whose writes were ahead of a removal. It returns when ctx ends.
+func (l *ledger) runWriteReviews(ctx context.Context) {
+	var written map[rowID]bool
+	for backoff.Sleep(ctx, ledgerRetry) {
+		if len(written) == 0 {
+			written = l.takeWritten()
+		}
+		if len(written) == 0 || l.guards.Wait(ctx, l.guards.Ticket()) != nil || l.guards.WithoutFeed() {
+			continue
+		}
+		for id := range written {
+			l.reviewWrite(id)
+		}
+		written = nil
 	}
+}
+
+func (l *ledger) takeWritten() map[rowID]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.backlogs) >= maxRowEvents {
-		return
-	}
-	for _, id := range l.checks.takeOvertaken() {
+	written := l.checks.written
+	l.checks.written = map[rowID]bool{}
+	return written
+}
+
+func (l *ledger) reviewWrite(id rowID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	needsRead := l.checks.reviewWrite(id)
+	if needsRead && len(l.backlogs) < maxBacklogs {
 		l.noteRegrantLocked(id)
 	}
 }

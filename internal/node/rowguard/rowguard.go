@@ -225,6 +225,7 @@ func (g *Guards) Run(ctx context.Context) error {
 	watchdog.Go(func() { g.ledger.runJournals(ctx) })
 	watchdog.Go(func() { g.ledger.runBackfills(ctx) })
 	watchdog.Go(func() { g.ledger.runAudits(ctx) })
+	watchdog.Go(func() { g.ledger.runWriteReviews(ctx) })
 	watchdog.Go(func() { g.ledger.runMoments(ctx) })
 	watchdog.Go(func() { g.ledger.runCensus(ctx) })
 	watchdog.Go(func() { g.runStoreSweeps(ctx) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -59,17 +60,21 @@ func TestAppendAheadOfTheFeedIsNotKeptForARemovedMember(t *testing.T) {
 	n.wantRead("eve/other", runPath, "deleted row")
 }
 
-func TestUndoOfACrowdWorksAgainAfterARemovalElsewhere(t *testing.T) {
+func TestUndoOfACrowdWorksAfterARemovalElsewhere(t *testing.T) {
 	testenv.RealTime(t)
 	t.Parallel()
-	db := openPostgres(t)
-	db.Exec(addThousandsMore + ";" + addCydElsewhere)
-	n, store := shareOnlyAStream(t, db)
-	n.commitEach(db, []string{removeCyd})
-	n.mustRequest("POST", runPath, `"news"`)
-	testenv.Eventually(t, "a record without a mark", func() bool { return store.last.Load().Outdated == nil })
-	n.commitEach(db, []string{deleteSeven, equalSeven, restoreCrowd})
-	n.wantRead("eve/other", runPath, "news")
+	for _, size := range []string{"300", "10010"} {
+		db := openPostgres(t)
+		db.Exec(strings.Replace(addThousandsMore, "3000", size, 1) + ";" + addCydElsewhere)
+		n, store := shareOnlyAStream(t, db)
+		n.commitEach(db, []string{removeCyd})
+		n.mustRequest("POST", runPath, `"news"`)
+		if size == "10010" { // It has too many ids, so the write marks the record or reads the row.
+			testenv.Eventually(t, "a record without a mark", func() bool { return store.last.Load().Outdated == nil })
+		}
+		n.commitEach(db, []string{deleteSeven, equalSeven, strings.Replace(restoreCrowd, "3000", size, 1)})
+		n.wantRead("eve/other", runPath, "news")
+	}
 }
 
 // A backend appends to a stream, and another row loses a member before every hundredth append.

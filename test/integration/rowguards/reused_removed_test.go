@@ -2,6 +2,7 @@ package rowguards_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -64,6 +65,7 @@ func TestWriteNoticesARemovalWhoseRowTheFeedDoesNotName(t *testing.T) {
 		"truncated":      {"SELECT 1", "TRUNCATE members", addEve, "deleted row"},
 		"moved":          {"SELECT 1", "UPDATE members SET project_id = 8 WHERE user_id = 'eve'", addEve, "deleted row"},
 		"one of a crowd": {addThousandsMore, removeEve, restoreCrowd, "deleted row"},
+		"one of 10,010":  {strings.Replace(addThousandsMore, "3000", "10010", 1), removeEve, strings.Replace(restoreCrowd, "3000", "10010", 1), "deleted row"},
 		"of another row": {addCydElsewhere, removeCyd, addEve, "news"},
 	} {
 		t.Run(name, func(t *testing.T) {
