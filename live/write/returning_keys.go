@@ -172,11 +172,18 @@ func (p *keyPlan) addKey(ctx context.Context, r tracedRead, table *row.Table) bo
 		return false
 	}
 	keys := slices.Concat(p.keys, r.Keys(primary))
-	text, ok := p.declared.WithKeys(keys, func(function string) bool { return p.function(ctx, function).isVolatile })
-	if !ok {
-		return false
+	isVolatile := func(function string) bool { return p.function(ctx, function).isVolatile }
+	for text := range p.declared.WithKeys(keys, isVolatile) {
+		if p.tryText(ctx, text, keys, table.Engine) {
+			return true
+		}
 	}
-	keyed, err := parse(text, table.Engine)
+	return false
+}
+
+// tryText keeps a rewritten statement if it returns the declared columns and then the keys.
+func (p *keyPlan) tryText(ctx context.Context, text string, keys []lineage.Key, engine row.Engine) bool {
+	keyed, err := parse(text, engine)
 	if err != nil {
 		return false
 	}

@@ -75,36 +75,6 @@ func (r *rewrite) isOneColumn(b *block, ts tokens) bool {
 	return len(rest) == 0 && len(reads) == 1 && reads[0].Form == Plain
 }
 
-// hidesOuterName reports whether a subquery in the FROM of a block may use an outer column whose
-// name the block has too. A copy of that FROM in the block's list would find the latter.
-func (r *rewrite) hidesOuterName(b *block) bool {
-	for _, from := range b.sources {
-		if from.block == nil {
-			continue
-		}
-		for i, t := range from.block.tokens {
-			isOwn := from.block.tokens.at(i-1).Is(".") || outputsNamed(from.block.joined, r.nameOf(t)) != nil
-			if !isOwn && outputsNamed(b.joined, r.nameOf(t)) != nil && r.isFromEarlierSource(b, t) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// isFromEarlierSource reports whether an enclosing block has a column in a source before b.
-func (r *rewrite) isFromEarlierSource(b *block, name sqltext.Token) bool {
-	hasColumn := func(from *source) bool {
-		return from.number < b.sources[0].number && outputsNamed(from.outputs, r.nameOf(name)) != nil
-	}
-	for outer := b.parent; outer != nil; outer = outer.parent {
-		if slices.ContainsFunc(outer.sources, hasColumn) {
-			return true
-		}
-	}
-	return false
-}
-
 // keysOfDistinct groups the rows by their values. A window collects the keys of the groups, because
 // SQLite may evaluate a subquery in FROM only once for all written rows.
 func (r *rewrite) keysOfDistinct(list distinctList, key Key, carrier string) (expression string, ok bool) {

@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,11 +41,31 @@ func (k Key) inner() Key {
 	return k
 }
 
-// WithKeys returns a text whose result ends with one more column for each key. That is NULL where
-// the key's row is not behind a row of the result. It fails if a key could reach anything else that
-// the statement writes or returns. The database may still reject the text.
-func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) (text string, ok bool) {
-	r := &rewrite{Statement: s, keys: keys, isVolatile: isVolatile, edits: map[int]edit{}, added: map[*block][]string{}}
+// WithKeys yields texts whose result ends with one more column for each key. That is NULL where the
+// key's row is not behind a row of the result. There is none if a key could reach anything else
+// that the statement writes or returns. Use the first that the database accepts.
+func (s *Statement) WithKeys(keys []Key, isVolatile func(function string) bool) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		compact, ok := s.inForm(compactForm, keys, isVolatile)
+		if !ok || !yield(compact) {
+			return
+		}
+		if direct, ok := s.inForm(directForm, keys, isVolatile); ok && direct != compact {
+			yield(direct)
+		}
+	}
+}
+
+// keyForm says how a [distinctList] outside a scalar subquery gets its keys.
+type keyForm uint8
+
+const (
+	compactForm keyForm = iota // A copy of its FROM finds one row for each value.
+	directForm                 // It collects the keys of all its rows.
+)
+
+func (s *Statement) inForm(form keyForm, keys []Key, isVolatile func(function string) bool) (text string, ok bool) {
+	r := &rewrite{Statement: s, form: form, keys: keys, isVolatile: isVolatile, edits: map[int]edit{}, added: map[*block][]string{}}
 	ok = r.addAll()
 	if !ok {
 		return "", false
@@ -74,6 +95,7 @@ func (r *rewrite) addAll() bool {
 // rewrite adds columns only at the ends of lists, so that all others keep their positions.
 type rewrite struct {
 	*Statement
+	form       keyForm
 	keys       []Key
 	edits      map[int]edit // by the positions of tokens
 	isVolatile func(function string) bool
@@ -147,7 +169,7 @@ func (r *rewrite) addTo(b *block, key Key, name string) bool {
 func (r *rewrite) columnFor(b *block, key Key, name string) (expression string, ok bool) {
 	// A name of the copy might find a source of the block instead of an outer one. Only PostgreSQL
 	// rejects that, as an ungrouped column.
-	if list, isDistinct := r.distinctListIn(b, key); isDistinct && r.dialect == sqltext.PostgreSQL && !r.hidesOuterName(b) {
+	if list, isDistinct := r.distinctListIn(b, key); isDistinct && r.dialect == sqltext.PostgreSQL && r.form == compactForm {
 		r.keepInlined(b, b.body)
 		expression, ok = r.keysOfDistinct(list, key, name)
 		return expression, ok && len(expression) <= maxScalar

@@ -105,12 +105,12 @@ func FuzzWithKeys(f *testing.F) {
 func checkAddedKey(t *testing.T, s *lineage.Statement, r lineage.Read) {
 	t.Helper()
 	keys := r.Keys([]row.Column{columnA.Column})
-	text, hasKey := s.WithKeys(keys, isVolatile)
-	if hasKey && r.Row == nil {
+	texts := slices.Collect(s.WithKeys(keys, isVolatile))
+	if texts != nil && r.Row == nil {
 		t.Fatal("an unknown row has a key")
 	}
-	if again, _ := s.WithKeys(keys, isVolatile); again != text {
-		t.Fatalf("adding a key has changed the parsed statement: got %s, and then %s", text, again)
+	if again := slices.Collect(s.WithKeys(keys, isVolatile)); !slices.Equal(again, texts) {
+		t.Fatalf("adding a key has changed the parsed statement: got %s, and then %s", texts, again)
 	}
 }
 

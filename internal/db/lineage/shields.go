@@ -114,7 +114,11 @@ func (r *rewrite) columnsOf(from *source, mention tokens) (list string, ok bool)
 		if len(outputsNamed(from.outputs, o.name)) != 1 || o.followsTable && mayBeStored {
 			return "", false
 		}
-		items = append(items, from.qualifier()+sqltext.Quote(o.name))
+		item := sqltext.Quote(o.name)
+		if !from.hasMergedInStar(o) {
+			item = from.qualifier() + item
+		}
+		items = append(items, item)
 	}
 	return strings.Join(items, ", "), true
 }

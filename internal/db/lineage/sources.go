@@ -24,6 +24,9 @@ type source struct {
 	listed []Read
 	// isElementList is set for json_array_elements, whose unknown output is only the column value.
 	isElementList bool
+	// sharedLater and precedesRightJoin describe the joins behind it in SQLite.
+	sharedLater       []string
+	precedesRightJoin bool
 }
 
 type sourceKind uint8
@@ -98,16 +101,25 @@ func (s *Statement) withDefinitions(ts tokens) tokens {
 
 // parseFrom adds sources to a block one by one, so that LATERAL finds the earlier ones.
 func (s *Statement) parseFrom(b *block, ts tokens) {
+	left := len(b.joined)
 	for _, joins := range ts.split(",") {
-		left := len(b.joined)
+		if s.dialect != sqltext.SQLite { // In SQLite, a comma binds as tightly as JOIN.
+			left = len(b.joined)
+		}
 		var kind tokens // the words before JOIN
 		for _, item := range joins.split("join") {
 			right := len(b.joined)
+			earlier := b.sources
 			s.parseJoined(b, item.skipAny("only"))
 			using, _ := item.after("using").cutParentheses()
+			j := join{left: b.joined[left:right], right: b.joined[right:], keepsRight: kind.contain("right", "full")}
 			if kind.contain("natural") || len(using) > 0 {
 				b.mergesColumns = true
-				b.joined = slices.Concat(b.joined[:left], s.merged(b.joined[left:right], b.joined[right:], using, kind))
+				j.shared = s.sharedNames(j, using)
+				b.joined = slices.Concat(b.joined[:left], j.merged(s.dialect))
+			}
+			if s.dialect == sqltext.SQLite {
+				j.noteIn(earlier)
 			}
 			if len(item.after("on", "using").after("on", "using")) > 0 {
 				b.nestsJoins = true
@@ -183,40 +195,14 @@ func (s *Statement) parseWithoutSiblings(ts tokens, b *block) *block {
 
 // aliasedJoin takes the inside of (a JOIN b) AS j, which passes on whole rows of its sources.
 func (s *Statement) aliasedJoin(b *block, inside tokens) *source {
-	join := &block{parent: b}
-	s.parseFrom(join, inside)
+	inner := &block{parent: b}
+	s.parseFrom(inner, inside)
 	for _, t := range inside {
 		delete(s.understood, t.Pos)
 	}
 	from := s.newSource(fromSource)
-	from.outputs = through(from, join.joined)
+	from.outputs = through(from, inner.joined)
 	return from
-}
-
-// merged returns the columns of a join by USING, or of a natural one if that list is empty.
-func (s *Statement) merged(left, right []output, using, kind tokens) []output {
-	var names []string
-	for _, t := range using.split(",") {
-		names = append(names, s.nameOf(t.at(0)))
-	}
-	for _, o := range left {
-		if len(using) == 0 && outputsNamed(right, o.name) != nil {
-			names = append(names, o.name)
-		}
-	}
-	isShared := func(o output) bool { return slices.Contains(names, o.name) }
-	if s.dialect == sqltext.SQLite {
-		return slices.Concat(left, slices.DeleteFunc(slices.Clone(right), isShared))
-	}
-	var shared []output
-	origins := left
-	if kind.contain("right", "full") {
-		origins = slices.Concat(left, right)
-	}
-	for _, name := range names {
-		shared = append(shared, output{name: name, reads: readsOf(outputsNamed(origins, name))})
-	}
-	return slices.Concat(shared, slices.DeleteFunc(slices.Concat(left, right), isShared))
 }
 
 // cutAlias returns the name itself if no alias follows it.

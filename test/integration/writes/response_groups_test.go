@@ -149,6 +149,11 @@ func TestResponsesKeepDistinctObjectsFromTwoLargeTables(t *testing.T) {
 func TestResponsesKeepADistinctListThatUsesAnOuterName(t *testing.T) {
 	t.Parallel()
 	w := worldWithParts(t, "id", 2)
-	w.wantNoteFor("ann", afterRenaming+`SELECT x.* FROM (SELECT 1 AS boss) q,
-		LATERAL (SELECT array_agg(DISTINCT s.note) FROM (SELECT note FROM parts WHERE id = boss) s, teams) x`)
+	for _, from := range []string{
+		"(SELECT note FROM parts WHERE id = boss) s, teams",
+		"parts s JOIN parts b ON s.id = boss, teams",
+		"(SELECT note FROM parts WHERE id::text = q.boss::text) s, teams q",
+	} {
+		w.wantNoteFor("ann", afterRenaming+"SELECT x.* FROM (SELECT 1 AS boss) q, LATERAL (SELECT array_agg(DISTINCT s.note) FROM "+from+") x")
+	}
 }

@@ -1,0 +1,51 @@
+package writes_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+)
+
+// Bob's part is on the left, and matches nothing. The shared column then has Ann's note.
+func TestResponsesJudgeASharedColumnByBothSidesOfItsJoin(t *testing.T) {
+	t.Parallel()
+	const left, right = "(SELECT note FROM parts WHERE id = 1) a", "(SELECT note FROM parts WHERE id = 2) b"
+	for _, kind := range []string{onPostgres, onSQLite} {
+		w := newWorld(t, kind, nil)
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.serveParts("parts", "id", inOwnTeam)
+		w.fillParts("parts", 2)
+		w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 1")
+		w.wantNoteFor("ann", renameAnn+"(SELECT note FROM "+left+" RIGHT JOIN "+right+" USING (note)) AS j")
+		joins := []string{
+			"%s RIGHT JOIN %s USING (note)", "%s FULL OUTER JOIN %s USING (note)", "%s NATURAL RIGHT JOIN %s",
+			"(%s RIGHT JOIN %s USING (note))",
+			"(SELECT 'x' AS note) t LEFT JOIN %s USING (note) RIGHT JOIN %s USING (note)",
+			"%s RIGHT JOIN (%s JOIN (SELECT 1 AS one) t ON true) USING (note)",
+		}
+		if kind == onSQLite {
+			joins = append(joins, "%s, (SELECT 1) t RIGHT JOIN %s USING (note)", "%s, (SELECT 1) t RIGHT NATURAL JOIN %s", "%s LEFT RIGHT JOIN %s USING (note)")
+		}
+		for _, join := range joins {
+			for _, list := range []string{"note", "a.note", "b.note", "*", "a.*", "b.*"} {
+				w.wantNoNoteForBob("SELECT " + list + " FROM " + fmt.Sprintf(join, left, right))
+			}
+		}
+		if kind == onSQLite {
+			w.wantNoteFor("ann", renameAnn+"(SELECT note FROM (SELECT a.* FROM "+left+" RIGHT JOIN "+right+" USING (note)) s) AS j")
+			w.wantNoNoteForBob("SELECT a.* FROM parts a RIGHT JOIN (SELECT 9 AS lot, note FROM parts) b USING (lot, note)")
+			w.wantNoNoteForBob("SELECT name AS note FROM pragma_database_list() FULL JOIN (SELECT note AS name FROM parts) USING (name)")
+		}
+	}
+}
+
+func (w *world) wantNoNoteForBob(notes string) {
+	w.t.Helper()
+	name := w.declare(tidewire.Write{SQL: []string{renameAnn + "(SELECT note FROM (" + notes + ") s WHERE note LIKE 'p%') AS j"}})
+	if got := w.post("bob", name, "", "{}"); !strings.Contains(got, `"result":`) || strings.Contains(got, "private") {
+		w.t.Errorf("%s: %s: bob got %s", w.kind, notes, got)
+	}
+}
