@@ -70,16 +70,3 @@ func readsOnSide(side []output, name string) []Read {
 	}
 	return unknownReads(side)
 }
-
-func (j join) noteIn(earlier []*source) {
-	for _, from := range earlier {
-		from.sharedLater = append(from.sharedLater, j.shared...)
-		from.precedesRightJoin = from.precedesRightJoin || j.keepsRight
-	}
-}
-
-// hasMergedInStar reports whether a.* has the merged column of a join in place of its own. SQLite
-// does that on the left of a right join.
-func (from *source) hasMergedInStar(o output) bool {
-	return from.precedesRightJoin && slices.Contains(from.sharedLater, o.name)
-}

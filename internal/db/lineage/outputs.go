@@ -127,13 +127,7 @@ func (s *Statement) expandStar(b *block, item tokens) []output {
 		s.understood[qualifier.Pos] = true
 		b.stars = append(b.stars, star{item, []*source{from}})
 	}
-	outputs := slices.Clone(from.outputs)
-	for i, o := range outputs {
-		if merged := outputsNamed(b.joined, o.name); merged != nil && from.hasMergedInStar(o) {
-			outputs[i].reads = readsOf(merged)
-		}
-	}
-	return outputs
+	return from.outputs
 }
 
 // sourceNamed searches the innermost block first.

@@ -3,6 +3,8 @@ package lineage
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
@@ -43,14 +45,27 @@ func (r *rewrite) repeatForPostgres(b *block, key Key, carrier string) (expressi
 	if !r.isRepeatable(repeated) || reach.contain("tablesample") {
 		return "", false
 	}
-	keys := r.listOf(carrier, aggregate{})
+	declared := r.render(repeated)
+	all, own := r.keysOfCopy(b, key)
+	var lists []string
+	for i, one := range all {
+		name := carrier + "c" + strconv.Itoa(i)
+		isAdded := r.addTo(b, one, name)
+		if !isAdded {
+			return "", false
+		}
+		lists = append(lists, r.listOf(name, aggregate{}))
+	}
+	keys := lists[0]
+	if len(lists) > 1 {
+		keys = fmt.Sprintf("pg_catalog.jsonb_build_array(%s) -> %d", strings.Join(lists, ", "), own)
+	}
 	if mayDiffer {
 		const values = "pg_catalog.array_agg(_value::text)"
-		original := fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value))", values, r.render(repeated))
+		original := fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value))", values, declared)
 		keys = fmt.Sprintf("CASE WHEN %s IS NOT DISTINCT FROM %s THEN %s ELSE %s END", values, original, keys, unknownKey)
 	}
-	ok = r.addTo(b, key, carrier)
-	return fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value))", keys, r.render(repeated)), ok
+	return fmt.Sprintf("(SELECT %s FROM (%s) AS _scalar (_value))", keys, r.render(repeated)), true
 }
 
 // repeatForSQLite replaces the list, because SQLite may evaluate a subquery in FROM only once for
@@ -61,11 +76,16 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 		return "", false
 	}
 	original := r.render(b.tokens)
-	keys, ok := r.expressionFor(b, key, carrier+"_")
+	all, own := r.keysOfCopy(b, key)
+	keys, ok := r.collectedForSQLite(b, all, carrier)
 	if !ok {
 		return "", false
 	}
-	keys, ok = r.collected(b, key, keys)
+	none, pick := "NULL", ""
+	if len(all) > 1 {
+		none = "json_array(NULL" + strings.Repeat(", NULL", len(all)-1) + ")"
+		pick = " -> " + strconv.Itoa(own)
+	}
 	item, _ := cutLabel(b.list)
 	first := slices.Index(b.tokens, b.list[0])
 	selecting := func(list string) string {
@@ -73,14 +93,30 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 	}
 	hasOneRow := len(key.aggregatesInBlock()) > 0 && !b.tokens.contain("group", "having", "over")
 	if hasOneRow && !choosesRows(r.reachOf(b.parent, b.tokens)) {
-		return selecting(correlatedLike(original, keys)), ok
+		return selecting(correlatedLike(original, keys+pick)), ok
 	}
 	// SQLite takes any of several rows. So the keys are returned under a name that spells the value
 	// of their row, and are looked up by the value of the original.
 	nameFor := func(value string) string { return "('v' || hex(quote((" + value + "))))" }
 	found := selecting(fmt.Sprintf("json_object(%s, json(%s))", nameFor(r.render(item)), keys))
-	found = fmt.Sprintf("coalesce(%s, json_object(%s, NULL))", found, nameFor("NULL"))
-	return fmt.Sprintf("coalesce(%s -> %s, %s)", found, nameFor(original), unknownKey), ok
+	found = fmt.Sprintf("coalesce(%s, json_object(%s, %s))", found, nameFor("NULL"), none)
+	return fmt.Sprintf("coalesce(%s -> %s, %s)", found, nameFor(original)+pick, unknownKey), ok
+}
+
+// collectedForSQLite returns the expression of one key, or an array of several.
+func (r *rewrite) collectedForSQLite(b *block, keys []Key, carrier string) (expression string, ok bool) {
+	var all []string
+	for i, key := range keys {
+		expression, ok = r.expressionFor(b, key, carrier+"c"+strconv.Itoa(i)+"_")
+		if ok {
+			expression, ok = r.collected(b, key, expression)
+		}
+		if !ok || len(keys) == 1 {
+			return expression, ok
+		}
+		all = append(all, "json("+expression+")")
+	}
+	return "json_array(" + strings.Join(all, ", ") + ")", true
 }
 
 // correlatedLike gives the list of a copied subquery a mention of the original, which never runs.

@@ -114,11 +114,7 @@ func (r *rewrite) columnsOf(from *source, mention tokens) (list string, ok bool)
 		if len(outputsNamed(from.outputs, o.name)) != 1 || o.followsTable && mayBeStored {
 			return "", false
 		}
-		item := sqltext.Quote(o.name)
-		if !from.hasMergedInStar(o) {
-			item = from.qualifier() + item
-		}
-		items = append(items, item)
+		items = append(items, from.qualifier()+sqltext.Quote(o.name))
 	}
 	return strings.Join(items, ", "), true
 }

@@ -24,9 +24,6 @@ type source struct {
 	listed []Read
 	// isElementList is set for json_array_elements, whose unknown output is only the column value.
 	isElementList bool
-	// sharedLater and precedesRightJoin describe the joins behind it in SQLite.
-	sharedLater       []string
-	precedesRightJoin bool
 }
 
 type sourceKind uint8
@@ -109,17 +106,13 @@ func (s *Statement) parseFrom(b *block, ts tokens) {
 		var kind tokens // the words before JOIN
 		for _, item := range joins.split("join") {
 			right := len(b.joined)
-			earlier := b.sources
 			s.parseJoined(b, item.skipAny("only"))
 			using, _ := item.after("using").cutParentheses()
-			j := join{left: b.joined[left:right], right: b.joined[right:], keepsRight: kind.contain("right", "full")}
 			if kind.contain("natural") || len(using) > 0 {
 				b.mergesColumns = true
+				j := join{left: b.joined[left:right], right: b.joined[right:], keepsRight: kind.contain("right", "full")}
 				j.shared = s.sharedNames(j, using)
 				b.joined = slices.Concat(b.joined[:left], j.merged(s.dialect))
-			}
-			if s.dialect == sqltext.SQLite {
-				j.noteIn(earlier)
 			}
 			if len(item.after("on", "using").after("on", "using")) > 0 {
 				b.nestsJoins = true

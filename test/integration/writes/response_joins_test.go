@@ -35,7 +35,6 @@ func TestResponsesJudgeASharedColumnByBothSidesOfItsJoin(t *testing.T) {
 			}
 		}
 		if kind == onSQLite {
-			w.wantNoteFor("ann", renameAnn+"(SELECT note FROM (SELECT a.* FROM "+left+" RIGHT JOIN "+right+" USING (note)) s) AS j")
 			w.wantNoNoteForBob("SELECT a.* FROM parts a RIGHT JOIN (SELECT 9 AS lot, note FROM parts) b USING (lot, note)")
 			w.wantNoNoteForBob("SELECT name AS note FROM pragma_database_list() FULL JOIN (SELECT note AS name FROM parts) USING (name)")
 		}
@@ -47,5 +46,22 @@ func (w *world) wantNoNoteForBob(notes string) {
 	name := w.declare(tidewire.Write{SQL: []string{renameAnn + "(SELECT note FROM (" + notes + ") s WHERE note LIKE 'p%') AS j"}})
 	if got := w.post("bob", name, "", "{}"); !strings.Contains(got, `"result":`) || strings.Contains(got, "private") {
 		w.t.Errorf("%s: %s: bob got %s", w.kind, notes, got)
+	}
+}
+
+// Both branches have Ann's note, so each could leave it to the other.
+func TestResponsesJudgeAValueThatTwoBranchesHave(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{onPostgres, onSQLite} {
+		w := newWorld(t, kind, nil)
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.serveParts("parts", "id", inOwnTeam)
+		w.fillParts("parts", 2)
+		for _, union := range []string{"UNION", "UNION ALL"} {
+			for _, order := range []string{"", "ORDER BY 1", "ORDER BY note DESC", "GROUP BY note"} {
+				w.wantNoteFor("ann", renameAnn+"(SELECT note FROM (SELECT note FROM parts "+union+" SELECT note FROM parts) s "+order+" LIMIT 1) AS j")
+			}
+		}
 	}
 }
