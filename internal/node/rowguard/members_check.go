@@ -177,17 +177,18 @@ func (l *ledger) reviewWrite(id rowID) {
 
 // reliesOnMembers reports whether the recorded members would decide about the row's next undo.
 func (o *owner) reliesOnMembers() bool {
-	return len(o.Members.Hashes) > 0 && !o.isDeleted() && o.UnprovenAt.IsZero() && !o.hasOwnTime()
+	return len(o.Members.Hashes) > 0 && !o.isDeleted() && !o.hasOwnTime()
 }
 
 var errUnchecked = errors.New("the members of the row could not be checked")
 
 func (r *revision) checkMembers(ctx context.Context, mustRest bool) (checkResult, error) {
 	_, o, err := r.loadBesideData(ctx)
-	if err != nil || !o.reliesOnMembers() {
+	// The record of a deleted row is checked too, because its undo may still be queued.
+	if err != nil || len(o.Members.Hashes) == 0 || o.hasOwnTime() {
 		return checkResult{state: checkNotNeeded}, err
 	}
-	if mustRest {
+	if mustRest && o.reliesOnMembers() {
 		return checkResult{state: checkNotNeeded}, r.markMembers(ctx, r.began.Add(membersCheckInterval))
 	}
 	isPruned := r.checkBriefly(ctx, func(ctx context.Context) error { return r.pruneMembers(ctx, o.Members) })

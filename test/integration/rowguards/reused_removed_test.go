@@ -165,3 +165,16 @@ func TestLastMemberGetsNoLaterDataByAnUnseenUndoOrASave(t *testing.T) {
 		n.wantBoth("eve/other", "deleted row")
 	}
 }
+
+func TestWriteNoticesARemovalRightAfterAnUndo(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	db.Exec(numberMembers)
+	n := shareWithEve(t, db, tidewire.Options{})
+	for _, step := range []string{deleteSeven, equalSeven + ";" + addAnn + ";" + addEve, removeEve} {
+		n.commitEach(db, []string{step})
+		n.appendNews()
+	}
+	n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
+	n.wantBoth("eve/other", "deleted row")
+}
