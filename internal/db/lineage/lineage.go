@@ -154,7 +154,12 @@ func (r Read) ViewOmits(column string) bool {
 		return r.isInView
 	}
 	isAggregatedByView := r.IsAggregated() && r.aggregates[0].depth < len(r.Row[at:])
-	return isAggregatedByView || r.Row[at:].outputFor(r.Table, column, true) == ""
+	// A UNION may have another table's key in the same place. That is unusable, but not omitted.
+	isColumn := func(other Read) bool {
+		return other.Form == Plain && other.Origin == column && slices.Equal(other.Row, r.Row[at:])
+	}
+	hasColumn := func(o output) bool { return slices.ContainsFunc(o.reads, isColumn) }
+	return isAggregatedByView || !slices.ContainsFunc(r.Row[at].outputs, hasColumn)
 }
 
 // Reads returns what is behind each column that the database has described.

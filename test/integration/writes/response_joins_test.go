@@ -65,3 +65,18 @@ func TestResponsesJudgeAValueThatTwoBranchesHave(t *testing.T) {
 		}
 	}
 }
+
+func TestResponsesDoNotSendAViewThatUnitesTwoTablesUnfiltered(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{onPostgres, onSQLite} {
+		w := newWorld(t, kind, nil)
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		for _, table := range []string{"parts", "spares"} {
+			w.serveParts(table, "id", inOwnTeam)
+			w.fillParts(table, 1)
+		}
+		w.exec("CREATE VIEW stock AS SELECT id, note FROM parts UNION ALL SELECT id, note FROM spares")
+		w.wantNoNoteForBob("SELECT CAST(note AS text) AS note FROM stock LIMIT 1")
+	}
+}
