@@ -34,11 +34,11 @@ func (d *Database) compare(ctx context.Context, alarm *alarm, wake chan<- struct
 			err = d.compareOnce(ctx, alarm, wake)
 		case <-t.C:
 			err = d.compareOnce(ctx, alarm, wake)
-		case outcome := <-d.coverage.requests:
-			if !d.onlyGainedTables(ctx) {
+		case request := <-d.coverage.requests:
+			if !request.isOfPublication || !d.onlyGainedTables(ctx) {
 				err = d.compareOnce(ctx, alarm, wake)
 			}
-			outcome <- err
+			request.outcome <- err
 		}
 		if err != nil && ctx.Err() == nil {
 			d.log.Warn("cannot check for schema changes", "error", err)
@@ -47,6 +47,7 @@ func (d *Database) compare(ctx context.Context, alarm *alarm, wake chan<- struct
 }
 
 func (d *Database) compareOnce(ctx context.Context, alarm *alarm, wake chan<- struct{}) error {
+	defer d.coverage.alarmDue.Store(false)
 	reason, err := d.moved(ctx)
 	if err != nil {
 		return err
@@ -102,6 +103,7 @@ func (d *Database) moved(ctx context.Context) (reason string, err error) {
 		}
 		if what != "" && reason == "" {
 			reason = "table " + f.last.name().String() + " " + what
+			d.coverage.alarmDue.Store(true)
 		}
 		d.unblock(ctx, now)
 		d.adopt(oid, f.last, now)

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 )
@@ -12,12 +13,20 @@ import (
 // describes its tables again. So the catalog is asked before such a transaction is delivered, and
 // by each probe. A stamp of the publication makes that one short query while nothing has changed.
 type coverage struct {
-	// requests asks [Database.compare] to look at once. Each has room for the outcome.
-	requests chan chan error
+	// requests asks [Database.compare] to look at once.
+	requests chan comparison
 	// checked is the last stamp for which any due alarm has been raised.
 	checked atomic.Value
 	// resetDue is set from an alarm until the next reset.
 	resetDue atomic.Bool
+	// alarmDue is set while a comparison has adopted a description, and has yet to raise its alarm.
+	alarmDue atomic.Bool
+}
+
+// comparison is a request to [Database.compare].
+type comparison struct {
+	isOfPublication bool       // nothing else is suspected to have changed
+	outcome         chan error // has room for one
 }
 
 // stampSQL is an expression that changes when the publication or its list of tables does.
@@ -33,17 +42,22 @@ func (c *coverage) check(ctx context.Context, stamp string) error {
 	if c.checked.Load() == stamp {
 		return nil
 	}
-	outcome := make(chan error, 1)
+	err := c.await(ctx, comparison{isOfPublication: true})
+	if err == nil {
+		c.checked.Store(stamp)
+	}
+	return err
+}
+
+func (c *coverage) await(ctx context.Context, request comparison) error {
+	request.outcome = make(chan error, 1)
 	select {
-	case c.requests <- outcome:
+	case c.requests <- request:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	select {
-	case err := <-outcome:
-		if err == nil {
-			c.checked.Store(stamp)
-		}
+	case err := <-request.outcome:
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -72,12 +86,17 @@ func (d *Database) onlyGainedTables(ctx context.Context) bool {
 }
 
 // checkCoverage resets the sink before the present transaction if earlier changes may be missing.
+// Those include a migration that has given rows other keys, after which the sink would not
+// recognize the rows that are deleted.
 func (s *stream) checkCoverage() error {
-	if !s.redescribed || s.alarm == nil || s.skip || len(s.tx.Changes) == 0 {
+	if len(s.redescribed) == 0 || s.alarm == nil || s.skip || len(s.tx.Changes) == 0 {
 		return nil
 	}
-	s.redescribed = false
-	rows, err := s.d.query(s.ctx, "SELECT "+s.d.stampSQL())
+	rows, err := s.d.query(s.ctx, "SELECT "+s.d.stampSQL()+", "+alteredKeySQL, s.knownKeys()...)
+	s.redescribed = nil
+	if err == nil && (rows[0][1] == "t" || s.d.coverage.alarmDue.Load()) {
+		err = s.d.coverage.await(s.ctx, comparison{})
+	}
 	if err == nil {
 		err = s.d.coverage.check(s.ctx, rows[0][0])
 	}
@@ -88,4 +107,28 @@ func (s *stream) checkCoverage() error {
 		s.reset(lsn(s.d.delivered.Load()), reason)
 	}
 	return nil
+}
+
+// alteredKeySQL is true if one of the [stream.knownKeys] has been altered or dropped.
+const alteredKeySQL = `EXISTS (SELECT FROM unnest($1::oid[], $2::int2[], $3::text[]) known (rel, num, version)
+	JOIN pg_catalog.pg_attribute a ON a.attrelid = known.rel AND a.attnum = known.num WHERE a.xmin::text <> known.version)`
+
+// knownKeys returns three arrays with the key columns of the tables that were described again.
+func (s *stream) knownKeys() []string {
+	var tables, numbers, versions []uint32
+	followed := s.d.tables.all()
+	for oid := range s.redescribed {
+		told := followed[s.d.tables.root(oid)].told
+		if told == nil {
+			continue
+		}
+		for _, c := range told.Columns {
+			if slices.Contains(told.Primary, c.Name) || slices.Contains(told.Index, c.Name) {
+				tables = append(tables, told.OID)
+				numbers = append(numbers, uint32(c.Num))
+				versions = append(versions, parseOID(c.Version))
+			}
+		}
+	}
+	return []string{oidArray(tables), oidArray(numbers), oidArray(versions)}
 }

@@ -193,7 +193,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	replication.ConnectTimeout = min(o.Timeout, 15*time.Second)
 	life, end := context.WithCancel(context.Background())
 	d := &Database{opts: o, log: o.Logger, replication: replication, life: life, end: end, look: make(chan struct{}, 1)}
-	d.coverage.requests = make(chan chan error)
+	d.coverage.requests = make(chan comparison)
 	d.pulse.doubts = make(chan struct{}, 1)
 	d.tables.describing = make(chan struct{}, 1)
 	d.configure(replication)

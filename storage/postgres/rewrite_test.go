@@ -125,3 +125,28 @@ func TestAnotherReplicaIdentityForAWhile(t *testing.T) {
 		})
 	}
 }
+
+// A sink knows a row by its former key, and would miss its deletion.
+func TestAResetComesBeforeTheChangesOfRenumberedRows(t *testing.T) {
+	t.Parallel()
+	for sql, wantsReset := range map[string]bool{
+		`ALTER TABLE t ALTER id TYPE bigint USING id + 100`: true,
+		`ALTER TABLE t ALTER id TYPE int USING id + 100`:    true,
+		`ALTER TABLE t DROP id, ADD id serial PRIMARY KEY`:  true,
+		`ALTER TABLE t ALTER id SET DEFAULT 5`:              false,
+		`VACUUM FULL t`:                                     false,
+	} {
+		t.Run(sql, func(t *testing.T) {
+			t.Parallel()
+			e := start(t, `CREATE TABLE t (id int PRIMARY KEY, a text)`, beat(10*time.Second))
+			e.table("t")
+			e.exec(`INSERT INTO t VALUES (7, 'a')`)
+			e.sink.tx(t)
+			e.exec(sql)
+			e.exec(`DELETE FROM t`)
+			if ev := e.sink.await(t); (ev.tx == nil) != wantsReset {
+				t.Errorf("the first event has the reason %q; a reset is wanted: %v", ev.reason, wantsReset)
+			}
+		})
+	}
+}

@@ -23,8 +23,8 @@ type stream struct {
 	// identities are the replica identities that partitions of a shared stream had at first.
 	identities map[uint32]string
 	alarm      *alarm // nil if nothing compares the catalog
-	// redescribed means that a relation was described since the last check of the [coverage].
-	redescribed bool
+	// redescribed has the relations that were described since the last check of the [coverage].
+	redescribed map[uint32]bool
 
 	// The current transaction.
 	open  bool // between begin and commit
@@ -172,7 +172,10 @@ func (s *stream) lose(format string, args ...any) {
 
 func (s *stream) relate(r *relation) {
 	s.described = r.oid
-	s.redescribed = true
+	if s.redescribed == nil {
+		s.redescribed = map[uint32]bool{}
+	}
+	s.redescribed[r.oid] = true
 	old := s.relations[r.oid]
 	if old != nil { // the server describes a relation again when its table was altered
 		select {
