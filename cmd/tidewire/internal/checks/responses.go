@@ -24,7 +24,11 @@ func (x *examination) responses(ctx context.Context) {
 		if m.Write == nil {
 			continue
 		}
-		untraced, _ := exposure.ResponderOf(m.Write).Untraced(ctx, x.declared.Exposure) // Other checks report a wrong statement.
+		untraced, err := exposure.ResponderOf(m.Write).Untraced(ctx, x.declared.Exposure)
+		if err != nil && !slices.Contains(x.failing, m.Name) {
+			x.warn(accesslint.CodeReturning, m.Name, fmt.Sprintf("mutation %q: cannot check what it returns: %v", m.Name, err),
+				"check that the database is available and its schema matches the mutation")
+		}
 		x.untracedReturning(ctx, m.Mutation, untraced)
 		for _, w := range m.PlainWrites() {
 			if w.Update != nil {
