@@ -33,6 +33,7 @@ func (k Key) isSame(other Key) bool {
 }
 
 // rivalsOf returns a row, those that may be behind the same part of a value, and theirs in turn.
+// The elements of an array are one part, because they move up when a NULL is dropped.
 func rivalsOf(own Row, reads []Read) []Row {
 	rivals := []Row{own}
 	for i := 0; i < len(rivals); i++ {

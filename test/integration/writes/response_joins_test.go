@@ -80,3 +80,20 @@ func TestResponsesDoNotSendAViewThatUnitesTwoTablesUnfiltered(t *testing.T) {
 		w.wantNoNoteForBob("SELECT CAST(note AS text) AS note FROM stock LIMIT 1")
 	}
 }
+
+// Some query builders return a row and its relations as nested arrays.
+func TestResponsesKeepNestedArraysForTheirOwner(t *testing.T) {
+	t.Parallel()
+	for kind, array := range map[string]string{onPostgres: "json_build_array", onSQLite: "json_array"} {
+		w := newWorld(t, kind, nil)
+		w.createStaff()
+		w.serveStaff(ownPayroll)
+		w.serveParts("parts", "id", inOwnTeam)
+		w.fillParts("parts", 2)
+		related := "0"
+		for range 3 {
+			related = fmt.Sprintf("(SELECT %s(note, %[2]s, %[2]s) FROM parts WHERE id = 1 LIMIT 1)", array, related)
+			w.wantNoteFor("ann", renameAnn+related+" AS j")
+		}
+	}
+}
