@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -141,7 +142,7 @@ func (s *Service) insertAll(batches []*batch, patience time.Duration, late func(
 		case errors.Is(err, errTooSlow):
 			late(batches)
 			return
-		case isRefusal(err) && n > 1:
+		case (isRefusal(err) || errors.Is(err, errUnrecorded)) && n > 1:
 			// One row, perhaps of a document that was just deleted, must not fail the others.
 			s.insertAll(batches[:n/2], patience, late)
 			s.insertAll(batches[n/2:n], patience, late)
@@ -162,12 +163,14 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	s.recordRows(batches)
 	ctx, cancel := context.WithTimeoutCause(s.ctx, patience, errTooSlow)
 	defer cancel()
 	subject := activity.Subject{Kind: activity.DocumentSave, Name: batches[0].member.decl.Load().pattern, Actors: func() []string { return authorsOfRows(rows) }}
 	ctx, op := s.cfg.Activity.Begin(ctx, subject, activity.Database)
-	err := s.transact(ctx, func(tx write.Tx) error { return batches[0].layout.insert(ctx, tx, rows...) })
+	err := s.recordRows(ctx, batches)
+	if err == nil {
+		err = s.transact(ctx, func(tx write.Tx) error { return batches[0].layout.insert(ctx, tx, rows...) })
+	}
 	op.End(err)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
@@ -176,16 +179,20 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 	return nil
 }
 
-// recordRows updates the records of the rows whose documents are about to get edits. Those for
-// which no time is left follow in the background.
-func (s *Service) recordRows(batches []*batch) {
-	ctx, cancel := context.WithTimeout(s.ctx, groupPatience)
-	defer cancel()
+var errUnrecorded = errors.New("the record of the document's row could not be updated")
+
+// recordRows updates the records of the rows whose documents are about to get edits.
+func (s *Service) recordRows(ctx context.Context, batches []*batch) error {
 	for _, b := range batches {
-		if b.data != nil {
-			_ = s.Rows.Guards.BeforeAppend(ctx, b.member.decl.Load().rule, b.member.doc.name) // It cannot fail for a document.
+		if b.data == nil {
+			continue
+		}
+		if err := s.Rows.Guards.BeforeAppend(ctx, b.member.decl.Load().rule, b.member.doc.name); err != nil {
+			// The cause is not wrapped, because a denial would make the client drop its edit.
+			return fmt.Errorf("%w: %s", errUnrecorded, err.Error())
 		}
 	}
+	return nil
 }
 
 // authorsOfRows returns the first few actors who wait for a commit.

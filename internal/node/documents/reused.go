@@ -134,10 +134,26 @@ func (k leftovers) Load(ctx context.Context, places ...rowguard.Place) ([]stream
 	return entries, err
 }
 
+func (k leftovers) LoadAsWriter(ctx context.Context, at rowguard.Place) (stream.Entry, error) {
+	e, err := k.editsAt(ctx, at)
+	if e == nil {
+		return stream.Entry{}, err
+	}
+	found, err := k.table().ReadAsWriter(ctx, recordKinds, k.recordsWhere("document = $1"), e.id())
+	if len(found) == 0 {
+		return stream.Entry{}, err
+	}
+	return entryOf(found[0]), err
+}
+
+var recordKinds = []row.Kind{row.Text, row.Int, row.Int, row.Text}
+
+func (k leftovers) recordsWhere(condition string) string {
+	return "SELECT document, version, at, record FROM " + k.table().Name + " WHERE " + condition
+}
+
 func (k leftovers) selectRecords(ctx context.Context, condition string, args ...any) ([]row.Row, error) {
-	table := k.table()
-	kinds := []row.Kind{row.Text, row.Int, row.Int, row.Text}
-	return table.Read(ctx, kinds, "SELECT document, version, at, record FROM "+table.Name+" WHERE "+condition, args...)
+	return k.table().Read(ctx, recordKinds, k.recordsWhere(condition), args...)
 }
 
 func entryOf(r row.Row) stream.Entry {

@@ -98,6 +98,8 @@ type DatabaseKeeper interface {
 	Age(context.Context, Place) (sqlitelog.Age, error)
 	// Load returns an entry for each place of one pattern. It has no data if there is no record.
 	Load(context.Context, ...Place) ([]stream.Entry, error)
+	// LoadAsWriter is Load for one place. It waits for other writes instead of other reads.
+	LoadAsWriter(context.Context, Place) (stream.Entry, error)
 	// Save replaces the record with an offset, or returns [stream.ErrMoved] if there is another.
 	Save(ctx context.Context, at Place, offset uint64, record []byte) error
 	// Delete removes the record if it still has an offset.

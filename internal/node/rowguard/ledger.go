@@ -52,8 +52,6 @@ type backlog struct {
 	regrants int
 	// notedAt and regrantedAt are the times of the last write and the last such change.
 	notedAt, regrantedAt time.Time
-	// unchecked is set if a write could neither check the members nor mark the record.
-	unchecked outdatedMark
 	// emptyAt is when a search began that has found no data of the row.
 	emptyAt    time.Time
 	prefetched *prefetched

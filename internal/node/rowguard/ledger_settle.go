@@ -64,9 +64,8 @@ type revision struct {
 	isNeverReused bool
 	outage        *outage // nil unless the row is a suspect
 	lastOutage    *outage
-	likeness      likeness     // the worst that a comparison across the outage has found
-	regrants      int          // of the backlog
-	unchecked     outdatedMark // of the backlog
+	likeness      likeness // the worst that a comparison across the outage has found
+	regrants      int      // of the backlog
 	readErr       error
 	prefetched    prefetched
 	isRowMissing  bool // a read has found none
@@ -293,7 +292,6 @@ func (r *revision) takeEvents() bool {
 	r.lastOutage = r.auditLocked(r.id.scope).outage
 	r.outage = r.outageLocked()
 	r.emptyAt = b.emptyAt
-	r.unchecked = b.unchecked
 	r.used = r.used || b.notes > 0
 	if slices.ContainsFunc(r.events, func(e rowEvent) bool { return insertsOrDeletes(e) && !r.precedesRead(e) }) {
 		r.read = nil

@@ -68,9 +68,6 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.findSave(ctx, o, events); err != nil {
 		return o, err
 	}
-	if o.reliesOnMembers() {
-		o.Members.Outdated = o.Members.Outdated.joinedWith(r.unchecked)
-	}
 	before := o
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)

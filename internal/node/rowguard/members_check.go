@@ -34,8 +34,7 @@ func (m outdatedMark) joinedWith(other outdatedMark) outdatedMark {
 	return m
 }
 
-// BeforeAppend is [Guards.BeforeWrite] for a name whose row has its record already. It does not
-// fail for a document, whose edits must not depend on a slow read.
+// BeforeAppend is [Guards.BeforeWrite] for a name whose row has its record already.
 func (g *Guards) BeforeAppend(ctx context.Context, rule *Rule, name string) error {
 	if r := g.dueCheck(rule, name); r != nil {
 		return r.awaitCheck(ctx)
@@ -77,7 +76,7 @@ func (r *revision) awaitCheck(ctx context.Context) error {
 		case last != nil && last.state == checkRunning:
 			r.mu.Unlock()
 			if !received(ctx, last.done) {
-				return r.deferMark(ctx.Err())
+				return ctx.Err()
 			}
 		case r.checks.admitWrite(r.id), last != nil && last.validAt.After(r.began):
 			r.mu.Unlock()
@@ -96,7 +95,6 @@ func (r *revision) runCheck(ctx context.Context, check *membersCheck, mustRest b
 	result, err := r.checkMembers(ctx, mustRest)
 	if err != nil {
 		result = checkResult{state: checkWithoutIDs}
-		err = r.deferMark(err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,27 +106,8 @@ func (r *revision) runCheck(ctx context.Context, check *membersCheck, mustRest b
 	return err
 }
 
-// deferMark leaves the mark of a document to the next revision, which applies it before any
-// deletion. For other data it returns cause.
-func (r *revision) deferMark(cause error) error {
-	if r.keeper.Database == nil {
-		return cause
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.verified, r.id)
-	b := r.backlogLocked(r.id)
-	b.unchecked = b.unchecked.joinedWith(outdatedMark{First: r.began, Last: time.Now()})
-	b.notes++
-	r.signal()
-	return nil
-}
-
 // finishCheckLocked lets the read of a revision count as a check, or makes one due.
 func (r *revision) finishCheckLocked(o owner, b *backlog) {
-	if b.unchecked == r.unchecked {
-		b.unchecked = outdatedMark{}
-	}
 	switch read := cmp.Or(r.read, r.unconfirmed); {
 	case o.reliesOnMembers() && o.Members.Outdated.Last.After(r.began):
 		r.readAgainLocked(o.Members.Outdated.Last) // Only a later read removes the mark.
@@ -265,10 +244,21 @@ func (r *revision) loadBesideData(ctx context.Context) (stored storedRecord, o o
 		return err
 	})
 	if !isLoaded {
-		return stored, o, errUnchecked
+		entry, err = r.keeper.Database.LoadAsWriter(ctx, r.place())
 	}
-	if entry.Data != nil {
-		err = json.Unmarshal(entry.Data, &o)
+	if err != nil {
+		return stored, o, err
 	}
-	return storedRecord{Entry: entry, inDatabase: true}, o, err
+	stored = storedRecord{Entry: entry, inDatabase: true}
+	if entry.Data == nil { // A first record waits in the store if the database has not taken it.
+		r.tryBriefly(ctx, "store of documents", func(ctx context.Context) (err error) {
+			stored, err = loadFrom(ctx, r.keeper.Store, r.id.logName())
+			return err
+		})
+	}
+	if stored.Data == nil {
+		return stored, o, ctx.Err()
+	}
+	err = json.Unmarshal(stored.Data, &o)
+	return stored, o, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/stream"
@@ -23,7 +24,8 @@ type recordedMembers struct {
 // membersStore shows the members in the last record that it has stored.
 type membersStore struct {
 	stream.Store
-	last atomic.Pointer[recordedMembers]
+	last      atomic.Pointer[recordedMembers]
+	wasMarked atomic.Bool
 }
 
 func (s *membersStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
@@ -31,6 +33,9 @@ func (s *membersStore) Append(ctx context.Context, name string, data []byte, opt
 	var record struct{ Members *recordedMembers }
 	if err == nil && json.Unmarshal(data, &record) == nil && record.Members != nil {
 		s.last.Store(record.Members)
+		if record.Members.Outdated != nil {
+			s.wasMarked.Store(true)
+		}
 	}
 	return result, err
 }
@@ -68,10 +73,14 @@ func TestUndoOfACrowdWorksAfterARemovalElsewhere(t *testing.T) {
 		db.Exec(strings.Replace(addThousandsMore, "3000", size, 1) + ";" + addCydElsewhere)
 		n, store := shareOnlyAStream(t, db)
 		n.commitEach(db, []string{removeCyd})
+		store.wasMarked.Store(false)
+		// Whether it rests or fails, a check can only mark the record.
+		rowguard.LinkOf(n.Node).Guards.SetWritePatience(time.Nanosecond)
 		n.mustRequest("POST", runPath, `"news"`)
-		if size == "10010" { // It has too many ids, so the write marks the record or reads the row.
-			testenv.Eventually(t, "a record without a mark", func() bool { return store.last.Load().Outdated == nil })
+		if got, want := store.wasMarked.Load(), size == "10010"; got != want {
+			t.Errorf("the record of %s members was marked: %v, want %v", size, got, want)
 		}
+		testenv.Eventually(t, "a record without a mark", func() bool { return store.last.Load().Outdated == nil })
 		n.commitEach(db, []string{deleteSeven, equalSeven, strings.Replace(restoreCrowd, "3000", size, 1)})
 		n.wantRead("eve/other", runPath, "news")
 	}

@@ -118,14 +118,16 @@ func TestUndoGivesARemovedMemberNoLaterEdit(t *testing.T) {
 	for name, patience := range map[string]time.Duration{"checked": testenv.Patience, "the check times out": time.Nanosecond} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			editAfterRemoval(t, patience)
+			editAfterRemoval(t, patience, false)
 		})
 	}
+	t.Run("the node crashes", func(t *testing.T) {
+		t.Parallel()
+		editAfterRemoval(t, time.Nanosecond, true)
+	})
 }
 
-func editAfterRemoval(t *testing.T, patience time.Duration) {
-	db := openSQLite(t)
-	db.Exec(editsTable + "; DELETE FROM members;" + addEve)
+func startSharedPage(t *testing.T, db *app.Database) *node {
 	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
 		declareProjects(t, n, "$actor.id = 'ann' OR "+isMember)
 		row := &tidewire.RowGuard{Entity: "project", Write: "TRUE"}
@@ -133,15 +135,31 @@ func editAfterRemoval(t *testing.T, patience time.Duration) {
 	})
 	n.catchUp()
 	n.letWritesWait()
+	return n
+}
+
+func editAfterRemoval(t *testing.T, patience time.Duration, crashes bool) {
+	db := openSQLite(t)
+	db.Exec(editsTable + "; DELETE FROM members;" + addEve)
+	n := startSharedPage(t, db)
 	ann := n.openPage("ann")
 	ann.wantEdit(difference)
 	awaitRecord(t, db, "_tidewire_leftovers", "hashes")
 	n.commitEach(db, []string{removeEve})
 	awaitRecord(t, db, "_tidewire_leftovers", "hashes%areGone")
 	rowguard.LinkOf(n.Node).Guards.SetWritePatience(patience)
+	if crashes { // Without reads, the background stores nothing more.
+		defer n.feed.stallReads()()
+	}
 	ann.edit(9, "secret")
 	awaitRowIn(t, db, "edits")
+	if crashes {
+		n.stop()
+	}
 	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))
+	if crashes {
+		n = startSharedPage(t, db)
+	}
 	n.catchUp()
 	n.commitEach(db, []string{equalSeven, addEve})
 	n.wantDocument("eve", http.StatusForbidden, "deleted row")
@@ -177,4 +195,38 @@ func TestWriteNoticesARemovalRightAfterAnUndo(t *testing.T) {
 	}
 	n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
 	n.wantBoth("eve/other", "deleted row")
+}
+
+func TestWriteNoticesARemovalAfterMembershipsAreRenumbered(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"int", "bigint"} {
+		db := openPostgres(t)
+		db.Exec(numberMembers)
+		n := shareWithEve(t, db, tidewire.Options{})
+		n.appendNews()
+		n.commitEach(db, []string{"ALTER TABLE members ALTER id TYPE " + kind + " USING id + 100", removeEve})
+		n.appendNews()
+		n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
+		n.wantBoth("eve/other", "deleted row")
+	}
+}
+
+func TestEditUpdatesARecordThatWaitsInTheStore(t *testing.T) {
+	testenv.RealTime(t)
+	t.Parallel()
+	db := openSQLite(t)
+	db.Exec(editsTable + "; DELETE FROM members;" + addEve)
+	must(db.SQL.Exec(`CREATE TABLE _tidewire_leftovers (document text PRIMARY KEY, version bigint, at bigint, record text);
+		CREATE TRIGGER refuse BEFORE INSERT ON _tidewire_leftovers WHEN new.record NOT LIKE '%"leftover"%'
+		BEGIN SELECT raise(ABORT, 'refused'); END`))
+	n := startSharedPage(t, db)
+	ann := n.openPage("ann")
+	ann.wantEdit(difference)
+	n.commitEach(db, []string{removeEve})
+	ann.edit(9, "secret")
+	awaitRowIn(t, db, "edits")
+	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))
+	awaitRecord(t, db, "_tidewire_leftovers", "deletedAt")
+	n.commitEach(db, []string{"DROP TRIGGER refuse", equalSeven, addEve})
+	n.wantDocument("eve", http.StatusForbidden, "deleted row")
 }
