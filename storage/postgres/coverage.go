@@ -92,8 +92,12 @@ func (s *stream) checkCoverage() error {
 	if len(s.redescribed) == 0 || s.alarm == nil || s.skip || len(s.tx.Changes) == 0 {
 		return nil
 	}
-	rows, err := s.d.query(s.ctx, "SELECT "+s.d.stampSQL()+", "+alteredKeySQL, s.knownKeys()...)
+	sql, keys := "SELECT "+s.d.stampSQL()+", "+alteredKeysSQL, s.knownKeys()
 	s.redescribed = nil
+	rows, err := s.d.query(s.ctx, sql, keys...)
+	if err == nil && rows[0][2] == "t" { // The present transaction may not be visible yet.
+		rows, err = s.d.catalog(s.ctx, sql, keys...)
+	}
 	if err == nil && (rows[0][1] == "t" || s.d.coverage.alarmDue.Load()) {
 		err = s.d.coverage.await(s.ctx, comparison{})
 	}
@@ -109,9 +113,11 @@ func (s *stream) checkCoverage() error {
 	return nil
 }
 
-// alteredKeySQL is true if one of the [stream.knownKeys] has been altered or dropped.
-const alteredKeySQL = `EXISTS (SELECT FROM unnest($1::oid[], $2::int2[], $3::text[]) known (rel, num, version)
-	JOIN pg_catalog.pg_attribute a ON a.attrelid = known.rel AND a.attnum = known.num WHERE a.xmin::text <> known.version)`
+// alteredKeysSQL ends a SELECT with two columns: whether one of the [stream.knownKeys] has been
+// altered or dropped, and whether a transaction has begun to do so.
+const alteredKeysSQL = `bool_or(a.xmin::text <> known.version), bool_or(a.xmax::text <> '0')
+	FROM unnest($1::oid[], $2::int2[], $3::text[]) known (rel, num, version)
+	JOIN pg_catalog.pg_attribute a ON a.attrelid = known.rel AND a.attnum = known.num`
 
 // knownKeys returns three arrays with the key columns of the tables that were described again.
 func (s *stream) knownKeys() []string {
@@ -123,7 +129,7 @@ func (s *stream) knownKeys() []string {
 			continue
 		}
 		for _, c := range told.Columns {
-			if slices.Contains(told.Primary, c.Name) || slices.Contains(told.Index, c.Name) {
+			if slices.Contains(told.key(), c.Name) {
 				tables = append(tables, told.OID)
 				numbers = append(numbers, uint32(c.Num))
 				versions = append(versions, parseOID(c.Version))

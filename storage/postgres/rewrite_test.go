@@ -150,3 +150,36 @@ func TestAResetComesBeforeTheChangesOfRenumberedRows(t *testing.T) {
 		})
 	}
 }
+
+// A commit that waits for a synchronous standby is in the stream, but not yet in the catalog.
+func TestAResetComesBeforeAMigrationThatRenumbersAndDeletes(t *testing.T) {
+	t.Parallel()
+	s := testenv.NewServer(t)
+	e := &env{TB: t, url: s.URL, sink: &sink{}, sql: connect(t, s.URL)}
+	e.exec(`CREATE TABLE t (id int NOT NULL UNIQUE); ALTER TABLE t REPLICA IDENTITY FULL`)
+	o := options(t, s.URL)
+	o.Heartbeat = 10 * time.Second
+	e.db = open(t, o)
+	e.run()
+	e.table("t")
+	e.exec(`INSERT INTO t VALUES (7)`)
+	e.sink.tx(t)
+	e.exec(`ALTER SYSTEM SET synchronous_standby_names = 'nobody'`)
+	e.exec(`SELECT pg_reload_conf()`)
+	migrator, done := connect(t, s.URL), make(chan error, 1)
+	// These pauses only make the race likely. The order of the events must not depend on them.
+	time.Sleep(300 * time.Millisecond)
+	go func() {
+		_, err := migrator.Exec(t.Context(), `ALTER TABLE t ALTER id TYPE int USING id + 100; DELETE FROM t`)
+		done <- err
+	}()
+	time.Sleep(300 * time.Millisecond)
+	e.exec(`ALTER SYSTEM RESET synchronous_standby_names`)
+	e.exec(`SELECT pg_reload_conf()`)
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	if ev := e.sink.await(t); ev.tx != nil {
+		t.Errorf("%s came before the reset", show(ev.tx))
+	}
+}
