@@ -26,7 +26,7 @@ func (x *examination) responses(ctx context.Context) {
 		}
 		untraced, err := exposure.ResponderOf(m.Write).Untraced(ctx, x.declared.Exposure)
 		if err != nil && !slices.Contains(x.failing, m.Name) {
-			x.warn(accesslint.CodeReturning, m.Name, fmt.Sprintf("mutation %q: cannot check what it returns: %v", m.Name, err),
+			x.unknown(accesslint.CodeReturning, m.Name, fmt.Sprintf("mutation %q: cannot check what it returns: %v", m.Name, err),
 				"check that the database is available and its schema matches the mutation")
 		}
 		x.untracedReturning(ctx, m.Mutation, untraced)
