@@ -91,7 +91,7 @@ func (t Table) Read(ctx context.Context, kinds []row.Kind, sql string, args ...a
 	return rows, err
 }
 
-// ReadAsWriter is [Table.Read] on a connection for writes, so that it does not wait for other reads.
+// ReadAsWriter is [Table.Read] on a connection for writes, which does not wait for other reads.
 func (t Table) ReadAsWriter(ctx context.Context, kinds []row.Kind, sql string, args ...any) (rows []row.Row, err error) {
 	err = Transact(ctx, t.db, func(tx write.Tx) error {
 		rows, err = t.readIn(ctx, tx, kinds, sql, args)

@@ -206,7 +206,11 @@ func (v *visit) rowOf(update *yupdate.Update) newRow {
 }
 
 func (v *visit) recordRow(ctx context.Context) error {
-	return v.doc.service.Rows.Guards.BeforeWrite(ctx, v.doc.decl.Load().rule, v.doc.name)
+	err := v.doc.service.Rows.Guards.BeforeWrite(ctx, v.doc.decl.Load().rule, v.doc.name)
+	if isRefusal(err) {
+		return unrecorded(err)
+	}
+	return err
 }
 
 func (v *visit) noteStored(r newRow) {

@@ -181,6 +181,9 @@ func (s *Service) insert(batches []*batch, patience time.Duration) error {
 
 var errUnrecorded = errors.New("the record of the document's row could not be updated")
 
+// unrecorded does not wrap its cause, because a refusal would make the sender drop its edit.
+func unrecorded(cause error) error { return fmt.Errorf("%w: %s", errUnrecorded, cause.Error()) }
+
 // recordRows updates the records of the rows whose documents are about to get edits.
 func (s *Service) recordRows(ctx context.Context, batches []*batch) error {
 	for _, b := range batches {
@@ -188,8 +191,7 @@ func (s *Service) recordRows(ctx context.Context, batches []*batch) error {
 			continue
 		}
 		if err := s.Rows.Guards.BeforeAppend(ctx, b.member.decl.Load().rule, b.member.doc.name); err != nil {
-			// The cause is not wrapped, because a denial would make the client drop its edit.
-			return fmt.Errorf("%w: %s", errUnrecorded, err.Error())
+			return unrecorded(err)
 		}
 	}
 	return nil

@@ -22,8 +22,8 @@ const (
 	firstWritePause = 5 * time.Second
 )
 
-// BeforeWrite stores a record for the row of a name, unless it has one. It fails only if the store
-// does, and the data must not be written then. rule may be nil.
+// BeforeWrite stores a record for the row of a name, unless it has one. It fails only if the record
+// cannot be loaded or saved, and the data must not be written then. rule may be nil.
 func (g *Guards) BeforeWrite(ctx context.Context, rule *Rule, name string) error {
 	if !g.recordsWritesOf(rule) || g.CheckKey(rule, name) != nil {
 		return nil

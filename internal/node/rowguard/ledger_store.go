@@ -68,6 +68,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.findSave(ctx, o, events); err != nil {
 		return o, err
 	}
+	r.markIfApartFromData(stored, &o)
 	before := o
 	before.Columns = maps.Clone(o.Columns)
 	seenAt := cmp.Or(o.SeenAt, written)

@@ -155,25 +155,25 @@ func (l *ledger) reviewWrite(id rowID) {
 }
 
 // reliesOnMembers reports whether the recorded members would decide about the row's next undo.
-func (o *owner) reliesOnMembers() bool {
-	return len(o.Members.Hashes) > 0 && !o.isDeleted() && !o.hasOwnTime()
-}
+func (o *owner) reliesOnMembers() bool { return o.mayRelyOnMembers() && !o.isDeleted() }
+
+// mayRelyOnMembers includes a deleted row, because its undo may still be queued.
+func (o *owner) mayRelyOnMembers() bool { return len(o.Members.Hashes) > 0 && !o.hasOwnTime() }
 
 var errUnchecked = errors.New("the members of the row could not be checked")
 
 func (r *revision) checkMembers(ctx context.Context, mustRest bool) (checkResult, error) {
-	_, o, err := r.loadBesideData(ctx)
-	// The record of a deleted row is checked too, because its undo may still be queued.
-	if err != nil || len(o.Members.Hashes) == 0 || o.hasOwnTime() {
+	stored, o, err := r.loadBesideData(ctx)
+	if err != nil || !o.mayRelyOnMembers() {
 		return checkResult{state: checkNotNeeded}, err
 	}
 	if mustRest && o.reliesOnMembers() {
-		return checkResult{state: checkNotNeeded}, r.markMembers(ctx, r.began.Add(membersCheckInterval))
+		return checkResult{state: checkNotNeeded}, r.markMembers(ctx, stored, o, r.began.Add(membersCheckInterval))
 	}
 	isPruned := r.checkBriefly(ctx, func(ctx context.Context) error { return r.pruneMembers(ctx, o.Members) })
 	switch {
 	case !isPruned:
-		return checkResult{state: checkWithoutIDs}, r.markMembers(ctx, time.Now())
+		return checkResult{state: checkWithoutIDs}, r.markMembers(ctx, stored, o, time.Now())
 	case r.isRowMissing:
 		return checkResult{state: checkNotNeeded}, nil
 	}
@@ -207,19 +207,20 @@ func (r *revision) pruneMembers(ctx context.Context, recorded members) error {
 	return err
 }
 
-func (r *revision) markMembers(ctx context.Context, until time.Time) error {
+func (r *revision) markMembers(ctx context.Context, stored storedRecord, o owner, until time.Time) error {
 	for {
-		if err := r.tryMarkMembers(ctx, until); !errors.Is(err, stream.ErrMoved) {
+		err := r.tryMarkMembers(ctx, stored, o, until)
+		if !errors.Is(err, stream.ErrMoved) {
+			return err
+		}
+		stored, o, err = r.loadBesideData(ctx)
+		if err != nil || !o.mayRelyOnMembers() {
 			return err
 		}
 	}
 }
 
-func (r *revision) tryMarkMembers(ctx context.Context, until time.Time) error {
-	stored, o, err := r.loadBesideData(ctx)
-	if err != nil || !o.reliesOnMembers() {
-		return err
-	}
+func (r *revision) tryMarkMembers(ctx context.Context, stored storedRecord, o owner, until time.Time) error {
 	o.Members.Outdated = o.Members.Outdated.joinedWith(outdatedMark{First: r.began, Last: until})
 	if err := r.save(ctx, stored, o); err != nil {
 		return err
@@ -246,19 +247,16 @@ func (r *revision) loadBesideData(ctx context.Context) (stored storedRecord, o o
 	if !isLoaded {
 		entry, err = r.keeper.Database.LoadAsWriter(ctx, r.place())
 	}
-	if err != nil {
-		return stored, o, err
+	if err == nil && entry.Data != nil {
+		err = json.Unmarshal(entry.Data, &o)
 	}
-	stored = storedRecord{Entry: entry, inDatabase: true}
-	if entry.Data == nil { // A first record waits in the store if the database has not taken it.
-		r.tryBriefly(ctx, "store of documents", func(ctx context.Context) (err error) {
-			stored, err = loadFrom(ctx, r.keeper.Store, r.id.logName())
-			return err
-		})
+	return storedRecord{Entry: entry, inDatabase: true}, o, err
+}
+
+// markIfApartFromData takes a loaded record. That of a SQLite document waits in the store if the
+// database has not taken it. No edit has checked its members there.
+func (r *revision) markIfApartFromData(stored storedRecord, o *owner) {
+	if r.keeper.Database != nil && r.onSQLite() && !stored.inDatabase && o.reliesOnMembers() {
+		o.Members.Outdated.First = time.Unix(0, 0).UTC()
 	}
-	if stored.Data == nil {
-		return stored, o, ctx.Err()
-	}
-	err = json.Unmarshal(stored.Data, &o)
-	return stored, o, err
 }

@@ -24,8 +24,9 @@ type recordedMembers struct {
 // membersStore shows the members in the last record that it has stored.
 type membersStore struct {
 	stream.Store
-	last      atomic.Pointer[recordedMembers]
-	wasMarked atomic.Bool
+	last       atomic.Pointer[recordedMembers]
+	wasMarked  atomic.Bool
+	wasDeleted atomic.Bool
 }
 
 func (s *membersStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
@@ -36,6 +37,9 @@ func (s *membersStore) Append(ctx context.Context, name string, data []byte, opt
 		if record.Members.Outdated != nil {
 			s.wasMarked.Store(true)
 		}
+	}
+	if err == nil && strings.Contains(string(data), `"deletedAt"`) {
+		s.wasDeleted.Store(true)
 	}
 	return result, err
 }
@@ -115,4 +119,21 @@ func BenchmarkAppendsBesideRemovals(b *testing.B) {
 	for kind, total := range spent {
 		b.ReportMetric(float64(total.Microseconds())/float64(b.N), "µs/"+kind)
 	}
+}
+
+func TestUncheckedWriteMarksARecordWhoseUndoIsQueued(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t)
+	n, store := shareOnlyAStream(t, db)
+	n.commitEach(db, []string{deleteSeven})
+	testenv.Eventually(t, "a deleted record", store.wasDeleted.Load)
+	rowguard.LinkOf(n.Node).Guards.SetWritePatience(time.Nanosecond)
+	resume := n.feed.stallReads()
+	defer resume()
+	n.mustRequest("POST", runPath, `"more"`) // The background now waits for a read.
+	n.commitEach(db, []string{equalSeven + ";" + addAnn + ";" + addEve, removeEve})
+	n.mustRequest("POST", runPath, `"news"`)
+	n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
+	resume()
+	n.wantRead("eve/other", runPath, "deleted row")
 }

@@ -211,7 +211,7 @@ func TestWriteNoticesARemovalAfterMembershipsAreRenumbered(t *testing.T) {
 	}
 }
 
-func TestEditUpdatesARecordThatWaitsInTheStore(t *testing.T) {
+func TestARecordThatWaitsInTheStoreGivesARemovedMemberNoEdit(t *testing.T) {
 	testenv.RealTime(t)
 	t.Parallel()
 	db := openSQLite(t)
@@ -223,6 +223,7 @@ func TestEditUpdatesARecordThatWaitsInTheStore(t *testing.T) {
 	ann := n.openPage("ann")
 	ann.wantEdit(difference)
 	n.commitEach(db, []string{removeEve})
+	rowguard.LinkOf(n.Node).Guards.SetWritePatience(time.Nanosecond)
 	ann.edit(9, "secret")
 	awaitRowIn(t, db, "edits")
 	must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven))
