@@ -92,17 +92,16 @@ func (s *stream) checkCoverage() error {
 	if len(s.redescribed) == 0 || s.alarm == nil || s.skip || len(s.tx.Changes) == 0 {
 		return nil
 	}
-	sql, keys := "SELECT "+s.d.stampSQL()+", "+alteredKeysSQL, s.knownKeys()
-	s.redescribed = nil
-	rows, err := s.d.query(s.ctx, sql, keys...)
-	if err == nil && rows[0][2] == "t" { // The present transaction may not be visible yet.
-		rows, err = s.d.catalog(s.ctx, sql, keys...)
+	state, err := s.readCatalogState(s.d.query)
+	if err == nil && state.mayBeAltering { // The present transaction may not be visible yet.
+		state, err = s.readCatalogState(s.d.catalog)
 	}
-	if err == nil && (rows[0][1] == "t" || s.d.coverage.alarmDue.Load()) {
+	s.redescribed = nil
+	if err == nil && (state.hasAlteredKey || s.d.coverage.alarmDue.Load()) {
 		err = s.d.coverage.await(s.ctx, comparison{})
 	}
 	if err == nil {
-		err = s.d.coverage.check(s.ctx, rows[0][0])
+		err = s.d.coverage.check(s.ctx, state.stamp)
 	}
 	if err != nil {
 		return fmt.Errorf("postgres: check the publication: %w", err)
@@ -113,11 +112,26 @@ func (s *stream) checkCoverage() error {
 	return nil
 }
 
-// alteredKeysSQL ends a SELECT with two columns: whether one of the [stream.knownKeys] has been
-// altered or dropped, and whether a transaction has begun to do so.
-const alteredKeysSQL = `bool_or(a.xmin::text <> known.version), bool_or(a.xmax::text <> '0')
-	FROM unnest($1::oid[], $2::int2[], $3::text[]) known (rel, num, version)
-	JOIN pg_catalog.pg_attribute a ON a.attrelid = known.rel AND a.attnum = known.num`
+// catalogState is about the publication and the [stream.knownKeys].
+type catalogState struct {
+	stamp         string
+	hasAlteredKey bool
+	// mayBeAltering means that the present transaction or a later one has begun to alter a key. An
+	// earlier one has ended, or its lock would have held back the present changes.
+	mayBeAltering bool
+}
+
+func (s *stream) readCatalogState(run func(context.Context, string, ...string) ([][]string, error)) (catalogState, error) {
+	sql := "SELECT " + s.d.stampSQL() + `, bool_or(a.xmin::text <> known.version),
+			bool_or(pg_catalog.age(a.xmax) <= pg_catalog.age($4::xid))
+		FROM unnest($1::oid[], $2::int2[], $3::text[]) known (rel, num, version)
+		JOIN pg_catalog.pg_attribute a ON a.attrelid = known.rel AND a.attnum = known.num`
+	rows, err := run(s.ctx, sql, append(s.knownKeys(), fmt.Sprint(uint32(s.tx.ID)))...)
+	if err != nil {
+		return catalogState{}, err
+	}
+	return catalogState{stamp: rows[0][0], hasAlteredKey: rows[0][1] == "t", mayBeAltering: rows[0][2] == "t"}, nil
+}
 
 // knownKeys returns three arrays with the key columns of the tables that were described again.
 func (s *stream) knownKeys() []string {

@@ -151,9 +151,8 @@ func TestAResetComesBeforeTheChangesOfRenumberedRows(t *testing.T) {
 	}
 }
 
-// A commit that waits for a synchronous standby is in the stream, but not yet in the catalog.
-func TestAResetComesBeforeAMigrationThatRenumbersAndDeletes(t *testing.T) {
-	t.Parallel()
+// startWithOneRow uses a server of its own.
+func startWithOneRow(t *testing.T) *env {
 	s := testenv.NewServer(t)
 	e := &env{TB: t, url: s.URL, sink: &sink{}, sql: connect(t, s.URL)}
 	e.exec(`CREATE TABLE t (id int NOT NULL UNIQUE); ALTER TABLE t REPLICA IDENTITY FULL`)
@@ -164,21 +163,47 @@ func TestAResetComesBeforeAMigrationThatRenumbersAndDeletes(t *testing.T) {
 	e.table("t")
 	e.exec(`INSERT INTO t VALUES (7)`)
 	e.sink.tx(t)
+	return e
+}
+
+// execWithoutStandby has a commit wait for a synchronous standby. It is then in the stream, but not
+// yet in the catalog.
+func (e *env) execWithoutStandby(sql string) (release func()) {
 	e.exec(`ALTER SYSTEM SET synchronous_standby_names = 'nobody'`)
 	e.exec(`SELECT pg_reload_conf()`)
-	migrator, done := connect(t, s.URL), make(chan error, 1)
-	// These pauses only make the race likely. The order of the events must not depend on them.
+	writer, done := connect(e.TB, e.url), make(chan error, 1)
+	// These pauses only make the wait likely. The order of the events must not depend on them.
 	time.Sleep(300 * time.Millisecond)
 	go func() {
-		_, err := migrator.Exec(t.Context(), `ALTER TABLE t ALTER id TYPE int USING id + 100; DELETE FROM t`)
+		_, err := writer.Exec(e.Context(), sql)
 		done <- err
 	}()
 	time.Sleep(300 * time.Millisecond)
-	e.exec(`ALTER SYSTEM RESET synchronous_standby_names`)
-	e.exec(`SELECT pg_reload_conf()`)
-	if err := <-done; err != nil {
-		t.Fatal(err)
+	return func() {
+		e.exec(`ALTER SYSTEM RESET synchronous_standby_names`)
+		e.exec(`SELECT pg_reload_conf()`)
+		if err := <-done; err != nil {
+			e.Fatal(err)
+		}
 	}
+}
+
+func TestARolledBackMigrationDoesNotMakeTheFeedWait(t *testing.T) {
+	t.Parallel()
+	e := startWithOneRow(t)
+	e.exec(`BEGIN; ALTER TABLE t ALTER id TYPE bigint; ROLLBACK`)
+	e.exec(`ANALYZE t`) // The stream describes the table again.
+	defer e.execWithoutStandby(`DELETE FROM t`)()
+	if ev := e.sink.await(t); ev.tx == nil {
+		t.Errorf("got a reset (%s), want the deletion", ev.reason)
+	}
+}
+
+func TestAResetComesBeforeAMigrationThatRenumbersAndDeletes(t *testing.T) {
+	t.Parallel()
+	e := startWithOneRow(t)
+	release := e.execWithoutStandby(`BEGIN; SAVEPOINT s; ALTER TABLE t ALTER id TYPE int USING id + 100; DELETE FROM t; COMMIT`)
+	release()
 	if ev := e.sink.await(t); ev.tx != nil {
 		t.Errorf("%s came before the reset", show(ev.tx))
 	}
