@@ -116,9 +116,12 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 	if r.isMissingSinceOutage(o) {
 		o.noteDeletion(rowEvent{deletedBy: r.outage.endedAt, withRelated: len(r.audience.Related) > 0})
 	}
-	hasKnownMembers := r.likeness == sameIfMembersAre && r.read != nil && o.Members.explain(r.read.members)
 	// A time of creation may have shown the reuse already, and dated it better.
-	if r.likeness < sameIfMembersAre || hasKnownMembers || o.ForeignUntil.After(before.ForeignUntil) {
+	if r.likeness < sameIfMembersAre || o.ForeignUntil.After(before.ForeignUntil) {
+		return nil
+	}
+	trusted := o.Members.trustedAt(r.outage.lastMissed)
+	if r.isExplainedBy(trusted) {
 		return nil
 	}
 	r.mu.Lock()
@@ -128,8 +131,15 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 	if !isSuspect {
 		return nil
 	}
-	if isSame, err := r.isProvablySame(ctx, before.Moment, since); isSame || err != nil {
+	found, err := r.findProof(ctx, before.Moment, since)
+	if found == provenSame || err != nil {
 		return err
+	}
+	if found == withoutHistory {
+		trusted = o.Members
+	}
+	if isScanned && r.isExplainedBy(trusted) {
+		return nil
 	}
 	if isSame, err := r.isToldFromTwins(ctx, before); isSame || err != nil {
 		return err
@@ -147,8 +157,13 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 		o.presumeReplaced(r.outage.endedAt)
 	default:
 		o.UnprovenAt = r.outage.endedAt
+		o.Members = trusted
 	}
 	return nil
+}
+
+func (r *revision) isExplainedBy(recorded members) bool {
+	return r.likeness == sameIfMembersAre && r.read != nil && recorded.explain(r.read.members)
 }
 
 // isMissingSinceOutage reports whether an audit has found a row gone that no event has deleted.
@@ -174,40 +189,66 @@ func (r *revision) judgeMembers(o *owner) {
 		return
 	}
 	o.UnprovenAt = time.Time{}
-	if read.isCached || !r.began.After(o.Members.Outdated.Last) { // The read may precede the removal.
-		read.Outdated = o.Members.Outdated
-	}
-	if r.mode == pruning {
-		o.Members = members{}
-	}
-	o.Members = o.Members.followedBy(read)
+	o.Members = r.membersAfter(o.Members, read)
 	if r.began.After(o.YoungUntil) {
 		o.YoungUntil = time.Time{}
 	}
 	o.noteTwins(*r.read)
 }
 
-// isProvablySame asks the database whether the row has lasted since a moment at which its record
-// was right.
-func (r *revision) isProvablySame(ctx context.Context, moments ...rowscan.Moment) (isSame bool, _ error) {
+// membersAfter returns what a record keeps after a read.
+func (r *revision) membersAfter(recorded, read members) members {
+	if read.isCached && read.Source == recorded.Source { // Another node may have read them since.
+		return recorded
+	}
+	if read.isCached || !r.followsMark(recorded.Outdated) { // The read may precede the removal.
+		read.Outdated = recorded.Outdated
+	}
+	if r.mode == pruning || recorded.Outdated.isSet() { // The last members are not kept either.
+		recorded = members{}
+	}
+	return recorded.followedBy(read)
+}
+
+// proof is what the database knows about a row since a moment at which its record was right.
+type proof uint8
+
+const (
+	// withoutHistory follows a rewrite or a restore. A mark does not count then, because a
+	// migration also fails the checks of writes, and would so have the data of every busy row
+	// withheld.
+	withoutHistory proof = iota
+	unproven
+	provenSame
+)
+
+func (r *revision) findProof(ctx context.Context, moments ...rowscan.Moment) (found proof, _ error) {
 	opts := r.guards.opts
 	key, err := opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
 	if err != nil {
-		return false, err
+		return unproven, err
 	}
 	err = opts.Database.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
 		for _, moment := range moments {
+			var isSame bool
 			history, err := rowscan.Since(ctx, s, r.basis.Table, moment)
 			if err == nil {
 				isSame, err = history.RulesOutUnseenDeletion(ctx, key)
 			}
-			if isSame || err != nil && !errors.Is(err, rowscan.ErrUnknown) {
+			switch {
+			case errors.Is(err, rowscan.ErrUnknown):
+			case err != nil:
 				return err
+			case isSame:
+				found = provenSame
+				return nil
+			default:
+				found = unproven
 			}
 		}
 		return nil
 	})
-	return isSame, err
+	return found, err
 }
 
 // outageLocked returns the outage in which the row may have been replaced, or nil.
@@ -243,14 +284,16 @@ func (r *revision) compareUnconfirmed(ctx context.Context, o owner) error {
 	if !o.UnreadAt.IsZero() {
 		found = otherAudience
 	}
-	if found < sameIfMembersAre || found == sameIfMembersAre && isSubset(r.unconfirmed.members.Hashes, o.Members.Hashes) {
+	hasKnownMembers := found == sameIfMembersAre && isSubset(r.unconfirmed.members.Hashes, o.Members.Hashes)
+	if found < sameIfMembersAre || hasKnownMembers && !o.Members.Outdated.isSet() {
 		return nil
 	}
 	if !o.UnprovenAt.IsZero() {
 		return errUnconfirmedRow
 	}
 	last, _ := r.loadCheckpoint(ctx, r.rule) // Without it, there is only less proof.
-	if isSame, err := r.isProvablySame(ctx, o.Moment, last.Moment); isSame || err != nil {
+	known, err := r.findProof(ctx, o.Moment, last.Moment)
+	if known == provenSame || known == withoutHistory && hasKnownMembers || err != nil {
 		return err
 	}
 	if isSame, err := r.isToldFromTwins(ctx, o); isSame || err != nil {

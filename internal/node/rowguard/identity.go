@@ -132,9 +132,9 @@ func (h *Hold) HasLastedSince(ctx context.Context, then rowscan.Moment) (bool, e
 	if err != nil {
 		return false, err
 	}
-	hasLasted, err := r.isProvablySame(ctx, then)
+	known, err := r.findProof(ctx, then)
 	if err != nil {
 		return false, h.guards.told(r.rule, err)
 	}
-	return hasLasted, nil
+	return known == provenSame, nil
 }

@@ -102,6 +102,7 @@ type ledger struct {
 	// unverifiedAt is when any row may last have changed in a way that only a read shows.
 	unverifiedAt time.Time
 	checks       checkCache
+	sightedMarks map[rowID]markSighting
 	// unrecorded has the last deletions of rows without a record, which may have copies on devices.
 	unrecorded map[rowID]rowEvent
 	busy       map[rowID]*turn
@@ -139,7 +140,7 @@ func newLedger(g *Guards) *ledger {
 		followedAt: map[string]time.Time{}, refusedAt: map[ownTable]time.Time{}, unread: map[rowID]bool{},
 		moments: map[row.Name]recentMoment{}, changedTables: map[string]*Rule{}, momentDue: make(chan struct{}, 1),
 		young: map[rowID]time.Time{}, census: newCensus(), watchedTimes: map[timeID]watchedTime{},
-		checks: newCheckCache(),
+		checks: newCheckCache(), sightedMarks: map[rowID]markSighting{},
 	}
 }
 

@@ -52,6 +52,8 @@ type revision struct {
 	upTo     feed.Position // behind the events
 	began    time.Time
 	gapEnd   time.Time // when the feed last left changes out
+	// beganBehind is the position of the feed before the read.
+	beganBehind feed.Position
 	// unconfirmed takes the place of read while there is no feed, and for a first write.
 	unconfirmed *rowEvent
 	// isUnexplained means that the read has found another audience, and that no event says why.
@@ -196,7 +198,7 @@ func (r *revision) look(ctx context.Context) (err error) {
 func (l *ledger) newRevision(id rowID, mode settling) *revision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := &revision{ledger: l, id: id, mode: mode, began: time.Now()}
+	r := &revision{ledger: l, id: id, mode: mode, began: time.Now(), beganBehind: l.position}
 	r.used = mode >= draining || l.backlogLocked(id).notes > 0
 	r.takePrefetchedLocked()
 	if rule := l.rules[id.scope]; rule != nil && l.audiences[rule.Entity].Key != nil {

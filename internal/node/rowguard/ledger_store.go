@@ -55,6 +55,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	}
 	written := cmp.Or(o.WrittenAt, stored.Time)
 	applied := r.validPosition(feed.Position(o.Position), written)
+	o.Members.Outdated = r.validMark(o.Members.Outdated)
 	events = after(events, applied)
 	if err := r.placeSighting(ctx, &o, events, cmp.Or(o.SeenAt, written)); err != nil {
 		return o, err
@@ -79,6 +80,10 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.judge(ctx, &o, before); err != nil {
 		return o, err
 	}
+	if err := r.confirmNewMembers(ctx, &o, before, applied); err != nil {
+		return o, err
+	}
+	r.markIfApartFromData(stored, &o) // Edits can still overtake the record on its way.
 	r.hasMoved = r.basis != nil && before.Columns.differIn(r.basis.Columns, o.Columns)
 	r.isUnexplained = r.read != nil && len(events) == 0 && !before.isDeleted() && before.mayBeReplacedBy(*r.read, r.audience)
 	o.Lifetime = max(o.Lifetime, r.rule.lifetime)

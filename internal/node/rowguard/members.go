@@ -42,10 +42,12 @@ type members struct {
 
 func (m members) asCheck() checkResult {
 	if m.lacksIDs {
-		return checkResult{state: checkWithoutIDs}
+		return checkResult{state: checkWithoutIDs, found: m.sum()}
 	}
-	return checkResult{checkWithIDs, m.ids}
+	return checkResult{state: checkWithIDs, ids: m.ids, found: m.sum()}
 }
+
+func (m members) sum() string { return digest([]byte(strings.Join(m.Hashes, " "))) }
 
 // hasOwnIDs reports whether the feed may leave out the row from which a membership is removed.
 func hasOwnIDs(m rowcheck.Membership) bool {

@@ -37,11 +37,14 @@ const (
 type checkResult struct {
 	state checkState
 	ids   []membershipID
+	found string // the sum of the members, if they were read
 }
 
 // membersCheck is shared by the writes of one row.
 type membersCheck struct {
 	checkResult
+	beganAt time.Time
+	isFinal bool // see [checkCache.repeatAfter]
 	// validAt is when the check began, or when its ids were last compared with the removed ones.
 	validAt time.Time
 	done    chan struct{} // closed when it is no longer running
@@ -59,15 +62,21 @@ type checkCache struct {
 	lastRemovalAt time.Time
 	// expiredAt is when any row may last have lost a member.
 	expiredAt time.Time
+	// repeatAfter is the age at which a check loads its record once more. Until then, a revision
+	// that was under way on any node can still store a member whom it had read before the removal.
+	repeatAfter time.Duration
 }
 
 func newCheckCache() checkCache {
-	return checkCache{byRow: map[rowID]*membersCheck{}, written: map[rowID]bool{}, removedAt: map[membershipID]time.Time{}}
+	return checkCache{
+		byRow: map[rowID]*membersCheck{}, written: map[rowID]bool{}, removedAt: map[membershipID]time.Time{},
+		repeatAfter: membersCheckInterval,
+	}
 }
 
 // begin replaces the check of a row.
 func (c *checkCache) begin(id rowID, at time.Time) *membersCheck {
-	check := &membersCheck{validAt: at, done: make(chan struct{})}
+	check := &membersCheck{beganAt: at, validAt: at, done: make(chan struct{})}
 	c.forget(id)
 	isFull := c.idCount >= maxCheckedIDs && time.Since(c.clearedAt) > membersCheckInterval
 	if isFull || len(c.byRow) >= maxVerified {
@@ -138,6 +147,9 @@ func (c *checkCache) validate(check *membersCheck) bool {
 func (c *checkCache) admitWrite(id rowID) bool {
 	check := c.byRow[id]
 	if check == nil || check.state == checkRunning || !c.validate(check) {
+		return false
+	}
+	if !check.isFinal && time.Since(check.beganAt) > c.repeatAfter {
 		return false
 	}
 	c.noteWrite(id, check)

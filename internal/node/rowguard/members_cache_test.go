@@ -12,8 +12,8 @@ func TestRemovalEndsOnlyTheChecksThatMayHaveItsID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCheckCache()
 		affected, other, crowded := rowID{key: "1"}, rowID{key: "2"}, rowID{key: "3"}
-		c.end(affected, c.begin(affected, time.Now()), checkResult{checkWithIDs, []membershipID{10, 11}})
-		c.end(other, c.begin(other, time.Now()), checkResult{checkWithIDs, []membershipID{20}})
+		c.end(affected, c.begin(affected, time.Now()), checkResult{state: checkWithIDs, ids: []membershipID{10, 11}})
+		c.end(other, c.begin(other, time.Now()), checkResult{state: checkWithIDs, ids: []membershipID{20}})
 		c.end(crowded, c.begin(crowded, time.Now()), checkResult{state: checkWithoutIDs})
 		if !c.admitWrite(affected) || !c.admitWrite(crowded) {
 			t.Fatal("a new check does not count")
@@ -37,7 +37,7 @@ func TestRemovalEndsOnlyTheChecksThatMayHaveItsID(t *testing.T) {
 func TestForgottenRemovalsEndEveryCheck(t *testing.T) {
 	t.Parallel()
 	c, id := newCheckCache(), rowID{key: "7"}
-	c.end(id, c.begin(id, time.Now()), checkResult{checkWithIDs, []membershipID{0}})
+	c.end(id, c.begin(id, time.Now()), checkResult{state: checkWithIDs, ids: []membershipID{0}})
 	for removed := range membershipID(maxRemovedIDs + 1) {
 		c.noteRemoval(removed)
 	}
@@ -53,7 +53,7 @@ func TestChecksBeyondTheBoundKeepNoIDs(t *testing.T) {
 		var id rowID
 		for i := range 3 * maxCheckedIDs / maxIDsOfRow {
 			id = rowID{key: strconv.Itoa(i)}
-			c.end(id, c.begin(id, time.Now()), checkResult{checkWithIDs, ids})
+			c.end(id, c.begin(id, time.Now()), checkResult{state: checkWithIDs, ids: ids})
 		}
 		if c.idCount != maxCheckedIDs || !c.byRow[id].mustRest() {
 			t.Errorf("got %d ids and the state %d, want %d and a rest", c.idCount, c.byRow[id].state, maxCheckedIDs)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -16,23 +17,6 @@ import (
 // member is left. An undo must not give that member what is written meanwhile. So the first write
 // after a removal compares the members with the record, and has a missing one taken out. If the
 // members cannot be read in time, it marks the record instead.
-
-// outdatedMark has the times of the first and the last write that could not check the members.
-// The last is in the future if the mark also covers the writes until then.
-type outdatedMark struct {
-	First time.Time `json:"first"`
-	Last  time.Time `json:"last"`
-}
-
-func (m outdatedMark) precedes(t time.Time) bool { return !m.First.IsZero() && m.First.Before(t) }
-
-func (m outdatedMark) joinedWith(other outdatedMark) outdatedMark {
-	m.First = cmp.Or(m.First, other.First)
-	if other.Last.After(m.Last) {
-		m.Last = other.Last
-	}
-	return m
-}
 
 // BeforeAppend is [Guards.BeforeWrite] for a name whose row has its record already.
 func (g *Guards) BeforeAppend(ctx context.Context, rule *Rule, name string) error {
@@ -78,21 +62,32 @@ func (r *revision) awaitCheck(ctx context.Context) error {
 			if !received(ctx, last.done) {
 				return ctx.Err()
 			}
-		case r.checks.admitWrite(r.id), last != nil && last.validAt.After(r.began):
+		case r.checks.admitWrite(r.id), last != nil && last.beganAt.After(r.began):
 			r.mu.Unlock()
 			return nil
 		default:
-			mustRest := last.mustRest()
+			plan := checkPlan{mustRest: last.mustRest()}
+			isRepetition := last != nil && r.checks.validate(last)
 			r.began = time.Now()
 			check := r.checks.begin(r.id, r.began)
+			if isRepetition {
+				check.isFinal = true
+				plan.repeats = last.checkResult
+			}
 			r.mu.Unlock()
-			return r.runCheck(ctx, check, mustRest)
+			return r.runCheck(ctx, check, plan)
 		}
 	}
 }
 
-func (r *revision) runCheck(ctx context.Context, check *membersCheck, mustRest bool) error {
-	result, err := r.checkMembers(ctx, mustRest)
+// checkPlan is what a check takes over from the last one of its row.
+type checkPlan struct {
+	mustRest bool
+	repeats  checkResult // zero unless that check is still valid
+}
+
+func (r *revision) runCheck(ctx context.Context, check *membersCheck, plan checkPlan) error {
+	result, err := r.checkMembers(ctx, plan)
 	if err != nil {
 		result = checkResult{state: checkWithoutIDs}
 	}
@@ -108,9 +103,10 @@ func (r *revision) runCheck(ctx context.Context, check *membersCheck, mustRest b
 
 // finishCheckLocked lets the read of a revision count as a check, or makes one due.
 func (r *revision) finishCheckLocked(o owner, b *backlog) {
+	markEnd := r.sightMarkLocked(o.Members.Outdated)
 	switch read := cmp.Or(r.read, r.unconfirmed); {
-	case o.reliesOnMembers() && o.Members.Outdated.Last.After(r.began):
-		r.readAgainLocked(o.Members.Outdated.Last) // Only a later read removes the mark.
+	case o.reliesOnMembers() && !r.began.After(markEnd):
+		r.readAgainLocked(markEnd)
 	case read == nil || read.members.Source == "" || read.members.isCached:
 	case !isSubset(o.Members.Hashes, read.members.Hashes), !b.regrantedAt.Before(r.began):
 		r.checks.forget(r.id)
@@ -162,12 +158,15 @@ func (o *owner) mayRelyOnMembers() bool { return len(o.Members.Hashes) > 0 && !o
 
 var errUnchecked = errors.New("the members of the row could not be checked")
 
-func (r *revision) checkMembers(ctx context.Context, mustRest bool) (checkResult, error) {
+func (r *revision) checkMembers(ctx context.Context, plan checkPlan) (checkResult, error) {
 	stored, o, err := r.loadBesideData(ctx)
 	if err != nil || !o.mayRelyOnMembers() {
 		return checkResult{state: checkNotNeeded}, err
 	}
-	if mustRest && o.reliesOnMembers() {
+	if plan.repeats.found == o.Members.sum() {
+		return plan.repeats, nil
+	}
+	if plan.mustRest && o.reliesOnMembers() {
 		return checkResult{state: checkNotNeeded}, r.markMembers(ctx, stored, o, r.began.Add(membersCheckInterval))
 	}
 	isPruned := r.checkBriefly(ctx, func(ctx context.Context) error { return r.pruneMembers(ctx, o.Members) })
@@ -200,37 +199,36 @@ func (r *revision) pruneMembers(ctx context.Context, recorded members) error {
 	if !slices.ContainsFunc(recorded.Hashes, isRemoved) {
 		return nil
 	}
-	o, err := r.settle(ctx, r.id, pruning)
-	if err == nil && slices.ContainsFunc(o.Members.Hashes, isRemoved) {
-		return errUnchecked
-	}
-	return err
-}
-
-func (r *revision) markMembers(ctx context.Context, stored storedRecord, o owner, until time.Time) error {
-	for {
-		err := r.tryMarkMembers(ctx, stored, o, until)
-		if !errors.Is(err, stream.ErrMoved) {
-			return err
-		}
-		stored, o, err = r.loadBesideData(ctx)
-		if err != nil || !o.mayRelyOnMembers() {
+	for range 2 { // The first revision drops its read if an insert or a deletion was queued.
+		o, err := r.settle(ctx, r.id, pruning)
+		if err != nil || !slices.ContainsFunc(o.Members.Hashes, isRemoved) {
 			return err
 		}
 	}
+	return errUnchecked
 }
 
-func (r *revision) tryMarkMembers(ctx context.Context, stored storedRecord, o owner, until time.Time) error {
-	o.Members.Outdated = o.Members.Outdated.joinedWith(outdatedMark{First: r.began, Last: until})
-	if err := r.save(ctx, stored, o); err != nil {
+// confirmNewMembers reads the members again if another node has written the record since the
+// revision began. That node may have taken out one whom the first read had still found.
+func (r *revision) confirmNewMembers(ctx context.Context, o *owner, before owner, applied feed.Position) error {
+	if r.read == nil || applied <= r.beganBehind || !o.mayRelyOnMembers() || isSubset(o.Members.Hashes, before.Members.Hashes) {
+		return nil
+	}
+	key, err := r.guards.opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
+	if err != nil {
 		return err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.verified, r.id)
-	if len(r.backlogs) < maxBacklogs { // The next read removes the mark.
-		r.noteRegrantLocked(r.id)
+	var present members
+	err = r.readInTime(ctx, func(ctx context.Context, s feed.Snapshot) (err error) {
+		present, err = r.readMembers(ctx, s, key)
+		return err
+	})
+	if err != nil {
+		return err
 	}
+	o.Members.Hashes = slices.DeleteFunc(slices.Clone(o.Members.Hashes), func(hash string) bool {
+		return !slices.Contains(present.Hashes, hash) && !slices.Contains(before.Members.Hashes, hash)
+	})
 	return nil
 }
 
@@ -251,12 +249,4 @@ func (r *revision) loadBesideData(ctx context.Context) (stored storedRecord, o o
 		err = json.Unmarshal(entry.Data, &o)
 	}
 	return storedRecord{Entry: entry, inDatabase: true}, o, err
-}
-
-// markIfApartFromData takes a loaded record. That of a SQLite document waits in the store if the
-// database has not taken it. No edit has checked its members there.
-func (r *revision) markIfApartFromData(stored storedRecord, o *owner) {
-	if r.keeper.Database != nil && r.onSQLite() && !stored.inDatabase && o.reliesOnMembers() {
-		o.Members.Outdated.First = time.Unix(0, 0).UTC()
-	}
 }

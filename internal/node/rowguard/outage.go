@@ -26,6 +26,8 @@ type outage struct {
 	// it. The two differ if several outages were joined.
 	from, to feed.Position
 	endedAt  time.Time
+	// lastMissed is the latest position that an unseen replacement can have.
+	lastMissed feed.Position
 
 	// The ledger's mutex guards the rest.
 	state outageState
@@ -56,7 +58,7 @@ func (o *outage) isRipeLocked(id rowID) bool {
 }
 
 func newOutage(at feed.Position) *outage {
-	return &outage{from: at, to: at, endedAt: time.Now(), disputed: map[string]time.Time{}}
+	return &outage{from: at, to: at, lastMissed: at, endedAt: time.Now(), disputed: map[string]time.Time{}}
 }
 
 // noteOutageLocked ends an outage at the present position. It takes over one that is still open.
@@ -94,6 +96,7 @@ func (l *ledger) noteCommitLocked(scope string, tx *feed.Tx) {
 	a.isDropping = false
 	earlier := a.outage
 	next := l.noteOutageLocked(scope)
+	next.lastMissed = tx.Position
 	if earlier.state == outageAudited || earlier.inserted != nil {
 		next.inserted = a.droppedInserts
 	}

@@ -151,6 +151,7 @@ func (o *owner) apply(e rowEvent, audience rowcheck.Audience, unwatched period) 
 	}
 	if missed := o.missedDeletion(e, unwatched); !missed.IsZero() {
 		o.DeletedAt = missed
+		o.Members = o.Members.trustedAt(e.position)
 		o.WithRelated = len(audience.Related) > 0
 	}
 	if e.columns != nil {
@@ -166,6 +167,7 @@ func (o *owner) noteDeletion(e rowEvent) {
 	o.DeletedInStore = time.Time{}
 	o.WithRelated = e.withRelated
 	o.Grants = e.grants
+	o.Members = o.Members.trustedAt(e.position)
 }
 
 // presumeReplaced withholds the data from before a time, although no deletion is known.
@@ -252,9 +254,6 @@ func (o *owner) judgeSuccessor(e rowEvent, audience rowcheck.Audience) {
 		o.UnprovenAt = time.Time{}
 		o.Members = members{}
 	case o.Members.Source != "" && !hasSameGrants && !o.isIdentifiedBy(e):
-		if o.Members.Outdated.precedes(o.DeletedAt) { // Every member then counts as new.
-			o.Members = members{Source: o.Members.Source}
-		}
 		o.awaitMembers(o.DeletedAt, audience)
 	}
 }

@@ -130,6 +130,7 @@ func (r *revision) saveInDatabase(ctx context.Context, old storedRecord, o owner
 	}
 	switch {
 	case err == nil && !old.inDatabase && old.Data != nil:
+		r.noteArrival()
 		_ = removeRecord(ctx, r.keeper.Store, r.id.logName(), old.position()) // It also expires.
 		return nil
 	case r.noteRefusal(ofRecords, err):

@@ -135,6 +135,7 @@ func New(o Options) *Guards {
 		}
 	}
 	g.ledger = newLedger(g)
+	g.ledger.checks.repeatAfter = max(o.Timeout, membersCheckInterval)
 	o.Engine.Configure(o.Limit, g.checkChanged)
 	return g
 }

@@ -2,14 +2,17 @@ package rowguards_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
@@ -19,20 +22,31 @@ import (
 type recordedMembers struct {
 	Hashes   []string
 	Outdated any
+	record   []byte
 }
 
-// membersStore shows the members in the last record that it has stored.
+// recordOfRuns is the log with the record for the streams of project 7.
+var recordOfRuns = fmt.Sprintf("%s%.16x", logs.RecordPrefix, sha256.Sum256([]byte("stream reply.{}.{}\x007")))
+
+// membersStore shows the members in the last entry of recordOfRuns.
 type membersStore struct {
 	stream.Store
+	appending  sync.Mutex // keeps last in the order of the store
 	last       atomic.Pointer[recordedMembers]
 	wasMarked  atomic.Bool
 	wasDeleted atomic.Bool
 }
 
 func (s *membersStore) Append(ctx context.Context, name string, data []byte, opts stream.AppendOptions) (stream.Appended, error) {
+	if name != recordOfRuns {
+		return s.Store.Append(ctx, name, data, opts)
+	}
+	s.appending.Lock()
+	defer s.appending.Unlock()
 	result, err := s.Store.Append(ctx, name, data, opts)
 	var record struct{ Members *recordedMembers }
 	if err == nil && json.Unmarshal(data, &record) == nil && record.Members != nil {
+		record.Members.record = data
 		s.last.Store(record.Members)
 		if record.Members.Outdated != nil {
 			s.wasMarked.Store(true)
@@ -44,10 +58,25 @@ func (s *membersStore) Append(ctx context.Context, name string, data []byte, opt
 	return result, err
 }
 
+func (s *membersStore) awaitMembers(t *testing.T, want int) {
+	t.Helper()
+	testenv.Eventually(t, fmt.Sprint("a record with ", want, " members"), func() bool { return len(s.last.Load().Hashes) == want })
+}
+
+func (s *membersStore) awaitNoMark(t *testing.T) {
+	t.Helper()
+	testenv.Eventually(t, "a record without a mark", func() bool { return s.last.Load().Outdated == nil })
+}
+
 func shareOnlyAStream(t *testing.T, db *app.Database) (*node, *membersStore) {
+	return shareOnlyAStreamWith(t, db, tidewire.Options{})
+}
+
+func shareOnlyAStreamWith(t *testing.T, db *app.Database, opts tidewire.Options) (*node, *membersStore) {
 	db.Exec(numberMembers + ";" + addEve)
 	store := &membersStore{Store: newRemoteStore()}
-	n := startRetaining(t, db, isMember, tidewire.Options{Streams: store})
+	opts.Streams = store
+	n := startRetaining(t, db, isMember, opts)
 	n.letWritesWait()
 	n.mustRequest("PUT", runPath, `"secret"`)
 	n.wantRead("eve/other", runPath, "secret")
@@ -64,7 +93,7 @@ func TestAppendAheadOfTheFeedIsNotKeptForARemovedMember(t *testing.T) {
 	db.Exec(removeEve)
 	n.mustRequest("POST", runPath, `"news"`)
 	resume()
-	testenv.Eventually(t, "a record without Eve", func() bool { return len(store.last.Load().Hashes) == 2 })
+	store.awaitMembers(t, 2)
 	n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
 	n.wantRead("eve/other", runPath, "deleted row")
 }
@@ -76,15 +105,13 @@ func TestUndoOfACrowdWorksAfterARemovalElsewhere(t *testing.T) {
 		db := openPostgres(t)
 		db.Exec(strings.Replace(addThousandsMore, "3000", size, 1) + ";" + addCydElsewhere)
 		n, store := shareOnlyAStream(t, db)
-		n.commitEach(db, []string{removeCyd})
 		store.wasMarked.Store(false)
-		// Whether it rests or fails, a check can only mark the record.
-		rowguard.LinkOf(n.Node).Guards.SetWritePatience(time.Nanosecond)
-		n.mustRequest("POST", runPath, `"news"`)
+		resume := n.appendUnchecked(db, removeCyd)
 		if got, want := store.wasMarked.Load(), size == "10010"; got != want {
 			t.Errorf("the record of %s members was marked: %v, want %v", size, got, want)
 		}
-		testenv.Eventually(t, "a record without a mark", func() bool { return store.last.Load().Outdated == nil })
+		resume()
+		store.awaitNoMark(t)
 		n.commitEach(db, []string{deleteSeven, equalSeven, strings.Replace(restoreCrowd, "3000", size, 1)})
 		n.wantRead("eve/other", runPath, "news")
 	}
