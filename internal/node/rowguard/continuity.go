@@ -120,8 +120,8 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 	if r.likeness < sameIfMembersAre || o.ForeignUntil.After(before.ForeignUntil) {
 		return nil
 	}
-	trusted := o.Members.trustedAt(r.outage.lastMissed)
-	if r.isExplainedBy(trusted) {
+	recorded := o.Members.doubtedAt(r.outage.lastMissed)
+	if r.likeness == sameIfMembersAre && r.read != nil && recorded.explain(r.read.members) {
 		return nil
 	}
 	r.mu.Lock()
@@ -131,15 +131,8 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 	if !isSuspect {
 		return nil
 	}
-	found, err := r.findProof(ctx, before.Moment, since)
-	if found == provenSame || err != nil {
+	if isSame, err := r.isProvablySame(ctx, before.Moment, since); isSame || err != nil {
 		return err
-	}
-	if found == withoutHistory {
-		trusted = o.Members
-	}
-	if isScanned && r.isExplainedBy(trusted) {
-		return nil
 	}
 	if isSame, err := r.isToldFromTwins(ctx, before); isSame || err != nil {
 		return err
@@ -157,13 +150,9 @@ func (r *revision) judgeOutage(ctx context.Context, o *owner, before owner) erro
 		o.presumeReplaced(r.outage.endedAt)
 	default:
 		o.UnprovenAt = r.outage.endedAt
-		o.Members = trusted
+		o.Members = recorded
 	}
 	return nil
-}
-
-func (r *revision) isExplainedBy(recorded members) bool {
-	return r.likeness == sameIfMembersAre && r.read != nil && recorded.explain(r.read.members)
 }
 
 // isMissingSinceOutage reports whether an audit has found a row gone that no event has deleted.
@@ -175,7 +164,10 @@ func (r *revision) isMissingSinceOutage(o *owner) bool {
 // explain reports whether a read has found only recorded members. If it has found none, those of a
 // new row may be yet to come.
 func (m members) explain(read members) bool {
-	return isSubset(read.Hashes, m.Hashes) && (len(read.Hashes) > 0 || m.AreGone)
+	if len(read.Hashes) == 0 {
+		return m.AreGone
+	}
+	return isSubset(read.Hashes, m.Hashes) && !m.needMoreThan(read.Hashes)
 }
 
 // judgeMembers settles [owner.UnprovenAt] by a read, and records the members that it has found.
@@ -210,45 +202,27 @@ func (r *revision) membersAfter(recorded, read members) members {
 	return recorded.followedBy(read)
 }
 
-// proof is what the database knows about a row since a moment at which its record was right.
-type proof uint8
-
-const (
-	// withoutHistory follows a rewrite or a restore. A mark does not count then, because a
-	// migration also fails the checks of writes, and would so have the data of every busy row
-	// withheld.
-	withoutHistory proof = iota
-	unproven
-	provenSame
-)
-
-func (r *revision) findProof(ctx context.Context, moments ...rowscan.Moment) (found proof, _ error) {
+// isProvablySame asks the database whether the row has lasted since a moment at which its record
+// was right.
+func (r *revision) isProvablySame(ctx context.Context, moments ...rowscan.Moment) (isSame bool, _ error) {
 	opts := r.guards.opts
 	key, err := opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
 	if err != nil {
-		return unproven, err
+		return false, err
 	}
 	err = opts.Database.Read(lanes.Repeatable(ctx), func(s feed.Snapshot) error {
 		for _, moment := range moments {
-			var isSame bool
 			history, err := rowscan.Since(ctx, s, r.basis.Table, moment)
 			if err == nil {
 				isSame, err = history.RulesOutUnseenDeletion(ctx, key)
 			}
-			switch {
-			case errors.Is(err, rowscan.ErrUnknown):
-			case err != nil:
+			if isSame || err != nil && !errors.Is(err, rowscan.ErrUnknown) {
 				return err
-			case isSame:
-				found = provenSame
-				return nil
-			default:
-				found = unproven
 			}
 		}
 		return nil
 	})
-	return found, err
+	return isSame, err
 }
 
 // outageLocked returns the outage in which the row may have been replaced, or nil.
@@ -285,15 +259,15 @@ func (r *revision) compareUnconfirmed(ctx context.Context, o owner) error {
 		found = otherAudience
 	}
 	hasKnownMembers := found == sameIfMembersAre && isSubset(r.unconfirmed.members.Hashes, o.Members.Hashes)
-	if found < sameIfMembersAre || hasKnownMembers && !o.Members.Outdated.isSet() {
+	isDoubtful := o.Members.doubtedAt("").needMoreThan(r.unconfirmed.members.Hashes)
+	if found < sameIfMembersAre || hasKnownMembers && !isDoubtful {
 		return nil
 	}
 	if !o.UnprovenAt.IsZero() {
 		return errUnconfirmedRow
 	}
 	last, _ := r.loadCheckpoint(ctx, r.rule) // Without it, there is only less proof.
-	known, err := r.findProof(ctx, o.Moment, last.Moment)
-	if known == provenSame || known == withoutHistory && hasKnownMembers || err != nil {
+	if isSame, err := r.isProvablySame(ctx, o.Moment, last.Moment); isSame || err != nil {
 		return err
 	}
 	if isSame, err := r.isToldFromTwins(ctx, o); isSame || err != nil {

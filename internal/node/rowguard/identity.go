@@ -132,9 +132,9 @@ func (h *Hold) HasLastedSince(ctx context.Context, then rowscan.Moment) (bool, e
 	if err != nil {
 		return false, err
 	}
-	known, err := r.findProof(ctx, then)
+	hasLasted, err := r.isProvablySame(ctx, then)
 	if err != nil {
 		return false, h.guards.told(r.rule, err)
 	}
-	return known == provenSame, nil
+	return hasLasted, nil
 }

@@ -29,6 +29,8 @@ type members struct {
 	AreGone bool `json:"areGone,omitempty"`
 	// Outdated is set if data was written after one of them may have been removed.
 	Outdated outdatedMark `json:"outdated,omitzero"`
+	// AreAllNeeded is set by [members.doubtedAt], and lasts until the next read.
+	AreAllNeeded bool `json:"areAllNeeded,omitempty"`
 
 	// sumTime is how long a read has taken for the tables with more than maxMembers.
 	sumTime time.Duration

@@ -44,6 +44,19 @@ func (m members) trustedAt(p feed.Position) members {
 	return m
 }
 
+// doubtedAt is [members.trustedAt] for a save or an outage, after which the row is nearly always
+// the same. Most marks follow no removal, so a row that still has all its members keeps its data.
+// If it has only some, those may be the removed ones.
+func (m members) doubtedAt(p feed.Position) members {
+	m.AreAllNeeded = m.AreAllNeeded || m.Outdated.mayPrecede(p)
+	return m
+}
+
+// needMoreThan reports whether a row lacks a member whom it must have.
+func (m members) needMoreThan(hashes []string) bool {
+	return m.AreAllNeeded && !isSubset(m.Hashes, hashes)
+}
+
 // markSighting dates a mark by this node's clock.
 type markSighting struct {
 	first time.Time // of the mark

@@ -81,7 +81,8 @@ func (l *ledger) describeReplacementsLocked(tx *feed.Tx, rule *Rule, replaced ma
 }
 
 func (r *replacement) keepsMembers(recorded members) bool {
-	return r.updatesMember || r.granted.nestsWith(r.revoked) || r.members.nestsWith(recorded.Hashes)
+	hasRecorded := r.members.nestsWith(recorded.Hashes) && !recorded.needMoreThan(r.members)
+	return r.updatesMember || r.granted.nestsWith(r.revoked) || hasRecorded
 }
 
 // findSurvivors sets [revision.survived].
@@ -91,7 +92,7 @@ func (r *revision) findSurvivors(ctx context.Context, o owner, events []rowEvent
 		return nil
 	}
 	for _, e := range events {
-		if e.replaced == nil || e.replaced.keepsMembers(o.Members.trustedAt(e.position)) || r.basis.compare(&o, e) == sameRow {
+		if e.replaced == nil || e.replaced.keepsMembers(o.Members.doubtedAt(e.position)) || r.basis.compare(&o, e) == sameRow {
 			continue
 		}
 		key, err := r.guards.opts.Engine.KeyValues(ctx, r.rule.Entity, r.key())
@@ -176,7 +177,7 @@ func (r *revision) judgeReplacement(o *owner, e rowEvent) {
 		return
 	}
 	hasOnlyOwner := len(r.audience.Columns) > 0 && len(e.replaced.granted)+len(e.replaced.revoked)+len(o.Members.Hashes) == 0
-	keepsMembers := hasOnlyOwner || e.replaced.keepsMembers(o.Members.trustedAt(e.position)) || slices.Contains(r.survived, e.replaced)
+	keepsMembers := hasOnlyOwner || e.replaced.keepsMembers(o.Members.doubtedAt(e.position)) || slices.Contains(r.survived, e.replaced)
 	if keepsMembers && hasSameColumns || r.isSaved {
 		return
 	}
@@ -185,6 +186,6 @@ func (r *revision) judgeReplacement(o *owner, e rowEvent) {
 		o.presumeReplaced(e.receivedAt)
 	case sameIfMembersAre:
 		o.awaitMembers(e.receivedAt, r.audience)
-		o.Members = o.Members.trustedAt(e.position)
+		o.Members = o.Members.doubtedAt(e.position)
 	}
 }

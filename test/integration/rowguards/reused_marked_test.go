@@ -18,6 +18,7 @@ import (
 
 const (
 	undoForEve      = deleteSeven + ";" + equalSeven + ";" + addEve
+	touchMembers    = "UPDATE members SET role = role"
 	rewriteProjects = "ALTER TABLE projects ADD rank float DEFAULT random()"
 )
 
@@ -73,16 +74,18 @@ func TestMarkOfANodeWithAFastClockEnds(t *testing.T) {
 
 func TestMarkCountsAcrossAnOutage(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ whileStopped, user, want string }{
-		"an undo":   {undoForEve, "eve/other", "deleted row"},
-		"an edit":   {editSeven, "ann/acme", "news"},
-		"a rewrite": {rewriteProjects, "ann/acme", "news"},
+	for name, c := range map[string]struct{ change, whileStopped, user, want string }{
+		"an undo":                     {removeEve, undoForEve, "eve/other", "deleted row"},
+		"an undo and a rewrite":       {removeEve, undoForEve + ";" + rewriteProjects, "eve/other", "deleted row"},
+		"an edit":                     {removeEve, editSeven, "ann/acme", "news"},
+		"a rewrite without a removal": {touchMembers, rewriteProjects, "ann/acme", "news"},
+		"an edit without a proof":     {touchMembers, editSeven + ";" + touchMembers, "ann/acme", "news"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := openPostgres(t)
 			n, store := shareOnlyAStream(t, db)
-			n.appendUnchecked(db, removeEve)
+			n.appendUnchecked(db, c.change)
 			n.stop()
 			db.Exec(c.whileStopped)
 			startRetaining(t, db, isMember, tidewire.Options{Streams: store}).wantRead(c.user, runPath, c.want)
@@ -117,6 +120,19 @@ func TestMarkCountsOnlyForALaterSave(t *testing.T) {
 	}
 }
 
+func TestMarkDoesNotSpoilASaveOfAllMembers(t *testing.T) {
+	t.Parallel()
+	for _, others := range []string{"SELECT 1", addThousandsMore} {
+		db := openPostgres(t)
+		db.Exec(others)
+		n, _ := shareOnlyAStream(t, db)
+		resume := n.appendUnchecked(db, touchMembers)
+		n.commitEach(db, []string{undoForEve + ";" + addAnn + ", (7, 'bob', 'viewer');" + others})
+		resume()
+		n.wantRead("ann/acme", runPath, "news")
+	}
+}
+
 func TestMarkedRecordDropsItsLastMembers(t *testing.T) {
 	t.Parallel()
 	db := openPostgres(t)
@@ -141,8 +157,10 @@ func TestRecordArrivesInSQLiteWithAMark(t *testing.T) {
 		CREATE TRIGGER refuse BEFORE INSERT ON _tidewire_leftovers BEGIN SELECT raise(ABORT, 'refused'); END`))
 	n := startSharedPage(t, db)
 	n.wantDocument("ann", http.StatusOK, "")
-	n.commitEach(db, []string{"DROP TRIGGER refuse", addAnn})
-	n.wantDocument("ann", http.StatusOK, "")
+	const adopt = "/v1/row-guards/document/page.7/adopt" // It reads the row and saves its record.
+	n.request("POST", adopt, backendKey, "")
+	n.commitEach(db, []string{"DROP TRIGGER refuse"})
+	n.mustRequest("POST", adopt, "")
 	awaitRecord(t, db, "arrivals", "hashes%outdated")
 	testenv.Eventually(t, "a record without a mark", func() bool {
 		return len(db.Rows("SELECT 1 FROM _tidewire_leftovers WHERE record NOT LIKE '%outdated%'")) > 0
