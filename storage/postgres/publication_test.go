@@ -36,7 +36,12 @@ func TestTablesWithUnpublishedKindsOfChangesAreRefused(t *testing.T) {
 			}
 			writer := connect(t, e.url)
 			exec(t, writer, `BEGIN; INSERT INTO t VALUES (2); DELETE FROM t`)
-			e.exec(mend)
+			repair := mend
+			if e.value("current_setting('server_version_num')") > "18" {
+				// Otherwise the feed sets this when it adds the table, which causes another reset.
+				repair += `; ALTER PUBLICATION tidewire SET (publish_generated_columns = stored)`
+			}
+			e.exec(repair)
 			if r := e.sink.reset(t); r.reason != "the publication was altered" {
 				t.Errorf("reset: %s", r.reason)
 			}
