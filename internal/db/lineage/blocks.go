@@ -199,12 +199,31 @@ func (s *Statement) parseWrite(b *block, ts tokens) {
 		b.sources = slices.Insert(b.sources, 0, target)
 		b.joined = slices.Concat(target.outputs, b.joined)
 	}
+	s.parseVersions(b, table, as)
+}
+
+// parseVersions adds the old and the new row, and takes WITH (OLD AS o, NEW AS n) out of the list.
+func (s *Statement) parseVersions(b *block, table tokens, as *assignments) {
+	var aliases tokens
+	if b.list.beginWith("with") {
+		aliases, b.list = b.list[1:].cutParentheses()
+	}
 	for _, version := range []string{"old", "new"} {
 		from := s.tableSource(table)
+		if version == "new" {
+			s.markWritten(from, as)
+		}
+		if alias := aliases.after(version).at(1); isName(alias) {
+			from.alias = alias
+			b.versions = slices.Insert(b.versions, 0, from) // It hides a default name that it equals.
+			continue
+		}
 		from.alias = sqltext.Token{Kind: sqltext.Word, Raw: version, Text: version}
 		b.versions = append(b.versions, from)
 	}
-	s.markWritten(b.versions[1], as)
+	for _, t := range aliases {
+		s.understood[t.Pos] = true
+	}
 }
 
 // findNamed returns the block that an enclosing WITH has defined so far, or nil.

@@ -33,6 +33,8 @@ var readsOfStatements = map[string]string{
 	"UPDATE t x SET a = x.a IS DISTINCT FROM y.a FROM t y RETURNING *":                         "[[new] [old]]",
 	"UPDATE ONLY s.t SET a = 1 FROM (u JOIN t AS y ON true) RETURNING y.*, s.t.a AS from":      "[[old] [new]]",
 	"INSERT INTO t VALUES ($a) ON CONFLICT DO UPDATE SET a = 1 RETURNING old.a, new.a":         "[[old] [new]]",
+	"UPDATE t SET a = 1 RETURNING WITH (NEW AS n, OLD AS o) o.a, n.a":                          "[[old] [new]]",
+	"UPDATE t SET a = 1 RETURNING WITH (NEW AS old) old.a, a":                                  "[[new] [new]]",
 	"MERGE INTO t x USING t y ON true WHEN MATCHED THEN DELETE RETURNING *":                    "[[old] [new]]",
 	"WITH t AS (UPDATE v SET a = 1 RETURNING a) SELECT t.a, b FROM t, (TABLE s.t) y (b)":       "[[new] [old]]",
 	"WITH u AS (UPDATE t SET a = 1 RETURNING a) SELECT a, 1 FROM u UNION (SELECT *, a FROM t)": "[[new old] [old]]",
