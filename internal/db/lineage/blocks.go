@@ -20,8 +20,9 @@ type block struct {
 	mentions int
 
 	sources []*source
-	// versions are the old and new of PostgreSQL 18, which only a qualified name finds.
-	versions []*source
+	// aliases add no columns to a star. They are the old and new of PostgreSQL 18, and the u of
+	// USING (…) AS u.
+	aliases []*source
 	// joined are the columns of all sources, in the order of a star.
 	joined []output
 	// mergesColumns means that it has USING or a natural join.
@@ -164,6 +165,7 @@ func (s *Statement) parseWrite(b *block, ts tokens) {
 		ts = ts.skip(2)
 	}
 	ts = ts.skipAny("into", "from", "only")
+	ts = slices.Concat(ts.cutParentheses()) // PostgreSQL allows ONLY (people).
 	_, name, rest := ts.cutName()
 	table := ts[:len(ts)-len(rest)]
 	target := s.tableSource(table)
@@ -204,24 +206,24 @@ func (s *Statement) parseWrite(b *block, ts tokens) {
 
 // parseVersions adds the old and the new row, and takes WITH (OLD AS o, NEW AS n) out of the list.
 func (s *Statement) parseVersions(b *block, table tokens, as *assignments) {
-	var aliases tokens
+	var renames tokens
 	if b.list.beginWith("with") {
-		aliases, b.list = b.list[1:].cutParentheses()
+		renames, b.list = b.list[1:].cutParentheses()
 	}
 	for _, version := range []string{"old", "new"} {
 		from := s.tableSource(table)
 		if version == "new" {
 			s.markWritten(from, as)
 		}
-		if alias := aliases.after(version).at(1); isName(alias) {
+		if alias := renames.after(version).at(1); isName(alias) {
 			from.alias = alias
-			b.versions = slices.Insert(b.versions, 0, from) // It hides a default name that it equals.
+			b.aliases = slices.Insert(b.aliases, 0, from) // It hides a default name that it equals.
 			continue
 		}
 		from.alias = sqltext.Token{Kind: sqltext.Word, Raw: version, Text: version}
-		b.versions = append(b.versions, from)
+		b.aliases = append(b.aliases, from)
 	}
-	for _, t := range aliases {
+	for _, t := range renames {
 		s.understood[t.Pos] = true
 	}
 }

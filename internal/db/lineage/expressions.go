@@ -110,12 +110,15 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 		order, _ := clauses.skip(2).cutParentheses()
 		return s.computedBy(b, function, order.after("by"))
 	}
+	if s.dialect == sqltext.PostgreSQL && slices.Contains(standardConstructors, function) {
+		return s.readsInConstructor(b, function, ts, clauses)
+	}
 	arguments := argumentsIn(ts)
 	by := aggregateOf(ts, clauses)
 	switch withoutBinary(function) {
 	case "exists":
 		return nil
-	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json":
+	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json", "json_scalar":
 		return atLeast(Copied, s.readsInAll(b, arguments))
 	case "cast":
 		return s.castTo(ts.after("as"), s.readsInAll(b, arguments))
@@ -127,9 +130,9 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 		return flattened(converted(s.readsInAll(b, arguments)))
 	case "json_set":
 		return s.readsInSet(b, arguments)
-	case "json_agg", "array_agg", "json_group_array":
+	case "json_agg", "json_agg_strict", "array_agg", "json_group_array":
 		return aggregated(by, s.readsInAll(b, arguments))
-	case "json_object_agg", "json_group_object":
+	case "json_object_agg", "json_object_agg_strict", "json_object_agg_unique", "json_object_agg_unique_strict", "json_group_object":
 		return s.readsInPairs(b, by, arguments)
 	case "string_agg", "group_concat":
 		return flattened(aggregated(by, s.readsInAll(b, arguments)))

@@ -35,6 +35,7 @@ var readsOfStatements = map[string]string{
 	"INSERT INTO t VALUES ($a) ON CONFLICT DO UPDATE SET a = 1 RETURNING old.a, new.a":         "[[old] [new]]",
 	"UPDATE t SET a = 1 RETURNING WITH (NEW AS n, OLD AS o) o.a, n.a":                          "[[old] [new]]",
 	"UPDATE t SET a = 1 RETURNING WITH (NEW AS old) old.a, a":                                  "[[new] [new]]",
+	`UPDATE ONLY (t) U&"\0078" SET a = 1 RETURNING JSON_OBJECT('r': a), x.a`:                   "[[new.r:copied] [new]]",
 	"MERGE INTO t x USING t y ON true WHEN MATCHED THEN DELETE RETURNING *":                    "[[old] [new]]",
 	"WITH t AS (UPDATE v SET a = 1 RETURNING a) SELECT t.a, b FROM t, (TABLE s.t) y (b)":       "[[new] [old]]",
 	"WITH u AS (UPDATE t SET a = 1 RETURNING a) SELECT a, 1 FROM u UNION (SELECT *, a FROM t)": "[[new old] [old]]",

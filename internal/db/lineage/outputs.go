@@ -133,7 +133,7 @@ func (s *Statement) expandStar(b *block, item tokens) []output {
 // sourceNamed searches the innermost block first.
 func (s *Statement) sourceNamed(b *block, name sqltext.Token) *source {
 	for ; b != nil && isName(name); b = b.parent {
-		for _, from := range slices.Concat(b.sources, b.versions) {
+		for _, from := range slices.Concat(b.sources, b.aliases) {
 			if s.nameOf(from.alias) == s.nameOf(name) {
 				return from
 			}

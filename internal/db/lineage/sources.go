@@ -107,12 +107,15 @@ func (s *Statement) parseFrom(b *block, ts tokens) {
 		for _, item := range joins.split("join") {
 			right := len(b.joined)
 			s.parseJoined(b, item.skipAny("only"))
-			using, _ := item.after("using").cutParentheses()
+			using, afterUsing := item.after("using").cutParentheses()
 			if kind.contain("natural") || len(using) > 0 {
 				b.mergesColumns = true
 				j := join{left: b.joined[left:right], right: b.joined[right:], keepsRight: kind.contain("right", "full")}
 				j.shared = s.sharedNames(j, using)
 				b.joined = slices.Concat(b.joined[:left], j.merged(s.dialect))
+				if afterUsing.beginWith("as") {
+					s.aliasSharedColumns(b, afterUsing.at(1), b.joined[left:], j.shared)
+				}
 			}
 			if len(item.after("on", "using").after("on", "using")) > 0 {
 				b.nestsJoins = true
@@ -120,6 +123,15 @@ func (s *Statement) parseFrom(b *block, ts tokens) {
 			kind = item[item.index("natural", "right", "full"):]
 		}
 	}
+}
+
+// aliasSharedColumns takes the u of USING (…) AS u.
+func (s *Statement) aliasSharedColumns(b *block, alias sqltext.Token, merged []output, shared []string) {
+	from := &source{alias: alias}
+	for _, name := range shared {
+		from.outputs = append(from.outputs, outputsNamed(merged, name)...)
+	}
+	b.aliases = append(b.aliases, from)
 }
 
 func (s *Statement) parseJoined(b *block, item tokens) {

@@ -25,6 +25,9 @@ func lex(text string, dialect sqltext.Dialect) (ts tokens) {
 			ts = append(ts, t)
 		}
 	}
+	if dialect == sqltext.PostgreSQL {
+		return joinUnicodeNames(text, ts)
+	}
 	return ts
 }
 

@@ -10,7 +10,8 @@ import (
 
 // takeAnyRow are the functions for which a row that is built from the same columns is the same.
 var takeAnyRow = strings.Fields(`to_json to_jsonb row_to_json json_agg jsonb_agg array_agg count
-	json_build_object jsonb_build_object json_build_array jsonb_build_array json_object_agg jsonb_object_agg`)
+	json_build_object jsonb_build_object json_build_array jsonb_build_array json_object_agg jsonb_object_agg
+	json_arrayagg json_agg_strict jsonb_agg_strict`)
 
 // findWholeRows notes where a block, apart from its subqueries, uses a row that can be rebuilt.
 func (s *Statement) findWholeRows(b *block) {

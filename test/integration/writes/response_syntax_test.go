@@ -1,0 +1,101 @@
+package writes_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+)
+
+func TestResponsesJudgeOldAndNewRowsOnPostgreSQL18(t *testing.T) {
+	t.Parallel()
+	w := partsOnPostgres(t, 18)
+	statements := []string{
+		"UPDATE parts SET lot = 5 WHERE id = 1 RETURNING %s",
+		"UPDATE parts SET team = 2, note = 'handed over' WHERE id = 1 RETURNING %s",
+		"INSERT INTO parts (id, code) VALUES (1, '') ON CONFLICT (id) DO UPDATE SET lot = 5 RETURNING %s",
+		"WITH gone AS (DELETE FROM parts WHERE id = 1 RETURNING %s) SELECT * FROM gone",
+		"MERGE INTO parts USING (SELECT 1 AS k) s ON id = k WHEN MATCHED THEN UPDATE SET lot = 5 RETURNING %s",
+	}
+	// Each list has the former note once.
+	lists := []string{
+		"old.note, new.lot",
+		"to_jsonb(old) AS j",
+		"WITH (OLD AS o) o.*",
+		"WITH (OLD AS o) new.id, to_jsonb(o) AS j",
+		"WITH (OLD AS o) jsonb_build_object('was', o.note) AS j",
+		`WITH (NEW AS o, OLD AS "O") "O".note, o.lot`,
+		"WITH (OLD AS new) new.note",
+		"WITH (OLD AS new, NEW AS old) new.note, old.lot",
+	}
+	for _, statement := range statements {
+		for _, list := range lists {
+			w.wantNoteOnlyForAnn(fmt.Sprintf(statement, list))
+		}
+	}
+}
+
+func TestResponsesJudgeStandardJSONOnPostgreSQL18(t *testing.T) {
+	t.Parallel()
+	w := partsOnPostgres(t, 16)
+	for _, value := range []string{
+		"JSON_OBJECT('a': note)",
+		"JSON_OBJECT('a' VALUE lot, 'b' VALUE note ABSENT ON NULL WITH UNIQUE KEYS RETURNING jsonb)",
+		"JSON_OBJECT('a': note RETURNING text FORMAT JSON)",
+		"JSON_OBJECT('a': to_json(note) FORMAT JSON, 'b': 1)",
+		"JSON_OBJECT(note: 1)",
+		"json_object(ARRAY['a', note])",
+		"JSON_ARRAY(note NULL ON NULL)",
+		"JSON_ARRAY(SELECT note FROM parts RETURNING jsonb)",
+		"JSON_ARRAY(SELECT p FROM parts p)",
+		"JSON_SCALAR(note)",
+		"(SELECT JSON_OBJECT('a' VALUE value) FROM (SELECT note AS value FROM parts) p)",
+		"(SELECT JSON_ARRAYAGG(p) FROM parts p)",
+		"(SELECT JSON_ARRAYAGG(p) FROM (SELECT note FROM parts) p)",
+		"(SELECT JSON_ARRAYAGG(note ORDER BY lot NULL ON NULL RETURNING jsonb) FILTER (WHERE id > 0) FROM parts)",
+		"(SELECT JSON_OBJECTAGG(id: note) FROM parts)",
+		"(SELECT jsonb_agg_strict(p) FROM parts p)",
+		"(SELECT json_object_agg_unique(id, note) FROM parts)",
+	} {
+		w.wantNoteOnlyForAnn("UPDATE parts SET lot = 5 RETURNING " + value + " AS j")
+	}
+}
+
+func TestResponsesJudgeRowsUnderRareFormsOfNames(t *testing.T) {
+	t.Parallel()
+	w := partsOnPostgres(t, 14)
+	for _, sql := range []string{
+		"UPDATE ONLY (parts) p SET lot = 5 RETURNING to_jsonb(p)",
+		"DELETE FROM ONLY (public.parts) RETURNING to_jsonb(parts)",
+		"UPDATE parts SET lot = 5 RETURNING (SELECT to_jsonb(u) FROM parts a JOIN parts b USING (note) AS u)",
+		"UPDATE parts SET lot = 5 FROM parts a JOIN parts b USING (note) AS u RETURNING u.*",
+		`UPDATE U&"p\0061rts" SET lot = 5 RETURNING to_jsonb(parts)`,
+		`UPDATE parts u&"!+000070!!" UESCAPE '!' SET lot = 5 RETURNING to_jsonb("p!".note)`,
+	} {
+		w.wantNoteOnlyForAnn(sql)
+	}
+}
+
+func partsOnPostgres(t *testing.T, minVersion int) *world {
+	w := newWorld(t, onPostgres, nil)
+	if len(w.rows(fmt.Sprint("SELECT 'older' WHERE current_setting('server_version_num')::int / 10000 < ", minVersion))) > 0 {
+		t.Skip("scripts/test-matrix runs this test on PostgreSQL 18")
+	}
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	w.serveParts("parts", "id", inOwnTeam)
+	return w
+}
+
+func (w *world) wantNoteOnlyForAnn(sql string) {
+	name := w.declare(tidewire.Write{SQL: []string{sql}})
+	for user, want := range map[string][]string{"ann": {"ann-1"}, "bob": nil} {
+		w.exec("DELETE FROM parts; INSERT INTO parts (id, code, note) VALUES (1, '', 'ann-1')")
+		got := w.post(user, name, "", "{}")
+		if !strings.Contains(got, `"result":`) || !slices.Equal(notesIn(got), want) {
+			w.t.Errorf("%s: %s got %s, want the notes %v", sql, user, strings.TrimSpace(got), want)
+		}
+	}
+}
