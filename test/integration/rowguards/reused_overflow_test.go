@@ -45,7 +45,8 @@ func TestFullQueueMissesNoReuseOfAnObject(t *testing.T) {
 	for id := reused; id <= unopened; id++ {
 		must(store.Append(t.Context(), object.LogName(fmt.Sprint("project.", id)), []byte("secret"), stream.AppendOptions{}))
 	}
-	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{Streams: store, DurableStreams: newStoreThatIsDown()}, func(n *tidewire.Node) {
+	opts := tidewire.Options{Streams: store, DurableStreams: newStoreThatIsDown(), CommandTimeout: testenv.Patience}
+	n := startWith(t, db.Open(app.OpenOptions{}), opts, func(n *tidewire.Node) {
 		declareProjects(t, n, inOrg)
 		declareTeams(t, n, func(pattern string, row *tidewire.RowGuard) error {
 			return n.DurableStream(pattern, tidewire.DurableStreamOptions{Guard: tidewire.Authenticated, Row: row})
@@ -57,6 +58,9 @@ func TestFullQueueMissesNoReuseOfAnObject(t *testing.T) {
 	n.fillQueue(db)
 	db.Exec("DELETE FROM projects WHERE id IN (101, 102, 104, 106); UPDATE projects SET org = 'other'")
 	db.Exec("INSERT INTO projects (id, org) VALUES (101, 'other'), (102, 'acme'), (104, 'other'), (106, 'other')")
+	// The full queue slows the node down. While its feed is behind, a reused key gets GUARD_FAILED.
+	n.catchUp()
+	n.awaitFeed()
 	n.wantRead("eve/other", logOf(reused), "deleted row")
 	n.wantRead("eve/other", logOf(reusedWithoutRecord), "deleted row")
 	n.wantRead("ann/acme", logOf(undone), "entries")
