@@ -86,11 +86,17 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 	if !describes {
 		return schema, nil
 	}
-	t := &tracer{w: w, db: db, shown: shown, schema: schema, relations: map[string]lineage.Relation{}, triggers: map[row.Name][]row.Row{}}
+	t := &tracer{
+		w: w, db: db, shown: shown, schema: schema,
+		relations: map[string]lineage.Relation{}, triggers: map[row.Name][]row.Row{}, results: map[string][]string{},
+	}
 	for _, s := range w.sql {
-		var catalog lineage.Catalog
+		var catalog *lineage.Catalog
 		if s.returning {
-			catalog = func(name string) lineage.Relation { return t.relation(ctx, name) }
+			catalog = &lineage.Catalog{
+				Relation:        func(name string) lineage.Relation { return t.relation(ctx, name) },
+				FunctionColumns: func(name string) []string { return t.functionColumns(ctx, name) },
+			}
 		}
 		t.parsed = append(t.parsed, lineage.Parse(s.text, sqltext.DialectOf(w.db.Engine()), catalog))
 	}

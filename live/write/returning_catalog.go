@@ -29,6 +29,7 @@ type tracer struct {
 	parsed    []*lineage.Statement // for each statement of the write
 	relations map[string]lineage.Relation
 	triggers  map[row.Name][]row.Row
+	results   map[string][]string // the columns of functions
 	functions map[string]function // nil until it is needed
 	err       error               // the first failure, which makes the schema invalid
 }
@@ -58,7 +59,7 @@ func (t *tracer) describeTable(ctx context.Context, name row.Name) (err error) {
 	return err
 }
 
-// relation is the [lineage.Catalog].
+// relation implements [lineage.Catalog.Relation].
 func (t *tracer) relation(ctx context.Context, name string) lineage.Relation {
 	found, isKnown := t.relations[name]
 	if isKnown || t.err != nil {

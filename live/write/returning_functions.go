@@ -54,6 +54,31 @@ func (t *tracer) function(ctx context.Context, name string) function {
 	return t.functions[name]
 }
 
+// describeResults selects each list of columns that a function of some name has in FROM, as JSON.
+const describeResults = `SELECT DISTINCT coalesce(CASE
+		WHEN typtype = 'c' THEN (SELECT pg_catalog.jsonb_agg(attname ORDER BY attnum)
+			FROM pg_catalog.pg_attribute WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped)
+		WHEN typtype IN ('b', 'e', 'r') THEN coalesce(outputs, '[""]')
+		WHEN typname = 'record' AND pg_catalog.jsonb_array_length(outputs) > 1 AND NOT outputs ? '' THEN outputs
+	END, 'null')::text
+	FROM pg_catalog.pg_proc JOIN pg_catalog.pg_type t ON t.oid = prorettype,
+		LATERAL (SELECT pg_catalog.jsonb_agg(coalesce(proargnames[i], '') ORDER BY i) AS outputs
+			FROM pg_catalog.generate_subscripts(proargmodes, 1) i WHERE proargmodes[i] IN ('o', 'b', 't')) parameters
+	WHERE proname = $1::text::name`
+
+// functionColumns implements [lineage.Catalog.FunctionColumns].
+func (t *tracer) functionColumns(ctx context.Context, name string) []string {
+	columns, isKnown := t.results[name]
+	if isKnown || t.err != nil {
+		return columns
+	}
+	if lists := t.texts(ctx, 1, describeResults, name); len(lists) == 1 {
+		t.fail(json.Unmarshal([]byte(lists[0][0].Text()), &columns))
+	}
+	t.results[name] = columns
+	return columns
+}
+
 // summaries return none of the values of their argument, although no catalog says so.
 var summaries = strings.Fields(`md5 sha224 sha256 sha384 sha512 digest hmac count length json_array_length
 	json_typeof jsonb_typeof json_object_keys jsonb_object_keys akeys skeys`)

@@ -158,12 +158,15 @@ func soleParam(expression tokens) string {
 // withoutCasts returns a copy of an expression without the names of types and the word CAST.
 func withoutCasts(ts tokens) (rest tokens) {
 	for ts = ts.skipAny("cast"); len(ts) > 0; ts = ts.skipAny("cast") {
-		if !ts.beginWith("::", "as") {
+		if !ts.beginWith("::", "as", "collate") {
 			rest = append(rest, ts[0])
 			ts = ts[1:]
 			continue
 		}
 		_, _, ts = ts[1:].cutName()
+		if ts.beginWith(intervalUnits...) {
+			ts = ts[1:].skipAny("to").skipAny(intervalUnits...)
+		}
 		_, ts = ts.skipAny("precision", "varying").cutParentheses()
 		ts = ts.skipAny("with", "without", "time", "zone", "[", "]")
 	}

@@ -18,6 +18,8 @@ type block struct {
 	with []*block
 	// mentions counts the sources that read it by its name.
 	mentions int
+	// define is set for the placeholder of a definition of WITH that is not parsed yet.
+	define func()
 
 	sources []*source
 	// aliases add no columns to a star. They are the old and new of PostgreSQL 18, and the u of
@@ -67,35 +69,13 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 // parseConditions notes which blocks of WITH the remaining subqueries read. Their values reach no
 // list, so their tables are not described.
 func (s *Statement) parseConditions(b *block) {
-	defer func(catalog Catalog) { s.catalog = catalog }(s.catalog)
+	defer func(catalog *Catalog) { s.catalog = catalog }(s.catalog)
 	s.catalog = nil
 	for i, t := range b.body {
 		if isAny(t, "select", "with") && b.body.at(i-1).Is("(") && s.blocks[t.Pos] == nil {
 			s.parseBlock(b.body[i:].before(")"), b)
 		}
 	}
-}
-
-// parseWith returns what follows the WITH clause.
-func (s *Statement) parseWith(b *block, ts tokens) tokens {
-	isRecursive := ts.at(1).Is("recursive")
-	for ts.beginWith("with", ",") {
-		ts = ts[1:].skipAny("recursive")
-		name := ts.at(0)
-		columns, rest := ts.skip(1).cutParentheses()
-		body, rest := rest.skipAny("as", "not", "materialized").cutParentheses()
-		earlier := b.with
-		if isRecursive {
-			b.with = append(b.with, &block{name: s.nameOf(name), list: columns, outputs: unknownOutputs()})
-		}
-		named := s.parseBlock(body, b)
-		named.name = s.nameOf(name)
-		named.outputs = s.renamed(named.outputs, columns)
-		b.with = slices.Concat(earlier, []*block{named})
-		s.understood[name.Pos] = true
-		ts = rest.skip(min(rest.index(verbs...), rest.index(",", "(")))
-	}
-	return ts
 }
 
 // parseBranches takes the operands of set operations, or a single one in parentheses.
@@ -107,9 +87,6 @@ func (s *Statement) parseBranches(b *block, ts tokens) {
 			branch, _ = branch.cutParentheses()
 		}
 		from := s.subquerySource(branchSource, s.parseBlock(branch, b))
-		if b.sources == nil {
-			s.beginRecursion(b, from.outputs)
-		}
 		b.sources = append(b.sources, from)
 		if isReturned {
 			returned = append(returned, from.outputs)
@@ -117,20 +94,6 @@ func (s *Statement) parseBranches(b *block, ts tokens) {
 		isReturned = ts.at(ts.index(setOperations...)).Is("union")
 	}
 	b.outputs = united(returned)
-}
-
-// beginRecursion takes the first branch of a block. What later steps pass on from earlier ones is
-// of unknown rows.
-func (s *Statement) beginRecursion(b *block, first []output) {
-	if b.parent == nil || len(b.parent.with) == 0 {
-		return
-	}
-	if itself := b.parent.with[len(b.parent.with)-1]; itself.tokens == nil {
-		itself.outputs = s.renamed(first, itself.list)
-		for i, o := range itself.outputs {
-			itself.outputs[i].reads = withoutRows(o.reads)
-		}
-	}
 }
 
 func (s *Statement) parseValues(b *block, ts tokens) {
@@ -169,7 +132,8 @@ func (s *Statement) parseWrite(b *block, ts tokens) {
 	_, name, rest := ts.cutName()
 	table := ts[:len(ts)-len(rest)]
 	target := s.tableSource(table)
-	target.alias, rest = cutAlias(name, rest)
+	target.alias, rest = cutAlias(name, rest, afterTarget)
+	target.hasAlias = target.alias != name
 	s.understood[name.Pos] = true
 	as.table = s.nameOf(name)
 	as.alias = s.nameOf(target.alias)
@@ -226,16 +190,6 @@ func (s *Statement) parseVersions(b *block, table tokens, as *assignments) {
 	for _, t := range renames {
 		s.understood[t.Pos] = true
 	}
-}
-
-// findNamed returns the block that an enclosing WITH has defined so far, or nil.
-func (b *block) findNamed(name string) *block {
-	for ; b != nil; b = b.parent {
-		if i := slices.IndexFunc(b.with, func(named *block) bool { return named.name == name }); i >= 0 {
-			return b.with[i]
-		}
-	}
-	return nil
 }
 
 func (b *block) isGrouped() bool { return b.body.beginWith("select") && len(b.body.after("group")) > 0 }

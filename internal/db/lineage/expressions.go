@@ -28,12 +28,12 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 		return itemOf(s.readsIn(b, ts[:len(ts)-3]))
 	case cast == len(ts)-2 && ts.last().Is("text"):
 		return atLeast(Copied, flattened(s.readsIn(b, ts[:cast])))
-	case cast < len(ts) && (ts[cast].Is("collate") && cast == len(ts)-2 || len(withoutCasts(ts[cast:])) == 0):
-		return s.castTo(ts[cast:], s.readsIn(b, ts[:cast]))
+	case cast < len(ts) && len(withoutCasts(ts[cast:])) == 0:
+		return s.castTo(ts[cast:].before("collate"), s.readsIn(b, ts[:cast]))
 	case len(afterOperand(ts)) > 0:
 		return s.computedFrom(b, ts)
-	case len(inside) == 1 && len(rest) == 2 && s.columnNamed(b, inside[0]) == nil:
-		return s.readsOfName(b, inside[0], rest[1])
+	case len(inside) == 1 && len(rest) == 2 && s.columnNamed(b, inside[0]) == nil && s.sourceNamed(b, inside[0]) != nil:
+		return s.readsOfName(b, reference{qualifier: inside[0], name: rest[1]})
 	case len(inside) > 0 && len(rest) == 2 && isName(rest[1]):
 		return memberOf(s.nameOf(rest[1]), s.readsInParentheses(b, inside))
 	case ts.beginWith("("):
@@ -41,17 +41,17 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 	case ts.beginWith("case"):
 		return s.readsInCase(b, ts[1:])
 	}
-	qualifier, name, afterName := ts.cutName()
+	ref, afterName := cutReference(ts)
 	if len(afterName) == 0 {
-		return s.readsOfName(b, qualifier, name)
+		return s.readsOfName(b, ref)
 	}
 	arguments, clauses := afterName.cutParentheses()
-	return s.readsInCall(b, s.nameOf(name), arguments, clauses)
+	return s.readsInCall(b, s.nameOf(ref.name), arguments, clauses)
 }
 
 func (s *Statement) readsInParentheses(b *block, ts tokens) []Read {
 	switch {
-	case isSubquery(ts):
+	case isScalar(ts):
 		return s.readsInScalar(b, ts)
 	case len(ts.split(",")) == 1:
 		return s.readsIn(b, ts)
@@ -63,36 +63,10 @@ func isSubquery(ts tokens) bool {
 	return ts.beginWith("select", "with", "values") || ts.beginWith("(") && len(ts.after(setOperations...)) > 0
 }
 
-// readsOfName takes a column, or a whole row, whose columns become the members of an object.
-func (s *Statement) readsOfName(b *block, qualifier, name sqltext.Token) (reads []Read) {
-	var found []output
-	whole := s.sourceNamed(b, qualifier)
-	switch {
-	case !isName(qualifier):
-		found = s.columnNamed(b, name)
-		whole = s.sourceNamed(b, name)
-	case whole != nil:
-		found = outputsNamed(whole.outputs, s.nameOf(name))
-	}
-	switch {
-	case found != nil:
-		s.understood[name.Pos] = true
-		return changed(readsOf(found), func(r *Read) { r.IsNamed = r.IsNamed || r.Form == Plain })
-	case whole == nil && isName(name):
-		return unknownReads(b.joined)
-	case whole == nil:
-		return nil
-	case isName(qualifier) && !name.Is("*") && !isAny(name, "to_json", "to_jsonb", "row_to_json"):
-		return unknownReads(whole.outputs)
-	}
-	for _, o := range whole.outputs {
-		if o.name == "" {
-			reads = append(reads, rearranged(o.reads)...)
-		} else {
-			reads = append(reads, asMember(Object{s, name.Pos}, o.name, o.reads)...)
-		}
-	}
-	return replacedBy(func(member string) bool { return len(outputsNamed(whole.outputs, member)) > 1 }, reads)
+// isScalar takes the inside of parentheses that are not those of a call, where ORDER BY and FOR
+// could belong to the function.
+func isScalar(ts tokens) bool {
+	return isSubquery(ts) || ts.beginWith("(") && len(ts.after(afterBranches...)) > 0
 }
 
 func (s *Statement) readsInScalar(b *block, ts tokens) []Read {
@@ -116,7 +90,7 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 	arguments := argumentsIn(ts)
 	by := aggregateOf(ts, clauses)
 	switch withoutBinary(function) {
-	case "exists":
+	case "exists", "operator":
 		return nil
 	case "to_json", "row_to_json", "array_to_json", "json_strip_nulls", "json", "json_scalar":
 		return atLeast(Copied, s.readsInAll(b, arguments))
@@ -151,7 +125,11 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 }
 
 func argumentsIn(ts tokens) []tokens {
-	return ts.skipAny("distinct", "all").before("order", "as").split(",")
+	arguments := ts.skipAny("distinct", "all").before("order").split(",")
+	for i, argument := range arguments {
+		arguments[i] = argument.before("as")
+	}
+	return arguments
 }
 
 func (s *Statement) readsInAll(b *block, expressions []tokens) (reads []Read) {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
@@ -26,15 +27,21 @@ type Relation struct {
 	Definition string
 }
 
-// Catalog describes a relation by its name as it is written. Nil knows none.
-type Catalog func(name string) Relation
+// Catalog describes what a statement reads. Nil knows nothing.
+type Catalog struct {
+	// Relation takes a name as it is written.
+	Relation func(name string) Relation
+	// FunctionColumns returns the columns that PostgreSQL's functions of a name have in FROM, or
+	// nil if they depend on the call. A single value that takes its name from the alias has "".
+	FunctionColumns func(function string) []string
+}
 
 // Statement is a parsed statement.
 type Statement struct {
 	text    string
 	dialect sqltext.Dialect
 	tokens  tokens
-	catalog Catalog
+	catalog *Catalog
 	outer   *block
 	// blocks has all of them, by the position of their first tokens.
 	blocks map[int]*block
@@ -46,10 +53,13 @@ type Statement struct {
 	lastWrite   int // the position of the last token of any write, apart from its RETURNING
 	sources     int // how many have been numbered
 	views       int // how many are around this text
+	// trials counts the calls of [Statement.trial], and is shared with their results.
+	trials  *int
+	isTrial bool
 }
 
 // Parse takes a statement whose parameters are separate tokens.
-func Parse(text string, dialect sqltext.Dialect, catalog Catalog) *Statement {
+func Parse(text string, dialect sqltext.Dialect, catalog *Catalog) *Statement {
 	s := &Statement{text: withoutTableCommands(text, dialect), dialect: dialect, catalog: catalog}
 	s.parse()
 	return s
@@ -72,6 +82,8 @@ func (s *Statement) parse() {
 	s.blocks = map[int]*block{}
 	s.understood = map[int]bool{}
 	s.tokens = lex(s.text, s.dialect).skipAny(";").before(";")
+	markNames(s.tokens, s.dialect)
+	s.trials = new(int)
 	s.outer = s.parseBlock(s.tokens, nil)
 }
 
@@ -133,8 +145,9 @@ type Read struct {
 	// Functions are those that have rearranged the value.
 	Functions []string
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
-	IsNamed  bool
-	isInView bool
+	IsNamed bool
+	// viewLacksKey serves [Read.ViewOmits] when the row has become unknown.
+	viewLacksKey bool
 	// aggregates are those around the value, from the innermost.
 	aggregates []aggregate
 	// Written is nil unless this is a row as the statement has inserted or updated it.
@@ -151,7 +164,7 @@ type Object struct {
 func (r Read) ViewOmits(column string) bool {
 	at := slices.IndexFunc(r.Row, func(from *source) bool { return from.isView })
 	if at < 0 {
-		return r.isInView
+		return r.viewLacksKey
 	}
 	isAggregatedByView := r.IsAggregated() && r.aggregates[0].depth < len(r.Row[at:])
 	// A UNION may have another table's key in the same place. That is unusable, but not omitted.
@@ -164,8 +177,9 @@ func (r Read) ViewOmits(column string) bool {
 
 // Reads returns what is behind each column that the database has described.
 func (s *Statement) Reads(columns []sqltx.Column) (all [][]Read) {
+	stored := sync.OnceValue(s.storedColumns)
 	for i, c := range columns {
-		reads := slices.Clone(outputAt(s.outer.outputs, i, len(columns), s.fold(c.Name)).reads)
+		reads := s.expandUnresolved(c, outputAt(s.outer.outputs, i, len(columns), s.fold(c.Name)).reads, stored)
 		if s.dialect == sqltext.PostgreSQL && !holdsJSON(c.Type) { // SQLite's JSON is text.
 			reads = flattened(reads)
 		}
@@ -205,7 +219,7 @@ func holdsJSON(t row.Type) bool {
 func (s *Statement) nameOf(t sqltext.Token) string {
 	switch t.Kind {
 	case sqltext.Word:
-		return lowerASCII(t.Text)
+		return s.fold(lowerASCII(t.Text))
 	case sqltext.QuotedName:
 		return s.fold(t.Text)
 	}
@@ -217,8 +231,14 @@ func (s *Statement) fold(name string) string {
 	if s.dialect == sqltext.SQLite {
 		return lowerASCII(name)
 	}
+	if len(name) > maxNameBytes {
+		return strings.ToValidUTF8(name[:maxNameBytes], "")
+	}
 	return name
 }
+
+// maxNameBytes is the length to which PostgreSQL cuts a name.
+const maxNameBytes = 63
 
 func lowerASCII(name string) string {
 	return strings.Map(func(r rune) rune {

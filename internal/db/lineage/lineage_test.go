@@ -14,12 +14,14 @@ import (
 )
 
 var (
-	columnA = sqltx.Column{Column: row.Column{Name: "a"}, Table: row.Name{Table: "t"}, Origin: "a"}
+	columnA = sqltx.Column{Column: row.Column{Name: "a"}, Table: row.Name{Schema: "s", Table: "t"}, Origin: "a"}
 	twoJSON = slices.Repeat([]sqltx.Column{{Column: row.Column{Type: row.Type{Kind: row.JSON}}}}, 2)
 )
 
 // catalog has the table t and its view v, each with the column a.
-func catalog(name string) lineage.Relation {
+var catalog = &lineage.Catalog{Relation: relation, FunctionColumns: func(string) []string { return nil }}
+
+func relation(name string) lineage.Relation {
 	return map[string]lineage.Relation{
 		"t":   {Columns: []sqltx.Column{columnA}},
 		"s.t": {Columns: []sqltx.Column{columnA}},
@@ -88,6 +90,8 @@ func FuzzWithKeys(f *testing.F) {
 	f.Add("DELETE FROM t RETURNING ARRAY(SELECT value #> '{a}' FROM json_each(to_json(t))), mode() WITHIN GROUP (ORDER BY (t).a)")
 	f.Add("DELETE FROM t RETURNING (SELECT json_agg(DISTINCT a) FROM v), (SELECT a b FROM t WHERE b ORDER BY random() LIMIT 1)")
 	f.Add("DELETE FROM t RETURNING (SELECT json_object_agg(e.k, value) FROM json_each(to_json(t)) e (k)), a")
+	f.Add("WITH RECURSIVE r (b) AS (SELECT a FROM t UNION SELECT to_json(r) FROM r) CYCLE b SET c USING p SELECT p, x 'y' FROM r, f() AS (z int)")
+	f.Add("DELETE FROM t RETURNING (SELECT a FROM unnest(ARRAY['b']) a, json_populate_record(NULL::t, '{}')), CAST(CASE WHEN a THEN b ELSE (t).a END AS c)")
 	for sql := range readsOfStatements {
 		f.Add(sql)
 	}

@@ -136,11 +136,20 @@ func (s *Statement) computedFrom(b *block, ts tokens) (reads []Read) {
 			rest = rest.after("]")
 		case len(rest) == 0 && ts.operators(testOperators...) != nil: // Its brackets do not match.
 		default:
-			reads = append(reads, s.readsIn(b, ts[:len(ts)-len(rest)])...)
+			reads = append(reads, s.readsInOperand(b, ts[:len(ts)-len(rest)])...)
 		}
 		ts = rest
 	}
 	return computed(reads)
+}
+
+// readsInOperand takes an unknown name for a part of the syntax, as in AT TIME ZONE or days => 1.
+func (s *Statement) readsInOperand(b *block, ts tokens) []Read {
+	if ref, rest := cutReference(ts); len(rest) == 0 {
+		reads, _ := s.resolve(b, ref)
+		return reads
+	}
+	return s.readsIn(b, ts)
 }
 
 // computedBy takes a call of a function whose effect is unknown.
@@ -148,7 +157,11 @@ func (s *Statement) computedBy(b *block, function string, arguments tokens) []Re
 	if isSubquery(arguments) {
 		return computed(s.readsInScalar(b, arguments))
 	}
-	return changed(computed(s.readsInAll(b, argumentsIn(arguments))), func(r *Read) {
+	return passedTo(function, s.readsInAll(b, argumentsIn(arguments)))
+}
+
+func passedTo(function string, arguments []Read) []Read {
+	return changed(computed(arguments), func(r *Read) {
 		r.Functions = slices.Concat(r.Functions, []string{function})
 	})
 }

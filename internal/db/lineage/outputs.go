@@ -1,11 +1,6 @@
 package lineage
 
-import (
-	"slices"
-	"strings"
-
-	"github.com/tidewire/tidewire/internal/db/sqltext"
-)
+import "slices"
 
 // output is a column of a block or a source.
 type output struct {
@@ -13,6 +8,8 @@ type output struct {
 	reads []Read
 	// isUnknown makes it stand for any number of columns, such as those of a function.
 	isUnknown bool
+	// columns has all names that an unknown output stands for, or is nil if they may be any.
+	columns []string
 	// followsTable means that it comes from a table's star, to which a migration may add columns.
 	followsTable bool
 }
@@ -34,79 +31,40 @@ func unknownOutputs() []output { return []output{{isUnknown: true}} }
 
 func isUnknown(o output) bool { return o.isUnknown }
 
-// unknownReads returns the operands of the functions among some outputs.
+// unknownReads returns the reads of the outputs without known names, such as those of a function.
 func unknownReads(outputs []output) []Read {
-	return readsOf(slices.DeleteFunc(slices.Clone(outputs), func(o output) bool { return !o.isUnknown }))
+	return readsOf(slices.DeleteFunc(slices.Clone(outputs), func(o output) bool { return o.name != "" }))
 }
 
 func (s *Statement) parseList(b *block) {
 	for _, item := range b.list.split(",") {
 		if item.last().Is("*") {
 			b.outputs = append(b.outputs, s.expandStar(b, item)...)
-			continue
+		} else {
+			b.outputs = append(b.outputs, s.parseItem(b, item))
 		}
-		value, name := cutLabel(item)
-		// Without AS, the last name may also be an operand, unless a call precedes it.
-		if len(value) < len(item) && value.last().Is(")") && !value.contain("operator") {
-			s.understood[name.Pos] = true
-		}
-		o := output{name: s.nameOf(name), reads: bounded(s.readsIn(b, value))}
-		if inner := s.blocks[value.at(1).Pos]; inner != nil && value.beginWith("(") && len(value) == len(item) {
-			o.name = inner.outputs[0].name
-		}
-		if s.dialect == sqltext.PostgreSQL && len(value) == len(item) {
-			o.name = defaultName(value, o.name)
-		}
-		b.outputs = append(b.outputs, o)
 	}
-	if len(b.outputs) == 0 || len(b.outputs) > maxOutputs {
+	switch {
+	case b.body.beginWith("select") && b.body.at(1).Is("from"): // PostgreSQL allows an empty list.
 		b.outputs = unknownOutputs()
+	case len(b.outputs) == 0, len(b.outputs) > maxOutputs:
+		b.outputs = unresolvedOutputs()
 	}
 }
 
-// defaultName corrects the name of an unlabeled item in PostgreSQL, which is "" if it is unknown.
-// That of a mere operand must not be used, since moved.to_json would call that function.
-func defaultName(value tokens, first string) string {
-	inside, rest := value.skipAny("cast").cutParentheses()
+func (s *Statement) parseItem(b *block, item tokens) output {
+	value, label := s.cutLabel(item)
+	reads := bounded(s.readsIn(b, value))
 	switch {
-	case value.beginWith("case"):
-		return first
-	case isOperation(value), len(value) == 1 && !isName(value[0]):
-		return "?column?"
-	case inside == nil, inside.beginWith("select", "with"), rest.beginWith("."):
-		return first
+	case value.withoutParentheses().last().Is("*"): // PostgreSQL expands (people.*) too, and ignores a label.
+		return output{isUnknown: true, reads: computed(reads)}
+	case len(value) == len(item):
+		return output{name: s.defaultName(value), reads: reads}
+	case value.last().Is(")") && !value.contain("operator"):
+		// Without AS, the last name may also be an operand, unless a call precedes it.
+		s.understood[label.Pos] = true
 	}
-	name := defaultName(inside, first)
-	if isCast := len(rest) > 0 || value.beginWith("cast"); isCast && name != first {
-		return ""
-	}
-	return name
-}
-
-func isOperation(value tokens) bool {
-	operators := strings.Fields("is not and or in like ilike similar")
-	for _, t := range value {
-		if t.Kind == sqltext.Symbol && !isAny(t, ".", "::", "(", "[") && !slices.Contains(operators, t.Text) {
-			operators = append(operators, t.Text)
-		}
-	}
-	return value.index(operators...) < len(value)
-}
-
-// cutLabel returns the expression of an item, and the token after which the database names it.
-func cutLabel(item tokens) (value tokens, name sqltext.Token) {
-	last, previous := item.last(), item.at(len(item)-2)
-	endsValue := isAny(previous, ")", "]") || previous.Kind != sqltext.Symbol && !previous.Is("collate")
-	switch {
-	case previous.Is("as"):
-		return item[:len(item)-2], last
-	case len(item) > 1 && isName(last) && endsValue && !isAny(last, "end", "null", "true", "false", "precision", "varying", "zone"):
-		return item[:len(item)-1], last
-	case previous.Is("."):
-		return item, last
-	}
-	_, name, _ = item.skipAny("(", "cast").cutName()
-	return item, name
+	return output{name: s.nameOf(label), reads: reads}
 }
 
 func (s *Statement) expandStar(b *block, item tokens) []output {
@@ -114,42 +72,20 @@ func (s *Statement) expandStar(b *block, item tokens) []output {
 		b.stars = append(b.stars, star{item, b.sources})
 		return b.joined
 	}
-	qualifier, _, _ := item.cutName()
+	ref, _ := cutReference(item)
 	if inside, _ := item.cutParentheses(); len(inside) == 1 {
-		qualifier = inside[0]
+		ref.qualifier = inside[0]
 	}
-	from := s.sourceNamed(b, qualifier)
-	isComposite := item.beginWith("(") && s.columnNamed(b, qualifier) != nil
+	from := s.sourceFor(b, ref)
+	isComposite := item.beginWith("(") && s.columnNamed(b, ref.qualifier) != nil
 	if from == nil || isComposite {
 		return []output{{isUnknown: true, reads: computed(s.readsIn(b, item[:max(len(item)-2, 0)]))}}
 	}
 	if slices.Contains(b.sources, from) && !item.beginWith("(") {
-		s.understood[qualifier.Pos] = true
+		s.understood[ref.qualifier.Pos] = true
 		b.stars = append(b.stars, star{item, []*source{from}})
 	}
 	return from.outputs
-}
-
-// sourceNamed searches the innermost block first.
-func (s *Statement) sourceNamed(b *block, name sqltext.Token) *source {
-	for ; b != nil && isName(name); b = b.parent {
-		for _, from := range slices.Concat(b.sources, b.aliases) {
-			if s.nameOf(from.alias) == s.nameOf(name) {
-				return from
-			}
-		}
-	}
-	return nil
-}
-
-// columnNamed searches no further than the first block that may have the column.
-func (s *Statement) columnNamed(b *block, name sqltext.Token) []output {
-	for ; b != nil; b = b.parent {
-		if found := outputsNamed(b.joined, s.nameOf(name)); found != nil || slices.ContainsFunc(b.joined, isUnknown) {
-			return found
-		}
-	}
-	return nil
 }
 
 func outputsNamed(outputs []output, name string) (found []output) {
@@ -182,17 +118,40 @@ func bounded(reads []Read) (fewer []Read) {
 }
 
 // outputAt returns column i of a result that has some width. Between unknown outputs, only the name
-// hints at it, so its rows are unknown.
+// hints at it, so its rows are unknown. The name is "" if it may differ from that of the output.
 func outputAt(outputs []output, i, width int, name string) output {
-	fits := len(outputs) == width || slices.ContainsFunc(outputs, isUnknown)
+	start, end := unknownSpan(outputs)
 	fromEnd := len(outputs) - (width - i)
 	switch {
-	case fits && i < len(outputs) && !slices.ContainsFunc(outputs[:i+1], isUnknown):
+	case start == end && len(outputs) != width:
+		return output{name: name, reads: unresolved()}
+	case i < start:
 		return outputs[i]
-	case fits && fromEnd >= 0 && !slices.ContainsFunc(outputs[fromEnd:], isUnknown):
+	case fromEnd >= end:
 		return outputs[fromEnd]
 	}
-	return output{name: name, reads: slices.Concat(withoutRows(readsOf(outputsNamed(outputs, name))), unknownReads(outputs))}
+	var reads []Read
+	for _, o := range outputs[start:end] {
+		switch {
+		case o.isUnknown:
+			reads = append(reads, o.reads...)
+		case name == "", o.name == "", o.name == name:
+			reads = append(reads, withoutRows(o.reads)...)
+		}
+	}
+	return output{name: name, reads: bounded(reads)}
+}
+
+// unknownSpan returns the shortest range with all unknown outputs, or an empty one at the end.
+func unknownSpan(outputs []output) (start, end int) {
+	start, end = len(outputs), len(outputs)
+	for i, o := range outputs {
+		if o.isUnknown {
+			start = min(start, i)
+			end = i + 1
+		}
+	}
+	return start, end
 }
 
 func withoutRows(reads []Read) []Read { return changed(reads, func(r *Read) { r.Row = nil }) }
@@ -201,13 +160,13 @@ func withoutRows(reads []Read) []Read { return changed(reads, func(r *Read) { r.
 func united(branches [][]output) []output {
 	known := slices.IndexFunc(branches, func(outputs []output) bool { return !slices.ContainsFunc(outputs, isUnknown) })
 	if known < 0 {
-		return slices.Concat(unknownOutputs(), slices.Concat(branches...), unknownOutputs())
+		return unitedAtEnds(branches)
 	}
 	all := slices.Clone(branches[known])
-	for i, o := range all {
+	for i := range all {
 		var same []output
 		for _, branch := range branches {
-			same = append(same, outputAt(branch, i, len(all), o.name))
+			same = append(same, outputAt(branch, i, len(all), ""))
 		}
 		all[i].name = same[0].name
 		all[i].reads = changed(readsOf(same), func(r *Read) {
@@ -217,6 +176,30 @@ func united(branches [][]output) []output {
 		})
 	}
 	return all
+}
+
+// unitedAtEnds takes branches that all have unknown outputs, so only their first and last columns
+// can be matched.
+func unitedAtEnds(branches [][]output) []output {
+	if len(branches) < 2 {
+		return slices.Concat(branches...)
+	}
+	leading, trailing := maxOutputs, maxOutputs
+	for _, outputs := range branches {
+		start, end := unknownSpan(outputs)
+		leading = min(leading, start)
+		trailing = min(trailing, len(outputs)-end)
+	}
+	var first, last [][]output
+	var between []output
+	for _, outputs := range branches {
+		end := len(outputs) - trailing
+		first = append(first, outputs[:leading])
+		between = append(between, outputs[leading:end]...)
+		last = append(last, outputs[end:])
+	}
+	middle := output{isUnknown: true, reads: withoutRows(readsOf(between))}
+	return slices.Concat(united(first), []output{middle}, united(last))
 }
 
 func (r Read) isMissingFrom(o output) bool {
@@ -250,8 +233,14 @@ func (s *Statement) renamed(outputs []output, list tokens) []output {
 	outputs = slices.Clone(outputs)
 	for i, name := range list.split(",") {
 		if i == len(outputs) || outputs[i].isUnknown {
+			for later := range outputs[i:] { // It may be one of their columns that loses its name.
+				outputs[i+later].columns = nil
+			}
 			known := slices.DeleteFunc(slices.Clone(outputs[i:]), isUnknown)
 			reads := slices.Concat(withoutRows(readsOf(known)), unknownReads(outputs[i:]))
+			if i == len(outputs) {
+				reads = unresolved()
+			}
 			outputs = slices.Insert(outputs, i, output{reads: reads})
 		}
 		outputs[i].name = s.nameOf(name.at(0))

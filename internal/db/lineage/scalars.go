@@ -86,7 +86,7 @@ func (r *rewrite) repeatForSQLite(b *block, key Key, carrier string) (expression
 		none = "json_array(NULL" + strings.Repeat(", NULL", len(all)-1) + ")"
 		pick = " -> " + strconv.Itoa(own)
 	}
-	item, _ := cutLabel(b.list)
+	item, _ := r.cutLabel(b.list)
 	first := slices.Index(b.tokens, b.list[0])
 	selecting := func(list string) string {
 		return "(" + r.render(b.tokens[:first]) + " " + list + " " + r.render(b.tokens[first+len(b.list):]) + ")"

@@ -9,11 +9,13 @@ import (
 
 // source is a table or a subquery that a block reads.
 type source struct {
-	kind    sourceKind
-	number  int
-	alias   sqltext.Token // or else its name
-	outputs []output
-	isView  bool
+	kind     sourceKind
+	number   int
+	alias    sqltext.Token // or else its name
+	hasAlias bool
+	schema   string // of a table or a view
+	outputs  []output
+	isView   bool
 	// block is nil unless the source is a subquery that may be rewritten.
 	block *block
 	// wholeRows are the mentions of its row that [rewrite.rebuildRow] can replace.
@@ -37,12 +39,15 @@ const (
 // maxViews bounds how deeply views are followed into other views.
 const maxViews = 8
 
-var afterTable = strings.Fields(`set where returning using on inner left right full cross natural tablesample
-	values select table default overriding with indexed not`)
+// These words are no aliases, behind a table in FROM and behind the one that is written.
+var (
+	afterTable  = strings.Fields("where returning using on inner left right full cross natural tablesample indexed not")
+	afterTarget = slices.Concat(afterTable, strings.Fields("set values select table default overriding with"))
+)
 
 func (s *Statement) newSource(kind sourceKind) *source {
 	s.sources++
-	return &source{kind: kind, number: s.sources, outputs: unknownOutputs()}
+	return &source{kind: kind, number: s.sources, outputs: unresolvedOutputs()}
 }
 
 func (s *Statement) subquerySource(kind sourceKind, inner *block) *source {
@@ -57,7 +62,14 @@ func (s *Statement) tableSource(name tokens) *source {
 	if s.catalog == nil || len(name) == 0 {
 		return from
 	}
-	relation := s.catalog(s.textOf(name))
+	relation := s.catalog.Relation(s.textOf(name))
+	if relation.Columns == nil {
+		if s.views > 0 && len(name) > 1 { // A view may read a schema to which no entity has access.
+			from.outputs = unknownOutputs()
+		}
+		return from
+	}
+	from.schema = relation.Columns[0].Table.Schema
 	view := &Statement{text: relation.Definition, dialect: s.dialect, views: s.views + 1}
 	if view.views <= maxViews {
 		view.catalog = s.catalog
@@ -72,17 +84,22 @@ func (s *Statement) tableSource(name tokens) *source {
 	for i, c := range relation.Columns {
 		o := output{name: s.fold(c.Name), reads: []Read{{Column: c, Row: Row{}}}, followsTable: true}
 		if relation.Definition != "" {
-			o.reads = changed(outputAt(view.outer.outputs, i, len(relation.Columns), o.name).reads, func(r *Read) {
-				r.isInView = true
+			o.reads = changed(outputAt(view.outer.outputs, i, len(relation.Columns), "").reads, func(r *Read) {
+				r.viewLacksKey = !view.returnsKeyOf(*r)
 				r.IsNamed = r.IsNamed && r.Form != Plain // PostgreSQL stores a star as a list.
 			})
 		}
 		outputs = append(outputs, o)
 	}
-	if outputs != nil {
-		from.outputs = through(from, outputs)
-	}
+	from.outputs = through(from, outputs)
 	return from
+}
+
+// returnsKeyOf reports whether a column of the result is a key, or a part of one, of a read's row.
+func (s *Statement) returnsKeyOf(r Read) bool {
+	isKey := func(other Read) bool { return other.Key && other.Form == Plain && slices.Equal(other.Row, r.Row) }
+	hasKey := func(o output) bool { return slices.ContainsFunc(o.reads, isKey) }
+	return r.Row != nil && !r.IsAggregated() && slices.ContainsFunc(s.outer.outputs, hasKey)
 }
 
 // withDefinitions returns some tokens, followed by those of the views that they may read.
@@ -136,7 +153,7 @@ func (s *Statement) aliasSharedColumns(b *block, alias sqltext.Token, merged []o
 
 func (s *Statement) parseJoined(b *block, item tokens) {
 	inside, rest := item.cutParentheses()
-	alias, _ := cutAlias(sqltext.Token{}, rest)
+	alias, _ := cutAlias(sqltext.Token{}, rest, afterTable)
 	if isJoin(inside) && !isName(alias) {
 		s.parseFrom(b, inside)
 		return
@@ -158,7 +175,7 @@ func (s *Statement) parseSource(b *block, item tokens) (from *source) {
 	item = item.skipAny("lateral")
 	schema, name, rest := item.cutName()
 	inside, afterParentheses := item.cutParentheses()
-	switch named := b.findNamed(s.nameOf(name)); {
+	switch {
 	case isJoin(inside):
 		from = s.aliasedJoin(b, inside)
 		rest = afterParentheses
@@ -172,25 +189,38 @@ func (s *Statement) parseSource(b *block, item tokens) (from *source) {
 	case rest.beginWith("("), name.Is("rows") && rest.beginWith("from"): // It is a function.
 		from = s.newSource(fromSource)
 		inside, rest = rest.skipAny("from").cutParentheses()
+		alias, _ := cutAlias(name, rest.skipAny("with", "ordinality"), afterTable)
 		s.describeFunction(b, from, s.nameOf(name), inside)
+		if from.outputs[0].isUnknown {
+			from.outputs[0].columns = s.functionColumns(b, s.nameOf(name), s.nameOf(alias), inside)
+		}
 		if rest.beginWith("with") {
 			from.outputs = append(from.outputs, output{name: "ordinality"})
 			rest = rest.skip(2)
 		}
-	case named != nil && !isName(schema):
-		from = s.subquerySource(fromSource, named)
-		named.mentions++
-		s.understood[name.Pos] = named.tokens != nil // A recursive mention has none yet.
+	case !isName(schema) && b.findNamed(s.nameOf(name)) != nil:
+		from = s.namedSource(b, name)
 	default:
 		from = s.tableSource(item[:len(item)-len(rest)])
 	}
-	from.alias, rest = cutAlias(name, rest)
-	if from.alias != name {
+	from.alias, rest = cutAlias(name, rest, afterTable)
+	from.hasAlias = from.alias != name
+	if from.hasAlias {
 		s.understood[from.alias.Pos] = true
 	}
 	columns, _ := rest.cutParentheses()
 	from.outputs = s.renamed(from.outputs, columns)
 	return from
+}
+
+func (s *Statement) namedSource(b *block, name sqltext.Token) *source {
+	b.findNamed(s.nameOf(name)).complete()
+	named := b.findNamed(s.nameOf(name))
+	if !s.isTrial {
+		named.mentions++
+	}
+	s.understood[name.Pos] = named.tokens != nil // A recursive mention has none yet.
+	return s.subquerySource(fromSource, named)
 }
 
 // parseWithoutSiblings parses a subquery that does not see the other sources of its block.
@@ -211,12 +241,14 @@ func (s *Statement) aliasedJoin(b *block, inside tokens) *source {
 }
 
 // cutAlias returns the name itself if no alias follows it.
-func cutAlias(name sqltext.Token, ts tokens) (alias sqltext.Token, rest tokens) {
+func cutAlias(name sqltext.Token, ts tokens, keywords []string) (alias sqltext.Token, rest tokens) {
 	ts = ts.skipAny("*")
 	switch {
+	case ts.beginWith("as") && ts.at(1).Is("("): // It only defines the columns of a function.
+		return name, ts[1:]
 	case ts.beginWith("as"):
 		return ts.at(1), ts.skip(2)
-	case isName(ts.at(0)) && !ts.beginWith(afterTable...):
+	case isName(ts.at(0)) && !ts.beginWith(keywords...):
 		return ts[0], ts[1:]
 	}
 	return name, ts

@@ -99,7 +99,8 @@ func (ts tokens) firstOperator(words ...string) int {
 func (ts tokens) onlyLooksLikeClause(i int) bool {
 	t, previous := ts[i], ts.at(i-1)
 	isLabel := t.Kind == sqltext.Word && isAny(previous, ".", "as")
-	return isLabel || t.Is("from") && previous.Is("distinct") || t.Is("group") && previous.Is("within")
+	isComparison := t.Is("from") && previous.Is("distinct") && isAny(ts.at(i-2), "is", "not")
+	return isLabel || isComparison || t.Is("group") && previous.Is("within")
 }
 
 func (ts tokens) before(words ...string) tokens { return ts[:ts.index(words...)] }
@@ -120,6 +121,14 @@ func (ts tokens) cutParentheses() (inside, rest tokens) {
 		return nil, ts
 	}
 	return ts[1:].before(")"), ts[1:].after(")")
+}
+
+// withoutParentheses removes all pairs around the whole.
+func (ts tokens) withoutParentheses() tokens {
+	if inside, rest := ts.cutParentheses(); len(inside) > 0 && len(rest) == 0 {
+		return inside.withoutParentheses()
+	}
+	return ts
 }
 
 // cutName returns the last two parts of a name such as public.people.salary.

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
@@ -31,16 +33,27 @@ func joinUnicodeNames(text string, ts tokens) (joined tokens) {
 }
 
 func unescapeUnicode(name, escape string) string {
-	mark := regexp.QuoteMeta(escape)
-	sequence, err := regexp.Compile(mark + `(` + mark + `|\+[[:xdigit:]]{6}|[[:xdigit:]]{4})`)
-	if err != nil { // The database rejects such a character too.
-		return name
-	}
-	return sequence.ReplaceAllStringFunc(name, func(found string) string {
-		code, err := strconv.ParseInt(found[1:], 16, 32)
-		if err != nil { // The character is doubled.
-			return escape
+	var units []uint16 // Two sequences in a row may be a surrogate pair.
+	for name != "" {
+		var r rune
+		r, name = cutCharacter(name, escape)
+		if utf16.IsSurrogate(r) {
+			units = append(units, uint16(r))
+		} else {
+			units = utf16.AppendRune(units, r)
 		}
-		return string(rune(code))
-	})
+	}
+	return string(utf16.Decode(units))
+}
+
+var codePoint = regexp.MustCompile(`^(\+[[:xdigit:]]{6}|[[:xdigit:]]{4})`)
+
+func cutCharacter(name, escape string) (r rune, rest string) {
+	rest, isEscaped := strings.CutPrefix(name, escape)
+	if digits := codePoint.FindString(rest); isEscaped && digits != "" {
+		code, _ := strconv.ParseInt(digits, 16, 32) // The pattern allows only valid numbers.
+		return rune(code), rest[len(digits):]
+	}
+	r, size := utf8.DecodeRuneInString(rest)
+	return r, rest[size:]
 }

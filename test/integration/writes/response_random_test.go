@@ -34,6 +34,10 @@ func grammarFor(kind string) grammar {
 			"<leaf> <set> <leaf>",
 			"SELECT 1 AS lot, note FROM parts <set> SELECT 1, note FROM (<rows>) a",
 			"SELECT row_number() OVER (ORDER BY note) AS lot, note FROM (<rows>) a",
+			"SELECT lot, (SELECT note FROM <function>) AS note FROM (<rows>) a",
+			"SELECT * FROM (WITH RECURSIVE v AS (SELECT * FROM x), x AS (<rows>) SELECT <own> FROM v a) a",
+			`SELECT * FROM (WITH RECURSIVE y (lot, x, note) AS (SELECT 0, '', '' UNION
+				SELECT y.lot + 1, a.note, y.x FROM y, (<rows>) a WHERE y.lot < 2) SELECT lot, note FROM y) a`,
 			"SELECT DISTINCT <own> FROM (<rows>) a",
 			"SELECT count(*) AS lot, note FROM (<rows>) a GROUP BY <group>",
 			"SELECT * FROM (SELECT <own> FROM (<rows>) a ORDER BY 2, 1 LIMIT 2 OFFSET <n> - 1) a",
@@ -69,9 +73,10 @@ func grammarFor(kind string) grammar {
 			"SELECT <collect>(<distinct> <both>) <pairs>",
 			"SELECT <collect>(v) FROM (SELECT <both> AS v <pairs> GROUP BY 1) g",
 		},
-		"order":   {"note", "1", "1 DESC"},
-		"object":  {"json_object"},
-		"collect": {"json_group_array"},
+		"order":    {"note", "1", "1 DESC"},
+		"object":   {"json_object"},
+		"function": {"json_each('[1]')"},
+		"collect":  {"json_group_array"},
 	}
 	if kind != onSQLite {
 		g["rows"] = append(g["rows"],
@@ -80,6 +85,7 @@ func grammarFor(kind string) grammar {
 			"SELECT lot, note FROM (<rows>) a GROUP BY ROLLUP (note, lot)")
 		g["value"] = append(g["value"], "s", "DISTINCT to_jsonb(s)")
 		g["select"] = append(g["select"], "SELECT ARRAY(SELECT <distinct> note <from>)")
+		g["function"] = []string{"abs(1)", "unnest(ARRAY[1]) u", "json_array_elements('[1]') WITH ORDINALITY"}
 		g["object"] = []string{"jsonb_build_object"}
 		g["collect"] = []string{"jsonb_agg"}
 	}
@@ -105,35 +111,43 @@ func notesIn(text string) []string {
 	return slices.Sorted(slices.Values(ownedNote.FindAllString(text, -1)))
 }
 
-// The database runs each SELECT as declared. A response may omit its value, but must not have
-// another one, or a note of the other user.
 func TestResponsesOfRandomStatementsAgreeWithTheDatabase(t *testing.T) {
+	withTwoOwners(t, func(_ *testing.T, w *world) { w.compareRandomStatements(grammarFor(w.kind)) })
+}
+
+func TestResponsesOfRandomStandardJSONOnPostgreSQL18(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{onPostgres, onSQLite} {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			w := newWorld(t, kind, nil)
-			w.createStaff()
-			w.serveStaff(ownPayroll)
-			w.serveParts("parts", "id", inOwnTeam)
-			w.exec(`INSERT INTO parts (id, code, lot, team, note) VALUES
-				(1, '', 1, 1, 'ann-1'), (2, '', 1, 2, 'bob-2'), (3, '', 2, 1, 'ann-1'), (4, '', 3, 2, 'bob-4'), (5, '', 4, 1, 'ann-5');
-				CREATE VIEW all_parts AS SELECT * FROM parts`)
-			g, answered := grammarFor(kind), 0
-			for seed := range testenv.Size(100, 4000) {
-				random := rand.New(rand.NewPCG(uint64(seed), 0))
-				selected := g.expand(random, "<select>", 3+random.IntN(2))
-				sql := renameAnn + "(" + selected + ") AS j"
-				if kind != onSQLite && seed%2 == 0 {
-					sql = afterRenaming + "SELECT * FROM (" + selected + ") r (j)"
-				}
-				answered += w.compareNotes(sql, notesIn(w.textOf(selected)))
-			}
-			t.Logf("%d responses had notes", answered)
-			if answered < 10 {
-				t.Error("too few responses had notes")
-			}
-		})
+	g := grammarFor(onPostgres)
+	g["value"] = []string{"note", "s", "JSON_OBJECT('n': note)", "JSON_OBJECT('l' VALUE lot, 'n' VALUE note ABSENT ON NULL)"}
+	g["select"] = []string{
+		"SELECT JSON_ARRAYAGG(<value>) <from>",
+		"SELECT JSON_ARRAYAGG(<value> ORDER BY lot RETURNING jsonb) FILTER (WHERE lot > <n>) <from>",
+		"SELECT JSON_ARRAYAGG(JSON_OBJECT('s': s.note, 't': t.note)) <pairs>",
+		"SELECT JSON_OBJECTAGG('n': <value>) <from>",
+		"SELECT JSON_ARRAY(SELECT <value> <from>)",
+	}
+	partsOnPostgres(t, 16).compareRandomStatements(g)
+}
+
+// compareRandomStatements lets the database run each SELECT as declared. A response may omit its
+// value, but must not have another one, or a note of the other user.
+func (w *world) compareRandomStatements(g grammar) {
+	w.exec(`DELETE FROM parts; INSERT INTO parts (id, code, lot, team, note) VALUES
+		(1, '', 1, 1, 'ann-1'), (2, '', 1, 2, 'bob-2'), (3, '', 2, 1, 'ann-1'), (4, '', 3, 2, 'bob-4'), (5, '', 4, 1, 'ann-5');
+		CREATE VIEW all_parts AS SELECT * FROM parts`)
+	answered := 0
+	for seed := range testenv.Size(100, 4000) {
+		random := rand.New(rand.NewPCG(uint64(seed), 0))
+		selected := g.expand(random, "<select>", 3+random.IntN(2))
+		sql := renameAnn + "(" + selected + ") AS j"
+		if w.kind != onSQLite && seed%2 == 0 {
+			sql = afterRenaming + "SELECT * FROM (" + selected + ") r (j)"
+		}
+		answered += w.compareNotes(sql, notesIn(w.textOf(selected)))
+	}
+	w.t.Logf("%d responses had notes", answered)
+	if answered < 10 {
+		w.t.Error("too few responses had notes")
 	}
 }
 

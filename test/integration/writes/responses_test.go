@@ -51,6 +51,7 @@ func (w *world) serveStaff(payroll tidewire.Query) {
 	o := tidewire.Options{Database: w.db, Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 		return &tidewire.Grant{Actor: tidewire.Actor{ID: r.Header.Get("X-User")}}, nil
 	}}
+	o.Limits = tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000}
 	secured := w.kind == onPolicies
 	if secured {
 		o.RowSecurity = tidewire.RowSecurity{Role: "app_user", AnonymousRole: "app_user", Settings: object{"app.user_id": "sub"}}
