@@ -164,11 +164,11 @@ func withoutCasts(ts tokens) (rest tokens) {
 			continue
 		}
 		_, _, ts = ts[1:].cutName()
-		if ts.beginWith(intervalUnits...) {
-			ts = ts[1:].skipAny("to").skipAny(intervalUnits...)
+		_, ts = ts.skipAny(laterTypeWords...).cutParentheses()
+		ts = ts.skipAny("with", "without", "time", "zone", "array")
+		for ts.beginWith("[") {
+			ts = ts[1:].after("]")
 		}
-		_, ts = ts.skipAny("precision", "varying").cutParentheses()
-		ts = ts.skipAny("with", "without", "time", "zone", "[", "]")
 	}
 	return rest
 }

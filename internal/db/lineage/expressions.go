@@ -24,12 +24,12 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 		return nil
 	case ts.beginWith("array") && ts.at(1).Is("[") && len(ts[2:].after("]")) == 0:
 		return inArray(s.readsInAll(b, ts[2:].before("]").split(",")))
-	case ts.at(len(ts)-3).Is("[") && ts.at(len(ts)-2).Kind == sqltext.Number:
-		return itemOf(s.readsIn(b, ts[:len(ts)-3]))
 	case cast == len(ts)-2 && ts.last().Is("text"):
 		return atLeast(Copied, flattened(s.readsIn(b, ts[:cast])))
 	case cast < len(ts) && len(withoutCasts(ts[cast:])) == 0:
 		return s.castTo(ts[cast:].before("collate"), s.readsIn(b, ts[:cast]))
+	case ts.at(len(ts)-3).Is("[") && ts.at(len(ts)-2).Kind == sqltext.Number:
+		return itemOf(s.readsIn(b, ts[:len(ts)-3]))
 	case len(afterOperand(ts)) > 0:
 		return s.computedFrom(b, ts)
 	case len(inside) == 1 && len(rest) == 2 && s.columnNamed(b, inside[0]) == nil && s.sourceNamed(b, inside[0]) != nil:

@@ -9,8 +9,8 @@ import (
 var (
 	// namesInSQLite begin no clause there, and are no operators. Its OFFSET is a part of LIMIT.
 	namesInSQLite = strings.Fields("fetch for offset only lateral ilike tablesample overriding merge array")
-	beforeOperand = strings.Fields(`all and as between by case collate distinct else escape from glob having in is like ilike
-		limit match not on or regexp returning select set then to when where`)
+	beforeOperand = strings.Fields(`all and as between case collate distinct else escape from glob having in is like ilike
+		limit match not on or regexp returning select then to when where`)
 )
 
 // markNames gives the kind of a quoted name to the keywords and strings that are used as names.
@@ -44,8 +44,9 @@ func (ts tokens) isUsedAsName(i int, dialect sqltext.Dialect) bool {
 		return !next.Is("(") && !previous.Is("default")
 	case t.Is("recursive"):
 		return !previous.Is("with") || isAny(next, "as", "(")
-	case isAny(t, "escape", "glob", "match", "regexp", "like"):
-		return !ts.endsOperand(i-1) && !previous.Is("not")
+	case isAny(t, "escape", "glob", "match", "regexp", "like", "between"):
+		isOperator := ts.endsOperand(i-1) || previous.Is("not") && ts.endsOperand(i-2)
+		return !isOperator
 	case dialect != sqltext.SQLite:
 		return false
 	case t.Is("window"):

@@ -10,7 +10,8 @@ import (
 // The names of a subquery's columns become the members of its JSON rows, by which those are
 // filtered. So a name has to be the one that the database gives, or "" if that is unknown.
 
-var intervalUnits = strings.Fields("year month day hour minute second")
+// laterTypeWords continue the name of a type. PostgreSQL takes them as labels only after AS.
+var laterTypeWords = strings.Fields("precision varying character char array year month day hour minute second to")
 
 // cutLabel returns the expression of an item, and its label or the zero token.
 func (s *Statement) cutLabel(item tokens) (value tokens, label sqltext.Token) {
@@ -24,16 +25,16 @@ func (s *Statement) cutLabel(item tokens) (value tokens, label sqltext.Token) {
 }
 
 func (s *Statement) endsWithBareLabel(item tokens) bool {
-	last, previous := item.last(), item.at(len(item)-2)
+	last := item.last()
 	switch {
 	case len(item) < 2, !isName(last), isAny(last, "end", "isnull", "notnull"):
 		return false
-	case s.dialect == sqltext.PostgreSQL && (isAny(last, "precision", "varying") || isAny(last, intervalUnits...)):
+	case s.dialect == sqltext.PostgreSQL && isAny(last, laterTypeWords...):
 		return false
 	case last.Is("zone") && isAny(item.at(len(item)-3), "with", "without"):
 		return false
 	}
-	return item.endsOperand(len(item)-2) || isAny(previous, "by", "set", "between") // These can be columns.
+	return item.endsOperand(len(item)-2)
 }
 
 // defaultName takes an item without a label, whose subqueries are parsed.

@@ -88,6 +88,9 @@ func (s *Statement) readsInCase(b *block, ts tokens) (reads []Read) {
 		reads = append(reads, part...)
 		start = end + 1
 	}
+	if start < len(ts) { // Its END was not recognized.
+		return unresolved()
+	}
 	return reads
 }
 

@@ -17,7 +17,7 @@ func lex(text string, dialect sqltext.Dialect) (ts tokens) {
 	for _, t := range all {
 		joined := text[ts.last().Pos:t.End()]
 		switch {
-		case t.Kind == sqltext.Comment:
+		case t.Kind == sqltext.Comment, t.Is("\v"):
 		case len(ts) > 0 && slices.Contains(longOperators, joined):
 			ts[len(ts)-1].Raw = joined
 			ts[len(ts)-1].Text = joined

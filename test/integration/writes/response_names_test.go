@@ -72,6 +72,9 @@ func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
 			"(SELECT note FROM unnest(ARRAY[NULL::teams]) note)",
 			"(SELECT note FROM jsonb_populate_record(NULL::parts, '{}') r (a, b, c, d, e, f))",
 			"(SELECT public.parts.note)",
+			"note::national character varying(9)", "ARRAY[note]::text ARRAY", "ARRAY[note]::text[1]",
+			`(SELECT CASE WHEN true THEN by END || to_jsonb(parts) FROM (SELECT '{}'::jsonb AS by) s)`,
+			`(SELECT CASE WHEN true THEN NOT match END::text || parts::text FROM (SELECT true AS match) s)`,
 			"parts.quote_literal",
 			"(SELECT to_jsonb(s) FROM (SELECT parts.* AS ignored) s)",
 			"((SELECT note) LIMIT 1)",
@@ -83,6 +86,7 @@ func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
 		},
 		onSQLite: {
 			"(SELECT json_array(note) FROM json_each('[1]'))",
+			"json_array( \vnote)",
 			"(SELECT json_array(x) FROM (SELECT note AS 'x'))",
 			"(SELECT json_array(x) FROM (SELECT note 'x'))",
 			"(SELECT json_array('p'.'note') FROM 'parts' 'p' WHERE p.id = parts.id)",
