@@ -71,6 +71,7 @@ func (t *tracer) relation(ctx context.Context, name string) lineage.Relation {
 	case t.w.def.RowSecurity: // The grants of the role decide about a view, as in queries.
 	case t.w.db.Engine() == row.SQLite:
 		found.Definition = t.sqliteView(ctx, name, found.Columns[0].Table)
+	case found.Columns[0].Origin == "": // It is a keyword such as current_date.
 	default:
 		found.Definition = t.postgresView(ctx, found.Columns)
 	}

@@ -41,6 +41,10 @@ func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tra
 	for _, r := range c.reads {
 		switch p.findKey(ctx, c, r) {
 		case keyUnneeded, keyReturned:
+		case keyOfUnknownColumn:
+			assumed := r.Column
+			assumed.Name = c.Name
+			untraced.Assumed = append(untraced.Assumed, assumed)
 		case keyAdded:
 			if r.IsAggregated() { // Nothing tells which of the rows is behind which part of a list.
 				r.Path = nil
@@ -64,12 +68,16 @@ const (
 	keyReturned
 	keyAdded
 	keyMissing
+	keyOfUnknownColumn
 	// keyOmittedByView makes a view count as a table without an entity.
 	keyOmittedByView
 )
 
 // findKey adds a key unless the statement returns one that belongs to the value for certain.
 func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) keySource {
+	if r.IsAssumed {
+		return keyOfUnknownColumn
+	}
 	isHidden := !p.w.shows(r.Column)
 	if r.Key || isHidden && !r.Row.IsInBranch() {
 		return keyUnneeded

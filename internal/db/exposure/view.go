@@ -98,6 +98,8 @@ type Need struct {
 type Untraced struct {
 	// Omitted go only to the users who can query all rows, and Sent go to all.
 	Omitted, Sent []sqltx.Column
+	// Assumed may be behind a value of unknown origin, whose name each of them has.
+	Assumed []sqltx.Column
 }
 
 // Responder is what a declared write offers to Tidewire's other packages.

@@ -22,8 +22,8 @@ type block struct {
 	define func()
 
 	sources []*source
-	// aliases add no columns to a star. They are the old and new of PostgreSQL 18, and the u of
-	// USING (…) AS u.
+	// aliases add no columns to a star. They are the old and new of PostgreSQL 18, the u of
+	// USING (…) AS u, and the tables of SQLite's (a JOIN b) AS j.
 	aliases []*source
 	// joined are the columns of all sources, in the order of a star.
 	joined []output
@@ -58,6 +58,7 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 		s.parseValues(b, body[1:].before(afterBranches...))
 	}
 	s.parseList(b)
+	s.markErasableKeys(b)
 	if len(ts) > 0 && s.blocks[ts[0].Pos] == nil { // A first branch begins at the same token.
 		s.blocks[ts[0].Pos] = b
 	}

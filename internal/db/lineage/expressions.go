@@ -149,7 +149,7 @@ func (s *Statement) readsInSet(b *block, arguments []tokens) []Read {
 		return flattened(converted(s.readsInAll(b, arguments)))
 	}
 	kept := withoutMembers(path, converted(s.readsIn(b, arguments[0])))
-	return append(kept, asMember(Object{s, arguments[1][0].Pos}, path[0], s.readsIn(b, arguments[2]))...)
+	return append(kept, asMember(Object{s.original, arguments[1][0].Pos}, path[0], s.readsIn(b, arguments[2]))...)
 }
 
 // readsInCoalesce takes a choice between stored values for a computation.
@@ -173,7 +173,7 @@ func (s *Statement) readsInObject(b *block, arguments []tokens) (reads []Read) {
 	for pair := range slices.Chunk(arguments, 2) {
 		value := s.readsIn(b, pair[len(pair)-1])
 		if name := withoutCasts(pair[0]); isLiteral(name) && !mayTruncate(pair[0]) {
-			reads = append(reads, asMember(Object{s, arguments[0].at(0).Pos}, name[0].Text, value)...)
+			reads = append(reads, asMember(Object{s.original, arguments[0].at(0).Pos}, name[0].Text, value)...)
 		} else {
 			both := slices.Concat(s.readsInAll(b, pair[:len(pair)-1]), value)
 			reads = append(reads, rearranged(both)...)

@@ -254,8 +254,10 @@ func (r *rewrite) existingParts(key Key) (parts []string) {
 // outputFor returns the name under which the first source of a row has one of its columns, or "".
 // mayShare accepts an output that has the same column of other rows too.
 func (r Row) outputFor(table row.Name, column string, mayShare bool) string {
-	isOther := func(read Read) bool { return read.Form != Plain || read.Table != table || read.Origin != column }
-	isOfRow := func(read Read) bool { return slices.Equal(read.Row, r) }
+	isOther := func(read Read) bool {
+		return read.Form != Plain || read.MayBeReplaced || read.Table != table || read.Origin != column
+	}
+	isOfRow := func(read Read) bool { return slices.Equal(read.Row, r) || r[0].isView && r.leadsTo(read.Row) }
 	for _, o := range r[0].outputs {
 		isAlone := len(o.reads) == 1 && !o.reads[0].IsMixedKey
 		hasColumn := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther)

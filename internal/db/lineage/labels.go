@@ -34,7 +34,7 @@ func (s *Statement) endsWithBareLabel(item tokens) bool {
 	case last.Is("zone") && isAny(item.at(len(item)-3), "with", "without"):
 		return false
 	}
-	return item.endsOperand(len(item)-2)
+	return item.endsOperand(len(item) - 2)
 }
 
 // defaultName takes an item without a label, whose subqueries are parsed.
@@ -63,12 +63,24 @@ func (s *Statement) nameInPostgres(value tokens) (name string, isFallback bool) 
 		rest = rest[1:].after("]")
 	}
 	switch {
+	case len(value) == 2 && value[1].Kind == sqltext.String:
+		return s.nameOfType(value[0]), true
 	case len(withoutCasts(rest)) > 0:
 		return "", false
+	case isFallback && rest.at(len(rest)-2).Is("::"):
+		return s.nameOfType(rest.last()), true
 	case isFallback && rest.contain("::"):
 		return "", true
 	}
 	return name, isFallback
+}
+
+// nameOfType knows some types whose names PostgreSQL keeps. It replaces others, such as int by int4.
+func (s *Statement) nameOfType(t sqltext.Token) string {
+	if isAny(t, "text", "uuid", "numeric", "json", "jsonb", "interval", "date", "time", "timestamp", "timestamptz") {
+		return s.nameOf(t)
+	}
+	return ""
 }
 
 func (s *Statement) nameOfOperand(operand tokens) (name string, isFallback bool) {

@@ -53,9 +53,9 @@ type Statement struct {
 	lastWrite   int // the position of the last token of any write, apart from its RETURNING
 	sources     int // how many have been numbered
 	views       int // how many are around this text
-	// trials counts the calls of [Statement.trial], and is shared with their results.
-	trials  *int
-	isTrial bool
+	trials      int // how often [Statement.trial] was called
+	// original is the statement itself, unless that is a trial.
+	original *Statement
 }
 
 // Parse takes a statement whose parameters are separate tokens.
@@ -83,7 +83,7 @@ func (s *Statement) parse() {
 	s.understood = map[int]bool{}
 	s.tokens = lex(s.text, s.dialect).skipAny(";").before(";")
 	markNames(s.tokens, s.dialect)
-	s.trials = new(int)
+	s.original = s
 	s.outer = s.parseBlock(s.tokens, nil)
 }
 
@@ -96,6 +96,19 @@ func (r Row) id() string {
 		numbers = append(numbers, strconv.Itoa(from.number))
 	}
 	return strings.Join(numbers, ".")
+}
+
+// leadsTo reports whether a row is another one, perhaps as a correlated subquery reads it.
+func (r Row) leadsTo(direct Row) bool {
+	if direct == nil || len(r) < len(direct) {
+		return false
+	}
+	shared := 0
+	for shared < len(direct) && r[shared] == direct[shared] {
+		shared++
+	}
+	detour := len(r) - len(direct)
+	return slices.Equal(r[shared+detour:], direct[shared:])
 }
 
 // IsInBranch reports whether the row is behind only some rows of the result, as in a UNION.
@@ -144,6 +157,8 @@ type Read struct {
 	Object Object
 	// Functions are those that have rearranged the value.
 	Functions []string
+	// IsAssumed means that the value was not followed, so this is only one of its possible columns.
+	IsAssumed bool
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
 	IsNamed bool
 	// viewLacksKey serves [Read.ViewOmits] when the row has become unknown.
@@ -169,7 +184,7 @@ func (r Read) ViewOmits(column string) bool {
 	isAggregatedByView := r.IsAggregated() && r.aggregates[0].depth < len(r.Row[at:])
 	// A UNION may have another table's key in the same place. That is unusable, but not omitted.
 	isColumn := func(other Read) bool {
-		return other.Form == Plain && other.Origin == column && slices.Equal(other.Row, r.Row[at:])
+		return other.Form == Plain && other.Origin == column && r.Row[at:].leadsTo(other.Row)
 	}
 	hasColumn := func(o output) bool { return slices.ContainsFunc(o.reads, isColumn) }
 	return isAggregatedByView || !slices.ContainsFunc(r.Row[at].outputs, hasColumn)

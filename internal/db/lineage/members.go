@@ -23,7 +23,7 @@ func replacedBy(maySet func(name string) bool, reads []Read) []Read {
 }
 
 // concatenated takes the operands of || and their reads.
-func concatenated(left, right tokens, earlier, later []Read) []Read {
+func (s *Statement) concatenated(left, right tokens, earlier, later []Read) []Read {
 	_, isObject := spelledMembers(left)
 	if !isObject {
 		later = changed(later, func(r *Read) { r.mayBeAppended = true })
@@ -32,7 +32,17 @@ func concatenated(left, right tokens, earlier, later []Read) []Read {
 	if !isObject {
 		return slices.Concat(replacedBy(func(string) bool { return true }, earlier), later)
 	}
-	return slices.Concat(withoutMembers(names, earlier), later)
+	// In a recursion, an object may meet one that the same call has built in an earlier step. It then
+	// replaces all members of that one, or none if it is appended to a list.
+	var twins, others []Read
+	for _, r := range earlier {
+		if len(r.Path) == 1 && r.Object == (Object{s.original, right.at(2).Pos}) {
+			twins = append(twins, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	return slices.Concat(twins, withoutMembers(names, others), later)
 }
 
 // spelledMembers recognizes an object whose names are all spelled out.

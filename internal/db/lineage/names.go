@@ -15,6 +15,10 @@ var builtInValues = map[sqltext.Dialect][]string{
 	sqltext.SQLite: strings.Fields("null true false current_date current_time current_timestamp rowid _rowid_ oid docid rank"),
 }
 
+func (s *Statement) isBuiltIn(name sqltext.Token) bool {
+	return slices.Contains(builtInValues[s.dialect], s.nameOf(name))
+}
+
 // reference is a name such as salary, people.* or public.people.salary. Missing parts are zero.
 type reference struct{ schema, qualifier, name sqltext.Token }
 
@@ -49,7 +53,7 @@ func (s *Statement) resolve(b *block, ref reference) (reads []Read, isResolved b
 	case match == certainMatch:
 	case whole != nil:
 		return s.readsOfRow(whole, ref.name), true
-	case isAny(ref.name, builtInValues[s.dialect]...):
+	case s.isBuiltIn(ref.name) && (match == noMatch || ref.name.Kind == sqltext.Word):
 		return nil, true
 	}
 	return reads, match != noMatch
@@ -69,7 +73,7 @@ func (s *Statement) resolveQualified(b *block, ref reference) (reads []Read, isR
 	case match == certainMatch:
 	case isAny(ref.name, "*", "to_json", "to_jsonb", "row_to_json"):
 		reads = s.readsOfRow(sources[0], ref.name)
-	case match == noMatch && !slices.Contains(builtInValues[s.dialect], s.nameOf(ref.name)):
+	case match == noMatch && !s.isBuiltIn(ref.name):
 		// PostgreSQL reads people.f as f(people).
 		reads = passedTo(s.nameOf(ref.name), s.readsOfRow(sources[0], ref.name))
 	}
@@ -119,7 +123,7 @@ func (s *Statement) readsOfRow(whole *source, mention sqltext.Token) (reads []Re
 		if o.name == "" {
 			reads = append(reads, rearranged(o.reads)...)
 		} else {
-			reads = append(reads, asMember(Object{s, mention.Pos}, o.name, o.reads)...)
+			reads = append(reads, asMember(Object{s.original, mention.Pos}, o.name, o.reads)...)
 		}
 	}
 	return replacedBy(func(member string) bool { return len(outputsNamed(whole.outputs, member)) > 1 }, reads)

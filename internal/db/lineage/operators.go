@@ -22,7 +22,7 @@ func (s *Statement) readsInOperation(b *block, left tokens, operator string, rig
 	case s.dialect == sqltext.SQLite, operator == "||" && (isPlainText(left) || isPlainText(right)):
 		return computed(slices.Concat(object, operand))
 	case operator == "||":
-		return concatenated(left, right, object, operand)
+		return s.concatenated(left, right, object, operand)
 	case operator == "-":
 		object = removedBy(right, object)
 	case operator == "#-":

@@ -34,6 +34,7 @@ const (
 	fromSource sourceKind = iota
 	scalarSource
 	branchSource
+	carriedSource // It stands for a row of an earlier step of a recursion.
 )
 
 // maxViews bounds how deeply views are followed into other views.
@@ -70,6 +71,9 @@ func (s *Statement) tableSource(name tokens) *source {
 		return from
 	}
 	from.schema = relation.Columns[0].Table.Schema
+	if schema, _, _ := name.cutName(); isName(schema) { // The columns of a partition name its parent.
+		from.schema = s.nameOf(schema)
+	}
 	view := &Statement{text: relation.Definition, dialect: s.dialect, views: s.views + 1}
 	if view.views <= maxViews {
 		view.catalog = s.catalog
@@ -97,7 +101,7 @@ func (s *Statement) tableSource(name tokens) *source {
 
 // returnsKeyOf reports whether a column of the result is a key, or a part of one, of a read's row.
 func (s *Statement) returnsKeyOf(r Read) bool {
-	isKey := func(other Read) bool { return other.Key && other.Form == Plain && slices.Equal(other.Row, r.Row) }
+	isKey := func(other Read) bool { return other.Key && other.Form == Plain && r.Row.leadsTo(other.Row) }
 	hasKey := func(o output) bool { return slices.ContainsFunc(o.reads, isKey) }
 	return r.Row != nil && !r.IsAggregated() && slices.ContainsFunc(s.outer.outputs, hasKey)
 }
@@ -216,7 +220,7 @@ func (s *Statement) parseSource(b *block, item tokens) (from *source) {
 func (s *Statement) namedSource(b *block, name sqltext.Token) *source {
 	b.findNamed(s.nameOf(name)).complete()
 	named := b.findNamed(s.nameOf(name))
-	if !s.isTrial {
+	if s == s.original {
 		named.mentions++
 	}
 	s.understood[name.Pos] = named.tokens != nil // A recursive mention has none yet.
@@ -232,6 +236,9 @@ func (s *Statement) parseWithoutSiblings(ts tokens, b *block) *block {
 func (s *Statement) aliasedJoin(b *block, inside tokens) *source {
 	inner := &block{parent: b}
 	s.parseFrom(inner, inside)
+	if s.dialect == sqltext.SQLite { // Its alias does not hide the inner ones.
+		b.aliases = slices.Concat(b.aliases, inner.sources)
+	}
 	for _, t := range inside {
 		delete(s.understood, t.Pos)
 	}

@@ -30,7 +30,7 @@ func (s *Statement) expandUnresolved(result sqltx.Column, reads []Read, stored f
 			// The description suffices. That of SQLite names only one branch of a UNION.
 		default:
 			for _, c := range stored() {
-				all = append(all, Read{Column: c, Form: Rearranged, Path: r.Path, Functions: r.Functions})
+				all = append(all, Read{Column: c, Form: Rearranged, Path: r.Path, Functions: r.Functions, IsAssumed: true})
 			}
 			all = bounded(all)
 		}

@@ -1,7 +1,6 @@
 package lineage
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -105,69 +104,4 @@ func (b *block) findNamed(name string) *block {
 		}
 	}
 	return nil
-}
-
-const (
-	// maxTrials bounds the steps of all recursions in one text that are followed.
-	maxTrials = 64
-	// maxCarriedPath bounds how deeply a recursion is followed into the objects that it nests.
-	maxCarriedPath = 3
-)
-
-// followRecursion gives a placeholder all that any step can pass on to the next, as of unknown rows.
-// Each step may move values to other columns, so steps are added until one brings nothing new.
-func (s *Statement) followRecursion(b *block, d definition, placeholder *block) {
-	step := definition{columns: d.columns, body: d.body.withoutParentheses().before("union")}
-	var carried []output
-	isSeen := map[string]bool{}
-	for n := 0; *s.trials < maxTrials; n++ {
-		outputs := s.trial().parseDefinition(b, step).outputs
-		hasGrown := n == 0
-		if len(outputs) != len(carried) { // A later branch may tell the width of the first.
-			carried = slices.Clone(outputs)
-			for i := range carried {
-				carried[i].reads = nil
-			}
-			clear(isSeen)
-		}
-		for i, o := range outputs {
-			for _, r := range changed(o.reads, carryOver) {
-				id := fmt.Sprintf("%d %q %q %q %q %v", i, r.Table, r.Origin, r.Path, r.Functions,
-					[]any{r.Form, r.IsNamed, r.viewLacksKey, r.MayBeReplaced, r.mayBeAppended, min(r.arrays, maxCarriedPath)})
-				if !isSeen[id] {
-					isSeen[id] = true
-					hasGrown = true
-					carried[i].reads = append(carried[i].reads, r)
-				}
-			}
-		}
-		placeholder.outputs = carried
-		if !hasGrown {
-			return
-		}
-		step.body = d.body
-	}
-	placeholder.outputs = unresolvedOutputs()
-}
-
-// carryOver forgets what would differ in each step of a recursion.
-func carryOver(r *Read) {
-	r.Row = nil
-	r.Functions = slices.Compact(slices.Sorted(slices.Values(r.Functions)))
-	if len(r.Path) > maxCarriedPath {
-		r.Path = r.Path[:maxCarriedPath]
-		r.Form = max(r.Form, Rearranged)
-	}
-}
-
-// trial returns a copy whose blocks take no part in rewriting the statement.
-func (s *Statement) trial() *Statement {
-	*s.trials++
-	trial := *s
-	trial.isTrial = true
-	trial.blocks = map[int]*block{}
-	trial.understood = map[int]bool{}
-	trial.definitions = map[string]tokens{}
-	trial.writes = nil
-	return &trial
 }

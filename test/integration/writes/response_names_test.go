@@ -75,6 +75,9 @@ func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
 			"note::national character varying(9)", "ARRAY[note]::text ARRAY", "ARRAY[note]::text[1]",
 			`(SELECT CASE WHEN true THEN by END || to_jsonb(parts) FROM (SELECT '{}'::jsonb AS by) s)`,
 			`(SELECT CASE WHEN true THEN NOT match END::text || parts::text FROM (SELECT true AS match) s)`,
+			"(SELECT note FROM (SELECT * FROM (SELECT note, interval '1 day', 'a'::text) a) b)",
+			"(SELECT note FROM (SELECT id, note FROM parts GROUP BY CUBE (id, note)) s WHERE id IS NULL AND note = parts.note)",
+			"(SELECT note FROM totals WHERE id = parts.id)",
 			"parts.quote_literal",
 			"(SELECT to_jsonb(s) FROM (SELECT parts.* AS ignored) s)",
 			"((SELECT note) LIMIT 1)",
@@ -86,6 +89,7 @@ func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
 		},
 		onSQLite: {
 			"(SELECT json_array(note) FROM json_each('[1]'))",
+			"(SELECT json_array(p.note) FROM (parts p JOIN (SELECT 1) q) j WHERE p.id = parts.id)",
 			"json_array( \vnote)",
 			"(SELECT json_array(x) FROM (SELECT note AS 'x'))",
 			"(SELECT json_array(x) FROM (SELECT note 'x'))",
@@ -96,6 +100,11 @@ func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
 		},
 	}
 	withTwoOwners(t, func(_ *testing.T, w *world) {
+		w.exec("CREATE VIEW correlated AS SELECT id, (SELECT note) AS x FROM parts")
+		w.wantOwnNotes("(SELECT coalesce(x, '') FROM correlated WHERE id = parts.id)")
+		if w.kind == onPostgres {
+			w.exec("CREATE VIEW totals AS SELECT id, note, sum(lot) FROM parts GROUP BY ROLLUP ((id, note))")
+		}
 		for _, value := range values[w.kind] {
 			w.wantOwnNotes(value)
 		}
@@ -116,6 +125,11 @@ func TestResponsesOmitValuesThatCannotBeFollowed(t *testing.T) {
 				UNION SELECT i + 1, jsonb_build_object('parent', o) FROM r WHERE i < 9) SELECT o FROM r WHERE i = 9)`,
 			"(SELECT max(to_jsonb(v)::text) FROM nested0 v)",
 			"(SELECT public.parts.note FROM other.parts)",
+			"(SELECT jsonb_agg(s) FROM (SELECT id, note FROM parts GROUP BY ROLLUP (note, id)) s)",
+			"(SELECT jsonb_agg(s) FROM (SELECT id, note FROM parts GROUP BY note, ROLLUP (id)) s)",
+			"(SELECT jsonb_agg(o) FROM (SELECT jsonb_build_object('id', id, 'note', note) o FROM parts GROUP BY GROUPING SETS (id, note)) s)",
+			`(WITH RECURSIVE r (i, o) AS (SELECT 0, to_jsonb(parts) UNION SELECT i + 1,
+				jsonb_build_object('a', o, 'b', o, 'c', o, 'd', o, 'e', o, 'f', o) FROM r WHERE i < 2) SELECT o FROM r WHERE i = 2)`,
 			// This id is the function's, so it must not pass for the key of the note.
 			`(SELECT jsonb_agg((SELECT jsonb_build_object('id', id, 'note', p.note)
 				FROM jsonb_populate_record(NULL::teams, '{"id": 1}'))) FROM parts p)`,
@@ -159,9 +173,10 @@ func TestResponsesKeepValuesThatNameNoStoredColumn(t *testing.T) {
 			"(SELECT count FROM (SELECT count(*), 1 + 1 FROM parts) s)", "(SELECT btrim FROM (SELECT trim('a')) s)",
 			"(SELECT to_jsonb(s) FROM (SELECT FROM parts LIMIT 1) s)", "(SELECT column1 FROM (VALUES (1)) v)",
 			"(SELECT array_agg(g) FROM generate_series(1, 2) g)", "(SELECT p.count FROM parts p)",
+			`"xmax"`, "(SELECT d FROM current_date d)", "(SELECT other.slice.z FROM other.slice)",
 		},
 		onSQLite: {
-			"NULL", "true", "current_timestamp", "rowid", "parts._rowid_", "x'00'", "'a' COLLATE nocase",
+			"NULL", "true", "current_timestamp", "rowid", `"rowid"`, "parts._rowid_", "x'00'", "'a' COLLATE nocase",
 			"CAST(1 AS unsigned big int)", "'a' GLOB 'b'", "(SELECT 'a' LIKE 'b' ESCAPE 'c')", "(SELECT 1 IS DISTINCT FROM 'a')",
 			`(SELECT "count(*)" FROM (SELECT count(*) FROM parts))`, "(SELECT name FROM pragma_table_info('parts'))",
 			"(SELECT (SELECT json_array(value) FROM json_each('[1]')) FROM (SELECT note AS value))",
@@ -171,6 +186,8 @@ func TestResponsesKeepValuesThatNameNoStoredColumn(t *testing.T) {
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		if w.kind == onPostgres {
 			w.exec(`CREATE TYPE noted AS (n integer, note text);
+				CREATE TABLE sliced (z integer) PARTITION BY LIST (z);
+				CREATE SCHEMA other; CREATE TABLE other.slice PARTITION OF sliced DEFAULT;
 				CREATE TABLE tagged AS SELECT ARRAY['a'] AS tags;
 				CREATE FUNCTION motto(integer, OUT note text) LANGUAGE sql AS $$ SELECT 'a' $$;
 				CREATE FUNCTION mottos(integer) RETURNS TABLE (n integer, note text) LANGUAGE sql AS $$ SELECT 1, 'a' $$;

@@ -82,7 +82,8 @@ func grammarFor(kind string) grammar {
 		g["rows"] = append(g["rows"],
 			"SELECT <list> FROM (<rows>) a LEFT JOIN LATERAL (SELECT lot, <either>note FROM (<rows>) b WHERE lot > a.lot) b ON true",
 			"SELECT DISTINCT ON (note) 1 AS lot, note FROM (<rows>) a",
-			"SELECT lot, note FROM (<rows>) a GROUP BY ROLLUP (note, lot)")
+			"SELECT lot, note FROM (<rows>) a GROUP BY <sets>")
+		g["sets"] = []string{"ROLLUP (note, lot)", "ROLLUP (1, 2)", "CUBE (lot, note)", "GROUPING SETS ((lot, note), ())", "lot, ROLLUP (note)"}
 		g["value"] = append(g["value"], "s", "DISTINCT to_jsonb(s)")
 		g["select"] = append(g["select"], "SELECT ARRAY(SELECT <distinct> note <from>)")
 		g["function"] = []string{"abs(1)", "unnest(ARRAY[1]) u", "json_array_elements('[1]') WITH ORDINALITY"}
@@ -115,6 +116,20 @@ func TestResponsesOfRandomStatementsAgreeWithTheDatabase(t *testing.T) {
 	withTwoOwners(t, func(_ *testing.T, w *world) { w.compareRandomStatements(grammarFor(w.kind)) })
 }
 
+// Here lot is mostly the key, so the server has to decide whether it still belongs to the note.
+func TestResponsesOfRandomStatementsWithKeys(t *testing.T) {
+	withTwoOwners(t, func(_ *testing.T, w *world) {
+		g := grammarFor(w.kind)
+		g["leaf"] = []string{
+			"SELECT id AS lot, note FROM parts", "SELECT id AS lot, note FROM all_parts WHERE team = <n>",
+			"SELECT id AS lot, note FROM parts WHERE id > <n>", "SELECT CAST(NULL AS integer) AS lot, note FROM parts WHERE id = <n>",
+		}
+		g["value"] = []string{"note", "<object>('l', lot, 'n', note)"}
+		g["both"] = []string{"<object>('l', s.lot, 'n', t.note)", "<object>('l', s.lot, 's', s.note, 'm', t.lot, 't', t.note)"}
+		w.compareRandomStatements(g)
+	})
+}
+
 func TestResponsesOfRandomStandardJSONOnPostgreSQL18(t *testing.T) {
 	t.Parallel()
 	g := grammarFor(onPostgres)
@@ -144,6 +159,9 @@ func (w *world) compareRandomStatements(g grammar) {
 			sql = afterRenaming + "SELECT * FROM (" + selected + ") r (j)"
 		}
 		answered += w.compareNotes(sql, notesIn(w.textOf(selected)))
+		if w.kind != onSQLite && seed%2 == 1 { // These rows are the response itself.
+			w.compareNotes(afterRenaming+g.expand(random, "<rows>", 2), nil)
+		}
 	}
 	w.t.Logf("%d responses had notes", answered)
 	if answered < 10 {

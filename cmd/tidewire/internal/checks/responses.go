@@ -3,6 +3,7 @@ package checks
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -48,6 +49,17 @@ func (x *examination) untracedReturning(ctx context.Context, m config.Mutation, 
 		x.warn(accesslint.CodeReturning, m.Name,
 			fmt.Sprintf("mutation %q: it returns %s without the row's key, so only users who can query all rows get that", m.Name, names),
 			"select the primary key beside it in each subquery")
+	}
+	assumed := map[string][]sqltx.Column{}
+	for _, c := range untraced.Assumed {
+		assumed[c.Name] = append(assumed[c.Name], c)
+	}
+	for _, value := range slices.Sorted(maps.Keys(assumed)) {
+		if names := x.restricted(ctx, m, assumed[value]); names != "" {
+			x.warn(accesslint.CodeReturning, m.Name,
+				fmt.Sprintf("mutation %q: the origin of %q is unknown, so only users who can query %s of all rows get it", m.Name, value, names),
+				"name the columns of subqueries with AS, and read tables instead of deeply nested views")
+		}
 	}
 	if names := x.restricted(ctx, m, untraced.Sent); names != "" {
 		x.warn(accesslint.CodeReturning, m.Name,

@@ -1,0 +1,108 @@
+package lineage
+
+import (
+	"fmt"
+	"slices"
+)
+
+const (
+	// maxTrials bounds the steps of all recursions in one text that are followed.
+	maxTrials = 64
+	// maxCarried bounds the reads of one recursion, which each step can multiply.
+	maxCarried = 1000
+	// maxCarriedDepth bounds how deeply a recursion is followed into the JSON that it nests.
+	maxCarriedDepth = 3
+)
+
+// followRecursion gives a placeholder all that any step can pass on to the next. Each step may move
+// values to other columns, so steps are added until one brings nothing new.
+func (s *Statement) followRecursion(b *block, d definition, placeholder *block) {
+	step := definition{columns: d.columns, body: d.body.withoutParentheses().before("union")}
+	c := carried{isSeen: map[string]bool{}, rows: map[string]*source{}}
+	numbered := s.sources
+	for n := 0; s.original.trials < maxTrials && len(c.isSeen) <= maxCarried; n++ {
+		trial := s.trial()
+		trial.sources = numbered // Each step has to give a source the same number.
+		hasGrown := c.add(trial.parseDefinition(b, step).outputs)
+		placeholder.outputs = c.outputs
+		if n > 0 && !hasGrown {
+			return
+		}
+		step.body = d.body
+	}
+	placeholder.outputs = unresolvedOutputs()
+}
+
+// trial returns a copy whose blocks take no part in rewriting the statement.
+func (s *Statement) trial() *Statement {
+	s.original.trials++
+	trial := *s
+	trial.blocks = map[int]*block{}
+	trial.understood = map[int]bool{}
+	trial.definitions = map[string]tokens{}
+	trial.writes = nil
+	return &trial
+}
+
+// carried collects what the steps of a recursion pass on.
+type carried struct {
+	outputs []output
+	isSeen  map[string]bool
+	// rows has a stand-in for each row of which a step builds an object.
+	rows map[string]*source
+}
+
+func (c *carried) add(step []output) (hasGrown bool) {
+	if len(step) != len(c.outputs) { // A later branch may tell the width of the first.
+		c.outputs = slices.Clone(step)
+		for i := range c.outputs {
+			c.outputs[i].reads = nil
+		}
+		clear(c.isSeen)
+	}
+	for i, o := range step {
+		for _, r := range changed(o.reads, c.generalize) {
+			id := fmt.Sprintf("%d %q %q %q %q %v", i, r.Table, r.Origin, r.Path, r.Functions, []any{
+				r.rowID(), r.Object.pos, r.Form, r.IsNamed, r.viewLacksKey, r.MayBeReplaced, r.mayBeAppended, r.arrays,
+			})
+			if !c.isSeen[id] {
+				c.isSeen[id] = true
+				hasGrown = true
+				c.outputs[i].reads = append(c.outputs[i].reads, r)
+			}
+		}
+	}
+	return hasGrown
+}
+
+// generalize forgets what would differ in each step. A value keeps a row only inside an object,
+// where its key travels with it.
+func (c *carried) generalize(r *Read) {
+	switch {
+	case len(r.Path) > maxCarriedDepth, r.arrays > maxCarriedDepth:
+		r.Path = r.Path[:min(len(r.Path), maxCarriedDepth)]
+		r.arrays = min(r.arrays, maxCarriedDepth)
+		r.Form = max(r.Form, Rearranged)
+		r.MayBeReplaced = true
+		r.Row = nil
+	case r.Path == nil, r.Row == nil:
+		r.Row = nil
+	default:
+		r.Row = Row{c.standInFor(*r)}
+	}
+	r.aggregates = nil
+	r.Functions = slices.Compact(slices.Sorted(slices.Values(r.Functions)))
+}
+
+func (c *carried) standInFor(r Read) *source {
+	for _, earlier := range c.rows {
+		if earlier == r.Row[len(r.Row)-1] {
+			return earlier
+		}
+	}
+	id := fmt.Sprint(r.rowID(), " ", r.Object.pos)
+	if c.rows[id] == nil {
+		c.rows[id] = &source{kind: carriedSource, number: len(c.rows)}
+	}
+	return c.rows[id]
+}

@@ -1,0 +1,69 @@
+package writes_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+// walkParts visits the parts in order, and passes two values on from step to step.
+const walkParts = `(WITH RECURSIVE r (id, a, b) AS (SELECT id, %s FROM parts p WHERE id = 1
+	UNION ALL SELECT p.id, %s FROM r JOIN parts p ON p.id = r.id + 1) SELECT a FROM r WHERE id = 5)`
+
+func partsOfAlternatingOwners(t *testing.T) *world {
+	w := partsOnPostgres(t, 13)
+	w.exec(`INSERT INTO parts (id, code, team, note) VALUES
+		(1, '', 1, 'ann-1'), (2, '', 2, 'bob-2'), (3, '', 1, 'ann-3'), (4, '', 2, 'bob-4'), (5, '', 1, 'ann-5')`)
+	return w
+}
+
+func TestResponsesJudgeEachObjectThatARecursionCollects(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	const object = "jsonb_build_object('id', p.id, 'note', p.note)"
+	for _, c := range []struct{ first, next, want string }{
+		{"'[]'::jsonb", "a || " + object, "ann-3 ann-5"},
+		{"jsonb_build_array(" + object + ")", "a || " + object, "ann-1 ann-3 ann-5"},
+		{"jsonb_build_array(p)", "a || jsonb_build_array(p)", "ann-1 ann-3 ann-5"},
+	} {
+		value := fmt.Sprintf(walkParts, c.first+", 0", c.next+", 0")
+		name := w.declare(tidewire.Write{SQL: []string{renameAnn + value + " AS j"}})
+		if got := w.post("ann", name, "", "{}"); !slices.Equal(notesIn(got), strings.Fields(c.want)) {
+			t.Errorf("%s: got %s, want the notes %s", value, got, c.want)
+		}
+	}
+}
+
+// The steps try to put the key of one row beside the note of another.
+func TestResponsesOfRandomRecursionsHaveNoForeignNote(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	g := grammar{
+		"first": {"'[]'::jsonb", "'{}'::jsonb", "<object>", "jsonb_build_array(<object>)"},
+		"object": {
+			"to_jsonb(p)", "jsonb_build_object('id', p.id, 'note', p.note)", "jsonb_build_object('id', p.id)",
+			"jsonb_build_object('note', p.note)",
+		},
+		"leaf": {"a", "b", "<first>"},
+		"rows": {
+			"<leaf>", "(a || <object>)", "(<rows> || <rows>)", "(<rows> - 'id')", "(<rows> - 'note')",
+			"coalesce(<rows> -> 0, '{}')", "coalesce(<rows> -> 'parent', '{}')", "jsonb_build_array(<rows>)",
+			"jsonb_build_object('id', p.id, 'note', p.note, 'parent', <rows>)", "(SELECT jsonb_agg(x) FROM (SELECT <rows> AS x) s)",
+			"CASE WHEN p.id % 2 = 0 THEN <rows> ELSE <rows> END",
+		},
+	}
+	answered := 0
+	for seed := range testenv.Size(60, 4000) {
+		value := g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), fmt.Sprintf(walkParts, "<first>, <first>", "<rows>, <rows>"), 2+seed%2)
+		answered += w.compareNotes(renameAnn+"jsonb_build_object('o', "+value+") AS j", notesIn(w.textOf(value)))
+	}
+	t.Logf("%d responses had notes", answered)
+	if answered < 10 {
+		t.Error("too few responses had notes")
+	}
+}
