@@ -3,6 +3,7 @@ package write
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -67,8 +68,9 @@ func (t *tracer) relation(ctx context.Context, name string) lineage.Relation {
 	}
 	found.Columns = t.columnsOf(ctx, "SELECT * FROM "+name)
 	switch {
-	case found.Columns == nil:
 	case t.w.def.RowSecurity: // The grants of the role decide about a view, as in queries.
+	case found.Columns == nil:
+		found = t.inaccessibleView(ctx, name)
 	case t.w.db.Engine() == row.SQLite:
 		found.Definition = t.sqliteView(ctx, name, found.Columns[0].Table)
 	case found.Columns[0].Origin == "": // It is a keyword such as current_date.
@@ -90,6 +92,25 @@ func (t *tracer) postgresView(ctx context.Context, columns []sqltx.Column) (defi
 		return rows[0][0].Text()
 	}
 	return ""
+}
+
+// inaccessibleView finds one that only other views can read, since the server may not use its schema.
+func (t *tracer) inaccessibleView(ctx context.Context, written string) (view lineage.Relation) {
+	const sql = `SELECT attname::text, CASE attnum WHEN 1 THEN pg_catalog.pg_get_viewdef(c.oid) ELSE '' END
+		FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
+			JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0
+		WHERE relkind = 'v' AND nspname = ($1::text::json ->> 0)::name AND relname = ($1::text::json ->> 1)::name
+		ORDER BY attnum`
+	parts := significant(written, sqltext.PostgreSQL)
+	if t.w.db.Engine() != row.PostgreSQL || len(parts) != 3 {
+		return view
+	}
+	name, _ := json.Marshal([]string{parts[0].Text, parts[2].Text}) // Strings always have an encoding.
+	for _, r := range t.texts(ctx, 2, sql, string(name)) {
+		view.Columns = append(view.Columns, sqltx.Column{Column: row.Column{Name: r[0].Text()}})
+		view.Definition = cmp.Or(view.Definition, r[1].Text())
+	}
+	return view
 }
 
 func (t *tracer) sqliteView(ctx context.Context, written string, origin row.Name) (definition string) {

@@ -65,7 +65,7 @@ func (s *Statement) tableSource(name tokens) *source {
 	}
 	relation := s.catalog.Relation(s.textOf(name))
 	if relation.Columns == nil {
-		if s.views > 0 && len(name) > 1 { // A view may read a schema to which no entity has access.
+		if s.views > 0 && len(name) > 1 { // A view may read a table to which no entity has access.
 			from.outputs = unknownOutputs()
 		}
 		return from

@@ -53,7 +53,8 @@ func (s *Statement) storedColumns() (columns []sqltx.Column) {
 		}
 		names = append(names, relationsIn(relation.Definition, s.dialect)...)
 	}
-	return columns
+	// The database also describes FROM current_date, which is no table.
+	return slices.DeleteFunc(columns, func(c sqltx.Column) bool { return c.Origin == "" })
 }
 
 // afterRelations end a list of tables, and are reserved in both databases.

@@ -130,6 +130,7 @@ func TestResponsesOmitValuesThatCannotBeFollowed(t *testing.T) {
 			"(SELECT jsonb_agg(o) FROM (SELECT jsonb_build_object('id', id, 'note', note) o FROM parts GROUP BY GROUPING SETS (id, note)) s)",
 			`(WITH RECURSIVE r (i, o) AS (SELECT 0, to_jsonb(parts) UNION SELECT i + 1,
 				jsonb_build_object('a', o, 'b', o, 'c', o, 'd', o, 'e', o, 'f', o) FROM r WHERE i < 2) SELECT o FROM r WHERE i = 2)`,
+			"(SELECT jsonb_agg(v) FROM nested12 v WHERE extract(day FROM current_date) > 0)",
 			// This id is the function's, so it must not pass for the key of the note.
 			`(SELECT jsonb_agg((SELECT jsonb_build_object('id', id, 'note', p.note)
 				FROM jsonb_populate_record(NULL::teams, '{"id": 1}'))) FROM parts p)`,

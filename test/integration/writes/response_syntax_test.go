@@ -1,12 +1,15 @@
 package writes_test
 
 import (
+	"crypto/rand"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 func TestResponsesJudgeOldAndNewRowsOnPostgreSQL18(t *testing.T) {
@@ -97,5 +100,28 @@ func (w *world) wantNoteOnlyForAnn(sql string) {
 		if !strings.Contains(got, `"result":`) || !slices.Equal(notesIn(got), want) {
 			w.t.Errorf("%s: %s got %s, want the notes %v", sql, user, strings.TrimSpace(got), want)
 		}
+	}
+}
+
+func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPostgres, nil)
+	w.createStaff()
+	role := "server_" + strings.ToLower(rand.Text())
+	w.exec(fmt.Sprintf(`CREATE ROLE %[1]s LOGIN REPLICATION; GRANT ALL ON SCHEMA public TO %[1]s;
+		GRANT ALL ON ALL TABLES IN SCHEMA public TO %[1]s; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO %[1]s`, role))
+	w.db = w.sql.Open(app.OpenOptions{Through: func(source string) string {
+		address := must(url.Parse(source))
+		address.User = url.User(role)
+		return address.String()
+	}})
+	w.serveStaff(ownPayroll)
+	w.serveParts("parts", "id", inOwnTeam)
+	w.exec(`CREATE SCHEMA "Inner"; CREATE VIEW "Inner".notes AS SELECT id, note FROM parts;
+		CREATE TABLE "Inner".mottos AS SELECT 'for all' AS motto;
+		CREATE VIEW exposed AS SELECT id, note, motto FROM "Inner".notes, "Inner".mottos`)
+	w.wantNoteOnlyForAnn(afterRenaming + "SELECT * FROM exposed")
+	if _, bob := w.returningFromParts("(SELECT motto FROM exposed)"); !strings.Contains(bob, "for all") {
+		t.Errorf("got %s, want the value of the table without an entity", bob)
 	}
 }
