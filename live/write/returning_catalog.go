@@ -94,7 +94,7 @@ func (t *tracer) postgresView(ctx context.Context, columns []sqltx.Column) (defi
 	return ""
 }
 
-// inaccessibleView finds one that only other views can read, since the server may not use its schema.
+// inaccessibleView finds one in a schema that the server reaches only through other views.
 func (t *tracer) inaccessibleView(ctx context.Context, written string) (view lineage.Relation) {
 	const sql = `SELECT attname::text, CASE attnum WHEN 1 THEN pg_catalog.pg_get_viewdef(c.oid) ELSE '' END
 		FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace

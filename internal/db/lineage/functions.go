@@ -8,8 +8,8 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Beside a function in FROM, a name means either one of its columns or one of an outer block. If the
-// function's columns are unknown, the name counts as both.
+// Beside a function in FROM, a name means either one of its columns or one of an outer block. If
+// the function's columns are unknown, the name counts as both.
 
 var (
 	sqliteJSONColumns = strings.Fields("key value type atom id parent fullkey path json root")
@@ -17,7 +17,7 @@ var (
 		date timestamp timestamptz json jsonb`)
 )
 
-// functionColumns returns the names of the columns of a function in FROM, or nil if they are unknown.
+// functionColumns returns the column names of a function in FROM, or nil if they are unknown.
 func (s *Statement) functionColumns(b *block, function, alias string, arguments tokens) (names []string) {
 	switch general := withoutBinary(function); {
 	case s.dialect == sqltext.SQLite && (general == "json_each" || general == "json_tree"):

@@ -75,7 +75,7 @@ func (s *Statement) nameInPostgres(value tokens) (name string, isFallback bool) 
 	return name, isFallback
 }
 
-// nameOfType knows some types whose names PostgreSQL keeps. It replaces others, such as int by int4.
+// nameOfType knows some types whose names PostgreSQL keeps. It renames others, as int to int4.
 func (s *Statement) nameOfType(t sqltext.Token) string {
 	if isAny(t, "text", "uuid", "numeric", "json", "jsonb", "interval", "date", "time", "timestamp", "timestamptz") {
 		return s.nameOf(t)

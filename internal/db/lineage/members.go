@@ -32,8 +32,8 @@ func (s *Statement) concatenated(left, right tokens, earlier, later []Read) []Re
 	if !isObject {
 		return slices.Concat(replacedBy(func(string) bool { return true }, earlier), later)
 	}
-	// In a recursion, an object may meet one that the same call has built in an earlier step. It then
-	// replaces all members of that one, or none if it is appended to a list.
+	// In a recursion, an object may meet one that the same call has built in an earlier step. It
+	// then replaces all members of that one, or none if it is appended to a list.
 	var twins, others []Read
 	for _, r := range earlier {
 		if len(r.Path) == 1 && r.Object == (Object{s.original, right.at(2).Pos}) {

@@ -110,6 +110,7 @@ func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
 	role := "server_" + strings.ToLower(rand.Text())
 	w.exec(fmt.Sprintf(`CREATE ROLE %[1]s LOGIN REPLICATION; GRANT ALL ON SCHEMA public TO %[1]s;
 		GRANT ALL ON ALL TABLES IN SCHEMA public TO %[1]s; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO %[1]s`, role))
+	w.exec("CREATE PUBLICATION tidewire FOR ALL TABLES")
 	w.db = w.sql.Open(app.OpenOptions{Through: func(source string) string {
 		address := must(url.Parse(source))
 		address.User = url.User(role)
@@ -120,6 +121,7 @@ func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
 	w.exec(`CREATE SCHEMA "Inner"; CREATE VIEW "Inner".notes AS SELECT id, note FROM parts;
 		CREATE TABLE "Inner".mottos AS SELECT 'for all' AS motto;
 		CREATE VIEW exposed AS SELECT id, note, motto FROM "Inner".notes, "Inner".mottos`)
+	w.exec("ALTER TABLE parts OWNER TO " + role + "; ALTER TABLE teams OWNER TO " + role)
 	w.wantNoteOnlyForAnn(afterRenaming + "SELECT * FROM exposed")
 	if _, bob := w.returningFromParts("(SELECT motto FROM exposed)"); !strings.Contains(bob, "for all") {
 		t.Errorf("got %s, want the value of the table without an entity", bob)
