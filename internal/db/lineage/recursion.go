@@ -18,7 +18,7 @@ const (
 // values to other columns, so steps are added until one brings nothing new.
 func (s *Statement) followRecursion(b *block, d definition, placeholder *block) {
 	step := definition{columns: d.columns, body: d.body.withoutParentheses().before("union")}
-	c := carried{isSeen: map[string]bool{}, rows: map[string]*source{}}
+	c := carried{isSeen: map[string]bool{}, inObjects: map[string]*source{}, inColumns: map[string]*source{}}
 	numbered := s.sources
 	for n := 0; s.original.trials < maxTrials && len(c.isSeen) <= maxCarried; n++ {
 		trial := s.trial()
@@ -48,8 +48,11 @@ func (s *Statement) trial() *Statement {
 type carried struct {
 	outputs []output
 	isSeen  map[string]bool
-	// rows has a stand-in for each row of which a step builds an object.
-	rows map[string]*source
+	// inObjects has a stand-in for each row of which a step builds an object.
+	inObjects map[string]*source
+	// inColumns has one for each of the [layouts]. Rows of different steps may share it, since they
+	// have their keys in the same columns.
+	inColumns map[string]*source
 }
 
 func (c *carried) add(step []output) (hasGrown bool) {
@@ -60,8 +63,10 @@ func (c *carried) add(step []output) (hasGrown bool) {
 		}
 		clear(c.isSeen)
 	}
+	layoutOf := layouts(step)
 	for i, o := range step {
-		for _, r := range changed(o.reads, c.generalize) {
+		for _, r := range o.reads {
+			c.generalize(&r, layoutOf[r.rowID()])
 			id := fmt.Sprintf("%d %q %q %q %q %v", i, r.Table, r.Origin, r.Path, r.Functions, []any{
 				r.rowID(), r.Object.pos, r.Form, r.IsNamed, r.viewLacksKey, r.MayBeReplaced, r.mayBeAppended, r.arrays,
 			})
@@ -75,9 +80,26 @@ func (c *carried) add(step []output) (hasGrown bool) {
 	return hasGrown
 }
 
-// generalize forgets what would differ in each step. A value keeps a row only inside an object,
-// where its key travels with it.
-func (c *carried) generalize(r *Read) {
+// layouts describes, by the id of each row, in which columns a step returns its values.
+func layouts(step []output) map[string]string {
+	found := map[string]string{}
+	for i, o := range step {
+		for _, r := range o.reads {
+			if r.isColumnOfOneRow() {
+				found[r.rowID()] += fmt.Sprintf("%d %q %q %d %t %t;", i, r.Table, r.Origin, r.Form, r.MayBeReplaced, r.IsMixedKey)
+			}
+		}
+	}
+	return found
+}
+
+func (r Read) isColumnOfOneRow() bool {
+	return r.Row != nil && r.Path == nil && r.Form != Computed && !r.IsAggregated()
+}
+
+// generalize forgets what would differ in each step. A value keeps a row only as a column or
+// inside an object, where its key can travel with it.
+func (c *carried) generalize(r *Read, layout string) {
 	switch {
 	case len(r.Path) > maxCarriedDepth, r.arrays > maxCarriedDepth:
 		r.Path = r.Path[:min(len(r.Path), maxCarriedDepth)]
@@ -85,24 +107,29 @@ func (c *carried) generalize(r *Read) {
 		r.Form = max(r.Form, Rearranged)
 		r.MayBeReplaced = true
 		r.Row = nil
+	case r.isColumnOfOneRow():
+		r.Row = Row{c.standIn(c.inColumns, layout)}
 	case r.Path == nil, r.Row == nil:
 		r.Row = nil
 	default:
-		r.Row = Row{c.standInFor(*r)}
+		r.Row = Row{c.standInForObject(*r)}
 	}
 	r.aggregates = nil
 	r.Functions = slices.Compact(slices.Sorted(slices.Values(r.Functions)))
 }
 
-func (c *carried) standInFor(r Read) *source {
-	for _, earlier := range c.rows {
+func (c *carried) standInForObject(r Read) *source {
+	for _, earlier := range c.inObjects {
 		if earlier == r.Row[len(r.Row)-1] {
 			return earlier
 		}
 	}
-	id := fmt.Sprint(r.rowID(), " ", r.Object.pos)
-	if c.rows[id] == nil {
-		c.rows[id] = &source{kind: carriedSource, number: len(c.rows)}
+	return c.standIn(c.inObjects, fmt.Sprint(r.rowID(), " ", r.Object.pos))
+}
+
+func (c *carried) standIn(known map[string]*source, id string) *source {
+	if known[id] == nil {
+		known[id] = &source{kind: carriedSource, number: len(c.inObjects) + len(c.inColumns)}
 	}
-	return c.rows[id]
+	return known[id]
 }

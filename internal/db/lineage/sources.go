@@ -99,11 +99,13 @@ func (s *Statement) tableSource(name tokens) *source {
 	return from
 }
 
-// returnsKeyOf reports whether a column of the result may be a part of the key of a read's row.
+// returnsKeyOf reports whether the result may have a part of the key of a read's row.
 func (s *Statement) returnsKeyOf(r Read) bool {
 	isKey := func(other Read) bool {
-		areBothUnknown := r.Row == nil && other.Row == nil && r.Table == other.Table
-		return other.Key && other.Form == Plain && (areBothUnknown || r.Row.leadsTo(other.Row))
+		if r.Row == nil {
+			return other.Key && other.Form != Computed && other.Row == nil && other.Table == r.Table
+		}
+		return other.Key && other.Form == Plain && r.Row.leadsTo(other.Row)
 	}
 	hasKey := func(o output) bool { return slices.ContainsFunc(o.reads, isKey) }
 	return !r.IsAggregated() && slices.ContainsFunc(s.outer.outputs, hasKey)

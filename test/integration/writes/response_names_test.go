@@ -133,6 +133,7 @@ func TestResponsesOmitValuesThatCannotBeFollowed(t *testing.T) {
 			"(SELECT jsonb_agg(v) FROM nested12 v WHERE extract(day FROM current_date) > 0)",
 			"(SELECT jsonb_agg(s) FROM subtotals s)",
 			"(SELECT jsonb_agg(r) FROM roots r WHERE depth = 1)",
+			"(SELECT o FROM ancestors WHERE depth = 6)",
 			// This id is the function's, so it must not pass for the key of the note.
 			`(SELECT jsonb_agg((SELECT jsonb_build_object('id', id, 'note', p.note)
 				FROM jsonb_populate_record(NULL::teams, '{"id": 1}'))) FROM parts p)`,
@@ -150,8 +151,10 @@ func TestResponsesOmitValuesThatCannotBeFollowed(t *testing.T) {
 		if w.kind == onPostgres {
 			w.exec("CREATE SCHEMA other; CREATE TABLE other.parts AS SELECT 'public' AS note")
 			w.exec(`CREATE VIEW subtotals AS SELECT id, note FROM parts GROUP BY CUBE (id, note);
-				CREATE RECURSIVE VIEW roots (depth, id, note, root, root_note) AS SELECT 0, id, note, 0, '' FROM parts
-					UNION SELECT 1, NULL, NULL, id, note FROM roots WHERE depth = 0`)
+				CREATE RECURSIVE VIEW roots (depth, id, note, root, root_note) AS SELECT 0, id, coalesce(note, ''), 0, '' FROM parts
+					UNION SELECT 1, NULL, NULL, id, coalesce(note, '') FROM roots WHERE depth = 0;
+				CREATE RECURSIVE VIEW ancestors (depth, o) AS SELECT 0, to_jsonb(parts) FROM parts WHERE id = 1
+					UNION SELECT depth + 1, jsonb_build_object('parent', o) FROM ancestors WHERE depth < 6`)
 		}
 		w.exec("CREATE VIEW nested0 AS SELECT * FROM parts")
 		for i := range 12 {

@@ -163,6 +163,11 @@ func (w *world) compareRandomStatements(g grammar) {
 			w.compareNotes(afterRenaming+g.expand(random, "<rows>", 2), nil)
 		}
 	}
+	w.wantSomeAnswered(answered)
+}
+
+// wantSomeAnswered keeps a test from passing because all values are omitted.
+func (w *world) wantSomeAnswered(answered int) {
 	w.t.Logf("%d responses had notes", answered)
 	if answered < 10 {
 		w.t.Error("too few responses had notes")

@@ -62,8 +62,40 @@ func TestResponsesOfRandomRecursionsHaveNoForeignNote(t *testing.T) {
 		value := g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), fmt.Sprintf(walkParts, "<first>, <first>", "<rows>, <rows>"), 2+seed%2)
 		answered += w.compareNotes(renameAnn+"jsonb_build_object('o', "+value+") AS j", notesIn(w.textOf(value)))
 	}
-	t.Logf("%d responses had notes", answered)
-	if answered < 10 {
-		t.Error("too few responses had notes")
+	w.wantSomeAnswered(answered)
+}
+
+func TestResponsesJudgeColumnsThatARecursionPassesOnWithTheirKey(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	const repeated = `WITH RECURSIVE r (i, id, note) AS (SELECT 1, id, note FROM parts WHERE id < 3
+		UNION ALL SELECT i + 1, id, note FROM r WHERE i < 3) SELECT * FROM r`
+	w.exec("CREATE VIEW repeated AS " + repeated)
+	for _, from := range []string{"repeated", "(" + repeated + ") s"} {
+		name := w.declare(tidewire.Write{SQL: []string{afterRenaming + "SELECT * FROM " + from}})
+		if got := w.post("ann", name, "", "{}"); !slices.Equal(notesIn(got), strings.Fields("ann-1 ann-1 ann-1")) {
+			t.Errorf("%s: got %s, want her note of each step", from, got)
+		}
 	}
+}
+
+// The steps move keys and notes between columns, so that they come from different generations.
+func TestResponsesOfRandomRecursionsKeepKeysWithTheirColumns(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	g := grammar{
+		"first":  {"id, note", "id, note", "0, ''", "NULL::integer, note", "id, ''"},
+		"key":    {"p.id", "k", "l", "NULL::integer", "coalesce(k, 1)", "(o ->> 'k')::integer"},
+		"note":   {"p.note", "a", "b", "o ->> 'n'", "coalesce(a, '')", "(SELECT b)", "o::text"},
+		"pair":   {"p.id, p.note", "k, a", "l, b", "<key>, <note>", "<key>, <note>"},
+		"object": {"o", "jsonb_build_object('k', <key>, 'n', <note>)"},
+		"list":   {"*", "k, a", "l, a", "b", "o", "to_jsonb(r)", "jsonb_agg(r)"},
+	}
+	const walk = `SELECT * FROM (WITH RECURSIVE r (i, k, a, l, b, o) AS (SELECT 1, <first>, <first>, '{}'::jsonb FROM parts WHERE id < 3
+		UNION ALL SELECT i + 1, <pair>, <pair>, <object> FROM r JOIN parts p ON p.id = i + 1) SELECT <list> FROM r) s`
+	answered := 0
+	for seed := range testenv.Size(60, 4000) {
+		answered += w.compareNotes(afterRenaming+g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), walk, 0), nil)
+	}
+	w.wantSomeAnswered(answered)
 }
