@@ -91,14 +91,7 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 		relations: map[string]lineage.Relation{}, triggers: map[row.Name][]row.Row{}, results: map[string][]string{},
 	}
 	for _, s := range w.sql {
-		var catalog *lineage.Catalog
-		if s.returning {
-			catalog = &lineage.Catalog{
-				Relation:        func(name string) lineage.Relation { return t.relation(ctx, name) },
-				FunctionColumns: func(name string) []string { return t.functionColumns(ctx, name) },
-			}
-		}
-		t.parsed = append(t.parsed, lineage.Parse(s.text, sqltext.DialectOf(w.db.Engine()), catalog))
+		t.parsed = append(t.parsed, t.parse(ctx, s))
 	}
 	for n, s := range w.sql {
 		if s.returning && t.err == nil {
@@ -108,31 +101,61 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 	return schema, t.err
 }
 
+func (t *tracer) parse(ctx context.Context, s statement) *lineage.Statement {
+	var catalog *lineage.Catalog
+	if s.returning {
+		catalog = &lineage.Catalog{
+			Relation:        func(name string) lineage.Relation { return t.keyedRelation(ctx, name) },
+			FunctionColumns: func(name string) []string { return t.functionColumns(ctx, name) },
+		}
+	}
+	return lineage.Parse(s.text, sqltext.DialectOf(t.w.db.Engine()), catalog)
+}
+
 // trace completes the description of statement n.
 func (t *tracer) trace(ctx context.Context, n int) error {
 	signature, err := t.db.Signature(ctx, t.w.sql[n].sql)
 	if err != nil {
 		return err
 	}
-	traced := &t.schema.statements[n]
-	for i, reads := range t.parsed[n].Reads(signature.Columns) {
-		column := tracedColumn{Column: signature.Columns[i]}
+	columns, sent, err := t.traceColumns(ctx, n, signature.Columns)
+	if slices.ContainsFunc(columns, t.assumesWrongKey) {
+		t.parsed[n] = t.parse(ctx, t.w.sql[n])
+		columns, sent, err = t.traceColumns(ctx, n, signature.Columns)
+	}
+	if err != nil {
+		return err
+	}
+	t.schema.statements[n].columns = columns
+	t.schema.untraced.Sent = append(t.schema.untraced.Sent, sent...)
+	return t.planKeys(ctx, n)
+}
+
+// assumesWrongKey reports whether a table turned out to have a unique index as its key.
+func (t *tracer) assumesWrongKey(c tracedColumn) bool {
+	return slices.ContainsFunc(c.reads, func(r tracedRead) bool { return !r.IsAssumed && !isKeyOf(t.schema.tables[r.Table], r.RowKey) })
+}
+
+// traceColumns also returns the stored columns that statement n sends to every caller.
+func (t *tracer) traceColumns(ctx context.Context, n int, result []sqltx.Column) (columns []tracedColumn, sent []sqltx.Column, err error) {
+	for i, reads := range t.parsed[n].Reads(result) {
+		column := tracedColumn{Column: result[i]}
 		for _, r := range reads {
 			r = t.throughFunctions(ctx, r)
 			switch {
 			case r.Origin == "" || exposure.Views(t.shown, "", r.Table) == nil:
 			case r.Form == lineage.Computed, isAskedFor(r) && !t.w.shows(r.Column):
-				t.schema.untraced.Sent = append(t.schema.untraced.Sent, r.Column)
+				sent = append(sent, r.Column)
 			default:
 				if err := t.describeTable(ctx, r.Table); err != nil {
-					return err
+					return nil, nil, err
 				}
 				column.reads = append(column.reads, t.withKnowledge(ctx, n, column.Column, r))
 			}
 		}
-		traced.columns = append(traced.columns, column)
+		columns = append(columns, column)
 	}
-	return t.planKeys(ctx, n)
+	return columns, sent, nil
 }
 
 // isAskedFor reports whether an expression names a column. That is how a statement returns a value

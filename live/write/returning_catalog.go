@@ -60,7 +60,26 @@ func (t *tracer) describeTable(ctx context.Context, name row.Name) (err error) {
 	return err
 }
 
-// relation implements [lineage.Catalog.Relation].
+// keyedRelation implements [lineage.Catalog.Relation]. It assumes the primary key for a table that
+// is not described yet, since describing one whose values are never returned might publish it.
+func (t *tracer) keyedRelation(ctx context.Context, name string) lineage.Relation {
+	found := t.relation(ctx, name)
+	for _, c := range found.Columns {
+		if described := t.schema.tables[c.Table]; described != nil {
+			c.Key = slices.Contains(described.Key, described.Column(c.Origin))
+		}
+		if c.Key {
+			found.Key = append(found.Key, c.Origin)
+		}
+	}
+	return found
+}
+
+func isKeyOf(table *row.Table, columns []string) bool {
+	isMissing := func(i int) bool { return !slices.Contains(columns, table.Columns[i].Name) }
+	return len(columns) == len(table.Key) && !slices.ContainsFunc(table.Key, isMissing)
+}
+
 func (t *tracer) relation(ctx context.Context, name string) lineage.Relation {
 	found, isKnown := t.relations[name]
 	if isKnown || t.err != nil {
@@ -70,7 +89,7 @@ func (t *tracer) relation(ctx context.Context, name string) lineage.Relation {
 	switch {
 	case t.w.def.RowSecurity: // The grants of the role decide about a view, as in queries.
 	case found.Columns == nil:
-		found = t.inaccessibleView(ctx, name)
+		found = t.inaccessibleRelation(ctx, name)
 	case t.w.db.Engine() == row.SQLite:
 		found.Definition = t.sqliteView(ctx, name, found.Columns[0].Table)
 	case found.Columns[0].Origin == "": // It is a keyword such as current_date.
@@ -94,23 +113,44 @@ func (t *tracer) postgresView(ctx context.Context, columns []sqltx.Column) (defi
 	return ""
 }
 
-// inaccessibleView finds one in a schema that the server reaches only through other views.
-func (t *tracer) inaccessibleView(ctx context.Context, written string) (view lineage.Relation) {
-	const sql = `SELECT attname::text, CASE attnum WHEN 1 THEN pg_catalog.pg_get_viewdef(c.oid) ELSE '' END
+// inaccessibleRelation finds one in a schema that the server reaches only through views.
+func (t *tracer) inaccessibleRelation(ctx context.Context, written string) (found lineage.Relation) {
+	const sql = `SELECT attname::text, CASE WHEN attnum = 1 AND c.relkind = 'v' THEN pg_catalog.pg_get_viewdef(c.oid) ELSE '' END,
+			(SELECT nspname::text FROM pg_catalog.pg_namespace WHERE oid = root.relnamespace), root.relname::text
 		FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
-			JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0
-		WHERE relkind = 'v' AND nspname = ($1::text::json ->> 0)::name AND relname = ($1::text::json ->> 1)::name
+			JOIN pg_catalog.pg_class root ON root.oid = coalesce(pg_catalog.pg_partition_root(c.oid)::oid, c.oid)
+			JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
+		WHERE nspname = ($1::text::json ->> 0)::name AND c.relname = ($1::text::json ->> 1)::name
 		ORDER BY attnum`
 	parts := significant(written, sqltext.PostgreSQL)
 	if t.w.db.Engine() != row.PostgreSQL || len(parts) != 3 {
-		return view
+		return found
 	}
 	name, _ := json.Marshal([]string{parts[0].Text, parts[2].Text}) // Strings always have an encoding.
-	for _, r := range t.texts(ctx, 2, sql, string(name)) {
-		view.Columns = append(view.Columns, sqltx.Column{Column: row.Column{Name: r[0].Text()}})
-		view.Definition = cmp.Or(view.Definition, r[1].Text())
+	for _, r := range t.texts(ctx, 4, sql, string(name)) {
+		root := row.Name{Schema: r[2].Text(), Table: r[3].Text()}
+		found.Columns = append(found.Columns, t.storedColumn(ctx, root, r[0].Text()))
+		found.Definition = cmp.Or(found.Definition, r[1].Text())
 	}
-	return view
+	return found
+}
+
+// storedColumn finds the type and the key only if the table has an entity.
+func (t *tracer) storedColumn(ctx context.Context, table row.Name, name string) sqltx.Column {
+	c := sqltx.Column{Column: row.Column{Name: name}, Table: table, Origin: name}
+	if t.err != nil || exposure.Views(t.shown, "", table) == nil {
+		return c
+	}
+	if err := t.describeTable(ctx, table); err != nil {
+		t.fail(err)
+		return c
+	}
+	described := t.schema.tables[table]
+	if i := described.Column(name); i >= 0 {
+		c.Column = described.Columns[i]
+		c.Key = slices.Contains(described.Key, i)
+	}
+	return c
 }
 
 func (t *tracer) sqliteView(ctx context.Context, written string, origin row.Name) (definition string) {

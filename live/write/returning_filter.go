@@ -32,6 +32,7 @@ type tracedObject struct {
 	fields fields
 	reads  [][]tracedRead // for each field
 	depth  int            // the length of the paths that end at its fields
+	parent *tracedObject  // nil for the row
 }
 
 // filterReturned filters the n-th RETURNING row.
@@ -81,7 +82,7 @@ func (f rowFilter) filterObject(o tracedObject) json.RawMessage {
 			isAllowed = isAllowed && isReadAllowed
 		}
 		if inner != nil {
-			member.value = f.filterInside(member.value, inner, o.depth)
+			member.value = f.filterInside(member.value, inner, &o)
 		}
 		if isAllowed {
 			kept = append(kept, member)
@@ -109,23 +110,23 @@ func jsonInText(value json.RawMessage) json.RawMessage {
 }
 
 // filterInside filters the objects in the value of a field.
-func (f rowFilter) filterInside(value json.RawMessage, reads []tracedRead, depth int) json.RawMessage {
+func (f rowFilter) filterInside(value json.RawMessage, reads []tracedRead, parent *tracedObject) json.RawMessage {
 	if inner := jsonInText(value); inner != nil {
-		if filtered := f.filterInside(inner, reads, depth); !isSameJSON(filtered, inner) {
+		if filtered := f.filterInside(inner, reads, parent); !isSameJSON(filtered, inner) {
 			value, _ = json.Marshal(string(filtered)) // A string always has an encoding.
 		}
 		return value
 	}
 	if bytes.HasPrefix(value, []byte("[")) {
-		return mapRows(value, func(_ int, item json.RawMessage) json.RawMessage { return f.filterInside(item, reads, depth) })
+		return mapRows(value, func(_ int, item json.RawMessage) json.RawMessage { return f.filterInside(item, reads, parent) })
 	}
-	o := tracedObject{fields: fieldsOf(value), depth: depth + 1}
+	o := tracedObject{fields: fieldsOf(value), depth: parent.depth + 1, parent: parent}
 	if o.fields == nil {
 		return value
 	}
 	byName := map[string][]tracedRead{}
 	for _, r := range reads {
-		byName[r.Path[depth]] = append(byName[r.Path[depth]], r)
+		byName[r.Path[parent.depth]] = append(byName[r.Path[parent.depth]], r)
 	}
 	for _, member := range o.fields {
 		o.reads = append(o.reads, byName[member.name])
@@ -214,7 +215,7 @@ func (f rowFilter) addedKey(r tracedRead, column string) json.RawMessage {
 	return nil
 }
 
-// returnedKey returns nil unless the object has a column of the row of one of its values.
+// returnedKey returns nil unless the object, or one around it, has a column of a value's row.
 func (o tracedObject) returnedKey(r tracedRead, column string) json.RawMessage {
 	for i, reads := range o.reads {
 		for _, other := range reads {
@@ -223,21 +224,24 @@ func (o tracedObject) returnedKey(r tracedRead, column string) json.RawMessage {
 			}
 		}
 	}
+	if o.depth > 1 {
+		return o.parent.returnedKey(r, column)
+	}
 	return nil
 }
 
 // mayReplaceKey reports whether another value may stand in the place of a key beside a value.
 func mayReplaceKey(beside []tracedRead, r tracedRead) bool {
 	return slices.ContainsFunc(beside, func(other tracedRead) bool {
-		return other.Key && other.MayBeReplaced && other.IsOfSameRow(r.Column)
+		return other.IdentifiesRow() && other.MayBeReplaced && other.IsOfSameRow(r.Column)
 	})
 }
 
-// isKeyFor reports whether a read is a column of another one's row, in the same object.
+// isKeyFor reports whether a read is a column of another one's row, in an object around that one.
 func (r tracedRead) isKeyFor(other tracedRead, column string) bool {
-	parent := func(path []string) []string { return path[:max(len(path)-1, 0)] }
-	isBeside := len(r.Path) == len(other.Path) && slices.Equal(parent(r.Path), parent(other.Path))
-	isInSameObject := r.Path == nil || r.Object == other.Object
-	isReadable := r.Form == lineage.Plain || r.Form == lineage.Copied && r.Type.Kind != row.Bytes
-	return r.Origin == column && r.IsOfSameRow(other.Column) && isReadable && isBeside && isInSameObject && !r.MayBeReplaced
+	if r.Origin != column || !r.IsOfSameRow(other.Column) || r.MayBeReplaced {
+		return false
+	}
+	isReadable := r.Form <= lineage.Recast || r.Form == lineage.Copied && r.Type.Kind != row.Bytes
+	return isReadable && (r.Path == nil && other.Path == nil || other.IsInObjectOf(r.Read))
 }

@@ -87,7 +87,6 @@ func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) key
 		return keyReturned
 	}
 	isAdded := p.addKeyOnce(ctx, r)
-	isOmittedByView := func(key row.Column) bool { return r.ViewOmits(key.Name) }
 	switch {
 	case isAdded:
 		return keyAdded
@@ -95,7 +94,7 @@ func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) key
 		return keyReturned
 	case isHidden:
 		return keyUnneeded
-	case !hasSameOrigin(c.Column, r.Column) && slices.ContainsFunc(primaryKeyOf(p.schema.tables[r.Table]), isOmittedByView):
+	case !hasSameOrigin(c.Column, r.Column) && r.ViewOmitsKey:
 		return keyOmittedByView
 	}
 	return keyMissing

@@ -65,7 +65,7 @@ func (s *Statement) shortenOuterRows(b *block, subquery *source) {
 	}
 	shorten := func(r *Read) {
 		at := slices.IndexFunc(r.Row, func(from *source) bool { return slices.Contains(b.sources, from) })
-		if at < 0 || r.Key || r.Row[:at].IsInBranch() {
+		if at < 0 || r.IdentifiesRow() || r.Row[:at].IsInBranch() {
 			return
 		}
 		inner := slices.DeleteFunc(slices.Clone(r.aggregates), func(by aggregate) bool { return by.depth >= len(r.Row[at:]) })

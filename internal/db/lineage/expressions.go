@@ -24,8 +24,6 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 		return nil
 	case ts.beginWith("array") && ts.at(1).Is("[") && len(ts[2:].after("]")) == 0:
 		return inArray(s.readsInAll(b, ts[2:].before("]").split(",")))
-	case cast == len(ts)-2 && ts.last().Is("text"):
-		return atLeast(Copied, flattened(s.readsIn(b, ts[:cast])))
 	case cast < len(ts) && len(withoutCasts(ts[cast:])) == 0:
 		return s.castTo(ts[cast:].before("collate"), s.readsIn(b, ts[:cast]))
 	case ts.at(len(ts)-3).Is("[") && ts.at(len(ts)-2).Kind == sqltext.Number:
@@ -152,19 +150,18 @@ func (s *Statement) readsInSet(b *block, arguments []tokens) []Read {
 	return append(kept, asMember(Object{s.original, arguments[1][0].Pos}, path[0], s.readsIn(b, arguments[2]))...)
 }
 
-// readsInCoalesce takes a choice between stored values for a computation.
+// readsInCoalesce takes the later arguments for a computation. The result always shows the first,
+// or that it is NULL, but it may not depend on the others at all.
 func (s *Statement) readsInCoalesce(b *block, function string, arguments []tokens) (reads []Read) {
-	isChoice := false
 	for i, argument := range arguments {
 		more := s.readsIn(b, argument)
+		if i > 0 {
+			more = onlyObjects(more)
+		}
 		if i > 0 && function != "nullif" {
 			noteGuard(b, guard{parts: arguments[:i], isCoalesce: true}, argument, more)
 		}
-		isChoice = isChoice || i > 0 && len(more) > 0
 		reads = append(reads, more...)
-	}
-	if isChoice {
-		return onlyObjects(reads)
 	}
 	return converted(reads)
 }
@@ -192,6 +189,7 @@ func asMember(object Object, name string, reads []Read) []Read {
 			r.Object = object
 		}
 		r.Path = slices.Concat([]string{name}, r.Path)
+		r.enclosing = slices.Concat([]Object{object}, r.enclosing)
 		r.arrays = 0
 		r.mayBeAppended = false
 	})
@@ -199,7 +197,12 @@ func asMember(object Object, name string, reads []Read) []Read {
 
 // castTo takes the types of a chain of casts. On SQLite, JSON is a text already.
 func (s *Statement) castTo(types tokens, reads []Read) []Read {
-	if s.dialect == sqltext.SQLite || types.contain("json", "jsonb") && !isAny(types.last(), "text", "varchar") {
+	switch {
+	case s.isReversibleCast(types, reads):
+		return atLeast(Recast, reads)
+	case len(types) == 2 && types.beginWith("::") && types.last().Is("text"):
+		return atLeast(Copied, flattened(reads))
+	case s.dialect == sqltext.SQLite, types.contain("json", "jsonb") && !isAny(types.last(), "text", "varchar"):
 		return converted(reads)
 	}
 	return converted(flattened(reads))

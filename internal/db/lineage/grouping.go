@@ -17,7 +17,7 @@ func (s *Statement) markErasableKeys(b *block) {
 		b.outputs[i].reads = changed(o.reads, func(r *Read) {
 			own := Key{Row: r.Row, aggregates: r.aggregates}.aggregatesInBlock()
 			isReadBeforeGrouping := len(own) > 0 && !own[0].isWindow()
-			if r.Key && !isReadBeforeGrouping && s.presenceInList(b, *r, items) == inSomeSets {
+			if r.IdentifiesRow() && !isReadBeforeGrouping && s.presenceInList(b, *r, items) == inSomeSets {
 				r.MayBeReplaced = true
 			}
 		})

@@ -242,30 +242,34 @@ func (r *rewrite) existingParts(key Key) (parts []string) {
 		return nil
 	}
 	for _, c := range key.Columns {
-		name := key.Row.outputFor(c.Table, c.Origin, isFixed)
-		if name == "" {
+		o := key.Row.outputFor(c.Table, c.Origin, isFixed)
+		if o.name == "" {
 			return nil
 		}
-		parts = append(parts, from.qualifier()+sqltext.Quote(name))
+		part := from.qualifier() + sqltext.Quote(o.name)
+		if slices.ContainsFunc(o.reads, func(read Read) bool { return read.Form == Recast }) {
+			part = r.restored(part, c.Type)
+		}
+		parts = append(parts, part)
 	}
 	return parts
 }
 
-// outputFor returns the name under which the first source of a row has one of its columns, or "".
+// outputFor returns where the first source of a row has one of its columns, or the zero value.
 // mayShare accepts an output that has the same column of other rows too.
-func (r Row) outputFor(table row.Name, column string, mayShare bool) string {
+func (r Row) outputFor(table row.Name, column string, mayShare bool) output {
 	isOther := func(read Read) bool {
-		return read.Form != Plain || read.MayBeReplaced || read.Table != table || read.Origin != column
+		return read.Form > Recast || read.MayBeReplaced || read.Table != table || read.Origin != column
 	}
 	isOfRow := func(read Read) bool { return slices.Equal(read.Row, r) || r[0].isView && r.leadsTo(read.Row) }
 	for _, o := range r[0].outputs {
 		isAlone := len(o.reads) == 1 && !o.reads[0].IsMixedKey
 		hasColumn := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther)
 		if hasColumn && (isAlone || mayShare) && len(outputsNamed(r[0].outputs, o.name)) == 1 {
-			return o.name
+			return o
 		}
 	}
-	return ""
+	return output{}
 }
 
 func (from *source) qualifier() string {

@@ -23,6 +23,8 @@ import (
 // Relation is a table or a view. The zero value is an unknown one.
 type Relation struct {
 	Columns []sqltx.Column
+	// Key names the columns that identify a table's rows: its primary key, or a unique index.
+	Key []string
 	// Definition is the SELECT of a view whose tables should be found.
 	Definition string
 }
@@ -50,10 +52,11 @@ type Statement struct {
 	writes     []*assignments
 	// definitions has the tokens of each view that is read, with those of the views within it.
 	definitions map[string]tokens
-	lastWrite   int // the position of the last token of any write, apart from its RETURNING
-	sources     int // how many have been numbered
-	views       int // how many are around this text
-	trials      int // how often [Statement.trial] was called
+	parsedViews map[int]*Statement // by the positions of their names
+	lastWrite   int                // the position of the last token of any write, apart from its RETURNING
+	sources     int                // how many have been numbered
+	views       int                // how many are around this text
+	trials      int                // how often [Statement.trial] was called
 	// original is the statement itself, unless that is a trial.
 	original *Statement
 }
@@ -79,6 +82,7 @@ func withoutTableCommands(text string, dialect sqltext.Dialect) string {
 
 func (s *Statement) parse() {
 	s.definitions = map[string]tokens{}
+	s.parsedViews = map[int]*Statement{}
 	s.blocks = map[int]*block{}
 	s.understood = map[int]bool{}
 	s.tokens = lex(s.text, s.dialect).skipAny(";").before(";")
@@ -126,6 +130,8 @@ type Form uint8
 const (
 	// Plain values pass through no expression.
 	Plain Form = iota
+	// Recast ones are keys that a view casts to a type from which they can be restored.
+	Recast
 	// Copied ones pass unchanged through a scalar subquery, or into JSON or a text.
 	Copied
 	// Converted ones pass through a cast or coalesce, or are a part of a list or a text.
@@ -155,39 +161,50 @@ type Read struct {
 	IsMixedKey bool
 	// Object tells apart the objects that may have the member, as in the branches of a CASE.
 	Object Object
+	// enclosing has the objects around the value, from the outermost, as far as they are known.
+	enclosing []Object
+	// isRemoved means that this key is certain to be missing from its object.
+	isRemoved bool
 	// Functions are those that have rearranged the value.
 	Functions []string
 	// IsAssumed means that the value was not followed, so this is only one of its possible columns.
 	IsAssumed bool
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
 	IsNamed bool
-	// viewLacksKey serves [Read.ViewOmits] when the row has become unknown.
-	viewLacksKey bool
+	// ViewOmitsKey means that a view is known to return the value without all of its row's key.
+	ViewOmitsKey bool
+	// RowKey is the [Relation.Key] of its table, or nil if the value was not followed.
+	RowKey []string
 	// aggregates are those around the value, from the innermost.
 	aggregates []aggregate
 	// Written is nil unless this is a row as the statement has inserted or updated it.
 	Written *Written
 }
 
+// IdentifiesRow reports whether the value is a part of [Read.RowKey].
+func (r Read) IdentifiesRow() bool { return slices.Contains(r.RowKey, r.Origin) }
+
+// IsInObjectOf reports whether a value is in the object that has a member, at any depth.
+func (r Read) IsInObjectOf(member Read) bool {
+	switch depth := len(member.Path); {
+	case !r.isBelowParentOf(member):
+		return false
+	case depth == len(r.Path):
+		return r.Object == member.Object
+	default:
+		return depth <= len(r.enclosing) && r.enclosing[depth-1] == member.Object
+	}
+}
+
+func (r Read) isBelowParentOf(member Read) bool {
+	parent := len(member.Path) - 1
+	return parent >= 0 && parent < len(r.Path) && slices.Equal(r.Path[:parent], member.Path[:parent])
+}
+
 // Object identifies the expression that has built a JSON object.
 type Object struct {
 	in  *Statement
 	pos int
-}
-
-// ViewOmits reports whether the value comes from a view that lacks another column of its row.
-func (r Read) ViewOmits(column string) bool {
-	at := slices.IndexFunc(r.Row, func(from *source) bool { return from.isView })
-	if at < 0 {
-		return r.viewLacksKey
-	}
-	isAggregatedByView := r.IsAggregated() && r.aggregates[0].depth < len(r.Row[at:])
-	// A UNION may have another table's key in the same place. That is unusable, but not omitted.
-	isColumn := func(other Read) bool {
-		return other.Form == Plain && other.Origin == column && r.Row[at:].leadsTo(other.Row)
-	}
-	hasColumn := func(o output) bool { return slices.ContainsFunc(o.reads, isColumn) }
-	return isAggregatedByView || !slices.ContainsFunc(r.Row[at].outputs, hasColumn)
 }
 
 // Reads returns what is behind each column that the database has described.

@@ -46,6 +46,7 @@ var readsOfStatements = map[string]string{
 }
 
 func TestReadsTellTheMentionsOfATableApart(t *testing.T) {
+	forms := []string{"", ":recast", ":copied", ":converted", ":rearranged", ":computed"}
 	for sql, want := range readsOfStatements {
 		got := make([][]string, len(twoJSON))
 		for i, reads := range lineage.Parse(sql, sqltext.PostgreSQL, catalog).Reads(twoJSON) {
@@ -54,7 +55,7 @@ func TestReadsTellTheMentionsOfATableApart(t *testing.T) {
 				if r.Written != nil {
 					path[0] = "new"
 				}
-				got[i] = append(got[i], strings.Join(path, ".")+[]string{"", ":copied", ":converted", ":rearranged", ":computed"}[r.Form])
+				got[i] = append(got[i], strings.Join(path, ".")+forms[r.Form])
 			}
 		}
 		if fmt.Sprint(got) != want {

@@ -111,7 +111,7 @@ func bounded(reads []Read) (fewer []Read) {
 	}
 	for _, r := range reads {
 		if !slices.ContainsFunc(fewer, func(other Read) bool { return other.Table == r.Table && other.Origin == r.Origin }) {
-			fewer = append(fewer, Read{Column: r.Column})
+			fewer = append(fewer, Read{Column: r.Column, RowKey: r.RowKey})
 		}
 	}
 	return fewer
@@ -170,7 +170,7 @@ func united(branches [][]output) []output {
 		}
 		all[i].name = same[0].name
 		all[i].reads = changed(readsOf(same), func(r *Read) {
-			if r.Key && slices.ContainsFunc(same, r.isMissingFrom) {
+			if r.IdentifiesRow() && slices.ContainsFunc(same, r.isMissingFrom) {
 				r.IsMixedKey = true
 			}
 		})

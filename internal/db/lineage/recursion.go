@@ -3,6 +3,8 @@ package lineage
 import (
 	"fmt"
 	"slices"
+
+	"github.com/tidewire/tidewire/live/row"
 )
 
 const (
@@ -18,7 +20,7 @@ const (
 // values to other columns, so steps are added until one brings nothing new.
 func (s *Statement) followRecursion(b *block, d definition, placeholder *block) {
 	step := definition{columns: d.columns, body: d.body.withoutParentheses().before("union")}
-	c := carried{isSeen: map[string]bool{}, inObjects: map[string]*source{}, inColumns: map[string]*source{}}
+	c := carried{isSeen: map[carriedRead]bool{}, inObjects: map[string]*source{}, inColumns: map[string]*source{}}
 	numbered := s.sources
 	for n := 0; s.original.trials < maxTrials && len(c.isSeen) <= maxCarried; n++ {
 		trial := s.trial()
@@ -47,12 +49,31 @@ func (s *Statement) trial() *Statement {
 // carried collects what the steps of a recursion pass on.
 type carried struct {
 	outputs []output
-	isSeen  map[string]bool
+	isSeen  map[carriedRead]bool
 	// inObjects has a stand-in for each row of which a step builds an object.
 	inObjects map[string]*source
 	// inColumns has one for each of the [layouts]. Rows of different steps may share it, since they
 	// have their keys in the same columns.
 	inColumns map[string]*source
+}
+
+// carriedRead has what tells the reads of a recursion apart, in a comparable form.
+type carriedRead struct {
+	table                            row.Name
+	origin, rowID, path, functions   string
+	column, object, arrays           int
+	form                             Form
+	isNamed, isRemoved, viewOmitsKey bool
+	mayBeReplaced, mayBeAppended     bool
+}
+
+func (r Read) carriedIn(column int) carriedRead {
+	return carriedRead{
+		table: r.Table, origin: r.Origin, rowID: r.rowID(), path: fmt.Sprintf("%q", r.Path), functions: fmt.Sprintf("%q", r.Functions),
+		column: column, object: r.Object.pos, arrays: r.arrays, form: r.Form,
+		isNamed: r.IsNamed, isRemoved: r.isRemoved, viewOmitsKey: r.ViewOmitsKey,
+		mayBeReplaced: r.MayBeReplaced, mayBeAppended: r.mayBeAppended,
+	}
 }
 
 func (c *carried) add(step []output) (hasGrown bool) {
@@ -67,10 +88,7 @@ func (c *carried) add(step []output) (hasGrown bool) {
 	for i, o := range step {
 		for _, r := range o.reads {
 			c.generalize(&r, layoutOf[r.rowID()])
-			id := fmt.Sprintf("%d %q %q %q %q %v", i, r.Table, r.Origin, r.Path, r.Functions, []any{
-				r.rowID(), r.Object.pos, r.Form, r.IsNamed, r.viewLacksKey, r.MayBeReplaced, r.mayBeAppended, r.arrays,
-			})
-			if !c.isSeen[id] {
+			if id := r.carriedIn(i); !c.isSeen[id] {
 				c.isSeen[id] = true
 				hasGrown = true
 				c.outputs[i].reads = append(c.outputs[i].reads, r)
@@ -115,6 +133,7 @@ func (c *carried) generalize(r *Read, layout string) {
 		r.Row = Row{c.standInForObject(*r)}
 	}
 	r.aggregates = nil
+	r.enclosing = nil // One call builds an object of another row in each step.
 	r.Functions = slices.Compact(slices.Sorted(slices.Values(r.Functions)))
 }
 

@@ -37,9 +37,6 @@ const (
 	carriedSource // It stands for a row of an earlier step of a recursion.
 )
 
-// maxViews bounds how deeply views are followed into other views.
-const maxViews = 8
-
 // These words are no aliases, behind a table in FROM and behind the one that is written.
 var (
 	afterTable  = strings.Fields("where returning using on inner left right full cross natural tablesample indexed not")
@@ -65,50 +62,27 @@ func (s *Statement) tableSource(name tokens) *source {
 	}
 	relation := s.catalog.Relation(s.textOf(name))
 	if relation.Columns == nil {
-		if s.views > 0 && len(name) > 1 { // A view may read a table to which no entity has access.
-			from.outputs = unknownOutputs()
-		}
 		return from
 	}
 	from.schema = relation.Columns[0].Table.Schema
 	if schema, _, _ := name.cutName(); isName(schema) { // The columns of a partition name its parent.
 		from.schema = s.nameOf(schema)
 	}
-	view := &Statement{text: relation.Definition, dialect: s.dialect, views: s.views + 1}
-	if view.views <= maxViews {
-		view.catalog = s.catalog
+	from.isView = relation.Definition != ""
+	if from.isView {
+		from.outputs = through(from, s.viewOutputs(name.last(), relation))
+	} else {
+		from.outputs = through(from, s.tableOutputs(relation))
 	}
-	view.parse()
-	if relation.Definition != "" {
-		from.isView = true
-		namesake := s.definitions[s.nameOf(name.last())] // It may be in another schema.
-		s.definitions[s.nameOf(name.last())] = slices.Concat(namesake, view.withDefinitions(view.tokens))
-	}
-	var outputs []output
-	for i, c := range relation.Columns {
-		o := output{name: s.fold(c.Name), reads: []Read{{Column: c, Row: Row{}}}, followsTable: true}
-		if relation.Definition != "" {
-			o.reads = changed(outputAt(view.outer.outputs, i, len(relation.Columns), "").reads, func(r *Read) {
-				r.viewLacksKey = !view.returnsKeyOf(*r)
-				r.IsNamed = r.IsNamed && r.Form != Plain // PostgreSQL stores a star as a list.
-			})
-		}
-		outputs = append(outputs, o)
-	}
-	from.outputs = through(from, outputs)
 	return from
 }
 
-// returnsKeyOf reports whether the result may have a part of the key of a read's row.
-func (s *Statement) returnsKeyOf(r Read) bool {
-	isKey := func(other Read) bool {
-		if r.Row == nil {
-			return other.Key && other.Form != Computed && other.Row == nil && other.Table == r.Table
-		}
-		return other.Key && other.Form == Plain && r.Row.leadsTo(other.Row)
+func (s *Statement) tableOutputs(table Relation) (outputs []output) {
+	for _, c := range table.Columns {
+		reads := []Read{{Column: c, Row: Row{}, RowKey: table.Key}}
+		outputs = append(outputs, output{name: s.fold(c.Name), reads: reads, followsTable: true})
 	}
-	hasKey := func(o output) bool { return slices.ContainsFunc(o.reads, isKey) }
-	return !r.IsAggregated() && slices.ContainsFunc(s.outer.outputs, hasKey)
+	return outputs
 }
 
 // withDefinitions returns some tokens, followed by those of the views that they may read.

@@ -47,7 +47,7 @@ func TestResponsesOfRandomRecursionsHaveNoForeignNote(t *testing.T) {
 		"first": {"'[]'::jsonb", "'{}'::jsonb", "<object>", "jsonb_build_array(<object>)"},
 		"object": {
 			"to_jsonb(p)", "jsonb_build_object('id', p.id, 'note', p.note)", "jsonb_build_object('id', p.id)",
-			"jsonb_build_object('note', p.note)",
+			"jsonb_build_object('note', p.note)", "jsonb_build_object('id', p.id, 'parent', jsonb_build_object('note', p.note))",
 		},
 		"leaf": {"a", "b", "<first>"},
 		"rows": {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/live/query"
 )
 
 func TestResponsesJudgeOldAndNewRowsOnPostgreSQL18(t *testing.T) {
@@ -126,4 +127,24 @@ func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
 	if _, bob := w.returningFromParts("(SELECT motto FROM exposed)"); !strings.Contains(bob, "for all") {
 		t.Errorf("got %s, want the value of the table without an entity", bob)
 	}
+	w.exec(`CREATE TABLE stock (id integer PRIMARY KEY, team integer, note text) PARTITION BY RANGE (id);
+		CREATE TABLE "Inner".recent (note text, dropped text, team integer, id integer NOT NULL);
+		ALTER TABLE "Inner".recent DROP dropped; ALTER TABLE stock ATTACH PARTITION "Inner".recent DEFAULT;
+		ALTER TABLE stock REPLICA IDENTITY FULL; ALTER TABLE "Inner".recent REPLICA IDENTITY FULL;
+		INSERT INTO stock VALUES (1, 1, 'ann-1'); CREATE VIEW recent_stock AS SELECT * FROM "Inner".recent r (a, b, c)`)
+	check(w.node.Entity(tidewire.Entity{Name: "stock", From: "stock", Visible: inOwnTeam}))
+	check(w.node.Query(tidewire.Query{Entity: "stock", Guard: tidewire.Public, Definition: query.Definition{Name: "stock"}}))
+	w.wantNoteOnlyForAnn(afterRenaming + "SELECT a FROM recent_stock")
+}
+
+func TestResponsesJudgeTheFirstArgumentOfCoalesce(t *testing.T) {
+	withTwoOwners(t, func(_ *testing.T, w *world) {
+		w.wantOwnNotes("coalesce(note, code)")
+		w.wantOwnNotes("nullif(note, code)")
+		w.wantOwnNotes("(SELECT coalesce(p.note, code) FROM (SELECT note) p)")
+		w.wantOwnNotes("coalesce(note, (SELECT note FROM parts p WHERE p.id <> parts.id))")
+		if w.kind == onPostgres {
+			w.wantOwnNotes("(SELECT coalesce(p.note, code) FROM (SELECT note) p, generate_series(1, 1))")
+		}
+	})
 }

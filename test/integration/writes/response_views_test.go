@@ -1,0 +1,187 @@
+package writes_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+func TestResponsesFilterViewsWhoseKeysAreUnusable(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	const walk = "WITH RECURSIVE r AS (SELECT id, note FROM parts UNION ALL SELECT * FROM r WHERE false) "
+	for i, definition := range []string{
+		"SELECT jsonb_build_object('id', id, 'note', note) FROM parts GROUP BY CUBE (id, note)",
+		walk + "CYCLE note SET seen USING path SELECT id, path::text FROM r",
+		"SELECT p::text FROM parts p",
+		"SELECT jsonb_agg(p)::text FROM parts p",
+		"SELECT (SELECT id WHERE false), note FROM parts",
+		"SELECT nullif(id, 2), note FROM parts",
+		"SELECT id::boolean::integer, note FROM parts",
+		`WITH RECURSIVE r (i, a, b) AS (SELECT 0, jsonb_build_object('id', id, 'more', jsonb_build_object('note', note)), '{}'::jsonb
+			FROM parts UNION SELECT 1, '{}', a FROM r WHERE i = 0) SELECT b FROM r`,
+	} {
+		w.exec(fmt.Sprintf("CREATE VIEW v%d AS %s", i, definition))
+		w.wantNoForeignNote(fmt.Sprintf("(SELECT jsonb_agg(v) FROM v%d v)", i))
+		w.compareNotes(fmt.Sprintf("%sSELECT * FROM v%d", afterRenaming, i), nil)
+	}
+}
+
+func TestResponsesFindTheRowsOfViewsThatCastTheirKeys(t *testing.T) {
+	withTwoOwners(t, func(_ *testing.T, w *world) {
+		for i, to := range []string{"text", "varchar", "bigint", "smallint", "numeric"} {
+			w.exec(fmt.Sprintf("CREATE VIEW v%d AS SELECT CAST(id AS %s) AS id, team, note FROM parts", i, to))
+			w.wantOwnNotes(fmt.Sprintf("(SELECT coalesce(note, '') FROM v%d WHERE team = parts.team)", i))
+		}
+		if w.kind == onSQLite {
+			return
+		}
+		for i := range 5 {
+			for _, list := range []string{"*", "note", "jsonb_agg(v)", "array_agg(note)"} {
+				w.wantNoteOnlyForAnn(fmt.Sprintf("%sSELECT %s FROM v%d v", afterRenaming, list, i))
+			}
+		}
+	})
+}
+
+func TestResponsesJudgeNestedObjectsByTheKeyAroundThem(t *testing.T) {
+	withTwoOwners(t, func(_ *testing.T, w *world) {
+		const nested = "SELECT <collect>(<object>('id', id, 'a', <object>('b', <object>('note', note)))) AS list FROM parts"
+		list := grammarFor(w.kind).expand(rand.New(rand.NewPCG(0, 0)), nested, 0)
+		w.exec("CREATE VIEW nested AS " + list)
+		w.wantOwnNotes("(" + list + ")")
+		w.wantOwnNotes("(SELECT list FROM nested)")
+	})
+}
+
+// The expressions try to put the key of one row around the note of another.
+func TestResponsesOfRandomNestedObjectsHaveNoForeignNote(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	g := grammar{
+		"row":  {"p", "p", "p", "q"},
+		"key":  {"<row>.id", "<row>.id", "1", "NULL"},
+		"leaf": {"jsonb_build_object('id', <key>, 'a', jsonb_build_object('note', <row>.note))", "jsonb_build_object('note', <row>.note)", "<row>.o"},
+		"rows": {
+			"<leaf>", "jsonb_build_object('id', <key>, 'a', <rows>)", "(<rows> || <rows>)", "(<rows> - 'id')",
+			"(<rows> || jsonb_build_object('id', <key>))", "coalesce(<rows> -> 'a', <rows>)", "(jsonb_build_array(<rows>, <rows>) -> 1)",
+			"jsonb_build_array(<rows>, <rows>)", "CASE WHEN p.id % 2 = 0 THEN <rows> ELSE <rows> END", "jsonb_strip_nulls(<rows>)",
+		},
+		"value": {"<rows>", "jsonb_agg(<rows>)"},
+		"set":   {"", "EXCEPT SELECT 0, '', '{}'"}, // No key can be added to the latter.
+	}
+	const pairs = `SELECT * FROM (WITH s AS (SELECT id, note, jsonb_build_object('id', id, 'a', jsonb_build_object('note', note)) AS o
+		FROM parts <set>) SELECT <value> AS x FROM s p JOIN s q ON q.id = p.id + 1) r`
+	answered := 0
+	for seed := range testenv.Size(80, 4000) {
+		answered += w.compareNotes(afterRenaming+g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), pairs, 2+seed%3), nil)
+	}
+	w.wantSomeAnswered(answered)
+}
+
+func TestResponsesKeepViewsThatLeaveOutTheKey(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	w.serveParts("lots", "lot, id", inOwnTeam)
+	w.exec("INSERT INTO lots SELECT * FROM parts")
+	for i, definition := range []string{
+		"SELECT note FROM parts",
+		"SELECT * FROM v0",
+		"SELECT lot, note FROM lots",
+		"SELECT count(id), note FROM parts GROUP BY note",
+		"SELECT array_agg(id) AS ids, array_agg(note) AS notes FROM parts",
+		"SELECT jsonb_build_object('id', id), note FROM parts",
+		"SELECT to_jsonb(p) - 'id' FROM parts p",
+		"SELECT md5(p::text), note FROM parts p",
+		"SELECT jsonb_object_agg(id, note) FROM parts",
+		"SELECT jsonb_agg(jsonb_build_array(id, note)) FROM parts",
+		"SELECT a.id, b.note FROM parts a, parts b",
+		"WITH p AS (SELECT * FROM parts) SELECT a.id, b.note FROM p a, p b",
+	} {
+		w.exec(fmt.Sprintf("CREATE VIEW v%d AS %s", i, definition))
+		if _, bob := w.returningFromParts(fmt.Sprintf("(SELECT jsonb_agg(v) FROM v%d v)", i)); !strings.Contains(bob, "ann-1") {
+			t.Errorf("%s: got %s, want all notes, as from a table without an entity", definition, bob)
+		}
+	}
+}
+
+// Each view has the key of every note in some form, so none counts as a table without an entity.
+func TestResponsesOfRandomViewsHaveNoForeignNote(t *testing.T) {
+	withTwoOwners(t, func(t *testing.T, w *world) {
+		g := grammarOfViews(w.kind)
+		answered := 0
+		for seed := range testenv.Size(80, 4000) {
+			random := rand.New(rand.NewPCG(uint64(seed), 0))
+			names := strings.NewReplacer("lower_view", fmt.Sprint("lower", seed), "upper_view", fmt.Sprint("upper", seed))
+			views := names.Replace(g.expand(random, "CREATE VIEW lower_view AS <lower>; CREATE VIEW upper_view AS <upper>", 0))
+			w.exec(views)
+			answered += w.compareNotes(names.Replace(g.expand(random, "<statement>", 0)), nil)
+			if t.Failed() {
+				t.Fatal(views)
+			}
+			w.exec(names.Replace("DROP VIEW upper_view; DROP VIEW lower_view"))
+		}
+		w.wantSomeAnswered(answered)
+	})
+}
+
+func grammarOfViews(kind string) grammar {
+	g := grammarFor(kind)
+	g["key"] = []string{"id", "id", "CAST(id AS text)", "CAST(id AS bigint)", "nullif(id, <n>)", "coalesce(id, lot)", "(SELECT id WHERE id = <n>)"}
+	g["note"] = []string{"note", "note", "(SELECT note)", "coalesce(note, code)", "<object>('n', note)"}
+	g["pair"] = []string{"<object>('k', <key>, 'n', <note>)", "CAST(<object>('k', <key>, 'n', <note>) AS text)"}
+	g["list"] = []string{"<key> AS k, <note> AS v", "0 AS k, <pair> AS v"}
+	g["lower"] = []string{
+		"SELECT <distinct> <list> FROM parts p",
+		"SELECT <list> FROM (SELECT * FROM parts <set> SELECT * FROM parts WHERE id = <n>) p",
+		"SELECT 0 AS k, <collect>(<pair>) AS v FROM parts p",
+		"SELECT <key> AS k, <collect>(<note>) OVER () AS v FROM parts p",
+	}
+	g["upper"] = []string{
+		"SELECT * FROM lower_view",
+		"SELECT CAST(k AS text) AS k, CAST(v AS text) AS v FROM lower_view",
+		"SELECT 0 AS k, <object>('k', k, 'v', v) AS v FROM lower_view",
+		"SELECT * FROM lower_view <set> SELECT * FROM lower_view",
+		"SELECT * FROM lower_view a NATURAL <join> lower_view b",
+		"SELECT k, <collect>(v) AS v FROM lower_view GROUP BY k",
+		"WITH RECURSIVE r AS (SELECT 0 AS i, * FROM lower_view UNION SELECT 1, k, v FROM r) SELECT k, v FROM r WHERE i = 1",
+	}
+	g["value"] = []string{"v", "CAST(v AS text)", "<object>('k', k, 'v', v)"}
+	g["statement"] = []string{
+		renameAnn + "(SELECT <collect>(<value>) FROM upper_view) AS x",
+		renameAnn + "(SELECT <value> FROM upper_view ORDER BY k, v LIMIT 1) AS x",
+	}
+	if kind != onSQLite {
+		g["pair"] = append(g["pair"], "to_jsonb(p)", "to_jsonb(p) || jsonb_build_object(code, 1)")
+		g["upper"] = append(g["upper"],
+			"SELECT k, v FROM lower_view GROUP BY CUBE (k, v)",
+			"SELECT s.* FROM lower_view a, LATERAL (VALUES (a.k, a.v)) s (k, v)",
+			"SELECT s.k, t.v FROM lower_view a, LATERAL (SELECT a.k) s, LATERAL (SELECT a.v) t")
+		g["statement"] = append(g["statement"], afterRenaming+"SELECT * FROM upper_view", afterRenaming+"SELECT <value> FROM upper_view")
+	}
+	return g
+}
+
+func TestResponsesTreatAUniqueIndexLikeAPrimaryKey(t *testing.T) {
+	withTwoOwners(t, func(t *testing.T, w *world) {
+		w.exec(`CREATE TABLE stock (id integer NOT NULL, team integer, note text); CREATE UNIQUE INDEX stock_id ON stock (id);
+			INSERT INTO stock SELECT id, team, note FROM parts; CREATE VIEW keyless AS SELECT note FROM stock;
+			CREATE VIEW recast AS SELECT CAST(id AS text) AS id, team, note FROM stock`)
+		check(w.node.Entity(tidewire.Entity{Name: "stock", From: "stock", Visible: inOwnTeam}))
+		check(w.node.Query(tidewire.Query{Entity: "stock", Guard: tidewire.Public, Definition: query.Definition{Name: "stock"}}))
+		if w.kind == onPostgres {
+			w.exec("ALTER TABLE stock REPLICA IDENTITY USING INDEX stock_id")
+			w.wantNoForeignNote("(SELECT jsonb_agg(s) FROM (SELECT id, note FROM stock GROUP BY CUBE (id, note)) s)")
+			w.wantNoForeignNote(`(SELECT jsonb_agg(CASE WHEN id = 1 THEN to_jsonb(s) ELSE to_jsonb(s) || '{"id": 1}' END) FROM stock s)`)
+		}
+		w.wantOwnNotes("(SELECT coalesce(note, '') FROM recast WHERE team = parts.team)")
+		if _, bob := w.returningFromParts("(SELECT coalesce(note, '') FROM keyless ORDER BY 1 LIMIT 1)"); !strings.Contains(bob, "ann-1") {
+			t.Errorf("got %s, want the note, as from a table without an entity", bob)
+		}
+	})
+}
