@@ -131,7 +131,7 @@ func (t *tracer) trace(ctx context.Context, n int) error {
 	return t.planKeys(ctx, n)
 }
 
-// assumesWrongKey reports whether a table turned out to have a unique index as its key.
+// assumesWrongKey reports whether a table turned out to have another key, such as a unique index.
 func (t *tracer) assumesWrongKey(c tracedColumn) bool {
 	return slices.ContainsFunc(c.reads, func(r tracedRead) bool { return !r.IsAssumed && !isKeyOf(t.schema.tables[r.Table], r.RowKey) })
 }

@@ -64,11 +64,17 @@ func (t *tracer) describeTable(ctx context.Context, name row.Name) (err error) {
 // is not described yet, since describing one whose values are never returned might publish it.
 func (t *tracer) keyedRelation(ctx context.Context, name string) lineage.Relation {
 	found := t.relation(ctx, name)
-	for _, c := range found.Columns {
+	found.Columns = slices.Clone(found.Columns)
+	for i, c := range found.Columns {
+		isKey := c.Key
 		if described := t.schema.tables[c.Table]; described != nil {
-			c.Key = slices.Contains(described.Key, described.Column(c.Origin))
+			at := described.Column(c.Origin)
+			isKey = slices.Contains(described.Key, at)
+			if at >= 0 && c.Type.Kind == row.Null { // An inaccessible relation has only names.
+				found.Columns[i].Type = described.Columns[at].Type
+			}
 		}
-		if c.Key {
+		if isKey {
 			found.Key = append(found.Key, c.Origin)
 		}
 	}
@@ -129,28 +135,10 @@ func (t *tracer) inaccessibleRelation(ctx context.Context, written string) (foun
 	name, _ := json.Marshal([]string{parts[0].Text, parts[2].Text}) // Strings always have an encoding.
 	for _, r := range t.texts(ctx, 4, sql, string(name)) {
 		root := row.Name{Schema: r[2].Text(), Table: r[3].Text()}
-		found.Columns = append(found.Columns, t.storedColumn(ctx, root, r[0].Text()))
+		found.Columns = append(found.Columns, sqltx.Column{Column: row.Column{Name: r[0].Text()}, Table: root, Origin: r[0].Text()})
 		found.Definition = cmp.Or(found.Definition, r[1].Text())
 	}
 	return found
-}
-
-// storedColumn finds the type and the key only if the table has an entity.
-func (t *tracer) storedColumn(ctx context.Context, table row.Name, name string) sqltx.Column {
-	c := sqltx.Column{Column: row.Column{Name: name}, Table: table, Origin: name}
-	if t.err != nil || exposure.Views(t.shown, "", table) == nil {
-		return c
-	}
-	if err := t.describeTable(ctx, table); err != nil {
-		t.fail(err)
-		return c
-	}
-	described := t.schema.tables[table]
-	if i := described.Column(name); i >= 0 {
-		c.Column = described.Columns[i]
-		c.Key = slices.Contains(described.Key, i)
-	}
-	return c
 }
 
 func (t *tracer) sqliteView(ctx context.Context, written string, origin row.Name) (definition string) {

@@ -51,7 +51,7 @@ func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tra
 			}
 		case keyMissing:
 			untraced.Omitted = append(untraced.Omitted, r.Column)
-		case keyOmittedByView:
+		case keyWaived:
 			untraced.Sent = append(untraced.Sent, r.Column)
 			continue
 		}
@@ -69,8 +69,8 @@ const (
 	keyAdded
 	keyMissing
 	keyOfUnknownColumn
-	// keyOmittedByView makes a view count as a table without an entity.
-	keyOmittedByView
+	// keyWaived makes a value count as one of a table without an entity.
+	keyWaived
 )
 
 // findKey adds a key unless the statement returns one that belongs to the value for certain.
@@ -94,8 +94,8 @@ func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) key
 		return keyReturned
 	case isHidden:
 		return keyUnneeded
-	case !hasSameOrigin(c.Column, r.Column) && r.ViewOmitsKey:
-		return keyOmittedByView
+	case !hasSameOrigin(c.Column, r.Column) && r.IsExemptWithoutKey:
+		return keyWaived
 	}
 	return keyMissing
 }

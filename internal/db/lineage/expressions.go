@@ -153,17 +153,21 @@ func (s *Statement) readsInSet(b *block, arguments []tokens) []Read {
 // readsInCoalesce takes the later arguments for a computation. The result always shows the first,
 // or that it is NULL, but it may not depend on the others at all.
 func (s *Statement) readsInCoalesce(b *block, function string, arguments []tokens) (reads []Read) {
+	isChoice := false
 	for i, argument := range arguments {
 		more := s.readsIn(b, argument)
 		if i > 0 {
 			more = onlyObjects(more)
+			isChoice = isChoice || len(more) > 0
 		}
 		if i > 0 && function != "nullif" {
 			noteGuard(b, guard{parts: arguments[:i], isCoalesce: true}, argument, more)
 		}
 		reads = append(reads, more...)
 	}
-	return converted(reads)
+	return changed(converted(reads), func(r *Read) {
+		r.IsExemptWithoutKey = r.IsExemptWithoutKey || isChoice && r.isNamedValue()
+	})
 }
 
 func (s *Statement) readsInObject(b *block, arguments []tokens) (reads []Read) {
@@ -220,11 +224,13 @@ func converted(reads []Read) []Read {
 // onlyObjects takes operands that pass on their members, but are otherwise computed with.
 func onlyObjects(reads []Read) []Read {
 	return changed(reads, func(r *Read) {
-		if r.Path == nil && r.IsNamed && r.Form != Rearranged {
+		if r.isNamedValue() {
 			r.Form = Computed
 		}
 	})
 }
+
+func (r Read) isNamedValue() bool { return r.Path == nil && r.IsNamed && r.Form != Rearranged }
 
 func inArray(items []Read) []Read { return changed(converted(items), func(r *Read) { r.arrays++ }) }
 

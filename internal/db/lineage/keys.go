@@ -27,7 +27,7 @@ func (r Read) Keys(primary []row.Column) (keys []Key) {
 	for _, c := range primary {
 		columns = append(columns, sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID})
 	}
-	if r.IsAggregated() || r.Row.isInScalar() {
+	if r.IsAggregated() || r.Row.isInScalar() || r.mayHaveRecastKey() {
 		return []Key{{Columns: columns, Row: r.Row, IsPacked: true, aggregates: r.aggregates}}
 	}
 	for single := range slices.Chunk(columns, 1) {
@@ -247,7 +247,7 @@ func (r *rewrite) existingParts(key Key) (parts []string) {
 			return nil
 		}
 		part := from.qualifier() + sqltext.Quote(o.name)
-		if slices.ContainsFunc(o.reads, func(read Read) bool { return read.Form == Recast }) {
+		if slices.ContainsFunc(o.reads, Read.isRecast) {
 			part = r.restored(part, c.Type)
 		}
 		parts = append(parts, part)

@@ -153,6 +153,8 @@ type Read struct {
 	Path []string
 	// MayBeReplaced means that another value may stand at the end of Path.
 	MayBeReplaced bool
+	// mayBeErased means that this other value is the NULL of a subtotal.
+	mayBeErased bool
 	// arrays counts those around the object at which Path begins.
 	arrays int
 	// mayBeAppended means that || may have added that object to an array.
@@ -163,16 +165,15 @@ type Read struct {
 	Object Object
 	// enclosing has the objects around the value, from the outermost, as far as they are known.
 	enclosing []Object
-	// isRemoved means that this key is certain to be missing from its object.
-	isRemoved bool
 	// Functions are those that have rearranged the value.
 	Functions []string
 	// IsAssumed means that the value was not followed, so this is only one of its possible columns.
 	IsAssumed bool
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
 	IsNamed bool
-	// ViewOmitsKey means that a view is known to return the value without all of its row's key.
-	ViewOmitsKey bool
+	// IsExemptWithoutKey means that all users get the value if its row cannot be found. Programs
+	// rely on that for views that do not return the key, and for a choice between columns.
+	IsExemptWithoutKey bool
 	// RowKey is the [Relation.Key] of its table, or nil if the value was not followed.
 	RowKey []string
 	// aggregates are those around the value, from the innermost.

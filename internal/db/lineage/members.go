@@ -119,17 +119,14 @@ func removedAt(path []string, reads []Read) []Read {
 
 // withoutMembers leaves the objects in an array as they are, like the operators of jsonb. A key is
 // only marked, so that the same key in another branch of a CASE does not stand in for it.
-func withoutMembers(names []string, reads []Read) (kept []Read) {
-	isNamed := func(member string) bool { return slices.Contains(names, member) }
-	for _, r := range reads {
+func withoutMembers(names []string, reads []Read) []Read {
+	isRemoved := func(member string) bool { return slices.Contains(names, member) }
+	kept := slices.DeleteFunc(reads, func(r Read) bool {
 		// An unknown operand on either side of || may be an array.
 		mayBeInArray := r.arrays > 0 || r.mayBeAppended || r.MayBeReplaced
-		r.isRemoved = r.isRemoved || r.Path != nil && isNamed(r.Path[0]) && !mayBeInArray
-		if !r.isRemoved || r.IdentifiesRow() {
-			kept = append(kept, r)
-		}
-	}
-	return replacedBy(isNamed, kept)
+		return r.Path != nil && isRemoved(r.Path[0]) && !mayBeInArray && !r.IdentifiesRow()
+	})
+	return replacedBy(isRemoved, kept)
 }
 
 var arrayOfNames = regexp.MustCompile(`^\{ *[a-zA-Z_]\w*( *, *\w+)* *\}$`)

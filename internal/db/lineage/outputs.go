@@ -169,9 +169,14 @@ func united(branches [][]output) []output {
 			same = append(same, outputAt(branch, i, len(all), ""))
 		}
 		all[i].name = same[0].name
-		all[i].reads = changed(readsOf(same), func(r *Read) {
+		reads := readsOf(same)
+		hasExpression := slices.ContainsFunc(reads, func(r Read) bool { return r.Form > Recast })
+		all[i].reads = changed(reads, func(r *Read) {
 			if r.IdentifiesRow() && slices.ContainsFunc(same, r.isMissingFrom) {
 				r.IsMixedKey = true
+			}
+			if r.isRecast() && (r.IsMixedKey || hasExpression) { // The column has more than keys.
+				r.Form = Copied
 			}
 		})
 	}

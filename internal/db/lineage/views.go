@@ -1,12 +1,9 @@
 package lineage
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // maxViews bounds how deeply views are followed into other views.
@@ -23,7 +20,7 @@ func (s *Statement) viewOutputs(name sqltext.Token, relation Relation) (outputs 
 		})
 		outputs = append(outputs, output{name: s.fold(c.Name), reads: reads, followsTable: true})
 	}
-	markOmittedKeys(outputs)
+	exemptKeyless(outputs)
 	return outputs
 }
 
@@ -40,45 +37,52 @@ func (s *Statement) parseView(name sqltext.Token, definition string) *Statement 
 	return s.parsedViews[name.Pos]
 }
 
-// markOmittedKeys sets [Read.ViewOmitsKey]. That exempts a value from all rules, so any form of its
-// key counts, as a column or in an object around the value, even if no row can be found with it.
-func markOmittedKeys(outputs []output) {
-	var columns []Read
+// exemptKeyless marks the values that a view does not return beside the unchanged key of their row.
+// A key counts here even if the server cannot use it, so that its values are then omitted.
+func exemptKeyless(outputs []output) {
+	var all []Read
 	for _, o := range outputs {
-		columns = append(columns, slices.DeleteFunc(possibleKeys(o), Read.isPartOfValue)...)
+		all = append(all, keysIn(o)...)
 	}
 	for _, o := range outputs {
-		inside := possibleKeys(o)
+		inside := keysIn(o)
 		for i, r := range o.reads {
-			o.reads[i].ViewOmitsKey = r.ViewOmitsKey || r.lacksKey(columns, inside)
+			o.reads[i].IsExemptWithoutKey = r.IsExemptWithoutKey || !r.hasKeyInColumns(all) && !r.hasKeyInObject(inside)
 		}
 	}
 }
 
-func possibleKeys(o output) []Read {
-	isOther := func(r Read) bool {
-		return r.Form == Computed || r.isRemoved || !r.IdentifiesRow() && r.Origin != anyColumn
-	}
-	return slices.DeleteFunc(slices.Clone(o.reads), isOther)
+func keysIn(o output) []Read {
+	return slices.DeleteFunc(slices.Clone(o.reads), func(r Read) bool { return r.Form == Computed || !r.IdentifiesRow() })
 }
 
-func (r Read) isPartOfValue() bool { return r.Path != nil || r.arrays > 0 || r.Functions != nil }
+func (r Read) hasKeyInColumns(keys []Read) bool {
+	switch {
+	case r.IsAggregated():
+		return false
+	case r.Row == nil: // Its key may be as hard to follow as the value itself.
+		return slices.ContainsFunc(keys, func(key Read) bool { return key.Table == r.Table })
+	}
+	return r.hasWholeKey(keys, func(key Read) bool { return key.Form <= Recast && key.Row.mayBe(r.Row) })
+}
 
-// lacksKey takes the keys that are columns of a view, and those inside the read's own column.
-func (r Read) lacksKey(columns, inside []Read) bool {
-	return slices.ContainsFunc(r.RowKey, func(part string) bool {
-		isPart := func(key Read) bool { return key.Origin == anyColumn || key.Table == r.Table && key.Origin == part }
-		isColumn := func(key Read) bool { return isPart(key) && key.Row.mayBe(r.Row) }
-		isMember := func(key Read) bool { return isPart(key) && r.mayShareObjectWith(key) }
-		return !slices.ContainsFunc(columns, isColumn) && !slices.ContainsFunc(inside, isMember)
+func (r Read) hasKeyInObject(keys []Read) bool {
+	return r.hasWholeKey(keys, func(key Read) bool {
+		isUnchanged := key.Form == Copied && (!key.MayBeReplaced || key.mayBeErased)
+		if r.Row == nil || r.Row.isCarried() { // A recursion forgets which objects belong together.
+			return isUnchanged && r.isBelowParentOf(key)
+		}
+		return isUnchanged && r.IsInObjectOf(key) && key.Row.mayBe(r.Row) && len(key.aggregates) == len(r.aggregates)
 	})
 }
 
-// mayShareObjectWith also accepts objects that have been merged, or turned into something else.
-func (r Read) mayShareObjectWith(key Read) bool {
-	wasInObject := key.Object != Object{} && (r.Object == key.Object || slices.Contains(r.enclosing, key.Object))
-	mayBeOfRow := key.Row.mayBe(r.Row) || r.Row.isCarried() // Each carried object has its own stand-in.
-	return mayBeOfRow && (wasInObject || r.isBelowParentOf(key))
+func (r Read) hasWholeKey(keys []Read, isBeside func(key Read) bool) bool {
+	for _, part := range r.RowKey {
+		if !slices.ContainsFunc(keys, func(key Read) bool { return key.Table == r.Table && key.Origin == part && isBeside(key) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // mayBe is false only for rows that come from different mentions of a table or of a WITH. Other
@@ -93,34 +97,3 @@ func (r Row) mayBe(other Row) bool {
 }
 
 func (r Row) isCarried() bool { return len(r) > 0 && r[len(r)-1].kind == carriedSource }
-
-// reversibleCasts has the types that keep a key of each kind as it is, or else raise an error.
-var reversibleCasts = map[row.Kind][]string{
-	row.Int:  {"text", "varchar", "character varying", "smallint", "int", "integer", "bigint", "numeric"},
-	row.Text: {"text", "varchar", "character varying"},
-	row.UUID: {"text", "varchar", "character varying"},
-}
-
-// isReversibleCast recognizes one of a key in a view, to which the stored key cannot be added.
-func (s *Statement) isReversibleCast(to tokens, reads []Read) bool {
-	var words []string
-	for _, t := range to.skipAny("::") {
-		words = append(words, s.nameOf(t))
-	}
-	isOther := func(r Read) bool {
-		return !r.IdentifiesRow() || r.Form > Recast || !slices.Contains(reversibleCasts[r.Type.Kind], strings.Join(words, " "))
-	}
-	return s.views > 0 && !slices.ContainsFunc(reads, isOther)
-}
-
-// restored undoes such a cast.
-func (s *Statement) restored(key string, stored row.Type) string {
-	original := "CAST(" + key + " AS " + stored.Name + ")"
-	switch {
-	case stored.Kind == row.Text:
-		return key
-	case s.dialect == sqltext.SQLite: // Its integer columns may hold other values too.
-		return fmt.Sprintf("CASE WHEN %[1]s = %[2]s THEN %[1]s ELSE %[2]s END", original, key)
-	}
-	return original
-}

@@ -135,6 +135,7 @@ func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
 	check(w.node.Entity(tidewire.Entity{Name: "stock", From: "stock", Visible: inOwnTeam}))
 	check(w.node.Query(tidewire.Query{Entity: "stock", Guard: tidewire.Public, Definition: query.Definition{Name: "stock"}}))
 	w.wantNoteOnlyForAnn(afterRenaming + "SELECT a FROM recent_stock")
+	w.wantNoteOnlyForAnn(afterRenaming + "SELECT jsonb_agg(r) FROM recent_stock r")
 }
 
 func TestResponsesJudgeTheFirstArgumentOfCoalesce(t *testing.T) {
@@ -146,5 +147,16 @@ func TestResponsesJudgeTheFirstArgumentOfCoalesce(t *testing.T) {
 		if w.kind == onPostgres {
 			w.wantOwnNotes("(SELECT coalesce(p.note, code) FROM (SELECT note) p, generate_series(1, 1))")
 		}
+		w.wantNoteOnlyForAnn("DELETE FROM parts RETURNING coalesce(note, code)")
+		w.wantNoteOnlyForAnn("INSERT INTO parts (id, code, note) VALUES (2, 'ann-1', NULL) RETURNING coalesce(note, code)")
 	})
+}
+
+func TestResponsesKeepAChoiceWhoseRowIsUnknown(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	inherited := fmt.Sprintf(walkParts, "NULL::text, note", "coalesce(b, p.note), b")
+	if ann, _ := w.returningFromParts(inherited); !strings.Contains(ann, "ann-1") {
+		t.Errorf("got %s, want the note that the recursion passes on", ann)
+	}
 }

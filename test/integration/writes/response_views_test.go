@@ -18,11 +18,9 @@ func TestResponsesFilterViewsWhoseKeysAreUnusable(t *testing.T) {
 	for i, definition := range []string{
 		"SELECT jsonb_build_object('id', id, 'note', note) FROM parts GROUP BY CUBE (id, note)",
 		walk + "CYCLE note SET seen USING path SELECT id, path::text FROM r",
-		"SELECT p::text FROM parts p",
-		"SELECT jsonb_agg(p)::text FROM parts p",
-		"SELECT (SELECT id WHERE false), note FROM parts",
-		"SELECT nullif(id, 2), note FROM parts",
-		"SELECT id::boolean::integer, note FROM parts",
+		walk + "SEARCH DEPTH FIRST BY note SET path SELECT id, path::text FROM r",
+		"SELECT jsonb_agg(s) FROM (SELECT id, note FROM parts GROUP BY CUBE (id, note)) s",
+		"SELECT id::text, note FROM parts GROUP BY CUBE (id, note)",
 		`WITH RECURSIVE r (i, a, b) AS (SELECT 0, jsonb_build_object('id', id, 'more', jsonb_build_object('note', note)), '{}'::jsonb
 			FROM parts UNION SELECT 1, '{}', a FROM r WHERE i = 0) SELECT b FROM r`,
 	} {
@@ -37,25 +35,45 @@ func TestResponsesFindTheRowsOfViewsThatCastTheirKeys(t *testing.T) {
 		for i, to := range []string{"text", "varchar", "bigint", "smallint", "numeric"} {
 			w.exec(fmt.Sprintf("CREATE VIEW v%d AS SELECT CAST(id AS %s) AS id, team, note FROM parts", i, to))
 			w.wantOwnNotes(fmt.Sprintf("(SELECT coalesce(note, '') FROM v%d WHERE team = parts.team)", i))
+			w.wantOwnNotes(fmt.Sprintf(w.inDialect("(SELECT <collect>(<object>('id', id, 'note', note)) FROM v%d)"), i))
 		}
 		if w.kind == onSQLite {
 			return
 		}
 		for i := range 5 {
-			for _, list := range []string{"*", "note", "jsonb_agg(v)", "array_agg(note)"} {
+			w.wantNoteOnlyForAnn(fmt.Sprintf("UPDATE v%d SET team = 1 RETURNING note", i))
+			w.wantNoteOnlyForAnn(fmt.Sprintf("DELETE FROM v%d RETURNING note", i))
+			w.wantNoteOnlyForAnn(fmt.Sprintf("DELETE FROM v%d RETURNING *", i))
+			for _, list := range []string{"*", "note", "DISTINCT note", "jsonb_agg(v)", "array_agg(note)"} {
 				w.wantNoteOnlyForAnn(fmt.Sprintf("%sSELECT %s FROM v%d v", afterRenaming, list, i))
 			}
 		}
 	})
 }
 
+func TestResponsesNeverFailForAKeyThatAViewCasts(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	w.exec(`INSERT INTO parts (id, code, note) VALUES (100000, '', 'ann-6');
+		CREATE VIEW options AS SELECT id::text, note FROM parts UNION ALL SELECT 'none', 'No part';
+		CREATE VIEW prefixed AS SELECT id::text, note FROM parts UNION ALL SELECT 'n-' || id, code FROM parts;
+		CREATE VIEW overflowing AS SELECT id::smallint, note FROM parts`)
+	w.compareNotes(afterRenaming+"SELECT note FROM overflowing", nil)
+	w.wantNoteOnlyForAnn(afterRenaming + "SELECT * FROM options")
+	if ann, _ := w.returningFromParts("(SELECT jsonb_agg(note) FROM prefixed)"); !strings.Contains(ann, "ann-1") {
+		t.Errorf("got %s, want her note", ann)
+	}
+}
+
 func TestResponsesJudgeNestedObjectsByTheKeyAroundThem(t *testing.T) {
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		const nested = "SELECT <collect>(<object>('id', id, 'a', <object>('b', <object>('note', note)))) AS list FROM parts"
-		list := grammarFor(w.kind).expand(rand.New(rand.NewPCG(0, 0)), nested, 0)
+		list := w.inDialect(nested)
 		w.exec("CREATE VIEW nested AS " + list)
 		w.wantOwnNotes("(" + list + ")")
 		w.wantOwnNotes("(SELECT list FROM nested)")
+		w.wantNoForeignNote(w.inDialect(`(SELECT <collect>(CASE WHEN id = 1 THEN <object>('id', id, 'a', <object>('note', note))
+			ELSE <object>('id', 1, 'a', <object>('note', note)) END) FROM parts)`))
 	})
 }
 
@@ -84,7 +102,8 @@ func TestResponsesOfRandomNestedObjectsHaveNoForeignNote(t *testing.T) {
 	w.wantSomeAnswered(answered)
 }
 
-func TestResponsesKeepViewsThatLeaveOutTheKey(t *testing.T) {
+// No row can be found for these values, so filtering them would take them from their owners too.
+func TestResponsesKeepViewsThatLeaveOutOrChangeTheKey(t *testing.T) {
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	w.serveParts("lots", "lot, id", inOwnTeam)
@@ -100,6 +119,10 @@ func TestResponsesKeepViewsThatLeaveOutTheKey(t *testing.T) {
 		"SELECT md5(p::text), note FROM parts p",
 		"SELECT jsonb_object_agg(id, note) FROM parts",
 		"SELECT jsonb_agg(jsonb_build_array(id, note)) FROM parts",
+		"SELECT lot, jsonb_agg(jsonb_build_object('id', id, 'note', note)) FROM lots GROUP BY lot",
+		"SELECT id, jsonb_agg(note) FROM parts GROUP BY id",
+		"SELECT coalesce(id, 0), note FROM parts",
+		"SELECT jsonb_agg(to_jsonb(p) || jsonb_build_object(code, 1)) FROM parts p",
 		"SELECT a.id, b.note FROM parts a, parts b",
 		"WITH p AS (SELECT * FROM parts) SELECT a.id, b.note FROM p a, p b",
 	} {
@@ -110,7 +133,7 @@ func TestResponsesKeepViewsThatLeaveOutTheKey(t *testing.T) {
 	}
 }
 
-// Each view has the key of every note in some form, so none counts as a table without an entity.
+// Each view has the key of every note beside it, so none counts as a table without an entity.
 func TestResponsesOfRandomViewsHaveNoForeignNote(t *testing.T) {
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		g := grammarOfViews(w.kind)
@@ -130,25 +153,30 @@ func TestResponsesOfRandomViewsHaveNoForeignNote(t *testing.T) {
 	})
 }
 
+// inDialect replaces <object> and <collect> by the database's JSON functions.
+func (w *world) inDialect(sql string) string {
+	return grammarFor(w.kind).expand(rand.New(rand.NewPCG(0, 0)), sql, 0)
+}
+
 func grammarOfViews(kind string) grammar {
 	g := grammarFor(kind)
-	g["key"] = []string{"id", "id", "CAST(id AS text)", "CAST(id AS bigint)", "nullif(id, <n>)", "coalesce(id, lot)", "(SELECT id WHERE id = <n>)"}
-	g["note"] = []string{"note", "note", "(SELECT note)", "coalesce(note, code)", "<object>('n', note)"}
-	g["pair"] = []string{"<object>('k', <key>, 'n', <note>)", "CAST(<object>('k', <key>, 'n', <note>) AS text)"}
+	g["key"] = []string{"id", "id", "CAST(id AS text)", "CAST(id AS bigint)"}
+	g["note"] = []string{"note", "note", "(SELECT note)", "coalesce(note, '')", "<object>('n', note)"}
+	g["pair"] = []string{"<object>('k', <key>, 'n', <note>)"}
 	g["list"] = []string{"<key> AS k, <note> AS v", "0 AS k, <pair> AS v"}
 	g["lower"] = []string{
 		"SELECT <distinct> <list> FROM parts p",
 		"SELECT <list> FROM (SELECT * FROM parts <set> SELECT * FROM parts WHERE id = <n>) p",
 		"SELECT 0 AS k, <collect>(<pair>) AS v FROM parts p",
-		"SELECT <key> AS k, <collect>(<note>) OVER () AS v FROM parts p",
+		"SELECT id AS k, <collect>(<pair>) OVER () AS v FROM parts p",
 	}
 	g["upper"] = []string{
 		"SELECT * FROM lower_view",
-		"SELECT CAST(k AS text) AS k, CAST(v AS text) AS v FROM lower_view",
+		"SELECT CAST(k AS text) AS k, v FROM lower_view",
 		"SELECT 0 AS k, <object>('k', k, 'v', v) AS v FROM lower_view",
 		"SELECT * FROM lower_view <set> SELECT * FROM lower_view",
 		"SELECT * FROM lower_view a NATURAL <join> lower_view b",
-		"SELECT k, <collect>(v) AS v FROM lower_view GROUP BY k",
+		"SELECT k, <collect>(<object>('k', k, 'v', v)) AS v FROM lower_view GROUP BY k",
 		"WITH RECURSIVE r AS (SELECT 0 AS i, * FROM lower_view UNION SELECT 1, k, v FROM r) SELECT k, v FROM r WHERE i = 1",
 	}
 	g["value"] = []string{"v", "CAST(v AS text)", "<object>('k', k, 'v', v)"}
@@ -157,10 +185,9 @@ func grammarOfViews(kind string) grammar {
 		renameAnn + "(SELECT <value> FROM upper_view ORDER BY k, v LIMIT 1) AS x",
 	}
 	if kind != onSQLite {
-		g["pair"] = append(g["pair"], "to_jsonb(p)", "to_jsonb(p) || jsonb_build_object(code, 1)")
+		g["pair"] = append(g["pair"], "to_jsonb(p)", "to_jsonb(p) || jsonb_build_object('x', 1)")
 		g["upper"] = append(g["upper"],
 			"SELECT k, v FROM lower_view GROUP BY CUBE (k, v)",
-			"SELECT s.* FROM lower_view a, LATERAL (VALUES (a.k, a.v)) s (k, v)",
 			"SELECT s.k, t.v FROM lower_view a, LATERAL (SELECT a.k) s, LATERAL (SELECT a.v) t")
 		g["statement"] = append(g["statement"], afterRenaming+"SELECT * FROM upper_view", afterRenaming+"SELECT <value> FROM upper_view")
 	}
