@@ -82,7 +82,8 @@ func (f rowFilter) filterObject(o tracedObject) json.RawMessage {
 			isAllowed = isAllowed && isReadAllowed
 		}
 		if inner != nil {
-			member.value = f.filterInside(member.value, inner, &o)
+			parent := o // Only this copy goes to the heap, so plain rows cost no allocation.
+			member.value = f.filterInside(member.value, inner, &parent)
 		}
 		if isAllowed {
 			kept = append(kept, member)

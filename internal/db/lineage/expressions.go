@@ -14,8 +14,7 @@ func (s *Statement) readsIn(b *block, ts tokens) []Read {
 	}
 	for _, level := range valueOperators {
 		if found := ts.operators(level...); found != nil {
-			last := found[len(found)-1]
-			return s.readsInOperation(b, ts[:last], ts[last].Text, ts[last+1:])
+			return s.readsInChain(b, ts, found)
 		}
 	}
 	inside, rest := ts.cutParentheses()
@@ -116,7 +115,7 @@ func (s *Statement) readsInCall(b *block, function string, ts, clauses tokens) [
 		return s.readsInObject(b, arguments)
 	case "json_extract_path", "json_extract_path_text":
 		if len(arguments) == 2 {
-			return s.readsInOperation(b, arguments[0], "->", arguments[1])
+			return s.readsInOperation(b, arguments[0], s.readsIn(b, arguments[0]), "->", arguments[1])
 		}
 	}
 	return s.computedBy(b, function, ts)

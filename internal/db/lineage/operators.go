@@ -14,9 +14,19 @@ var testOperators = strings.Fields("or and not is isnull notnull in like ilike =
 // valueOperators has the other levels of PostgreSQL's precedence, from the lowest.
 var valueOperators = [][]string{strings.Fields("|| -> ->> #> #>> #- @> <@ && @@ @? ? ?| ?& ~ ~* !~ !~* ~~ ~~*"), {"+", "-"}, {"*", "/", "%"}}
 
+// readsInChain takes the positions of operators of one level, and applies them from the left.
+func (s *Statement) readsInChain(b *block, ts tokens, operators []int) []Read {
+	reads := s.readsIn(b, ts[:operators[0]])
+	ends := slices.Concat(operators[1:], []int{len(ts)})
+	for i, at := range operators {
+		reads = s.readsInOperation(b, ts[:at], reads, ts[at].Text, ts[at+1:ends[i]])
+	}
+	return reads
+}
+
 // readsInOperation takes one of the [valueOperators].
-func (s *Statement) readsInOperation(b *block, left tokens, operator string, right tokens) []Read {
-	object := onlyObjects(s.readsIn(b, left))
+func (s *Statement) readsInOperation(b *block, left tokens, leftReads []Read, operator string, right tokens) []Read {
+	object := onlyObjects(leftReads)
 	operand := onlyObjects(s.readsIn(b, right))
 	switch {
 	case s.dialect == sqltext.SQLite, operator == "||" && (isPlainText(left) || isPlainText(right)):
