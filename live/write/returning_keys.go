@@ -94,7 +94,7 @@ func (p *keyPlan) findKey(ctx context.Context, c tracedColumn, r tracedRead) key
 		return keyReturned
 	case isHidden:
 		return keyUnneeded
-	case !hasSameOrigin(c.Column, r.Column) && r.IsExemptWithoutKey:
+	case !hasSameOrigin(c.Column, r.Column) && r.IsExemptWithoutKey():
 		return keyWaived
 	}
 	return keyMissing

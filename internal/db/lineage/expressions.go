@@ -165,7 +165,7 @@ func (s *Statement) readsInCoalesce(b *block, function string, arguments []token
 		reads = append(reads, more...)
 	}
 	return changed(converted(reads), func(r *Read) {
-		r.IsExemptWithoutKey = r.IsExemptWithoutKey || isChoice && r.isNamedValue()
+		r.isChoice = r.isChoice || isChoice && r.isNamedValue()
 	})
 }
 

@@ -102,17 +102,15 @@ func (r Row) id() string {
 	return strings.Join(numbers, ".")
 }
 
-// leadsTo reports whether a row is another one, perhaps as a correlated subquery reads it.
+// leadsTo reports whether a row is another one, perhaps as correlated subqueries read it.
 func (r Row) leadsTo(direct Row) bool {
-	if direct == nil || len(r) < len(direct) {
-		return false
+	passed := 0
+	for _, from := range r {
+		if passed < len(direct) && from == direct[passed] {
+			passed++
+		}
 	}
-	shared := 0
-	for shared < len(direct) && r[shared] == direct[shared] {
-		shared++
-	}
-	detour := len(r) - len(direct)
-	return slices.Equal(r[shared+detour:], direct[shared:])
+	return direct != nil && passed == len(direct)
 }
 
 // IsInBranch reports whether the row is behind only some rows of the result, as in a UNION.
@@ -171,9 +169,10 @@ type Read struct {
 	IsAssumed bool
 	// IsNamed means that the statement asks for the column, and not just for all of its row.
 	IsNamed bool
-	// IsExemptWithoutKey means that all users get the value if its row cannot be found. Programs
-	// rely on that for views that do not return the key, and for a choice between columns.
-	IsExemptWithoutKey bool
+	// viewLacksKey means that a view does not return the value beside the unchanged key of its row.
+	viewLacksKey bool
+	// isChoice means that coalesce may return another stored value instead.
+	isChoice bool
 	// RowKey is the [Relation.Key] of its table, or nil if the value was not followed.
 	RowKey []string
 	// aggregates are those around the value, from the innermost.
@@ -181,6 +180,10 @@ type Read struct {
 	// Written is nil unless this is a row as the statement has inserted or updated it.
 	Written *Written
 }
+
+// IsExemptWithoutKey reports whether all users get the value if no key can be added for its row.
+// Omitting it would break released programs that return it only to its owner.
+func (r Read) IsExemptWithoutKey() bool { return r.viewLacksKey || r.isChoice }
 
 // IdentifiesRow reports whether the value is a part of [Read.RowKey].
 func (r Read) IdentifiesRow() bool { return slices.Contains(r.RowKey, r.Origin) }

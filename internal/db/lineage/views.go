@@ -47,7 +47,9 @@ func exemptKeyless(outputs []output) {
 	for _, o := range outputs {
 		inside := keysIn(o)
 		for i, r := range o.reads {
-			o.reads[i].IsExemptWithoutKey = r.IsExemptWithoutKey || !r.hasKeyInColumns(all) && !r.hasKeyInObject(inside)
+			isLostInInnerView := r.viewLacksKey && r.Row != nil
+			hasKey := r.hasKeyInColumns(all) || r.hasKeyInObject(inside)
+			o.reads[i].viewLacksKey = isLostInInnerView || !hasKey
 		}
 	}
 }

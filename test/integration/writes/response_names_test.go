@@ -102,6 +102,8 @@ func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		w.exec("CREATE VIEW correlated AS SELECT id, (SELECT note) AS x FROM parts")
 		w.wantOwnNotes("(SELECT coalesce(x, '') FROM correlated WHERE id = parts.id)")
+		w.exec("CREATE VIEW twice AS SELECT id, (SELECT x) AS y FROM correlated")
+		w.wantOwnNotes("(SELECT coalesce(y, '') FROM twice WHERE id = parts.id)")
 		if w.kind == onPostgres {
 			w.exec("CREATE VIEW totals AS SELECT id, note, sum(lot) FROM parts GROUP BY ROLLUP ((id, note))")
 		}

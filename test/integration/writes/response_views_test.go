@@ -14,10 +14,12 @@ import (
 func TestResponsesFilterViewsWhoseKeysAreUnusable(t *testing.T) {
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
+	w.exec("CREATE VIEW texts AS SELECT jsonb_agg(p::text) AS list FROM parts p")
 	const walk = "WITH RECURSIVE r AS (SELECT id, note FROM parts UNION ALL SELECT * FROM r WHERE false) "
 	for i, definition := range []string{
 		"SELECT jsonb_build_object('id', id, 'note', note) FROM parts GROUP BY CUBE (id, note)",
 		walk + "CYCLE note SET seen USING path SELECT id, path::text FROM r",
+		"WITH RECURSIVE r AS (SELECT list FROM texts UNION SELECT list FROM r) SELECT list FROM r",
 		walk + "SEARCH DEPTH FIRST BY note SET path SELECT id, path::text FROM r",
 		"SELECT jsonb_agg(s) FROM (SELECT id, note FROM parts GROUP BY CUBE (id, note)) s",
 		"SELECT id::text, note FROM parts GROUP BY CUBE (id, note)",
@@ -49,6 +51,17 @@ func TestResponsesFindTheRowsOfViewsThatCastTheirKeys(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestResponsesFindRowsByUUIDsAndTextsThatAViewCasts(t *testing.T) {
+	t.Parallel()
+	w := partsOfAlternatingOwners(t)
+	w.serveParts("lots", "id, code", inOwnTeam)
+	w.exec(`ALTER TABLE lots ALTER id TYPE uuid USING NULL, ALTER code TYPE varchar(9);
+		INSERT INTO lots (id, code, team, note) SELECT md5(note)::uuid, 'a', team, note FROM parts WHERE id < 3;
+		CREATE VIEW recast AS SELECT id::text, code::text, team, note FROM lots`)
+	w.wantOwnNotes("(SELECT note FROM recast WHERE team = parts.team)")
+	w.wantOwnNotes("(SELECT jsonb_agg(r) FROM recast r)")
 }
 
 func TestResponsesNeverFailForAKeyThatAViewCasts(t *testing.T) {
@@ -172,6 +185,7 @@ func grammarOfViews(kind string) grammar {
 	}
 	g["upper"] = []string{
 		"SELECT * FROM lower_view",
+		"SELECT k, (SELECT v) AS v FROM lower_view",
 		"SELECT CAST(k AS text) AS k, v FROM lower_view",
 		"SELECT 0 AS k, <object>('k', k, 'v', v) AS v FROM lower_view",
 		"SELECT * FROM lower_view <set> SELECT * FROM lower_view",
