@@ -9,22 +9,31 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// reversibleCasts has the types that keep a key of each kind as it is, or else raise an error.
-var reversibleCasts = map[row.Kind][]string{
-	row.Int:  {"text", "varchar", "character varying", "smallint", "int", "integer", "bigint", "numeric"},
-	row.Text: {"text", "varchar", "character varying"},
-	row.UUID: {"text", "varchar", "character varying"},
+// reversibleCasts returns the types that keep a key as it is, or else raise an error. They are
+// written without spaces.
+func reversibleCasts(key row.Type) []string {
+	texts := []string{"text", "varchar", "charactervarying"}
+	switch {
+	case key.Kind == row.Int:
+		return append(texts, "smallint", "int", "integer", "bigint", "int8", "numeric")
+	case strings.EqualFold(key.Name, "uuid"): // SQLite has no kind for it.
+		return append(texts, "varchar(36)", "charactervarying(36)")
+	case key.Name == "character": // A cast drops its padding.
+		return nil
+	case key.Kind == row.Text, key.Engine == row.PostgreSQL && (key.Kind == row.Date || key.Kind == row.Numeric):
+		return texts
+	}
+	return nil
 }
 
 // isReversibleCast recognizes one of a key in a view, to which the stored key cannot be added.
 func (s *Statement) isReversibleCast(to tokens, reads []Read) bool {
-	var words []string
+	var name strings.Builder
 	for _, t := range to.skipAny("::") {
-		words = append(words, s.nameOf(t))
+		name.WriteString(lowerASCII(t.Raw))
 	}
 	isOther := func(r Read) bool {
-		isPadded := r.Type.Name == "character" // A cast drops its spaces.
-		return !r.IdentifiesRow() || isPadded || r.Form > Recast || !slices.Contains(reversibleCasts[r.Type.Kind], strings.Join(words, " "))
+		return !r.IdentifiesRow() || r.Form > Recast || !slices.Contains(reversibleCasts(r.Type), name.String())
 	}
 	return s.views > 0 && !slices.ContainsFunc(reads, isOther)
 }
@@ -38,10 +47,10 @@ func (r Read) mayHaveRecastKey() bool {
 	return slices.ContainsFunc(r.Row, func(from *source) bool { return from.isView && slices.ContainsFunc(from.outputs, hasKey) })
 }
 
-// restored undoes a cast for SQLite, whose packed keys tell 1 from '1'. Its integer columns may
+// restored undoes a cast for SQLite, whose packed keys tell 1 from '1'. Its numeric columns may
 // hold other values too.
 func (s *Statement) restored(key string, stored row.Type) string {
-	if s.dialect != sqltext.SQLite || stored.Kind != row.Int {
+	if s.dialect != sqltext.SQLite || stored.Kind == row.Text {
 		return key
 	}
 	return fmt.Sprintf("CASE WHEN CAST(%[1]s AS integer) = %[1]s THEN CAST(%[1]s AS integer) ELSE %[1]s END", key)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 func TestResponsesJudgeOldAndNewRowsOnPostgreSQL18(t *testing.T) {
@@ -132,8 +131,7 @@ func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
 		ALTER TABLE "Inner".recent DROP dropped; ALTER TABLE stock ATTACH PARTITION "Inner".recent DEFAULT;
 		ALTER TABLE stock REPLICA IDENTITY FULL; ALTER TABLE "Inner".recent REPLICA IDENTITY FULL;
 		INSERT INTO stock VALUES (1, 1, 'ann-1'); CREATE VIEW recent_stock AS SELECT * FROM "Inner".recent r (a, b, c)`)
-	check(w.node.Entity(tidewire.Entity{Name: "stock", From: "stock", Visible: inOwnTeam}))
-	check(w.node.Query(tidewire.Query{Entity: "stock", Guard: tidewire.Public, Definition: query.Definition{Name: "stock"}}))
+	w.serveToOwnTeam("stock")
 	w.wantNoteOnlyForAnn(afterRenaming + "SELECT a FROM recent_stock")
 	w.wantNoteOnlyForAnn(afterRenaming + "SELECT jsonb_agg(r) FROM recent_stock r")
 }

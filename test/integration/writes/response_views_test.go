@@ -53,15 +53,28 @@ func TestResponsesFindTheRowsOfViewsThatCastTheirKeys(t *testing.T) {
 	})
 }
 
-func TestResponsesFindRowsByUUIDsAndTextsThatAViewCasts(t *testing.T) {
-	t.Parallel()
-	w := partsOfAlternatingOwners(t)
-	w.serveParts("lots", "id, code", inOwnTeam)
-	w.exec(`ALTER TABLE lots ALTER id TYPE uuid USING NULL, ALTER code TYPE varchar(9);
-		INSERT INTO lots (id, code, team, note) SELECT md5(note)::uuid, 'a', team, note FROM parts WHERE id < 3;
-		CREATE VIEW recast AS SELECT id::text, code::text, team, note FROM lots`)
-	w.wantOwnNotes("(SELECT note FROM recast WHERE team = parts.team)")
-	w.wantOwnNotes("(SELECT jsonb_agg(r) FROM recast r)")
+func TestResponsesFindRowsByOtherKeysThatAViewCasts(t *testing.T) {
+	const uuid = "a0000000-0000-4000-8000-00000000000"
+	withTwoOwners(t, func(_ *testing.T, w *world) {
+		casts := [][3]string{{"uuid", uuid, "text"}, {"uuid", uuid, "varchar(36)"}, {"varchar(9)", "a", "text"}, {"integer", "", "int8"}}
+		if w.kind == onPostgres {
+			casts = append(casts, [3]string{"date", "2025-01-0", "text"}, [3]string{"numeric", "1.", "text"})
+		}
+		for i, cast := range casts {
+			table, stored, prefix, to := fmt.Sprint("stock", i), cast[0], cast[1], cast[2]
+			w.exec(fmt.Sprintf(`CREATE TABLE %[1]s (id %[2]s NOT NULL PRIMARY KEY, team integer, note text);
+				INSERT INTO %[1]s VALUES ('%[3]s1', 1, 'ann-1'), ('%[3]s2', 2, 'bob-2');
+				CREATE VIEW v%[1]s AS SELECT CAST(id AS %[4]s) AS id, team, note FROM %[1]s`, table, stored, prefix, to))
+			w.serveToOwnTeam(table)
+			w.wantOwnNotes("(SELECT coalesce(note, '') FROM v" + table + " WHERE team = parts.team)")
+			w.wantOwnNotes(w.inDialect("(SELECT <collect>(<object>('id', id, 'note', note)) FROM v" + table + ")"))
+		}
+	})
+}
+
+func (w *world) serveToOwnTeam(table string) {
+	check(w.node.Entity(tidewire.Entity{Name: table, From: table, Visible: inOwnTeam}))
+	check(w.node.Query(tidewire.Query{Entity: table, Guard: tidewire.Public, Definition: query.Definition{Name: table}}))
 }
 
 func TestResponsesNeverFailForAKeyThatAViewCasts(t *testing.T) {
@@ -213,8 +226,7 @@ func TestResponsesTreatAUniqueIndexLikeAPrimaryKey(t *testing.T) {
 		w.exec(`CREATE TABLE stock (id integer NOT NULL, team integer, note text); CREATE UNIQUE INDEX stock_id ON stock (id);
 			INSERT INTO stock SELECT id, team, note FROM parts; CREATE VIEW keyless AS SELECT note FROM stock;
 			CREATE VIEW recast AS SELECT CAST(id AS text) AS id, team, note FROM stock`)
-		check(w.node.Entity(tidewire.Entity{Name: "stock", From: "stock", Visible: inOwnTeam}))
-		check(w.node.Query(tidewire.Query{Entity: "stock", Guard: tidewire.Public, Definition: query.Definition{Name: "stock"}}))
+		w.serveToOwnTeam("stock")
 		if w.kind == onPostgres {
 			w.exec("ALTER TABLE stock REPLICA IDENTITY USING INDEX stock_id")
 			w.wantNoForeignNote("(SELECT jsonb_agg(s) FROM (SELECT id, note FROM stock GROUP BY CUBE (id, note)) s)")
