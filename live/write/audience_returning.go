@@ -89,6 +89,7 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 	t := &tracer{
 		w: w, db: db, shown: shown, schema: schema,
 		relations: map[string]lineage.Relation{}, triggers: map[row.Name][]row.Row{}, results: map[string][]string{},
+		searches: map[string]keySearch{},
 	}
 	for _, s := range w.sql {
 		t.parsed = append(t.parsed, t.parse(ctx, s))
@@ -107,6 +108,7 @@ func (t *tracer) parse(ctx context.Context, s statement) *lineage.Statement {
 		catalog = &lineage.Catalog{
 			Relation:        func(name string) lineage.Relation { return t.keyedRelation(ctx, name) },
 			FunctionColumns: func(name string) []string { return t.functionColumns(ctx, name) },
+			CastKeepsKeys:   func(key lineage.Read, to row.Kind) bool { return t.castKeepsKeys(ctx, key, to) },
 		}
 	}
 	return lineage.Parse(s.text, sqltext.DialectOf(t.w.db.Engine()), catalog)
@@ -150,6 +152,7 @@ func (t *tracer) traceColumns(ctx context.Context, n int, result []sqltx.Column)
 				if err := t.describeTable(ctx, r.Table); err != nil {
 					return nil, nil, err
 				}
+				r.MayBeReplaced = r.MayBeReplaced || t.isConfusedInJSON(ctx, r)
 				column.reads = append(column.reads, t.withKnowledge(ctx, n, column.Column, r))
 			}
 		}

@@ -37,6 +37,8 @@ type scope struct {
 	conditional []*view
 	// undecided may show any row, but their guards have not said so.
 	undecided []*exposure.View
+	// misread has the keys of written rows whose JSON would find other rows.
+	misread []string
 }
 
 // view is a view whose guard has not denied the actor, with the query that finds a record in it.

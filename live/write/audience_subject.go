@@ -67,6 +67,9 @@ type witness struct {
 // subjectOf returns the subject whose key columns have some values. A missing one is nil.
 func (a *audience) subjectOf(in *scope, valueOf func(column string) json.RawMessage) *subject {
 	name := subjectName{in, subjectKey(in.table, valueOf)}
+	if slices.Contains(in.misread, name.key) {
+		name.key = ""
+	}
 	if a.subjects[name] == nil {
 		a.subjects[name] = &subject{
 			subjectName: name, supplied: map[cell]bool{}, former: map[cell]bool{}, predicted: map[cell]bool{}, replaced: map[cell]bool{},
@@ -94,12 +97,17 @@ func (a *audience) subjectOfRow(r *run, stored row.Row) *subject {
 	if a == nil || a.scopes[name] == nil {
 		return nil
 	}
-	return a.subjectOf(a.scopes[name], func(column string) json.RawMessage {
+	in := a.scopes[name]
+	storedJSON := func(column string) json.RawMessage {
 		if i := r.table.Column(column); i >= 0 {
 			return row.AppendJSON(nil, r.table.Columns[i].Type, stored[i])
 		}
 		return nil
-	})
+	}
+	if hasMisreadKey(r.table, stored) {
+		in.misread = append(in.misread, subjectKey(in.table, storedJSON))
+	}
+	return a.subjectOf(in, storedJSON)
 }
 
 // verdictOn says whether the actor may get a cell of a subject.

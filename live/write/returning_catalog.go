@@ -30,9 +30,10 @@ type tracer struct {
 	parsed    []*lineage.Statement // for each statement of the write
 	relations map[string]lineage.Relation
 	triggers  map[row.Name][]row.Row
-	results   map[string][]string // the columns of functions
-	functions map[string]function // nil until it is needed
-	err       error               // the first failure, which makes the schema invalid
+	results   map[string][]string  // the columns of functions
+	searches  map[string]keySearch // by their SQL
+	functions map[string]function  // nil until it is needed
+	err       error                // the first failure, which makes the schema invalid
 }
 
 func (t *tracer) fail(err error) { t.err = cmp.Or(t.err, err) }
@@ -60,25 +61,42 @@ func (t *tracer) describeTable(ctx context.Context, name row.Name) (err error) {
 	return err
 }
 
-// keyedRelation implements [lineage.Catalog.Relation]. It assumes the primary key for a table that
-// is not described yet, since describing one whose values are never returned might publish it.
+// keyedRelation implements [lineage.Catalog.Relation].
 func (t *tracer) keyedRelation(ctx context.Context, name string) lineage.Relation {
 	found := t.relation(ctx, name)
-	found.Columns = slices.Clone(found.Columns)
-	for i, c := range found.Columns {
-		isKey := c.Key
-		if described := t.schema.tables[c.Table]; described != nil {
-			at := described.Column(c.Origin)
-			isKey = slices.Contains(described.Key, at)
-			if at >= 0 && c.Type.Kind == row.Null { // An inaccessible relation has only names.
-				found.Columns[i].Type = described.Columns[at].Type
-			}
+	found.Columns = t.withTypes(found.Columns)
+	found.Key = t.keyAmong(found.Columns)
+	return found
+}
+
+// withTypes completes the columns of an inaccessible relation, which have only names.
+func (t *tracer) withTypes(columns []sqltx.Column) []sqltx.Column {
+	columns = slices.Clone(columns)
+	for i, c := range columns {
+		described := t.schema.tables[c.Table]
+		if described == nil || c.Type.Kind != row.Null {
+			continue
 		}
-		if isKey {
-			found.Key = append(found.Key, c.Origin)
+		if at := described.Column(c.Origin); at >= 0 {
+			columns[i].Type = described.Columns[at].Type
 		}
 	}
-	return found
+	return columns
+}
+
+// keyAmong assumes the primary key for a table that is not described yet, since describing one
+// whose values are never returned might publish it.
+func (t *tracer) keyAmong(columns []sqltx.Column) (key []string) {
+	for _, c := range columns {
+		isKey := c.Key
+		if described := t.schema.tables[c.Table]; described != nil {
+			isKey = slices.Contains(described.Key, described.Column(c.Origin))
+		}
+		if isKey {
+			key = append(key, c.Origin)
+		}
+	}
+	return key
 }
 
 func isKeyOf(table *row.Table, columns []string) bool {
@@ -158,7 +176,7 @@ func (t *tracer) sqliteView(ctx context.Context, written string, origin row.Name
 	return ""
 }
 
-// texts runs a query of the catalog whose columns are text.
+// texts runs a query whose columns are text.
 func (t *tracer) texts(ctx context.Context, width int, sql, arg string) (rows []row.Row) {
 	engine := t.w.db.Engine()
 	result := &row.Table{Engine: engine, Columns: slices.Repeat([]row.Column{{Type: row.Type{Kind: row.Text, Engine: engine}}}, width)}

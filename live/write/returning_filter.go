@@ -158,6 +158,9 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 	told := cellOf(r.Origin, r.storedForm(value))
 	keepsAll := true
 	for _, key := range keys {
+		if hasAmbiguousKey(table, key) {
+			key = nil
+		}
 		s := a.subjectOf(in, key.value)
 		if f.columns != nil {
 			if r.isPredictable {
@@ -243,6 +246,6 @@ func (r tracedRead) isKeyFor(other tracedRead, column string) bool {
 	if r.Origin != column || !r.IsOfSameRow(other.Column) || r.MayBeReplaced {
 		return false
 	}
-	isReadable := r.Form <= lineage.Recast || r.Form == lineage.Copied && r.Type.Kind != row.Bytes
+	isReadable := r.Form <= lineage.Recast || r.Form == lineage.Copied && r.Type.Kind != row.Bytes && r.Type.Kind != row.JSON
 	return isReadable && (r.Path == nil && other.Path == nil || other.IsInObjectOf(r.Read))
 }

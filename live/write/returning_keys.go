@@ -124,9 +124,12 @@ func primaryKeyOf(table *row.Table) (columns []row.Column) {
 	return columns
 }
 
-// mayStoreNullKey is false if NULL in a key can only stand for no row, as in an outer join.
+// mayStoreNullKey is false if null in a key's JSON can only stand for no row, as in an outer join.
 func mayStoreNullKey(table *row.Table) bool {
-	return table.Engine == row.SQLite && slices.ContainsFunc(table.Key, func(i int) bool { return !table.Columns[i].NotNull })
+	return slices.ContainsFunc(table.Key, func(i int) bool {
+		c := table.Columns[i]
+		return c.Type.Kind == row.JSON || table.Engine == row.SQLite && !c.NotNull
+	})
 }
 
 func (c tracedColumn) mixesKeyOf(r tracedRead) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strconv"
 
 	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
@@ -62,6 +63,11 @@ func (r tracedRead) isSupplied(value json.RawMessage, in *input) bool {
 func (r tracedRead) storedForm(value json.RawMessage) json.RawMessage {
 	if r.Form == lineage.Plain {
 		return value
+	}
+	if r.Type.Engine == row.SQLite && r.IdentifiesRow() { // As an input, a long integer may be rounded.
+		if integer, err := strconv.ParseInt(string(value), 10, 64); err == nil {
+			return row.AppendJSON(nil, r.Type, row.IntValue(integer))
+		}
 	}
 	v, err := valueOf(withoutLabels(r.Type), value)
 	if err != nil {

@@ -202,7 +202,7 @@ func asMember(object Object, name string, reads []Read) []Read {
 func (s *Statement) castTo(types tokens, reads []Read) []Read {
 	switch {
 	case s.isReversibleCast(types, reads):
-		return atLeast(Recast, reads)
+		return s.recast(types, reads)
 	case len(types) == 2 && types.beginWith("::") && types.last().Is("text"):
 		return atLeast(Copied, flattened(reads))
 	case s.dialect == sqltext.SQLite, types.contain("json", "jsonb") && !isAny(types.last(), "text", "varchar"):

@@ -19,7 +19,7 @@ func (s *Statement) markErasableKeys(b *block) {
 			isReadBeforeGrouping := len(own) > 0 && !own[0].isWindow()
 			if r.IdentifiesRow() && !isReadBeforeGrouping && s.presenceInList(b, *r, items) == inSomeSets {
 				r.MayBeReplaced = true
-				r.mayBeErased = true
+				r.isUnreliableKey = true
 			}
 		})
 	}

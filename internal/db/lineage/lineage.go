@@ -36,6 +36,9 @@ type Catalog struct {
 	// FunctionColumns returns the columns that PostgreSQL's functions of a name have in FROM, or
 	// nil if they depend on the call. A single value that takes its name from the alias has "".
 	FunctionColumns func(function string) []string
+	// CastKeepsKeys reports whether all stored values of a key's column can be restored after a
+	// cast to [row.Text] or [row.Int] that suits its declared type. Nil stands for false.
+	CastKeepsKeys func(key Read, to row.Kind) bool
 }
 
 // Statement is a parsed statement.
@@ -102,7 +105,7 @@ func (r Row) id() string {
 	return strings.Join(numbers, ".")
 }
 
-// leadsTo reports whether a row is another one, perhaps as correlated subqueries read it.
+// leadsTo reports whether a row is certainly another one, perhaps as correlated subqueries read it.
 func (r Row) leadsTo(direct Row) bool {
 	passed := 0
 	for _, from := range r {
@@ -151,8 +154,8 @@ type Read struct {
 	Path []string
 	// MayBeReplaced means that another value may stand at the end of Path.
 	MayBeReplaced bool
-	// mayBeErased means that this other value is the NULL of a subtotal.
-	mayBeErased bool
+	// isUnreliableKey means that this other value is the NULL of a subtotal or a cast key.
+	isUnreliableKey bool
 	// arrays counts those around the object at which Path begins.
 	arrays int
 	// mayBeAppended means that || may have added that object to an array.
@@ -171,6 +174,8 @@ type Read struct {
 	IsNamed bool
 	// viewLacksKey means that a view does not return the value beside the unchanged key of its row.
 	viewLacksKey bool
+	// viewHasPartOfKey means that the outermost view returns at least one column of that key.
+	viewHasPartOfKey bool
 	// isChoice means that coalesce may return another stored value instead.
 	isChoice bool
 	// RowKey is the [Relation.Key] of its table, or nil if the value was not followed.
@@ -183,7 +188,11 @@ type Read struct {
 
 // IsExemptWithoutKey reports whether all users get the value if no key can be added for its row.
 // Omitting it would break released programs that return it only to its owner.
-func (r Read) IsExemptWithoutKey() bool { return r.viewLacksKey || r.isChoice }
+func (r Read) IsExemptWithoutKey() bool {
+	// Where the row is lost, as in a recursion, a part of the key is enough to fail closed.
+	isLostWithPartOfKey := r.viewHasPartOfKey && !r.Row.isInView()
+	return r.isChoice || r.viewLacksKey && !isLostWithPartOfKey
+}
 
 // IdentifiesRow reports whether the value is a part of [Read.RowKey].
 func (r Read) IdentifiesRow() bool { return slices.Contains(r.RowKey, r.Origin) }

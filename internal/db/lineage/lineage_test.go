@@ -19,7 +19,11 @@ var (
 )
 
 // catalog has the table t and its view v, each with the column a.
-var catalog = &lineage.Catalog{Relation: relation, FunctionColumns: func(string) []string { return nil }}
+var catalog = &lineage.Catalog{
+	Relation:        relation,
+	FunctionColumns: func(string) []string { return nil },
+	CastKeepsKeys:   func(lineage.Read, row.Kind) bool { return true },
+}
 
 func relation(name string) lineage.Relation {
 	return map[string]lineage.Relation{

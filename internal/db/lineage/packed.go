@@ -33,13 +33,14 @@ func (r *rewrite) mayBeNull(key Key) bool {
 
 // packed takes an expression for each column of a key.
 func (r *rewrite) packed(key Key, parts []string) string {
-	function, spelling := "pg_catalog.jsonb_build_object", "pg_catalog.concat"
+	function, spelling := "pg_catalog.jsonb_build_object", "pg_catalog.concat(%s)"
 	if r.dialect == sqltext.SQLite {
-		function, spelling = "json_object", "quote"
+		// Since quote() ends a text at a NUL, such a key counts as unknown.
+		function, spelling = "json_object", "CASE WHEN typeof(%[1]s) <> 'text' OR instr(%[1]s, char(0)) = 0 THEN quote(%[1]s) END"
 	}
 	var members []string
 	for i, part := range parts {
-		members = append(members, fmt.Sprintf("'%d', %s(%s)", i, spelling, part))
+		members = append(members, fmt.Sprintf("'%d', %s", i, fmt.Sprintf(spelling, part)))
 	}
 	object := function + "(" + strings.Join(members, ", ") + ")"
 	// An outer join may have found no row. If the key may be NULL, only the rowid tells that.

@@ -9,8 +9,8 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// reversibleCasts returns the types that keep a key as it is, or else raise an error. They are
-// written without spaces.
+// reversibleCasts returns the types that keep a key of a declared type as it is, or else raise an
+// error. They are written without spaces.
 func reversibleCasts(key row.Type) []string {
 	texts := []string{"text", "varchar", "charactervarying"}
 	switch {
@@ -36,6 +36,20 @@ func (s *Statement) isReversibleCast(to tokens, reads []Read) bool {
 		return !r.IdentifiesRow() || r.Form > Recast || !slices.Contains(reversibleCasts(r.Type), name.String())
 	}
 	return s.views > 0 && !slices.ContainsFunc(reads, isOther)
+}
+
+// recast takes a reversible cast. SQLite may still store a key that it changes, such as 1.5.
+func (s *Statement) recast(to tokens, keys []Read) []Read {
+	kind := row.Int
+	if to.contain("text", "varchar", "character") {
+		kind = row.Text
+	}
+	return changed(atLeast(Recast, keys), func(key *Read) {
+		if s.catalog.CastKeepsKeys == nil || !s.catalog.CastKeepsKeys(*key, kind) {
+			key.MayBeReplaced = true
+			key.isUnreliableKey = true
+		}
+	})
 }
 
 func (r Read) isRecast() bool { return r.Form == Recast }

@@ -59,20 +59,20 @@ type carried struct {
 
 // carriedRead has what tells the reads of a recursion apart, in a comparable form.
 type carriedRead struct {
-	table                                        row.Name
-	origin, rowID, path, functions               string
-	column, object, arrays                       int
-	form                                         Form
-	isNamed, mayBeErased, viewLacksKey, isChoice bool
-	mayBeReplaced, mayBeAppended                 bool
+	table                                            row.Name
+	origin, rowID, path, functions                   string
+	column, object, arrays                           int
+	form                                             Form
+	isNamed, isUnreliableKey, viewLacksKey, isChoice bool
+	mayBeReplaced, mayBeAppended, viewHasPartOfKey   bool
 }
 
 func (r Read) carriedIn(column int) carriedRead {
 	return carriedRead{
 		table: r.Table, origin: r.Origin, rowID: r.rowID(), path: fmt.Sprintf("%q", r.Path), functions: fmt.Sprintf("%q", r.Functions),
 		column: column, object: r.Object.pos, arrays: r.arrays, form: r.Form,
-		isNamed: r.IsNamed, mayBeErased: r.mayBeErased, viewLacksKey: r.viewLacksKey, isChoice: r.isChoice,
-		mayBeReplaced: r.MayBeReplaced, mayBeAppended: r.mayBeAppended,
+		isNamed: r.IsNamed, isUnreliableKey: r.isUnreliableKey, viewLacksKey: r.viewLacksKey, isChoice: r.isChoice,
+		mayBeReplaced: r.MayBeReplaced, mayBeAppended: r.mayBeAppended, viewHasPartOfKey: r.viewHasPartOfKey,
 	}
 }
 

@@ -50,6 +50,7 @@ func exemptKeyless(outputs []output) {
 			isLostInInnerView := r.viewLacksKey && r.Row != nil
 			hasKey := r.hasKeyInColumns(all) || r.hasKeyInObject(inside)
 			o.reads[i].viewLacksKey = isLostInInnerView || !hasKey
+			o.reads[i].viewHasPartOfKey = !r.IsAggregated() && slices.ContainsFunc(all, r.isBesideColumn)
 		}
 	}
 }
@@ -65,12 +66,16 @@ func (r Read) hasKeyInColumns(keys []Read) bool {
 	case r.Row == nil: // Its key may be as hard to follow as the value itself.
 		return slices.ContainsFunc(keys, func(key Read) bool { return key.Table == r.Table })
 	}
-	return r.hasWholeKey(keys, func(key Read) bool { return key.Form <= Recast && key.Row.mayBe(r.Row) })
+	return r.hasWholeKey(keys, r.isBesideColumn)
+}
+
+func (r Read) isBesideColumn(key Read) bool {
+	return key.Table == r.Table && key.Form <= Recast && key.Row.mayBe(r.Row)
 }
 
 func (r Read) hasKeyInObject(keys []Read) bool {
 	return r.hasWholeKey(keys, func(key Read) bool {
-		isUnchanged := key.Form == Copied && (!key.MayBeReplaced || key.mayBeErased)
+		isUnchanged := key.Form == Copied && (!key.MayBeReplaced || key.isUnreliableKey)
 		if r.Row == nil || r.Row.isCarried() { // A recursion forgets which objects belong together.
 			return isUnchanged && r.isBelowParentOf(key)
 		}
@@ -88,7 +93,8 @@ func (r Read) hasWholeKey(keys []Read, isBeside func(key Read) bool) bool {
 }
 
 // mayBe is false only for rows that come from different mentions of a table or of a WITH. Other
-// differences are the correlated subqueries through which one row is read.
+// differences are the correlated subqueries through which one row is read. Doubt is enough to deny
+// an exemption, whereas using a key takes the certainty of [Row.leadsTo].
 func (r Row) mayBe(other Row) bool {
 	for fromEnd := 1; fromEnd <= min(len(r), len(other)); fromEnd++ {
 		if a, b := r[len(r)-fromEnd], other[len(other)-fromEnd]; a != b {
@@ -96,6 +102,10 @@ func (r Row) mayBe(other Row) bool {
 		}
 	}
 	return true
+}
+
+func (r Row) isInView() bool {
+	return slices.ContainsFunc(r, func(from *source) bool { return from.isView })
 }
 
 func (r Row) isCarried() bool { return len(r) > 0 && r[len(r)-1].kind == carriedSource }

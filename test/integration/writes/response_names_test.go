@@ -16,14 +16,18 @@ func withTwoOwners(t *testing.T, test func(*testing.T, *world)) {
 	for _, kind := range []string{onPostgres, onSQLite} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, kind, nil)
-			w.createStaff()
-			w.serveStaff(ownPayroll)
-			w.serveParts("parts", "id", inOwnTeam)
-			w.exec("INSERT INTO parts (id, code, team, note) VALUES (1, '', 1, 'ann-1'), (2, '', 2, 'bob-2')")
-			test(t, w)
+			test(t, worldOfTwoOwners(t, kind))
 		})
 	}
+}
+
+func worldOfTwoOwners(t *testing.T, kind string) *world {
+	w := newWorld(t, kind, nil)
+	w.createStaff()
+	w.serveStaff(ownPayroll)
+	w.serveParts("parts", "id", inOwnTeam)
+	w.exec("INSERT INTO parts (id, code, team, note) VALUES (1, '', 1, 'ann-1'), (2, '', 2, 'bob-2')")
+	return w
 }
 
 // returningFromParts returns the responses of Ann and Bob, each with a row for both parts.

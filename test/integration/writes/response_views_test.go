@@ -32,6 +32,17 @@ func TestResponsesFilterViewsWhoseKeysAreUnusable(t *testing.T) {
 	}
 }
 
+func TestResponsesFilterRecursionsOverViewsWithAPartOfTheKey(t *testing.T) {
+	withTwoOwners(t, func(_ *testing.T, w *world) {
+		w.serveParts("lots", "lot, id", inOwnTeam)
+		w.exec("INSERT INTO lots SELECT * FROM parts; CREATE VIEW v AS SELECT id, note FROM lots")
+		for _, value := range []string{"note", "<collect>(note)", "<object>('id', id, 'note', note)"} {
+			w.wantNoForeignNote(w.inDialect("(WITH RECURSIVE r (i, a) AS (SELECT 0, " + value +
+				" FROM v UNION ALL SELECT 1, a FROM r WHERE i = 0) SELECT <collect>(a) FROM r)"))
+		}
+	})
+}
+
 func TestResponsesFindTheRowsOfViewsThatCastTheirKeys(t *testing.T) {
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		for i, to := range []string{"text", "varchar", "bigint", "smallint", "numeric"} {
