@@ -44,6 +44,7 @@ type audience struct {
 	uncompared *slowComparison  // is set until [audience.compareBetween] moves it to compared
 	compared   []slowComparison
 	schema     schemaState
+	keyChecks  keyChecks
 	// isStoredWhole means that the answer is an earlier release's, which has added no keys. Guards
 	// alone judge its RETURNING rows that have none.
 	isStoredWhole bool
@@ -160,6 +161,7 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 	if a.whole.Result, err = json.Marshal(result); err != nil {
 		return nil, nil, err
 	}
+	a.keyChecks.doubtful = nil // These are from a transaction that was rolled back.
 	subjects := a.subjectsOf(a.whole)
 	if err := a.examineBriefly(ctx, tx, subjects); err != nil {
 		return nil, nil, err
@@ -168,6 +170,9 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 		if err := a.examineBefore(ctx, subjects); err != nil {
 			return nil, nil, err
 		}
+	}
+	if err := a.checkKeysLocked(ctx, subjects); err != nil {
+		return nil, nil, err
 	}
 	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0 || a.returning != nil && a.returning.tracesHiddenColumn(a.w)
 	narrowed := a.narrowed(a.whole)

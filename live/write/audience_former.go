@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
@@ -65,6 +66,7 @@ func (a *audience) examineBetween(ctx context.Context) {
 	// A failure only leaves columns out.
 	_ = a.readFormer(ctx, subjects)
 	_ = a.examine(ctx, subjects, true, a.unlessSlow)
+	a.checkKeysBetween(ctx, slices.Collect(maps.Values(a.earlier)))
 }
 
 func (a *audience) needsFormer(s *subject) bool {

@@ -12,7 +12,7 @@ import (
 // A response is judged by the JSON of its rows' keys. SQLite can store different keys that have the
 // same JSON, and the owner of one such row must not get the values of the other.
 
-// isAmbiguousKey reports whether several stored values of a column may have some JSON.
+// isAmbiguousKey reports whether a JSON value may stand for several stored values of a column.
 func isAmbiguousKey(t row.Type, value json.RawMessage) bool {
 	switch {
 	case t.Engine != row.SQLite:

@@ -15,11 +15,15 @@ import (
 func (a *audience) narrowStored(ctx context.Context, answer mutation.Answer) (mutation.Answer, error) {
 	a.begin(time.Now())
 	a.isStoredWhole = true
+	a.keyChecks = keyChecks{}
 	subjects := a.subjectsOf(answer)
 	if answer.Row != nil && len(subjects) == 1 {
 		a.noteInputs(subjects[0])
 	}
 	if err := a.examine(ctx, subjects, false, a.inSnapshot); err != nil {
+		return mutation.Answer{}, err
+	}
+	if err := a.checkKeys(ctx, subjects); err != nil {
 		return mutation.Answer{}, err
 	}
 	a.askPending(ctx)
@@ -46,7 +50,8 @@ func (a *audience) unconfirmed(narrowed mutation.Answer) *narrowing.Unconfirmed 
 	}
 	wider := storedPartOf(a.filter(a.whole, func(s *subject, c cell) bool {
 		awaitsGuard := slices.ContainsFunc(s.witnesses, func(w witness) bool { return w.shows(c.column) })
-		return a.verdictOn(s, c) == exposure.Allowed || awaitsGuard || a.examines == afterCommit
+		awaitsAdmission := a.examines == afterCommit && s.key != ""
+		return a.verdictOn(s, c) == exposure.Allowed || awaitsGuard || awaitsAdmission
 	}))
 	size := func(u narrowing.Unconfirmed) int { return len(u.Result) + len(u.Row) }
 	wider.Keys = a.addedKeys()

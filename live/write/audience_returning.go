@@ -22,6 +22,8 @@ type returningSchema struct {
 	statements []tracedStatement
 	tables     map[row.Name]*row.Table // those that have views
 	untraced   exposure.Untraced
+	// unsearched has the converted key columns of the SQLite tables that are too large to search.
+	unsearched map[row.Name][]keyConversion
 	// isClaimed means that a write has begun to renew the schema before it expires.
 	isClaimed atomic.Bool
 }
@@ -77,7 +79,7 @@ func (a *audience) prepareReturning(ctx context.Context) (err error) {
 }
 
 func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) (*returningSchema, error) {
-	schema := &returningSchema{at: time.Now(), tables: map[row.Name]*row.Table{}}
+	schema := &returningSchema{at: time.Now(), tables: map[row.Name]*row.Table{}, unsearched: map[row.Name][]keyConversion{}}
 	if !slices.ContainsFunc(w.sql, func(s statement) bool { return s.returning }) {
 		return schema, nil
 	}
@@ -108,7 +110,7 @@ func (t *tracer) parse(ctx context.Context, s statement) *lineage.Statement {
 		catalog = &lineage.Catalog{
 			Relation:        func(name string) lineage.Relation { return t.keyedRelation(ctx, name) },
 			FunctionColumns: func(name string) []string { return t.functionColumns(ctx, name) },
-			CastKeepsKeys:   func(key lineage.Read, to row.Kind) bool { return t.castKeepsKeys(ctx, key, to) },
+			AcceptCast:      func(key lineage.Read, to row.Kind) bool { return t.acceptConversion(ctx, key, to) },
 		}
 	}
 	return lineage.Parse(s.text, sqltext.DialectOf(t.w.db.Engine()), catalog)

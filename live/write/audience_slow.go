@@ -70,11 +70,7 @@ func (a *audience) unlessSlow(ctx context.Context, v *view, statements []sqltx.S
 	if slices.Contains(a.slow, v.View) {
 		return nil, nil
 	}
-	limit := timing.UnlockedRows.Duration()
-	if deadline, bounded := ctx.Deadline(); bounded {
-		limit = min(limit, time.Until(deadline)/4)
-	}
-	limited, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := context.WithTimeout(ctx, unlockedLimit(ctx))
 	defer cancel()
 	results, err := a.inSnapshot(limited, v, statements)
 	if err != nil && limited.Err() != nil {
@@ -83,6 +79,15 @@ func (a *audience) unlessSlow(ctx context.Context, v *view, statements []sqltx.S
 		return nil, nil
 	}
 	return results, err
+}
+
+// unlockedLimit returns the time for one read outside the transaction.
+func unlockedLimit(ctx context.Context) time.Duration {
+	limit := timing.UnlockedRows.Duration()
+	if deadline, bounded := ctx.Deadline(); bounded {
+		limit = min(limit, time.Until(deadline)/4)
+	}
+	return limit
 }
 
 // maxPipelined bounds the admissions of one round trip. PostgreSQL ignores a cancellation that

@@ -42,6 +42,8 @@ type subject struct {
 	// filled are the columns that are not NULL after the write. It is nil unless that is a declared
 	// one.
 	filled []string
+	// conversions are those that may have turned the key of another row into this one.
+	conversions []keyConversion
 }
 
 // cell is a column with a value as JSON, or with the hash of a long one.

@@ -144,9 +144,14 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 	if table == nil { // The statement has found another table than its description.
 		return exposure.Views(a.shown, "", r.Table) == nil
 	}
-	keys := f.keysOf(r, table, o)
+	keys, areAdded := f.keysOf(r, table, o)
+	conversions := a.returning.conversionsToCheck(r, areAdded)
+	isNoRow := hasNull
+	if conversions != nil { // Only the first column is known to have no JSONB null.
+		isNoRow = beginsWithNull
+	}
 	if string(value) == "null" || !mayStoreNullKey(table) {
-		keys = slices.DeleteFunc(keys, hasNull)
+		keys = slices.DeleteFunc(keys, isNoRow)
 	}
 	in := a.scopes[scopeName{table: r.Table}]
 	switch {
@@ -162,6 +167,9 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 			key = nil
 		}
 		s := a.subjectOf(in, key.value)
+		if conversions != nil {
+			s = a.subjectOfConverted(s, conversions)
+		}
 		if f.columns != nil {
 			if r.isPredictable {
 				s.predicted[told] = true
@@ -180,13 +188,15 @@ func hasNull(key fields) bool {
 	return slices.ContainsFunc(key, func(part field) bool { return string(part.value) == "null" })
 }
 
+func beginsWithNull(key fields) bool { return len(key) > 0 && hasNull(key[:1]) }
+
 // keysOf returns the keys of the stored rows from which a value comes. An unknown one lacks values.
-func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) (keys []fields) {
+func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) (keys []fields, areAdded bool) {
 	isItemOfList := r.IsAggregated() && r.Path != nil
 	if packed := f.addedKey(r, packedColumn); packed != nil && !isItemOfList {
 		var objects []json.RawMessage
 		if err := json.Unmarshal(packed, &objects); err != nil {
-			return []fields{nil}
+			return []fields{nil}, true
 		}
 		for _, object := range objects {
 			keys = append(keys, fieldsOf(object))
@@ -194,19 +204,21 @@ func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) (keys 
 		// An object may have its own key where a repeated subquery has found another row.
 		isUnknown := len(keys) == 1 && keys[0] == nil
 		if !isUnknown {
-			return keys
+			return keys, true
 		}
 	}
 	var key fields
+	areAdded = true
 	for _, i := range table.Key {
 		column := table.Columns[i].Name
 		value := f.addedKey(r, column)
 		if value == nil {
 			value = o.returnedKey(r, column)
+			areAdded = false
 		}
 		key = append(key, field{column, value})
 	}
-	return []fields{key}
+	return []fields{key}, areAdded
 }
 
 // addedKey returns nil if the server has not added a column for the row of a value.

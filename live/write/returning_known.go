@@ -18,6 +18,8 @@ type tracedRead struct {
 	isPredictable bool
 	// isReplaced means that the row may have another value at the end of the mutation.
 	isReplaced bool
+	// mayGetRecastKey has the result of [lineage.Read.MayGetRecastKey].
+	mayGetRecastKey bool
 }
 
 // isUnknownToClient is the opposite of [source.isKnownToClient] for a parameter of a statement.
@@ -28,7 +30,7 @@ func (t *tracer) withKnowledge(ctx context.Context, n int, result sqltx.Column, 
 	replaces := func(s *lineage.Statement) bool {
 		return s.MayReplace(r.Table.Table, r.Origin) || s.Updates(r.Table.Table) && t.databaseMaySet(ctx, r.Column)
 	}
-	traced := tracedRead{Read: r}
+	traced := tracedRead{Read: r, mayGetRecastKey: r.MayGetRecastKey()}
 	own, written := t.parsed[n], r.Written
 	if r.Key || written != nil && written.IsNew {
 		return traced

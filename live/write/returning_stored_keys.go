@@ -3,6 +3,8 @@ package write
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/lineage"
@@ -14,39 +16,49 @@ import (
 // does for 1 and 1.5, and so may json_object, which reads a blob as JSONB. Such keys are rare, so
 // the server looks for them instead of distrusting every table.
 
+// keyConversion is a column of a key that a statement reads as [row.Text] or [row.Int].
+type keyConversion struct {
+	column string
+	to     row.Kind
+}
+
 // keySearch is the outcome of a search for stored keys that a conversion may confuse with others.
 type keySearch string
 
 const (
 	noneConfused keySearch = "none"
 	someConfused keySearch = "some"
-	tooManyKeys  keySearch = "too many"
+	tooManyKeys  keySearch = "too many" // Each write checks its own: see [audience.checkKeys].
 )
 
 // maxSearchedKeys bounds a search that no index serves.
 const maxSearchedKeys = 10_000
 
-// These conditions hold for the keys that a conversion may confuse. Blobs sort after other values.
-const (
-	confusedAsInteger = `typeof(k) <> 'integer'`
-	confusedAsText    = `k >= x'' OR k IN (9e999, -9e999) AND typeof(k) = 'real'`
-)
-
-// castKeepsKeys implements [lineage.Catalog.CastKeepsKeys].
-func (t *tracer) castKeepsKeys(ctx context.Context, key lineage.Read, to row.Kind) bool {
-	return t.searchKeys(ctx, key, to) == noneConfused
-}
+// confusedAsText has the conditions for the values k whose text or JSON may be that of another.
+// Each is a range of an index, in which blobs come last.
+var confusedAsText = []string{`k >= x''`, `k IN (9e999, -9e999) AND typeof(k) = 'real'`}
 
 // isConfusedInJSON reports whether a read is a key that an object may show as that of another row.
 func (t *tracer) isConfusedInJSON(ctx context.Context, r lineage.Read) bool {
-	return r.Path != nil && r.IdentifiesRow() && t.searchKeys(ctx, r, row.Text) == someConfused
+	return r.Path != nil && r.IdentifiesRow() && !t.acceptConversion(ctx, r, row.Text)
+}
+
+// acceptConversion reports whether converted values of a key's column may be used to find rows. If
+// the table is too large to tell, it notes in the schema that each value has to be checked.
+func (t *tracer) acceptConversion(ctx context.Context, key lineage.Read, to row.Kind) bool {
+	if t.w.db.Engine() != row.SQLite || exposure.Views(t.shown, "", key.Table) == nil {
+		return true
+	}
+	outcome := t.searchKeys(ctx, key, to)
+	conversion := keyConversion{key.Origin, to}
+	if noted := t.schema.unsearched[key.Table]; outcome == tooManyKeys && !slices.Contains(noted, conversion) {
+		t.schema.unsearched[key.Table] = append(noted, conversion)
+	}
+	return outcome == noneConfused || outcome == tooManyKeys
 }
 
 func (t *tracer) searchKeys(ctx context.Context, key lineage.Read, to row.Kind) keySearch {
-	if t.w.db.Engine() != row.SQLite || exposure.Views(t.shown, "", key.Table) == nil {
-		return noneConfused
-	}
-	sql := keySearchSQL(key, to)
+	sql := t.keySearchSQL(key, to)
 	if t.searches[sql] == "" && t.err == nil {
 		for _, r := range t.texts(ctx, 1, sql, key.Table.Table) {
 			t.searches[sql] = keySearch(r[0].Text())
@@ -56,23 +68,50 @@ func (t *tracer) searchKeys(ctx context.Context, key lineage.Read, to row.Kind) 
 }
 
 // keySearchSQL returns a query that takes the name of the table and selects a [keySearch].
-func keySearchSQL(key lineage.Read, to row.Kind) string {
+func (t *tracer) keySearchSQL(key lineage.Read, to row.Kind) string {
 	const (
-		isStrict = `EXISTS (SELECT 1 FROM pragma_table_list(?1) WHERE schema = 'main' AND strict)`
 		isRowID  = `NOT EXISTS (SELECT 1 FROM pragma_index_list(?1, 'main') WHERE origin = 'pk')`
+		isStrict = `EXISTS (SELECT 1 FROM pragma_table_list(?1) WHERE schema = 'main' AND strict)`
 	)
-	isConfused := confusedAsText
-	if to == row.Int {
-		isConfused = confusedAsInteger
+	var cases strings.Builder
+	when := func(condition string, outcome keySearch) {
+		fmt.Fprintf(&cases, "WHEN %s THEN '%s' ", condition, outcome)
 	}
-	keys := "SELECT " + sqltext.Quote(key.Origin) + " AS k FROM " + sqltext.QuoteTable(key.Table)
-	isIncomplete := "FALSE"
-	if isIndexed := to == row.Text && len(key.RowKey) == 1; !isIndexed {
-		isIncomplete = fmt.Sprintf("EXISTS (%s LIMIT 1 OFFSET %d)", keys, maxSearchedKeys)
-		keys += fmt.Sprintf(" LIMIT %d", maxSearchedKeys)
+	if key.Key {
+		when(isRowID, noneConfused)
 	}
-	isTyped := key.Type.Kind == row.Int || key.Type.Kind == row.Text
-	hasOneType := fmt.Sprintf("%t AND %s OR %t AND %s", key.Key, isRowID, isTyped, isStrict)
-	return fmt.Sprintf("SELECT CASE WHEN %s THEN '%s' WHEN EXISTS (SELECT 1 FROM (%s) WHERE %s) THEN '%s' WHEN %s THEN '%s' ELSE '%[2]s' END",
-		hasOneType, noneConfused, keys, isConfused, someConfused, isIncomplete, tooManyKeys)
+	if key.Type.Kind == row.Int || key.Type.Kind == row.Text {
+		when(isStrict, noneConfused)
+	}
+	keys := selectAsK(key.Table, key.Origin)
+	if isIndexed := to == row.Text && t.isFirstOfKey(key); !isIndexed {
+		when(fmt.Sprintf("EXISTS (%s LIMIT 1 OFFSET %d)", keys, maxSearchedKeys), tooManyKeys)
+	}
+	if to == row.Text {
+		when(existsAny(keys, confusedAsText...), someConfused)
+	} else {
+		when(existsAny(keys, `typeof(k) <> 'integer'`), someConfused)
+	}
+	return fmt.Sprintf("SELECT CASE %sELSE '%s' END", cases.String(), noneConfused)
+}
+
+// isFirstOfKey is false if the order of a key's columns is not known yet.
+func (t *tracer) isFirstOfKey(key lineage.Read) bool {
+	if table := t.schema.tables[key.Table]; table != nil {
+		return slices.Index(table.Key, table.Column(key.Origin)) == 0
+	}
+	return len(key.RowKey) == 1
+}
+
+func selectAsK(table row.Name, column string) string {
+	return "SELECT " + sqltext.Quote(column) + " AS k FROM " + sqltext.QuoteTable(table)
+}
+
+// existsAny tests each condition by itself, because the planner may use no index for an OR.
+func existsAny(rows string, conditions ...string) string {
+	var tests []string
+	for _, condition := range conditions {
+		tests = append(tests, fmt.Sprintf("EXISTS (SELECT 1 FROM (%s) WHERE %s)", rows, condition))
+	}
+	return strings.Join(tests, " OR ")
 }

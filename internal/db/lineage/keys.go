@@ -27,7 +27,7 @@ func (r Read) Keys(primary []row.Column) (keys []Key) {
 	for _, c := range primary {
 		columns = append(columns, sqltx.Column{Column: c, Table: r.Table, Origin: c.Name, Key: true, RowID: r.RowID})
 	}
-	if r.IsAggregated() || r.Row.isInScalar() || r.mayHaveRecastKey() {
+	if r.IsAggregated() || r.Row.isInScalar() || r.MayGetRecastKey() {
 		return []Key{{Columns: columns, Row: r.Row, IsPacked: true, aggregates: r.aggregates}}
 	}
 	for single := range slices.Chunk(columns, 1) {
@@ -247,7 +247,7 @@ func (r *rewrite) existingParts(key Key) (parts []string) {
 			return nil
 		}
 		part := from.qualifier() + sqltext.Quote(o.name)
-		if slices.ContainsFunc(o.reads, Read.isRecast) {
+		if o.isRecast() {
 			part = r.restored(part, c.Type)
 		}
 		parts = append(parts, part)
@@ -256,8 +256,8 @@ func (r *rewrite) existingParts(key Key) (parts []string) {
 }
 
 // outputFor returns where the first source of a row has one of its columns, or the zero value.
-// mayShare accepts an output that has the same column of other rows too.
-func (r Row) outputFor(table row.Name, column string, mayShare bool) output {
+// mayShare accepts an output that has the same column of other rows too. A cast is the last choice.
+func (r Row) outputFor(table row.Name, column string, mayShare bool) (found output) {
 	isOther := func(read Read) bool {
 		return read.Form > Recast || read.MayBeReplaced || read.Table != table || read.Origin != column
 	}
@@ -265,11 +265,15 @@ func (r Row) outputFor(table row.Name, column string, mayShare bool) output {
 	for _, o := range r[0].outputs {
 		isAlone := len(o.reads) == 1 && !o.reads[0].IsMixedKey
 		hasColumn := slices.ContainsFunc(o.reads, isOfRow) && !slices.ContainsFunc(o.reads, isOther)
-		if hasColumn && (isAlone || mayShare) && len(outputsNamed(r[0].outputs, o.name)) == 1 {
+		isUsable := hasColumn && (isAlone || mayShare) && len(outputsNamed(r[0].outputs, o.name)) == 1
+		switch {
+		case isUsable && !o.isRecast():
 			return o
+		case isUsable && found.name == "":
+			found = o
 		}
 	}
-	return output{}
+	return found
 }
 
 func (from *source) qualifier() string {

@@ -36,9 +36,9 @@ type Catalog struct {
 	// FunctionColumns returns the columns that PostgreSQL's functions of a name have in FROM, or
 	// nil if they depend on the call. A single value that takes its name from the alias has "".
 	FunctionColumns func(function string) []string
-	// CastKeepsKeys reports whether all stored values of a key's column can be restored after a
-	// cast to [row.Text] or [row.Int] that suits its declared type. Nil stands for false.
-	CastKeepsKeys func(key Read, to row.Kind) bool
+	// AcceptCast reports whether a key's column may still be used to find rows after a cast to
+	// [row.Text] or [row.Int] that suits its declared type. Nil stands for false.
+	AcceptCast func(key Read, to row.Kind) bool
 }
 
 // Statement is a parsed statement.

@@ -22,7 +22,7 @@ var (
 var catalog = &lineage.Catalog{
 	Relation:        relation,
 	FunctionColumns: func(string) []string { return nil },
-	CastKeepsKeys:   func(lineage.Read, row.Kind) bool { return true },
+	AcceptCast:      func(lineage.Read, row.Kind) bool { return true },
 }
 
 func relation(name string) lineage.Relation {

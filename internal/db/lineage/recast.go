@@ -45,7 +45,7 @@ func (s *Statement) recast(to tokens, keys []Read) []Read {
 		kind = row.Text
 	}
 	return changed(atLeast(Recast, keys), func(key *Read) {
-		if s.catalog.CastKeepsKeys == nil || !s.catalog.CastKeepsKeys(*key, kind) {
+		if s.catalog.AcceptCast == nil || !s.catalog.AcceptCast(*key, kind) {
 			key.MayBeReplaced = true
 			key.isUnreliableKey = true
 		}
@@ -54,11 +54,20 @@ func (s *Statement) recast(to tokens, keys []Read) []Read {
 
 func (r Read) isRecast() bool { return r.Form == Recast }
 
-// mayHaveRecastKey reports whether the key has to be packed, which gives it its stored type again.
-func (r Read) mayHaveRecastKey() bool {
-	isKey := func(key Read) bool { return key.isRecast() && key.Table == r.Table }
-	hasKey := func(o output) bool { return slices.ContainsFunc(o.reads, isKey) }
-	return slices.ContainsFunc(r.Row, func(from *source) bool { return from.isView && slices.ContainsFunc(from.outputs, hasKey) })
+func (o output) isRecast() bool { return slices.ContainsFunc(o.reads, Read.isRecast) }
+
+// MayGetRecastKey reports whether a key that is added for the value's row may come from a cast.
+// Such a key is packed, which gives it its stored type again.
+func (r Read) MayGetRecastKey() bool {
+	for depth := range r.Row {
+		inner := r.Row[depth:]
+		for _, column := range r.RowKey {
+			if inner.outputFor(r.Table, column, false).isRecast() || inner.outputFor(r.Table, column, true).isRecast() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // restored undoes a cast for SQLite, whose packed keys tell 1 from '1'. Its numeric columns may

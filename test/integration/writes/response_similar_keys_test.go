@@ -105,6 +105,7 @@ func TestResponsesTrustSQLiteCastsOnlyOfKeysThatTheyKeep(t *testing.T) {
 		{"bigint", "id", "", "text", "2", 10_000, isSent},
 		{"bigint", "id", "", "integer", "2", 1, isSent},
 		{"integer", "lot, id", "", "text", "2", 1, isSent},
+		{"bigint", "id", "", "integer", "2", 10_000, isSent},
 		{"uuid", "id", "", "text", "9007199254740993", 1, isSent},
 		{"integer", "lot, id", "", "integer", "1.5", 1, isOmitted},
 		{"integer", "lot, id", "", "text", "x'31'", 10_000, isOmitted},
