@@ -171,7 +171,7 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 			return nil, nil, err
 		}
 	}
-	if err := a.checkKeysLocked(ctx, subjects); err != nil {
+	if err := a.checkKeys(ctx, subjects); err != nil {
 		return nil, nil, err
 	}
 	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0 || a.returning != nil && a.returning.tracesHiddenColumn(a.w)

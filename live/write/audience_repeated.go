@@ -15,15 +15,12 @@ import (
 func (a *audience) narrowStored(ctx context.Context, answer mutation.Answer) (mutation.Answer, error) {
 	a.begin(time.Now())
 	a.isStoredWhole = true
-	a.keyChecks = keyChecks{}
+	a.keyChecks.doubtful = nil // Guards alone would judge a row whose key is in doubt.
 	subjects := a.subjectsOf(answer)
 	if answer.Row != nil && len(subjects) == 1 {
 		a.noteInputs(subjects[0])
 	}
 	if err := a.examine(ctx, subjects, false, a.inSnapshot); err != nil {
-		return mutation.Answer{}, err
-	}
-	if err := a.checkKeys(ctx, subjects); err != nil {
 		return mutation.Answer{}, err
 	}
 	a.askPending(ctx)

@@ -56,10 +56,10 @@ func (s *subject) needsKeyCheck() bool {
 	return s.conversions != nil && s.key != "" && len(s.conditional) > 0
 }
 
-// checkKeysLocked is [audience.checkKeys] during a transaction. As in [audience.examineBefore], the
-// write is rolled back once rather than wait for a connection. Its repetition waits only if it has
-// returned other keys, such as random ones.
-func (a *audience) checkKeysLocked(ctx context.Context, subjects []*subject) error {
+// checkKeys decides which converted keys are doubtful. As in [audience.examineBefore], the write is
+// rolled back once rather than wait for a connection. Its repetition waits only if it has returned
+// other keys, such as random ones.
+func (a *audience) checkKeys(ctx context.Context, subjects []*subject) error {
 	if !slices.ContainsFunc(subjects, (*subject).needsKeyCheck) {
 		return nil
 	}
@@ -67,8 +67,14 @@ func (a *audience) checkKeysLocked(ctx context.Context, subjects []*subject) err
 	limited, cancel := context.WithTimeout(ctx, timing.OldRows.Duration())
 	defer cancel()
 	limited = lanes.With(limited, lanes.Work{Repeat: lanes.ByCaller, Access: true, Second: mayRepeat})
-	if err := a.checkKeys(limited, subjects); err != nil && mayRepeat {
+	if err := a.lookUpKeys(limited, subjects); err != nil && mayRepeat {
 		return errFormerPending
+	}
+	a.keyChecks.doubtful = map[subjectName]bool{}
+	for _, s := range subjects {
+		if slices.ContainsFunc(s.keyLookups(), func(l keyLookup) bool { return !a.keyChecks.isEmpty[l] }) {
+			a.keyChecks.doubtful[s.subjectName] = true
+		}
 	}
 	return nil
 }
@@ -78,18 +84,6 @@ func (a *audience) checkKeysBetween(ctx context.Context, subjects []*subject) {
 	limited, cancel := context.WithTimeout(ctx, unlockedLimit(ctx))
 	defer cancel()
 	_ = a.lookUpKeys(limited, subjects) // The repetition runs those that are missing.
-}
-
-// checkKeys decides which converted keys are doubtful, also if it returns an error.
-func (a *audience) checkKeys(ctx context.Context, subjects []*subject) error {
-	err := a.lookUpKeys(ctx, subjects)
-	a.keyChecks.doubtful = map[subjectName]bool{}
-	for _, s := range subjects {
-		if slices.ContainsFunc(s.keyLookups(), func(l keyLookup) bool { return !a.keyChecks.isEmpty[l] }) {
-			a.keyChecks.doubtful[s.subjectName] = true
-		}
-	}
-	return err
 }
 
 // lookUpKeys runs the lookups that have no outcome yet.

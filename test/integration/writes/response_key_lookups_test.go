@@ -139,7 +139,7 @@ func TestResponsesLookForSimilarKeysWithoutAFreeConnection(t *testing.T) {
 	const insertRandom = "INSERT INTO stock VALUES ('a', random() | 4, 1, 'ann-4')"
 	w.wantNotesOfAnn("[ann-3 ann-4]", insertRandom, listStock)
 
-	// Only the newest row differs between the two transactions, and so needs a lookup in the second.
+	// Only the newest row differs between the transactions, and so needs a second lookup.
 	busy.isStuck.Store(true)
 	w.wantNotesOfAnn("[ann-3 ann-4]", insertRandom, listStock)
 }
