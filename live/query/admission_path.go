@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // The admission of an included record is compiled as
@@ -24,6 +25,18 @@ type recordPath struct {
 }
 
 func testsKey(n *node) bool { return strings.HasPrefix(n.arg.param, plans.KeyParam) }
+
+// andSameSpelling completes an admission's test of its record's key. In SQLite, the index of that
+// key may allow two rows that its column's collation takes for equal.
+func (w *writer) andSameSpelling(n *node) {
+	if w.q.Table.Engine != row.SQLite || n.collate == row.C || !testsKey(n) {
+		return
+	}
+	w.text(" AND ")
+	w.key(row.OrderKey{Column: n.col, Bytes: true})
+	w.text(" = ")
+	w.arg(n.arg)
+}
 
 // leadsToRecord reports whether a test is a subquery that has the record or includes it.
 func leadsToRecord(n *node) bool {

@@ -426,6 +426,7 @@ func (w *writer) leaf(n *node) {
 			return
 		}
 		w.arg(n.arg)
+		w.andSameSpelling(n)
 	}
 }
 

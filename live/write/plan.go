@@ -244,6 +244,9 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 		}
 	}
 	old, err := r.oldRow(results, len(lock), failure)
+	if err == nil {
+		err = r.requireOwnKey(ctx, r.key, old)
+	}
 	if err != nil {
 		return mutation.Record{}, err
 	}
@@ -581,6 +584,9 @@ func (r *run) insertRow(ctx context.Context, columns []int, values []row.Value) 
 	}
 	if len(rows) == 0 { // a trigger or a rule did something else
 		return mutation.Record{}, forbidden(notInserted)
+	}
+	if err := r.requireOwnKey(ctx, r.table.Key, rows[0]); err != nil {
+		return mutation.Record{}, err
 	}
 	now, err := r.find(ctx, r.ours, r.keyOf(rows[0]))
 	if err == nil {

@@ -233,6 +233,9 @@ func (r *run) writeUnderRules(ctx context.Context, s *builder, old row.Row, colu
 	}
 	found, err := r.findEach(ctx, key, r.stored, r.seen)
 	if err == nil && old == nil {
+		err = r.requireOwnKey(ctx, r.table.Key, checked)
+	}
+	if err == nil && old == nil {
 		err = r.requireUnchanged(checked, found[0])
 	}
 	if err == nil {
