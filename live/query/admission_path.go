@@ -99,9 +99,9 @@ func (w *writer) parentsOfRecord(where *node, limit int) {
 	path := w.q.pathOf(where)
 	w.single = true
 	w.text("(")
-	w.ownKey()
+	w.exactKey()
 	w.text(") IN (SELECT ", strings.Repeat("DISTINCT ", bit(limit > 1)))
-	w.ownKey()
+	w.exactKey()
 	w.text(" FROM ")
 	for _, s := range path.sources[:len(path.sources)-1] {
 		w.table(s)
@@ -116,6 +116,20 @@ func (w *writer) parentsOfRecord(where *node, limit int) {
 	w.node(conjunction(path.conditions))
 	w.text(" LIMIT ", strconv.Itoa(limit), ")")
 	w.nested--
+}
+
+// exactKey writes the key's columns, and then the bytes of those whose collation in SQLite may take
+// the keys of two rows for equal.
+func (w *writer) exactKey() {
+	w.ownKey()
+	t := w.q.Table
+	for _, column := range t.Key {
+		if t.Engine == row.SQLite && t.Columns[column].Type.Collation != row.C {
+			w.text(", CAST(")
+			w.column(column)
+			w.text(" AS blob)")
+		}
+	}
 }
 
 func (w *writer) ownKey() {

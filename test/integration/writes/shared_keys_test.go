@@ -1,6 +1,8 @@
 package writes_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,5 +61,26 @@ func TestResponsesTellIncludedRowsWithASharedKeyApart(t *testing.T) {
 		if got := w.post(user, name, "", "{}"); fmt.Sprint(notesIn(got)) != want {
 			t.Errorf("%s got %s, want the notes %s", user, got, want)
 		}
+	}
+}
+
+func TestResponsesTellParentsWithASharedKeyApart(t *testing.T) {
+	t.Parallel()
+	w := worldOfSharedKeys(t, "")
+	w.exec(`CREATE TABLE remarks (id integer PRIMARY KEY, stock text, note text);
+		INSERT INTO remarks VALUES (1, 'a', 'ann-1'), (2, 'A', 'bob-2')`)
+	check(w.node.Entity(tidewire.Entity{Name: "remark", From: "remarks"}))
+	onlyFirstTeam := func(_ context.Context, a tidewire.Access) error {
+		if !strings.Contains(string(a.Input), "1") {
+			return errors.New("another team")
+		}
+		return nil
+	}
+	check(w.node.Query(tidewire.Query{Entity: "stock", Guard: onlyFirstTeam, Definition: query.Definition{
+		Name: "remarks", Where: "team = $team", Include: map[string]query.Include{"remarks": {Many: "remark", By: "stock"}},
+	}}))
+	name := w.declare(tidewire.Write{SQL: []string{"UPDATE remarks SET stock = stock RETURNING id, note"}})
+	if got := w.post("ann", name, "", "{}"); fmt.Sprint(notesIn(got)) != "[ann-1]" {
+		t.Errorf("got %s, want only her note", got)
 	}
 }
