@@ -390,6 +390,7 @@ func (ms *Mutations) Run(ctx context.Context) error {
 	if err := ms.check(ctx); err != nil {
 		return err
 	}
+	ms.Logger.Debug("checked the declared mutations")
 	for wait := time.Duration(0); ; wait = forgetEvery/2 + rand.N(forgetEvery) {
 		if !backoff.Sleep(ctx, wait) {
 			return nil

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -55,6 +56,15 @@ func start(t *testing.T, opts tidewire.Options, declare ...func(*tidewire.Node) 
 	})
 	served := app.Start(t, opts, declare...)
 	return &server{Node: served.Node, t: t, logs: l, http: served.HTTP, stop: served.Stop}
+}
+
+// awaitStartupCheck must precede a migration that a mutation does not fit. A node already serves
+// during its check, and stops if that sees such a table.
+func (s *server) awaitStartupCheck() {
+	s.t.Helper()
+	testenv.Eventually(s.t, "the startup check", func() bool {
+		return strings.Contains(s.logs.String(), "checked the declared mutations")
+	})
 }
 
 // message is anything that a server says.

@@ -167,6 +167,7 @@ func TestDeclaredWritesConvertOrdinaryValues(t *testing.T) {
 			"update": {Entity: "card", Update: map[string]any{"title": "$v"}},
 			"sql":    {SQL: []string{`UPDATE cards SET title = $v WHERE id = $id`}},
 		}))}
+		a.awaitStartupCheck()
 		for _, c := range cases {
 			for _, name := range []string{"update", "sql"} {
 				db.exec(`ALTER TABLE cards DROP COLUMN title; ALTER TABLE cards ADD COLUMN title ` + c[0])

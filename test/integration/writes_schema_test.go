@@ -28,6 +28,7 @@ func thingWriter(t *testing.T, db table, w tidewire.Write) func(input string) wr
 		return errors.Join(n.Entity(entity),
 			n.Mutation(tidewire.Mutation{Name: "write", Guard: tidewire.Public, Write: &w}))
 	})
+	s.awaitStartupCheck()
 	a, key := &notes{t: t, server: s}, 0
 	return func(input string) written {
 		key++

@@ -451,6 +451,7 @@ func TestADeclaredWriteFollowsItsTable(t *testing.T) {
 			"renameCard": {Entity: "card", Update: map[string]any{"title": "$title"}},
 		}))
 		a := &notes{t: t, server: s}
+		s.awaitStartupCheck()
 		for i, change := range []string{``, `ALTER TABLE cards ADD COLUMN more TEXT`, `ALTER TABLE cards DROP COLUMN secret`} {
 			if change != "" {
 				db.exec(change)
@@ -476,6 +477,7 @@ func TestAWriteWaitsForTheDeploymentThatFitsItsTable(t *testing.T) {
 		})
 		a := &notes{t: t, server: s}
 		want(t, a.mutate("/move", "", "1", `{"input":{"id":1,"lane":"done"}}`), 200, "")
+		s.awaitStartupCheck()
 		db.exec(`ALTER TABLE cards RENAME COLUMN lane TO stage`)
 		want(t, a.mutate("/delete", "", "2", `{"input":{"id":2}}`), 200, "")
 		want(t, a.mutate("/move", "", "3", `{"input":{"id":1,"lane":"todo"}}`), 404, wire.CodeMutationUnknown)
